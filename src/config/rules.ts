@@ -28,8 +28,8 @@ export function* conflicts(values: Partial<Values>): Iterable<string> {
     yield `CASK_WRITE_QUORUM: is ${quorum}, above CASK_REPLICATION, which is ${replication}`;
   }
   const secrets = [values.CASK_CLUSTER_SECRET, values.CASK_CLUSTER_SECRET_OLD];
-  for (const { name, secret, right, bucket } of values.CASK_ACCESS_KEYS ?? []) {
-    if (!secrets.includes(secret) || (right === "admin" && bucket === null)) continue;
+  for (const { name, secret, right, buckets } of values.CASK_ACCESS_KEYS ?? []) {
+    if (!secrets.includes(secret) || (right === "admin" && buckets === null)) continue;
     yield `CASK_ACCESS_KEYS: the secret of ${name} is the cluster secret, which allows everything; choose another`;
   }
   yield* tlsConflicts(values);

@@ -120,7 +120,7 @@ export const secret = validator((text) => {
 
 export const accessKeys = validator((text) => {
   const keys = readAccessKeys(text);
-  for (const { bucket } of keys) if (bucket !== null) checkBucket(bucket);
+  for (const bucket of keys.flatMap(({ buckets }) => buckets ?? [])) checkBucket(bucket);
   return keys;
 });
 

@@ -12,7 +12,7 @@ export interface AccessKey {
   readonly secret: string;
   readonly right: Right;
   /** Null: all buckets. */
-  readonly bucket: string | null;
+  readonly buckets: readonly string[] | null;
 }
 
 /** Requests without credentials have the rights of the key with this name. */
@@ -43,15 +43,18 @@ export const NO_KEYS = "-";
  */
 export function digestKeys(keys: readonly AccessKey[], clusterSecret: string): string {
   if (keys.length === 0) return NO_KEYS;
-  const entries = keys.map(({ name, secret, right, bucket }) => JSON.stringify([name, secret, right, bucket]));
+  const entries = keys.map(({ name, secret, right, buckets }) =>
+    JSON.stringify([name, secret, right, buckets?.join()]),
+  );
   return createHmac("sha256", clusterSecret).update(entries.sort().join()).digest("base64url").slice(0, 2);
 }
 
 function readAccessKey(entry: string): AccessKey {
-  const [name = "", secret = "", right, bucket = null, ...more] = entry.split(":");
+  const [name = "", secret = "", right, bucket, ...more] = entry.split(":");
   const known = RIGHTS.find((each) => each === right);
   const isSecret = name === ANONYMOUS ? secret === "" : secret.length >= SECRET_MIN_CHARS;
-  if (/^[\w.-]+$/.test(name) && isSecret && known && more.length === 0) return { name, secret, right: known, bucket };
+  const buckets = bucket === undefined ? null : [bucket];
+  if (/^[\w.-]+$/.test(name) && isSecret && known && more.length === 0) return { name, secret, right: known, buckets };
   throw new Error(
     `expected NAME:SECRET:RIGHT or NAME:SECRET:RIGHT:BUCKET, separated by commas. RIGHT is ${RIGHTS.join(", ")}; ` +
       `a secret has at least ${SECRET_MIN_CHARS} characters, and none for the name ${ANONYMOUS}`,

@@ -17,6 +17,7 @@ export const ERROR_CODES = {
     meaning: "Different bytes with the same SHA-1 are already stored. They were kept, and the upload was rejected.",
   },
   TOO_LARGE: { retry: false, meaning: "The file is larger than `CASK_MAX_UPLOAD_SIZE`." },
+  QUOTA_EXCEEDED: { retry: false, meaning: "The files of the bucket would exceed its quota. Nothing was stored." },
   NO_SPACE: {
     retry: true,
     meaning: "The disk of this node has too little free space for the file. `cask purge` frees that of deleted files.",

@@ -10,6 +10,8 @@ export interface BucketSettings {
   readonly ttlSeconds: number | null;
   /** Above this size, the files that were not used for longest are deleted. Null: no limit. */
   readonly maxBytes: number | null;
+  /** Uploads are refused if the files would exceed this size. Null: no limit. */
+  readonly quotaBytes: number | null;
   /** When a client of S3 created the bucket. Null: it exists because it has files. */
   readonly createdMs: number | null;
   /** Web pages that browsers allow to use the bucket. */
@@ -40,6 +42,7 @@ export interface CorsRule {
 const DEFAULTS: BucketSettings = {
   ttlSeconds: null,
   maxBytes: null,
+  quotaBytes: null,
   createdMs: null,
   cors: [],
   acl: "private",
@@ -49,6 +52,7 @@ const DEFAULTS: BucketSettings = {
 };
 
 const PREFIX = "buckets/";
+const QUOTA = "bucket-quota/";
 
 /**
  * Settings with rows of their own, so that changes through two nodes at the same moment both count.
@@ -58,6 +62,7 @@ const OWN_ROWS = [
   ["bucket-acl/", ["acl"]],
   ["bucket-policy/", ["policy", "publicPrefixes"]],
   ["bucket-tags/", ["tags"]],
+  [QUOTA, ["quotaBytes"]],
 ] as const satisfies readonly (readonly [prefix: string, names: readonly (keyof BucketSettings)[]])[];
 
 /** The latest time at which a file may expire: the end of the year 9999. */
@@ -87,9 +92,17 @@ export class Buckets {
 
   /** Returns the names of all buckets that have files or settings. */
   list(): string[] {
-    const { table } = this.directory;
-    const { files } = table.list(SYSTEM_BUCKET, { prefix: PREFIX, limit: Number.MAX_SAFE_INTEGER });
-    return [...new Set([...table.buckets(), ...files.map(({ name }) => name.slice(PREFIX.length))])].sort();
+    return [...new Set([...this.directory.table.buckets(), ...this.withRow(PREFIX)])].sort();
+  }
+
+  /** Like `list`, with the buckets that do not exist but have a quota. */
+  listWithQuotas(): string[] {
+    return [...new Set([...this.list(), ...this.withRow(QUOTA)])].sort();
+  }
+
+  private withRow(prefix: string): string[] {
+    const { files } = this.directory.table.list(SYSTEM_BUCKET, { prefix, limit: Number.MAX_SAFE_INTEGER });
+    return files.map(({ name }) => name.slice(prefix.length));
   }
 
   /** The number and size of the files in each bucket that has some. */
@@ -103,10 +116,10 @@ export class Buckets {
     return hasSettings || this.directory.table.list(bucket, { limit: 1 }).files.length > 0;
   }
 
-  /** Forgets the settings of a bucket. */
+  /** Forgets the settings of a bucket. The quota stays: those whom it limits may delete the bucket. */
   async remove(bucket: string): Promise<void> {
     for (const prefix of [...OWN_ROWS.map(([each]) => each), PREFIX]) {
-      await this.directory.write("remove", SYSTEM_BUCKET, prefix + bucket);
+      if (prefix !== QUOTA) await this.directory.write("remove", SYSTEM_BUCKET, prefix + bucket);
     }
   }
 
@@ -120,6 +133,22 @@ export class Buckets {
     if (own !== undefined) return own === "public-read";
     const { acl, publicPrefixes } = this.stored(bucket);
     return acl === "public-read" || publicPrefixes.some((prefix) => name.startsWith(prefix));
+  }
+
+  /**
+   * Throws QUOTA_EXCEEDED unless the bucket has room for a file of this size. A file may always be
+   * replaced by one that is not larger.
+   */
+  checkQuota({ bucket, name }: Pick<FileVersion, "bucket" | "name">, sizeBytes: number): void {
+    const { quotaBytes } = this.stored(bucket);
+    if (quotaBytes === null) return;
+    const usedBytes = this.totals().find((each) => each.bucket === bucket)?.bytes ?? 0;
+    const addedBytes = sizeBytes - (this.directory.table.find(bucket, name)?.sizeBytes ?? 0);
+    if (addedBytes <= 0 || usedBytes + addedBytes <= quotaBytes) return;
+    throw new CaskError(
+      "QUOTA_EXCEEDED",
+      `${bucket} uses ${usedBytes} of ${quotaBytes} bytes, and has no room for ${addedBytes} more: delete files, or raise its quota_bytes`,
+    );
   }
 
   /** When the files of a bucket expire. */
@@ -146,7 +175,7 @@ export class Buckets {
   /** Changes some settings. Resolves when this node has stored them. */
   async set(bucket: string, changes: Partial<BucketSettings>): Promise<void> {
     checkBucket(bucket);
-    for (const name of ["ttlSeconds", "maxBytes", "createdMs"] as const) {
+    for (const name of ["ttlSeconds", "maxBytes", "quotaBytes", "createdMs"] as const) {
       const value = changes[name] ?? null;
       if (value === null || (Number.isSafeInteger(value) && value > 0)) continue;
       throw new CaskError("BAD_REQUEST", `${name}: expected a whole number above 0, or null`);
@@ -160,7 +189,7 @@ export class Buckets {
       const names = new Set(Object.keys(changes));
       for (const [prefix, own] of OWN_ROWS) {
         const settings = Object.fromEntries(own.map((name) => [name, rest[name]]));
-        if (own.some((name) => names.delete(name))) await this.add(prefix + bucket, settings);
+        if (own.filter((name) => names.delete(name)).length > 0) await this.add(prefix + bucket, settings);
         for (const name of own) delete rest[name];
       }
       if (names.size > 0) await this.add(PREFIX + bucket, rest);

@@ -13,7 +13,7 @@ export interface NewFile extends Pick<FileDetails, "type" | "headers" | "metadat
    */
   readonly name: string | ((sha1: string) => string);
   readonly expiresMs: number | null;
-  /** Default: now. */
+  /** Only for a file from a backup, which no quota refuses. Default: now. */
   readonly modifiedMs?: number | undefined;
   readonly sha1?: string | undefined;
   /** Called when the body was read. */
@@ -26,6 +26,7 @@ export interface NewFile extends Pick<FileDetails, "type" | "headers" | "metadat
 export class FileUpload {
   readonly id: string;
   readonly bucket: string;
+  readonly isRestored: boolean;
   name = "";
   private readonly file: NewFile;
   private readonly modifiedMs: () => number;
@@ -44,6 +45,7 @@ export class FileUpload {
   ) {
     this.file = file;
     this.bucket = file.bucket;
+    this.isRestored = file.modifiedMs !== undefined;
     this.id = id;
     this.modifiedMs = modifiedMs;
     this.deletionOf = deletionOf;

@@ -19,6 +19,8 @@ import { type ListQuery, Lookup } from "./lookup.ts";
 import { checkBucket, checkName } from "./names.ts";
 import type { NamesElsewhere } from "./replication/names-elsewhere.ts";
 import type { Replication, Spread } from "./replication/replication.ts";
+import { Backups } from "./system/backups.ts";
+import { assertUpgraded } from "./system/older-nodes.ts";
 
 const EXPIRED_AT_ONCE_COUNT = 1_000;
 
@@ -58,6 +60,7 @@ export class Files {
   readonly replication: Replication;
   readonly conditional: ConditionalChanges;
   readonly buckets: Buckets;
+  readonly backups: Backups;
   private readonly options: FilesOptions;
   private readonly lookup: Lookup;
 
@@ -65,6 +68,7 @@ export class Files {
     this.options = options;
     this.replication = options.replication;
     this.buckets = options.buckets;
+    this.backups = new Backups(options.directory);
     const expiry = new Expiry(options.buckets, options.directory.clock);
     this.lookup = new Lookup({ ...options, expiry });
     const current = (bucket: string, name: string) => this.lookup.current(bucket, name);
@@ -97,6 +101,9 @@ export class Files {
     });
     this.modifiedMs(bucket); // throws before the body is read
     await this.replication.ready();
+    if (typeof file.name === "string" && !upload.isRestored) {
+      this.buckets.checkQuota({ bucket, name: file.name }, body.sizeBytes ?? 0);
+    }
     const isUnique = typeof file.name !== "string";
     const caughtUp = isUnique ? undefined : this.replication.catchUp();
     const stored = await this.store(upload, body, signal);
@@ -122,8 +129,10 @@ export class Files {
       const footer = upload.footer.bind(upload);
       const onStaged = async (key: Key, blob: BlobSource) => {
         await body.onStaged?.(key, blob);
+        const version = upload.versionWith(key);
+        if (!upload.isRestored) this.buckets.checkQuota(version, version.sizeBytes);
         // A part has no footer from which it could be found after a power cut.
-        await directory.write(upload.bucket === SYSTEM_BUCKET ? "begin" : "note", upload.versionWith(key));
+        await directory.write(upload.bucket === SYSTEM_BUCKET ? "begin" : "note", version);
       };
       const stored = await put.put({ ...body, footer, onStaged }, signal);
       if (!stored.success) throw tooFewReplicas(stored);
@@ -241,11 +250,7 @@ export class Files {
   /** Changes facts about the file that a name shows. Resolves when that is acknowledged. */
   async setFacts({ id }: Pick<FileVersion, "id">, facts: FileFacts): Promise<void> {
     const { directory, view } = this.options;
-    const older = view().nodes.filter(({ version }) => !supportsFacts(version));
-    if (older.length > 0) {
-      const urls = older.map(({ baseUrl }) => baseUrl).join(", ");
-      throw new CaskError("NOT_BUILT", `these nodes would undo the change: upgrade them first: ${urls}`);
-    }
+    assertUpgraded(view(), "undo the change"); // they do not know which of two facts is newer
     if (!(await directory.write("setFacts", id, facts))) {
       throw new CaskError("DONT_KNOW", "the file was replaced or deleted meanwhile: try again");
     }
@@ -254,6 +259,7 @@ export class Files {
 
   /** Changes some settings of a bucket. Resolves when that is acknowledged. */
   async setBucket(bucket: string, changes: Partial<BucketSettings>): Promise<void> {
+    if (changes.quotaBytes) assertUpgraded(this.options.view(), "ignore the quota");
     await this.prepareLists(); // the other settings of the bucket are written again
     await this.endExpired(bucket);
     await this.buckets.set(bucket, changes);
@@ -355,11 +361,6 @@ export class Files {
       `${copies} nodes noted the change, ${needed} are needed (CASK_WRITE_QUORUM): ${failures.join("; ")}`,
     );
   }
-}
-
-/** Version 0.1 does not know which of two facts is newer. */
-function supportsFacts(version: string): boolean {
-  return version !== "" && !version.startsWith("0.1.");
 }
 
 async function* observed(

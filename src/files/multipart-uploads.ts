@@ -26,6 +26,13 @@ export interface NewMultipartFile
   extends Pick<FileDetails, "type" | "headers" | "metadata" | "checksums" | "acl" | "tags">,
     Pick<FileVersion, "bucket" | "name"> {}
 
+export interface NewPart extends Pick<NewFile, "more"> {
+  readonly id: string;
+  readonly number: number;
+  /** It comes from a backup, so no quota refuses it. */
+  readonly isRestored?: boolean;
+}
+
 export interface PartCopy {
   readonly id: string;
   readonly number: number;
@@ -114,15 +121,12 @@ export class MultipartUploads {
     return this.options.directory.table.uploads(bucket).flatMap((version) => unfinished(version) ?? []);
   }
 
-  async putPart(
-    { id, number, more }: Pick<NewFile, "more"> & { readonly id: string; readonly number: number },
-    body: Upload,
-    signal?: AbortSignal,
-  ): Promise<FileVersion> {
+  async putPart({ id, number, more, isRestored }: NewPart, body: Upload, signal?: AbortSignal): Promise<FileVersion> {
     if (!Number.isInteger(number) || number < 1 || number > PARTS_MAX_COUNT) {
       throw new CaskError("BAD_REQUEST", `the part number must be from 1 to ${PARTS_MAX_COUNT}`);
     }
-    await this.find(id);
+    const upload = await this.find(id);
+    if (!isRestored) this.options.files.buckets.checkQuota(upload, body.sizeBytes ?? 0);
     return (await this.options.files.write({ ...partFile(id, number), more }, body, signal)).version;
   }
 
@@ -163,6 +167,7 @@ export class MultipartUploads {
       throw new CaskError("DONT_KNOW", `nodes that did not respond may know part ${number}: ${silent.join(", ")}`);
     });
     const sizeBytes = parts.reduce((sum, part) => sum + part.sizeBytes, 0);
+    if (!restored) files.buckets.checkQuota(upload, sizeBytes);
     const { checksums: uploadChecksums, ...kept } = upload.details;
     const checksums = await check(parts);
     const { bucket, name } = upload;

@@ -8,6 +8,7 @@ import type { Directory } from "./directory/directory.ts";
 import { PURGED_FILES } from "./directory/schema.ts";
 import { SYSTEM_BUCKET } from "./file-version.ts";
 import type { Replication } from "./replication/replication.ts";
+import { Backups } from "./system/backups.ts";
 
 const DAY_MS = 86_400_000;
 
@@ -65,7 +66,7 @@ export class Removal {
     // After damage to its disk, a node may find replicas again that it had deleted.
     if (!this.isChecked) this.isChecked = await this.removeReplicas(directory.table.deletedBlobs(), signal);
     const ended = knowsMajority && this.isFirst() ? await this.endFiles(nowMs) : 0;
-    const removed = await this.removeBytes(nowMs - keepMs, signal);
+    const removed = await this.removeBytes(Math.min(nowMs - keepMs, new Backups(directory).heldSinceMs()), signal);
     const purgeUntilMs = nowMs - keepMs - purgeAfterMs;
     const purged = await directory.write("purge", purgeUntilMs, replication.seenByAll(), BATCH_COUNT);
     return Math.max(ended, removed, purged) >= BATCH_COUNT ? "busy" : "idle";

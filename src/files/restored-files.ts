@@ -54,7 +54,7 @@ async function restoreParts(file: RestoredFile, body: Body, restoring: Restoring
     for (const [i, sizeBytes] of partBytes.entries()) {
       const complete = i === partBytes.length - 1 ? () => body.end() : async () => undefined;
       const upload = { sizeBytes, expected: undefined, complete, chunks: body.take(sizeBytes) };
-      parts.push(await multipart.putPart({ id, number: i + 1 }, upload, signal));
+      parts.push(await multipart.putPart({ id, number: i + 1, isRestored: true }, upload, signal));
     }
     const chosen = parts.map(({ details: { sha1 } }, i) => ({ number: i + 1, etag: sha1 }));
     const restored = { modifiedMs, ...(etag === undefined ? {} : { etag }) };

@@ -45,7 +45,12 @@ test("a node with keys names nodes with others or none, and stays open", () => {
 });
 
 test("the digest depends on the secret and on each key, not on their order", () => {
-  const key = (name: string, bucket: string | null): AccessKey => ({ name, secret: "s", right: "read", bucket });
+  const key = (name: string, bucket: string | null): AccessKey => ({
+    name,
+    secret: "s",
+    right: "read",
+    buckets: bucket === null ? null : [bucket],
+  });
   const digests = [
     digestKeys([key("a", null), key("b", null)], "secret"),
     digestKeys([key("b", null), key("a", null)], "secret"),

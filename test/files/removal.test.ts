@@ -8,6 +8,7 @@ import { Buckets } from "../../src/files/buckets.ts";
 import { Directory } from "../../src/files/directory/directory.ts";
 import { Removal } from "../../src/files/removal.ts";
 import { Replication } from "../../src/files/replication/replication.ts";
+import { Backups, HOLD_MS } from "../../src/files/system/backups.ts";
 import type { MemberRequests } from "../../src/peer/peer.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 
@@ -250,4 +251,24 @@ it("ends no file while too few nodes respond to say which rules are in force", a
   await expect(removal.step(signal)).rejects.toThrow("a bug");
   await removal.step(signal);
   expect(a.table.version(id)?.state).toBe("gone");
+});
+
+it.each(["ends", "is killed"])("keeps deleted bytes for a running backup until it %s", async (end) => {
+  const clock = new ManualClock();
+  const removed: Key[] = [];
+  const { directories, removal } = await openPair(clock, undefined, async (key) => void removed.push(key));
+  const [backups, id, key] = [new Backups(directories.a), directories.a.newId(), `sha1:${"1".repeat(40)}`];
+  await backups.hold("one");
+  const details = JSON.stringify({ parts: [{ key, sizeBytes: 1, blobBytes: 2 }] });
+  await directories.a.write("begin", { ...upload, id, sizeBytes: 1, details });
+  await directories.a.write("publish", id);
+  await directories.a.write("remove", "docs", "a");
+  await clock.advance(4 * TWO_DAYS_MS);
+  await backups.hold("one");
+  await backups.release("another");
+  await removal.step(signal);
+  expect(removed).toEqual([]);
+  await (end === "ends" ? backups.release("one") : clock.advance(HOLD_MS));
+  await removal.step(signal);
+  expect(removed).toEqual([key]);
 });

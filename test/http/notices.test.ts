@@ -125,6 +125,7 @@ function statusOf({
     names,
     members: [...members],
     index: null,
+    last_backup: null,
     cache: { blobs: 0, bytes: 0, max_bytes: 0, hits: 0, misses: 0 },
     s3: null,
     gossip: null,

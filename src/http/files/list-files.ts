@@ -13,6 +13,7 @@ import { sendPage } from "../pages/routes.ts";
 import { readBody } from "../transfer/read-body.ts";
 import { assertKnown, sendJson, wantsPage } from "../transfer/responses.ts";
 import { closeSignal } from "../transfer/serve-content.ts";
+import { changeSettings, settingsJson } from "./bucket-settings.ts";
 
 const LIMIT_MAX_COUNT = 1_000;
 
@@ -30,10 +31,8 @@ export async function answerBucket(exchange: FileExchange, bucket: string): Prom
   if (req.method !== "PUT" || bucket === SYSTEM_BUCKET || !isJson(req)) {
     throw new CaskError("BAD_REQUEST", "the file name is missing: use /files/BUCKET/NAME");
   }
-  const { ttl = null, max_bytes: maxBytes = null, ...others } = parseJsonObject(await readBody(req, context));
-  assertKnown("setting", Object.keys(others), []);
-  await context.files.setBucket(bucket, { ttlSeconds: ttl as number | null, maxBytes: maxBytes as number | null });
-  sendJson(res, 200, { bucket, ttl, max_bytes: maxBytes });
+  await changeSettings(exchange, bucket, parseJsonObject(await readBody(req, context)));
+  sendJson(res, 200, settingsJson(context, bucket));
 }
 
 /** `DELETE /files/?deleted` */
@@ -63,7 +62,7 @@ async function listBuckets(exchange: FileExchange): Promise<void> {
   if (prefix !== "") return search(exchange, prefix, names);
   const totals = new Map(files.buckets.totals().map((total) => [total.bucket, total]));
   // the bucket of a key may have no files yet
-  const shown = [...new Set([...names, ...(key?.bucket ? [key.bucket] : [])])].sort();
+  const shown = [...new Set([...names, ...(key?.buckets ?? [])])].sort();
   const mayCreate = access.may(key, "write", null);
   const page = bucketsPage({ buckets: shown.map((name) => totals.get(name) ?? { bucket: name }), mayCreate });
   sendFilesPage(context, res, "Files", page);
@@ -130,8 +129,7 @@ async function listFiles({ context, req, res }: FileExchange, bucket: string): P
     const page = { bucket, prefix, files, folders, after: nextAfter, isDeleted, maxUploadBytes, mayWrite, mayInspect };
     return sendFilesPage(context, res, `${bucket}/${prefix}`, filesPage(page));
   }
-  const { ttlSeconds: ttl, maxBytes: max_bytes } = context.files.buckets.settings(bucket);
-  sendJson(res, 200, { bucket, ttl, max_bytes, files: files.map(shown), folders, next: nextAfter });
+  sendJson(res, 200, { ...settingsJson(context, bucket), files: files.map(shown), folders, next: nextAfter });
 }
 
 function sendFilesPage(context: HttpContext, res: ServerResponse, title: string, body: Html): void {

@@ -57,7 +57,7 @@ async function* toTheEnd({ log }: HttpContext, lines: Iterable<BackupLine> | Asy
 async function names({ files }: HttpContext): Promise<Iterable<BackupLine>> {
   const all = await files.listAll();
   function* lines(): Generator<BackupLine> {
-    for (const bucket of files.buckets.list()) {
+    for (const bucket of files.buckets.listWithQuotas()) {
       if (bucket !== "") yield { bucket, settings: files.buckets.settings(bucket) };
     }
     for (const { id, bucket, name, expiresMs, sizeBytes, details } of all) {

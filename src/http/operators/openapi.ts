@@ -35,6 +35,7 @@ export const SCHEMAS = {
       bucket: text,
       ttl: { type: ["integer", "null"] },
       max_bytes: { type: ["integer", "null"] },
+      quota_bytes: { type: ["integer", "null"] },
       files: { type: "array", items: fileEntry },
       folders: { type: "array", items: text },
       next: { type: ["string", "null"] },

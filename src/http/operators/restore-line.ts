@@ -37,6 +37,7 @@ const RULE: Record<keyof CorsRule, Check> = {
 const SETTINGS: Record<keyof BucketSettings, Check> = {
   ttlSeconds: orNull(isNumber),
   maxBytes: orNull(isNumber),
+  quotaBytes: optional(orNull(isNumber)),
   createdMs: orNull(isNumber),
   cors: listOf((rule) => isObject(rule) && problemIn(rule, RULE) === null),
   acl: isAcl,

@@ -22,6 +22,7 @@ const OF_CODE: Partial<Record<ErrorCode, readonly [status: number, code: string]
   BAD_RANGE: [416, "InvalidRange"],
   KEY_MISMATCH: [400, "BadDigest"],
   TOO_LARGE: [400, "EntityTooLarge"],
+  QUOTA_EXCEEDED: [403, "QuotaExceeded"],
   NO_SPACE: [507, "InsufficientStorage"],
   NOT_FOUND: [404, "NoSuchKey"],
   DELETED: [404, "NoSuchKey"],

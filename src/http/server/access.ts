@@ -24,7 +24,8 @@ export interface AccessOptions {
 type Head = Pick<IncomingMessage, "method" | "headers">;
 
 interface Asked {
-  readonly need: Need;
+  /** `limit`: change the quota of a bucket. */
+  readonly need: Need | "limit";
   /** Null if the request is not about a single one. */
   readonly bucket: string | null;
   /** By default, that of the headers. Null: unknown credentials. */
@@ -60,7 +61,7 @@ export class Access {
 
   /** Whether requests without credentials may read all files. */
   get isPublic(): boolean {
-    return this.isOpen || this.everybody?.bucket === null;
+    return this.isOpen || this.everybody?.buckets === null;
   }
 
   get closedBecause(): string | null {
@@ -93,7 +94,7 @@ export class Access {
     const { closedBecause } = this;
     if (closedBecause !== null) throw new CaskError("CLOSED", closedBecause);
     if (this.may(key, need, bucket)) return;
-    const what = need === "configure" ? "change settings" : RIGHT_FOR[need];
+    const what = need === "configure" ? "change settings" : need === "limit" ? "administer" : RIGHT_FOR[need];
     const needed = `the right to ${what}${bucket === null ? "" : ` in ${bucket}`}`;
     // A browser asks for other credentials only after 401.
     if (!key || key.name === ANONYMOUS || isLoggedInPage(req)) {
@@ -110,10 +111,10 @@ export class Access {
 
   private allows(key: AccessKey, need: keyof typeof RIGHT_FOR, bucket: string | null): boolean {
     if (need === "list" && key.name !== ANONYMOUS) return true;
-    if (key.bucket !== null && key.bucket !== bucket) return false;
+    if (key.buckets !== null && (bucket === null || !key.buckets.includes(bucket))) return false;
     if (need === "inspect") return key.name !== ANONYMOUS;
     // Outside contributors hold the keys of spaces, and must not remove their limits.
-    const isLimited = need === "configure" && key.bucket !== null && this.options.cacheSpaces.includes(key.bucket);
+    const isLimited = need === "configure" && key.buckets !== null && this.options.cacheSpaces.includes(bucket ?? "");
     return includes(key.right, isLimited ? "admin" : RIGHT_FOR[need]);
   }
 
@@ -130,8 +131,7 @@ export class Access {
 
   /** The bucket in which a request to the build cache stores its entries. */
   cacheBucketOf(req: Head): string {
-    const bucket = this.keyFor(req)?.bucket ?? CACHE_BUCKET;
-    return this.options.cacheSpaces.includes(bucket) ? bucket : CACHE_BUCKET;
+    return this.keyFor(req)?.buckets?.find((bucket) => this.options.cacheSpaces.includes(bucket)) ?? CACHE_BUCKET;
   }
 
   /** Returns the key of a request, or null. */
@@ -159,10 +159,11 @@ const RIGHT_FOR = {
   inspect: "read",
   write: "write",
   configure: "write",
-} as const satisfies Partial<Record<Need, Right>>;
+  limit: "admin",
+} as const satisfies Partial<Record<Asked["need"], Right>>;
 
-function administersAll({ name, right, bucket }: AccessKey): boolean {
-  return right === "admin" && bucket === null && name !== ANONYMOUS;
+function administersAll({ name, right, buckets }: AccessKey): boolean {
+  return right === "admin" && buckets === null && name !== ANONYMOUS;
 }
 
 function isLoggedInPage({ headers }: Head): boolean {

@@ -39,6 +39,7 @@ export function statusJson(context: StatusContext) {
       unreachable_because: shortenKeys(peers.get(member.nodeInfo.uuid)?.unreachableBecause ?? "") || null,
     })),
     names: context.files.status(),
+    last_backup: context.files.backups.last(),
     files_without_names: context.foundFiles.lastCheck,
     failed_uploads: context.put.outcomes.status(),
     gossip,

@@ -16,6 +16,7 @@ export const STATUS_OF_CODE: Record<ErrorCode, number> = {
   KEY_MISMATCH: 400,
   KEY_COLLISION: 409,
   TOO_LARGE: 413,
+  QUOTA_EXCEEDED: 413,
   NO_SPACE: 507,
   READ_ONLY: 503,
   TOO_FEW_COPIES: 503,

@@ -272,8 +272,8 @@ export const SETTING_ROWS: readonly SettingRow[] = [
     unset: [],
     good: "ci:long-secret:write:cache, anonymous::read",
     value: [
-      { name: "ci", secret: "long-secret", right: "write", bucket: "cache" },
-      { name: "anonymous", secret: "", right: "read", bucket: null },
+      { name: "ci", secret: "long-secret", right: "write", buckets: ["cache"] },
+      { name: "anonymous", secret: "", right: "read", buckets: null },
     ],
     bad: [
       "ci:short:read",
