@@ -48,9 +48,9 @@ export function splitRange({ from, to }: KeyRange, parts: number): KeyRange[] {
 
 /** Converts a token range to one or two that do not wrap. Equal ends mean the whole ring. */
 export function rangesOf(fromHex: string, toHex: string): KeyRange[] {
-  const [from, to] = [keyOfHex(fromHex), keyOfHex(toHex)];
-  if (from === to) return [WHOLE_RANGE];
-  if (from < to) return [{ from, to }];
+  const [from, to] = [`sha1:${fromHex}` as Key, `sha1:${toHex}` as Key];
+  if (fromHex === toHex) return [WHOLE_RANGE];
+  if (fromHex < toHex) return [{ from, to }];
   const upper = { from, to: undefined };
   return to === FIRST_KEY ? [upper] : [{ from: FIRST_KEY, to }, upper];
 }

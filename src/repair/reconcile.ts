@@ -268,11 +268,20 @@ export class Reconcile {
   }
 }
 
+const SHARED_COMPARISONS_MAX_COUNT = 1_000;
+
+interface NamedComparison {
+  readonly comparison: Comparison;
+  readonly text: string;
+}
+
 /** Merges adjacent ranges with the same nodes to compare with. Exported for its test. */
 export class Division {
   readonly view: ClusterView;
   readonly parts: Part[] = [];
   private readonly segments: readonly Segment[];
+  /** In a small cluster, thousands of segments have the same few orders of nodes. */
+  private readonly comparisons = new Map<string, NamedComparison>();
   private next = 0;
   /** The last part's comparison as text: nodes in another order may need the same one. */
   private last = "";
@@ -293,16 +302,25 @@ export class Division {
   }
 
   private add(range: KeyRange, { order }: Segment): void {
-    const nodes = order.flatMap((uuid) => this.view.node(uuid) ?? []);
-    const comparison = comparisonOf(nodes, this.view);
-    const { peers, owners, isOwner, maybeSurplus } = comparison;
-    const named = peers.map((node) => `${node.uuid}${owners.has(node) ? "+" : ""}`).sort();
-    const text = [isOwner, maybeSurplus, ...named].join(" ");
+    const { comparison, text } = this.comparisonFor(order);
     const before = this.parts.at(-1);
     if (before && text === this.last && before.range.to === range.from) {
       this.parts[this.parts.length - 1] = { ...before, range: { from: before.range.from, to: range.to } };
     } else this.parts.push({ ...comparison, range });
     this.last = text;
+  }
+
+  private comparisonFor(order: readonly string[]): NamedComparison {
+    const id = order.join();
+    const known = this.comparisons.get(id);
+    if (known) return known;
+    const nodes = order.flatMap((uuid) => this.view.node(uuid) ?? []);
+    const comparison = comparisonOf(nodes, this.view);
+    const { peers, owners, isOwner, maybeSurplus } = comparison;
+    const named = peers.map((node) => `${node.uuid}${owners.has(node) ? "+" : ""}`).sort();
+    const found = { comparison, text: [isOwner, maybeSurplus, ...named].join(" ") };
+    if (this.comparisons.size < SHARED_COMPARISONS_MAX_COUNT) this.comparisons.set(id, found);
+    return found;
   }
 }
 

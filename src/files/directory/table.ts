@@ -40,6 +40,11 @@ const DELETED_BLOBS_KEEP_MS = 90 * 86_400_000;
 const IS_PART_OF_OPEN = `(bucket = '${SYSTEM_BUCKET}' AND name GLOB '${PARTS}*' AND EXISTS (SELECT 1 FROM versions AS upload
   WHERE upload.id = substr(versions.name, ${PARTS.length + 1}, 32) AND upload.state = ${OPEN}))`;
 
+const VECTORS = {
+  seen: "SELECT json_group_object(name, seen) FROM series WHERE seen > 0",
+  purged: "SELECT json_group_object(name, purged) FROM series WHERE purged > 0",
+};
+
 /**
  * The directory of one node in SQLite: all versions of all files. Its methods are synchronous.
  * Those that write must be called within `transaction`.
@@ -57,8 +62,7 @@ export class DirectoryTable extends NamesTable {
   }
 
   private vector(column: "seen" | "purged"): Vector {
-    const rows = this.all(`SELECT name, ${column} AS number FROM series WHERE ${column} > 0`);
-    return Object.fromEntries(rows.map((row) => [row["name"], row["number"] as number]));
+    return JSON.parse(this.getColumns(VECTORS[column])?.[0] as string);
   }
 
   /**
@@ -68,11 +72,12 @@ export class DirectoryTable extends NamesTable {
   *answer(seen: Vector, wallMs: number): Generator<ChangesPart> {
     this.db.exec("BEGIN");
     try {
-      const isComplete = !covers(seen, this.purged());
+      const own = { seen: this.seen(), purged: this.purged() };
+      const isComplete = !covers(seen, own.purged);
       let versions: VersionRecord[] = [];
       let chars = 0;
       let files = 0;
-      for (const version of this.changes(isComplete ? {} : seen)) {
+      for (const version of this.changes(isComplete ? {} : seen, own.seen)) {
         if (version.state === "live" && version.sizeBytes >= 0) files++;
         if (versions.length === CHANGES_PART_COUNT || chars > CHANGES_PART_CHARS) {
           yield { versions };
@@ -85,7 +90,7 @@ export class DirectoryTable extends NamesTable {
       // The other node deletes what is missing here, so nothing may be missing by damage.
       if (isComplete && files !== this.countFiles()) throw new CaskError("CORRUPT", "the list of names is damaged");
       const lacksNames = !this.isComplete();
-      yield { versions, end: { seen: this.seen(), purged: this.purged(), isComplete, wallMs, lacksNames } };
+      yield { versions, end: { ...own, isComplete, wallMs, lacksNames } };
     } catch (error) {
       throw this.problem(error);
     } finally {
@@ -94,13 +99,12 @@ export class DirectoryTable extends NamesTable {
   }
 
   /** Returns the versions that changed after `seen`. */
-  *changes(seen: Vector): Generator<VersionRecord> {
-    const select = `SELECT *, (SELECT name FROM series WHERE id = series) AS series_name
-      FROM versions WHERE series = ? AND number > ? ORDER BY number`;
-    for (const { id, name } of this.all("SELECT id, name FROM series")) {
-      for (const row of this.iterate(select, id as number, seen[name as string] ?? 0)) {
-        yield recordOf(row);
-      }
+  *changes(seen: Vector, own = this.seen()): Generator<VersionRecord> {
+    const select = `SELECT *, ?1 AS series_name FROM versions
+      WHERE series = (SELECT id FROM series WHERE name = ?1) AND number > ?2 ORDER BY number`;
+    for (const [name, newest] of Object.entries(own)) {
+      const known = seen[name] ?? 0;
+      if (known < newest) for (const row of this.iterate(select, name, known)) yield recordOf(row);
     }
   }
 
