@@ -27,6 +27,12 @@ export class Metrics {
     registers: this.registers,
   });
 
+  countRepair(result: string): void {
+    this.rebalances.inc();
+    if (result === "failed") this.rebalanceFailures.inc();
+    if (result === "whole") this.rebalanceNoops.inc();
+  }
+
   /** Adds a metric that is read for each page, and omitted while `read` returns null. */
   gauge(name: string, help: string, read: () => number | null): void {
     new Gauge({

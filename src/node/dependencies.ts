@@ -3,6 +3,7 @@ import type { Clock } from "../core/async/clock.ts";
 import type { CaskError } from "../core/errors.ts";
 import type { Logger, LogRing } from "../core/log.ts";
 import type { Random } from "../core/random.ts";
+import type { Machine } from "./machine.ts";
 
 export interface NodeDependencies {
   readonly config: Config;
@@ -12,4 +13,5 @@ export interface NodeDependencies {
   readonly onFatal: (error: CaskError) => void;
   readonly clock?: Clock;
   readonly random?: Random;
+  readonly machine?: Machine;
 }

@@ -13,16 +13,11 @@ import { digestKeys } from "../core/access-key.ts";
 import type { Metrics } from "../core/metrics.ts";
 import { VERSION } from "../core/version.ts";
 import { Gossip } from "../gossip/gossip.ts";
-import { NetTransport } from "../gossip/net-transport.ts";
-import { ownEndpoint, resolveHost } from "../gossip/own-endpoint.ts";
+import { resolveHost } from "../gossip/own-endpoint.ts";
 import { formatEndpoint } from "../gossip/wire/endpoint.ts";
-import { GoPeer } from "../peer/go-peer.ts";
-import { HttpPeer } from "../peer/http-peer.ts";
-import { NodeClient } from "../peer/node-client.ts";
-import type { RemotePeer } from "../peer/peer.ts";
-import { deriveNodeSecret, isGoNode, type NodeInfo } from "../peer/protocol.ts";
-import { makeTablesInThread } from "../placement/table-thread.ts";
+import { deriveNodeSecret } from "../peer/protocol.ts";
 import type { NodeDependencies } from "./dependencies.ts";
+import type { GossipPort } from "./machine.ts";
 import type { Replicas } from "./replicas.ts";
 
 export interface MembersInput {
@@ -38,20 +33,21 @@ export interface MembersInput {
 /** The cluster as this node knows it, and the parts that keep it up to date. */
 export type Members = Awaited<ReturnType<typeof buildMembers>>;
 
-/** The gossip port, bound before the cluster exists, because other nodes are told its address. */
-type GossipPort = Awaited<ReturnType<typeof bindGossipPort>>;
-
 export async function buildMembers(dependencies: Required<NodeDependencies>, input: MembersInput) {
-  const { config, clock, random, log, onFatal } = dependencies;
-  const port = config.CASK_CLUSTER_SECRET === undefined ? null : await bindGossipPort(dependencies);
+  const { config, machine, clock, random, log, onFatal } = dependencies;
+  const port = config.CASK_CLUSTER_SECRET === undefined ? null : await machine.bindGossipPort(config);
   try {
     // Without a secret, a random one ensures that no other node is accepted.
     let derived = deriveNodeSecret(config.CASK_CLUSTER_SECRET ?? random.hex(32));
     const nodeSecret = () => derived;
     const keyDigests = digestsOf(config);
-    const placements = await Placements.load(config.CASK_STATE_DIR, config.CASK_PLACEMENT === "table");
+    const placements = await Placements.load(
+      config.CASK_STATE_DIR,
+      config.CASK_PLACEMENT === "table",
+      machine.fileSystem,
+    );
     const cluster = buildCluster(dependencies, input, { nodeSecret, keyDigests, port, placements });
-    const client = new NodeClient({ nodeSecret, authorities: input.authorities, clock });
+    const client = machine.makeClient({ ...dependencies, nodeSecret, authorities: input.authorities });
     const { identity, writes } = input.replicas;
     const onConflict = () => writes.noteConflict();
     const heartbeat = new Heartbeat({ cluster, client, identity, onRefused: onFatal, onConflict, log });
@@ -63,7 +59,7 @@ export async function buildMembers(dependencies: Required<NodeDependencies>, inp
         cluster,
         placements,
         graceMs: config.CASK_TRIM_GRACE,
-        makeTables: makeTablesInThread,
+        makeTables: machine.makeTables,
         clock,
         log,
       }),
@@ -85,19 +81,6 @@ export async function buildMembers(dependencies: Required<NodeDependencies>, inp
     };
   } catch (error) {
     await port?.transport.stop();
-    throw error;
-  }
-}
-
-async function bindGossipPort({ config }: Required<NodeDependencies>) {
-  const { CASK_HOST: host, CASK_BASE_URL: baseUrl, CASK_GOSSIP_ADVERTISE: advertise } = config;
-  const transport = new NetTransport({ host, port: config.CASK_GOSSIP_PORT });
-  const bound = await transport.start();
-  try {
-    const endpoint = await ownEndpoint({ advertise, host, port: bound, baseUrl });
-    return { transport, endpoint };
-  } catch (error) {
-    await transport.stop();
     throw error;
   }
 }
@@ -147,7 +130,7 @@ function buildCluster(
     seeds: config.CASK_NEIGHBORS.map(nameOf),
     ownPeer: localPeer,
     repairGraceMs: config.CASK_REPAIR_GRACE,
-    makePeer: (info) => makePeer(info, { ...dependencies, nodeSecret, authorities }),
+    makePeer: (info) => dependencies.machine.makePeer(info, { ...dependencies, nodeSecret, authorities }),
     known,
     isNew: identity.isNew,
     save: (changed) => knownMembers.save(changed),
@@ -155,16 +138,6 @@ function buildCluster(
     clock,
     log,
   });
-}
-
-type PeerParts = Required<NodeDependencies> & Pick<MembersInput, "authorities"> & { readonly nodeSecret: () => string };
-
-function makePeer(info: NodeInfo, { config, nodeSecret, authorities, clock, random }: PeerParts): RemotePeer {
-  const { uuid, base_url: baseUrl } = info;
-  if (!isGoNode(info)) return new HttpPeer({ uuid, baseUrl, nodeSecret, authorities, clock });
-  // the secret itself is sent only if all members have proved that they know it
-  const secret = config.CASK_GOSSIP_ENCRYPTION === "false" ? config.CASK_CLUSTER_SECRET : undefined;
-  return new GoPeer({ uuid, baseUrl, secret, authorities, clock, random });
 }
 
 function buildGossip(

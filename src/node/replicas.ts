@@ -14,17 +14,18 @@ export type Replicas = Awaited<ReturnType<typeof buildReplicas>>;
 
 /** `isAlone`: this node has no neighbors and knows no other node. */
 export async function buildReplicas(
-  { config, clock, random, log }: Required<NodeDependencies>,
+  { config, machine, clock, random, log }: Required<NodeDependencies>,
   { backend: inner, segments }: OpenedBackend,
   { isAlone, metrics, directory }: { isAlone: boolean; metrics: Metrics; directory: Pick<Directory, "isDeleted"> },
 ) {
-  const backend = new Inventory({ inner, known: segments?.known });
+  const backend = new Inventory({ inner, known: segments?.known, pause: machine.pause });
   const identity = await Identity.load({
     stateFolder: config.CASK_STATE_DIR,
     configuredUuid: config.CASK_UUID,
     store: backend.store,
     isAlone,
     isVolatile: config.CASK_BACKEND === "memory",
+    files: machine.fileSystem,
     random,
   });
   if (segments?.hasLost) {

@@ -61,20 +61,19 @@ export class FileClients {
   }
 
   /** Wraps the part of a node that stores blobs, to learn the bytes of those with a footer. */
-  watch(blobs: Blobs): Blobs {
-    const put: Blobs["put"]["put"] = (upload, signal) => {
+  watch(put: Blobs["put"]["put"]): Blobs["put"]["put"] {
+    return (upload, signal) => {
       const parts: Uint8Array[] = [];
       const { footer } = upload;
-      if (!("chunks" in upload) || !footer) return blobs.put.put(upload, signal);
+      if (!("chunks" in upload) || !footer) return put(upload, signal);
       const chunks = collecting(upload.chunks, parts);
       const watched = (content: Parameters<typeof footer>[0]) => {
         const end = footer(content);
         this.uploaded(Buffer.concat([...parts, end]));
         return end;
       };
-      return blobs.put.put({ ...upload, chunks, footer: watched }, signal);
+      return put({ ...upload, chunks, footer: watched }, signal);
     };
-    return { ...blobs, put: { put } as Blobs["put"] };
   }
 
   private uploaded(bytes: Buffer): void {

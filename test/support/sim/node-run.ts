@@ -1,15 +1,13 @@
-import { Cluster } from "../../../src/cluster/cluster.ts";
-import { Coordinator } from "../../../src/cluster/coordinator.ts";
-import { Heartbeat } from "../../../src/cluster/heartbeat.ts";
-import { Identity } from "../../../src/cluster/identity.ts";
-import { KnownMembers } from "../../../src/cluster/known-members.ts";
-import { Placements } from "../../../src/cluster/placements.ts";
+import type { Cluster } from "../../../src/cluster/cluster.ts";
+import type { Heartbeat } from "../../../src/cluster/heartbeat.ts";
+import type { Identity } from "../../../src/cluster/identity.ts";
+import type { Placements } from "../../../src/cluster/placements.ts";
+import { loadConfig } from "../../../src/config/config.ts";
 import { RateLimit } from "../../../src/core/async/rate-limit.ts";
 import { type StepResult, Worker } from "../../../src/core/async/worker.ts";
 import { CaskError, hasCode } from "../../../src/core/errors.ts";
 import type { Key } from "../../../src/core/key.ts";
-import { silentLogger } from "../../../src/core/log.ts";
-import { Metrics } from "../../../src/core/metrics.ts";
+import { LogRing, silentLogger } from "../../../src/core/log.ts";
 import type { Random } from "../../../src/core/random.ts";
 import { Directory } from "../../../src/files/directory/directory.ts";
 import { DirectoryTable } from "../../../src/files/directory/table.ts";
@@ -19,22 +17,18 @@ import type { Files } from "../../../src/files/files.ts";
 import type { MultipartUploads } from "../../../src/files/multipart-uploads.ts";
 import type { Comparison } from "../../../src/files/replication/comparison.ts";
 import type { UniqueFiles } from "../../../src/files/unique-files.ts";
-import { type Blobs, buildBlobs } from "../../../src/node/blobs.ts";
-import { buildFiles } from "../../../src/node/files.ts";
+import type { Blobs } from "../../../src/node/blobs.ts";
+import type { Machine } from "../../../src/node/machine.ts";
+import { buildParts, type NodeParts, startParts, stopParts } from "../../../src/node/parts.ts";
 import { UuidConflict } from "../../../src/peer/node-client.ts";
 import type { NodeInfo } from "../../../src/peer/protocol.ts";
 import { makeTables } from "../../../src/placement/table.ts";
-import { AntiEntropy } from "../../../src/repair/anti-entropy.ts";
-import { ForegroundLoad } from "../../../src/repair/foreground-load.ts";
-import { RepairQueue } from "../../../src/repair/repair-queue.ts";
-import { parseScrubPlace } from "../../../src/repair/scrub.ts";
-import { LocalPeer } from "../../../src/replica/local-peer.ts";
-import { WriteState } from "../../../src/replica/write-state.ts";
+import type { AntiEntropy } from "../../../src/repair/anti-entropy.ts";
+import type { LocalPeer } from "../../../src/replica/local-peer.ts";
 import type { Backend } from "../../../src/storage/backend.ts";
 import { DiskBackend } from "../../../src/storage/disk/disk-backend.ts";
-import { StateFile } from "../../../src/storage/fs/state-file.ts";
-import { Inventory } from "../../../src/storage/inventory.ts";
 import type { KeySet } from "../../../src/storage/key-table.ts";
+import type { OpenedBackend } from "../../../src/storage/open.ts";
 import type { Compacted } from "../../../src/storage/segments/compaction.ts";
 import type { SimClock, SimTime } from "./sim-clock.ts";
 import type { SimNetwork } from "./sim-network.ts";
@@ -92,8 +86,8 @@ export interface NodeOptions {
   /** Called before a compaction. */
   readonly beforeCompaction: () => void;
   readonly onMarked: (key: Key) => void;
-  /** Wraps what stores and reads the blobs of files. */
-  readonly watchBlobs: (blobs: Blobs) => Blobs;
+  /** Wraps what stores blobs. */
+  readonly watchPut: (put: Blobs["put"]["put"]) => Blobs["put"]["put"];
   readonly directory: SimDirectoryFile;
 }
 
@@ -136,9 +130,8 @@ export class NodeRun implements ServingNode {
   /** The keys that the node knows it has. */
   known!: Pick<KeySet, "has">;
   store = "";
-  private backend!: Inventory;
+  private parts!: NodeParts;
   private sleeping: Array<() => void> = [];
-  private workers: Worker[] = [];
 
   constructor(options: NodeOptions) {
     this.options = options;
@@ -214,10 +207,10 @@ export class NodeRun implements ServingNode {
   }
 
   /** Stops like SIGTERM: completes the current work and releases the data folder. */
-  async stop(): Promise<void> {
-    await Promise.all(this.workers.map((worker) => worker.stop()));
-    await this.antiEntropy.save();
-    await this.backend.close();
+  stop(): Promise<void> {
+    return stopParts(this.parts, async () => {
+      this.ready = false;
+    });
   }
 
   private async compact(disk: DiskBackend, signal: AbortSignal): Promise<Compacted> {
@@ -232,11 +225,35 @@ export class NodeRun implements ServingNode {
     for (const [pattern, event] of NOTICES) if (pattern.test(message)) this.options.onEvent(event);
   }
 
-  /** Starts like node.ts. Rejects if the disk prevents it. */
+  /** Rejects if the disk prevents it. */
   async start(): Promise<void> {
-    const { uuid, clock, random, settings } = this.options;
+    const { clock, random, onEvent } = this.options;
+    const onFatal = () => {
+      onEvent("refused: its UUID is in use");
+      this.die();
+    };
+    const [config, log] = [configOf(this.options), silentLogger()];
+    const dependencies = { config, machine: this.machine(), clock, random, log, logRing: new LogRing(), onFatal };
+    const parts = await buildParts(dependencies, await this.openDisk(), this.openDirectory());
+    const { cluster, placements, heartbeat } = parts.members;
+    const { files, comparison, multipart, uniqueFiles } = parts.named;
+    const { localPeer, identity } = parts.replicas;
+    Object.assign(this, { parts, cluster, placements, heartbeat, files, comparison, multipart, uniqueFiles });
+    Object.assign(this, { localPeer, identity, blobs: parts.blobs, antiEntropy: parts.antiEntropy });
+    this.observe(parts);
+    const join = async (): Promise<StepResult> => {
+      if (!cluster.joined) await Promise.all(this.options.neighbors.map((url) => this.meet(url)));
+      return "idle";
+    };
+    parts.workers.push(new Worker({ name: "join", intervalMs: 2_000, step: join, clock, random, log }));
+    await startParts(parts, async () => {
+      this.ready = this.alive;
+    });
+  }
+
+  private async openDisk(): Promise<OpenedBackend> {
+    const { clock, random, settings } = this.options;
     const { files, takeLock } = this.options.disk;
-    const log = silentLogger();
     const disk = await DiskBackend.open({
       root: ROOT,
       random,
@@ -247,128 +264,55 @@ export class NodeRun implements ServingNode {
       ...settings.segments,
       compactionRate: new RateLimit(20_000_000, clock),
     });
-    const inner = this.options.watch(disk, this);
-    const backend = new Inventory({ inner, known: disk.known, pause: () => Promise.resolve() });
-    this.store = backend.store;
-    this.known = disk.known.table;
-    this.identity = await Identity.load({
-      stateFolder: ROOT,
-      configuredUuid: uuid,
-      store: backend.store,
-      random,
-      files,
-    });
-    if (disk.hasLost) {
-      this.options.onEvent("segments have lost copies");
-      await this.identity.markIncomplete();
-      await disk.noteLoss();
-    }
-    const known = new KnownMembers(ROOT, files);
-    const scrubFile = new StateFile(ROOT, "scrub.json", files);
-    const isDraining = () => this.identity.drainingSinceMs !== null;
-    const { writeable } = settings;
-    const writes = new WriteState({ backend, keepFreeBytes: 100_000, writeable, isDraining, clock, log });
-    await writes.look();
+    const { hasLost, known } = disk;
+    this.store = disk.store;
+    this.known = known.table;
+    if (hasLost) this.options.onEvent("segments have lost copies");
     this.instrument("segments", disk["segments"], ["move", "deleteAgain", "drop", "checkpoint"]);
-    this.backend = backend;
-    const queue = new RepairQueue();
-    const directory = this.openDirectory();
-    this.localPeer = new LocalPeer({
-      isDeleted: (key) => directory.isDeleted(key),
-      uuid,
-      backend,
-      isIncomplete: () => this.identity.incomplete,
-      writes,
-      onQuarantined: (key) => {
-        this.options.onEvent("quarantined");
-        queue.add(key, 1);
+    const compact = (signal: AbortSignal) => this.compact(disk, signal);
+    const segments = { hasLost, known, noteLoss: () => disk.noteLoss(), compact };
+    return { backend: this.options.watch(disk, this), s3Figures: () => null, segments };
+  }
+
+  private machine(): Machine {
+    const { disk, url: from, network, onEvent } = this.options;
+    return {
+      fileSystem: disk.files,
+      pause: () => Promise.resolve(),
+      makeTables: async (...args) => {
+        onEvent("placement table made");
+        return makeTables(...args);
       },
-      clock,
-      log,
-    });
-    const { localPeer } = this;
+      bindGossipPort: async () => null,
+      makeClient: () => ({
+        exchange: (to, own) => this.exchange(to, own),
+        forget: () => Promise.reject(new Error("the simulator removes a member on each node itself")),
+        close: async () => undefined,
+      }),
+      makePeer: ({ uuid, base_url: baseUrl }) => {
+        const target = () => this.serving(baseUrl, uuid);
+        const peer = new SimPeer({ uuid, baseUrl, from, caller: this, network, target });
+        this.instrument("peer", peer, ["has", "get", "put", "vouch", "digests", "keysIn"]);
+        return peer;
+      },
+    };
+  }
+
+  /** Reports events to the judges, and adds the points at which the process can be killed. */
+  private observe({ metrics, blobs, antiEntropy, replicas: { localPeer, identity } }: NodeParts): void {
+    const { onEvent, onMarked, watchPut } = this.options;
+    metrics.countRepair = (result) => onEvent(`repair ${result}`);
+    metrics.rebalanceDeletes.inc = () => onEvent("trimmed");
+    metrics.quarantines.inc = () => onEvent("quarantined");
+    blobs.put.put = watchPut(blobs.put.put.bind(blobs.put));
     this.instrument("store", localPeer, ["beginTrim", "finishTrim", "cancelTrim"]);
-    this.instrument("identity", this.identity, ["markDraining", "markComplete"]);
+    this.instrument("identity", identity, ["markDraining", "markComplete"]);
+    this.instrument("scrub", antiEntropy.scrub["options"], ["save"]);
     const beginTrim = localPeer.beginTrim.bind(localPeer);
     localPeer.beginTrim = (key, nonce) => {
-      this.options.onMarked(key);
+      onMarked(key);
       return beginTrim(key, nonce);
     };
-    this.placements = await Placements.load(ROOT, settings.usesTable, files);
-    this.cluster = await this.buildCluster(known, writes);
-    await this.cluster.start();
-    this.heartbeat = new Heartbeat({
-      cluster: this.cluster,
-      client: { exchange: (to, own) => this.exchange(to, own) },
-      identity: this.identity,
-      onRefused: () => {
-        this.options.onEvent("refused: its UUID is in use");
-        this.die();
-      },
-      onConflict: () => writes.noteConflict(),
-      log,
-    });
-    const { cluster, heartbeat, identity } = this;
-    const { trimGraceMs } = settings;
-    const blobSettings = { maxUploadBytes: 2 ** 31, cacheBytes: 0, trimGraceMs };
-    this.blobs = buildBlobs({
-      backend,
-      localPeer,
-      queue,
-      writes,
-      cluster,
-      heartbeat,
-      settings: blobSettings,
-      metrics: new Metrics(),
-      clock,
-      log,
-    });
-    const named = buildFiles({
-      identity,
-      directory,
-      cluster,
-      blobs: this.options.watchBlobs(this.blobs),
-      localPeer,
-      backend,
-      settings: { CASK_FILES_KEEP: settings.filesKeepMs, purgeAfterMs: 60_000 },
-      clock,
-      random,
-      log,
-    });
-    await named.listToken.start();
-    this.files = named.files;
-    this.comparison = named.comparison;
-    this.multipart = named.multipart;
-    this.uniqueFiles = named.uniqueFiles;
-    this.antiEntropy = new AntiEntropy({
-      backend,
-      localPeer,
-      queue,
-      foreground: new ForegroundLoad(clock),
-      compact: (signal) => this.compact(disk, signal),
-      identity,
-      cluster,
-      settings: {
-        reconcileIntervalMs: 10_000,
-        repairBytesPerSecond: 20_000_000,
-        scrubBytesPerSecond: 20_000_000,
-        scrubIntervalMs: 500,
-        trimGraceMs,
-        trimDryRun: false,
-      },
-      scrubPlace: {
-        load: async () => parseScrubPlace(await scrubFile.read()),
-        save: (place) => this.through("scrub.save", () => scrubFile.write(place)),
-      },
-      counters: {
-        rebalanced: ({ result }) => this.options.onEvent(`repair ${result}`),
-        deleted: () => this.options.onEvent("trimmed"),
-      },
-      clock,
-      random,
-      log,
-    });
-    this.run(writes, named.workers);
   }
 
   /** Returns a copy of the directory's file, as a backup program makes it while the node runs. */
@@ -400,6 +344,7 @@ export class NodeRun implements ServingNode {
     const { clock, random, directory } = this.options;
     const table = new DirectoryTable(":memory:", random.hex(6), directory.load());
     this.table = table;
+    table.close = () => undefined; // `die` saves it
     return new Directory({ path: ":memory:", clock, random, log: silentLogger() }, table, {
       call: (call) =>
         this.through(`directory.${call.name}`, async () => {
@@ -424,88 +369,6 @@ export class NodeRun implements ServingNode {
     );
   }
 
-  private run(writes: WriteState, more: readonly Worker[]): void {
-    const { clock, random } = this.options;
-    const log = silentLogger();
-    const worker = (name: string, intervalMs: number, step: () => Promise<StepResult>) =>
-      new Worker({ name, intervalMs, step, clock, random, log });
-    const coordinator = new Coordinator({
-      cluster: this.cluster,
-      placements: this.placements,
-      graceMs: this.settings.trimGraceMs,
-      makeTables: async (...args) => {
-        this.options.onEvent("placement table made");
-        return makeTables(...args);
-      },
-      clock,
-      log,
-    });
-    this.workers = [
-      worker("space", 5_000, async () => {
-        await writes.check();
-        return "idle";
-      }),
-      worker("placement", 2_000, () => coordinator.step()),
-      worker("join", 2_000, async () => {
-        if (!this.cluster.joined) await Promise.all(this.options.neighbors.map((url) => this.meet(url)));
-        return "idle";
-      }),
-      ...this.antiEntropy.workers,
-      ...more,
-    ];
-    this.ready = true;
-    for (const each of this.workers) each.start();
-  }
-
-  private async buildCluster(known: KnownMembers, writes: WriteState): Promise<Cluster> {
-    const { uuid, url, neighbors, settings, clock, network } = this.options;
-    return new Cluster({
-      self: {
-        uuid,
-        base_url: url,
-        store: this.store,
-        version: "simulated",
-        start_nonce: this.startNonce,
-        started_ms: clock.wallMs(),
-        points: 16,
-        zone: settings.zoneOf?.(uuid) ?? "",
-        gossip_address: "",
-      },
-      state: () => ({
-        writeable: writes.isWriteable,
-        incomplete: this.identity.incomplete,
-        draining: writes.isDraining,
-        free_bytes: null,
-      }),
-      placements: this.placements,
-      settings: {
-        replication: settings.replication,
-        maxReplication: settings.maxReplication,
-        writeQuorum: settings.writeQuorum,
-      },
-      hasNeighbors: neighbors.length > 0,
-      ownPeer: this.localPeer,
-      repairGraceMs: settings.repairGraceMs,
-      makePeer: (nodeInfo) => {
-        const peer = new SimPeer({
-          uuid: nodeInfo.uuid,
-          baseUrl: nodeInfo.base_url,
-          from: url,
-          caller: this,
-          network,
-          target: () => this.serving(nodeInfo.base_url, nodeInfo.uuid),
-        });
-        this.instrument("peer", peer, ["has", "get", "put", "vouch", "digests", "keysIn"]);
-        return peer;
-      },
-      known: await known.load(),
-      isNew: this.identity.isNew,
-      save: (cluster) => known.save(cluster),
-      clock,
-      log: silentLogger(),
-    });
-  }
-
   private serving(url: string, uuid: string): NodeRun | null {
     const process = this.options.at(url);
     return process?.ready && process.uuid === uuid ? process : null;
@@ -527,6 +390,33 @@ export class NodeRun implements ServingNode {
       }
     });
   }
+}
+
+function configOf({ uuid, url, neighbors, settings }: NodeOptions) {
+  const variables = {
+    CASK_UUID: uuid,
+    CASK_BASE_URL: url,
+    CASK_NEIGHBORS: neighbors.join(),
+    CASK_CLUSTER_SECRET: "simulated",
+    CASK_DISK_BACKEND_ROOT: ROOT,
+    CASK_WRITEABLE: settings.writeable,
+    CASK_REPLICATION: settings.replication,
+    CASK_MAX_REPLICATION: settings.maxReplication,
+    CASK_WRITE_QUORUM: Math.min(settings.writeQuorum, settings.replication),
+    CASK_PLACEMENT: settings.usesTable ? "table" : "ring",
+    CASK_ZONE: settings.zoneOf?.(uuid) ?? "",
+    CASK_VNODES: 16,
+    CASK_KEEP_FREE: 100_000,
+    CASK_CACHE_BYTES: 0,
+    CASK_HEARTBEAT_INTERVAL: 2,
+    CASK_RECONCILE_INTERVAL: 10,
+    CASK_AAE_INTERVAL: 0.5,
+    CASK_REPAIR_GRACE: settings.repairGraceMs / 1_000,
+    CASK_TRIM_GRACE: settings.trimGraceMs / 1_000,
+    CASK_FILES_KEEP: settings.filesKeepMs / 1_000,
+  };
+  const { config } = loadConfig(Object.fromEntries(Object.entries(variables).map(([name, is]) => [name, String(is)])));
+  return { ...config, purgeAfterMs: 60_000 };
 }
 
 export function isExpected(error: unknown): boolean {

@@ -51,12 +51,15 @@ const TIERS: ReadonlyArray<SimSettings["segments"]> = [
   { segmentBlobMaxBytes: 1_000, maxSegmentBytes: 8_000, checkpointEveryBytes: 20_000 },
 ];
 
+export function isForNames(seed: number): boolean {
+  return [1, 2, 3].includes(seed % NAMES_CYCLE);
+}
+
 /** Simulates one cluster: first with faults, then without, and returns all breaches. */
 export async function runSeed(options: SeedOptions): Promise<SeedResult> {
   const { seed, onEnd } = options;
   const settings = { ...settingsOf(seed), ...options.settings };
-  const isForNames = [1, 2, 3].includes(seed % NAMES_CYCLE);
-  const cluster = await (isForNames ? runNames({ seed, settings }) : runBlobs(options, settings));
+  const cluster = await (isForNames(seed) ? runNames({ seed, settings }) : runBlobs(options, settings));
   onEnd?.(cluster);
   return {
     seed,

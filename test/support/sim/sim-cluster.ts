@@ -229,7 +229,7 @@ export class SimCluster {
     const isTwin = url !== host.url;
     const simDisk = (host.borrows ?? host).disk;
     const run: NodeRun = new NodeRun({
-      watchBlobs: (blobs) => this.files.watch(blobs),
+      watchPut: (put) => this.files.watch(put),
       directory: {
         load: () => {
           if (isTwin) return undefined;

@@ -1,0 +1,66 @@
+import { setImmediate } from "node:timers/promises";
+import type { Config } from "../config/config.ts";
+import type { Clock } from "../core/async/clock.ts";
+import type { Random } from "../core/random.ts";
+import { NetTransport } from "../gossip/net-transport.ts";
+import { ownEndpoint } from "../gossip/own-endpoint.ts";
+import { GoPeer } from "../peer/go-peer.ts";
+import { HttpPeer } from "../peer/http-peer.ts";
+import { NodeClient } from "../peer/node-client.ts";
+import type { RemotePeer } from "../peer/peer.ts";
+import { isGoNode, type NodeInfo } from "../peer/protocol.ts";
+import { makeTablesInThread } from "../placement/table-thread.ts";
+import { type FileSystem, systemFiles } from "../storage/fs/file-system.ts";
+
+/** The disk, the network and the threads of a node. The simulator has its own. */
+export interface Machine {
+  readonly fileSystem: FileSystem;
+  /** Resolves when other work had its turn. */
+  readonly pause: () => Promise<unknown>;
+  readonly makeTables: typeof makeTablesInThread;
+  /** Null: the caller reports to the cluster which members are alive. */
+  readonly bindGossipPort: (config: Config) => Promise<GossipPort | null>;
+  readonly makeClient: (parts: PeerParts) => Pick<NodeClient, "exchange" | "forget" | "close">;
+  readonly makePeer: (info: NodeInfo, parts: PeerParts) => RemotePeer;
+}
+
+interface PeerParts {
+  readonly config: Config;
+  readonly nodeSecret: () => string;
+  readonly authorities: string[] | undefined;
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+/** The gossip port, bound before the cluster exists, because other nodes are told its address. */
+export type GossipPort = Awaited<ReturnType<typeof bindGossipPort>>;
+
+export const thisMachine: Machine = {
+  fileSystem: systemFiles,
+  pause: () => setImmediate(),
+  makeTables: makeTablesInThread,
+  bindGossipPort,
+  makeClient: (parts) => new NodeClient(parts),
+  makePeer,
+};
+
+async function bindGossipPort(config: Config) {
+  const { CASK_HOST: host, CASK_BASE_URL: baseUrl, CASK_GOSSIP_ADVERTISE: advertise } = config;
+  const transport = new NetTransport({ host, port: config.CASK_GOSSIP_PORT });
+  const bound = await transport.start();
+  try {
+    const endpoint = await ownEndpoint({ advertise, host, port: bound, baseUrl });
+    return { transport, endpoint };
+  } catch (error) {
+    await transport.stop();
+    throw error;
+  }
+}
+
+function makePeer(info: NodeInfo, { config, nodeSecret, authorities, clock, random }: PeerParts): RemotePeer {
+  const { uuid, base_url: baseUrl } = info;
+  if (!isGoNode(info)) return new HttpPeer({ uuid, baseUrl, nodeSecret, authorities, clock });
+  // the secret itself is sent only if all members have proved that they know it
+  const secret = config.CASK_GOSSIP_ENCRYPTION === "false" ? config.CASK_CLUSTER_SECRET : undefined;
+  return new GoPeer({ uuid, baseUrl, secret, authorities, clock, random });
+}

@@ -1,0 +1,173 @@
+import { KnownMembers } from "../cluster/known-members.ts";
+import { withTimeout } from "../core/async/deadlines.ts";
+import { RateLimit } from "../core/async/rate-limit.ts";
+import { type StepResult, Worker } from "../core/async/worker.ts";
+import { CaskError } from "../core/errors.ts";
+import { STOP_TIMEOUT_MS } from "../core/limits.ts";
+import { Metrics } from "../core/metrics.ts";
+import type { Directory } from "../files/directory/directory.ts";
+import { FoundFiles } from "../files/found-files.ts";
+import { AntiEntropy } from "../repair/anti-entropy.ts";
+import { ForegroundLoad } from "../repair/foreground-load.ts";
+import { parseScrubPlace, type ScrubPlace } from "../repair/scrub.ts";
+import { StateFile } from "../storage/fs/state-file.ts";
+import type { OpenedBackend } from "../storage/open.ts";
+import { buildBlobs } from "./blobs.ts";
+import { readAuthorities } from "./certificates.ts";
+import type { NodeDependencies } from "./dependencies.ts";
+import { buildFiles } from "./files.ts";
+import { buildMembers } from "./members.ts";
+import { buildReplicas } from "./replicas.ts";
+import { buildIndex } from "./sql-index.ts";
+
+const SPACE_LOOK_EVERY_MS = 5_000;
+const NAMES_LOOK_EVERY_MS = 86_400_000;
+
+/** Time to announce to other nodes that this node is leaving. */
+const LEAVE_TIMEOUT_MS = 1_500;
+
+/** A node without its servers. */
+export type NodeParts = Awaited<ReturnType<typeof buildParts>>;
+
+/** Builds and connects all parts that need no socket of their own. The simulator runs these. */
+export async function buildParts(
+  dependencies: Required<NodeDependencies>,
+  opened: OpenedBackend,
+  directory: Directory,
+) {
+  const built = await build(dependencies, opened, directory);
+  const antiEntropy = buildAntiEntropy(built);
+  const index = buildIndex(built);
+  const workers = [...buildWorkers(built), ...antiEntropy.workers, ...built.named.workers, ...(index?.workers ?? [])];
+  return { ...built, antiEntropy, index, workers };
+}
+
+/** `listen` is called when the parts can answer requests. Resolves with its result. */
+export async function startParts<T>({ members, named, workers }: NodeParts, listen: () => Promise<T>): Promise<T> {
+  const { cluster, gossip } = members;
+  await cluster.start();
+  await named.listToken.start();
+  const listening = await listen();
+  gossip?.gossip.start((event) => gossip.gossipMembers.onEvent(event));
+  for (const worker of workers) worker.start();
+  return listening;
+}
+
+/** `stopListening` must resolve when the last request is answered. */
+export async function stopParts(
+  { clock, log, ...parts }: NodeParts,
+  stopListening: () => Promise<unknown>,
+): Promise<void> {
+  const { members, workers, antiEntropy, index, replicas, named, directory } = parts;
+  const late = () => new CaskError("STOPPING", `not complete after ${STOP_TIMEOUT_MS} ms`);
+  // A hanging disk must not prevent the shutdown.
+  const bounded = (what: string, work: Promise<unknown>) =>
+    withTimeout(clock, STOP_TIMEOUT_MS, work, late).catch((error: unknown) =>
+      log.warn({ err: error }, `${what} did not stop in time; exiting anyway`),
+    );
+  await bounded("background work", Promise.all(workers.map((worker) => worker.stop())));
+  await bounded("the index", Promise.resolve(index?.close()));
+  await bounded("the scrub", antiEntropy.save());
+  await members.gossip?.gossip.leave(LEAVE_TIMEOUT_MS);
+  await stopListening();
+  await members.gossip?.gossip.stop();
+  await members.close();
+  await bounded("the token of the directory", named.listToken.stop());
+  await bounded("the list of names", directory.close());
+  await bounded("the storage", replicas.backend.close());
+  log.info({}, "stopped");
+}
+
+/** Each part is built from those before it. */
+async function build(dependencies: Required<NodeDependencies>, opened: OpenedBackend, directory: Directory) {
+  const { config, machine, clock, log } = dependencies;
+  const metrics = new Metrics();
+  const knownMembers = new KnownMembers(config.CASK_STATE_DIR, machine.fileSystem);
+  const known = await knownMembers.load();
+  const isAlone = config.CASK_NEIGHBORS.length === 0 && known.members.length === 0;
+  const replicas = await buildReplicas(dependencies, opened, { isAlone, metrics, directory });
+  const authorities = await readAuthorities(config.CASK_SSL_CA);
+  const { backend } = replicas;
+  const hasData = () => (backend.ready && backend.count > 0) || directory.table.greatestId() !== null;
+  const members = await buildMembers(dependencies, { replicas, knownMembers, known, metrics, authorities, hasData });
+  const settings = {
+    maxUploadBytes: config.CASK_MAX_UPLOAD_SIZE,
+    cacheBytes: config.CASK_CACHE_BYTES,
+    trimGraceMs: config.CASK_TRIM_GRACE,
+  };
+  const blobs = buildBlobs({ ...replicas, ...members, settings, metrics, clock, log });
+  const named = buildFiles({ ...dependencies, ...replicas, ...members, directory, blobs, settings: config });
+  const foreground = new ForegroundLoad(clock);
+  const foundFiles = new FoundFiles({
+    directory,
+    files: named.files,
+    backend: replicas.backend,
+    isJoined: () => members.cluster.view().joined,
+    rate: new RateLimit(config.CASK_SCRUB_RATE, clock),
+    foreground,
+    clock,
+    log,
+  });
+  return {
+    ...dependencies,
+    opened,
+    metrics,
+    authorities,
+    replicas,
+    members,
+    blobs,
+    directory,
+    named,
+    foreground,
+    foundFiles,
+  };
+}
+
+type Built = Awaited<ReturnType<typeof build>>;
+
+function buildAntiEntropy({ config, opened, metrics, replicas, members, ...parts }: Built): AntiEntropy {
+  const { segments } = opened;
+  const scrubFile = new StateFile(config.CASK_STATE_DIR, "scrub.json", parts.machine.fileSystem);
+  return new AntiEntropy({
+    ...parts,
+    ...replicas,
+    cluster: members.cluster,
+    compact: segments ? (signal) => segments.compact(signal) : undefined,
+    settings: {
+      reconcileIntervalMs: config.CASK_RECONCILE_INTERVAL,
+      repairBytesPerSecond: config.CASK_REPAIR_RATE,
+      scrubBytesPerSecond: config.CASK_SCRUB_RATE,
+      scrubIntervalMs: config.CASK_AAE_INTERVAL,
+      trimGraceMs: config.CASK_TRIM_GRACE,
+      trimDryRun: config.CASK_TRIM_DRY_RUN,
+    },
+    scrubPlace: {
+      load: async () => parseScrubPlace(await scrubFile.read()),
+      save: (place: ScrubPlace) => scrubFile.write(place),
+    },
+    counters: {
+      rebalanced: ({ result }) => metrics.countRepair(result),
+      deleted: () => metrics.rebalanceDeletes.inc(),
+    },
+  });
+}
+
+function buildWorkers({ config, replicas, members, foundFiles, clock, random, log }: Built): Worker[] {
+  const worker = (name: string, intervalMs: number, step: (signal: AbortSignal) => Promise<StepResult>) =>
+    new Worker({ name, intervalMs, step, clock, random, log });
+  const space = worker("space", SPACE_LOOK_EVERY_MS, async () => {
+    await replicas.writes.check();
+    return "idle";
+  });
+  const names = worker("lost names", NAMES_LOOK_EVERY_MS, (signal) => foundFiles.check(signal));
+  if (config.CASK_CLUSTER_SECRET === undefined) return [space, names];
+  const place = worker("placement", config.CASK_HEARTBEAT_INTERVAL, (signal) => members.coordinator.step(signal));
+  const always = [space, names, place];
+  if (!members.gossip) return always;
+  const { gossipMembers, join } = members.gossip;
+  const announce = worker("announce", config.CASK_HEARTBEAT_INTERVAL, async () => {
+    gossipMembers.announce();
+    return "idle";
+  });
+  return [...always, announce, worker("join", config.CASK_HEARTBEAT_INTERVAL, (signal) => join.step(signal))];
+}
