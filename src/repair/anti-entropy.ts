@@ -137,7 +137,8 @@ export class AntiEntropy {
     });
     const scrub = new Scrub({
       ...shared,
-      ...scrubPlace,
+      load: () => scrubPlace.load(),
+      save: (place) => scrubPlace.save(place),
       backend,
       own,
       count: () => (backend.ready ? backend.count : null),

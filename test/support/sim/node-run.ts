@@ -307,7 +307,7 @@ export class NodeRun implements ServingNode {
     blobs.put.put = watchPut(blobs.put.put.bind(blobs.put));
     this.instrument("store", localPeer, ["beginTrim", "finishTrim", "cancelTrim"]);
     this.instrument("identity", identity, ["markDraining", "markComplete"]);
-    this.instrument("scrub", antiEntropy.scrub["options"], ["save"]);
+    this.instrument("scrub", antiEntropy["options"].scrubPlace, ["save"]);
     const beginTrim = localPeer.beginTrim.bind(localPeer);
     localPeer.beginTrim = (key, nonce) => {
       onMarked(key);
