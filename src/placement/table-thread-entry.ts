@@ -1,5 +1,5 @@
 /** The program of `makeTablesInThread`. */
-import { parentPort, workerData } from "node:worker_threads";
+import { answerEach } from "../core/threads/thread.ts";
 import { makeTables } from "./table.ts";
 
-parentPort?.postMessage(makeTables(...(workerData as Parameters<typeof makeTables>)));
+answerEach((args: Parameters<typeof makeTables>) => makeTables(...args));

@@ -1,8 +1,6 @@
-import { once } from "node:events";
-import { extname } from "node:path";
-import { Worker } from "node:worker_threads";
 import type { Clock } from "../core/async/clock.ts";
 import { abortable, withTimeout } from "../core/async/deadlines.ts";
+import { programBeside, Thread } from "../core/threads/thread.ts";
 import type { IndexTables } from "./tables.ts";
 
 type Name = "write" | "compare" | "nodes" | "removeNode";
@@ -14,7 +12,7 @@ export interface IndexCall {
 
 export type IndexResult = { readonly value: unknown } | { readonly error: string };
 
-const ENTRY = new URL(`./thread-entry${extname(import.meta.url)}`, import.meta.url);
+const ENTRY = programBeside(import.meta.url, "thread-entry");
 
 /** Also for a database that has stopped without closing its connections. */
 const CALL_TIMEOUT_MS = 30_000;
@@ -26,7 +24,7 @@ const CALL_TIMEOUT_MS = 30_000;
 export class IndexThread {
   private readonly url: string;
   private readonly clock: Clock;
-  private thread: Worker | undefined;
+  private thread: Thread<IndexCall, IndexResult> | undefined;
 
   constructor(url: string, clock: Clock) {
     this.url = url;
@@ -39,35 +37,22 @@ export class IndexThread {
     name: K,
     ...args: Parameters<IndexTables[K]>
   ): Promise<Awaited<ReturnType<IndexTables[K]>>> {
-    this.thread ??= this.start();
-    const answer = once(this.thread, "message"); // rejects if the thread fails
-    this.thread.postMessage({ name, args } satisfies IndexCall);
+    this.thread ??= new Thread(ENTRY, this.url);
+    const answer = this.thread.ask({ name, args });
     const late = () => new Error(`the database of the index did not answer within ${CALL_TIMEOUT_MS / 1_000} s`);
     try {
-      const [result] = (await abortable(withTimeout(this.clock, CALL_TIMEOUT_MS, answer, late), signal)) as [
-        IndexResult,
-      ];
+      const result = await abortable(withTimeout(this.clock, CALL_TIMEOUT_MS, answer, late), signal);
       if ("error" in result) throw new Error(`the database of the index: ${result.error}`);
       return result.value as Awaited<ReturnType<IndexTables[K]>>;
     } catch (error) {
-      answer.catch(() => undefined);
       await this.close();
       throw error;
     }
   }
 
-  private start(): Worker {
-    const thread = new Worker(ENTRY, { workerData: this.url });
-    thread.on("error", () => undefined); // without a listener it would end the process
-    thread.once("exit", () => {
-      if (this.thread === thread) this.thread = undefined;
-    });
-    return thread;
-  }
-
   async close(): Promise<void> {
     const { thread } = this;
     this.thread = undefined;
-    await thread?.terminate();
+    await thread?.close();
   }
 }

@@ -1,7 +1,7 @@
-/** The program of the thread of `ReadThread`. Its first message says that it is running. */
+/** The program of the thread of `ReadThread`. */
 import { readSync } from "node:fs";
-import { parentPort } from "node:worker_threads";
 import { SystemClock } from "../async/clock.ts";
+import { answerEach } from "./thread.ts";
 
 /** A slower batch is stopped, because its bytes are not in the page cache. */
 const READ_BATCH_LEAST_SLOW_MS = 1;
@@ -28,7 +28,7 @@ export interface BatchAnswer {
 
 const clock = new SystemClock();
 
-parentPort?.on("message", ({ reads, memory }: ReadBatch) => {
+answerEach(({ reads, memory }: ReadBatch): BatchAnswer => {
   const missing: number[] = [];
   const begunMs = clock.nowMs();
   let done = 0;
@@ -44,6 +44,5 @@ parentPort?.on("message", ({ reads, memory }: ReadBatch) => {
     const ms = clock.nowMs() - begunMs;
     if (ms > READ_BATCH_LEAST_SLOW_MS && ms > done * READ_SLOW_MS) break;
   }
-  parentPort?.postMessage({ done, missing } satisfies BatchAnswer);
+  return { done, missing };
 });
-parentPort?.postMessage("");

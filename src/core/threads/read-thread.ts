@@ -1,8 +1,7 @@
 import type { FileHandle } from "node:fs/promises";
-import { extname } from "node:path";
 import { KIB } from "../limits.ts";
-import { HelperThread } from "./helper-thread.ts";
 import type { BatchAnswer, BatchedRead, ReadBatch } from "./read-thread-entry.ts";
+import { programBeside, Thread } from "./thread.ts";
 
 /** After that, this many reads bypass the thread before the next attempt. */
 export const READ_SLOW_REST_COUNT = 1_000;
@@ -20,7 +19,7 @@ export const READ_COMPANY_COUNT = 8;
 export const READ_BATCH_MAX_COUNT = 32;
 const READ_BATCH_MAX_BYTES = 272 * KIB;
 
-const ENTRY = new URL(`./read-thread-entry${extname(import.meta.url)}`, import.meta.url);
+const ENTRY = programBeside(import.meta.url, "read-thread-entry");
 
 interface Waiting extends BatchedRead {
   readonly resolve: (bytes: Buffer | null) => void;
@@ -28,7 +27,7 @@ interface Waiting extends BatchedRead {
 
 /** Batches small concurrent disk reads: waking a thread for each takes longer than the read. */
 export class ReadThread {
-  private readonly thread: HelperThread<ReadBatch, BatchAnswer>;
+  private readonly thread: Thread<ReadBatch, BatchAnswer>;
   private waiting: Waiting[] = [];
   private waitingBytes = 0;
   /** Reused, because memory that one thread allocates and another frees seldom returns. */
@@ -39,7 +38,7 @@ export class ReadThread {
   private resting = 0;
 
   constructor(entry = ENTRY) {
-    this.thread = new HelperThread(entry);
+    this.thread = new Thread(entry);
   }
 
   /** Returns the bytes, or null if the caller must read them itself and handle any error. */
@@ -74,7 +73,7 @@ export class ReadThread {
     this.active++;
     const memory = this.memory.pop() ?? new Uint8Array(new SharedArrayBuffer(READ_BATCH_MAX_BYTES));
     const reads = batch.map(({ fd, length, position }) => ({ fd, length, position }));
-    const answer = await this.thread.ask({ reads, memory });
+    const answer = await this.thread.ask({ reads, memory }).catch(() => null);
     this.active--;
     handOut(batch, memory, answer ?? { done: 0, missing: [] });
     if (!answer) return; // the memory is not reused, because the thread may still write to it

@@ -1,58 +1,36 @@
-/**
- * The program of `DirectoryThread`. Answers each message with one result. Result 0 says whether the
- * table was opened.
- */
-import { parentPort, receiveMessageOnPort, workerData } from "node:worker_threads";
+/** The program of `DirectoryThread`. */
+import { workerData } from "node:worker_threads";
 import { hasCode, messageOf } from "../../core/errors.ts";
+import { answerEach } from "../../core/threads/thread.ts";
 import { DirectoryTable } from "./table.ts";
-import { callTable, type Numbered, type TableCall, type TableResult } from "./thread.ts";
-
-/** Calls that share one transaction, and thus one sync. */
-const CALLS_MAX_COUNT = 1_000;
+import { callTable, type TableCall, type TableCalls, type TableQuestion, type TableResult } from "./thread.ts";
 
 const SQLITE_FULL = 13;
 
-type Port = NonNullable<typeof parentPort>;
+let opened: DirectoryTable | undefined;
 
-function main(port: Port): void {
-  let table: DirectoryTable;
+answerEach((question: TableQuestion): TableResult[] => {
+  if (question === "open") return [open(workerData)];
+  if (question !== "close") return runInPlace(opened as DirectoryTable, question);
+  opened?.close();
+  return [];
+});
+
+function open({ path, series }: { readonly path: string; readonly series: string }): TableResult {
   try {
-    const { path, series } = workerData as { path: string; series: string };
-    table = new DirectoryTable(path, series);
+    opened = new DirectoryTable(path, series);
+    return { value: undefined };
   } catch (error) {
-    port.postMessage([[0, failure(error)]] satisfies Numbered<TableResult>[]);
-    port.close();
-    return;
+    return failure(error);
   }
-  port.postMessage([[0, { value: undefined }]] satisfies Numbered<TableResult>[]);
-  port.on("message", (first: Numbered<TableCall> | null) => {
-    const calls = [first];
-    while (calls.length < CALLS_MAX_COUNT && calls.at(-1) !== null) {
-      const next = receiveMessageOnPort(port);
-      if (!next) break;
-      calls.push(next.message);
-    }
-    const real = calls.filter((call) => call !== null);
-    // Uploads do not wait for the sync of others.
-    const isQuick = ([, { name }]: Numbered<TableCall>) => name === "note";
-    const [notes, changes] = [real.filter(isQuick), real.filter((call) => !isQuick(call))];
-    if (notes.length > 0) port.postMessage(table.withoutSync(() => runInPlace(table, notes)));
-    if (changes.length > 0) port.postMessage(runInPlace(table, changes));
-    if (calls.at(-1) !== null) return;
-    table.close();
-    port.close();
-  });
 }
 
-function runInPlace(table: DirectoryTable, numbered: readonly Numbered<TableCall>[]): Numbered<TableResult>[] {
-  const results = runAll(
-    table,
-    numbered.map(([, call]) => call),
+function runInPlace(table: DirectoryTable, { calls, isSynced }: TableCalls): TableResult[] {
+  const results = isSynced ? runAll(table, calls) : table.withoutSync(() => runAll(table, calls));
+  if (table.isInPlace()) return results;
+  return results.fill(
+    failure(new Error("its file was deleted or replaced while the node was running: restart the node")),
   );
-  const lost = table.isInPlace()
-    ? null
-    : failure(new Error("its file was deleted or replaced while the node was running: restart the node"));
-  return numbered.map(([number], i) => [number, lost ?? (results[i] as TableResult)]);
 }
 
 /** If one call fails, the others must not fail with it. */
@@ -70,5 +48,3 @@ function failure(error: unknown): TableResult {
   const code = hasCode(error, "CORRUPT") ? "CORRUPT" : errcode === SQLITE_FULL ? "NO_SPACE" : "STORAGE_FAILED";
   return { error: { message: messageOf(error), code } };
 }
-
-if (parentPort) main(parentPort);

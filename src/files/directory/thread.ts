@@ -1,6 +1,6 @@
-import { extname } from "node:path";
-import { Worker } from "node:worker_threads";
-import { CaskError } from "../../core/errors.ts";
+import { setImmediate as turn } from "node:timers/promises";
+import { CaskError, messageOf } from "../../core/errors.ts";
+import { programBeside, Thread } from "../../core/threads/thread.ts";
 import type { DirectoryTable } from "./table.ts";
 
 /** The methods of a table that write. */
@@ -50,9 +50,6 @@ export type TableResult =
   | { readonly value: unknown }
   | { readonly error: { readonly message: string; readonly code: "STORAGE_FAILED" | "NO_SPACE" | "CORRUPT" } };
 
-/** A call to the thread, and its result. */
-export type Numbered<T> = readonly [number: number, T];
-
 /** Must be called within a transaction. */
 export function callTable(table: DirectoryTable, { name, args, nowMs, isCertain }: TableCall): unknown {
   Object.assign(table, { nowMs, isCertain });
@@ -60,66 +57,83 @@ export function callTable(table: DirectoryTable, { name, args, nowMs, isCertain 
   return method.apply(table, args as unknown[]);
 }
 
-const ENTRY = new URL(`./thread-entry${extname(import.meta.url)}`, import.meta.url);
+/** Calls that share one transaction. */
+export interface TableCalls {
+  readonly calls: readonly TableCall[];
+  readonly isSynced: boolean;
+}
+
+export type TableQuestion = "open" | TableCalls | "close";
+
+/** Calls that share one sync. */
+const CALLS_MAX_COUNT = 1_000;
+
+interface Waiting {
+  readonly call: TableCall;
+  readonly resolve: (result: TableResult) => void;
+}
 
 /** Writes to a table in a thread, because each write waits for the disk. */
 export class DirectoryThread implements TableWriter {
-  private readonly thread: Worker;
-  private readonly waiting = new Map<number, PromiseWithResolvers<unknown>>();
-  private lastNumber = 0;
-  private ended: CaskError | undefined;
+  private readonly thread: Thread<TableQuestion, readonly TableResult[]>;
+  private readonly waiting: Waiting[] = [];
+  private isClosed = false;
+  private sending: Promise<void> | undefined;
 
-  private constructor(thread: Worker) {
-    this.thread = thread;
-    thread.on("message", (results: readonly Numbered<TableResult>[]) => {
-      for (const result of results) this.settle(result);
-    });
-    thread.once("error", (error) => this.fail(error));
-    thread.once("exit", () => this.fail(new Error("it was closed")));
+  private constructor(path: string, series: string) {
+    this.thread = new Thread(programBeside(import.meta.url, "thread-entry"), { path, series });
   }
 
   /** Rejects with STORAGE_FAILED if the file can't be opened. */
   static async start(path: string, series: string): Promise<DirectoryThread> {
-    const thread = new DirectoryThread(new Worker(ENTRY, { workerData: { path, series } }));
-    await thread.result(thread.lastNumber);
-    return thread;
+    const writer = new DirectoryThread(path, series);
+    const [opened] = (await writer.ask("open", 1)) as [TableResult];
+    if ("error" in opened) await writer.close();
+    valueIn(opened);
+    return writer;
   }
 
-  async call(call: TableCall): Promise<unknown> {
-    if (this.ended) throw this.ended;
-    this.lastNumber++;
-    this.thread.postMessage([this.lastNumber, call] satisfies Numbered<TableCall>);
-    return this.result(this.lastNumber);
+  call(call: TableCall): Promise<unknown> {
+    if (this.isClosed) return Promise.reject(new CaskError("STORAGE_FAILED", "the list of names was closed"));
+    this.sending ??= this.sendAll();
+    return new Promise<TableResult>((resolve) => this.waiting.push({ call, resolve })).then(valueIn);
   }
 
   async close(): Promise<void> {
-    if (this.ended) return;
-    const exit = new Promise((resolve) => this.thread.once("exit", resolve));
-    this.thread.postMessage(null);
-    await exit;
+    this.isClosed = true;
+    await this.sending;
+    await this.ask("close", 0);
+    await this.thread.close();
   }
 
-  private result(number: number): Promise<unknown> {
-    const result = Promise.withResolvers<unknown>();
-    this.waiting.set(number, result);
-    return result.promise;
-  }
-
-  private settle([number, result]: Numbered<TableResult>): void {
-    const { resolve, reject } = this.waiting.get(number) as PromiseWithResolvers<unknown>;
-    this.waiting.delete(number);
-    if ("value" in result) resolve(result.value);
-    else {
-      const { message, code } = result.error;
-      reject(new CaskError(code, `the list of names: ${message}`));
+  /** Calls that arrive during one turn of the event loop, or during the last sync, go together. */
+  private async sendAll(): Promise<void> {
+    for (await turn(); this.waiting.length > 0; await turn()) {
+      const batch = this.waiting.splice(0, CALLS_MAX_COUNT);
+      // Uploads do not wait for the sync of others.
+      const { notes, changes } = Object.groupBy(batch, ({ call }) => (call.name === "note" ? "notes" : "changes"));
+      await Promise.all([notes && this.send(notes, false), changes && this.send(changes, true)]);
     }
+    this.sending = undefined;
   }
 
-  private fail(error: Error): void {
-    this.ended ??= new CaskError("STORAGE_FAILED", `the list of names has stopped: ${error.message}`, error);
-    for (const { reject } of this.waiting.values()) reject(this.ended);
-    this.waiting.clear();
+  private async send(batch: readonly Waiting[], isSynced: boolean): Promise<void> {
+    const results = await this.ask({ calls: batch.map(({ call }) => call), isSynced }, batch.length);
+    for (const [i, { resolve }] of batch.entries()) resolve(results[i] as TableResult);
   }
+
+  /** Resolves with `count` results, also if the thread has ended. */
+  private ask(question: TableQuestion, count: number): Promise<readonly TableResult[]> {
+    return this.thread.ask(question).catch((error: unknown) => {
+      const message = `it has stopped: ${messageOf(error)}`;
+      return new Array<TableResult>(count).fill({ error: { code: "STORAGE_FAILED", message } });
+    });
+  }
+}
+
+function valueIn(result: TableResult): unknown {
+  if ("value" in result) return result.value;
+  throw new CaskError(result.error.code, `the list of names: ${result.error.message}`);
 }
 
 /** Opens the table when there is enough space. Until then, all calls reject with NO_SPACE. */

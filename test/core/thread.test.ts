@@ -2,7 +2,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { HelperThread } from "../../src/core/threads/helper-thread.ts";
+import { Thread } from "../../src/core/threads/thread.ts";
 import { until } from "../support/processes/processes.ts";
 
 const DOUBLES = "(n) => parentPort.postMessage(2 * n)";
@@ -13,19 +13,23 @@ function entryOf(onMessage: string, first = '""'): URL {
   return new URL(`data:text/javascript,${encodeURIComponent(code)}`);
 }
 
-async function running(onMessage: string, first?: string): Promise<HelperThread<unknown, unknown>> {
-  const thread = new HelperThread<unknown, unknown>(entryOf(onMessage, first));
+async function running(onMessage: string, first?: string): Promise<Thread<unknown, unknown>> {
+  const thread = new Thread<unknown, unknown>(entryOf(onMessage, first));
   await until("the thread runs", async () => thread.isReady());
   return thread;
 }
 
-test("starts with the first request, and is not ready immediately", async () => {
-  const thread = new HelperThread<number, number>(entryOf(DOUBLES));
-  expect(await thread.ask(1)).toBeNull();
+test("answers a request that comes before it is ready", async () => {
+  const thread = new Thread<number, number>(entryOf(DOUBLES));
   expect(thread.isReady()).toBe(false);
-  expect(await thread.ask(1)).toBeNull();
-  await until("the thread runs", async () => thread.isReady());
   expect(await thread.ask(21)).toBe(42);
+  expect(thread.isReady()).toBe(true);
+});
+
+test("rejects open and later requests when it is closed", async () => {
+  const thread = await running("() => { for (;;); }");
+  await Promise.all([expect(thread.ask(1)).rejects.toThrow("closed"), thread.close()]);
+  await expect(thread.ask(1)).rejects.toThrow("closed");
 });
 
 test("returns the right result to each of many waiting callers", async () => {
@@ -39,13 +43,17 @@ test.each(["undefined", "7", "{ a: 1 }"])("does not treat its first message as a
   expect(await thread.ask(3)).toBe(6);
 });
 
-test("delivers earlier results when it dies, and returns null for the rest", async () => {
+test("delivers earlier results when it dies, and rejects the rest", async () => {
   const dies = '(n) => { if (n > 1) throw new Error("enough"); parentPort.postMessage(2 * n); }';
   // A response and the thread's exit arrive in either order, so this is tried repeatedly.
   for (let i = 0; i < 50; i++) {
     const thread = await running(dies);
-    expect(await Promise.all([1, 2, 3, 4].map((n) => thread.ask(n)))).toEqual([2, null, null, null]);
-    expect(await thread.ask(1)).toBeNull();
+    expect(await Promise.all([1, 2, 3].map((n) => thread.ask(n).catch(({ message }) => message)))).toEqual([
+      2,
+      "enough",
+      "enough",
+    ]);
+    await expect(thread.ask(1)).rejects.toThrow("enough");
     expect(thread.isReady()).toBe(false);
   }
 });
@@ -56,12 +64,12 @@ test.each([
   ["has a syntax error", new URL("data:text/javascript,this is no program")],
   ["exits before its first message", new URL("data:text/javascript,")],
 ])("is never ready and not started again if its program %s", async (_name, entry) => {
-  const thread = new HelperThread<number, number>(entry);
+  const thread = new Thread<number, number>(entry);
   for (let i = 0; i < 10; i++) {
     expect(thread.isReady()).toBe(false);
     await sleep(10);
   }
-  expect(await thread.ask(1)).toBeNull();
+  await expect(thread.ask(1)).rejects.toBeDefined();
 });
 
 test("rejects a request that cannot be cloned, and still answers the next ones", async () => {
@@ -74,8 +82,8 @@ test("rejects a request that cannot be cloned, and still answers the next ones",
 test("keeps the process alive only while a request is pending", async () => {
   const slowly = "(n) => setTimeout(() => parentPort.postMessage(2 * n), 100)";
   const program = `
-    import { HelperThread } from ${JSON.stringify(resolve("src/core/threads/helper-thread.ts"))};
-    const thread = new HelperThread(new URL(${JSON.stringify(entryOf(slowly).href)}));
+    import { Thread } from ${JSON.stringify(resolve("src/core/threads/thread.ts"))};
+    const thread = new Thread(new URL(${JSON.stringify(entryOf(slowly).href)}));
     while (!thread.isReady()) await new Promise((done) => setTimeout(done, 5));
     thread.ask(21).then((answer) => console.log(answer));
   `;

@@ -1,0 +1,86 @@
+import { extname } from "node:path";
+import { parentPort, Worker } from "node:worker_threads";
+
+/** The program `name` in the folder of a module, as source or as built. */
+export function programBeside(moduleUrl: string, name: string): URL {
+  return new URL(`./${name}${extname(moduleUrl)}`, moduleUrl);
+}
+
+/** For the program of a `Thread`. If `answer` throws or rejects, the thread ends with that error. */
+export function answerEach<Question, Answer>(answer: (question: Question) => Answer | Promise<Answer>): void {
+  let last = Promise.resolve();
+  parentPort?.on("message", (question: Question) => {
+    last = last.then(async () => parentPort?.postMessage(await answer(question)));
+  });
+  parentPort?.postMessage("");
+}
+
+/** A thread that answers questions in order. It starts when it is first needed, and only once. */
+export class Thread<Question, Answer> {
+  private readonly program: URL;
+  private readonly data: unknown;
+  private readonly asked: PromiseWithResolvers<Answer>[] = [];
+  private worker: Worker | undefined;
+  private hasStarted = false;
+  private ended: Error | undefined;
+
+  /** `data`: the program's `workerData`. */
+  constructor(program: URL, data?: unknown) {
+    this.program = program;
+    this.data = data;
+  }
+
+  /** Returns whether a question need not wait for the start. */
+  isReady(): boolean {
+    this.start();
+    return this.hasStarted && !this.ended;
+  }
+
+  /** Rejects if the thread has ended, or ends before its answer. */
+  async ask(question: Question): Promise<Answer> {
+    this.start();
+    if (this.ended) throw this.ended;
+    this.worker?.postMessage(question); // throws if the question can't be cloned
+    this.worker?.ref(); // open questions keep the process alive, the thread itself does not
+    const answer = Promise.withResolvers<Answer>();
+    this.asked.push(answer);
+    return answer.promise;
+  }
+
+  /** Ends the thread, whatever it is doing. */
+  async close(): Promise<void> {
+    this.end(new Error("the thread was closed"));
+    await this.worker?.terminate();
+  }
+
+  private start(): void {
+    if (this.worker || this.ended) return;
+    try {
+      this.worker = new Worker(this.program, { workerData: this.data });
+      this.listen(this.worker);
+    } catch (invalidProgram) {
+      this.end(invalidProgram as Error);
+    }
+  }
+
+  private listen(worker: Worker): void {
+    worker.on("message", (answer: Answer) => {
+      // The "online" event is not reliable: it also fires if the program can't be loaded.
+      if (this.hasStarted) this.asked.shift()?.resolve(answer);
+      this.hasStarted = true;
+      if (this.asked.length === 0 && !this.ended) worker.unref();
+    });
+    // All answers are delivered before "exit", but not before "error".
+    let cause = new Error("the thread has ended");
+    worker.on("error", (error: Error) => {
+      cause = error;
+    });
+    worker.once("exit", () => this.end(cause));
+    worker.unref();
+  }
+
+  private end(cause: Error): void {
+    this.ended ??= cause;
+    for (const { reject } of this.asked.splice(0)) reject(this.ended);
+  }
+}
