@@ -8,6 +8,7 @@ import { CaskError } from "../core/errors.ts";
 import { BUILD } from "../core/version.ts";
 import { HEADER } from "../peer/protocol.ts";
 import { completion } from "./completion.ts";
+import { addKeyCommands } from "./keys.ts";
 import { drain, purge, removeNode, showStatus } from "./operations.ts";
 import { start } from "./start.ts";
 import { Terminal, table } from "./terminal.ts";
@@ -42,6 +43,7 @@ export function program(env: Environment = environment()): Command {
   };
   addTransfers(cask, { terminal, client, admin });
   addOperations(cask, { terminal, client, admin });
+  addKeyCommands(cask, admin, terminal);
   addBackup(cask, { terminal, client, admin }, env["AWS_REGION"] ?? env["AWS_DEFAULT_REGION"]);
   cask
     .command("start [folders...]")

@@ -1,6 +1,6 @@
 import { createHmac } from "node:crypto";
 
-const RIGHTS = ["read", "write", "admin"] as const;
+export const RIGHTS = ["read", "write", "admin"] as const;
 
 /** `write` includes `read`, and `admin` includes both. */
 export type Right = (typeof RIGHTS)[number];
@@ -64,4 +64,9 @@ function readAccessKey(entry: string): AccessKey {
 /** Returns whether a key with this right may do what needs the other. */
 export function includes(right: Right, needed: Right): boolean {
   return RIGHTS.indexOf(right) >= RIGHTS.indexOf(needed);
+}
+
+/** Whether the key may operate the cluster. */
+export function administersAll({ name, right, buckets }: AccessKey): boolean {
+  return right === "admin" && buckets === null && name !== ANONYMOUS;
 }

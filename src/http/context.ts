@@ -19,6 +19,7 @@ import type { Files } from "../files/files.ts";
 import type { FoundFiles } from "../files/found-files.ts";
 import type { MultipartUploads } from "../files/multipart-uploads.ts";
 import type { Comparison } from "../files/replication/comparison.ts";
+import type { StoredKeys } from "../files/system/stored-keys.ts";
 import type { UniqueFiles } from "../files/unique-files.ts";
 import type { GossipStatus } from "../gossip/gossip.ts";
 import type { NodeOverview } from "../peer/overview-protocol.ts";
@@ -67,6 +68,7 @@ export interface HttpContext {
   readonly writeTimeoutMs: number;
   readonly secrets: SecretCheck;
   readonly access: Access;
+  readonly storedKeys: StoredKeys;
   readonly sessions: AdminSessions;
   readonly metrics: Metrics;
   readonly dashboard: LivePage;

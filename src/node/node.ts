@@ -11,20 +11,16 @@ import { cockatielHandler } from "../http/files/cockatiel.ts";
 import { Dashboard } from "../http/pages/dashboard/dashboard.ts";
 import { createRequestHandler, fastPathOf } from "../http/request-handler.ts";
 import { s3Handler } from "../http/s3/handler.ts";
-import { Access } from "../http/server/access.ts";
-import { AdminSessions } from "../http/server/admin-sessions.ts";
-import { BrowserCheck } from "../http/server/browser-check.ts";
 import { requestLog } from "../http/server/request-log.ts";
-import { SecretCheck } from "../http/server/secret-check.ts";
 import { HttpServer } from "../http/server/server.ts";
 import { openBackend } from "../storage/open.ts";
 import type { S3Place } from "../storage/s3/client.ts";
+import { buildAccess } from "./access.ts";
 import { renewCertificates } from "./certificates.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import { openDirectory } from "./files.ts";
 import { addGauges } from "./gauges.ts";
 import { thisMachine } from "./machine.ts";
-import { secretsOf } from "./members.ts";
 import { buildParts, type NodeParts, startParts, stopParts } from "./parts.ts";
 import { settingsRenewal } from "./renewal.ts";
 
@@ -82,9 +78,10 @@ interface Parts extends NodeParts {
 }
 
 function withServers(built: NodeParts): CaskNode {
-  const guards = buildAccess(built);
-  const parts: Parts = { ...built, guards };
+  const guards = buildAccess({ ...built, files: built.named.files });
+  const parts: Parts = { ...built, guards, workers: [...built.workers, guards.keysWorker] };
   const servers = buildServers(parts);
+  guards.storedKeys.onRemoval = () => servers.dashboard.stop(); // its viewers are checked when they reconnect
   const renewSettings = settingsRenewal({ ...built, ...guards, onChange: () => servers.dashboard.stop() });
   return {
     uuid: built.replicas.identity.uuid,
@@ -147,26 +144,6 @@ function contextOf({ config, replicas, members, blobs, opened, clock, random, lo
     hosts: [new URL(config.CASK_BASE_URL).hostname, "localhost", ...config.CASK_ALLOWED_HOSTS],
     clock,
     log: requestLog(log, clock),
-  };
-}
-
-function buildAccess({
-  config,
-  replicas,
-  members,
-  clock,
-  random,
-}: Pick<NodeParts, "config" | "replicas" | "members" | "clock" | "random">) {
-  const secrets = new SecretCheck(secretsOf(config));
-  const sessions = new AdminSessions({ uuid: replicas.identity.uuid, random, clock });
-  const browsers = new BrowserCheck({ baseUrl: config.CASK_BASE_URL, allowedHosts: config.CASK_ALLOWED_HOSTS });
-  const { CASK_ACCESS_KEYS: keys, CASK_CACHE_SPACES: cacheSpaces } = config;
-  const closedBecause = () => members.cluster.keyComparison.closedBecause;
-  return {
-    secrets,
-    sessions,
-    browsers,
-    access: new Access({ keys, cacheSpaces, browsers, secrets, sessions, closedBecause }),
   };
 }
 

@@ -1,7 +1,9 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Config } from "../config/config.ts";
+import type { Worker } from "../core/async/worker.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import type { Logger } from "../core/log.ts";
+import type { StoredKeys } from "../files/system/stored-keys.ts";
 import type { Access } from "../http/server/access.ts";
 import type { AdminSessions } from "../http/server/admin-sessions.ts";
 import type { SecretCheck } from "../http/server/secret-check.ts";
@@ -13,6 +15,8 @@ export interface Renewed {
   readonly antiEntropy: Pick<AntiEntropy, "changeRates">;
   readonly members: Pick<Members, "renewSecrets">;
   readonly access: Pick<Access, "renew">;
+  readonly storedKeys: Pick<StoredKeys, "renew">;
+  readonly keysWorker: Pick<Worker, "wake">;
   readonly secrets: Pick<SecretCheck, "renew">;
   readonly sessions: Pick<AdminSessions, "end">;
   /** Disconnects those who watch the dashboard: they may have lost the right to. */
@@ -24,7 +28,8 @@ export interface Renewed {
  * Returns a function that changes cluster secrets, access keys, and the rates of repair and scrub to
  * those that `read` returns. If `read` throws, it logs that and keeps the former ones.
  */
-export function settingsRenewal({ config, antiEntropy, members, access, secrets, sessions, onChange, log }: Renewed) {
+export function settingsRenewal(parts: Renewed) {
+  const { config, antiEntropy, members, access, storedKeys, keysWorker, secrets, sessions, onChange, log } = parts;
   let inUse = valuesOf(config);
   return (read: () => Config): void => {
     try {
@@ -42,6 +47,8 @@ export function settingsRenewal({ config, antiEntropy, members, access, secrets,
       members.renewSecrets(now);
       secrets.renew(secretsOf(now));
       access.renew(now.CASK_ACCESS_KEYS);
+      storedKeys.renew({ configured: now.CASK_ACCESS_KEYS, secrets: secretsOf(now) });
+      keysWorker.wake();
       sessions.end();
       onChange();
       log.info({}, "reloaded the secrets");

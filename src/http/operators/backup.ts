@@ -15,7 +15,8 @@ import { LineAndBytes } from "../transfer/line-and-bytes.ts";
 import { receivedChunks } from "../transfer/read-body.ts";
 import { sendJson, sendLines } from "../transfer/responses.ts";
 import { closeSignal, serveContent } from "../transfer/serve-content.ts";
-import { fileIn, settingsIn } from "./restore-line.ts";
+import { operation } from "./operation.ts";
+import { fileIn, settingsIn, stateIn } from "./restore-line.ts";
 
 /** One line of `GET /backup/`. The last one has `done` or `error`. */
 export type BackupLine =
@@ -40,6 +41,7 @@ export function backupRoutes(context: HttpContext): Router {
     await sendLines(res, toTheEnd(context, lines));
   });
   router.post("/backup", (req, res) => restore(context, req, res));
+  router.post("/backup-state", (req, res) => noteState(context, req, res));
   router.get("/backup/:key", (req, res) => sendContent(context, req, res));
   return router;
 }
@@ -123,4 +125,14 @@ async function restore(context: HttpContext, req: Request, res: Response): Promi
   } finally {
     await body.close();
   }
+}
+
+/** Needs no quorum: a backup matters most while nodes are down. */
+async function noteState(context: HttpContext, req: Request, res: Response): Promise<void> {
+  const { secret: _checked, ...given } = await operation(context, req, res);
+  const { id, state, problems = 0, every_seconds: everySeconds } = stateIn(given);
+  const { backups, replication } = context.files;
+  if (state === "saved") await backups.noteSaved({ problems, everySeconds });
+  await (state === "running" ? backups.hold(id) : backups.release(id));
+  sendJson(res, 200, { nodes: (await replication.spread(1)).copies });
 }

@@ -1,3 +1,4 @@
+import { RIGHTS } from "../../core/access-key.ts";
 import { STATUS_OF_CODE } from "../transfer/responses.ts";
 
 const text = { type: "string" } as const;
@@ -157,6 +158,38 @@ const lines = { 200: ["One object on each line", { "application/x-ndjson": { sch
 const secret = { secret: text };
 const placementChange = { ...secret, table: { type: "object", description: "`table` of an earlier response of GET" } };
 
+const backupPaths = {
+  "/backup": {
+    get: operation("List all names and settings, or with `blobs` all keys, for `cask backup`", lines, {
+      parameters: [{ ...inQuery("blobs", "Without a value"), allowEmptyValue: true }],
+    }),
+    post: operation("Restore a file or the settings of a bucket, for `cask restore`", state, upload),
+  },
+  "/backup/{key}": {
+    parameters: [
+      inPath("key", key),
+      inQuery("size", "Bytes before the footer", size),
+      inQuery("blob", "All bytes", size),
+    ],
+    get: operation("Fetch a part of a file, for `cask backup`", { 200: ["The bytes without the footer", bytes] }),
+  },
+  "/backup-state": { post: operation("Note that a backup runs or has ended, for `cask backup`", state, upload) },
+};
+
+const newKey = {
+  ...secret,
+  name: text,
+  right: { enum: RIGHTS },
+  buckets: { ...text, description: "Names with commas between them, or `*`" },
+};
+const keyPaths = {
+  "/keys": {
+    get: operation("List access keys, without their secrets", state),
+    post: operation("Add an access key", { 201: "The key with its secret" }, form(newKey)),
+  },
+  "/keys/remove": { post: operation("Remove an access key", state, form({ ...secret, name: text })) },
+};
+
 /** The response of `GET /openapi.json`, for the routes of clients and operators. */
 export function openApi(version: string) {
   return {
@@ -200,20 +233,8 @@ export function openApi(version: string) {
         parameters: [inPath("name"), inPath("action", { type: "string", enum: ["pause", "resume"] })],
         post: operation("Pause or resume background work", words, form(secret)),
       },
-      "/backup": {
-        get: operation("List all names and settings, or with `blobs` all keys, for `cask backup`", lines, {
-          parameters: [{ ...inQuery("blobs", "Without a value"), allowEmptyValue: true }],
-        }),
-        post: operation("Restore a file or the settings of a bucket, for `cask restore`", state, upload),
-      },
-      "/backup/{key}": {
-        parameters: [
-          inPath("key", key),
-          inQuery("size", "Bytes before the footer", size),
-          inQuery("blob", "All bytes", size),
-        ],
-        get: operation("Fetch a part of a file, for `cask backup`", { 200: ["The bytes without the footer", bytes] }),
-      },
+      ...backupPaths,
+      ...keyPaths,
       "/files-found": {
         get: operation("List files whose names were lost", words),
         post: operation("Restore files whose names were lost", words, form({ ...secret, bucket: text })),

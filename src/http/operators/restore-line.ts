@@ -99,3 +99,23 @@ export function settingsIn(given: unknown): BucketSettings {
 export function fileIn(given: unknown): RestoredFile {
   return parse("file", given, FILE);
 }
+
+/** The body of `POST /backup-state/`. See `BackupReport`. */
+export interface BackupState {
+  readonly id: string;
+  readonly state: "running" | "saved" | "failed";
+  readonly problems?: number;
+  readonly every_seconds?: number | null | undefined;
+}
+
+const STATE: Record<keyof BackupState, Check> = {
+  id: (value) => isText(value) && /^\w{1,64}$/.test(value as string),
+  state: (value) => value === "running" || value === "saved" || value === "failed",
+  problems: optional(isNumber),
+  every_seconds: optional(orNull(isNumber)),
+};
+
+/** Throws BAD_REQUEST. */
+export function stateIn(given: unknown): BackupState {
+  return parse("backup", given, STATE);
+}

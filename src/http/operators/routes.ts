@@ -2,7 +2,7 @@ import { type Request, type Response, Router } from "express";
 import { type NeighborAddress, readNeighbor } from "../../cluster/neighbor-address.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { checkBucket } from "../../files/names.ts";
-import { parseJsonObject, parseNodeId, parseNodeInfo } from "../../peer/protocol.ts";
+import { parseNodeId, parseNodeInfo } from "../../peer/protocol.ts";
 import { idOf, parseTable } from "../../placement/table.ts";
 import { authorize, authorizeNode } from "../authorize.ts";
 import type { HttpContext } from "../context.ts";
@@ -14,12 +14,13 @@ import { placementPage } from "../pages/placement-page.ts";
 import { sendPage } from "../pages/routes.ts";
 import { placementJson } from "../status/placement.ts";
 import { statusJson } from "../status/status.ts";
-import { readBody } from "../transfer/read-body.ts";
 import { sendJson, wantsPage } from "../transfer/responses.ts";
 import { closeSignal } from "../transfer/serve-content.ts";
 import { backupRoutes } from "./backup.ts";
 import { answerFound } from "./found-files.ts";
+import { keyRoutes } from "./keys.ts";
 import { openApi } from "./openapi.ts";
+import { fields, operation } from "./operation.ts";
 
 /** Routes for members and operators. Those that change something require the cluster secret. */
 export function adminRoutes(context: HttpContext): Router {
@@ -49,7 +50,7 @@ export function adminRoutes(context: HttpContext): Router {
   });
   router.get("/healthz", (_req, res) => void res.type("text/plain").send("ok\n"));
   router.get("/readyz", (_req, res) => readyz(context, res));
-  router.use(backupRoutes(context));
+  router.use(backupRoutes(context), keyRoutes(context));
   return router;
 }
 
@@ -175,26 +176,4 @@ function answerForm(req: Request, res: Response, answer: { text: string; json: u
   if (wantsPage(req)) res.redirect(303, "/");
   else if (req.headers.accept?.includes("application/json")) sendJson(res, 200, answer.json);
   else res.type("text/plain").send(`${answer.text}\n`);
-}
-
-/** Returns the fields of a request from an operator. Browsers need not send the secret again. */
-async function operation(
-  context: HttpContext,
-  req: Request,
-  res: Response,
-  isOfNode = (_given: Record<string, unknown>) => false,
-): Promise<Record<string, unknown>> {
-  const given = await fields(context, req);
-  res.locals["operation"] = given; // for the page that asks for the secret
-  (isOfNode(given) ? authorizeNode : authorize)(context, req, given);
-  if (wantsPage(req) && given["secret"] !== undefined) res.setHeader("set-cookie", context.sessions.begin(req));
-  return given;
-}
-
-async function fields(context: HttpContext, req: Request): Promise<Record<string, unknown>> {
-  const body = await readBody(req, context);
-  if (/^application\/x-www-form-urlencoded/i.test(req.headers["content-type"] ?? "")) {
-    return body.trimStart().startsWith("{") ? parseJsonObject(body) : Object.fromEntries(new URLSearchParams(body));
-  }
-  return body === "" ? {} : parseJsonObject(body);
 }

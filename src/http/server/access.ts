@@ -1,6 +1,7 @@
 import type { IncomingMessage } from "node:http";
-import { type AccessKey, ANONYMOUS, includes, type Right } from "../../core/access-key.ts";
+import { type AccessKey, ANONYMOUS, administersAll, includes, type Right } from "../../core/access-key.ts";
 import { CaskError } from "../../core/errors.ts";
+import { STORED_SECRET, type StoredKeys, uncertainKeys } from "../../files/system/stored-keys.ts";
 import { HEADER } from "../../peer/protocol.ts";
 import { decodePath, FILES_PATH, type Need, pathOf, type Route } from "../routes.ts";
 import type { AdminSessions } from "./admin-sessions.ts";
@@ -12,6 +13,7 @@ export const CACHE_BUCKET = "cache";
 
 export interface AccessOptions {
   readonly keys: readonly AccessKey[];
+  readonly stored: Pick<StoredKeys, "hasAny" | "isCertain" | "named" | "withSecret">;
   /** Buckets whose keys also read the common build cache. */
   readonly cacheSpaces: readonly string[];
   readonly browsers: Pick<BrowserCheck, "check">;
@@ -44,14 +46,14 @@ export class Access {
     this.keys = options.keys;
   }
 
-  /** Replaces all keys. */
+  /** Replaces the keys of CASK_ACCESS_KEYS. */
   renew(keys: readonly AccessKey[]): void {
     this.keys = keys;
   }
 
   /** What requests without credentials may do. */
   private get everybody(): AccessKey | null {
-    return this.keyOf(ANONYMOUS);
+    return this.keys.find((key) => key.name === ANONYMOUS) ?? null;
   }
 
   /** True without access keys. */
@@ -65,11 +67,16 @@ export class Access {
   }
 
   get closedBecause(): string | null {
-    return this.options.closedBecause();
+    if (!this.isOpen || !this.options.stored.hasAny) return this.options.closedBecause();
+    return "the cluster has stored access keys, but this node has no CASK_ACCESS_KEYS: set it, or remove them with `cask key remove`";
   }
 
+  /** Throws DONT_KNOW while it is uncertain whether there is such a key. */
   keyOf(name: string): AccessKey | null {
-    return this.keys.find((key) => key.name === name) ?? null;
+    const { stored } = this.options;
+    const key = this.keys.find((each) => each.name === name) ?? stored.named(name);
+    if (key || name === ANONYMOUS || stored.isCertain) return key;
+    throw uncertainKeys();
   }
 
   /** `route`: undefined for other paths, which may be spellings that only express accepts. */
@@ -85,15 +92,17 @@ export class Access {
   }
 
   /**
-   * Every request passes this check, on each port. Throws CROSS_ORIGIN, CLOSED, UNAUTHORIZED or
+   * Every request passes this check, on each port. Throws CROSS_ORIGIN, CLOSED, DONT_KNOW, UNAUTHORIZED or
    * FORBIDDEN. Routes for nodes and operators check the cluster secret, too.
    */
   check(req: Head, { need, bucket, key = this.keyFor(req), isTrusted = false }: Asked): void {
     if (!isTrusted) this.options.browsers.check(req);
+    if (need === "operate" && !key && !req.headers[HEADER.secret]) this.assertUnknown(req);
     if (need === "nothing" || need === "node" || need === "operate") return;
     const { closedBecause } = this;
     if (closedBecause !== null) throw new CaskError("CLOSED", closedBecause);
     if (this.may(key, need, bucket)) return;
+    if (!key) this.assertUnknown(req);
     const what = need === "configure" ? "change settings" : need === "limit" ? "administer" : RIGHT_FOR[need];
     const needed = `the right to ${what}${bucket === null ? "" : ` in ${bucket}`}`;
     // A browser asks for other credentials only after 401.
@@ -129,25 +138,37 @@ export class Access {
     return keys.some((key) => key !== null && administersAll(key)) || sessions.accepts(req);
   }
 
+  /** Whether a browser may remember the secret of a form. A session would outlast the removal of a stored key. */
+  beginsSession(secret: unknown): boolean {
+    const key = typeof secret === "string" ? this.configuredWith(secret) : null;
+    return this.options.secrets.acceptsOperator(secret) || (key !== null && administersAll(key));
+  }
+
   /** The bucket in which a request to the build cache stores its entries. */
   cacheBucketOf(req: Head): string {
     return this.keyFor(req)?.buckets?.find((bucket) => this.options.cacheSpaces.includes(bucket)) ?? CACHE_BUCKET;
   }
 
   /** Returns the key of a request, or null. */
-  keyFor({ headers: { authorization = "" } }: Pick<IncomingMessage, "headers">): AccessKey | null {
-    const [scheme = "", value = ""] = authorization.split(" ", 2);
-    if (/^bearer$/i.test(scheme)) return this.withSecret(value);
-    if (/^basic$/i.test(scheme)) {
-      const [name = "", ...secret] = Buffer.from(value, "base64").toString("utf8").split(":");
-      const key = this.withSecret(secret.join(":"));
-      return key?.name === name ? key : null;
-    }
-    return authorization === "" ? this.everybody : null;
+  keyFor({ headers }: Pick<IncomingMessage, "headers">): AccessKey | null {
+    if (!headers.authorization) return this.everybody;
+    const given = credentialsIn(headers);
+    const key = given && this.withSecret(given.secret);
+    return key && (given.name ?? key.name) === key.name ? key : null;
+  }
+
+  /** Throws DONT_KNOW if unknown credentials may be those of a stored key. */
+  private assertUnknown({ headers }: Head): void {
+    if (STORED_SECRET.test(credentialsIn(headers)?.secret ?? "") && !this.options.stored.isCertain)
+      throw uncertainKeys();
+  }
+
+  private withSecret(secret: string): AccessKey | null {
+    return this.configuredWith(secret) ?? this.options.stored.withSecret(secret);
   }
 
   /** Compares all secrets, so that the time does not reveal which one was close. */
-  private withSecret(secret: string): AccessKey | null {
+  private configuredWith(secret: string): AccessKey | null {
     const matches = this.keys.filter((key) => isEqualSecret(key.secret, secret) && key.name !== ANONYMOUS);
     return matches[0] ?? null;
   }
@@ -162,8 +183,13 @@ const RIGHT_FOR = {
   limit: "admin",
 } as const satisfies Partial<Record<Asked["need"], Right>>;
 
-function administersAll({ name, right, buckets }: AccessKey): boolean {
-  return right === "admin" && buckets === null && name !== ANONYMOUS;
+/** Returns null unless the request has a bearer token, which has no name, or basic authentication. */
+function credentialsIn({ authorization = "" }: Head["headers"]): { name?: string; secret: string } | null {
+  const [scheme = "", value = ""] = authorization.split(" ", 2);
+  if (/^bearer$/i.test(scheme)) return { secret: value };
+  if (!/^basic$/i.test(scheme)) return null;
+  const [name = "", ...secret] = Buffer.from(value, "base64").toString("utf8").split(":");
+  return { name, secret: secret.join(":") };
 }
 
 function isLoggedInPage({ headers }: Head): boolean {

@@ -26,7 +26,7 @@ export function secretFor(access: Pick<Access, "keyOf">): (accessKey: string) =>
   return (accessKey) => {
     const key = access.keyOf(accessKey);
     if (key) return key.secret;
-    throw new S3Error(403, "InvalidAccessKeyId", "CASK_ACCESS_KEYS of this node has no key with this name");
+    throw new S3Error(403, "InvalidAccessKeyId", "neither CASK_ACCESS_KEYS nor `cask key list` has this name");
   };
 }
 

@@ -1,0 +1,46 @@
+import { createCipheriv, createDecipheriv, scryptSync } from "node:crypto";
+import type { Random } from "../../core/random.ts";
+
+const CIPHER = "aes-256-gcm";
+const [KEY_BYTES, ID_BYTES, NONCE_BYTES, TAG_BYTES] = [32, 8, 12, 16];
+
+/** Encrypts texts with one cluster secret. */
+export class Seal {
+  private readonly secret: string;
+  private derived: Buffer | undefined;
+
+  constructor(secret: string) {
+    this.secret = secret;
+  }
+
+  /** Slow on purpose, because people choose the secret. Most nodes never need it. */
+  private get bytes(): Buffer {
+    this.derived ??= scryptSync(this.secret, "cask access keys", KEY_BYTES + ID_BYTES);
+    return this.derived;
+  }
+
+  /** The same on all nodes with this secret. */
+  get id(): string {
+    return this.bytes.toString("hex", KEY_BYTES);
+  }
+
+  /** The result can only be decrypted with the same `context`. */
+  encrypt(text: string, context: string, random: Pick<Random, "hex">): string {
+    const nonce = Buffer.from(random.hex(NONCE_BYTES), "hex");
+    const cipher = createCipheriv(CIPHER, this.bytes.subarray(0, KEY_BYTES), nonce).setAAD(Buffer.from(context));
+    return Buffer.concat([nonce, cipher.update(text), cipher.final(), cipher.getAuthTag()]).toString("base64");
+  }
+
+  /** Returns null if it was encrypted with another secret or context, or was changed. */
+  decrypt(sealed: string, context: string): string | null {
+    const bytes = Buffer.from(sealed, "base64");
+    const [key, nonce] = [this.bytes.subarray(0, KEY_BYTES), bytes.subarray(0, NONCE_BYTES)];
+    try {
+      const cipher = createDecipheriv(CIPHER, key, nonce, { authTagLength: TAG_BYTES });
+      cipher.setAAD(Buffer.from(context)).setAuthTag(bytes.subarray(-TAG_BYTES));
+      return Buffer.concat([cipher.update(bytes.subarray(NONCE_BYTES, -TAG_BYTES)), cipher.final()]).toString();
+    } catch (_notAuthentic) {
+      return null;
+    }
+  }
+}

@@ -1,0 +1,281 @@
+import { hash } from "node:crypto";
+import type { ClusterView } from "../../cluster/cluster-view.ts";
+import { type AccessKey, ANONYMOUS, administersAll } from "../../core/access-key.ts";
+import { KeyedMutex } from "../../core/async/keyed-mutex.ts";
+import type { StepResult } from "../../core/async/worker.ts";
+import { CaskError, messageOf } from "../../core/errors.ts";
+import type { Random } from "../../core/random.ts";
+import type { Services } from "../../core/services.ts";
+import type { Directory } from "../directory/directory.ts";
+import { checkBucket } from "../names.ts";
+import type { Replication } from "../replication/replication.ts";
+import { KeyLease, LEASE_MS } from "./key-lease.ts";
+import { KeyRows, type SealedKey } from "./key-rows.ts";
+import { assertUpgraded } from "./older-nodes.ts";
+import { Seal } from "./seal.ts";
+
+const [SECRET_BYTES, ID_BYTES] = [20, 8];
+const KEYS_MAX_COUNT = 1_000;
+const BUCKETS_MAX_COUNT = 100;
+const RENEW_RETRY_MS = 250;
+
+/** The form of all secrets of stored keys. */
+export const STORED_SECRET = /^[0-9a-f]{40}$/;
+
+export interface KeySettings {
+  /** CASK_ACCESS_KEYS. */
+  readonly configured: readonly AccessKey[];
+  /** The cluster secret and, during a rotation, the other one. */
+  readonly secrets: readonly string[];
+}
+
+export interface StoredKeysOptions extends Services, KeySettings {
+  readonly directory: Directory;
+  readonly replication: Pick<Replication, "isComplete" | "fetchFromAll" | "spread">;
+  readonly view: () => ClusterView;
+  readonly random: Random;
+}
+
+export type NewKey = Omit<AccessKey, "secret">;
+
+export interface ListedKey extends NewKey {
+  /** Null for a key of CASK_ACCESS_KEYS. */
+  readonly createdMs: number | null;
+  /** Why it does not work, or will stop working. */
+  readonly problem: string | null;
+}
+
+interface Known {
+  /** `Directory.settingsChanges` when the rows were read. */
+  readonly asOf: number;
+  readonly rows: readonly SealedKey[];
+  readonly byName: ReadonlyMap<string, AccessKey>;
+  /** By hashes, so that the time of a lookup reveals nothing about secrets. */
+  readonly bySecret: ReadonlyMap<string, AccessKey>;
+}
+
+/** Access keys that operators add and remove while the cluster runs. They spread like names. */
+export class StoredKeys {
+  /** Called when a key has stopped working. */
+  onRemoval: () => void = () => undefined;
+  private readonly options: StoredKeysOptions;
+  private readonly rows: KeyRows;
+  private readonly lease: KeyLease;
+  private readonly mutex = new KeyedMutex();
+  private configured: readonly AccessKey[] = [];
+  private seals: readonly Seal[] = [];
+  private known: Known = { asOf: -1, rows: [], byName: new Map(), bySecret: new Map() };
+
+  constructor(options: StoredKeysOptions) {
+    this.options = options;
+    this.rows = new KeyRows(options.directory);
+    this.lease = new KeyLease(options);
+    this.renew(options);
+  }
+
+  renew({ configured, secrets }: KeySettings): void {
+    this.configured = configured;
+    this.seals = secrets.map((secret) => new Seal(secret));
+    this.known = { ...this.known, asOf: -1 };
+  }
+
+  /** What must be set before keys can be added, or null. */
+  get missingSetting(): string | null {
+    // Without it, a node that lost its list would be open to everybody.
+    if (!this.configured.some(administersAll)) return "a key with the right admin in CASK_ACCESS_KEYS";
+    return this.seals.length === 0 ? "CASK_CLUSTER_SECRET" : null;
+  }
+
+  get hasAny(): boolean {
+    this.refresh();
+    return this.known.rows.length > 0;
+  }
+
+  private get isInUse(): boolean {
+    return this.hasAny || this.missingSetting === null;
+  }
+
+  /** False while this node may have missed a change. It finds no key then. */
+  get isCertain(): boolean {
+    return (this.refresh() && this.lease.isValid) || !this.isInUse;
+  }
+
+  named(name: string): AccessKey | null {
+    return (this.isCertain && this.known.byName.get(name)) || null;
+  }
+
+  withSecret(secret: string): AccessKey | null {
+    return (this.hasAny && this.isCertain && this.known.bySecret.get(hash("sha256", secret))) || null;
+  }
+
+  /** Renews the lease, and encrypts secrets for a new cluster secret. */
+  async step(): Promise<StepResult> {
+    if (!this.isInUse) return "idle";
+    const isRenewed = await this.lease.renew();
+    await this.sealAll().catch((error: unknown) => {
+      // The worker must not back off, or the lease would end.
+      const text = `could not encrypt the access keys for both cluster secrets, keep both: ${messageOf(error)}`;
+      this.options.log.warn({ err: error }, text);
+    });
+    return isRenewed ? "idle" : { afterMs: RENEW_RETRY_MS };
+  }
+
+  /** Also those of CASK_ACCESS_KEYS. Rejects with DONT_KNOW. */
+  async list(): Promise<ListedKey[]> {
+    const stored = (await this.current()).map((row) => {
+      const { name, right, buckets, createdMs } = row;
+      return { name, right, buckets, createdMs, problem: this.problemOf(row) };
+    });
+    return [...this.configured.map(({ secret: _, ...key }) => ({ ...key, createdMs: null, problem: null })), ...stored];
+  }
+
+  /** Whether a key would stop working without CASK_CLUSTER_SECRET_OLD. Null if that is not set. */
+  needsOldSecret(): boolean | null {
+    const [own, old] = this.seals;
+    if (!own || !old) return null;
+    return this.rows.all().some(({ sealed }) => old.id in sealed && !(own.id in sealed));
+  }
+
+  /** For backups. */
+  sealed(): SealedKey[] {
+    return this.rows.all();
+  }
+
+  /** Makes a key with a random secret. Rejects with PRECONDITION_FAILED if the name is in use. */
+  async add(key: NewKey): Promise<AccessKey> {
+    const { random, directory } = this.options;
+    const made = { ...key, secret: random.hex(SECRET_BYTES) };
+    await this.store(made, directory.clock.wallMs());
+    return made;
+  }
+
+  /** Like `add`, for a key from a backup. */
+  async restore(row: SealedKey): Promise<void> {
+    const key = this.open(row);
+    if (key) return this.store(key, row.createdMs);
+    throw new CaskError("BAD_REQUEST", OTHER_SECRET);
+  }
+
+  /** Resolves when no node accepts the key, also none that is cut off. Returns false if there was none. */
+  async remove(name: string): Promise<boolean> {
+    const { view, clock } = this.options;
+    const isCurrent = await this.lease.renew();
+    const row = this.rows.all().find((each) => each.name === name);
+    if (row)
+      await this.rows.remove(row); // also if too few respond: the key may be stolen
+    else if (this.isConfigured(name)) {
+      throw new CaskError("BAD_REQUEST", `${name} is in CASK_ACCESS_KEYS: remove it there, on all nodes`);
+    }
+    const copies = await this.acknowledged("Other nodes may still accept the key: repeat this when they are back");
+    if (!isCurrent) throw uncertainKeys();
+    if (copies < view().nodes.length) await clock.sleep(LEASE_MS);
+    return row !== undefined;
+  }
+
+  private async store({ secret, ...key }: AccessKey, createdMs: number): Promise<void> {
+    const { view, random } = this.options;
+    if (this.missingSetting) throw new CaskError("BAD_REQUEST", `to add keys, set ${this.missingSetting} on all nodes`);
+    checkKey(key);
+    assertUpgraded(view(), "refuse the key");
+    await this.mutex.run(key.name, async () => {
+      const rows = await this.current();
+      if (this.isConfigured(key.name) || rows.some(({ name }) => name === key.name)) {
+        throw new CaskError("PRECONDITION_FAILED", `there is a key ${key.name} already: choose another name`);
+      }
+      if (rows.length >= KEYS_MAX_COUNT)
+        throw new CaskError("BAD_REQUEST", `there are ${rows.length} keys: remove one`);
+      const sealed = this.seals.map((seal) => [seal.id, seal.encrypt(secret, contextOf(key), random)]);
+      const row = { ...key, id: random.hex(ID_BYTES), createdMs, sealed: Object.fromEntries(sealed) };
+      await this.rows.add(row);
+      await this.acknowledged("The key was not added").catch(async (error: unknown) => {
+        await this.rows.remove(row); // nobody learns its secret
+        throw error;
+      });
+    });
+  }
+
+  /** Returns how many nodes have all changes of this one. */
+  private async acknowledged(otherwise: string): Promise<number> {
+    const { copies, needed, failures } = await this.options.replication.spread(this.lease.quorum);
+    if (copies >= needed) return copies;
+    const reasons = [`${copies} nodes noted the change, ${needed} are needed`, ...failures];
+    throw new CaskError("TOO_FEW_COPIES", `${reasons.join("; ")}. ${otherwise}`);
+  }
+
+  private async current(): Promise<SealedKey[]> {
+    if (await this.lease.renew()) return this.rows.all();
+    throw uncertainKeys();
+  }
+
+  private async sealAll(): Promise<void> {
+    this.refresh();
+    const writes = this.known.rows.flatMap((row) => {
+      const missing = this.seals.filter(({ id }) => !(id in row.sealed));
+      const key = missing.length > 0 && this.open(row);
+      if (!key) return [];
+      const encrypt = (seal: Seal) => seal.encrypt(key.secret, contextOf(key), this.options.random);
+      return missing.map((seal) => this.rows.addSecret(row.id, seal.id, encrypt(seal)));
+    });
+    await Promise.all(writes);
+    if (writes.length > 0) await this.options.replication.spread();
+  }
+
+  /** Reads the rows if they may have changed. Returns false if that fails: configured keys must still work. */
+  private refresh(): boolean {
+    const { directory, log } = this.options;
+    const [before, asOf] = [this.known, directory.settingsChanges];
+    if (before.asOf === asOf) return true;
+    try {
+      const rows = this.rows.all();
+      const keys = rows.flatMap((row) => (this.isConfigured(row.name) ? [] : (this.open(row) ?? [])));
+      const bySecret = new Map(keys.map((key) => [hash("sha256", key.secret), key]));
+      this.known = { asOf, rows, bySecret, byName: new Map(keys.map((key) => [key.name, key])) };
+    } catch (error) {
+      log.error({ err: error }, `could not read the stored access keys: ${messageOf(error)}`);
+      return false;
+    }
+    if ([...before.bySecret.keys()].some((each) => !this.known.bySecret.has(each))) this.onRemoval();
+    return true;
+  }
+
+  private open({ name, right, buckets, sealed }: SealedKey): AccessKey | null {
+    for (const seal of this.seals) {
+      const secret = seal.decrypt(sealed[seal.id] ?? "", contextOf({ name, right, buckets }));
+      if (secret !== null) return { name, secret, right, buckets };
+    }
+    return null;
+  }
+
+  private problemOf(row: SealedKey): string | null {
+    if (this.isConfigured(row.name)) return "CASK_ACCESS_KEYS has a key with this name, which is used instead";
+    return this.open(row) ? null : OTHER_SECRET;
+  }
+
+  private isConfigured(name: string): boolean {
+    return this.configured.some((key) => key.name === name);
+  }
+}
+
+const OTHER_SECRET = "the key is encrypted with another cluster secret: set that as CASK_CLUSTER_SECRET_OLD";
+
+export function uncertainKeys(): CaskError {
+  return new CaskError("DONT_KNOW", "this node may have missed changes of access keys: try again, or use another node");
+}
+
+/** Somebody who can write to a backup must not be able to give a key more rights. */
+function contextOf({ name, right, buckets }: NewKey): string {
+  return JSON.stringify([name, right, buckets]);
+}
+
+function checkKey({ name, buckets }: NewKey): void {
+  if (!/^\w[\w.-]{0,63}$/.test(name) || name === ANONYMOUS) {
+    throw new CaskError(
+      "BAD_REQUEST",
+      `name: expected up to 64 letters, digits, dots and dashes, and not ${ANONYMOUS}`,
+    );
+  }
+  if (buckets?.length === 0 || (buckets?.length ?? 0) > BUCKETS_MAX_COUNT) {
+    throw new CaskError("BAD_REQUEST", `buckets: expected 1 to ${BUCKETS_MAX_COUNT} names, or * for all`);
+  }
+  for (const bucket of buckets ?? []) checkBucket(bucket);
+}

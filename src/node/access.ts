@@ -1,0 +1,45 @@
+import { Worker } from "../core/async/worker.ts";
+import type { Directory } from "../files/directory/directory.ts";
+import type { Files } from "../files/files.ts";
+import { LEASE_MS } from "../files/system/key-lease.ts";
+import { StoredKeys } from "../files/system/stored-keys.ts";
+import { Access } from "../http/server/access.ts";
+import { AdminSessions } from "../http/server/admin-sessions.ts";
+import { BrowserCheck } from "../http/server/browser-check.ts";
+import { SecretCheck } from "../http/server/secret-check.ts";
+import type { NodeDependencies } from "./dependencies.ts";
+import { type Members, secretsOf } from "./members.ts";
+import type { Replicas } from "./replicas.ts";
+
+interface AccessParts extends Required<NodeDependencies> {
+  readonly replicas: Pick<Replicas, "identity">;
+  readonly members: Pick<Members, "cluster">;
+  readonly directory: Directory;
+  readonly files: Pick<Files, "replication">;
+}
+
+/** The parts that decide who may do what. */
+export function buildAccess({ config, replicas, members, directory, files, clock, random, log }: AccessParts) {
+  const services = { clock, random, log };
+  const secrets = new SecretCheck(secretsOf(config));
+  const sessions = new AdminSessions({ uuid: replicas.identity.uuid, random, clock });
+  const browsers = new BrowserCheck({ baseUrl: config.CASK_BASE_URL, allowedHosts: config.CASK_ALLOWED_HOSTS });
+  const { CASK_ACCESS_KEYS: keys, CASK_CACHE_SPACES: cacheSpaces } = config;
+  const closedBecause = () => members.cluster.keyComparison.closedBecause;
+  const stored = new StoredKeys({
+    ...services,
+    directory,
+    replication: files.replication,
+    view: () => members.cluster.view(),
+    configured: keys,
+    secrets: secretsOf(config),
+  });
+  return {
+    secrets,
+    sessions,
+    browsers,
+    storedKeys: stored,
+    keysWorker: new Worker({ ...services, name: "keys", intervalMs: LEASE_MS / 4, step: () => stored.step() }),
+    access: new Access({ keys, stored, cacheSpaces, browsers, secrets, sessions, closedBecause }),
+  };
+}

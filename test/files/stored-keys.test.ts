@@ -1,0 +1,147 @@
+import { Readable } from "node:stream";
+import type { ClusterView } from "../../src/cluster/cluster-view.ts";
+import { readAccessKeys } from "../../src/core/access-key.ts";
+import { CaskError } from "../../src/core/errors.ts";
+import { silentLogger } from "../../src/core/log.ts";
+import { SystemRandom } from "../../src/core/random.ts";
+import { Directory } from "../../src/files/directory/directory.ts";
+import { Replication } from "../../src/files/replication/replication.ts";
+import { LEASE_MS } from "../../src/files/system/key-lease.ts";
+import type { SealedKey } from "../../src/files/system/key-rows.ts";
+import { StoredKeys } from "../../src/files/system/stored-keys.ts";
+import type { MemberRequests } from "../../src/peer/peer.ts";
+import { ManualClock } from "../support/fakes/manual-clock.ts";
+
+const configured = readAccessKeys("boss:secret-of-boss:admin");
+const APP = { name: "app", right: "read", buckets: ["docs"] } as const;
+const NAMES = ["a", "b", "c"] as const;
+type Name = (typeof NAMES)[number];
+
+/** Three nodes with the key `app`. `network.apart` reaches no other one. */
+async function openCluster(writeQuorum: number) {
+  const clock = new ManualClock();
+  const parts = { clock, random: new SystemRandom(), log: silentLogger() };
+  const network = { apart: "", version: "0.2.0" };
+  const nodes = { a: await open("a"), b: await open("b"), c: await open("c") };
+
+  async function open(self: Name): Promise<{ replication: Replication; keys: StoredKeys }> {
+    const own = { ...parts, directory: await Directory.open({ path: ":memory:", ...parts }), view: () => viewOf(self) };
+    const replication = new Replication({ ...own, onRemoval: () => undefined });
+    return { replication, keys: new StoredKeys({ ...own, replication, configured, secrets: ["old"] }) };
+  }
+  function viewOf(self: Name): ClusterView {
+    const all = NAMES.map((uuid) => {
+      const reach = () => {
+        if (network.apart === self || network.apart === uuid) throw new CaskError("PEER_FAILED", "divided");
+        return nodes[uuid].replication;
+      };
+      const member: Pick<MemberRequests, "fetchChanges" | "announceChanges"> = {
+        fetchChanges: async (request, use) => use(Readable.from([...reach().answer(request)])),
+        announceChanges: async (from) => reach().fetchFrom(from),
+      };
+      return { uuid, baseUrl: uuid, live: true, version: network.version, peer: { member } };
+    });
+    const node = (uuid: string) => all.find((each) => each.uuid === uuid);
+    return { self, nodes: all, node, joined: true, writeQuorum, leastReplicas: writeQuorum } as unknown as ClusterView;
+  }
+  const step = async () => {
+    for (const name of NAMES) await nodes[name].replication.step();
+    for (const name of NAMES) await nodes[name].keys.step();
+  };
+  await step();
+  const key = await nodes.a.keys.add(APP);
+  const answers = () =>
+    Object.values(nodes).map(({ keys }) => {
+      if (keys.withSecret(key.secret) ?? keys.named("app")) return "present";
+      return keys.isCertain ? "absent" : "unknown";
+    });
+  /** The clock advances only while the removal waits. */
+  const remove = async () => {
+    jest.spyOn(clock, "sleep").mockImplementationOnce((ms) => clock.advance(ms));
+    await nodes.a.keys.remove("app");
+  };
+  const setSecrets = (...secrets: string[]) => {
+    for (const name of NAMES) nodes[name].keys.renew({ configured, secrets });
+  };
+  return { clock, network, nodes, key, open, step, answers, remove, setSecrets };
+}
+
+test.each([1, 2])("a node that is cut off accepts no key after its removal, with a quorum of %i", async (quorum) => {
+  const { network, step, answers, remove } = await openCluster(quorum);
+  network.apart = "c";
+  expect(answers()).toEqual(["present", "present", "present"]);
+  await remove();
+  expect(answers()).not.toContain("present");
+  await step();
+  expect(answers()).toEqual(["absent", "absent", "unknown"]);
+  network.apart = "";
+  await step();
+  expect(answers()).toEqual(["absent", "absent", "absent"]);
+});
+
+test("a minority acknowledges no change, and the majority keeps serving", async () => {
+  const { clock, network, nodes, step, answers, remove } = await openCluster(1);
+  network.apart = "a";
+  await expect(nodes.a.keys.add({ ...APP, name: "other" })).rejects.toMatchObject({ code: "DONT_KNOW" });
+  await expect(remove()).rejects.toThrow("may still accept the key");
+  await clock.advance(LEASE_MS);
+  await step();
+  expect(answers()).toEqual(["unknown", "present", "present"]);
+});
+
+test("the last node keeps serving if each change needs all nodes", async () => {
+  const { clock, network, nodes, answers, remove } = await openCluster(3);
+  network.apart = "c";
+  await expect(nodes.a.keys.add({ ...APP, name: "other" })).rejects.toThrow("was not added");
+  await expect(remove()).rejects.toThrow("may still accept the key");
+  await clock.advance(2 * LEASE_MS);
+  expect(answers()).toEqual(["absent", "absent", "present"]);
+  expect(nodes.a.keys.sealed()).toEqual([]);
+});
+
+test("a node with a new disk is no witness for one that missed a removal", async () => {
+  const { network, nodes, open, step, answers, remove } = await openCluster(2);
+  network.apart = "c";
+  await remove();
+  nodes.b = await open("b");
+  network.apart = "a";
+  await step();
+  expect(answers()).toEqual(["unknown", "unknown", "unknown"]);
+  network.apart = "";
+  await step();
+  expect(answers()).toEqual(["absent", "absent", "absent"]);
+});
+
+test("a rotation of the cluster secret keeps keys, and brings back no removed one", async () => {
+  const { network, nodes, step, answers, remove, setSecrets } = await openCluster(2);
+  const kept = await nodes.a.keys.add({ ...APP, name: "kept" });
+  network.apart = "c";
+  await remove();
+  setSecrets("new", "old");
+  expect(nodes.a.keys.needsOldSecret()).toBe(true);
+  await step();
+  expect(nodes.a.keys.needsOldSecret()).toBe(false);
+  network.apart = "";
+  setSecrets("new");
+  await step();
+  expect(answers()).toEqual(["absent", "absent", "absent"]);
+  expect(NAMES.map((name) => nodes[name].keys.named("kept"))).toEqual([kept, kept, kept]);
+  setSecrets("unrelated");
+  expect((await nodes.a.keys.list()).at(-1)?.problem).toContain("another cluster secret");
+});
+
+test("restores a sealed key only with the rights that it had", async () => {
+  const { nodes, key, remove } = await openCluster(2);
+  const saved = nodes.a.keys.sealed()[0] as SealedKey;
+  expect(JSON.stringify(saved)).not.toContain(key.secret);
+  await remove();
+  await expect(nodes.a.keys.restore({ ...saved, buckets: null })).rejects.toMatchObject({ code: "BAD_REQUEST" });
+  await nodes.a.keys.restore(saved);
+  expect(nodes.c.keys.named("app")).toEqual(key);
+});
+
+test("adds no key while nodes of version 0.1 are members", async () => {
+  const { network, nodes } = await openCluster(2);
+  network.version = "0.1.0";
+  await expect(nodes.a.keys.add({ ...APP, name: "other" })).rejects.toThrow("upgrade them first");
+});
