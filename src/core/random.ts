@@ -9,7 +9,12 @@ export interface Random {
   hex(bytes: number): string;
 }
 
+/** To ask the system takes as long for these as for a few. */
+const STOCK_BYTES = 1_024;
+
 export class SystemRandom implements Random {
+  private stock: Buffer = Buffer.alloc(0);
+
   next(): number {
     return Math.random();
   }
@@ -19,7 +24,10 @@ export class SystemRandom implements Random {
   }
 
   hex(bytes: number): string {
-    return randomBytes(bytes).toString("hex");
+    if (this.stock.length < bytes) this.stock = randomBytes(Math.max(bytes, STOCK_BYTES));
+    const text = this.stock.toString("hex", 0, bytes);
+    this.stock = this.stock.subarray(bytes);
+    return text;
   }
 }
 

@@ -9,7 +9,7 @@ import { answerOf, type NamesElsewhere } from "./replication/names-elsewhere.ts"
 import type { Asker, Replication } from "./replication/replication.ts";
 
 export interface LookupOptions {
-  readonly directory: Pick<Directory, "table">;
+  readonly directory: Pick<Directory, "table" | "find">;
   readonly expiry: Expiry;
   readonly replication: Pick<Replication, "ready" | "catchUp" | "isCurrent" | "mayBeNewer">;
   readonly elsewhere: Pick<NamesElsewhere, "ask">;
@@ -28,13 +28,14 @@ export class Lookup {
   /** Returns what a name shows on this node. */
   current(bucket: string, name: string): FileVersion | null {
     const { directory, expiry } = this.options;
-    const found = directory.table.find(bucket, name);
+    const found = directory.find(bucket, name);
     return found === null || expiry.isOver(found) ? null : this.shown(found);
   }
 
   /** With the time at which the file expires now. */
   shown(file: FileVersion): FileVersion {
-    return { ...file, expiresMs: this.options.expiry.of(file) };
+    const expiresMs = this.options.expiry.of(file);
+    return expiresMs === file.expiresMs ? file : { ...file, expiresMs };
   }
 
   /** Rejects with NOT_FOUND, or with DONT_KNOW if that is uncertain. */

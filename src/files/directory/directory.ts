@@ -8,6 +8,7 @@ import type { Random } from "../../core/random.ts";
 import { type ChangesEnd, type ChangesPart, covers, type Vector } from "../../peer/directory-protocol.ts";
 import { type FileDetails, type FileVersion, SYSTEM_BUCKET } from "../file-version.ts";
 import { ClusterClock } from "../replication/cluster-clock.ts";
+import { RecentNames } from "./recent-names.ts";
 import { PARTS } from "./schema.ts";
 import { ID_TIME_CHARS, idAt } from "./stamp.ts";
 import { DirectoryTable } from "./table.ts";
@@ -58,6 +59,7 @@ export class Directory {
   /** For all times in the directory. */
   readonly clock: ClusterClock;
   private readonly options: DirectoryOptions;
+  private readonly recent = new RecentNames();
   private writer: TableWriter;
   private idle: DirectoryTable[] = [];
   private repairing: Promise<void> | undefined;
@@ -71,7 +73,7 @@ export class Directory {
     this.options = options;
     this.clock = new ClusterClock(options.clock);
     this.table = table;
-    this.writer = writer ? withLimit(writer, options.clock) : writerInPlace(table);
+    this.writer = writer ? this.guarded(writer) : this.recent.watching(writerInPlace(table));
     table.onDamaged = () => this.repairFile("it is damaged");
   }
 
@@ -90,6 +92,15 @@ export class Directory {
     return new Directory(options, new DirectoryTable(path), writer);
   }
 
+  private guarded(writer: TableWriter): TableWriter {
+    return withLimit(this.recent.watching(writer), this.options.clock);
+  }
+
+  /** A faster `table.find`, for downloads. */
+  find(bucket: string, name: string): FileVersion | null {
+    return this.recent.find(this.table, bucket, name);
+  }
+
   /**
    * Replaces the file while the node is running. Names that were damaged come from other nodes. What
    * was only deleted can still be read.
@@ -105,10 +116,11 @@ export class Directory {
       await this.writer.close();
       if (isDeleted) await table.copyTo(path);
       else await setAside(path);
-      this.writer = withLimit(await DirectoryThread.start(path, random.hex(SERIES_BYTES)), this.options.clock);
+      this.writer = this.guarded(await DirectoryThread.start(path, random.hex(SERIES_BYTES)));
       this.table = new DirectoryTable(path);
       this.table.onDamaged = table.onDamaged;
       this.idle = [];
+      this.recent.clear();
       this.hasAllNames = false;
       this.settingsChanges++;
       for (const each of [table, ...idle]) each.close();

@@ -243,10 +243,8 @@ export class NamesTable extends ShownNames {
   }
 
   protected nextChange(): [series: number, number: number] {
-    const row = this.get(
-      `INSERT INTO series (name, seen) VALUES (?, 1) ON CONFLICT DO UPDATE SET seen = seen + 1 RETURNING id, seen`,
-      this.series,
-    ) as Row;
-    return [row["id"] as number, row["seen"] as number];
+    // Faster than one statement with RETURNING, which needs a temporary table.
+    this.run("INSERT INTO series (name, seen) VALUES (?, 1) ON CONFLICT DO UPDATE SET seen = seen + 1", this.series);
+    return this.getColumns("SELECT id, seen FROM series WHERE name = ?", this.series) as [number, number];
   }
 }

@@ -193,7 +193,7 @@ export class ShownNames extends SqliteFile {
 
   /** Returns the greatest id, which begins with the latest time that any node has used. */
   greatestId(): string | null {
-    return (this.get("SELECT max(id) AS id FROM versions")?.["id"] ?? null) as string | null;
+    return (this.getColumns("SELECT max(id) FROM versions")?.[0] ?? null) as string | null;
   }
 
   /** Returns the names of all buckets with files. */

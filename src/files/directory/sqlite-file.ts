@@ -58,7 +58,7 @@ export class SqliteFile {
    * this thread if the disk hangs. Later ones only read.
    */
   noteChange(): void {
-    this.get("SELECT 1 FROM sqlite_schema LIMIT 1");
+    this.getColumns("SELECT 1 FROM sqlite_schema LIMIT 1");
   }
 
   serialize(): Uint8Array {

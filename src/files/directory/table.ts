@@ -201,8 +201,8 @@ export class DirectoryTable extends NamesTable {
       this.stage(answer, versions);
       changed += this.dropPurged(answer, end.seen);
     } else versions.forEach(merge);
-    const staged = this.db.prepare("SELECT version FROM incoming WHERE answer = ?");
-    for (const { version } of staged.iterate(answer) as Iterable<{ version: string }>) merge(JSON.parse(version));
+    const staged = this.iterate("SELECT version FROM incoming WHERE answer = ?", answer);
+    for (const { version } of staged) merge(JSON.parse(version as string));
     this.discard(answer);
     this.join("seen", end.seen);
     this.join("purged", end.purged);
@@ -255,9 +255,9 @@ export class DirectoryTable extends NamesTable {
   }
 
   private join(column: "seen" | "purged", vector: Vector): void {
-    const sql = `INSERT INTO series (name, ${column}) VALUES (?, ?)
-      ON CONFLICT DO UPDATE SET ${column} = max(${column}, excluded.${column})`;
-    for (const [name, number] of Object.entries(vector)) this.run(sql, name, number);
+    const sql = `INSERT INTO series (name, ${column}) VALUES (?, ?) ON CONFLICT DO UPDATE SET ${column} = excluded.${column}`;
+    const own = this.vector(column);
+    for (const [name, number] of Object.entries(vector)) if (number > (own[name] ?? 0)) this.run(sql, name, number);
   }
 
   // ---- removal ----
@@ -386,10 +386,12 @@ export class DirectoryTable extends NamesTable {
       const isSeen = (seenByAll[name as string] ?? 0) >= (number as number);
       return isSeen && this.partsOf(id as string, GONE).length === 0; // they need it to know what to remove
     });
-    for (const { id, name, number } of known) {
-      this.run("DELETE FROM versions WHERE id = ?", id as string);
-      this.join("purged", { [name as string]: number as number });
+    const purged: Record<string, number> = {};
+    for (const { id, name, number } of known as { id: string; name: string; number: number }[]) {
+      this.run("DELETE FROM versions WHERE id = ?", id);
+      purged[name] = Math.max(number, purged[name] ?? 0);
     }
+    this.join("purged", purged);
     return known.length;
   }
 }

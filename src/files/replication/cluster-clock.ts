@@ -61,14 +61,17 @@ export class ClusterClock {
   }
 
   private middle(indexOf: (count: number) => number): number | null {
-    const nowMs = this.own.nowMs();
-    this.noticeJump();
-    if (this.view === null) return this.own.wallMs();
+    const [nowMs, wallMs] = [this.own.nowMs(), this.own.wallMs()];
+    this.noticeJump(wallMs - nowMs);
+    if (this.view === null) return wallMs;
     const view = this.view();
     if (!view.joined) return null;
-    const others = view.nodes.flatMap(({ uuid }) => (uuid === view.self ? [] : (this.others.get(uuid) ?? [])));
-    const compared = others.filter(({ atMs }) => nowMs - atMs <= COMPARED_WITHIN_MS);
-    const offsets = [this.own.wallMs() - nowMs, ...compared.map(({ offsetMs }) => offsetMs)].sort((a, b) => a - b);
+    const offsets = [wallMs - nowMs];
+    for (const { uuid } of view.nodes) {
+      const other = uuid === view.self ? undefined : this.others.get(uuid);
+      if (other && nowMs - other.atMs <= COMPARED_WITHIN_MS) offsets.push(other.offsetMs);
+    }
+    offsets.sort((a, b) => a - b);
     if (offsets.length >= this.known.offsets.length || nowMs - this.known.atMs > KEPT_MS) {
       this.known = { offsets, atMs: nowMs };
     }
@@ -78,8 +81,7 @@ export class ClusterClock {
   }
 
   /** The clock was set, or the machine was suspended, during which the monotonic clock stands still. */
-  private noticeJump(): void {
-    const offsetMs = this.own.wallMs() - this.own.nowMs();
+  private noticeJump(offsetMs: number): void {
     if (Math.abs(offsetMs - this.ownOffsetMs) > JUMP_MS) {
       this.others.clear();
       this.known = { offsets: [], atMs: 0 };

@@ -4,6 +4,7 @@ import type { AccessKey } from "../../core/access-key.ts";
 import type { FileVersion } from "../../files/file-version.ts";
 import type { HttpContext } from "../context.ts";
 import type { Need } from "../routes.ts";
+import { isoDate } from "../transfer/dates.ts";
 import type { Signature } from "./auth/signature.ts";
 import type { S3Request } from "./request.ts";
 import { type XmlElements, xmlOf } from "./xml.ts";
@@ -34,18 +35,13 @@ export function sendXml(
   elements: XmlElements,
   status = 200,
 ): void {
-  const body = xmlOf(root, elements);
-  response.writeHead(status, { "content-type": "application/xml", "content-length": Buffer.byteLength(body) });
+  const body = Buffer.from(xmlOf(root, elements));
+  response.writeHead(status, { "content-type": "application/xml", "content-length": body.length });
   response.end(request.method === "HEAD" ? undefined : body);
 }
 
 export function shownDate({ details }: Pick<FileVersion, "details">): string {
-  return dateOf(details.modifiedMs);
-}
-
-/** With whole seconds, like `last-modified`: programs that sync compare the two. */
-export function dateOf(ms: number): string {
-  return new Date(Math.floor(ms / 1_000) * 1_000).toISOString();
+  return isoDate(details.modifiedMs);
 }
 
 export function sendEmpty({ response }: S3Exchange, status: number): void {

@@ -49,7 +49,7 @@ export function operationOf(request: S3Request): Operation {
   const target = `${method} /${bucket === "" ? "" : key === "" ? "bucket" : "bucket/key"}`;
   const rules = PREPARED.get(target === "HEAD /" ? "GET /" : target) ?? [];
   const isCopy = headers[COPY_SOURCE] !== undefined;
-  const named = rules.filter(({ parameter }) => parameter !== "" && query.has(parameter));
+  const named = query.size === 0 ? [] : rules.filter(({ parameter }) => parameter !== "" && query.has(parameter));
   const possible = named.length > 0 ? named : rules.filter(({ parameter }) => parameter === "");
   const rule = possible.find((each) => each.isCopy === isCopy) ?? possible[0];
   if (isCopy && method !== "PUT") throw new S3Error(400, "InvalidArgument", `${COPY_SOURCE} is for copies only`);

@@ -43,7 +43,8 @@ export function headersInUrl(query: ReadonlyMap<string, string>): [name: string,
 /** The headers of a request, with those in its URL: a browser then sends only the file. */
 export function headersIn(http: IncomingMessage, query: ReadonlyMap<string, string>): IncomingHttpHeaders {
   const found: IncomingHttpHeaders = {};
-  for (const [name, value] of Object.entries(http.headers)) {
+  for (const name in http.headers) {
+    const value = http.headers[name];
     if (value === "" && UNSET_IF_EMPTY.test(name)) continue;
     const isRepeated = name.startsWith("x-amz-meta-") && value?.includes(", ");
     found[name] = isRepeated ? http.headersDistinct[name]?.join(",") : value; // S3 adds no space

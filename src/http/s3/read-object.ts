@@ -3,6 +3,7 @@ import { etagOf, type FileVersion } from "../../files/file-version.ts";
 import type { ByteRange } from "../../peer/peer.ts";
 import { parseRange } from "../transfer/byte-range.ts";
 import { typeOf } from "../transfer/content-type.ts";
+import { httpDate } from "../transfer/dates.ts";
 import { isWanted, shownBy } from "../transfer/preconditions.ts";
 import { type Headers, rangeApplies, serveContent } from "../transfer/serve-content.ts";
 import { ENCRYPTED } from "./attributes/encryption.ts";
@@ -18,6 +19,8 @@ export const METADATA_PREFIX = "x-amz-meta-";
 const OVERRIDES =
   /^response-(content-type|content-language|expires|cache-control|content-disposition|content-encoding)$/;
 
+const NO_OVERRIDES = "Request specific response headers cannot be used for anonymous GET requests";
+
 /** GET and HEAD. Both support ranges and numbers of parts. */
 export const getObject: Answer = async (exchange) => {
   const { context, request, response } = exchange;
@@ -28,14 +31,13 @@ export const getObject: Answer = async (exchange) => {
     return void response.writeHead(304, headers).end();
   const isSame = rangeApplies(request, headers); // if not, the client needs the whole object
   const range = rangeOf(isSame ? request.headers.range : undefined, part, version);
-  const isMultipart = etagOf(version).includes("-");
-  const partHeaders = part !== null && isMultipart ? { "x-amz-mp-parts-count": version.details.parts.length } : {};
-  const shown = { ...headers, ...(range ? {} : checksumsOf(exchange, version)), ...partHeaders };
-  if (request.method === "HEAD") return sendHead(exchange, shown, range, version.sizeBytes);
+  if (!range) Object.assign(headers, checksumsOf(exchange, version));
+  if (part !== null && etagOf(version).includes("-")) headers["x-amz-mp-parts-count"] = version.details.parts.length;
+  if (request.method === "HEAD") return sendHead(exchange, headers, range, version.sizeBytes);
   const rangeHeader = range ? { range: `bytes=${range.start}-${range.end}` } : {};
   const content = context.files.content(version);
   const stallMs = context.writeTimeoutMs;
-  await serveContent({ method: "GET", headers: rangeHeader }, response, { content, headers: shown, stallMs });
+  await serveContent({ method: "GET", headers: rangeHeader }, response, { content, headers, stallMs });
 };
 
 /** Returns what the name in the path shows. Rejects with NoSuchBucket or NoSuchKey. */
@@ -79,29 +81,26 @@ function sendHead({ response }: S3Exchange, headers: Headers, range: ByteRange |
 /** Where the API has the same host name as the pages, a script in a file must not run as one of theirs. */
 const SANDBOXED = { "x-content-type-options": "nosniff", "content-security-policy": "sandbox" };
 
-function headersOf({ context, request, publicFile }: S3Exchange, { name, details }: FileVersion): Headers {
-  const metadata = Object.entries(details.metadata).map(([key, value]) => [METADATA_PREFIX + key, value]);
-  const overrides = [...request.query].flatMap(([key, value]) => {
-    const header = OVERRIDES.exec(key)?.[1];
-    return header === undefined ? [] : [[header, overrideOf(key, value)]];
-  });
-  if (publicFile && overrides.length > 0) {
-    const text = "Request specific response headers cannot be used for anonymous GET requests";
-    throw new S3Error(400, "InvalidRequest", text);
-  }
-  return {
+function headersOf({ context, request, publicFile }: S3Exchange, { name, details }: FileVersion) {
+  const headers: Record<string, string | number> = {
     "content-type": details.type ?? shownType(name),
     "accept-ranges": "bytes",
-    "last-modified": new Date(details.modifiedMs).toUTCString(),
+    "last-modified": httpDate(details.modifiedMs),
     etag: `"${etagOf({ details })}"`,
     "x-amz-storage-class": "STANDARD",
-    ...(context.s3ApiPath === "" ? {} : SANDBOXED),
-    ...(details.tags ? { "x-amz-tagging-count": Object.keys(details.tags).length } : {}),
-    ...(context.hasEncryptedDisks ? ENCRYPTED : {}),
-    ...details.headers,
-    ...Object.fromEntries(metadata),
-    ...Object.fromEntries(overrides),
   };
+  if (context.s3ApiPath !== "") Object.assign(headers, SANDBOXED);
+  if (details.tags) headers["x-amz-tagging-count"] = Object.keys(details.tags).length;
+  if (context.hasEncryptedDisks) Object.assign(headers, ENCRYPTED);
+  Object.assign(headers, details.headers);
+  for (const key in details.metadata) headers[METADATA_PREFIX + key] = details.metadata[key] as string;
+  for (const [key, value] of request.query) {
+    const header = OVERRIDES.exec(key)?.[1];
+    if (header === undefined) continue;
+    if (publicFile) throw new S3Error(400, "InvalidRequest", NO_OVERRIDES);
+    headers[header] = overrideOf(key, value);
+  }
+  return headers;
 }
 
 function overrideOf(parameter: string, value: string): string {

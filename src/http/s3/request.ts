@@ -7,6 +7,8 @@ import { headersIn } from "./headers.ts";
 
 export type Query = ReadonlyMap<string, string>;
 
+const NO_QUERY: Query = new Map();
+
 export interface S3Request {
   readonly method: string;
   /** As the client sent it, which it has signed. */
@@ -31,14 +33,14 @@ export function parseRequest(
   http: IncomingMessage,
   { hosts, s3ApiPath }: Pick<HttpContext, "hosts" | "s3ApiPath">,
 ): S3Request {
-  const [rawPath = "", ...rest] = (http.url as string).split("?");
-  const query = new Map(parseQuery(rest.join("?")));
+  const [rawPath, search] = cutAt(http.url as string, "?");
+  const query = search === "" ? NO_QUERY : new Map(parseQuery(search));
   const inHost = bucketInHost(http.headers.host ?? "", hosts);
-  const isBelow = `${rawPath}/`.startsWith(`${s3ApiPath}/`);
-  const parts = rawPath.slice((isBelow ? s3ApiPath.length : 0) + 1).split("/");
-  const [bucket = "", ...key] = inHost === null ? parts : [inHost, ...parts];
+  const isBelow = s3ApiPath !== "" && `${rawPath}/`.startsWith(`${s3ApiPath}/`);
+  const path = rawPath.slice((isBelow ? s3ApiPath.length : 0) + 1);
+  const [bucket, key] = inHost === null ? cutAt(path, "/") : [inHost, path];
   const isInHost = inHost !== null;
-  const name = decoded(key.join("/"));
+  const name = decoded(key);
   checkLength(name);
   return {
     method: http.method ?? "",
@@ -71,26 +73,26 @@ export function hostOf({ http, isInHost, bucket }: S3Request): string {
 }
 
 function bucketInHost(host: string, hosts: readonly string[]): string | null {
-  const name = host.replace(/:\d+$/, "").toLowerCase();
-  const suffix = hosts.map((own) => `.${own}`).find((end) => name.endsWith(end));
-  return suffix === undefined ? null : name.slice(0, -suffix.length);
+  const name = cutAt(host, ":")[0].toLowerCase();
+  const own = hosts.find((end) => name.at(-end.length - 1) === "." && name.endsWith(end));
+  return own === undefined ? null : name.slice(0, -own.length - 1);
 }
 
 /** Unlike URLSearchParams, it refuses invalid encoding. Both read "+" as a space, as S3 does. */
 function parseQuery(text: string): [string, string][] {
-  if (text === "") return [];
-  return text
-    .replaceAll("+", " ")
-    .split("&")
-    .map((pair) => {
-      const at = pair.indexOf("=");
-      return at < 0 ? [decoded(pair), ""] : [decoded(pair.slice(0, at)), decoded(pair.slice(at + 1))];
-    });
+  const pairs = text.replaceAll("+", " ").split("&");
+  return pairs.map((pair) => cutAt(pair, "=").map(decoded) as [string, string]);
+}
+
+/** Returns the text before and after the first separator. */
+function cutAt(text: string, separator: string): [string, string] {
+  const at = text.indexOf(separator);
+  return at < 0 ? [text, ""] : [text.slice(0, at), text.slice(at + 1)];
 }
 
 function decoded(text: string): string {
   try {
-    return decodeURIComponent(text);
+    return text.includes("%") ? decodeURIComponent(text) : text;
   } catch (_invalid) {
     throw new S3Error(400, "InvalidURI", "its percent-encoding is invalid");
   }

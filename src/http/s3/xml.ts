@@ -4,7 +4,16 @@ import { escapeHtml } from "../html.ts";
 import { notImplemented, S3Error } from "./errors.ts";
 
 /** A value of an XML element: text, elements, or a list that repeats the element. */
-export type XmlValue = string | number | boolean | null | XmlElements | readonly XmlValue[];
+export type XmlValue = string | number | boolean | null | RenderedXml | XmlElements | readonly XmlValue[];
+
+/** Elements that are XML already. */
+export class RenderedXml {
+  readonly text: string;
+
+  constructor(text: string) {
+    this.text = text;
+  }
+}
 
 /** A name may be followed by attributes. */
 export interface XmlElements {
@@ -19,7 +28,7 @@ export function xmlOf(root: string, elements: XmlElements): string {
 }
 
 /** Lists have thousands of elements, so this avoids arrays. */
-function children(elements: XmlElements): string {
+export function children(elements: XmlElements): string {
   let text = "";
   for (const name in elements) {
     const value = elements[name];
@@ -29,6 +38,7 @@ function children(elements: XmlElements): string {
 }
 
 function element(name: string, value: XmlValue): string {
+  if (value instanceof RenderedXml) return value.text;
   if (Array.isArray(value)) return value.reduce((text: string, each: XmlValue) => text + element(name, each), "");
   const inner =
     typeof value === "object" && value !== null ? children(value as XmlElements) : escaped(String(value ?? ""));
@@ -36,7 +46,7 @@ function element(name: string, value: XmlValue): string {
 }
 
 /** Parsers change white space that is not escaped. */
-function escaped(text: string): string {
+export function escaped(text: string): string {
   if (!/[&<>"'\t\n\r]/.test(text)) return text;
   return escapeHtml(text).replaceAll(/[\t\n\r]/g, (white) => `&#${white.charCodeAt(0)};`);
 }

@@ -1,4 +1,4 @@
-import { createHash, timingSafeEqual } from "node:crypto";
+import { hash, timingSafeEqual } from "node:crypto";
 import { deriveNodeSecret } from "../../peer/protocol.ts";
 
 /** Compares a caller's secret with the cluster secrets in constant time. */
@@ -40,5 +40,5 @@ export function isEqualSecret(one: string, other: string): boolean {
 
 /** timingSafeEqual requires equal lengths. */
 function digest(text: string): Buffer {
-  return createHash("sha256").update(text).digest();
+  return hash("sha256", text, "buffer");
 }

@@ -49,7 +49,7 @@ export async function checkNow(files: Files, name: Name, conditions: Conditions)
 
 /** Returns null for conditions that only `expectedBy` can check. */
 function simpleCondition({ "if-match": match, "if-none-match": noneMatch, "if-unmodified-since": since }: Conditions) {
-  const [tag = "", ...others] = tagsIn(match ?? "");
+  const [tag = "", ...others] = match === undefined ? [] : tagsIn(match);
   const isWord = tag === "absent" || tag === "present"; // `NewFile.expected` would take it for a condition
   if (tag !== "" && !isWord && others.length === 0 && noneMatch === undefined) return tag === "*" ? "present" : tag;
   if (match !== undefined || since !== undefined) return null;
@@ -83,7 +83,8 @@ export function isWanted(
   }
   const { "if-none-match": noneMatch, "if-modified-since": since } = asked;
   if (noneMatch !== undefined) return !hasWeakTag(noneMatch, shown);
-  const sinceMs = Date.parse(since ?? "");
+  if (since === undefined) return true;
+  const sinceMs = Date.parse(since);
   return !(wholeSeconds(shown) <= sinceMs && sinceMs <= nowMs);
 }
 
@@ -94,7 +95,7 @@ function isMeant({ "if-match": match, "if-unmodified-since": since }: Conditions
 }
 
 function isNewer(shown: Shown, since: string | undefined): boolean {
-  return wholeSeconds(shown) > Date.parse(since ?? "");
+  return since !== undefined && wholeSeconds(shown) > Date.parse(since);
 }
 
 /** As dates in headers have them. */

@@ -14,7 +14,13 @@ const encoded = (text: string) =>
 function received(method: string, path: string, query: object, headers: Record<string, string>): IncomingMessage {
   const pairs = Object.entries(query).map(([name, value]) => `${encoded(name)}=${encoded(String(value))}`);
   const headersDistinct = Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, [value]]));
-  return { method, url: `${path}?${pairs.join("&")}`, headers, headersDistinct } as unknown as IncomingMessage;
+  return {
+    method,
+    url: `${path}?${pairs.join("&")}`,
+    headers,
+    rawHeaders: Object.entries(headers).flat(),
+    headersDistinct,
+  } as unknown as IncomingMessage;
 }
 
 const accepts = (http: IncomingMessage) =>

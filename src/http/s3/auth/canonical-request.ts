@@ -15,12 +15,13 @@ export function canonicalRequest(
   { headers: names, expiresSeconds }: Signed,
   path: string,
 ): string {
-  // Node.js joins repeated headers with a space after the comma, which the client did not sign.
-  const sent = http.headersDistinct;
-  const lines = names.map((name) => `${name}:${(sent[name] ?? []).join(",").replaceAll(/[ \t]+/g, " ")}\n`);
+  // Node.js drops repeated headers, or joins them with a space that the client did not sign.
+  const sent = http.rawHeaders.length === 2 * Object.keys(http.headers).length ? http.headers : http.headersDistinct;
+  let lines = "";
+  for (const name of names) lines += `${name}:${String(sent[name] ?? "").replace(/[ \t]+/g, " ")}\n`;
   const isInUrl = query.has("X-Amz-Content-Sha256") || names.includes(CONTENT_HASH);
   const hash = expiresSeconds === null || isInUrl ? (headers[CONTENT_HASH] ?? EMPTY_HASH) : UNSIGNED;
-  return [method, path, canonicalQuery(query), lines.join(""), names.join(";"), hash].join("\n");
+  return `${method}\n${path}\n${canonicalQuery(query)}\n${lines}\n${names.join(";")}\n${hash}`;
 }
 
 function canonicalQuery(query: S3Request["query"]): string {

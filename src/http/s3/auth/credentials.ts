@@ -16,6 +16,8 @@ const SCHEME = "AWS4-HMAC-SHA256";
 const COMPONENTS = ["Credential", "SignedHeaders", "Signature"];
 const PARAMETERS = ["Algorithm", "Credential", "Date", "Expires", "SignedHeaders", "Signature"];
 
+const USUAL = /^AWS4-HMAC-SHA256 Credential=([^ ,]+), ?SignedHeaders=([^ ,]+), ?Signature=([^ ,]+)$/;
+
 const ISO_DATE = /^\d{8}T\d{6}Z$/;
 
 /** Clients that send only `Date` sign the other form of it. */
@@ -28,6 +30,15 @@ function dateIn(header: string): string {
 export function signedInHeader({ http }: S3Request): Signed | null {
   const header = http.headers.authorization;
   if (header === undefined || /^(bearer|basic) /i.test(header)) return null;
+  const [credential = "", headers = "", signature = ""] = USUAL.exec(header)?.slice(1) ?? componentsIn(header);
+  const date = dateIn(http.headers["x-amz-date"]?.toString() ?? http.headers.date ?? "");
+  if (!ISO_DATE.test(date)) throw new S3Error(403, "AccessDenied", "x-amz-date or Date is missing or malformed");
+  const { accessKey, region } = parseCredential(credential, date, malformedHeader);
+  return { accessKey, region, date, headers: headers.split(";"), signature, expiresSeconds: null };
+}
+
+/** Accepts any order and spacing, and says what is missing. */
+function componentsIn(header: string): string[] {
   const [scheme, ...rest] = header.split(" ");
   if (scheme === "AWS") throw new S3Error(400, "InvalidRequest", `signatures of version 2 need a URL; use ${SCHEME}`);
   if (scheme !== SCHEME) throw new S3Error(400, "InvalidArgument", `Authorization must begin with ${SCHEME}`);
@@ -35,15 +46,7 @@ export function signedInHeader({ http }: S3Request): Signed | null {
   const fields = new Map(components.map((text) => [text.split("=", 1)[0], text.slice(text.indexOf("=") + 1)]));
   const missing = COMPONENTS.filter((name) => !fields.get(name));
   if (missing.length > 0) throw malformedHeader(`${missing.join(" and ")} missing in Authorization`);
-  const date = dateIn(http.headers["x-amz-date"]?.toString() ?? http.headers.date ?? "");
-  if (!ISO_DATE.test(date)) throw new S3Error(403, "AccessDenied", "x-amz-date or Date is missing or malformed");
-  return {
-    ...parseCredential(fields.get("Credential") as string, date, malformedHeader),
-    date,
-    headers: (fields.get("SignedHeaders") as string).split(";"),
-    signature: fields.get("Signature") as string,
-    expiresSeconds: null,
-  };
+  return COMPONENTS.map((name) => fields.get(name) as string);
 }
 
 /** Reads the parameters of a presigned URL. Returns null if it has none. */

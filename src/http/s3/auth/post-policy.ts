@@ -34,8 +34,8 @@ export function verifyForm(fields: Fields, secretOf: (accessKey: string) => stri
   const malformed = (what: string) => new S3Error(400, "InvalidArgument", `x-amz-credential: ${what}`);
   const date = fields.get("x-amz-date") ?? "";
   const { accessKey, region } = parseCredential(credential, date, malformed);
-  const key = KEYS.of(secretOf(accessKey), date.slice(0, 8), region);
-  return checked(accessKey, createHmac("sha256", key).update(policy).digest("hex"), fields.get("x-amz-signature"));
+  const sign = KEYS.of(secretOf(accessKey), date.slice(0, 8), region);
+  return checked(accessKey, sign(policy), fields.get("x-amz-signature"));
 }
 
 function checked(accessKey: string, expected: string, given = ""): Signature {

@@ -1,4 +1,4 @@
-import { createHmac, hash, timingSafeEqual } from "node:crypto";
+import { hash, timingSafeEqual } from "node:crypto";
 import type { Access } from "../../server/access.ts";
 import type { ChunkSigner } from "../content/aws-chunked.ts";
 import { hashIn } from "../content/body.ts";
@@ -48,18 +48,16 @@ export function verifySignature(
   const { date, region, accessKey, signature } = signed;
   checkTime(signed, timeOf(date), nowMs);
   const day = date.slice(0, 8);
-  const key = KEYS.of(secretOf(accessKey), day, region);
+  const sign = KEYS.of(secretOf(accessKey), day, region);
   checkHeaders(request, signed);
   const scope = `${date}\n${day}/${region}/s3/aws4_request`;
-  const sign = (text: string) => createHmac("sha256", key).update(text).digest("hex");
-  const attempts = [...new Set([canonicalPath(request), request.rawPath])].map((path) => {
+  const attempt = (path: string) => {
     const canonical = canonicalRequest(request, signed, path);
-    return { canonical, text: `AWS4-HMAC-SHA256\n${scope}\n${hash("sha256", Buffer.from(canonical, "latin1"))}` };
-  });
-  if (attempts.some(({ text }) => isEqualSignature(sign(text), signature))) {
-    return { accessKey, chunks: { signature, scope, sign } };
-  }
-  const [{ text = "", canonical = "" } = {}] = attempts;
+    const text = `AWS4-HMAC-SHA256\n${scope}\n${hash("sha256", Buffer.from(canonical, "latin1"))}`;
+    return { canonical, text, isRight: isEqualSignature(sign(text), signature) };
+  };
+  const { canonical, text, isRight } = attempt(canonicalPath(request));
+  if (isRight || attempt(request.rawPath).isRight) return { accessKey, chunks: { signature, scope, sign } };
   throw wrongSignature(signed, { StringToSign: text, CanonicalRequest: textOf(canonical) });
 }
 
@@ -77,22 +75,22 @@ function wrongSignature({ accessKey, signature }: Pick<Signed, "accessKey" | "si
   return new S3Error(403, "SignatureDoesNotMatch", advice, elements);
 }
 
+/** The requests of one second have the same date. */
+let lastTime = { date: "", ms: Number.NaN };
+
 function timeOf(date: string): number {
-  const [day, time] = [
-    [date.slice(0, 4), date.slice(4, 6), date.slice(6, 8)],
-    [date.slice(9, 11), date.slice(11, 13), date.slice(13)],
-  ];
-  const ms = Date.parse(`${day.join("-")}T${time.join(":")}`);
-  if (!Number.isNaN(ms)) return ms;
+  if (date !== lastTime.date) {
+    lastTime = { date, ms: Date.parse(date.replace(/^(....)(..)(..)T(..)(..)/, "$1-$2-$3T$4:$5:")) };
+  }
+  if (!Number.isNaN(lastTime.ms)) return lastTime.ms;
   throw new S3Error(403, "AccessDenied", "the date of the signature does not exist");
 }
 
 /** An unsigned header could be added by anybody who sees the request. */
 function checkHeaders({ http, headers: asked, query }: S3Request, { headers }: Signed): void {
-  const inUrl = new Map(headersInUrl(query));
   const unsigned = Object.keys(http.headers).filter((name) => {
     if (!name.startsWith("x-amz-") || name === CONTENT_HASH || headers.includes(name)) return false;
-    return !HINT.test(name) && http.headers[name] !== (inUrl.get(name) ?? "");
+    return !HINT.test(name) && http.headers[name] !== (new Map(headersInUrl(query)).get(name) ?? "");
   });
   if (unsigned.length > 0) {
     const text = "There were headers present in the request which were not signed";

@@ -1,23 +1,45 @@
-import { createHmac, createSecretKey, type KeyObject } from "node:crypto";
+import { createHmac, hash } from "node:crypto";
 
 const KEYS_MAX_COUNT = 1_000;
 
+/** Of SHA-256. */
+const BLOCK_BYTES = 64;
+const DIGEST_BYTES = 32;
+
+/** The text that a request signs is shorter. */
+const SHORT_CHARS = 256;
+
+/** Returns the signature of a text in hexadecimal. */
+export type Sign = (text: string) => string;
+
 /** Derives the key with which a client signs during one day, for one region. */
 export class SigningKeys {
-  private readonly keys = new Map<string, KeyObject>();
+  private readonly keys = new Map<string, Sign>();
 
-  of(secret: string, day: string, region: string): KeyObject {
-    const id = [day, region, secret].join("/");
+  of(secret: string, day: string, region: string): Sign {
+    const id = `${day}/${region}/${secret}`;
     const known = this.keys.get(id);
     if (known) return known;
-    const bytes = [day, region, "s3", "aws4_request"].reduce(
+    const key = [day, region, "s3", "aws4_request"].reduce(
       (key, text) => createHmac("sha256", key).update(text).digest(),
       Buffer.from(`AWS4${secret}`),
     );
-    // With plain bytes instead of a key, createHmac takes four times as long.
-    const key = createSecretKey(bytes);
     if (this.keys.size === KEYS_MAX_COUNT) this.keys.clear();
-    this.keys.set(id, key);
-    return key;
+    const sign = hmacWith(key);
+    this.keys.set(id, sign);
+    return sign;
   }
+}
+
+/** HMAC (RFC 2104) with a key of at most one block. For a short text, `createHmac` takes twice as long. */
+export function hmacWith(key: Buffer): Sign {
+  const padded = (pad: number, restBytes: number) =>
+    Buffer.from(Array.from({ length: BLOCK_BYTES + restBytes }, (_, i) => (key[i] ?? 0) ^ pad));
+  const [inner, outer] = [padded(0x36, 3 * SHORT_CHARS), padded(0x5c, DIGEST_BYTES)];
+  return (text) => {
+    if (text.length > SHORT_CHARS) return createHmac("sha256", key).update(text).digest("hex");
+    const end = BLOCK_BYTES + inner.write(text, BLOCK_BYTES);
+    outer.write(hash("sha256", inner.subarray(0, end)), BLOCK_BYTES, "hex");
+    return hash("sha256", outer);
+  };
 }

@@ -1,10 +1,11 @@
 import { createHash } from "node:crypto";
 import { CaskError } from "../../../core/errors.ts";
+import { isoDate } from "../../transfer/dates.ts";
 import { readBytes } from "../../transfer/read-body.ts";
 import { aclIn } from "../attributes/acl.ts";
 import { tagsInXml } from "../attributes/tags.ts";
 import { checkChecksum } from "../content/checksums.ts";
-import { type Answer, dateOf, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
+import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { notImplemented, S3Error } from "../errors.ts";
 import { countIn } from "../request.ts";
 import { checkElements, parseXml, parseXmlList } from "../xml.ts";
@@ -36,7 +37,7 @@ export const listBuckets: Answer = async (exchange) => {
   const page = names.slice(0, limit);
   const buckets = page.map((Name) => {
     const { createdMs } = files.buckets.settings(Name);
-    return { Name, CreationDate: dateOf(createdMs ?? 0), BucketRegion: REGION };
+    return { Name, CreationDate: isoDate(createdMs ?? 0), BucketRegion: REGION };
   });
   sendXml(exchange, "ListAllMyBucketsResult", {
     Owner: ownerOf(exchange),

@@ -5,6 +5,7 @@ import { algorithmElements } from "../content/checksums.ts";
 import { type Answer, type S3Exchange, sendXml, shownDate } from "../context.ts";
 import { notImplemented, S3Error } from "../errors.ts";
 import { countIn, isUrlEncoded, type Query } from "../request.ts";
+import { children, escaped, RenderedXml, type XmlElements } from "../xml.ts";
 
 const KEYS_MAX_COUNT = 1_000;
 /** Buckets have no versioning: each file has one version, with this id. */
@@ -27,7 +28,7 @@ export const listObjects: Answer = async (exchange) => {
     ...common,
     Marker: asked.encode(marker),
     NextMarker: next === null ? undefined : asked.encode(last),
-    Contents: files.map((file) => ({ ...shown(file, asked), Owner: ownerOf(exchange) })),
+    Contents: rendered("Contents", files, asked, { Owner: ownerOf(exchange) }),
   });
 };
 
@@ -45,7 +46,7 @@ export const listObjectsV2: Answer = async (exchange) => {
     ContinuationToken: token,
     NextContinuationToken: next === null ? undefined : Buffer.from(next).toString("base64url"),
     StartAfter: after === "" ? undefined : asked.encode(after),
-    Contents: files.map((file) => ({ ...shown(file, asked), ...owner })),
+    Contents: rendered("Contents", files, asked, owner),
   });
 };
 
@@ -63,12 +64,7 @@ export const listVersions: Answer = async (exchange) => {
     VersionIdMarker: version,
     NextKeyMarker: next === null ? undefined : asked.encode(last),
     NextVersionIdMarker: next === null ? undefined : VERSION,
-    Version: files.map((file) => ({
-      ...shown(file, asked),
-      VersionId: VERSION,
-      IsLatest: true,
-      Owner: ownerOf(exchange),
-    })),
+    Version: rendered("Version", files, asked, { VersionId: VERSION, IsLatest: true, Owner: ownerOf(exchange) }),
   });
 };
 
@@ -104,15 +100,16 @@ function parse(query: Query): Asked {
   };
 }
 
-function shown(file: FileVersion, { encode }: Asked) {
-  return {
-    Key: encode(file.name),
-    LastModified: shownDate(file),
-    ETag: `"${etagOf(file)}"`,
-    Size: file.sizeBytes,
-    StorageClass: "STANDARD",
-    ...algorithmElements(file),
-  };
+/** One element `name` for each file. `common`: what is the same for all. */
+function rendered(name: string, files: readonly FileVersion[], { encode }: Asked, common: XmlElements): RenderedXml {
+  const [begin, end] = [`<${name}><Key>`, `${children(common)}</${name}>`];
+  let text = "";
+  for (const file of files) {
+    text += `${begin}${escaped(encode(file.name))}</Key><LastModified>${shownDate(file)}</LastModified>`;
+    text += `<ETag>&quot;${escaped(etagOf(file))}&quot;</ETag><Size>${file.sizeBytes}</Size><StorageClass>STANDARD</StorageClass>`;
+    text += file.details.checksums ? children(algorithmElements(file)) + end : end;
+  }
+  return new RenderedXml(text);
 }
 
 function startAfter(marker: string, query: Query): string {

@@ -1,0 +1,22 @@
+/** The methods of Date give the same texts, but would take an eighth of the time of a list. */
+
+const DAYS = "Sun Mon Tue Wed Thu Fri Sat".split(" ");
+const MONTHS = "Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec".split(" ");
+const TWO_DIGITS = Array.from({ length: 60 }, (_, i) => String(i).padStart(2, "0"));
+
+/** For headers, in the years 1000 to 9999. */
+export function httpDate(ms: number): string {
+  const at = new Date(ms);
+  const day = `${TWO_DIGITS[at.getUTCDate()]} ${MONTHS[at.getUTCMonth()]} ${at.getUTCFullYear()}`;
+  return `${DAYS[at.getUTCDay()]}, ${day} ${timeOf(at)} GMT`;
+}
+
+/** With whole seconds, like `httpDate`: programs that sync compare the two. */
+export function isoDate(ms: number): string {
+  const at = new Date(ms);
+  return `${at.getUTCFullYear()}-${TWO_DIGITS[at.getUTCMonth() + 1]}-${TWO_DIGITS[at.getUTCDate()]}T${timeOf(at)}.000Z`;
+}
+
+function timeOf(at: Date): string {
+  return `${TWO_DIGITS[at.getUTCHours()]}:${TWO_DIGITS[at.getUTCMinutes()]}:${TWO_DIGITS[at.getUTCSeconds()]}`;
+}
