@@ -22,7 +22,7 @@ import type { Replication, Spread } from "./replication/replication.ts";
 import { Backups } from "./system/backups.ts";
 import { assertUpgraded } from "./system/older-nodes.ts";
 
-const EXPIRED_AT_ONCE_COUNT = 1_000;
+const EXPIRED_AT_ONCE_COUNT = 200;
 
 export interface FilesOptions {
   readonly directory: Directory;
@@ -284,6 +284,7 @@ export class Files {
     for (let ids = [""]; ids.length > 0; ) {
       ids = directory.table.expired(bucket, rule, EXPIRED_AT_ONCE_COUNT);
       if (ids.length > 0) await directory.write("endAll", ids);
+      if (ids.length === EXPIRED_AT_ONCE_COUNT) await this.replication.spread(1); // so that no node falls behind
     }
   }
 

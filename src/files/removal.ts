@@ -30,7 +30,7 @@ export interface RemovalOptions {
   readonly buckets: Buckets;
   readonly replication: Pick<
     Replication,
-    "isComplete" | "catchUp" | "catchUpWithAll" | "fetchFromMajority" | "seenByAll"
+    "isComplete" | "catchUp" | "catchUpWithAll" | "fetchFromMajority" | "seenByAll" | "spread"
   >;
   readonly view: () => ClusterView;
   /** Deletes this node's replica of a blob, if it has one. */
@@ -95,6 +95,7 @@ export class Removal {
       ended.push(...directory.table.expired(bucket, { untilMs: nowMs - 1_000 * ttlSeconds, isForAll }, BATCH_COUNT));
     }
     await directory.write("endAll", ended);
+    if (ended.length >= BATCH_COUNT) await replication.spread(1); // uploads would wait for nodes that fall behind
     await directory.write("endHidden", replication.seenByAll());
     return ended.length + (await this.shrinkBuckets());
   }

@@ -77,9 +77,9 @@ test("changes that one node has not seen yet are no damage", async () => {
 });
 
 test("a long list is compared page by page", async () => {
-  const names = Array.from({ length: 1_001 }, (_, i) => `${1_000 + i}`);
+  const names = Array.from({ length: 201 }, (_, i) => `${1_000 + i}`);
   const { own, other, comparison, damage, asked } = await setUp(names);
-  damage(FLIPPED, "2000");
+  damage(FLIPPED, "1200");
   expect([await comparison.step(), asked]).toEqual([{ afterMs: expect.any(Number) }, [0]]);
   expect([await comparison.step(), asked]).toEqual(["idle", [0, 1]]);
   expect(idsOf(own, names)).toEqual(idsOf(other, names));

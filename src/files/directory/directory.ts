@@ -65,6 +65,8 @@ export class Directory {
   private repairing: Promise<void> | undefined;
   private hasAllNames = false;
   private answers = 0;
+  /** Answers of several parts that are being stored. Each is one transaction, for which other changes wait. */
+  private longAnswers = 0;
   private lastMs = 0;
   /** Unknown after most changes. Most nodes have deleted nothing, and each upload asks. */
   private hasDeletedBlobs: boolean | undefined;
@@ -93,7 +95,14 @@ export class Directory {
   }
 
   private guarded(writer: TableWriter): TableWriter {
-    return withLimit(this.recent.watching(writer), this.options.clock);
+    return withLimit(this.recent.watching(writer), this.options.clock, () =>
+      this.longAnswers > 0
+        ? new CaskError(
+            "DONT_KNOW",
+            "this node is storing the names that it has fetched: use another one, or try again later",
+          )
+        : new CaskError("STORAGE_FAILED", `the list of names: not written in ${WRITE_TIMEOUT_MS} ms`),
+    );
   }
 
   /** A faster `table.find`, for downloads. */
@@ -231,9 +240,11 @@ export class Directory {
           if (hasSettings || end.isComplete) this.settingsChanges++;
           return changed;
         }
+        if (!hasParts) this.longAnswers++;
         hasParts = true;
         // Several at the same time share one sync.
         staging.push(this.write("stage", answer, versions));
+        staging.at(-1)?.catch(() => undefined); // it is awaited later
         if (staging.length === STAGED_AT_ONCE_COUNT) await Promise.all(staging.splice(0));
       }
       throw new CaskError("PEER_FAILED", "the list of changed files ended early");
@@ -241,6 +252,8 @@ export class Directory {
       await Promise.allSettled(staging);
       await this.write("discard", answer);
       throw error;
+    } finally {
+      if (hasParts) this.longAnswers--;
     }
   }
 
@@ -260,8 +273,7 @@ async function setAside(path: string): Promise<void> {
 }
 
 /** A disk that hangs must not let clients wait for ever. */
-function withLimit(writer: TableWriter, clock: Clock): TableWriter {
-  const late = () => new CaskError("STORAGE_FAILED", `the list of names: not written in ${WRITE_TIMEOUT_MS} ms`);
+function withLimit(writer: TableWriter, clock: Clock, late: () => Error): TableWriter {
   return {
     call: (call) => {
       const writing = writer.call(call);

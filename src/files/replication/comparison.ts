@@ -10,7 +10,7 @@ import { COMPARED_MAX_COUNT, type NamesComparison, type Place } from "../../peer
 import type { Directory } from "../directory/directory.ts";
 import type { Replication } from "./replication.ts";
 
-const PAGE_COUNT = 1_000;
+const PAGE_COUNT = 200;
 
 /** Keeps a comparison of many names from slowing down requests. */
 const PAUSE_MS = 50;

@@ -3,24 +3,17 @@ import type { Clock } from "../../core/async/clock.ts";
 import { withTimeout } from "../../core/async/deadlines.ts";
 import { SharedRun } from "../../core/async/shared-run.ts";
 import type { StepResult } from "../../core/async/worker.ts";
-import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
+import { CaskError, messageOf } from "../../core/errors.ts";
 import type { Random } from "../../core/random.ts";
 import { type ChangesPart, type ChangesRequest, covers, type Vector } from "../../peer/directory-protocol.ts";
 import type { Directory } from "../directory/directory.ts";
-import { DELETED_BLOBS, PURGED_FILES } from "../directory/schema.ts";
-import { SYSTEM_BUCKET } from "../file-version.ts";
+import { IncomingChanges, LONG_ANSWER_PARTS_COUNT } from "./incoming-changes.ts";
 
 /** A change is acknowledged when enough nodes have it, and the others had this time. */
 const OTHERS_WAIT_MS = 1_000;
 
 /** Time for a member to send its changes before it counts as silent. */
 const CATCH_UP_TIMEOUT_MS = 1_000;
-
-/** A node that needs longer to store changes does not know them meanwhile. */
-const APPLY_SLOW_MS = 500;
-
-/** Names of changes that are remembered while they can't be stored. */
-const UNSTORED_MAX_COUNT = 10_000;
 
 /** After a start, nodes announce changes to each other only when gossip knows who is alive. */
 const NEW_FOR_MS = 5_000;
@@ -52,8 +45,6 @@ interface Member {
   lacksNames: boolean;
   /** It did not fetch the last changes in time, so the next ones don't wait for it. */
   isLate: boolean;
-  /** How often it has announced changes. */
-  announcedCount: number;
   /** Lets it fetch the changes of this node. */
   readonly announce: SharedRun<void>;
   readonly fetch: SharedRun<void>;
@@ -66,14 +57,14 @@ interface Member {
 export class Replication {
   private readonly options: ReplicationOptions;
   private readonly members = new Map<string, Member>();
-  /** For each member, its changes that this node has received and not stored yet. */
-  private readonly unstored = new Map<string, ReceivedNames>();
+  private readonly incoming: IncomingChanges;
   private readonly startedMs: number;
   private readonly seenAtStart: Vector;
   private started: Promise<unknown> | undefined;
 
   constructor(options: ReplicationOptions) {
     this.options = options;
+    this.incoming = new IncomingChanges(options);
     this.startedMs = options.clock.nowMs();
     this.seenAtStart = options.directory.table.seen();
     options.directory.clock.view = options.view;
@@ -202,21 +193,15 @@ export class Replication {
 
   /** Whether a change of this name could not be stored. Default: of any name. */
   mayBeNewer(bucket?: string, name?: string): boolean {
-    if (this.unstored.size === 0) return false;
-    return [...this.unstored.values()].some(({ names }) => {
-      return names === null || (name === undefined ? names.size > 0 : names.has(`${bucket}/${name}`));
-    });
+    return this.incoming.mayBeNewer(bucket, name);
   }
 
   /** Fetches the changes of one member, for `announceChanges` of that member. */
   async fetchFrom(uuid: string): Promise<void> {
     const node = this.options.view().node(uuid);
     if (!node) throw new CaskError("DONT_KNOW", `node ${uuid} is not a member that this node knows`);
-    const member = this.memberOf(node);
-    member.announcedCount++;
-    const stuck = this.unstored.get(uuid);
-    if (stuck) stuck.names = null; // it has further changes, of unknown names
-    await member.fetch.run();
+    this.incoming.noteAnnouncement(uuid);
+    await this.memberOf(node).fetch.run();
   }
 
   /** Fetches the changes of all members. Returns false if one did not respond, or is unknown. */
@@ -228,14 +213,25 @@ export class Replication {
   /** Answers another node's `fetchChanges`. */
   answer(request: ChangesRequest): Generator<ChangesPart> {
     this.note(request.member, request, this.options.clock.nowMs());
-    return this.options.directory.changes(request.seen);
+    const member = this.members.get(request.member);
+    if (member?.isLate && covers(request.seen, this.options.directory.table.seen())) member.isLate = false;
+    return this.changesFor(member, request.seen);
+  }
+
+  /** A member that gets a long answer lets others answer for names, so changes need not wait for it. */
+  private *changesFor(member: Member | undefined, seen: Vector): Generator<ChangesPart> {
+    let count = 0;
+    for (const part of this.options.directory.changes(seen)) {
+      if (++count === LONG_ANSWER_PARTS_COUNT && member) member.isLate = true;
+      yield part;
+    }
   }
 
   /** Compares with one live member. */
   async step(): Promise<StepResult> {
     await this.ready();
     const { directory, random, view } = this.options;
-    for (const uuid of this.unstored.keys()) if (!view().node(uuid)) this.unstored.delete(uuid);
+    this.incoming.keepOnly((uuid) => Boolean(view().node(uuid)));
     if (!this.isComplete) {
       const silent = await this.fetchFromMost(view().leastReplicas - 2);
       if (silent.length === 0 && hasMetOthers(view())) await directory.write("markComplete");
@@ -292,7 +288,7 @@ export class Replication {
     if (!member) {
       const announce = new SharedRun(() => this.announceTo(uuid));
       const fetch = new SharedRun(() => this.fetch(uuid));
-      member = { seen: {}, lacksNames: true, isLate: false, announcedCount: 0, announce, fetch };
+      member = { seen: {}, lacksNames: true, isLate: false, announce, fetch };
       this.members.set(uuid, member);
     }
     return member;
@@ -309,40 +305,14 @@ export class Replication {
 
   private async fetch(uuid: string): Promise<void> {
     const { directory, clock, view } = this.options;
-    const node = this.nodeOf(uuid);
-    const { peer } = node;
-    if (!peer.member) throw withoutFiles();
-    const member = this.memberOf(node);
-    const { announcedCount } = member;
-    const askedMs = clock.nowMs();
-    const lacksNames = !this.isComplete;
-    const request = { member: view().self, seen: directory.table.seen(), wallMs: clock.wallMs(), lacksNames };
-    const received = new ReceivedNames();
-    const noting = async function* (this: Replication, parts: AsyncIterable<ChangesPart>) {
-      for await (const part of parts) {
-        received.add(part);
-        if (part.end) this.note(uuid, part.end, askedMs);
-        else this.unstored.set(uuid, received); // a long answer
-        yield part;
-      }
-    };
-    const noteUnstored = () => {
-      if (member.announcedCount > announcedCount) received.names = null; // there are further changes
-      this.unstored.set(uuid, received);
-    };
-    const cancel = clock.timer(APPLY_SLOW_MS, noteUnstored);
-    try {
-      await peer.member.fetchChanges(request, (parts) => directory.apply(noting.call(this, parts)));
-      // Changes that were announced while the disk was slow need another run, which has begun.
-      if (this.unstored.has(uuid) && member.announcedCount > announcedCount) noteUnstored();
-      else this.unstored.delete(uuid);
-    } catch (error) {
-      if (hasCode(error, "STORAGE_FAILED") || hasCode(error, "NO_SPACE")) noteUnstored();
-      throw error;
-    } finally {
-      cancel();
-    }
-    if (received.hasRemovals) this.options.onRemoval(); // the directory names them only now
+    const { member } = this.nodeOf(uuid).peer;
+    if (!member) throw withoutFiles();
+    await this.incoming.store(uuid, (use) => {
+      const askedMs = clock.nowMs();
+      const lacksNames = !this.isComplete;
+      const request = { member: view().self, seen: directory.table.seen(), wallMs: clock.wallMs(), lacksNames };
+      return member.fetchChanges(request, (parts) => use(parts, (end) => this.note(uuid, end, askedMs)));
+    });
   }
 
   /** `atMs`: when the other node read its clock. */
@@ -357,22 +327,6 @@ export class Replication {
     const node = this.options.view().node(uuid);
     if (!node) throw new CaskError("PEER_FAILED", `node ${uuid} was removed`);
     return node;
-  }
-}
-
-/** What an answer contains so far. */
-class ReceivedNames {
-  hasRemovals = false;
-  /** Null: too many. */
-  names: Set<string> | null = new Set();
-
-  add({ versions }: ChangesPart): void {
-    for (const { bucket, name } of versions) {
-      const isRemoval = bucket === SYSTEM_BUCKET && (name.startsWith(DELETED_BLOBS) || name === PURGED_FILES);
-      this.hasRemovals ||= isRemoval;
-      this.names?.add(`${bucket}/${name}`);
-    }
-    if ((this.names?.size ?? 0) > UNSTORED_MAX_COUNT) this.names = null;
   }
 }
 

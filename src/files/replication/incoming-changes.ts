@@ -1,0 +1,131 @@
+import type { Clock } from "../../core/async/clock.ts";
+import { CaskError, hasCode } from "../../core/errors.ts";
+import type { ChangesEnd, ChangesPart } from "../../peer/directory-protocol.ts";
+import type { Directory } from "../directory/directory.ts";
+import { DELETED_BLOBS, PURGED_FILES } from "../directory/schema.ts";
+import { SYSTEM_BUCKET } from "../file-version.ts";
+
+/** A node that needs longer to store changes does not know them meanwhile. */
+const APPLY_SLOW_MS = 500;
+
+/** Names of changes that are remembered while they can't be stored. */
+const UNSTORED_MAX_COUNT = 10_000;
+
+/** An answer with so many parts is for a node that was away, or has lost its list. */
+export const LONG_ANSWER_PARTS_COUNT = 5;
+
+interface IncomingOptions {
+  readonly directory: Pick<Directory, "apply">;
+  readonly onRemoval: () => void;
+  readonly clock: Clock;
+}
+
+/** Stores an answer. `onEnd` is called when all of it has arrived. */
+type Use = (parts: AsyncIterable<ChangesPart>, onEnd: (end: ChangesEnd) => void) => Promise<unknown>;
+
+/** Stores the changes that other members send, and knows which of them are not stored yet. */
+export class IncomingChanges {
+  private readonly options: IncomingOptions;
+  /** For each member, its changes that this node has received and not stored yet. */
+  private readonly unstored = new Map<string, ReceivedNames>();
+  /** Members that have announced changes after this node last asked them. */
+  private readonly withNews = new Set<string>();
+  /** All members would send the same names, so one long answer is stored at a time. */
+  private long: ({ readonly uuid: string } & PromiseWithResolvers<void>) | undefined;
+
+  constructor(options: IncomingOptions) {
+    this.options = options;
+  }
+
+  /** Whether a change of this name is not stored. Default: of any name. */
+  mayBeNewer(bucket?: string, name?: string): boolean {
+    if (this.unstored.size === 0) return false;
+    return [...this.unstored.values()].some(({ names }) => {
+      return names === null || (name === undefined ? names.size > 0 : names.has(`${bucket}/${name}`));
+    });
+  }
+
+  noteAnnouncement(uuid: string): void {
+    this.withNews.add(uuid);
+    const stuck = this.unstored.get(uuid);
+    if (stuck) stuck.names = null; // it has further changes, of unknown names
+  }
+
+  keepOnly(isMember: (uuid: string) => boolean): void {
+    for (const uuid of this.unstored.keys()) if (!isMember(uuid)) this.unstored.delete(uuid);
+  }
+
+  /** `ask` requests what this node lacks now. Must not run twice at the same time for one member. */
+  async store(uuid: string, ask: (use: Use) => Promise<unknown>): Promise<void> {
+    const received = new ReceivedNames();
+    try {
+      await this.receive(uuid, received, ask);
+    } catch (error) {
+      if (!received.waitsFor) throw error;
+      received.names = null; // it has sent only some of them
+      await received.waitsFor;
+      return this.store(uuid, ask);
+    }
+    if (received.hasRemovals) this.options.onRemoval(); // the directory names them only now
+  }
+
+  private async receive(uuid: string, received: ReceivedNames, ask: (use: Use) => Promise<unknown>): Promise<void> {
+    const { directory, clock } = this.options;
+    this.withNews.delete(uuid);
+    const noteUnstored = () => {
+      if (this.withNews.has(uuid)) received.names = null;
+      this.unstored.set(uuid, received);
+    };
+    const cancel = clock.timer(APPLY_SLOW_MS, noteUnstored);
+    try {
+      await ask((parts, onEnd) => directory.apply(this.noted(uuid, received, parts, onEnd)));
+      // Changes that were announced while the disk was slow need another run, which has begun.
+      if (this.unstored.has(uuid) && this.withNews.has(uuid)) noteUnstored();
+      else this.unstored.delete(uuid);
+    } catch (error) {
+      if (hasCode(error, "STORAGE_FAILED") || hasCode(error, "NO_SPACE")) noteUnstored();
+      throw error;
+    } finally {
+      cancel();
+      if (this.long?.uuid === uuid) {
+        this.long.resolve();
+        this.long = undefined;
+      }
+    }
+  }
+
+  private async *noted(uuid: string, received: ReceivedNames, ...[parts, onEnd]: Parameters<Use>) {
+    let count = 0;
+    for await (const part of parts) {
+      received.add(part);
+      if (part.end) onEnd(part.end);
+      else this.unstored.set(uuid, received);
+      if (++count === LONG_ANSWER_PARTS_COUNT) this.beginLong(uuid, received);
+      yield part;
+    }
+  }
+
+  private beginLong(uuid: string, received: ReceivedNames): void {
+    received.waitsFor = this.long?.promise;
+    if (this.long) throw new CaskError("DONT_KNOW", "another node is sending the same names");
+    this.long = { uuid, ...Promise.withResolvers<void>() };
+  }
+}
+
+/** What an answer contains so far. */
+class ReceivedNames {
+  hasRemovals = false;
+  /** The end of the long answer for which this one was given up. */
+  waitsFor: Promise<void> | undefined;
+  /** Null: too many. */
+  names: Set<string> | null = new Set();
+
+  add({ versions }: ChangesPart): void {
+    for (const { bucket, name } of versions) {
+      const isRemoval = bucket === SYSTEM_BUCKET && (name.startsWith(DELETED_BLOBS) || name === PURGED_FILES);
+      this.hasRemovals ||= isRemoval;
+      this.names?.add(`${bucket}/${name}`);
+    }
+    if ((this.names?.size ?? 0) > UNSTORED_MAX_COUNT) this.names = null;
+  }
+}

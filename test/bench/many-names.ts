@@ -1,0 +1,114 @@
+/**
+ * `npm run bench-many-names [-- --files 100000]`: measures three nodes that know many names. Shows the
+ * time to start, to fetch all names after the loss of a disk, and to end them all, and how long clients
+ * wait meanwhile. Needs Linux.
+ */
+import { copyFileSync, readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { DatabaseSync } from "node:sqlite";
+import { setTimeout as sleep } from "node:timers/promises";
+import { parseArgs } from "node:util";
+import { type NodeProcess, ProcessCluster, until } from "../support/processes/processes.ts";
+
+const { values } = parseArgs({ options: { files: { type: "string", default: "100000" } } });
+const count = Number(values.files);
+const LONG_MS = 1_800_000;
+const LIST = "/files/docs/?limit=100&prefix=d99/";
+const say = (line: string) => process.stdout.write(`${line}\n`);
+const listOf = (node: NodeProcess) => join(node.root, "files.sqlite");
+
+function processorSeconds({ pid }: NodeProcess): number {
+  const fields = readFileSync(`/proc/${pid}/stat`, "utf8").split(" ");
+  return (Number(fields[13]) + Number(fields[14])) / 100;
+}
+
+/** Gives all nodes the same list, in which all files have the bytes of the first one. */
+function multiply(first: NodeProcess, others: readonly NodeProcess[]): void {
+  const db = new DatabaseSync(listOf(first));
+  db.exec(`PRAGMA cache_size = -500000; PRAGMA synchronous = OFF;
+    INSERT INTO series (id, name, seen) VALUES (1000, 'feedfeedfeed', ${count});
+    WITH RECURSIVE numbers (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM numbers WHERE i < ${count})
+    INSERT INTO versions SELECT substr(id, 1, 12) || printf('%020x', i), bucket, printf('d%02d/file%07d', i % 100, i),
+      state, changed_ms, NULL, size, json_remove(details, '$.sum'), 1000, i, 0
+    FROM versions CROSS JOIN numbers WHERE name = 'first'`);
+  for (const other of others) {
+    db.exec(`ATTACH '${listOf(other)}' AS other; INSERT INTO tokens SELECT * FROM other.tokens; DETACH other`);
+  }
+  db.close();
+  for (const other of others) {
+    for (const end of ["-wal", "-shm"]) rmSync(listOf(other) + end, { force: true });
+    copyFileSync(listOf(first), listOf(other));
+  }
+}
+
+/** Returns the status, or "wrong". */
+async function ask(node: NodeProcess, kind: string): Promise<string> {
+  const path = { PUT: "/files/docs/new", GET: "/files/docs/d99/file0000099", list: LIST }[kind];
+  const response = await fetch(node.url + path, kind === "PUT" ? { method: kind, body: "new" } : {});
+  const text = await response.text();
+  const isRight = () => (kind === "list" ? JSON.parse(text).files.length === 100 : kind === "PUT" || text === "first");
+  return response.ok && !isRight() ? "wrong" : String(response.status);
+}
+
+async function client(node: NodeProcess, kind: string, isDone: () => boolean): Promise<string> {
+  const [times, answers] = [[] as number[], new Map<string, number>()];
+  do {
+    const begun = performance.now();
+    const answer = await ask(node, kind);
+    times.push(performance.now() - begun);
+    answers.set(answer, (answers.get(answer) ?? 0) + 1);
+    await sleep(200);
+  } while (!isDone());
+  times.sort((a, b) => a - b);
+  const [median, slowest] = [times[times.length >> 1], times.at(-1)].map((ms) => ms?.toFixed(0));
+  const shown = [...answers].map(([answer, times]) => `${times} × ${answer}`).join(", ");
+  return `  ${kind} through ${node.name}: ${shown}; median ${median} ms, slowest ${slowest} ms`;
+}
+
+async function measure(what: string, kinds: readonly string[], work: () => Promise<unknown>): Promise<void> {
+  const [begun, before] = [performance.now(), nodes.map(processorSeconds)];
+  let isDone = false;
+  const clients = [first, last].flatMap((node) => kinds.map((kind) => client(node, kind, () => isDone)));
+  await work();
+  isDone = true;
+  const used = nodes.map((node, i) => (processorSeconds(node) - (before[i] as number)).toFixed(1));
+  say(`${what}: ${((performance.now() - begun) / 1_000).toFixed(1)} s, processor time ${used.join(", ")} s`);
+  for (const line of await Promise.all(clients)) say(line);
+}
+
+async function untilStatus(node: NodeProcess, holds: (text: string) => boolean): Promise<void> {
+  const look = async () => holds(JSON.stringify(await node.status())) || sleep(500, false);
+  await until(`${node.name} has finished`, look, LONG_MS);
+}
+
+async function setBucket(settings: object): Promise<void> {
+  const headers = { "content-type": "application/json" };
+  const response = await fetch(`${first.url}/files/docs/`, { method: "PUT", headers, body: JSON.stringify(settings) });
+  if (!response.ok) throw new Error(await response.text());
+}
+
+const cluster = await ProcessCluster.start(3, { CASK_WRITE_QUORUM: "2", CASK_GOSSIP_PROFILE: "lan" });
+const { nodes } = cluster;
+const [first, last] = [cluster.node(0), cluster.node(2)];
+const isComplete = (status: string) => status.includes('"complete":true');
+try {
+  for (const node of nodes) await untilStatus(node, isComplete);
+  await fetch(`${first.url}/files/docs/first`, { method: "PUT", body: "first" });
+  await setBucket({ max_bytes: 2 ** 40 });
+  await Promise.all(nodes.map((node) => node.stop()));
+  multiply(first, nodes.slice(1));
+  for (const node of nodes) node.start();
+  await measure(`start with ${count} names`, [], () => cluster.untilMet());
+  await measure("with max_bytes", ["PUT", "GET", "list"], () => sleep(10_000));
+
+  await last.stop();
+  rmSync(last.root, { recursive: true });
+  last.start();
+  await until("it listens", async () => (await fetch(`${last.url}/healthz`)).ok);
+  await measure(`${last.name} has a new disk`, ["PUT", "GET", "list"], () => untilStatus(last, isComplete));
+
+  await setBucket({ ttl: 1 });
+  await measure("all files expire", ["PUT"], () => setBucket({ ttl: null })); // ends those that have expired
+} finally {
+  await cluster.stop();
+}

@@ -1,0 +1,62 @@
+import { setImmediate as turn } from "node:timers/promises";
+import type { ClusterView } from "../../src/cluster/cluster-view.ts";
+import { silentLogger } from "../../src/core/log.ts";
+import { SystemRandom } from "../../src/core/random.ts";
+import { Directory } from "../../src/files/directory/directory.ts";
+import { Replication } from "../../src/files/replication/replication.ts";
+import type { ChangesPart, ChangesRequest } from "../../src/peer/directory-protocol.ts";
+import { ManualClock } from "../support/fakes/manual-clock.ts";
+
+const FILES_COUNT = 2_000;
+const parts = { clock: new ManualClock(), random: new SystemRandom(), log: silentLogger() };
+const open = () => Directory.open({ path: ":memory:", ...parts });
+let full: Directory;
+
+beforeAll(async () => {
+  full = await open();
+  await full.write("markComplete");
+  for (let i = 0; i < FILES_COUNT; i++) await full.add("docs", `file ${i}`);
+});
+
+function replicationOf(directory: Directory, memberOf: (uuid: string) => object): Replication {
+  const nodes = ["a", "b", "c"].map((uuid) => ({ uuid, baseUrl: uuid, live: true, peer: { member: memberOf(uuid) } }));
+  const node = (uuid: string) => nodes.find((each) => each.uuid === uuid);
+  const view = () => ({ self: "a", nodes, node, joined: true, writeQuorum: 2 }) as unknown as ClusterView;
+  return new Replication({ directory, view, onRemoval: () => undefined, ...parts });
+}
+
+test.each([
+  ["from one member", "", { b: FILES_COUNT, c: 1_000 }, []],
+  ["from the next member if the first one fails", "b", { b: FILES_COUNT, c: 1_000 + FILES_COUNT }, ["b"]],
+])("fetches many names %s", async (_name, failing, expected, silent) => {
+  const directory = await open();
+  const sent: Record<string, number> = {};
+  async function* answer(uuid: string, { seen }: ChangesRequest) {
+    for (const part of full.changes(seen)) {
+      await turn();
+      sent[uuid] = (sent[uuid] ?? 0) + part.versions.length;
+      if (part.end && uuid === failing) throw new Error("connection reset");
+      yield part;
+    }
+  }
+  const replication = replicationOf(directory, (uuid) => ({
+    fetchChanges: (request: ChangesRequest, use: (parts: AsyncIterable<ChangesPart>) => unknown) =>
+      use(answer(uuid, request)),
+  }));
+  expect(await replication.fetchFromAll()).toEqual(silent);
+  expect(sent).toEqual(expected);
+  expect(directory.table.totals()).toMatchObject([{ files: FILES_COUNT }]);
+  expect(replication.mayBeNewer()).toBe(failing !== "");
+});
+
+test("does not wait for a member that is fetching many names, until it has them", async () => {
+  const replication = replicationOf(full, (uuid) => ({
+    announceChanges: () => (uuid === "b" ? Promise.resolve() : new Promise(() => undefined)),
+  }));
+  const spreadAfter = (seen: ChangesRequest["seen"]) => {
+    Array.from(replication.answer({ member: "c", seen, wallMs: 0, lacksNames: false }));
+    return Promise.race([replication.spread(), turn("waits")]);
+  };
+  expect(await spreadAfter({})).toMatchObject({ copies: 2 });
+  expect(await spreadAfter(full.table.seen())).toBe("waits");
+});
