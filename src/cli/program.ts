@@ -10,6 +10,7 @@ import { HEADER } from "../peer/protocol.ts";
 import { completion } from "./completion.ts";
 import { addKeyCommands } from "./keys.ts";
 import { drain, purge, removeNode, showStatus } from "./operations.ts";
+import { share } from "./share.ts";
 import { start } from "./start.ts";
 import { Terminal, table } from "./terminal.ts";
 import { get, list, putBlobs, putFiles, remove, undelete } from "./transfers.ts";
@@ -113,6 +114,11 @@ function addTransfers(cask: Command, { terminal, client, admin }: Parts): void {
     .command("undelete <file>")
     .description("restore a deleted file")
     .action((file) => undelete(client(), terminal(), file));
+  cask
+    .command("share <file>")
+    .description("print a link with which everybody can read <bucket>/<name> for some time")
+    .option("--for <time>", "such as 30m, 12h or 7d, and at most 365d", "7d")
+    .action((file, options) => share(client(), terminal(), file, options.for));
 }
 
 function addOperations(cask: Command, { terminal, client, admin }: Parts): void {

@@ -233,6 +233,11 @@ export class Files {
 
   /** Restores the newest deleted version, if its bytes are still kept (CASK_FILES_KEEP). */
   async undelete(bucket: string, name: string, signal: AbortSignal): Promise<StoredFile> {
+    return this.copy(await this.findDeleted(bucket, name), { bucket, name }, signal);
+  }
+
+  /** Returns what `undelete` restores. Rejects with NOT_FOUND or PRECONDITION_FAILED. */
+  async findDeleted(bucket: string, name: string): Promise<FileVersion> {
     checkBucket(bucket);
     await this.prepareLists();
     const { directory } = this.options;
@@ -244,7 +249,7 @@ export class Files {
       await this.acknowledged();
       throw new CaskError("PRECONDITION_FAILED", "there is a newer file with this name: delete it first");
     }
-    return this.copy({ ...version, expiresMs: null }, { bucket, name }, signal);
+    return { ...version, expiresMs: null };
   }
 
   /** Changes facts about the file that a name shows. Resolves when that is acknowledged. */

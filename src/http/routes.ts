@@ -52,12 +52,18 @@ export const ROUTES: readonly Route[] = [
       "/local/changes/, /local/announce/, /local/change-file/, /local/names/, /local/compare-names/, /local/placement/",
     methods: { POST: "node" },
   },
-  { name: "files", path: /^\/files\/$/, shown: "/files/", methods: { GET: "list", DELETE: "operate" } },
+  {
+    name: "files",
+    path: /^\/files\/$/,
+    shown: "/files/",
+    methods: { GET: "list", POST: "configure", DELETE: "operate" },
+  },
   {
     name: "files",
     path: /^\/files\/[^/]+\/?$/,
     shown: "/files/<bucket>/",
-    methods: { GET: "read", PUT: "configure" },
+    // POST downloads an archive. The forms that change the bucket check their own needs.
+    methods: { GET: "read", PUT: "configure", POST: "read" },
   },
   {
     name: "files",

@@ -51,6 +51,23 @@ test("stores, lists, fetches, deletes and restores files", async () => {
   expect(await cask(["undelete", "docs/a.txt"])).toMatchObject({ code: 0, out: "restored docs/a.txt\n" });
 });
 
+test("prints a link that reads a file without an access key, and says when it expires", async () => {
+  const closed = await startNode({ CASK_ACCESS_KEYS: "app:secret-of-app:write" });
+  const env = { CASK_URL: closed.url, CASK_TOKEN: "secret-of-app" };
+  try {
+    await cask(["put", "a.txt", "docs/"], { env });
+    const { out, error } = await cask(["share", "docs/a.txt", "--for", "2d"], { env });
+    expect(await (await fetch(out.trim())).text()).toBe("hello");
+    expect((Date.parse(error.trim().replace("valid until ", "")) - Date.now()) / 86_400_000).toBeCloseTo(2, 1);
+    expect(await cask(["share", "docs/none"], { env })).toMatchObject({
+      code: 1,
+      error: "cask: there is no docs/none\n",
+    });
+  } finally {
+    await closed.stop();
+  }
+});
+
 test("stores by hash, and deletes a key only with the cluster's secret", async () => {
   const { out } = await cask(["put", "--by-hash", "b.txt"]);
   const key = out.trim();

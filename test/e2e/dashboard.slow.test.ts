@@ -1,8 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
-import type { AxeResults } from "axe-core";
 import type { Browser, Page } from "playwright-core";
-import { CHROMIUM, launchBrowser, openPage } from "../support/processes/browser.ts";
+import { accessibilityProblems, CHROMIUM, launchBrowser, openPage } from "../support/processes/browser.ts";
 import { type NodeProcess, ProcessCluster, SECRET, until } from "../support/processes/processes.ts";
 
 if (!CHROMIUM) console.warn("skipped the tests of the pages in a browser: chromium is not installed");
@@ -27,11 +26,11 @@ const text = (page: Page, selector: string) => page.locator(selector).textConten
   test("files are uploaded with their progress, listed, shown, downloaded, deleted and restored", async () => {
     const { page, problems } = await openPage(browser);
     await page.goto(`${node.url}/files/`);
-    await page.getByLabel("Open a bucket").fill("holiday");
-    await page.getByRole("button", { name: "Open" }).click();
+    await page.getByLabel("New bucket").fill("holiday");
+    await page.getByRole("button", { name: "Create" }).click();
     await page.waitForURL(/\/files\/holiday\/$/);
     const video = randomBytes(3_000_000);
-    await page.locator("input[type=file]").setInputFiles([
+    await page.getByLabel("Upload files").setInputFiles([
       { name: "notes & plans.txt", mimeType: "text/plain", buffer: Buffer.from("Pack the tent") },
       { name: "video.mp4", mimeType: "video/mp4", buffer: video },
     ]);
@@ -56,7 +55,7 @@ const text = (page: Page, selector: string) => page.locator(selector).textConten
     await page.getByRole("button", { name: "Delete notes & plans.txt" }).click();
     await page.getByText("Deleted notes & plans.txt.").waitFor();
     expect(await text(page, "#files")).not.toContain("notes & plans.txt");
-    await page.getByRole("link", { name: "Show deleted files" }).click();
+    await page.getByRole("link", { name: "Deleted files" }).click();
     await page.waitForLoadState(); // the button needs the script
     await page.getByRole("button", { name: "Restore notes & plans.txt" }).click();
     await page.getByText("Restored notes & plans.txt.").waitFor();
@@ -113,6 +112,7 @@ const text = (page: Page, selector: string) => page.locator(selector).textConten
     "/files/",
     "/files/holiday/",
     "/files/holiday/?deleted",
+    "/files/holiday/?settings",
     "/files/?prefix=vid",
     "/config/",
     "/log/",
@@ -149,12 +149,3 @@ const text = (page: Page, selector: string) => page.locator(selector).textConten
     90_000,
   );
 });
-
-/** `rules`: all if missing. */
-async function accessibilityProblems(page: Page, rules?: readonly string[]): Promise<string[]> {
-  await page.addScriptTag({ path: require.resolve("axe-core") });
-  const options = JSON.stringify(rules ? { runOnly: rules } : {});
-  const { violations, passes } = (await page.evaluate(`axe.run(${options})`)) as AxeResults;
-  expect(passes.length).toBeGreaterThan(0);
-  return violations.map(({ id, nodes }) => `${id}: ${nodes.map(({ html }) => html).join(" ")}`);
-}

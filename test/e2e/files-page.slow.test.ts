@@ -85,6 +85,8 @@ async function dropFiles(page: Page, count: number, text: string): Promise<void>
     await dropFiles(page, MANY, "new");
     await page.getByText(`Uploaded ${MANY.toLocaleString("en")} files.`).waitFor({ timeout: 100_000 });
     expect(most).toBeLessThanOrEqual(6);
+    expect(await page.locator("#files tbody tr").count()).toBe(MANY);
+    await page.goto(`${node.url}/files/many/?limit=1000`);
     expect(await page.locator("#files tbody tr").count()).toBe(1_000);
     await page.getByRole("link", { name: "Next page" }).click();
     await page.getByRole("link", { name: "Download 999.txt" }).waitFor();
@@ -143,9 +145,12 @@ async function dropFiles(page: Page, count: number, text: string): Promise<void>
         ["Files", "Log in"],
       ];
       const every = ["letters", "paintings", "public"];
-      const [read, write] = [["Search"], ["Search", "Delete"]];
+      const [read, write] = [
+        ["Search", "Download selected", "Share"],
+        ["Search", "Download selected", "Delete selected", "Share", "Delete"],
+      ];
       expect([await shown("boss"), await shown("reader"), await shown("painter"), await shown("visitor")]).toEqual([
-        { menu: all, buckets: every, buttons: write, mayUpload: true },
+        { menu: [...all, "Keys"], buckets: every, buttons: write, mayUpload: true },
         { menu: all, buckets: every, buttons: read, mayUpload: false },
         { menu: one, buckets: ["paintings", "public"], buttons: write, mayUpload: true },
         { menu: one, buckets: ["paintings", "public"], buttons: read, mayUpload: false },
@@ -153,7 +158,7 @@ async function dropFiles(page: Page, count: number, text: string): Promise<void>
       const { page } = await openPage(browser);
       await page.goto(`${closed.url}/files/public/`);
       expect(await page.locator("main button").allTextContents()).toEqual(read);
-      expect(await page.getByText("Show deleted files").count()).toBe(0);
+      expect(await page.getByText("Deleted files").count()).toBe(0);
     } finally {
       await closed.stop();
     }

@@ -50,7 +50,7 @@ async function nextEvent(answer: IncomingMessage): Promise<Record<string, string
 test("sends all sections at first, then those that changed", async () => {
   const answer = await watch();
   expect(answer.headers["content-type"]).toBe("text/event-stream");
-  expect(Object.keys(await nextEvent(answer))).toEqual(["health", "nodes", "traffic", "work", "operations"]);
+  expect(Object.keys(await nextEvent(answer))).toEqual(["health", "nodes", "storage", "traffic", "work", "operations"]);
   await fetch(`${node.url}/files/docs/a.txt`, { method: "PUT", body: "12345" });
   const { health } = await nextEvent(answer);
   expect(health).toContain("5 bytes");

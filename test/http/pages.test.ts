@@ -53,9 +53,9 @@ describe("the pages about files", () => {
 
   test("show deleted files with the way to restore them, and lead to the next page", async () => {
     const deleted = await page("/files/docs/?deleted");
-    expect(deleted).toContain('data-restore="/files/docs/a%2Fgone"');
-    expect(deleted).not.toContain("data-delete");
-    expect(await page("/files/docs/?limit=1")).toContain('<a href="?prefix=&amp;after=a%2F">Next page</a>');
+    expect(deleted).toMatch(/data-bucket="docs".*<tr data-name="a%2Fgone">.*<button name="restore"/s);
+    expect(deleted).not.toContain('name="delete"');
+    expect(await page("/files/docs/?limit=1")).toContain('<a href="?limit=1&amp;after=a%2F&amp;rank=0">Next page</a>');
   });
 
   test("open a bucket by its name", async () => {

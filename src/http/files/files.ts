@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { CaskError } from "../../core/errors.ts";
+import { CaskError, hasCode } from "../../core/errors.ts";
 import { EXPIRY_MAX_MS } from "../../files/buckets.ts";
 import { etagOf, type FileVersion } from "../../files/file-version.ts";
 import type { StoredFile } from "../../files/files.ts";
@@ -7,13 +7,16 @@ import { noSuchFile } from "../../files/lookup.ts";
 import { HEADER } from "../../peer/protocol.ts";
 import { publicFile } from "../authorize.ts";
 import type { FileExchange, HttpContext } from "../context.ts";
+import { sendErrorPage } from "../pages/routes.ts";
 import { decodePath, FILES_PATH, pathOf } from "../routes.ts";
 import { typeOf } from "../transfer/content-type.ts";
-import { expectedBy } from "../transfer/preconditions.ts";
+import { checkNow, expectedBy } from "../transfer/preconditions.ts";
 import { assertKnown, sendJson } from "../transfer/responses.ts";
 import { closeSignal, type Headers, serveContent } from "../transfer/serve-content.ts";
 import { rawUpload } from "../transfer/upload.ts";
 import { answerBucket } from "./list-files.ts";
+import { answerUpload, restoreInParts } from "./parts.ts";
+import { checkLink } from "./share.ts";
 
 /** Headers of an upload that are sent with each download. */
 const KEPT_HEADERS = ["cache-control", "content-disposition", "content-encoding", "content-language"];
@@ -28,16 +31,26 @@ const SAFE_HEADERS = { "x-content-type-options": "nosniff", "content-security-po
 export async function answerFiles(context: HttpContext, req: IncomingMessage, res: ServerResponse): Promise<void> {
   const exchange = { context, req, res };
   const { bucket, name } = placeIn(req);
-  if (name === "") return answerBucket(exchange, bucket);
-  if (req.method !== "GET" && req.method !== "HEAD") checkRequest(req);
+  if (name === "") {
+    return answerBucket(exchange, bucket, queryIn(req)).catch((error: unknown) =>
+      sendErrorPage(context, res, error, "/files/"),
+    );
+  }
+  if (req.method === "GET" || req.method === "HEAD") return sendFile(exchange, await context.files.find(bucket, name));
+  const query = queryIn(req);
+  const id = query.get("upload");
+  const isBeginning = req.method === "POST" && query.has("uploads");
+  checkHeaders(req, id !== null || isBeginning ? [] : ["x-cask-expires", HEADER.contentSha1]);
+  if (id !== null) return answerUpload(exchange, { bucket, name, id }, query);
+  assertKnown("parameter", query.keys(), [isBeginning ? "uploads" : "undelete"]);
+  if (isBeginning) return beginUpload(exchange, { bucket, name });
   if (req.method === "PUT") return putFile(exchange, { bucket, name });
   if (req.method === "POST") return undelete(exchange, { bucket, name });
   if (req.method === "DELETE") return deleteFile(exchange, { bucket, name });
-  if (req.method === "GET" || req.method === "HEAD") return sendFile(exchange, await context.files.find(bucket, name));
   throw new CaskError("BAD_METHOD", `files support GET, HEAD, PUT, POST and DELETE, not ${req.method}`);
 }
 
-/** Answers a refused request if everybody may read the file. */
+/** Answers a refused request if everybody may read the file, or it has a link that somebody shared. */
 export async function answerPublic(
   context: HttpContext,
   req: IncomingMessage,
@@ -45,15 +58,25 @@ export async function answerPublic(
   refusal: unknown,
 ): Promise<void> {
   if (req.method !== "GET" && req.method !== "HEAD") throw refusal;
-  return sendFile({ context, req, res }, await publicFile(context, placeIn(req), refusal));
+  const [exchange, place, query] = [{ context, req, res }, placeIn(req), queryIn(req)];
+  const isLink =
+    query.has("by") && query.has("until") && (hasCode(refusal, "UNAUTHORIZED") || hasCode(refusal, "FORBIDDEN"));
+  if (!isLink) return sendFile(exchange, await publicFile(context, place, refusal));
+  checkLink(context, place, query);
+  // No cache may serve it after the link has expired, and a page must not pass the link on.
+  const headers = { "cache-control": "private, no-cache", "referrer-policy": "no-referrer" };
+  return sendFile(exchange, await context.files.find(place.bucket, place.name), headers);
+}
+
+function queryIn({ url }: IncomingMessage): URLSearchParams {
+  return new URL(url as string, "http://node").searchParams;
 }
 
 /** Otherwise a mistyped expiry would keep the file for ever. */
-function checkRequest({ url, headers }: IncomingMessage): void {
-  const { searchParams } = new URL(url as string, "http://node");
-  assertKnown("parameter", searchParams.keys(), ["undelete"]);
-  const own = Object.keys(headers).filter((name) => name.startsWith("x-cask-") && !name.startsWith(METADATA_PREFIX));
-  assertKnown("header", own, ["x-cask-expires", HEADER.secret]);
+function checkHeaders({ headers }: IncomingMessage, known: readonly string[]): void {
+  const isOwn = (name: string) =>
+    name === HEADER.contentSha1 || (name.startsWith("x-cask-") && !name.startsWith(METADATA_PREFIX));
+  assertKnown("header", Object.keys(headers).filter(isOwn), [...known, HEADER.secret]);
 }
 
 interface Place {
@@ -81,9 +104,7 @@ async function putFile({ context, req, res }: FileExchange, place: Place): Promi
   const body = rawUpload(req, context);
   const file = {
     ...place,
-    type: headers["content-type"] || null,
-    headers: Object.fromEntries(KEPT_HEADERS.flatMap((name) => (headers[name] ? [[name, String(headers[name])]] : []))),
-    metadata: metadataIn(req),
+    ...detailsIn(req),
     expiresMs: expiryIn(req, context.files),
     sha1: headers["x-content-sha1"]?.toString().toLowerCase(),
     expected: await expectedBy(context.files, place, headers),
@@ -91,7 +112,22 @@ async function putFile({ context, req, res }: FileExchange, place: Place): Promi
   answerStored(res, await context.files.put(file, body, closeSignal(res)));
 }
 
-function answerStored(res: ServerResponse, { version, isNew }: StoredFile): void {
+/** `POST /files/<bucket>/<name>?uploads` */
+async function beginUpload({ context, req, res }: FileExchange, place: Place): Promise<void> {
+  await checkNow(context.files, place, req.headers);
+  sendJson(res, 200, { upload: await context.multipart.begin({ ...place, ...detailsIn(req) }) });
+}
+
+function detailsIn(req: IncomingMessage) {
+  const { headers } = req;
+  return {
+    type: headers["content-type"] || null,
+    headers: Object.fromEntries(KEPT_HEADERS.flatMap((name) => (headers[name] ? [[name, String(headers[name])]] : []))),
+    metadata: metadataIn(req),
+  };
+}
+
+function answerStored(res: ServerResponse, { version, isNew }: Pick<StoredFile, "version" | "isNew">): void {
   const { bucket, name, sizeBytes, details } = version;
   res.setHeader("etag", `"${etagOf(version)}"`);
   sendJson(res, isNew ? 201 : 200, { bucket, name, size: sizeBytes, sha1: details.sha1 });
@@ -100,9 +136,13 @@ function answerStored(res: ServerResponse, { version, isNew }: StoredFile): void
 /** `POST /files/<bucket>/<name>?undelete` */
 async function undelete({ context, req, res }: FileExchange, { bucket, name }: Place): Promise<void> {
   if (!/\?undelete$/.test(req.url as string)) {
-    throw new CaskError("BAD_REQUEST", "store a file with PUT; POST supports only ?undelete");
+    throw new CaskError("BAD_REQUEST", "store a file with PUT; POST supports only ?undelete and uploads in parts");
   }
-  answerStored(res, await context.files.undelete(bucket, name, closeSignal(res)));
+  const signal = closeSignal(res);
+  const deleted = await context.files.findDeleted(bucket, name);
+  if (deleted.sizeBytes <= context.maxUploadBytes)
+    answerStored(res, await context.files.copy(deleted, { bucket, name }, signal));
+  else answerStored(res, { version: await restoreInParts(context, deleted, signal), isNew: true });
 }
 
 async function deleteFile({ context, req, res }: FileExchange, { bucket, name }: Place): Promise<void> {

@@ -25,7 +25,8 @@ export const SCHEMAS = {
   },
   StoredFile: {
     type: "object",
-    properties: { bucket: text, name: text, size, sha1 },
+    description: "`sha1` is empty for a file in parts.",
+    properties: { bucket: text, name: text, size, sha1: { anyOf: [sha1, { const: "" }] } },
     required: ["bucket", "name", "size", "sha1"],
     additionalProperties: false,
   },
@@ -93,6 +94,9 @@ const inQuery = (name: string, description: string, schema: object = text) => ({
 });
 const inHeader = (name: string, description: string) => ({ name, in: "header", description, schema: text });
 
+const uploadId = inQuery("upload", "The id of an upload in parts");
+const flag = (name: string, description: string) => ({ ...inQuery(name, description), allowEmptyValue: true });
+
 const file: Readonly<Record<string, object>> = {
   parameters: [inPath("bucket"), inPath("name")],
   get: operation("Fetch a file", { 200: ["The file", bytes], 206: ["A range of it", bytes], 304: "Not modified" }),
@@ -103,6 +107,8 @@ const file: Readonly<Record<string, object>> = {
     {
       ...upload,
       parameters: [
+        uploadId,
+        inQuery("part", "With `upload`: the number of the part. The response has only its `sha1`", size),
         inHeader("If-None-Match", "`*`: store only if there is no such file"),
         inHeader("If-Match", "Replace only a file with this ETag"),
         inHeader("X-Cask-Expires", "When the file is deleted: a date, or a number of seconds"),
@@ -110,11 +116,17 @@ const file: Readonly<Record<string, object>> = {
       ],
     },
   ),
-  delete: operation("Delete a file", { 204: "Deleted" }),
+  delete: operation("Delete a file, or abort an upload in parts", { 204: "Deleted" }, { parameters: [uploadId] }),
   post: operation(
-    "Restore the newest deleted version",
+    "Restore the newest deleted version, or begin or complete an upload in parts",
     { 200: ["Restored", json("StoredFile")], 201: ["Restored", json("StoredFile")] },
-    { parameters: [{ ...inQuery("undelete", "Without a value"), required: true, allowEmptyValue: true }] },
+    {
+      parameters: [
+        flag("undelete", "Restore the file"),
+        flag("uploads", "Begin an upload in parts. The response has only its id, `upload`"),
+        inQuery("upload", "Complete this upload. The JSON body has the SHA-1 of each part in `parts`"),
+      ],
+    },
   ),
 };
 
@@ -129,8 +141,19 @@ const bucket: Readonly<Record<string, object>> = {
         inQuery("delimiter", "`/`: list folders as one entry"),
         inQuery("after", "Only names after this one"),
         inQuery("deleted", "List deleted files that can be restored"),
+        flag("archive", "Instead of a list: the files of the folder `prefix` as ZIP"),
+        inQuery("share", "Instead of a list: `path` and `expires` of a link to this file"),
+        inQuery("for", "With `share`: how long the link is valid, such as `7d`"),
         inQuery("limit", "At most this many entries", { type: "integer", minimum: 1, maximum: 1_000 }),
       ],
+    },
+  ),
+  post: operation(
+    "Fetch some files as ZIP",
+    { 200: "The archive" },
+    {
+      ...form({ selection: { ...text, description: "JSON with lists of names in `files` and `folders`" } }),
+      parameters: [{ ...flag("archive", "Without a value"), required: true }, inQuery("prefix", "Their folder")],
     },
   ),
   put: operation(
@@ -202,6 +225,7 @@ export function openApi(version: string) {
       "/file/{key}/copies": { parameters: [inPath("key", key)], get: operation("List the replicas of a blob", state) },
       "/files/": {
         get: operation("List buckets", { 200: ["All buckets that the request may read", json("Buckets")] }),
+        post: operation("Create a bucket", { 303: "It exists" }, form({ bucket: text })),
         delete: operation(
           "Remove the bytes of deleted files from all nodes now",
           { 200: "The number of nodes that know it" },

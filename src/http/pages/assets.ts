@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { createRequire } from "node:module";
 import { gzipSync } from "node:zlib";
@@ -7,7 +7,8 @@ import { lookup } from "mime-types";
 import { CaskError } from "../../core/errors.ts";
 import { isWanted } from "../transfer/preconditions.ts";
 
-const OWN = ["dashboard.js", "update.js", "charts.js", "files.js", "uploads.js", "style.css", "icon.svg"];
+const FOLDER = new URL("./assets/", import.meta.url);
+const OWN = readdirSync(FOLDER);
 
 /** uPlot's minified build is not an ES module, so an export is appended. */
 const UPLOT = { file: "uplot/dist/uPlot.iife.min.js", end: "\nexport default uPlot;\n" };
@@ -39,7 +40,7 @@ function load(name: string): Asset {
 }
 
 function read(name: string): Buffer {
-  if (OWN.includes(name)) return readFileSync(new URL(`./assets/${name}`, import.meta.url));
+  if (OWN.includes(name)) return readFileSync(new URL(name, FOLDER));
   if (name !== "uplot.js") throw new CaskError("NOT_FOUND", "the pages have no such file");
   const bytes = readFileSync(createRequire(import.meta.url).resolve(UPLOT.file));
   return Buffer.concat([bytes, Buffer.from(UPLOT.end)]);

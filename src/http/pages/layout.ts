@@ -7,6 +7,8 @@ const PAGES = [
   ["/log/", "Log"],
 ] as const;
 
+const PAGES_OF_ADMINISTRATORS = [...PAGES, ["/keys/", "Keys"]] as const;
+
 /** For those who may see files only. `/` itself leads them to their files. */
 const PAGES_OF_FILES = [
   ["/files/", "Files"],
@@ -22,6 +24,7 @@ export interface Page {
   readonly hasHeading?: boolean;
   /** Whether the request may see the state of the cluster. */
   readonly mayInspect: boolean;
+  readonly isAdministrator: boolean;
   readonly name: string;
   readonly version: string;
   readonly body: Html;
@@ -33,11 +36,13 @@ export function layout({
   scripts = [],
   hasHeading = false,
   mayInspect,
+  isAdministrator,
   name,
   version,
   body,
 }: Page): string {
-  const links = (mayInspect ? PAGES : PAGES_OF_FILES).map(([href, text]) =>
+  const pages = isAdministrator ? PAGES_OF_ADMINISTRATORS : mayInspect ? PAGES : PAGES_OF_FILES;
+  const links = pages.map(([href, text]) =>
     href === path ? html`<a href="${href}" aria-current="page">${text}</a>` : html`<a href="${href}">${text}</a>`,
   );
   const page = html`<!doctype html>

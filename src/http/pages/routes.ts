@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type Request, type Response, Router } from "express";
+import { administersAll } from "../../core/access-key.ts";
 import type { CaskError } from "../../core/errors.ts";
 import { store } from "../blobs/blobs.ts";
 import type { HttpContext } from "../context.ts";
@@ -49,7 +50,7 @@ function config(context: HttpContext, req: Request, res: Response): void {
   const { cluster, settings } = context;
   if (req.accepts(["json", "html"]) === "html") {
     const body = nodePage(statusJson(context), settings);
-    sendPage(context, res, { path: "/config/", title: `Node ${nameOf(cluster.uuid, cluster.baseUrl)}`, body });
+    sendPage(context, res, { path: "/config/", title: `Node ${nameOf(cluster.uuid)}`, body });
     return;
   }
   const values = Object.fromEntries(settings.map(({ name, value }) => [name, value]));
@@ -89,7 +90,20 @@ function refusedOperation({ join, access }: HttpContext, refused: RefusedForm) {
   return { title: "Request failed", body: errorPage("FORBIDDEN", help, refused.back) };
 }
 
-type Content = Omit<Page, "name" | "version" | "mayInspect">;
+/** Sends an error to a browser as a page that links back. */
+export function sendErrorPage(context: HttpContext, res: ServerResponse, thrown: unknown, back: string): void {
+  const page = ({ code, message }: CaskError) => {
+    setPageHeaders(res);
+    return pageText(context, res.req, { path: back, title: "Request failed", body: errorPage(code, message, back) });
+  };
+  sendError(res.req, res, thrown, { ...context, page });
+}
+
+export function redirect(res: ServerResponse, location: string): void {
+  res.writeHead(303, { location, "content-length": 0 }).end();
+}
+
+type Content = Omit<Page, "name" | "version" | "mayInspect" | "isAdministrator">;
 
 export function sendPage(context: HttpContext, res: ServerResponse, content: Content): void {
   setPageHeaders(res);
@@ -98,8 +112,9 @@ export function sendPage(context: HttpContext, res: ServerResponse, content: Con
 }
 
 function pageText({ access, cluster, version }: HttpContext, req: IncomingMessage, content: Content): string {
-  const mayInspect = access.may(access.keyFor(req), "inspect", null);
-  return layout({ ...content, mayInspect, name: nameOf(cluster.uuid, cluster.baseUrl), version });
+  const key = access.keyFor(req);
+  const rights = { mayInspect: access.may(key, "inspect", null), isAdministrator: key !== null && administersAll(key) };
+  return layout({ ...content, ...rights, name: nameOf(cluster.uuid), version });
 }
 
 function setPageHeaders(res: ServerResponse): void {

@@ -1,5 +1,6 @@
-import { existsSync } from "node:fs";
-import { type Browser, type BrowserContextOptions, chromium, type Page } from "playwright-core";
+import { existsSync, readFileSync } from "node:fs";
+import type { AxeResults } from "axe-core";
+import { type Browser, type BrowserContextOptions, chromium, type Locator, type Page } from "playwright-core";
 
 const PLACES = ["/usr/bin/chromium", "/usr/bin/chromium-browser", "/usr/bin/google-chrome"];
 
@@ -24,4 +25,23 @@ export async function openPage(browser: Browser, options: BrowserContextOptions 
     if (message.type() === "error") problems.push(message.text());
   });
   return { page, problems };
+}
+
+/** `rules`: all if missing. */
+export async function accessibilityProblems(page: Page, rules?: readonly string[]): Promise<string[]> {
+  await page.evaluate(readFileSync(require.resolve("axe-core/axe.min.js"), "utf8")); // the policy of the pages allows no script element
+  const options = JSON.stringify({ runOnly: rules });
+  const { violations, passes } = (await page.evaluate(`axe.run(${options})`)) as AxeResults;
+  expect(passes.length).toBeGreaterThan(0);
+  return violations.map(({ id, nodes }) => `${id}: ${nodes.map(({ html }) => html).join(" ")}`);
+}
+
+/** Presses Tab until the element has the focus. */
+export async function tabTo(element: Locator): Promise<void> {
+  const handle = await element.elementHandle();
+  for (let i = 0; i < 200; i++) {
+    if (await handle?.evaluate((each) => each.matches(":focus"))) return;
+    await element.page().keyboard.press("Tab");
+  }
+  throw new Error(`Tab does not reach ${element}`);
 }

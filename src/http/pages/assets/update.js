@@ -13,10 +13,12 @@ export function update(element, html) {
 }
 
 /**
+ * Like `update`, with nodes that are parsed already.
+ *
  * @param {ChildNode} from
  * @param {ChildNode} to
  */
-function change(from, to) {
+export function change(from, to) {
   if (from.isEqualNode(to)) return;
   if (from.nodeName !== to.nodeName) return from.replaceWith(to);
   if (!(from instanceof Element && to instanceof Element)) {

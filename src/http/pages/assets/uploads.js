@@ -1,120 +1,120 @@
-import { problemOf, refresh, say } from "./files.js";
+import { filesDropped } from "./dropped.js";
+import { button, message, refresh, say } from "./list.js";
+import { Offline, REQUESTS_CONCURRENCY } from "./requests.js";
+import { abandon, Transfer } from "./store-file.js";
+import { UploadProgress } from "./upload-progress.js";
+import { formatNumber, messageOf, namesOf } from "./words.js";
 
-const UPLOADS_CONCURRENCY = 4;
+/** @import { Chosen } from "./store-file.js" */
+
 const SHOWN_PROBLEMS_MAX_COUNT = 5;
+const SHOW_EVERY_MS = 500;
 
-/** Above this size, the page asks whether the name is in use before it sends the file. */
-const SMALL_MAX_BYTES = 1_048_576;
+/** After so many failures in a row, the other files would fail, too. */
+const FAILURES_MAX_COUNT = 20;
 
-/**
- * A file, and the name under which it is stored.
- *
- * @typedef {{ file: File, name: string, isReplacing?: boolean }} Chosen
- */
+const area = document.getElementById("upload");
+const panel = document.getElementById("uploads");
 
-const area = /** @type {HTMLElement} */ (document.getElementById("upload"));
-const { bucket, folder = "", max } = area?.dataset ?? {};
-
-// ---- all uploads ----
-
-/** All of them since the last time when none was left. */
+/** All uploads since the last time when none was left. */
 const start = () => ({
   count: 0,
   bytes: 0,
-  sentBytes: 0,
+  endedBytes: 0,
+  failuresInARow: 0,
+  /** The last one is next. */
   waiting: /** @type {Chosen[]} */ ([]),
+  running: /** @type {Set<Transfer>} */ (new Set()),
   stored: /** @type {Chosen[]} */ ([]),
   /** The name is in use, and nobody was asked yet. */
   existing: /** @type {Chosen[]} */ ([]),
   failed: /** @type {{ chosen: Chosen, problem: string }[]} */ ([]),
-  canceling: new AbortController(),
+  /** Its reason is the problem of all files that are left. */
+  stopping: new AbortController(),
+  progress: new UploadProgress(),
+  timer: 0,
 });
 
-const numbers = new Intl.NumberFormat("en");
 let uploads = start();
 let active = 0;
 
-const progress = document.createElement("progress");
-progress.setAttribute("aria-label", "Upload");
-const share = document.createElement("span");
-const cancel = Object.assign(document.createElement("button"), { textContent: "Cancel", className: "small" });
-cancel.onclick = () => {
-  const { waiting, failed, canceling } = uploads;
-  for (const chosen of waiting.splice(0)) failed.push({ chosen, problem: "canceled" });
-  canceling.abort();
-};
-
 /** @param {Chosen[]} chosen */
 function upload(chosen) {
-  if (chosen.length === 0) return;
+  if (chosen.length === 0) return say("There are no files to upload.");
+  const { progress, stopping } = uploads;
   uploads.count += chosen.length;
   uploads.bytes += bytesOf(chosen);
-  document.getElementById("uploads")?.replaceChildren(progress, " ", share, " ", cancel);
+  uploads.timer ||= setInterval(() => progress.show(uploads), SHOW_EVERY_MS);
+  say();
+  panel?.replaceChildren(
+    progress.bar,
+    progress.text,
+    button("Cancel", () => stopping.abort("canceled")),
+    progress.details,
+  );
   add(chosen);
 }
 
 /** @param {Chosen[]} chosen */
 function add(chosen) {
-  uploads.waiting = uploads.waiting.concat(chosen);
-  showProgress();
-  for (let i = Math.min(UPLOADS_CONCURRENCY - active, chosen.length); i > 0; i--) void work();
-}
-
-function showProgress() {
-  const { count, bytes, sentBytes, stored, failed } = uploads;
-  progress.max = bytes || 1;
-  progress.value = sentBytes;
-  const percent = Math.floor((100 * sentBytes) / (bytes || 1));
-  const problems = failed.length > 0 ? `, ${numbers.format(failed.length)} failed` : "";
-  share.textContent = `${numbers.format(stored.length)} of ${countOf(count)}, ${percent} %${problems}`;
+  uploads.waiting = chosen.toReversed().concat(uploads.waiting);
+  uploads.progress.show(uploads);
+  for (let i = Math.min(REQUESTS_CONCURRENCY - active, chosen.length); i > 0; i--) void work();
 }
 
 async function work() {
   active++;
-  for (let chosen = uploads.waiting.shift(); chosen; chosen = uploads.waiting.shift()) {
-    const { signal } = uploads.canceling;
-    const problem = await store(chosen, signal).catch(({ message }) => (signal.aborted ? "canceled" : message));
-    if (problem !== "") uploads.failed.push({ chosen, problem });
-    showProgress();
-  }
+  for (let chosen = uploads.waiting.pop(); chosen; chosen = uploads.waiting.pop()) await store(chosen);
   active--;
   if (active === 0) await finish();
 }
 
+/** @param {Chosen} chosen */
+async function store(chosen) {
+  const { running, stored, existing, failed, stopping } = uploads;
+  const transfer = new Transfer(chosen, stopping.signal);
+  running.add(transfer);
+  try {
+    stopping.signal.throwIfAborted();
+    ((await transfer.run()) ? stored : existing).push(chosen);
+    uploads.failuresInARow = 0;
+  } catch (error) {
+    failed.push({ chosen, problem: messageOf(error) });
+    if (++uploads.failuresInARow === FAILURES_MAX_COUNT || error instanceof Offline)
+      stopping.abort("stopped, because other files failed");
+  }
+  running.delete(transfer);
+  uploads.endedBytes += chosen.file.size;
+}
+
 async function finish() {
-  const { existing, stored, failed, canceling } = uploads;
+  const { existing, stored, failed, stopping, timer } = uploads;
   uploads.existing = [];
-  if (existing.length > 0 && !canceling.signal.aborted && confirm(`Replace ${namesOf(existing)}?`)) {
-    uploads.sentBytes = uploads.bytes - bytesOf(existing);
+  if (stopping.signal.aborted) {
+    for (const chosen of existing) failed.push({ chosen, problem: "another file has this name" });
+  } else if (existing.length > 0 && confirm(`Replace ${namesOf(existing)}?`)) {
+    uploads.endedBytes -= bytesOf(existing);
     return add(existing.map((chosen) => ({ ...chosen, isReplacing: true })));
   }
+  clearInterval(timer);
   uploads = start();
-  document.getElementById("uploads")?.replaceChildren(...(failed.length > 0 ? problemsOf(failed) : []));
+  panel?.replaceChildren(...(failed.length > 0 ? problemsOf(failed) : []));
+  for (const chosen of existing) await abandon(chosen);
   await refresh(); // before the message, which people see as the end
   const results = [
     stored.length > 0 || failed.length === 0 ? `Uploaded ${namesOf(stored)}.` : "",
     failed.length > 0 ? `Not uploaded: ${namesOf(failed.map(({ chosen }) => chosen))}.` : "",
   ];
-  say(results.join(" ").trim());
+  message?.prepend(`${results.join(" ").trim()} `); // it may offer to undo a deletion
 }
 
 /** @param {{ chosen: Chosen, problem: string }[]} failed */
 function problemsOf(failed) {
+  const lines = failed.slice(0, SHOWN_PROBLEMS_MAX_COUNT).map(({ chosen, problem }) => `${chosen.name}: ${problem}`);
+  if (failed.length > lines.length) lines.push(`and ${formatNumber(failed.length - lines.length)} more`);
   const list = document.createElement("ul");
-  for (const { chosen, problem } of failed.slice(0, SHOWN_PROBLEMS_MAX_COUNT)) {
-    list.append(Object.assign(document.createElement("li"), { textContent: `${chosen.name}: ${problem}` }));
-  }
-  const more = failed.length - SHOWN_PROBLEMS_MAX_COUNT;
-  if (more > 0)
-    list.append(Object.assign(document.createElement("li"), { textContent: `and ${numbers.format(more)} more` }));
-  const again = Object.assign(document.createElement("button"), { textContent: "Try again" });
-  again.onclick = () => upload(failed.map(({ chosen }) => chosen));
-  return [list, again];
-}
-
-/** @param {Chosen[]} chosen */
-function namesOf(chosen) {
-  return chosen.length === 1 && chosen[0] ? chosen[0].name : countOf(chosen.length);
+  list.append(...lines.map((textContent) => Object.assign(document.createElement("li"), { textContent })));
+  return [list, button("Try again", () => upload(failed.map(({ chosen }) => chosen)))];
 }
 
 /** @param {Chosen[]} chosen */
@@ -122,120 +122,10 @@ function bytesOf(chosen) {
   return chosen.reduce((sum, { file }) => sum + file.size, 0);
 }
 
-/** @param {number} count */
-function countOf(count) {
-  return `${numbers.format(count)} file${count === 1 ? "" : "s"}`;
-}
-
-// ---- one upload ----
-
-/**
- * Resolves with "" or the problem.
- *
- * @param {Chosen} chosen
- * @param {AbortSignal} signal
- */
-async function store(chosen, signal) {
-  signal.throwIfAborted();
-  const { file, isReplacing } = chosen;
-  if (file.size > Number(max)) return "the file is too large for this cluster (CASK_MAX_UPLOAD_SIZE)";
-  if (!isReplacing && file.size > SMALL_MAX_BYTES && (await exists(chosen, signal))) {
-    uploads.existing.push(chosen);
-    return "";
-  }
-  const answer = await send(chosen, signal);
-  if (answer.ok) uploads.stored.push(chosen);
-  else if (answer.status === 412) uploads.existing.push(chosen);
-  else return problemOf(answer);
-  return "";
-}
-
-/**
- * @param {Chosen} chosen
- * @param {AbortSignal} signal
- */
-async function exists({ name }, signal) {
-  const query = new URLSearchParams({ prefix: folder + name, limit: "1" });
-  const options = { headers: { accept: "application/json" }, signal };
-  const answer = await fetch(`/files/${bucket}/?${query}`, options).catch(() => null);
-  if (!answer) throw new Error("the node does not respond");
-  if (!answer.ok) throw new Error(await problemOf(answer));
-  return (await answer.json()).files[0]?.name === folder + name;
-}
-
-/**
- * XMLHttpRequest reports the progress, and sends files of any size.
- *
- * @param {Chosen} chosen
- * @param {AbortSignal} signal
- * @returns {Promise<Response>}
- */
-function send({ file, name, isReplacing }, signal) {
-  return new Promise((resolve, reject) => {
-    const request = new XMLHttpRequest();
-    const abort = () => request.abort();
-    let sent = 0;
-    const show = (/** @type {number} */ loaded) => {
-      uploads.sentBytes += loaded - sent;
-      sent = loaded;
-      showProgress();
-    };
-    request.upload.onprogress = ({ loaded }) => show(loaded);
-    request.onload = () => resolve(new Response(request.responseText, { status: request.status }));
-    request.onerror = () => reject(new Error("the connection was lost"));
-    request.onabort = reject;
-    request.onloadend = () => {
-      show(file.size);
-      signal.removeEventListener("abort", abort);
-    };
-    signal.addEventListener("abort", abort);
-    request.open("PUT", `/files/${bucket}/${encodeURIComponent(folder + name)}`);
-    request.setRequestHeader("accept", "application/json");
-    if (!isReplacing) request.setRequestHeader("if-none-match", "*");
-    request.send(file);
-  });
-}
-
-// ---- dropped files and folders ----
-
-/**
- * Adds the files in a dropped folder, with its name and theirs.
- *
- * @param {FileSystemEntry} entry
- * @param {Chosen[]} chosen
- */
-async function addFilesIn(entry, chosen) {
-  if (entry instanceof FileSystemFileEntry) {
-    const file = await new Promise((resolve, reject) => entry.file(resolve, reject));
-    chosen.push({ file, name: entry.fullPath.slice(1) });
-    return;
-  }
-  const reader = /** @type {FileSystemDirectoryEntry} */ (entry).createReader();
-  while (true) {
-    /** @type {FileSystemEntry[]} */
-    const some = await new Promise((resolve, reject) => reader.readEntries(resolve, reject));
-    if (some.length === 0) return;
-    for (const each of some) await addFilesIn(each, chosen);
-  }
-}
-
-/** @param {DataTransfer} dropped */
-async function filesDropped({ items }) {
-  // all of them now, because the browser soon forgets them
-  const parts = [...items].map((item) => ({ entry: item.webkitGetAsEntry(), file: item.getAsFile() }));
-  /** @type {Chosen[]} */
-  const chosen = [];
-  for (const { entry, file } of parts) {
-    if (entry) await addFilesIn(entry, chosen);
-    else if (file) chosen.push({ file, name: file.name });
-  }
-  return chosen;
-}
-
 if (area) {
   area.addEventListener("change", ({ target }) => {
     if (!(target instanceof HTMLInputElement)) return;
-    upload([...(target.files ?? [])].map((file) => ({ file, name: file.name })));
+    upload([...(target.files ?? [])].map((file) => ({ file, name: file.webkitRelativePath || file.name })));
     target.value = "";
   });
   document.addEventListener("dragover", (event) => {
@@ -246,7 +136,9 @@ if (area) {
   document.addEventListener("drop", (event) => {
     event.preventDefault();
     area.classList.remove("dropping");
-    if (event.dataTransfer) void filesDropped(event.dataTransfer).then(upload);
+    if (!event.dataTransfer?.types.includes("Files")) return;
+    say("Reading the files…");
+    filesDropped(event.dataTransfer).then(upload, (error) => say(`Nothing was uploaded: ${messageOf(error)}`));
   });
   addEventListener("beforeunload", (event) => {
     if (active > 0) event.preventDefault();

@@ -7,6 +7,7 @@ import { healthSection } from "./health-section.ts";
 import { nodesSection, workSection } from "./nodes-section.ts";
 import { operations } from "./operations.ts";
 import { overviewOf, type Snapshot, takeSnapshot } from "./overview.ts";
+import { storageSection } from "./storage-section.ts";
 import { trafficSection } from "./traffic-section.ts";
 import { Viewers } from "./viewers.ts";
 
@@ -16,6 +17,7 @@ const UPDATE_EVERY_MS = 2_000;
 const SECTIONS: Readonly<Record<string, (snapshot: Snapshot) => Html>> = {
   health: healthSection,
   nodes: nodesSection,
+  storage: storageSection,
   traffic: trafficSection,
   work: workSection,
   operations: ({ status }) => operations(status),

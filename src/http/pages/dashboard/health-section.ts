@@ -1,5 +1,5 @@
 import type { Notice } from "../../../peer/overview-protocol.ts";
-import { formatBytes, formatCount, formatNumber, type Html, html } from "../../html.ts";
+import { formatBytes, formatCount, formatNumber, formatSeconds, type Html, html } from "../../html.ts";
 import type { Status } from "../../status/status.ts";
 import { allIsWell, bySeverity, clusterNotices } from "./notices.ts";
 import type { ShownNode, Snapshot } from "./overview.ts";
@@ -71,7 +71,7 @@ function noticeItem({ level, text, from }: ShownNotice): Html {
   return html`<li data-level="${level}">${isOwn ? null : html`${names}: `}<strong>${what}</strong> ${advice}</li>`;
 }
 
-function facts({ nodes, buckets }: Snapshot): Html {
+function facts({ status, nodes, buckets }: Snapshot): Html {
   const sum = (values: readonly (number | null | undefined)[]) =>
     values.reduce<number>((total, value) => total + (value ?? 0), 0);
   const disks = nodes.flatMap(({ name, overview }) => {
@@ -87,5 +87,12 @@ ${fact("Files", formatNumber(sum(buckets.map(({ files }) => files))), `in ${form
 ${fact("Size of files", formatBytes(sum(buckets.map(({ bytes }) => bytes))), "without replicas")}
 ${fact("Replicas", formatNumber(sum(nodes.map(({ overview }) => overview?.replicas))), "on all nodes")}
 ${fullest && fact("Fullest disk", `${Math.round(100 * fullest.used)} %`, `${formatBytes(fullest.free)} free on ${fullest.name}`)}
+${fact("Last backup", ...lastBackup(status))}
 </dl>`;
+}
+
+function lastBackup({ last_backup: last, names, members }: Status): [value: string, more: string] {
+  if (last) return [`${formatSeconds(last.age_seconds)} ago`, `${last.ended.slice(0, 16).replace("T", " ")} UTC`];
+  if (!names.complete && members.length > 0) return ["unknown", "until all names are fetched"];
+  return ["none known", '"cask backup" makes one'];
 }

@@ -7,7 +7,7 @@ const FAILED_UPLOADS_SHOWN_SECONDS = 3_600;
 
 /** What every node can see. */
 export function clusterNotices(status: Status): Notice[] {
-  return [...aboutWriters(status), ...aboutMembers(status), ...aboutZones(status)];
+  return [...aboutWriters(status), ...aboutMembers(status), ...aboutZones(status), ...aboutBackup(status)];
 }
 
 /** False for random UUIDs. */
@@ -38,6 +38,19 @@ export function allIsWell({ repair }: Status): Notice {
     ? "Healthy. All blobs on this node are fully replicated, and no damaged replicas are known."
     : "No problems are known. The first comparison with the other nodes is not complete yet.";
   return { level: "good", text };
+}
+
+function aboutBackup({ last_backup: last }: Status): Notice[] {
+  const notices: Notice[] = [];
+  if (last?.overdue) {
+    const text = `The last backup is ${formatSeconds(last.age_seconds)} old, but one is expected every ${formatSeconds(last.every_seconds)}. Check the job that runs "cask backup".`;
+    notices.push({ level: "warn", text });
+  }
+  if (last && last.problems > 0) {
+    const text = `The last backup lacks ${formatCount(last.problems, "file")}. Run "cask backup" again: it names what it can't save.`;
+    notices.push({ level: "warn", text });
+  }
+  return notices;
 }
 
 function aboutZones({ node, members, replication }: Status): Notice[] {

@@ -62,7 +62,7 @@ function drainButton(state: Status["repair"]["drain"]["state"]): Html {
 }
 
 function forgetButton({ uuid, base_url, state }: MemberStatus): Html {
-  return html`<details><summary>Remove ${nameOf(uuid, base_url)}, which is ${state}</summary>
+  return html`<details><summary>Remove ${nameOf(uuid)}, which is ${state}</summary>
 <p>Remove it only if it will never return: blobs that only it has are lost. Its UUID is ${uuid}.</p>
 <button class="danger" formaction="/forget/" name="uuid" value="${uuid}">Remove ${base_url}</button></details>`;
 }

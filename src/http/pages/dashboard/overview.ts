@@ -75,10 +75,10 @@ async function ask({ cluster, clock, log }: StatusContext, uuid: string): Promis
 }
 
 function shown({ uuid, base_url, zone }: Pick<Status["node"], "uuid" | "base_url" | "zone">) {
-  return { uuid, name: nameOf(uuid, base_url), baseUrl: base_url, zone };
+  return { uuid, name: nameOf(uuid), baseUrl: base_url, zone };
 }
 
-/** CASK_UUID if it was chosen by a person, otherwise the host. */
-export function nameOf(uuid: string, baseUrl: string): string {
-  return hasName(uuid) ? uuid : new URL(baseUrl).host;
+/** CASK_UUID if it was chosen by a person. Otherwise from its beginning, which `cask status` shows, too. */
+export function nameOf(uuid: string): string {
+  return hasName(uuid) ? uuid : `node-${uuid.slice(0, 8)}`;
 }

@@ -1,16 +1,11 @@
 import type { ServerResponse } from "node:http";
 import type { CorsRule } from "../../../files/buckets.ts";
 import type { HttpContext } from "../../context.ts";
+import { CORS_METHODS, HEADER_NAME, problemOfRules, RULES_MAX_COUNT } from "../../transfer/cors-rules.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { S3Error } from "../errors.ts";
 import { checkElements, listOf, malformed } from "../xml.ts";
 import { bodyXml, exists, mustExist, noSuchBucket } from "./buckets.ts";
-
-const METHODS = ["GET", "PUT", "POST", "DELETE", "HEAD"];
-const RULES_MAX_COUNT = 100;
-/** All nodes keep the rules. */
-const RULES_MAX_CHARS = 65_536;
-const TOKEN = /^[\w!#$%&'*+.^`|~-]+$/;
 
 export const getCors: Answer = async (exchange) => {
   await mustExist(exchange);
@@ -33,8 +28,8 @@ export const putCors: Answer = async (exchange) => {
   const { context, request } = exchange;
   const cors = listOf((await bodyXml(exchange, "CORSConfiguration"))["CORSRule"]).map(ruleIn);
   if (cors.length === 0 || cors.length > RULES_MAX_COUNT) throw malformed();
-  if (JSON.stringify(cors).length > RULES_MAX_CHARS)
-    throw invalid(`the rules have more than ${RULES_MAX_CHARS} characters`);
+  const problem = problemOfRules(cors);
+  if (problem !== null) throw invalid(problem);
   await context.files.setBucket(request.bucket, { cors });
   sendEmpty(exchange, 200);
 };
@@ -51,12 +46,6 @@ function ruleIn(rule: Readonly<Record<string, unknown>>): CorsRule {
     (name) => textsIn(rule[name]),
   ) as [string[], string[], string[], string[]];
   if (origins.length === 0 || methods.length === 0) throw malformed();
-  const method = methods.find((each) => !METHODS.includes(each));
-  if (method !== undefined) throw invalid(`the method ${method} is not supported`);
-  const pattern = [...origins, ...headers].find((text) => text.split("*").length > 2);
-  if (pattern !== undefined) throw invalid(`${pattern} has more than one *`);
-  const header = [...headers, ...exposed].find((text) => !TOKEN.test(text));
-  if (header !== undefined) throw invalid(`${header} is not the name of a header`);
   const maxAge = rule["MaxAgeSeconds"];
   const id = rule["ID"] === undefined ? undefined : String(rule["ID"]);
   return { id, origins, methods, headers, exposed, maxAgeSeconds: maxAge === undefined ? undefined : Number(maxAge) };
@@ -82,7 +71,10 @@ export async function answerPreflight(exchange: S3Exchange): Promise<void> {
   const asked = request.headers["access-control-request-headers"] ?? "";
   const headers = asked.split(",").flatMap((name) => (name.trim() === "" ? [] : [name.trim().toLowerCase()]));
   const isValid =
-    origin !== undefined && origin !== "" && METHODS.includes(method) && headers.every((name) => TOKEN.test(name));
+    origin !== undefined &&
+    origin !== "" &&
+    CORS_METHODS.includes(method) &&
+    headers.every((name) => HEADER_NAME.test(name));
   if (!isValid) {
     throw new S3Error(400, "BadRequest", "send Origin, Access-Control-Request-Method, and valid names of headers");
   }

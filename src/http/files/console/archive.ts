@@ -1,0 +1,152 @@
+import { setImmediate as turn } from "node:timers/promises";
+import { closeOpened } from "../../../blobs/get.ts";
+import { Semaphore } from "../../../core/async/semaphore.ts";
+import { CaskError } from "../../../core/errors.ts";
+import { releaseBuffer } from "../../../core/memory/buffer-pool.ts";
+import type { Files } from "../../../files/files.ts";
+import { parseJsonObject } from "../../../peer/protocol.ts";
+import type { FileExchange } from "../../context.ts";
+import { formatNumber } from "../../html.ts";
+import { readBytes } from "../../transfer/read-body.ts";
+import { assertKnown, drainedOrClosed } from "../../transfer/responses.ts";
+import { closeSignal } from "../../transfer/serve-content.ts";
+import { stepsOf } from "./long-lists.ts";
+
+/** The library counts the entries of small archives in 16 bits. */
+const FILES_MAX_COUNT = 65_000;
+const SELECTION_MAX_BYTES = 2 * 2 ** 20;
+
+/** Each archive keeps the names of its files in memory until its end. */
+const ARCHIVES = new Semaphore("downloads of archives", 8, 0);
+
+/** Files and folders of a bucket. Their names, and those in the archive, follow `prefix`. */
+interface Selection {
+  readonly bucket: string;
+  readonly prefix: string;
+  readonly files: readonly string[];
+  readonly folders: readonly string[];
+}
+
+/** `/files/<bucket>/?archive&prefix=<folder>`: GET sends all files of the folder as ZIP, POST a selection. */
+export async function answerArchive(exchange: FileExchange, bucket: string, query: URLSearchParams): Promise<void> {
+  const { context, req, res } = exchange;
+  assertKnown("parameter", query.keys(), ["archive", "prefix"]);
+  const prefix = query.get("prefix") ?? "";
+  if (!/^$|\/$/.test(prefix)) throw new CaskError("BAD_REQUEST", "prefix: expected a folder, with a slash at its end");
+  const signal = closeSignal(res);
+  const chosen = req.method === "POST" ? await selectionIn(exchange) : { files: [], folders: [""] };
+  const selection = { bucket, prefix, ...chosen };
+  await ARCHIVES.run(async () => {
+    const names = await namesIn(context.files, selection, signal);
+    const { makeZip } = await import("client-zip");
+    const title = encodeURIComponent(prefix.split("/").at(-2) || bucket).replaceAll("'", "%27");
+    res.writeHead(200, {
+      "content-type": "application/zip",
+      "content-disposition": `attachment; filename*=UTF-8''${title}.zip`,
+      "cache-control": "no-store",
+    });
+    if (req.method === "HEAD") return void res.end();
+    const entries = entriesOf(context.files, selection, names, signal);
+    await send(exchange, makeZip(entries)).finally(() => entries.return());
+  });
+}
+
+/** JSON in a form, because browsers save only the response to a form without holding it in memory. */
+async function selectionIn({ context, req }: FileExchange): Promise<Pick<Selection, "files" | "folders">> {
+  const form = new URLSearchParams((await readBytes(req, SELECTION_MAX_BYTES, context)).toString("utf8"));
+  assertKnown("field", form.keys(), ["selection"]);
+  const { files = [], folders = [], ...others } = parseJsonObject(form.get("selection") ?? "");
+  assertKnown("field", Object.keys(others), []);
+  const areNames = (list: unknown): list is string[] =>
+    Array.isArray(list) && list.every((name) => typeof name === "string");
+  if (areNames(files) && areNames(folders)) return { files, folders };
+  throw new CaskError("BAD_REQUEST", "selection: expected lists of names in files and folders");
+}
+
+/** Before the response begins, so that a refusal can say why. */
+async function namesIn(
+  files: Files,
+  { bucket, prefix, ...chosen }: Selection,
+  signal: AbortSignal,
+): Promise<Set<string>> {
+  const names = new Set<string>();
+  let count = 0;
+  const add = ({ name }: { readonly name: string }) => {
+    names.add(name);
+    if (++count <= FILES_MAX_COUNT) return;
+    const limit = formatNumber(FILES_MAX_COUNT);
+    throw new CaskError("TOO_LARGE", `an archive has at most ${limit} files: select fewer, or use a client of S3`);
+  };
+  for (const name of chosen.files) {
+    add(await files.find(bucket, prefix + name));
+    await turn();
+    signal.throwIfAborted();
+  }
+  for (const folder of chosen.folders) {
+    const steps = stepsOf((part) => files.list(bucket, { ...part, prefix: prefix + folder }), FILES_MAX_COUNT + 1);
+    for await (const step of steps) step.files.forEach(add);
+    signal.throwIfAborted();
+  }
+  if (names.size === 0) throw new CaskError("NOT_FOUND", "there are no files for the archive");
+  return names;
+}
+
+/** Rejects if a file can't be read: an archive that ends is complete. */
+async function* entriesOf(
+  files: Files,
+  { bucket, prefix }: Selection,
+  names: ReadonlySet<string>,
+  signal: AbortSignal,
+) {
+  const renamed = new Set<string>();
+  for (const name of names) {
+    const version = await files.find(bucket, name);
+    const lastModified = new Date(version.details.modifiedMs);
+    const wanted = name.slice(prefix.length);
+    // Clients of S3 store an empty folder that way.
+    if (name.endsWith("/") && version.sizeBytes === 0) {
+      if (wanted !== "") yield { name: safePath(wanted.slice(0, -1)), lastModified };
+      continue;
+    }
+    let path = safePath(wanted);
+    if (path !== wanted) {
+      while (names.has(prefix + path) || renamed.has(path)) path += `~${renamed.size}`;
+      renamed.add(path);
+    }
+    const opened = await files.content(version).open(signal);
+    try {
+      yield { name: path, lastModified, input: copied(opened.kind === "whole" ? [opened.bytes] : opened.chunks) };
+    } finally {
+      closeOpened(opened);
+    }
+  }
+}
+
+/** Names are not paths. No entry may leave the folder into which the archive is unpacked. */
+function safePath(name: string): string {
+  const parts = name
+    .replaceAll("\\", "_")
+    .replace(/^(\w):/, "$1_")
+    .split("/");
+  return parts.map((part) => (/^\.{0,2}$/.test(part) ? "_".repeat(part.length || 1) : part)).join("/");
+}
+
+/** The library does not say when it no longer needs a pooled buffer. */
+async function* copied(chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  for await (const chunk of chunks) {
+    const copy = new Uint8Array(chunk);
+    releaseBuffer(chunk);
+    yield copy;
+  }
+}
+
+async function send({ context, res }: FileExchange, zip: ReadableStream<Uint8Array>): Promise<void> {
+  res.setTimeout(context.writeTimeoutMs, () => res.destroy());
+  for await (const chunk of zip.values({ preventCancel: true })) {
+    if (res.destroyed) return;
+    if (res.write(chunk)) continue;
+    await drainedOrClosed(res);
+    await turn(); // while the client is fast, waiting for the socket takes no turn
+  }
+  res.end();
+}

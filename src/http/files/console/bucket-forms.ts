@@ -1,0 +1,76 @@
+import { CaskError } from "../../../core/errors.ts";
+import { checkBucket } from "../../../files/names.ts";
+import type { FileExchange } from "../../context.ts";
+import { changesIn, TOPICS } from "../../pages/files/settings-fields.ts";
+import { type SettingsPage, settingsPage } from "../../pages/files/settings-page.ts";
+import { redirect, sendPage } from "../../pages/routes.ts";
+import { readBody } from "../../transfer/read-body.ts";
+import { assertKnown, STATUS_OF_CODE } from "../../transfer/responses.ts";
+
+/** `POST /files/`. A bucket that exists is only opened. */
+export async function createBucket({ context, req, res }: FileExchange): Promise<void> {
+  const { files, clock } = context;
+  const fields = new URLSearchParams(await readBody(req, context));
+  assertKnown("field", fields.keys(), ["bucket"]);
+  const bucket = fields.get("bucket") ?? "";
+  checkBucket(bucket);
+  await files.prepareLists();
+  if (files.buckets.exists(bucket))
+    await files.acknowledged(); // an earlier request may have failed
+  else await files.setBucket(bucket, { createdMs: clock.wallMs(), acl: "private", policy: null, publicPrefixes: [] });
+  redirect(res, `/files/${bucket}/`);
+}
+
+/** `POST /files/<bucket>/?delete` */
+export async function deleteBucket({ context, req, res }: FileExchange, bucket: string): Promise<void> {
+  context.access.check(req, { need: "configure", bucket });
+  const { files } = await context.files.list(bucket, { limit: 1 });
+  if (files.length > 0) throw new CaskError("PRECONDITION_FAILED", `${bucket} has files: delete them first`);
+  await context.files.removeBucket(bucket);
+  redirect(res, "/files/");
+}
+
+/** `GET /files/<bucket>/?settings` */
+export async function showSettings(
+  { context, req, res }: FileExchange,
+  bucket: string,
+  outcome: Pick<SettingsPage, "saved" | "refused">,
+): Promise<void> {
+  const { access, files } = context;
+  const mayConfigure = access.may(access.keyFor(req), "configure", bucket);
+  if (!mayConfigure) access.check(req, { need: "inspect", bucket });
+  await files.prepareLists();
+  const totals = files.buckets.totals().find((each) => each.bucket === bucket) ?? { bucket, files: 0, bytes: 0 };
+  const isOpen = access.may(access.keyFor({ headers: {} }), "read", bucket);
+  const maySetQuota = access.may(access.keyFor(req), "limit", bucket);
+  const body = settingsPage({
+    ...totals,
+    settings: files.buckets.settings(bucket),
+    mayConfigure,
+    maySetQuota,
+    isOpen,
+    ...outcome,
+  });
+  sendPage(context, res, { path: "/files/", title: `Settings of ${bucket}`, body, hasHeading: true });
+}
+
+/** `POST /files/<bucket>/?settings=<topic>` */
+export async function saveSettings(exchange: FileExchange, bucket: string, named: string | null): Promise<void> {
+  const { context, req, res } = exchange;
+  const { access, files, clock } = context;
+  access.check(req, { need: named === "quota" ? "limit" : "configure", bucket });
+  const topic = TOPICS.find((each) => each === named);
+  if (!topic) throw new CaskError("BAD_REQUEST", `settings: expected one of ${TOPICS.join(", ")}`);
+  const fields = new URLSearchParams(await readBody(req, context));
+  try {
+    const changes = changesIn(topic, fields, bucket);
+    await files.prepareLists();
+    const created = files.buckets.exists(bucket) ? {} : { createdMs: clock.wallMs() };
+    await files.setBucket(bucket, { ...created, ...changes });
+    redirect(res, `/files/${bucket}/?settings&saved=${topic}#${topic}`);
+  } catch (error) {
+    if (!(error instanceof CaskError) || error.code !== "BAD_REQUEST") throw error;
+    res.statusCode = STATUS_OF_CODE[error.code];
+    await showSettings(exchange, bucket, { refused: { topic, fields, problem: error.message } });
+  }
+}

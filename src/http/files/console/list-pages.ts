@@ -1,0 +1,105 @@
+import type { ServerResponse } from "node:http";
+import { setImmediate as turn } from "node:timers/promises";
+import { CaskError, hasCode } from "../../../core/errors.ts";
+import { type Key, parseKey } from "../../../core/key.ts";
+import { checkBucket } from "../../../files/names.ts";
+import { type FoundReplicas, findReplicas } from "../../blobs/blobs.ts";
+import type { FileExchange, HttpContext } from "../../context.ts";
+import type { Html } from "../../html.ts";
+import { entryOf, type FileTable, ORDERS } from "../../pages/files/file-table.ts";
+import { blobPage, bucketsPage, filesPage, searchPage } from "../../pages/files/files-page.ts";
+import { redirect, sendPage } from "../../pages/routes.ts";
+import { closeSignal } from "../../transfer/serve-content.ts";
+import { type List, pageByName, sortedPage } from "./long-lists.ts";
+
+/** Files of each bucket that a search in all buckets shows. */
+const FOUND_MAX_COUNT = 100;
+
+/** `names`: the buckets that the request may read. */
+export async function showBuckets(
+  exchange: FileExchange,
+  names: readonly string[],
+  query: URLSearchParams,
+): Promise<void> {
+  const { context, req, res } = exchange;
+  const { access, files } = context;
+  const [opened, prefix] = [query.get("bucket"), query.get("prefix") ?? ""];
+  if (opened !== null) {
+    checkBucket(opened);
+    return redirect(res, `/files/${opened}/`);
+  }
+  if (prefix !== "") return search(exchange, prefix, names);
+  const key = access.keyFor(req);
+  const totals = new Map(files.buckets.totals().map((total) => [total.bucket, total]));
+  const buckets = [];
+  // the bucket of a key may have no files yet
+  for (const bucket of [...new Set([...names, ...(key?.buckets ?? [])])].sort()) {
+    const settings = access.may(key, "inspect", bucket) ? files.buckets.settings(bucket) : null;
+    buckets.push({ bucket, files: 0, bytes: 0, ...totals.get(bucket), settings });
+    await turn();
+  }
+  sendFilesPage(context, res, "Files", bucketsPage({ buckets, mayCreate: access.may(key, "configure", null) }));
+}
+
+/** `sort` chooses the order. In other orders than `name`, `after` and `rank` say where the page begins. */
+export async function showFiles(
+  { context, req, res }: FileExchange,
+  {
+    bucket,
+    list,
+    from,
+    limit,
+  }: { readonly bucket: string; readonly list: List; readonly from: string; readonly limit: number },
+  query: URLSearchParams,
+): Promise<void> {
+  const [prefix, name] = [query.get("prefix") ?? "", query.get("after")];
+  // not here: this request may have credentials for this bucket only
+  if (keyIn(prefix)) return redirect(res, `/files/?prefix=${prefix}`);
+  const order = ORDERS.find((each) => each === (query.get("sort") ?? "name"));
+  if (!order) throw new CaskError("BAD_REQUEST", `sort: expected one of ${ORDERS.join(", ")}`);
+  const after = name === null ? null : { name, rank: Number(query.get("rank")) };
+  const { entries, last } = await (order === "name"
+    ? pageByName(list, limit, from)
+    : sortedPage(list, limit, order, after));
+  const next =
+    last && `?${new URLSearchParams({ ...Object.fromEntries(query), after: last.name, rank: `${last.rank}` })}`;
+  const { maxUploadBytes, access } = context;
+  const key = access.keyFor(req);
+  const rights = { mayWrite: access.may(key, "write", bucket), mayInspect: access.may(key, "inspect", bucket) };
+  const page = { bucket, prefix, entries, order, next, isDeleted: query.has("deleted"), maxUploadBytes, ...rights };
+  sendFilesPage(context, res, `${bucket}/${prefix}`, await filesPage(page));
+}
+
+/** Shows the first files of each bucket that begin with `prefix`, or the blob with this key. */
+async function search({ context, req, res }: FileExchange, prefix: string, buckets: readonly string[]): Promise<void> {
+  const key = keyIn(prefix);
+  if (key) context.access.check(req, { need: "inspect", bucket: null }); // the page names nodes
+  const blob = key && (await findBlob(context, key, closeSignal(res)));
+  if (blob) return sendFilesPage(context, res, "Blob", blobPage(blob));
+  const found: FileTable[] = [];
+  for (const bucket of buckets) {
+    const { files } = await context.files.list(bucket, { prefix, limit: FOUND_MAX_COUNT });
+    const mayWrite = context.access.may(context.access.keyFor(req), "write", bucket);
+    if (files.length > 0) found.push({ bucket, entries: files.map(entryOf), mayWrite });
+  }
+  sendFilesPage(context, res, "Search", await searchPage(prefix, found));
+}
+
+async function findBlob(context: HttpContext, key: Key, signal: AbortSignal): Promise<FoundReplicas | null> {
+  try {
+    return await findReplicas(context, key, signal);
+  } catch (error) {
+    if (hasCode(error, "NOT_FOUND")) return null;
+    throw error;
+  }
+}
+
+/** People may search for a hash without "sha1:". */
+function keyIn(text: string): Key | null {
+  const [, hash] = /^(?:sha1:)?([0-9a-f]{40})$/i.exec(text) ?? [];
+  return hash === undefined ? null : parseKey(`sha1:${hash.toLowerCase()}`);
+}
+
+function sendFilesPage(context: HttpContext, res: ServerResponse, title: string, body: Html): void {
+  sendPage(context, res, { path: "/files/", title, body, hasHeading: true, scripts: ["files.js", "uploads.js"] });
+}

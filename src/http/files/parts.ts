@@ -1,0 +1,87 @@
+import { CaskError } from "../../core/errors.ts";
+import { etagOf, type FileVersion } from "../../files/file-version.ts";
+import { type ChosenPart, PARTS_MAX_COUNT } from "../../files/multipart-uploads.ts";
+import { parseJsonObject } from "../../peer/protocol.ts";
+import type { FileExchange, HttpContext } from "../context.ts";
+import { expectedBy } from "../transfer/preconditions.ts";
+import { readBytes } from "../transfer/read-body.ts";
+import { assertKnown, sendJson } from "../transfer/responses.ts";
+import { closeSignal } from "../transfer/serve-content.ts";
+import { rawUpload } from "../transfer/upload.ts";
+
+const LIST_MAX_BYTES = 2 ** 20;
+const CONDITIONS = ["if-match", "if-none-match", "if-unmodified-since"];
+
+/** An upload in parts, as a request names it. */
+type Named = Pick<FileVersion, "bucket" | "name" | "id">;
+
+/** `?upload=<id>`: PUT with `part` stores a part, POST makes the file, and DELETE ends the upload without one. */
+export async function answerUpload(exchange: FileExchange, upload: Named, query: URLSearchParams): Promise<void> {
+  const { context, req, res } = exchange;
+  const { multipart } = context;
+  assertKnown("parameter", query.keys(), req.method === "PUT" ? ["upload", "part"] : ["upload"]);
+  const given = Object.keys(req.headers).filter((name) => CONDITIONS.includes(name) || name.startsWith("x-cask-meta-"));
+  assertKnown("header", given, req.method === "POST" ? CONDITIONS : []);
+  if (req.method === "POST") {
+    const parts = partsIn(await readBytes(req, LIST_MAX_BYTES, context));
+    const version = await multipart.completing.run(upload.id, () => complete(exchange, upload, parts));
+    res.setHeader("etag", `"${etagOf(version)}"`);
+    return sendJson(res, 200, { bucket: version.bucket, name: version.name, size: version.sizeBytes, sha1: "" });
+  }
+  assertSameFile(await multipart.find(upload.id), upload);
+  if (req.method === "PUT") {
+    const part = { id: upload.id, number: Number(query.get("part")) };
+    const stored = await multipart.putPart(part, rawUpload(req, context), closeSignal(res));
+    return sendJson(res, 200, { sha1: stored.details.sha1 });
+  }
+  if (req.method !== "DELETE") throw new CaskError("BAD_METHOD", "uploads in parts support PUT, POST and DELETE");
+  await multipart.abort(upload.id);
+  res.writeHead(204).end();
+}
+
+/** A client may repeat this request if it did not get the result. */
+async function complete({ context, req }: FileExchange, upload: Named, parts: ChosenPart[]): Promise<FileVersion> {
+  const { multipart, files } = context;
+  const isConditional = CONDITIONS.some((name) => name in req.headers);
+  const finished = await multipart.finished(upload.id, isConditional);
+  assertSameFile(finished ?? (await multipart.find(upload.id)), upload);
+  if (finished) return finished;
+  const expected = await expectedBy(files, upload, req.headers);
+  return multipart.complete({ id: upload.id, parts, expected, check: async () => undefined });
+}
+
+/** The right to write was checked for the bucket in the path. */
+function assertSameFile(found: FileVersion, { bucket, name }: Named): void {
+  if (found.bucket !== bucket || found.name !== name) throw new CaskError("NOT_FOUND", "this file has no such upload");
+}
+
+function partsIn(body: Buffer): ChosenPart[] {
+  const { parts, ...others } = parseJsonObject(body.toString("utf8"));
+  assertKnown("field", Object.keys(others), []);
+  const isList = Array.isArray(parts) && parts.length > 0 && parts.length <= PARTS_MAX_COUNT;
+  if (isList && parts.every((part) => typeof part === "string"))
+    return parts.map((etag, i) => ({ number: i + 1, etag }));
+  throw new CaskError("BAD_REQUEST", `parts: expected the SHA-1 of each of 1 to ${PARTS_MAX_COUNT} parts, in order`);
+}
+
+/** Restores a deleted file that is too large for one upload. */
+export async function restoreInParts(
+  { multipart, maxUploadBytes }: HttpContext,
+  source: FileVersion,
+  signal: AbortSignal,
+): Promise<FileVersion> {
+  const { bucket, name, sizeBytes } = source;
+  const { type, headers, metadata, acl, tags } = source.details;
+  const id = await multipart.begin({ bucket, name, type, headers, metadata, acl, tags });
+  const parts: ChosenPart[] = [];
+  try {
+    for (let start = 0; start < sizeBytes; start += maxUploadBytes) {
+      const [number, range] = [parts.length + 1, { start, end: Math.min(sizeBytes, start + maxUploadBytes) - 1 }];
+      parts.push({ number, etag: etagOf(await multipart.copyPart({ id, number, source, range }, signal)) });
+    }
+  } catch (error) {
+    await multipart.abort(id).catch(() => undefined); // it ends after a day anyway
+    throw error;
+  }
+  return multipart.complete({ id, parts, expected: "absent", check: async () => undefined });
+}

@@ -1,0 +1,96 @@
+import { change } from "./update.js";
+import { formatNumber } from "./words.js";
+
+/** @typedef {{ bucket: string, name: string, isFolder?: boolean }} Entry */
+
+const list = document.getElementById("files");
+export const message = document.getElementById("message");
+
+/** What the page lists. Both are empty for a search in all buckets. */
+export const bucket = list?.dataset["bucket"] ?? "";
+export const folder = decodeURIComponent(list?.dataset["folder"] ?? "");
+
+/** @param {(string | Node)[]} parts */
+export function say(...parts) {
+  message?.replaceChildren(...parts);
+}
+
+/**
+ * @param {string} textContent
+ * @param {() => void} onclick
+ */
+export function button(textContent, onclick) {
+  return Object.assign(document.createElement("button"), { textContent, onclick, className: "small" });
+}
+
+/**
+ * @param {Element} element in a row
+ * @returns {Entry}
+ */
+export function entryAt(element) {
+  const row = element.closest("tr");
+  const name = decodeURIComponent(row?.dataset["name"] ?? "");
+  return { bucket: row?.closest("table")?.dataset["bucket"] ?? "", name, isFolder: row?.className === "folder" };
+}
+
+function boxes() {
+  return /** @type {HTMLInputElement[]} */ ([...document.querySelectorAll(".list tbody input")]);
+}
+
+export function selected() {
+  return boxes()
+    .filter(({ checked }) => checked)
+    .map(entryAt);
+}
+
+/** Fetches the list again, and changes what differs. */
+export async function refresh() {
+  const options = { headers: { accept: "text/html" }, signal: AbortSignal.timeout(60_000) };
+  const text = await fetch(location.href, options)
+    .then((answer) => answer.text())
+    .catch(() => "");
+  const newer = new DOMParser().parseFromString(text, "text/html").getElementById("files");
+  if (!list || !newer) return;
+  // A row may show another file afterwards.
+  const names = new Set(selected().map(({ name }) => name));
+  change(list, newer);
+  for (const box of boxes()) box.checked = names.has(entryAt(box).name);
+  showSelection();
+}
+
+function showSelection() {
+  const [all, status] = [document.getElementById("all"), document.getElementById("selected")];
+  if (!(all instanceof HTMLInputElement && status)) return;
+  const each = boxes();
+  const count = each.filter(({ checked }) => checked).length;
+  all.checked = count === each.length;
+  all.indeterminate = count > 0 && !all.checked;
+  status.textContent = count > 0 ? `${formatNumber(count)} of ${formatNumber(each.length)} selected` : "";
+  for (const action of document.querySelectorAll("#toolbar button")) action.toggleAttribute("disabled", count === 0);
+}
+
+/** With Shift, the selection changes from this box on. @type {HTMLInputElement | undefined} */
+let anchor;
+
+list?.addEventListener("click", ({ target, shiftKey }) => {
+  if (!(target instanceof HTMLInputElement)) return;
+  const all = boxes();
+  const ends = [all.indexOf(target), all.indexOf(shiftKey && anchor?.isConnected ? anchor : target)];
+  const changed = target.id === "all" ? all : all.slice(Math.min(...ends), Math.max(...ends) + 1);
+  for (const box of changed) box.checked = target.checked;
+  anchor = target.id === "all" ? undefined : target;
+  showSelection();
+});
+
+// Each row has several stops for Tab, so long lists need other keys.
+list?.addEventListener("keydown", (event) => {
+  const { target, key } = event;
+  if (!(target instanceof HTMLInputElement)) return;
+  const all = [...list.querySelectorAll("input")];
+  const at = all.indexOf(target);
+  const next = all[{ ArrowDown: at + 1, ArrowUp: at - 1, Home: 0, End: all.length - 1 }[key] ?? -1];
+  if (next) event.preventDefault();
+  next?.focus();
+});
+
+showSelection(); // boxes work before this script has loaded

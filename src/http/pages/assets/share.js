@@ -1,0 +1,51 @@
+import { send } from "./requests.js";
+import { messageOf } from "./words.js";
+
+const CONTENT = `<form method="dialog" class="line"><h2></h2><button>Close</button></form>
+<label>Valid for <select autofocus><option value="1h">1 hour</option><option value="1d">1 day</option>
+<option value="7d" selected>7 days</option><option value="30d">30 days</option><option value="365d">1 year</option></select></label>
+<div class="line"><label>Link <input readonly></label><button class="primary">Copy</button></div>
+<p role="status"></p>`;
+
+/** Shows a link with which people can read a file without an access key. @param {import("./list.js").Entry} file */
+export function share({ bucket, name }) {
+  const dialog = Object.assign(document.createElement("dialog"), { className: "share", innerHTML: CONTENT });
+  const [title, time, link, copy, status] =
+    /** @type {[HTMLElement, HTMLSelectElement, HTMLInputElement, HTMLElement, HTMLElement]} */ ([
+      ...dialog.querySelectorAll("h2, select, input, .primary, p"),
+    ]);
+  title.textContent = `Share ${name}`;
+  dialog.ariaLabel = title.textContent;
+  let asking = new AbortController();
+  const show = async () => {
+    asking.abort(); // a late response would have another time
+    asking = new AbortController();
+    const { signal } = asking;
+    [link.value, status.textContent, copy.textContent] = ["", "", "Copy"];
+    try {
+      const query = new URLSearchParams({ share: name, for: time.value });
+      const { path, expires } = JSON.parse(await send(`/files/${bucket}/?${query}`, { signal }));
+      link.value = location.origin + path;
+      if (expires === null) {
+        copy.focus();
+        time.parentElement?.remove();
+      }
+      status.textContent =
+        expires === null
+          ? "Everybody who reaches this node may read the file, so the link does not expire."
+          : `Everybody with the link may read the file until ${expires.slice(0, 16).replace("T", " ")} UTC, or until your access key is removed.`;
+    } catch (error) {
+      if (!signal.aborted) status.textContent = `No link was made: ${messageOf(error)}.`;
+    }
+  };
+  time.onchange = show;
+  copy.onclick = () => {
+    link.select();
+    // navigator.clipboard needs TLS
+    if (link.value !== "" && document.execCommand("copy")) copy.textContent = "Copied";
+  };
+  dialog.addEventListener("close", () => dialog.remove());
+  document.body.append(dialog);
+  dialog.showModal();
+  void show();
+}

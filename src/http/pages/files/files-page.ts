@@ -1,0 +1,153 @@
+import type { BucketSettings } from "../../../files/buckets.ts";
+import type { BucketTotals } from "../../../files/directory/shown-names.ts";
+import type { FoundReplicas } from "../../blobs/blobs.ts";
+import { formatBytes, formatCount, formatNumber, formatSeconds, type Html, html } from "../../html.ts";
+import { type FileTable, fileTable, type Order } from "./file-table.ts";
+
+export interface FilesPage extends Pick<FileTable, "bucket" | "entries" | "mayWrite"> {
+  readonly prefix: string;
+  readonly order: Order;
+  /** The query of the next page, or null. */
+  readonly next: string | null;
+  readonly isDeleted: boolean;
+  readonly maxUploadBytes: number;
+  /** Whether the request may see deleted files and settings. */
+  readonly mayInspect: boolean;
+}
+
+export interface BucketsPage {
+  /** `settings`: null if the request may not see them. */
+  readonly buckets: ReadonlyArray<BucketTotals & { readonly settings: BucketSettings | null }>;
+  readonly mayCreate: boolean;
+}
+
+/** For scripts, which also move the focus here. */
+const MESSAGE = html`<p id="message" role="status" tabindex="-1"></p>`;
+
+export function bucketsPage({ buckets, mayCreate }: BucketsPage): Html {
+  const rows = buckets.map(
+    ({ bucket, files, bytes, settings }) => html`<tr><th scope="row"><a href="/files/${bucket}/">${bucket}</a></th>
+<td class="wide">${settings && remarksOn(settings).map((text) => html`<span class="tag">${text}</span> `)}</td>
+<td class="number" data-label="Files">${formatNumber(files)}</td><td class="number" data-label="Size">${formatBytes(bytes)}</td>
+<td class="actions">${settings && html`<a href="/files/${bucket}/?settings" aria-label="Settings of ${bucket}">Settings</a>`}</td></tr>`,
+  );
+  const table = html`<table class="cards buckets"><thead><tr><th>Bucket</th><th>Rules</th><th class="number">Files</th><th class="number">Size</th><th><span class="hidden">Actions</span></th></tr></thead>
+<tbody>${rows}</tbody></table>`;
+  const create = html`<form class="line" method="post" action="/files/">
+<label>New bucket: 3 to 63 lower-case letters, digits, dots and dashes <input name="bucket" required pattern="[a-z0-9][a-z0-9.\\-]{1,61}[a-z0-9]" placeholder="documents"></label>
+<button class="primary">Create</button>
+</form>`;
+  const empty = html`<p class="empty">There are no files yet.${mayCreate ? " Create a bucket, and upload the first ones." : null}</p>`;
+  const blobs = html`<p><small>To store bytes under their hash instead of a name, <a href="/upload/">upload a blob</a>.</small></p>`;
+  return html`
+${heading(html`Files`, "/files/")}
+<section>
+${rows.length > 0 ? table : empty}
+${mayCreate ? create : null}
+</section>
+${mayCreate ? blobs : null}`;
+}
+
+function remarksOn({ acl, publicPrefixes, ttlSeconds, quotaBytes, maxBytes, cors }: BucketSettings): string[] {
+  return [
+    acl === "public-read" || publicPrefixes.includes("") ? "public" : publicPrefixes.length > 0 && "partly public",
+    ttlSeconds !== null && `files expire after ${formatSeconds(ttlSeconds)}`,
+    quotaBytes !== null && `quota of ${formatBytes(quotaBytes)}`,
+    maxBytes !== null && `keeps ${formatBytes(maxBytes)}`,
+    cors.length > 0 && "CORS",
+  ].filter((text) => text !== false);
+}
+
+export async function searchPage(prefix: string, found: readonly FileTable[]): Promise<Html> {
+  const tables: Html[] = [];
+  for (const each of found) tables.push(html`<h2>${each.bucket}</h2>${await fileTable(each)}`);
+  return html`
+${heading(html`<a href="/files/">Files</a> that begin with “${prefix}”`, "/files/", prefix)}
+<section id="files">${tables.length === 0 ? html`<p class="empty">Nothing was found.</p>` : tables}</section>
+${MESSAGE}`;
+}
+
+export function blobPage({ key, wanted, copies }: FoundReplicas): Html {
+  const rows = copies.map(
+    ({ uuid, state, size, verified }) => html`<tr><th scope="row">${uuid}</th><td>${state}</td>
+<td class="number">${size === null ? "" : formatBytes(size)}</td><td data-label="Verified">${verified?.slice(0, 19).replace("T", " ") ?? "not since the node started"}</td></tr>`,
+  );
+  return html`
+<h1><a href="/files/">Files</a> / Blob</h1>
+<section>
+<p class="mono">${key}</p>
+<p><a href="/file/${key}/" download="${key}">Download</a>, or see its replicas. There should be ${formatNumber(wanted)}.</p>
+<table class="cards"><thead><tr><th>Node</th><th>Replica</th><th class="number">Size</th><th>Verified (UTC)</th></tr></thead><tbody>${rows}</tbody></table>
+</section>`;
+}
+
+export async function filesPage(page: FilesPage): Promise<Html> {
+  const { bucket, prefix, entries, order, next, isDeleted, mayWrite, mayInspect } = page;
+  const folder = prefix.slice(0, prefix.lastIndexOf("/") + 1);
+  const linkTo = (sort: Order) => query({ prefix, sort, ...(isDeleted ? { deleted: "" } : {}) });
+  const canSelect = mayWrite || !isDeleted;
+  const table = await fileTable({ ...page, folder, canSelect, sorting: { order, linkTo } });
+  const empty = isDeleted ? "There are no deleted files that can be restored." : "There are no files here.";
+  return html`
+${heading(html`<a href="/files/">Files</a> / ${crumbs(bucket, folder)}`, `/files/${bucket}/`, prefix)}
+${mayInspect && bucketTabs(bucket, folder, isDeleted ? "Deleted files" : "Files")}
+${mayWrite && !isDeleted && uploadSection(page)}
+<section id="files" data-bucket="${bucket}" data-folder="${encodeURIComponent(folder)}">
+${entries.length === 0 ? html`<p class="empty">${empty}</p>` : [toolbar(page), table]}
+${next !== null && html`<p><a href="${next}">Next page</a></p>`}
+</section>
+${MESSAGE}`;
+}
+
+export function bucketTabs(bucket: string, prefix: string, current: "Files" | "Deleted files" | "Settings"): Html {
+  const tabs = { Files: query({ prefix }), "Deleted files": query({ prefix, deleted: "" }), Settings: "?settings" };
+  const links = Object.entries(tabs).map(
+    ([text, to]) => html`<a href="/files/${bucket}/${to}" ${text === current && html`aria-current="page"`}>${text}</a>`,
+  );
+  return html`<nav class="tabs" aria-label="Bucket">${links}</nav>`;
+}
+
+function uploadSection({ maxUploadBytes }: FilesPage): Html {
+  return html`
+<section id="upload" class="script" data-max="${maxUploadBytes}">
+<label class="button primary">Upload files<input type="file" class="hidden" multiple></label>
+<label class="button">Upload a folder<input type="file" class="hidden" webkitdirectory></label>
+<small>or drop files and folders on this page</small>
+<div id="uploads"></div>
+</section>`;
+}
+
+function toolbar({ entries, next, isDeleted, mayWrite }: FilesPage): Html {
+  const files = entries.flatMap(({ file }) => file ?? []);
+  const bytes = files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+  const counts = [
+    entries.length > files.length && formatCount(entries.length - files.length, "folder"),
+    files.length > 0 && `${formatCount(files.length, "file")} with ${formatBytes(bytes)}`,
+  ];
+  const button = (action: string, text: string) =>
+    html`<button class="small script" name="${action}" disabled>${text} selected</button>`;
+  return html`<div id="toolbar"><span><b id="selected" role="status"></b> <small>${counts.filter(Boolean).join(", ")}${next !== null && " on this page"}</small></span>
+${!isDeleted && button("archive", "Download")}${mayWrite && (isDeleted ? button("restore", "Restore") : button("delete", "Delete"))}</div>`;
+}
+
+/** With a search for files whose names begin with `prefix`, or for a key. */
+function heading(title: Html, action: string, prefix = ""): Html {
+  return html`
+<div class="heading"><h1>${title}</h1>
+<form role="search" action="${action}" class="line">
+<label><span class="hidden">Beginning of the name, or key</span><input type="search" name="prefix" value="${prefix}" placeholder="Beginning of the name, or key"></label>
+<button>Search</button>
+</form></div>`;
+}
+
+function crumbs(bucket: string, folder: string): Html {
+  const folders = folder.split("/").slice(0, -1);
+  const links = folders.map((name, i) => {
+    return html` / <a href="${query({ prefix: `${folders.slice(0, i + 1).join("/")}/` })}">${name}</a>`;
+  });
+  return html`<a href="/files/${bucket}/">${bucket}</a>${links}`;
+}
+
+function query(values: Readonly<Record<string, string>>): string {
+  return `?${new URLSearchParams(values)}`;
+}
