@@ -364,7 +364,7 @@ export class Files {
     if (copies >= needed) return spread;
     throw new CaskError(
       "TOO_FEW_COPIES",
-      `${copies} nodes noted the change, ${needed} are needed (CASK_WRITE_QUORUM): ${failures.join("; ")}`,
+      `${copies} nodes noted the change, ${needed} are needed (CASK_WRITE_QUORUM): ${failures.join("; ") || "the others are down"}`,
     );
   }
 }

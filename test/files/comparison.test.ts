@@ -59,6 +59,15 @@ test("names that a disk has damaged are restored from another node, and reported
   expect([asked, logged.mock.calls.length]).toEqual([[0, 5, 0], 1]);
 });
 
+test("a list that has lost a row gives no backup until the row is restored", async () => {
+  const { own, comparison } = await setUp(["a", "b"]);
+  const { db } = own.table as unknown as { db: { exec(sql: string): void } };
+  db.exec("DELETE FROM versions WHERE name = 'a'; UPDATE totals SET files = 2"); // a disk fires no trigger
+  expect(() => [...own.allShown()]).toThrow("damaged");
+  await comparison.step();
+  expect([...own.allShown()].map(({ name }) => name)).toEqual(["a", "b"]);
+});
+
 test("a node that can't compare names yet is asked again soon, and that is no failure", async () => {
   const { comparison, asked, failures } = await setUp(["a"]);
   failures.push(new CaskError("PEER_FAILED", "answered 503: the list of names of this node is not complete"));

@@ -145,6 +145,9 @@ export class DirectoryTable extends NamesTable {
       this.merge(version);
       this.settle(version.bucket, version.name);
     }
+    // The triggers did not see what the disk changed.
+    this.db.exec(`DELETE FROM totals;
+      INSERT INTO totals SELECT bucket, count(*), sum(size) FROM versions WHERE ${COUNTED} GROUP BY bucket`);
   }
 
   /** False until this table was compared with all members: it may lack what was on a lost disk. */
