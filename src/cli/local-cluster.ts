@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { hash } from "node:crypto";
 import { once } from "node:events";
-import { createWriteStream, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { createWriteStream, existsSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import path from "node:path";
 import { parseEnv } from "node:util";
@@ -37,7 +37,7 @@ export async function settingsOf(places: readonly string[], env: Environment): P
       ...(base ? {} : own),
       ...caskVariables(env),
       ...ports,
-      ...nameOf(name, folders.length, env),
+      ...nameOf({ name, folder }, folders.length, env),
       CASK_BASE_URL: url,
       CASK_DISK_BACKEND_ROOT: folder,
     });
@@ -81,10 +81,14 @@ async function portsAfter(used: Set<number>, env: Environment, own: Settings): P
   return ports;
 }
 
-/** Nodes that other machines know keep their generated names. */
-function nameOf(name: string, count: number, { CASK_UUID: uuid, CASK_BASE_URL: url }: Environment): Settings {
+/** Nodes that other machines know get generated names. One that ran before keeps the name that it had. */
+function nameOf(
+  { name, folder }: Record<"name" | "folder", string>,
+  count: number,
+  { CASK_UUID: uuid, CASK_BASE_URL: url }: Environment,
+): Settings {
   if (uuid !== undefined) return { CASK_UUID: count === 1 ? uuid : `${uuid}-${name}` };
-  return url === undefined ? { CASK_UUID: name } : {};
+  return url === undefined && !existsSync(path.join(folder, "node.json")) ? { CASK_UUID: name } : {};
 }
 
 function caskVariables(env: Environment): Settings {
@@ -122,6 +126,7 @@ export class LocalCluster {
   constructor(settings: readonly Settings[], env: Environment, onEnd: (node: LocalNode) => void) {
     this.nodes = settings.map((each) => startNode(each, env));
     for (const node of this.nodes) node.process.on("exit", () => this.isStopping || onEnd(node));
+    process.once("exit", () => void this.stop()); // for example after `cask start | head`
   }
 
   /** Resolves when all nodes have met. If one does not start, rejects with the end of its log. */

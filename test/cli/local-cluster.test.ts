@@ -12,7 +12,10 @@ afterAll(() => folders.removeAll());
 const FOLDERS = ["data/node0", "data/node1", "data/node2"];
 
 test("several nodes get their own ports and names, and know each other", async () => {
-  const all = await settingsOf(FOLDERS, { CASK_FILES_KEEP: "1h" });
+  const all = await settingsOf(
+    FOLDERS.map((folder) => `unused/${folder}`),
+    { CASK_FILES_KEEP: "1h" },
+  );
   for (const name of ["CASK_PORT", "CASK_S3_API_PORT", "CASK_GOSSIP_PORT", "CASK_BASE_URL"]) {
     expect(new Set(all.map((settings) => settings[name])).size).toBe(3);
   }
@@ -75,4 +78,11 @@ test("one node needs no secret, and folders can't share a state folder", async (
   const [alone] = await settingsOf(["data/node0"], {});
   expect(loadConfig(alone ?? {}).config).toMatchObject({ CASK_NEIGHBORS: [], CASK_CLUSTER_SECRET: undefined });
   await expect(settingsOf(FOLDERS, { CASK_STATE_DIR: "state" })).rejects.toThrow("CASK_STATE_DIR");
+});
+
+test("a node that ran before keeps its name, so that it leaves no dead member behind", async () => {
+  const used = await folders.make();
+  writeFileSync(join(used, "node.json"), '{"uuid":"generated"}');
+  const all = await settingsOf([used, join(used, "new")], {});
+  expect(all.map((settings) => settings["CASK_UUID"])).toEqual([undefined, "new"]);
 });
