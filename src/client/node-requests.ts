@@ -10,6 +10,7 @@ const AVOID_MS = 30_000;
 const RESPONSE_TIMEOUT_MS = 30_000;
 /** Time in which a node must accept more of an upload, or respond after its end. */
 const UPLOAD_TIMEOUT_MS = 120_000;
+const PROBE_TIMEOUT_MS = 2_000;
 /** A 404 without it comes from another program. */
 const ERROR_HEADER = "x-cask-error";
 
@@ -109,11 +110,25 @@ export class NodeRequests {
       if (own) throw own;
       this.failedMs.set(node, this.clock.nowMs());
       const reason = messageOf((error as Error).cause ?? error);
-      throw new CaskError("PEER_FAILED", `${node} did not respond: ${reason}`, error);
+      throw new CaskError("PEER_FAILED", `${node} did not respond: ${reason}${await corsAdvice(node, signal)}`, error);
     } finally {
       idle.stop(); // the body of the response may take longer
     }
   }
+}
+
+/** Browsers report a refusal by CORS like a broken connection. A request whose answer nobody reads shows which it was. */
+async function corsAdvice(node: string, signal: AbortSignal): Promise<string> {
+  const { location } = globalThis as { location?: { origin: string; hostname: string } };
+  if (!location || new URL(node).origin === location.origin) return "";
+  const limited = AbortSignal.any([signal, AbortSignal.timeout(PROBE_TIMEOUT_MS)]);
+  const responds = (mode: "cors" | "no-cors") =>
+    fetch(`${node}/files/`, { method: "HEAD", mode, credentials: "omit", signal: limited }).then(
+      () => true,
+      () => false,
+    );
+  if (!(await responds("no-cors")) || (await responds("cors"))) return "";
+  return `. It runs, but CORS does not allow this page: add ${location.hostname} to CASK_ALLOWED_HOSTS of the nodes`;
 }
 
 /** The time limit counts while a node is slow, not the body. Browsers can't tell which is. */

@@ -27,6 +27,8 @@ import { settingsRenewal } from "./renewal.ts";
 export interface CaskNode {
   readonly uuid: string;
   start(): Promise<{ readonly port: number; readonly s3ApiPort: number | undefined }>;
+  /** Has no effect if the bucket exists. Needs no access key. */
+  createBucket(name: string): Promise<void>;
   /** Reads certificates again (SIGHUP) and, with `read`, secrets and rates. */
   renew(read?: () => Config): Promise<void>;
   /** Announces that the node leaves, completes active requests, and releases the data folder. */
@@ -86,6 +88,10 @@ function withServers(built: NodeParts): CaskNode {
   return {
     uuid: built.replicas.identity.uuid,
     start: () => start(parts, servers),
+    async createBucket(name) {
+      const { files } = built.named;
+      await files.setBucket(name, { createdMs: files.buckets.settings(name).createdMs ?? built.clock.wallMs() });
+    },
     async renew(read) {
       await renewCertificates({ ...built, servers: listening(servers) });
       if (read) renewSettings(read);

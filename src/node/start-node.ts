@@ -8,9 +8,16 @@ import { createNode } from "./node.ts";
 
 export interface StartedNode {
   readonly url: string;
-  /** Of the S3 API. Empty unless `CASK_S3_API_PORT` is set. */
+  /** Of the S3 API. Empty unless `buckets` or `CASK_S3_API_PORT` is set. */
   readonly s3Url: string;
   stop(): Promise<void>;
+}
+
+export interface StartSettings {
+  /** The same variables as for a process. */
+  readonly [name: `CASK_${string}`]: string;
+  /** Created at the start. Also turns the S3 API on. */
+  readonly buckets?: readonly string[];
 }
 
 export interface StartOptions {
@@ -21,22 +28,27 @@ export interface StartOptions {
 
 /**
  * Starts a node in this process, for tests of applications. Without settings it keeps everything in
- * memory and listens at a free port of the loopback interface. `settings`: the same `CASK_…`
- * variables as for a process.
+ * memory and listens at a free port of the loopback interface.
  */
 export async function startNode(
-  settings: Readonly<Record<string, string>> = {},
+  given: StartSettings | Readonly<Record<string, string>> = {},
   { log = silentLogger(), clock = new SystemClock() }: StartOptions = {},
 ): Promise<StartedNode> {
+  const { buckets, ...settings } = given as StartSettings;
   const folder = await mkdtemp(join(tmpdir(), "cask-"));
   const removeFolder = () => rm(folder, { recursive: true, force: true });
   const defaults = { CASK_BACKEND: "memory", CASK_HOST: "127.0.0.1", CASK_PORT: "0", CASK_STATE_DIR: folder };
   try {
-    const { config, warnings } = loadConfig({ ...defaults, ...settings });
+    const { config, warnings } = loadConfig({ ...defaults, ...(buckets && { CASK_S3_API_PORT: "0" }), ...settings });
     for (const warning of warnings) log.warn({}, warning);
     const onFatal = (error: Error) => log.fatal({ err: error }, error.message);
     const node = await createNode({ config, log, logRing: new LogRing(), clock, onFatal });
-    const { port, s3ApiPort } = await node.start().catch(async (error: unknown) => {
+    const start = async () => {
+      const ports = await node.start();
+      for (const bucket of buckets ?? []) await node.createBucket(bucket);
+      return ports;
+    };
+    const { port, s3ApiPort } = await start().catch(async (error: unknown) => {
       await node.stop();
       throw error;
     });

@@ -165,3 +165,17 @@ describe("a download that breaks", () => {
     expect(await get()).toBe("decoded"); // `fetch` has changed the bytes
   });
 });
+
+test.each([
+  ["refuses the page", ["no-cors"], true],
+  ["is down", [], false],
+  ["has only lost this connection", ["no-cors", "cors"], false],
+])("names CORS in a browser only if that is the cause: the node %s", async (_name, modes: string[], isNamed) => {
+  Object.assign(globalThis, { location: new URL("https://shop.example.org/") });
+  sent.mockImplementation(async (_url, init) => (modes.includes(init?.mode ?? "") ? new Response() : unreachable()));
+  const message = await nodes()
+    .send("/files/docs/a")
+    .catch((error: Error) => error.message);
+  Reflect.deleteProperty(globalThis, "location");
+  expect(/CORS.*add shop.example.org to CASK_ALLOWED_HOSTS/.test(String(message))).toBe(isNamed);
+});

@@ -36,3 +36,12 @@ it("does not call a blob absent before it has met its neighbors", async () => {
   }
   await node.stop();
 });
+
+it("has the given buckets in its S3 API, and refuses a name that no bucket can have", async () => {
+  const node = await startNode({ buckets: ["photos", "docs"] });
+  const put = async (bucket: string) => (await fetch(`${node.s3Url}/${bucket}/a`, { method: "PUT", body: "a" })).status;
+  const statuses = [await put("photos"), await put("docs"), await put("other")];
+  await node.stop();
+  expect(statuses).toEqual([200, 200, 404]);
+  await expect(startNode({ buckets: ["No Name"] })).rejects.toMatchObject({ code: "BAD_REQUEST" });
+});
