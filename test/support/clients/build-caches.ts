@@ -20,9 +20,9 @@ export const BUILD_CACHES: readonly CheckedClient[] = [
   { name: "sccache", command: "sccache", check: checkSccache },
   { name: "sccache with S3", command: "sccache", check: checkSccacheWithS3 },
   { name: "turbo", command: "turbo", check: checkTurbo },
-  { name: "nx", command: "nx", check: checkNx },
+  { name: "nx", command: "nx", check: (run) => nxProject(run).then(buildTwice) },
   { name: "gradle", command: "gradle", check: checkGradle },
-  { name: "bazel", command: "bazel", check: checkBazel },
+  { name: "bazel", command: "bazel", check: (run) => bazelProject(run).then(buildTwice) },
   { name: "Bazel's protocol", command: "curl", check: checkBazelProtocol },
 ];
 
@@ -119,28 +119,34 @@ async function checkTurbo(run: ClientRun): Promise<string> {
   return "the second build is a remote hit";
 }
 
-async function checkNx(run: ClientRun): Promise<string> {
+/** Builds without local results, with the cache of one node. Rejects unless the exit code is 0. */
+export type Build = (node: number) => Promise<{ readonly isHit: boolean; readonly hash: string }>;
+
+async function buildTwice(build: Build): Promise<string> {
+  const { hash } = await build(0);
+  mustEqual(await build(1), { isHit: true, hash });
+  return "the second build is a remote hit";
+}
+
+export async function nxProject(run: ClientRun): Promise<Build> {
   const { folder, caches, secret } = run;
   const nx = { targetDefaults: { build: { cache: true, outputs: ["{projectRoot}/dist"] } }, analytics: false };
   await makeProject(folder, { "nx.json": JSON.stringify(nx) });
   const program = await realpath(pathOf("nx") as string); // nx must be in the project
   await symlink(program.slice(0, program.lastIndexOf("/nx/")), join(folder, "node_modules"));
-  const build = async (node: number) => {
+  return async (node: number) => {
     const env = {
       NX_SELF_HOSTED_REMOTE_CACHE_SERVER: caches[node] as string,
       NX_SELF_HOSTED_REMOTE_CACHE_ACCESS_TOKEN: secret,
       NX_DAEMON: "false",
       NX_NO_CLOUD: "true",
     };
-    const output = await command(run, ["nx", "run", "a:build"], { env });
-    return { output, hash: await sha256OfFile(join(folder, "packages/a/dist/out")) };
+    for (const name of ["packages/a/dist", ".nx"]) await rm(join(folder, name), { recursive: true, force: true });
+    const isHit = /remote cache|read the output from the cache/i.test(
+      await command(run, ["nx", "run", "a:build"], { env }),
+    );
+    return { isHit, hash: await sha256OfFile(join(folder, "packages/a/dist/out")) };
   };
-  const first = await build(0);
-  for (const name of ["packages/a/dist", ".nx"]) await rm(join(folder, name), { recursive: true, force: true });
-  const second = await build(1);
-  mustMatch(second.output, /remote cache|read the output from the cache/i);
-  mustEqual(second.hash, first.hash);
-  return "the second build is a remote hit";
 }
 
 async function checkGradle(run: ClientRun): Promise<string> {
@@ -167,22 +173,38 @@ async function checkGradle(run: ClientRun): Promise<string> {
   return "the second build is a remote hit";
 }
 
-async function checkBazel(run: ClientRun): Promise<string> {
+const BAZEL_TARGETS_COUNT = 20;
+
+/** Writes a workspace whose targets depend on each other. Returns the options with which it needs no download. */
+async function makeWorkspace(folder: string): Promise<string[]> {
+  const rule = `def _step(ctx):
+  out = ctx.actions.declare_file(ctx.label.name + ".out")
+  command = "(echo ${randomBytes(8).toString("hex")}; head -c 100000 /dev/urandom) > " + out.path
+  ctx.actions.run_shell(inputs = ctx.files.after, outputs = [out], command = command)
+  return DefaultInfo(files = depset([out]))
+step = rule(_step, attrs = {"after": attr.label_list()})`;
+  const targets = `load(":step.bzl", "step")
+platform(name = "here")
+[step(name = "s%d" % i, after = ["s%d" % (i + 1)] if i < ${BAZEL_TARGETS_COUNT} else []) for i in range(1, ${BAZEL_TARGETS_COUNT + 1})]`;
+  const files = { WORKSPACE: "", "resolved.bzl": "resolved = []", "step.bzl": rule, BUILD: targets };
+  for (const [name, text] of Object.entries(files)) await writeFile(join(folder, name), text);
+  const offline = ["--noenable_bzlmod", "--repository_disable_download", "--host_platform=//:here"];
+  return [...offline, "--experimental_resolved_file_instead_of_workspace=resolved.bzl"];
+}
+
+/** Needs Bazel 7. */
+export async function bazelProject(run: ClientRun): Promise<Build> {
   const { folder, caches, secret } = run;
-  await writeFile(join(folder, "WORKSPACE"), "");
-  const rule = `genrule(name = "a", outs = ["out"], cmd = "echo ${randomBytes(8).toString("hex")} $$RANDOM > $@")`;
-  await writeFile(join(folder, "BUILD"), rule);
-  const build = async (node: number) => {
-    const root = `--output_user_root=${join(folder, `root${node}`)}`;
+  const options = await makeWorkspace(folder);
+  let count = 0;
+  return async (node) => {
+    const base = `--output_base=${join(folder, `output${count++}`)}`;
     const cache = [`--remote_cache=${caches[node]}`, `--remote_header=Authorization=Bearer ${secret}`];
-    const output = await command(run, ["bazel", "--batch", root, "build", ...cache, "//:a"]);
-    return { output, hash: await sha256OfFile(join(folder, "bazel-bin", "out")) };
+    const bazel = ["bazel", "--batch", `--output_user_root=${join(folder, "root")}`, base] as const;
+    const output = await command(run, [...bazel, "build", ...options, ...cache, "//:s1"]);
+    const isHit = output.includes(`${BAZEL_TARGETS_COUNT} remote cache hit`);
+    return { isHit, hash: await sha256OfFile(join(folder, "bazel-bin", "s1.out")) };
   };
-  const first = await build(0);
-  const second = await build(1);
-  mustMatch(second.output, /1 remote cache hit/);
-  mustEqual(second.hash, first.hash);
-  return "the second build is a remote hit";
 }
 
 async function checkBazelProtocol(run: ClientRun): Promise<string> {
