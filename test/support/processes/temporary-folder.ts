@@ -18,9 +18,15 @@ function parent(): string {
 /** Temporary folders that are deleted after the test file, even if a test fails. */
 export class TemporaryFolders {
   private readonly made: string[] = [];
+  private readonly parent: string;
+
+  /** For programs, pass `tmpdir()`: those in memory may not be allowed to run. */
+  constructor(within = parent()) {
+    this.parent = within;
+  }
 
   async make(): Promise<string> {
-    const folder = await mkdtemp(join(parent(), "cask-test-"));
+    const folder = await mkdtemp(join(this.parent, "cask-test-"));
     this.made.push(folder);
     return folder;
   }

@@ -1,0 +1,42 @@
+#!/usr/bin/env bash
+# npm run release -- VERSION: see "Make a release" in CONTRIBUTING.md.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+fail() {
+  echo "release: $1" >&2
+  exit 1
+}
+
+version=${1-}
+[[ $version =~ ^[0-9]+\.[0-9]+\.[0-9]+$ ]] || fail "name the version: npm run release -- 1.2.3"
+[ -z "$(git status --porcelain)" ] || fail "there are uncommitted changes: commit or remove them"
+[ -z "$(git tag --list "v$version")" ] || fail "v$version exists: choose a later version"
+grep -qx '## Unreleased' CHANGELOG.md || fail 'CHANGELOG.md has no section "## Unreleased": describe the changes there'
+docker buildx version >/dev/null 2>&1 || fail "the images need Docker with buildx: install it"
+
+# All work is done in a clone, so a failure changes nothing here.
+here=$PWD
+clone=$(mktemp -d)
+trap 'rm -rf "$clone"' EXIT
+git clone --quiet . "$clone"
+for setting in user.name user.email; do git -C "$clone" config $setting "$(git config $setting)"; done
+cd "$clone"
+
+npm version "$version" --no-git-tag-version --allow-same-version >/dev/null
+perl -pi -e "s/^export const VERSION = .*/export const VERSION = \"$version\";/" src/core/version.ts
+perl -pi -e "s/^## Unreleased\$/## $version, $(date -u +%F)/" CHANGELOG.md
+git commit --quiet --all --message "Release $version"
+npm ci
+npm run test:all
+
+mkdir release
+npm pack --pack-destination release
+docker buildx build --platform linux/amd64,linux/arm64 --build-arg CASK_COMMIT="$(git rev-parse --short HEAD)" \
+  --tag "cask:$version" --output "type=oci,dest=release/cask-$version-images.tar" .
+
+cd "$here"
+git pull --quiet --ff-only "$clone" HEAD
+git tag --annotate "v$version" --message "cask $version"
+cp -R "$clone/release" .
+echo "Made v$version. The package and the images are in release/. To publish the tag: git push --follow-tags"
