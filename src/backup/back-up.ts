@@ -7,17 +7,19 @@ import { hexOf, type Key } from "../core/key.ts";
 import type { FilePart } from "../files/file-version.ts";
 import type { BackupLine } from "../http/operators/backup.ts";
 import type { KeyTable } from "../storage/key-table.ts";
+import { type AnnouncementOptions, whileAnnounced } from "./announcement.ts";
 import { ClusterLists } from "./cluster-lists.ts";
 import { Contents } from "./contents.ts";
 import { FormerParts } from "./former-parts.ts";
 import { inOrder } from "./in-order.ts";
-import { Lock } from "./lock.ts";
+import { Lock, STALE_MS } from "./lock.ts";
 import { type Saved, type SavedFile, snapshotName, writeSnapshot } from "./snapshot.ts";
 import type { Target } from "./target.ts";
 
 const CONCURRENCY = 8;
+const LOCK_RETRY_MS = 2_000;
 
-export interface BackupOptions {
+export interface BackupOptions extends Pick<AnnouncementOptions, "everySeconds" | "onNote"> {
   readonly cask: Cask;
   readonly target: Target;
   readonly bytesPerSecond: number;
@@ -42,23 +44,35 @@ type ListedFile = Extract<BackupLine, { readonly file: unknown }>["file"];
 
 /** Saves everything that the cluster has now. May be interrupted and repeated at any time. */
 export async function backUp(options: BackupOptions): Promise<BackupResult> {
-  const { cask, target, clock = new SystemClock() } = options;
-  return Lock.hold(target, "backup", clock, (lock) =>
-    ClusterLists.use(cask, async (lists) => {
-      const backup = new Backup(options, new Contents(target, new RateLimit(options.bytesPerSecond, clock)));
-      await backup.contents.load();
-      const name = snapshotName(clock.wallMs());
-      // The blobs of files that are stored after this are not in the list.
-      const blobs = await lists.blobs();
-      const names = await lists.names();
-      async function* saved() {
-        yield* backup.saved(names, blobs);
-        lock.check();
-      }
-      await writeSnapshot(target, name, saved());
-      return { snapshot: name, ...backup.result() };
-    }),
-  );
+  const { target, clock = new SystemClock() } = options;
+  const announced = (lock: Lock) => whileAnnounced({ ...options, clock }, () => save(options, lock, clock));
+  for (let waitedMs = 0; ; waitedMs += LOCK_RETRY_MS) {
+    try {
+      return await Lock.hold(target, "backup", clock, announced);
+    } catch (error) {
+      if (!hasCode(error, "PRECONDITION_FAILED") || waitedMs > STALE_MS) throw error;
+      if (waitedMs === 0) options.onNote?.(`waiting, because ${error.message}`);
+      await clock.sleep(LOCK_RETRY_MS);
+    }
+  }
+}
+
+function save(options: BackupOptions, lock: Lock, clock: Clock): Promise<BackupResult> {
+  const { cask, target } = options;
+  return ClusterLists.use(cask, async (lists) => {
+    const backup = new Backup(options, new Contents(target, new RateLimit(options.bytesPerSecond, clock)));
+    await backup.contents.load();
+    const name = snapshotName(clock.wallMs());
+    // The blobs of files that are stored after this are not in the list.
+    const blobs = await lists.blobs();
+    const names = await lists.names();
+    async function* saved() {
+      yield* backup.saved(names, blobs);
+      lock.check();
+    }
+    await writeSnapshot(target, name, saved());
+    return { snapshot: name, ...backup.result() };
+  });
 }
 
 class Backup {
@@ -80,7 +94,8 @@ class Backup {
   /** Returns the lines of the snapshot. The target has the contents of each. */
   async *saved(names: AsyncIterable<BackupLine>, blobs: KeyTable): AsyncGenerator<Saved> {
     const work = async (line: BackupLine): Promise<Saved | null> => {
-      if ("settings" in line) return line;
+      if ("accessKey" in line) return line;
+      if ("settings" in line) return { bucket: line.bucket, settings: line.settings };
       return "file" in line ? this.saveFile(line.file, blobs) : null;
     };
     for await (const saved of inOrder(names, CONCURRENCY, work)) {

@@ -42,10 +42,14 @@ export async function checkBackup(options: CheckOptions): Promise<CheckResult> {
   const snapshots = await listSnapshots(target);
   for (const name of snapshots) {
     const addAll = (saved: Saved) => hashesIn(saved).forEach((sha1) => void unproven.insert(keyOfHex(sha1)));
-    await eachLine(target, name, addAll).catch((error: unknown) => {
-      if (!hasCode(error, "CORRUPT")) throw error;
-      note(error.message);
-    });
+    // The lines of a damaged snapshot may have any form.
+    await eachLine(target, name, () => undefined)
+      .then(() => eachLine(target, name, addAll))
+      .catch((error: unknown) => {
+        if (hasCode(error, "NOT_FOUND")) return; // a removal has deleted it
+        if (!hasCode(error, "CORRUPT")) throw error;
+        note(error.message);
+      });
   }
   const contents = unproven.count;
   let bytes = 0;

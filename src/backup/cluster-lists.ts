@@ -45,7 +45,7 @@ export class ClusterLists {
     }
   }
 
-  /** Returns the settings of all buckets, then all names in order. */
+  /** Returns access keys, the settings of all buckets, then all names in order. They can be read several times. */
   async names(): Promise<AsyncIterable<BackupLine>> {
     const path = join(this.folder, "names");
     await this.repeated(async () => {
@@ -55,7 +55,7 @@ export class ClusterLists {
     const file = await open(path);
     await rm(path); // so that nothing is left if this process is killed
     this.files.push(file);
-    return linesIn(file);
+    return { [Symbol.asyncIterator]: () => linesIn(file) };
   }
 
   /** Returns the keys of all blobs, also of those that belong to files. */
@@ -108,13 +108,23 @@ export class ClusterLists {
 
 async function* linesIn(file: FileHandle): AsyncGenerator<BackupLine> {
   const text = createGunzip();
-  const source = file.createReadStream({ autoClose: false });
+  const source = Readable.from(chunksIn(file));
   source.once("error", (error) => text.destroy(error)).pipe(text);
   try {
     for await (const line of linesOf(text, LINE_MAX_BYTES)) yield JSON.parse(line) as BackupLine;
   } finally {
     source.destroy();
     text.destroy();
+  }
+}
+
+/** A stream of the handle would close it when it is destroyed. */
+async function* chunksIn(file: FileHandle): AsyncGenerator<Uint8Array> {
+  for (let position = 0; ; ) {
+    const { buffer, bytesRead } = await file.read({ position });
+    if (bytesRead === 0) return;
+    position += bytesRead;
+    yield buffer.subarray(0, bytesRead);
   }
 }
 

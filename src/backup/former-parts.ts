@@ -35,8 +35,8 @@ export class FormerParts {
           );
       }
     } catch (error) {
-      // What was read is right. The nodes know the rest.
       if (!(error instanceof CaskError && error.code === "CORRUPT")) throw error;
+      known.clear(); // any line may be wrong, and the nodes know all hashes
     }
     return known;
   }

@@ -9,7 +9,7 @@ const ID_BYTES = 8;
 const RENEW_MS = 60_000;
 
 /** A lock that was not renewed for this time belongs to a process that has ended. */
-const STALE_MS = 15 * RENEW_MS;
+export const STALE_MS = 15 * RENEW_MS;
 
 /** `backup`: adds contents. `removal`: removes contents that no snapshot names. */
 export type Purpose = "backup" | "removal";
@@ -74,7 +74,7 @@ export class Lock {
       const since = new Date(holder.renewedMs).toISOString();
       throw new CaskError(
         "PRECONDITION_FAILED",
-        `${what} is running on ${holder.host} (seen ${since}): try again later. If it was killed, delete ${path} in ${this.target.name}`,
+        `${what} is running on ${holder.host} (seen ${since}). If it was killed, delete ${path} in ${this.target.name}`,
       );
     }
   }
@@ -95,6 +95,7 @@ export class Lock {
       yield Buffer.from(JSON.stringify(holder));
     }
     await this.target.put(this.path, text());
+    if (this.renewedMs > 0) this.check(); // a lock that was lost stays lost, also after a suspension
     this.renewedMs = renewedMs;
   }
 

@@ -7,9 +7,10 @@ import type { RestoreLine } from "../http/operators/backup.ts";
 import type { KeyTable } from "../storage/key-table.ts";
 import { ClusterLists } from "./cluster-lists.ts";
 import { readContent } from "./contents.ts";
-import { CurrentFiles, type ListedFile } from "./current-files.ts";
 import { inOrder } from "./in-order.ts";
-import { findSnapshot, readSnapshot, type SavedBucket, type SavedFile } from "./snapshot.ts";
+import { CurrentFiles, type ListedFile } from "./restoring/current-files.ts";
+import { CurrentSettings } from "./restoring/current-settings.ts";
+import { findSnapshot, readSnapshot, type Saved, type SavedBucket, type SavedFile, type SavedKey } from "./snapshot.ts";
 import type { Target } from "./target.ts";
 
 /** Uploads at the same moment share a sync: 32 are twice as fast as 8. */
@@ -24,6 +25,12 @@ export interface RestoreOptions {
   readonly place?: string | undefined;
   /** Replace newer files and settings in the cluster. */
   readonly replace?: boolean | undefined;
+  /** Restore files that would expire at once, as if they were uploaded now. */
+  readonly expired?: boolean | undefined;
+  /** Restore access keys. One may have been removed because it was stolen. */
+  readonly keys?: boolean | undefined;
+  /** Called for what is left out on purpose. */
+  readonly onNote?: (text: string) => void;
   readonly bytesPerSecond: number;
   readonly clock?: Clock;
   readonly onProgress?: (bytes: number) => void;
@@ -33,7 +40,7 @@ export interface RestoreOptions {
 
 export interface RestoreResult {
   readonly snapshot: string;
-  /** Files and blobs. */
+  /** Files, blobs and access keys. */
   readonly restored: number;
   /** The cluster had them already. */
   readonly unchanged: number;
@@ -48,17 +55,25 @@ type Outcome = Exclude<keyof RestoreResult, "snapshot">;
 
 /** Stores what a snapshot has and the cluster lacks. May be interrupted and repeated at any time. */
 export async function restore(options: RestoreOptions): Promise<RestoreResult> {
-  const snapshot = await findSnapshot(options.target, options.snapshot);
+  let damaged = 0;
+  const snapshot = await findSnapshot(options.target, options.snapshot ?? "", (problem) => {
+    // Files would be replaced by older ones than the operator expects.
+    if (options.replace) throw new CaskError("CORRUPT", `${problem}: choose another with --snapshot`);
+    damaged++;
+    options.onProblem(`${problem}; the one before it is used`);
+  });
   return ClusterLists.use(options.cask, async (lists) => {
     const names = await lists.names();
-    const blobs = await lists.blobs();
-    return { snapshot, ...(await new Restore(options, new CurrentFiles(names), blobs).run(snapshot)) };
+    const [settings, blobs] = [await CurrentSettings.read(names), await lists.blobs()];
+    const counts = await new Restore(options, new CurrentFiles(names), settings, blobs).run(snapshot);
+    return { snapshot, ...counts, problems: counts.problems + damaged };
   });
 }
 
 class Restore {
   private readonly options: RestoreOptions;
   private readonly current: CurrentFiles;
+  private readonly settings: CurrentSettings;
   private readonly blobs: KeyTable;
   private readonly clock: Clock;
   private readonly rate: RateLimit;
@@ -69,12 +84,12 @@ class Restore {
     expired: 0,
     problems: 0,
   };
-  private readonly ttls = new Map<string, number>();
   private bytes = 0;
 
-  constructor(options: RestoreOptions, current: CurrentFiles, blobs: KeyTable) {
+  constructor(options: RestoreOptions, current: CurrentFiles, settings: CurrentSettings, blobs: KeyTable) {
     this.options = options;
     this.current = current;
+    this.settings = settings;
     this.blobs = blobs;
     this.clock = options.clock ?? new SystemClock();
     this.rate = new RateLimit(options.bytesPerSecond, this.clock);
@@ -91,44 +106,49 @@ class Restore {
   }
 
   private async *steps(snapshot: string): AsyncGenerator<() => Promise<Outcome | null>> {
-    const { target, place = "" } = this.options;
-    for await (const saved of readSnapshot(target, snapshot)) {
-      if ("settings" in saved) {
-        if (`${saved.bucket}/`.startsWith(place))
-          await this.restoreSettings(saved); // before its files
-        else if (place.startsWith(`${saved.bucket}/`)) this.noteTtl(saved);
-      } else if ("blob" in saved) {
-        if (place === "") yield () => this.restoreBlob(saved.blob);
-      } else if (`${saved.file.bucket}/${saved.file.name}`.startsWith(place)) {
+    for await (const saved of readSnapshot(this.options.target, snapshot)) {
+      if (!placeOf(saved).startsWith(this.options.place ?? "")) continue;
+      if ("settings" in saved)
+        await this.restoreSettings(saved); // before its files
+      else if ("accessKey" in saved) yield () => this.restoreKey(saved);
+      else if ("blob" in saved) yield () => this.restoreBlob(saved.blob);
+      else {
         const current = await this.current.find(saved.file);
-        yield () => this.restoreFile(saved, current);
+        const isShown = current && !this.isExpired({ ...current, modifiedMs: current.details.modifiedMs });
+        yield () => this.restoreFile(saved, isShown ? current : null);
       }
     }
   }
 
-  private noteTtl({ bucket, settings }: SavedBucket): void {
-    if (settings.ttlSeconds !== null) this.ttls.set(bucket, settings.ttlSeconds);
+  private async restoreKey(saved: SavedKey): Promise<Outcome | null> {
+    const { name } = saved.accessKey;
+    if (this.settings.keys.has(name)) return null;
+    if (this.options.keys) return this.attempt(`the access key ${name}`, () => this.send(saved));
+    this.options.onNote?.(`left out the access key ${name}; --keys restores it`);
+    return null;
   }
 
   private async restoreSettings(saved: SavedBucket): Promise<void> {
-    const { bucket, settings } = saved;
-    const current = await this.current.settings(bucket);
-    if (current && !this.options.replace && !isDefault(current)) return;
-    this.noteTtl(saved);
-    if (JSON.stringify(current) === JSON.stringify(settings) || (!current && isDefault(settings))) return;
-    await this.send({ bucket, settings });
+    const { replace = false, onNote = () => undefined } = this.options;
+    const settings = this.settings.choose(saved, { replace, onNote, nowMs: this.clock.wallMs() });
+    if (settings) await this.send({ bucket: saved.bucket, settings });
   }
 
   private async restoreFile(saved: SavedFile, current: ListedFile | null): Promise<Outcome> {
-    const { file, contents } = saved;
-    const { replace } = this.options;
+    const { contents } = saved;
+    const { replace, expired, onNote } = this.options;
     if (current && isSame(saved, current)) return "unchanged";
-    if (current && !replace && current.details.modifiedMs >= file.modifiedMs) return "newer";
-    if (this.isExpired(file)) return "expired";
+    if (current && !replace && current.details.modifiedMs >= saved.file.modifiedMs) return "newer";
+    const isExpired = this.isExpired(saved.file);
+    if (isExpired && !expired) {
+      onNote?.(`would expire at once: ${placeOf(saved)}`);
+      return "expired";
+    }
+    const file = isExpired ? { ...saved.file, expiresMs: null, modifiedMs: this.clock.wallMs() } : saved.file;
     // A file that was stored meanwhile is newer, too.
     const expected = replace ? undefined : current ? (current.details.etag ?? current.details.sha1) : "absent";
     const line = { file: { ...file, partBytes: contents.map(([, sizeBytes]) => sizeBytes) }, expected };
-    return this.attempt(`${file.bucket}/${file.name}`, () =>
+    return this.attempt(placeOf(saved), () =>
       this.send(
         line,
         contents.map(([sha1]) => sha1),
@@ -136,10 +156,8 @@ class Restore {
     );
   }
 
-  private isExpired({ bucket, expiresMs, modifiedMs }: SavedFile["file"]): boolean {
-    const ttlSeconds = this.ttls.get(bucket);
-    const atMs = expiresMs ?? (ttlSeconds === undefined ? Number.POSITIVE_INFINITY : modifiedMs + 1_000 * ttlSeconds);
-    return atMs <= this.clock.wallMs();
+  private isExpired(file: Parameters<CurrentSettings["expiryOf"]>[0]): boolean {
+    return this.settings.expiryOf(file) <= this.clock.wallMs();
   }
 
   private async restoreBlob(sha1: string): Promise<Outcome> {
@@ -210,10 +228,10 @@ class Restore {
   }
 }
 
-/** Nobody has set anything. */
-function isDefault({ acl, ...settings }: SavedBucket["settings"]): boolean {
-  const isEmpty = (value: unknown) => value === null || (Array.isArray(value) && value.length === 0);
-  return acl === "private" && Object.values(settings).every(isEmpty);
+/** Empty for what belongs to no bucket. */
+function placeOf(saved: Saved): string {
+  if ("settings" in saved) return `${saved.bucket}/`;
+  return "file" in saved ? `${saved.file.bucket}/${saved.file.name}` : "";
 }
 
 function isSame({ file, contents }: SavedFile, { expiresMs, sizeBytes, details }: ListedFile): boolean {

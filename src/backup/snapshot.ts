@@ -1,13 +1,14 @@
 import { Readable } from "node:stream";
 import { createGunzip, createGzip } from "node:zlib";
-import { CaskError, messageOf } from "../core/errors.ts";
+import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import type { BucketSettings } from "../files/buckets.ts";
 import type { RestoredFile } from "../files/restored-files.ts";
+import type { SealedKey } from "../files/system/key-rows.ts";
 import { linesOf } from "../peer/lines.ts";
 import type { Target } from "./target.ts";
 
 /** The version of the format, which docs/formats.md describes. */
-export const FORMAT = 1;
+export const FORMAT = 2;
 
 const SNAPSHOTS = "snapshots/";
 const END = ".jsonl.gz";
@@ -33,7 +34,11 @@ export interface SavedBlob {
   readonly blob: string;
 }
 
-export type Saved = SavedBucket | SavedFile | SavedBlob;
+export interface SavedKey {
+  readonly accessKey: SealedKey;
+}
+
+export type Saved = SavedKey | SavedBucket | SavedFile | SavedBlob;
 
 /** Returns the names of all complete snapshots, the oldest first. Names are times. */
 export async function listSnapshots(target: Target): Promise<string[]> {
@@ -57,11 +62,26 @@ export function snapshotPath(name: string): string {
   return SNAPSHOTS + name + END;
 }
 
-/** Returns the newest snapshot whose name begins with `wanted`. Rejects with NOT_FOUND. */
-export async function findSnapshot(target: Target, wanted = ""): Promise<string> {
+/**
+ * Returns the newest intact snapshot whose name begins with `wanted`. It reads each to its end, because
+ * only the checksum there shows that all lines are right. Rejects with NOT_FOUND or CORRUPT.
+ */
+export async function findSnapshot(
+  target: Target,
+  wanted: string,
+  onDamaged: (problem: string) => void,
+): Promise<string> {
   const names = await listSnapshots(target);
-  const found = names.findLast((name) => name.startsWith(wanted));
-  if (found !== undefined) return found;
+  const matching = names.filter((name) => name.startsWith(wanted));
+  for (const name of matching.toReversed()) {
+    try {
+      for await (const _line of readSnapshot(target, name));
+      return name;
+    } catch (error) {
+      if (!hasCode(error, "CORRUPT") || name === matching[0]) throw error;
+      onDamaged(error.message);
+    }
+  }
   const others = names.length === 0 ? "there are none" : `there are ${names.slice(-20).join(", ")}`;
   throw new CaskError("NOT_FOUND", `${target.name} has no such snapshot: ${others}`);
 }

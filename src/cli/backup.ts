@@ -20,6 +20,7 @@ interface Options {
 
 export interface BackupCommandOptions extends Options {
   readonly keep?: string;
+  readonly every?: string;
 }
 
 export async function runBackup(
@@ -30,8 +31,9 @@ export async function runBackup(
 ): Promise<void> {
   const rules = options.keep === undefined ? null : parseKeep(options.keep);
   const target = openTarget(to, options);
+  const chosen = { cask, target, bytesPerSecond: rateIn(options), everySeconds: intervalIn(options) };
   const result = await terminal.progress("backup", null, (onProgress) =>
-    backUp({ cask, target, bytesPerSecond: rateIn(options), onProgress, onProblem: noteProblem(terminal) }),
+    backUp({ ...chosen, onProgress, ...notesTo(terminal) }),
   );
   const { snapshot, files, blobs, sent, sentBytes, problems } = result;
   const what = `${formatCount(files, "file")} and ${formatCount(blobs, "blob")}`;
@@ -39,7 +41,8 @@ export async function runBackup(
   if (problems > 0) lines.push(`NOT saved, because their bytes could not be read: ${problems} (see above)`);
   await terminal.result(result, lines.join("\n"));
   if (problems > 0) process.exitCode = 1;
-  if (rules) await removeSnapshots(terminal, target, rules);
+  if (rules && problems > 0) terminal.note("old snapshots stay, because they may have what this one lacks");
+  else if (rules) await removeSnapshots(terminal, target, rules);
 }
 
 /** The backup has succeeded, so a reason to wait is no error. */
@@ -62,7 +65,7 @@ export async function runCheck(terminal: Terminal, from: string, options: CheckC
   const target = openTarget(from, options);
   const chosen = { target, bytesPerSecond: rateIn(options), deletesDamaged: options.deleteDamaged };
   const result = await terminal.progress("check", null, (onProgress) =>
-    checkBackup({ ...chosen, onProgress, onProblem: noteProblem(terminal) }),
+    checkBackup({ ...chosen, onProgress, ...notesTo(terminal) }),
   );
   const { snapshots, contents, bytes, problems } = result;
   if (snapshots.length === 0) throw new CaskError("NOT_FOUND", `${target.name} has no snapshots`);
@@ -75,6 +78,8 @@ export async function runCheck(terminal: Terminal, from: string, options: CheckC
 export interface RestoreCommandOptions extends Options {
   readonly snapshot?: string;
   readonly replace?: boolean;
+  readonly expired?: boolean;
+  readonly keys?: boolean;
 }
 
 export async function runRestore(
@@ -84,24 +89,34 @@ export async function runRestore(
   options: RestoreCommandOptions,
 ): Promise<void> {
   const target = openTarget(from, options);
-  const { snapshot, replace } = options;
-  const chosen = { cask, target, snapshot, replace, place, bytesPerSecond: rateIn(options) };
+  if (options.keys && place !== undefined)
+    throw new CaskError("BAD_REQUEST", `--keys: keys are not in ${place}, leave that out`);
+  const chosen = { ...options, cask, target, place, bytesPerSecond: rateIn(options) };
   const result = await terminal.progress("restore", null, (onProgress) =>
-    restore({ ...chosen, onProgress, onProblem: noteProblem(terminal) }),
+    restore({ ...chosen, onProgress, ...notesTo(terminal) }),
   );
   const { restored, unchanged, newer, expired, problems } = result;
   if (place !== undefined && restored + unchanged + newer + expired + problems === 0)
     throw new CaskError("NOT_FOUND", `${result.snapshot} has no files that begin with ${place}`);
   const lines = [`${result.snapshot}: restored ${restored}, ${unchanged} were there already`];
   if (newer > 0) lines.push(`kept ${newer} that are newer in the cluster; --replace replaces them`);
-  if (expired > 0) lines.push(`left out ${expired} that have expired`);
+  if (expired > 0) lines.push(`left out ${expired} that have expired; --expired restores them as new files`);
   if (problems > 0) lines.push(`NOT restored: ${problems} (see above)`);
   await terminal.result(result, lines.join("\n"));
   if (problems > 0) process.exitCode = 1;
 }
 
-function noteProblem(terminal: Terminal) {
-  return (problem: string) => terminal.note(`PROBLEM: ${problem}`);
+function notesTo(terminal: Terminal) {
+  const onNote = (text: string) => terminal.note(text);
+  return { onNote, onProblem: (problem: string) => onNote(`PROBLEM: ${problem}`) };
+}
+
+function intervalIn({ every }: BackupCommandOptions): number | null | undefined {
+  if (every === undefined) return undefined;
+  if (every === "never") return null;
+  const [, count, unit] = /^([1-9]\d{0,3})([hd])$/.exec(every) ?? [];
+  if (count !== undefined) return Number(count) * (unit === "h" ? 3_600 : 86_400);
+  throw new CaskError("BAD_REQUEST", `--every ${every}: expected hours or days, such as 6h or 1d, or never`);
 }
 
 function rateIn({ rate }: Options): number {

@@ -158,6 +158,7 @@ function addBackup(cask: Command, { terminal, admin }: Parts, region: string | u
     .enablePositionalOptions() // `check` has some with the same names
     .option(...endpoint)
     .option(...rate)
+    .option("--every <time>", "how often you run it, such as 1d or never: the dashboard says when one is overdue")
     .option("--keep <times>", "then remove old snapshots, except the last of, for example, 7d,4w,12m")
     .action(async (target, options) =>
       (await commands()).runBackup(admin(), terminal(), target, { ...options, region }),
@@ -175,6 +176,8 @@ function addBackup(cask: Command, { terminal, admin }: Parts, region: string | u
     .option(...endpoint)
     .option(...rate)
     .option("--snapshot <time>", "a snapshot whose name begins with this; the newest by default")
+    .option("--expired", "also restore files that would expire at once, as new files")
+    .option("--keys", "also restore access keys, even those that were removed on purpose")
     .option("--replace", "replace newer files and settings in the cluster")
     .action(async (target, place, options) =>
       (await commands()).runRestore(admin(), terminal(), [target, place], { ...options, region }),

@@ -39,7 +39,7 @@ export interface CorsRule {
   readonly maxAgeSeconds?: number | undefined;
 }
 
-const DEFAULTS: BucketSettings = {
+export const DEFAULTS: BucketSettings = {
   ttlSeconds: null,
   maxBytes: null,
   quotaBytes: null,
@@ -108,6 +108,12 @@ export class Buckets {
   /** The number and size of the files in each bucket that has some. */
   totals(): BucketTotals[] {
     return this.directory.table.totals();
+  }
+
+  /** Whether anybody has set anything except the quota, also if that was the default. */
+  hasSettings(bucket: string): boolean {
+    const prefixes = [PREFIX, ...OWN_ROWS.map(([prefix]) => prefix).filter((prefix) => prefix !== QUOTA)];
+    return prefixes.some((prefix) => this.directory.table.find(SYSTEM_BUCKET, prefix + bucket) !== null);
   }
 
   exists(bucket: string): boolean {

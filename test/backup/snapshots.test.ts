@@ -7,6 +7,7 @@ import { listSnapshots, readSnapshot, type Saved, snapshotPath, writeSnapshot } 
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { RateLimit } from "../../src/core/async/rate-limit.ts";
 import { hexOf, keyOfBytes } from "../../src/core/key.ts";
+import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
 const clock = new SystemClock();
@@ -44,7 +45,7 @@ test("a snapshot has a format, a time, and lines that can be read again", async 
   const lines = gunzipSync(await bytesOf(snapshotPath(NAME)))
     .toString()
     .split("\n");
-  expect([lines[0], lines.at(-2)]).toEqual(['{"format":1,"time":"2026-12-23T09:30:00.000Z"}', '{"end":2}']);
+  expect([lines[0], lines.at(-2)]).toEqual(['{"format":2,"time":"2026-12-23T09:30:00.000Z"}', '{"end":2}']);
 });
 
 test("a snapshot does not exist if its source fails", async () => {
@@ -57,7 +58,7 @@ test("a snapshot does not exist if its source fails", async () => {
 });
 
 test("refuses a snapshot of a later version, and a damaged one", async () => {
-  await putZipped('{"format":2}\n{"end":0}\n');
+  await putZipped('{"format":3}\n{"end":0}\n');
   await expect(all(readSnapshot(target, NAME))).rejects.toThrow("a later version of cask wrote snapshots/");
   for (const end of ["", '{"end":2}\n']) {
     await putZipped(`{"format":1}\n{"blob":"a"}\n${end}`);
@@ -139,4 +140,19 @@ test("stores no content whose hash is wrong", async () => {
   const sha1 = "a".repeat(40);
   await expect(contents.add(sha1, 1, async () => each([Buffer.from("b")]))).rejects.toMatchObject({ code: "CORRUPT" });
   expect([contents.has(sha1), await target.exists(contentPath(sha1))]).toEqual([false, false]);
+});
+
+test("reads a snapshot of the first format", async () => {
+  await putZipped(`{"format":1}\n${JSON.stringify(BLOBS[0])}\n{"end":1}\n`);
+  expect(await all(readSnapshot(target, NAME))).toEqual([BLOBS[0]]);
+});
+
+test("a lock that became stale while the machine was suspended stays lost", async () => {
+  const manual = new ManualClock();
+  const held = await Lock.hold(target, "backup", manual, async (lock) => {
+    jest.spyOn(manual, "wallMs").mockReturnValue(manual.wallMs() + 3_600_000);
+    await manual.advance(60_000);
+    return lock;
+  });
+  expect(() => held.check()).toThrow("could not renew");
 });

@@ -1,5 +1,5 @@
 import { createHash, randomBytes } from "node:crypto";
-import { rm, writeFile } from "node:fs/promises";
+import { readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import {
   CompleteMultipartUploadCommand,
@@ -11,17 +11,20 @@ import {
   S3Client,
   UploadPartCommand,
 } from "@aws-sdk/client-s3";
-import { backUp } from "../../src/backup/back-up.ts";
+import { type BackupOptions, backUp } from "../../src/backup/back-up.ts";
 import { checkBackup } from "../../src/backup/check.ts";
 import { contentPath } from "../../src/backup/contents.ts";
 import { FolderTarget } from "../../src/backup/folder-target.ts";
 import { parseKeep, removeOld } from "../../src/backup/keep.ts";
+import { Lock } from "../../src/backup/lock.ts";
 import { openTarget } from "../../src/backup/open-target.ts";
 import { type RestoreOptions, restore } from "../../src/backup/restore.ts";
+import { snapshotPath } from "../../src/backup/snapshot.ts";
 import type { Target } from "../../src/backup/target.ts";
 import { Cask } from "../../src/client/cask-on-node.ts";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import type { BackupLine } from "../../src/http/operators/backup.ts";
+import type { Status } from "../../src/http/status/status.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
@@ -38,10 +41,10 @@ afterEach(async () => {
   await folders.removeAll();
 });
 
-async function newNode() {
+async function newNode(more: Record<string, string> = {}, clock = new SystemClock()) {
   const root = await folders.make();
   const settings = { CASK_BACKEND: "disk", CASK_DISK_BACKEND_ROOT: root, CASK_STATE_DIR: root, CASK_KEEP_FREE: "1MiB" };
-  const node = await startNode({ ...settings, CASK_ACCESS_KEYS: KEYS, CASK_S3_API_PORT: "0" });
+  const node = await startNode({ ...settings, CASK_ACCESS_KEYS: KEYS, CASK_S3_API_PORT: "0", ...more }, { clock });
   running.push(node);
   const credentials = { accessKeyId: "boss", secretAccessKey: "secret-of-boss" };
   const s3 = new S3Client({ endpoint: node.s3Url, region: "us-east-1", forcePathStyle: true, credentials });
@@ -50,10 +53,10 @@ async function newNode() {
 
 type Running = Awaited<ReturnType<typeof newNode>>;
 
-function save({ cask }: Running) {
+function save({ cask }: Running, more: Partial<BackupOptions> = {}) {
   const problems: string[] = [];
   const onProblem = (problem: string) => void problems.push(problem);
-  return backUp({ cask, target, bytesPerSecond: FAST, onProblem }).then((result) => ({ ...result, problems }));
+  return backUp({ cask, target, bytesPerSecond: FAST, onProblem, ...more }).then((result) => ({ ...result, problems }));
 }
 
 function bringBack({ cask }: Running, more: Partial<RestoreOptions> = {}) {
@@ -111,7 +114,7 @@ async function fill({ s3, cask }: Running): Promise<string> {
   await cask.requests.send("/files/docs/", {
     method: "PUT",
     headers: { "content-type": "application/json" },
-    body: () => new Blob(['{"ttl": 864000, "max_bytes": 1000000000}']),
+    body: () => new Blob(['{"ttl": 864000, "max_bytes": 1000000000, "quota_bytes": 1}']),
   });
   await s3.send(new CreateBucketCommand({ Bucket: "nothing" }));
   await s3.send(new CreateBucketCommand({ Bucket: "media" }));
@@ -270,3 +273,96 @@ test("refuses clients that may not operate the cluster, and requests that are no
   await expect(post('{"bucket":"docs","settings":{"ttlSeconds":"1"}}')).rejects.toThrow("the field ttlSeconds is");
   expect(await cask.buckets()).toEqual([]);
 });
+
+function sendJson<T>({ cask }: Running, method: string, path: string, json: object): Promise<T> {
+  return cask.requests.json<T>(path, {
+    method,
+    body: () => new Blob([JSON.stringify(json)], { type: "application/json" }),
+  });
+}
+
+test("the status says when the last backup is overdue, and a failed one does not count", async () => {
+  const clock = new SystemClock();
+  const cluster = await newNode({}, clock);
+  const last = async () => (await cluster.cask.requests.json<Status>("/status/")).last_backup;
+  await cluster.cask.bucket("docs").put("a", "a");
+  const onProgress = () => {
+    throw new Error("interrupted");
+  };
+  await expect(save(cluster, { onProgress })).rejects.toThrow("interrupted");
+  expect(await last()).toBeNull();
+  await save(cluster, { everySeconds: 3_600 });
+  await save(cluster);
+  expect(await last()).toMatchObject({ every_seconds: 3_600, overdue: false, problems: 0 });
+  clock.wallMs = () => Date.now() + 7_200_000;
+  expect(await last()).toMatchObject({ overdue: true });
+  await save(cluster, { everySeconds: null });
+  expect(await last()).toMatchObject({ every_seconds: null, overdue: false });
+});
+
+test("restores access keys only on request, and only with their cluster secret", async () => {
+  const withSecret = (secret: string) => newNode({ CASK_CLUSTER_SECRET: secret, CASK_GOSSIP_PORT: "0" });
+  const old = await withSecret("the first secret");
+  const [same, other] = [await withSecret("the first secret"), await withSecret("another secret")];
+  const key = await sendJson<{ secret: string }>(old, "POST", "/keys/", { name: "app", right: "read", buckets: "*" });
+  await save(old);
+  const onNote = jest.fn();
+  expect(await bringBack(same, { onNote })).toMatchObject({ restored: 0 });
+  expect(onNote.mock.calls).toEqual([["left out the access key app; --keys restores it"]]);
+  expect(await bringBack(same, { keys: true })).toMatchObject({ restored: 1, problems: [] });
+  expect(await new Cask({ nodes: same.node.url, token: key.secret }).buckets()).toEqual([]);
+  expect((await bringBack(other, { keys: true })).problems).toEqual([
+    expect.stringContaining("another cluster secret"),
+  ]);
+});
+
+test("names files that would expire at once, and restores no rule that deletes files", async () => {
+  const clock = new SystemClock();
+  const cluster = await newNode({}, clock);
+  const docs = cluster.cask.bucket("docs");
+  const setTtl = (ttl: number | null) => sendJson(cluster, "PUT", "/files/docs/", { ttl });
+  const notesOf = async (more: Partial<RestoreOptions> = {}) => {
+    const notes: string[] = [];
+    await bringBack(cluster, { clock, onNote: (text) => void notes.push(text), ...more });
+    return notes.join("\n");
+  };
+  await setTtl(1_000);
+  await docs.put("a", "content");
+  await save(cluster);
+  await setTtl(null);
+  clock.wallMs = () => Date.now() + 5_000_000;
+  expect(await notesOf()).toContain("docs keeps its settings");
+  expect(await notesOf({ replace: true })).toContain("ttl 1000 would delete files such as a");
+  expect(await (await docs.get("a"))?.text()).toBe("content");
+  await setTtl(2_000);
+  expect(await notesOf()).toContain("would expire at once: docs/a");
+  expect(await docs.get("a")).toBeNull();
+  await notesOf({ expired: true });
+  expect(await (await docs.get("a"))?.text()).toBe("content");
+});
+
+test("restores nothing from a damaged snapshot, but the one before it", async () => {
+  const [old, fresh] = [await newNode(), await newNode()];
+  await old.cask.bucket("docs").put("a", "a");
+  const { snapshot } = await save(old);
+  await old.cask.bucket("docs").put("b", "b");
+  const path = join(target.name, snapshotPath((await save(old)).snapshot));
+  await writeFile(path, (await readFile(path)).subarray(0, -8)); // all lines, without their checksum
+  await expect(bringBack(fresh, { replace: true })).rejects.toThrow("choose another with --snapshot");
+  expect(await bringBack(fresh)).toMatchObject({
+    snapshot,
+    restored: 1,
+    problems: [expect.stringContaining("is damaged")],
+  });
+});
+
+test("a backup waits for a removal of old snapshots", async () => {
+  const cluster = await newNode();
+  const { promise: waits, resolve: onNote } = Promise.withResolvers<string>();
+  const { saving } = await Lock.hold(target, "removal", new SystemClock(), async () => {
+    const started = { saving: save(cluster, { onNote }) };
+    expect(await waits).toContain("a removal of old snapshots is running");
+    return started;
+  });
+  expect(await saving).toMatchObject({ problems: [] });
+}, 60_000);

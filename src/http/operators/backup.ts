@@ -7,6 +7,7 @@ import type { BucketSettings } from "../../files/buckets.ts";
 import { FileContent } from "../../files/file-content.ts";
 import type { FileVersion } from "../../files/file-version.ts";
 import { type RestoredFile, restoreFile } from "../../files/restored-files.ts";
+import type { SealedKey } from "../../files/system/key-rows.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import { readFooter } from "../../replica/footer.ts";
 import { authorize } from "../authorize.ts";
@@ -16,11 +17,12 @@ import { receivedChunks } from "../transfer/read-body.ts";
 import { sendJson, sendLines } from "../transfer/responses.ts";
 import { closeSignal, serveContent } from "../transfer/serve-content.ts";
 import { operation } from "./operation.ts";
-import { fileIn, settingsIn, stateIn } from "./restore-line.ts";
+import { fileIn, sealedKeyIn, settingsIn, stateIn } from "./restore-line.ts";
 
 /** One line of `GET /backup/`. The last one has `done` or `error`. */
 export type BackupLine =
-  | { readonly bucket: string; readonly settings: BucketSettings }
+  | { readonly accessKey: SealedKey }
+  | { readonly bucket: string; readonly settings: BucketSettings; readonly hasSettings: boolean }
   | { readonly file: Pick<FileVersion, "id" | "bucket" | "name" | "expiresMs" | "sizeBytes" | "details"> }
   | { readonly keys: readonly string[] }
   | { readonly done: true }
@@ -28,6 +30,7 @@ export type BackupLine =
 
 /** The first line of `POST /backup/`. The contents of a file follow. */
 export type RestoreLine =
+  | { readonly accessKey: SealedKey }
   | { readonly bucket: string; readonly settings: BucketSettings }
   | { readonly file: RestoredFile; readonly expected?: string | undefined };
 
@@ -56,11 +59,12 @@ async function* toTheEnd({ log }: HttpContext, lines: Iterable<BackupLine> | Asy
   }
 }
 
-async function names({ files }: HttpContext): Promise<Iterable<BackupLine>> {
+async function names({ files, storedKeys }: HttpContext): Promise<Iterable<BackupLine>> {
   const all = await files.listAll();
   function* lines(): Generator<BackupLine> {
+    for (const accessKey of storedKeys.sealed()) yield { accessKey };
     for (const bucket of files.buckets.listWithQuotas()) {
-      if (bucket !== "") yield { bucket, settings: files.buckets.settings(bucket) };
+      yield { bucket, settings: files.buckets.settings(bucket), hasSettings: files.buckets.hasSettings(bucket) };
     }
     for (const { id, bucket, name, expiresMs, sizeBytes, details } of all) {
       yield { file: { id, bucket, name, expiresMs, sizeBytes, details } };
@@ -108,7 +112,7 @@ function sizeIn({ query }: Request, name: string): number {
   throw new CaskError("BAD_REQUEST", `${name}: expected a number of bytes`);
 }
 
-/** Restores the settings of a bucket, or a file whose contents follow the first line. */
+/** Restores the settings of a bucket, an access key, or a file whose contents follow the first line. */
 async function restore(context: HttpContext, req: Request, res: Response): Promise<void> {
   authorize(context, req, {});
   const { files, multipart } = context;
@@ -117,6 +121,8 @@ async function restore(context: HttpContext, req: Request, res: Response): Promi
     const given = parseJsonObject(await body.line());
     if (given["settings"] !== undefined) {
       await files.setBucket(String(given["bucket"]), settingsIn(given["settings"]));
+    } else if (given["accessKey"] !== undefined) {
+      await context.storedKeys.restore(sealedKeyIn(given["accessKey"]));
     } else {
       const expected = given["expected"] === undefined ? undefined : String(given["expected"]);
       await restoreFile(fileIn(given["file"]), body, { files, multipart, expected, signal: closeSignal(res) });

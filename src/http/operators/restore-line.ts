@@ -1,7 +1,9 @@
 import { validateHeaderName, validateHeaderValue } from "node:http";
+import { RIGHTS } from "../../core/access-key.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
-import type { BucketSettings, CorsRule } from "../../files/buckets.ts";
+import { type BucketSettings, type CorsRule, EXPIRY_MAX_MS } from "../../files/buckets.ts";
 import type { RestoredFile } from "../../files/restored-files.ts";
+import type { SealedKey } from "../../files/system/key-rows.ts";
 
 type Check = (value: unknown) => boolean;
 
@@ -62,6 +64,15 @@ const FILE: Record<keyof RestoredFile, Check> = {
   tags: optional(mapOf(isText)),
 };
 
+const SEALED_KEY: Record<keyof SealedKey, Check> = {
+  name: isText,
+  id: isText,
+  right: (value) => RIGHTS.some((right) => right === value),
+  buckets: orNull(listOf(isText)),
+  createdMs: (value) => isNumber(value) && (value as number) <= EXPIRY_MAX_MS,
+  sealed: mapOf(isText),
+};
+
 /** They are sent with each download. */
 function isHeaders(value: unknown): boolean {
   if (!isObject(value)) return false;
@@ -98,6 +109,11 @@ export function settingsIn(given: unknown): BucketSettings {
 /** Throws BAD_REQUEST. */
 export function fileIn(given: unknown): RestoredFile {
   return parse("file", given, FILE);
+}
+
+/** Throws BAD_REQUEST. */
+export function sealedKeyIn(given: unknown): SealedKey {
+  return parse("accessKey", given, SEALED_KEY);
 }
 
 /** The body of `POST /backup-state/`. See `BackupReport`. */

@@ -1,5 +1,4 @@
-import type { BucketSettings } from "../files/buckets.ts";
-import type { BackupLine } from "../http/operators/backup.ts";
+import type { BackupLine } from "../../http/operators/backup.ts";
 
 export type ListedFile = Extract<BackupLine, { readonly file: unknown }>["file"];
 
@@ -11,17 +10,10 @@ interface Place {
 /** Finds files in a list of the cluster, which has the same order as a snapshot. So neither is in memory. */
 export class CurrentFiles {
   private readonly lines: AsyncIterator<BackupLine>;
-  private readonly buckets = new Map<string, BucketSettings>();
   private next: ListedFile | null | undefined;
 
   constructor(lines: AsyncIterable<BackupLine>) {
     this.lines = lines[Symbol.asyncIterator]();
-  }
-
-  /** Returns null if the bucket does not exist. */
-  async settings(bucket: string): Promise<BucketSettings | null> {
-    await this.current(); // settings come before all files
-    return this.buckets.get(bucket) ?? null;
   }
 
   /** Must be called in the order of the names. Returns null if there is no such file. */
@@ -40,7 +32,6 @@ export class CurrentFiles {
       const { done, value } = await this.lines.next();
       if (done) this.next = null;
       else if ("file" in value) this.next = value.file;
-      else if ("settings" in value) this.buckets.set(value.bucket, value.settings);
     }
     return this.next;
   }

@@ -1,0 +1,39 @@
+# A nightly backup of the cluster in cask.yaml to an S3 bucket. Change the target and the image, then:
+#   kubectl create secret generic cask-backup --from-literal=AWS_ACCESS_KEY_ID=… --from-literal=AWS_SECRET_ACCESS_KEY=…
+#   kubectl apply -f deploy/kubernetes/backup.yaml
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: cask-backup
+spec:
+  schedule: "0 2 * * *"
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      # A repeated backup sends only what is still missing.
+      backoffLimit: 3
+      template:
+        metadata:
+          # Not "cask": the services would send requests to this pod.
+          labels: { app: cask-backup }
+        spec:
+          restartPolicy: Never
+          enableServiceLinks: false
+          securityContext: { runAsNonRoot: true, runAsUser: 1000 }
+          containers:
+            - name: backup
+              image: cask
+              command: [node, /app/dist/cli/cask.js]
+              args:
+                - backup
+                - s3://my-backups/cask
+                - --endpoint=https://s3.example.org
+                - --keep=7d,4w,12m
+                - --every=1d
+              envFrom:
+                - secretRef: { name: cask-backup }
+              env:
+                - name: CASK_URL
+                  value: http://cask-clients
+                - name: CASK_CLUSTER_SECRET
+                  valueFrom: { secretKeyRef: { name: cask, key: cluster-secret } }

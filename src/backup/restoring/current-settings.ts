@@ -1,0 +1,83 @@
+import { isDeepStrictEqual } from "node:util";
+import { type BucketSettings, DEFAULTS } from "../../files/buckets.ts";
+import type { BackupLine } from "../../http/operators/backup.ts";
+import type { SavedBucket, SavedFile } from "../snapshot.ts";
+
+interface Bucket {
+  settings: BucketSettings;
+  readonly hasSettings: boolean;
+  bytes: number;
+  /** Of the files without an expiry of their own. */
+  oldest: { readonly name: string; readonly modifiedMs: number } | null;
+}
+
+export interface Choice {
+  readonly replace: boolean;
+  readonly nowMs: number;
+  readonly onNote: (text: string) => void;
+}
+
+/** The settings that the cluster has during a restore. */
+export class CurrentSettings {
+  /** Names of stored access keys. */
+  readonly keys = new Set<string>();
+  private readonly buckets = new Map<string, Bucket>();
+
+  static async read(lines: AsyncIterable<BackupLine>): Promise<CurrentSettings> {
+    const current = new CurrentSettings();
+    for await (const line of lines) current.add(line);
+    return current;
+  }
+
+  private add(line: BackupLine): void {
+    if ("accessKey" in line) this.keys.add(line.accessKey.name);
+    if ("settings" in line) {
+      const settings = { ...DEFAULTS, ...line.settings };
+      // Older nodes do not say it.
+      this.buckets.set(line.bucket, { settings, hasSettings: line.hasSettings ?? true, bytes: 0, oldest: null });
+    }
+    if (!("file" in line)) return;
+    const { name, sizeBytes, expiresMs, details } = line.file;
+    const bucket = this.of(line.file.bucket);
+    bucket.bytes += sizeBytes;
+    const isOldest = !bucket.oldest || details.modifiedMs < bucket.oldest.modifiedMs;
+    if (expiresMs === null && isOldest) bucket.oldest = { name, modifiedMs: details.modifiedMs };
+  }
+
+  /** Returns the settings that the bucket must get, or null. They never delete files of the cluster at once. */
+  choose(saved: SavedBucket, { replace, nowMs, onNote }: Choice): BucketSettings | null {
+    const bucket = this.of(saved.bucket);
+    const { settings: now, oldest } = bucket;
+    const next = { ...DEFAULTS, ...saved.settings };
+    if (!replace) next.quotaBytes = now.quotaBytes ?? next.quotaBytes;
+    if (isDeepStrictEqual(now, next)) return null;
+    if (bucket.hasSettings && !replace) {
+      onNote(`${saved.bucket} keeps its settings, which differ from those in the backup; --replace replaces them`);
+      return null;
+    }
+    const { ttlSeconds, maxBytes } = next;
+    if (ttlSeconds && ttlSeconds !== now.ttlSeconds && oldest && oldest.modifiedMs + 1_000 * ttlSeconds <= nowMs) {
+      onNote(
+        `${saved.bucket}: ttl ${ttlSeconds} would delete files such as ${oldest.name}; to confirm that, set it yourself`,
+      );
+      next.ttlSeconds = now.ttlSeconds;
+    }
+    if (maxBytes && maxBytes !== now.maxBytes && bucket.bytes > maxBytes) {
+      onNote(`${saved.bucket}: max_bytes ${maxBytes} would delete files; to confirm that, set it yourself`);
+      next.maxBytes = now.maxBytes;
+    }
+    bucket.settings = next;
+    return next;
+  }
+
+  /** Infinite for a file that stays. */
+  expiryOf({ bucket, expiresMs, modifiedMs }: Pick<SavedFile["file"], "bucket" | "expiresMs" | "modifiedMs">): number {
+    return expiresMs ?? modifiedMs + 1_000 * (this.of(bucket).settings.ttlSeconds ?? Number.POSITIVE_INFINITY);
+  }
+
+  private of(name: string): Bucket {
+    const bucket = this.buckets.get(name) ?? { settings: DEFAULTS, hasSettings: false, bytes: 0, oldest: null };
+    this.buckets.set(name, bucket);
+    return bucket;
+  }
+}
