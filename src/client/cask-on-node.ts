@@ -57,4 +57,7 @@ class CaskOnNode extends Cask {
   }
 }
 
+// biome-ignore lint/performance/noBarrelFile: applications import only this file
+export { CaskError } from "../core/errors.ts";
+export type { Bucket, DownloadRange, FileEntry, FileOptions, ListOptions, StoredBlob, StoredFile } from "./cask.ts";
 export { CaskOnNode as Cask };

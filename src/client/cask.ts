@@ -3,6 +3,9 @@ import { NodeRequests, type NodesOptions } from "./node-requests.ts";
 import { type Content, type UploadOptions, upload } from "./upload.ts";
 import { verifiedDownload } from "./verified-download.ts";
 
+// biome-ignore lint/performance/noBarrelFile: applications import only this file
+export { CaskError } from "../core/errors.ts";
+
 export interface DownloadRange {
   /** First byte. */
   readonly start: number;
