@@ -11,6 +11,8 @@ const NAMES_QUERY = {
   /** The node that asks, and the changes that it has. So it need not be asked whether it knows more. */
   member: text,
   seen: vector,
+  /** False if its list is only out of date: it still has every change that it has confirmed. */
+  lacksNames: (json: Json) => json["lacksNames"] !== false,
   /** `file`: what one name shows. `deleted`: files that can be restored. */
   kind: (json: Json) =>
     (["file", "list", "deleted"] as const).find((each) => each === json["kind"]) ?? malformed("kind"),

@@ -122,7 +122,8 @@ describe("a node that lacks names", () => {
     const { directory, replication } = await openAmong(["complete", "silent"], 2);
     await directory.write("markComplete");
     await replication.catchUp(); // until now, "b0" had all names
-    expect(await replication.catchUp({ member: "b0", seen: {} })).toEqual(["b0", "b1"]);
+    expect(await replication.catchUp({ member: "b0", seen: {}, lacksNames: true })).toEqual(["b0", "b1"]);
+    expect(await replication.catchUp({ member: "b0", seen: {}, lacksNames: false })).toEqual([]); // only out of date
   });
 
   it("needs all but `maySilent` nodes for a decision, because other changes may be on few", async () => {

@@ -9,6 +9,7 @@ import type { Json } from "../../src/peer/protocol.ts";
 
 const QUERY = {
   member: "a",
+  lacksNames: false,
   seen: { x: 1 },
   kind: "list",
   bucket: "docs",
@@ -50,4 +51,8 @@ test.each<[string, (json: Json) => unknown, object]>([
   ["versions", parseCompared, { versions: Array(2_001).fill({}) }],
 ])("rejects malformed %s", (what, parse, json) => {
   expect(() => parse(sent(json))).toThrow(`names: ${what} is malformed`);
+});
+
+test("a node that does not say whether it lacks names is no witness", () => {
+  expect(parseNamesQuery(sent({ ...QUERY, lacksNames: undefined })).lacksNames).toBe(true);
 });

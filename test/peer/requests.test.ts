@@ -14,6 +14,7 @@ const COMPARED = { after: PLACE, until: null, digest: "d" };
 const QUERY = {
   member: "a",
   seen: {},
+  lacksNames: true,
   kind: "file",
   ...{ bucket: "docs", prefix: "a", delimiter: "", from: "", limit: 1 },
 } as const;

@@ -14,7 +14,7 @@ const NODES_MAX_COUNT = 3;
 /** Lets other nodes answer while the list of this node is incomplete or out of date. */
 export class NamesElsewhere {
   private readonly options: {
-    readonly directory: Pick<Directory, "table">;
+    readonly directory: Pick<Directory, "table" | "isComplete">;
     readonly view: () => ClusterView;
     readonly clock: Clock;
     readonly random: Random;
@@ -25,10 +25,10 @@ export class NamesElsewhere {
   }
 
   /** Returns null if no node can answer. */
-  async ask(asked: Omit<NamesQuery, "member" | "seen">): Promise<Listing | null> {
+  async ask(asked: Omit<NamesQuery, "member" | "seen" | "lacksNames">): Promise<Listing | null> {
     const { directory, view, clock, random } = this.options;
     const { nodes, self } = view();
-    const query = { ...asked, member: self, seen: directory.table.seen() };
+    const query = { ...asked, member: self, seen: directory.table.seen(), lacksNames: !directory.isComplete };
     const others = nodes.filter(({ uuid, live, peer }) => uuid !== self && live && peer.member);
     const first = Math.floor(random.next() * others.length);
     for (const node of [...others.slice(first), ...others.slice(0, first)].slice(0, NODES_MAX_COUNT)) {

@@ -35,7 +35,7 @@ export interface Spread {
   readonly failures: readonly string[];
 }
 
-export type Asker = Pick<ChangesRequest, "member" | "seen">;
+export type Asker = Pick<ChangesRequest, "member" | "seen" | "lacksNames">;
 
 /** What this node knows about another one. */
 interface Member {
@@ -123,7 +123,7 @@ export class Replication {
   /**
    * Fetches changes until this node has every acknowledged one, which may need no request.
    * Otherwise resolves with what it could not ask. `asker`: a member that has just said which
-   * changes it has. It asks because its own list lacks some.
+   * changes it has.
    */
   async catchUp(asker?: Asker): Promise<readonly string[]> {
     await this.ready();
@@ -158,7 +158,7 @@ export class Replication {
     const hasNews = !asker || !covers(this.options.directory.table.seen(), asker.seen);
     const others = this.others();
     const silent = new Set(others.filter(({ uuid }) => hasNews || uuid !== asker.member));
-    const lacksNames = (node: ViewNode) => node.uuid === asker?.member || this.memberOf(node).lacksNames;
+    const lacksNames = (node: ViewNode) => (node.uuid === asker?.member ? asker : this.memberOf(node)).lacksNames;
     const unsure = new Set(others.filter((node) => silent.has(node) || lacksNames(node)));
     const isEnough = () => silent.size === 0 || unsure.size <= maySilent;
     if (isEnough()) return [];
