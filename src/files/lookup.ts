@@ -1,3 +1,4 @@
+import { setImmediate as turn } from "node:timers/promises";
 import { CaskError, hasCode } from "../core/errors.ts";
 import type { NamesAnswer, NamesQuery } from "../peer/names-protocol.ts";
 import type { Directory } from "./directory/directory.ts";
@@ -15,7 +16,7 @@ export interface LookupOptions {
   readonly elsewhere: Pick<NamesElsewhere, "ask">;
 }
 
-export type ListQuery = Omit<ListOptions, "isExpired">;
+export type ListQuery = Omit<ListOptions, "isExpired" | "inSteps">;
 
 /** Says what names show. If the list of this node is incomplete or out of date, another node answers. */
 export class Lookup {
@@ -76,7 +77,11 @@ export class Lookup {
   private async listWith(kind: "list" | "deleted", bucket: string, query: ListQuery): Promise<Listing> {
     checkBucket(bucket);
     const { replication, elsewhere } = this.options;
-    if (replication.isCurrent) return this.listHere(kind, bucket, query);
+    try {
+      if (replication.isCurrent) return await this.listHere(kind, bucket, query);
+    } catch (error) {
+      if (replication.isCurrent) throw error; // otherwise it has just learned that it lacks many changes
+    }
     const { prefix = "", delimiter = "", from = "", limit } = query;
     return (
       (await elsewhere.ask({ kind, bucket, prefix, delimiter, from, limit })) ?? this.listHere(kind, bucket, query)
@@ -87,11 +92,24 @@ export class Lookup {
     const { directory, expiry } = this.options;
     await this.prepareLists(asker);
     if (kind === "deleted") return directory.table.listDeleted(bucket, query);
-    const listing = directory.table.list(bucket, {
-      ...query,
-      hasRule: expiry.hasRule(bucket),
-      isExpired: (file) => expiry.isOver(file),
-    });
+    const isExpired = (file: FileVersion) => expiry.isOver(file);
+    const step = (rest: ListQuery) =>
+      directory.table.list(bucket, { ...rest, hasRule: expiry.hasRule(bucket), isExpired, inSteps: true });
+    let listing = step(query);
+    while (listing.next !== null && countOf(listing) < query.limit) {
+      await turn();
+      const { files, folders, next, last } = step({
+        ...query,
+        from: listing.next,
+        limit: query.limit - countOf(listing),
+      });
+      listing = {
+        files: [...listing.files, ...files],
+        folders: [...listing.folders, ...folders],
+        next,
+        last: last || listing.last,
+      };
+    }
     return { ...listing, files: listing.files.map((file) => this.shown(file)) };
   }
 
@@ -114,6 +132,10 @@ export class Lookup {
     });
     return answerOf({ files: found ? [found] : [], folders: [], next: null, last: "" }, query);
   }
+}
+
+function countOf({ files, folders }: Listing): number {
+  return files.length + folders.length;
 }
 
 export function noSuchFile(bucket: string): CaskError {

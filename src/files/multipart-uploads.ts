@@ -170,6 +170,7 @@ export class MultipartUploads {
     if (!restored) files.buckets.checkQuota(upload, sizeBytes);
     const { checksums: uploadChecksums, ...kept } = upload.details;
     const checksums = await check(parts);
+    if (parts.length > STEP_COUNT) await turn();
     const { bucket, name } = upload;
     const details: UploadDetails = {
       ...kept,
@@ -232,7 +233,6 @@ function unfinished(version: FileVersion | null): FileVersion | null {
 
 /** As S3 computes it: the MD5 of the MD5s, and the number of parts. */
 function etagOfParts(parts: readonly FileVersion[]): string {
-  const hash = createHash("md5");
-  for (const part of parts) hash.update(etagOf(part), "hex");
+  const hash = createHash("md5").update(parts.map(etagOf).join(""), "hex");
   return `${hash.digest("hex")}-${parts.length}`;
 }

@@ -40,7 +40,16 @@ function hunt(mutant: Mutant): string | null {
     }
     const args =
       mutant.hunter === undefined
-        ? ["test/campaigns/sim.ts", "--processes", "1", "--seeds", values.seeds as string, "--until-breach"]
+        ? [
+            "--max-semi-space-size=64",
+            "test/campaigns/sim.ts",
+            ...(mutant.seeds ? ["--only", mutant.seeds] : []),
+            "--processes",
+            "1",
+            "--seeds",
+            values.seeds as string,
+            "--until-breach",
+          ]
         : [`test/campaigns/${mutant.hunter}.ts`, "20000", "--until-breach"];
     const { stdout, stderr } = spawnSync(process.execPath, args, { cwd: folder, encoding: "utf8" });
     const line = /^found after .*$/m.exec(stdout)?.[0];

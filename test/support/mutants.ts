@@ -11,6 +11,8 @@ export interface Mutant {
   /** The defect in one sentence. */
   readonly what: string;
   readonly edits: readonly Edit[];
+  /** Only seeds of this kind can find it. */
+  readonly seeds?: "names";
   /** The script that must find the defect. Default: the simulator of whole clusters. */
   readonly hunter?: "trim-interleavings";
 }
@@ -351,6 +353,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "half is a majority",
     what: "half of the nodes count as a majority, so both sides of a divided network decide about a name",
+    seeds: "names",
     edits: [
       {
         file: "src/files/replication/replication.ts",
@@ -362,6 +365,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "one clock ends files",
     what: "a node ends expired files by its own clock, however wrong that is",
+    seeds: "names",
     edits: [
       {
         file: "src/files/replication/cluster-clock.ts",
@@ -373,6 +377,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "removal before catching up",
     what: "a node that has started removes blobs before it has asked the others for their changes",
+    seeds: "names",
     edits: [
       {
         file: "src/files/removal.ts",
@@ -384,6 +389,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "repeated deletion not spread",
     what: "a repeated deletion succeeds because this node has noted the first one, which failed",
+    seeds: "names",
     edits: [
       {
         file: "src/files/files.ts",
@@ -395,6 +401,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "lost list as a witness",
     what: "a node that has lost its list of names counts as a witness for a 404",
+    seeds: "names",
     edits: [
       {
         file: "src/files/replication/replication.ts",
@@ -406,6 +413,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "old list not noticed",
     what: "a node does not notice that an older copy of its list of names was put back",
+    seeds: "names",
     edits: [
       {
         file: "src/files/replication/list-token.ts",
@@ -417,6 +425,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "names of a failed disk served",
     what: "a node that can't write its list of names serves files that were replaced or deleted",
+    seeds: "names",
     edits: [
       {
         file: "src/files/lookup.ts",
@@ -428,6 +437,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "lists without asking",
     what: "a node lists the files that it knows, without asking the others for their changes",
+    seeds: "names",
     edits: [
       {
         file: "src/files/lookup.ts",
@@ -439,6 +449,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "order by the begin of uploads",
     what: "a change that failed during a long upload hides the file after its completion",
+    seeds: "names",
     edits: [
       {
         file: "src/files/directory/stamp.ts",
@@ -450,6 +461,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "failed completion ends an upload",
     what: "an upload in parts can't be completed after its first completion has failed",
+    seeds: "names",
     edits: [
       {
         file: "src/files/multipart-uploads.ts",
@@ -461,6 +473,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "deleted name used again",
     what: "a file that was deleted through Cockatiel's API returns if another client sent it again meanwhile",
+    seeds: "names",
     edits: [
       {
         file: "src/files/directory/names-table.ts",

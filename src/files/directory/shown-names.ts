@@ -15,6 +15,8 @@ export interface ListOptions {
   readonly isExpired?: (file: FileVersion) => boolean;
   /** The bucket says when its files expire. */
   readonly hasRule?: boolean;
+  /** The list ends early after some milliseconds of work, such as for expired files or many parts. */
+  readonly inSteps?: boolean;
   readonly limit: number;
 }
 
@@ -26,6 +28,13 @@ export interface Listing {
   readonly next: string | null;
   /** The last file or folder in the list, or "". */
   readonly last: string;
+}
+
+interface Listed {
+  readonly files: FileVersion[];
+  readonly folders: string[];
+  last: string;
+  charsLeft: number;
 }
 
 export interface BucketTotals {
@@ -62,26 +71,19 @@ export class ShownNames extends SqliteFile {
   }
 
   /** The time to list a folder does not depend on the number of files elsewhere. */
-  list(
-    bucket: string,
-    {
-      prefix = "",
-      delimiter = "",
-      from = "",
-      isExpired = never,
-      hasRule = false,
-      withParts = false,
-      limit,
-    }: ListOptions,
-  ): Listing {
-    const listed = { files: [] as FileVersion[], folders: [] as string[], limit, last: "" };
+  list(bucket: string, options: ListOptions): Listing {
+    const { prefix = "", from = "", inSteps = false, limit } = options;
+    const listed: Listed = {
+      files: [],
+      folders: [],
+      last: "",
+      charsLeft: inSteps ? STEP_CHARS : Number.POSITIVE_INFINITY,
+    };
     const { files, folders } = listed;
-    let next: string | null = from > prefix ? from : prefix;
+    let next: string | null = Buffer.compare(Buffer.from(from), Buffer.from(prefix)) > 0 ? from : prefix;
     try {
-      while (next !== null && files.length + folders.length < limit) {
-        const rest = limit - files.length - folders.length + 1;
-        const count = delimiter === "" ? rest : Math.min(rest, FOLDER_STEP_COUNT);
-        next = this.listSome({ bucket, prefix, delimiter, from: next, isExpired, hasRule, withParts, count }, listed);
+      while (next !== null && files.length + folders.length < limit && listed.charsLeft > 0) {
+        next = this.listSome(bucket, next, options, listed);
       }
     } catch (error) {
       throw this.problem(error);
@@ -100,33 +102,24 @@ export class ShownNames extends SqliteFile {
     return this.all(sql, bucket, from, after(prefix) ?? new Uint8Array()).length > 0;
   }
 
-  /** Returns where to continue: after a folder, or behind the rows that were read. */
-  private listSome(
-    {
-      bucket,
-      prefix,
-      delimiter,
-      from,
-      isExpired,
-      hasRule,
-      withParts,
-      count,
-    }: Required<Omit<ListOptions, "limit">> & { bucket: string; count: number },
-    into: { files: FileVersion[]; folders: string[]; last: string; readonly limit: number },
-  ): string | null {
+  /** Returns where to continue: after a folder, or at the first name that is left. */
+  private listSome(bucket: string, from: string, options: ListOptions, into: Listed): string | null {
+    const { prefix = "", delimiter = "", isExpired = never, hasRule = false, withParts = false, limit } = options;
     const end = after(prefix) ?? new Uint8Array(); // greater than any text
-    const rows = this.allColumns(LIST, bucket, from, end, count);
+    const rows = this.iterateColumns(LIST, bucket, from, end) as Iterable<[string, string, ...unknown[]]>;
     let last: string | undefined;
-    for (const [id, name, changed_ms, expires_ms, size, details] of rows as [string, string, ...unknown[]][]) {
+    for (const [id, name, changed_ms, expires_ms, size, details] of rows) {
       if (name === last) continue; // an older version, which a concurrent change did not know
       last = name;
+      if (into.charsLeft <= 0) return name;
+      into.charsLeft -= (details as string).length + ROW_CHARS;
       if (size === HIDDEN) continue;
       const file = () => {
         const row = { id, bucket, name, state: LIVE, changed_ms, expires_ms, size } as Row;
         return versionOf(row, withParts ? (details as string) : withoutParts(details as string));
       };
       if ((hasRule || expires_ms !== null) && isExpired(file())) continue;
-      if (into.files.length + into.folders.length === into.limit) return name;
+      if (into.files.length + into.folders.length === limit) return name;
       const at = delimiter === "" ? -1 : name.indexOf(delimiter, prefix.length);
       if (at >= 0) {
         const folder = name.slice(0, at + delimiter.length);
@@ -137,7 +130,7 @@ export class ShownNames extends SqliteFile {
       into.files.push(file());
       into.last = name;
     }
-    return rows.length < count ? null : `${last}\0`;
+    return null;
   }
 
   /** Returns what a name showed last before it was deleted, if the bytes are still kept. */
@@ -251,10 +244,11 @@ const SHOWN_AT = "printf('%015d', ifnull(details ->> '$.shownMs', 0)) || id";
 const ALL = `SELECT * FROM versions INDEXED BY live WHERE state = ${LIVE} ORDER BY bucket, name, id DESC`;
 
 const LIST = `SELECT id, name, changed_ms, expires_ms, size, details FROM versions
-  WHERE state = ${LIVE} AND bucket = ? AND name >= ? AND name < ? ORDER BY name, id DESC LIMIT ?`;
+  WHERE state = ${LIVE} AND bucket = ? AND name >= ? AND name < ? ORDER BY name, id DESC`;
 
-/** With a delimiter, the first name may stand for thousands that need not be read. */
-const FOLDER_STEP_COUNT = 16;
+/** One step of a list reads so much. Each row counts as `ROW_CHARS` more than it has. */
+const STEP_CHARS = 750_000;
+const ROW_CHARS = 1_000;
 
 const never = () => false;
 

@@ -115,15 +115,11 @@ export class SqliteFile {
     }
   }
 
-  /** A faster `all`, for lists. Use no other method with the same statement. */
-  protected allColumns(sql: string, ...values: SQLInputValue[]): SQLOutputValue[][] {
-    try {
-      const statement = this.statement(sql);
-      statement.setReturnArrays(true);
-      return statement.all(...values) as unknown as SQLOutputValue[][];
-    } catch (error) {
-      throw this.problem(error);
-    }
+  /** A faster `iterate`, for lists. Use no other method with the same statement. */
+  protected iterateColumns(sql: string, ...values: SQLInputValue[]): Iterable<SQLOutputValue[]> {
+    const statement = this.statement(sql);
+    statement.setReturnArrays(true);
+    return statement.iterate(...values) as unknown as Iterable<SQLOutputValue[]>;
   }
 
   protected all(sql: string, ...values: SQLInputValue[]): Row[] {

@@ -1,3 +1,4 @@
+import { setImmediate as turn } from "node:timers/promises";
 import { etagOf, type FileVersion } from "../../files/file-version.ts";
 import type { ChosenPart } from "../../files/multipart-uploads.ts";
 import { bodyXml } from "./buckets/buckets.ts";
@@ -22,6 +23,9 @@ import { listOf, malformed } from "./xml.ts";
 
 /** As in S3, only the last part may be smaller. */
 const PART_MIN_BYTES = 5 * 2 ** 20;
+
+/** Parts that are checked at once. Other requests go on after that. */
+const STEP_COUNT = 1_000;
 
 interface ListedPart extends ChosenPart {
   readonly checksum: { readonly algorithm: string; readonly value: string } | null;
@@ -51,7 +55,7 @@ async function finishedBefore(exchange: S3Exchange): Promise<FileVersion | null>
 
 async function completeNow(exchange: S3Exchange): Promise<FileVersion> {
   const { context } = exchange;
-  const parts = partsIn(await bodyXml(exchange, "CompleteMultipartUpload", { isOfObject: true, item: "Part" }));
+  const parts = await partsIn(await bodyXml(exchange, "CompleteMultipartUpload", { isOfObject: true, item: "Part" }));
   const upload = await findUpload(exchange);
   const mode = modeOf(upload);
   checkMode(exchange, mode);
@@ -71,24 +75,27 @@ async function completeNow(exchange: S3Exchange): Promise<FileVersion> {
     });
 }
 
-function partsIn(body: Readonly<Record<string, unknown>>): ListedPart[] {
-  const parts = listOf(body["Part"]).map((part) => {
-    const { PartNumber, ETag } = part;
-    if (typeof PartNumber !== "string" || typeof ETag !== "string") throw malformed();
-    const sums = checksumsInXml(part);
-    const given = Object.values(sums).filter((value) => value !== undefined);
-    const checksum = given.length > 1 ? null : checksumIn(sums);
-    if (given.length > 1 || (checksum && !isChecksum(checksum.algorithm, checksum.value))) {
-      throw new S3Error(400, "InvalidArgument", `part ${PartNumber}: send one checksum in base64`);
-    }
-    return { number: Number(PartNumber), etag: ETag.replaceAll('"', ""), checksum };
-  });
+async function partsIn(body: Readonly<Record<string, unknown>>): Promise<ListedPart[]> {
+  const parts: ListedPart[] = [];
+  for (const part of listOf(body["Part"])) if (parts.push(partIn(part)) % STEP_COUNT === 0) await turn();
   if (parts.length === 0) throw malformed();
   if (parts.some(({ number }) => !(number >= 1))) throw new S3Error(400, "InvalidArgument", "PartNumber must be >= 1");
   if (parts.some(({ number }, i) => i > 0 && number <= (parts[i - 1] as ListedPart).number)) {
     throw new S3Error(400, "InvalidPartOrder");
   }
   return parts;
+}
+
+function partIn(part: Readonly<Record<string, unknown>>): ListedPart {
+  const { PartNumber, ETag } = part;
+  if (typeof PartNumber !== "string" || typeof ETag !== "string") throw malformed();
+  const sums = checksumsInXml(part);
+  const given = Object.values(sums).filter((value) => value !== undefined);
+  const checksum = given.length > 1 ? null : checksumIn(sums);
+  if (given.length > 1 || (checksum && !isChecksum(checksum.algorithm, checksum.value))) {
+    throw new S3Error(400, "InvalidArgument", `part ${PartNumber}: send one checksum in base64`);
+  }
+  return { number: Number(PartNumber), etag: ETag.replaceAll('"', ""), checksum };
 }
 
 function checkMode({ request }: S3Exchange, mode: ChecksumMode | null): void {

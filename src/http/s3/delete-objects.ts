@@ -1,3 +1,4 @@
+import { setImmediate as turn } from "node:timers/promises";
 import type { FileVersion } from "../../files/file-version.ts";
 import { type Conditions, expectedBy } from "../transfer/preconditions.ts";
 import { bodyXml, mustExist } from "./buckets/buckets.ts";
@@ -8,6 +9,8 @@ import { checkLength } from "./request.ts";
 import { checkElements, listOf, malformed } from "./xml.ts";
 
 const DELETIONS_MAX_COUNT = 1_000;
+/** Deleted together. Other requests go on after that. */
+const STEP_COUNT = 200;
 const ELEMENTS = ["Key", "VersionId", "ETag", "Size", "LastModifiedTime"];
 
 /** What a client says about an object that it wants to delete. */
@@ -48,23 +51,27 @@ export const deleteObjects: Answer = async (exchange) => {
   const deletions = listOf(body["Object"]).map(deletionIn);
   if (deletions.length > DELETIONS_MAX_COUNT) throw malformed();
   const isQuiet = body["Quiet"] === "true";
-  const results = await Promise.all(
-    deletions.map(async (deletion) => {
-      const named = { Key: deletion.key, VersionId: deletion.versionId };
-      try {
-        await remove(exchange, deletion);
-        return { Deleted: named };
-      } catch (error) {
-        const { code: Code, message: Message } = asS3Error(error);
-        return { Error: { ...named, Code, Message } };
-      }
-    }),
-  );
+  const results: Awaited<ReturnType<typeof resultOf>>[] = [];
+  for (let at = 0; at < deletions.length; at += STEP_COUNT) {
+    results.push(...(await Promise.all(deletions.slice(at, at + STEP_COUNT).map((each) => resultOf(exchange, each)))));
+    await turn();
+  }
   sendXml(exchange, "DeleteResult", {
     Deleted: isQuiet ? undefined : results.flatMap(({ Deleted }) => (Deleted ? [Deleted] : [])),
     Error: results.flatMap(({ Error: failed }) => (failed ? [failed] : [])),
   });
 };
+
+async function resultOf(exchange: S3Exchange, deletion: Deletion) {
+  const named = { Key: deletion.key, VersionId: deletion.versionId };
+  try {
+    await remove(exchange, deletion);
+    return { Deleted: named };
+  } catch (error) {
+    const { code: Code, message: Message } = asS3Error(error);
+    return { Error: { ...named, Code, Message } };
+  }
+}
 
 function deletionIn(element: Readonly<Record<string, unknown>>): Deletion {
   checkElements(element, ELEMENTS);

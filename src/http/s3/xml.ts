@@ -74,7 +74,7 @@ export function parseXml(text: string, root: string): Readonly<Record<string, un
 }
 
 /** Longer documents are parsed in steps, so that other requests go on. */
-const STEP_CHARS = 32_768;
+const STEP_CHARS = 8_192;
 
 /** Like `parseXml`, for thousands of elements with the name `item`. */
 export async function parseXmlList(text: string, root: string, item: string): Promise<ReturnType<typeof parseXml>> {
@@ -87,7 +87,7 @@ export async function parseXmlList(text: string, root: string, item: string): Pr
     const step = text.slice(0, first) + text.slice(at, next) + (end < 0 ? "" : `</${root}>`);
     const parsed = parseXml(step, root);
     items.push(...listOf(parsed[item]));
-    if (end < 0) return { ...parsed, [item]: items };
+    if (end < 0) return turn({ ...parsed, [item]: items });
     at = next;
   }
 }

@@ -199,9 +199,12 @@ export async function bazelProject(run: ClientRun): Promise<Build> {
   let count = 0;
   return async (node) => {
     const base = `--output_base=${join(folder, `output${count++}`)}`;
-    const cache = [`--remote_cache=${caches[node]}`, `--remote_header=Authorization=Bearer ${secret}`];
+    await writeFile(
+      join(folder, ".bazelrc"),
+      `build --remote_cache=${caches[node]} --remote_header="Authorization=Bearer ${secret}"`,
+    );
     const bazel = ["bazel", "--batch", `--output_user_root=${join(folder, "root")}`, base] as const;
-    const output = await command(run, [...bazel, "build", ...options, ...cache, "//:s1"]);
+    const output = await command(run, [...bazel, "build", ...options, "//:s1"]);
     const isHit = output.includes(`${BAZEL_TARGETS_COUNT} remote cache hit`);
     return { isHit, hash: await sha256OfFile(join(folder, "bazel-bin", "s1.out")) };
   };

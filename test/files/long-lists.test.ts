@@ -1,0 +1,30 @@
+import { SystemClock } from "../../src/core/async/clock.ts";
+import { silentLogger } from "../../src/core/log.ts";
+import { SystemRandom } from "../../src/core/random.ts";
+import { Directory } from "../../src/files/directory/directory.ts";
+import { Lookup, type LookupOptions } from "../../src/files/lookup.ts";
+
+test("a list of large and expired entries lets other requests go on, and still has full pages", async () => {
+  const directory = await Directory.open({
+    path: ":memory:",
+    clock: new SystemClock(),
+    random: new SystemRandom(),
+    log: silentLogger(),
+  });
+  const large = { text: "x".repeat(1_100_000) };
+  for (const name of ["a", "b/1", "b/2", "c old", "d old", "e old", "f", "g", "h"])
+    await directory.add("docs", name, large);
+  const expiry = { hasRule: () => true, of: () => null, isOver: ({ name }: { name: string }) => name.endsWith("old") };
+  const replication = { isCurrent: true, ready: async () => undefined, catchUp: async () => [] };
+  const lookup = new Lookup({ directory, expiry, replication } as unknown as LookupOptions);
+  const other = jest.fn();
+  setImmediate(other);
+  const page = await lookup.list("docs", { delimiter: "/", limit: 4 });
+  expect({ ...page, files: page.files.map(({ name }) => name) }).toEqual({
+    files: ["a", "f", "g"],
+    folders: ["b/"],
+    last: "g",
+    next: "h",
+  });
+  expect(other).toHaveBeenCalled();
+});
