@@ -11,12 +11,14 @@ import { type AnnouncementOptions, whileAnnounced } from "./announcement.ts";
 import { ClusterLists } from "./cluster-lists.ts";
 import { Contents } from "./contents.ts";
 import { FormerParts } from "./former-parts.ts";
-import { inOrder } from "./in-order.ts";
+import { inOrder, weightOfSize } from "./in-order.ts";
 import { Lock, STALE_MS } from "./lock.ts";
 import { type Saved, type SavedFile, snapshotName, writeSnapshot } from "./snapshot.ts";
 import type { Target } from "./target.ts";
 
-const CONCURRENCY = 8;
+const FILES_CONCURRENCY = 32;
+/** Their sizes are not known in advance. */
+const BLOBS_CONCURRENCY = 8;
 const LOCK_RETRY_MS = 2_000;
 
 export interface BackupOptions extends Pick<AnnouncementOptions, "everySeconds" | "onNote"> {
@@ -98,12 +100,13 @@ class Backup {
       if ("settings" in line) return { bucket: line.bucket, settings: line.settings };
       return "file" in line ? this.saveFile(line.file, blobs) : null;
     };
-    for await (const saved of inOrder(names, CONCURRENCY, work)) {
+    const weightOf = (line: BackupLine) => weightOfSize("file" in line ? line.file.sizeBytes : 0);
+    for await (const saved of inOrder(names, FILES_CONCURRENCY, work, weightOf)) {
       if (saved && "file" in saved) this.counts.files++;
       if (saved) yield saved;
       this.options.onProgress?.(this.contents.sentBytes);
     }
-    for await (const key of inOrder(iterated(blobs.keys()), CONCURRENCY, (each) => this.saveBlob(each))) {
+    for await (const key of inOrder(iterated(blobs.keys()), BLOBS_CONCURRENCY, (each) => this.saveBlob(each))) {
       if (key === null) continue;
       this.counts.blobs++;
       yield { blob: hexOf(key) };

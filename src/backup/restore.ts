@@ -7,14 +7,14 @@ import type { RestoreLine } from "../http/operators/backup.ts";
 import type { KeyTable } from "../storage/key-table.ts";
 import { ClusterLists } from "./cluster-lists.ts";
 import { readContent } from "./contents.ts";
-import { inOrder } from "./in-order.ts";
+import { inOrder, weightOfSize } from "./in-order.ts";
 import { CurrentFiles, type ListedFile } from "./restoring/current-files.ts";
 import { CurrentSettings } from "./restoring/current-settings.ts";
 import { findSnapshot, readSnapshot, type Saved, type SavedBucket, type SavedFile, type SavedKey } from "./snapshot.ts";
 import type { Target } from "./target.ts";
 
-/** Uploads at the same moment share a sync: 32 are twice as fast as 8. */
-const CONCURRENCY = 32;
+/** Uploads at the same moment share syncs, and requests between nodes. */
+const CONCURRENCY = 128;
 
 export interface RestoreOptions {
   readonly cask: Cask;
@@ -52,6 +52,11 @@ export interface RestoreResult {
 }
 
 type Outcome = Exclude<keyof RestoreResult, "snapshot">;
+
+interface Step {
+  readonly run: () => Promise<Outcome | null>;
+  readonly sizeBytes?: number;
+}
 
 /** Stores what a snapshot has and the cluster lacks. May be interrupted and repeated at any time. */
 export async function restore(options: RestoreOptions): Promise<RestoreResult> {
@@ -98,24 +103,25 @@ class Restore {
   async run(snapshot: string) {
     const { onProgress } = this.options;
     // Started one after the other, and run at the same time.
-    for await (const outcome of inOrder(this.steps(snapshot), CONCURRENCY, (step) => step())) {
+    const weightOf = ({ sizeBytes = Number.POSITIVE_INFINITY }: Step) => weightOfSize(sizeBytes);
+    for await (const outcome of inOrder(this.steps(snapshot), CONCURRENCY, ({ run }) => run(), weightOf)) {
       if (outcome) this.counts[outcome]++;
       onProgress?.(this.bytes);
     }
     return this.counts;
   }
 
-  private async *steps(snapshot: string): AsyncGenerator<() => Promise<Outcome | null>> {
+  private async *steps(snapshot: string): AsyncGenerator<Step> {
     for await (const saved of readSnapshot(this.options.target, snapshot)) {
       if (!placeOf(saved).startsWith(this.options.place ?? "")) continue;
       if ("settings" in saved)
         await this.restoreSettings(saved); // before its files
-      else if ("accessKey" in saved) yield () => this.restoreKey(saved);
-      else if ("blob" in saved) yield () => this.restoreBlob(saved.blob);
+      else if ("accessKey" in saved) yield { run: () => this.restoreKey(saved) };
+      else if ("blob" in saved) yield { run: () => this.restoreBlob(saved.blob) };
       else {
         const current = await this.current.find(saved.file);
         const isShown = current && !this.isExpired({ ...current, modifiedMs: current.details.modifiedMs });
-        yield () => this.restoreFile(saved, isShown ? current : null);
+        yield { run: () => this.restoreFile(saved, isShown ? current : null), sizeBytes: sizeOf(saved) };
       }
     }
   }
@@ -234,11 +240,14 @@ function placeOf(saved: Saved): string {
   return "file" in saved ? `${saved.file.bucket}/${saved.file.name}` : "";
 }
 
+function sizeOf({ contents }: Pick<SavedFile, "contents">): number {
+  return contents.reduce((sum, [, bytes]) => sum + bytes, 0);
+}
+
 function isSame({ file, contents }: SavedFile, { expiresMs, sizeBytes, details }: ListedFile): boolean {
-  const sizes = contents.reduce((sum, [, bytes]) => sum + bytes, 0);
   const shown = (each: typeof file | ListedFile["details"]) => {
     const { sha1, etag, type, modifiedMs, headers, metadata, acl, tags } = each;
     return JSON.stringify([sha1, etag, type, modifiedMs, headers, metadata, acl, tags]);
   };
-  return sizes === sizeBytes && file.expiresMs === expiresMs && shown(file) === shown(details);
+  return sizeOf({ contents }) === sizeBytes && file.expiresMs === expiresMs && shown(file) === shown(details);
 }

@@ -16,6 +16,8 @@ const ATTEMPTS = 5;
 const CONNECT_MS = 5_000;
 /** Without a byte for this time, a request fails. */
 const IDLE_MS = 60_000;
+/** More than a restore uses: to wait for a socket counts as connecting. */
+const AGENT = { maxSockets: 256 };
 const PART_BYTES = 8 * MIB;
 /** S3 allows 10,000. */
 const PARTS_MAX_COUNT = 9_000;
@@ -44,7 +46,7 @@ export class S3Target implements Target {
       maxAttempts: ATTEMPTS,
       requestChecksumCalculation: "WHEN_REQUIRED", // other servers may not know them
       responseChecksumValidation: "WHEN_REQUIRED",
-      requestHandler: { connectionTimeout: CONNECT_MS, socketTimeout: IDLE_MS },
+      requestHandler: { connectionTimeout: CONNECT_MS, socketTimeout: IDLE_MS, httpAgent: AGENT, httpsAgent: AGENT },
       ...(endpoint === undefined ? {} : { endpoint, forcePathStyle: true, region: region ?? "us-east-1" }),
     });
   }
