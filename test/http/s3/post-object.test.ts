@@ -91,6 +91,24 @@ it.each<[string, string, Partial<PresignedPostOptions>, Sent]>([
   ["a smaller file than the policy allows", "EntityTooSmall", { Conditions: [["content-length-range", 99, 100]] }, {}],
   ["another key than the policy allows", "AccessDenied", {}, { more: { key: "b.txt" } }],
   ["a field that the policy does not mention", "AccessDenied", {}, { more: { acl: "public-read" } }],
+  [
+    "a second type behind an allowed one",
+    "AccessDenied",
+    { Conditions: [["starts-with", "$Content-Type", "image/"]] },
+    { more: { "Content-Type": "image/png, text/html" } },
+  ],
+  [
+    "a size that only one of two ranges allows",
+    "EntityTooLarge",
+    {
+      Conditions: [
+        ["content-length-range", 1, 3],
+        ["content-length-range", 1, 99],
+      ],
+    },
+    {},
+  ],
+  ["another algorithm", "InvalidArgument", {}, { more: { "X-Amz-Algorithm": "none" } }],
   ["an expired policy", "AccessDenied", { Expires: -10 }, {}],
   [
     "a policy that was changed",
@@ -116,6 +134,17 @@ it("accepts the older signatures that boto3 makes", async () => {
   expect((await send(`${node.s3Url}/docs`, { ...fields, signature: "x" }, new Blob(["old"]))).code).toBe(
     "SignatureDoesNotMatch",
   );
+});
+
+it("refuses a policy that names no bucket", async () => {
+  const policy = btoa(JSON.stringify({ expiration: "2999-01-01T00:00:00Z", conditions: [{ key: "a" }] }));
+  const signature = createHmac("sha1", credentials.secretAccessKey).update(policy).digest("base64");
+  const { text } = await send(
+    `${node.s3Url}/docs`,
+    { key: "a", policy, AWSAccessKeyId: "app", signature },
+    new Blob([]),
+  );
+  expect(text).toContain("Extra input fields: bucket");
 });
 
 it("refuses a form without credentials", async () => {

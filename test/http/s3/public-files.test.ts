@@ -143,3 +143,14 @@ it.each(["public-read-write", "authenticated-read"] as const)("refuses the ACL %
   expect(await codeOf(client.send(new PutBucketAclCommand({ Bucket, ACL })))).toBe("NotImplemented");
   expect(await codeOf(put(Bucket, "b.txt", { ACL }))).toBe("NotImplemented");
 });
+
+it.each<[string, object]>([
+  ["MissingSecurityHeader", {}],
+  ["InvalidArgument", { ACL: "public" }],
+  ["UnexpectedContent", { ACL: "public-read", AccessControlPolicy: { Grants: [] } }],
+  ["MalformedACLError", { AccessControlPolicy: { Grants: [{ Permission: "READ" }] } }],
+])("answers an unclear ACL with %s", async (code, given) => {
+  const Bucket = await bucketWith("a.txt");
+  expect(await codeOf(client.send(new PutObjectAclCommand({ Bucket, Key: "a.txt", ...given })))).toBe(code);
+  expect(await readable(Bucket, "a.txt")).toBe(false);
+});

@@ -8,6 +8,8 @@ const EVERYBODY = "http://acs.amazonaws.com/groups/global/AllUsers";
 /** ACLs that give only the owner rights, and those who have an access key. */
 const PRIVATE = ["private", "bucket-owner-read", "bucket-owner-full-control"];
 
+const OTHERS = ["public-read-write", "authenticated-read", "aws-exec-read", "log-delivery-write"];
+
 /** Headers with the rights of others. `x-amz-grant-read: uri="…"` is another spelling of `public-read`. */
 const GRANTS = ["read", "write", "read-acp", "write-acp", "full-control"].map((right) => `x-amz-grant-${right}`);
 
@@ -27,6 +29,7 @@ export function aclIn({ headers }: Pick<S3Request, "headers">): Acl | undefined 
   if (name === undefined) return undefined;
   if (PRIVATE.includes(name)) return "private";
   if (name === "public-read") return name;
+  if (!OTHERS.includes(name)) throw new S3Error(400, "InvalidArgument", `x-amz-acl: ${name} is no ACL`);
   throw notImplemented(`the ACL ${name}: use private or public-read, and access keys (docs/access.md)`);
 }
 
@@ -50,7 +53,11 @@ export function aclInXml(body: Readonly<Record<string, unknown>>): Acl {
   checkElements(body, ["Owner", "AccessControlList"]);
   const [list] = listOf(body["AccessControlList"] === "" ? {} : body["AccessControlList"]);
   if (!list) throw malformed();
-  return aclOf(listOf(list["Grant"]));
+  const grants = listOf(list["Grant"]);
+  const permissions = GRANTS.map(permissionOf);
+  if (grants.every(({ Grantee, Permission }) => Grantee && permissions.includes(String(Permission))))
+    return aclOf(grants);
+  throw new S3Error(400, "MalformedACLError", `each grant needs a grantee, and one of ${permissions.join(", ")}`);
 }
 
 /** Returns the ACL as S3 describes it. */

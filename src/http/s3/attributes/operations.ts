@@ -12,11 +12,15 @@ import { OBJECT_TAGS_MAX_COUNT, type Tags, tagsInXml } from "./tags.ts";
 /** Reads the ACL of a `PUT …?acl` from its headers or its body. */
 async function givenAcl(exchange: S3Exchange): Promise<Acl> {
   const named = aclIn(exchange.request);
-  if (named !== undefined) {
-    exchange.request.http.resume();
-    return named;
+  const { http, headers } = exchange.request;
+  const bodyBytes = Number(headers["content-length"]);
+  if (named === undefined) {
+    if (bodyBytes === 0) throw new S3Error(400, "MissingSecurityHeader", "send x-amz-acl, or an ACL in the body");
+    return aclInXml(await bodyXml(exchange, "AccessControlPolicy"));
   }
-  return aclInXml(await bodyXml(exchange, "AccessControlPolicy"));
+  if (bodyBytes > 0) throw new S3Error(400, "UnexpectedContent", "send the ACL in headers or in the body, not both");
+  http.resume();
+  return named;
 }
 
 export const putObjectAcl: Answer = async (exchange) => {

@@ -13,7 +13,9 @@ export interface SizeRange {
 }
 
 /** Fields that a policy need not allow. */
-const FREE = /^(x-amz-signature|signature|awsaccesskeyid|policy|bucket|x-ignore-.*)$/;
+const FREE = /^(x-amz-signature|signature|awsaccesskeyid|policy|x-ignore-.*)$/;
+const SIGNED = ["policy", "x-amz-algorithm", "x-amz-credential", "x-amz-date", "x-amz-signature"];
+const ALGORITHM = "AWS4-HMAC-SHA256";
 const KEYS = new SigningKeys();
 
 /**
@@ -24,12 +26,16 @@ export function verifyForm(fields: Fields, secretOf: (accessKey: string) => stri
   const policy = fields.get("policy") ?? "";
   const credential = fields.get("x-amz-credential");
   const old = fields.get("awsaccesskeyid"); // boto3 still makes such forms
-  if (credential === undefined && old === undefined) return null;
-  if (policy === "") throw new S3Error(403, "AccessDenied", "the field policy is missing in the form");
+  if (credential === undefined && old === undefined && !fields.has("x-amz-signature")) return null;
+  const missing = (old === undefined ? SIGNED : ["policy"]).find((name) => !fields.has(name));
+  if (missing) throw new S3Error(400, "InvalidArgument", `the field ${missing} is missing in the form`);
   if (credential === undefined) {
     const accessKey = old as string;
     const expected = createHmac("sha1", secretOf(accessKey)).update(policy).digest("base64");
     return checked(accessKey, expected, fields.get("signature"));
+  }
+  if (fields.get("x-amz-algorithm") !== ALGORITHM) {
+    throw new S3Error(400, "InvalidArgument", `x-amz-algorithm: expected ${ALGORITHM}`);
   }
   const malformed = (what: string) => new S3Error(400, "InvalidArgument", `x-amz-credential: ${what}`);
   const date = fields.get("x-amz-date") ?? "";
@@ -55,19 +61,31 @@ export function checkPolicy(fields: Fields, nowMs: number): SizeRange {
   for (const condition of conditions.flatMap(normalised)) {
     const [operator, name, value] = condition;
     if (operator === "content-length-range") {
-      range = { minBytes: Number(name), maxBytes: Number(value) };
-      if (range.minBytes >= 0 && range.maxBytes >= range.minBytes) continue;
-      throw malformed("content-length-range needs two numbers");
+      range = narrowed(range, Number(name), Number(value));
+      continue;
     }
     const field = String(name).replace(/^\$/, "").toLowerCase();
-    const given = fields.get(field) ?? "";
-    const isMet = operator === "eq" ? given === value : operator === "starts-with" && given.startsWith(String(value));
-    if (!isMet) throw refused(`Policy Condition failed: ${JSON.stringify(condition)}`);
+    if (!isMet(condition, field, fields.get(field) ?? "")) {
+      throw refused(`Policy Condition failed: ${JSON.stringify(condition)}`);
+    }
     allowed.add(field);
   }
   const extra = [...fields.keys()].filter((name) => !FREE.test(name) && !allowed.has(name));
   if (extra.length > 0) throw refused(`Extra input fields: ${extra.join(", ")}`);
   return range;
+}
+
+function narrowed(range: SizeRange, minBytes: number, maxBytes: number): SizeRange {
+  if (!(minBytes >= 0 && maxBytes >= minBytes)) throw malformed("content-length-range needs two numbers");
+  return { minBytes: Math.max(minBytes, range.minBytes), maxBytes: Math.min(maxBytes, range.maxBytes) };
+}
+
+function isMet([operator, , value]: readonly unknown[], field: string, given: string): boolean {
+  if (operator === "eq") return given === value;
+  if (operator !== "starts-with") throw malformed(`the operator ${operator} is unknown`);
+  // Of several types, browsers use the last one.
+  const texts = field === "content-type" ? given.split(/ *, */) : [given];
+  return texts.every((text) => text.startsWith(String(value)));
 }
 
 function parsed(text: string): { expiration: string; conditions: readonly unknown[] } {
