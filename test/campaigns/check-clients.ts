@@ -3,13 +3,16 @@
  * nodes with access keys, and compares all bytes. Clients that are not installed are skipped. Exits
  * with code 1 if one fails.
  */
+import { spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { APPLICATIONS } from "../support/clients/applications.ts";
 import { AWS_SDK } from "../support/clients/aws-sdk.ts";
 import { BUILD_CACHES } from "../support/clients/build-caches.ts";
 import { type CheckedClient, type ClientRun, pathOf } from "../support/clients/client-run.ts";
+import { MOVE } from "../support/clients/move.ts";
 import { S3_TOOLS } from "../support/clients/s3-tools.ts";
 import { freePorts } from "../support/processes/free-ports.ts";
 import { type NodeProcess, ProcessCluster, type Status, until } from "../support/processes/processes.ts";
@@ -33,6 +36,7 @@ const ports = await freePorts(3);
 const cluster = await ProcessCluster.prepare(3, {
   CASK_REPLICATION: "3",
   CASK_ACCESS_KEYS: `${KEY}:${SECRET}:write`,
+  CASK_ENCRYPTED_DISKS: "true",
   CASK_FILES_KEEP: "30", // or deleted files would fill the disk
 });
 for (const [i, node] of cluster.nodes.entries()) node.start({ CASK_S3_API_PORT: String(ports[i]) });
@@ -41,7 +45,7 @@ try {
   await Promise.all(cluster.nodes.map(untilMet));
   const s3 = ports.map((port) => `http://127.0.0.1:${port}`) as unknown as ClientRun["s3"];
   const caches = cluster.nodes.map(({ url }) => `${url}/cache`) as unknown as ClientRun["caches"];
-  for (const client of [...S3_TOOLS, AWS_SDK, ...BUILD_CACHES]) {
+  for (const client of [...S3_TOOLS, AWS_SDK, ...APPLICATIONS, MOVE, ...BUILD_CACHES]) {
     if (wanted.length > 0 && !wanted.includes(client.name)) continue;
     const folder = await mkdtemp(join(root, "client-"));
     if (!(await passes(client, { s3, caches, key: KEY, secret: SECRET, files, folder }))) failed++;
@@ -62,9 +66,13 @@ function untilMet(node: NodeProcess): Promise<void> {
   });
 }
 
-async function passes({ name, command, check }: CheckedClient, run: ClientRun): Promise<boolean> {
+async function passes({ name, command, library, check }: CheckedClient, run: ClientRun): Promise<boolean> {
   if (command !== null && pathOf(command) === null) {
     console.log(`${name}: skipped, because ${command} is not installed`);
+    return true;
+  }
+  if (library && spawnSync(library[0], library.slice(1)).status !== 0) {
+    console.log(`${name}: skipped, because this fails: ${library.join(" ")}`);
     return true;
   }
   const startedMs = performance.now();

@@ -1,10 +1,12 @@
-import { execFile } from "node:child_process";
+import { execFile, spawn } from "node:child_process";
 import { createHash } from "node:crypto";
+import { once } from "node:events";
 import { createReadStream, existsSync } from "node:fs";
 import { readdir } from "node:fs/promises";
 import { delimiter, join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { promisify } from "node:util";
+import { until } from "../processes/processes.ts";
 
 const execute = promisify(execFile);
 const OUTPUT_MAX_BYTES = 64 * 2 ** 20;
@@ -27,6 +29,8 @@ export interface CheckedClient {
   readonly name: string;
   /** The program without which the client is skipped. Null: always there. */
   readonly command: string | null;
+  /** A command that fails if a library is missing. The client is skipped then. */
+  readonly library?: readonly [string, ...string[]];
   /** Does its everyday work. Resolves with what it did, and rejects if anything is wrong. */
   readonly check: (run: ClientRun) => Promise<string>;
 }
@@ -49,13 +53,38 @@ export async function command(
   { env = {}, cwd = folder }: CommandOptions = {},
 ): Promise<string> {
   const credentials = { AWS_ACCESS_KEY_ID: key, AWS_SECRET_ACCESS_KEY: secret, AWS_DEFAULT_REGION: "us-east-1" };
-  const environment = { PATH: process.env["PATH"], HOME: folder, ...credentials, ...env };
+  const environment = {
+    PATH: process.env["PATH"],
+    HOME: folder,
+    AWS_EC2_METADATA_DISABLED: "true",
+    ...credentials,
+    ...env,
+  };
   try {
     const { stdout, stderr } = await execute(program, args, { env: environment, cwd, maxBuffer: OUTPUT_MAX_BYTES });
     return stdout + stderr;
   } catch (error) {
     const { stdout = "", stderr = "", message } = error as Error & { stdout?: string; stderr?: string };
     throw new Error(`${[program, ...args].join(" ").slice(0, 300)}: ${(stdout + stderr || message).slice(-2_000)}`);
+  }
+}
+
+/** Runs a server until `work` has ended. `url`: responds when the server is ready. */
+export async function withServer(
+  { folder }: ClientRun,
+  [program, ...args]: readonly [string, ...string[]],
+  { url, env }: Pick<CommandOptions, "env"> & { readonly url: string },
+  work: () => Promise<void>,
+): Promise<void> {
+  const environment = { PATH: process.env["PATH"], HOME: folder, AWS_EC2_METADATA_DISABLED: "true", ...env };
+  const server = spawn(program, args, { env: environment, cwd: folder, stdio: "ignore" });
+  const exited = once(server, "exit");
+  try {
+    await until(`${program} is ready`, async () => (await fetch(url)).ok);
+    await work();
+  } finally {
+    server.kill("SIGKILL");
+    await exited;
   }
 }
 

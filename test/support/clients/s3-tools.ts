@@ -120,7 +120,10 @@ async function checkS3cmd(run: ClientRun): Promise<string> {
   await s3cmd(1, "get", "s3://s3cmd/copy", join(folder, "copy"));
   await command(run, ["cmp", join(files, "large"), join(folder, "copy")]);
   mustMatch(await s3cmd(0, "info", "s3://s3cmd/copy"), /FULL_CONTROL/);
+  await s3cmd(0, "setacl", "--acl-public", "s3://s3cmd/files/small");
+  await command(run, ["curl", "-sSf", "-o", "public", `${s3[1]}/s3cmd/files/small`]);
+  await command(run, ["cmp", join(files, "small"), "public"]);
   await s3cmd(0, "del", "--recursive", "--force", "s3://s3cmd");
   await s3cmd(1, "rb", "s3://s3cmd");
-  return "sync, cp with ACLs, get, info, del --recursive";
+  return "sync, cp with ACLs, get, info, setacl, del --recursive";
 }
