@@ -281,11 +281,13 @@ async function hold(url: RegExp) {
     expect(await (await ask("note")).text()).toBe(body);
   });
 
-  test("keeps the selection with its files when rows move", async () => {
+  test("keeps the selection and Undo while rows come and go", async () => {
     await openWith(["a", "b", "c"]);
     await field("Select b").check();
     await button("Delete a").click();
     await see("Deleted a.");
+    await choose("d", Buffer.from("new"));
+    await see("Uploaded d. Deleted a. Undo");
     expect([await field("Select b").isChecked(), await field("Select c").isChecked()]).toEqual([true, false]);
   });
 

@@ -164,6 +164,14 @@ describe("an archive", () => {
     expect(await Promise.all(wrong.map((each) => status(select("packed", each))))).toEqual([404, 404, 400, 400]);
   });
 
+  it("breaks off instead of leaving out a file that can't be read", async () => {
+    const bytes = randomBytes(MAX_BYTES); // together more than the buffers of a connection hold
+    await store("broken", Object.fromEntries([..."abcdefghijklmnopqrst"].map((name) => [name, bytes])));
+    const response = await ask("GET", "broken/?archive");
+    await ask("DELETE", "broken/t");
+    await expect(response.arrayBuffer()).rejects.toThrow();
+  });
+
   it("frees its place when the client leaves", async () => {
     await store("left", Object.fromEntries([..."abcdef"].map((name) => [name, randomBytes(MAX_BYTES)])));
     for (let i = 0; i < 12; i++) {

@@ -31,7 +31,7 @@ test("shows buckets and backups as unknown while the node fetches names", () => 
   const fetching = { ...status, names: { complete: false }, members: [{ state: "left" }] } as Status;
   const snapshot = { status: fetching, nodes: [], buckets: [] };
   expect(words(storageSection(snapshot))).toContain("Unknown until");
-  expect(words(healthSection(snapshot))).toContain("Last backup unknown");
+  expect(words(healthSection(snapshot))).toMatch(/Files unknown .* Last backup unknown/);
   expect(words(healthSection({ ...snapshot, status }))).toContain("Last backup none known");
 });
 

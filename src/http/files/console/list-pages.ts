@@ -66,8 +66,9 @@ export async function showFiles(
   const { maxUploadBytes, access } = context;
   const key = access.keyFor(req);
   const rights = { mayWrite: access.may(key, "write", bucket), mayInspect: access.may(key, "inspect", bucket) };
+  const settings = context.files.buckets.settings(bucket);
   const page = { bucket, prefix, entries, order, next, isDeleted: query.has("deleted"), maxUploadBytes, ...rights };
-  sendFilesPage(context, res, `${bucket}/${prefix}`, await filesPage(page));
+  sendFilesPage(context, res, `${bucket}/${prefix}`, await filesPage({ ...page, settings }));
 }
 
 /** Shows the first files of each bucket that begin with `prefix`, or the blob with this key. */

@@ -15,6 +15,15 @@ export function say(...parts) {
   message?.replaceChildren(...parts);
 }
 
+const mentioned = document.createTextNode("");
+
+/** Like `say`, but keeps a message that offers to stop or undo something. @param {string} text */
+export function mention(text) {
+  mentioned.data = text && `${text} `;
+  if (message?.querySelector("button")) message.prepend(mentioned);
+  else say(mentioned);
+}
+
 /**
  * @param {string} textContent
  * @param {() => void} onclick

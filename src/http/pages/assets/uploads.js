@@ -1,5 +1,5 @@
 import { filesDropped } from "./dropped.js";
-import { button, message, refresh, say } from "./list.js";
+import { button, mention, refresh } from "./list.js";
 import { Offline, REQUESTS_CONCURRENCY } from "./requests.js";
 import { abandon, Transfer } from "./store-file.js";
 import { UploadProgress } from "./upload-progress.js";
@@ -40,12 +40,12 @@ let active = 0;
 
 /** @param {Chosen[]} chosen */
 function upload(chosen) {
-  if (chosen.length === 0) return say("There are no files to upload.");
+  if (chosen.length === 0) return mention("There are no files to upload.");
   const { progress, stopping } = uploads;
   uploads.count += chosen.length;
   uploads.bytes += bytesOf(chosen);
   uploads.timer ||= setInterval(() => progress.show(uploads), SHOW_EVERY_MS);
-  say();
+  mention("");
   panel?.replaceChildren(
     progress.bar,
     progress.text,
@@ -53,6 +53,7 @@ function upload(chosen) {
     progress.details,
   );
   add(chosen);
+  area?.scrollIntoView({ block: "nearest" });
 }
 
 /** @param {Chosen[]} chosen */
@@ -105,7 +106,7 @@ async function finish() {
     stored.length > 0 || failed.length === 0 ? `Uploaded ${namesOf(stored)}.` : "",
     failed.length > 0 ? `Not uploaded: ${namesOf(failed.map(({ chosen }) => chosen))}.` : "",
   ];
-  message?.prepend(`${results.join(" ").trim()} `); // it may offer to undo a deletion
+  mention(results.join(" ").trim());
 }
 
 /** @param {{ chosen: Chosen, problem: string }[]} failed */
@@ -137,8 +138,8 @@ if (area) {
     event.preventDefault();
     area.classList.remove("dropping");
     if (!event.dataTransfer?.types.includes("Files")) return;
-    say("Reading the files…");
-    filesDropped(event.dataTransfer).then(upload, (error) => say(`Nothing was uploaded: ${messageOf(error)}`));
+    mention("Reading the files…");
+    filesDropped(event.dataTransfer).then(upload, (error) => mention(`Nothing was uploaded: ${messageOf(error)}`));
   });
   addEventListener("beforeunload", (event) => {
     if (active > 0) event.preventDefault();

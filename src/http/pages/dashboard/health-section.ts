@@ -1,7 +1,7 @@
 import type { Notice } from "../../../peer/overview-protocol.ts";
 import { formatBytes, formatCount, formatNumber, formatSeconds, type Html, html } from "../../html.ts";
 import type { Status } from "../../status/status.ts";
-import { allIsWell, bySeverity, clusterNotices } from "./notices.ts";
+import { allIsWell, bySeverity, clusterNotices, isFetchingNames } from "./notices.ts";
 import type { ShownNode, Snapshot } from "./overview.ts";
 
 const SILENT = "This node does not report its state. It is very busy, or has an older version.";
@@ -81,18 +81,18 @@ function facts({ status, nodes, buckets }: Snapshot): Html {
   const fullest = disks.sort((a, b) => b.used - a.used)[0];
   const fact = (name: string, value: string, more: string) =>
     html`<div><dt>${name}</dt><dd>${value} <small>${more}</small></dd></div>`;
+  const named = isFetchingNames(status) ? (name: string) => fact(name, "unknown", "until all names are here") : fact;
   return html`
 <dl class="facts">
-${fact("Files", formatNumber(sum(buckets.map(({ files }) => files))), `in ${formatCount(buckets.length, "bucket")}`)}
-${fact("Size of files", formatBytes(sum(buckets.map(({ bytes }) => bytes))), "without replicas")}
+${named("Files", formatNumber(sum(buckets.map(({ files }) => files))), `in ${formatCount(buckets.length, "bucket")}`)}
+${named("Size of files", formatBytes(sum(buckets.map(({ bytes }) => bytes))), "without replicas")}
 ${fact("Replicas", formatNumber(sum(nodes.map(({ overview }) => overview?.replicas))), "on all nodes")}
 ${fullest && fact("Fullest disk", `${Math.round(100 * fullest.used)} %`, `${formatBytes(fullest.free)} free on ${fullest.name}`)}
-${fact("Last backup", ...lastBackup(status))}
+${named("Last backup", ...lastBackup(status))}
 </dl>`;
 }
 
-function lastBackup({ last_backup: last, names, members }: Status): [value: string, more: string] {
+function lastBackup({ last_backup: last }: Status): [value: string, more: string] {
   if (last) return [`${formatSeconds(last.age_seconds)} ago`, `${last.ended.slice(0, 16).replace("T", " ")} UTC`];
-  if (!names.complete && members.length > 0) return ["unknown", "until all names are fetched"];
   return ["none known", '"cask backup" makes one'];
 }

@@ -10,6 +10,11 @@ export function clusterNotices(status: Status): Notice[] {
   return [...aboutWriters(status), ...aboutMembers(status), ...aboutZones(status), ...aboutBackup(status)];
 }
 
+/** Until then, this node may know only some files, buckets and backups. */
+export function isFetchingNames({ names, members }: Status): boolean {
+  return !names.complete && members.length > 0;
+}
+
 /** False for random UUIDs. */
 export function hasName(uuid: string): boolean {
   return !/^[0-9a-f]{8}-[0-9a-f-]{27}$/.test(uuid);
@@ -100,13 +105,14 @@ function aboutWriters({ node, members, replication }: Status): Notice[] {
   return [{ level: fails ? "bad" : "warn", text: `Only ${nodes} uploads, and ${effect}.` }];
 }
 
-function aboutNames({ names, members, files_without_names: { found, of } }: Status): Notice[] {
+function aboutNames(status: Status): Notice[] {
+  const { found, of } = status.files_without_names;
   const notices: Notice[] = [];
-  if (names.clock_wrong) {
+  if (status.names.clock_wrong) {
     const text = "The clock of this node differs from most others by more than a minute. Correct it.";
     notices.push({ level: "warn", text });
   }
-  if (!names.complete && members.length > 0) {
+  if (isFetchingNames(status)) {
     const text =
       "This node fetches the names of files from the others. Until then, it answers 503 for lists and unknown names.";
     notices.push({ level: "warn", text });

@@ -1,5 +1,6 @@
 import { formatBytes, formatCount, type Html, html } from "../../html.ts";
 import { bar } from "./nodes-section.ts";
+import { isFetchingNames } from "./notices.ts";
 import type { Snapshot } from "./overview.ts";
 
 const BUCKETS_MAX_COUNT = 6;
@@ -24,8 +25,7 @@ export function storageSection(snapshot: Snapshot): Html {
 }
 
 function bucketShares({ status, buckets }: Snapshot): Html {
-  if (!status.names.complete && status.members.length > 0)
-    return html`<p>Unknown until this node has fetched all names.</p>`;
+  if (isFetchingNames(status)) return html`<p>Unknown until this node has fetched all names.</p>`;
   if (buckets.length === 0) return html`<p>No bucket has <a href="/files/">files</a> yet.</p>`;
   const sorted = buckets.toSorted((a, b) => b.bytes - a.bytes);
   const others = sorted.splice(BUCKETS_MAX_COUNT);

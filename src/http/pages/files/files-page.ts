@@ -11,6 +11,7 @@ export interface FilesPage extends Pick<FileTable, "bucket" | "entries" | "mayWr
   readonly next: string | null;
   readonly isDeleted: boolean;
   readonly maxUploadBytes: number;
+  readonly settings: BucketSettings;
   /** Whether the request may see deleted files and settings. */
   readonly mayInspect: boolean;
 }
@@ -27,7 +28,7 @@ const MESSAGE = html`<p id="message" role="status" tabindex="-1"></p>`;
 export function bucketsPage({ buckets, mayCreate }: BucketsPage): Html {
   const rows = buckets.map(
     ({ bucket, files, bytes, settings }) => html`<tr><th scope="row"><a href="/files/${bucket}/">${bucket}</a></th>
-<td class="wide">${settings && remarksOn(settings).map((text) => html`<span class="tag">${text}</span> `)}</td>
+<td class="wide">${settings && remarksOn(settings)}</td>
 <td class="number" data-label="Files">${formatNumber(files)}</td><td class="number" data-label="Size">${formatBytes(bytes)}</td>
 <td class="actions">${settings && html`<a href="/files/${bucket}/?settings" aria-label="Settings of ${bucket}">Settings</a>`}</td></tr>`,
   );
@@ -48,14 +49,14 @@ ${mayCreate ? create : null}
 ${mayCreate ? blobs : null}`;
 }
 
-function remarksOn({ acl, publicPrefixes, ttlSeconds, quotaBytes, maxBytes, cors }: BucketSettings): string[] {
+function remarksOn({ acl, publicPrefixes, ttlSeconds, quotaBytes, maxBytes, cors }: BucketSettings): Html[] {
   return [
     acl === "public-read" || publicPrefixes.includes("") ? "public" : publicPrefixes.length > 0 && "partly public",
     ttlSeconds !== null && `files expire after ${formatSeconds(ttlSeconds)}`,
     quotaBytes !== null && `quota of ${formatBytes(quotaBytes)}`,
     maxBytes !== null && `keeps ${formatBytes(maxBytes)}`,
     cors.length > 0 && "CORS",
-  ].filter((text) => text !== false);
+  ].flatMap((text) => (text ? html`<span class="tag">${text}</span> ` : []));
 }
 
 export async function searchPage(prefix: string, found: readonly FileTable[]): Promise<Html> {
@@ -107,12 +108,13 @@ export function bucketTabs(bucket: string, prefix: string, current: "Files" | "D
   return html`<nav class="tabs" aria-label="Bucket">${links}</nav>`;
 }
 
-function uploadSection({ maxUploadBytes }: FilesPage): Html {
+function uploadSection({ maxUploadBytes, settings }: FilesPage): Html {
   return html`
 <section id="upload" class="script" data-max="${maxUploadBytes}">
 <label class="button primary">Upload files<input type="file" class="hidden" multiple></label>
 <label class="button">Upload a folder<input type="file" class="hidden" webkitdirectory></label>
 <small>or drop files and folders on this page</small>
+<span class="rules">${remarksOn(settings)}</span>
 <div id="uploads"></div>
 </section>`;
 }
