@@ -108,6 +108,7 @@ it.each<[string, string, Partial<PresignedPostOptions>, Sent]>([
     },
     {},
   ],
+  ["an unknown checksum", "InvalidRequest", { Fields: { "x-amz-checksum-other": "AAAA" } }, {}],
   ["another algorithm", "InvalidArgument", {}, { more: { "X-Amz-Algorithm": "none" } }],
   ["an expired policy", "AccessDenied", { Expires: -10 }, {}],
   [

@@ -146,6 +146,7 @@ it.each(["public-read-write", "authenticated-read"] as const)("refuses the ACL %
 
 it.each<[string, object]>([
   ["MissingSecurityHeader", {}],
+  ["InvalidRequest", { ACL: "public-read", GrantRead: "somebody" }],
   ["InvalidArgument", { ACL: "public" }],
   ["UnexpectedContent", { ACL: "public-read", AccessControlPolicy: { Grants: [] } }],
   ["MalformedACLError", { AccessControlPolicy: { Grants: [{ Permission: "READ" }] } }],

@@ -19,6 +19,8 @@ export function aclIn({ headers }: Pick<S3Request, "headers">): Acl | undefined 
   const grants = GRANTS.flatMap((header) =>
     (headers[header]?.toString() ?? "").split(",").flatMap((text) => {
       const [, kind, grantee] = /^\s*(\w+)="?([^"]*)"?\s*$/.exec(text) ?? [];
+      if (grantee === undefined && text !== "")
+        throw new S3Error(400, "InvalidRequest", `${header}: expected id="…" or uri="…"`);
       return grantee === undefined ? [] : [{ Grantee: { [kind === "uri" ? "URI" : "ID"]: grantee }, header }];
     }),
   );

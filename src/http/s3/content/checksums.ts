@@ -51,6 +51,7 @@ const ALGORITHMS: Readonly<Record<string, Algorithm>> = {
 };
 
 export const CHECKSUM_PREFIX = "x-amz-checksum-";
+const WITH_CHECKSUM = /^x-amz-checksum-(?!(algorithm|mode|type)$)/;
 const TYPE = "x-amz-checksum-type";
 const ALGORITHM = "x-amz-checksum-algorithm";
 
@@ -83,9 +84,11 @@ export function isChecksum(algorithm: string, text: string): boolean {
   return bytes.length === ALGORITHMS[algorithm]?.bytes && bytes.toString("base64") === text;
 }
 
-/** Returns the checksum among headers or elements. Throws InvalidRequest if there are several. */
+/** Returns the checksum among headers or elements. Throws InvalidRequest for several, or an unknown one. */
 export function checksumIn(headers: Readonly<Record<string, unknown>>): { algorithm: string; value: string } | null {
-  const found = Object.keys(ALGORITHMS).filter((name) => headers[CHECKSUM_PREFIX + name] !== undefined);
+  const found = Object.keys(headers)
+    .filter((name) => WITH_CHECKSUM.test(name) && headers[name] !== undefined)
+    .map((name) => checkAlgorithm(name.slice(CHECKSUM_PREFIX.length), name));
   if (found.length > 1) throw new S3Error(400, "InvalidRequest", "send one checksum, not several");
   const [algorithm] = found;
   return algorithm === undefined ? null : { algorithm, value: String(headers[CHECKSUM_PREFIX + algorithm]) };
