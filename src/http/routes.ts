@@ -1,5 +1,6 @@
 import type { IncomingMessage } from "node:http";
 import { CaskError } from "../core/errors.ts";
+import { PATH } from "../peer/protocol.ts";
 
 /**
  * What a request needs; docs/access.md explains it. `operate`: the handler calls `authorize`, because
@@ -11,8 +12,8 @@ export interface Route {
   /** The label of the metrics. */
   readonly name: string;
   readonly path: RegExp;
-  /** For people; several are separated by commas. */
-  readonly shown: string;
+  /** Its paths, as documents show them. */
+  readonly at: readonly string[];
   /** GET implies HEAD. */
   readonly methods: Readonly<Record<string, Need>>;
 }
@@ -20,96 +21,88 @@ export interface Route {
 /** A bucket, and the name of a file, which is missing in requests for the bucket itself. */
 export const FILES_PATH = /^\/files\/([^/]*)(?:\/(.*))?$/s;
 
-/** Every route, with what it needs. Tests compare docs/access.md with this table. */
-export const ROUTES: readonly Route[] = [
-  { name: "root", path: /^\/$/, shown: "/", methods: { GET: "inspect", POST: "write" } },
-  { name: "copies", path: /^\/file\/[^/]+\/copies\/?$/, shown: "/file/<key>/copies/", methods: { GET: "inspect" } },
-  {
-    name: "file",
-    path: /^\/file\/[^/]+\/?$/,
-    shown: "/file/<key>/",
-    methods: { GET: "read", PUT: "write", DELETE: "operate" },
-  },
-  { name: "overview", path: /^\/local\/overview\/?$/, shown: "/local/overview/", methods: { POST: "node" } },
-  { name: "local", path: /^\/local\/?$/, shown: "/local/", methods: { POST: "node" } },
-  { name: "has", path: /^\/local\/has\/?$/, shown: "/local/has/", methods: { POST: "node" } },
-  {
-    name: "batch",
-    path: /^\/local\/(batch|fetch)\/?$/,
-    shown: "/local/batch/, /local/fetch/",
+/** `name` is the key of the row, and `path` follows from `at`, unless they are given. */
+type Row = Pick<Route, "at" | "methods"> & Partial<Route>;
+
+/**
+ * Every route, with what it needs: for express, metrics, access rights, OpenAPI and `Allow`. The first
+ * row that matches counts. Tests compare docs/access.md with this table.
+ */
+const TABLE = {
+  root: { at: ["/"], methods: { GET: "inspect", POST: "write" }, path: /^\/$/ },
+  copies: { at: ["/file/<key>/copies/"], methods: { GET: "inspect" } },
+  file: { at: ["/file/<key>/"], methods: { GET: "read", PUT: "write", DELETE: "operate" } },
+  overview: { at: [PATH.overview], methods: { POST: "node" } },
+  local: { at: [PATH.local], methods: { POST: "node" } },
+  has: { at: [PATH.has], methods: { POST: "node" } },
+  batch: { at: [PATH.batch, PATH.fetch], methods: { POST: "node" } },
+  repair: { at: [PATH.vouch, PATH.digests, PATH.keys], methods: { POST: "node" } },
+  directory: {
+    at: [PATH.changes, PATH.announce, PATH.changeFile, PATH.names, PATH.compareNames, PATH.table],
     methods: { POST: "node" },
   },
-  {
-    name: "repair",
-    path: /^\/local\/(vouch|digests|keys)\/?$/,
-    shown: "/local/vouch/, /local/digests/, /local/keys/",
-    methods: { POST: "node" },
-  },
-  {
-    name: "directory",
-    path: /^\/local\/(changes|announce|change-file|names|compare-names|placement)\/?$/,
-    shown:
-      "/local/changes/, /local/announce/, /local/change-file/, /local/names/, /local/compare-names/, /local/placement/",
-    methods: { POST: "node" },
-  },
-  {
+  buckets: {
+    at: ["/files/"],
+    methods: { GET: "list", POST: "configure", DELETE: "operate" },
     name: "files",
     path: /^\/files\/$/,
-    shown: "/files/",
-    methods: { GET: "list", POST: "configure", DELETE: "operate" },
   },
-  {
-    name: "files",
-    path: /^\/files\/[^/]+\/?$/,
-    shown: "/files/<bucket>/",
-    // POST downloads an archive. The forms that change the bucket check their own needs.
-    methods: { GET: "read", PUT: "configure", POST: "read" },
-  },
-  {
-    name: "files",
-    path: FILES_PATH,
-    shown: "/files/<bucket>/<name>",
+  // POST downloads an archive. The forms that change the bucket check their own needs.
+  bucket: { at: ["/files/<bucket>/"], methods: { GET: "read", PUT: "configure", POST: "read" }, name: "files" },
+  files: {
+    at: ["/files/<bucket>/<name>"],
     methods: { GET: "read", PUT: "write", POST: "write", DELETE: "write" },
+    path: FILES_PATH,
   },
-  {
-    name: "cache",
-    path: /^\/cache\//,
-    shown: "/cache/<name>",
-    // POST asks which artifacts exist, or reports statistics.
+  // POST asks which artifacts exist, or reports statistics.
+  cache: {
+    at: ["/cache/<name>"],
     methods: { GET: "read", PUT: "write", POST: "read", DELETE: "write", PROPFIND: "read", OPTIONS: "nothing" },
+    path: /^\/cache\//,
   },
-  { name: "local", path: /^\/local\/[^/]+\/?$/, shown: "/local/<key>/", methods: { GET: "node", PUT: "node" } },
-  { name: "heartbeat", path: /^\/heartbeat\/?$/, shown: "/heartbeat/", methods: { POST: "operate" } },
-  { name: "drain", path: /^\/drain\/?$/, shown: "/drain/", methods: { POST: "operate" } },
-  {
-    name: "workers",
-    path: /^\/workers\/[^/]+\/[^/]+\/?$/,
-    shown: "/workers/<name>/<action>/",
-    methods: { POST: "operate" },
-  },
-  {
-    name: "files-found",
-    path: /^\/files-found\/?$/,
-    shown: "/files-found/",
-    methods: { GET: "operate", POST: "operate" },
-  },
-  { name: "backup", path: /^\/backup\/?$/, shown: "/backup/", methods: { GET: "operate", POST: "operate" } },
-  { name: "backup-content", path: /^\/backup\/[^/]+\/?$/, shown: "/backup/<key>/", methods: { GET: "operate" } },
-  { name: "backup-state", path: /^\/backup-state\/?$/, shown: "/backup-state/", methods: { POST: "operate" } },
-  { name: "keys", path: /^\/keys\/?$/, shown: "/keys/", methods: { GET: "operate", POST: "operate" } },
-  { name: "remove-key", path: /^\/keys\/remove\/?$/, shown: "/keys/remove/", methods: { POST: "operate" } },
-  { name: "forget", path: /^\/forget\/?$/, shown: "/forget/", methods: { POST: "operate" } },
-  { name: "join", path: /^\/join\/?$/, shown: "/join/", methods: { GET: "inspect", POST: "operate" } },
-  { name: "upload", path: /^\/upload\/?$/, shown: "/upload/", methods: { GET: "read", POST: "write" } },
-  { name: "page", path: /^\/(config|log)\/?$/, shown: "/config/, /log/", methods: { GET: "inspect" } },
-  { name: "events", path: /^\/events\/?$/, shown: "/events/", methods: { GET: "inspect" } },
-  { name: "assets", path: /^\/assets\/[^/]+$/, shown: "/assets/<name>", methods: { GET: "nothing" } },
-  { name: "placement", path: /^\/placement\/?$/, shown: "/placement/", methods: { GET: "inspect", POST: "operate" } },
-  { name: "status", path: /^\/status\/?$/, shown: "/status/", methods: { GET: "inspect" } },
-  { name: "openapi", path: /^\/openapi\.json$/, shown: "/openapi.json", methods: { GET: "nothing" } },
-  { name: "metrics", path: /^\/metrics\/?$/, shown: "/metrics", methods: { GET: "nothing" } },
-  { name: "health", path: /^\/(healthz|readyz)\/?$/, shown: "/healthz, /readyz", methods: { GET: "nothing" } },
-];
+  replica: { at: ["/local/<key>/"], methods: { GET: "node", PUT: "node" }, name: "local" },
+  heartbeat: { at: [PATH.heartbeat], methods: { POST: "operate" } },
+  drain: { at: ["/drain/"], methods: { POST: "operate" } },
+  workers: { at: ["/workers/<name>/<action>/"], methods: { POST: "operate" } },
+  "files-found": { at: ["/files-found/"], methods: { GET: "operate", POST: "operate" } },
+  backup: { at: ["/backup/"], methods: { GET: "operate", POST: "operate" } },
+  "backup-content": { at: ["/backup/<key>/"], methods: { GET: "operate" } },
+  "backup-state": { at: ["/backup-state/"], methods: { POST: "operate" } },
+  keys: { at: ["/keys/"], methods: { GET: "operate", POST: "operate" } },
+  "remove-key": { at: ["/keys/remove/"], methods: { POST: "operate" } },
+  forget: { at: [PATH.forget], methods: { POST: "operate" } },
+  join: { at: ["/join/"], methods: { GET: "inspect", POST: "operate" } },
+  upload: { at: ["/upload/"], methods: { GET: "read", POST: "write" } },
+  config: { at: ["/config/"], methods: { GET: "inspect" }, name: "page" },
+  log: { at: ["/log/"], methods: { GET: "inspect" }, name: "page" },
+  events: { at: ["/events/"], methods: { GET: "inspect" } },
+  assets: { at: ["/assets/<name>"], methods: { GET: "nothing" } },
+  placement: { at: ["/placement/"], methods: { GET: "inspect", POST: "operate" } },
+  status: { at: ["/status/"], methods: { GET: "inspect" } },
+  openapi: { at: ["/openapi.json"], methods: { GET: "nothing" } },
+  metrics: { at: ["/metrics"], methods: { GET: "nothing" } },
+  healthz: { at: ["/healthz"], methods: { GET: "nothing" }, name: "health" },
+  readyz: { at: ["/readyz"], methods: { GET: "nothing" }, name: "health" },
+} as const satisfies Record<string, Row>;
+
+export const ROUTES: readonly Route[] = Object.entries<Row>(TABLE).map(([name, row]) => {
+  const patterns = row.at.map((path) => spelled(path, "[^/]+").replaceAll(".", "\\."));
+  return { name, path: new RegExp(`^(?:${patterns.join("|")})/?$`), ...row };
+});
+
+export function expressPath(route: keyof typeof TABLE): string {
+  return spelled(TABLE[route].at[0], ":$1");
+}
+
+/** Only the paths of folders end with a slash. */
+export function openApiPath(route: keyof typeof TABLE): string {
+  return spelled(TABLE[route].at[0], "{$1}") + (route === "buckets" || route === "bucket" ? "/" : "");
+}
+
+/** Without the last slash, and with another spelling of `<parameter>`. */
+function spelled(path: string, parameter: string): string {
+  return path.replace(/(?<=.)\/$/, "").replaceAll(/<(\w+)>/g, parameter);
+}
 
 /** Matches a blob's path only in its canonical spelling. express handles all others. */
 export const BLOB_PATH = /^\/(file|local)\/(sha1:[0-9a-f]{40})\/?$/;

@@ -57,7 +57,7 @@ async function isRefused(url: string, method: string, headers: Record<string, st
   return status === 401 || status === 403;
 }
 
-const paths = ROUTES.flatMap((route) => route.shown.split(", ").map((path) => [path, route] as const));
+const paths = ROUTES.flatMap((route) => route.at.map((path) => [path, route] as const));
 
 async function expectRights(at: StartedNode, mayDo: (need: Need, path: string) => boolean, headers = {}) {
   for (const [path, { name, methods }] of paths) {
@@ -85,7 +85,7 @@ test("everybody may use files, but not see or operate the cluster, with a public
 
 test("docs/access.md has one row for each route", () => {
   const row = (route: Route) => {
-    const names = route.shown.split(", ").map((path) => `\`${path}\``);
+    const names = route.at.map((path) => `\`${path}\``);
     const cells = METHODS.map((method) => route.methods[method]).map((need) => (need ? ` ${need} ` : " "));
     return `| ${names.join(", ")} |${cells.join("|")}|`;
   };

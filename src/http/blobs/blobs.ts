@@ -9,21 +9,22 @@ import { endsWithFooter } from "../../replica/footer.ts";
 import { isSmall } from "../../replica/verify.ts";
 import { authorize } from "../authorize.ts";
 import type { HttpContext } from "../context.ts";
+import { expressPath } from "../routes.ts";
 import { RETRY_AFTER_SECONDS, STATUS_OF_CODE, sendJson } from "../transfer/responses.ts";
 import { type Content, closeSignal, serveBlob } from "../transfer/serve-content.ts";
 import { uploadOf } from "../transfer/upload.ts";
 
 export function publicRoutes(context: HttpContext): Router {
   const router = Router();
-  router.post("/", (req, res) => putBlob(context, req, res));
-  router.get("/file/:key/copies", (req, res) => copies(context, req, res));
-  router.get("/file/:key", (req, res) => {
+  router.post(expressPath("root"), (req, res) => putBlob(context, req, res));
+  router.get(expressPath("copies"), (req, res) => copies(context, req, res));
+  router.get(expressPath("file"), (req, res) => {
     const { filename } = req.query;
     if (typeof filename === "string" && filename !== "") res.attachment(filename);
-    return getBlob(context, req, res, parseKey(req.params.key));
+    return getBlob(context, req, res, parseKey(String(req.params["key"])));
   });
-  router.delete("/file/:key", (req, res) => deleteBlob(context, req, res));
-  router.put("/file/:key", (req, res) => putBlob(context, req, res, parseKey(req.params.key)));
+  router.delete(expressPath("file"), (req, res) => deleteBlob(context, req, res));
+  router.put(expressPath("file"), (req, res) => putBlob(context, req, res, parseKey(String(req.params["key"]))));
   return router;
 }
 

@@ -18,6 +18,7 @@ import {
 import { type StagedUpload, stageUpload } from "../../replica/staged-upload.ts";
 import { isSmall, readVerified, verifiedChunks } from "../../replica/verify.ts";
 import type { HttpContext } from "../context.ts";
+import { expressPath } from "../routes.ts";
 import { readBody } from "../transfer/read-body.ts";
 import { sendJson, sendLines } from "../transfer/responses.ts";
 import { type Content, closeSignal, serveBlob } from "../transfer/serve-content.ts";
@@ -73,8 +74,8 @@ export function localRoutes(context: HttpContext): Router {
   post(PATH.table, () => ({ table: placements.table }));
   post(PATH.overview, () => dashboard.overview());
   router.post(PATH.local, (req, res) => postLocal(context, req, res));
-  router.put("/local/:key", (req, res) => putLocal(context, req, res, parseKey(req.params.key)));
-  router.get("/local/:key", (req, res) => getLocal(context, req, res, parseKey(req.params.key)));
+  router.put(expressPath("replica"), (req, res) => putLocal(context, req, res, parseKey(String(req.params["key"]))));
+  router.get(expressPath("replica"), (req, res) => getLocal(context, req, res, parseKey(String(req.params["key"]))));
   return router;
 }
 

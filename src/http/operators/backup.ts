@@ -12,6 +12,7 @@ import { parseJsonObject } from "../../peer/protocol.ts";
 import { readFooter } from "../../replica/footer.ts";
 import { authorize } from "../authorize.ts";
 import type { HttpContext } from "../context.ts";
+import { expressPath } from "../routes.ts";
 import { LineAndBytes } from "../transfer/line-and-bytes.ts";
 import { receivedChunks } from "../transfer/read-body.ts";
 import { sendJson, sendLines } from "../transfer/responses.ts";
@@ -37,15 +38,15 @@ export type RestoreLine =
 /** What `cask backup` and `cask restore` need beside the routes for clients. */
 export function backupRoutes(context: HttpContext): Router {
   const router = Router();
-  router.get("/backup", async (req, res) => {
+  router.get(expressPath("backup"), async (req, res) => {
     authorize(context, req, {});
     const signal = closeSignal(res);
     const lines = req.query["blobs"] === undefined ? await names(context) : blobs(context, signal);
     await sendLines(res, toTheEnd(context, lines));
   });
-  router.post("/backup", (req, res) => restore(context, req, res));
-  router.post("/backup-state", (req, res) => noteState(context, req, res));
-  router.get("/backup/:key", (req, res) => sendContent(context, req, res));
+  router.post(expressPath("backup"), (req, res) => restore(context, req, res));
+  router.post(expressPath("backup-state"), (req, res) => noteState(context, req, res));
+  router.get(expressPath("backup-content"), (req, res) => sendContent(context, req, res));
   return router;
 }
 

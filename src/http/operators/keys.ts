@@ -7,6 +7,7 @@ import type { HttpContext } from "../context.ts";
 import type { Html } from "../html.ts";
 import { type AddedKey, addedKeyPage, type KeyList, keysPage, noKeysPage } from "../pages/keys-page.ts";
 import { sendPage } from "../pages/routes.ts";
+import { expressPath } from "../routes.ts";
 import { assertKnown, sendJson, wantsPage } from "../transfer/responses.ts";
 import { examplesFor } from "./key-examples.ts";
 import { operation } from "./operation.ts";
@@ -14,9 +15,9 @@ import { operation } from "./operation.ts";
 /** Access keys at run time, for `cask key` and browsers. */
 export function keyRoutes(context: HttpContext): Router {
   const router = Router();
-  router.get("/keys", (req, res) => list(context, req, res));
-  router.post("/keys", (req, res) => add(context, req, res));
-  router.post("/keys/remove", (req, res) => remove(context, req, res));
+  router.get(expressPath("keys"), (req, res) => list(context, req, res));
+  router.post(expressPath("keys"), (req, res) => add(context, req, res));
+  router.post(expressPath("remove-key"), (req, res) => remove(context, req, res));
   return router;
 }
 

@@ -1,4 +1,5 @@
 import { RIGHTS } from "../../core/access-key.ts";
+import { openApiPath } from "../routes.ts";
 import { STATUS_OF_CODE } from "../transfer/responses.ts";
 
 const text = { type: "string" } as const;
@@ -182,13 +183,13 @@ const secret = { secret: text };
 const placementChange = { ...secret, table: { type: "object", description: "`table` of an earlier response of GET" } };
 
 const backupPaths = {
-  "/backup": {
+  [openApiPath("backup")]: {
     get: operation("List all names and settings, or with `blobs` all keys, for `cask backup`", lines, {
       parameters: [{ ...inQuery("blobs", "Without a value"), allowEmptyValue: true }],
     }),
     post: operation("Restore a file or the settings of a bucket, for `cask restore`", state, upload),
   },
-  "/backup/{key}": {
+  [openApiPath("backup-content")]: {
     parameters: [
       inPath("key", key),
       inQuery("size", "Bytes before the footer", size),
@@ -196,7 +197,9 @@ const backupPaths = {
     ],
     get: operation("Fetch a part of a file, for `cask backup`", { 200: ["The bytes without the footer", bytes] }),
   },
-  "/backup-state": { post: operation("Note that a backup runs or has ended, for `cask backup`", state, upload) },
+  [openApiPath("backup-state")]: {
+    post: operation("Note that a backup runs or has ended, for `cask backup`", state, upload),
+  },
 };
 
 const newKey = {
@@ -206,11 +209,11 @@ const newKey = {
   buckets: { ...text, description: "Names with commas between them, or `*`" },
 };
 const keyPaths = {
-  "/keys": {
+  [openApiPath("keys")]: {
     get: operation("List access keys, without their secrets", state),
     post: operation("Add an access key", { 201: "The key with its secret" }, form(newKey)),
   },
-  "/keys/remove": { post: operation("Remove an access key", state, form({ ...secret, name: text })) },
+  [openApiPath("remove-key")]: { post: operation("Remove an access key", state, form({ ...secret, name: text })) },
 };
 
 /** The response of `GET /openapi.json`, for the routes of clients and operators. */
@@ -220,10 +223,15 @@ export function openApi(version: string) {
     info: { title: "cask", version, description: "Stores files on several machines.", license: { name: "MIT" } },
     security: [{}, { token: [] }, { password: [] }],
     paths: {
-      "/": { post: operation("Store bytes under their hash", { 200: ["Stored", json("StoredBlob")] }, upload) },
-      "/file/{key}": blob,
-      "/file/{key}/copies": { parameters: [inPath("key", key)], get: operation("List the replicas of a blob", state) },
-      "/files/": {
+      [openApiPath("root")]: {
+        post: operation("Store bytes under their hash", { 200: ["Stored", json("StoredBlob")] }, upload),
+      },
+      [openApiPath("file")]: blob,
+      [openApiPath("copies")]: {
+        parameters: [inPath("key", key)],
+        get: operation("List the replicas of a blob", state),
+      },
+      [openApiPath("buckets")]: {
         get: operation("List buckets", { 200: ["All buckets that the request may read", json("Buckets")] }),
         post: operation("Create a bucket", { 303: "It exists" }, form({ bucket: text })),
         delete: operation(
@@ -232,34 +240,38 @@ export function openApi(version: string) {
           { parameters: [{ ...inQuery("deleted", "Without a value"), required: true, allowEmptyValue: true }] },
         ),
       },
-      "/files/{bucket}/": bucket,
-      "/files/{bucket}/{name}": file,
-      "/cache/{name}": {
+      [openApiPath("bucket")]: bucket,
+      [openApiPath("files")]: file,
+      [openApiPath("cache")]: {
         parameters: [inPath("name")],
         get: operation("Fetch an entry of a build cache", { 200: ["The entry", bytes] }),
         put: operation("Store an entry of a build cache", { 200: "Stored" }, upload),
         delete: operation("Delete an entry of a build cache", { 204: "Deleted" }),
       },
-      "/status": { get: operation("Show the node and the cluster", state) },
-      "/metrics": { get: operation("Show metrics for Prometheus", words) },
-      "/healthz": { get: operation("Check that the process runs", words) },
-      "/readyz": { get: operation("Check that the node is ready for requests", words) },
-      "/join": { post: operation("Join another cluster", words, form({ ...secret, url: text })) },
-      "/forget": { post: operation("Remove a dead node permanently", words, form({ ...secret, uuid: text })) },
-      "/drain": { post: operation("Move all replicas to other nodes", words, form({ ...secret, cancel: text })) },
-      "/placement": {
+      [openApiPath("status")]: { get: operation("Show the node and the cluster", state) },
+      [openApiPath("metrics")]: { get: operation("Show metrics for Prometheus", words) },
+      [openApiPath("healthz")]: { get: operation("Check that the process runs", words) },
+      [openApiPath("readyz")]: { get: operation("Check that the node is ready for requests", words) },
+      [openApiPath("join")]: { post: operation("Join another cluster", words, form({ ...secret, url: text })) },
+      [openApiPath("forget")]: {
+        post: operation("Remove a dead node permanently", words, form({ ...secret, uuid: text })),
+      },
+      [openApiPath("drain")]: {
+        post: operation("Move all replicas to other nodes", words, form({ ...secret, cancel: text })),
+      },
+      [openApiPath("placement")]: {
         get: operation("Show which nodes have which part of the blobs, and what the next table would move", state),
         post: operation("Make the next placement table, or use a given one", words, {
           requestBody: { content: { "application/json": { schema: { type: "object", properties: placementChange } } } },
         }),
       },
-      "/workers/{name}/{action}": {
+      [openApiPath("workers")]: {
         parameters: [inPath("name"), inPath("action", { type: "string", enum: ["pause", "resume"] })],
         post: operation("Pause or resume background work", words, form(secret)),
       },
       ...backupPaths,
       ...keyPaths,
-      "/files-found": {
+      [openApiPath("files-found")]: {
         get: operation("List files whose names were lost", words),
         post: operation("Restore files whose names were lost", words, form({ ...secret, bucket: text })),
       },

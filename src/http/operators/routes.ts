@@ -12,6 +12,7 @@ import { takeSnapshot } from "../pages/dashboard/overview.ts";
 import { joinedPage } from "../pages/forms.ts";
 import { placementPage } from "../pages/placement-page.ts";
 import { sendPage } from "../pages/routes.ts";
+import { expressPath } from "../routes.ts";
 import { placementJson } from "../status/placement.ts";
 import { statusJson } from "../status/status.ts";
 import { sendJson, wantsPage } from "../transfer/responses.ts";
@@ -25,31 +26,31 @@ import { fields, operation } from "./operation.ts";
 /** Routes for members and operators. Those that change something require the cluster secret. */
 export function adminRoutes(context: HttpContext): Router {
   const router = Router();
-  router.post("/heartbeat", (req, res) => heartbeat(context, req, res));
-  router.post("/join", (req, res) => join(context, req, res));
-  router.post("/forget", (req, res) => forget(context, req, res));
-  router.post("/drain", (req, res) => drain(context, req, res));
-  router.get("/files-found", (req, res) => found(context, req, res, {}));
-  router.post("/files-found", async (req, res) => found(context, req, res, await fields(context, req)));
-  router.post("/workers/:name/:action", (req, res) => switchWorker(context, req, res));
-  router.get("/placement", async (req, res) => {
+  router.post(expressPath("heartbeat"), (req, res) => heartbeat(context, req, res));
+  router.post(expressPath("join"), (req, res) => join(context, req, res));
+  router.post(expressPath("forget"), (req, res) => forget(context, req, res));
+  router.post(expressPath("drain"), (req, res) => drain(context, req, res));
+  router.get(expressPath("files-found"), (req, res) => found(context, req, res, {}));
+  router.post(expressPath("files-found"), async (req, res) => found(context, req, res, await fields(context, req)));
+  router.post(expressPath("workers"), (req, res) => switchWorker(context, req, res));
+  router.get(expressPath("placement"), async (req, res) => {
     const shown = await placementJson(context);
     if (req.accepts(["json", "html"]) !== "html") sendJson(res, 200, shown);
     else sendPage(context, res, { path: "/placement/", title: "Placement", body: placementPage(shown) });
   });
-  router.post("/placement", (req, res) => changeTable(context, req, res));
-  router.get("/status", async (req, res) => {
+  router.post(expressPath("placement"), (req, res) => changeTable(context, req, res));
+  router.get(expressPath("status"), async (req, res) => {
     const isOfAll = req.query["notices"] !== undefined;
     sendJson(res, 200, isOfAll ? statusOfAll(await takeSnapshot(context)) : statusJson(context));
   });
-  router.get("/openapi.json", (_req, res) => sendJson(res, 200, openApi(context.version)));
-  router.get("/metrics", async (_req, res) => {
+  router.get(expressPath("openapi"), (_req, res) => sendJson(res, 200, openApi(context.version)));
+  router.get(expressPath("metrics"), async (_req, res) => {
     const { contentType, text } = await context.metrics.page();
     res.setHeader("content-type", contentType);
     res.end(text);
   });
-  router.get("/healthz", (_req, res) => void res.type("text/plain").send("ok\n"));
-  router.get("/readyz", (_req, res) => readyz(context, res));
+  router.get(expressPath("healthz"), (_req, res) => void res.type("text/plain").send("ok\n"));
+  router.get(expressPath("readyz"), (_req, res) => readyz(context, res));
   router.use(backupRoutes(context), keyRoutes(context));
   return router;
 }

@@ -5,7 +5,7 @@ import type { CaskError } from "../../core/errors.ts";
 import { store } from "../blobs/blobs.ts";
 import type { HttpContext } from "../context.ts";
 import { formatBytes, type Html } from "../html.ts";
-import { pathOf, routeAt } from "../routes.ts";
+import { expressPath, pathOf, routeAt } from "../routes.ts";
 import { statusJson } from "../status/status.ts";
 import { sendError, sendJson, wantsPage } from "../transfer/responses.ts";
 import { sendAsset } from "./assets.ts";
@@ -26,17 +26,18 @@ import { nodePage } from "./node-page.ts";
 /** Pages for people. They show the same values as the JSON routes. */
 export function pageRoutes(context: HttpContext): Router {
   const router = Router();
-  const page = (path: string, title: string, body: () => Html) => {
+  const page = (route: "upload" | "join" | "log", title: string, body: () => Html) => {
+    const path = `${expressPath(route)}/`;
     router.get(path, (_req, res) => sendPage(context, res, { path, title, body: body() }));
   };
-  router.get("/", (_req, res) => cluster(context, res));
-  router.get("/events/", (_req, res) => context.dashboard.watch(res));
-  router.get("/assets/:name", (req, res) => sendAsset(req, res, req.params.name));
-  page("/upload/", "Store a blob by its hash", () => uploadPage(formatBytes(context.maxUploadBytes)));
-  page("/join/", "Join a node", joinPage);
-  page("/log/", "Log", () => logPage(context.logRing.lines));
-  router.get("/config/", (req, res) => config(context, req, res));
-  router.post("/upload/", (req, res) => upload(context, req, res));
+  router.get(expressPath("root"), (_req, res) => cluster(context, res));
+  router.get(expressPath("events"), (_req, res) => context.dashboard.watch(res));
+  router.get(expressPath("assets"), (req, res) => sendAsset(req, res, String(req.params["name"])));
+  page("upload", "Store a blob by its hash", () => uploadPage(formatBytes(context.maxUploadBytes)));
+  page("join", "Join a node", joinPage);
+  page("log", "Log", () => logPage(context.logRing.lines));
+  router.get(expressPath("config"), (req, res) => config(context, req, res));
+  router.post(expressPath("upload"), (req, res) => upload(context, req, res));
   return router;
 }
 
