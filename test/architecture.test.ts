@@ -13,6 +13,13 @@ test("docs/architecture.md names only files and folders that exist", () => {
   expect(names.filter((name) => !existsSync(name) && !existsSync(`src/${name}`))).toEqual([]);
 });
 
+test("only storage, replicas and transfers know pooled buffers", () => {
+  const knowing = sourceFiles("src").filter(({ text }) => text.includes("/buffer-pool.ts"));
+  expect(
+    knowing.map(({ path }) => path).filter((path) => !/^src\/(storage|replica|http\/transfer)\//.test(path)),
+  ).toEqual([]);
+});
+
 describe("the rules detect", () => {
   const check = (path: string, text: string, ...more: Array<{ path: string; text: string }>) =>
     architectureViolations([{ path, text }, ...more]);

@@ -4,11 +4,18 @@ import { type HedgeOptions, hedge } from "../core/async/hedge.ts";
 import { CaskError } from "../core/errors.ts";
 import { type Key, keyOfBytes } from "../core/key.ts";
 import { GET_HEDGE_MS, KIB } from "../core/limits.ts";
-import { copyInto, releaseBuffer, retainBuffer } from "../core/memory/buffer-pool.ts";
 import type { Services } from "../core/services.ts";
 import type { BlobBody, ByteRange } from "../peer/peer.ts";
-import { isSmall, readVerified, verifiedChunks } from "../replica/verify.ts";
-import type { BlobCache } from "./blob-cache.ts";
+import {
+  closeOpened,
+  type Opened,
+  type OpenedStream,
+  type OpenedWhole,
+  openStream,
+  sharedWhole,
+} from "../replica/opened.ts";
+import { isSmall, readVerified } from "../replica/verify.ts";
+import type { BlobCache } from "../storage/blob-cache.ts";
 import { continuedBody } from "./continued-body.ts";
 import { askEverybody, judge, type LookupAnswer, type SearchResult } from "./search.ts";
 import type { UnknownMembers } from "./unknown-members.ts";
@@ -18,24 +25,6 @@ const GET_FIRST_PHASE_MS = 750;
 
 /** Each time this much of a replica has arrived, the GET counts as making progress. */
 const GET_PROGRESS_BYTES = 16 * KIB;
-
-export interface OpenedWhole {
-  readonly kind: "whole";
-  readonly sizeBytes: number;
-  readonly bytes: Buffer;
-}
-
-interface OpenedStream {
-  readonly kind: "stream";
-  readonly sizeBytes: number;
-  readonly chunks: AsyncIterable<Uint8Array>;
-  readonly isOfFile?: BlobBody["isOfFile"];
-  /** Releases everything, whether `chunks` was read completely, partly, or not at all. */
-  readonly close: () => void;
-}
-
-/** `whole`: verified bytes; each user must release them once. `stream`: for a single reader. */
-export type Opened = OpenedWhole | OpenedStream;
 
 export interface GetOptions extends Services {
   readonly view: () => ClusterView;
@@ -106,7 +95,7 @@ export class Get {
     try {
       const opened = await abortable(shared.result, signal);
       this.options.onFetched(key);
-      if (opened.kind === "whole") return { ...opened, bytes: retainBuffer(opened.bytes) };
+      if (opened.kind === "whole") return sharedWhole(opened);
       if (!shared.streamTaken) {
         shared.streamTaken = true;
         return opened;
@@ -295,53 +284,5 @@ async function* reporting(chunks: AsyncIterable<Uint8Array>, onProgress: () => v
       onProgress();
     }
     yield chunk;
-  }
-}
-
-/** Waits for the first chunk. If a disk opens a file and then hangs, another replica is read. */
-async function openStream(body: BlobBody, key: Key): Promise<OpenedStream> {
-  const verified = verifiedChunks(body, key);
-  let { value: first } = await verified.next();
-  const end = async () => {
-    if (first) releaseBuffer(first);
-    first = undefined;
-    await verified.return(undefined);
-  };
-  async function* chunks(): AsyncGenerator<Uint8Array> {
-    try {
-      const chunk = first;
-      first = undefined; // a slow reader must not keep it in memory
-      if (chunk) yield chunk;
-      yield* verified;
-    } finally {
-      await end();
-    }
-  }
-  const close = () => {
-    body.close(); // close the body first, because the pending chunk may never arrive
-    end().catch(() => undefined); // a generator that was never started does not run its `finally`
-  };
-  return { kind: "stream", sizeBytes: body.sizeBytes, chunks: chunks(), isOfFile: body.isOfFile, close };
-}
-
-export function closeOpened(result: Opened): void {
-  if (result.kind === "whole") releaseBuffer(result.bytes);
-  else result.close();
-}
-
-/** Reads everything into a buffer that need not be released. */
-export async function bytesOf(opened: Opened): Promise<Buffer> {
-  try {
-    if (opened.kind === "whole") return Buffer.from(opened.bytes);
-    const bytes = Buffer.allocUnsafe(opened.sizeBytes);
-    let at = 0;
-    for await (const chunk of opened.chunks) {
-      copyInto(bytes, chunk, at);
-      at += chunk.length;
-      releaseBuffer(chunk);
-    }
-    return bytes;
-  } finally {
-    closeOpened(opened);
   }
 }

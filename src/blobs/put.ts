@@ -8,7 +8,7 @@ import type { BlobSource } from "../peer/peer.ts";
 import { type ReceivedUpload, type StagedUpload, stageUpload, tooLarge } from "../replica/staged-upload.ts";
 import type { WriteState } from "../replica/write-state.ts";
 import type { Backend } from "../storage/backend.ts";
-import type { BlobCache } from "./blob-cache.ts";
+import type { BlobCache } from "../storage/blob-cache.ts";
 import { type Replicated, replicate } from "./replicate.ts";
 import { UploadOutcomes } from "./upload-outcomes.ts";
 

@@ -1,7 +1,7 @@
-import { closeOpened, type Get, type Opened } from "../blobs/get.ts";
+import type { Get } from "../blobs/get.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
-import { releaseBuffer } from "../core/memory/buffer-pool.ts";
 import type { ByteRange } from "../peer/peer.ts";
+import { closeOpened, firstBytes, type Opened } from "../replica/opened.ts";
 import type { FilePart } from "./file-version.ts";
 
 type Reader = Pick<Get, "getCached" | "open" | "openRange">;
@@ -103,22 +103,5 @@ function withoutFooter(opened: Opened, { key, sizeBytes, blobBytes }: FilePart):
     closeOpened(opened);
     throw new CaskError("INTERNAL", `${key} has ${opened.sizeBytes} bytes, not ${blobBytes}`);
   }
-  if (opened.kind === "whole") return { ...opened, sizeBytes, bytes: opened.bytes.subarray(0, sizeBytes) };
-  return { ...opened, sizeBytes, chunks: contentChunks(opened.chunks, sizeBytes) };
-}
-
-/** Holds the last chunk back until the stream ends, because the hash is verified only then. */
-async function* contentChunks(chunks: AsyncIterable<Uint8Array>, sizeBytes: number): AsyncGenerator<Uint8Array> {
-  let left = sizeBytes;
-  let held: Uint8Array | undefined;
-  for await (const chunk of chunks) {
-    if (left === 0) {
-      releaseBuffer(chunk);
-      continue;
-    }
-    if (held) yield held;
-    held = chunk.subarray(0, left);
-    left -= held.length;
-  }
-  if (held) yield held;
+  return firstBytes(opened, sizeBytes);
 }

@@ -1,11 +1,12 @@
 import { createHash } from "node:crypto";
-import { closeOpened, type Get, type Opened } from "../blobs/get.ts";
+import type { Get } from "../blobs/get.ts";
 import { type Put, type PutResult, tooFewReplicas, type Upload } from "../blobs/put.ts";
 import type { ClusterView } from "../cluster/cluster-view.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
 import type { NamesAnswer, NamesQuery } from "../peer/names-protocol.ts";
 import type { BlobSource } from "../peer/peer.ts";
+import { closeOpened, type Opened } from "../replica/opened.ts";
 import type { BucketSettings, Buckets } from "./buckets.ts";
 import { ConditionalChanges } from "./conditional-changes.ts";
 import type { Directory } from "./directory/directory.ts";

@@ -2,10 +2,10 @@ import type { RateLimit } from "../core/async/rate-limit.ts";
 import type { StepResult } from "../core/async/worker.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
-import { releaseBuffer } from "../core/memory/buffer-pool.ts";
 import type { Services } from "../core/services.ts";
 import type { ForegroundLoad } from "../repair/foreground-load.ts";
 import { endsWithFooter, type Footer, readFooter } from "../replica/footer.ts";
+import { copiesOf } from "../replica/opened.ts";
 import type { Inventory } from "../storage/inventory.ts";
 import type { Directory } from "./directory/directory.ts";
 import type { NewVersion } from "./directory/schema.ts";
@@ -154,7 +154,8 @@ export class FoundFiles {
     const blob = await backend.get(key);
     if (!blob) return null;
     const { sizeBytes } = blob;
-    const tail = await joined(blob.chunks(Math.max(0, sizeBytes - length))).finally(() => blob.close());
+    const chunks = copiesOf(blob.chunks(Math.max(0, sizeBytes - length)));
+    const tail = Buffer.concat(await Array.fromAsync(chunks).finally(() => blob.close()));
     if (!endsWithFooter(tail)) return null;
     const footer = readFooter(tail);
     if (footer) return versionOf(footer, key, sizeBytes);
@@ -178,15 +179,6 @@ function versionOf(footer: Footer, key: Key, blobBytes: number): FoundVersion {
 
 function shown({ id, bucket, name, sizeBytes, modifiedMs }: FoundVersion): FoundFile {
   return { id, bucket, name, sizeBytes, modifiedMs };
-}
-
-async function joined(chunks: AsyncIterable<Uint8Array>): Promise<Buffer> {
-  const copies: Uint8Array[] = [];
-  for await (const chunk of chunks) {
-    copies.push(Uint8Array.from(chunk));
-    releaseBuffer(chunk);
-  }
-  return Buffer.concat(copies);
 }
 
 async function* batches(keys: AsyncIterable<Key>): AsyncGenerator<Key[]> {

@@ -1,5 +1,4 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { BlobCache } from "../blobs/blob-cache.ts";
 import type { Get } from "../blobs/get.ts";
 import type { Put } from "../blobs/put.ts";
 import type { Cluster } from "../cluster/cluster.ts";
@@ -30,6 +29,7 @@ import type { VouchServer } from "../replica/vouch-server.ts";
 import type { WriteState } from "../replica/write-state.ts";
 import type { IndexStatus } from "../sql-index/sql-index.ts";
 import type { Backend } from "../storage/backend.ts";
+import type { BlobCache } from "../storage/blob-cache.ts";
 import type { S3Figures } from "../storage/s3/usage.ts";
 import type { Html } from "./html.ts";
 import type { Access } from "./server/access.ts";

@@ -1,9 +1,9 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
-import { closeOpened, type OpenedWhole } from "../blobs/get.ts";
 import { ANONYMOUS } from "../core/access-key.ts";
 import type { Key } from "../core/key.ts";
 import { PATH } from "../peer/protocol.ts";
 import { endsWithFooter } from "../replica/footer.ts";
+import { closeOpened, type OpenedWhole } from "../replica/opened.ts";
 import { createApp } from "./app.ts";
 import { getBlob, putBlob } from "./blobs/blobs.ts";
 import type { HttpContext } from "./context.ts";
@@ -13,8 +13,8 @@ import { measure } from "./measure.ts";
 import { fetchBatch, putBatch } from "./nodes/batches.ts";
 import { getLocal, guard, putLocal } from "./nodes/routes.ts";
 import { BLOB_PATH, BLOB_ROUTES, CLIENT_ROUTES, pathOf, routeAt } from "./routes.ts";
-import { type FastPathSource, FETCH } from "./server/fast-path.ts";
 import type { ServerOptions } from "./server/server.ts";
+import { type FastPathSource, FETCH } from "./transfer/fast-path.ts";
 import { sendError, wantsPage } from "./transfer/responses.ts";
 
 type Answer = (context: HttpContext, req: IncomingMessage, res: ServerResponse, key: Key) => Promise<void>;

@@ -1,4 +1,3 @@
-import { BlobCache } from "../blobs/blob-cache.ts";
 import { Get } from "../blobs/get.ts";
 import { Put } from "../blobs/put.ts";
 import { UnknownMembers } from "../blobs/unknown-members.ts";
@@ -7,6 +6,7 @@ import type { Metrics } from "../core/metrics.ts";
 import type { Services } from "../core/services.ts";
 import { ReadRepair } from "../repair/read-repair.ts";
 import { VouchServer } from "../replica/vouch-server.ts";
+import { BlobCache } from "../storage/blob-cache.ts";
 import type { Members } from "./members.ts";
 import type { Replicas } from "./replicas.ts";
 

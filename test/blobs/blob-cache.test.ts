@@ -1,6 +1,6 @@
-import { BlobCache, CACHE_ENTRY_BYTES } from "../../src/blobs/blob-cache.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { PiecePool } from "../../src/core/memory/buffer-pool.ts";
+import { BlobCache, CACHE_ENTRY_BYTES } from "../../src/storage/blob-cache.ts";
 
 const KIB = 1024;
 const blob = (i: number, size = KIB) => {

@@ -1,9 +1,9 @@
-import { BlobCache } from "../../src/blobs/blob-cache.ts";
 import { Get } from "../../src/blobs/get.ts";
 import { UnknownMembers } from "../../src/blobs/unknown-members.ts";
 import { type Key, keyOfBytes } from "../../src/core/key.ts";
 import { GET_HEDGE_MS } from "../../src/core/limits.ts";
 import { silentLogger } from "../../src/core/log.ts";
+import { BlobCache } from "../../src/storage/blob-cache.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { type ViewOptions, viewOf } from "../support/fakes/views.ts";

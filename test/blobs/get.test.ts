@@ -1,6 +1,5 @@
 import { randomBytes } from "node:crypto";
-import { BlobCache } from "../../src/blobs/blob-cache.ts";
-import { Get, type Opened } from "../../src/blobs/get.ts";
+import { Get } from "../../src/blobs/get.ts";
 import { UnknownMembers } from "../../src/blobs/unknown-members.ts";
 import type { ClusterView } from "../../src/cluster/cluster-view.ts";
 import { CaskError } from "../../src/core/errors.ts";
@@ -8,6 +7,8 @@ import { type Key, keyOfBytes } from "../../src/core/key.ts";
 import { silentLogger } from "../../src/core/log.ts";
 import { PiecePool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import type { BlobBody } from "../../src/peer/peer.ts";
+import type { Opened } from "../../src/replica/opened.ts";
+import { BlobCache } from "../../src/storage/blob-cache.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
 import { type ViewOptions, viewOf } from "../support/fakes/views.ts";

@@ -1,9 +1,9 @@
-import { BlobCache } from "../../src/blobs/blob-cache.ts";
 import { Put, type Upload } from "../../src/blobs/put.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { Metrics } from "../../src/core/metrics.ts";
 import { SeededRandom } from "../../src/core/random.ts";
+import { BlobCache } from "../../src/storage/blob-cache.ts";
 import { MemoryBackend } from "../../src/storage/memory.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";

@@ -1,7 +1,7 @@
-import { bytesOf } from "../../src/blobs/get.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { FileContent } from "../../src/files/file-content.ts";
+import { bytesOf } from "../../src/replica/opened.ts";
 
 const part = { key: keyOfBytes(Buffer.from("x")), sizeBytes: 10, blobBytes: 30 };
 const absent = async () => {

@@ -1,4 +1,4 @@
-import { endsWhereAHeadEnds, PLAIN_HEAD_MAX_BYTES, simpleGet } from "../../src/http/server/simple-get.ts";
+import { endsWhereAHeadEnds, PLAIN_HEAD_MAX_BYTES, simpleGet } from "../../src/http/transfer/simple-get.ts";
 
 const KEY = `sha1:${"0123456789abcdef0123456789abcdef01234567"}`;
 const LINE = `GET /file/${KEY}/ HTTP/1.1`;

@@ -1,11 +1,11 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type Request, type Response, Router } from "express";
-import { closeOpened, type Opened } from "../../blobs/get.ts";
 import { type PutResult, tooFewReplicas } from "../../blobs/put.ts";
 import { askEverybody } from "../../blobs/search.ts";
 import { CaskError } from "../../core/errors.ts";
 import { type Key, parseKey } from "../../core/key.ts";
 import { endsWithFooter } from "../../replica/footer.ts";
+import { closeOpened, type Opened } from "../../replica/opened.ts";
 import { isSmall } from "../../replica/verify.ts";
 import { authorize } from "../authorize.ts";
 import type { HttpContext } from "../context.ts";

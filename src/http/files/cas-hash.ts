@@ -2,8 +2,8 @@ import { createHash } from "node:crypto";
 import { blake3 } from "@noble/hashes/blake3.js";
 import type { Upload } from "../../blobs/put.ts";
 import { CaskError } from "../../core/errors.ts";
-import { releaseBuffer } from "../../core/memory/buffer-pool.ts";
 import type { BlobSource } from "../../peer/peer.ts";
+import { copiesOf } from "../../replica/opened.ts";
 import { observed } from "../transfer/upload.ts";
 
 /** The functions of Bazel's `--digest_function`, by the number of hexadecimal digits. */
@@ -49,14 +49,13 @@ function mismatch(): CaskError {
 async function blake3Of(staged: BlobSource, sizeBytes: number): Promise<string> {
   const hash = blake3.create();
   let left = sizeBytes;
-  for await (const chunk of staged.read()) {
+  for await (const chunk of copiesOf(staged.read())) {
     const bytes = chunk.subarray(0, left);
     left -= bytes.length;
     for (let at = 0; at < bytes.length; at += BLAKE3_AT_ONCE_BYTES) {
       hash.update(bytes.subarray(at, at + BLAKE3_AT_ONCE_BYTES));
       await new Promise(setImmediate);
     }
-    releaseBuffer(chunk);
   }
   return Buffer.from(hash.digest()).toString("hex");
 }

@@ -1,6 +1,6 @@
-import { bytesOf } from "../../blobs/get.ts";
 import { MIB } from "../../core/limits.ts";
 import type { FileVersion } from "../../files/file-version.ts";
+import { bytesOf } from "../../replica/opened.ts";
 import type { HttpContext } from "../context.ts";
 import { blobsOf } from "./action-result.ts";
 

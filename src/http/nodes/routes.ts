@@ -1,6 +1,5 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type Request, type Response, Router } from "express";
-import type { Opened } from "../../blobs/get.ts";
 import { CaskError } from "../../core/errors.ts";
 import { type Key, parseKey } from "../../core/key.ts";
 import { LOCAL_READ_TIMEOUT_MS } from "../../core/limits.ts";
@@ -15,6 +14,7 @@ import {
   parseRanges,
   parseVouchRequest,
 } from "../../peer/repair-protocol.ts";
+import type { Opened } from "../../replica/opened.ts";
 import { type StagedUpload, stageUpload } from "../../replica/staged-upload.ts";
 import { isSmall, readVerified, verifiedChunks } from "../../replica/verify.ts";
 import type { HttpContext } from "../context.ts";

@@ -1,6 +1,5 @@
 import { type Request, type Response, Router } from "express";
 import { allKeys } from "../../blobs/all-keys.ts";
-import { closeOpened } from "../../blobs/get.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { parseKey } from "../../core/key.ts";
 import type { BucketSettings } from "../../files/buckets.ts";
@@ -10,6 +9,7 @@ import { type RestoredFile, restoreFile } from "../../files/restored-files.ts";
 import type { SealedKey } from "../../files/system/key-rows.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import { readFooter } from "../../replica/footer.ts";
+import { closeOpened } from "../../replica/opened.ts";
 import { authorize } from "../authorize.ts";
 import type { HttpContext } from "../context.ts";
 import { expressPath } from "../routes.ts";

@@ -1,8 +1,8 @@
-import type { Opened } from "../../blobs/get.ts";
 import { hasCode } from "../../core/errors.ts";
 import type { FileVersion } from "../../files/file-version.ts";
 import type { ContentObserver } from "../../files/files.ts";
 import { checkBucket, checkName } from "../../files/names.ts";
+import type { Opened } from "../../replica/opened.ts";
 import { isWanted, shownBy } from "../transfer/preconditions.ts";
 import { closeSignal } from "../transfer/serve-content.ts";
 import { checkAccess } from "./auth/check-access.ts";

@@ -6,8 +6,8 @@ import type { Duplex } from "node:stream";
 import type { Clock } from "../../core/async/clock.ts";
 import { CaskError } from "../../core/errors.ts";
 import { CONNECTIONS_MAX_COUNT, STOP_TIMEOUT_MS } from "../../core/limits.ts";
+import { FastPath, type FastPathOptions } from "../transfer/fast-path.ts";
 import { Acceptors } from "./acceptors.ts";
-import { FastPath, type FastPathOptions } from "./fast-path.ts";
 import { PipelinedRequests } from "./pipelining.ts";
 
 const STOP_LOOK_EVERY_MS = 50;

@@ -1,9 +1,9 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { Opened } from "../../blobs/get.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import { isPiece, releaseBuffer } from "../../core/memory/buffer-pool.ts";
 import type { ByteRange } from "../../peer/peer.ts";
+import type { Opened } from "../../replica/opened.ts";
 import { parseRange } from "./byte-range.ts";
 import { isWanted, type Shown } from "./preconditions.ts";
 import { drainedOrClosed } from "./responses.ts";

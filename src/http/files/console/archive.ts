@@ -1,10 +1,9 @@
 import { setImmediate as turn } from "node:timers/promises";
-import { closeOpened } from "../../../blobs/get.ts";
 import { Semaphore } from "../../../core/async/semaphore.ts";
 import { CaskError } from "../../../core/errors.ts";
-import { releaseBuffer } from "../../../core/memory/buffer-pool.ts";
 import type { Files } from "../../../files/files.ts";
 import { parseJsonObject } from "../../../peer/protocol.ts";
+import { closeOpened, copiesOf } from "../../../replica/opened.ts";
 import type { FileExchange } from "../../context.ts";
 import { formatNumber } from "../../html.ts";
 import { readBytes } from "../../transfer/read-body.ts";
@@ -115,7 +114,7 @@ async function* entriesOf(
     }
     const opened = await files.content(version).open(signal);
     try {
-      yield { name: path, lastModified, input: copied(opened.kind === "whole" ? [opened.bytes] : opened.chunks) };
+      yield { name: path, lastModified, input: copiesOf(opened.kind === "whole" ? [opened.bytes] : opened.chunks) };
     } finally {
       closeOpened(opened);
     }
@@ -129,15 +128,6 @@ function safePath(name: string): string {
     .replace(/^(\w):/, "$1_")
     .split("/");
   return parts.map((part) => (/^\.{0,2}$/.test(part) ? "_".repeat(part.length || 1) : part)).join("/");
-}
-
-/** The library does not say when it no longer needs a pooled buffer. */
-async function* copied(chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-  for await (const chunk of chunks) {
-    const copy = new Uint8Array(chunk);
-    releaseBuffer(chunk);
-    yield copy;
-  }
 }
 
 async function send({ context, res }: FileExchange, zip: ReadableStream<Uint8Array>): Promise<void> {

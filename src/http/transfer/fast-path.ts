@@ -3,7 +3,7 @@ import type { Socket } from "node:net";
 import type { Clock } from "../../core/async/clock.ts";
 import type { Key } from "../../core/key.ts";
 import { releaseBuffer } from "../../core/memory/buffer-pool.ts";
-import { BLOB_HEADERS } from "../transfer/serve-content.ts";
+import { BLOB_HEADERS } from "./serve-content.ts";
 import { endsWhereAHeadEnds, PLAIN_HEAD_MAX_BYTES, simpleGet } from "./simple-get.ts";
 
 export interface FastPathSource {

@@ -1,0 +1,107 @@
+/** The bytes of a blob on their way to a reader. They may be in pooled buffers, which higher layers need not know. */
+import type { Key } from "../core/key.ts";
+import { copyInto, releaseBuffer, retainBuffer } from "../core/memory/buffer-pool.ts";
+import type { BlobBody } from "../peer/peer.ts";
+import { verifiedChunks } from "./verify.ts";
+
+export interface OpenedWhole {
+  readonly kind: "whole";
+  readonly sizeBytes: number;
+  readonly bytes: Buffer;
+}
+
+export interface OpenedStream {
+  readonly kind: "stream";
+  readonly sizeBytes: number;
+  readonly chunks: AsyncIterable<Uint8Array>;
+  readonly isOfFile?: BlobBody["isOfFile"];
+  /** Releases everything, whether `chunks` was read completely, partly, or not at all. */
+  readonly close: () => void;
+}
+
+/** `whole`: verified bytes; each user must close them once. `stream`: for a single reader. */
+export type Opened = OpenedWhole | OpenedStream;
+
+/** Waits for the first chunk. If a disk opens a file and then hangs, another replica is read. */
+export async function openStream(body: BlobBody, key: Key): Promise<OpenedStream> {
+  const verified = verifiedChunks(body, key);
+  let { value: first } = await verified.next();
+  const end = async () => {
+    if (first) releaseBuffer(first);
+    first = undefined;
+    await verified.return(undefined);
+  };
+  async function* chunks(): AsyncGenerator<Uint8Array> {
+    try {
+      const chunk = first;
+      first = undefined; // a slow reader must not keep it in memory
+      if (chunk) yield chunk;
+      yield* verified;
+    } finally {
+      await end();
+    }
+  }
+  const close = () => {
+    body.close(); // close the body first, because the pending chunk may never arrive
+    end().catch(() => undefined); // a generator that was never started does not run its `finally`
+  };
+  return { kind: "stream", sizeBytes: body.sizeBytes, chunks: chunks(), isOfFile: body.isOfFile, close };
+}
+
+export function closeOpened(result: Opened): void {
+  if (result.kind === "whole") releaseBuffer(result.bytes);
+  else result.close();
+}
+
+/** Reads everything into a buffer that need not be released. */
+export async function bytesOf(opened: Opened): Promise<Buffer> {
+  try {
+    if (opened.kind === "whole") return Buffer.from(opened.bytes);
+    const bytes = Buffer.allocUnsafe(opened.sizeBytes);
+    let at = 0;
+    for await (const chunk of opened.chunks) {
+      copyInto(bytes, chunk, at);
+      at += chunk.length;
+      releaseBuffer(chunk);
+    }
+    return bytes;
+  } finally {
+    closeOpened(opened);
+  }
+}
+
+/** The same bytes for another user. */
+export function sharedWhole(opened: OpenedWhole): OpenedWhole {
+  return { ...opened, bytes: retainBuffer(opened.bytes) };
+}
+
+/** Yields copies, which the reader may keep. */
+export async function* copiesOf(chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  for await (const chunk of chunks) {
+    const copy = new Uint8Array(chunk);
+    releaseBuffer(chunk);
+    yield copy;
+  }
+}
+
+/** Cuts off what follows the first bytes. All bytes are still verified. */
+export function firstBytes(opened: Opened, sizeBytes: number): Opened {
+  if (opened.kind === "whole") return { ...opened, sizeBytes, bytes: opened.bytes.subarray(0, sizeBytes) };
+  return { ...opened, sizeBytes, chunks: contentChunks(opened.chunks, sizeBytes) };
+}
+
+/** Holds the last chunk back until the stream ends, because the hash is verified only then. */
+async function* contentChunks(chunks: AsyncIterable<Uint8Array>, sizeBytes: number): AsyncGenerator<Uint8Array> {
+  let left = sizeBytes;
+  let held: Uint8Array | undefined;
+  for await (const chunk of chunks) {
+    if (left === 0) {
+      releaseBuffer(chunk);
+      continue;
+    }
+    if (held) yield held;
+    held = chunk.subarray(0, left);
+    left -= held.length;
+  }
+  if (held) yield held;
+}
