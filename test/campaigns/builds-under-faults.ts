@@ -51,7 +51,11 @@ async function check({ name, project, maxBytes }: (typeof TOOLS)[number]): Promi
     await twice("a node is down", () => cluster.node(2).kill());
     cluster.node(2).start();
     const build = await twice("all nodes run", () => cluster.untilMet());
-    const limit = { method: "PUT", body: JSON.stringify({ max_bytes: maxBytes }) };
+    const limit = {
+      method: "PUT",
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify({ max_bytes: maxBytes }),
+    };
     const response = await fetch(`${cluster.node(0).url}/files/cache/`, limit);
     if (!response.ok) throw new Error(await response.text());
     await sleep(SHRINK_MS);

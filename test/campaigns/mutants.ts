@@ -43,7 +43,7 @@ function hunt(mutant: Mutant): string | null {
         ? [
             "--max-semi-space-size=64",
             "test/campaigns/sim.ts",
-            ...(mutant.seeds ? ["--only", mutant.seeds] : []),
+            ...kindFor(mutant),
             "--processes",
             "1",
             "--seeds",
@@ -59,4 +59,9 @@ function hunt(mutant: Mutant): string | null {
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
+}
+
+function kindFor({ seeds, edits }: Mutant): string[] {
+  if (seeds) return ["--only", seeds];
+  return edits.some(({ file }) => file.startsWith("src/files/")) ? [] : ["--only", "blobs"];
 }
