@@ -2,7 +2,6 @@ import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import type { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { Busboy, type BusboyHeaders, type BusboyInstance } from "@fastify/busboy";
-import { parseMultipart } from "@remix-run/multipart-parser";
 import type { Upload } from "../../blobs/put.ts";
 import { asCaskError, CaskError } from "../../core/errors.ts";
 import { CACHED_UPLOAD_MAX_BYTES, UPLOAD_PIECE_BYTES } from "../../core/limits.ts";
@@ -61,7 +60,7 @@ export async function readForm(req: IncomingMessage, timing: ReadTiming): Promis
 /** `into`: where the file goes if it fits. */
 async function wholeFile(req: IncomingMessage, length: number, timing: ReadTiming, into?: Buffer): Promise<Buffer> {
   const body = await readChunks(req, length, timing);
-  const chunks = fileIn(body, req.headers["content-type"] ?? "") ?? (await parsedAgain(req, body));
+  const chunks = await fileIn(body, req.headers);
   const sizeBytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0);
   const file = into && sizeBytes <= into.length ? into.subarray(0, sizeBytes) : Buffer.allocUnsafeSlow(sizeBytes);
   let filled = 0;
@@ -74,58 +73,39 @@ async function wholeFile(req: IncomingMessage, length: number, timing: ReadTimin
   return file;
 }
 
-/** By the streaming parser, which is more tolerant and says what is wrong. */
-async function parsedAgain({ headers }: IncomingMessage, body: readonly Buffer[]): Promise<Uint8Array[]> {
-  const { chunks, complete } = await streamedFile(headers, body);
-  const found: Uint8Array[] = [];
-  for await (const chunk of chunks) found.push(chunk);
-  await complete();
-  return found;
-}
-
-/** As browsers, curl and the usual libraries write them. */
-const BOUNDARY = /; *boundary=(?:"([^"]+)"|([^\s;"]+))$/i;
-const DISPOSITION = /^form-data; name="([^"\\]*)"(; filename=)?/i;
-
-/** Null: there is no file, or the form is unusual. Then the streaming parser decides. */
-function fileIn(body: readonly Uint8Array[], contentType: string): Uint8Array[] | null {
-  const [, quoted, boundary = quoted] = BOUNDARY.exec(contentType) ?? [];
-  if (boundary === undefined) return null;
-  const unlimited = { maxFileSize: Number.POSITIVE_INFINITY, maxTotalSize: Number.POSITIVE_INFINITY };
-  let file: Uint8Array[] | null = null;
-  try {
-    for (const part of parseMultipart(body, { boundary, maxParts: MULTIPART_PARTS_MAX_COUNT, ...unlimited })) {
-      const [usual, name, hasFile] = DISPOSITION.exec(part.headers["content-disposition"] ?? "") ?? [];
-      if (usual === undefined || (name === "file" && !hasFile)) return null;
-      if (name === "file") file ??= part.content;
-    }
-    return file;
-  } catch (_unusual) {
-    return null;
-  }
+/** For a form that has arrived as a whole: a pipeline would take longer than the rest of the upload. */
+function fileIn(body: readonly Uint8Array[], headers: IncomingHttpHeaders): Promise<Uint8Array[]> {
+  return new Promise((resolve, reject) => {
+    let chunks: Uint8Array[] | undefined;
+    const parser = openParser(headers, ({ file }) => {
+      chunks = [];
+      file.on("data", (chunk: Uint8Array) => chunks?.push(chunk));
+    });
+    parser.on("error", (error) => reject(malformed(error)));
+    parser.once("finish", () => (chunks ? resolve(chunks) : reject(noFile())));
+    for (const chunk of body) parser.write(chunk);
+    parser.end();
+  });
 }
 
 async function streamedFile(
   headers: IncomingHttpHeaders,
-  body: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
+  body: AsyncIterable<Uint8Array>,
   onField?: (name: string, value: string) => void,
 ): Promise<
   Pick<Upload, "complete"> & Pick<Form, "filename" | "type" | "close"> & { readonly chunks: AsyncIterable<Uint8Array> }
 > {
-  const parser = openParser(headers);
+  const part = Promise.withResolvers<FilePart>();
+  const parser = openParser(headers, part.resolve);
   parser.on("field", (name: string, value: string, _isNameCut: boolean, isCut: boolean) => {
     if (onField && isCut) parser.destroy(new CaskError("BAD_REQUEST", `the field ${name} is too long`));
     else onField?.(name, value);
   });
-  parser.once("partsLimit", () =>
-    parser.destroy(new CaskError("BAD_REQUEST", `more than ${MULTIPART_PARTS_MAX_COUNT} parts`)),
-  );
-  const part = partNamedFile(parser);
   const parsed = pipeline(body, parser).catch((error: unknown) => {
     throw malformed(error);
   });
-  const found = await Promise.race([part, parsed.then(() => null)]);
-  if (!found) throw new CaskError("BAD_REQUEST", 'no file in the field "file": try curl -F file=@NAME');
+  const found = await Promise.race([part.promise, parsed.then(() => null)]);
+  if (!found) throw noFile();
   const { file, filename, type } = found;
   parsed.catch((error: Error) => file.destroy(error));
   file.once("close", () => file.readableEnded || parser.destroy()); // nobody reads the rest
@@ -145,7 +125,24 @@ async function* withErrors(file: Readable): AsyncGenerator<Uint8Array> {
   }
 }
 
-function openParser(headers: IncomingHttpHeaders): BusboyInstance {
+type FilePart = Pick<Form, "filename" | "type"> & { readonly file: Readable };
+
+/** `onFile` gets the first file named `file`. Other files are discarded. */
+function openParser(headers: IncomingHttpHeaders, onFile: (part: FilePart) => void): BusboyInstance {
+  const parser = newParser(headers);
+  parser.once("partsLimit", () =>
+    parser.destroy(new CaskError("BAD_REQUEST", `more than ${MULTIPART_PARTS_MAX_COUNT} parts`)),
+  );
+  let isFound = false;
+  return parser.on("file", (name: string, file: Readable, filename = "", _encoding: string, type: string) => {
+    file.on("error", () => undefined); // the parser's own error says it
+    if (name !== "file" || isFound) return void file.resume();
+    isFound = true;
+    onFile({ file, filename, type });
+  });
+}
+
+function newParser(headers: IncomingHttpHeaders): BusboyInstance {
   try {
     return new Busboy({
       headers: headers as BusboyHeaders,
@@ -165,15 +162,6 @@ function malformed(error: unknown): CaskError {
   return asCaskError(error, "BAD_REQUEST", "the multipart body is malformed");
 }
 
-function partNamedFile(parser: BusboyInstance): Promise<Pick<Form, "filename" | "type"> & { readonly file: Readable }> {
-  return new Promise((resolve) => {
-    let found = false;
-    parser.on("file", (name: string, stream: Readable, filename = "", _encoding: string, type: string) => {
-      stream.on("error", () => undefined); // the parser's own error says it
-      if (name === "file" && !found) {
-        found = true;
-        resolve({ file: stream, filename, type });
-      } else stream.resume();
-    });
-  });
+function noFile(): CaskError {
+  return new CaskError("BAD_REQUEST", 'no file in the field "file": try curl -F file=@NAME');
 }
