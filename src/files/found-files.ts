@@ -154,8 +154,13 @@ export class FoundFiles {
     const blob = await backend.get(key);
     if (!blob) return null;
     const { sizeBytes } = blob;
-    const chunks = copiesOf(blob.chunks(Math.max(0, sizeBytes - length)));
-    const tail = Buffer.concat(await Array.fromAsync(chunks).finally(() => blob.close()));
+    const parts: Uint8Array[] = [];
+    try {
+      for await (const chunk of copiesOf(blob.chunks(Math.max(0, sizeBytes - length)))) parts.push(chunk);
+    } finally {
+      blob.close();
+    }
+    const tail = Buffer.concat(parts);
     if (!endsWithFooter(tail)) return null;
     const footer = readFooter(tail);
     if (footer) return versionOf(footer, key, sizeBytes);
