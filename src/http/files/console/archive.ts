@@ -99,6 +99,7 @@ async function* entriesOf(
 ) {
   const renamed = new Set<string>();
   for (const name of names) {
+    await turn(); // files in the cache need no other wait
     const version = await files.find(bucket, name);
     const lastModified = new Date(version.details.modifiedMs);
     const wanted = name.slice(prefix.length);
