@@ -155,7 +155,6 @@ function addBackup(cask: Command, { terminal, admin }: Parts, region: string | u
   const backup = cask
     .command("backup <target>")
     .description("save all files to a folder or s3://BUCKET/PREFIX; sends only what is new (CASK_CLUSTER_SECRET)")
-    .enablePositionalOptions() // `check` has some with the same names
     .option(...endpoint)
     .option(...rate)
     .option("--every <time>", "how often you run it, such as 1d or never: the dashboard says when one is overdue")
@@ -169,7 +168,11 @@ function addBackup(cask: Command, { terminal, admin }: Parts, region: string | u
     .option(...endpoint)
     .option(...rate)
     .option("--delete-damaged", "delete damaged contents, so that the next backup sends them again")
-    .action(async (target, options) => (await commands()).runCheck(terminal(), target, { ...options, region }));
+    .action(async (target, options) => {
+      const { keep, every, ...shared } = backup.opts(); // `backup` takes the options that it knows, too
+      if (keep ?? every) throw new CaskError("BAD_REQUEST", "--keep and --every are not for `cask backup check`");
+      return (await commands()).runCheck(terminal(), target, { ...options, ...shared, region });
+    });
   cask
     .command("restore <target> [place]")
     .description("restore all files, or <bucket>/<beginning of the name>, from a backup (CASK_CLUSTER_SECRET)")

@@ -1,0 +1,11 @@
+import { program } from "../../src/cli/program.ts";
+
+test.each([
+  ["backup check none --rate 0", "--rate 0: expected"],
+  ["backup check none --endpoint http://127.0.0.1:1", "--endpoint is for targets"],
+  ["backup check none --keep 1d", "not for `cask backup check`"],
+  ["backup none --every often", "--every often: expected"],
+  ["restore none docs/ --keys", "--keys: keys are not in docs/"],
+])("refuses cask %s", async (line, message) => {
+  await expect(program({}).parseAsync(line.split(" "), { from: "user" })).rejects.toThrow(message);
+});
