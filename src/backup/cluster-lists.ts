@@ -12,6 +12,7 @@ import type { Key } from "../core/key.ts";
 import type { BackupLine } from "../http/operators/backup.ts";
 import { linesOf } from "../peer/lines.ts";
 import { KeyTable } from "../storage/key-table.ts";
+import { jsonLines } from "./json-lines.ts";
 
 const LINE_MAX_BYTES = 4 * 2 ** 20;
 const ATTEMPTS = 4;
@@ -49,7 +50,7 @@ export class ClusterLists {
   async names(): Promise<AsyncIterable<BackupLine>> {
     const path = join(this.folder, "names");
     await this.repeated(async () => {
-      const lines = Readable.from(textOf(this.request("/backup/")));
+      const lines = Readable.from(jsonLines(this.request("/backup/")));
       await pipeline(lines, createGzip({ level: 1 }), createWriteStream(path));
     });
     const file = await open(path);
@@ -126,8 +127,4 @@ async function* chunksIn(file: FileHandle): AsyncGenerator<Uint8Array> {
     position += bytesRead;
     yield buffer.subarray(0, bytesRead);
   }
-}
-
-async function* textOf(lines: AsyncIterable<BackupLine>): AsyncGenerator<string> {
-  for await (const line of lines) yield `${JSON.stringify(line)}\n`;
 }

@@ -5,6 +5,7 @@ import type { BucketSettings } from "../files/buckets.ts";
 import type { RestoredFile } from "../files/restored-files.ts";
 import type { SealedKey } from "../files/system/key-rows.ts";
 import { linesOf } from "../peer/lines.ts";
+import { jsonLines } from "./json-lines.ts";
 import type { Target } from "./target.ts";
 
 /** The version of the format, which docs/formats.md describes. */
@@ -90,15 +91,15 @@ export async function findSnapshot(
 export async function writeSnapshot(target: Target, name: string, saved: AsyncIterable<Saved>): Promise<void> {
   async function* lines() {
     let count = 0;
-    yield `${JSON.stringify({ format: FORMAT, time: new Date(snapshotMs(name)).toISOString() })}\n`;
+    yield { format: FORMAT, time: new Date(snapshotMs(name)).toISOString() };
     for await (const each of saved) {
       count++;
-      yield `${JSON.stringify(each)}\n`;
+      yield each;
     }
-    yield `${JSON.stringify({ end: count })}\n`;
+    yield { end: count };
   }
   const zipped = createGzip();
-  const source = Readable.from(lines());
+  const source = Readable.from(jsonLines(lines()));
   source.once("error", (error) => zipped.destroy(error)).pipe(zipped);
   try {
     await target.put(snapshotPath(name), zipped);
