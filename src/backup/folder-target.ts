@@ -1,5 +1,4 @@
-import { createReadStream } from "node:fs";
-import { access, mkdir, open, readdir, rename, rm, stat } from "node:fs/promises";
+import { access, type FileHandle, mkdir, open, readdir, rename, rm, stat } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { SystemClock } from "../core/async/clock.ts";
 import { CaskError, messageOf, systemCode } from "../core/errors.ts";
@@ -51,13 +50,13 @@ export class FolderTarget implements Target {
   }
 
   async get(path: string): Promise<AsyncIterable<Uint8Array> | null> {
-    if (!(await this.exists(path))) return null;
-    return this.read(path);
+    const file = await this.attempt<FileHandle | null>(() => open(join(this.name, path)), null);
+    return file && this.read(file);
   }
 
-  private async *read(path: string): AsyncGenerator<Uint8Array> {
+  private async *read(file: FileHandle): AsyncGenerator<Uint8Array> {
     try {
-      yield* createReadStream(join(this.name, path));
+      yield* file.createReadStream();
     } catch (error) {
       throw this.failed(error);
     }

@@ -7,7 +7,7 @@ export interface Target {
    * throws, nothing is stored, and the error is passed on. `sizeBytes`: about, if it is known.
    */
   put(path: string, chunks: AsyncIterable<Uint8Array>, sizeBytes?: number): Promise<void>;
-  /** Resolves with null if there is no such file. */
+  /** Resolves with null if there is no such file. The caller must read the result. */
   get(path: string): Promise<AsyncIterable<Uint8Array> | null>;
   /** Returns the paths of all files in a folder and below, in any order. */
   list(folder: string): AsyncIterable<string>;

@@ -156,3 +156,10 @@ test("a lock that became stale while the machine was suspended stays lost", asyn
   });
   expect(() => held.check()).toThrow("could not renew");
 });
+
+test("reads a lock that its holder deletes meanwhile", async () => {
+  await target.put("locks/a", each([Buffer.from("a")]));
+  const chunks = (await target.get("locks/a")) as AsyncIterable<Uint8Array>;
+  await target.delete("locks/a");
+  expect(String(await all(chunks))).toBe("a");
+});

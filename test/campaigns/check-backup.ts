@@ -1,7 +1,7 @@
 /**
- * `npm run check-backup [-- --files 100000 --only size|faults]`: backs up three real nodes under load,
- * deletes their disks, restores and compares everything. A smaller cluster then meets killed commands,
- * commands at the same time, a damaged target, and newer files.
+ * `npm run check-backup [-- --files 100000 --kills 20 --only size|faults]`: backs up three real nodes
+ * under load, deletes their disks, restores and compares everything. A smaller cluster then meets
+ * killed commands, commands at the same time, a damaged target, and newer files.
  */
 import assert from "node:assert/strict";
 import { mkdtemp, readdir, readFile, rm, stat, writeFile } from "node:fs/promises";
@@ -17,9 +17,14 @@ import { hasCode } from "../../src/core/errors.ts";
 import { type CommandEnd, runCask, startCask } from "../support/backup/cask-command.ts";
 import { bytesOf, FilledCluster, JSON_TYPE, send, times } from "../support/backup/filled-cluster.ts";
 
-const KILLS = 20;
 const FAULT_FILES = 2_000;
-const { values } = parseArgs({ options: { files: { type: "string", default: "100000" }, only: { type: "string" } } });
+const { values } = parseArgs({
+  options: {
+    files: { type: "string", default: "100000" },
+    kills: { type: "string", default: "20" },
+    only: { type: "string" },
+  },
+});
 
 let cluster: FilledCluster;
 let folder: string;
@@ -86,7 +91,9 @@ async function loseAllDisks(): Promise<void> {
 
 /** Each kill comes after a random part of the work, so that they are spread over all of it. */
 async function killOften(command: string, done: () => Promise<number>, check: () => Promise<void>): Promise<void> {
-  const moments = Array.from({ length: KILLS }, () => Math.random() * 0.9 * FAULT_FILES).sort((a, b) => a - b);
+  const moments = Array.from({ length: Number(values.kills) }, () => Math.random() * 0.9 * FAULT_FILES).sort(
+    (a, b) => a - b,
+  );
   let killed = 0;
   for (const moment of moments) {
     const running = startCask(cluster.url, command, folder, "--rate", "2");
