@@ -3,7 +3,7 @@ import type { IncomingMessage } from "node:http";
 import { Readable } from "node:stream";
 import fc from "fast-check";
 import { releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
-import { formUpload } from "../../src/http/transfer/form-upload.ts";
+import { formUpload, readForm } from "../../src/http/transfer/form-upload.ts";
 import { UPLOAD_PIECES } from "../../src/replica/upload-buffers.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 
@@ -119,4 +119,36 @@ test("releases all pooled buffers", async () => {
   await fileOf(form([part(FILE, randomBytes(500_000)), END]));
   await fileOf(form([part(FILE, randomBytes(500_000))])).catch(() => undefined);
   expect(free()).toBe(count);
+});
+
+describe.each([7, 65_536])("a form for S3 in chunks of %d bytes", (chunkBytes) => {
+  const field = (name: string, value = "value") => part(`name="${name}"`, value, "");
+
+  async function read(...parts: Buffer[]) {
+    const timing = { readTimeoutMs: 1_000, clock: new ManualClock() };
+    const { fields, upload, close } = await readForm(form([...parts, END], chunkBytes), timing);
+    let file = "";
+    for await (const chunk of "chunks" in upload ? upload.chunks : []) {
+      file += Buffer.from(chunk);
+      releaseBuffer(chunk);
+    }
+    await upload.complete().finally(close);
+    return { ...Object.fromEntries(fields), file };
+  }
+
+  test("is rejected if a field has no name", async () => {
+    const nameless = part("size=1", "value", "");
+    await expect(read(nameless, part(FILE, "bytes"))).rejects.toThrow("has no name");
+    await expect(read(nameless)).rejects.toThrow("has no name");
+  });
+
+  test("has only the fields before the file", async () => {
+    const later = [field("key", "later"), field("submit"), field("long", "a".repeat(66_000))];
+    expect(await read(field("key"), part(FILE, "bytes"), ...later)).toEqual({ key: "value", file: "bytes" });
+  });
+
+  test("may have fields with a file name, and a file without one", async () => {
+    const key = part('name="key"; filename="key"', "value", "");
+    expect(await read(key, field("file", "bytes"))).toEqual({ key: "value", file: "bytes" });
+  });
 });

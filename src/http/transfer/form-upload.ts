@@ -1,7 +1,7 @@
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import type { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
-import { Busboy, type BusboyHeaders, type BusboyInstance } from "@fastify/busboy";
+import { Busboy, type BusboyConfig, type BusboyHeaders, type BusboyInstance } from "@fastify/busboy";
 import type { Upload } from "../../blobs/put.ts";
 import { asCaskError, CaskError } from "../../core/errors.ts";
 import { CACHED_UPLOAD_MAX_BYTES, UPLOAD_PIECE_BYTES } from "../../core/limits.ts";
@@ -48,13 +48,13 @@ export interface Form {
   readonly close: () => Promise<void>;
 }
 
-/** Returns when the file begins. */
+/** Returns when the file begins. Later fields are ignored, as in S3. */
 export async function readForm(req: IncomingMessage, timing: ReadTiming): Promise<Form> {
   const fields = new Map<string, string>();
   const note = (name: string, value: string) => fields.set(name.toLowerCase(), value);
   const { chunks, complete, ...file } = await streamedFile(req.headers, receivedChunks(req, timing), note);
   const upload = { sizeBytes: undefined, expected: undefined, chunks: inPieces(chunks), complete };
-  return { fields: new Map(fields), upload, ...file };
+  return { fields, upload, ...file };
 }
 
 /** `into`: where the file goes if it fits. */
@@ -96,10 +96,17 @@ async function streamedFile(
   Pick<Upload, "complete"> & Pick<Form, "filename" | "type" | "close"> & { readonly chunks: AsyncIterable<Uint8Array> }
 > {
   const part = Promise.withResolvers<FilePart>();
-  const parser = openParser(headers, part.resolve);
-  parser.on("field", (name: string, value: string, _isNameCut: boolean, isCut: boolean) => {
-    if (onField && isCut) parser.destroy(new CaskError("BAD_REQUEST", `the field ${name} is too long`));
-    else onField?.(name, value);
+  const onFile = (found: FilePart) => {
+    parser.removeAllListeners("field");
+    if (!parser.destroyed) part.resolve(found);
+  };
+  // For S3 only the name counts: clients send fields with a file name, and files without one.
+  const parser = openParser(headers, onFile, onField && ((name) => name === "file"));
+  parser.on("field", (name: string | undefined, value: string, _isNameCut: boolean, isCut: boolean) => {
+    if (!onField) return;
+    if (name === undefined) parser.destroy(new CaskError("BAD_REQUEST", "a field of the form has no name"));
+    else if (isCut) parser.destroy(new CaskError("BAD_REQUEST", `the field ${name} is too long`));
+    else onField(name, value);
   });
   const parsed = pipeline(body, parser).catch((error: unknown) => {
     throw malformed(error);
@@ -125,11 +132,12 @@ async function* withErrors(file: Readable): AsyncGenerator<Uint8Array> {
   }
 }
 
+type IsFile = BusboyConfig["isPartAFile"];
 type FilePart = Pick<Form, "filename" | "type"> & { readonly file: Readable };
 
 /** `onFile` gets the first file named `file`. Other files are discarded. */
-function openParser(headers: IncomingHttpHeaders, onFile: (part: FilePart) => void): BusboyInstance {
-  const parser = newParser(headers);
+function openParser(headers: IncomingHttpHeaders, onFile: (part: FilePart) => void, isFile?: IsFile): BusboyInstance {
+  const parser = newParser(headers, isFile);
   parser.once("partsLimit", () =>
     parser.destroy(new CaskError("BAD_REQUEST", `more than ${MULTIPART_PARTS_MAX_COUNT} parts`)),
   );
@@ -142,10 +150,11 @@ function openParser(headers: IncomingHttpHeaders, onFile: (part: FilePart) => vo
   });
 }
 
-function newParser(headers: IncomingHttpHeaders): BusboyInstance {
+function newParser(headers: IncomingHttpHeaders, isPartAFile: IsFile): BusboyInstance {
   try {
     return new Busboy({
       headers: headers as BusboyHeaders,
+      ...(isPartAFile && { isPartAFile }),
       limits: {
         parts: MULTIPART_PARTS_MAX_COUNT,
         headerPairs: 100,
