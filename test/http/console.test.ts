@@ -3,6 +3,8 @@ import { randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { SystemClock } from "../../src/core/async/clock.ts";
+import type { FileVersion } from "../../src/files/file-version.ts";
+import { Files } from "../../src/files/files.ts";
 import type { SharedLink } from "../../src/http/files/share.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
@@ -38,6 +40,17 @@ async function store(bucket: string, files: Record<string, string | Buffer>): Pr
   for (const [name, body] of Object.entries(files)) {
     expect((await ask("PUT", `${bucket}/${encodeURIComponent(name)}`, { body })).ok).toBe(true);
   }
+}
+
+/** Lets every folder list so many files. Storing them would take minutes. */
+function pretendFiles(count: number): void {
+  const details = { modifiedMs: 0, type: null };
+  jest.spyOn(Files.prototype, "list").mockImplementation(async (_bucket, { from, limit }) => {
+    const [first, end] = [Number(from), Math.min(count, Number(from) + limit)];
+    const files: FileVersion[] = [];
+    for (let i = first; i < end; i++) files.push({ name: `${i}`, sizeBytes: i, details } as FileVersion);
+    return { files, folders: [], next: end < count ? `${end}` : null, last: `${end - 1}` };
+  });
 }
 
 describe("an upload in parts", () => {
@@ -164,6 +177,27 @@ describe("an archive", () => {
     expect(await Promise.all(wrong.map((each) => status(select("packed", each))))).toEqual([404, 404, 400, 400]);
   });
 
+  it("has at most 65,000 files", async () => {
+    pretendFiles(65_000);
+    expect(await status(ask("HEAD", "many/?archive"))).toBe(200);
+    pretendFiles(65_001);
+    const response = await ask("GET", "many/?archive");
+    expect([response.status, await response.text()]).toEqual([413, expect.stringContaining("at most 65,000 files")]);
+  });
+
+  it("is refused while eight others are running", async () => {
+    await store("busy", { a: "1" });
+    const held = Promise.withResolvers<void>();
+    const { list } = Files.prototype;
+    jest.spyOn(Files.prototype, "list").mockImplementation(function (this: Files, ...args) {
+      return held.promise.then(() => list.apply(this, args));
+    });
+    const statuses = Array.from({ length: 9 }, () => status(ask("HEAD", "busy/?archive")));
+    await Promise.race(statuses).finally(held.resolve);
+    expect((await Promise.all(statuses)).sort()).toEqual([...Array(8).fill(200), 503]);
+    expect(await status(ask("HEAD", "busy/?archive"))).toBe(200);
+  });
+
   it("breaks off instead of leaving out a file that can't be read", async () => {
     const bytes = randomBytes(MAX_BYTES); // together more than the buffers of a connection hold
     await store("broken", Object.fromEntries([..."abcdefghijklmnopqrst"].map((name) => [name, bytes])));
@@ -184,6 +218,14 @@ describe("an archive", () => {
 
 describe("a page of files", () => {
   beforeAll(() => store("sorted", { b: "1", d: "22", a: "333", c: "22", "z/x": "" }));
+
+  it("sorts at most 200,000 entries, and shows more by name", async () => {
+    pretendFiles(200_000);
+    expect(await page("many/?sort=-size&limit=1")).toContain('data-name="199999"');
+    pretendFiles(200_001);
+    expect(await page("many/?sort=-size&limit=1")).toContain("than 200,000 entries");
+    expect(await page("many/?limit=1")).toContain('data-name="0"');
+  });
 
   it.each([
     ["name", "a b c d z%2F"],
