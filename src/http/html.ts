@@ -47,9 +47,9 @@ export function formatBytes(bytes: number | null): string {
   return `${digits} ${UNITS[unit]}`;
 }
 
-/** "1,234,567". */
+/** "1,234,567". The first call of `toLocaleString` would block the event loop for 25 ms. */
 export function formatNumber(number: number): string {
-  return number.toLocaleString("en");
+  return String(Number(number.toFixed(3))).replace(/\d+/, (whole) => whole.replace(/\B(?=(\d{3})+$)/g, ","));
 }
 
 /** "0", "0.03", "4.2", "1,234": two digits or more. */

@@ -1,4 +1,13 @@
-import { formatBytes, formatCount, formatMs, formatRate, formatSeconds, html, withCode } from "../../src/http/html.ts";
+import {
+  formatBytes,
+  formatCount,
+  formatMs,
+  formatNumber,
+  formatRate,
+  formatSeconds,
+  html,
+  withCode,
+} from "../../src/http/html.ts";
 
 const DAY = 86_400;
 
@@ -35,4 +44,8 @@ test("escapes values, joins lists, and leaves out what is missing", () => {
   const list = ["a", html`<b>`, null, undefined, false, 0];
   expect(html`<p title="${`"<&'`}">${list}</p>`.text).toBe('<p title="&quot;&lt;&amp;&#39;">a<b>0</p>');
   expect(html`${withCode("set `A<B` or `C`")}`.text).toBe("set <code>A&lt;B</code> or <code>C</code>");
+});
+
+test.each([0, 0.0004, 0.031, 999, 1_000, -123_456, 1_234.5678, 2 ** 53])("shows %p as English does", (number) => {
+  expect(formatNumber(number)).toBe(number.toLocaleString("en"));
 });

@@ -68,7 +68,9 @@ export async function showFiles(
   const rights = { mayWrite: access.may(key, "write", bucket), mayInspect: access.may(key, "inspect", bucket) };
   const settings = context.files.buckets.settings(bucket);
   const page = { bucket, prefix, entries, order, next, isDeleted: query.has("deleted"), maxUploadBytes, ...rights };
-  sendFilesPage(context, res, `${bucket}/${prefix}`, await filesPage({ ...page, settings }));
+  const body = await filesPage({ ...page, settings });
+  await turn(); // joining 3 MB and sending them take about 10 ms each
+  sendFilesPage(context, res, `${bucket}/${prefix}`, body);
 }
 
 /** Shows the first files of each bucket that begin with `prefix`, or the blob with this key. */
