@@ -1,4 +1,5 @@
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
+import { S3Error } from "./errors.ts";
 
 /** The header that makes an upload a copy. */
 export const COPY_SOURCE = "x-amz-copy-source";
@@ -50,9 +51,16 @@ export function headersIn(http: IncomingMessage, query: ReadonlyMap<string, stri
     found[name] = isRepeated ? http.headersDistinct[name]?.join(",") : value; // S3 adds no space
   }
   for (const [name, value] of query.size === 0 ? [] : headersInUrl(query)) {
-    if (!WITHOUT_BODY.test(name)) found[name] = value;
+    if (!WITHOUT_BODY.test(name)) found[name] = checkedHeader(name, value);
   }
   return found;
+}
+
+/** URLs and forms can contain what headers can't. A file with such a header could never be sent. */
+export function checkedHeader(name: string, value: string): string {
+  if (/^[\w!#$%&'*+.^`|~-]+$/.test(name) && /^[\t -~\x80-\xff]*$/.test(value)) return value;
+  const advice = "remove control characters such as line ends, and use letters, digits and dashes in the name";
+  throw new S3Error(400, "InvalidArgument", `${JSON.stringify(name)} is not a valid header: ${advice}`);
 }
 
 /** Headers are bytes, which Node.js shows as characters of Latin-1. */

@@ -12,7 +12,7 @@ import { allowPage } from "./buckets/cors.ts";
 import { type S3Exchange, sendEmpty, sendXml } from "./context.ts";
 import { operationOf } from "./dispatch.ts";
 import { S3Error } from "./errors.ts";
-import { latin1Of } from "./headers.ts";
+import { checkedHeader, latin1Of } from "./headers.ts";
 import { storeObject } from "./objects.ts";
 import { checkLength, locationOf, type S3Request } from "./request.ts";
 import { parseXml } from "./xml.ts";
@@ -20,6 +20,9 @@ import { parseXml } from "./xml.ts";
 /** Fields that are no headers of an upload. */
 const OF_FORM =
   /^(key|bucket|policy|awsaccesskeyid|signature|redirect|success_action_(redirect|status)|x-ignore-.*|x-amz-(algorithm|credential|date|signature|security-token))$/;
+
+/** Fields that are sent with each download. */
+const OF_FILE = /^(x-amz-|content-|cache-control$|expires$)/;
 
 /** Whether a page sends a file with an HTML form (`PostObject`). */
 export function isForm({ method, bucket, key, headers }: S3Request): boolean {
@@ -56,7 +59,7 @@ async function storeForm(
     method: "PUT",
     key,
     query: new Map(),
-    headers: { "content-type": form.type, ...headersOf(fields) },
+    headers: { "content-type": checkedHeader("content-type", latin1Of(form.type)), ...headersOf(fields) },
   };
   operationOf(put); // refuses fields that cask would ignore
   const accessKey = signature ? access.keyOf(signature.accessKey) : access.keyFor(request.http);
@@ -73,6 +76,7 @@ function headersOf(fields: Fields): IncomingHttpHeaders {
     if (name === "tagging") {
       headers["x-amz-tagging"] = new URLSearchParams(tagsInXml(parseXml(value, "Tagging"))).toString();
     } else headers[name === "acl" ? "x-amz-acl" : name] = latin1Of(value);
+    if (OF_FILE.test(name)) checkedHeader(name, latin1Of(value));
   }
   return headers;
 }

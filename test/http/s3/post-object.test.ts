@@ -76,6 +76,20 @@ it("keeps the type that the browser knows", async () => {
   expect((await read("typed")).ContentType).toBe("image/x-test");
 });
 
+it.each<Record<string, string>>([
+  { "x-amz-meta-note": "two\r\nlines" },
+  { "x-amz-meta-my note": "a" },
+  { "Content-Disposition": "a\r\nb" },
+])("refuses the field %j, with which the file could not be sent", async (Fields) => {
+  expect(await post({ Key: "unsendable", Fields })).toMatchObject({ status: 400, code: "InvalidArgument" });
+});
+
+it("refuses such metadata in a URL, too", async () => {
+  const request = { method: "PUT", body: "a", headers: { authorization: "Bearer secret-of-app" } };
+  const answer = await fetch(`${node.s3Url}/docs/unsendable?x-amz-meta-note=two%0Alines`, request);
+  expect([answer.status, await answer.text()]).toEqual([400, expect.stringContaining("not a valid header")]);
+});
+
 it("answers as the form wishes", async () => {
   const created = await post({ Fields: { success_action_status: "201" } });
   expect([created.status, /<Key>(.*)<\/Key>/.exec(created.text)?.[1]]).toEqual([201, "a.txt"]);
