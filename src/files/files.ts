@@ -204,7 +204,11 @@ export class Files {
   }
 
   /** Stores the content of a version, which may be deleted, under a name. */
-  async copy(version: FileVersion, to: Pick<NewFile, "bucket" | "name">, signal: AbortSignal): Promise<StoredFile> {
+  async copy(
+    version: FileVersion,
+    to: Pick<NewFile, "bucket" | "name" | "expected">,
+    signal: AbortSignal,
+  ): Promise<StoredFile> {
     const { expiresMs, details } = version;
     const { type, headers, metadata, acl, tags } = details;
     const opened = await this.content(version).open(signal);

@@ -99,6 +99,21 @@ describe("an upload in parts", () => {
   });
 });
 
+it("keeps a file that is stored while a deleted one with its name is restored", async () => {
+  await store("undone", { a: "deleted" });
+  await ask("DELETE", "undone/a");
+  const { copy } = Files.prototype;
+  jest.spyOn(Files.prototype, "copy").mockImplementation(function (this: Files, ...args) {
+    return store("undone", { a: "newer" }).then(() => copy.apply(this, args));
+  });
+  expect(await status(ask("POST", "undone/a?undelete"))).toBe(412);
+  expect(await (await ask("GET", "undone/a")).text()).toBe("newer");
+});
+
+it.each(["PUT", "DELETE"])("refuses %s with ?undelete, which would change the file", async (method) => {
+  expect(await status(ask(method, "undone/b?undelete"))).toBe(400);
+});
+
 describe("a shared link", () => {
   const link = (query: string, bucket = "shared") =>
     json<SharedLink>(ask("GET", `${bucket}/?share=${query}`, { by: "reader" }));

@@ -1,5 +1,4 @@
-import { CaskError } from "../../src/core/errors.ts";
-import { Files } from "../../src/files/files.ts";
+import { Replication } from "../../src/files/replication/replication.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { sendRaw } from "../support/s3/signed-request.ts";
 
@@ -13,8 +12,7 @@ beforeAll(async () => {
   for (const name of ["a", "gone"]) await sendRaw(node.s3Url, { method: "PUT", path: `/docs/${name}`, body: name });
   await sendRaw(node.s3Url, { method: "DELETE", path: "/docs/gone" });
   key = ((await (await fetch(node.url, { method: "POST", body: "a blob" })).json()) as { key: string }).key;
-  const tooFew = new CaskError("TOO_FEW_COPIES", "1 node noted the change, 2 are needed");
-  jest.spyOn(Files.prototype, "acknowledged").mockRejectedValue(tooFew);
+  jest.spyOn(Replication.prototype, "spread").mockResolvedValue({ copies: 1, needed: 2, failures: [] });
 });
 afterAll(async () => {
   jest.restoreAllMocks();

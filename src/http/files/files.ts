@@ -42,7 +42,7 @@ export async function answerFiles(context: HttpContext, req: IncomingMessage, re
   const isBeginning = req.method === "POST" && query.has("uploads");
   checkHeaders(req, id !== null || isBeginning ? [] : ["x-cask-expires", HEADER.contentSha1]);
   if (id !== null) return answerUpload(exchange, { bucket, name, id }, query);
-  assertKnown("parameter", query.keys(), [isBeginning ? "uploads" : "undelete"]);
+  assertKnown("parameter", query.keys(), req.method === "POST" ? [isBeginning ? "uploads" : "undelete"] : []);
   if (isBeginning) return beginUpload(exchange, { bucket, name });
   if (req.method === "PUT") return putFile(exchange, { bucket, name });
   if (req.method === "POST") return undelete(exchange, { bucket, name });
@@ -141,7 +141,7 @@ async function undelete({ context, req, res }: FileExchange, { bucket, name }: P
   const signal = closeSignal(res);
   const deleted = await context.files.findDeleted(bucket, name);
   if (deleted.sizeBytes <= context.maxUploadBytes)
-    answerStored(res, await context.files.copy(deleted, { bucket, name }, signal));
+    answerStored(res, await context.files.copy(deleted, { bucket, name, expected: "absent" }, signal));
   else answerStored(res, { version: await restoreInParts(context, deleted, signal), isNew: true });
 }
 
