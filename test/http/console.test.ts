@@ -234,6 +234,13 @@ describe("an archive", () => {
 describe("a page of files", () => {
   beforeAll(() => store("sorted", { b: "1", d: "22", a: "333", c: "22", "z/x": "" }));
 
+  it("finds a name that looks like a hash for those who may not see blobs", async () => {
+    const commit = "c0".repeat(20);
+    await store("website", { [commit]: "built" });
+    const response = await fetch(`${node.url}/files/website/?prefix=${commit}`, { headers: PAGE });
+    expect(await response.text()).toContain(`data-name="${commit}"`);
+  });
+
   it("sorts at most 200,000 entries, and shows more by name", async () => {
     pretendFiles(200_000);
     expect(await page("many/?sort=-size&limit=1")).toContain('data-name="199999"');

@@ -53,8 +53,10 @@ export async function showFiles(
   query: URLSearchParams,
 ): Promise<void> {
   const [prefix, name] = [query.get("prefix") ?? "", query.get("after")];
-  // not here: this request may have credentials for this bucket only
-  if (keyIn(prefix)) return redirect(res, `/files/?prefix=${prefix}`);
+  // Files may be named like a hash. Blobs are not shown here: the credentials may be for this bucket only.
+  if (keyIn(prefix) && (await list({ from: "", limit: 1 })).last === "") {
+    return redirect(res, `/files/?prefix=${prefix}`);
+  }
   const order = ORDERS.find((each) => each === (query.get("sort") ?? "name"));
   if (!order) throw new CaskError("BAD_REQUEST", `sort: expected one of ${ORDERS.join(", ")}`);
   const after = name === null ? null : { name, rank: Number(query.get("rank")) };
