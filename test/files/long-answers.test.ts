@@ -46,7 +46,7 @@ test.each([
   expect(await replication.fetchFromAll()).toEqual(silent);
   expect(sent).toEqual(expected);
   expect(directory.table.totals()).toMatchObject([{ files: FILES_COUNT }]);
-  expect(replication.mayBeNewer()).toBe(failing !== "");
+  expect(replication.mayBeNewer()).toBe(false);
 });
 
 test("does not wait for a member that is fetching many names, until it has them", async () => {

@@ -56,16 +56,21 @@ export class IncomingChanges {
   }
 
   /** `ask` requests what this node lacks now. Must not run twice at the same time for one member. */
-  async store(uuid: string, ask: (use: Use) => Promise<unknown>): Promise<void> {
+  async store(uuid: string, ask: (use: Use) => Promise<unknown>, former?: ReceivedNames): Promise<void> {
     const received = new ReceivedNames();
     try {
       await this.receive(uuid, received, ask);
     } catch (error) {
-      if (!received.waitsFor) throw error;
+      if (!received.waitsFor) {
+        for (const each of [received, former]) if (each?.isLong) each.isBroken = !isOfDisk(error);
+        throw error;
+      }
       received.names = null; // it has sent only some of them
       await received.waitsFor;
-      return this.store(uuid, ask);
+      return this.store(uuid, ask, received);
     }
+    // This member has sent what it knows of them. The rest is like any change of a node that is down.
+    for (const [other, { isBroken }] of this.unstored) if (isBroken) this.unstored.delete(other);
     if (received.hasRemovals) this.options.onRemoval(); // the directory names them only now
   }
 
@@ -83,7 +88,7 @@ export class IncomingChanges {
       if (this.unstored.has(uuid) && this.withNews.has(uuid)) noteUnstored();
       else this.unstored.delete(uuid);
     } catch (error) {
-      if (hasCode(error, "STORAGE_FAILED") || hasCode(error, "NO_SPACE")) noteUnstored();
+      if (isOfDisk(error)) noteUnstored();
       throw error;
     } finally {
       cancel();
@@ -106,15 +111,23 @@ export class IncomingChanges {
   }
 
   private beginLong(uuid: string, received: ReceivedNames): void {
+    received.isLong = true;
     received.waitsFor = this.long?.promise;
     if (this.long) throw new CaskError("DONT_KNOW", "another node is sending the same names");
     this.long = { uuid, ...Promise.withResolvers<void>() };
   }
 }
 
+function isOfDisk(error: unknown): boolean {
+  return hasCode(error, "STORAGE_FAILED") || hasCode(error, "NO_SPACE");
+}
+
 /** What an answer contains so far. */
 class ReceivedNames {
   hasRemovals = false;
+  isLong = false;
+  /** The member failed while it sent many changes. */
+  isBroken = false;
   /** The end of the long answer for which this one was given up. */
   waitsFor: Promise<void> | undefined;
   /** Null: too many. */
