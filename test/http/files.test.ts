@@ -152,6 +152,8 @@ it("restores the newest deleted version", async () => {
   await put("back", "1");
   await put("back", "2", { "x-cask-meta-owner": "Ann" });
   await fetch(urlOf("back"), { method: "DELETE" });
+  expect((await send("POST", "/files/docs/back?undelete", { "if-match": "*" })).status).toBe(412);
+  expect((await send("POST", "/files/docs/back?undelete", { "x-cask-expires": "60" })).status).toBe(400);
   expect((await fetch(`${urlOf("back")}?undelete`, { method: "POST" })).status).toBe(201);
   const read = await fetch(urlOf("back"));
   expect([await read.text(), read.headers.get("x-cask-meta-owner")]).toEqual(["2", "Ann"]);

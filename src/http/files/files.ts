@@ -40,7 +40,7 @@ export async function answerFiles(context: HttpContext, req: IncomingMessage, re
   const query = queryIn(req);
   const id = query.get("upload");
   const isBeginning = req.method === "POST" && query.has("uploads");
-  checkHeaders(req, id !== null || isBeginning ? [] : ["x-cask-expires", HEADER.contentSha1]);
+  checkHeaders(req, id !== null || req.method === "POST" ? [] : ["x-cask-expires", HEADER.contentSha1]);
   if (id !== null) return answerUpload(exchange, { bucket, name, id }, query);
   assertKnown("parameter", query.keys(), req.method === "POST" ? [isBeginning ? "uploads" : "undelete"] : []);
   if (isBeginning) return beginUpload(exchange, { bucket, name });
@@ -139,6 +139,7 @@ async function undelete({ context, req, res }: FileExchange, { bucket, name }: P
     throw new CaskError("BAD_REQUEST", "store a file with PUT; POST supports only ?undelete and uploads in parts");
   }
   const signal = closeSignal(res);
+  await checkNow(context.files, { bucket, name }, req.headers);
   const deleted = await context.files.findDeleted(bucket, name);
   if (deleted.sizeBytes <= context.maxUploadBytes)
     answerStored(res, await context.files.copy(deleted, { bucket, name, expected: "absent" }, signal));
