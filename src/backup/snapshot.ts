@@ -41,13 +41,14 @@ export interface SavedKey {
 
 export type Saved = SavedKey | SavedBucket | SavedFile | SavedBlob;
 
-/** Returns the names of all complete snapshots, the oldest first. Names are times. */
+/** Returns the names of all complete snapshots, the oldest first. Names that are no times count as the oldest. */
 export async function listSnapshots(target: Target): Promise<string[]> {
   const names: string[] = [];
   for await (const path of target.list(SNAPSHOTS)) {
     if (path.endsWith(END)) names.push(path.slice(SNAPSHOTS.length, -END.length));
   }
-  return names.sort();
+  const isTime = (name: string) => Number.isFinite(snapshotMs(name));
+  return names.sort().sort((a, b) => Number(isTime(a)) - Number(isTime(b)));
 }
 
 export function snapshotName(ms: number): string {
@@ -56,7 +57,9 @@ export function snapshotName(ms: number): string {
 
 /** Returns when a snapshot began, or NaN for a file that cask did not write. */
 export function snapshotMs(name: string): number {
-  return Date.parse(name.replace(/T(\d\d)-(\d\d)-/, "T$1:$2:"));
+  const ms = Date.parse(name.replace(/T(\d\d)-(\d\d)-/, "T$1:$2:"));
+  // Date.parse also accepts texts such as "before-upgrade-2".
+  return Number.isFinite(ms) && snapshotName(ms) === name ? ms : Number.NaN;
 }
 
 export function snapshotPath(name: string): string {

@@ -3,7 +3,14 @@ import { Contents, contentPath } from "../../src/backup/contents.ts";
 import { FolderTarget } from "../../src/backup/folder-target.ts";
 import { parseKeep, removeOld, snapshotsToKeep } from "../../src/backup/keep.ts";
 import { Lock } from "../../src/backup/lock.ts";
-import { listSnapshots, readSnapshot, type Saved, snapshotPath, writeSnapshot } from "../../src/backup/snapshot.ts";
+import {
+  findSnapshot,
+  listSnapshots,
+  readSnapshot,
+  type Saved,
+  snapshotPath,
+  writeSnapshot,
+} from "../../src/backup/snapshot.ts";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { RateLimit } from "../../src/core/async/rate-limit.ts";
 import { hexOf, keyOfBytes } from "../../src/core/key.ts";
@@ -162,4 +169,12 @@ test("reads a lock that its holder deletes meanwhile", async () => {
   const chunks = (await target.get("locks/a")) as AsyncIterable<Uint8Array>;
   await target.delete("locks/a");
   expect(String(await all(chunks))).toBe("a");
+});
+
+test("a snapshot that an operator has copied stays, and does not count as the newest", async () => {
+  await writeSnapshot(target, NAME, each(BLOBS));
+  await target.put(snapshotPath("before-upgrade-2"), each([await bytesOf(snapshotPath(NAME))]));
+  expect(await removeOld(target, parseKeep("1d"))).toMatchObject({ kept: 2, snapshots: 0 });
+  const find = (wanted: string) => findSnapshot(target, wanted, () => undefined);
+  expect([await find(""), await find("before")]).toEqual([NAME, "before-upgrade-2"]);
 });
