@@ -71,7 +71,8 @@ export interface RemovalResult {
 
 /**
  * Removes old snapshots, and the contents that none of the others names. Rejects with
- * PRECONDITION_FAILED while a backup runs, and with CORRUPT if a snapshot to keep is damaged.
+ * PRECONDITION_FAILED while a backup runs or if the newest snapshot is empty, and with CORRUPT if
+ * a snapshot to keep is damaged.
  */
 export function removeOld(
   target: Target,
@@ -81,6 +82,7 @@ export function removeOld(
   return Lock.hold(target, "removal", clock, async (lock) => {
     const names = await listSnapshots(target);
     const kept = snapshotsToKeep(names, rules);
+    if (kept.size < names.length) await assertNotEmpty(target, names.at(-1) as string);
     const named = new KeyTable();
     for (const name of kept) {
       for await (const saved of readSnapshot(target, name))
@@ -104,6 +106,15 @@ export function removeOld(
     }
     return removed;
   });
+}
+
+/** After the loss of all disks, a timer may back up the new nodes before anybody restores them. */
+async function assertNotEmpty(target: Target, name: string): Promise<void> {
+  for await (const saved of readSnapshot(target, name)) if ("file" in saved || "blob" in saved) return;
+  throw new CaskError(
+    "PRECONDITION_FAILED",
+    `${name} has no files. If the cluster has lost them, restore an older one with --snapshot`,
+  );
 }
 
 /** Returns the hashes of the contents that a line of a snapshot names. */

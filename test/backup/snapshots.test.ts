@@ -178,3 +178,11 @@ test("a snapshot that an operator has copied stays, and does not count as the ne
   const find = (wanted: string) => findSnapshot(target, wanted, () => undefined);
   expect([await find(""), await find("before")]).toEqual([NAME, "before-upgrade-2"]);
 });
+
+test("removes nothing after the backup of an empty cluster", async () => {
+  const sha1 = await store("the last copy");
+  await writeSnapshot(target, "2026-12-23T03-00-00.000Z", each([{ blob: sha1 }]));
+  await writeSnapshot(target, NAME, each([]));
+  await expect(removeOld(target, parseKeep("7d,4w,12m"))).rejects.toThrow("has no files");
+  expect([await target.exists(contentPath(sha1)), (await listSnapshots(target)).length]).toEqual([true, 2]);
+});
