@@ -5,6 +5,8 @@ import { SystemRandom } from "../core/random.ts";
 import type { Target } from "./target.ts";
 
 const LOCKS = "locks/";
+/** File managers and NFS leave other files in the folder. */
+const LOCK_PATH = /^locks\/[\w-]+\.json$/;
 const ID_BYTES = 8;
 const RENEW_MS = 60_000;
 
@@ -63,7 +65,7 @@ export class Lock {
 
   private async checkOthers(): Promise<void> {
     for await (const path of this.target.list(LOCKS)) {
-      if (path === this.path) continue;
+      if (path === this.path || !LOCK_PATH.test(path)) continue;
       const holder = await this.read(path);
       if (!holder || (this.purpose === "backup" && holder.purpose === "backup")) continue;
       if (this.clock.wallMs() - holder.renewedMs >= STALE_MS) {

@@ -186,3 +186,8 @@ test("removes nothing after the backup of an empty cluster", async () => {
   await expect(removeOld(target, parseKeep("7d,4w,12m"))).rejects.toThrow("has no files");
   expect([await target.exists(contentPath(sha1)), (await listSnapshots(target)).length]).toEqual([true, 2]);
 });
+
+test("ignores files of other programs among the locks", async () => {
+  await target.put("locks/.DS_Store", each([Buffer.alloc(4)]));
+  expect(await Lock.hold(target, "backup", clock, async () => "done")).toBe("done");
+});
