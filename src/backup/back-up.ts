@@ -9,7 +9,7 @@ import type { BackupLine } from "../http/operators/backup.ts";
 import type { KeyTable } from "../storage/key-table.ts";
 import { type AnnouncementOptions, whileAnnounced } from "./announcement.ts";
 import { ClusterLists } from "./cluster-lists.ts";
-import { Contents } from "./contents.ts";
+import { Contents, isUnreadable } from "./contents.ts";
 import { FormerParts } from "./former-parts.ts";
 import { inOrder, weightOfSize } from "./in-order.ts";
 import { Lock, STALE_MS } from "./lock.ts";
@@ -172,8 +172,7 @@ class Backup {
 
   /** Throws the error unless it concerns only this file. */
   private note(what: string, error: unknown): void {
-    const isOfFile = ["NOT_FOUND", "DONT_KNOW", "CORRUPT"].some((code) => hasCode(error, code as "CORRUPT"));
-    if (!isOfFile) throw error;
+    if (!isUnreadable(error)) throw error;
     this.counts.problems++;
     this.options.onProblem(`${what}: ${(error as CaskError).message}`);
   }

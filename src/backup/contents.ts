@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import type { RateLimit } from "../core/async/rate-limit.ts";
-import { CaskError } from "../core/errors.ts";
+import { CaskError, hasCode } from "../core/errors.ts";
 import { type Key, keyOfHex } from "../core/key.ts";
 import { KeyTable } from "../storage/key-table.ts";
 import type { Target } from "./target.ts";
@@ -15,6 +15,11 @@ export function contentPath(sha1: string): string {
 export function contentAt(path: string): Key | null {
   const [, sha1] = /^contents\/[0-9a-f]{2}\/([0-9a-f]{40})$/.exec(path.replaceAll("\\", "/")) ?? [];
   return sha1 === undefined ? null : keyOfHex(sha1);
+}
+
+/** Whether the error concerns only the blob that was read. */
+export function isUnreadable(error: unknown): boolean {
+  return (["NOT_FOUND", "DONT_KNOW", "CORRUPT"] as const).some((code) => hasCode(error, code));
 }
 
 /** The bytes of all files in a target, each stored once under its SHA-1. */
@@ -50,10 +55,16 @@ export class Contents {
     sizeBytes: number | undefined,
     read: () => Promise<AsyncIterable<Uint8Array>>,
   ): Promise<void> {
+    while (this.sending.has(sha1)) {
+      await this.sending.get(sha1)?.catch((error: unknown) => {
+        // Another file with this content has its own blob, which may be lost.
+        if (!isUnreadable(error)) throw error;
+      });
+    }
     if (this.has(sha1)) return;
-    const running = this.sending.get(sha1) ?? this.send(sha1, sizeBytes, read);
+    const running = this.send(sha1, sizeBytes, read).finally(() => this.sending.delete(sha1));
     this.sending.set(sha1, running);
-    await running.finally(() => this.sending.delete(sha1));
+    await running;
   }
 
   private async send(sha1: string, sizeBytes: number | undefined, read: () => Promise<AsyncIterable<Uint8Array>>) {

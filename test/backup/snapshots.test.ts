@@ -191,3 +191,12 @@ test("ignores files of other programs among the locks", async () => {
   await target.put("locks/.DS_Store", each([Buffer.alloc(4)]));
   expect(await Lock.hold(target, "backup", clock, async () => "done")).toBe("done");
 });
+
+test("saves a file although another one with the same content is damaged", async () => {
+  const contents = new Contents(target, new RateLimit(1e9, clock));
+  const sha1 = hexOf(keyOfBytes(Buffer.from("a")));
+  const add = (text: string) => contents.add(sha1, 1, async () => each([Buffer.from(text)]));
+  const results = await Promise.allSettled(["b", "a", "a"].map(add));
+  expect(results.map(({ status }) => status)).toEqual(["rejected", "fulfilled", "fulfilled"]);
+  expect(contents.sentCount).toBe(1);
+});
