@@ -21,7 +21,7 @@ export interface RestoreOptions {
   readonly target: Target;
   /** The beginning of the name of a snapshot. Default: the newest. */
   readonly snapshot?: string | undefined;
-  /** Restore only files whose `bucket/name` begins with it. */
+  /** Restore only files whose `bucket/name` begins with it. Without a slash, it is a bucket. */
   readonly place?: string | undefined;
   /** Replace newer files and settings in the cluster. */
   readonly replace?: boolean | undefined;
@@ -112,8 +112,10 @@ class Restore {
   }
 
   private async *steps(snapshot: string): AsyncGenerator<Step> {
+    const { place = "" } = this.options;
+    const prefix = place === "" || place.includes("/") ? place : `${place}/`;
     for await (const saved of readSnapshot(this.options.target, snapshot)) {
-      if (!placeOf(saved).startsWith(this.options.place ?? "")) continue;
+      if (!placeOf(saved).startsWith(prefix)) continue;
       if ("settings" in saved)
         await this.restoreSettings(saved); // before its files
       else if ("accessKey" in saved) yield { run: () => this.restoreKey(saved) };

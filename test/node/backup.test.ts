@@ -366,3 +366,13 @@ test("a backup waits for a removal of old snapshots", async () => {
   });
   expect(await saving).toMatchObject({ problems: [] });
 }, 60_000);
+
+test("restores one bucket, and no other whose name begins like it", async () => {
+  const cluster = await newNode();
+  const buckets = ["docs", "docs-live"].map((name) => cluster.cask.bucket(name));
+  for (const bucket of buckets) await bucket.put("a", "old");
+  await save(cluster);
+  for (const bucket of buckets) await bucket.put("a", "new");
+  await bringBack(cluster, { place: "docs", replace: true });
+  expect(await Promise.all(buckets.map(async (bucket) => (await bucket.get("a"))?.text()))).toEqual(["old", "new"]);
+});
