@@ -1,6 +1,8 @@
 import {
+  CompleteMultipartUploadCommand,
   CopyObjectCommand,
   CreateBucketCommand,
+  CreateMultipartUploadCommand,
   DeleteBucketCommand,
   DeleteObjectCommand,
   DeleteObjectsCommand,
@@ -14,6 +16,7 @@ import {
   PutObjectCommand,
   type PutObjectCommandInput,
   type S3Client,
+  UploadPartCommand,
 } from "@aws-sdk/client-s3";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
 import { codeOf, s3ClientFor } from "../../support/s3/s3-client.ts";
@@ -204,4 +207,14 @@ it("finds the bucket in the host name", async () => {
   await put("host.txt", "by host");
   const headers = { host: "docs.localhost" };
   expect(await sendRaw(node.s3Url, { method: "GET", path: "/host.txt", headers })).toMatchObject({ body: "by host" });
+});
+
+it("returns the number of parts as an attribute", async () => {
+  const file = { Bucket, Key: "parts" };
+  const { UploadId } = await client.send(new CreateMultipartUploadCommand(file));
+  const { ETag } = await client.send(new UploadPartCommand({ ...file, UploadId, PartNumber: 1, Body: "a" }));
+  const MultipartUpload = { Parts: [{ ETag, PartNumber: 1 }] };
+  await client.send(new CompleteMultipartUploadCommand({ ...file, UploadId, MultipartUpload }));
+  const found = await client.send(new GetObjectAttributesCommand({ ...file, ObjectAttributes: ["ObjectParts"] }));
+  expect(found.ObjectParts?.TotalPartsCount).toBe(1);
 });

@@ -123,7 +123,7 @@ export const getAttributes: Answer = async (exchange) => {
   const attributes = {
     ETag: etag,
     Checksum: checksums ? checksumElements(checksums) : undefined,
-    ObjectParts: etag.includes("-") ? { TotalPartsCount: parts.length } : undefined,
+    ObjectParts: etag.includes("-") ? { PartsCount: parts.length } : undefined,
     StorageClass: "STANDARD",
     ObjectSize: version.sizeBytes,
   };
