@@ -125,6 +125,7 @@ it.each([
   ["another effect", { ...READ, Effect: "Deny" }],
   ["a single user", { ...READ, Principal: { AWS: "arn:aws:iam::1:user/a" } }],
   ["another action", { ...READ, Action: ["s3:GetObject", "s3:ListBucket"] }],
+  ["only versions", { ...READ, Action: "s3:GetObjectVersion" }],
   ["a condition", { ...READ, Condition: { IpAddress: { "aws:SourceIp": "10.0.0.0/8" } } }],
   ["another bucket", { ...READ, Resource: "arn:aws:s3:::other/*" }],
   ["a pattern within names", { ...READ, Resource: "arn:aws:s3:::BUCKET/*.jpg" }],

@@ -59,8 +59,11 @@ function prefixesOf(statement: unknown, bucket: string, number: number): readonl
     throw notImplemented(`${name}: its principal is not "*". Access keys decide about single users (docs/access.md)`);
   }
   const action = listOf(Action).find((each) => !READ.includes(String(each).toLowerCase()));
-  if (action !== undefined || listOf(Action).length === 0) {
+  if (action !== undefined) {
     throw notImplemented(`${name}: everybody can only get s3:GetObject, not ${action}`);
+  }
+  if (!listOf(Action).some((each) => String(each).toLowerCase() === "s3:getobject")) {
+    throw notImplemented(`${name}: its actions lack s3:GetObject`);
   }
   const begin = `arn:aws:s3:::${bucket}/`;
   return listOf(Resource).map((resource) => {
