@@ -59,13 +59,14 @@ export class ClusterLists {
     return { [Symbol.asyncIterator]: () => linesIn(file) };
   }
 
-  /** Returns the keys of all blobs, also of those that belong to files. */
+  /** Returns the keys of all blobs, also of those that belong to files, unless these have ended. */
   async blobs(): Promise<KeyTable> {
     let keys = new KeyTable();
     await this.repeated(async () => {
       keys = new KeyTable();
       for await (const line of this.request("/backup/?blobs")) {
         if ("keys" in line) for (const key of line.keys) keys.insert(key as Key);
+        if ("ended" in line) for (const key of line.ended) keys.delete(key as Key);
       }
     });
     return keys;
@@ -78,13 +79,11 @@ export class ClusterLists {
     try {
       const response = await this.cask.requests.send(path, { signal: idle.signal });
       if (!response?.body) throw new CaskError("NOT_BUILT", `a node has no ${path}: upgrade all nodes`);
-      for await (const text of linesOf(Readable.fromWeb(response.body), LINE_MAX_BYTES)) {
+      for await (const text of linesOf(watched(Readable.fromWeb(response.body), idle), LINE_MAX_BYTES)) {
         const line = JSON.parse(text) as BackupLine;
         if ("error" in line) throw new CaskError("DONT_KNOW", line.error);
         if ("done" in line) return;
-        idle.pause();
         yield line;
-        idle.progress();
       }
     } finally {
       idle.stop();
@@ -104,6 +103,15 @@ export class ClusterLists {
         await this.cask.requests.clock.sleep(PAUSE_MS * attempt);
       }
     }
+  }
+}
+
+/** Only the time counts in which the node sends nothing. */
+async function* watched(chunks: AsyncIterable<Buffer>, idle: IdleTimeout): AsyncGenerator<Buffer> {
+  for await (const chunk of chunks) {
+    idle.pause();
+    yield chunk;
+    idle.progress();
   }
 }
 

@@ -185,6 +185,10 @@ export class Files {
     return this.options.directory.allShown();
   }
 
+  endedBlobs(): Iterable<Key[]> {
+    return this.options.directory.table.endedBlobs();
+  }
+
   /** See `Lookup`. */
   list(bucket: string, query: ListQuery): Promise<Listing> {
     return this.lookup.list(bucket, query);

@@ -1,4 +1,5 @@
 import { CaskError } from "../../core/errors.ts";
+import type { Key } from "../../core/key.ts";
 import { COCKATIEL_BUCKET, type FileVersion, SYSTEM_BUCKET } from "../file-version.ts";
 import { COUNTED, GONE, HIDDEN, LAST_USE, LIVE, NAMED, OPEN, versionOf } from "./schema.ts";
 import { type Row, SqliteFile } from "./sqlite-file.ts";
@@ -156,6 +157,17 @@ export class ShownNames extends SqliteFile {
     const files = rows.slice(0, limit).map((row) => versionOf(row));
     const last = files.at(-1)?.name ?? "";
     return { files, folders: [], next: rows.length > limit ? `${last}\0` : null, last };
+  }
+
+  /** Returns the keys of the blobs that are still kept for ended versions, in steps. */
+  *endedBlobs(): Generator<Key[]> {
+    const sql = `SELECT * FROM versions INDEXED BY deleted_names WHERE state = ${GONE} AND removed = 0
+      AND (bucket, name, id) > (?, ?, ?) ORDER BY bucket, name, id LIMIT 20`;
+    for (let last: Pick<FileVersion, "bucket" | "name" | "id"> | undefined = { bucket: "", name: "", id: "" }; last; ) {
+      const versions: FileVersion[] = this.all(sql, last.bucket, last.name, last.id).map((row) => versionOf(row));
+      for (const { details } of versions) yield details.parts.map(({ key }) => key);
+      last = versions.at(-1);
+    }
   }
 
   /** Returns whether `hide` ended what a name showed last, and its bytes are still kept. */

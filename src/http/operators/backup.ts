@@ -9,7 +9,7 @@ import { type RestoredFile, restoreFile } from "../../files/restored-files.ts";
 import type { SealedKey } from "../../files/system/key-rows.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import { readFooter } from "../../replica/footer.ts";
-import { closeOpened } from "../../replica/opened.ts";
+import { bytesOf } from "../../replica/opened.ts";
 import { authorize } from "../authorize.ts";
 import type { HttpContext } from "../context.ts";
 import { expressPath } from "../routes.ts";
@@ -20,12 +20,16 @@ import { closeSignal, serveContent } from "../transfer/serve-content.ts";
 import { operation } from "./operation.ts";
 import { fileIn, sealedKeyIn, settingsIn, stateIn } from "./restore-line.ts";
 
+const WRITE_MIN_CHARS = 32_768;
+
 /** One line of `GET /backup/`. The last one has `done` or `error`. */
 export type BackupLine =
   | { readonly accessKey: SealedKey }
   | { readonly bucket: string; readonly settings: BucketSettings; readonly hasSettings: boolean }
   | { readonly file: Pick<FileVersion, "id" | "bucket" | "name" | "expiresMs" | "sizeBytes" | "details"> }
   | { readonly keys: readonly string[] }
+  /** Keys before this line that belong to replaced or deleted files. */
+  | { readonly ended: readonly string[] }
   | { readonly done: true }
   | { readonly error: string };
 
@@ -42,7 +46,7 @@ export function backupRoutes(context: HttpContext): Router {
     authorize(context, req, {});
     const signal = closeSignal(res);
     const lines = req.query["blobs"] === undefined ? await names(context) : blobs(context, signal);
-    await sendLines(res, toTheEnd(context, lines));
+    await sendLines(res, toTheEnd(context, lines), WRITE_MIN_CHARS);
   });
   router.post(expressPath("backup"), (req, res) => restore(context, req, res));
   router.post(expressPath("backup-state"), (req, res) => noteState(context, req, res));
@@ -74,8 +78,9 @@ async function names({ files, storedKeys }: HttpContext): Promise<Iterable<Backu
   return lines();
 }
 
-async function* blobs({ cluster }: HttpContext, signal: AbortSignal): AsyncGenerator<BackupLine> {
+async function* blobs({ cluster, files }: HttpContext, signal: AbortSignal): AsyncGenerator<BackupLine> {
   for await (const keys of allKeys(cluster.view(), signal)) yield { keys };
+  for (const ended of files.endedBlobs()) yield { ended };
 }
 
 /**
@@ -90,14 +95,7 @@ async function sendContent(context: HttpContext, req: Request, res: Response): P
   if (req.method === "HEAD") {
     const footer = { start: sizeBytes, end: blobBytes - 1 };
     const opened = await context.get.openRange(key, blobBytes, footer, closeSignal(res));
-    const chunks: Uint8Array[] = [];
-    try {
-      if (opened.kind === "whole") chunks.push(Uint8Array.from(opened.bytes));
-      else for await (const chunk of opened.chunks) chunks.push(Uint8Array.from(chunk));
-    } finally {
-      closeOpened(opened);
-    }
-    const sha1 = readFooter(Buffer.concat(chunks))?.sha1;
+    const sha1 = readFooter(await bytesOf({ ...opened, sizeBytes: blobBytes - sizeBytes }))?.sha1;
     if (sha1 === undefined) throw new CaskError("BAD_REQUEST", `${key} has no footer there`);
     res.writeHead(200, { "x-content-sha1": sha1 }).end();
     return;

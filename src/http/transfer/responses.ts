@@ -153,14 +153,20 @@ export function sendJson(res: ServerResponse, status: number, value: unknown): v
 export async function sendLines(
   res: ServerResponse,
   values: Iterable<unknown> | AsyncIterable<unknown>,
+  /** Short lines wait until they have so many together. */
+  minChars = 0,
 ): Promise<void> {
   res.writeHead(200, { "content-type": "application/x-ndjson" });
+  let text = "";
   for await (const value of values) {
-    if (!res.write(`${JSON.stringify(value)}\n`)) await drainedOrClosed(res);
+    text += `${JSON.stringify(value)}\n`;
+    if (text.length < minChars) continue;
+    if (!res.write(text)) await drainedOrClosed(res);
+    text = "";
     await turn();
     if (res.destroyed) return;
   }
-  res.end();
+  res.end(text);
 }
 
 /** Removes its listeners, because a slow client causes thousands of these waits. */
