@@ -315,11 +315,12 @@ export class Cluster {
   private async save(members: readonly KnownMember[]): Promise<void> {
     const { clock, log } = this.options;
     const late = () => new CaskError("STORAGE_FAILED", `not written within ${REMEMBER_TIMEOUT_MS} ms`);
-    try {
-      await withTimeout(clock, REMEMBER_TIMEOUT_MS, this.saveNow(members), late);
-    } catch (error) {
-      log.error({ err: error }, `could not save the list of members, will try again: ${messageOf(error)}`);
-    }
+    const saved = this.saveNow(members).catch((error: unknown) =>
+      log.error({ err: error }, `could not save the list of members, will try again: ${messageOf(error)}`),
+    );
+    await withTimeout(clock, REMEMBER_TIMEOUT_MS, saved, late).catch((error: unknown) =>
+      log.warn({ err: error }, `the disk is slow, and still saves the list of members: ${messageOf(error)}`),
+    );
   }
 
   private saveNow(members: readonly KnownMember[]): Promise<void> {

@@ -436,7 +436,7 @@ describe("members", () => {
     await clock.advance(REMEMBER_TIMEOUT_MS);
     await heard;
     expect(cluster.view().node("b")?.live).toBe(true);
-    expect(ring.lines[0]).toMatchObject({ level: "error", message: expect.stringContaining("not written within") });
+    expect(ring.lines[0]).toMatchObject({ level: "warn", message: expect.stringContaining("not written within") });
     expect(clock.pendingTimers).toBe(0);
   });
 
