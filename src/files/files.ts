@@ -19,6 +19,7 @@ import { type Acl, type FileDetails, type FileFacts, type FileVersion, SYSTEM_BU
 import { type ListQuery, Lookup } from "./lookup.ts";
 import { checkBucket, checkName } from "./names.ts";
 import type { NamesElsewhere } from "./replication/names-elsewhere.ts";
+import { assertNotOvertaken } from "./replication/overtaken.ts";
 import type { Replication, Spread } from "./replication/replication.ts";
 import { Backups } from "./system/backups.ts";
 import { assertUpgraded } from "./system/older-nodes.ts";
@@ -108,9 +109,9 @@ export class Files {
     const isUnique = typeof file.name !== "string";
     const caughtUp = isUnique ? undefined : this.replication.catchUp();
     const stored = await this.store(upload, body, signal);
-    await caughtUp; // a version that this node does not know would come back later
+    const silent = await caughtUp; // a version that this node does not know would come back later
     const isNew = this.lookup.current(bucket, upload.name) === null;
-    const copies = await this.publish(upload, file.expected).catch(async (error: unknown) => {
+    const copies = await this.publish(upload, file.expected, silent).catch(async (error: unknown) => {
       if (hasCode(error, "PRECONDITION_FAILED")) await directory.write("abandon", upload.id).catch(() => undefined);
       throw error;
     });
@@ -144,11 +145,19 @@ export class Files {
     }
   }
 
-  /** Makes the name show the upload. Returns how many nodes know that. */
-  async publish({ bucket, name, id }: Pick<FileVersion, "bucket" | "name" | "id">, expected?: string): Promise<number> {
+  /** Makes the name show the upload. Returns how many nodes know that. `silent`: from the last `catchUp`. */
+  async publish(
+    { bucket, name, id }: Pick<FileVersion, "bucket" | "name" | "id">,
+    expected?: string,
+    silent: readonly string[] = [],
+  ): Promise<number> {
     if (expected !== undefined) return this.conditional.make({ bucket, name, expected, id });
     const { directory } = this.options;
-    if (await directory.write("publish", id)) return (await this.acknowledged()).copies;
+    if (await directory.write("publish", id)) {
+      const { copies, confirmed } = await this.acknowledged();
+      if (silent.length > 0) await assertNotOvertaken(this.options, id, confirmed);
+      return copies;
+    }
     if (!directory.table.isHidden(bucket, name)) throw new CaskError("INTERNAL", "the upload has ended");
     throw new CaskError("NAME_DELETED", "a file with this name was deleted meanwhile; upload it under another name");
   }

@@ -189,7 +189,7 @@ export class MultipartUploads {
       if (finished) return finished;
       throw new CaskError("NOT_FOUND", "the upload has ended");
     }
-    await files.publish({ id, bucket, name }, expected); // if it fails, the client may try again
+    await files.publish({ id, bucket, name }, expected, silent); // if it fails, the client may try again
     await this.endParts(id);
     return directory.table.version(id) as FileVersion;
   }

@@ -12,7 +12,7 @@ beforeAll(async () => {
   for (const name of ["a", "gone"]) await sendRaw(node.s3Url, { method: "PUT", path: `/docs/${name}`, body: name });
   await sendRaw(node.s3Url, { method: "DELETE", path: "/docs/gone" });
   key = ((await (await fetch(node.url, { method: "POST", body: "a blob" })).json()) as { key: string }).key;
-  jest.spyOn(Replication.prototype, "spread").mockResolvedValue({ copies: 1, needed: 2, failures: [] });
+  jest.spyOn(Replication.prototype, "spread").mockResolvedValue({ copies: 1, needed: 2, failures: [], confirmed: [] });
 });
 afterAll(async () => {
   jest.restoreAllMocks();

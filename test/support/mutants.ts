@@ -465,8 +465,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "src/files/multipart-uploads.ts",
-        from: "    await files.publish({ id, bucket, name }, expected);",
-        to: '    await files.publish({ id, bucket, name }, expected).finally(() => directory.write("endParts", id));',
+        from: "    await files.publish({ id, bucket, name }, expected, silent);",
+        to: '    await files.publish({ id, bucket, name }, expected, silent).finally(() => directory.write("endParts", id));',
       },
     ],
   },

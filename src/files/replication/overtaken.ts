@@ -1,14 +1,16 @@
-import type { ClusterView } from "../cluster/cluster-view.ts";
-import { CaskError } from "../core/errors.ts";
-import type { Directory } from "./directory/directory.ts";
-import { majorityOf, type Replication } from "./replication/replication.ts";
+import type { ClusterView, ViewNode } from "../../cluster/cluster-view.ts";
+import { CaskError, messageOf } from "../../core/errors.ts";
+import type { Directory } from "../directory/directory.ts";
+import { majorityOf, type Replication } from "./replication.ts";
 
 /** A change that was made while an upload was acknowledged is not so much later. */
 const LATER_MAX_MS = 60_000;
 
+const FETCH_TIMEOUT_MS = 10_000;
+
 interface Parts {
   readonly directory: Pick<Directory, "table">;
-  readonly replication: Pick<Replication, "catchUp">;
+  readonly replication: Pick<Replication, "fetchInTime">;
   readonly view: () => ClusterView;
 }
 
@@ -16,12 +18,24 @@ interface Parts {
  * For an upload that was published while too few nodes responded, and then reached enough of them.
  * Rejects with DONT_KNOW if these have an earlier change that wins, because a clock was wrong.
  */
-export async function assertNotOvertaken({ directory, replication, view }: Parts, id: string): Promise<void> {
+export async function assertNotOvertaken(
+  { directory, replication, view }: Parts,
+  id: string,
+  confirmed: readonly ViewNode[],
+): Promise<void> {
   // With a lower quorum, two changes may have no node in common, and only clocks order them.
   if (view().writeQuorum < majorityOf(view().nodes)) return;
-  await replication.catchUp();
+  await Promise.all(confirmed.map((node) => replication.fetchInTime(node, FETCH_TIMEOUT_MS))).catch(
+    (error: unknown) => {
+      throw new CaskError("DONT_KNOW", `this node lacks changes of the others, try again: ${messageOf(error)}`, error);
+    },
+  );
   const version = directory.table.version(id);
   if (version?.state !== "gone") return;
-  if (directory.table.lastShownMs(version.bucket, version.name) <= (version.details.shownMs ?? 0) + LATER_MAX_MS) return;
-  throw new CaskError("DONT_KNOW", "an earlier change of this name won, because the clock of a node is wrong: upload the file again");
+  if (directory.table.lastShownMs(version.bucket, version.name) <= (version.details.shownMs ?? 0) + LATER_MAX_MS)
+    return;
+  throw new CaskError(
+    "DONT_KNOW",
+    "an earlier change of this name won, because the clock of a node is wrong: upload the file again",
+  );
 }

@@ -33,6 +33,8 @@ export interface Spread {
   /** CASK_WRITE_QUORUM. */
   readonly needed: number;
   readonly failures: readonly string[];
+  /** The other nodes that have it. */
+  readonly confirmed: readonly ViewNode[];
 }
 
 export type Asker = Pick<ChangesRequest, "member" | "seen" | "lacksNames">;
@@ -90,15 +92,16 @@ export class Replication {
     return new Promise((resolve) => {
       const failures: string[] = [];
       const waiting = new Set(others);
-      let copies = 1;
+      const confirmed: ViewNode[] = [];
       const settle = () => {
+        const copies = 1 + confirmed.length;
         const isRestAway = [...waiting].every(
           (node) => this.memberOf(node).isLate || node.peer.unreachableBecause != null,
         );
         if (waiting.size > 0 && !(isRestAway && copies >= writeQuorum)) return;
         cancel();
         const late = [...waiting].map(({ baseUrl }) => `${baseUrl} did not respond in time`);
-        resolve({ copies, needed: writeQuorum, failures: [...failures, ...late] });
+        resolve({ copies, needed: writeQuorum, failures: [...failures, ...late], confirmed: [...confirmed] });
       };
       const cancel = clock.timer(OTHERS_WAIT_MS, () => {
         for (const node of waiting) this.memberOf(node).isLate = true;
@@ -108,7 +111,7 @@ export class Replication {
         this.memberOf(node)
           .announce.run()
           .then(
-            () => copies++,
+            () => confirmed.push(node),
             (error: unknown) => failures.push(`${node.baseUrl}: ${messageOf(error)}`),
           )
           .then(() => {
@@ -278,9 +281,9 @@ export class Replication {
     return nodes.filter(({ uuid }) => uuid !== self);
   }
 
-  private fetchInTime(node: ViewNode): Promise<void> {
+  fetchInTime(node: ViewNode, ms = CATCH_UP_TIMEOUT_MS): Promise<void> {
     const late = () => new CaskError("PEER_SLOW", `${node.baseUrl} did not respond in time`);
-    return withTimeout(this.options.clock, CATCH_UP_TIMEOUT_MS, this.memberOf(node).fetch.run(), late);
+    return withTimeout(this.options.clock, ms, this.memberOf(node).fetch.run(), late);
   }
 
   private memberOf({ uuid }: ViewNode): Member {

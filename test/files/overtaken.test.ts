@@ -1,0 +1,28 @@
+import type { ClusterView } from "../../src/cluster/cluster-view.ts";
+import { DirectoryTable } from "../../src/files/directory/table.ts";
+import { assertNotOvertaken } from "../../src/files/replication/overtaken.ts";
+
+function publishedAt(id: string, nowMs: number): DirectoryTable {
+  const table = Object.assign(new DirectoryTable(":memory:", id), { nowMs });
+  table.begin({ id, bucket: "docs", name: "a", expiresMs: null, sizeBytes: 1, details: '{"parts":[]}' });
+  table.publish(id);
+  return table;
+}
+
+test.each([
+  ["fails if a change with a wrong time wins", 7_200_000, "DONT_KNOW"],
+  ["succeeds if another one replaces it at once", 1_500, undefined],
+  ["succeeds if it wins", 500, undefined],
+])("an upload that did not know the changes of others %s", async (_name, otherMs, code) => {
+  const [table, other] = [publishedAt("01", 1_000), publishedAt("02", otherMs)];
+  const fetchInTime = async () => {
+    for (const { versions, end } of [...other.answer({}, 0)]) if (end) table.apply(1, versions, end);
+  };
+  const view = () => ({ writeQuorum: 2, nodes: ["a", "b", "c"] }) as unknown as ClusterView;
+  const checked = assertNotOvertaken(
+    { directory: { table }, replication: { fetchInTime }, view },
+    "01",
+    view().nodes.slice(2),
+  );
+  expect(await checked.catch((error) => error.code)).toBe(code);
+});
