@@ -1,6 +1,14 @@
+import { CaskError } from "../core/errors.ts";
 import type { Buckets } from "./buckets.ts";
+import type { Directory } from "./directory/directory.ts";
 import type { FileVersion } from "./file-version.ts";
 import type { ClusterClock } from "./replication/cluster-clock.ts";
+import type { Replication } from "./replication/replication.ts";
+
+const ENDED_BATCH_COUNT = 200;
+
+/** A request ends files for this time. Clients and proxies give up soon afterwards. */
+const ENDING_MAX_MS = 20_000;
 
 /** Says when files expire: as their upload said, or by the rule that their bucket has now. */
 export class Expiry {
@@ -30,4 +38,26 @@ export class Expiry {
     const atMs = this.of(file);
     return atMs !== null && atMs <= (this.clock.certainMs() ?? 0);
   }
+}
+
+/**
+ * Ends the expired files that would return if their bucket got this rule. Rejects with DONT_KNOW if they
+ * are too many for one request.
+ */
+export async function endExpired(
+  { directory, buckets, replication }: { directory: Directory; buckets: Buckets; replication: Replication },
+  bucket: string,
+  nextTtlSeconds: number | null,
+): Promise<void> {
+  const { ttlSeconds, isForAll } = buckets.rule(bucket);
+  const nowMs = directory.clock.certainMs();
+  if (ttlSeconds === null || nowMs === null || (nextTtlSeconds !== null && nextTtlSeconds <= ttlSeconds)) return;
+  const rule = { untilMs: nowMs - 1_000 * ttlSeconds, isForAll };
+  do {
+    const ids = directory.table.expired(bucket, rule, ENDED_BATCH_COUNT);
+    if (ids.length > 0) await directory.write("endAll", ids);
+    if (ids.length < ENDED_BATCH_COUNT) return;
+    await replication.spread(1); // so that no node falls behind
+  } while ((directory.clock.certainMs() ?? nowMs) < nowMs + ENDING_MAX_MS);
+  throw new CaskError("DONT_KNOW", `${bucket} keeps its ttl until its expired files are deleted: try again later`);
 }

@@ -12,19 +12,17 @@ import { ConditionalChanges } from "./conditional-changes.ts";
 import type { Directory } from "./directory/directory.ts";
 import { deletedBlobName, PURGED_FILES } from "./directory/schema.ts";
 import type { Listing } from "./directory/shown-names.ts";
-import { Expiry } from "./expiry.ts";
+import { Expiry, endExpired } from "./expiry.ts";
 import { FileContent } from "./file-content.ts";
 import { FileUpload, type NewFile } from "./file-upload.ts";
 import { type Acl, type FileDetails, type FileFacts, type FileVersion, SYSTEM_BUCKET } from "./file-version.ts";
 import { type ListQuery, Lookup } from "./lookup.ts";
 import { checkBucket, checkName } from "./names.ts";
 import type { NamesElsewhere } from "./replication/names-elsewhere.ts";
-import { assertNotOvertaken } from "./replication/overtaken.ts";
+import { assertNotOvertaken, fetchEarlierChanges } from "./replication/overtaken.ts";
 import type { Replication, Spread } from "./replication/replication.ts";
 import { Backups } from "./system/backups.ts";
 import { assertUpgraded } from "./system/older-nodes.ts";
-
-const EXPIRED_AT_ONCE_COUNT = 200;
 
 export interface FilesOptions {
   readonly directory: Directory;
@@ -284,7 +282,7 @@ export class Files {
   async setBucket(bucket: string, changes: Partial<BucketSettings>): Promise<void> {
     if (changes.quotaBytes) assertUpgraded(this.options.view(), "ignore the quota");
     await this.prepareLists(); // the other settings of the bucket are written again
-    await this.endExpired(bucket);
+    if (changes.ttlSeconds !== undefined) await endExpired(this.options, bucket, changes.ttlSeconds);
     await this.buckets.set(bucket, changes);
     await this.acknowledged();
   }
@@ -292,23 +290,9 @@ export class Files {
   /** Forgets the settings of a bucket. Without files, it does not exist any more. */
   async removeBucket(bucket: string): Promise<void> {
     await this.replication.catchUp();
-    await this.endExpired(bucket);
+    await endExpired(this.options, bucket, null);
     await this.buckets.remove(bucket);
     await this.acknowledged();
-  }
-
-  /** Files that have expired must not return when the rule of their bucket changes. */
-  private async endExpired(bucket: string): Promise<void> {
-    const { directory, buckets } = this.options;
-    const { ttlSeconds, isForAll } = buckets.rule(bucket);
-    const nowMs = directory.clock.certainMs();
-    if (ttlSeconds === null || nowMs === null) return;
-    const rule = { untilMs: nowMs - 1_000 * ttlSeconds, isForAll };
-    for (let ids = [""]; ids.length > 0; ) {
-      ids = directory.table.expired(bucket, rule, EXPIRED_AT_ONCE_COUNT);
-      if (ids.length > 0) await directory.write("endAll", ids);
-      if (ids.length === EXPIRED_AT_ONCE_COUNT) await this.replication.spread(1); // so that no node falls behind
-    }
   }
 
   /** Deletes a blob that was stored by its hash, on all nodes and for ever. */
@@ -355,16 +339,16 @@ export class Files {
       await this.conditional.make({ bucket, name, expected, id: null });
       return true;
     }
-    const { directory, view } = this.options;
+    const { directory } = this.options;
     const isThere = () => directory.table.find(bucket, name) !== null;
     const wasThere = isThere();
-    const isHidden = silent.length > 0 || (wasThere && view().nodes.some((node) => !node.live));
+    const isHidden = silent.length > 0 || (wasThere && this.replication.isAnyAway);
     if (isHidden) await directory.write("hide", bucket, name, directory.newId());
     else if (wasThere) await directory.write("remove", bucket, name);
-    await this.acknowledged(); // also if an earlier request has deleted it, which may have failed
+    // Also if an earlier request has deleted it, which may have failed.
+    const { confirmed } = await this.acknowledged();
     if (silent.length === 0) return wasThere;
-    // A node that has noted the deletion may know a version that looks later, because a clock is wrong.
-    await this.replication.catchUp();
+    await Promise.all([this.replication.catchUp(), fetchEarlierChanges(this.options, confirmed)]);
     if (isThere()) {
       await directory.write("hide", bucket, name, directory.newId());
       await this.acknowledged();

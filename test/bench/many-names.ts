@@ -84,7 +84,9 @@ async function untilStatus(node: NodeProcess, holds: (text: string) => boolean):
 async function setBucket(settings: object): Promise<void> {
   const headers = { "content-type": "application/json" };
   const response = await fetch(`${first.url}/files/docs/`, { method: "PUT", headers, body: JSON.stringify(settings) });
-  if (!response.ok) throw new Error(await response.text());
+  const text = await response.text();
+  if (text.includes("keeps its ttl")) return setBucket(settings);
+  if (!response.ok) throw new Error(text);
 }
 
 const cluster = await ProcessCluster.start(3, { CASK_WRITE_QUORUM: "2", CASK_GOSSIP_PROFILE: "lan" });

@@ -53,3 +53,25 @@ it("compares the others again after its own clock was set, or the machine was su
   own.wallMs = () => own.nowMs() + HOUR_MS;
   expect(clock.certainMs()).toBeNull();
 });
+
+it.each([
+  ["ends no file early", HOUR_MS, { certain: 0, new: HOUR_MS }],
+  ["makes no new file old", -HOUR_MS, { certain: -HOUR_MS, new: 0 }],
+])("%s if two wrong clocks of five are most of those that it knows", (_, wrongMs, expected) => {
+  const { own, clock } = clockAmong([wrongMs, wrongMs], { silent: 2 });
+  expect({ certain: clock.certainMs()! - own.nowMs(), new: clock.newMs()! - own.nowMs() }).toEqual(expected);
+});
+
+it.each([0, HOUR_MS, -HOUR_MS])("keeps a difference of %i ms after answers that took long", async (offsetMs) => {
+  const { own, clock } = clockAmong([offsetMs, offsetMs]);
+  const askedMs = own.nowMs();
+  await own.advance(9_000);
+  for (const name of ["b", "c"]) clock.compare(name, askedMs + 4_000 + offsetMs, askedMs);
+  expect(clock.newMs()).toBe(own.nowMs() + offsetMs);
+});
+
+it("follows clocks that were set", () => {
+  const { own, clock } = clockAmong([HOUR_MS, HOUR_MS]);
+  for (const name of ["b", "c"]) clock.compare(name, own.nowMs() + 500, own.nowMs());
+  expect(clock.newMs()).toBe(own.nowMs() + 500);
+});

@@ -128,7 +128,7 @@ describe("in a file", () => {
     const disk = new DatabaseSync(path);
     disk.exec("UPDATE series SET purged = 1");
     expect([...directory.changes({})].flatMap(({ versions }) => versions)).toHaveLength(2);
-    disk.exec("DROP TRIGGER count_deleted; DELETE FROM versions WHERE name = 'a'");
+    disk.exec("DELETE FROM versions WHERE name = 'a'");
     disk.close();
     expect(() => [...directory.changes({})]).toThrow("the list of names is damaged");
     await directory.close();

@@ -345,8 +345,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "src/files/files.ts",
-        from: "const isHidden = silent.length > 0 || (wasThere && view().nodes.some((node) => !node.live));",
-        to: "const isHidden = view().nodes.length === 0;",
+        from: "const isHidden = silent.length > 0 || (wasThere && this.replication.isAnyAway);",
+        to: "const isHidden = silent.length < 0;",
       },
     ],
   },
@@ -369,8 +369,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "src/files/replication/cluster-clock.ts",
-        from: "return Math.round(nowMs + (best[Math.floor(indexOf(best.length))] as number));",
-        to: "return indexOf(0) > 0 ? nowMs : this.own.wallMs();",
+        from: "return offsetMs === undefined ? null : Math.round(nowMs + offsetMs);",
+        to: "return offsetMs === undefined ? null : this.own.wallMs();",
       },
     ],
   },
@@ -393,8 +393,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "src/files/files.ts",
-        from: "    await this.acknowledged(); // also if an earlier request has deleted it",
-        to: "    if (wasThere || silent.length > 0) await this.acknowledged(); //",
+        from: "const { confirmed } = await this.acknowledged();",
+        to: "const { confirmed } = wasThere || silent.length > 0 ? await this.acknowledged() : { confirmed: [] };",
       },
     ],
   },

@@ -198,9 +198,13 @@ export class Directory {
     this.hasDeletedBlobs = undefined;
   }
 
-  /** Returns what a node that has seen these changes lacks, from one moment. */
-  changes(seen: Vector): Generator<ChangesPart> {
-    return this.atOneMoment((table) => table.answer(seen, this.options.clock.wallMs()));
+  /** Returns what a node that has seen these changes lacks, from one moment. Throws CORRUPT. */
+  *changes(seen: Vector): Generator<ChangesPart> {
+    for (const part of this.atOneMoment((table) => table.answer(seen, this.options.clock.wallMs()))) {
+      yield part;
+      if (part.end) return;
+    }
+    throw new CaskError("CORRUPT", "the list of names is damaged");
   }
 
   /** Returns what all names show at one moment, in their order. */

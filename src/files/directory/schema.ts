@@ -54,7 +54,10 @@ export const LAST_USE = "ifnull(details ->> '$.usedMs', details ->> '$.modifiedM
 /** The columns of a new version that its upload determines. */
 export type NewVersion = Pick<VersionRecord, "id" | "bucket" | "name" | "expiresMs" | "sizeBytes" | "details">;
 
-/** Triggers count the files and bytes of each bucket, because counting them would take seconds. */
+/**
+ * Triggers count the files and bytes of each bucket, because counting them would take seconds. A file
+ * ends before its row is deleted, so the count reveals a row that was lost in any other way.
+ */
 function totals(): string {
   const isCounted = (row: string) => `${row}.state = ${LIVE} AND ${row}.size >= 0`;
   const add = `INSERT INTO totals VALUES (new.bucket, 1, new.size)
@@ -69,7 +72,7 @@ function totals(): string {
     bytes INTEGER NOT NULL
   ) STRICT, WITHOUT ROWID;
   ${trigger("count_new", "INSERT", "new", add)}
-  ${trigger("count_deleted", "DELETE", "old", subtract)}
+  DROP TRIGGER IF EXISTS count_deleted;
   ${trigger("count_before", "UPDATE OF state, size", "old", subtract)}
   ${trigger("count_after", "UPDATE OF state, size", "new", add)}`;
 }

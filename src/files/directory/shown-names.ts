@@ -147,7 +147,7 @@ export class ShownNames extends SqliteFile {
     const rows = this.all(
       `SELECT *, max(${SHOWN_AT}) FROM versions AS ended
        WHERE state = ${GONE} AND removed = 0 AND size >= 0 AND bucket = ? AND name >= ? AND name < ?
-       AND NOT EXISTS (SELECT 1 FROM versions WHERE state = ${LIVE} AND bucket = ended.bucket AND name = ended.name)
+       AND NOT EXISTS (SELECT 1 FROM versions INDEXED BY live WHERE ${COUNTED} AND bucket = ended.bucket AND name = ended.name)
        GROUP BY name ORDER BY name LIMIT ?`,
       bucket,
       from > prefix ? from : prefix,

@@ -1,4 +1,3 @@
-import { CaskError } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import {
   CHANGES_PART_CHARS,
@@ -67,7 +66,7 @@ export class DirectoryTable extends NamesTable {
 
   /**
    * Returns what a node that has seen these changes lacks, as it is at the first call of `next`.
-   * The table must not be used for anything else until the end.
+   * The table must not be used for anything else meanwhile. A damaged list has no part with `end`.
    */
   *answer(seen: Vector, wallMs: number): Generator<ChangesPart> {
     this.db.exec("BEGIN");
@@ -88,7 +87,7 @@ export class DirectoryTable extends NamesTable {
         chars += version.details.length;
       }
       // The other node deletes what is missing here, so nothing may be missing by damage.
-      if (isComplete && files !== this.countFiles()) throw new CaskError("CORRUPT", "the list of names is damaged");
+      if (isComplete && files !== this.countFiles()) return;
       const lacksNames = !this.isComplete();
       yield { versions, end: { ...own, isComplete, wallMs, lacksNames } };
     } catch (error) {
@@ -219,16 +218,12 @@ export class DirectoryTable extends NamesTable {
    * the other node has seen and no longer holds, except what says that bytes must be removed here.
    */
   private dropPurged(answer: number, seen: Vector): number {
+    const isPurged = `series = (SELECT id FROM series WHERE name = ?) AND number <= ?
+      AND id NOT IN (SELECT id FROM incoming WHERE answer = ?) AND NOT (state = ${GONE} AND removed = 0)`;
     let dropped = 0;
     for (const [name, number] of Object.entries(seen)) {
-      const { changes } = this.run(
-        `DELETE FROM versions WHERE series = (SELECT id FROM series WHERE name = ?) AND number <= ?
-         AND id NOT IN (SELECT id FROM incoming WHERE answer = ?) AND NOT (state = ${GONE} AND removed = 0)`,
-        name,
-        number,
-        answer,
-      );
-      dropped += Number(changes);
+      this.run(`UPDATE versions SET state = ${GONE}, removed = 1 WHERE ${isPurged}`, name, number, answer); // for the totals
+      dropped += Number(this.run(`DELETE FROM versions WHERE ${isPurged}`, name, number, answer).changes);
     }
     return dropped;
   }

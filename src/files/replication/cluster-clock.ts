@@ -20,8 +20,8 @@ interface Compared {
 }
 
 /**
- * The time by which files expire: the median of the clocks of more than half of the members. A node
- * with a wrong clock would otherwise delete files on all nodes.
+ * The time by which files expire: the median of the clocks of all members, as far as the known ones
+ * limit it. A node with a wrong clock would otherwise delete files on all nodes.
  */
 export class ClusterClock {
   /** Null without a cluster: then the clock of this node counts. */
@@ -37,22 +37,31 @@ export class ClusterClock {
     this.ownOffsetMs = own.wallMs() - own.nowMs();
   }
 
-  /** Notes the clock of another member. `atMs`: when it was read (monotonic clock). */
-  compare(uuid: string, wallMs: number, atMs: number): void {
-    this.others.set(uuid, { offsetMs: wallMs - atMs, atMs });
-  }
-
-  /** The time at which files may be ended. Null if too few clocks are known: then nothing ends. */
-  certainMs(): number | null {
-    return this.middle((count) => (count - 1) / 2);
+  /**
+   * Notes the clock of another member, which was read between `askedMs` (monotonic clock) and now.
+   * That may be long ago, so it corrects what is known only as far as it proves that wrong.
+   */
+  compare(uuid: string, wallMs: number, askedMs: number): void {
+    const atMs = this.own.nowMs();
+    this.noticeJump(this.own.wallMs() - atMs);
+    const knownMs = this.others.get(uuid)?.offsetMs ?? this.ownOffsetMs;
+    this.others.set(uuid, { offsetMs: Math.min(Math.max(knownMs, wallMs - atMs), wallMs - askedMs), atMs });
   }
 
   /**
-   * The time for new files, so that of two middle clocks the later one counts: a file that has just
+   * The time at which files may be ended: more than half of all clocks have reached it. Null if too
+   * few are known: then nothing ends.
+   */
+  certainMs(): number | null {
+    return this.middle((majority) => -majority);
+  }
+
+  /**
+   * The time for new files: more than half of all clocks have not passed it. A file that has just
    * been stored must neither expire at once nor be older than what it replaces.
    */
   newMs(): number | null {
-    return this.middle((count) => count / 2);
+    return this.middle((majority) => majority - 1);
   }
 
   /** Like `newMs`, or the clock of this node. */
@@ -60,7 +69,7 @@ export class ClusterClock {
     return this.newMs() ?? this.own.wallMs();
   }
 
-  private middle(indexOf: (count: number) => number): number | null {
+  private middle(indexOf: (majority: number) => number): number | null {
     const [nowMs, wallMs] = [this.own.nowMs(), this.own.wallMs()];
     this.noticeJump(wallMs - nowMs);
     if (this.view === null) return wallMs;
@@ -76,8 +85,8 @@ export class ClusterClock {
       this.known = { offsets, atMs: nowMs };
     }
     const { offsets: best } = this.known;
-    if (best.length <= view.nodes.length / 2) return null;
-    return Math.round(nowMs + (best[Math.floor(indexOf(best.length))] as number));
+    const offsetMs = best.at(indexOf(Math.floor(Math.max(best.length, view.nodes.length) / 2) + 1));
+    return offsetMs === undefined ? null : Math.round(nowMs + offsetMs);
   }
 
   /** The clock was set, or the machine was suspended, during which the monotonic clock stands still. */

@@ -15,21 +15,27 @@ interface Parts {
 }
 
 /**
- * For an upload that was published while too few nodes responded, and then reached enough of them.
- * Rejects with DONT_KNOW if these have an earlier change that wins, because a clock was wrong.
+ * For a change that was made while too few nodes responded, and then reached enough of them. These may
+ * have an earlier change that wins, because a clock was wrong. Returns false if that can't be known.
  */
-export async function assertNotOvertaken(
-  { directory, replication, view }: Parts,
-  id: string,
+export async function fetchEarlierChanges(
+  { replication, view }: Parts,
   confirmed: readonly ViewNode[],
-): Promise<void> {
+): Promise<boolean> {
   // With a lower quorum, two changes may have no node in common, and only clocks order them.
-  if (view().writeQuorum < majorityOf(view().nodes)) return;
-  await Promise.all(confirmed.map((node) => replication.fetchInTime(node, FETCH_TIMEOUT_MS))).catch(
-    (error: unknown) => {
-      throw new CaskError("DONT_KNOW", `this node lacks changes of the others, try again: ${messageOf(error)}`, error);
-    },
-  );
+  if (view().writeQuorum < majorityOf(view().nodes)) return false;
+  try {
+    await Promise.all(confirmed.map((node) => replication.fetchInTime(node, FETCH_TIMEOUT_MS)));
+    return true;
+  } catch (error) {
+    throw new CaskError("DONT_KNOW", `this node lacks changes of the others, try again: ${messageOf(error)}`, error);
+  }
+}
+
+/** Rejects with DONT_KNOW if an upload loses against one of `fetchEarlierChanges`. */
+export async function assertNotOvertaken(parts: Parts, id: string, confirmed: readonly ViewNode[]): Promise<void> {
+  if (!(await fetchEarlierChanges(parts, confirmed))) return;
+  const { directory } = parts;
   const version = directory.table.version(id);
   if (version?.state !== "gone") return;
   if (directory.table.lastShownMs(version.bucket, version.name) <= (version.details.shownMs ?? 0) + LATER_MAX_MS)

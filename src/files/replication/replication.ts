@@ -5,7 +5,13 @@ import { SharedRun } from "../../core/async/shared-run.ts";
 import type { StepResult } from "../../core/async/worker.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import type { Random } from "../../core/random.ts";
-import { type ChangesPart, type ChangesRequest, covers, type Vector } from "../../peer/directory-protocol.ts";
+import {
+  type ChangesEnd,
+  type ChangesPart,
+  type ChangesRequest,
+  covers,
+  type Vector,
+} from "../../peer/directory-protocol.ts";
 import type { Directory } from "../directory/directory.ts";
 import { IncomingChanges, LONG_ANSWER_PARTS_COUNT } from "./incoming-changes.ts";
 
@@ -95,9 +101,7 @@ export class Replication {
       const confirmed: ViewNode[] = [];
       const settle = () => {
         const copies = 1 + confirmed.length;
-        const isRestAway = [...waiting].every(
-          (node) => this.memberOf(node).isLate || node.peer.unreachableBecause != null,
-        );
+        const isRestAway = [...waiting].every((node) => this.isAway(node));
         if (waiting.size > 0 && !(isRestAway && copies >= writeQuorum)) return;
         cancel();
         const late = [...waiting].map(({ baseUrl }) => `${baseUrl} did not respond in time`);
@@ -121,6 +125,15 @@ export class Replication {
       }
       settle();
     });
+  }
+
+  private isAway(node: ViewNode): boolean {
+    return this.memberOf(node).isLate || node.peer.unreachableBecause != null;
+  }
+
+  /** A member that is away may be the only one that knows a change which failed. */
+  get isAnyAway(): boolean {
+    return this.others().some((node) => !node.live || this.isAway(node));
   }
 
   /**
@@ -215,7 +228,7 @@ export class Replication {
 
   /** Answers another node's `fetchChanges`. */
   answer(request: ChangesRequest): Generator<ChangesPart> {
-    this.note(request.member, request, this.options.clock.nowMs());
+    this.note(request.member, request); // not its clock: the request may have waited for any time
     const member = this.members.get(request.member);
     if (member?.isLate && covers(request.seen, this.options.directory.table.seen())) member.isLate = false;
     return this.changesFor(member, request.seen);
@@ -314,16 +327,17 @@ export class Replication {
       const askedMs = clock.nowMs();
       const lacksNames = !this.isComplete;
       const request = { member: view().self, seen: directory.table.seen(), wallMs: clock.wallMs(), lacksNames };
-      return member.fetchChanges(request, (parts) => use(parts, (end) => this.note(uuid, end, askedMs)));
+      const onEnd = (end: ChangesEnd) => {
+        this.note(uuid, end);
+        directory.clock.compare(uuid, end.wallMs, askedMs);
+      };
+      return member.fetchChanges(request, (parts) => use(parts, onEnd));
     });
   }
 
-  /** `atMs`: when the other node read its clock. */
-  private note(uuid: string, { seen, wallMs, lacksNames }: Omit<ChangesRequest, "member">, atMs: number): void {
+  private note(uuid: string, { seen, lacksNames }: Omit<Asker, "member">): void {
     const node = this.options.view().node(uuid);
-    if (!node) return;
-    Object.assign(this.memberOf(node), { seen, lacksNames });
-    this.options.directory.clock.compare(uuid, wallMs, atMs);
+    if (node) Object.assign(this.memberOf(node), { seen, lacksNames });
   }
 
   private nodeOf(uuid: string): ViewNode {

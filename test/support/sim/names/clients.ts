@@ -110,6 +110,7 @@ export class NameClients {
     const expiresAfterMs = this.expiry();
     const begunMs = this.cluster.time.nowMs;
     const change = this.historyOf(name).add(new Change(etag, begunMs, begunMs + (expiresAfterMs ?? Infinity)));
+    change.isUpload = true;
     const what = `name put ${name} ${etag.slice(0, 6)}${expected === undefined ? "" : ` if ${expected.slice(0, 7)}`}`;
     const send = (to: NodeRun) => putFile(to, { name, bytes, expected, expiresAfterMs });
     const reply = await this.sdk.request(run, { what, send, change, isForwarded: expected !== undefined });

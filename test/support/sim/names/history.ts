@@ -18,6 +18,8 @@ export class Change {
   acknowledgedMs = Number.POSITIVE_INFINITY;
   /** How often the request was sent. */
   tries = 0;
+  /** Each try is an upload of its own. No node can know that a failed one belongs to the acknowledged one. */
+  isUpload = false;
   private lastEndedMs: number;
   private running = 0;
   private isWithOthers = false;
@@ -122,15 +124,13 @@ export class NameHistory {
   }
 
   private isReplaced(change: Change, span: Span): boolean {
+    const hasFailed = !change.isAcknowledged || (change.isUpload && change.tries > 1);
     return this.changes.some((later) => {
-      if (later === change || !(later.acknowledgedMs < span.begunMs) || !this.isBefore(change, later)) return false;
-      return change.isAcknowledged || this.hidesFailed(change, later, span);
+      if (later === change || !(later.acknowledgedMs < span.begunMs)) return false;
+      if (!hasFailed) return change.settledMs < later.begunMs;
+      const isBefore = this.hasRightClocks && change.settledMs + CLOCKS_DIFFER_MS < later.begunMs;
+      return isBefore && this.hidesFailed(change, later, span);
     });
-  }
-
-  private isBefore(change: Change, later: Change): boolean {
-    if (change.isAcknowledged) return change.settledMs < later.begunMs;
-    return this.hasRightClocks && change.settledMs + CLOCKS_DIFFER_MS < later.begunMs;
   }
 
   /**
