@@ -11,6 +11,7 @@ import { cockatielHandler } from "../http/files/cockatiel.ts";
 import { Dashboard } from "../http/pages/dashboard/dashboard.ts";
 import { createRequestHandler, fastPathOf } from "../http/request-handler.ts";
 import { s3Handler } from "../http/s3/handler.ts";
+import { batched } from "../http/server/batched.ts";
 import { requestLog } from "../http/server/request-log.ts";
 import { HttpServer } from "../http/server/server.ts";
 import { openBackend } from "../storage/open.ts";
@@ -163,9 +164,11 @@ function buildServers(parts: Parts): Servers {
   const listening = { headTimeoutMs, host, tls: readCertificate(config), clock };
   const serve = (portSetting: "CASK_COCKATIEL_PORT" | "CASK_S3_API_PORT", handler: RequestListener) => {
     const port = config[portSetting];
-    return port === undefined ? undefined : new HttpServer({ ...listening, port, portSetting, handler });
+    return port === undefined
+      ? undefined
+      : new HttpServer({ ...listening, port, portSetting, handler: batched(handler) });
   };
-  const handler = createRequestHandler(context);
+  const handler = batched(createRequestHandler(context));
   const onStop = () => dashboard.stop();
   return {
     dashboard,

@@ -10,6 +10,7 @@ import type { FileExchange, HttpContext } from "../context.ts";
 import { sendErrorPage } from "../pages/routes.ts";
 import { decodePath, FILES_PATH, pathOf } from "../routes.ts";
 import { typeOf } from "../transfer/content-type.ts";
+import { httpDate } from "../transfer/dates.ts";
 import { checkNow, expectedBy } from "../transfer/preconditions.ts";
 import { assertKnown, sendJson } from "../transfer/responses.ts";
 import { closeSignal, type Headers, serveContent } from "../transfer/serve-content.ts";
@@ -23,9 +24,6 @@ const KEPT_HEADERS = ["cache-control", "content-disposition", "content-encoding"
 
 const METADATA_PREFIX = "x-cask-meta-";
 const METADATA_MAX_BYTES = 8_192;
-
-/** A file may be a page: its scripts must not run as if they belonged to this site. */
-const SAFE_HEADERS = { "x-content-type-options": "nosniff", "content-security-policy": "sandbox" };
 
 /** `/files/<bucket>/<name>` stores, reads and deletes files. `/files/<bucket>/` lists them. */
 export async function answerFiles(context: HttpContext, req: IncomingMessage, res: ServerResponse): Promise<void> {
@@ -94,7 +92,7 @@ function placeIn(req: IncomingMessage): Place {
 
 /** Answers GET and HEAD. `more`: headers in addition to those of all files. */
 export function sendFile({ context, req, res }: FileExchange, version: FileVersion, more: Headers = {}): Promise<void> {
-  const [content, headers] = [context.files.content(version), { ...headersOf(version), ...more }];
+  const [content, headers] = [context.files.content(version), headersOf(version, more)];
   const [stallMs, nowMs] = [context.writeTimeoutMs, context.clock.wallMs()];
   return serveContent(req, res, { content, headers, stallMs, nowMs });
 }
@@ -152,21 +150,22 @@ async function deleteFile({ context, req, res }: FileExchange, { bucket, name }:
   res.writeHead(204).end();
 }
 
-function headersOf(version: FileVersion): Headers {
+function headersOf(version: FileVersion, more: Headers): Headers {
   const { name, expiresMs, details } = version;
-  const metadata = Object.entries(details.metadata).map(([key, value]) => [METADATA_PREFIX + key, value]);
-  return {
+  const headers: Record<string, string> = {
     "content-type": details.type ?? typeOf(name) ?? "application/octet-stream",
     "cache-control": "no-cache", // the name may show another version a moment later
     "accept-ranges": "bytes",
-    "last-modified": new Date(details.modifiedMs).toUTCString(),
+    "last-modified": httpDate(details.modifiedMs),
     etag: `"${etagOf(version)}"`,
-    ...(details.sha1 === "" ? {} : { "x-content-sha1": details.sha1 }), // unknown after an upload in parts
-    ...SAFE_HEADERS,
-    ...details.headers,
-    ...Object.fromEntries(metadata),
-    ...(expiresMs === null ? {} : { "x-cask-expires": new Date(expiresMs).toUTCString() }),
+    // A file may be a page: its scripts must not run as if they belonged to this site.
+    "x-content-type-options": "nosniff",
+    "content-security-policy": "sandbox",
   };
+  if (details.sha1 !== "") headers["x-content-sha1"] = details.sha1; // unknown after an upload in parts
+  for (const key in details.metadata) headers[METADATA_PREFIX + key] = details.metadata[key] as string;
+  if (expiresMs !== null) headers["x-cask-expires"] = httpDate(expiresMs);
+  return Object.assign(headers, details.headers, more);
 }
 
 function metadataIn({ headers }: IncomingMessage): Record<string, string> {

@@ -1,0 +1,16 @@
+import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
+
+/**
+ * Handles the requests of one turn of the event loop together, when all of them have been read. Each step
+ * then runs for all requests in a row, from the caches of the processor. A single request does not wait.
+ */
+export function batched(handler: RequestListener): RequestListener {
+  const waiting: [IncomingMessage, ServerResponse][] = [];
+  const handleAll = () => {
+    // Without a connection, the handler would wait for events that have passed.
+    for (const [request, response] of waiting.splice(0)) if (!request.socket.destroyed) handler(request, response);
+  };
+  return (request, response) => {
+    if (waiting.push([request, response]) === 1) setImmediate(handleAll);
+  };
+}
