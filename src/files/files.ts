@@ -91,6 +91,7 @@ export class Files {
   /** Like `put`, also for the system bucket. */
   async write(given: NewFile, body: Upload, signal?: AbortSignal): Promise<StoredFile> {
     const { directory } = this.options;
+    await this.replication.readyForUploads();
     const file = { ...given, acl: this.aclOf(given) };
     const { bucket } = file;
     const deletionOf = (name: string) => directory.table.knownDeletion(bucket, name);
@@ -100,7 +101,6 @@ export class Files {
       deletionOf,
     });
     this.modifiedMs(bucket); // throws before the body is read
-    await this.replication.ready();
     if (typeof file.name === "string" && !upload.isRestored) {
       this.buckets.checkQuota({ bucket, name: file.name }, body.sizeBytes ?? 0);
     }

@@ -1,3 +1,4 @@
+import { setImmediate as turn } from "node:timers/promises";
 import type { IdleTimeout } from "../core/async/clock.ts";
 import { asCaskError, CaskError, type ErrorCode } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
@@ -237,6 +238,7 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
       for await (const line of linesOf(answer.body, CHANGES_LINE_MAX_BYTES)) {
         stall.pause(); // while this node stores them
         yield parseChangesPart(this.jsonOf(PATH.changes, line));
+        await turn(); // megabytes may have arrived, and other requests would wait for all of them
         stall.progress();
       }
     } finally {

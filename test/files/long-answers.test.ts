@@ -60,3 +60,36 @@ test("does not wait for a member that is fetching many names, until it has them"
   expect(await spreadAfter({})).toMatchObject({ copies: 2 });
   expect(await spreadAfter(full.table.seen())).toBe("waits");
 });
+
+test("stops waiting for a member when that begins to fetch many names", async () => {
+  const replication = replicationOf(full, (uuid) => ({
+    announceChanges: () => (uuid === "b" ? Promise.resolve() : new Promise(() => undefined)),
+  }));
+  const spread = replication.spread();
+  expect(await Promise.race([spread, turn("waits")])).toBe("waits");
+  Array.from(replication.answer({ member: "c", seen: {}, wallMs: 0, lacksNames: true }));
+  expect(await Promise.race([spread, turn("waits")])).toMatchObject({ copies: 2 });
+});
+
+test("lets uploads wait for many names for 20 seconds, and downloads not at all", async () => {
+  const [directory, last] = [await open(), Promise.withResolvers<void>()];
+  async function* answer({ seen }: ChangesRequest) {
+    for (const part of full.changes(seen)) yield part.end ? last.promise.then(() => part) : part;
+  }
+  const replication = replicationOf(directory, () => ({
+    fetchChanges: (request: ChangesRequest, use: (parts: AsyncIterable<ChangesPart>) => unknown) =>
+      use(answer(request)),
+  }));
+  const fetched = replication.fetchFrom("b");
+  await turn();
+  expect(await Promise.race([replication.ready(), turn("waits")])).toBeUndefined();
+  expect(replication.mayBeNewer()).toBe(true);
+  const early = replication.readyForUploads().catch((error) => error.code);
+  await turn();
+  await parts.clock.advance(20_000);
+  expect(await early).toBe("DONT_KNOW");
+  const late = replication.readyForUploads().then(() => directory.table.totals());
+  last.resolve();
+  expect(await late).toMatchObject([{ files: FILES_COUNT }]);
+  await fetched;
+});

@@ -16,8 +16,8 @@ import { callTable, DirectoryThread, LateWriter, type TableWriter, type WriteNam
 
 const ID_RANDOM_BYTES = 10;
 
-/** Parts of an answer. */
-const STAGED_AT_ONCE_COUNT = 50;
+/** Parts of an answer. Copying them for the thread blocks the event loop. */
+const STAGED_AT_ONCE_COUNT = 10;
 
 const SERIES_BYTES = 6;
 

@@ -45,6 +45,11 @@ export class IncomingChanges {
     });
   }
 
+  /** Resolves when the long answer that is being stored has ended. Undefined if there is none. */
+  get longAnswer(): Promise<void> | undefined {
+    return this.long?.promise;
+  }
+
   noteAnnouncement(uuid: string): void {
     this.withNews.add(uuid);
     const stuck = this.unstored.get(uuid);

@@ -24,6 +24,9 @@ const CATCH_UP_TIMEOUT_MS = 1_000;
 /** After a start, nodes announce changes to each other only when gossip knows who is alive. */
 const NEW_FOR_MS = 5_000;
 
+/** An upload waits so long for many names that this node is fetching. */
+const LONG_ANSWER_WAIT_MS = 20_000;
+
 export interface ReplicationOptions {
   readonly directory: Directory;
   readonly view: () => ClusterView;
@@ -65,6 +68,8 @@ interface Member {
 export class Replication {
   private readonly options: ReplicationOptions;
   private readonly members = new Map<string, Member>();
+  /** For each change that waits for members: checks whether it still must. */
+  private readonly spreading = new Set<() => void>();
   private readonly incoming: IncomingChanges;
   private readonly startedMs: number;
   private readonly seenAtStart: Vector;
@@ -83,8 +88,19 @@ export class Replication {
    * started would show files that were deleted while it was down.
    */
   async ready(): Promise<void> {
+    if (this.incoming.longAnswer) return; // other nodes answer meanwhile
     if (this.isNew || !this.started) this.started = this.fetchFromAll();
     await this.started;
+  }
+
+  /** Like `ready`. An upload needs the settings of its bucket, and what it replaces. Rejects with DONT_KNOW. */
+  async readyForUploads(): Promise<void> {
+    await this.ready();
+    const { longAnswer } = this.incoming;
+    if (!longAnswer) return;
+    const late = () =>
+      new CaskError("DONT_KNOW", "this node is fetching many names: use another one, or try again later");
+    await withTimeout(this.options.clock, LONG_ANSWER_WAIT_MS, longAnswer, late);
   }
 
   private get isNew(): boolean {
@@ -104,6 +120,7 @@ export class Replication {
         const isRestAway = [...waiting].every((node) => this.isAway(node));
         if (waiting.size > 0 && !(isRestAway && copies >= writeQuorum)) return;
         cancel();
+        this.spreading.delete(settle);
         const late = [...waiting].map(({ baseUrl }) => `${baseUrl} did not respond in time`);
         resolve({ copies, needed: writeQuorum, failures: [...failures, ...late], confirmed: [...confirmed] });
       };
@@ -123,6 +140,7 @@ export class Replication {
             settle();
           });
       }
+      this.spreading.add(settle);
       settle();
     });
   }
@@ -238,7 +256,10 @@ export class Replication {
   private *changesFor(member: Member | undefined, seen: Vector): Generator<ChangesPart> {
     let count = 0;
     for (const part of this.options.directory.changes(seen)) {
-      if (++count === LONG_ANSWER_PARTS_COUNT && member) member.isLate = true;
+      if (++count === LONG_ANSWER_PARTS_COUNT && member) {
+        member.isLate = true;
+        for (const settle of this.spreading) settle();
+      }
       yield part;
     }
   }

@@ -1,0 +1,46 @@
+import { silentLogger } from "../../src/core/log.ts";
+import { SystemRandom } from "../../src/core/random.ts";
+import { Buckets } from "../../src/files/buckets.ts";
+import { Directory } from "../../src/files/directory/directory.ts";
+import { endExpired } from "../../src/files/expiry.ts";
+import { ManualClock } from "../support/fakes/manual-clock.ts";
+
+/** A bucket with 500 expired files. Other nodes need `spreadMs` for each step. */
+async function expiredFiles(spreadMs = 0) {
+  const clock = new ManualClock();
+  const directory = await Directory.open({ path: ":memory:", clock, random: new SystemRandom(), log: silentLogger() });
+  const buckets = new Buckets(directory);
+  await buckets.set("docs", { ttlSeconds: 60 });
+  for (let i = 0; i < 500; i++) await directory.add("docs", `file ${i}`);
+  await clock.advance(120_000);
+  const replication = { spread: () => clock.advance(spreadMs) } as never;
+  return {
+    directory,
+    end: (ttlSeconds: number | null) => endExpired({ directory, buckets, replication }, "docs", ttlSeconds),
+    left: () => buckets.totals()[0]?.files ?? 0,
+  };
+}
+
+test.each([
+  [null, 0],
+  [61, 0],
+  [60, 500],
+])("ends expired files before a ttl of 60 becomes %s only if they would return", async (ttlSeconds, expected) => {
+  const { end, left } = await expiredFiles();
+  await end(ttlSeconds);
+  expect(left()).toBe(expected);
+});
+
+test("refuses to remove a ttl after 20 seconds of work, which the next request continues", async () => {
+  const { end, left } = await expiredFiles(10_000);
+  await expect(end(null)).rejects.toMatchObject({ code: "DONT_KNOW" });
+  expect(left()).toBe(100);
+  await end(null);
+  expect(left()).toBe(0);
+});
+
+test("lists a file as deleted while its deletion waits for a node that is down", async () => {
+  const { directory } = await expiredFiles();
+  await directory.write("hide", "docs", "file 7", directory.newId());
+  expect(directory.table.listDeleted("docs", { limit: 10 }).files).toMatchObject([{ name: "file 7" }]);
+});
