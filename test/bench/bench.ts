@@ -3,28 +3,17 @@
  * compares nodes with a minimal node:http server that answers the same bytes from memory, and with
  * nginx if it is installed. The servers take turns within each round, so compare only ratios of one
  * run, not figures of two runs. Uploads are also compared with the speed of the disk. wrk generates
- * the load, and curl that of large uploads. `--main` is the built node, and `--against` adds
- * another build of it.
+ * the load, and curl that of large uploads. `--main` is the built node, and each `--against` adds
+ * another build of it. The rows of apis.ts follow.
  */
 import { createHash, randomBytes } from "node:crypto";
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { parseArgs } from "node:util";
 import { appendAndSync, ddAndSync, uploadOnce } from "./disk-references.ts";
-import { report } from "./report.ts";
 import { hasNginx, type Server, startControl, startNginx, startNode, startNodes } from "./servers.ts";
+import { buildsIn, isChosen, type Turn, takeTurns } from "./turns.ts";
 import { type Load, type Round, runWrk } from "./wrk.ts";
-
-const { values: options } = parseArgs({
-  options: {
-    only: { type: "string" },
-    rounds: { type: "string", default: "5" },
-    seconds: { type: "string", default: "2" },
-    main: { type: "string", default: "dist/main.js" },
-    against: { type: "string" },
-  },
-});
 
 /**
  * Blobs of one size. There are many small ones, because concurrent readers of one blob share its
@@ -74,22 +63,15 @@ interface Blob {
   readonly bytes: Buffer;
 }
 
-interface Lane {
-  readonly name: string;
-  turn(seconds: number): Promise<Round>;
+interface Lane extends Turn {
   /** The blobs that are fetched. */
   readonly fetched?: { readonly url: string; readonly paths: readonly string[] };
 }
 
-/**
- * V8 compiles code for some seconds in each thread. After one second this was still a tenth of the
- * time of small uploads.
- */
-const WARM_UP_SECONDS = 5;
 /** wrk's scripts cannot send larger bodies. */
 const WRK_BODY_MAX_BYTES = 8 * 2 ** 20;
 
-const works = WORKS.filter(({ name }) => !options.only || options.only.split(",").includes(name));
+const works = WORKS.filter(isChosen);
 const folder = mkdtempSync(join(tmpdir(), "cask-bench-"));
 const files = join(folder, "files");
 mkdirSync(files);
@@ -100,9 +82,7 @@ const running: Server[] = [];
 try {
   const references = [await started(startControl(files))];
   if (hasNginx()) references.push(await started(startNginx(folder, files)));
-  const { main, against } = options;
-  const builds = [{ name: "cask", main, folder }];
-  if (against) builds.push({ name: "the other build", main: against, folder });
+  const builds = buildsIn(folder);
   for (const home of ["warm", "cold", "far", "three"] as const) {
     const here = works.filter((work) => work.home === home);
     if (here.length > 0) await measure(here, builds, references);
@@ -111,6 +91,7 @@ try {
   for (const server of running) server.stop();
   rmSync(folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 200 });
 }
+await import("./apis.ts");
 
 type Build = Parameters<typeof startNode>[0];
 
@@ -195,21 +176,6 @@ function largeFile(bytes: number): string {
   const path = join(folder, "large");
   if (!existsSync(path)) writeFileSync(path, randomBytes(bytes));
   return path;
-}
-
-async function takeTurns(work: Work, lanes: readonly Lane[]): Promise<void> {
-  const rounds = lanes.map((): Round[] => []);
-  for (const lane of lanes) await lane.turn(WARM_UP_SECONDS);
-  for (let round = 0; round < Number(options.rounds); round++) {
-    for (const [i, lane] of lanes.entries()) rounds[i]?.push(await lane.turn(Number(options.seconds)));
-  }
-  const heading = `${work.name}: ${work.what}, ${work.connections} connections, ${options.rounds} rounds of ${options.seconds} s`;
-  console.log(
-    report(
-      heading,
-      lanes.map(({ name }, i) => ({ name, rounds: rounds[i] as Round[] })),
-    ),
-  );
 }
 
 /** Fetches each body once and checks its hash, while nothing is measured. */

@@ -1,5 +1,6 @@
 -- What wrk sends: GET of the paths in a file, one after the other, or POST of bodies of which no two are the same.
--- Arguments: get FILE | post BYTES SEED | form BYTES SEED
+-- Arguments: get FILE | post BYTES SEED | form BYTES SEED | heads BYTES SEED FILE
+-- With `heads`, each line of the file is the head of a request, with tabs for its line ends.
 local requests, body, seed = {}, nil, nil
 local boundary = "------------------------d74496d66958873e"
 local before, after = "", ""
@@ -12,6 +13,10 @@ function init(args)
   else
     seed = args[3]
     local bytes = tonumber(args[2])
+    if args[1] == "heads" then
+      for line in io.lines(args[4]) do requests[#requests + 1] = line:gsub("\t", "\r\n") .. "\r\n\r\n" end
+      if bytes == 0 then return end
+    end
     math.randomseed(#seed)
     local block = {}
     for i = 1, 4096 do block[i] = string.char(math.random(0, 255)) end
@@ -29,7 +34,9 @@ end
 function request()
   sent = sent + 1
   if body == nil then return requests[(sent - 1) % #requests + 1] end
-  return wrk.format("POST", "/", wrk.headers, before .. string.format("%-20.20s%012d", seed, sent) .. body .. after)
+  local unique = string.format("%-20.20s%012d", seed, sent)
+  if #requests > 0 then return requests[(sent - 1) % #requests + 1] .. unique .. body end
+  return wrk.format("POST", "/", wrk.headers, before .. unique .. body .. after)
 end
 
 function done(summary, latency, _)

@@ -1,7 +1,8 @@
-import { spawn, spawnSync } from "node:child_process";
+import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { freePorts } from "../support/processes/free-ports.ts";
+import { until } from "../support/processes/processes.ts";
 import { type Server, serverOf } from "./servers.ts";
 
 interface Key {
@@ -22,6 +23,8 @@ interface Program {
   readonly command: string;
   readonly version: readonly string[];
   readonly start: (setup: Setup) => { readonly args: readonly string[]; readonly env?: Record<string, string> };
+  /** Called after the start. */
+  readonly prepare?: (setup: Setup) => Promise<void>;
 }
 
 /** Other S3 servers, with the settings that they start with. */
@@ -34,6 +37,30 @@ const PROGRAMS: readonly Program[] = [
       args: ["server", "--quiet", "--address", at(port), "--console-address", at(other()), folder],
       env: { MINIO_ROOT_USER: key.name, MINIO_ROOT_PASSWORD: key.secret, MINIO_UPDATE: "off", MINIO_BROWSER: "off" },
     }),
+  },
+  {
+    name: "Garage",
+    command: "garage",
+    version: ["--version"],
+    start: ({ folder, port, other, key }) => {
+      const rpc = at(other());
+      writeFileSync(
+        join(folder, "garage.toml"),
+        `metadata_dir = "${folder}/meta"\ndata_dir = "${folder}/data"\nmetadata_fsync = true\ndata_fsync = true
+         replication_factor = 1\nrpc_bind_addr = "${rpc}"\nrpc_public_addr = "${rpc}"\nrpc_secret = "${key.secret}"
+         [s3_api]\ns3_region = "us-east-1"\napi_bind_addr = "${at(port)}"`,
+      );
+      return { args: ["-c", join(folder, "garage.toml"), "server"], env: { RUST_LOG: "error" } };
+    },
+    async prepare({ folder, key }) {
+      const garage = (...args: string[]) =>
+        execFileSync("garage", ["-c", join(folder, "garage.toml"), ...args], { encoding: "utf8", stdio: "pipe" });
+      await until("Garage has started", async () => garage("status") !== "");
+      garage("layout", "assign", "-z", "here", "-c", "10G", garage("node", "id", "-q").slice(0, 16));
+      garage("layout", "apply", "--version", "1");
+      garage("key", "import", "--yes", key.name, key.secret);
+      garage("key", "allow", "--create-bucket", key.name);
+    },
   },
   {
     name: "SeaweedFS, which syncs nothing",
@@ -68,13 +95,18 @@ const at = (port: number) => `127.0.0.1:${port}`;
 export async function startS3Servers(parent: string, key: Key): Promise<Server[]> {
   const installed = PROGRAMS.filter(({ command, version }) => spawnSync(command, version).status === 0);
   return Promise.all(
-    installed.map(async ({ name, command, start }) => {
+    installed.map(async ({ name, command, start, prepare }) => {
       const folder = join(parent, command);
       mkdirSync(folder);
       const [port = 0, ...others] = await freePorts(10);
-      const { args, env } = start({ folder, port, other: () => others.pop() as number, key });
+      const setup = { folder, port, other: () => others.pop() as number, key };
+      const { args, env } = start(setup);
       const options = { env: { PATH: process.env["PATH"], HOME: folder, ...env }, stdio: "ignore" } as const;
-      return serverOf(name, `http://${at(port)}`, spawn(command, args, options));
+      const child = spawn(command, args, options);
+      const stop = () => void child.kill("SIGKILL"); // their files are deleted anyway
+      process.once("exit", stop);
+      await prepare?.(setup);
+      return { ...serverOf(name, `http://${at(port)}`, child), stop };
     }),
   );
 }

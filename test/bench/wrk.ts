@@ -15,7 +15,15 @@ export interface Round {
   readonly cpuUs: number;
 }
 
+/** A request without its body. */
+export interface Head {
+  readonly method: string;
+  readonly path: string;
+  readonly headers: Readonly<Record<string, string>>;
+}
+
 export type Load =
+  | { readonly kind: "heads"; readonly heads: readonly Head[]; readonly bytes: number }
   | { readonly kind: "get"; readonly paths: readonly string[] }
   | { readonly kind: "post" | "form"; readonly bytes: number };
 
@@ -49,10 +57,18 @@ export async function runWrk({ url, load, connections, seconds, pids, folder }: 
 }
 
 function argumentsOf(load: Load, folder: string): string[] {
-  if (load.kind !== "get") return [load.kind, String(load.bytes), `${process.pid} ${++uploads}`];
   const file = join(folder, "paths");
-  writeFileSync(file, load.paths.join("\n"));
-  return ["get", file];
+  if (load.kind === "get") {
+    writeFileSync(file, load.paths.join("\n"));
+    return ["get", file];
+  }
+  if (load.kind === "heads") writeFileSync(file, load.heads.map((head) => lineOf(head, load.bytes)).join("\n"));
+  return [load.kind, String(load.bytes), `${process.pid} ${++uploads}`, file];
+}
+
+function lineOf({ method, path, headers }: Head, bytes: number): string {
+  const all = Object.entries(bytes === 0 ? headers : { ...headers, "content-length": bytes });
+  return [`${method} ${path} HTTP/1.1`, ...all.map(([name, value]) => `${name}: ${value}`)].join("\t");
 }
 
 async function outputOf(command: string, args: readonly string[]): Promise<string> {

@@ -1,0 +1,48 @@
+import { parseArgs } from "node:util";
+import { report } from "./report.ts";
+import type { NodeOptions } from "./servers.ts";
+import type { Round } from "./wrk.ts";
+
+const { values: options } = parseArgs({
+  options: {
+    only: { type: "string" },
+    rounds: { type: "string", default: "5" },
+    seconds: { type: "string", default: "2" },
+    /** V8 compiles code for some seconds in each thread. */
+    "warm-up": { type: "string", default: "5" },
+    main: { type: "string", default: "dist/main.js" },
+    against: { type: "string", multiple: true, default: [] },
+  },
+});
+
+export interface Row {
+  readonly name: string;
+  readonly what: string;
+  readonly connections: number;
+}
+
+/** One of the servers that are compared in a row. */
+export interface Turn {
+  readonly name: string;
+  turn(seconds: number): Promise<Round>;
+}
+
+export function isChosen({ name }: Row): boolean {
+  return !options.only || options.only.split(",").includes(name);
+}
+
+export function buildsIn(folder: string): NodeOptions[] {
+  const others = options.against.map((main, i) => ({ name: `other build ${i + 1}`, main, folder }));
+  return [{ name: "cask", main: options.main, folder }, ...others];
+}
+
+/** Measures the servers one after the other in each round, and prints a table. */
+export async function takeTurns({ name, what, connections }: Row, lanes: readonly Turn[]): Promise<void> {
+  const measured = lanes.map((lane) => ({ ...lane, rounds: [] as Round[] }));
+  for (const lane of lanes) await lane.turn(Number(options["warm-up"]));
+  for (let round = 0; round < Number(options.rounds); round++) {
+    for (const lane of measured) lane.rounds.push(await lane.turn(Number(options.seconds)));
+  }
+  const heading = `${name}: ${what}, ${connections} connections, ${options.rounds} rounds of ${options.seconds} s`;
+  console.log(report(heading, measured));
+}
