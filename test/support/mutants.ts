@@ -441,8 +441,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "src/files/lookup.ts",
-        from: "    await this.prepareLists(asker);\n    if (kind",
-        to: "    await this.options.replication.ready();\n    if (kind",
+        from: "    await this.prepareLists(asker);\n    const isExpired",
+        to: "    await this.options.replication.ready();\n    const isExpired",
       },
     ],
   },

@@ -126,6 +126,8 @@ export class NodeRun implements ServingNode {
   /** Resolves when the process ends. */
   readonly ended: Promise<void>;
   private end: () => void = () => undefined;
+  /** The time by which this node dates changes. Set at its start. */
+  clusterClock!: Directory["clock"];
   private table: DirectoryTable | undefined;
   /** The keys that the node knows it has. */
   known!: Pick<KeySet, "has">;
@@ -234,7 +236,9 @@ export class NodeRun implements ServingNode {
     };
     const [config, log] = [configOf(this.options), silentLogger()];
     const dependencies = { config, machine: this.machine(), clock, random, log, logRing: new LogRing(), onFatal };
-    const parts = await buildParts(dependencies, await this.openDisk(), this.openDirectory());
+    const [disk, directory] = [await this.openDisk(), this.openDirectory()];
+    this.clusterClock = directory.clock;
+    const parts = await buildParts(dependencies, disk, directory);
     const { cluster, placements, heartbeat } = parts.members;
     const { files, comparison, multipart, uniqueFiles } = parts.named;
     const { localPeer, identity } = parts.replicas;

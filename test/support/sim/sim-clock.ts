@@ -113,7 +113,7 @@ function turn(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
 
-const WALL_START_MS = 1_700_000_000_000;
+export const WALL_START_MS = 1_700_000_000_000;
 
 /**
  * The clock of one process. It ends with the process, stops while it is suspended, and its

@@ -5,7 +5,7 @@ import type { KnownBlob } from "../oracle.ts";
 import type { SimCluster } from "../sim-cluster.ts";
 import { Change, NameHistory, type Span } from "./history.ts";
 import { RepeatingClients } from "./repeats.ts";
-import { BUCKET, etagOfBytes, getFile, listFiles, putFile, type Reply } from "./requests.ts";
+import { BUCKET, etagOfBytes, type FileToPut, getFile, listFiles, putFile, type Reply } from "./requests.ts";
 
 /** Names that clients use at the same time. Old ones are only read. */
 const NAMES_COUNT = 6;
@@ -102,19 +102,29 @@ export class NameClients {
     return Buffer.alloc(20 + Math.floor(this.random.next() ** 3 * 2_000), `content ${this.made++} `);
   }
 
+  /**
+   * No node can know that an upload repeats one that failed. So each try has other bytes, by which the
+   * judge knows whether a name shows the acknowledged one.
+   */
   async put(run: NodeRun, name: string): Promise<void> {
-    const bytes = this.newBytes();
+    const file = { name, expected: this.condition(name), expiresAfterMs: this.expiry() };
+    let last!: ReturnType<NameClients["upload"]>;
+    const reply = await this.sdk.request(run, () => {
+      last = this.upload({ ...file, bytes: this.newBytes() });
+      return last;
+    });
+    this.judgeCondition(name, { ...last, expected: file.expected, reply });
+  }
+
+  private upload(file: FileToPut) {
+    const { name, bytes, expected, expiresAfterMs = Infinity } = file;
     const etag = etagOfBytes(bytes);
     this.contents.set(etag, bytes);
-    const expected = this.condition(name);
-    const expiresAfterMs = this.expiry();
     const begunMs = this.cluster.time.nowMs;
-    const change = this.historyOf(name).add(new Change(etag, begunMs, begunMs + (expiresAfterMs ?? Infinity)));
-    change.isUpload = true;
+    const change = this.historyOf(name).add(new Change(etag, begunMs, begunMs + expiresAfterMs));
     const what = `name put ${name} ${etag.slice(0, 6)}${expected === undefined ? "" : ` if ${expected.slice(0, 7)}`}`;
-    const send = (to: NodeRun) => putFile(to, { name, bytes, expected, expiresAfterMs });
-    const reply = await this.sdk.request(run, { what, send, change, isForwarded: expected !== undefined });
-    this.judgeCondition(name, { change, expected, reply, what });
+    const send = (to: NodeRun) => putFile(to, file);
+    return { what, send, change, isForwarded: expected !== undefined };
   }
 
   private expiry(): number | undefined {

@@ -18,8 +18,10 @@ export class Change {
   acknowledgedMs = Number.POSITIVE_INFINITY;
   /** How often the request was sent. */
   tries = 0;
-  /** Each try is an upload of its own. No node can know that a failed one belongs to the acknowledged one. */
-  isUpload = false;
+  /** Its node knew too few clocks to outvote one that is ahead. */
+  isDatedAhead = false;
+  /** It was sent while a node had not got its lost list back. */
+  hasMetLostList = false;
   private lastEndedMs: number;
   private running = 0;
   private isWithOthers = false;
@@ -101,7 +103,7 @@ export class NameHistory {
 
   /** Whether the only upload of this content expired before this time. */
   hasExpired(shows: string | null, nowMs: number): boolean {
-    return this.changes.some((change) => change.shows === shows && change.expiresMs < nowMs);
+    return this.changes.some((change) => change.shows === shows && change.expiresMs < nowMs && !change.isDatedAhead);
   }
 
   /** Whether another change may have followed one that began at this time. */
@@ -124,13 +126,23 @@ export class NameHistory {
   }
 
   private isReplaced(change: Change, span: Span): boolean {
-    const hasFailed = !change.isAcknowledged || (change.isUpload && change.tries > 1);
     return this.changes.some((later) => {
-      if (later === change || !(later.acknowledgedMs < span.begunMs)) return false;
-      if (!hasFailed) return change.settledMs < later.begunMs;
-      const isBefore = this.hasRightClocks && change.settledMs + CLOCKS_DIFFER_MS < later.begunMs;
-      return isBefore && this.hidesFailed(change, later, span);
+      if (later === change || !(later.acknowledgedMs < span.begunMs) || !this.isBefore(change, later)) return false;
+      return change.isAcknowledged || this.hidesFailed(change, later, span);
     });
+  }
+
+  private isBefore(change: Change, later: Change): boolean {
+    if (change.isAcknowledged) return change.settledMs < later.begunMs && !this.isUnordered(change, later);
+    return this.hasRightClocks && change.settledMs + CLOCKS_DIFFER_MS < later.begunMs;
+  }
+
+  /**
+   * After the loss of a list, two acknowledged changes may have no node in common, and only their times
+   * order them (decision 096). A change inherits the time of one that it replaces, if that is ahead.
+   */
+  private isUnordered(change: Change, later: Change): boolean {
+    return later.hasMetLostList && this.changes.some((each) => each.isDatedAhead && each.begunMs <= change.settledMs);
   }
 
   /**
