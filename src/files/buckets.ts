@@ -53,17 +53,29 @@ export const DEFAULTS: BucketSettings = {
 
 const PREFIX = "buckets/";
 const QUOTA = "bucket-quota/";
+const TTL = "bucket-ttl/";
 
-/**
- * Settings with rows of their own, so that changes through two nodes at the same moment both count.
- * Version 0.1 has only the others.
- */
-const OWN_ROWS = [
+type SettingsRow = readonly [prefix: string, names: readonly (keyof BucketSettings)[]];
+
+/** Settings have rows of their own, so that changes through two nodes at the same moment both count. */
+const OWN_ROWS: readonly SettingsRow[] = [
   ["bucket-acl/", ["acl"]],
   ["bucket-policy/", ["policy", "publicPrefixes"]],
   ["bucket-tags/", ["tags"]],
   [QUOTA, ["quotaBytes"]],
-] as const satisfies readonly (readonly [prefix: string, names: readonly (keyof BucketSettings)[]])[];
+];
+
+/**
+ * Older versions of cask read and write these only in the bucket's common row, so they are there too.
+ * If one of them wrote that row last, it lacks `ttlFor`, and these rows don't count.
+ */
+const MIRRORED_ROWS: readonly SettingsRow[] = [
+  [TTL, ["ttlSeconds"]],
+  ["bucket-max-bytes/", ["maxBytes"]],
+  ["bucket-cors/", ["cors"]],
+];
+
+const COMMON = ["ttlSeconds", "maxBytes", "createdMs", "cors"] as const;
 
 /** The latest time at which a file may expire: the end of the year 9999. */
 export const EXPIRY_MAX_MS = Date.UTC(10_000, 0) - 1;
@@ -113,18 +125,18 @@ export class Buckets {
   /** Whether anybody has set anything except the quota, also if that was the default. */
   hasSettings(bucket: string): boolean {
     const prefixes = [PREFIX, ...OWN_ROWS.map(([prefix]) => prefix).filter((prefix) => prefix !== QUOTA)];
-    return prefixes.some((prefix) => this.directory.table.find(SYSTEM_BUCKET, prefix + bucket) !== null);
+    return prefixes.some((prefix) => this.row(prefix, bucket) !== null);
   }
 
   exists(bucket: string): boolean {
     if (this.stored(bucket).createdMs !== null) return true; // known for most uploads through S3
-    const hasSettings = this.directory.table.find(SYSTEM_BUCKET, PREFIX + bucket) !== null;
+    const hasSettings = this.row(PREFIX, bucket) !== null;
     return hasSettings || this.directory.table.list(bucket, { limit: 1 }).files.length > 0;
   }
 
   /** Forgets the settings of a bucket. The quota stays: those whom it limits may delete the bucket. */
   async remove(bucket: string): Promise<void> {
-    for (const prefix of [...OWN_ROWS.map(([each]) => each), PREFIX]) {
+    for (const [prefix] of [...OWN_ROWS, [PREFIX], ...MIRRORED_ROWS]) {
       if (prefix !== QUOTA) await this.directory.write("remove", SYSTEM_BUCKET, prefix + bucket);
     }
   }
@@ -169,13 +181,24 @@ export class Buckets {
     const known = settings.get(bucket);
     if (known) return known;
     if (settings.size === KNOWN_MAX_COUNT) settings.clear();
-    const [own = {}, ...more] = [PREFIX, ...OWN_ROWS.map(([prefix]) => prefix)].map((prefix) => {
-      const details = this.directory.table.find(SYSTEM_BUCKET, prefix + bucket)?.details;
-      return { ...JSON.parse(details?.metadata["settings"] ?? "{}"), isForAll: details?.shownMs !== undefined };
-    });
-    const found = Object.assign({ ...DEFAULTS }, ...more, own);
+    const found = this.read(bucket);
     settings.set(bucket, found);
     return found;
+  }
+
+  private read(bucket: string): StoredSettings {
+    const common = this.row(PREFIX, bucket);
+    const ttlFor = common?.details.metadata["ttlFor"];
+    const own = [...OWN_ROWS, ...(ttlFor ? MIRRORED_ROWS : [])].map(([prefix]) => this.row(prefix, bucket));
+    const isForAll = ttlFor
+      ? ttlFor === "all" || this.row(TTL, bucket) !== null
+      : common?.details.shownMs !== undefined;
+    const settings = [common, ...own].map((row) => JSON.parse(row?.details.metadata["settings"] ?? "{}"));
+    return Object.assign({ ...DEFAULTS }, ...settings, { isForAll });
+  }
+
+  private row(prefix: string, bucket: string): FileVersion | null {
+    return this.directory.table.find(SYSTEM_BUCKET, prefix + bucket);
   }
 
   /** Changes some settings. Resolves when this node has stored them. */
@@ -190,19 +213,22 @@ export class Buckets {
       throw new CaskError("BAD_REQUEST", `ttlSeconds: expected at most ${TTL_MAX_SECONDS}, or null`);
     }
     // One after the other, because each writes all settings of a row.
-    await this.mutex.run(bucket, async () => {
-      const rest: Partial<Record<keyof BucketSettings, unknown>> = { ...this.settings(bucket), ...changes };
-      const names = new Set(Object.keys(changes));
-      for (const [prefix, own] of OWN_ROWS) {
-        const settings = Object.fromEntries(own.map((name) => [name, rest[name]]));
-        if (own.filter((name) => names.delete(name)).length > 0) await this.add(prefix + bucket, settings);
-        for (const name of own) delete rest[name];
-      }
-      if (names.size > 0) await this.add(PREFIX + bucket, rest);
-    });
+    await this.mutex.run(bucket, () => this.write(bucket, changes));
   }
 
-  private add(name: string, settings: object): Promise<void> {
-    return this.directory.add(SYSTEM_BUCKET, name, { settings: JSON.stringify(settings) });
+  private async write(bucket: string, changes: Partial<BucketSettings>): Promise<void> {
+    const { directory } = this;
+    const all = { ...this.read(bucket), ...changes };
+    const add = async ([prefix, names]: SettingsRow, more = {}) => {
+      if (!names.some((name) => name in changes)) return;
+      const settings = JSON.stringify(Object.fromEntries(names.map((name) => [name, all[name]])));
+      await directory.add(SYSTEM_BUCKET, prefix + bucket, { settings, ...more });
+    };
+    const ignored = this.row(PREFIX, bucket)?.details.metadata["ttlFor"] ? [] : MIRRORED_ROWS;
+    const outdated = ignored.flatMap(([prefix]) => this.row(prefix, bucket)?.id ?? []);
+    if (outdated.length > 0) await directory.write("endAll", outdated);
+    for (const row of OWN_ROWS) await add(row);
+    await add([PREFIX, COMMON], { ttlFor: all.isForAll ? "all" : "new" });
+    for (const row of MIRRORED_ROWS) await add(row); // last, or another node would take them for outdated
   }
 }

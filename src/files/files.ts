@@ -318,6 +318,20 @@ export class Files {
     return this.acknowledged();
   }
 
+  /** False if `assertNotDeleted` would resolve without asking another node. */
+  mayBeDeletedBlob(key: Key): boolean {
+    return this.isDeletedBlob(key) || this.replication.mayBeNewer(SYSTEM_BUCKET, deletedBlobName(key));
+  }
+
+  /** Rejects with DELETED. If the list of this node is out of date and no other node answers, it decides anyway. */
+  async assertNotDeleted(key: Key): Promise<void> {
+    const name = deletedBlobName(key);
+    const answer =
+      this.replication.mayBeNewer(SYSTEM_BUCKET, name) && (await this.lookup.findElsewhere(SYSTEM_BUCKET, name));
+    if (answer ? answer.files.length > 0 : this.isDeletedBlob(key))
+      throw new CaskError("DELETED", `${key} was deleted`);
+  }
+
   isDeletedBlob(key: Key): boolean {
     const { directory } = this.options;
     return directory.isDeleted(key) && directory.table.find(SYSTEM_BUCKET, deletedBlobName(key)) !== null;

@@ -12,7 +12,7 @@ import type { Asker, Replication } from "./replication/replication.ts";
 export interface LookupOptions {
   readonly directory: Pick<Directory, "table" | "find">;
   readonly expiry: Expiry;
-  readonly replication: Pick<Replication, "ready" | "catchUp" | "isCurrent" | "mayBeNewer">;
+  readonly replication: Pick<Replication, "ready" | "afterLongAnswers" | "catchUp" | "isCurrent" | "mayBeNewer">;
   readonly elsewhere: Pick<NamesElsewhere, "ask">;
 }
 
@@ -41,14 +41,20 @@ export class Lookup {
 
   /** Rejects with NOT_FOUND, or with DONT_KNOW if that is uncertain. */
   async find(bucket: string, name: string): Promise<FileVersion> {
-    const { replication, elsewhere } = this.options;
+    const { replication } = this.options;
     await replication.ready();
     if (replication.isCurrent) return this.findHere(bucket, name);
-    const answer = await elsewhere.ask({ kind: "file", bucket, prefix: name, delimiter: "", from: "", limit: 1 });
+    const answer = await this.findElsewhere(bucket, name);
     if (answer?.files[0]) return answer.files[0];
     if (answer) throw noSuchFile(bucket);
+    await replication.afterLongAnswers(); // nodes of version 0.1 answer for no other
     if (!replication.mayBeNewer(bucket, name)) return this.findHere(bucket, name);
     throw new CaskError("DONT_KNOW", "this node knows of a newer version, but can't write its list of names");
+  }
+
+  /** Resolves with null if no node can answer. */
+  findElsewhere(bucket: string, name: string): Promise<Listing | null> {
+    return this.options.elsewhere.ask({ kind: "file", bucket, prefix: name, delimiter: "", from: "", limit: 1 });
   }
 
   private async findHere(bucket: string, name: string, asker?: Asker): Promise<FileVersion> {
@@ -83,18 +89,23 @@ export class Lookup {
       if (replication.isCurrent) throw error; // otherwise it has just learned that it lacks many changes
     }
     const { prefix = "", delimiter = "", from = "", limit } = query;
-    return (
-      (await elsewhere.ask({ kind, bucket, prefix, delimiter, from, limit })) ?? this.listHere(kind, bucket, query)
-    );
+    const answer = await elsewhere.ask({ kind, bucket, prefix, delimiter, from, limit });
+    if (answer) return answer;
+    await replication.afterLongAnswers();
+    return this.listHere(kind, bucket, query);
   }
 
   private async listHere(kind: "list" | "deleted", bucket: string, query: ListQuery, asker?: Asker): Promise<Listing> {
     const { directory, expiry } = this.options;
     await this.prepareLists(asker);
-    if (kind === "deleted") return directory.table.listDeleted(bucket, query);
     const isExpired = (file: FileVersion) => expiry.isOver(file);
     const step = (rest: ListQuery) =>
-      directory.table.list(bucket, { ...rest, hasRule: expiry.hasRule(bucket), isExpired, inSteps: true });
+      directory.table[kind === "list" ? kind : "listDeleted"](bucket, {
+        ...rest,
+        hasRule: expiry.hasRule(bucket),
+        isExpired,
+        inSteps: true,
+      });
     let listing = step(query);
     while (listing.next !== null && countOf(listing) < query.limit) {
       await turn();
@@ -110,7 +121,7 @@ export class Lookup {
         last: last || listing.last,
       };
     }
-    return { ...listing, files: listing.files.map((file) => this.shown(file)) };
+    return kind === "deleted" ? listing : { ...listing, files: listing.files.map((file) => this.shown(file)) };
   }
 
   /** Resolves when this node knows all names, so that lists are complete. Rejects with DONT_KNOW. */

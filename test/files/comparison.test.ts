@@ -103,3 +103,14 @@ test("a node whose list is out of date neither asks nor answers", async () => {
   expect(() => comparison.answer({ after: start, until: null, digest: "" })).toThrow("not complete");
   await own.close();
 });
+
+test.each(["expires_ms = 1", "size = 4", "state = 0", "state = 3"])(
+  "a row with the damage %s is restored, not ended",
+  async (set) => {
+    const { own, other, comparison, damage } = await setUp(["a"]);
+    damage(set, "a");
+    expect(own.table.ended(Date.now(), 0, 10)).toEqual([]);
+    await comparison.step();
+    expect(own.table.find("docs", "a")).toEqual({ ...other.table.find("docs", "a"), changedMs: expect.any(Number) });
+  },
+);

@@ -44,3 +44,11 @@ test("lists a file as deleted while its deletion waits for a node that is down",
   await directory.write("hide", "docs", "file 7", directory.newId());
   expect(directory.table.listDeleted("docs", { limit: 10 }).files).toMatchObject([{ name: "file 7" }]);
 });
+
+test("ends files whose ids a wrong clock has moved into the future", async () => {
+  const { directory, end, left } = await expiredFiles();
+  await directory.write("hide", "other", "name", "0f".padEnd(32, "0"));
+  await directory.add("docs", "with a later id");
+  await end(null);
+  expect(left()).toBe(0);
+});

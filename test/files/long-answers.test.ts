@@ -1,8 +1,11 @@
 import { setImmediate as turn } from "node:timers/promises";
 import type { ClusterView } from "../../src/cluster/cluster-view.ts";
+import { keyOfBytes } from "../../src/core/key.ts";
 import { silentLogger } from "../../src/core/log.ts";
 import { SystemRandom } from "../../src/core/random.ts";
+import { Buckets } from "../../src/files/buckets.ts";
 import { Directory } from "../../src/files/directory/directory.ts";
+import { Files } from "../../src/files/files.ts";
 import { Replication } from "../../src/files/replication/replication.ts";
 import type { ChangesPart, ChangesRequest } from "../../src/peer/directory-protocol.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
@@ -71,7 +74,7 @@ test("stops waiting for a member when that begins to fetch many names", async ()
   expect(await Promise.race([spread, turn("waits")])).toMatchObject({ copies: 2 });
 });
 
-test("lets uploads wait for many names for 20 seconds, and downloads not at all", async () => {
+test("lets requests that no other node answers wait for many names, for 20 seconds", async () => {
   const [directory, last] = [await open(), Promise.withResolvers<void>()];
   async function* answer({ seen }: ChangesRequest) {
     for (const part of full.changes(seen)) yield part.end ? last.promise.then(() => part) : part;
@@ -89,7 +92,17 @@ test("lets uploads wait for many names for 20 seconds, and downloads not at all"
   await parts.clock.advance(20_000);
   expect(await early).toBe("DONT_KNOW");
   const late = replication.readyForUploads().then(() => directory.table.totals());
+  const elsewhere = { ask: jest.fn().mockResolvedValue(null) }; // as with nodes of version 0.1
+  const files = new Files({ directory, replication, elsewhere, buckets: new Buckets(directory) } as never);
+  const found = files.find("docs", "file 1999");
+  const key = keyOfBytes(Buffer.from("blob"));
+  await files.assertNotDeleted(key);
+  await turn();
+  expect(files.mayBeDeletedBlob(key)).toBe(true);
+  elsewhere.ask.mockResolvedValue({ files: [{}] });
+  await expect(files.assertNotDeleted(key)).rejects.toMatchObject({ code: "DELETED" });
   last.resolve();
+  expect(await found).toMatchObject({ name: "file 1999" });
   expect(await late).toMatchObject([{ files: FILES_COUNT }]);
   await fetched;
 });

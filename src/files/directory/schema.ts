@@ -48,6 +48,11 @@ export const NAMED = `state = ${LIVE} AND bucket = ? AND name = ?`;
 /** A file that its name shows, not a deletion. */
 export const COUNTED = `state = ${LIVE} AND size >= 0`;
 
+/** A file that expires by the rule of its bucket. */
+export const FOLLOWS_RULE = `${COUNTED} AND expires_ms IS NULL`;
+
+export const MODIFIED = "details ->> '$.modifiedMs'";
+
 /** When a file was last used, or stored. */
 export const LAST_USE = "ifnull(details ->> '$.usedMs', details ->> '$.modifiedMs')";
 
@@ -111,7 +116,8 @@ export const SCHEMA = `
   CREATE INDEX IF NOT EXISTS deleted_names ON versions (bucket, name, id) WHERE state = ${GONE} AND removed = 0;
   CREATE INDEX IF NOT EXISTS hidden ON versions (id) WHERE state = ${LIVE} AND size < 0;
   CREATE INDEX IF NOT EXISTS gone ON versions (removed, changed_ms) WHERE state = ${GONE};
-  CREATE INDEX IF NOT EXISTS oldest ON versions (bucket, id) WHERE ${COUNTED};
+  DROP INDEX IF EXISTS oldest;
+  CREATE INDEX IF NOT EXISTS by_age ON versions (bucket, ${MODIFIED}) WHERE ${FOLLOWS_RULE};
   CREATE INDEX IF NOT EXISTS least_used ON versions (bucket, ${LAST_USE}) WHERE ${COUNTED};
   CREATE TABLE IF NOT EXISTS incoming (
     answer INTEGER NOT NULL,

@@ -143,20 +143,26 @@ export class ShownNames extends SqliteFile {
   }
 
   /** Lists what the names showed last that show nothing now, if the bytes are still kept. */
-  listDeleted(bucket: string, { prefix = "", from = "", limit }: ListOptions): Listing {
-    const rows = this.all(
-      `SELECT *, max(${SHOWN_AT}) FROM versions AS ended
-       WHERE state = ${GONE} AND removed = 0 AND size >= 0 AND bucket = ? AND name >= ? AND name < ?
-       AND NOT EXISTS (SELECT 1 FROM versions INDEXED BY live WHERE ${COUNTED} AND bucket = ended.bucket AND name = ended.name)
-       GROUP BY name ORDER BY name LIMIT ?`,
-      bucket,
-      from > prefix ? from : prefix,
-      after(prefix) ?? new Uint8Array(),
-      limit + 1,
-    );
-    const files = rows.slice(0, limit).map((row) => versionOf(row));
-    const last = files.at(-1)?.name ?? "";
-    return { files, folders: [], next: rows.length > limit ? `${last}\0` : null, last };
+  listDeleted(bucket: string, { prefix = "", from = "", inSteps = false, limit }: ListOptions): Listing {
+    const files: FileVersion[] = [];
+    let [chars, last] = [0, ""];
+    try {
+      for (const row of this.iterate(
+        DELETED,
+        bucket,
+        from > prefix ? from : prefix,
+        after(prefix) ?? new Uint8Array(),
+      )) {
+        if (files.length === limit || (inSteps && chars > STEP_CHARS))
+          return { files, folders: [], next: `${last}\0`, last };
+        chars += (row["details"] as string).length + ROW_CHARS;
+        files.push(versionOf(row, withoutParts(row["details"] as string)));
+        last = row["name"] as string;
+      }
+    } catch (error) {
+      throw this.problem(error);
+    }
+    return { files, folders: [], next: null, last };
   }
 
   /** Returns the keys of the blobs that are still kept for ended versions, in steps. */
@@ -204,7 +210,7 @@ export class ShownNames extends SqliteFile {
   /** Returns the names of all buckets with files. */
   buckets(): string[] {
     const names: string[] = [];
-    const next = `SELECT bucket FROM versions WHERE state = ${LIVE} AND bucket > ? ORDER BY bucket LIMIT 1`;
+    const next = `SELECT bucket FROM versions INDEXED BY live WHERE ${COUNTED} AND bucket > ? ORDER BY bucket LIMIT 1`;
     for (let row = this.get(next, ""); row; row = this.get(next, names.at(-1) as string)) {
       names.push(row["bucket"] as string);
     }
@@ -252,6 +258,11 @@ const FIND = `SELECT id, changed_ms, expires_ms, size, details FROM versions WHE
 
 /** Orders ended versions of a name by the time when it began to show them. */
 const SHOWN_AT = "printf('%015d', ifnull(details ->> '$.shownMs', 0)) || id";
+
+const DELETED = `SELECT *, max(${SHOWN_AT}) FROM versions AS ended INDEXED BY deleted_names
+  WHERE state = ${GONE} AND removed = 0 AND size >= 0 AND bucket = ? AND name >= ? AND name < ?
+  AND NOT EXISTS (SELECT 1 FROM versions INDEXED BY live WHERE ${COUNTED} AND bucket = ended.bucket AND name = ended.name)
+  GROUP BY name ORDER BY name`;
 
 const ALL = `SELECT * FROM versions INDEXED BY live WHERE state = ${LIVE} ORDER BY bucket, name, id DESC`;
 

@@ -41,6 +41,10 @@ function laterOf(fact: keyof FileFacts, a: FileDetails, b: FileDetails): FileDet
   return difference > 0 || isSame ? a : b;
 }
 
+export function hasSum(details: string): boolean {
+  return SUM.test(details.slice(-SUM_CHARS));
+}
+
 /** Returns false if the row was damaged on a disk. Rows that older versions wrote have no checksum. */
 export function isIntact(row: Row): boolean {
   const details = row["details"] as string;

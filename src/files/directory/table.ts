@@ -1,4 +1,3 @@
-import type { Key } from "../../core/key.ts";
 import {
   CHANGES_PART_CHARS,
   CHANGES_PART_COUNT,
@@ -9,35 +8,9 @@ import {
   type VersionRecord,
 } from "../../peer/directory-protocol.ts";
 import type { Place } from "../../peer/names-protocol.ts";
-import { type FileVersion, SYSTEM_BUCKET } from "../file-version.ts";
-import { NamesTable } from "./names-table.ts";
-import {
-  COUNTED,
-  DELETED_BLOBS,
-  deletedBlobName,
-  GONE,
-  HIDDEN,
-  LIVE,
-  MERGE,
-  NAMED,
-  OPEN,
-  PARTS,
-  partPrefix,
-  recordOf,
-  STATES,
-  uploadOf,
-  versionOf,
-} from "./schema.ts";
-import { after } from "./shown-names.ts";
-import type { Row } from "./sqlite-file.ts";
-import { idAt, isIntact, joined, shownMsOf } from "./stamp.ts";
-
-/** After damage to a disk, deleted replicas may appear again. Until this time they are removed. */
-const DELETED_BLOBS_KEEP_MS = 90 * 86_400_000;
-
-/** Parts of an upload are kept until it has ended. */
-const IS_PART_OF_OPEN = `(bucket = '${SYSTEM_BUCKET}' AND name GLOB '${PARTS}*' AND EXISTS (SELECT 1 FROM versions AS upload
-  WHERE upload.id = substr(versions.name, ${PARTS.length + 1}, 32) AND upload.state = ${OPEN}))`;
+import { RemovalTable } from "./removal-table.ts";
+import { COUNTED, GONE, LIVE, MERGE, NAMED, NEVER_SHOWN, OPEN, recordOf, STATES } from "./schema.ts";
+import { hasSum, isIntact, joined, shownMsOf } from "./stamp.ts";
 
 const VECTORS = {
   seen: "SELECT json_group_object(name, seen) FROM series WHERE seen > 0",
@@ -48,9 +21,7 @@ const VECTORS = {
  * The directory of one node in SQLite: all versions of all files. Its methods are synchronous.
  * Those that write must be called within `transaction`.
  */
-export class DirectoryTable extends NamesTable {
-  // ---- replication ----
-
+export class DirectoryTable extends RemovalTable {
   /** The newest change of each series that this node has. */
   seen(): Vector {
     return this.vector("seen");
@@ -128,12 +99,15 @@ export class DirectoryTable extends NamesTable {
 
   /** Whether a live version of another node is missing or damaged here, or not found by its name. */
   isDamaged(theirs: VersionRecord): boolean {
-    const { id, bucket, name, details, expiresMs, sizeBytes } = theirs;
+    const { id, bucket, name, details } = theirs;
+    const other = { id, bucket, name, details, expires_ms: theirs.expiresMs, size: theirs.sizeBytes };
     const row = this.get("SELECT * FROM versions WHERE id = ?", id);
-    if (row && row["state"] !== LIVE) return false;
-    const isSame = row?.["bucket"] === bucket && row["name"] === name && row["details"] === details;
+    if (row?.["state"] === GONE && row["size"] !== NEVER_SHOWN) return false;
+    // Only a version that was published has a checksum.
+    if (row && row["state"] !== LIVE) return hasSum(details) && isIntact(other);
+    const isSame = Object.entries(other).every(([column, value]) => row?.[column] === value);
     if (isSame) return this.get(`SELECT 1 FROM versions INDEXED BY live WHERE ${NAMED}`, bucket, name) === undefined;
-    return (!row || !isIntact(row)) && isIntact({ id, bucket, name, details, expires_ms: expiresMs, size: sizeBytes });
+    return (!row || !isIntact(row)) && isIntact(other);
   }
 
   /** Replaces damaged versions by those of another node. */
@@ -256,117 +230,6 @@ export class DirectoryTable extends NamesTable {
     const sql = `INSERT INTO series (name, ${column}) VALUES (?, ?) ON CONFLICT DO UPDATE SET ${column} = excluded.${column}`;
     const own = this.vector(column);
     for (const [name, number] of Object.entries(vector)) if (number > (own[name] ?? 0)) this.run(sql, name, number);
-  }
-
-  // ---- removal ----
-
-  /**
-   * Returns live versions that have expired, uploads without progress since `abandonedMs`, and
-   * parts that a crash left when their upload ended.
-   */
-  ended(nowMs: number, abandonedMs: number, limit: number): string[] {
-    const expired = `SELECT id FROM versions WHERE state = ${LIVE} AND expires_ms <= ? LIMIT ?`;
-    const abandoned = `SELECT id FROM versions WHERE state = ${OPEN} AND changed_ms <= ? LIMIT ?`;
-    const ids = (rows: Row[]) => rows.map(({ id }) => id as string);
-    const isIdle = (id: string) => !this.partsOf(id, LIVE).some(({ changedMs }) => changedMs > abandonedMs);
-    const left = `SELECT id FROM versions AS part WHERE state = ${LIVE} AND bucket = ? AND name >= ? AND name < ?
-      AND changed_ms <= ? AND EXISTS (SELECT 1 FROM versions WHERE id = substr(part.name, ${PARTS.length + 1}, 32) AND state <> ${OPEN}) LIMIT ?`;
-    return [
-      ...ids(this.all(expired, nowMs, limit)),
-      ...ids(this.all(abandoned, abandonedMs, limit)).filter(isIdle),
-      ...ids(this.all(left, SYSTEM_BUCKET, PARTS, after(PARTS), abandonedMs, limit)),
-    ];
-  }
-
-  /** Returns files without an expiry of their own that are older than `untilMs`. `isForAll`: see Buckets. */
-  expired(
-    bucket: string,
-    { untilMs, isForAll }: { readonly untilMs: number; readonly isForAll: boolean },
-    limit: number,
-  ): string[] {
-    const isIncluded = isForAll ? "TRUE" : "details ->> '$.shownMs' IS NOT NULL";
-    const sql = `SELECT id FROM versions WHERE ${COUNTED} AND bucket = ? AND id < ? AND expires_ms IS NULL
-      AND details ->> '$.modifiedMs' <= ? AND ${isIncluded} ORDER BY id LIMIT ?`;
-    return this.all(sql, bucket, idAt(untilMs + 1), untilMs, limit).map(({ id }) => id as string);
-  }
-
-  /** Ends files, and uploads with their parts. */
-  endAll(ids: readonly string[]): void {
-    for (const id of ids) {
-      this.end(id);
-      while (!this.endParts(id));
-    }
-  }
-
-  private partsOf(uploadId: string, state: number): FileVersion[] {
-    const prefix = partPrefix(uploadId);
-    const select = `SELECT * FROM versions WHERE state = ${state} AND removed = 0 AND bucket = ? AND name >= ? AND name < ?`;
-    return this.all(select, SYSTEM_BUCKET, prefix, after(prefix)).map((row) => versionOf(row));
-  }
-
-  /**
-   * Returns versions that were gone by `untilMs` and whose bytes this node must remove. From then
-   * on, `isDeleted` is true for their blobs. `purgedMs`: the same for those that have bytes. The
-   * others say which uploads must not be shown.
-   */
-  beginRemoval(untilMs: number, limit: number, purgedMs = 0): FileVersion[] {
-    const { nowMs } = this;
-    const unremoved = `state = ${GONE} AND removed = 0`;
-    const isPart = `state = ${LIVE} AND bucket = '${SYSTEM_BUCKET}' AND name >= '${PARTS}' AND name < '${after(PARTS)}'`;
-    for (const which of [unremoved, `state = ${OPEN}`, isPart]) {
-      this.run(`UPDATE versions SET changed_ms = ? WHERE ${which} AND changed_ms > ?`, nowMs, nowMs);
-    }
-    const isDue = `changed_ms <= ? AND (changed_ms <= ? OR size <> ${HIDDEN}) AND NOT ${IS_PART_OF_OPEN}`;
-    const rows = this.all(
-      `SELECT * FROM versions WHERE ${unremoved} AND ${isDue} LIMIT ?`,
-      Math.max(untilMs, purgedMs),
-      untilMs,
-      limit,
-    );
-    const versions = rows.flatMap((row) => this.withRemovable(versionOf(row)));
-    for (const { key } of versions.flatMap(({ details }) => details.parts)) {
-      this.run("INSERT OR IGNORE INTO deleted_blobs VALUES (?, ?)", key, nowMs);
-    }
-    this.run("DELETE FROM deleted_blobs WHERE since_ms < ?", nowMs - DELETED_BLOBS_KEEP_MS);
-    return versions;
-  }
-
-  /** The blobs of a finished upload in parts belong to the file, and are removed with it. */
-  private withRemovable(version: FileVersion): FileVersion[] {
-    const uploadId = version.bucket === SYSTEM_BUCKET ? uploadOf(version.name) : null;
-    if (uploadId === null) return [version];
-    const upload = this.version(uploadId);
-    if (!upload || upload.state === "open") return [];
-    const used = new Set(upload.details.parts.map(({ key }) => key));
-    const parts = version.details.parts.filter(({ key }) => !used.has(key));
-    return [{ ...version, details: { ...version.details, parts } }];
-  }
-
-  endRemoval(ids: readonly string[]): void {
-    for (const id of ids) this.run("UPDATE versions SET removed = 1 WHERE id = ?", id);
-  }
-
-  *deletedBlobs(): Generator<Key> {
-    const next = "SELECT key FROM deleted_blobs WHERE key > ? ORDER BY key LIMIT 1000";
-    for (let keys = [""]; keys.length > 0; ) {
-      keys = this.all(next, keys.at(-1) as string).map(({ key }) => key as string);
-      yield* keys as Key[];
-    }
-    yield* this.deletedByKey();
-  }
-
-  /** Blobs that an operator deleted. */
-  *deletedByKey(): Generator<Key> {
-    for (let next: string | null = ""; next !== null; ) {
-      const page = this.list(SYSTEM_BUCKET, { prefix: DELETED_BLOBS, from: next, limit: 1_000 });
-      for (const { name } of page.files) yield name.slice(DELETED_BLOBS.length) as Key;
-      next = page.next;
-    }
-  }
-
-  isDeleted(key: Key): boolean {
-    const isRemoved = this.getColumns("SELECT 1 FROM deleted_blobs WHERE key = ?", key) !== undefined;
-    return isRemoved || this.find(SYSTEM_BUCKET, deletedBlobName(key)) !== null;
   }
 
   /**

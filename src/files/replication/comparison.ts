@@ -83,6 +83,9 @@ function unlessPeerFailed(error: unknown): undefined {
 }
 
 function digestOf(versions: readonly VersionRecord[]): string {
-  const lines = versions.map(({ id, bucket, name, details }) => `${bucket}/${name} ${id} ${crc32(details)}`);
+  const lines = versions.map(
+    ({ id, bucket, name, expiresMs, sizeBytes, details }) =>
+      `${bucket}/${name} ${id} ${expiresMs} ${sizeBytes} ${crc32(details)}`,
+  );
   return hash("sha1", lines.join("\n"));
 }

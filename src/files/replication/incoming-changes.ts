@@ -39,6 +39,7 @@ export class IncomingChanges {
 
   /** Whether a change of this name is not stored. Default: of any name. */
   mayBeNewer(bucket?: string, name?: string): boolean {
+    if (this.long) return true;
     if (this.unstored.size === 0) return false;
     return [...this.unstored.values()].some(({ names }) => {
       return names === null || (name === undefined ? names.size > 0 : names.has(`${bucket}/${name}`));

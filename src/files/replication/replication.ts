@@ -24,7 +24,7 @@ const CATCH_UP_TIMEOUT_MS = 1_000;
 /** After a start, nodes announce changes to each other only when gossip knows who is alive. */
 const NEW_FOR_MS = 5_000;
 
-/** An upload waits so long for many names that this node is fetching. */
+/** A request waits so long for many names that this node is fetching. */
 const LONG_ANSWER_WAIT_MS = 20_000;
 
 export interface ReplicationOptions {
@@ -88,7 +88,7 @@ export class Replication {
    * started would show files that were deleted while it was down.
    */
   async ready(): Promise<void> {
-    if (this.incoming.longAnswer) return; // other nodes answer meanwhile
+    if (this.incoming.longAnswer) return; // `mayBeNewer` is true meanwhile
     if (this.isNew || !this.started) this.started = this.fetchFromAll();
     await this.started;
   }
@@ -96,11 +96,17 @@ export class Replication {
   /** Like `ready`. An upload needs the settings of its bucket, and what it replaces. Rejects with DONT_KNOW. */
   async readyForUploads(): Promise<void> {
     await this.ready();
-    const { longAnswer } = this.incoming;
-    if (!longAnswer) return;
-    const late = () =>
-      new CaskError("DONT_KNOW", "this node is fetching many names: use another one, or try again later");
-    await withTimeout(this.options.clock, LONG_ANSWER_WAIT_MS, longAnswer, late);
+    await this.afterLongAnswers();
+  }
+
+  /** Waits while this node fetches many names. Rejects with DONT_KNOW if that takes too long. */
+  async afterLongAnswers(): Promise<void> {
+    const { incoming, options } = this;
+    const endMs = options.clock.nowMs() + LONG_ANSWER_WAIT_MS;
+    while (incoming.longAnswer) {
+      await withTimeout(options.clock, endMs - options.clock.nowMs(), incoming.longAnswer, stillFetching);
+      await this.fetchFromAll(); // what has changed since, or all names again if their sender has failed
+    }
   }
 
   private get isNew(): boolean {
@@ -380,4 +386,8 @@ export function majorityOf(members: readonly unknown[]): number {
 
 function withoutFiles(): CaskError {
   return new CaskError("NOT_BUILT", "this node has no named files: upgrade it");
+}
+
+function stillFetching(): CaskError {
+  return new CaskError("DONT_KNOW", "this node is fetching many names: use another one, or try again later");
 }

@@ -46,24 +46,21 @@ export function getBlob(context: HttpContext, req: IncomingMessage, res: ServerR
 
 /** Clients can't fetch blobs that belong to named files, or that were deleted by their key. */
 function publicContent({ get, files }: HttpContext, key: Key, isRange: boolean): Content {
-  const check = () => {
-    if (files.isDeletedBlob(key)) throw new CaskError("DELETED", `${key} was deleted`);
-  };
   return {
     getCached() {
       const opened = get.getCached(key);
-      return opened && !endsWithFooter(opened.bytes) && !files.isDeletedBlob(key) ? opened : null;
+      return opened && !endsWithFooter(opened.bytes) && !files.mayBeDeletedBlob(key) ? opened : null;
     },
     async open(signal) {
-      check();
+      await files.assertNotDeleted(key);
       return refuseFile(key, await get.open(key, signal));
     },
     async openRange(sizeBytes, range, signal) {
-      check();
+      await files.assertNotDeleted(key);
       return refuseFile(key, await get.openRange(key, sizeBytes, range, signal));
     },
     async size(signal) {
-      check();
+      await files.assertNotDeleted(key);
       const sizeBytes = isRange ? await get.size(key, signal) : 0;
       if (!isSmall(sizeBytes)) return sizeBytes; // `openRange` refuses it
       const opened = await refuseFile(key, await get.open(key, signal));

@@ -1,0 +1,152 @@
+import type { Key } from "../../core/key.ts";
+import { type FileVersion, SYSTEM_BUCKET } from "../file-version.ts";
+import { NamesTable } from "./names-table.ts";
+import {
+  DELETED_BLOBS,
+  deletedBlobName,
+  FOLLOWS_RULE,
+  GONE,
+  HIDDEN,
+  LIVE,
+  MODIFIED,
+  OPEN,
+  PARTS,
+  partPrefix,
+  uploadOf,
+  versionOf,
+} from "./schema.ts";
+import { after } from "./shown-names.ts";
+import type { Row } from "./sqlite-file.ts";
+import { idAt, isIntact } from "./stamp.ts";
+
+/** After damage to a disk, deleted replicas may appear again. Until this time they are removed. */
+const DELETED_BLOBS_KEEP_MS = 90 * 86_400_000;
+
+/** Parts of an upload are kept until it has ended. */
+const IS_PART_OF_OPEN = `(bucket = '${SYSTEM_BUCKET}' AND name GLOB '${PARTS}*' AND EXISTS (SELECT 1 FROM versions AS upload
+  WHERE upload.id = substr(versions.name, ${PARTS.length + 1}, 32) AND upload.state = ${OPEN}))`;
+
+/** The part of `DirectoryTable` that ends files, and knows whose bytes must be removed. */
+export class RemovalTable extends NamesTable {
+  /**
+   * Returns live versions that have expired, uploads without progress since `abandonedMs`, and
+   * parts that a crash left when their upload ended.
+   */
+  ended(nowMs: number, abandonedMs: number, limit: number): string[] {
+    const expired = `SELECT * FROM versions WHERE state = ${LIVE} AND expires_ms <= ? LIMIT ?`;
+    const abandoned = `SELECT id FROM versions WHERE state = ${OPEN} AND changed_ms <= ? LIMIT ?`;
+    const ids = (rows: Row[]) => rows.map(({ id }) => id as string);
+    const isIdle = (id: string) => !this.partsOf(id, LIVE).some(({ changedMs }) => changedMs > abandonedMs);
+    const left = `SELECT id FROM versions AS part WHERE state = ${LIVE} AND bucket = ? AND name >= ? AND name < ?
+      AND changed_ms <= ? AND EXISTS (SELECT 1 FROM versions WHERE id = substr(part.name, ${PARTS.length + 1}, 32) AND state <> ${OPEN}) LIMIT ?`;
+    return [
+      ...this.idsOf(expired, [nowMs, limit], isIntact), // a damaged time would end the file on all nodes
+      ...ids(this.all(abandoned, abandonedMs, limit)).filter(isIdle),
+      ...ids(this.all(left, SYSTEM_BUCKET, PARTS, after(PARTS), abandonedMs, limit)),
+    ];
+  }
+
+  /** Returns files without an expiry of their own that are older than `untilMs`. `isForAll`: see Buckets. */
+  expired(
+    bucket: string,
+    { untilMs, isForAll }: { readonly untilMs: number; readonly isForAll: boolean },
+    limit: number,
+  ): string[] {
+    const isIncluded = isForAll ? "TRUE" : "details ->> '$.shownMs' IS NOT NULL";
+    const sql = `SELECT * FROM versions WHERE ${FOLLOWS_RULE} AND bucket = ? AND ${MODIFIED} <= ? AND ${isIncluded}
+      ORDER BY ${MODIFIED} LIMIT ?`;
+    // The time in the id confirms the age, except after a restore or a wrong clock.
+    const firstNewer = idAt(untilMs + 1);
+    return this.idsOf(sql, [bucket, untilMs, limit], (row) => (row["id"] as string) < firstNewer || isIntact(row));
+  }
+
+  /** Reads one row at a time, because each may have 10,000 parts. */
+  private idsOf(sql: string, values: readonly (string | number)[], isWanted: (row: Row) => boolean): string[] {
+    const ids: string[] = [];
+    try {
+      for (const row of this.iterate(sql, ...values)) if (isWanted(row)) ids.push(row["id"] as string);
+    } catch (error) {
+      throw this.problem(error);
+    }
+    return ids;
+  }
+
+  /** Ends files, and uploads with their parts. */
+  endAll(ids: readonly string[]): void {
+    for (const id of ids) {
+      this.end(id);
+      while (!this.endParts(id));
+    }
+  }
+
+  protected partsOf(uploadId: string, state: number): FileVersion[] {
+    const prefix = partPrefix(uploadId);
+    const select = `SELECT * FROM versions WHERE state = ${state} AND removed = 0 AND bucket = ? AND name >= ? AND name < ?`;
+    return this.all(select, SYSTEM_BUCKET, prefix, after(prefix)).map((row) => versionOf(row));
+  }
+
+  /**
+   * Returns versions that were gone by `untilMs` and whose bytes this node must remove. From then
+   * on, `isDeleted` is true for their blobs. `purgedMs`: the same for those that have bytes. The
+   * others say which uploads must not be shown.
+   */
+  beginRemoval(untilMs: number, limit: number, purgedMs = 0): FileVersion[] {
+    const { nowMs } = this;
+    const unremoved = `state = ${GONE} AND removed = 0`;
+    const isPart = `state = ${LIVE} AND bucket = '${SYSTEM_BUCKET}' AND name >= '${PARTS}' AND name < '${after(PARTS)}'`;
+    for (const which of [unremoved, `state = ${OPEN}`, isPart]) {
+      this.run(`UPDATE versions SET changed_ms = ? WHERE ${which} AND changed_ms > ?`, nowMs, nowMs);
+    }
+    const isDue = `changed_ms <= ? AND (changed_ms <= ? OR size <> ${HIDDEN}) AND NOT ${IS_PART_OF_OPEN}`;
+    const rows = this.all(
+      `SELECT * FROM versions WHERE ${unremoved} AND ${isDue} LIMIT ?`,
+      Math.max(untilMs, purgedMs),
+      untilMs,
+      limit,
+    );
+    const versions = rows.flatMap((row) => this.withRemovable(versionOf(row)));
+    for (const { key } of versions.flatMap(({ details }) => details.parts)) {
+      this.run("INSERT OR IGNORE INTO deleted_blobs VALUES (?, ?)", key, nowMs);
+    }
+    this.run("DELETE FROM deleted_blobs WHERE since_ms < ?", nowMs - DELETED_BLOBS_KEEP_MS);
+    return versions;
+  }
+
+  /** The blobs of a finished upload in parts belong to the file, and are removed with it. */
+  private withRemovable(version: FileVersion): FileVersion[] {
+    const uploadId = version.bucket === SYSTEM_BUCKET ? uploadOf(version.name) : null;
+    if (uploadId === null) return [version];
+    const upload = this.version(uploadId);
+    if (!upload || upload.state === "open") return [];
+    const used = new Set(upload.details.parts.map(({ key }) => key));
+    const parts = version.details.parts.filter(({ key }) => !used.has(key));
+    return [{ ...version, details: { ...version.details, parts } }];
+  }
+
+  endRemoval(ids: readonly string[]): void {
+    for (const id of ids) this.run("UPDATE versions SET removed = 1 WHERE id = ?", id);
+  }
+
+  *deletedBlobs(): Generator<Key> {
+    const next = "SELECT key FROM deleted_blobs WHERE key > ? ORDER BY key LIMIT 1000";
+    for (let keys = [""]; keys.length > 0; ) {
+      keys = this.all(next, keys.at(-1) as string).map(({ key }) => key as string);
+      yield* keys as Key[];
+    }
+    yield* this.deletedByKey();
+  }
+
+  /** Blobs that an operator deleted. */
+  *deletedByKey(): Generator<Key> {
+    for (let next: string | null = ""; next !== null; ) {
+      const page = this.list(SYSTEM_BUCKET, { prefix: DELETED_BLOBS, from: next, limit: 1_000 });
+      for (const { name } of page.files) yield name.slice(DELETED_BLOBS.length) as Key;
+      next = page.next;
+    }
+  }
+
+  isDeleted(key: Key): boolean {
+    const isRemoved = this.getColumns("SELECT 1 FROM deleted_blobs WHERE key = ?", key) !== undefined;
+    return isRemoved || this.find(SYSTEM_BUCKET, deletedBlobName(key)) !== null;
+  }
+}
