@@ -3,6 +3,7 @@ import { readdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
+import { INHERITED } from "../support/processes/processes.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 import { PROJECT_ROOT } from "../support/rules/source-files.ts";
 
@@ -25,7 +26,7 @@ afterAll(async () => {
 async function cask(args: readonly string[], { input = "", env = {} }: { input?: string; env?: object } = {}) {
   const child = spawn(process.execPath, [join(PROJECT_ROOT, "src/cli/cask.ts"), ...args], {
     cwd: folder,
-    env: { PATH: process.env["PATH"], CASK_URL: node.url, ...env },
+    env: { ...INHERITED, CASK_URL: node.url, ...env },
   });
   child.stdin.end(input);
   const ended = new Promise<number | null>((resolve) => child.once("close", resolve));
@@ -82,7 +83,7 @@ test("stores pipes, keeps devices and links, and fetches into folders", async ()
   const run = (command: string) =>
     new Promise<number | null>((resolve) => {
       const program = `${process.execPath} ${join(PROJECT_ROOT, "src/cli/cask.ts")}`;
-      const env = { PATH: process.env["PATH"], CASK_URL: node.url };
+      const env = { ...INHERITED, CASK_URL: node.url };
       spawn("bash", ["-c", command.replaceAll("cask ", `${program} `)], { cwd: folder, env }).once("exit", resolve);
     });
   expect(await run("cask put <(echo piped) docs/piped")).toBe(0);
@@ -91,6 +92,8 @@ test("stores pipes, keeps devices and links, and fetches into folders", async ()
   ).toBe(0);
   expect(await readFile(join(folder, "to", "piped"), "utf8")).toBe("piped\n");
   expect(await readFile(join(folder, "to", "link"), "utf8")).toBe("piped\n");
+  // First a pipe of its own: a defect must not replace /dev/null.
+  expect(await run("mkfifo pipe && exec 3<>pipe && cask get docs/piped pipe && test -p pipe")).toBe(0);
   expect(await run("cask get docs/piped /dev/null && test -c /dev/null")).toBe(0);
   if (process.platform === "linux") expect(await run("cask get docs/piped - > /dev/full")).toBe(1);
   expect(await run("cask get docs/piped - | true")).toBe(0);

@@ -21,6 +21,8 @@ const ERASE_RELEASED = `data:text/javascript,${encodeURIComponent(
   PiecePool.erasesReleased = true;`,
 )}`;
 export const SECRET = "a secret for tests";
+/** The variables that a process gets from the test that starts it. */
+export const INHERITED = { PATH: process.env["PATH"], NODE_COMPILE_CACHE: process.env["NODE_COMPILE_CACHE"] };
 
 export interface NodeSettings {
   readonly [name: `CASK_${string}`]: string;
@@ -53,7 +55,7 @@ export class NodeProcess {
 
   start(more: NodeSettings = {}): void {
     if (!existsSync(this.main)) throw new Error(`${this.main} is missing: npm run build`);
-    const env = { PATH: process.env["PATH"], ...this.settings, ...more };
+    const env = { ...INHERITED, ...this.settings, ...more };
     const [command, ...args] = [...this.prefix, process.execPath, "--import", ERASE_RELEASED, this.main];
     const child = spawn(command as string, args, { env, stdio: ["ignore", "pipe", "pipe"], cwd: tmpdir() });
     for (const stream of [child.stdout, child.stderr]) {
