@@ -1,6 +1,7 @@
 import { spawnSync } from "node:child_process";
 import {
   cpSync,
+  existsSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
@@ -20,8 +21,12 @@ import type { ReachedLines } from "../support/reached-lines.ts";
 
 /**
  * `npm run mistakes [-- --count 20] [--seed 1] [--folder src/http]`: puts small mistakes into random
- * places of the code, one at a time, and reports which ones the fast tests notice. Leaves out those
- * that the type checker finds. First it runs all tests once, to know which ones reach a line.
+ * places of the code, and reports which ones the tests of `npm test` notice. Leaves out those that the
+ * type checker finds.
+ *
+ * Each mistake gets `--seconds` of the tests that reach its line. Then all tests run once, with all
+ * remaining mistakes together; `--quick` leaves that out. `--reached FILE` keeps which tests reach a
+ * line, so that the next run measures only new test files. An old file makes the campaign slower.
  */
 
 const { values } = parseArgs({
@@ -29,16 +34,22 @@ const { values } = parseArgs({
     count: { type: "string", default: "20" },
     seed: { type: "string", default: "1" },
     folder: { type: "string", default: "src" },
+    seconds: { type: "string", default: "15" },
+    quick: { type: "boolean", default: false },
+    reached: { type: "string" },
   },
 });
 const ROOT = path.resolve(import.meta.dirname, "../..");
 const NOT_COPIED = ["node_modules", ".git", "dist"];
-const JEST = [path.join(ROOT, "node_modules/jest/bin/jest.js"), "--maxWorkers=1"];
-const FAST = ["test/e2e", "[.]slow[.]"].map((pattern) => `--testPathIgnorePatterns=${pattern}`);
+const JEST = [path.join(ROOT, "node_modules/jest/bin/jest.js"), "--runInBand", "--forceExit"];
+/** mutants.test.ts notices that the text of a line has changed, whatever it does. */
+const LEFT_OUT = /[.]slow[.]|sim\/mutants[.]test/;
 /** Some mistakes make a test wait for ever, or repeat something without an end. */
-const TIMEOUT_MS = 30_000;
-/** So many tests run before the result of the quickest ones is looked at. */
-const TESTS_AT_ONCE = 8;
+const TIMEOUT_MS = 25_000;
+/** For test files that were not measured. */
+const UNKNOWN_MS = 15_000;
+/** If a mistake loses the address or the keys of a test's S3 server, the SDK must not look for others. */
+const ENV = { ...process.env, AWS_EC2_METADATA_DISABLED: "true", AWS_ENDPOINT_URL: "http://127.0.0.1:1" };
 const write = (line: string) => process.stdout.write(`${line}\n`);
 
 /** Replaces a part of a file. */
@@ -100,70 +111,176 @@ function copyOfProject(): string {
   return folder;
 }
 
-/** Runs all tests once. Returns what each reaches, the quickest one first. */
-function reachedLines(folder: string): ReachedLines[] {
-  const file = path.join(folder, "reached.jsonl");
-  const coverage = ["--coverage", "--coverageReporters=none", "--reporters=./test/support/reached-lines.ts"];
-  spawnSync(process.execPath, [...JEST, ...FAST, ...coverage], { cwd: folder, env: { ...process.env, REACHED: file } });
-  const lines = readFileSync(file, "utf8").trimEnd().split("\n");
-  return lines.map((line) => JSON.parse(line) as ReachedLines).sort((a, b) => a.ms - b.ms);
+/** Returns the test files of `npm test`, with what each reaches. Processes and threads are not measured. */
+function allTests(): ReachedLines[] {
+  const file = path.resolve(values.reached ?? path.join(folder, "reached.jsonl"));
+  const read = () => {
+    const lines = existsSync(file) ? readFileSync(file, "utf8").trimEnd().split("\n") : [];
+    return new Map(lines.map((line) => JSON.parse(line) as ReachedLines).map((each) => [each.test, each]));
+  };
+  const names = readdirSync(path.join(folder, "test"), { recursive: true })
+    .map((name) => `test/${name}`)
+    .filter((name) => name.endsWith(".test.ts") && !LEFT_OUT.test(name));
+  const known = read();
+  const others = names.filter((name) => !known.has(name) && !name.startsWith("test/e2e/"));
+  if (others.length > 0) {
+    const coverage = ["--coverage", "--coverageReporters=none", "--reporters=./test/support/reached-lines.ts"];
+    const options = { cwd: folder, env: { ...ENV, REACHED: file } };
+    const { status } = spawnSync(process.execPath, [...JEST, ...coverage, "--runTestsByPath", ...others], options);
+    if (status !== 0) throw new Error("tests fail without a mistake: run npm test");
+  }
+  const measured = read();
+  return names.map((test) => measured.get(test) ?? { test, ms: UNKNOWN_MS, lines: {} });
 }
 
-/**
- * Returns the tests that run one of these lines. Threads and processes are not measured, so it
- * returns those of the layer if there are none.
- */
-function testsOf(
-  reached: readonly ReachedLines[],
-  { file, first, last }: { readonly file: string; readonly first: number; readonly last: number },
-): readonly ReachedLines[] {
-  const tests = reached.filter(({ lines }) => lines[file]?.some((line) => line >= first && line <= last));
-  const layer = `test/${file.split(path.sep)[1]}/`;
-  return tests.length > 0 ? tests : reached.filter(({ test }) => test.startsWith(layer));
+function original(file: string): string {
+  return originals.get(file) as string;
+}
+
+function lineOf(file: string, at: number): number {
+  return original(file).slice(0, at).split("\n").length;
+}
+
+/** Returns the tests that most likely notice a mistake soon: quick ones that run much of its file. */
+function likelyTests(tests: readonly ReachedLines[], { file, statement, start }: Mistake): ReachedLines[] {
+  const name = path.relative(folder, file);
+  const [first, last] = [lineOf(file, statement), lineOf(file, start)];
+  const isOfLayer = ({ test }: ReachedLines) => test.startsWith(`test/${name.split(path.sep)[1]}/`);
+  const reaching = tests.filter(({ lines }) => lines[name]?.some((line) => line >= first && line <= last));
+  const worth = (each: ReachedLines) => {
+    const nearness = (each.test.includes(path.basename(name, ".ts")) ? 10 : 1) * (isOfLayer(each) ? 3 : 1);
+    return (nearness * (each.lines[name]?.length ?? 1) ** 4) / each.ms;
+  };
+  let leftMs = Number(values.seconds) * 1_000;
+  const sorted = (reaching.length > 0 ? reaching : tests.filter(isOfLayer)).sort((a, b) => worth(b) - worth(a));
+  return sorted.filter(({ ms }) => {
+    leftMs -= ms;
+    return leftMs + ms > 0;
+  });
 }
 
 /** Returns the first test that fails, or null. */
-function failing(folder: string, tests: readonly ReachedLines[]): string | null {
-  for (let i = 0; i < tests.length; i += TESTS_AT_ONCE) {
-    const some = tests.slice(i, i + TESTS_AT_ONCE);
-    const names = some.map(({ test }) => test);
-    const args = [...JEST, "--bail", `--testTimeout=${TIMEOUT_MS}`, "--runTestsByPath", ...names];
-    const timeout = 2 * TIMEOUT_MS + some.reduce((sum, { ms }) => sum + 5 * ms, 0);
-    const options = { cwd: folder, encoding: "utf8", timeout, killSignal: "SIGKILL" } as const;
-    const { status, stderr } = spawnSync(process.execPath, args, options);
-    if (status !== 0) return /^FAIL (\S+)/m.exec(stderr)?.[1] ?? `no end of ${names.join(", ")}`;
-  }
-  return null;
+function failing(tests: readonly ReachedLines[]): { readonly test?: string; readonly why: string } | null {
+  if (tests.length === 0) return null;
+  const names = tests.map(({ test }) => test);
+  if (names.some((name) => name.startsWith("test/e2e/"))) build();
+  const args = [...JEST, "--bail", "--runTestsByPath", ...names];
+  const timeout = TIMEOUT_MS + tests.reduce((sum, { ms }) => sum + 3 * ms, 0);
+  const options = { cwd: folder, env: ENV, encoding: "utf8", timeout, killSignal: "SIGKILL" } as const;
+  const { status, stderr } = spawnSync(process.execPath, args, options);
+  if (status === 0) return null;
+  const test = /^FAIL (\S+)/m.exec(stderr)?.[1];
+  return test ? { test, why: `${test}: ${/● (.*)/.exec(stderr)?.[1]}` } : { why: `no end of ${names.join(", ")}` };
 }
 
-const folder = copyOfProject();
-const api = new API({ cwd: folder });
-try {
+function build(): void {
+  spawnSync("npm", ["run", "build"], { cwd: folder });
+}
+
+/** Of mistakes that overlap, only one is made. */
+function withMistakes<T>(mistakes: readonly Mistake[], work: () => T): T {
+  const byFile = Map.groupBy(mistakes, ({ file }) => file);
+  for (const [file, some] of byFile) {
+    let changed = original(file);
+    let limit = changed.length;
+    for (const { start, end, text } of some.sort((a, b) => b.start - a.start)) {
+      if (end > limit) continue;
+      changed = changed.slice(0, start) + text + changed.slice(end);
+      limit = start;
+    }
+    writeFileSync(file, changed);
+  }
+  try {
+    return work();
+  } finally {
+    for (const file of byFile.keys()) writeFileSync(file, original(file));
+  }
+}
+
+function report(verdict: string, { file, start, end, text }: Mistake, why = ""): void {
+  const change = `${original(file).slice(start, end)} -> ${text || "nothing"}`.replaceAll(/\s+/g, " ").slice(0, 120);
+  write(`${verdict} ${path.relative(folder, file)}:${lineOf(file, start)} ${change} ${why}`);
+}
+
+/** Returns one of the mistakes with which the tests fail together, if they also fail with it alone. */
+function causeOf(tests: readonly ReachedLines[], mistakes: readonly Mistake[]): Mistake | undefined {
+  let suspects = mistakes;
+  while (suspects.length > 1) {
+    const half = suspects.slice(0, suspects.length >> 1);
+    suspects = withMistakes(half, () => failing(tests)) ? half : suspects.slice(half.length);
+  }
+  return withMistakes(suspects, () => failing(tests)) && !failing(tests) ? suspects[0] : undefined;
+}
+
+/** Returns the mistakes that no test notices. Runs the tests in small groups, the quickest first. */
+function unnoticedByAll(tests: readonly ReachedLines[], mistakes: readonly Mistake[]): readonly Mistake[] {
+  let left = mistakes;
+  let sumMs = 0;
+  const groups = Map.groupBy(
+    tests.toSorted((a, b) => a.ms - b.ms),
+    ({ ms }) => {
+      sumMs += ms;
+      return Math.floor(sumMs / TIMEOUT_MS);
+    },
+  );
+  for (let group of groups.values()) {
+    while (left.length > 0) {
+      const failure = withMistakes(left, () => failing(group));
+      if (!failure) break;
+      const failed = group.filter(({ test }) => test === (failure.test ?? test));
+      const cause = causeOf(failed, left);
+      if (cause) {
+        report("noticed", cause, failure.why);
+        left = left.filter((each) => each !== cause);
+      } else {
+        write(`not counted, because no single mistake causes it: ${failure.why}`);
+        group = group.filter((each) => !failed.includes(each));
+      }
+    }
+  }
+  return left;
+}
+
+/** Returns `--count` random mistakes that the type checker accepts. */
+function drawMistakes(): Mistake[] {
   const config = path.join(folder, "tsconfig.build.json");
   const { program } = api.updateSnapshot({ openProjects: [config] }).getProject(config)!;
   const files = program.getSourceFileNames().filter((name) => name.startsWith(path.join(folder, values.folder)));
+  for (const file of files) originals.set(file, readFileSync(file, "utf8"));
   const candidates = files.toSorted().flatMap((file) => mistakesIn(file, program.getSourceFile(file)!));
   const random = new SeededRandom(Number(values.seed));
-  const reached = reachedLines(folder);
-  const results: boolean[] = [];
-  while (results.length < Number(values.count) && candidates.length > 0) {
+  const drawn: Mistake[] = [];
+  while (drawn.length < Number(values.count) && candidates.length > 0) {
     const [mistake] = candidates.splice(Math.floor(random.next() * candidates.length), 1) as [Mistake];
-    const { file, start, end, text, statement } = mistake;
-    const before = readFileSync(file, "utf8");
-    writeFileSync(file, before.slice(0, start) + text + before.slice(end));
-    const changed = api.updateSnapshot({ fileChanges: { changed: [file] } }).getProject(config)!.program;
-    if (changed.getSyntacticDiagnostics(file).length + changed.getSemanticDiagnostics(file).length === 0) {
-      const lineOf = (at: number) => before.slice(0, at).split("\n").length;
-      const name = path.relative(folder, file);
-      const test = failing(folder, testsOf(reached, { file: name, first: lineOf(statement), last: lineOf(start) }));
-      const change = `${before.slice(start, end)} -> ${text || "nothing"}`.replaceAll(/\s+/g, " ").slice(0, 120);
-      write(`${test === null ? "NOT NOTICED" : "noticed"} ${name}:${lineOf(start)} ${change} ${test ?? ""}`);
-      results.push(test !== null);
-    }
-    writeFileSync(file, before);
+    const { file } = mistake;
+    const update = () => api.updateSnapshot({ fileChanges: { changed: [file] } });
+    const errors = withMistakes([mistake], () => {
+      const changed = update().getProject(config)!.program;
+      return changed.getSyntacticDiagnostics(file).length + changed.getSemanticDiagnostics(file).length;
+    });
+    update();
+    if (errors === 0) drawn.push(mistake);
   }
-  const noticed = results.filter(Boolean).length;
-  write(`noticed ${noticed} of ${results.length} (${Math.round((100 * noticed) / results.length)} %)`);
+  return drawn;
+}
+
+const folder = copyOfProject();
+const originals = new Map<string, string>();
+const api = new API({ cwd: folder });
+try {
+  build();
+  const tests = allTests();
+  const mistakes = drawMistakes();
+  const remaining = mistakes.filter((mistake) => {
+    const likely = likelyTests(tests, mistake);
+    const failure = withMistakes([mistake], () => failing(likely.slice(0, 1)) ?? failing(likely.slice(1)));
+    report(failure ? "noticed" : "remains", mistake, failure?.why);
+    return !failure;
+  });
+  const unnoticed = values.quick ? remaining : unnoticedByAll(tests, remaining);
+  for (const mistake of unnoticed) report("NOT NOTICED", mistake);
+  const noticed = mistakes.length - unnoticed.length;
+  write(`noticed ${noticed} of ${mistakes.length} (${Math.round((100 * noticed) / mistakes.length)} %)`);
 } finally {
   api.close();
   rmSync(folder, { recursive: true, force: true });
