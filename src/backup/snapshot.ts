@@ -101,7 +101,7 @@ export async function writeSnapshot(target: Target, name: string, saved: AsyncIt
     }
     yield { end: count };
   }
-  const zipped = createGzip();
+  const zipped = createGzip().on("error", () => undefined); // the target gets it when it begins to read
   const source = Readable.from(jsonLines(lines()));
   source.once("error", (error) => zipped.destroy(error)).pipe(zipped);
   try {
