@@ -226,3 +226,22 @@ test("zones count once every live node has one", async () => {
   await nodes.settle();
   expect(nodes.table.nodes.map(({ zone }) => zone)).toEqual(["a", "a", "b", undefined]);
 });
+
+test("the grace period begins again when the members change", async () => {
+  const nodes = await TestNodes.start(3);
+  await nodes.settle();
+  const { version } = nodes.table;
+  await nodes.add();
+  for (const { cluster } of nodes.all) cluster.view();
+  await nodes.work(GRACE_MS - 1);
+  expect(nodes.versions()).toEqual(Array(4).fill(version));
+  await nodes.work(1);
+  expect(nodes.versions()).toContain(version + 1);
+});
+
+test("the table of an operator is later than one that this node had not fetched yet", async () => {
+  const nodes = await TestNodes.start(3);
+  const first = await nodes.all[0]!.coordinator.change(null);
+  await nodes.gossip();
+  expect((await nodes.all[1]!.coordinator.change(first)).version).toBe(first.version + 1);
+});

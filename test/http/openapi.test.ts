@@ -98,3 +98,12 @@ test("GET /openapi.json returns the description", async () => {
   const response = await fetch(`${node.url}/openapi.json`);
   expect(await response.json()).toMatchObject({ openapi: "3.1.0", paths: { "/files/": expect.anything() } });
 });
+
+// People generate clients from it. After a change, check the result of `jest -u`.
+test("the published description changes only on purpose", () => {
+  const requests = Object.entries(paths).flatMap(([path, item]) =>
+    Object.entries(item).map(([method, value]) => [`${method} ${path}`, value]),
+  );
+  const lines = [...requests, ...Object.entries(SCHEMAS)].map(([name, value]) => `${name} ${JSON.stringify(value)}`);
+  expect(lines.join("\n")).toMatchSnapshot();
+});

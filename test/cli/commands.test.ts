@@ -1,0 +1,143 @@
+import type { Command } from "commander";
+import { backUp } from "../../src/backup/back-up.ts";
+import { checkBackup } from "../../src/backup/check.ts";
+import { removeOld } from "../../src/backup/keep.ts";
+import { restore } from "../../src/backup/restore.ts";
+import { program } from "../../src/cli/program.ts";
+import { Terminal } from "../../src/cli/terminal.ts";
+import { CaskError } from "../../src/core/errors.ts";
+import { type StartedNode, startNode } from "../../src/node/start-node.ts";
+import { settle } from "../support/fakes/manual-clock.ts";
+
+jest.mock("../../src/backup/back-up.ts", () => ({ backUp: jest.fn() }));
+jest.mock("../../src/backup/check.ts", () => ({ checkBackup: jest.fn() }));
+jest.mock("../../src/backup/restore.ts", () => ({ restore: jest.fn() }));
+jest.mock("../../src/backup/keep.ts", () => ({ parseKeep: () => [], removeOld: jest.fn() }));
+
+let node: StartedNode;
+beforeAll(async () => {
+  node = await startNode({
+    CASK_CLUSTER_SECRET: "a secret for tests",
+    CASK_GOSSIP_PORT: "0",
+    CASK_ACCESS_KEYS: "boss:secret-of-boss:admin",
+  });
+});
+afterAll(() => node.stop());
+
+/** Returns what the command prints, and its exit code unless that is 0. */
+async function cask(line: string): Promise<string> {
+  const lines: string[] = [];
+  jest.spyOn(Terminal.prototype, "note").mockImplementation((text) => void lines.push(text));
+  jest.spyOn(Terminal.prototype, "result").mockImplementation(async (_json, text) => {
+    await settle(); // a slow reader
+    lines.push(text);
+  });
+  await program({ CASK_URL: node.url, CASK_TOKEN: "secret-of-boss" }).parseAsync(line.split(" "), { from: "user" });
+  if (process.exitCode) lines.push(`exit ${process.exitCode}`);
+  process.exitCode = undefined;
+  return lines.join("\n");
+}
+
+test("the help explains each command and option", () => {
+  const check = (command: Command): void => {
+    expect(command.description()).toMatch(/\w/);
+    expect(command.options.filter(({ description }) => !description)).toEqual([]);
+    command.commands.forEach(check);
+  };
+  check(program({}));
+});
+
+test("completes commands and options in each shell", async () => {
+  const bash = await cask("completion bash");
+  expect(bash).toContain('\n    key) words="add list remove" ;;\n');
+  expect(bash).toMatch(/words="put get .* --json"/);
+  expect(await cask("completion zsh")).toContain(`bashcompinit\n${bash}`);
+  const fish = (await cask("completion fish")).split("\n");
+  for (const line of [
+    "-l json",
+    '-n "__fish_seen_subcommand_from drain" -l wait',
+    '-n "__fish_seen_subcommand_from key" -a add',
+  ])
+    expect(fish).toContain(`complete -c cask ${line}`);
+});
+
+test("adds, lists and removes access keys", async () => {
+  expect(await cask("key add shop photos docs")).toMatch(/^added shop; its secret is shown only once: \S+\n\n# /);
+  const list = await cask("key list");
+  expect(list.split("\n")).toHaveLength(3);
+  expect(list).toMatch(/^boss +admin +\* +in CASK_ACCESS_KEYS$/m);
+  expect(list).toMatch(/^shop +write +\w+,\w+ +\d{4}-\d\d-\d\d$/m);
+  expect(await cask("key remove shop")).toBe("removed shop: no node accepts it any more");
+  await expect(cask("key remove nobody")).rejects.toThrow("no node accepts a key nobody");
+});
+
+test("prints a line for each file that it stores, lists, deletes or restores", async () => {
+  expect(await cask("put LICENSE docs/a/b/")).toMatch(/^docs\/a\/b\/LICENSE {2}\d/);
+  expect(await cask("ls")).toBe("docs/");
+  expect(await cask("ls docs/a")).toMatch(/^\d{4}-\d\d-\d\d \d\d:\d\d {2}.{9} {2}a\/b\/LICENSE$/);
+  expect(await cask("ls docs/b")).toBe("");
+  expect(await cask("share docs/a/b/LICENSE")).toMatch(/^http\S+\nvalid until /);
+  expect(await cask("rm docs/a/b/LICENSE")).toMatch(/^deleted docs/);
+  expect(await cask("undelete docs/a/b/LICENSE")).toBe("restored docs/a/b/LICENSE");
+  const stored = await cask("put --by-hash LICENSE README.md");
+  expect(stored).toMatch(/^sha1:\w+ {2}LICENSE\nsha1:\w+ {2}README.md$/);
+  expect(await cask(`rm ${stored.split(" ")[0]}`)).toMatch(/for ever$/);
+});
+
+test.each([
+  ["put LICENSE ./LICENSE docs/", "two files are named LICENSE"],
+  ["put env/node0", "say where to store it"],
+  ["rm docs/none", "there is no docs/none"],
+  ["undelete docs/none", "was not deleted"],
+  ["share docs", "name a file"],
+])("refuses cask %s", async (line, message) => {
+  await expect(cask(line)).rejects.toThrow(message);
+});
+
+describe("backup", () => {
+  const RESULT = { snapshot: "S", files: 1, blobs: 2, sent: 3, sentBytes: 4, problems: 0 };
+  const SAVED = "S: saved 1 file and 2 blobs; sent 3 new contents, 4 bytes";
+  beforeEach(() => void jest.mocked(backUp).mockResolvedValue(RESULT));
+
+  test.each([
+    ["", undefined, 50e6],
+    [" --every 6h --rate 0.5", 21_600, 5e5],
+    [" --every 2d", 172_800, 50e6],
+    [" --every never", null, 50e6],
+  ])("reads the options %j", async (options, everySeconds, bytesPerSecond) => {
+    expect(await cask(`backup none${options}`)).toBe(SAVED);
+    expect(backUp).toHaveBeenLastCalledWith(expect.objectContaining({ everySeconds, bytesPerSecond }));
+  });
+
+  test("fails and keeps old snapshots if a file was not saved", async () => {
+    jest.mocked(backUp).mockResolvedValue({ ...RESULT, problems: 1 });
+    expect(await cask("backup none --keep 1d")).toMatch(/\nNOT saved.*: 1 .*\nold snapshots stay, .*\nexit 1$/);
+  });
+
+  test("succeeds if the removal of old snapshots must wait, but not if it fails", async () => {
+    jest.mocked(removeOld).mockRejectedValue(new CaskError("PRECONDITION_FAILED", "locked"));
+    expect(await cask("backup none --keep 1d")).toBe(`${SAVED}\nold snapshots stay until the next backup: locked`);
+    jest.mocked(removeOld).mockRejectedValue(new Error("broken"));
+    await expect(cask("backup none --keep 1d")).rejects.toThrow("broken");
+  });
+});
+
+test.each([
+  [0, "all are intact"],
+  [1, "PROBLEMS: 1 (see above)\nexit 1"],
+])("a check reports %i problems", async (problems, text) => {
+  jest.mocked(checkBackup).mockResolvedValue({ snapshots: ["S"], contents: 2, bytes: 3, problems });
+  expect(await cask("backup check none")).toBe(`S\nread 2 contents, 3 bytes: ${text}`);
+});
+
+test.each([
+  ["unchanged", /^S: restored 1, 1 were there already$/],
+  ["newer", /already\nkept 1 that are newer.*$/],
+  ["expired", /already\nleft out 1 that have expired.*$/],
+  ["problems", /already\nNOT restored: 1 .*\nexit 1$/],
+])("a restore reports its count of %s", async (name, text) => {
+  jest
+    .mocked(restore)
+    .mockResolvedValue({ snapshot: "S", restored: 1, unchanged: 0, newer: 0, expired: 0, problems: 0, [name]: 1 });
+  expect(await cask("restore none docs/")).toMatch(text);
+});
