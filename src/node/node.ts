@@ -15,7 +15,6 @@ import { batched } from "../http/server/batched.ts";
 import { requestLog } from "../http/server/request-log.ts";
 import { HttpServer } from "../http/server/server.ts";
 import { openBackend } from "../storage/open.ts";
-import type { S3Place } from "../storage/s3/client.ts";
 import { buildAccess } from "./access.ts";
 import { renewCertificates } from "./certificates.ts";
 import type { NodeDependencies } from "./dependencies.ts";
@@ -40,13 +39,7 @@ export interface CaskNode {
 export async function createNode(dependencies: NodeDependencies): Promise<CaskNode> {
   const { config, log, clock = new SystemClock(), random = new SystemRandom(), machine = thisMachine } = dependencies;
   const all = { ...dependencies, clock, random, machine };
-  const opened = await openBackend({
-    kind: config.CASK_BACKEND,
-    root: config.CASK_DISK_BACKEND_ROOT,
-    segmentBlobMaxBytes: config.CASK_SEGMENT_THRESHOLD,
-    compactionBytesPerSecond: config.CASK_REPAIR_RATE,
-    stateDir: config.CASK_STATE_DIR,
-    s3: s3PlaceOf(config),
+  const opened = await openBackend(config, {
     uuid: () => Identity.uuidOf({ stateFolder: config.CASK_STATE_DIR, configuredUuid: config.CASK_UUID, random }),
     clock,
     random,
@@ -62,18 +55,6 @@ export async function createNode(dependencies: NodeDependencies): Promise<CaskNo
     await opened.backend.close();
     throw error;
   }
-}
-
-function s3PlaceOf(config: Config): S3Place {
-  const { CASK_S3_ACCESS_KEY: accessKeyId, CASK_S3_SECRET_KEY: secretAccessKey } = config;
-  return {
-    bucket: config.CASK_S3_BUCKET ?? "", // required with this backend
-    prefix: config.CASK_S3_PREFIX,
-    region: config.CASK_S3_REGION,
-    endpoint: config.CASK_S3_ENDPOINT,
-    forcePathStyle: config.CASK_S3_FORCE_PATH_STYLE,
-    credentials: accessKeyId && secretAccessKey ? { accessKeyId, secretAccessKey } : undefined,
-  };
 }
 
 interface Parts extends NodeParts {

@@ -1,6 +1,6 @@
 import type { Clock } from "../core/async/clock.ts";
 import { RateLimit } from "../core/async/rate-limit.ts";
-import { CaskError } from "../core/errors.ts";
+import type { CaskError } from "../core/errors.ts";
 import type { Random } from "../core/random.ts";
 import type { Backend } from "./backend.ts";
 import { DiskBackend } from "./disk/disk-backend.ts";
@@ -8,15 +8,23 @@ import { MemoryBackend } from "./memory.ts";
 import type { S3Place } from "./s3/client.ts";
 import type { S3Figures } from "./s3/usage.ts";
 
+/** The rows of `config/settings.ts` that backends read. */
+export interface BackendSettings {
+  readonly CASK_BACKEND: "disk" | "memory" | "s3";
+  readonly CASK_DISK_BACKEND_ROOT: string;
+  readonly CASK_SEGMENT_THRESHOLD: number;
+  readonly CASK_REPAIR_RATE: number;
+  readonly CASK_STATE_DIR: string;
+  readonly CASK_S3_PREFIX: string;
+  readonly CASK_S3_FORCE_PATH_STYLE: boolean;
+  readonly CASK_S3_BUCKET: string | undefined;
+  readonly CASK_S3_REGION: string | undefined;
+  readonly CASK_S3_ENDPOINT: string | undefined;
+  readonly CASK_S3_ACCESS_KEY: string | undefined;
+  readonly CASK_S3_SECRET_KEY: string | undefined;
+}
+
 export interface OpenBackendOptions {
-  readonly kind: "disk" | "memory" | "s3";
-  readonly root: string;
-  /** Blobs up to this size go to segments; 0 turns segments off. */
-  readonly segmentBlobMaxBytes: number;
-  readonly compactionBytesPerSecond: number;
-  /** The state folder of an S3 backend. */
-  readonly stateDir: string;
-  readonly s3: S3Place | undefined;
   readonly uuid: () => Promise<string>;
   readonly clock: Clock;
   readonly random: Random;
@@ -33,18 +41,37 @@ export interface OpenedBackend {
   readonly segments: Pick<DiskBackend, "hasLost" | "noteLoss" | "compact" | "known"> | null;
 }
 
-export async function openBackend({ s3, uuid, ...options }: OpenBackendOptions): Promise<OpenedBackend> {
-  const { kind, random, clock, compactionBytesPerSecond } = options;
-  if (kind === "memory") return { backend: new MemoryBackend(random), s3Figures: () => null, segments: null };
-  if (kind === "disk") {
-    const compactionRate = new RateLimit(compactionBytesPerSecond, clock);
-    const backend = await DiskBackend.open({ ...options, compactionRate });
-    return { backend, s3Figures: () => null, segments: backend };
+export async function openBackend(config: BackendSettings, options: OpenBackendOptions): Promise<OpenedBackend> {
+  switch (config.CASK_BACKEND) {
+    case "memory":
+      return { backend: new MemoryBackend(options.random), s3Figures: () => null, segments: null };
+    case "disk": {
+      const backend = await DiskBackend.open({
+        ...options,
+        root: config.CASK_DISK_BACKEND_ROOT,
+        segmentBlobMaxBytes: config.CASK_SEGMENT_THRESHOLD,
+        compactionRate: new RateLimit(config.CASK_REPAIR_RATE, options.clock),
+      });
+      return { backend, s3Figures: () => null, segments: backend };
+    }
+    case "s3": {
+      const { S3Backend } = await import("./s3/s3.ts"); // on demand, because the S3 library is large
+      const uuid = await options.uuid();
+      const place = s3PlaceOf(config, uuid);
+      const backend = await S3Backend.open({ ...options, stateDir: config.CASK_STATE_DIR, place, uuid });
+      return { backend, s3Figures: () => backend.figures(), segments: null };
+    }
   }
-  if (!s3) throw new CaskError("INTERNAL", "CASK_BACKEND=s3 without a bucket");
-  const { S3Backend } = await import("./s3/s3.ts"); // on demand, because the S3 library is large
-  const own = await uuid();
-  const place = { ...s3, prefix: s3.prefix === "" ? own : s3.prefix };
-  const backend = await S3Backend.open({ ...options, place, uuid: own });
-  return { backend, s3Figures: () => backend.figures(), segments: null };
+}
+
+function s3PlaceOf(config: BackendSettings, uuid: string): S3Place {
+  const { CASK_S3_ACCESS_KEY: accessKeyId, CASK_S3_SECRET_KEY: secretAccessKey } = config;
+  return {
+    bucket: config.CASK_S3_BUCKET ?? "", // required with this backend
+    prefix: config.CASK_S3_PREFIX || uuid,
+    region: config.CASK_S3_REGION,
+    endpoint: config.CASK_S3_ENDPOINT,
+    forcePathStyle: config.CASK_S3_FORCE_PATH_STYLE,
+    credentials: accessKeyId && secretAccessKey ? { accessKeyId, secretAccessKey } : undefined,
+  };
 }
