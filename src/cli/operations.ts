@@ -3,6 +3,7 @@ import { SystemClock } from "../core/async/clock.ts";
 import { CaskError } from "../core/errors.ts";
 import { formatBytes, formatCount } from "../http/html.ts";
 import type { StatusOfAll } from "../http/pages/dashboard/health-section.ts";
+import { pathTo } from "../http/routes.ts";
 import type { Status } from "../http/status/status.ts";
 import { type Terminal, table } from "./terminal.ts";
 
@@ -42,7 +43,7 @@ export interface DrainOptions {
 /** Moves all replicas off the node that `cask` addresses. */
 export async function drain(cask: Cask, terminal: Terminal, { wait, cancel }: DrainOptions): Promise<void> {
   const clock = new SystemClock();
-  const ask = (form: Record<string, string>) => post<Drain>(cask, "/drain/", form);
+  const ask = (form: Record<string, string>) => post<Drain>(cask, pathTo("drain"), form);
   let progress = await ask(cancel ? { cancel: "true" } : {});
   if (wait && !cancel) {
     let noted = "";
@@ -66,7 +67,7 @@ export async function purge(cask: Cask, terminal: Terminal): Promise<void> {
 
 export async function removeNode(cask: Cask, terminal: Terminal, uuid: string): Promise<void> {
   type Result = { uuid: string; told: unknown[]; not_told: { base_url: string }[] };
-  const result = await post<Result>(cask, "/forget/", { uuid });
+  const result = await post<Result>(cask, pathTo("forget"), { uuid });
   const repeat = `repeat "cask remove ${result.uuid}" when it is back`;
   const missed = result.not_told.map(({ base_url }) => `; ${base_url} did not respond: ${repeat}`);
   await terminal.result(result, `removed ${result.uuid} on ${result.told.length} nodes${missed.join("")}`);

@@ -94,6 +94,11 @@ export function expressPath(route: keyof typeof TABLE): string {
   return spelled(TABLE[route].at[0], ":$1");
 }
 
+/** The path to which forms and the command line send their requests. */
+export function pathTo(route: keyof typeof TABLE): string {
+  return TABLE[route].at[0];
+}
+
 /** Only the paths of folders end with a slash. */
 export function openApiPath(route: keyof typeof TABLE): string {
   return spelled(TABLE[route].at[0], "{$1}") + (route === "buckets" || route === "bucket" ? "/" : "");

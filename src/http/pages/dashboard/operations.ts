@@ -1,5 +1,6 @@
 import type { Forgotten } from "../../../cluster/forget.ts";
 import { type Html, html } from "../../html.ts";
+import { pathTo } from "../../routes.ts";
 import type { MemberStatus, Status } from "../../status/status.ts";
 import { nameOf } from "./overview.ts";
 import { repairSection } from "./repair-section.ts";
@@ -57,14 +58,14 @@ function drainButton(state: Status["repair"]["drain"]["state"]): Html {
   if (state === "no")
     return html`<details><summary>Drain this node before you shut it down</summary>
 <p>The node becomes read-only and moves its blobs to other nodes. This page says when it can be shut down.</p>
-<button formaction="/drain/">Drain this node</button></details>`;
-  return html`<p><button formaction="/drain/" name="cancel" value="true">Cancel draining</button> The node accepts new blobs again.</p>`;
+<button formaction="${pathTo("drain")}">Drain this node</button></details>`;
+  return html`<p><button formaction="${pathTo("drain")}" name="cancel" value="true">Cancel draining</button> The node accepts new blobs again.</p>`;
 }
 
 function forgetButton({ uuid, base_url, state }: MemberStatus): Html {
   return html`<details><summary>Remove ${nameOf(uuid)}, which is ${state}</summary>
 <p>Remove it only if it will never return: blobs that only it has are lost. Its UUID is ${uuid}.</p>
-<button class="danger" formaction="/forget/" name="uuid" value="${uuid}">Remove ${base_url}</button></details>`;
+<button class="danger" formaction="${pathTo("forget")}" name="uuid" value="${uuid}">Remove ${base_url}</button></details>`;
 }
 
 export function forgottenPage(uuid: string, { told, notTold }: Forgotten): Html {
