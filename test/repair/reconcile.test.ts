@@ -73,6 +73,43 @@ function setUp(options: Partial<ViewOptions> & { order?: string[]; count?: numbe
   return { peers: peers as [Peer, Peer, Peer, ...Peer[]], state, build, queue, surplus, reconcile, pass, clock };
 }
 
+test("an owner compares its keys only with other owners, another node also with those ahead of it", () => {
+  const peersOf = (order: string) => {
+    const { state } = setUp({ count: 5, order: [...order], replication: 1, maxReplication: 1 });
+    const division = new Division(state.view);
+    expect(division.advance(1)).toBe(true);
+    return [division.parts[0]?.peers.map(({ uuid }) => uuid).join(""), division.parts[0]?.maybeSurplus];
+  };
+  expect(["abcde", "bacde", "bcdea"].map(peersOf)).toEqual([
+    ["", false],
+    ["b", true],
+    ["bcd", true],
+  ]);
+});
+
+test("the status has the progress and the duration of a pass", async () => {
+  const { peers, reconcile, pass, clock } = setUp();
+  await clock.advance(1_000);
+  jest
+    .spyOn(peers[1], "digests")
+    .mockImplementation((ranges) => clock.sleep(3_000).then(() => peers[2].digests(ranges)));
+  const done = pass();
+  await clock.advance(1);
+  expect(reconcile.status()).toMatchObject({ passes: 0, partsDone: 0, missingCopies: null });
+  await clock.advance(2_999);
+  await done;
+  expect(reconcile.status()).toEqual({ passes: 1, parts: 0, partsDone: 0, missingCopies: 0, lastPassSeconds: 3 });
+});
+
+test("each request of a pass can be aborted", async () => {
+  const { peers, pass } = setUp();
+  peers[0].hold(KEYS);
+  peers[1].hold(KEYS.slice(1));
+  const spies = peers.flatMap((peer) => [jest.spyOn(peer, "digests"), jest.spyOn(peer, "keysIn")]);
+  await pass();
+  expect(new Set(spies.flatMap(({ mock }) => mock.calls.map((call) => call.at(1))))).toEqual(new Set([never]));
+});
+
 describe("parts of the ring", () => {
   const partsOf = (view: ClusterView) => {
     const division = new Division(view);

@@ -1,0 +1,73 @@
+import { GossipMembers, INTRODUCTION_RETRY_MS } from "../../src/cluster/gossip-members.ts";
+import { CaskError } from "../../src/core/errors.ts";
+import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { spyLog, stub } from "../support/fakes/stub.ts";
+
+jest.mock("../../src/cluster/metadata.ts", () => ({ parseMetadata: (meta: Buffer) => JSON.parse(meta.toString()) }));
+
+function setUp() {
+  const [clock, log, updateMeta] = [new ManualClock(), spyLog(), jest.fn()];
+  const [meet, observed] = [jest.fn().mockResolvedValue(null), jest.fn().mockResolvedValue(null)];
+  const cluster = {
+    uuid: "self",
+    observed,
+    member: jest.fn(),
+    noteMeeting: jest.fn(),
+    nodeInfo: () => ({ joined: true, has_data: true, started_ms: 5 }),
+  };
+  const members = new GossipMembers(
+    stub({
+      cluster,
+      heartbeat: { meet },
+      gossip: { updateMeta },
+      metadata: () => Buffer.of(1),
+      secretInClear: "s",
+      wantsSecretInClear: true,
+      clock,
+      log,
+    }),
+  );
+  const notify = (kind: string, info: object | null, secret = "s") => {
+    const meta = Buffer.from(
+      JSON.stringify(info && { secret, nodeInfo: { uuid: "b", base_url: "B", start_nonce: "1", ...info } }),
+    );
+    members.onEvent(stub({ kind, member: { name: secret, meta, state: "alive" }, otherMeta: meta }));
+    return members.introduced();
+  };
+  return { clock, log, updateMeta, meet, observed, cluster, notify };
+}
+
+test("a process of another cluster is asked once, and never added", async () => {
+  const { meet, observed, notify } = setUp();
+  meet.mockRejectedValueOnce(new CaskError("OTHER_CLUSTER", ""));
+  for (const start_nonce of ["1", "1", "2"]) await notify("joined", { has_data: true, start_nonce });
+  expect(meet).toHaveBeenCalledTimes(2);
+  expect(observed.mock.calls).toMatchObject([[{ start_nonce: "2" }, "alive"]]);
+});
+
+test("a node with data that never responds is added after twelve attempts", async () => {
+  const { clock, meet, observed, notify } = setUp();
+  meet.mockRejectedValue(new Error("silent"));
+  await notify("joined", { has_data: true });
+  await clock.advance(11 * INTRODUCTION_RETRY_MS);
+  expect([meet.mock.calls.length, observed.mock.calls.length]).toEqual([12, 1]);
+});
+
+test("only nodes that started earlier are asked, and equal metadata is announced once", async () => {
+  const { cluster, updateMeta, notify } = setUp();
+  for (const started_ms of [3, 4, 6]) await notify("joined", { started_ms });
+  expect([cluster.noteMeeting.mock.calls.length, updateMeta.mock.calls.length]).toEqual([2, 1]);
+});
+
+test("foreign members are logged once, and so are conflicts", async () => {
+  const { log, meet, observed, notify } = setUp();
+  for (let i = 0; i < 2; i++) await Promise.all([notify("joined", null), notify("joined", {}, "other")]);
+  for (const uuid of ["b", "self"]) await notify("conflict", { uuid });
+  await notify("unrefuted", {});
+  expect(log.warn.mock.calls.map(([, text]) => text)).toEqual([
+    "ignored gossip member s, because it is not a cask node",
+    "ignored gossip member other, because it has another secret",
+    "two nodes have the UUID b, one of them at B",
+  ]);
+  expect([meet.mock.calls, observed.mock.calls, log.error.mock.calls.length]).toEqual([[["B"]], [], 1]);
+});

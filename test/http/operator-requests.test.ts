@@ -1,0 +1,155 @@
+import { Put } from "../../src/blobs/put.ts";
+import { CaskError } from "../../src/core/errors.ts";
+import { keyOfBytes } from "../../src/core/key.ts";
+import { Directory } from "../../src/files/directory/directory.ts";
+import { FoundFiles } from "../../src/files/found-files.ts";
+import { Replication } from "../../src/files/replication/replication.ts";
+import { type StartedNode, startNode } from "../../src/node/start-node.ts";
+import { spyLog, stub } from "../support/fakes/stub.ts";
+
+const SECRET = "a secret for tests";
+const KEY = keyOfBytes(Buffer.from("a blob"));
+const PAGE = { accept: "text/html" };
+const log = spyLog();
+let node: StartedNode;
+
+async function send(request: string, body: object | string | null = null, more = {}) {
+  const [method, path] = request.split(" ") as [string, string];
+  const headers = { authorization: "Bearer secret-of-boss", accept: "application/json", ...more };
+  const response = await fetch(node.url + path, {
+    method,
+    headers,
+    redirect: "manual",
+    body: typeof body === "string" ? body : body && JSON.stringify(body),
+  });
+  return { status: response.status, headers: Object.fromEntries(response.headers), text: await response.text() };
+}
+
+beforeAll(async () => {
+  node = await startNode(
+    { CASK_CLUSTER_SECRET: SECRET, CASK_GOSSIP_PORT: "0", CASK_ACCESS_KEYS: "boss:secret-of-boss:admin" },
+    { log },
+  );
+  await send(`PUT /file/${KEY}/`, "a blob");
+  await send("PUT /files/docs/a", "a file");
+});
+afterEach(() => jest.restoreAllMocks());
+afterAll(() => node.stop());
+
+const OTHER = keyOfBytes(Buffer.from("another"));
+
+test.each([
+  [`DELETE /file/${OTHER}/`, null, 200, '"deleted":true', `deleted ${OTHER}`],
+  [`DELETE /file/${OTHER}/?lift`, null, 200, '"deleted":false', `allowed ${OTHER}`],
+  ["POST /workers/repair/pause/", null, 200, '"name":"repair"', "paused the worker repair"],
+  ["POST /workers/repair/resume/", null, 200, '"name":"repair"', "resumed the worker repair"],
+  ["POST /keys/", { name: "app", right: "read", buckets: "*" }, 201, '"buckets":null', "added the access key app"],
+  ["POST /keys/remove/", { name: "app" }, 200, '"removed":true', "removed the access key app"],
+])("%s is carried out and logged", async (request, body, status, text, logged) => {
+  expect(await send(request, body)).toMatchObject({ status, text: expect.stringContaining(text) });
+  expect(log.warn).toHaveBeenCalledWith(expect.anything(), `an operator ${logged}`);
+});
+
+test.each([
+  ["POST /keys/", { name: "a", right: "all" }, "read, write, admin"],
+  ["POST /keys/", { other: 1 }, "other"],
+  ["POST /keys/remove/", { name: 1 }, "name: expected a text"],
+  ["POST /keys/remove/", { name: "a", other: 1 }, "other"],
+  ["POST /workers/repair/stop/", null, "repair, reconcile"],
+  ["POST /workers/none/pause/", null, "repair, reconcile"],
+  ["POST /join/", { url: "" }, "the address of the node"],
+  ["GET /files-found/?bucket=A", null, "bucket"],
+  [`GET /backup/${KEY}/?size=0&blob=0`, null, "more bytes than size"],
+  [`GET /backup/${KEY}/?size=-1&blob=6`, null, "size: expected"],
+  [`HEAD /backup/${KEY}/?size=1&blob=6`, null, ""],
+])("%s with %j is refused", async (request, body, text) => {
+  expect(await send(request, body)).toMatchObject({ status: 400, text: expect.stringContaining(text) });
+});
+
+test.each([
+  ["PUT /files/docs/b", "b"],
+  ["DELETE /files/docs/a", null],
+  ["POST /files/docs/?settings=expiry", ""],
+  ["DELETE /files/?deleted", null],
+  [`DELETE /file/${OTHER}/`, null],
+  [`DELETE /file/${OTHER}/?lift`, null],
+  ["POST /backup-state/", { id: "a", state: "running" }],
+  ["POST /keys/", { name: "b", right: "read", buckets: "*" }],
+])("%s fails if the list of names can't be written", async (request, body) => {
+  for (const method of ["write", "add"] as const)
+    jest.spyOn(Directory.prototype, method).mockRejectedValue(new CaskError("NO_SPACE", "full"));
+  expect((await send(request, body)).status).toBe(507);
+});
+
+test.each([
+  "GET /backup/",
+  "GET /files/",
+  "GET /files/docs/",
+  "GET /files/docs/?deleted",
+  "GET /files/docs/?settings",
+  "POST /files/docs/?settings=expiry",
+  "POST /files/docs/b?undelete",
+])("%s fails while silent nodes may know other names", async (request) => {
+  jest.spyOn(Replication.prototype, "catchUp").mockResolvedValue(["x", "y"]);
+  expect(await send(request, null, PAGE)).toMatchObject({ status: 503, text: expect.stringContaining("x, y") });
+});
+
+test("an upload with too few replicas is logged, and answered with 503", async () => {
+  jest
+    .spyOn(Put.prototype, "put")
+    .mockResolvedValue(stub({ key: KEY, success: false, copies: [{}], wanted: 3, failures: [] }));
+  expect(await send("POST /", "a")).toMatchObject({ status: 503, headers: { "retry-after": expect.any(String) } });
+  expect(await send("POST /upload/", "a", PAGE)).toMatchObject({
+    status: 503,
+    text: expect.stringMatching(/Not stored safely.*"bad">Only 1 of 3/s),
+  });
+  expect(log.warn).toHaveBeenCalledWith(expect.anything(), "1 of 3 replicas stored");
+});
+
+test("a search for lost names that fails ends with its progress and the reason", async () => {
+  jest.spyOn(FoundFiles.prototype, "scan").mockImplementation(async function* () {
+    yield* [];
+    throw new Error("broken");
+  });
+  expect(JSON.parse((await send("POST /files-found/")).text)).toEqual({
+    checked: 0,
+    of: 0,
+    found: 0,
+    restored: 0,
+    unreadable: 0,
+    upload_parts: 0,
+    error: "broken",
+  });
+});
+
+test("a blob is downloaded under a chosen name", async () => {
+  const disposition = async (name: string) =>
+    (await send(`GET /file/${KEY}/?filename=${name}`)).headers["content-disposition"];
+  expect([await disposition("a.txt"), await disposition("")]).toEqual([
+    expect.stringMatching(/^attachment; filename="?a.txt/),
+    undefined,
+  ]);
+});
+
+test.each([
+  "/",
+  "/upload/",
+  "/join/",
+  "/log/",
+  "/config/",
+  "/keys/",
+  "/placement/",
+  "/files/",
+  "/files/docs/",
+  "/files/docs/?settings",
+  "/files/docs/?sort=wrong",
+])("the page %s has one heading, and headers that protect it", async (path) => {
+  const { headers, text } = await send(`GET ${path}`, null, PAGE);
+  expect(text.match(/<h1/g)).toHaveLength(1);
+  expect(text).toContain('href="/keys/"');
+  expect(headers).toMatchObject({
+    "content-type": "text/html; charset=utf-8",
+    "x-content-type-options": "nosniff",
+    "content-security-policy": expect.stringContaining("frame-ancestors 'none'"),
+  });
+});

@@ -1,0 +1,89 @@
+import { PassThrough, Readable } from "node:stream";
+import { S3Replica } from "../../src/storage/s3/blob-object.ts";
+import { S3_TIMING } from "../../src/storage/s3/client.ts";
+import { BadAnswer } from "../../src/storage/s3/errors.ts";
+import { S3Objects } from "../../src/storage/s3/objects.ts";
+import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { isPending, stub } from "../support/fakes/stub.ts";
+
+function answering(answer: object) {
+  const send = jest.fn().mockResolvedValue(answer);
+  const connection = {
+    bucket: "b",
+    send: async (_kind: object, use: (client: object, signal: string) => unknown) => use({ send }, "deadline"),
+  };
+  return { send, objects: new S3Objects(stub(connection)) };
+}
+
+test.each<[object, (objects: S3Objects) => Promise<unknown>]>([
+  [{ Key: "a" }, (objects) => objects.head("a")],
+  [{ IfMatch: "e" }, (objects) => objects.open("a", undefined, "e")],
+  [{ IfNoneMatch: "*" }, (objects) => objects.put("a", Buffer.of(1), "t", { ifAbsent: true })],
+  [{ CopySource: "b/a/x%20y", CopySourceIfMatch: "e" }, (objects) => objects.copy("a/x y", "c", "e")],
+  [{ IfMatch: "e" }, (objects) => objects.remove("a", "e")],
+  [{ VersionId: "v" }, (objects) => objects.removeVersion("a", { versionId: "v" })],
+  [{ StartAfter: "ab", MaxKeys: 1_000 }, (objects) => objects.list("a", "ab")],
+])("sends %j with a time limit, and waits for the response", async (input, request) => {
+  const { send, objects } = answering({});
+  send.mockReturnValue(new Promise(() => undefined));
+  expect(await isPending(request(objects))).toBe(true);
+  expect(send.mock.calls).toMatchObject([[{ input }, { abortSignal: "deadline" }]]);
+});
+
+test.each([
+  { ContentRange: "bytes 1-4/9" },
+  { ContentRange: "bytes 2-5/9" },
+  { ContentLength: 2 },
+  { ETag: "" },
+  { Metadata: { "cask-put": "10-x" } },
+])("refuses a range with %j, and closes its body", async (wrong) => {
+  const valid = { ETag: "e", ContentRange: "bytes 2-4/9", ContentLength: 3, Body: new PassThrough() };
+  const open = (answer: object) => answering(answer).objects.open("a", { start: 2, end: 4 });
+  expect((await open(valid))?.stat.sizeBytes).toBe(9);
+  await expect(open({ ...valid, ...wrong })).rejects.toBeInstanceOf(BadAnswer);
+  expect(valid.Body.destroyed).toBe(true);
+});
+
+test.each(["a3 a2", "a2 a2", "a1", "b"])("refuses the names %s in a list after a1", async (names) => {
+  const { objects } = answering({ IsTruncated: false, Contents: names.split(" ").map((Key) => ({ Key })) });
+  await expect(objects.list("a", "a1")).rejects.toThrow("unordered or contains other names");
+});
+
+describe("a download that stalls", () => {
+  async function read(rest: string, generation = "first") {
+    const [clock, traffic, first] = [new ManualClock(), { retries: 0, bytes_in: 0 }, new PassThrough()];
+    const bodies: Readable[] = [first];
+    const open = jest.fn(async () => {
+      bodies.push(Readable.from([Buffer.from(rest)]));
+      return { stat: { generation }, body: bodies.at(-1) };
+    });
+    const opened = { body: first, stat: { sizeBytes: 3, etag: "e", generation: "first" } };
+    const replica = new S3Replica(stub({ objects: { open }, name: "a", opened, timing: S3_TIMING, traffic, clock }));
+    first.write("ab");
+    const result = Readable.from(replica.chunks())
+      .toArray()
+      .then(
+        (chunks) => chunks.join(""),
+        ({ message }) => message,
+      )
+      .then((text) => `${clock.nowMs()}: ${text}`);
+    await clock.advance(60_000);
+    expect(open).toHaveBeenLastCalledWith("a", { start: 2, end: 2 }, "e");
+    expect(bodies.every(({ destroyed }) => destroyed)).toBe(true);
+    await replica.close();
+    await expect(replica.chunks().next()).rejects.toThrow("was closed");
+    return { text: await result, ...traffic };
+  }
+
+  test("continues where it was", async () => {
+    expect(await read("c")).toEqual({ text: "2800: abc", retries: 1, bytes_in: 3 });
+  });
+
+  test("does not continue with another object", async () => {
+    expect(await read("c", "other")).toMatchObject({ text: "2800: a has changed since it was opened" });
+  });
+
+  test("fails after four attempts with longer waits", async () => {
+    expect(await read("")).toMatchObject({ text: expect.stringMatching(/^5200: .* 1 bytes are missing/), retries: 3 });
+  });
+});
