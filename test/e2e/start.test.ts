@@ -9,9 +9,15 @@ import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 const folders = new TemporaryFolders();
 afterAll(() => folders.removeAll());
 
+/** The ports of the nodes count up. */
+async function freePair(): Promise<number> {
+  const [first, second] = (await freePorts(2)) as [number, number];
+  return second === first + 1 ? first : freePair();
+}
+
 test("cask start runs nodes until Ctrl-C, and reports one that ends", async () => {
   const cwd = await folders.make();
-  const [port, , s3, , gossip] = (await freePorts(6)) as [number, ...number[]];
+  const [port, s3, gossip] = [await freePair(), await freePair(), await freePair()];
   const [first, second] = [port, port + 1].map((each) => `http://127.0.0.1:${each}`);
   const env = {
     ...INHERITED,

@@ -273,3 +273,17 @@ test("pauses after a pass for three times its duration, between ten seconds and 
   expect(await rest(36_000_000)).toBe(3_600_000);
   expect(await rest(60_000, 500)).toBe(10_000);
 });
+
+test("estimates the rest of a pass from what it has read since the start", async () => {
+  const { scrub, clock, disk, keys } = await setUp();
+  await clock.advance(5_000);
+  disk.place = { next: keys[4] as Key, passBegunMs: 0, visited: 4, passes: 0 };
+  const made = scrub({ intervalMs: 1 });
+  expect(made.status()).toMatchObject({ passes: 0, visited: 0, storedBytes: null });
+  expect([await made.step(never), made.status().secondsLeft]).toEqual([{ afterMs: 1 }, null]);
+  await clock.advance(500);
+  expect(made.status()).toMatchObject({ visited: 5, secondsLeft: 2.5, storedBytes: 10 * SIZE_BYTES });
+  await pass(made);
+  await clock.advance(500);
+  expect(made.status().secondsLeft).toBeNull();
+});

@@ -171,3 +171,15 @@ it("stores a file of several megabytes", async () => {
   expect((await post({ Key: "large" }, { file })).status).toBe(204);
   expect(await (await read("large")).Body?.transformToString()).toBe(file);
 });
+
+it.each([
+  ["a", 400],
+  ["ab", 200],
+  ["abc", 400],
+])("answers a file %j for a policy of two bytes with %i", async (file, status) => {
+  const answer = await post(
+    { Fields: { success_action_status: "200" }, Conditions: [["content-length-range", 2, 2]] },
+    { file },
+  );
+  expect(answer.status).toBe(status);
+});

@@ -1,0 +1,36 @@
+import { loadConfig } from "../../src/config/config.ts";
+import { settingsRenewal } from "../../src/node/renewal.ts";
+import { stub } from "../support/fakes/stub.ts";
+
+const configOf = (more: object) => loadConfig({ CASK_CLUSTER_SECRET: "the first secret", ...more }).config;
+const ALL = "members secrets access stored wake sessions viewers";
+
+test.each([
+  ["true", { CASK_CLUSTER_SECRET: "the second secret" }, ALL, "reloaded the secrets"],
+  ["true", {}, "", "still the same"],
+  ["accept", { CASK_ACCESS_KEYS: "app:secret-of-app:read" }, ALL, "reloaded the secrets"],
+  ["accept", { CASK_CLUSTER_SECRET: "the second secret" }, "", "only a restart"],
+])(
+  "with gossip encryption %s, the change %j reaches each part once or none",
+  (CASK_GOSSIP_ENCRYPTION, change, reached, logged) => {
+    const [calls, write] = [[] as string[], jest.fn()];
+    const note = (name: string) => () => calls.push(name);
+    const renew = settingsRenewal(
+      stub({
+        config: configOf({ CASK_GOSSIP_ENCRYPTION }),
+        antiEntropy: { changeRates: jest.fn() },
+        members: { renewSecrets: note("members") },
+        secrets: { renew: note("secrets") },
+        access: { renew: note("access") },
+        storedKeys: { renew: note("stored") },
+        keysWorker: { wake: note("wake") },
+        sessions: { end: note("sessions") },
+        onChange: note("viewers"),
+        log: { info: write, error: write },
+      }),
+    );
+    for (let i = 0; i < 2; i++) renew(() => configOf(change));
+    expect(calls.join(" ")).toBe(reached);
+    expect(write.mock.calls[1][1]).toContain(logged);
+  },
+);

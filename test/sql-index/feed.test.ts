@@ -1,0 +1,35 @@
+import { Feed } from "../../src/sql-index/feed.ts";
+
+const IDS = ["a", "b", "c"];
+const feedOf = (isReady = true) =>
+  new Feed({
+    isReady: () => isReady,
+    list: (after, limit) => IDS.filter((id) => id > after).slice(0, limit),
+    rows: async (id) => (IDS.includes(id) ? [[id]] : []),
+  });
+
+test("compares all ids in parts when its source is ready, and again after a day", () => {
+  expect([feedOf(false).nextPart(0, 2), feedOf(false).isComparing]).toEqual([null, false]);
+  const feed = feedOf();
+  for (const part of [
+    { after: "", last: "b", ids: ["a", "b"] },
+    { after: "b", last: "z", ids: ["c"] },
+  ]) {
+    expect([feed.isComparing, feed.nextPart(5, 2)]).toEqual([true, part]);
+    feed.compared(part, part.ids);
+  }
+  expect([feed.isComparing, feed.waiting, feed.nextPart(86_400_004, 2)]).toEqual([false, 3, null]);
+  feed.compared(feed.nextPart(86_400_005, 2)!, []);
+  feed.compareAll();
+  expect(feed.nextPart(86_400_005, 2)?.after).toBe("");
+});
+
+test("takes a limited number of changes, and all of them can be put back", async () => {
+  const feed = feedOf();
+  const gone = Array.from({ length: 40 }, (_, i) => `${i}`);
+  for (const id of ["a", ...gone, "b"]) feed.note(id);
+  const changes = await feed.take(41);
+  expect([changes, feed.waiting]).toEqual([{ rows: [["a"]], gone }, 1]);
+  feed.putBack(changes);
+  expect(feed.waiting).toBe(42);
+});
