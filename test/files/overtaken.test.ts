@@ -11,7 +11,7 @@ function publishedAt(id: string, nowMs: number): DirectoryTable {
 
 test.each([
   ["fails if a change with a wrong time wins", 7_200_000, "DONT_KNOW"],
-  ["succeeds if another one replaces it at once", 1_500, undefined],
+  ["fails also if that time is nearly right", 1_500, "DONT_KNOW"],
   ["succeeds if it wins", 500, undefined],
 ])("an upload that did not know the changes of others %s", async (_name, otherMs, code) => {
   const [table, other] = [publishedAt("01", 1_000), publishedAt("02", otherMs)];

@@ -3,9 +3,6 @@ import { CaskError, messageOf } from "../../core/errors.ts";
 import type { Directory } from "../directory/directory.ts";
 import { majorityOf, type Replication } from "./replication.ts";
 
-/** A change that was made while an upload was acknowledged is not so much later. */
-const LATER_MAX_MS = 60_000;
-
 const FETCH_TIMEOUT_MS = 10_000;
 
 interface Parts {
@@ -32,16 +29,15 @@ export async function fetchEarlierChanges(
   }
 }
 
-/** Rejects with DONT_KNOW if an upload loses against one of `fetchEarlierChanges`. */
+/** Rejects with DONT_KNOW if an upload loses against one of `fetchEarlierChanges`: no time proves that it was later. */
 export async function assertNotOvertaken(parts: Parts, id: string, confirmed: readonly ViewNode[]): Promise<void> {
   if (!(await fetchEarlierChanges(parts, confirmed))) return;
   const { directory } = parts;
   const version = directory.table.version(id);
   if (version?.state !== "gone") return;
-  if (directory.table.lastShownMs(version.bucket, version.name) <= (version.details.shownMs ?? 0) + LATER_MAX_MS)
-    return;
+  if (directory.table.lastShownMs(version.bucket, version.name) <= (version.details.shownMs ?? 0)) return;
   throw new CaskError(
     "DONT_KNOW",
-    "an earlier change of this name won, because the clock of a node is wrong: upload the file again",
+    "another change of this name won, which this node did not know: upload the file again",
   );
 }
