@@ -151,9 +151,10 @@ export class Files {
   ): Promise<number> {
     if (expected !== undefined) return this.conditional.make({ bucket, name, expected, id });
     const { directory } = this.options;
+    const hasOwnTime = silent.length > 0 && directory.clock.newMs() === null;
     if (await directory.write("publish", id)) {
       const { copies, confirmed } = await this.acknowledged();
-      if (silent.length > 0) await assertNotOvertaken(this.options, id, confirmed);
+      if (silent.length > 0) await assertNotOvertaken(this.options, id, { confirmed, hasOwnTime });
       return copies;
     }
     if (!directory.table.isHidden(bucket, name)) throw new CaskError("INTERNAL", "the upload has ended");
@@ -357,12 +358,13 @@ export class Files {
     const isThere = () => directory.table.find(bucket, name) !== null;
     const wasThere = isThere();
     const isHidden = silent.length > 0 || (wasThere && this.replication.isAnyAway);
+    const hasOwnTime = directory.clock.newMs() === null;
     if (isHidden) await directory.write("hide", bucket, name, directory.newId());
     else if (wasThere) await directory.write("remove", bucket, name);
     // Also if an earlier request has deleted it, which may have failed.
     const { confirmed } = await this.acknowledged();
     if (silent.length === 0) return wasThere;
-    await Promise.all([this.replication.catchUp(), fetchEarlierChanges(this.options, confirmed)]);
+    await Promise.all([this.replication.catchUp(), fetchEarlierChanges(this.options, { confirmed, hasOwnTime })]);
     if (isThere()) {
       await directory.write("hide", bucket, name, directory.newId());
       await this.acknowledged();

@@ -1,6 +1,8 @@
 import type { ClusterView } from "../../src/cluster/cluster-view.ts";
 import { DirectoryTable } from "../../src/files/directory/table.ts";
-import { assertNotOvertaken } from "../../src/files/replication/overtaken.ts";
+import { ClusterClock } from "../../src/files/replication/cluster-clock.ts";
+import { assertNotOvertaken, fetchEarlierChanges } from "../../src/files/replication/overtaken.ts";
+import { ManualClock } from "../support/fakes/manual-clock.ts";
 
 function publishedAt(id: string, nowMs: number): DirectoryTable {
   const table = Object.assign(new DirectoryTable(":memory:", id), { nowMs });
@@ -20,9 +22,26 @@ test.each([
   };
   const view = () => ({ writeQuorum: 2, nodes: ["a", "b", "c"] }) as unknown as ClusterView;
   const checked = assertNotOvertaken(
-    { directory: { table }, replication: { fetchInTime }, view },
+    { directory: { table, clock: new ClusterClock(new ManualClock()) }, replication: { fetchInTime }, view },
     "01",
-    view().nodes.slice(2),
+    { confirmed: view().nodes.slice(2), hasOwnTime: false },
   );
   expect(await checked.catch((error) => error.code)).toBe(code);
 });
+
+test.each([
+  [true, 900, true],
+  [true, 5_000, "DONT_KNOW"],
+  [true, -5_000, "DONT_KNOW"],
+  [false, 5_000, true],
+])(
+  "a change with the node's own time (%s), confirmed by one that is %i ms ahead: %s",
+  async (hasOwnTime, aheadMs, result) => {
+    const own = new ManualClock();
+    const clock = new ClusterClock(own);
+    const replication = { fetchInTime: async () => clock.compare("b", own.wallMs() + aheadMs, own.nowMs()) };
+    const parts = { directory: { clock }, replication, view: () => ({ writeQuorum: 2, nodes: ["a", "b", "c"] }) };
+    const fetched = fetchEarlierChanges(parts as never, { confirmed: [{ uuid: "b" } as never], hasOwnTime });
+    expect(await fetched.catch((error) => error.code)).toBe(result);
+  },
+);
