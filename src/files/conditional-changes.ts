@@ -5,7 +5,8 @@ import { keyOfBytes } from "../core/key.ts";
 import type { ConditionalChange } from "../peer/directory-protocol.ts";
 import type { Directory } from "./directory/directory.ts";
 import { etagOf, type FileVersion } from "./file-version.ts";
-import { majorityOf, type Replication } from "./replication/replication.ts";
+import { majorityOf } from "./replication/members.ts";
+import type { Replication } from "./replication/replication.ts";
 
 export interface ConditionalChangesOptions {
   readonly directory: Directory;

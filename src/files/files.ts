@@ -91,7 +91,7 @@ export class Files {
   /** Like `put`, also for the system bucket. */
   async write(given: NewFile, body: Upload, signal?: AbortSignal): Promise<StoredFile> {
     const { directory } = this.options;
-    await this.replication.readyForUploads();
+    await this.replication.readyForChanges();
     const file = { ...given, acl: this.aclOf(given) };
     const { bucket } = file;
     const deletionOf = (name: string) => directory.table.knownDeletion(bucket, name);
@@ -151,10 +151,9 @@ export class Files {
   ): Promise<number> {
     if (expected !== undefined) return this.conditional.make({ bucket, name, expected, id });
     const { directory } = this.options;
-    const hasOwnTime = silent.length > 0 && directory.clock.newMs() === null;
     if (await directory.write("publish", id)) {
       const { copies, confirmed } = await this.acknowledged();
-      if (silent.length > 0) await assertNotOvertaken(this.options, id, { confirmed, hasOwnTime });
+      if (silent.length > 0) await assertNotOvertaken(this.options, id, confirmed);
       return copies;
     }
     if (!directory.table.isHidden(bucket, name)) throw new CaskError("INTERNAL", "the upload has ended");
@@ -349,6 +348,7 @@ export class Files {
   async remove(bucket: string, name: string, expected?: string): Promise<boolean> {
     checkBucket(bucket);
     checkName(name);
+    await this.replication.readyForChanges();
     const silent = await this.replication.catchUp();
     if (expected !== undefined) {
       await this.conditional.make({ bucket, name, expected, id: null });
@@ -358,13 +358,12 @@ export class Files {
     const isThere = () => directory.table.find(bucket, name) !== null;
     const wasThere = isThere();
     const isHidden = silent.length > 0 || (wasThere && this.replication.isAnyAway);
-    const hasOwnTime = directory.clock.newMs() === null;
     if (isHidden) await directory.write("hide", bucket, name, directory.newId());
     else if (wasThere) await directory.write("remove", bucket, name);
     // Also if an earlier request has deleted it, which may have failed.
     const { confirmed } = await this.acknowledged();
     if (silent.length === 0) return wasThere;
-    await Promise.all([this.replication.catchUp(), fetchEarlierChanges(this.options, { confirmed, hasOwnTime })]);
+    await Promise.all([this.replication.catchUp(), fetchEarlierChanges(this.options, confirmed)]);
     if (isThere()) {
       await directory.write("hide", bucket, name, directory.newId());
       await this.acknowledged();

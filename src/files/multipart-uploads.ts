@@ -151,7 +151,7 @@ export class MultipartUploads {
   /** Makes the file from these parts. Rejects with BAD_REQUEST if one of them does not exist. */
   async complete({ id, parts: chosen, expected, check, restored }: Completion): Promise<FileVersion> {
     const { directory, files } = this.options;
-    await files.replication.readyForUploads();
+    await files.replication.readyForChanges();
     const upload = await this.find(id);
     const silent = await files.replication.catchUp();
     const known = new Map<number, FileVersion>();

@@ -52,3 +52,12 @@ test("ends files whose ids a wrong clock has moved into the future", async () =>
   await end(null);
   expect(left()).toBe(0);
 });
+
+test("does not date a file by the id of an upload that failed", async () => {
+  const { directory } = await expiredFiles();
+  const id = "0f".padEnd(32, "0");
+  await directory.write("begin", { id, bucket: "docs", name: "a", expiresMs: null, sizeBytes: 0, details: "{}" });
+  await directory.write("abandon", id);
+  await directory.add("docs", "a");
+  expect(directory.find("docs", "a")?.details.shownMs).toBe(directory.clock.wallMs());
+});

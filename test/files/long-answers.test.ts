@@ -87,11 +87,11 @@ test("lets requests that no other node answers wait for many names, for 20 secon
   await turn();
   expect(await Promise.race([replication.ready(), turn("waits")])).toBeUndefined();
   expect(replication.mayBeNewer()).toBe(true);
-  const early = replication.readyForUploads().catch((error) => error.code);
+  const early = replication.readyForChanges().catch((error) => error.code);
   await turn();
   await parts.clock.advance(20_000);
   expect(await early).toBe("DONT_KNOW");
-  const late = replication.readyForUploads().then(() => directory.table.totals());
+  const late = replication.readyForChanges().then(() => directory.table.totals());
   const elsewhere = { ask: jest.fn().mockResolvedValue(null) }; // as with nodes of version 0.1
   const files = new Files({ directory, replication, elsewhere, buckets: new Buckets(directory) } as never);
   const found = files.find("docs", "file 1999");
@@ -105,4 +105,17 @@ test("lets requests that no other node answers wait for many names, for 20 secon
   expect(await found).toMatchObject({ name: "file 1999" });
   expect(await late).toMatchObject([{ files: FILES_COUNT }]);
   await fetched;
+});
+
+test("refuses a change that needs a majority until it knows the time of one", async () => {
+  const [directory, other] = [await open(), await open()];
+  let isUp = false;
+  const replication = replicationOf(directory, () => ({
+    fetchChanges: async (_: unknown, use: (parts: Iterable<ChangesPart>) => unknown) =>
+      isUp ? use(other.changes({})) : Promise.reject(new Error("connection refused")),
+  }));
+  await expect(replication.readyForChanges()).rejects.toMatchObject({ code: "TOO_FEW_COPIES" });
+  await parts.clock.advance(60_000);
+  isUp = true;
+  await expect(replication.readyForChanges()).resolves.toBeUndefined();
 });

@@ -4,7 +4,8 @@ import { silentLogger } from "../../src/core/log.ts";
 import { SystemRandom } from "../../src/core/random.ts";
 import { Directory } from "../../src/files/directory/directory.ts";
 import { DirectoryTable } from "../../src/files/directory/table.ts";
-import { majorityOf, Replication } from "../../src/files/replication/replication.ts";
+import { majorityOf } from "../../src/files/replication/members.ts";
+import { Replication } from "../../src/files/replication/replication.ts";
 import type { ChangesPart, ChangesRequest } from "../../src/peer/directory-protocol.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 

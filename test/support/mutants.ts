@@ -356,7 +356,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: "names",
     edits: [
       {
-        file: "src/files/replication/replication.ts",
+        file: "src/files/replication/members.ts",
         from: "return Math.floor(members.length / 2) + 1;",
         to: "return Math.ceil(members.length / 2);",
       },

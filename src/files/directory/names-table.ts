@@ -84,8 +84,8 @@ export class NamesTable extends ShownNames {
   }
 
   /** Returns when the name began to show its latest version, which may have ended. */
-  lastShownMs(bucket: string, name: string): number {
-    const ended = `state = ${GONE} AND removed = 0 AND bucket = ? AND name = ? ORDER BY id DESC LIMIT 1`;
+  private lastShownMs(bucket: string, name: string): number {
+    const ended = `state = ${GONE} AND removed = 0 AND size >= ${HIDDEN} AND bucket = ? AND name = ? ORDER BY id DESC LIMIT 1`;
     const rows = [NAMED, ended].flatMap((which) =>
       this.all(`SELECT id, details FROM versions WHERE ${which}`, bucket, name),
     );

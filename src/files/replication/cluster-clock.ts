@@ -10,9 +10,6 @@ const KEPT_MS = 3_600_000;
 /** If the clock of this node changes by more, the others are compared again. */
 const JUMP_MS = 5_000;
 
-/** Clocks that differ by less agree. */
-const AGREE_MS = 1_000;
-
 /** Clocks that differ by more are reported. */
 const DIFFERENCE_MAX_MS = 60_000;
 
@@ -99,11 +96,6 @@ export class ClusterClock {
       this.known = { offsets: [], atMs: 0 };
     }
     this.ownOffsetMs = offsetMs;
-  }
-
-  /** False if the clock of a member is known to differ from that of this node. */
-  agreesWith(uuid: string): boolean {
-    return Math.abs((this.others.get(uuid)?.offsetMs ?? this.ownOffsetMs) - this.ownOffsetMs) < AGREE_MS;
   }
 
   /** True if the clock of this node differs from most others. */

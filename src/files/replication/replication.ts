@@ -14,6 +14,7 @@ import {
 } from "../../peer/directory-protocol.ts";
 import type { Directory } from "../directory/directory.ts";
 import { IncomingChanges, LONG_ANSWER_PARTS_COUNT } from "./incoming-changes.ts";
+import { hasMetOthers, type Member, majorityOf } from "./members.ts";
 
 /** A change is acknowledged when enough nodes have it, and the others had this time. */
 const OTHERS_WAIT_MS = 1_000;
@@ -48,19 +49,6 @@ export interface Spread {
 
 export type Asker = Pick<ChangesRequest, "member" | "seen" | "lacksNames">;
 
-/** What this node knows about another one. */
-interface Member {
-  /** Changes that it had when it was heard last. */
-  seen: Vector;
-  /** It is no witness for the absence of a name. */
-  lacksNames: boolean;
-  /** It did not fetch the last changes in time, so the next ones don't wait for it. */
-  isLate: boolean;
-  /** Lets it fetch the changes of this node. */
-  readonly announce: SharedRun<void>;
-  readonly fetch: SharedRun<void>;
-}
-
 /**
  * Keeps the directories of all nodes equal. Nodes ask each other for the changes that they have not
  * seen: after each change, before a name is said to be absent, and every second.
@@ -93,10 +81,23 @@ export class Replication {
     await this.started;
   }
 
-  /** Like `ready`. An upload needs the settings of its bucket, and what it replaces. Rejects with DONT_KNOW. */
-  async readyForUploads(): Promise<void> {
+  /**
+   * Like `ready`. A change needs the settings of its bucket, what it replaces, and the time. Rejects with
+   * DONT_KNOW or TOO_FEW_COPIES.
+   */
+  async readyForChanges(): Promise<void> {
     await this.ready();
     await this.afterLongAnswers();
+    const { directory, view } = this.options;
+    const { writeQuorum, nodes } = view();
+    // A change that needs a majority anyway never gets the time of a single clock.
+    if (writeQuorum < Math.max(2, majorityOf(nodes)) || directory.clock.newMs() !== null) return;
+    await this.fetchFromAll();
+    if (directory.clock.newMs() !== null) return;
+    throw new CaskError(
+      "TOO_FEW_COPIES",
+      `${writeQuorum} nodes are needed (CASK_WRITE_QUORUM), but fewer have responded`,
+    );
   }
 
   /** Waits while this node fetches many names. Rejects with DONT_KNOW if that takes too long. */
@@ -372,16 +373,6 @@ export class Replication {
     if (!node) throw new CaskError("PEER_FAILED", `node ${uuid} was removed`);
     return node;
   }
-}
-
-/** An acknowledged change is on `leastReplicas` nodes. If fewer are known, members are missing. */
-function hasMetOthers({ joined, nodes, leastReplicas }: ClusterView): boolean {
-  return joined && nodes.length >= leastReplicas;
-}
-
-/** More than half of the members. */
-export function majorityOf(members: readonly unknown[]): number {
-  return Math.floor(members.length / 2) + 1;
 }
 
 function withoutFiles(): CaskError {

@@ -349,11 +349,14 @@ export class NodeRun implements ServingNode {
     const table = new DirectoryTable(":memory:", random.hex(6), directory.load());
     this.table = table;
     table.close = () => undefined; // `die` saves it
+    let earlier: Promise<unknown> = Promise.resolve();
     return new Directory({ path: ":memory:", clock, random, log: silentLogger() }, table, {
       call: (call) =>
         this.through(`directory.${call.name}`, async () => {
-          const trouble = directory.beforeWrite();
-          if (trouble) await trouble;
+          // The one thread that writes lets no call pass one that hangs.
+          const turn = earlier.then(() => directory.beforeWrite());
+          earlier = turn.catch(() => undefined);
+          await turn;
           const result = table.transaction(() => callTable(table, call));
           if (!directory.isInPlace()) throw new CaskError("STORAGE_FAILED", "the directory's file was deleted");
           return result;

@@ -133,7 +133,7 @@ export class NameHistory {
   }
 
   private isBefore(change: Change, later: Change): boolean {
-    if (change.isAcknowledged) return change.settledMs < later.begunMs && !this.isUnordered(change, later);
+    if (change.isAcknowledged) return change.settledMs < later.begunMs && !this.isUnordered(later);
     return this.hasRightClocks && change.settledMs + CLOCKS_DIFFER_MS < later.begunMs;
   }
 
@@ -141,8 +141,12 @@ export class NameHistory {
    * After the loss of a list, two acknowledged changes may have no node in common, and only their times
    * order them (decision 096). A change inherits the time of one that it replaces, if that is ahead.
    */
-  private isUnordered(change: Change, later: Change): boolean {
-    return later.hasMetLostList && this.changes.some((each) => each.isDatedAhead && each.begunMs <= change.settledMs);
+  private isUnordered(later: Change): boolean {
+    return later.hasMetLostList && this.wasDatedAhead(later.begunMs);
+  }
+
+  wasDatedAhead(untilMs: number): boolean {
+    return this.changes.some(({ isDatedAhead, begunMs }) => isDatedAhead && begunMs < untilMs);
   }
 
   /**

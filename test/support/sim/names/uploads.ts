@@ -85,8 +85,9 @@ export class UploadClients {
     if (reply.kind === "unknown") return false;
     this.open.delete(upload);
     clients.judgeCondition(name, { change, expected, reply, what });
-    // An earlier try may have made the file, which another change has replaced.
-    const isOwn = !history.hasOthersSince(upload.triedMs, change);
+    // An earlier try may have made the file, which another change has replaced, or one that was dated ahead.
+    const isOvertaken = change.tries > 1 && history.wasDatedAhead(upload.triedMs);
+    const isOwn = !isOvertaken && !history.hasOthersSince(upload.triedMs, change);
     if (reply.kind === "refused" && reply.code !== "PreconditionFailed" && isOwn) {
       cluster.oracle.breach(`${what} got ${reply.code}, though it was never completed or aborted`);
     }
