@@ -41,9 +41,9 @@ export class IncomingChanges {
   mayBeNewer(bucket?: string, name?: string): boolean {
     if (this.long) return true;
     if (this.unstored.size === 0) return false;
-    return [...this.unstored.values()].some(({ names }) => {
-      return names === null || (name === undefined ? names.size > 0 : names.has(`${bucket}/${name}`));
-    });
+    const has = (names: Names) =>
+      names === null || (name === undefined ? names.size > 0 : names.has(`${bucket}/${name}`));
+    return [...this.unstored.values()].some(({ names, earlier }) => has(names) || has(earlier));
   }
 
   /** Resolves when the long answer that is being stored has ended. Undefined if there is none. */
@@ -62,18 +62,19 @@ export class IncomingChanges {
   }
 
   /** `ask` requests what this node lacks now. Must not run twice at the same time for one member. */
-  async store(uuid: string, ask: (use: Use) => Promise<unknown>, former?: ReceivedNames): Promise<void> {
-    const received = new ReceivedNames();
+  async store(uuid: string, ask: (use: Use) => Promise<unknown>): Promise<void> {
+    const received = new ReceivedNames(this.unstored.get(uuid));
     try {
       await this.receive(uuid, received, ask);
     } catch (error) {
       if (!received.waitsFor) {
-        for (const each of [received, former]) if (each?.isLong) each.isBroken = !isOfDisk(error);
+        const left = this.unstored.get(uuid);
+        if (left) left.isBroken = !isOfDisk(error);
         throw error;
       }
       received.names = null; // it has sent only some of them
       await received.waitsFor;
-      return this.store(uuid, ask, received);
+      return this.store(uuid, ask);
     }
     // This member has sent what it knows of them. The rest is like any change of a node that is down.
     for (const [other, { isBroken }] of this.unstored) if (isBroken) this.unstored.delete(other);
@@ -117,7 +118,6 @@ export class IncomingChanges {
   }
 
   private beginLong(uuid: string, received: ReceivedNames): void {
-    received.isLong = true;
     received.waitsFor = this.long?.promise;
     if (this.long) throw new CaskError("DONT_KNOW", "another node is sending the same names");
     this.long = { uuid, ...Promise.withResolvers<void>() };
@@ -128,18 +128,26 @@ function isOfDisk(error: unknown): boolean {
   return hasCode(error, "STORAGE_FAILED") || hasCode(error, "NO_SPACE");
 }
 
+/** Null: too many, or unknown ones. */
+type Names = Set<string> | null;
+
 /** What an answer contains so far. */
 class ReceivedNames {
   hasRemovals = false;
-  isLong = false;
-  /** The member failed while it sent many changes. */
+  /** The member failed before these changes were stored. */
   isBroken = false;
   /** The end of the long answer for which this one was given up. */
   waitsFor: Promise<void> | undefined;
-  /** Null: too many. */
-  names: Set<string> | null = new Set();
+  names: Names = new Set();
+  /** What the last answer had, and this one will have when all of it has arrived. */
+  earlier: Names;
 
-  add({ versions }: ChangesPart): void {
+  constructor(unstored: ReceivedNames | undefined) {
+    this.earlier = unstored && !unstored.isBroken ? unstored.earlier && unstored.names : new Set();
+  }
+
+  add({ versions, end }: ChangesPart): void {
+    if (end) this.earlier = new Set();
     for (const { bucket, name } of versions) {
       const isRemoval = bucket === SYSTEM_BUCKET && (name.startsWith(DELETED_BLOBS) || name === PURGED_FILES);
       this.hasRemovals ||= isRemoval;
