@@ -134,3 +134,28 @@ test("exports the state of repair, and omits unknown values", async () => {
     expect(text).not.toMatch(new RegExp(`^${name}`, "m"));
   }
 });
+
+test("exports the figures of the cache, the index, S3, the scrub and finished repairs", async () => {
+  const metrics = metricsOf({
+    indexStatus: () => ({ waiting: 7 }),
+    s3Figures: () => ({ requests: { read: 1 }, bytes_in: 2, bytes_out: 3, retries: 4, failures: 5 }),
+    antiEntropy: {
+      status: () => ({
+        ...REPAIR,
+        reconcile: { passes: 1, missingCopies: 2, lastPassSeconds: 3 },
+        scrub: { passes: 4, visited: 5, bytes: 6, unreadable: 7, secondsLeft: 8, storedBytes: 9 },
+      }),
+    },
+  });
+  for (const result of ["whole", "whole", "failed", "repaired", "gone"]) metrics.countRepair(result);
+  const lines = (await metrics.page()).text.split("\n");
+  for (const line of [
+    ...["writeable 1", "cache_blobs 1", "cache_bytes 2", "cache_hits 4", "cache_misses 5", "index_waiting 7"],
+    ...['s3_requests{kind="read"} 1', 's3_bytes{direction="in"} 2', "s3_retries 4", "s3_failures 5"],
+    ...["reconcile_passes 1", "under_replicated 2", "reconcile_seconds 3", "trim_refused 0", "drain_lacking 0"],
+    ...["scrub_passes 4", "scrub_visited 5", "scrub_bytes 6", "unverified 7", "scrub_seconds_left 8", "stored_bytes 9"],
+    ...["repair_sent_bytes 1", "rebalance_total 5", "rebalance_failure_total 1", "rebalance_noop_total 2"],
+  ]) {
+    expect(lines).toContain(`cask_${line}`);
+  }
+});

@@ -1,0 +1,476 @@
+import type { Upload } from "../../src/blobs/put.ts";
+import { CaskError, type ErrorCode } from "../../src/core/errors.ts";
+import { keyOfBytes } from "../../src/core/key.ts";
+import { type BucketSettings, Buckets } from "../../src/files/buckets.ts";
+import { CacheFiles } from "../../src/files/cache-files.ts";
+import { UNFINISHED } from "../../src/files/directory/schema.ts";
+import { endExpired } from "../../src/files/expiry.ts";
+import type { FileVersion } from "../../src/files/file-version.ts";
+import { Files } from "../../src/files/files.ts";
+import { MultipartUploads } from "../../src/files/multipart-uploads.ts";
+import { Removal } from "../../src/files/removal.ts";
+import { restoreFile } from "../../src/files/restored-files.ts";
+import { Backups } from "../../src/files/system/backups.ts";
+import { KeyLease } from "../../src/files/system/key-lease.ts";
+import { KeyRows, type SealedKey } from "../../src/files/system/key-rows.ts";
+import { UniqueFiles } from "../../src/files/unique-files.ts";
+import type { NamesQuery } from "../../src/peer/names-protocol.ts";
+import { Steps } from "../conformance/steps.ts";
+import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { spyLog, streamOf, stub } from "../support/fakes/stub.ts";
+
+const KEY = keyOfBytes(Buffer.from("a"));
+const { signal } = new AbortController();
+const [NOW_MS, DAY_MS] = [1e12, 86_400_000];
+const SPREAD = { copies: 2, needed: 2, failures: [], confirmed: [{}] };
+const NAME = { bucket: "docs", name: "a" };
+const DETAILS = { parts: [{ key: KEY, sizeBytes: 1, blobBytes: 1 }], sha1: "ab", modifiedMs: 5, metadata: {} };
+const FILE = stub<FileVersion>({ ...NAME, id: "id", state: "live", expiresMs: null, sizeBytes: 1, details: DETAILS });
+const NOTHING = { files: [], folders: [], next: null, last: "" };
+const failure = (code: ErrorCode) => new CaskError(code, "as the test wants");
+const returning = (value: unknown) => jest.fn((..._args: unknown[]) => value);
+
+function setUp() {
+  const steps = new Steps();
+  const table = {
+    find: returning(null),
+    version: returning(FILE),
+    deletedVersion: returning(FILE),
+    isHidden: returning(false),
+    knownDeletion: returning(undefined),
+    expired: returning([]),
+    ended: returning([]),
+    list: returning(NOTHING),
+    uploads: returning([]),
+    deletedByKey: returning([]),
+    deletedBlobs: returning([]),
+  };
+  const directory = {
+    table,
+    find: table.find,
+    newId: () => "id",
+    allShown: () => [],
+    isDeleted: returning(false),
+    clock: { wallMs: () => NOW_MS, certainMs: () => NOW_MS, newMs: returning(NOW_MS), isOwnWrong: false },
+    write: (name: string, ...args: unknown[]) => steps.take(name, args, true),
+    ...steps.slow({ add: null }),
+  };
+  const replication = {
+    isCurrent: true,
+    isComplete: true,
+    isAnyAway: false,
+    mayBeNewer: returning(false),
+    seenByAll: () => ({ a: 1 }),
+    ...steps.slow({
+      ready: null,
+      readyForChanges: null,
+      catchUp: [],
+      spread: SPREAD,
+      fetchInTime: null,
+      afterLongAnswers: null,
+      fetchFromMajority: null,
+      catchUpWithAll: true,
+    }),
+  };
+  const buckets = {
+    rule: returning({ ttlSeconds: null }),
+    settings: returning({ maxBytes: null }),
+    list: () => ["docs"],
+    isPublic: () => false,
+    checkQuota: jest.fn(),
+    ...steps.slow({ set: null, remove: null }),
+  };
+  const ownNode = { uuid: "a", version: "0.2.0", live: true };
+  const view = () => ({ self: "a", ownNode, nodes: [ownNode], order: () => [], writeQuorum: 2, leastReplicas: 2 });
+  const put = async (upload: Upload) => {
+    await upload.complete?.();
+    upload.footer?.({ sha1: "ab", sizeBytes: 1 });
+    await upload.onStaged?.(KEY, stub({}));
+    return { success: true, copies: [{}, {}], wanted: 3 };
+  };
+  const opened = { kind: "stream", sizeBytes: 1, chunks: streamOf(), ...steps.instant("close") };
+  const parts = {
+    directory,
+    replication,
+    buckets,
+    view,
+    log: spyLog(),
+    clock: new ManualClock(),
+    put: steps.slow({ put }),
+    get: steps.slow({ open: opened, openRange: opened }),
+    elsewhere: steps.slow({ ask: null }),
+    ...steps.instant("onRemoval"),
+  };
+  return { ...parts, steps, table, files: new Files(stub(parts)) };
+}
+
+describe("files", () => {
+  test.each<[string, (files: Files) => Promise<unknown>, string]>([
+    ["deleting a blob", (files) => files.deleteBlob(KEY), "catchUp add onRemoval spread"],
+    ["allowing a blob", (files) => files.allowBlob(KEY), "catchUp remove spread"],
+    ["a purge", (files) => files.purgeDeleted(), "catchUp add onRemoval spread"],
+    ["new facts", (files) => files.setFacts(FILE, {}), "setFacts spread"],
+    ["the end of a ttl", (files) => files.setBucket("docs", { ttlSeconds: null }), "catchUp endAll set spread"],
+    ["another setting", (files) => files.setBucket("docs", { maxBytes: 1 }), "catchUp set spread"],
+    ["deleting a bucket", (files) => files.removeBucket("docs"), "catchUp endAll remove spread"],
+    ["deleting no file", (files) => files.remove("docs", "a"), "readyForChanges catchUp spread"],
+    [
+      "a conditional deletion",
+      (files) => files.remove("docs", "a", "absent"),
+      "readyForChanges catchUp fetchFromMajority remove spread",
+    ],
+  ])("%s is acknowledged only when enough nodes have it", async (_name, change, expected) => {
+    const { steps, files, buckets, table } = setUp();
+    buckets.rule.mockReturnValue({ ttlSeconds: 1 });
+    table.expired.mockReturnValue(["old"]);
+    expect(await steps.of(() => change(files))).toBe(expected);
+    steps.answer("spread", { ...SPREAD, copies: 1, failures: ["b is full", "c is slow"] });
+    expect(await steps.of(() => change(files))).toBe(`${expected} !TOO_FEW_COPIES`);
+    expect(String(steps.result)).toContain("b is full; c is slow");
+  });
+
+  test("invalid names are refused before any work", async () => {
+    const { steps, files, directory } = setUp();
+    const multipart = new MultipartUploads(stub({ files, directory }));
+    for (const bad of [
+      { ...NAME, bucket: "X" },
+      { ...NAME, name: ".." },
+    ]) {
+      expect(await steps.of(() => files.put(stub(bad), stub({})))).toBe("!BAD_REQUEST");
+      expect(await steps.of(() => files.remove(bad.bucket, bad.name))).toBe("!BAD_REQUEST");
+      expect(await steps.of(() => multipart.begin(stub(bad)))).toBe("!BAD_REQUEST");
+    }
+    expect(await steps.of(() => files.findDeleted("X", "a"))).toBe("!BAD_REQUEST");
+    expect(await steps.of(() => files.list("X", { limit: 1 }))).toBe("!BAD_REQUEST");
+  });
+
+  test("an upload is noted before its replicas are made, and checked against changes of silent nodes", async () => {
+    const { steps, files, buckets } = setUp();
+    const put = (more = {}) =>
+      steps.of(() => files.put(stub({ ...NAME, ...more }), stub(steps.slow({ onStaged: null })), signal));
+    const stored = "readyForChanges catchUp+put onStaged note";
+    expect(await put()).toBe(`${stored} publish spread`);
+    expect(steps.result).toEqual({ version: FILE, isNew: true, copies: 2, replicas: 2, wanted: 3 });
+    expect(steps.args["put"]?.[1]).toBe(signal);
+    expect(buckets.checkQuota.mock.calls).toMatchObject([
+      [NAME, 0],
+      [NAME, 1],
+    ]);
+    expect(await put({ expected: "present" })).toBe(`${stored} fetchFromMajority spread abandon !PRECONDITION_FAILED`);
+    steps.answer("catchUp", ["b"]);
+    expect(await put()).toBe(`${stored} publish spread fetchInTime`);
+    steps.answer("publish", false);
+    expect(await put()).toBe(`${stored} publish !INTERNAL`);
+    steps.answer("note", failure("NO_SPACE"));
+    expect(await put()).toContain(`${stored} abandon !NO_SPACE`);
+  });
+
+  test("the body of a file that expires is not read while the time is uncertain", async () => {
+    const { steps, files, buckets, directory } = setUp();
+    buckets.rule.mockReturnValue({ ttlSeconds: 1 });
+    directory.clock.newMs.mockReturnValue(null);
+    expect(await steps.of(() => files.put(stub(NAME), stub({})))).toBe("readyForChanges !DONT_KNOW");
+  });
+
+  test("a deletion leaves a marker while nodes are away, and repeats it for a version that arrives late", async () => {
+    const { steps, files, table, replication } = setUp();
+    const remove = () => steps.of(() => files.remove("docs", "a"));
+    table.find.mockReturnValue(FILE);
+    expect(await remove()).toBe("readyForChanges catchUp remove spread");
+    replication.isAnyAway = true;
+    expect(await remove()).toBe("readyForChanges catchUp hide spread");
+    steps.answer("catchUp", ["b"]);
+    expect(await remove()).toBe("readyForChanges catchUp hide spread catchUp+fetchInTime hide spread");
+    table.find.mockReturnValue(null);
+    expect([await remove(), steps.result]).toEqual(["readyForChanges catchUp hide spread catchUp+fetchInTime", true]);
+  });
+
+  test("restoring ends an expired version, closes its source, and keeps a newer file", async () => {
+    const { steps, files, table } = setUp();
+    const restore = () => steps.of(() => files.undelete("docs", "a", signal));
+    table.find.mockReturnValue({ ...FILE, expiresMs: NOW_MS });
+    expect(await restore()).toBe("catchUp end open readyForChanges catchUp+put note publish spread close");
+    expect([steps.args["open"]?.[1], steps.args["put"]?.[1]]).toEqual([signal, signal]);
+    table.find.mockReturnValue({ ...FILE, expiresMs: NOW_MS + 1 });
+    expect(await restore()).toBe("catchUp spread !PRECONDITION_FAILED");
+  });
+
+  test("a node that is out of date asks another one whether a blob was deleted", async () => {
+    const { steps, files, replication } = setUp();
+    const check = () => steps.of(() => files.assertNotDeleted(KEY));
+    expect([files.mayBeDeletedBlob(KEY), await check()]).toEqual([false, ""]);
+    replication.mayBeNewer.mockImplementation((_bucket, name) => name === `blobs/${KEY}`);
+    steps.answer("ask", { files: [FILE] }, NOTHING, null);
+    expect([files.mayBeDeletedBlob(KEY), await check(), await check(), await check()]).toEqual([
+      true,
+      "ask !DELETED",
+      "ask",
+      "ask",
+    ]);
+    expect(steps.args["ask"]).toMatchObject([{ kind: "file", prefix: `blobs/${KEY}`, limit: 1 }]);
+  });
+
+  test("a node that is out of date answers for names only if no other can", async () => {
+    const { steps, files, replication } = setUp();
+    const find = () => steps.of(() => files.find("docs", "a"));
+    replication.isCurrent = false;
+    replication.mayBeNewer.mockImplementation((_bucket, name) => name !== "a");
+    steps.answer("ask", { files: [FILE] }, NOTHING, null);
+    expect([await find(), steps.result]).toEqual(["ready ask", FILE]);
+    expect(await find()).toBe("ready ask !NOT_FOUND");
+    expect(await find()).toBe("ready ask afterLongAnswers catchUp !NOT_FOUND");
+    expect(await steps.of(() => files.find("docs", "b"))).toBe("ready ask afterLongAnswers !DONT_KNOW");
+    expect(await steps.of(() => files.list("docs", { limit: 1 }))).toBe("ask afterLongAnswers catchUp");
+    expect(await steps.of(() => files.answer(stub({})))).toBe("!DONT_KNOW");
+  });
+
+  test.each(["file", "list"])(
+    "the node that asks for a %s counts as a witness, and learns who is silent",
+    async (kind) => {
+      const { steps, files } = setUp();
+      const query = stub<NamesQuery>({ kind, bucket: "docs", prefix: "a", limit: 1 });
+      expect([await files.answer(query), steps.args["catchUp"]]).toEqual([NOTHING, [query]]);
+      steps.answer("catchUp", ["b", "c"]);
+      await expect(files.answer(query)).rejects.toThrow(": b, c");
+      await expect(files.listAll()).rejects.toThrow(": b, c");
+    },
+  );
+
+  test("expired files are ended in batches, which need no quorum", async () => {
+    const parts = setUp();
+    parts.buckets.rule.mockReturnValue({ ttlSeconds: 2, isForAll: true });
+    parts.table.expired.mockImplementationOnce((_bucket, _rule, limit) => Array(limit).fill("id"));
+    expect(await parts.steps.of(() => endExpired(stub(parts), "docs", null))).toBe("endAll spread");
+    expect(parts.steps.args["spread"]).toEqual([1]);
+    expect(parts.table.expired.mock.lastCall?.[1]).toEqual({ untilMs: NOW_MS - 2_000, isForAll: true });
+  });
+});
+
+describe("an upload in parts", () => {
+  const OPENED = { ...FILE, state: "open", sizeBytes: UNFINISHED };
+  function begun() {
+    const parts = setUp();
+    parts.table.version.mockReturnValue(OPENED);
+    parts.table.list.mockReturnValue({ files: [{ ...FILE, name: "parts/id/00001" }] });
+    return { ...parts, uploads: new MultipartUploads(stub(parts)) };
+  }
+
+  test("begins and ends on enough nodes", async () => {
+    const { steps, uploads } = begun();
+    expect(await steps.of(() => uploads.begin(stub(NAME)))).toBe("begin spread");
+    expect(await steps.of(() => uploads.list("docs"))).toBe("catchUp");
+    expect(await steps.answer("endParts", false, true).of(() => uploads.abort("id"))).toBe(
+      "end endParts endParts spread",
+    );
+  });
+
+  test("is unknown only if all nodes say so", async () => {
+    const { steps, uploads, table } = begun();
+    table.version.mockReturnValueOnce(null);
+    expect(await steps.of(() => uploads.find("id"))).toBe("catchUp");
+    table.version.mockReturnValue(null);
+    expect(await steps.of(() => uploads.abort("id"))).toBe("catchUp !NOT_FOUND");
+    expect(await steps.answer("catchUp", ["b", "c"]).of(() => uploads.copyPart(stub({}), signal))).toBe(
+      "catchUp !DONT_KNOW",
+    );
+    expect(String(steps.result)).toContain("b, c");
+  });
+
+  test("has durable parts with numbers from 1 to 10,000", async () => {
+    const { steps, uploads, buckets } = begun();
+    const put = (number: number) => steps.of(() => uploads.putPart({ id: "id", number }, stub({}), signal));
+    for (const number of [0, 1.5, 10_001]) expect(await put(number)).toBe("!BAD_REQUEST");
+    for (const number of [1, 10_000])
+      expect(await put(number)).toBe("readyForChanges catchUp+put begin publish spread");
+    expect(steps.args["put"]?.[1]).toBe(signal);
+    expect(buckets.checkQuota).toHaveBeenCalledWith(OPENED, 0);
+  });
+
+  test("keeps its parts until the file is acknowledged, also if another node completed it", async () => {
+    const { steps, uploads, table } = begun();
+    const complete = (etag = "ab") =>
+      steps.of(() =>
+        uploads.complete(stub({ id: "id", parts: [{ number: 1, etag }], ...steps.slow({ check: undefined }) })),
+      );
+    expect(await complete()).toBe("readyForChanges catchUp check finish publish spread endParts");
+    expect(await complete("other")).toBe("readyForChanges catchUp !BAD_REQUEST");
+    steps.answer("catchUp", ["b"]);
+    expect(await complete("other")).toBe("readyForChanges catchUp !DONT_KNOW");
+    expect(await complete()).toContain("publish spread fetchInTime endParts");
+    steps.answer("finish", false);
+    expect(await complete()).toBe("readyForChanges catchUp check finish catchUp !NOT_FOUND");
+    table.version.mockReturnValue(FILE).mockReturnValueOnce(OPENED);
+    expect([await complete(), steps.result]).toEqual(["readyForChanges catchUp check finish spread endParts", FILE]);
+  });
+
+  test("from a backup is aborted if it fails, and checks the end of the body after the last part", async () => {
+    const steps = new Steps();
+    const putPart = (_part: unknown, upload: Upload) => upload.complete().then(() => FILE);
+    const parts = steps.slow({ begin: "id", putPart, complete: null, abort: null, put: null, end: null });
+    const restore = (sha1: string, partBytes: number[]) =>
+      steps.of(() =>
+        restoreFile(
+          stub({ ...NAME, sha1, partBytes }),
+          stub({ ...parts, take: () => [] }),
+          stub({ files: parts, multipart: parts, signal }),
+        ),
+      );
+    expect(await restore("", [1, 2])).toBe("begin putPart putPart end complete");
+    expect(steps.args["putPart"]).toMatchObject([{ number: 2, isRestored: true }, { sizeBytes: 2 }, signal]);
+    steps.answer("complete", failure("NO_SPACE"));
+    expect(await restore("", [1])).toBe("begin putPart end complete abort !NO_SPACE");
+    expect([await restore("ab", []), await restore("ab", [1, 2]), await restore("ab", [1])]).toEqual([
+      "!BAD_REQUEST",
+      "!BAD_REQUEST",
+      "put",
+    ]);
+    expect(steps.args["put"]?.[2]).toBe(signal);
+  });
+});
+
+test("an entry of a cache needs one node, and is abandoned if another upload was first", async () => {
+  const parts = setUp();
+  const { steps, table } = parts;
+  const put = (isOnce: boolean, name = "a") =>
+    steps.of(() => new CacheFiles(stub(parts)).put(stub({ ...NAME, name }), isOnce, stub({}), signal));
+  expect(await put(false, "..")).toBe("!BAD_REQUEST");
+  expect(await put(false)).toBe("put note publish spread");
+  expect([steps.args["put"], steps.args["spread"]]).toMatchObject([[{ quorum: 1 }, signal], [1]]);
+  steps.answer("fetchFromMajority", failure("DONT_KNOW"), failure("PRECONDITION_FAILED"));
+  expect(await put(true)).toBe("ready catchUp put note fetchFromMajority publish spread");
+  expect(await put(true)).toBe("ready catchUp put note fetchFromMajority abandon !PRECONDITION_FAILED");
+  steps.answer("publish", false);
+  expect(await put(false)).toBe("put note publish spread");
+  table.version.mockReturnValue(null);
+  expect(await put(false)).toBe("put note publish !INTERNAL");
+});
+
+test("a name with a hash is deleted also if it is uncertain whether it exists", async () => {
+  const parts = setUp();
+  const { steps, table } = parts;
+  const unique = new UniqueFiles(stub({ ...parts, bucket: "docs" }));
+  const remove = (name = `a_${"0".repeat(40)}.txt`) => steps.of(() => unique.remove(name));
+  expect(await remove()).toBe("ready catchUp !NOT_FOUND");
+  steps.answer("catchUp", ["b"]);
+  expect([await remove(), await remove("a.txt")]).toEqual(["ready catchUp hide spread", "ready catchUp !DONT_KNOW"]);
+  table.isHidden.mockReturnValue(true);
+  expect(await remove()).toBe("spread !NOT_FOUND");
+  for (const path of [".", "a/", "a".repeat(973)])
+    expect(await steps.of(() => unique.put(path, undefined, stub({}), signal))).toBe("!BAD_REQUEST");
+  table.isHidden.mockReturnValue(false);
+  await unique.put("a".repeat(972), undefined, stub({}), signal);
+  expect(steps.args["put"]?.[1]).toBe(signal);
+});
+
+describe("removal", () => {
+  function removing() {
+    const parts = setUp();
+    parts.steps.answer("beginRemoval", [FILE]).answer("purge", 0).answer("shrink", 1);
+    const removal = new Removal(stub({ ...parts, keepMs: 7, ...parts.steps.slow({ removeReplica: null }) }));
+    return { ...parts, step: () => parts.steps.of(() => removal.step(signal)) };
+  }
+
+  test("forgets a version after its bytes, and looks for replicas of earlier deletions once", async () => {
+    const { steps, step, table } = removing();
+    table.deletedByKey.mockReturnValue([KEY]);
+    table.deletedBlobs.mockReturnValue([KEY]);
+    const rest = "catchUpWithAll endAll endHidden beginRemoval removeReplica endRemoval purge";
+    expect(await step()).toBe(`catchUp removeReplica fetchFromMajority removeReplica ${rest}`);
+    expect(await step()).toBe(`removeReplica fetchFromMajority ${rest}`);
+    expect(steps.args).toMatchObject({
+      beginRemoval: [NOW_MS - 7, 1_000, 0],
+      endRemoval: [["id"]],
+      purge: [NOW_MS - 7 - DAY_MS, { a: 1 }, 1_000],
+    });
+    expect(table.ended).toHaveBeenLastCalledWith(NOW_MS, NOW_MS - DAY_MS, 1_000);
+  });
+
+  test.each([
+    [998, "idle", undefined],
+    [999, "busy", undefined],
+    [1_000, "busy", [1]],
+  ])("after %i expired files and one of a full bucket is %s", async (count, result, spread) => {
+    const { steps, step, table, buckets } = removing();
+    buckets.rule.mockReturnValue({ ttlSeconds: 2 });
+    buckets.settings.mockReturnValue({ maxBytes: 5 });
+    table.expired.mockReturnValue(Array(count).fill("id"));
+    expect(await step()).not.toContain("+");
+    expect([steps.result, steps.args["spread"]]).toEqual([result, spread]);
+    expect(table.expired.mock.lastCall?.[1]).toEqual({ untilMs: NOW_MS - 2_000 });
+  });
+
+  test("reports a wrong clock once, and a replica that stays each time", async () => {
+    const { steps, step, directory, log } = removing();
+    steps.answer("removeReplica", failure("STORAGE_FAILED"));
+    const counts = [];
+    for (const isWrong of [true, true, false, true]) {
+      directory.clock.isOwnWrong = isWrong;
+      await step();
+      counts.push(log.error.mock.calls.length);
+    }
+    expect([counts, log.warn.mock.calls.length, steps.args["endRemoval"]]).toEqual([[1, 1, 1, 2], 4, [[]]]);
+  });
+});
+
+describe("backups", () => {
+  test.each([
+    [-5, 0, false],
+    [150, 150, false],
+    [151, 151, true],
+  ])("at an interval of 100 s: after %i s the age is %i s, overdue: %s", (seconds, age_seconds, overdue) => {
+    const { directory, table } = setUp();
+    table.find.mockReturnValue({
+      details: { shownMs: NOW_MS - 1_000 * seconds, metadata: { report: '{"problems":2,"everySeconds":100}' } },
+    });
+    expect(new Backups(stub(directory)).last()).toMatchObject({ age_seconds, overdue, problems: 2 });
+  });
+
+  test("hold deleted bytes from a minute before their begin until 15 minutes after their last report", async () => {
+    const { directory, table, steps } = setUp();
+    const hold = (id: string, ageMs: number, sinceMs: number) => ({
+      name: `backups/running/${id}`,
+      details: { shownMs: NOW_MS - ageMs, metadata: { sinceMs } },
+    });
+    table.list.mockReturnValue({ files: [hold("a", 900_000, 1), hold("b", 0, 90_000), hold("c", 899_999, 70_000)] });
+    const backups = new Backups(stub(directory));
+    expect(backups.heldSinceMs()).toBe(10_000);
+    expect([await steps.of(() => backups.release("b")), steps.args["remove"]]).toEqual([
+      "remove remove",
+      ["", "backups/running/b"],
+    ]);
+  });
+});
+
+test("an access key exists only while its secrets do", async () => {
+  const { directory, steps } = setUp();
+  const [rows, key] = [new KeyRows(stub(directory)), stub<SealedKey>({ name: "app", id: "1", sealed: { s: "x" } })];
+  expect([await steps.of(() => rows.add(key)), steps.args["add"]?.[1]]).toEqual(["add add", "keys/app"]);
+  expect([await steps.of(() => rows.remove(key)), steps.args["remove"]?.[1]]).toEqual([
+    "remove remove",
+    "key-secrets/1/s",
+  ]);
+});
+
+test("stored keys are trusted for ten seconds from the time when enough nodes were asked", async () => {
+  const [clock, steps] = [new ManualClock(), new Steps()];
+  const view = () => ({ nodes: [1, 2, 3], joined: true, leastReplicas: 1 });
+  const lease = new KeyLease(
+    stub({ clock, view, replication: { isComplete: true, ...steps.slow({ fetchFromAll: [] }) } }),
+  );
+  steps.answer("fetchFromAll", ["b", "c"], () => clock.advance(9_999).then(() => ["b"]));
+  expect([await lease.renew(), lease.isValid, await lease.renew(), lease.isValid]).toEqual([false, false, true, true]);
+  await clock.advance(1);
+  expect(lease.isValid).toBe(false);
+});
+
+test("settings of a bucket are written row by row, and have limits", async () => {
+  const { directory, steps, table } = setUp();
+  const buckets = new Buckets(stub(directory));
+  const set = (changes: Partial<BucketSettings>, bucket = "docs") => steps.of(() => buckets.set(bucket, changes));
+  for (const ttlSeconds of [0, 1.5, 31_557_600_001]) expect(await set({ ttlSeconds })).toBe("!BAD_REQUEST");
+  expect(await set({}, "X")).toBe("!BAD_REQUEST");
+  expect(await set({ ttlSeconds: 31_557_600_000, quotaBytes: 1 })).toBe("add add add");
+  table.find.mockImplementation((_bucket, name) => (name === "bucket-ttl/docs" ? FILE : null));
+  expect(await set({ createdMs: 1 })).toBe("endAll add");
+  expect(await steps.of(() => buckets.remove("docs"))).toMatch(/^remove( remove)+$/);
+});

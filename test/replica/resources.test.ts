@@ -1,0 +1,197 @@
+import { CaskError } from "../../src/core/errors.ts";
+import { keyOfBytes } from "../../src/core/key.ts";
+import { PiecePool } from "../../src/core/memory/buffer-pool.ts";
+import { type BlobBody, sourceOfBytes } from "../../src/peer/peer.ts";
+import { encodeFooter, FooterCheck } from "../../src/replica/footer.ts";
+import { LocalPeer } from "../../src/replica/local-peer.ts";
+import { bytesOf, closeOpened, copiesOf, firstBytes, openStream, sharedWhole } from "../../src/replica/opened.ts";
+import { type StageInTimeOptions, stageInTime, stageUpload } from "../../src/replica/staged-upload.ts";
+import { readVerified, verify } from "../../src/replica/verify.ts";
+import { DamagedReplica, type Generation } from "../../src/storage/backend.ts";
+import { inMemory } from "../../src/storage/memory.ts";
+import { listOf, Steps, systemError } from "../conformance/steps.ts";
+import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { spyLog, streamOf, stub } from "../support/fakes/stub.ts";
+
+const BYTES = Buffer.from("abcd");
+const KEY = keyOfBytes(BYTES);
+const EIO = systemError("EIO");
+
+describe("staging", () => {
+  function setUp() {
+    const steps = new Steps();
+    const backend = steps.slow({ stage: steps.slow({ write: null, abort: null }) });
+    const upload = (body: object) =>
+      steps.of(() =>
+        stageUpload(
+          stub({ backend, maxBytes: 4, sizeBytes: 4, complete: async () => undefined, footer: () => BYTES, ...body }),
+        ),
+      );
+    return { steps, backend, upload };
+  }
+
+  test("ends when the footer is written, and fails with it", async () => {
+    const { steps, upload } = setUp();
+    expect(await upload({ chunks: streamOf(BYTES) })).toBe("stage write write");
+    expect([steps.result, steps.args["stage"]]).toMatchObject([
+      { hasFooter: true, key: keyOfBytes(Buffer.from("abcdabcd")) },
+      [4],
+    ]);
+    steps.answer("write", null, EIO);
+    expect(await upload({ chunks: streamOf(BYTES) })).toBe("stage write write abort !EIO");
+    expect(await upload({ whole: async () => BYTES })).toBe("stage write abort !EIO");
+  });
+
+  test("limits the time of the disk but not of the source, and discards what ends late", async () => {
+    const { steps, backend } = setUp();
+    const clock = new ManualClock();
+    const options = stub<StageInTimeOptions>({ backend, clock, late: () => new CaskError("STORAGE_FAILED", "late") });
+    async function* read() {
+      await clock.sleep(10_000);
+      yield BYTES;
+      await clock.sleep(10_000);
+    }
+    await Promise.all([stageInTime(KEY, { sizeBytes: 4, read }, options), clock.advance(20_000)]);
+    expect(clock.pendingTimers).toBe(0);
+    steps.answer("write", () => clock.sleep(5_001));
+    for (const source of [{ sizeBytes: 4, read: () => streamOf(BYTES) }, sourceOfBytes(BYTES)]) {
+      expect(
+        await steps.of(() =>
+          Promise.all([expect(stageInTime(KEY, source, options)).rejects.toThrow("late"), clock.advance(5_001)]),
+        ),
+      ).toBe("stage write abort");
+    }
+    expect(steps.args["write"]).toEqual([BYTES, false]);
+  });
+});
+
+describe("pooled buffers return", () => {
+  function pooled(...texts: string[]) {
+    const [steps, pool] = [new Steps(), new PiecePool(2, 2)];
+    const pieces = texts.map((each) => pool.take()!.fill(each));
+    const body = stub<BlobBody>({
+      sizeBytes: 4,
+      chunks: streamOf(...pieces),
+      ...steps.slow({ hashed: null }),
+      ...steps.instant("close"),
+    });
+    return { steps, pool, pieces, body };
+  }
+
+  test.each<[string, (body: BlobBody) => Promise<unknown>, unknown]>([
+    ["a check", (body) => verify(body, KEY), true],
+    ["a small read", (body) => readVerified(body, KEY), BYTES],
+    ["a stream", async (body) => bytesOf(await openStream(body, KEY)), BYTES],
+    [
+      "a stream without its footer",
+      async (body) => bytesOf(firstBytes(await openStream(body, KEY), 1)),
+      Buffer.from("a"),
+    ],
+    ["copying", async (body) => Buffer.concat(await listOf(copiesOf(body.chunks))), BYTES],
+    ["a look for a footer", (body) => new FooterCheck().has(KEY, 4, () => body.chunks), false],
+  ])("after %s", async (_name, read, expected) => {
+    const { steps, pool, body } = pooled("ab", "cd");
+    expect(await steps.of(() => read(body))).not.toMatch(/\+|unfinished/);
+    expect([steps.result, pool.free.length]).toEqual([expected, 2]);
+  });
+
+  test("after a corrupt replica was reported", async () => {
+    const { steps, pool, body } = pooled("ab", "xx");
+    expect([await steps.of(() => readVerified(body, KEY)), pool.free.length]).toEqual(["hashed close !CORRUPT", 2]);
+  });
+
+  test("from a stream that nobody reads", async () => {
+    const { steps, pool, body } = pooled("ab");
+    closeOpened(await openStream(body, KEY));
+    expect([steps.args["close"], pool.free.length]).toEqual([[], 1]);
+  });
+
+  test("when the last of two readers is done", async () => {
+    const { pool, pieces } = pooled("ab");
+    const whole = { kind: "whole", sizeBytes: 2, bytes: pieces[0]! } as const;
+    expect([
+      String(await bytesOf(sharedWhole(whole))),
+      pool.free.length,
+      String(await bytesOf(whole)),
+      pool.free.length,
+    ]).toEqual(["ab", 0, "ab", 1]);
+  });
+});
+
+test("only the end of a blob is read to look for a footer, and only once", async () => {
+  const [check, bytes] = [new FooterCheck(), encodeFooter(stub({}))];
+  const chunks = jest.fn((start: number) => streamOf(bytes.subarray(start, -3), bytes.subarray(-3)));
+  for (let i = 0; i < 2; i++) expect(await check.has(KEY, bytes.length, chunks)).toBe(true);
+  expect(chunks.mock.calls).toEqual([[bytes.length - 20]]);
+});
+
+describe("the local peer", () => {
+  function setUp() {
+    const [steps, clock, log] = [new Steps(), new ManualClock(), spyLog()];
+    const blob = { ...inMemory(BYTES, "g" as Generation), close: jest.fn(async () => undefined) };
+    const backend = {
+      wasHere: () => false,
+      ...steps.slow({
+        get: blob,
+        stat: blob,
+        delete: true,
+        quarantine: true,
+        isQuarantined: false,
+        tryReadSmall: { bytes: Buffer.from("x") },
+        stage: steps.slow({ write: null, commit: "stored", abort: null }),
+      }),
+    };
+    const writes = { isWriteable: true, durable: (commit: unknown) => commit, ...steps.instant("begun") };
+    return {
+      steps,
+      clock,
+      log,
+      blob,
+      peer: new LocalPeer(
+        stub({ backend, writes, clock, log, isIncomplete: () => false, ...steps.instant("onQuarantined") }),
+      ),
+    };
+  }
+
+  test("does nothing for a caller that has given up", async () => {
+    const { steps, peer } = setUp();
+    const signal = AbortSignal.abort(new Error("gone"));
+    for (const work of [
+      () => peer.put(KEY, sourceOfBytes(BYTES), signal),
+      () => peer.get(KEY, undefined, signal),
+      () => peer.has([KEY], signal),
+    ])
+      expect(await steps.of(work)).toBe("!gone");
+  });
+
+  test("settles an uncertain deletion before it stores the blob again", async () => {
+    const { steps, peer, clock } = setUp();
+    expect(await steps.answer("delete", EIO, true).of(() => peer.remove(KEY))).toBe("stat delete !EIO");
+    expect(await steps.of(() => peer.put(KEY, sourceOfBytes(BYTES)))).toBe("begun stage write delete commit abort");
+    expect([peer.activeCommits, await peer.has([KEY])]).toMatchObject([0, [{ verifiedAtMs: clock.wallMs() }]]);
+    await peer.remove(KEY);
+    expect(await peer.has([KEY])).toMatchObject([{ verifiedAtMs: null }]);
+  });
+
+  test("closes a replica that opens late, or lacks the range", async () => {
+    const { steps, peer, clock, blob, log } = setUp();
+    blob.close.mockRejectedValueOnce(EIO);
+    for (const end of [0, 4]) expect(await steps.of(() => peer.get(KEY, { start: 1, end }))).toBe("get !BAD_RANGE");
+    steps.answer("get", () => clock.sleep(5_001).then(() => blob));
+    await Promise.all([expect(peer.get(KEY)).rejects.toThrow("within 5000 ms"), clock.advance(5_001)]);
+    expect([blob.close.mock.calls.length, log.warn.mock.calls.length]).toEqual([3, 1]);
+  });
+
+  test("counts a damaged replica only if it is in quarantine", async () => {
+    const { steps, peer, log, blob } = setUp();
+    expect([await steps.of(() => peer.tryReadSmall(KEY, 1, 9)), steps.result, steps.args["tryReadSmall"]]).toEqual([
+      "tryReadSmall quarantine onQuarantined",
+      null,
+      [KEY, 9],
+    ]);
+    steps.answer("get", new DamagedReplica("short", blob.generation)).answer("quarantine", false, EIO, true);
+    for (const end of ["!STORAGE_FAILED", "!STORAGE_FAILED", "onQuarantined isQuarantined"])
+      expect(await steps.of(() => peer.get(KEY))).toBe(`get quarantine ${end}`);
+    expect([peer.quarantinedCount, log.error.mock.calls.length]).toEqual([2, 3]);
+  });
+});
