@@ -1,10 +1,13 @@
 import { Cluster } from "../../src/cluster/cluster.ts";
 import { Forget } from "../../src/cluster/forget.ts";
+import { GossipMembers } from "../../src/cluster/gossip-members.ts";
 import { Heartbeat } from "../../src/cluster/heartbeat.ts";
 import { Identity } from "../../src/cluster/identity.ts";
 import { Join } from "../../src/cluster/join.ts";
 import type { Member } from "../../src/cluster/membership.ts";
+import { encodeMetadata } from "../../src/cluster/metadata.ts";
 import { readHostPort } from "../../src/cluster/neighbor-address.ts";
+import { CaskError } from "../../src/core/errors.ts";
 import { type NodeInfo, parseNodeInfo } from "../../src/peer/protocol.ts";
 import { Steps, systemError } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
@@ -219,4 +222,23 @@ test("the identity is on disk when a change resolves, and is not written without
 test("a gossip address has a port from 1 to 65535", () => {
   expect([1, 65_535].map((port) => readHostPort(`a:${port}`).port)).toEqual([1, 65_535]);
   for (const port of [0, 65_536]) expect(() => readHostPort(`a:${port}`)).toThrow("neither");
+});
+
+test("a silent member with data is added after twelve attempts, one of another cluster never", async () => {
+  const parts = setUp({ has_data: true });
+  const { steps, clock } = parts;
+  const members = new GossipMembers(stub(parts));
+  const report = (kind: string, meta = encodeMetadata(infoOf("b", { has_data: true }), undefined)) =>
+    steps.of(() => {
+      members.onEvent(stub({ kind, member: { name: "b", meta, state: "alive" }, otherMeta: meta }));
+      return members.introduced();
+    });
+  steps.answer("meet", EIO);
+  expect([await report("joined"), await report("dead")]).toEqual(["meet", ""]);
+  expect(await steps.of(() => clock.advance(55_000))).toBe(`${"meet ".repeat(11)}observed`);
+  expect(steps.args["observed"]?.[1]).toBe("dead");
+  steps.answer("meet", null, new CaskError("OTHER_CLUSTER", "no")).answer("observed", EIO);
+  for (const expected of ["meet observed error", "meet", ""]) expect(await report("joined")).toBe(expected);
+  for (const expected of ["warn", ""]) expect(await report("joined", Buffer.from("x"))).toBe(expected);
+  expect([await report("conflict"), await report("unrefuted")]).toEqual(["warn", "error"]);
 });

@@ -1,9 +1,12 @@
 import type { Upload } from "../../src/blobs/put.ts";
 import { CaskError, type ErrorCode } from "../../src/core/errors.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
+import { SeededRandom } from "../../src/core/random.ts";
 import { type BucketSettings, Buckets } from "../../src/files/buckets.ts";
 import { CacheFiles } from "../../src/files/cache-files.ts";
+import { Directory } from "../../src/files/directory/directory.ts";
 import { UNFINISHED } from "../../src/files/directory/schema.ts";
+import type { TableCall } from "../../src/files/directory/thread.ts";
 import { endExpired } from "../../src/files/expiry.ts";
 import type { FileVersion } from "../../src/files/file-version.ts";
 import { Files } from "../../src/files/files.ts";
@@ -13,6 +16,7 @@ import { restoreFile } from "../../src/files/restored-files.ts";
 import { Backups } from "../../src/files/system/backups.ts";
 import { KeyLease } from "../../src/files/system/key-lease.ts";
 import { KeyRows, type SealedKey } from "../../src/files/system/key-rows.ts";
+import { StoredKeys } from "../../src/files/system/stored-keys.ts";
 import { UniqueFiles } from "../../src/files/unique-files.ts";
 import type { NamesQuery } from "../../src/peer/names-protocol.ts";
 import { Steps } from "../conformance/steps.ts";
@@ -473,4 +477,57 @@ test("settings of a bucket are written row by row, and have limits", async () =>
   table.find.mockImplementation((_bucket, name) => (name === "bucket-ttl/docs" ? FILE : null));
   expect(await set({ createdMs: 1 })).toBe("endAll add");
   expect(await steps.of(() => buckets.remove("docs"))).toMatch(/^remove( remove)+$/);
+});
+
+test("a stored key has limits, and is taken back if too few nodes note it", async () => {
+  const parts = setUp();
+  const { steps } = parts;
+  const keys = new StoredKeys(
+    stub({
+      ...parts,
+      random: new SeededRandom(1),
+      view: () => ({ ...parts.view(), joined: true }),
+      replication: { ...parts.replication, fetchFromAll: async () => [] },
+      configured: [{ name: "root", right: "admin", buckets: null }],
+      secrets: ["secret"],
+    }),
+  );
+  const add = (name: string, count = 1, bucket = "docs") =>
+    steps.of(() => keys.add({ name, right: "read", buckets: Array(count).fill(bucket) }));
+  expect([await add("anonymous"), await add("a", 0), await add("a", 101), await add("a", 1, "X")]).toEqual(
+    Array(4).fill("!BAD_REQUEST"),
+  );
+  expect([await add("root"), await add("a", 100), steps.args["spread"]]).toEqual([
+    "!PRECONDITION_FAILED",
+    "add add spread",
+    [2],
+  ]);
+  steps.answer("spread", { ...SPREAD, copies: 1, failures: ["b is full"] });
+  expect(await add("a")).toBe("add add spread remove remove !TOO_FEW_COPIES");
+  expect(String(steps.result)).toContain("needed; b is full");
+});
+
+test("a long answer is stored ten parts at a time, and discarded if it ends early", async () => {
+  const steps = new Steps();
+  const call = ({ name, args }: TableCall) => steps.take(name, [...args], 1);
+  const table = {
+    noteChange: jest.fn(),
+    greatestId: () => null,
+    seen: () => ({}),
+    purged: () => ({}),
+    ...steps.instant("close"),
+  };
+  const directory = new Directory(
+    stub({ clock: new ManualClock(), random: new SeededRandom(1) }),
+    stub(table),
+    stub({ call, ...steps.slow({ close: null }) }),
+  );
+  const end = { versions: [], end: { seen: {}, purged: {} } };
+  const apply = (count: number, ...last: object[]) =>
+    steps.of(() => directory.apply(streamOf(...Array(count).fill({ versions: [] }), ...last)));
+  expect([await apply(0, end), steps.result]).toEqual(["", 0]);
+  expect([await apply(11, end), directory.settingsChanges]).toEqual([`stage${"+stage".repeat(9)} stage apply`, 0]);
+  expect(await apply(1)).toBe("stage discard !PEER_FAILED");
+  expect(await steps.of(() => directory.add("docs", "a"))).toBe("begin publish");
+  expect(await steps.of(() => directory.close())).toBe("close close");
 });

@@ -1,9 +1,18 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { rootCertificates } from "node:tls";
+import { loadConfig } from "../../src/config/config.ts";
 import { STOP_TIMEOUT_MS } from "../../src/core/limits.ts";
+import { Metrics } from "../../src/core/metrics.ts";
+import { SeededRandom } from "../../src/core/random.ts";
 import { renewCertificates } from "../../src/node/certificates.ts";
+import type { NodeDependencies } from "../../src/node/dependencies.ts";
+import { buildMembers } from "../../src/node/members.ts";
 import { type NodeParts, startParts, stopParts } from "../../src/node/parts.ts";
+import { buildReplicas } from "../../src/node/replicas.ts";
+import { parseNodeInfo } from "../../src/peer/protocol.ts";
+import { systemFiles } from "../../src/storage/fs/file-system.ts";
+import { Steps, systemError } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { spyLog, stub } from "../support/fakes/stub.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
@@ -85,4 +94,60 @@ test("authorities are replaced in place, unless their file is invalid", async ()
   await renew(rootCertificates[0]!);
   expect(authorities).toEqual([...rootCertificates, rootCertificates[0]]);
   expect(log.info.mock.calls).toEqual([[{}, "reloaded the certificates"]]);
+});
+
+describe("the parts of a node", () => {
+  async function dependenciesOf(steps: Steps) {
+    const { config } = loadConfig({
+      CASK_BACKEND: "memory",
+      CASK_STATE_DIR: await folders.make(),
+      CASK_CLUSTER_SECRET: "a long secret for this test",
+    });
+    const machine = {
+      fileSystem: systemFiles,
+      bindGossipPort: async () => null,
+      makeClient: () => steps.slow({ close: null }),
+      makePeer: () => steps.slow({ close: null }),
+    };
+    return stub<Required<NodeDependencies>>({
+      config,
+      machine,
+      clock: new ManualClock(),
+      random: new SeededRandom(1),
+      log: spyLog(),
+    });
+  }
+
+  test("know of lost segments and of the free space before the start, also if the disk fails", async () => {
+    const steps = new Steps();
+    const dependencies = await dependenciesOf(steps);
+    const opened = {
+      backend: { store: "s", ...steps.slow({ space: { freeBytes: 7 } }) },
+      segments: { hasLost: true, ...steps.slow({ noteLoss: systemError("EIO") }) },
+    };
+    expect(await steps.of(() => buildReplicas(dependencies, stub(opened), stub({})))).toBe("noteLoss space");
+    expect(steps.result).toMatchObject({ identity: { incomplete: true }, writes: { freeBytes: 7 } });
+    expect(dependencies.log.error).toHaveBeenCalledTimes(1);
+  });
+
+  test("count members that come and go, but no suspicion, and close all connections", async () => {
+    const [steps, metrics] = [new Steps(), new Metrics()];
+    const members = await buildMembers(
+      await dependenciesOf(steps),
+      stub({
+        metrics,
+        replicas: { identity: { uuid: "a" }, writes: {}, localPeer: {} },
+        known: { members: [] },
+        knownMembers: steps.slow({ save: null }),
+        hasData: () => false,
+      }),
+    );
+    const counts = [];
+    for (const state of ["alive", "suspect", "alive", "dead", "alive", "left"] as const) {
+      await members.cluster.observed(parseNodeInfo({ uuid: "b", base_url: "http://b" }), state);
+      counts.push(`${(await metrics.joins.get()).values[0]?.value} ${(await metrics.leaves.get()).values[0]?.value}`);
+    }
+    expect(counts).toEqual(["1 0", "1 0", "1 0", "1 1", "2 1", "2 2"]);
+    expect(await steps.of(() => members.close())).toBe("close close");
+  });
 });

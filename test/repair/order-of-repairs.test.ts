@@ -2,11 +2,13 @@ import { CaskError } from "../../src/core/errors.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import type { KeyRange } from "../../src/core/key-range.ts";
 import type { Peer } from "../../src/peer/peer.ts";
+import { AntiEntropy } from "../../src/repair/anti-entropy.ts";
 import { askForVouches } from "../../src/repair/ask-nodes.ts";
 import { Drain } from "../../src/repair/drain.ts";
 import { ForegroundLoad } from "../../src/repair/foreground-load.ts";
 import { Reconcile } from "../../src/repair/reconcile.ts";
-import { Repair } from "../../src/repair/repair.ts";
+import { Repair, type RepairOutcome } from "../../src/repair/repair.ts";
+import { RepairQueue } from "../../src/repair/repair-queue.ts";
 import { parseScrubPlace, Scrub } from "../../src/repair/scrub.ts";
 import { Trim } from "../../src/repair/trim.ts";
 import { Steps, systemError } from "../conformance/steps.ts";
@@ -195,4 +197,39 @@ test("background work waits only while clients are served, and can be aborted th
   expect([await steps.of(() => load.yieldTo(signal)), steps.args["sleep"]]).toEqual(["sleep", [5, signal]]);
   second();
   expect(await steps.of(() => load.yieldTo(signal))).toBe("");
+});
+
+test("the status estimates the rest of a repair, and counts from zero when the queue was empty", async () => {
+  const parts = setUp("a");
+  const { clock } = parts;
+  const [queue, rebalanced] = [new RepairQueue(), jest.fn()];
+  const repair = jest
+    .spyOn(Repair.prototype, "repair")
+    .mockImplementation((keys) =>
+      clock.sleep(2_000).then(() => keys.map((key) => stub<RepairOutcome>({ key, sentBytes: 2 }))),
+    );
+  const all = new AntiEntropy(
+    stub({
+      ...parts,
+      queue,
+      cluster: { view: parts.view },
+      backend: {},
+      localPeer: {},
+      settings: {},
+      identity: { drainingSinceMs: null },
+      counters: { rebalanced },
+    }),
+  );
+  const worker = all.workers.find(({ name }) => name === "repair")!;
+  worker.start();
+  await clock.advance(7);
+  for (let i = 0; i < 160; i++) queue.add(keyOfBytes(Uint8Array.of(i)), 1);
+  expect(all.status().repair.seconds_left).toBeNull();
+  await clock.advance(2_000);
+  expect(all.status().repair).toEqual({ waiting: 32, retries: 0, sent_bytes: 128, done: 64, seconds_left: 1 });
+  await clock.advance(4_000);
+  expect(all.status().repair).toMatchObject({ sent_bytes: 320, done: 0, seconds_left: null });
+  expect(rebalanced).toHaveBeenCalledTimes(160);
+  await worker.stop();
+  repair.mockRestore();
 });
