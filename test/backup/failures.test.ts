@@ -161,6 +161,59 @@ describe("with a file and a blob", () => {
     expect(await restore({ ...(await saved()), cask }).catch((error) => error)).toMatchObject(expected);
   });
 
+  test.each([
+    [false, { newer: 1, restored: 0 }],
+    [true, { newer: 0, restored: 1 }],
+  ])("another file with the same time is replaced only on request: %s", async (replace, counts) => {
+    const cask = cluster(
+      [{ file: { ...file, details: { ...details, sha1: "other" } } }],
+      [BLOB],
+      async () => new Response(),
+    );
+    expect(await restore({ ...(await saved()), cask, replace })).toMatchObject({ ...counts, unchanged: 1 });
+  });
+
+  test.each([
+    [1_004, []],
+    [1_005, ["would expire at once: docs/a"]],
+  ])("a restore at %i ms notes %j", async (nowMs, notes) => {
+    const [cask, onNote] = [
+      cluster([{ bucket: "docs", settings: { ttlSeconds: 1 } }], [], async () => new Response()),
+      jest.fn(),
+    ];
+    const result = await restore({ ...(await saved()), cask, onNote, place: "docs", clock: new ManualClock(nowMs) });
+    expect([result.expired, result.restored, onNote.mock.calls.flat()]).toEqual([
+      notes.length,
+      1 - notes.length,
+      notes,
+    ]);
+  });
+
+  test("a restore says why a node did not take something", async () => {
+    const options = await saved();
+    await restore({ ...options, cask: cluster([], [], async () => null) });
+    expect(options.onProblem.mock.calls.flat().sort()).toEqual([
+      "docs/a: a node has no /backup/: upgrade all nodes",
+      `${BLOB}: an operator deleted these bytes for ever`,
+    ]);
+  });
+
+  test("a backup waits a quarter of an hour for a removal, and says so once", async () => {
+    const [clock, onNote] = [new JumpingClock(), jest.fn()];
+    const lock = Buffer.from(JSON.stringify({ purpose: "removal", renewedMs: clock.wallMs() }));
+    const target = {
+      put: jest.fn(),
+      delete: async () => undefined,
+      list: () => streamOf("locks/a.json"),
+      get: async () => streamOf(lock),
+    };
+    await expect(backUp(stub({ target, clock, onNote }))).rejects.toMatchObject({ code: "PRECONDITION_FAILED" });
+    expect([clock.jumpedMs, onNote.mock.calls]).toEqual([
+      902_000,
+      [[expect.stringContaining("waiting, because a removal")]],
+    ]);
+  });
+
   test("a damaged or unknown snapshot is reported", async () => {
     const { result, ...options } = await saved();
     await options.target.put(snapshotPath(result.snapshot), streamOf(Buffer.from("damaged")));

@@ -1,8 +1,12 @@
 import { gunzipSync, gzipSync } from "node:zlib";
+import { checkBackup } from "../../src/backup/check.ts";
 import { Contents, contentPath } from "../../src/backup/contents.ts";
 import { FolderTarget } from "../../src/backup/folder-target.ts";
+import { FormerParts } from "../../src/backup/former-parts.ts";
+import { jsonLines } from "../../src/backup/json-lines.ts";
 import { parseKeep, removeOld, snapshotsToKeep } from "../../src/backup/keep.ts";
 import { Lock } from "../../src/backup/lock.ts";
+import { CurrentFiles } from "../../src/backup/restoring/current-files.ts";
 import {
   findSnapshot,
   listSnapshots,
@@ -11,10 +15,13 @@ import {
   snapshotPath,
   writeSnapshot,
 } from "../../src/backup/snapshot.ts";
+import type { Target } from "../../src/backup/target.ts";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { RateLimit } from "../../src/core/async/rate-limit.ts";
 import { hexOf, keyOfBytes } from "../../src/core/key.ts";
+import type { BackupLine } from "../../src/http/operators/backup.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { stub } from "../support/fakes/stub.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
 const clock = new SystemClock();
@@ -199,4 +206,76 @@ test("saves a file although another one with the same content is damaged", async
   const results = await Promise.allSettled(["b", "a", "a"].map(add));
   expect(results.map(({ status }) => status)).toEqual(["rejected", "fulfilled", "fulfilled"]);
   expect(contents.sentCount).toBe(1);
+});
+
+test("a lock is renewed each minute, and is lost after seven and a half without that", async () => {
+  const [manual, put] = [new ManualClock(), jest.fn().mockResolvedValue(undefined)];
+  const failing = stub<Target>({ put, list: () => each([]), delete: () => Promise.reject(new Error("ignored")) });
+  await Lock.hold(failing, "backup", manual, async (lock) => {
+    await manual.advance(120_000);
+    expect(put).toHaveBeenCalledTimes(3);
+    put.mockRejectedValue(new Error("down"));
+    await manual.advance(449_999);
+    lock.check();
+    await manual.advance(1);
+    expect(() => lock.check()).toThrow("could not renew");
+  });
+  expect(manual.pendingTimers).toBe(0);
+});
+
+test("the lock of a killed removal counts for 15 minutes", async () => {
+  await target.put("locks/a.json", each([Buffer.from('{"purpose":"removal","renewedMs":0}')]));
+  const hold = (nowMs: number) => Lock.hold(target, "backup", new ManualClock(nowMs), async () => "done");
+  await expect(hold(899_999)).rejects.toThrow("seen 1970-01-01T00:00:00.000Z");
+  expect(await hold(900_000)).toBe("done");
+});
+
+test("the hashes of parts come from the last snapshot, unless it is damaged", async () => {
+  const line = stub<Saved>({ id: "1", file: { sha1: "" }, contents: [["a", 1]] });
+  const hashes = () => new FormerParts(target).hashesOf(stub({ id: "1" }));
+  await writeSnapshot(target, NAME, each([line, ...BLOBS]));
+  expect(await hashes()).toEqual(["a"]);
+  await putZipped(`{"format":2}\n${JSON.stringify(line)}\n`);
+  expect(await hashes()).toBeNull();
+  await putZipped('{"format":3}\n');
+  await expect(hashes()).rejects.toThrow("a later version");
+});
+
+test("a long list is written in batches, each line once", async () => {
+  const batches = await all(jsonLines(each(Array(3).fill(["x".repeat(32_763)]))));
+  expect(batches.map(({ length }) => length)).toEqual([65_536, 32_768]);
+});
+
+test("current files are found in the order of buckets and names", async () => {
+  const place = ([bucket = "", name = ""]: string) => ({ bucket, name });
+  const current = new CurrentFiles(each(["ab", "az", "ba"].map((text) => stub<BackupLine>({ file: place(text) }))));
+  const found = [];
+  for (const text of ["aa", "ab", "ba", "ca"]) found.push(await current.find(place(text)));
+  expect(found).toEqual([null, place("ab"), place("ba"), null]);
+});
+
+test("contents are sent only as fast as the rate allows", async () => {
+  const contents = new Contents(target, { take: (bytes) => Promise.reject(new Error(`asked for ${bytes}`)) });
+  await expect(
+    contents.add(hexOf(keyOfBytes(Buffer.from("abc"))), 3, async () => each([Buffer.from("abc")])),
+  ).rejects.toThrow("asked for 3");
+});
+
+test.each([true, false])(
+  "a check names damaged content once, and deletes it on request: %s",
+  async (deletesDamaged) => {
+    const [path, onProblem] = [contentPath("a".repeat(40)), jest.fn()];
+    await target.put(path, each([Buffer.from("damaged")]));
+    for (const name of ["2026-12-21T03-00-00.000Z", NAME]) await writeSnapshot(target, name, each(BLOBS.slice(0, 1)));
+    await checkBackup({ target, bytesPerSecond: 1e9, deletesDamaged, onProblem });
+    expect(onProblem.mock.calls).toEqual([[`a blob in ${NAME}: ${path} is damaged or missing`]]);
+    expect(await target.exists(path)).toBe(!deletesDamaged);
+  },
+);
+
+test("an unknown snapshot is answered with the last twenty", async () => {
+  const names = Array.from({ length: 21 }, (_, i) => `n${10 + i}`);
+  const find = (some: string[]) => findSnapshot(stub({ list: () => each(some.map(snapshotPath)) }), "x", jest.fn());
+  await expect(find(names)).rejects.toThrow("there are n11, n12");
+  await expect(find([])).rejects.toThrow("there are none");
 });

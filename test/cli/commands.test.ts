@@ -1,3 +1,4 @@
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import type { Command } from "commander";
 import { backUp } from "../../src/backup/back-up.ts";
 import { checkBackup } from "../../src/backup/check.ts";
@@ -5,9 +6,12 @@ import { removeOld } from "../../src/backup/keep.ts";
 import { restore } from "../../src/backup/restore.ts";
 import { program } from "../../src/cli/program.ts";
 import { Terminal } from "../../src/cli/terminal.ts";
+import { get } from "../../src/cli/transfers.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { settle } from "../support/fakes/manual-clock.ts";
+import { stub } from "../support/fakes/stub.ts";
+import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
 jest.mock("../../src/backup/back-up.ts", () => ({ backUp: jest.fn() }));
 jest.mock("../../src/backup/check.ts", () => ({ checkBackup: jest.fn() }));
@@ -140,4 +144,50 @@ test.each([
     .mocked(restore)
     .mockResolvedValue({ snapshot: "S", restored: 1, unchanged: 0, newer: 0, expired: 0, problems: 0, [name]: 1 });
   expect(await cask("restore none docs/")).toMatch(text);
+});
+
+describe("in a folder", () => {
+  const folders = new TemporaryFolders();
+  afterAll(() => folders.removeAll());
+
+  test("a download reports its progress, and leaves nothing behind if it breaks", async () => {
+    const [root, hex, advance, result] = [await folders.make(), "a".repeat(40), jest.fn(), jest.fn()];
+    const terminal = stub<Terminal>({
+      result,
+      progress: (_name: string, _size: number, work: (advance: unknown) => unknown) => work(advance),
+    });
+    const fetchWith = (body: string | ReadableStream) =>
+      get(
+        stub({ fetch: async () => new Response(body, { headers: { "content-length": "3" } }) }),
+        terminal,
+        `sha1:${hex}`,
+        `${root}/a/b/`,
+      );
+    const listeners = process.listenerCount("SIGINT");
+    await fetchWith("abc");
+    expect(result).toHaveBeenCalledWith({ file: `${root}/a/b/${hex}`, size: 3 }, `${root}/a/b/${hex}  3 bytes`);
+    expect(advance.mock.calls).toEqual([[3]]);
+    const broken = new ReadableStream({
+      async pull() {
+        while (readdirSync(`${root}/a/b`).length === 1) await settle();
+        throw new Error("broken");
+      },
+    });
+    await expect(fetchWith(broken)).rejects.toThrow("broken");
+    expect([
+      readdirSync(`${root}/a/b`),
+      readFileSync(`${root}/a/b/${hex}`, "utf8"),
+      process.listenerCount("SIGINT"),
+    ]).toEqual([[hex], "abc", listeners]);
+  });
+
+  test("a check of settings prints warnings, and what is set", async () => {
+    const file = `${await folders.make()}/env`;
+    writeFileSync(file, "CASK_PORT=81\nCASK_ZOME=a\n");
+    expect(await cask(`config check ${file}`)).toMatch(/^warning: .*did you mean CASK_ZONE\?\nCASK_PORT +81\nvalid$/);
+    expect(jest.mocked(Terminal.prototype.result).mock.lastCall?.[0]).toMatchObject({
+      valid: true,
+      settings: { CASK_PORT: "81" },
+    });
+  });
 });

@@ -86,3 +86,13 @@ test("a node that ran before keeps its name, so that it leaves no dead member be
   const all = await settingsOf([used, join(used, "new")], {});
   expect(all.map((settings) => settings["CASK_UUID"])).toEqual([undefined, "new"]);
 });
+
+test("a given UUID names one node, or begins the names of several", async () => {
+  const names = async (...places: string[]) =>
+    (await settingsOf(places, { CASK_UUID: "x" })).map((each) => each["CASK_UUID"]);
+  expect([await names("a"), await names("a", "b")]).toEqual([["x"], ["x-a", "x-b"]]);
+});
+
+test("two replicas are enough in a local cluster", async () => {
+  expect(await settingsOf(["a", "b"], {})).toMatchObject([{ CASK_WRITE_QUORUM: "2" }, { CASK_WRITE_QUORUM: "2" }]);
+});

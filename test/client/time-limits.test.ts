@@ -1,4 +1,7 @@
+import { Cask } from "../../src/client/cask-on-node.ts";
 import { NodeRequests } from "../../src/client/node-requests.ts";
+import { keyOfBytes } from "../../src/core/key.ts";
+import { Ring } from "../../src/placement/ring.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 
 afterEach(() => jest.restoreAllMocks());
@@ -23,4 +26,43 @@ test.each([
   const failure = sent.catch(({ cause }) => `${clock.nowMs()}: ${cause.message}`);
   await clock.advance(1e6);
   expect(await failure).toBe(expected);
+});
+
+test("blobs are asked of their live owners, which are learnt again after 30 seconds", async () => {
+  const clock = new ManualClock();
+  const all = ["alive", "alive", "suspect", "dead"].map((state, i) => ({
+    state,
+    uuid: `n${i}`,
+    base_url: `http://n${i}`,
+    points: 16,
+  }));
+  const sent = jest
+    .spyOn(globalThis, "fetch")
+    .mockImplementation(async (url) =>
+      String(url).endsWith("/status/") ? Response.json({ node: all[0], members: all.slice(1) }) : new Response(),
+    );
+  const [cask, ring] = [new Cask({ nodes: all.map(({ base_url }) => base_url), clock }), new Ring(all.slice(0, 3))];
+  for (let i = 0; i < 12; i++) {
+    const key = keyOfBytes(Buffer.of(i));
+    await cask.fetch(key);
+    expect(sent.mock.lastCall?.[0]).toBe(`http://${ring.order(key)[0]}/file/${key}`);
+    expect(sent).toHaveBeenCalledTimes(i + (clock.nowMs() > 30_000 ? 3 : 2));
+    await clock.advance(5_000);
+  }
+});
+
+test.each([
+  [["no-cors"], true],
+  [["no-cors", "cors"], false],
+  [[], false],
+])("a page whose node responds to %j gets advice on CORS: %s", async (modes: string[], isAdvised) => {
+  jest
+    .spyOn(globalThis, "fetch")
+    .mockImplementation(async (_url, request) =>
+      modes.includes(request?.mode ?? "") ? new Response() : Promise.reject(new Error("failed")),
+    );
+  Reflect.set(globalThis, "location", new URL("http://app.example"));
+  const error = await new NodeRequests({ nodes: "http://n0" }).send("/", { isRepeatable: false }).catch(String);
+  Reflect.deleteProperty(globalThis, "location");
+  expect(String(error).includes("add app.example to CASK_ALLOWED_HOSTS")).toBe(isAdvised);
 });

@@ -1,15 +1,20 @@
 import { DEFAULTS } from "../../src/files/buckets.ts";
 import type { Html } from "../../src/http/html.ts";
-import { forgottenPage } from "../../src/http/pages/dashboard/operations.ts";
+import { html } from "../../src/http/html.ts";
+import { healthSection } from "../../src/http/pages/dashboard/health-section.ts";
+import { forgottenPage, operations } from "../../src/http/pages/dashboard/operations.ts";
+import { overviewOf } from "../../src/http/pages/dashboard/overview.ts";
 import { repairSection } from "../../src/http/pages/dashboard/repair-section.ts";
 import { trafficSection } from "../../src/http/pages/dashboard/traffic-section.ts";
 import { blobPage, bucketsPage, type FilesPage, filesPage, searchPage } from "../../src/http/pages/files/files-page.ts";
 import { type SettingsPage, settingsPage } from "../../src/http/pages/files/settings-page.ts";
-import { secretPage } from "../../src/http/pages/forms.ts";
+import { secretPage, uploadedPage } from "../../src/http/pages/forms.ts";
 import { keysPage } from "../../src/http/pages/keys-page.ts";
+import { layout } from "../../src/http/pages/layout.ts";
 import { logPage } from "../../src/http/pages/log-page.ts";
 import { nodePage } from "../../src/http/pages/node-page.ts";
 import { placementPage } from "../../src/http/pages/placement-page.ts";
+import type { Status } from "../../src/http/status/status.ts";
 import { stub } from "../support/fakes/stub.ts";
 
 /** What people read and can use on a page, without layout. After a change, check the result of `jest -u`. */
@@ -185,7 +190,11 @@ test.each<[string, () => Html | Promise<Html>]>([
   ],
   [
     "slow gossip",
-    () => nodePage(stub({ ...NODE, gossip: { ...GOSSIP, encrypted: false, healthScore: 1, drops: { busy: 2 } } }), []),
+    () =>
+      nodePage(
+        stub({ ...NODE, gossip: { ...GOSSIP, encrypted: false, healthScore: 1, drops: { busy: 2, malformed: 1 } } }),
+        [],
+      ),
   ],
   ["the ring", () => placement("ring", null, null)],
   ["a table with zones", () => placement("table", "7", "rack")],
@@ -219,4 +228,122 @@ test("charts have the rate and the times of each step", () => {
   ]);
   expect(text).toContain("40 in the last hour, at most 2 per second");
   expect(text).toContain("half within 1.4 ms, 95 % within 1.9 ms");
+});
+
+const STATUS = {
+  node: { zone: null, writeable: true, joined: true },
+  members: [],
+  replication: { wanted: 1 },
+  names: { complete: true },
+  disagreements: [],
+  access_keys: [],
+  refused: [],
+  workers: [],
+  files_without_names: { found: 0 },
+  repair: {
+    inventory: { keys: 1 },
+    repair: { done: 1, waiting: 2, retries: 4, seconds_left: 5, sent_bytes: 0 },
+    quarantined: null,
+    reconcile: { missingCopies: 0, passes: 0 },
+    scrub: { passes: 0, visited: 0, of: null, secondsLeft: null, lastPassSeconds: null, unreadable: 0 },
+    trim: { waiting: 0, deleted: 0, blockedBecause: null },
+    drain: { state: "no" },
+  },
+};
+const member = (uuid: string, state: string) => ({
+  uuid,
+  state,
+  base_url: `http://${uuid}`,
+  zone: null,
+  unreachable_because: null,
+  state_since_seconds: 9,
+});
+const shownNode = (name: string, overview: object | null) => ({
+  name,
+  uuid: name,
+  baseUrl: `http://${name}`,
+  isSelf: name === "a",
+  overview,
+});
+const slow = (seconds: number) => ({ level: "warn", text: `It took ${seconds} s. Check the disk.` });
+const frame = (mayInspect: boolean) =>
+  stub<Html>({
+    text: layout({
+      path: "/files/",
+      title: "Title",
+      mayInspect,
+      isAdministrator: false,
+      name: "a",
+      version: "1",
+      body: html`Body`,
+    }),
+  });
+
+test.each<[string, () => Html]>([
+  ["a healthy node", () => healthSection(stub({ status: STATUS, nodes: [shownNode("a", {})], buckets: [] }))],
+  [
+    "the notices and sums of all nodes",
+    () =>
+      healthSection(
+        stub({
+          status: {
+            ...STATUS,
+            members: [member("b", "alive"), member("c", "alive"), member("d", "left"), member("e", "suspect")],
+            last_backup: { age_seconds: 60, ended: TIME },
+          },
+          nodes: [
+            shownNode("a", {
+              freeBytes: 60,
+              totalBytes: 100,
+              replicas: 1,
+              notices: [slow(1), { level: "bad", text: "Broken." }],
+            }),
+            shownNode("b", { freeBytes: 50, totalBytes: 200, replicas: 2, notices: [slow(2)] }),
+            shownNode("c", null),
+            shownNode("e", null),
+          ],
+          buckets: [
+            { files: 1, bytes: 10 },
+            { files: 2, bytes: 20 },
+          ],
+        }),
+      ),
+  ],
+  [
+    "what an operator can do",
+    () =>
+      operations(
+        stub({
+          ...STATUS,
+          members: [member("b", "alive"), member("01234567-0000-0000-0000-000000000000", "dead"), member("d", "left")],
+          workers: [
+            { name: "scrub", state: "paused" },
+            { name: "trim", state: "failing", lastError: "EIO" },
+          ],
+        }),
+      ),
+  ],
+  ["its links to a reader of everything", () => frame(true)],
+  ["its links to a reader of some files", () => frame(false)],
+  ["a stored blob", () => uploadedPage(stub({ key: "k", success: true, copies: [{}, {}] }))],
+  [
+    "one reason for refused gossip",
+    () => nodePage(stub({ ...NODE, gossip: { ...GOSSIP, healthScore: 0, drops: { busy: 1 } } }), []),
+  ],
+])("a page shows %s", (_what, page) => {
+  expect(textOf(page())).toMatchSnapshot();
+});
+
+test("failing and paused workers stand out", () => {
+  const { text } = operations(
+    stub({ ...STATUS, workers: ["failing", "paused", "idle"].map((state) => ({ name: "trim", state })) }),
+  );
+  expect(text).toMatch(/class="bad">failing.*class="warn">paused.*class="">idle/s);
+});
+
+test("the progress of repair includes what waits and what is retried", () => {
+  expect(overviewOf(stub<Status>(STATUS), stub({ lastHour: jest.fn() }))).toMatchObject({
+    repair: { done: 1, of: 7, secondsLeft: 5 },
+    scrub: { done: 0, of: 0 },
+  });
 });

@@ -1,0 +1,155 @@
+import { spawn } from "node:child_process";
+import { EventEmitter } from "node:events";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { SingleBar } from "cli-progress";
+import { LocalCluster, lastLines } from "../../src/cli/local-cluster.ts";
+import { start } from "../../src/cli/start.ts";
+import { Terminal } from "../../src/cli/terminal.ts";
+import { SystemClock } from "../../src/core/async/clock.ts";
+import { settle } from "../support/fakes/manual-clock.ts";
+import { isPending, stub } from "../support/fakes/stub.ts";
+import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
+
+jest.mock("node:child_process", () => ({ ...jest.requireActual("node:child_process"), spawn: jest.fn() }));
+
+/** Ends when the test says so. */
+class Child extends EventEmitter {
+  readonly pid = 7;
+  readonly signalCode = null;
+  exitCode: number | null = null;
+  readonly stdout = { pipe: jest.fn((file) => file.end()), resume: jest.fn() };
+  readonly stderr = { pipe: jest.fn(), resume: jest.fn() };
+  readonly kill = jest.fn();
+
+  exit(): void {
+    this.exitCode = 0;
+    this.emit("exit");
+  }
+}
+
+const folders = new TemporaryFolders();
+const listeners = new Map<unknown, () => void>();
+let children: Child[];
+let root: string;
+beforeEach(async () => {
+  [children, root] = [[], await folders.make()];
+  jest.mocked(spawn).mockImplementation(() => {
+    children.push(new Child());
+    return stub(children.at(-1)!);
+  });
+  jest.spyOn(process, "once").mockImplementation((event, listener) => {
+    listeners.set(event, listener as () => void);
+    return process;
+  });
+  jest.spyOn(globalThis, "fetch").mockImplementation(async () => new Response("cask_cluster_total 2"));
+});
+afterEach(() => jest.restoreAllMocks());
+afterAll(() => folders.removeAll());
+
+const clusterOf = (...names: string[]) =>
+  new LocalCluster(
+    names.map((name) => ({ CASK_DISK_BACKEND_ROOT: `${root}/new/data/${name}/`, CASK_BASE_URL: name })),
+    { HOME: "home", CASK_ZONE: "a" },
+    jest.fn(),
+  );
+
+test("a node has its own settings, a log, and a file with its process id until it has stopped", async () => {
+  const cluster = clusterOf("a");
+  const [child, pid] = [children[0]!, `${root}/new/data/a.pid`];
+  expect(Object.keys(jest.mocked(spawn).mock.lastCall![2].env!)).toEqual([
+    "HOME",
+    "CASK_DISK_BACKEND_ROOT",
+    "CASK_BASE_URL",
+  ]);
+  expect(child.stderr.pipe).toHaveBeenCalledWith(
+    expect.objectContaining({ path: `${root}/new/data/a.log`, flags: "a" }),
+    { end: false },
+  );
+  expect(readFileSync(pid, "utf8")).toBe("7\n");
+  listeners.get("exit")!();
+  expect(child.kill).toHaveBeenCalledWith("SIGTERM");
+  const stopped = cluster.stop();
+  expect(await isPending(stopped)).toBe(true);
+  child.exit();
+  await stopped;
+  expect([existsSync(pid), cluster.running]).toEqual([false, []]);
+});
+
+test("nodes have 30 seconds to meet, and the error has the end of the log", async () => {
+  let nowMs = 0;
+  jest.spyOn(SystemClock.prototype, "nowMs").mockImplementation(() => nowMs);
+  jest.spyOn(SystemClock.prototype, "sleep").mockImplementation(async () => {
+    nowMs += 10_000;
+  });
+  const cluster = clusterOf("a", "b", "c");
+  writeFileSync(cluster.nodes[0]!.log, "1\n2\n3\n4\n5\n6\n");
+  await expect(cluster.ready()).rejects.toThrow("the node at a did not start:\n2\n3\n4\n5\n6");
+  children[0]!.exit();
+  jest.mocked(fetch).mockRejectedValue(new Error("refused"));
+  await expect(cluster.ready()).rejects.toThrow("did not start");
+  expect(nowMs).toBe(30_000);
+  expect(lastLines(stub({ log: `${root}/none` }))).toContain("none can't be read");
+});
+
+test.each([
+  [["a"], { CASK_ACCESS_KEYS: "app:secret-of-app:write" }],
+  [["a", "b"], {}],
+])("cask start %j says what to try, and reports a node that ends before Ctrl-C", async (names, env) => {
+  const [lines, printed] = [[] as string[], Promise.withResolvers<string>()];
+  const terminal = stub<Terminal>({
+    note: (text: string) => lines.push(text),
+    result: (_json: object, text: string) => printed.resolve(text),
+  });
+  writeFileSync(`${root}/a.log`, "its last line");
+  const done = start(
+    terminal,
+    names.map((name) => `${root}/${name}`),
+    {},
+    { CASK_PORT: "8080", CASK_S3_API_PORT: "9000", CASK_GOSSIP_PORT: "7946", ...env },
+  );
+  lines.push(await printed.promise);
+  await settle();
+  children[0]!.exit();
+  listeners.get("SIGINT")!();
+  expect(await isPending(done)).toBe(names.length > 1);
+  children[1]?.exit();
+  await done;
+  expect(
+    lines
+      .join("\n")
+      .replaceAll(root, "")
+      .replace(/local-[0-9a-f]{8}\b/, "SECRET"),
+  ).toMatchSnapshot();
+});
+
+test.each([
+  [null, false, 1, 1],
+  [0, true, 1, 1],
+  [4e6, true, 4e6, 2.5e6],
+])("progress towards %s bytes has a bar: %s, and is removed after a failure", async (total, hasBar, end, done) => {
+  const [begin, update, stop] = (["start", "update", "stop"] as const).map((name) =>
+    jest.spyOn(SingleBar.prototype, name).mockImplementation(() => undefined),
+  );
+  const [name, shown] = total === null ? ["a", "a".padEnd(20)] : ["x".repeat(50), "x".repeat(40)];
+  const work = new Terminal({}).progress(name, total, async (advance) => {
+    await settle();
+    expect(stop).not.toHaveBeenCalled();
+    advance(2.5e6);
+    throw new Error("broken");
+  });
+  await expect(work).rejects.toThrow("broken");
+  const { options } = begin!.mock.contexts[0] as { options: { format: string } };
+  expect(options.format.includes("{bar}")).toBe(hasBar);
+  expect(options).toMatchObject({ clearOnComplete: true, hideCursor: true });
+  expect(begin).toHaveBeenCalledWith(end, 0, { name: shown, size: "0.0 MB" });
+  expect(update).toHaveBeenCalledWith(done, { name: shown, size: "2.5 MB" });
+  expect(stop).toHaveBeenCalledTimes(1);
+});
+
+test("a result waits for a slow reader", async () => {
+  jest.spyOn(process.stdout, "write").mockReturnValueOnce(false);
+  const written = new Terminal({}).result({}, "a");
+  expect(await isPending(written)).toBe(true);
+  process.stdout.emit("drain");
+  await written;
+});
