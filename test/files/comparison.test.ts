@@ -114,3 +114,9 @@ test.each(["expires_ms = 1", "size = 4", "state = 0", "state = 3"])(
     expect(own.table.find("docs", "a")).toEqual({ ...other.table.find("docs", "a"), changedMs: expect.any(Number) });
   },
 );
+
+test("a backup has the same name in each of two buckets", async () => {
+  const { own } = await setUp(["a"]);
+  await own.add("photos", "a");
+  expect([...own.allShown()].map(({ bucket, name }) => `${bucket}/${name}`)).toEqual(["docs/a", "photos/a"]);
+});

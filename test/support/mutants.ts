@@ -360,6 +360,8 @@ export const MUTANTS: readonly Mutant[] = [
         from: "return Math.floor(members.length / 2) + 1;",
         to: "return Math.ceil(members.length / 2);",
       },
+      // With a quorum of two, this second rule alone prevents it.
+      { file: "src/files/conditional-changes.ts", from: "Majority(view().leastReplicas - 1)", to: "Majority()" },
     ],
   },
   {
@@ -393,8 +395,20 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "src/files/files.ts",
-        from: "const { confirmed } = await this.acknowledged();",
-        to: "const { confirmed } = wasThere || silent.length > 0 ? await this.acknowledged() : { confirmed: [] };",
+        from: "const wasThere = isThere();",
+        to: "const wasThere = isThere(); if (directory.table.isHidden(bucket, name)) return true;",
+      },
+    ],
+  },
+  {
+    name: "repeated completion not spread",
+    what: "a repeated completion of an upload succeeds because this node has noted the first one, which failed",
+    seeds: "names",
+    edits: [
+      {
+        file: "src/files/multipart-uploads.ts",
+        from: "    await (isConditional ? files.conditional : files).acknowledged();\n",
+        to: "",
       },
     ],
   },
