@@ -309,6 +309,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "row purged early",
     what: "a deleted version is forgotten before all members know of its deletion",
+    seeds: "names",
     edits: [
       {
         file: "src/files/directory/table.ts",

@@ -4,11 +4,13 @@ import { SimCluster } from "../sim-cluster.ts";
 import { NameClients } from "./clients.ts";
 import { DeletedBlobs } from "./deleted-blobs.ts";
 import { NameFaults } from "./faults.ts";
+import { deleteDuringAbsence } from "./long-absence.ts";
 import { BUCKET } from "./requests.ts";
 import { UniqueClients } from "./unique-clients.ts";
 import { UploadClients } from "./uploads.ts";
 
 const ROUNDS_COUNT = 2;
+const LONG_ABSENCE_EVERY_SEEDS = 100;
 const ROUND_MS = 35_000;
 const ACT_EVERY_MS = 300;
 const STRIKE_EVERY_MS = 7_000;
@@ -69,6 +71,7 @@ export async function runNames({ seed, settings }: NamesOptions): Promise<SimClu
     await recover(cluster, { clients, uploads, unique });
     faults.recovered();
   }
+  if (seed % LONG_ABSENCE_EVERY_SEEDS === 2) await deleteDuringAbsence(cluster, clients);
   return cluster;
 }
 
