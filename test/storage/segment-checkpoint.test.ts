@@ -68,3 +68,16 @@ test("is rejected if it changes after it was verified", async () => {
   disk.flip(PATH, disk.bytesOf(PATH).length - 10);
   await expect(checkpoint?.walk(() => undefined)).rejects.toMatchObject({ code: "STORAGE_FAILED" });
 });
+
+test("a checkpoint has the bytes that earlier versions wrote", async () => {
+  const { files } = new SimProcess(new SimDisk());
+  await files.mkdir(FOLDER);
+  await writeCheckpoint(files, PATH, {
+    segments: [],
+    entries: (_from, _limit, each) => void each(Buffer.alloc(20, 0xab), { segment: 1, offset: 64, sizeBytes: 3 }),
+  });
+  const bytes = Buffer.alloc(100);
+  const { bytesRead } = await (await files.open(PATH, 0)).read(bytes, 0, bytes.length, 0);
+  const [head, entry] = ['{"version":1,"segments":[]}\n', `${"ab".repeat(20)}010000004000000003000000`];
+  expect(bytes.toString("hex", 0, bytesRead - 4)).toBe(Buffer.from(head).toString("hex") + entry);
+});
