@@ -84,7 +84,8 @@ export class Lookup {
     checkBucket(bucket);
     const { replication, elsewhere } = this.options;
     try {
-      if (replication.isCurrent) return await this.listHere(kind, bucket, query);
+      const listing = replication.isCurrent && (await this.listHere(kind, bucket, query));
+      if (listing && replication.isCurrent) return listing;
     } catch (error) {
       if (replication.isCurrent) throw error; // otherwise it has just learned that it lacks many changes
     }

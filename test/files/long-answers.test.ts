@@ -119,3 +119,18 @@ test("refuses a change that needs a majority until it knows the time of one", as
   isUp = true;
   await expect(replication.readyForChanges()).resolves.toBeUndefined();
 });
+
+test("lets another node list if it learns meanwhile that it lacks many names", async () => {
+  const directory = await open();
+  const replication = {
+    isCurrent: true,
+    async catchUp() {
+      this.isCurrent = false;
+      return []; // enough other members have responded
+    },
+  };
+  const listing = full.table.list("docs", { limit: 1 });
+  const elsewhere = { ask: async () => listing };
+  const files = new Files({ directory, replication, elsewhere, buckets: new Buckets(directory) } as never);
+  expect(await files.list("docs", { limit: 1 })).toBe(listing);
+});
