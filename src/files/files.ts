@@ -323,7 +323,7 @@ export class Files {
     return this.isDeletedBlob(key) || this.replication.mayBeNewer(SYSTEM_BUCKET, deletedBlobName(key));
   }
 
-  /** Rejects with DELETED. If the list of this node is out of date and no other node answers, it decides anyway. */
+  /** Rejects with DELETED. A node that is out of date asks another one, and uses its own list if none responds. */
   async assertNotDeleted(key: Key): Promise<void> {
     const name = deletedBlobName(key);
     const answer =

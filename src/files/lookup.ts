@@ -47,7 +47,7 @@ export class Lookup {
     const answer = await this.findElsewhere(bucket, name);
     if (answer?.files[0]) return answer.files[0];
     if (answer) throw noSuchFile(bucket);
-    await replication.afterLongAnswers(); // nodes of version 0.1 answer for no other
+    await replication.afterLongAnswers(); // nodes of version 0.1 can't answer for this one
     if (!replication.mayBeNewer(bucket, name)) return this.findHere(bucket, name);
     throw new CaskError("DONT_KNOW", "this node knows of a newer version, but can't write its list of names");
   }

@@ -83,7 +83,7 @@ describe("a heartbeat", () => {
     [false, { started_ms: 6 }, "onRefused "],
     [true, { joined: false, started_ms: 4 }, ""],
     [true, {}, "onConflict error "],
-  ])("with the own UUID stops at most one process (joined: %s, the other: %j)", async (joined, other, expected) => {
+  ])("with the same UUID stops at most one process (joined: %s, the other: %j)", async (joined, other, expected) => {
     const parts = setUp({ joined });
     expect(
       await parts.steps.of(() => new Heartbeat(stub(parts)).receive(infoOf("a", { start_nonce: "z", ...other }))),

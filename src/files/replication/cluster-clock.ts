@@ -20,8 +20,8 @@ interface Compared {
 }
 
 /**
- * The time by which files expire: the median of the clocks of all members, as far as the known ones
- * limit it. A node with a wrong clock would otherwise delete files on all nodes.
+ * The time by which files expire: the median of all members' clocks, or bounds for it while some
+ * are unknown. A node with a wrong clock would otherwise delete files on all nodes.
  */
 export class ClusterClock {
   /** Null without a cluster: then the clock of this node counts. */
@@ -39,7 +39,7 @@ export class ClusterClock {
 
   /**
    * Notes the clock of another member, which was read between `askedMs` (monotonic clock) and now.
-   * That may be long ago, so it corrects what is known only as far as it proves that wrong.
+   * That gives a range of possible offsets. The known offset changes only if it is outside this range.
    */
   compare(uuid: string, wallMs: number, askedMs: number): void {
     const atMs = this.own.nowMs();

@@ -4,7 +4,7 @@ import type { Vector } from "../../peer/directory-protocol.ts";
 
 /** What this node knows about another one. */
 export interface Member {
-  /** Changes that it had when it was heard last. */
+  /** Changes that it had when it last responded. */
   seen: Vector;
   /** It is no witness for the absence of a name. */
   lacksNames: boolean;

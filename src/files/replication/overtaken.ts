@@ -30,7 +30,7 @@ export async function fetchEarlierChanges(
   }
 }
 
-/** Rejects with DONT_KNOW if an upload loses against one of `fetchEarlierChanges`: no time proves that it was later. */
+/** Rejects with DONT_KNOW if an upload has ended after `fetchEarlierChanges`: an earlier change may have won. */
 export async function assertNotOvertaken(parts: Parts, id: string, confirmed: readonly ViewNode[]): Promise<void> {
   if (!(await fetchEarlierChanges(parts, confirmed))) return;
   if (parts.directory.table.version(id)?.state !== "gone") return;

@@ -25,7 +25,7 @@ const CATCH_UP_TIMEOUT_MS = 1_000;
 /** After a start, nodes announce changes to each other only when gossip knows who is alive. */
 const NEW_FOR_MS = 5_000;
 
-/** A request waits so long for many names that this node is fetching. */
+/** The longest time that a request waits while this node fetches many names. */
 const LONG_ANSWER_WAIT_MS = 20_000;
 
 export interface ReplicationOptions {

@@ -2,6 +2,6 @@ import { lookup } from "mime-types";
 
 /** The type that follows from a name, or null. Without a charset, browsers show text in windows-1252. */
 export function typeOf(name: string): string | null {
-  const type = (name.includes(".") && lookup(name)) || null; // it would take a whole name for an extension
+  const type = (name.includes(".") && lookup(name)) || null; // `lookup` takes a name without a dot for an extension
   return type?.startsWith("text/") ? `${type}; charset=utf-8` : type;
 }
