@@ -1,10 +1,10 @@
 import { readAccessKeys } from "../../src/core/access-key.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { SYSTEM_BUCKET } from "../../src/files/file-version.ts";
-import { publicFile } from "../../src/http/authorize.ts";
+import { authorizeNode, publicFile } from "../../src/http/authorize.ts";
 import { routeAt } from "../../src/http/routes.ts";
 import { Access } from "../../src/http/server/access.ts";
-import { outcomeOf, stub } from "../support/fakes/stub.ts";
+import { outcomeOf, spyLog, stub } from "../support/fakes/stub.ts";
 
 const KEYS = "boss:secret-of-boss:admin,app:secret-of-app:write:docs,fork:secret-of-fork:write:forks";
 const bearer = (secret: string) => ({ authorization: `Bearer ${secret}` });
@@ -94,4 +94,37 @@ test("a file is public only if the node is certain of it", async () => {
   expect(await read(async () => ({ details: { acl: "public-read" } }), false)).toBe("public");
   expect(await read(() => Promise.reject(new CaskError("DONT_KNOW", "")), true)).toBe("DONT_KNOW");
   expect(await read(() => Promise.reject(new CaskError("NOT_FOUND", "")), true)).toBe("FORBIDDEN");
+});
+
+test("a node sends its secret as a header or as a field, and a refusal is logged", () => {
+  const context = { access: accessWith(KEYS), log: spyLog(), secrets: { accepts: (given: unknown) => given === "s" } };
+  const ask = (headers: object, fields = {}) =>
+    outcomeOf(() =>
+      authorizeNode(stub(context), stub({ url: "/join/?a", headers, socket: { remoteAddress: "::1" } }), fields),
+    );
+  expect([ask({ "x-cask-cluster-secret": "s" }), ask({}, { secret: "s" }), ask({})]).toEqual([
+    undefined,
+    undefined,
+    "FORBIDDEN",
+  ]);
+  expect(context.log.warn.mock.calls).toEqual([[{ path: "/join/", from: "::1" }, expect.stringContaining("refused")]]);
+});
+
+test("all files are public only without keys, or with an anonymous key for all buckets", () => {
+  const access = accessWith("");
+  const isPublic = (keys: string) => {
+    access.renew(readAccessKeys(keys));
+    return access.isPublic;
+  };
+  expect([KEYS, `${KEYS},anonymous::read`, `${KEYS},anonymous::read:docs`, ""].map(isPublic)).toEqual([
+    false,
+    true,
+    false,
+    true,
+  ]);
+});
+
+test("a password may contain colons", () => {
+  const access = accessWith(KEYS, { withSecret: (secret: string) => ({ name: "a", secret }) });
+  expect(access.keyFor({ headers: basic("a:b:c") })).toEqual({ name: "a", secret: "b:c" });
 });

@@ -1,4 +1,5 @@
 import type { IncomingMessage } from "node:http";
+import { SeededRandom } from "../../src/core/random.ts";
 import { AdminSessions } from "../../src/http/server/admin-sessions.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 
@@ -49,4 +50,14 @@ test("rejects cookies of other processes and nodes, changed ones, and none", () 
   }
   expect(setUp("another key").sessions.accepts(request(cookie))).toBe(false);
   expect(setUp("key", "b").sessions.accepts(request(cookie))).toBe(false);
+});
+
+test("a session lasts to its last millisecond, unless all sessions are ended", async () => {
+  const clock = new ManualClock();
+  const sessions = new AdminSessions({ uuid: "a", random: new SeededRandom(1), clock });
+  const cookie = cookieIn(sessions.begin(request()));
+  await clock.advance(12 * 3_600_000 - 1);
+  expect(sessions.accepts(request(cookie))).toBe(true);
+  sessions.end();
+  expect(sessions.accepts(request(cookie))).toBe(false);
 });

@@ -1,4 +1,5 @@
 import { BrowserCheck } from "../../src/http/server/browser-check.ts";
+import { stub } from "../support/fakes/stub.ts";
 
 const check = new BrowserCheck({ baseUrl: "http://node1.corp.example:8080", allowedHosts: ["files.corp.example"] });
 const BROWSER = { "user-agent": "Mozilla/5.0 (X11; Linux x86_64) Gecko/20100101 Firefox/140.0" };
@@ -73,4 +74,18 @@ describe("a request that reads", () => {
     );
     expect(isRefused("GET", { host })).toBe(false);
   });
+});
+
+test("a refusal shows the first 100 characters of the site", () => {
+  const origin = "http://".padEnd(100, "a");
+  expect(() => check.check({ method: "PUT", headers: { origin: `${origin}b` } })).toThrow(`a page of ${origin} sent`);
+});
+
+test.each([
+  ["OPTIONS", true],
+  ["GET", false],
+])("the permission for an allowed host answers %s completely: %s", (method, isAnswered) => {
+  const res = { setHeader: jest.fn(), writeHead: jest.fn().mockReturnThis(), end: jest.fn() };
+  expect(check.permit({ method, headers: { origin: "https://files.corp.example" } }, stub(res))).toBe(isAnswered);
+  expect(res.end).toHaveBeenCalledTimes(+isAnswered);
 });

@@ -1,3 +1,5 @@
+import type { CorsRule } from "../../src/files/buckets.ts";
+import { problemOfRules } from "../../src/http/transfer/cors-rules.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 
 let node: StartedNode;
@@ -39,4 +41,25 @@ test("other pages, and routes for operators, get no permission", async () => {
   });
   const forOperators = await fetch(`${node.url}/drain/`, { method: "OPTIONS", headers: asked });
   for (const { headers } of [ofOther, forOperators]) expect(headers.get("access-control-allow-origin")).toBeNull();
+});
+
+describe("the rules of a bucket", () => {
+  const rule = (more = {}) => ({ origins: ["*"], methods: ["GET"], headers: [], exposed: [], ...more }) as CorsRule;
+  const ofLength = (chars: number) => [rule({ origins: ["x".repeat(chars + 1 - JSON.stringify([rule()]).length)] })];
+
+  test.each([
+    ["a rule needs a site and a method", [rule({ origins: [] })]],
+    ["a rule needs a site and a method", [rule({ methods: [] })]],
+    ["the method PATCH is not supported", [rule({ methods: ["PATCH"] })]],
+    ["*a* has more than one *", [rule({ headers: ["*a*"] })]],
+    ["a b is not the name of a header", [rule({ exposed: ["a b"] })]],
+    ["there are more than 100 rules", Array(101).fill(rule())],
+    ["the rules have more than 65536 characters", ofLength(65_537)],
+  ])("are refused: %s", (problem, rules) => {
+    expect(problemOfRules(rules)).toBe(problem);
+  });
+
+  test("may reach their limits", () => {
+    expect([Array(100).fill(rule()), ofLength(65_536)].map(problemOfRules)).toEqual([null, null]);
+  });
 });

@@ -6,6 +6,7 @@ import { releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import { formUpload, readForm } from "../../src/http/transfer/form-upload.ts";
 import { UPLOAD_PIECES } from "../../src/replica/upload-buffers.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { stub } from "../support/fakes/stub.ts";
 
 const BOUNDARY = "----WebKitFormBoundaryx3Zq";
 const END = `--${BOUNDARY}--\r\n`;
@@ -150,5 +151,39 @@ describe.each([7, 65_536])("a form for S3 in chunks of %d bytes", (chunkBytes) =
   test("may have fields with a file name, and a file without one", async () => {
     const key = part('name="key"; filename="key"', "value", "");
     expect(await read(key, field("file", "bytes"))).toEqual({ key: "value", file: "bytes" });
+  });
+});
+
+describe("the limits of a form", () => {
+  const timing = { readTimeoutMs: 1_000, clock: new ManualClock() };
+
+  test.each([
+    [69_632, true],
+    [69_633, false],
+  ])("one of %i bytes is read as a whole: %s", async (size, isWhole) => {
+    const file = Buffer.alloc(size - part(FILE, "").length - END.length);
+    expect("whole" in (await formUpload(form([part(FILE, file), END]), timing))).toBe(isWhole);
+  });
+
+  test("it has at most 100 parts", async () => {
+    const withParts = (count: number) =>
+      fileOf(form([...Array(count - 1).fill(part('name="a"', "", "")), part(FILE, "a"), END]));
+    expect(String(await withParts(100))).toBe("a");
+    await expect(withParts(101)).rejects.toThrow("more than 100 parts");
+  });
+
+  test("a field has at most 64 KiB", async () => {
+    const read = (size: number) =>
+      readForm(form([part('name="Policy"', "x".repeat(size), ""), part(FILE, "a"), END]), timing);
+    const { fields, filename, type, close } = await read(65_536);
+    await close();
+    expect([fields.get("policy")?.length, filename, type]).toEqual([65_536, "photo.png", "image/png"]);
+    await expect(read(65_537)).rejects.toThrow("the field Policy is too long");
+  });
+
+  test("its type needs a boundary", async () => {
+    await expect(readForm(stub({ headers: { "content-type": "multipart/form-data" } }), timing)).rejects.toMatchObject({
+      code: "BAD_REQUEST",
+    });
   });
 });

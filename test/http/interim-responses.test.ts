@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { createServer, request, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
-import { guard, PEER_PROCESSING_MAX_COUNT, PEER_PROCESSING_MS } from "../../src/http/nodes/routes.ts";
+import { guard } from "../../src/http/nodes/routes.ts";
 import { SecretCheck } from "../../src/http/server/secret-check.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 
@@ -36,7 +36,7 @@ async function ask(headers: Record<string, string>) {
 
 test("notifies another node that its request is being processed, until the response begins", async () => {
   const { clock, end } = await ask({ "x-cask-node": "self" });
-  await clock.advance(3 * PEER_PROCESSING_MS);
+  await clock.advance(3 * 750);
   expect(await end()).toEqual([102, 102, 102, 200]);
   expect(clock.pendingTimers).toBe(0);
 });
@@ -44,18 +44,18 @@ test("notifies another node that its request is being processed, until the respo
 test("sends nothing while writes to the storage hang", async () => {
   const { clock, writes, end } = await ask({ "x-cask-node": "self" });
   writes.isHanging = true;
-  await clock.advance(3 * PEER_PROCESSING_MS);
+  await clock.advance(3 * 750);
   expect(await end()).toEqual([200]);
 });
 
-test("aborts a request that is never answered", async () => {
+test("stops notifying after 15 minutes without a response", async () => {
   const { clock, end } = await ask({ "x-cask-node": "self" });
-  await clock.advance(2 * PEER_PROCESSING_MAX_COUNT * PEER_PROCESSING_MS);
-  expect(await end()).toHaveLength(PEER_PROCESSING_MAX_COUNT + 1);
+  await clock.advance(16 * 60_000);
+  expect(await end()).toHaveLength(1_200 + 1);
 });
 
 test("sends nothing before the response to a Go node", async () => {
   const { clock, end } = await ask({});
-  await clock.advance(3 * PEER_PROCESSING_MS);
+  await clock.advance(3 * 750);
   expect(await end()).toEqual([200]);
 });

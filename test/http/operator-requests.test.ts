@@ -1,9 +1,12 @@
 import { Put } from "../../src/blobs/put.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
+import { PiecePool } from "../../src/core/memory/buffer-pool.ts";
 import { Directory } from "../../src/files/directory/directory.ts";
 import { FoundFiles } from "../../src/files/found-files.ts";
 import { Replication } from "../../src/files/replication/replication.ts";
+import { fastPathOf } from "../../src/http/request-handler.ts";
+import type { FastPathSource } from "../../src/http/transfer/fast-path.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { spyLog, stub } from "../support/fakes/stub.ts";
 
@@ -152,4 +155,43 @@ test.each([
     "x-content-type-options": "nosniff",
     "content-security-policy": expect.stringContaining("frame-ancestors 'none'"),
   });
+});
+
+describe("the source of the fast path", () => {
+  function setUp({ isPublic = true, closedBecause = null as string | null, isDeleted = false }) {
+    const [pool, ended, observe, note] = [new PiecePool(1, 2), jest.fn(), jest.fn(), jest.fn()];
+    const open = () => ({ kind: "whole", bytes: pool.take()?.fill("a") });
+    const access = { isPublic: true, closedBecause };
+    const context = {
+      access,
+      get: { getCached: open, tryOpenSmall: open },
+      files: { mayBeDeletedBlob: () => isDeleted },
+      foreground: { begin: () => ended },
+      metrics: { requests: { observe } },
+      traffic: { note },
+    };
+    const source = fastPathOf(stub(context))?.blobs as FastPathSource;
+    access.isPublic = isPublic;
+    return { source, pool, ended, observe, note };
+  }
+
+  test("returns blobs, and counts the requests", async () => {
+    const { source, ended, observe, note } = setUp({});
+    expect([source.getCached(KEY), await source.read(KEY)].map(String)).toEqual(["a", "a"]);
+    source.answered("200", 3);
+    expect([ended, observe, note].map(({ mock }) => mock.calls)).toEqual([
+      [[]],
+      [[{ route: "file", method: "GET", status: "200" }, 3]],
+      [[3]],
+    ]);
+  });
+
+  test.each([{ isPublic: false }, { closedBecause: "why" }, { isDeleted: true }])(
+    "returns nothing and keeps no buffer with %j",
+    async (state) => {
+      const { source, pool } = setUp(state);
+      expect([source.getCached(KEY), await source.read(KEY)]).toEqual([null, null]);
+      expect([pool.take(), pool.take()]).not.toContain(null);
+    },
+  );
 });

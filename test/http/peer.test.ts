@@ -3,19 +3,22 @@ import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import express from "express";
 import { SystemClock } from "../../src/core/async/clock.ts";
+import { CaskError } from "../../src/core/errors.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { BATCHED_BLOB_MAX_BYTES, GET_HEDGE_MS } from "../../src/core/limits.ts";
 import { silentLogger } from "../../src/core/log.ts";
 import { SeededRandom } from "../../src/core/random.ts";
 import type { HttpContext } from "../../src/http/context.ts";
-import { localRoutes } from "../../src/http/nodes/routes.ts";
+import { getLocal, guard, localRoutes } from "../../src/http/nodes/routes.ts";
 import { SecretCheck } from "../../src/http/server/secret-check.ts";
 import { sendError } from "../../src/http/transfer/responses.ts";
 import { decodeReplicas, encodeAsked, encodeBatch } from "../../src/peer/batch-protocol.ts";
 import { LocalPeer } from "../../src/replica/local-peer.ts";
 import { Inventory } from "../../src/storage/inventory.ts";
 import { MemoryBackend } from "../../src/storage/memory.ts";
+import { FakeResponse } from "../support/fakes/fake-response.ts";
 import { HEALTHY_WRITES } from "../support/fakes/healthy-writes.ts";
+import { outcomeOf, streamOf, stub } from "../support/fakes/stub.ts";
 
 const SECRET = "known to all of them";
 const BYTES = Buffer.from("about to be trimmed");
@@ -170,4 +173,59 @@ test("an unexpected error concerns one blob of a batch", async () => {
   const items = [KEY, keyOfBytes(other)].map((key, i) => ({ key, bytes: i === 0 ? BYTES : other }));
   const answer = await local("batch/", { method: "POST", body: encodeBatch(items) as Uint8Array<ArrayBuffer> });
   expect(await answer.json()).toMatchObject({ copies: [{ error: { code: "INTERNAL" } }, { outcome: "stored" }] });
+});
+
+test.each([
+  [{}, "FORBIDDEN", {}],
+  [{ "x-cask-cluster-secret": SECRET, "x-cask-node": "other" }, "WRONG_NODE", { "x-cask-node": "self" }],
+])("refuses a caller with %j", (headers, code, sent) => {
+  const [context, res] = [{ secrets: new SecretCheck([SECRET]), cluster: { uuid: "self" } }, new FakeResponse()];
+  expect([outcomeOf(() => guard(stub(context), stub({ headers }), stub(res))), res.headers]).toEqual([code, sent]);
+});
+
+test("refuses a batch while it accepts no blobs, and a deleted blob before its body is checked", async () => {
+  writes.reason = "it is draining";
+  expect((await local("batch/", { method: "POST", body: "nonsense" })).status).toBe(503);
+  jest.spyOn(store, "checkDeleted").mockImplementation(() => {
+    throw new CaskError("DELETED", "");
+  });
+  expect((await local(`${KEY}/`, { method: "PUT", body: "other bytes" })).status).toBe(410);
+});
+
+test.each([
+  ["POST", ""],
+  ["PUT", `${KEY}/`],
+])("a %s that can't be stored fails, and its stage is removed", async (method, path) => {
+  let abort: unknown;
+  jest.spyOn(store, "put").mockImplementation(async (_key, stage) => {
+    abort = jest.spyOn(stub<{ abort(): void }>(stage), "abort");
+    throw new CaskError("NO_SPACE", "");
+  });
+  expect((await local(path, { method, body: BYTES })).status).toBe(507);
+  expect(abort).toHaveBeenCalledTimes(1);
+});
+
+test("a lookup can be canceled by its caller", async () => {
+  const has = jest.spyOn(store, "has");
+  await bulk();
+  await local(`${KEY}/`, { method: "HEAD" });
+  expect(has.mock.calls).toEqual(Array(2).fill([[KEY], expect.any(AbortSignal)]));
+});
+
+test.each([
+  [true, "true"],
+  [false, undefined],
+])("a range says whether its replica belongs to a file (%s), and is closed", async (isOfFile, header) => {
+  const [close, res] = [jest.fn(), new FakeResponse()];
+  const get = jest
+    .spyOn(store, "get")
+    .mockResolvedValue(stub({ chunks: streamOf(Buffer.from("b")), close, isOfFile: async () => isOfFile }));
+  await getLocal(
+    stub({ localPeer: store, backend: {} }),
+    stub({ method: "GET", headers: { range: "bytes=1-1" } }),
+    stub(res),
+    KEY,
+  );
+  expect(get.mock.calls).toEqual([[KEY, { start: 1, end: 1 }, expect.any(AbortSignal)]]);
+  expect([res.body, res.headers["x-cask-of-file"], close.mock.calls.length]).toEqual(["b", header, 1]);
 });

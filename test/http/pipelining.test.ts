@@ -1,5 +1,7 @@
 import type { ServerResponse } from "node:http";
+import { PipelinedRequests } from "../../src/http/server/pipelining.ts";
 import { FastPathServer } from "../support/fakes/fast-path-server.ts";
+import { stub } from "../support/fakes/stub.ts";
 import { RawClient } from "../support/processes/raw-client.ts";
 
 let server: FastPathServer;
@@ -57,4 +59,13 @@ test("disconnects a client that sends over a thousand requests without reading a
   client.send(get("/").repeat(1_002));
   await client.closed;
   expect(server.handled).toHaveLength(1);
+});
+
+test("a thousand requests may wait for the current response", () => {
+  const [requests, socket] = [new PipelinedRequests(() => undefined), { destroy: jest.fn() }];
+  const arrive = () => requests.handle(stub({ socket }), stub({ once: () => undefined }));
+  for (let i = 0; i <= 1_000; i++) arrive();
+  expect(socket.destroy).not.toHaveBeenCalled();
+  arrive();
+  expect(socket.destroy).toHaveBeenCalled();
 });

@@ -1,9 +1,10 @@
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type Server } from "node:http";
 import { type AddressInfo, connect, type Socket } from "node:net";
-import { Readable } from "node:stream";
-import { type ReadTiming, readBytes, readChunks, readInto } from "../../src/http/transfer/read-body.ts";
+import { PassThrough, Readable } from "node:stream";
+import { type ReadTiming, readBytes, readChunks, readInto, receivedChunks } from "../../src/http/transfer/read-body.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { isPending, stub } from "../support/fakes/stub.ts";
 import { until } from "../support/processes/processes.ts";
 
 const MAX_BYTES = 200_000;
@@ -156,4 +157,41 @@ test("rejects the slowest body when all bodies together need too much memory", a
   const timing = { readTimeoutMs: TIMEOUT_MS, clock };
   expect(await readChunks(bodyOf(8), Number.POSITIVE_INFINITY, timing)).toHaveLength(8);
   await expect(readChunks(bodyOf(9), Number.POSITIVE_INFINITY, timing)).rejects.toMatchObject({ code: "OVERLOADED" });
+});
+
+test("the time limit for a chunk runs only while the node waits for it", async () => {
+  const body = new PassThrough();
+  const chunks = receivedChunks(stub(body), { readTimeoutMs: TIMEOUT_MS, clock });
+  body.write("a");
+  await chunks.next();
+  await clock.advance(2 * TIMEOUT_MS);
+  const next = chunks.next();
+  await clock.advance(TIMEOUT_MS - 1);
+  expect(await isPending(next)).toBe(true);
+  await clock.advance(1);
+  await expect(next).rejects.toMatchObject({ code: "STALLED" });
+});
+
+test("the rest of a body can be discarded after its reader has stopped", async () => {
+  const body = new PassThrough();
+  body.write("a");
+  for await (const _chunk of receivedChunks(stub(body), { readTimeoutMs: TIMEOUT_MS, clock })) break;
+  await clock.advance(0);
+  expect([body.destroyed, body.resume().readableFlowing]).toEqual([false, true]);
+});
+
+test("a stream of chunks that breaks leaves no timer", async () => {
+  const body = new PassThrough();
+  const next = receivedChunks(stub(body), { readTimeoutMs: TIMEOUT_MS, clock }).next();
+  body.destroy(new Error("aborted"));
+  await expect(next).rejects.toMatchObject({ code: "BAD_REQUEST", message: "the upload ended early: aborted" });
+  expect(clock.pendingTimers).toBe(0);
+});
+
+test("bodies have 128 MiB together, and one that was rejected leaves no listeners", async () => {
+  const body = Readable.from([...Array(128).fill(Buffer.alloc(2 ** 20)), Buffer.alloc(1)]);
+  await expect(readChunks(stub(body), 2 ** 30, { readTimeoutMs: TIMEOUT_MS, clock })).rejects.toMatchObject({
+    code: "OVERLOADED",
+  });
+  expect(body.listenerCount("data")).toBe(0);
 });

@@ -2,6 +2,7 @@ import { createLogger, LogRing, silentLogger } from "../../src/core/log.ts";
 import { requestLog } from "../../src/http/server/request-log.ts";
 import { startNode } from "../../src/node/start-node.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { spyLog } from "../support/fakes/stub.ts";
 import { freePorts } from "../support/processes/free-ports.ts";
 
 function setUp() {
@@ -48,4 +49,28 @@ test("says why clients get 503, without their paths, so that the log counts equa
   const reasons = lines.filter((line) => line.startsWith("clients get 503: "));
   expect(reasons).toHaveLength(3);
   expect(new Set(reasons.slice(0, 2)).size).toBe(1);
+});
+
+test("each level has 60 lines in each minute, and debug lines have no limit", async () => {
+  const [inner, clock] = [spyLog(), new ManualClock()];
+  const log = requestLog(inner, clock);
+  const write = (count: number) => {
+    jest.clearAllMocks();
+    return (["debug", "info", "warn", "error", "fatal"] as const).map((level) => {
+      for (let i = 0; i < count; i++) log[level]({}, "a line");
+      return inner[level].mock.calls.length;
+    });
+  };
+  expect(write(60)).toEqual([60, 60, 60, 60, 60]);
+  await clock.advance(59_999);
+  log.info({}, "one too many");
+  await clock.advance(1);
+  expect(write(61)).toEqual([61, 60, 61, 60, 60]);
+  expect(inner.warn).toHaveBeenNthCalledWith(1, { omitted: 1 }, "omitted 1 more log lines about requests");
+});
+
+test("keeps the first 500 characters of a text", () => {
+  const [inner, longest] = [spyLog(), "x".repeat(500)];
+  requestLog(inner, new ManualClock()).info({ path: `${longest}y`, count: 1 }, longest);
+  expect(inner.info.mock.calls).toEqual([[{ path: `${longest}…`, count: 1 }, longest]]);
 });

@@ -1,5 +1,8 @@
 import { connect } from "node:net";
+import { CaskError } from "../../src/core/errors.ts";
+import { expectedBy, isWanted } from "../../src/http/transfer/preconditions.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
+import { stub } from "../support/fakes/stub.ts";
 import { sendRaw, signedHeaders } from "../support/s3/signed-request.ts";
 
 const KEY = { name: "writer", secret: "secret-of-writer" };
@@ -119,4 +122,40 @@ test("refuses what it does not know in a change, by name", async () => {
     [400, "parameter marker"],
   ]);
   expect((await send("HEAD", "/files/docs/typo")).status).toBe(404);
+});
+
+describe("the conditions of a request", () => {
+  const NAME = { bucket: "docs", name: "a" };
+
+  test.each([
+    [{}, undefined],
+    [{ expect: "100-continue" }, undefined],
+    [{ "if-match": '"a"' }, "a"],
+    [{ "if-match": "*" }, "present"],
+    [{ "if-none-match": "*" }, "absent"],
+  ])("need no lookup: %j", async (conditions, expected) => {
+    expect(await expectedBy(stub({}), NAME, conditions)).toBe(expected);
+  });
+
+  test.each(["catchUp", "find"])("are not decided if %s fails", async (step) => {
+    const steps = {
+      catchUp: async () => [],
+      find: async () => null,
+      [step]: () => Promise.reject(new CaskError("DONT_KNOW", "why")),
+    };
+    await expect(expectedBy(stub({ ...steps, replication: steps }), NAME, { "if-none-match": "a" })).rejects.toThrow(
+      "why",
+    );
+  });
+
+  test("compare times in whole seconds", () => {
+    const since = "Thu, 01 Jan 1970 00:00:03 GMT";
+    const ask = (header: string, modifiedMs: number) => isWanted({ [header]: since }, { etag: "a", modifiedMs }, 3_000);
+    expect([
+      ask("if-modified-since", 3_999),
+      ask("if-modified-since", 4_000),
+      ask("if-unmodified-since", 3_999),
+    ]).toEqual([false, true, true]);
+    expect(() => ask("if-unmodified-since", 4_000)).toThrow("does not fulfil");
+  });
 });

@@ -1,11 +1,13 @@
-import { once } from "node:events";
+import { EventEmitter, once } from "node:events";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { type AddressInfo, connect } from "node:net";
 import { CaskError, type ErrorCode } from "../../src/core/errors.ts";
 import { silentLogger } from "../../src/core/log.ts";
 import { cacheError } from "../../src/http/files/cache.ts";
-import { sendError } from "../../src/http/transfer/responses.ts";
+import { assertKnown, sendError } from "../../src/http/transfer/responses.ts";
+import { FakeResponse } from "../support/fakes/fake-response.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { spyLog, stub } from "../support/fakes/stub.ts";
 
 const log = silentLogger();
 const logged = { error: jest.spyOn(log, "error"), warn: jest.spyOn(log, "warn") };
@@ -79,4 +81,60 @@ test.each<[string, unknown, ErrorCode | null]>([
   const shown = cacheError({ method, complete: true } as IncomingMessage, error, log);
   expect(code === null ? shown : (shown as CaskError).code).toBe(code ?? error);
   expect(logged.warn).toHaveBeenCalledTimes(error instanceof CaskError ? 0 : 1);
+});
+
+describe("the response to an error", () => {
+  function send(error: unknown, request: object = {}, res = new FakeResponse()) {
+    const options = { log: spyLog(), clock: new ManualClock() };
+    sendError(stub({ method: "GET", url: "/a", headers: {}, complete: true, ...request }), stub(res), error, options);
+    return { ...options, res };
+  }
+
+  test("is never cached, sniffed or saved as a file", () => {
+    const err = new CaskError("NOT_FOUND", "ä");
+    const { res, log } = send(
+      err,
+      { url: `/${"x".repeat(200)}` },
+      new FakeResponse().setHeader("content-disposition", "attachment"),
+    );
+    expect(res.headers).toEqual({
+      "cache-control": "no-store",
+      "content-length": 46,
+      "content-type": "application/json; charset=utf-8",
+      "x-cask-error": "NOT_FOUND",
+      "x-content-type-options": "nosniff",
+    });
+    expect(log.debug.mock.calls).toEqual([[{ err }, `GET /${"x".repeat(199)}: ä`]]);
+  });
+
+  test("closes the connection if another response has begun", () => {
+    expect(send(new Error(), {}, new FakeResponse().writeHead(200)).res).toMatchObject({
+      statusCode: 200,
+      body: "",
+      destroyed: true,
+    });
+  });
+
+  test("to another node is not logged as one to clients", () => {
+    expect(send(new CaskError("READ_ONLY", ""), { url: "/local/batch/" }).log.warn).not.toHaveBeenCalled();
+  });
+
+  test.each([true, false])("discards the rest of an upload for 2 s at most (the client closes: %s)", async (closes) => {
+    const [socket, resume] = [
+      Object.assign(new EventEmitter(), { end: jest.fn(), destroy: jest.fn(), destroySoon: jest.fn() }),
+      jest.fn(),
+    ];
+    const { res, clock } = send(new CaskError("TOO_LARGE", ""), { complete: false, socket, resume });
+    socket.destroySoon(); // as node:http does
+    await clock.advance(1_999);
+    expect(res.headers["connection"]).toBe("close");
+    expect([resume, socket.end, socket.destroy].map(({ mock }) => mock.calls.length)).toEqual([1, 1, 0]);
+    if (closes) socket.emit("close");
+    await clock.advance(1);
+    expect(socket.destroy).toHaveBeenCalledTimes(closes ? 0 : 1);
+  });
+
+  test("shows 100 characters of an unknown name", () => {
+    expect(() => assertKnown("header", ["x".repeat(101)], [])).toThrow(`the header ${"x".repeat(100)} is not`);
+  });
 });

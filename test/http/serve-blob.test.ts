@@ -4,7 +4,10 @@ import { createServer, type IncomingMessage, type ServerResponse } from "node:ht
 import { type AddressInfo, connect } from "node:net";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { PiecePool } from "../../src/core/memory/buffer-pool.ts";
-import { type Content, serveBlob } from "../../src/http/transfer/serve-content.ts";
+import { type Content, closeSignal, serveBlob } from "../../src/http/transfer/serve-content.ts";
+import { FakeResponse } from "../support/fakes/fake-response.ts";
+import { settle } from "../support/fakes/manual-clock.ts";
+import { streamOf, stub } from "../support/fakes/stub.ts";
 import { until } from "../support/processes/processes.ts";
 
 /** Far more than the operating system accepts in one call. */
@@ -123,4 +126,70 @@ test("a blob that turns out to be damaged while it is sent is never complete", a
   await expect(fetch(url).then((response) => response.text())).rejects.toThrow();
   expect(closed).toBe(1);
   server.close();
+});
+
+describe("a streamed blob", () => {
+  function serve(res: FakeResponse) {
+    const [pool, close] = [new PiecePool(1, 2), jest.fn()];
+    const chunks = streamOf(...["a", "b"].map((text) => pool.take()?.fill(text)));
+    const content = stub<Content>({ open: async () => ({ kind: "stream", sizeBytes: 2, chunks, close }) });
+    return {
+      pool,
+      close,
+      done: serveBlob(stub({ method: "GET", headers: {} }), stub(res), { key: KEY, content, stallMs: 700 }),
+    };
+  }
+
+  test("releases each buffer after it was sent", async () => {
+    const res = new FakeResponse();
+    const { pool, done } = serve(res);
+    await done;
+    expect([res.body, res.writableFinished, pool.free.length]).toEqual(["ab", true, 2]);
+  });
+
+  test("waits for a slow client, and disconnects it at the time limit", async () => {
+    const res = Object.assign(new FakeResponse(), { isFull: true });
+    const { pool, close, done } = serve(res);
+    await settle();
+    expect([res.body, res.timeoutMs]).toEqual(["a", 700]);
+    res.emit("timeout");
+    expect(res.destroyed).toBe(true);
+    await done;
+    expect([res.body, pool.free.length, close.mock.calls.length]).toEqual(["a", 2, 1]);
+  });
+});
+
+test("the work for a request is canceled only if its response is incomplete", () => {
+  const [cut, complete] = [new FakeResponse(), new FakeResponse().end()];
+  const signals = [closeSignal(stub(cut)), closeSignal(stub(complete))];
+  cut.destroy();
+  complete.destroy();
+  expect(signals.map(({ reason }) => reason?.code)).toEqual(["BAD_REQUEST", undefined]);
+});
+
+test.each([
+  [{}, "cache"],
+  [{ "if-match": "*" }, "disk"],
+  [{ "if-none-match": "x" }, "disk"],
+  [{ "if-modified-since": "x" }, "disk"],
+  [{ "if-unmodified-since": "x" }, "disk"],
+  [{ range: "bytes=0-0", "if-range": `"${KEY}"` }, "range"],
+  [{ range: "bytes=0-0", "if-range": "then" }, "range"],
+  [{ range: "bytes=0-0", "if-range": "other" }, "disk"],
+])("a GET with %j is answered from: %s", async (headers, body) => {
+  const from = (text: string) => () => ({ kind: "whole", sizeBytes: text.length, bytes: Buffer.from(text) });
+  const content = stub<Content>({
+    getCached: from("cache"),
+    open: from("disk"),
+    openRange: from("range"),
+    size: () => 9,
+  });
+  const res = new FakeResponse();
+  await serveBlob(stub({ method: "GET", headers }), stub(res), {
+    key: KEY,
+    content,
+    stallMs: 1,
+    headers: { "last-modified": "then" },
+  });
+  expect(res.body).toBe(body);
 });

@@ -1,15 +1,19 @@
 import { spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
-import type { IncomingMessage, RequestListener } from "node:http";
+import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import * as http from "node:http";
 import * as https from "node:https";
 import { connect } from "node:net";
 import * as tls from "node:tls";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { STOP_TIMEOUT_MS } from "../../src/core/limits.ts";
+import type { ServerOptions } from "../../src/http/server/server.ts";
 import { HttpServer } from "../../src/http/server/server.ts";
+import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { isPending } from "../support/fakes/stub.ts";
 import { Authority } from "../support/processes/certificates.ts";
+import { RawClient } from "../support/processes/raw-client.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
 const folders = new TemporaryFolders();
@@ -123,4 +127,113 @@ test("a client that closes its side after the request still receives the respons
   server.renew(pairOf("new"));
   expect(await nameAt()).toBe("new");
   await server.stop();
+});
+
+describe("a server with a manual clock", () => {
+  const GET = "GET / HTTP/1.1\r\nhost: x\r\n\r\n";
+
+  async function started(more: Partial<ServerOptions> = {}) {
+    const [clock, onStop, responses] = [new ManualClock(), jest.fn(), [] as ServerResponse[]];
+    const handler: RequestListener = (_req, res) => void responses.push(res);
+    const server = new HttpServer({
+      handler,
+      host: AT.host,
+      port: 0,
+      headTimeoutMs: 30_000,
+      clock,
+      tls: undefined,
+      onStop,
+      ...more,
+    });
+    const port = await server.start();
+    const arrived = async () => {
+      await until(() => responses.length > 0);
+      return responses.shift() as ServerResponse;
+    };
+    return { server, clock, onStop, port, arrived, client: await RawClient.at(port) };
+  }
+
+  test("cuts a response 10 s after the stop began", async () => {
+    const { server, clock, onStop, arrived, client } = await started();
+    client.send(GET);
+    await arrived();
+    const stopped = server.stop();
+    await clock.advance(9_999);
+    expect([await isPending(stopped), onStop.mock.calls.length]).toEqual([true, 1]);
+    await clock.advance(1);
+    await stopped;
+    expect([await client.answer(), clock.pendingTimers]).toEqual([null, 0]);
+  });
+
+  test("keeps a connection for 130 s, but not for a request that begins during the stop", async () => {
+    const { server, clock, arrived, client } = await started();
+    client.send(GET + GET);
+    const first = await arrived();
+    const stopped = server.stop();
+    await clock.advance(0);
+    first.end();
+    (await arrived()).end();
+    expect((await client.answer())?.head).toContain("Keep-Alive: timeout=130\r\n");
+    expect((await client.answer())?.head).toContain("Connection: close\r\n");
+    await stopped;
+    expect(clock.pendingTimers).toBe(0);
+  });
+
+  test("closes a connection within 50 ms if it becomes idle during the stop", async () => {
+    const { server, clock, arrived, client } = await started();
+    client.send(GET);
+    const response = await arrived();
+    const stopped = server.stop();
+    await clock.advance(0);
+    response.end();
+    await client.answer();
+    await clock.advance(50);
+    expect(response.req.socket.destroyed).toBe(true);
+    await stopped;
+  });
+
+  test.each([
+    [400, "nonsense\r\n\r\n"],
+    [431, `GET / HTTP/1.1\r\na: ${"x".repeat(17_000)}\r\n\r\n`],
+  ])("answers a malformed request with %i, and gives the client a second to read that", async (status, text) => {
+    const { server, clock, arrived, client } = await started();
+    client.socket.allowHalfOpen = true;
+    client.send(GET);
+    const { socket } = (await arrived()).end().req;
+    await client.answer();
+    expect((await client.ask(text))?.status).toBe(status);
+    await clock.advance(999);
+    expect(socket.destroyed).toBe(false);
+    await clock.advance(1);
+    expect(socket.destroyed).toBe(true);
+    client.socket.destroy();
+    await server.stop();
+  });
+
+  test("answers with 408 if the headers never end", async () => {
+    const { server, client } = await started({ headTimeoutMs: 10 });
+    expect((await client.ask("GET / HTTP/1.1\r\n"))?.status).toBe(408);
+    await server.stop();
+  });
+
+  test.each(["data", "readable"])("asks once for the body when the handler listens for %s", async (event) => {
+    const { server, arrived, client } = await started();
+    client.send("PUT / HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: 1\r\nexpect: 100-continue\r\n\r\n");
+    const response = await arrived();
+    response.req.on(event, jest.fn()).on(event, jest.fn());
+    response.end();
+    expect([(await client.answer())?.status, (await client.answer())?.status]).toEqual([100, 200]);
+    await server.stop();
+  });
+
+  test("names the setting of a port that is in use, and frees the port when it stops", async () => {
+    const { server, port } = await started();
+    await expect(started({ port, portSetting: "CASK_S3_API_PORT" })).rejects.toMatchObject({
+      code: "BAD_CONFIG",
+      message: expect.stringContaining("(another process uses this port; set CASK_S3_API_PORT)"),
+      cause: { code: "EADDRINUSE" },
+    });
+    await server.stop();
+    await (await started({ port })).server.stop();
+  });
 });

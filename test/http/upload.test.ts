@@ -2,7 +2,7 @@ import type { IncomingMessage } from "node:http";
 import { Readable } from "node:stream";
 import { type Key, keyOfBytes } from "../../src/core/key.ts";
 import { isPageAligned, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
-import { uploadOf } from "../../src/http/transfer/upload.ts";
+import { rawUpload, uploadOf } from "../../src/http/transfer/upload.ts";
 import { UPLOAD_PIECES } from "../../src/replica/upload-buffers.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 
@@ -115,4 +115,27 @@ describe("a body with the type of a form", () => {
     expect(await sent("a\0b")).toBe("a\0b");
     expect(await sent("a=b", keyOfBytes(Buffer.from("a=b")))).toBe("a=b");
   });
+});
+
+test.each([
+  [65_536, true],
+  [65_537, false],
+])("a body of %i bytes is read as a whole: %s", (size, isWhole) => {
+  expect("whole" in rawUpload(request("", size), options)).toBe(isWhole);
+});
+
+test("rejects a part of a file", async () => {
+  const req = request("a", 1);
+  req.headers["content-range"] = "bytes 1-1/2";
+  expect(() => rawUpload(req, options)).toThrow("send the whole file");
+  await expect(uploadOf(req, options)).rejects.toThrow("send the whole file");
+});
+
+test("accepts a streamed body with the type of a form if it has a carriage return", async () => {
+  const req = request("a\rb", 3);
+  req.headers = { "content-type": "application/x-www-form-urlencoded" };
+  const upload = await uploadOf(req, options);
+  if ("whole" in upload) throw new Error("its size is unknown");
+  expect(await Readable.from(upload.chunks).toArray()).toEqual([Buffer.from("a\rb")]);
+  await upload.complete();
 });
