@@ -1,7 +1,14 @@
+import { hash } from "node:crypto";
+import { Cluster } from "../../src/cluster/cluster.ts";
 import { clusterView } from "../../src/cluster/cluster-view.ts";
+import { NO_KEYS } from "../../src/core/access-key.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
+import { ALL_NODES } from "../../src/peer/protocol.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
+import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { isPending, spyLog, stub } from "../support/fakes/stub.ts";
 import { viewOf } from "../support/fakes/views.ts";
+import { nodeInfoOf } from "../support/gossip/node-infos.ts";
 
 const KEY = keyOfBytes(Buffer.from("x"));
 const peers = ["a", "b", "c", "d"].map((uuid) => new FakePeer(uuid));
@@ -47,4 +54,108 @@ test("returns this node as the local peer", () => {
   expect(view.ownNode.peer).toBe(peers[0]);
   expect(view.node("c")?.peer).toBe(peers[2]);
   expect(view.node("nobody")).toBeUndefined();
+});
+
+test("the digest of the members is the same in all versions, whatever their order and state", () => {
+  expect(viewOf({ peers: peers.toReversed(), dead: ["b"] }).membersDigest).toBe(
+    hash("sha1", "a\nb\nc\nd").slice(0, 16),
+  );
+});
+
+describe("the view of a cluster", () => {
+  const [B, C] = [nodeInfoOf("b"), nodeInfoOf("c")];
+
+  function setUp(more: object = {}) {
+    const [clock, log, save, close] = [new ManualClock(), spyLog(), jest.fn().mockResolvedValue(undefined), jest.fn()];
+    const cluster = new Cluster(
+      stub({
+        self: nodeInfoOf("a"),
+        state: () => ({ writeable: true, draining: false }),
+        settings: {},
+        hasNeighbors: true,
+        known: { members: [] },
+        repairGraceMs: 1_000,
+        makePeer: () => ({ baseUrl: B.base_url, isGo: false, close }),
+        clock,
+        log,
+        save,
+        ...more,
+      }),
+    );
+    return { cluster, clock, log, save, close };
+  }
+
+  test("awaits each dead member for exactly the grace period", async () => {
+    const { cluster, clock } = setUp();
+    await cluster.observed(B, "dead");
+    await clock.advance(999);
+    await cluster.observed(C, "dead");
+    const awaited = () => uuids(cluster.view().nodes.filter((node) => node.awaited));
+    expect([awaited(), cluster.view().repairOrder(KEY).length]).toEqual([["b", "c"], 3]);
+    await clock.advance(1);
+    expect(awaited()).toEqual(["c"]);
+    expect(cluster.view()).toBe(cluster.view());
+    expect(cluster.view().ownNode).toMatchObject({ suspect: false, unaware: false });
+  });
+
+  test("is announced with each new member, and a failure is logged as a warning", async () => {
+    const { cluster, log } = setUp();
+    cluster.onViewChange = jest.fn();
+    await cluster.learn([B]);
+    for (const state of ["alive", "suspect", "left"] as const) await cluster.observed(B, state);
+    expect(cluster.onViewChange).toHaveBeenCalledTimes(4);
+    expect(log.warn.mock.calls).toEqual([[{}, "node b at http://b:8080 is suspect (was alive)"]]);
+  });
+
+  test("compares the access keys again when they change", async () => {
+    const accessKeys = ["k"];
+    const { cluster, log } = setUp({ accessKeys });
+    await cluster.observed({ ...B, access_keys: "k" }, "alive");
+    expect(cluster.nodeInfo().access_keys).toBe("k");
+    accessKeys[0] = NO_KEYS;
+    cluster.view();
+    expect(cluster.keyComparison.closedBecause).toContain("has no access keys");
+    expect(log.warn.mock.calls).toEqual([[{}, cluster.keyComparison.closedBecause]]);
+  });
+
+  test("reports two other members with one volume", async () => {
+    const { cluster } = setUp();
+    for (const info of [B, C]) await cluster.observed({ ...info, store: "same" }, "alive");
+    expect(cluster.view().disagreements).toEqual([expect.stringContaining("b:8080 and http://c:8080 have copies")]);
+  });
+
+  test("is that of a single node if all neighbors are the node itself", () => {
+    const { cluster } = setUp();
+    cluster.noteNoNeighbors();
+    expect(cluster.view()).toMatchObject({ joined: true, replication: 1 });
+  });
+
+  test("wants no replica on this node while it drains", async () => {
+    const { cluster } = setUp({ settings: { replication: ALL_NODES }, state: () => ({ draining: true }) });
+    await cluster.learn([B, C]);
+    expect(cluster.view().replication).toBe(2);
+  });
+
+  test("is saved before a change is reported as done, and only if something has changed", async () => {
+    const { cluster, save, close } = setUp();
+    await cluster.observed(B, "alive");
+    for (const step of [save, close]) step.mockReturnValue(new Promise(() => undefined));
+    const steps = [
+      cluster.start(),
+      cluster.noteFullyReplicated(),
+      cluster.noteFullyReplicated(),
+      cluster.learn([B]),
+      cluster.learn([C]),
+      cluster.stop(),
+    ];
+    expect(await Promise.all(steps.map(isPending))).toEqual([true, true, false, false, true, true]);
+  });
+
+  test("counts on at least one replica after removals, and does not save a removed member again", async () => {
+    const { cluster, save } = setUp();
+    await cluster.observed(B, "dead");
+    await cluster.forget("b");
+    await cluster.observed(C, "alive");
+    expect(save.mock.lastCall).toMatchObject([{ members: [{ uuid: "c" }], forgotten: ["b"], leastReplicas: 1 }]);
+  });
 });

@@ -1,4 +1,4 @@
-import { Cluster, type ClusterOptions, REMEMBER_TIMEOUT_MS } from "../../src/cluster/cluster.ts";
+import { Cluster, type ClusterOptions } from "../../src/cluster/cluster.ts";
 import type { KnownCluster } from "../../src/cluster/known-members.ts";
 import type { KnownMember, MembershipChange } from "../../src/cluster/membership.ts";
 import { Placements } from "../../src/cluster/placements.ts";
@@ -11,6 +11,7 @@ import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
 import { nodeInfoOf } from "../support/gossip/node-infos.ts";
 
+const REMEMBER_TIMEOUT_MS = 500;
 const KEY = keyOfBytes(Buffer.from("x"));
 const made: Cluster[] = [];
 afterEach(() => Promise.all(made.splice(0).map((cluster) => cluster.stop())));

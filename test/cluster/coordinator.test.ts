@@ -8,6 +8,7 @@ import type { NodeInfo } from "../../src/peer/protocol.ts";
 import { idOf, makeTables, PARTITIONS_COUNT, type PlacementTable, uuidsIn } from "../../src/placement/table.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { spyLog, stub } from "../support/fakes/stub.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
 const GRACE_MS = 10_000;
@@ -244,4 +245,52 @@ test("the table of an operator is later than one that this node had not fetched 
   const first = await nodes.all[0]!.coordinator.change(null);
   await nodes.gossip();
   expect((await nodes.all[1]!.coordinator.change(first)).version).toBe(first.version + 1);
+});
+
+describe("a coordinator", () => {
+  const TABLES = makeTables(null, { nodes: [{ uuid: "a", points: 1 }], copies: 1 });
+
+  function setUp(usesTable = true) {
+    const fetchTable = jest.fn();
+    const view = { self: "a", replication: 1, order: () => [], node: () => ({ peer: { member: { fetchTable } } }) };
+    const members = () =>
+      ["alive", "dead"].map((state) => ({ state, nodeInfo: { base_url: "B", placement: idOf(TABLES.next) } }));
+    const options = {
+      cluster: { view: () => view, members, nodeInfo: () => ({}) },
+      placements: { usesTable, reported: "0", adopt: jest.fn().mockResolvedValue(true) },
+      makeTables: jest.fn().mockResolvedValue(TABLES),
+      log: spyLog(),
+    };
+    return { ...options, fetchTable, coordinator: new Coordinator(stub(options)) };
+  }
+
+  test("shares the work for equal tables, unless it has failed", async () => {
+    const { coordinator, makeTables } = setUp();
+    makeTables.mockRejectedValueOnce(new Error("no thread"));
+    await expect(coordinator.tables()).rejects.toThrow("no thread");
+    await Promise.all([coordinator.tables(), coordinator.tables()]);
+    expect(makeTables).toHaveBeenCalledTimes(2);
+  });
+
+  test("asks only live members for their table, and logs what it uses", async () => {
+    const [{ coordinator, fetchTable, log }, { signal }] = [setUp(), new AbortController()];
+    fetchTable.mockRejectedValueOnce(new Error("silent")).mockResolvedValueOnce(TABLES.next);
+    await coordinator.step(signal);
+    expect(fetchTable.mock.calls).toEqual([[signal]]);
+    await coordinator.change(null);
+    expect([...log.warn.mock.calls, ...log.info.mock.calls].map(([, text]) => text)).toEqual([
+      "could not use the placement table of B, will retry: silent",
+      `placement table ${idOf(TABLES.next)} from B is in use now`,
+      `new placement table ${idOf(TABLES.next)}: 0 replicas of partitions move`,
+    ]);
+  });
+
+  test("gives the first table of an operator the version 1, and rejects if it can't be saved", async () => {
+    const { coordinator, placements, cluster } = setUp();
+    Object.assign(cluster, { members: () => [], nodeInfo: () => ({ uuid: "a", points: 1 }) });
+    placements.adopt.mockRejectedValue(new Error("full"));
+    await expect(coordinator.change(TABLES.next)).rejects.toThrow("full");
+    expect(placements.adopt.mock.calls[0][0].version).toBe(1);
+    await expect(setUp(false).coordinator.change(null)).rejects.toThrow("set CASK_PLACEMENT=table");
+  });
 });

@@ -3,6 +3,7 @@ import type { Member, MemberState } from "../../src/cluster/membership.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { silentLogger } from "../../src/core/log.ts";
 import type { NodeInfo } from "../../src/peer/protocol.ts";
+import { spyLog, stub } from "../support/fakes/stub.ts";
 import { nodeInfoOf } from "../support/gossip/node-infos.ts";
 
 function setUp() {
@@ -115,4 +116,18 @@ test("refuses to remove a live member at the request of another node", async () 
   add("b", "suspect");
   await expect(forget.forget("b", true)).rejects.toMatchObject({ code: "BAD_REQUEST" });
   expect(forgotten).toEqual([]);
+});
+
+test("a removal is logged and forwarded only after it is saved", async () => {
+  const [log, client, { signal }] = [spyLog(), { forget: jest.fn() }, new AbortController()];
+  const cluster = {
+    member: () => ({ state: "dead" }),
+    members: () => [{ state: "alive", nodeInfo: nodeInfoOf("b") }],
+    forget: jest.fn().mockRejectedValueOnce(new Error("full")),
+  };
+  const forget = new Forget(stub({ cluster, client, log }));
+  await expect(forget.forget("gone", false)).rejects.toThrow("full");
+  await forget.forget("gone", false, signal);
+  expect(client.forget.mock.calls).toEqual([["http://b:8080", "gone", signal]]);
+  expect(log.warn.mock.calls).toEqual([[{}, "removed member gone at an operator's request"]]);
 });

@@ -1,8 +1,9 @@
-import { GossipMembers, INTRODUCTION_RETRY_MS } from "../../src/cluster/gossip-members.ts";
+import { GossipMembers } from "../../src/cluster/gossip-members.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { spyLog, stub } from "../support/fakes/stub.ts";
 
+const INTRODUCTION_RETRY_MS = 5_000;
 jest.mock("../../src/cluster/metadata.ts", () => ({ parseMetadata: (meta: Buffer) => JSON.parse(meta.toString()) }));
 
 function setUp() {
@@ -70,4 +71,40 @@ test("foreign members are logged once, and so are conflicts", async () => {
     "two nodes have the UUID b, one of them at B",
   ]);
   expect([meet.mock.calls, observed.mock.calls, log.error.mock.calls.length]).toEqual([[["B"]], [], 1]);
+});
+
+test.each([
+  ["alive", "1", 2],
+  ["dead", "1", 1],
+  ["alive", "restarted", 1],
+])("a silent member that is %s (process %s) is asked %i times in 5 s", async (state, start_nonce, count) => {
+  const { clock, cluster, log, meet, notify } = setUp();
+  cluster.member.mockReturnValue({ state, nodeInfo: { uuid: "b", started_ms: 4, start_nonce } });
+  meet.mockRejectedValue(new Error("silent"));
+  await notify("joined", { started_ms: 4 });
+  await clock.advance(5_000);
+  expect([meet, log.debug, cluster.noteMeeting].map(({ mock }) => mock.calls.length)).toEqual([count, count, 0]);
+});
+
+test("a Go node need not respond, and is asked once at a time", async () => {
+  const { clock, cluster, meet, notify } = setUp();
+  meet.mockRejectedValue(new Error("404"));
+  await Promise.all([4, 4].map((started_ms) => notify("joined", { started_ms, version: "unknown", start_nonce: "" })));
+  expect([cluster.noteMeeting.mock.calls.length, clock.pendingTimers]).toEqual([1, 0]);
+});
+
+test("a silent node is not asked again once it is a member", async () => {
+  const { clock, meet, observed, notify } = setUp();
+  meet.mockRejectedValue(new Error("silent"));
+  await notify("joined", { has_data: true });
+  await notify("left", { has_data: false });
+  await clock.advance(60_000);
+  expect([meet.mock.calls.length, observed.mock.calls]).toMatchObject([1, [[{ uuid: "b" }, "left"]]]);
+});
+
+test("logs at most 1,000 foreign members, with 100 characters of their names", async () => {
+  const { log, notify } = setUp();
+  for (let i = 0; i <= 1_000; i++) await notify("joined", null, `${i}`.padEnd(101, "x"));
+  expect(log.warn).toHaveBeenCalledTimes(1_000);
+  expect(log.warn).toHaveBeenLastCalledWith({}, expect.stringMatching(/ 999x{97}, /));
 });

@@ -1,4 +1,8 @@
+import { Heartbeat } from "../../src/cluster/heartbeat.ts";
+import type { NodeInfo } from "../../src/peer/protocol.ts";
+import { spyLog, stub } from "../support/fakes/stub.ts";
 import { ClusterNetwork, type NetworkNode, statesSeenBy } from "../support/gossip/cluster-network.ts";
+import { nodeInfoOf } from "../support/gossip/node-infos.ts";
 
 let network: ClusterNetwork;
 beforeEach(() => {
@@ -218,4 +222,94 @@ describe("a replaced disk is reported to the node", () => {
 test("contacting an unreachable node rejects with the reason", async () => {
   const a = await network.node({ uuid: "a" });
   await expect(a.heartbeat.meet("http://nobody")).rejects.toMatchObject({ code: "PEER_FAILED" });
+});
+
+describe("a single meeting", () => {
+  const { signal } = new AbortController();
+  const B = nodeInfoOf("b");
+
+  function setUp(own: Partial<NodeInfo> = {}) {
+    const cluster = {
+      uuid: "a",
+      nodeInfo: () => nodeInfoOf("a", own),
+      member: jest.fn(),
+      learn: jest.fn(),
+      otherClusters: { refusalOf: jest.fn() },
+    };
+    const options = {
+      cluster,
+      client: { exchange: jest.fn().mockResolvedValue(B) },
+      identity: { markIncomplete: jest.fn() },
+      onRefused: jest.fn(),
+      onConflict: jest.fn(),
+      log: spyLog(),
+    };
+    return { ...options, heartbeat: new Heartbeat(stub(options)) };
+  }
+
+  test.each([
+    [false, false, "1", [1, 0, 0]],
+    [false, false, "3", [0, 0, 0]],
+    [false, true, "3", [1, 0, 0]],
+    [true, false, "1", [0, 0, 0]],
+    [true, true, "1", [0, 1, 1]],
+  ])(
+    "of processes with one UUID and start time is decided by who has joined (%s, %s), then by the nonce (%s)",
+    async (hasJoined, joined, start_nonce, counts) => {
+      const { heartbeat, client, onRefused, onConflict, log } = setUp({ joined: hasJoined, start_nonce: "2" });
+      client.exchange.mockResolvedValue(nodeInfoOf("a", { joined, start_nonce }));
+      await expect(heartbeat.meet("http://b")).rejects.toMatchObject({ code: "UUID_IN_USE" });
+      expect([onRefused, onConflict, log.error].map(({ mock }) => mock.calls.length)).toEqual(counts);
+    },
+  );
+
+  test("with another cluster is refused each time, and logged once", async () => {
+    const { heartbeat, cluster, log } = setUp();
+    for (const isNew of [true, false, false]) {
+      cluster.otherClusters.refusalOf.mockReturnValue({ why: "why", isNew });
+      await expect(heartbeat.receive(B)).rejects.toMatchObject({ code: "OTHER_CLUSTER" });
+    }
+    expect(log.error.mock.calls).toEqual([[{}, "why"]]);
+  });
+
+  test("fails if what it has learned can't be saved", async () => {
+    const { heartbeat, cluster, identity, log } = setUp();
+    cluster.learn.mockRejectedValue(new Error("members"));
+    identity.markIncomplete.mockRejectedValue(new Error("identity"));
+    await expect(heartbeat.meet("http://b")).rejects.toThrow("members");
+    await expect(heartbeat.receive(B)).rejects.toThrow("members");
+    await expect(heartbeat.receive({ ...B, known_store: "old" })).rejects.toThrow("identity");
+    expect(log.warn.mock.calls).toEqual([[{}, expect.stringContaining("the disk was replaced")]]);
+  });
+
+  test("with a node that has moved to a new disk asks its old address, and reports the old volume", async () => {
+    const { heartbeat, cluster, client, log } = setUp();
+    const own = cluster.nodeInfo();
+    cluster.member.mockReturnValue({
+      nodeInfo: { ...B, base_url: "http://old", start_nonce: "old" },
+      knownStore: "old",
+    });
+    await heartbeat.meet("http://b", signal);
+    client.exchange.mockRejectedValue(new Error("refused"));
+    expect(await heartbeat.receive(B, signal)).toEqual({ ...own, known_store: "old" });
+    expect(client.exchange.mock.calls).toEqual([
+      ["http://b", own, signal],
+      ["http://old", own, signal],
+      ["http://b", { ...own, known_store: "old" }, signal],
+      ["http://old", own, signal],
+    ]);
+    expect(log.info.mock.calls).toEqual([
+      [{}, "b has moved from http://old, which does not respond (refused), to http://b:8080"],
+    ]);
+  });
+
+  test.each([{ base_url: "http://old" }, { start_nonce: "old" }, { base_url: "http://old", start_nonce: "" }])(
+    "asks nobody else about a member that was known with %j",
+    async (before) => {
+      const { heartbeat, cluster, client } = setUp();
+      cluster.member.mockReturnValue({ nodeInfo: { ...B, ...before } });
+      await heartbeat.receive(B);
+      expect(client.exchange).not.toHaveBeenCalled();
+    },
+  );
 });

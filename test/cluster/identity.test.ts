@@ -2,6 +2,7 @@ import { readFile, rm, writeFile } from "node:fs/promises";
 import path from "node:path";
 import { Identity } from "../../src/cluster/identity.ts";
 import { SeededRandom } from "../../src/core/random.ts";
+import { StateFile } from "../../src/storage/fs/state-file.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
 const folders = new TemporaryFolders();
@@ -82,4 +83,66 @@ test.each([
     message: expect.stringContaining("node.json"),
   });
   expect(await readFile(file, "utf8")).toBe(text);
+});
+
+describe("the saved state", () => {
+  const OPTIONS = { stateFolder: "unused", store: "s1", configuredUuid: "a", random: new SeededRandom(1) };
+  const KEPT = { uuid: "a", store: "s1", incomplete: false, drainingSinceMs: null };
+  afterEach(() => jest.restoreAllMocks());
+
+  function saved(state: object | null) {
+    jest.spyOn(StateFile.prototype, "read").mockResolvedValue(state);
+    return jest.spyOn(StateFile.prototype, "write").mockResolvedValue();
+  }
+
+  test.each([
+    [{ store: "s2", isAlone: true }, true],
+    [{ store: "s2", isVolatile: true }, true],
+    [{ store: "s2", isAlone: true, isVolatile: true }, false],
+    [{ configuredUuid: "b", isAlone: true }, false],
+  ])("makes a node that starts with %j rebuild: %s", async (options, incomplete) => {
+    saved(KEPT);
+    expect(await Identity.load({ ...OPTIONS, ...options })).toMatchObject({ incomplete, isNew: false });
+  });
+
+  test("has a new UUID before it has a volume", async () => {
+    const write = saved(null);
+    expect(await Identity.uuidOf(OPTIONS)).toBe("a");
+    saved({ ...KEPT, store: null });
+    await Identity.uuidOf(OPTIONS);
+    await Identity.load(OPTIONS);
+    expect(write.mock.calls).toEqual([[{ ...KEPT, store: null }], [KEPT]]);
+  });
+
+  test("keeps the time at which a drain began, until it is canceled", async () => {
+    const write = saved({ ...KEPT, drainingSinceMs: 5 });
+    const identity = await Identity.load(OPTIONS);
+    for (const ms of [6, null, 7]) await identity.markDraining(ms);
+    expect(write.mock.calls).toEqual([[KEPT], [{ ...KEPT, drainingSinceMs: 7 }]]);
+  });
+
+  test("is copied only with the first token of the names", async () => {
+    const write = saved(KEPT);
+    const identity = await Identity.load(OPTIONS);
+    for (const token of ["x", "y"]) await identity.setNamesToken(token);
+    expect(write.mock.calls).toEqual([
+      [{ ...KEPT, namesToken: "x" }, true],
+      [{ ...KEPT, namesToken: "y" }, false],
+    ]);
+  });
+
+  test("rejects each change that it can't write", async () => {
+    const write = saved(null);
+    const identity = await Identity.load(OPTIONS);
+    write.mockRejectedValue(new Error("full"));
+    const changes = [
+      () => Identity.uuidOf(OPTIONS),
+      () => Identity.load(OPTIONS),
+      () => identity.markIncomplete(),
+      () => identity.markComplete(),
+      () => identity.markDraining(1),
+      () => identity.setNamesToken("x"),
+    ];
+    for (const change of changes) await expect(change()).rejects.toThrow("full");
+  });
 });

@@ -1,6 +1,6 @@
-import { Join, SEED_RETRY_MAX_MS, SEED_RETRY_MS } from "../../src/cluster/join.ts";
+import { Join } from "../../src/cluster/join.ts";
 import type { Member, MemberState } from "../../src/cluster/membership.ts";
-import { readNeighbors } from "../../src/cluster/neighbor-address.ts";
+import { readHostPort, readNeighbors } from "../../src/cluster/neighbor-address.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { type Logger, silentLogger } from "../../src/core/log.ts";
 import type { GossipMember } from "../../src/gossip/swim/types.ts";
@@ -8,9 +8,12 @@ import { addrOf, formatEndpoint } from "../../src/gossip/wire/endpoint.ts";
 import { type Endpoint, VSN } from "../../src/gossip/wire/messages.ts";
 import type { NodeInfo } from "../../src/peer/protocol.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { isPending, spyLog, stub } from "../support/fakes/stub.ts";
 import { ClusterNetwork, statesSeenBy } from "../support/gossip/cluster-network.ts";
 import { nodeInfoOf } from "../support/gossip/node-infos.ts";
 
+const SEED_RETRY_MAX_MS = 10_000;
+const SEED_RETRY_MS = 500;
 const signal = new AbortController().signal;
 const OWN = "10.0.0.9:7946";
 const down = new CaskError("PEER_FAILED", "cannot reach it");
@@ -256,4 +259,79 @@ test("a node whose only neighbor is itself has none", async () => {
   const { pass, met } = setUp("http://self:8080", () => null);
   await pass(SEED_RETRY_MS);
   expect(met).toEqual(["alone"]);
+});
+
+test("the pauses double up to 10 s, and begin again after a success", async () => {
+  let count = 0;
+  const { pass, tried, warnings } = setUp("10.0.0.1:1", () => (++count === 7 ? good : down));
+  await pass(15_000);
+  expect(warnings).toEqual([]);
+  await pass(500);
+  expect(warnings).toEqual(["cannot reach neighbor 10.0.0.1:1, will try again"]);
+  await pass(22_000);
+  expect(tried("10.0.0.1:1")).toEqual([0, 1_000, 3_000, 7_000, 15_000, 25_000, 35_000, 35_500, 36_500]);
+});
+
+test("a rejected certificate is logged at once, but not each time", async () => {
+  const { pass, warnings } = setUp("http://b", () => new CaskError("PEER_FAILED", "", { code: "CERT_HAS_EXPIRED" }));
+  await pass(8_000);
+  expect(warnings).toHaveLength(1);
+});
+
+test("a name stands for 1 to 64 addresses", async () => {
+  const many = Array.from({ length: 65 }, (_, i) => `10.0.1.${i}`);
+  const { join, tried } = setUp("", () => good, { many, none: [] });
+  await join.joinNow({ kind: "gossip", host: "many", port: 1 });
+  expect(many.filter((ip) => tried(`${ip}:1`).length === 0)).toEqual(["10.0.1.64"]);
+  await expect(join.joinNow({ kind: "gossip", host: "none", port: 1 })).rejects.toThrow("none has no address");
+});
+
+test("four dead members are tried every 5 s, in turns", async () => {
+  const [clock, meet] = [new ManualClock(), jest.fn().mockRejectedValue(down)];
+  const members = () => [..."abcde"].map((base_url) => ({ state: "dead", nodeInfo: { base_url } }));
+  const join = new Join(stub({ seeds: [], cluster: { members }, heartbeat: { meet }, clock, log: spyLog() }));
+  for (const [ms, urls] of [
+    [0, "abcd"],
+    [4_999, ""],
+    [1, "eabc"],
+  ] as const) {
+    meet.mockClear();
+    await clock.advance(ms);
+    await join.step(signal);
+    expect(meet.mock.calls).toEqual([...urls].map((url) => [url, signal]));
+  }
+});
+
+test.each(["seed", "dead member", "operator"])(
+  "joining (%s) can be canceled, and ends after the introductions",
+  async (way) => {
+    const introduced = Promise.withResolvers<void>();
+    const [gossip, announce] = [{ join: jest.fn(), own: () => memberAt(OWN) }, jest.fn()];
+    const address = { kind: "url", url: "http://b" } as const;
+    const { endpoint } = memberAt(good.gossip_address);
+    const join = new Join(
+      stub({
+        seeds: way === "seed" ? [address] : [],
+        cluster: { members: () => (way === "seed" ? [] : [{ state: "dead", nodeInfo: good }]), noteMeeting: jest.fn() },
+        heartbeat: { meet: async () => good },
+        gossip,
+        gossipMembers: { introduced: () => introduced.promise, announce },
+        resolve: async () => [endpoint.addr],
+        clock: new ManualClock(),
+      }),
+    );
+    const joined = way === "operator" ? join.joinNow(address, signal) : join.step(signal);
+    expect([await isPending(joined), announce.mock.calls]).toEqual([true, []]);
+    introduced.resolve();
+    await joined;
+    expect([gossip.join.mock.calls, announce.mock.calls]).toEqual([[[endpoint, signal]], [[]]]);
+  },
+);
+
+test("a gossip address has a port from 1 to 65535", () => {
+  expect(["a:1", "[::1]:65535"].map(readHostPort)).toEqual([
+    { host: "a", port: 1 },
+    { host: "::1", port: 65_535 },
+  ]);
+  for (const text of ["a:0", "a:65536", "http://a:1"]) expect(() => readHostPort(text)).toThrow("host:port");
 });

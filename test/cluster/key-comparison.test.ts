@@ -62,3 +62,8 @@ test("the digest depends on the secret and on each key, not on their order", () 
   expect(new Set(digests).size).toBe(4);
   for (const digest of digests) expect(digest.length).toBeLessThanOrEqual(2);
 });
+
+test("a node without a digest compares nothing, and a tie of four leaves a node open", () => {
+  expect(compareKeys([], [A])).toEqual({ closedBecause: null, differing: [] });
+  expect(compareKeys([NO_KEYS], [A, B, NONE, NONE]).closedBecause).toBeNull();
+});

@@ -114,3 +114,18 @@ test("reports changes without gaps: each starts from the state in which the prev
     }),
   );
 });
+
+test("a member that others report is new once, has not joined, and counts for the limit", () => {
+  const members = empty();
+  const hear = (uuid: string) => members.heardOf({ uuid, base_url: "http://a", store: "", replication: 2 }, 0);
+  expect([hear("0"), hear("0"), members.version, members.get("0")?.nodeInfo.joined]).toEqual([true, false, 1, false]);
+  for (let i = 1; i < 1_000; i++) hear(`${i}`);
+  expect(() => hear("more")).toThrow("1000 members already");
+  expect(() => members.knownOnceObserved(nodeInfoOf("more"))).toThrow("1000 members already");
+});
+
+test("a repeated removal counts as the latest one", () => {
+  const members = empty();
+  for (const uuid of ["a", "b", "a"]) members.forget(uuid);
+  expect(members.forgotten()).toEqual(["b", "a"]);
+});

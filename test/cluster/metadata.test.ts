@@ -79,3 +79,19 @@ describe("the limit of 512 bytes", () => {
     expect(rest).toBeLessThanOrEqual(GOSSIP_METADATA_REST_BYTES);
   });
 });
+
+test("carries the optional fields, in up to 512 bytes", () => {
+  const said = nodeInfoOf("a", {
+    draining: true,
+    write_quorum: 2,
+    least_replicas: 1,
+    zone: "z",
+    placement: "1.a",
+    access_keys: "k",
+    has_data: true,
+    free_bytes: 0,
+  });
+  const secret = "s".repeat(512 - encodeMetadata(said, "").length);
+  expect(parseMetadata(encodeMetadata(said, secret))).toEqual({ nodeInfo: said, secret });
+  expect(() => encodeMetadata(said, `${secret}s`)).toThrow("have 513 bytes");
+});

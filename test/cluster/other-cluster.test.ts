@@ -27,3 +27,32 @@ it.each([
   expect(refusal !== null).toBe(isRefused);
   expect(clusters.shown()).toHaveLength(isRefused ? 1 : 0);
 });
+
+it("a refusal is new once, and shown for a minute", async () => {
+  const clock = new ManualClock();
+  const clusters = new OtherClusters(clock);
+  const refuse = () => clusters.refusalOf(nodeInfoOf("t", test), nodeInfoOf("p", production));
+  expect([refuse()?.isNew, refuse()?.isNew]).toEqual([true, false]);
+  await clock.advance(59_999);
+  expect(clusters.shown()).toEqual([expect.stringContaining("http://t belongs to another cluster")]);
+  await clock.advance(1);
+  expect(clusters.shown()).toEqual([]);
+});
+
+it("remembers 1,000 refusals", () => {
+  const clusters = new OtherClusters(new ManualClock());
+  for (let i = 0; i <= 1_000; i++)
+    clusters.refusalOf(nodeInfoOf(`t${i}`, { has_data: true }), nodeInfoOf("p", production));
+  expect(clusters.shown()).toHaveLength(1_000);
+});
+
+it.each([
+  ["t:1", false],
+  ["x:1", true],
+])("a neighbor may be named by its gossip address: %s", (seed, isRefused) => {
+  const [other, own] = [
+    nodeInfoOf("t", { ...test, gossip_address: "t:1", seeds: ["p:1"] }),
+    nodeInfoOf("p", { ...production, gossip_address: "p:1", seeds: [seed] }),
+  ];
+  expect(new OtherClusters(new ManualClock()).refusalOf(other, own) !== null).toBe(isRefused);
+});

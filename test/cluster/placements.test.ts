@@ -93,3 +93,13 @@ test("nodes of the table come first, without those that are down; then all other
   expect(placements.of(rest).placement.order(KEY).slice(0, 2)).toEqual(owners.slice(1));
   expect(placements.of(rest).placement.order(KEY)).toHaveLength(5);
 });
+
+test("keeps the placements for four sets of nodes, until a later table is used", async () => {
+  const placements = await Placements.load(await folders.make(), true);
+  await placements.adopt(tableOf(1));
+  const of = (count: number) => placements.of(nodesOf(count)).placement;
+  const [one, two, , , five] = [1, 2, 3, 4, 5].map(of);
+  expect([of(2) === two, of(1) === one]).toEqual([true, false]);
+  await placements.adopt(tableOf(2));
+  expect(of(5) === five).toBe(false);
+});

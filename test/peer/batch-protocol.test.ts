@@ -3,6 +3,9 @@ import fc from "fast-check";
 import { type Key, keyOfBytes } from "../../src/core/key.ts";
 import { BATCH_MAX_COUNT } from "../../src/core/limits.ts";
 import {
+  ASKED_MAX_BYTES,
+  BATCH_BODY_MAX_BYTES,
+  COPIES_MAX_BYTES,
   decodeAsked,
   decodeBatch,
   decodeReplicas,
@@ -89,4 +92,12 @@ describe("batched fetches", () => {
     ] as const)
       expect(() => decodeReplicas(body, count)).toThrow(refused("PEER_FAILED"));
   });
+});
+
+test("the largest batches fit exactly into the limits for their bodies", () => {
+  const item = itemOf(Buffer.alloc(8_192));
+  const asked = encodeAsked(Array(64).fill(item.key));
+  const bodies = [encodeBatch(Array(64).fill(item)), asked, encodeReplicas(Array(64).fill(Buffer.alloc(16_384)))];
+  expect(bodies.map(({ length }) => length)).toEqual([BATCH_BODY_MAX_BYTES, ASKED_MAX_BYTES, COPIES_MAX_BYTES]);
+  expect(decodeAsked(asked)).toHaveLength(64);
 });

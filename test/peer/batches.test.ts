@@ -2,9 +2,10 @@ import { CaskError } from "../../src/core/errors.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { BATCH_MAX_BYTES, BATCH_MAX_COUNT } from "../../src/core/limits.ts";
 import type { BatchItem } from "../../src/peer/batch-protocol.ts";
-import { BATCHES_AT_ONCE_COUNT, Batches } from "../../src/peer/batches.ts";
+import { Batches } from "../../src/peer/batches.ts";
 import type { PutReceipt } from "../../src/peer/peer.ts";
 
+const BATCHES_AT_ONCE_COUNT = 4;
 type Receipt = PutReceipt | CaskError;
 
 const FEW = 4;
@@ -146,4 +147,21 @@ test("rejects an aborted item immediately, and does not send it if it still wait
   sent[0]?.answer();
   await turns();
   expect(sizes()).toHaveLength(FEW);
+});
+
+test("sends an item alone that is larger than a batch", async () => {
+  const { sent, put, sizes } = setUp(0);
+  for (const text of ["first", "small", "x".repeat(BATCH_MAX_BYTES + 1)]) put(text);
+  expect(sizes()).toEqual([1, 1, 1]);
+  expect(sent[2]?.items[0]?.bytes.length).toBe(BATCH_MAX_BYTES + 1);
+});
+
+test("does not count the bytes of items that were rejected with a slow node", async () => {
+  const { sent, put, sizes } = setUp(0);
+  const putTwo = () => Promise.all([put("first"), put("x".repeat(BATCH_MAX_BYTES - 1))]);
+  const rejected = putTwo();
+  sent[0]?.fail(new CaskError("PEER_SLOW", "slow"));
+  await expect(rejected).rejects.toThrow("slow");
+  void putTwo();
+  expect(sizes()).toEqual([1, 1]);
 });

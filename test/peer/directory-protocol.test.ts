@@ -76,3 +76,10 @@ test("a node has the changes of another if it has seen as much of each series", 
     false,
   ]);
 });
+
+test("a node may have seen 100,000 series", () => {
+  const parse = (count: number) => () =>
+    parseChangesRequest({ member: "m", seen: { ...Array(count).fill(1) }, wallMs: 1 });
+  expect(parse(100_000)).not.toThrow();
+  expect(parse(100_001)).toThrow("malformed: seen");
+});

@@ -3,12 +3,13 @@ import { type Clock, SystemClock } from "../../src/core/async/clock.ts";
 import { type Key, keyOfBytes } from "../../src/core/key.ts";
 import { HAS_KEYS_MAX_COUNT } from "../../src/core/limits.ts";
 import { SeededRandom } from "../../src/core/random.ts";
-import { GO_HEADS_AT_ONCE_COUNT, GoPeer } from "../../src/peer/go-peer.ts";
+import { GoPeer } from "../../src/peer/go-peer.ts";
 import type { BlobBody, BlobSource, ByteRange } from "../../src/peer/peer.ts";
 import { FakeGoNode } from "../support/fakes/fake-go-node.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { bytesOf, collect } from "../support/storage/store-blob.ts";
 
+const GO_HEADS_AT_ONCE_COUNT = 16;
 const SECRET = "known to all of them";
 const SMALL = Buffer.from("what a Go node holds");
 const MIDDLE = bytesOf(100_000, 2); // is sent in chunks, without a length

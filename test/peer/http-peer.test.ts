@@ -10,12 +10,6 @@ import {
 } from "../../src/peer/batch-protocol.ts";
 import { BATCHES_AT_ONCE_COUNT } from "../../src/peer/batches.ts";
 import type { HttpPeer } from "../../src/peer/http-peer.ts";
-import {
-  BATCH_OFFER_AGAIN_MS,
-  GETS_ALONE_COUNT,
-  GETS_WAITING_MAX_COUNT,
-  PUTS_ALONE_COUNT,
-} from "../../src/peer/http-peer.ts";
 import { type BlobSource, sourceOfBytes } from "../../src/peer/peer.ts";
 import { PEER_REQUESTS_MAX_COUNT } from "../../src/peer/peer-connection.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
@@ -33,6 +27,10 @@ import {
 } from "../support/processes/other-node.ts";
 import { collect } from "../support/storage/store-blob.ts";
 
+const BATCH_OFFER_AGAIN_MS = 60_000;
+const GETS_ALONE_COUNT = 4;
+const GETS_WAITING_MAX_COUNT = 1_024;
+const PUTS_ALONE_COUNT = 4;
 const other = new OtherNode();
 const { peer, requests } = other;
 

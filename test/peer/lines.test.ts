@@ -24,3 +24,8 @@ test("rejects a line that is too long, and one without an end", async () => {
   await expect(split(["one\nsi", "xsix", "\n"])).rejects.toThrow("a line has more than 5 bytes");
   await expect(split(["one\ntw"])).rejects.toThrow("ended within a line");
 });
+
+test("the limit applies to each line, whose last byte needs an end too", async () => {
+  expect(await split(["a\nthree", "\nseven", "\n"])).toEqual(["a", "three", "seven"]);
+  await expect(split(["a"])).rejects.toThrow("ended within a line");
+});

@@ -1,5 +1,4 @@
 import {
-  NAMES_MAX_COUNT,
   parseCompared,
   parseNamesAnswer,
   parseNamesComparison,
@@ -7,6 +6,7 @@ import {
 } from "../../src/peer/names-protocol.ts";
 import type { Json } from "../../src/peer/protocol.ts";
 
+const NAMES_MAX_COUNT = 1_001;
 const QUERY = {
   member: "a",
   lacksNames: false,
@@ -55,4 +55,11 @@ test.each<[string, (json: Json) => unknown, object]>([
 
 test("a node that does not say whether it lacks names is no witness", () => {
   expect(parseNamesQuery(sent({ ...QUERY, lacksNames: undefined })).lacksNames).toBe(true);
+});
+
+test("accepts questions and answers at their limits", () => {
+  const version = { ...FILE, id: "a".repeat(32), state: "live", series: "s", number: 1 };
+  expect(parseNamesQuery(QUERY)).toEqual(QUERY);
+  expect(parseNamesAnswer({ ...ANSWER, files: Array(1_001).fill(FILE) }).files).toHaveLength(1_001);
+  expect(parseCompared({ versions: Array(2_000).fill(version) })).toHaveLength(2_000);
 });

@@ -1,9 +1,11 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
-import { PEER_ASK_TIMEOUT_MS } from "../../src/core/limits.ts";
-import { HEARTBEAT_ANSWER_MAX_BYTES, NodeClient, UuidConflict } from "../../src/peer/node-client.ts";
+import { NodeClient, UuidConflict } from "../../src/peer/node-client.ts";
+import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { isPending } from "../support/fakes/stub.ts";
 import { nodeInfoOf } from "../support/gossip/node-infos.ts";
 
+const HEARTBEAT_ANSWER_MAX_BYTES = 512 * 1024;
 type Answer = (req: IncomingMessage, res: ServerResponse, body: string) => void;
 
 const client = new NodeClient({ nodeSecret: () => "derived-secret", authorities: undefined });
@@ -147,41 +149,48 @@ test("rejects with PEER_FAILED and the reason if the connection is refused or cu
   await expect(client.exchange("http://127.0.0.1:1", own)).rejects.toMatchObject(failed("ECONNREFUSED"));
 });
 
-describe("a request ends before its deadline", () => {
-  const measured = async (work: Promise<unknown>) => {
-    const before = performance.now();
-    const error = await work.catch((thrown: unknown) => thrown);
-    return { error, ms: performance.now() - before };
-  };
-  const deadline = PEER_ASK_TIMEOUT_MS + 2_000; // with a margin for busy machines
+describe("a request ends", () => {
+  const clock = new ManualClock();
+  const timed = new NodeClient({ nodeSecret: () => "", authorities: undefined, clock });
+  afterAll(() => timed.close());
 
-  test("with PEER_FAILED if the node does not respond", async () => {
-    answer = () => undefined;
-    const { error, ms } = await measured(client.exchange(url, own));
-    expect(error).toMatchObject(failed(`did not respond within ${PEER_ASK_TIMEOUT_MS} ms`));
-    expect(ms).toBeLessThan(deadline);
-  });
-
-  test("with PEER_FAILED if the response arrives byte by byte", async () => {
-    const text = JSON.stringify(nodeInfoOf("b"));
-    answer = (_req, res) => {
-      let at = 0;
-      const drip = setInterval(() => res.write(text[at++ % text.length]), 50);
-      res.on("close", () => clearInterval(drip));
-    };
-    const { error, ms } = await measured(client.exchange(url, own));
-    expect(error).toMatchObject(failed(`did not respond within ${PEER_ASK_TIMEOUT_MS} ms`));
-    expect(ms).toBeLessThan(deadline);
+  test.each([
+    ["the node does not respond", ""],
+    ["the response arrives byte by byte", " "],
+  ])("after 1.5 s if %s", async (_what, byte) => {
+    const arrived = new Promise<ServerResponse>((resolve) => {
+      answer = (_req, res) => resolve(res);
+    });
+    const exchanged = timed.exchange(url, own);
+    const res = await arrived;
+    for (const ms of [500, 500, 499]) {
+      if (byte) res.write(byte);
+      await clock.advance(ms);
+    }
+    expect(await isPending(exchanged)).toBe(true);
+    await clock.advance(1);
+    await expect(exchanged).rejects.toMatchObject(failed("did not respond within 1500 ms"));
   });
 
   test("if it is aborted", async () => {
-    answer = () => undefined;
     const controller = new AbortController();
-    const pending = measured(client.exchange(url, own, controller.signal));
-    setImmediate(() => controller.abort(new Error("stopped")));
-    const { error, ms } = await pending;
-    expect(error).toMatchObject(failed("stopped"));
-    expect(ms).toBeLessThan(PEER_ASK_TIMEOUT_MS / 2);
+    answer = () => controller.abort(new Error("stopped"));
+    await expect(timed.exchange(url, own, controller.signal)).rejects.toMatchObject({
+      ...failed("stopped"),
+      cause: { message: "stopped" },
+    });
+    await expect(timed.forget(url, "b", controller.signal)).rejects.toMatchObject(failed("stopped"));
+  });
+
+  test("with a response of 512 KiB, and leaves no timer", async () => {
+    answers(200, JSON.stringify(own).padEnd(HEARTBEAT_ANSWER_MAX_BYTES));
+    expect([await timed.exchange(url, own), clock.pendingTimers]).toEqual([own, 0]);
+  });
+
+  test("at once if its client is closed", async () => {
+    const closed = new NodeClient({ nodeSecret: () => "", authorities: undefined });
+    await closed.close();
+    await expect(closed.exchange(url, own)).rejects.toMatchObject(failed("destroyed"));
   });
 });
 

@@ -3,13 +3,6 @@ import type { ServerResponse } from "node:http";
 import { type AddressInfo, createServer as createTcpServer, type Socket } from "node:net";
 import { PEER_STALL_TIMEOUT_MS, WHOLE_BLOB_MAX_BYTES } from "../../src/core/limits.ts";
 import type { HttpPeer } from "../../src/peer/http-peer.ts";
-import {
-  PEER_DOWNLOADS_MAX_COUNT,
-  PEER_QUEUE_MAX_COUNT,
-  PEER_QUEUE_TIMEOUT_MS,
-  PEER_REQUESTS_MAX_COUNT,
-  PEER_UNREACHABLE_COUNT,
-} from "../../src/peer/peer-connection.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import {
   answer,
@@ -25,6 +18,11 @@ import {
 } from "../support/processes/other-node.ts";
 import { collect } from "../support/storage/store-blob.ts";
 
+const PEER_DOWNLOADS_MAX_COUNT = 1_000;
+const PEER_QUEUE_MAX_COUNT = 10_000;
+const PEER_QUEUE_TIMEOUT_MS = 60_000;
+const PEER_REQUESTS_MAX_COUNT = 64;
+const PEER_UNREACHABLE_COUNT = 3;
 const other = new OtherNode();
 const { peer, peerAt, requests } = other;
 

@@ -172,3 +172,9 @@ describe("rejects a malformed response as a failure of the peer:", () => {
     expect(parseKeysPage({ keys: [] }, range)).toEqual({ keys: [], more: false });
   });
 });
+
+test("accepts 1,000 ranges, 200 keys to vouch for, and the first key of a range", () => {
+  expect(parseRanges({ ranges: Array(1_000).fill([FIRST_KEY]) })).toHaveLength(1_000);
+  expect(parseVouchRequest({ ...sent, keys: many(200) }).keys).toHaveLength(200);
+  expect(parseKeysPage({ keys: [KEYS[0]] }, { from: KEYS[0], to: KEYS[1] })).toEqual({ keys: [KEYS[0]], more: false });
+});

@@ -2,8 +2,10 @@ import type { KeyRange } from "../../src/core/key-range.ts";
 import { VOUCH_LEAST_BYTES_PER_MS, VOUCH_TIMEOUT_MS } from "../../src/core/limits.ts";
 import type { HttpPeer } from "../../src/peer/http-peer.ts";
 import type { VouchRequest } from "../../src/peer/peer.ts";
+import { sourceOfBytes } from "../../src/peer/peer.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
-import { answer, KEY, OtherNode, until } from "../support/processes/other-node.ts";
+import { isPending } from "../support/fakes/stub.ts";
+import { answer, error, KEY, OtherNode, source, until } from "../support/processes/other-node.ts";
 import { collect } from "../support/storage/store-blob.ts";
 
 const other = new OtherNode();
@@ -67,4 +69,59 @@ test("a node that vouches has time to read its replicas", async () => {
   await clock.advance(1);
   await vouched;
   expect(ended).toHaveBeenCalledWith(expect.objectContaining({ code: "PEER_SLOW" }));
+});
+
+test.each<[string, (peer: HttpPeer, signal: AbortSignal) => Promise<unknown>]>([
+  ["put", (peer, signal) => peer.put(KEY, source, signal)],
+  ["put from memory", (peer, signal) => peer.put(KEY, sourceOfBytes(Buffer.of(1)), signal)],
+  ["get", (peer, signal) => peer.get(KEY, undefined, signal)],
+  ["overview", (peer, signal) => peer.overview(signal)],
+  ["announceChanges", (peer, signal) => peer.announceChanges("a", signal)],
+])("%s rejects with the reason of its signal", async (_name, call) => {
+  other.handler = (_req, res) => answer(res, 200, {}, "{}");
+  await expect(call(other.peer(), AbortSignal.abort(new Error("enough")))).rejects.toThrow("enough");
+});
+
+test("an answer about names has at most 16 MiB", async () => {
+  const ask = (size: number) => {
+    other.handler = (_req, res) => answer(res, 200, {}, JSON.stringify(NAMES).padEnd(size));
+    return other.peer().askNames(QUERY);
+  };
+  expect(await ask(16 * 2 ** 20)).toEqual(NAMES);
+  await expect(ask(16 * 2 ** 20 + 1)).rejects.toThrow("too long");
+});
+
+test("an answer counts only from the intended node, and until the peer is closed", async () => {
+  const peer = other.peer();
+  other.handler = (_req, res) => answer(res, 200, { "x-cask-node": "somebody" }, "{}");
+  await expect(peer.fetchTable()).rejects.toMatchObject({ code: "WRONG_NODE" });
+  other.handler = (_req, res) => error(res, 412, "PRECONDITION_FAILED");
+  await expect(peer.changeFile(CHANGE)).rejects.toMatchObject({ code: "PRECONDITION_FAILED" });
+  await peer.close();
+  for (let i = 0; i < 3; i++) {
+    expect(peer.unreachableBecause).toBeNull();
+    await expect(peer.fetchTable()).rejects.toMatchObject({
+      code: "PEER_FAILED",
+      cause: { code: "UND_ERR_DESTROYED" },
+    });
+  }
+  expect(peer.unreachableBecause).toContain("destroyed");
+});
+
+test("a replica that the node had already is reported as known", async () => {
+  other.handler = (_req, res) => answer(res, 200, { "x-cask-store": "s", "x-cask-outcome": "known" }, "{}");
+  expect(await other.peer().put(KEY, source)).toEqual({ store: "s", outcome: "known" });
+});
+
+test("blobs of 16 KiB share a request, which gets more time for their bytes", async () => {
+  const clock = new ManualClock();
+  const peer = other.peer(clock);
+  other.handler = (req, res) => void (req.method === "PUT" && answer(res, 201, {}, "{}"));
+  const puts = Array.from({ length: 8 }, () => peer.put(KEY, sourceOfBytes(Buffer.alloc(16_384))));
+  await Promise.all(puts.splice(0, 4));
+  const batch = Promise.all(puts);
+  await clock.advance(3_003);
+  expect(await isPending(batch)).toBe(true);
+  await clock.advance(1);
+  await expect(batch).rejects.toMatchObject({ code: "PEER_SLOW" });
 });

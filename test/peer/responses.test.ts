@@ -6,7 +6,8 @@ import { SeededRandom } from "../../src/core/random.ts";
 import { parseOutcomes } from "../../src/peer/batch-protocol.ts";
 import { GoPeer } from "../../src/peer/go-peer.ts";
 import { HttpPeer } from "../../src/peer/http-peer.ts";
-import { PEER_DOWNLOADS_MAX_COUNT, progressing } from "../../src/peer/peer-connection.ts";
+import { sourceOfBytes } from "../../src/peer/peer.ts";
+import { header, PEER_DOWNLOADS_MAX_COUNT, progressing } from "../../src/peer/peer-connection.ts";
 import { errorIn, parseNodeInfo } from "../../src/peer/protocol.ts";
 import { parseDigests, parseHoldings } from "../../src/peer/repair-protocol.ts";
 import { listOf } from "../conformance/steps.ts";
@@ -152,4 +153,70 @@ test("long texts of other nodes are shortened", () => {
     [{ count: 0, sum: store }],
     "PEER_FAILED",
   ]);
+});
+
+test.each([
+  ["true", true],
+  [undefined, false],
+])("a blob with the header x-cask-of-file: %s belongs to a file: %s", async (value, is) => {
+  const { peer } = setUp(200, { "content-length": "4", "x-cask-of-file": value });
+  expect(await (await peer.get(KEY))?.isOfFile?.()).toBe(is);
+});
+
+test("the first of repeated headers counts", () => {
+  expect(header({ headers: { a: ["1", "2"] } }, "a")).toBe("1");
+});
+
+test("the time limit of a download runs only while a chunk is awaited", async () => {
+  const { peer, clock } = setUp(200, { "content-length": "8" }, [BYTES, BYTES]);
+  await clock.advance(5);
+  const chunks = (await peer.get(KEY))!.chunks[Symbol.asyncIterator]();
+  expect(peer.lastHeardMs).toBe(5);
+  await clock.advance(5);
+  for (let i = 0; i < 3; i++) {
+    const next = chunks.next();
+    expect(clock.pendingTimers).toBe(1);
+    await next;
+    expect([clock.pendingTimers, peer.lastHeardMs]).toEqual([0, 10]);
+  }
+});
+
+test("a small download that is closed twice frees one of the 64 places, and waiting for it leaves no timer", async () => {
+  const { peer, clock, bodies } = setUp(200, { "content-length": "4" });
+  const [first] = Array.from({ length: 66 }, () => peer.get(KEY));
+  (await first)?.close();
+  (await first)?.close();
+  await clock.advance(0);
+  expect([bodies.length, clock.pendingTimers]).toEqual([65, 1]);
+});
+
+test.each([
+  [WHOLE_BLOB_MAX_BYTES, 0],
+  [WHOLE_BLOB_MAX_BYTES + 1, 1],
+])("uploads of %i bytes leave room for %i other request, and time out together", async (size, count) => {
+  const { peer, clock, bodies } = setUp(404, {});
+  const source = sourceOfBytes(Buffer.alloc(size));
+  const ended = jest.fn();
+  for (let i = 0; i < 65; i++) peer.put(KEY, source).catch(({ code }) => ended(code));
+  peer.get(KEY).catch(() => undefined);
+  await clock.advance(1_500);
+  expect(bodies).toHaveLength(count);
+  await clock.advance(1_500);
+  expect(ended.mock.calls).toEqual(Array(65).fill(["PEER_SLOW"]));
+});
+
+test("a line of the list of changes has at most 8 MiB", async () => {
+  const fetch = (size: number) =>
+    setUp(200, {}, [Buffer.from('{"versions":[]}'.padEnd(size)), Buffer.from("\n")]).peer.fetchChanges(
+      stub({}),
+      listOf,
+    );
+  expect(await fetch(8 * 2 ** 20)).toEqual([{ versions: [] }]);
+  await expect(fetch(8 * 2 ** 20 + 1)).rejects.toThrow("a line has more than");
+});
+
+test("an error of a Go node is shortened, and a question about no keys needs no answer", async () => {
+  const { go, peer } = setUp(500, {}, [Buffer.from("y".padEnd(301, "x"))]);
+  await expect(go.get(KEY)).rejects.toThrow(/answered 500: yx{299}$/);
+  expect([await go.has([]), go.isGo, peer.isGo]).toEqual([[], true, false]);
 });
