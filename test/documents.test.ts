@@ -18,7 +18,7 @@ function rowsOf(text: string, pattern: RegExp): string[] {
 }
 
 test("docs/settings.md has one row for each setting, with its default, example and meaning", () => {
-  const expected = Object.entries<Setting>(SETTINGS).map(([name, { shown, example = "", desc }]) => {
+  const expected = Object.entries<Setting>(SETTINGS).map(([name, { shown, example, desc }]) => {
     return `| \`${name}\` | ${shown} | ${example} | ${desc} |`;
   });
   expect(rowsOf(readFileSync("docs/settings.md", "utf8"), /^\| `CASK_/)).toEqual(expected);

@@ -10,8 +10,13 @@ const isOnS3 = ({ CASK_BACKEND: backend }: Record<string, unknown>) => backend =
 
 /** Every environment variable of a node. Tests compare docs/settings.md with this table. */
 export const SETTINGS = {
-  CASK_PORT: v.httpPort({ default: "8080", desc: "Port for HTTP; 0 takes any free port" }),
-  CASK_HOST: v.text({ default: "0.0.0.0", shown: "all interfaces", desc: "Address to listen on" }),
+  CASK_PORT: v.httpPort({ default: "8080", example: "8081", desc: "Port for HTTP; 0 takes any free port" }),
+  CASK_HOST: v.text({
+    default: "0.0.0.0",
+    shown: "all interfaces",
+    example: "127.0.0.1",
+    desc: "Address to listen on",
+  }),
   CASK_BASE_URL: v.url({
     shown: "http://localhost:PORT",
     example: "http://node0:8080",
@@ -23,55 +28,92 @@ export const SETTINGS = {
     example: "files.example.com",
     desc: "Other host names under which browsers may open this node, separated by commas",
   }),
-  CASK_UUID: v.nodeId({ shown: "generated", desc: "Name of the node for its whole life, unique in the cluster" }),
-  CASK_WRITEABLE: v.flag({ default: "true", desc: "`false`: serve blobs, but accept no uploads" }),
+  CASK_UUID: v.nodeId({
+    shown: "generated",
+    example: "node0",
+    desc: "Name of the node for its whole life, unique in the cluster",
+  }),
+  CASK_WRITEABLE: v.flag({ default: "true", example: "false", desc: "`false`: serve blobs, but accept no uploads" }),
   CASK_BACKEND: v.choice(
     "disk",
     "memory",
     "s3",
   )({
     default: "disk",
+    example: "memory",
     desc: "Where blobs are stored: `disk`, `s3`, or `memory`, which loses them on restart",
   }),
-  CASK_DISK_BACKEND_ROOT: v.text({ default: "data/node", desc: "Data folder of the disk backend; created if missing" }),
-  CASK_STATE_DIR: v.text({ shown: "the data folder", desc: "State of the node: its UUID and the other members" }),
+  CASK_DISK_BACKEND_ROOT: v.text({
+    default: "data/node",
+    example: "/var/lib/cask",
+    desc: "Data folder of the disk backend; created if missing",
+  }),
+  CASK_STATE_DIR: v.text({
+    shown: "the data folder",
+    example: "/var/lib/cask-state",
+    desc: "State of the node: its UUID and the other members",
+  }),
   CASK_NEIGHBORS: v.neighbors({
     default: "",
     example: "http://node1:8080",
     desc: "Base URLs or gossip addresses (host:port) of other nodes, separated by commas; one is enough",
   }),
-  CASK_REPLICATION: v.replicasOrAll({ shown: "3; alone 1", desc: "Replicas of each blob; `all`: one on every node" }),
+  CASK_REPLICATION: v.replicasOrAll({
+    shown: "3; alone 1",
+    example: "4",
+    desc: "Replicas of each blob; `all`: one on every node",
+  }),
   CASK_WRITE_QUORUM: v.replicas({
     shown: "CASK_REPLICATION",
+    example: "2",
     desc: "Replicas that must be durable before an upload succeeds; repair makes the others",
   }),
   CASK_MAX_REPLICATION: v.replicas({
     shown: "replication + 1",
+    example: "5",
     desc: "Replicas above this number are deleted; at least CASK_REPLICATION",
   }),
   CASK_CLUSTER_SECRET: v.secret({
+    example: "A-LONG-SECRET",
     desc: "Shared by all nodes, at least 8 characters; required with neighbors or an old secret",
     requiredWhen: (values) => hasNeighbors(values) || values["CASK_CLUSTER_SECRET_OLD"] !== undefined,
     secret: true,
   }),
-  CASK_CLUSTER_SECRET_OLD: v.secret({ desc: "Also accepted while the secret is being changed", secret: true }),
+  CASK_CLUSTER_SECRET_OLD: v.secret({
+    example: "THE-FORMER-SECRET",
+    desc: "Also accepted while the secret is being changed",
+    secret: true,
+  }),
   CASK_HEARTBEAT_INTERVAL: v.seconds(0.1)({
     default: "5s",
+    example: "10s",
     desc: "How often this node checks whether its metadata changed and must be broadcast",
   }),
-  CASK_AAE_INTERVAL: v.seconds(0)({ default: "0s", desc: "Pause between two blobs of the scrub" }),
-  CASK_GOSSIP_PORT: v.port(0)({ default: "7946", desc: "Port for gossip, UDP and TCP; 0 takes any free port" }),
-  CASK_KEEP_FREE: v.bytes(0)({ default: "1GiB", desc: "Below this free space the node accepts no uploads" }),
-  CASK_MAX_UPLOAD_SIZE: v.bytes(1)({ default: "2GiB", desc: "Largest accepted file" }),
-  CASK_MAX_PROCS: v.whole(1, 1024)({ shown: "4", desc: "Threads that read and write files" }),
-  CASK_READ_TIMEOUT: v.seconds(0.1)({ default: "30s", desc: "Timeout for clients that send nothing" }),
-  CASK_WRITE_TIMEOUT: v.seconds(0.1)({ default: "30s", desc: "Timeout for clients that accept nothing" }),
+  CASK_AAE_INTERVAL: v.seconds(0)({ default: "0s", example: "50ms", desc: "Pause between two blobs of the scrub" }),
+  CASK_GOSSIP_PORT: v.port(0)({
+    default: "7946",
+    example: "7947",
+    desc: "Port for gossip, UDP and TCP; 0 takes any free port",
+  }),
+  CASK_KEEP_FREE: v.bytes(0)({
+    default: "1GiB",
+    example: "20GB",
+    desc: "Below this free space the node accepts no uploads",
+  }),
+  CASK_MAX_UPLOAD_SIZE: v.bytes(1)({ default: "2GiB", example: "100GB", desc: "Largest accepted file" }),
+  CASK_MAX_PROCS: v.whole(1, 1024)({ shown: "4", example: "16", desc: "Threads that read and write files" }),
+  CASK_READ_TIMEOUT: v.seconds(0.1)({ default: "30s", example: "2m", desc: "Timeout for clients that send nothing" }),
+  CASK_WRITE_TIMEOUT: v.seconds(0.1)({
+    default: "30s",
+    example: "2m",
+    desc: "Timeout for clients that accept nothing",
+  }),
   CASK_SSL_CERT: v.text({
     example: "/etc/cask/cert.pem",
     desc: "Certificate chain (PEM), also CASK_SSL_CERTIFICATE; required with CASK_SSL_KEY",
     requiredWhen: (values) => values["CASK_SSL_KEY"] !== undefined,
   }),
-  CASK_SSL_CERTIFICATE: v.text({ desc: "Other name of CASK_SSL_CERT" }),
+  CASK_SSL_CERTIFICATE: v.text({ example: "/etc/cask/cert.pem", desc: "Other name of CASK_SSL_CERT" }),
   CASK_SSL_KEY: v.text({
     example: "/etc/cask/key.pem",
     desc: "Private key (PEM) of the certificate; required with CASK_SSL_CERT",
@@ -81,7 +123,10 @@ export const SETTINGS = {
     example: "/etc/cask/ca.pem",
     desc: "Authorities (PEM) to trust for other nodes, in addition to the usual ones",
   }),
-  CASK_VNODES: v.whole(1, 4096)({ default: "128", desc: "Virtual nodes on the ring: the weight of this node" }),
+  CASK_VNODES: v.whole(
+    1,
+    4096,
+  )({ default: "128", example: "256", desc: "Virtual nodes on the ring: the weight of this node" }),
   CASK_ZONE: v.nodeId({
     example: "rack-1",
     desc: "Rack, room or site: replicas go to different ones, once all nodes have a zone",
@@ -91,6 +136,7 @@ export const SETTINGS = {
     "table",
   )({
     default: "ring",
+    example: "table",
     desc: "How blobs are placed: `ring`, or `table`, which fills nodes evenly (see docs/placement.md)",
   }),
   CASK_LOG_LEVEL: v.choice(
@@ -103,6 +149,7 @@ export const SETTINGS = {
     "silent",
   )({
     default: "info",
+    example: "debug",
     desc: "trace, debug, info, warn, error, fatal or silent",
   }),
   CASK_S3_BUCKET: v.text({
@@ -112,12 +159,14 @@ export const SETTINGS = {
   }),
   CASK_S3_ACCESS_KEY: v.text({
     shown: "found by the AWS SDK",
+    example: "A-KEY-ID",
     desc: "Access key for the bucket; required with a secret key",
     requiredWhen: (values) => isOnS3(values) && values["CASK_S3_SECRET_KEY"] !== undefined,
     secret: true,
   }),
   CASK_S3_SECRET_KEY: v.text({
     shown: "found by the AWS SDK",
+    example: "A-SECRET",
     desc: "Secret key for the bucket; required with an access key",
     requiredWhen: (values) => isOnS3(values) && values["CASK_S3_ACCESS_KEY"] !== undefined,
     secret: true,
@@ -127,15 +176,21 @@ export const SETTINGS = {
   CASK_S3_PREFIX: v.prefix({
     default: "",
     shown: "the UUID",
+    example: "staging/node0",
     desc: "Prefix of this node's objects; each node needs its own",
   }),
-  CASK_S3_FORCE_PATH_STYLE: v.flag({ default: "false", desc: "Put the bucket into the path, not into the host name" }),
+  CASK_S3_FORCE_PATH_STYLE: v.flag({
+    default: "false",
+    example: "true",
+    desc: "Put the bucket into the path, not into the host name",
+  }),
   CASK_GOSSIP_ENCRYPTION: v.choice(
     "true",
     "accept",
     "false",
   )({
     default: "true",
+    example: "accept",
     desc: "Encrypt gossip; `accept` also reads plain text; `false` (for Go nodes) exposes the secret",
   }),
   CASK_GOSSIP_PROFILE: v.choice(
@@ -144,6 +199,7 @@ export const SETTINGS = {
     "wan",
   )({
     default: "lan",
+    example: "wan",
     desc: "Timing of gossip: `lan`, `local` or `wan`; Go nodes use `local`",
   }),
   CASK_GOSSIP_ADVERTISE: v.hostPort({
@@ -153,20 +209,32 @@ export const SETTINGS = {
   }),
   CASK_RECONCILE_INTERVAL: v.seconds(0.1)({
     default: "60s",
+    example: "5m",
     desc: "How often this node compares its blobs with other owners",
   }),
   CASK_REPAIR_GRACE: v.seconds(0)({
     default: "10m",
+    example: "1h",
     desc: "Blobs of a node that is down for less than this are not copied elsewhere",
   }),
-  CASK_REPAIR_RATE: v.bytes(1)({ default: "20MB", desc: "Limit for sending by repair, for each second" }),
-  CASK_SCRUB_RATE: v.bytes(1)({ default: "20MB", desc: "Limit for reading by the scrub, for each second" }),
+  CASK_REPAIR_RATE: v.bytes(1)({
+    default: "20MB",
+    example: "100MB",
+    desc: "Limit for sending by repair, for each second",
+  }),
+  CASK_SCRUB_RATE: v.bytes(1)({
+    default: "20MB",
+    example: "5MB",
+    desc: "Limit for reading by the scrub, for each second",
+  }),
   CASK_TRIM_GRACE: v.seconds(0)({
     default: "5m",
+    example: "1h",
     desc: "Replicas are deleted only after the cluster was stable for this time",
   }),
   CASK_TRIM_DRY_RUN: v.flag({
     default: "false",
+    example: "true",
     desc: "Log which over-replicated blobs would be deleted, without deleting them",
   }),
   CASK_INDEX: v.database({
@@ -186,6 +254,7 @@ export const SETTINGS = {
   }),
   CASK_ENCRYPTED_DISKS: v.flag({
     default: "false",
+    example: "true",
     desc: "`true` if all disks of this node are encrypted: clients of S3 may then ask for encryption (AES256)",
   }),
   CASK_ACCESS_KEYS: v.accessKeys({
@@ -196,19 +265,26 @@ export const SETTINGS = {
   }),
   CASK_CACHE_SPACES: v.buckets({
     default: "cache-forks",
+    example: "cache-forks,cache-guests",
     desc: "Buckets whose keys also read the common build cache, see docs/build-cache.md",
   }),
   CASK_FILES_KEEP: v.seconds(0)({
     default: "7d",
+    example: "24h",
     desc: "The bytes of deleted and replaced files are kept for this time",
   }),
   CASK_COCKATIEL_PORT: v.port(1)({ example: "8081", desc: "Port for clients of Cockatiel (see docs/cockatiel.md)" }),
-  CASK_CACHE_BYTES: v.bytes(0)({ default: "64MiB", desc: "Memory for verified small blobs; 0 turns the cache off" }),
+  CASK_CACHE_BYTES: v.bytes(0)({
+    default: "64MiB",
+    example: "1GiB",
+    desc: "Memory for verified small blobs; 0 turns the cache off",
+  }),
   CASK_SEGMENT_THRESHOLD: v.bytes(
     0,
     SEGMENT_THRESHOLD_MAX_BYTES,
   )({
     default: "256KiB",
+    example: "64KiB",
     desc: "Blobs up to this size are stored together in large files; 0 turns this off",
   }),
 };

@@ -10,8 +10,8 @@ import { ALL_NODES } from "../peer/protocol.ts";
 /** What docs/settings.md says of a setting. */
 export interface Setting {
   readonly desc: string;
-  /** Needed if the default does not show how to write a value. */
-  readonly example?: string;
+  /** A valid value other than the default. */
+  readonly example: string;
   /** The default, or its description. */
   readonly shown: string;
   /** Never shown or logged. */

@@ -27,13 +27,17 @@ function refusal(env: Environment): string {
   throw new Error(`taken: ${JSON.stringify(loaded.config)}`);
 }
 
-/** Rows that have separate tests below. */
+/** Their examples name files. They have separate tests below. */
 const TLS_ROWS = ["CASK_SSL_CERT", "CASK_SSL_CERTIFICATE", "CASK_SSL_KEY", "CASK_SSL_CA"];
 
-test("every setting is covered by a row of this test", () => {
-  const tested = [...SETTING_ROWS.map(({ name }) => name), ...TLS_ROWS];
-  expect(tested.sort()).toEqual(Object.keys(SETTINGS).sort());
-});
+test.each(Object.keys(SETTINGS).filter((name) => !TLS_ROWS.includes(name)) as Array<keyof typeof SETTINGS>)(
+  "the example of %s is valid, and differs from the default",
+  (name) => {
+    const beside = { CASK_CLUSTER_SECRET: SECRET, CASK_BASE_URL: "http://node-a:8080" };
+    const { config } = loadConfig({ ...beside, [name]: SETTINGS[name].example });
+    expect(config[name]).not.toEqual(loadConfig(beside).config[name]);
+  },
+);
 
 describe.each(SETTING_ROWS)("$name", ({ name, unset, good, value, bad, beside = {} }) => {
   test("has its default if it is unset or empty", () => {
@@ -64,10 +68,8 @@ describe("the table of settings", () => {
     }
   });
 
-  test("has only valid examples", () => {
-    const files = ["CASK_SSL_CERT", "CASK_SSL_KEY", "CASK_SSL_CA"];
-    const examples = rows.filter(([name, { example }]) => example !== undefined && !files.includes(name));
-    expect(examples.length).toBeGreaterThan(10);
+  test("has examples that fit together", () => {
+    const examples = rows.filter(([name]) => !TLS_ROWS.includes(name));
     const env = Object.fromEntries(examples.map(([name, { example }]) => [name, example]));
     const { warnings } = loadConfig({ ...env, CASK_BACKEND: "s3", CASK_CLUSTER_SECRET: SECRET });
     expect(warnings).toEqual([]);

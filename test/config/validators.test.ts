@@ -3,10 +3,12 @@ import { readNeighbors } from "../../src/cluster/neighbor-address.ts";
 import { nearestName } from "../../src/config/nearest-name.ts";
 import { bytes, choice, flag, nodeId, seconds, secret, url, whole } from "../../src/config/validators.ts";
 
-type Validator = (row: { readonly desc: string }) => { readonly _parse: (text: string) => unknown };
+type Validator = (row: { readonly desc: string; readonly example: string }) => {
+  readonly _parse: (text: string) => unknown;
+};
 type Row = readonly [name: string, validator: Validator, text: string, value: unknown];
 
-const read = (validator: Validator, text: string) => validator({ desc: "" })._parse(text);
+const read = (validator: Validator, text: string) => validator({ desc: "", example: "" })._parse(text);
 
 const GOOD: readonly Row[] = [
   ["a whole number", whole(1, 10), "10", 10],

@@ -15,7 +15,7 @@ export interface SettingRow {
   readonly beside?: Readonly<Record<string, string>>;
 }
 
-/** Each setting with its default, a valid value, and invalid ones. */
+/** Settings with their default, a valid value, and invalid ones. A new validator needs a row. */
 export const SETTING_ROWS: readonly SettingRow[] = [
   { name: "CASK_PORT", unset: 8080, good: "0", value: 0, bad: ["-1", "65536", "http"] },
   { name: "CASK_HOST", unset: "0.0.0.0", good: "::1", value: "::1", bad: [] },
