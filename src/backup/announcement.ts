@@ -3,6 +3,7 @@ import type { Clock } from "../core/async/clock.ts";
 import { hasCode, messageOf } from "../core/errors.ts";
 import { SystemRandom } from "../core/random.ts";
 import type { BackupState } from "../http/operators/restore-line.ts";
+import { pathTo } from "../http/routes.ts";
 
 const RENEW_MS = 60_000;
 const ID_BYTES = 8;
@@ -26,7 +27,7 @@ export async function whileAnnounced<T extends { readonly problems: number }>(
   const id = new SystemRandom().hex(ID_BYTES);
   const report = (state: Omit<BackupState, "id">) => {
     const body = () => new Blob([JSON.stringify({ id, ...state })], { type: "application/json" });
-    return cask.requests.json("/backup-state/", { method: "POST", body });
+    return cask.requests.json(pathTo("backup-state"), { method: "POST", body });
   };
   const warn = (error: unknown) => onNote?.(`the cluster did not note this backup: ${messageOf(error)}`);
   await report({ state: "running" }).catch((error: unknown) => {

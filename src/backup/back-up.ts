@@ -6,6 +6,7 @@ import { CaskError, hasCode } from "../core/errors.ts";
 import { hexOf, type Key } from "../core/key.ts";
 import type { FilePart } from "../files/file-version.ts";
 import type { BackupLine } from "../http/operators/backup.ts";
+import { pathTo } from "../http/routes.ts";
 import type { KeyTable } from "../storage/key-table.ts";
 import { type AnnouncementOptions, whileAnnounced } from "./announcement.ts";
 import { ClusterLists } from "./cluster-lists.ts";
@@ -179,7 +180,7 @@ class Backup {
 }
 
 function pathOf({ key, sizeBytes, blobBytes }: FilePart): string {
-  return `/backup/${key}/?size=${sizeBytes}&blob=${blobBytes}`;
+  return `${pathTo("backup-content", key)}?size=${sizeBytes}&blob=${blobBytes}`;
 }
 
 async function* bodyOf({ body }: Response): AsyncGenerator<Uint8Array> {

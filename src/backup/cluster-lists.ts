@@ -10,6 +10,7 @@ import { IdleTimeout } from "../core/async/clock.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
 import type { BackupLine } from "../http/operators/backup.ts";
+import { pathTo } from "../http/routes.ts";
 import { linesOf } from "../peer/lines.ts";
 import { KeyTable } from "../storage/key-table.ts";
 import { jsonLines } from "./json-lines.ts";
@@ -50,7 +51,7 @@ export class ClusterLists {
   async names(): Promise<AsyncIterable<BackupLine>> {
     const path = join(this.folder, "names");
     await this.repeated(async () => {
-      const lines = Readable.from(jsonLines(this.request("/backup/")));
+      const lines = Readable.from(jsonLines(this.request(pathTo("backup"))));
       await pipeline(lines, createGzip({ level: 1 }), createWriteStream(path));
     });
     const file = await open(path);
@@ -64,7 +65,7 @@ export class ClusterLists {
     let keys = new KeyTable();
     await this.repeated(async () => {
       keys = new KeyTable();
-      for await (const line of this.request("/backup/?blobs")) {
+      for await (const line of this.request(`${pathTo("backup")}?blobs`)) {
         if ("keys" in line) for (const key of line.keys) keys.insert(key as Key);
         if ("ended" in line) for (const key of line.ended) keys.delete(key as Key);
       }

@@ -4,6 +4,7 @@ import { RateLimit } from "../core/async/rate-limit.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { keyOfHex } from "../core/key.ts";
 import type { RestoreLine } from "../http/operators/backup.ts";
+import { pathTo } from "../http/routes.ts";
 import type { KeyTable } from "../storage/key-table.ts";
 import { ClusterLists } from "./cluster-lists.ts";
 import { readContent } from "./contents.ts";
@@ -200,7 +201,7 @@ class Restore {
       yield first;
       yield* read(contents);
     }
-    const response = await this.request("/backup/", { method: "POST", headers }, body);
+    const response = await this.request(pathTo("backup"), { method: "POST", headers }, body);
     if (!response) throw new CaskError("NOT_BUILT", "a node has no /backup/: upgrade all nodes");
   }
 

@@ -3,6 +3,7 @@ import type { Cask } from "../client/cask-on-node.ts";
 import { RIGHTS } from "../core/access-key.ts";
 import { CaskError } from "../core/errors.ts";
 import { type AddedKey, type KeyList, oldSecretAdvice } from "../http/pages/keys-page.ts";
+import { pathTo } from "../http/routes.ts";
 import { type Terminal, table } from "./terminal.ts";
 
 /** `cask key add|list|remove` */
@@ -24,14 +25,14 @@ export function addKeyCommands(cask: Command, admin: () => Cask, terminal: () =>
 }
 
 async function add(cask: Cask, terminal: Terminal, fields: object): Promise<void> {
-  const added = await post<AddedKey>(cask, "/keys/", fields);
+  const added = await post<AddedKey>(cask, pathTo("keys"), fields);
   const examples = Object.entries(added.examples).map(([program, lines]) => `# ${program}\n${lines}`);
   const first = `added ${added.name}; its secret is shown only once: ${added.secret}`;
   await terminal.result(added, [first, ...examples].join("\n\n"));
 }
 
 async function list(cask: Cask, terminal: Terminal): Promise<void> {
-  const all = await cask.requests.json<KeyList>("/keys/");
+  const all = await cask.requests.json<KeyList>(pathTo("keys"));
   const rows = all.keys.map(({ name, right, buckets, created, problem }) => {
     return [name, right, buckets?.join() ?? "*", created?.slice(0, 10) ?? "in CASK_ACCESS_KEYS", problem ?? ""];
   });
@@ -40,7 +41,7 @@ async function list(cask: Cask, terminal: Terminal): Promise<void> {
 }
 
 async function remove(cask: Cask, terminal: Terminal, name: string): Promise<void> {
-  const result = await post<{ readonly removed: boolean }>(cask, "/keys/remove/", { name });
+  const result = await post<{ readonly removed: boolean }>(cask, pathTo("remove-key"), { name });
   if (!result.removed) throw new CaskError("NOT_FOUND", `no node accepts a key ${name}; \`cask key list\` shows all`);
   await terminal.result(result, `removed ${name}: no node accepts it any more`);
 }

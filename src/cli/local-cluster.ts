@@ -8,6 +8,7 @@ import { parseEnv } from "node:util";
 import { type Environment, loadConfig } from "../config/config.ts";
 import { SystemClock } from "../core/async/clock.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
+import { pathTo } from "../http/routes.ts";
 
 const READY_WITHIN_MS = 30_000;
 const MAIN = path.resolve(import.meta.dirname, "..", "main.js");
@@ -179,9 +180,9 @@ function isRunning({ process: { exitCode, signalCode } }: LocalNode): boolean {
 }
 
 async function hasMet({ url }: LocalNode, others: number): Promise<boolean> {
-  const ready = await fetch(`${url}/readyz`).catch(() => null);
+  const ready = await fetch(`${url}${pathTo("readyz")}`).catch(() => null);
   if (!ready?.ok) return false;
-  const metrics = await (await fetch(`${url}/metrics`)).text(); // needs no access key
+  const metrics = await (await fetch(`${url}${pathTo("metrics")}`)).text(); // needs no access key
   return Number(/^cask_cluster_total (\d+)/m.exec(metrics)?.[1]) > others;
 }
 

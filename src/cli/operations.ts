@@ -14,7 +14,7 @@ const MARKS = { bad: "PROBLEM", warn: "note", good: "ok" } as const;
 
 /** Prints the nodes, and what needs attention. Returns false if there is a problem. */
 export async function showStatus(cask: Cask, terminal: Terminal): Promise<boolean> {
-  const status = await cask.requests.json<StatusOfAll>("/status/?notices");
+  const status = await cask.requests.json<StatusOfAll>(`${pathTo("status")}?notices`);
   const { node, members, notices } = status;
   const row = (each: typeof node | Status["members"][number], state: string) => [
     each.uuid,
@@ -51,7 +51,7 @@ export async function drain(cask: Cask, terminal: Terminal, { wait, cancel }: Dr
       if (polls % POLLS_PER_NOTE === 0 && progress.text !== noted) terminal.note(progress.text);
       if (polls % POLLS_PER_NOTE === 0) noted = progress.text;
       await clock.sleep(POLL_MS);
-      progress = (await cask.requests.json<Status>("/status/")).repair.drain;
+      progress = (await cask.requests.json<Status>(pathTo("status"))).repair.drain;
     }
     if (progress.state === "no") throw new CaskError("STOPPING", "the drain was canceled, so replicas are still here");
   }

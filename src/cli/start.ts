@@ -32,10 +32,10 @@ export async function start(
     if (await Promise.race([cluster.ready().then(() => false), stopped.then(() => true)])) return;
     if (sample) await storeSample(terminal, cluster.nodes);
     const addresses = cluster.nodes.map(({ url, s3Url }) => ({ url, s3_url: s3Url }));
-    const credentials = env["CASK_ACCESS_KEYS"] === undefined ? "any credentials" : "an access key";
+    const hasKeys = [env, ...settings].some((each) => each["CASK_ACCESS_KEYS"] || each["CASK_ACCESS_KEYS_FILE"]);
     // Only a generated secret is shown, never that of an operator.
     const secret = env["CASK_CLUSTER_SECRET"] === undefined ? settings[0]?.["CASK_CLUSTER_SECRET"] : undefined;
-    await terminal.result({ nodes: addresses }, instructions(cluster.nodes, credentials, secret));
+    await terminal.result({ nodes: addresses }, instructions(cluster.nodes, hasKeys, secret));
     await stopped;
   } finally {
     await cluster.stop();
@@ -46,7 +46,7 @@ function reportEnd(terminal: Terminal, { running }: LocalCluster, node: LocalNod
   const urls = running.map(({ url }) => url).join(" and ");
   terminal.note(`\nThe node at ${node.url} ended. The last lines of its log:\n${lastLines(node)}`);
   terminal.note(
-    `${urls ? `${urls} continue` : "No node is left"}. To start it again, press Ctrl-C and repeat the command.`,
+    `${urls ? `Still running: ${urls}` : "No node is left"}. To start the node again, press Ctrl-C and repeat the command.`,
   );
 }
 
@@ -59,16 +59,17 @@ async function storeSample(terminal: Terminal, nodes: readonly LocalNode[]): Pro
   terminal.note(`Fetched it from ${other.url}: ${JSON.stringify(fetched)}`);
 }
 
-function instructions(nodes: readonly LocalNode[], credentials: string, secret: string | undefined): string {
+function instructions(nodes: readonly LocalNode[], hasKeys: boolean, secret: string | undefined): string {
   const [first] = nodes as [LocalNode];
   const last = nodes.at(-1) as LocalNode;
   const isCluster = nodes.length > 1;
+  const [id, key, curl] = hasKeys ? ["NAME", "SECRET", "curl -u NAME:SECRET"] : ["any", "any", "curl"];
   return `
 Store a file${isCluster ? " on one node, and fetch it from another" : ", and fetch it"}:
-  curl -T README.md ${first.url}/files/docs/
-  curl ${last.url}/files/docs/README.md
-The same with any client of Amazon S3 and ${credentials}:
-  export AWS_ACCESS_KEY_ID=any AWS_SECRET_ACCESS_KEY=any AWS_DEFAULT_REGION=us-east-1
+  ${curl} -T README.md ${first.url}/files/docs/
+  ${curl} ${last.url}/files/docs/README.md
+The same with any client of Amazon S3 and ${hasKeys ? "an access key" : "any credentials"}:
+  export AWS_ACCESS_KEY_ID=${id} AWS_SECRET_ACCESS_KEY=${key} AWS_DEFAULT_REGION=us-east-1
   aws --endpoint-url ${first.s3Url} s3 mb s3://photos
   aws --endpoint-url ${first.s3Url} s3 cp README.md s3://photos/
   aws --endpoint-url ${last.s3Url} s3 ls s3://photos/

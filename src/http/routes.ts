@@ -94,9 +94,9 @@ export function expressPath(route: keyof typeof TABLE): string {
   return spelled(TABLE[route].at[0], ":$1");
 }
 
-/** The path to which forms and the command line send their requests. */
-export function pathTo(route: keyof typeof TABLE): string {
-  return TABLE[route].at[0];
+/** The path for links, forms and the command line. `values` replace its parameters in their order. */
+export function pathTo(route: keyof typeof TABLE, ...values: string[]): string {
+  return TABLE[route].at[0].replaceAll(/<\w+>/g, () => values.shift() as string);
 }
 
 /** Only the paths of folders end with a slash. */

@@ -53,7 +53,7 @@ test("cask start runs nodes until Ctrl-C, and reports one that ends", async () =
     process.kill(Number.parseInt(readFileSync(join(cwd, "data/node1.pid"), "utf8"), 10), "SIGKILL");
     await printed("To start it again");
     expect(output).toContain(`The node at ${second} ended`);
-    expect(output).toContain(`\n${first} continue.`);
+    expect(output).toContain(`\nStill running: ${first}.`);
   } finally {
     child.kill("SIGINT");
   }

@@ -7,7 +7,7 @@ import type { HttpContext } from "../context.ts";
 import type { Html } from "../html.ts";
 import { type AddedKey, addedKeyPage, type KeyList, keysPage, noKeysPage } from "../pages/keys-page.ts";
 import { sendPage } from "../pages/routes.ts";
-import { expressPath } from "../routes.ts";
+import { expressPath, pathTo } from "../routes.ts";
 import { assertKnown, sendJson, wantsPage } from "../transfer/responses.ts";
 import { examplesFor } from "./key-examples.ts";
 import { operation } from "./operation.ts";
@@ -61,7 +61,7 @@ async function remove(context: HttpContext, req: Request, res: Response): Promis
   const name = textIn(given, "name");
   const removed = await context.storedKeys.remove(name);
   if (removed) context.log.warn({}, `an operator removed the access key ${name}`);
-  if (wantsPage(req)) res.redirect(303, "/keys/");
+  if (wantsPage(req)) res.redirect(303, pathTo("keys"));
   else sendJson(res, 200, { name, removed });
 }
 
@@ -72,5 +72,5 @@ function textIn(given: Record<string, unknown>, field: string): string {
 }
 
 function sendKeysPage(context: HttpContext, res: Response, body: Html): void {
-  sendPage(context, res, { path: "/keys/", title: "Access keys", body });
+  sendPage(context, res, { path: pathTo("keys"), title: "Access keys", body });
 }

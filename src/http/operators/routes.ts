@@ -12,7 +12,7 @@ import { takeSnapshot } from "../pages/dashboard/overview.ts";
 import { joinedPage } from "../pages/forms.ts";
 import { placementPage } from "../pages/placement-page.ts";
 import { sendPage } from "../pages/routes.ts";
-import { expressPath } from "../routes.ts";
+import { expressPath, pathTo } from "../routes.ts";
 import { placementJson } from "../status/placement.ts";
 import { statusJson } from "../status/status.ts";
 import { sendJson, wantsPage } from "../transfer/responses.ts";
@@ -36,7 +36,7 @@ export function adminRoutes(context: HttpContext): Router {
   router.get(expressPath("placement"), async (req, res) => {
     const shown = await placementJson(context);
     if (req.accepts(["json", "html"]) !== "html") sendJson(res, 200, shown);
-    else sendPage(context, res, { path: "/placement/", title: "Placement", body: placementPage(shown) });
+    else sendPage(context, res, { path: pathTo("placement"), title: "Placement", body: placementPage(shown) });
   });
   router.post(expressPath("placement"), (req, res) => changeTable(context, req, res));
   router.get(expressPath("status"), async (req, res) => {
@@ -98,7 +98,7 @@ async function join(context: HttpContext, req: Request, res: Response): Promise<
   await context.join.joinNow(address, closeSignal(res));
   const shown = String(given["url"]);
   if (wantsPage(req)) {
-    sendPage(context, res, { path: "/join/", title: "Joined", body: joinedPage(shown) });
+    sendPage(context, res, { path: pathTo("join"), title: "Joined", body: joinedPage(shown) });
   } else res.type("text/plain").send(`joined ${shown}\n`);
 }
 

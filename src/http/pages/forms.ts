@@ -1,9 +1,10 @@
 import { type PutResult, tooFewReplicas } from "../../blobs/put.ts";
 import { type Html, html } from "../html.ts";
+import { pathTo } from "../routes.ts";
 
 export function uploadPage(maxUpload: string): Html {
   return html`
-<form action="/upload/" method="post" enctype="multipart/form-data">
+<form action="${pathTo("upload")}" method="post" enctype="multipart/form-data">
 <label>File, up to ${maxUpload} <input type="file" name="file" required></label>
 <button>Upload</button>
 </form>
@@ -19,13 +20,13 @@ export function uploadedPage(result: PutResult): Html {
 <p class="notice" data-level="${success ? "good" : "bad"}">${text}</p>
 ${success ? null : html`<p>${tooFewReplicas(result).message}</p>`}
 <p>Key: <a class="mono" href="/file/${key}/">${key}</a> · <a href="/file/${key}/copies/">show its replicas</a></p>
-<p><a href="/upload/">Upload another file</a></p>`;
+<p><a href="${pathTo("upload")}">Upload another file</a></p>`;
 }
 
 export function joinPage(): Html {
   return html`
 <p>This node joins the nodes in <code>CASK_NEIGHBORS</code> automatically. Enter another one here.</p>
-<form action="/join/" method="post">
+<form action="${pathTo("join")}" method="post">
 <label>Base URL or gossip address <input name="url" placeholder="http://host:8080 or host:7946" required></label>
 <button>Join</button>
 </form>`;

@@ -1,6 +1,7 @@
 import type { AccessKey } from "../../core/access-key.ts";
 import type { ListedKey } from "../../files/system/stored-keys.ts";
 import { type Html, html } from "../html.ts";
+import { pathTo } from "../routes.ts";
 
 /** The response of `GET /keys/`. */
 export interface KeyList {
@@ -33,7 +34,7 @@ ${missingSetting === null ? FORM : html`<p>To add keys here, set ${missingSettin
 </section>`;
 }
 
-const FORM = html`<form action="/keys/" method="post">
+const FORM = html`<form action="${pathTo("keys")}" method="post">
 <label>Name <input name="name" maxlength="64" autocomplete="off" required></label>
 <label>Buckets, or * for all <input name="buckets" placeholder="photos, videos" required></label>
 <label>Right <select name="right">
@@ -45,7 +46,7 @@ const FORM = html`<form action="/keys/" method="post">
 </form>`;
 
 function row({ name, right, buckets, created, problem }: KeyList["keys"][number]): Html {
-  const remove = html`<details><summary>Remove</summary><form action="/keys/remove/" method="post">
+  const remove = html`<details><summary>Remove</summary><form action="${pathTo("remove-key")}" method="post">
 <button class="small danger" name="name" value="${name}">Remove ${name} for ever</button></form></details>`;
   return html`<tr><th scope="row">${name}${problem && html`<small class="bad">${problem}</small>`}</th>
 <td data-label="Right">${right}</td><td data-label="Buckets">${buckets?.join(", ") ?? "all"}</td>
@@ -57,7 +58,7 @@ export function addedKeyPage({ name, secret, examples }: AddedKey): Html {
 <p class="notice" data-level="good">Added the key ${name}. Copy its secret now: it is shown only once.</p>
 <section><h2>Secret</h2><pre>${secret}</pre></section>
 ${Object.entries(examples).map(([program, lines]) => html`<section><h2>${program}</h2><pre>${lines}</pre></section>`)}
-<p><a href="/keys/">Show all keys</a></p>`;
+<p><a href="${pathTo("keys")}">Show all keys</a></p>`;
 }
 
 export function noKeysPage(): Html {

@@ -1,13 +1,14 @@
 import { type Html, html } from "../html.ts";
+import { pathTo } from "../routes.ts";
 
 const PAGES = [
   ["/", "Cluster"],
   ["/files/", "Files"],
-  ["/config/", "Node"],
-  ["/log/", "Log"],
+  [pathTo("config"), "Node"],
+  [pathTo("log"), "Log"],
 ] as const;
 
-const PAGES_OF_ADMINISTRATORS = [...PAGES, ["/keys/", "Keys"]] as const;
+const PAGES_OF_ADMINISTRATORS = [...PAGES, [pathTo("keys"), "Keys"]] as const;
 
 /** For those who may see files only. `/` itself leads them to their files. */
 const PAGES_OF_FILES = [
@@ -52,16 +53,16 @@ export function layout({
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <meta name="color-scheme" content="light dark">
 <title>${title} · cask</title>
-<link rel="icon" href="/assets/icon.svg">
-<link rel="stylesheet" href="/assets/style.css">
-${scripts.map((file) => html`<script type="module" src="/assets/${file}"></script>\n`)}</head>
+<link rel="icon" href="${pathTo("assets", "icon.svg")}">
+<link rel="stylesheet" href="${pathTo("assets", "style.css")}">
+${scripts.map((file) => html`<script type="module" src="${pathTo("assets", file)}"></script>\n`)}</head>
 <body>
 <header><a class="brand" href="/">cask</a><nav aria-label="Pages">${links}</nav><span id="connection" role="status"></span></header>
 <main>
 ${hasHeading ? null : html`<h1>${title}</h1>`}
 ${body}
 </main>
-<footer>${name} · cask ${version}${mayInspect ? html` · <a href="/status/">status as JSON</a>` : null} · <a href="/metrics">metrics</a></footer>
+<footer>${name} · cask ${version}${mayInspect ? html` · <a href="${pathTo("status")}">status as JSON</a>` : null} · <a href="${pathTo("metrics")}">metrics</a></footer>
 </body>
 </html>
 `;

@@ -1,4 +1,5 @@
 import { formatBytes, formatNumber, type Html, html } from "../html.ts";
+import { pathTo } from "../routes.ts";
 import type { ShownPlacement } from "../status/placement.ts";
 
 type Share = ShownPlacement["moves"];
@@ -22,7 +23,7 @@ The keys are divided into partitions. Bytes are estimated from the replicas of t
 <table class="cards"><thead><tr><th>Node</th>${hasZones && html`<th>Zone</th>`}<th class="number">Now</th><th class="number">With the next table</th></tr></thead>
 <tbody>${rows}</tbody></table>
 <p>The next table moves ${shown(moves)}.</p>
-${placement === "table" && html`<form method="post"><button formaction="/placement/">Make the next table now</button></form>`}
+${placement === "table" && html`<form method="post"><button formaction="${pathTo("placement")}">Make the next table now</button></form>`}
 </section>`;
 }
 

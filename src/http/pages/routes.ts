@@ -5,7 +5,7 @@ import type { CaskError } from "../../core/errors.ts";
 import { store } from "../blobs/blobs.ts";
 import type { HttpContext } from "../context.ts";
 import { formatBytes, type Html } from "../html.ts";
-import { expressPath, pathOf, routeAt } from "../routes.ts";
+import { expressPath, pathOf, pathTo, routeAt } from "../routes.ts";
 import { statusJson } from "../status/status.ts";
 import { sendError, sendJson, wantsPage } from "../transfer/responses.ts";
 import { sendAsset } from "./assets.ts";
@@ -51,7 +51,7 @@ function config(context: HttpContext, req: Request, res: Response): void {
   const { cluster, settings } = context;
   if (req.accepts(["json", "html"]) === "html") {
     const body = nodePage(statusJson(context), settings);
-    sendPage(context, res, { path: "/config/", title: `Node ${nameOf(cluster.uuid)}`, body });
+    sendPage(context, res, { path: pathTo("config"), title: `Node ${nameOf(cluster.uuid)}`, body });
     return;
   }
   const values = Object.fromEntries(settings.map(({ name, value }) => [name, value]));
@@ -62,7 +62,11 @@ function config(context: HttpContext, req: Request, res: Response): void {
 async function upload(context: HttpContext, req: Request, res: Response): Promise<void> {
   const result = await store(context, req, res);
   const title = result.success ? "Stored" : "Not stored safely";
-  sendPage(context, res.status(result.success ? 200 : 503), { path: "/upload/", title, body: uploadedPage(result) });
+  sendPage(context, res.status(result.success ? 200 : 503), {
+    path: pathTo("upload"),
+    title,
+    body: uploadedPage(result),
+  });
 }
 
 /** For a form, browsers get a page that links back to it. */

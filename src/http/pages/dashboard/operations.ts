@@ -42,7 +42,7 @@ ${drainButton(repair.drain.state)}
 </table></details>
 </form>
 <details><summary>Replication on this node</summary>${repairSection(status)}</details>
-<p><a href="/join/">Join another node</a> · <a href="/placement/">Show which node has which part of the blobs</a></p>
+<p><a href="${pathTo("join")}">Join another node</a> · <a href="${pathTo("placement")}">Show which node has which part of the blobs</a></p>
 </section>`;
 }
 
@@ -50,7 +50,7 @@ function workerRow({ name, state, lastError }: WorkerStatus): Html {
   const stateClass = state === "failing" ? "bad" : state === "paused" ? "warn" : "";
   const [action, label] = state === "paused" ? ["resume", "Resume"] : ["pause", "Pause"];
   return html`<tr><th scope="row">${name}</th><td data-label="State"><span class="${stateClass}">${state}</span></td>
-<td><button class="small" formaction="/workers/${name}/${action}/" aria-label="${label} ${name}">${label}</button></td>
+<td><button class="small" formaction="${pathTo("workers", name, action)}" aria-label="${label} ${name}">${label}</button></td>
 <td>${WORK[name] ?? ""}</td><td data-label="Last error">${lastError}</td></tr>`;
 }
 
@@ -63,7 +63,7 @@ function drainButton(state: Status["repair"]["drain"]["state"]): Html {
 }
 
 function forgetButton({ uuid, base_url, state }: MemberStatus): Html {
-  return html`<details><summary>Remove ${nameOf(uuid)}, which is ${state}</summary>
+  return html`<details><summary>Remove ${nameOf(uuid)}, which ${state === "left" ? "has" : "is"} ${state}</summary>
 <p>Remove it only if it will never return: blobs that only it has are lost. Its UUID is ${uuid}.</p>
 <button class="danger" formaction="${pathTo("forget")}" name="uuid" value="${uuid}">Remove ${base_url}</button></details>`;
 }

@@ -2,6 +2,7 @@ import type { BucketSettings } from "../../../files/buckets.ts";
 import type { BucketTotals } from "../../../files/directory/shown-names.ts";
 import type { FoundReplicas } from "../../blobs/blobs.ts";
 import { formatBytes, formatCount, formatNumber, formatSeconds, type Html, html } from "../../html.ts";
+import { pathTo } from "../../routes.ts";
 import { type FileTable, fileTable, type Order } from "./file-table.ts";
 
 export interface FilesPage extends Pick<FileTable, "bucket" | "entries" | "mayWrite"> {
@@ -39,7 +40,7 @@ export function bucketsPage({ buckets, mayCreate }: BucketsPage): Html {
 <button class="primary">Create</button>
 </form>`;
   const empty = html`<p class="empty">There are no files yet.${mayCreate ? " Create a bucket, and upload the first ones." : null}</p>`;
-  const blobs = html`<p><small>To store bytes under their hash instead of a name, <a href="/upload/">upload a blob</a>.</small></p>`;
+  const blobs = html`<p><small>To store bytes under their hash instead of a name, <a href="${pathTo("upload")}">upload a blob</a>.</small></p>`;
   return html`
 ${heading(html`Files`, "/files/")}
 <section>
