@@ -137,7 +137,10 @@ export class Scrub {
     try {
       const body = await own.get(key, undefined, signal);
       if (!body) return; // deleted in the meantime
-      await rate.take(body.sizeBytes, signal);
+      await rate.take(body.sizeBytes, signal).catch((error: unknown) => {
+        body.close();
+        throw error;
+      });
       this.bytes += body.sizeBytes;
       this.read++;
       this.unreadable.delete(key);
