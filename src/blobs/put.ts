@@ -9,15 +9,13 @@ import { type ReceivedUpload, type StagedUpload, stageUpload, tooLarge } from ".
 import type { WriteState } from "../replica/write-state.ts";
 import type { Backend } from "../storage/backend.ts";
 import type { BlobCache } from "../storage/blob-cache.ts";
-import { type Replicated, replicate } from "./replicate.ts";
+import { type Replicated, type ReplicateOptions, replicate } from "./replicate.ts";
 import { UploadOutcomes } from "./upload-outcomes.ts";
 
 export type Upload = ReceivedUpload & {
   /** Called before replicas are made. The upload fails if it rejects. `blob`: the body with its footer. */
   readonly onStaged?: (key: Key, blob: BlobSource) => Promise<void>;
-  /** See `ReplicateOptions`. */
-  readonly quorum?: number;
-};
+} & Pick<ReplicateOptions, "quorum" | "isBusy">;
 
 export interface PutResult extends Replicated {
   readonly key: Key;
@@ -76,8 +74,8 @@ export class Put {
     try {
       if (staged.hasFooter && !upload.footer) throw belongsToFile();
       await upload.onStaged?.(staged.key, staged.stage);
-      const view = this.options.view();
-      const replicated = await replicate({ upload: staged, view, quorum: upload.quorum, clock, signal });
+      const { quorum, isBusy } = upload;
+      const replicated = await replicate({ upload: staged, view: this.options.view(), quorum, isBusy, clock, signal });
       const { success, copies, wanted } = replicated;
       if (success && copies.length < wanted) this.options.onUnderReplicated(staged.key, copies.length);
       if (success) await this.remember(staged).catch(() => undefined); // the blob is stored; the cache is optional

@@ -32,11 +32,16 @@ const EXTRA_REPLICAS_WAIT_MS = 1_000;
 /** The same for blobs that can be made again. */
 const SPARE_REPLICAS_WAIT_MS = 250;
 
+/** The same for nodes that are known to be busy. */
+const BUSY_NODES_WAIT_MS = 20;
+
 export interface ReplicateOptions {
   readonly upload: StagedUpload;
   readonly view: ClusterView;
   /** Replicas that must be durable, if the blob can be made again. By default, CASK_WRITE_QUORUM. */
   readonly quorum?: number | undefined;
+  /** Whether the disk of a node is known to have much other work. */
+  readonly isBusy?: ((node: ViewNode) => boolean) | undefined;
   readonly clock: Clock;
   readonly signal?: AbortSignal | undefined;
 }
@@ -149,8 +154,11 @@ class Replication {
 
   /** The upload has succeeded, so a slow node may delay the response only briefly. */
   private limitExtraWait(): void {
-    const { clock, quorum } = this.options;
-    const leastMs = quorum === undefined ? EXTRA_REPLICAS_WAIT_MS : SPARE_REPLICAS_WAIT_MS;
+    const { clock, quorum, isBusy } = this.options;
+    const stored = [...this.copies.values()].map(({ node }) => node);
+    const rest = [...this.running.values()].filter(({ uuid }) => !stored.includes(uuid));
+    const usualMs = quorum === undefined ? EXTRA_REPLICAS_WAIT_MS : SPARE_REPLICAS_WAIT_MS;
+    const leastMs = isBusy && rest.length > 0 && rest.every(isBusy) ? BUSY_NODES_WAIT_MS : usualMs;
     const waitMs = Math.max(leastMs, clock.nowMs() - this.begunMs);
     this.cancelExtraWait = clock.timer(waitMs, () => {
       this.isLate = true;

@@ -68,6 +68,7 @@ export interface ClusterOptions extends Services {
 /** Owns the list of members and the view of the cluster that requests work with. */
 export class Cluster {
   onViewChange: () => void = () => undefined;
+  onMeeting: () => void = () => undefined;
   /** Returns on how many nodes each name is that this node knows. */
   nameReplicas: () => number = () => Number.POSITIVE_INFINITY;
   private readonly options: ClusterOptions;
@@ -284,6 +285,7 @@ export class Cluster {
   /** Another node has responded, and has thereby reported whether this node's disk was replaced. */
   noteMeeting(): void {
     this.hasMetSomebody = true;
+    this.onMeeting();
   }
 
   /** All configured neighbors are this node itself. */

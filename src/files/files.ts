@@ -134,7 +134,7 @@ export class Files {
         // A part has no footer from which it could be found after a power cut.
         await directory.write(upload.bucket === SYSTEM_BUCKET ? "begin" : "note", version);
       };
-      const stored = await put.put({ ...body, footer, onStaged }, signal);
+      const stored = await put.put({ ...body, footer, onStaged, isBusy: this.replication.isLate }, signal);
       if (!stored.success) throw tooFewReplicas(stored);
       return stored;
     } catch (error) {

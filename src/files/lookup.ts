@@ -89,6 +89,7 @@ export class Lookup {
     } catch (error) {
       if (replication.isCurrent) throw error; // otherwise it has just learned that it lacks many changes
     }
+    await replication.ready(); // a new node learns here who can answer, and that it lacks many names
     const { prefix = "", delimiter = "", from = "", limit } = query;
     const answer = await elsewhere.ask({ kind, bucket, prefix, delimiter, from, limit });
     if (answer) return answer;

@@ -35,7 +35,7 @@ export async function openDirectory({ config, ...parts }: Required<NodeDependenc
 
 interface NamedFilesOptions extends Services {
   readonly directory: Directory;
-  readonly cluster: Pick<Members["cluster"], "view" | "nameReplicas">;
+  readonly cluster: Pick<Members["cluster"], "view" | "nameReplicas" | "onMeeting">;
   readonly blobs: Pick<Blobs, "put" | "get" | "cache">;
   readonly localPeer: Pick<Replicas["localPeer"], "remove">;
   readonly backend: Pick<Replicas["backend"], "mayBeHere">;
@@ -90,8 +90,16 @@ export function buildFiles({
     ...parts,
   });
   const comparison = new Comparison({ directory, replication, view, ...parts });
+  const fetching = new Worker({
+    name: "names",
+    intervalMs: COMPARE_EVERY_MS,
+    step: () => replication.step(),
+    ...parts,
+  });
+  // A new list should be complete when the node says that it is ready.
+  cluster.onMeeting = () => replication.isComplete || fetching.wake();
   const workers = [
-    new Worker({ name: "names", intervalMs: COMPARE_EVERY_MS, step: () => replication.step(), ...parts }),
+    fetching,
     removing,
     new Worker({ name: "compare names", intervalMs: COMPARE_ALL_EVERY_MS, step: () => comparison.step(), ...parts }),
   ];

@@ -1,16 +1,20 @@
 /**
- * `npm run bench-many-names [-- --files 100000]`: measures three nodes that know many names. Shows the
- * time to start, to fetch all names after the loss of a disk, and to end them all, and how long clients
- * wait meanwhile. Needs Linux.
+ * `npm run bench-many-names [-- --files 100000] [--new-disk FOLDER]`: measures three nodes that know many
+ * names. Shows the time to start, to fetch all names after the loss of a disk, and to end them all, and
+ * how long clients wait meanwhile. Without `--new-disk`, all nodes share one disk. Needs Linux.
  */
-import { copyFileSync, readFileSync, rmSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { copyFileSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { type NodeProcess, ProcessCluster, until } from "../support/processes/processes.ts";
 
-const { values } = parseArgs({ options: { files: { type: "string", default: "100000" } } });
+const { values } = parseArgs({
+  options: { files: { type: "string", default: "100000" }, "new-disk": { type: "string", default: tmpdir() } },
+});
 const count = Number(values.files);
 const LONG_MS = 1_800_000;
 const LIST = "/files/docs/?limit=100&prefix=d99/";
@@ -92,6 +96,7 @@ async function setBucket(settings: object): Promise<void> {
 const cluster = await ProcessCluster.start(3, { CASK_WRITE_QUORUM: "2", CASK_GOSSIP_PROFILE: "lan" });
 const { nodes } = cluster;
 const [first, last] = [cluster.node(0), cluster.node(2)];
+const newDisk = mkdtempSync(join(values["new-disk"], "cask-new-disk-"));
 const isComplete = (status: string) => status.includes('"complete":true');
 try {
   for (const node of nodes) await untilStatus(node, isComplete);
@@ -99,12 +104,15 @@ try {
   await setBucket({ max_bytes: 2 ** 40 });
   await Promise.all(nodes.map((node) => node.stop()));
   multiply(first, nodes.slice(1));
+  execFileSync("sync"); // or the nodes would wait for these writes
   for (const node of nodes) node.start();
   await measure(`start with ${count} names`, [], () => cluster.untilMet());
   await measure("with max_bytes", ["PUT", "GET", "list"], () => sleep(10_000));
 
   await last.stop();
   rmSync(last.root, { recursive: true });
+  symlinkSync(newDisk, last.root);
+  execFileSync("sync");
   last.start();
   await until("it listens", async () => (await fetch(`${last.url}/healthz`)).ok);
   await measure(`${last.name} has a new disk`, ["PUT", "GET", "list"], () => untilStatus(last, isComplete));
@@ -113,4 +121,5 @@ try {
   await measure("all files expire", ["PUT"], () => setBucket({ ttl: null })); // ends those that have expired
 } finally {
   await cluster.stop();
+  rmSync(newDisk, { recursive: true });
 }

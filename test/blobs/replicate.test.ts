@@ -17,7 +17,8 @@ async function setUp(count = 5, options: Partial<ViewOptions> = {}) {
   await stage.write(BYTES);
   const upload = { key: KEY, hasFooter: false, stage };
   const view = viewOf({ peers, replication: 3, ...options });
-  const run = (signal?: AbortSignal, quorum?: number) => replicate({ upload, view, clock, signal, quorum });
+  const run = (signal?: AbortSignal, quorum?: number, busy?: string) =>
+    replicate({ upload, view, clock, signal, quorum, isBusy: ({ uuid }) => uuid === busy });
   const holders = () => peers.filter((peer) => peer.blobs.get(KEY)?.equals(BYTES)).map((peer) => peer.uuid);
   return { peers, clock, run, holders };
 }
@@ -97,12 +98,15 @@ describe("with a write quorum below the replication, an upload", () => {
     expect(away.puts).toBe(1);
   });
 
-  test("waits one second for a node that does not respond", async () => {
+  test.each([
+    [1_000, "a node that does not respond", "n2"],
+    [20, "a node that is known to be busy", "n1"],
+  ])("waits %i ms for %s", async (ms, _name, busy) => {
     const { peers, clock, run } = await setUp(3, quorum);
     (peers[1] as FakePeer).onPut = "hanging";
     const answered = jest.fn();
-    const result = run().then(answered);
-    await clock.advance(999);
+    const result = run(undefined, undefined, busy).then(answered);
+    await clock.advance(ms - 1);
     expect(answered).not.toHaveBeenCalled();
     await clock.advance(1);
     await result;

@@ -61,6 +61,7 @@ test("does not wait for a member that is fetching many names, until it has them"
     return Promise.race([replication.spread(), turn("waits")]);
   };
   expect(await spreadAfter({})).toMatchObject({ copies: 2 });
+  expect(["b", "c"].map((uuid) => replication.isLate({ uuid } as never))).toEqual([false, true]);
   expect(await spreadAfter(full.table.seen())).toBe("waits");
 });
 
@@ -70,7 +71,7 @@ test("stops waiting for a member when that begins to fetch many names", async ()
   }));
   const spread = replication.spread();
   expect(await Promise.race([spread, turn("waits")])).toBe("waits");
-  Array.from(replication.answer({ member: "c", seen: {}, wallMs: 0, lacksNames: true }));
+  replication.answer({ member: "c", seen: {}, wallMs: 0, lacksNames: true }).next();
   expect(await Promise.race([spread, turn("waits")])).toMatchObject({ copies: 2 });
 });
 
@@ -124,6 +125,7 @@ test("lets another node list if it learns meanwhile that it lacks many names", a
   const directory = await open();
   const replication = {
     isCurrent: true,
+    ready: async () => undefined,
     async catchUp() {
       this.isCurrent = false;
       return []; // enough other members have responded
@@ -133,4 +135,24 @@ test("lets another node list if it learns meanwhile that it lacks many names", a
   const elsewhere = { ask: async () => listing };
   const files = new Files({ directory, replication, elsewhere, buckets: new Buckets(directory) } as never);
   expect(await files.list("docs", { limit: 1 })).toBe(listing);
+});
+
+test("counts a new list as complete only after it has asked members that it met meanwhile", async () => {
+  const [directory, other, asked] = [await open(), await open(), new Set<string>()];
+  let uuids = ["a", "b"];
+  const memberOf = (uuid: string) => ({
+    async fetchChanges(_: unknown, use: (parts: Iterable<ChangesPart>) => unknown) {
+      if (asked.has(uuid)) uuids = ["a", "b", "c"];
+      asked.add(uuid);
+      return use(other.changes({}));
+    },
+  });
+  const view = () => {
+    const nodes = uuids.map((uuid) => ({ uuid, live: true, peer: { member: memberOf(uuid) } }));
+    const node = (uuid: string) => nodes.find((each) => each.uuid === uuid);
+    return { self: "a", nodes, node, joined: true, leastReplicas: 2 } as unknown as ClusterView;
+  };
+  const replication = new Replication({ directory, view, onRemoval: () => undefined, ...parts });
+  expect([await replication.step(), replication.isComplete, asked.has("c")]).toEqual(["busy", false, false]);
+  expect([await replication.step(), replication.isComplete, asked.has("c")]).toEqual(["idle", true, true]);
 });

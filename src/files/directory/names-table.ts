@@ -24,6 +24,9 @@ import { restamped, shownMsOf, stamped } from "./stamp.ts";
 /** Changes that share one transaction. */
 const BATCH_COUNT = 1_000;
 
+/** After a node has fetched all names, the log of SQLite would stay as large as the list. */
+const LOG_KEPT_BYTES = 128 * 2 ** 20;
+
 /** The part of `DirectoryTable` for changes that begin on this node. */
 export class NamesTable extends ShownNames {
   /** The time of the running change. */
@@ -46,6 +49,7 @@ export class NamesTable extends ShownNames {
       throw new Error(`a later version of cask wrote it (format ${format}): upgrade this node again`);
     // Without fullfsync, macOS leaves changes in the memory of the disk.
     this.db.exec("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON;");
+    this.db.exec(`PRAGMA journal_size_limit = ${LOG_KEPT_BYTES}`);
     this.db.exec(SCHEMA);
     this.db.exec("DELETE FROM incoming; DELETE FROM series WHERE seen = 0;");
   }

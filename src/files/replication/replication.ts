@@ -152,8 +152,11 @@ export class Replication {
     });
   }
 
+  /** Whether a member is fetching many names, or did not store the last changes in time. */
+  readonly isLate = (node: ViewNode): boolean => this.members.get(node.uuid)?.isLate === true;
+
   private isAway(node: ViewNode): boolean {
-    return this.memberOf(node).isLate || node.peer.unreachableBecause != null;
+    return this.isLate(node) || node.peer.unreachableBecause != null;
   }
 
   /** A member that is away may be the only one that knows a change which failed. */
@@ -263,7 +266,7 @@ export class Replication {
   private *changesFor(member: Member | undefined, seen: Vector): Generator<ChangesPart> {
     let count = 0;
     for (const part of this.options.directory.changes(seen)) {
-      if (++count === LONG_ANSWER_PARTS_COUNT && member) {
+      if (member && (++count === LONG_ANSWER_PARTS_COUNT || (member.lacksNames && !part.end))) {
         member.isLate = true;
         for (const settle of this.spreading) settle();
       }
@@ -277,7 +280,9 @@ export class Replication {
     const { directory, random, view } = this.options;
     this.incoming.keepOnly((uuid) => Boolean(view().node(uuid)));
     if (!this.isComplete) {
-      const silent = await this.fetchFromMost(view().leastReplicas - 2);
+      const asked = view();
+      const silent = await this.fetchFromMost(asked.leastReplicas - 2);
+      if (view().nodes.some(({ uuid }) => !asked.node(uuid))) return "busy"; // a new member may know more
       if (silent.length === 0 && hasMetOthers(view())) await directory.write("markComplete");
       return "idle";
     }
