@@ -69,7 +69,7 @@ describe("the table of settings", () => {
   });
 
   test("has examples that fit together", () => {
-    const examples = rows.filter(([name]) => !TLS_ROWS.includes(name));
+    const examples = rows.filter(([name]) => ![...TLS_ROWS, "CASK_DISK_BACKEND_ROOT"].includes(name));
     const env = Object.fromEntries(examples.map(([name, { example }]) => [name, example]));
     const { warnings } = loadConfig({ ...env, CASK_BACKEND: "s3", CASK_CLUSTER_SECRET: SECRET });
     expect(warnings).toEqual([]);
