@@ -5,8 +5,10 @@ import { checkBackup } from "../../src/backup/check.ts";
 import { removeOld } from "../../src/backup/keep.ts";
 import { restore } from "../../src/backup/restore.ts";
 import { program } from "../../src/cli/program.ts";
+import { run } from "../../src/cli/run.ts";
 import { Terminal } from "../../src/cli/terminal.ts";
 import { get } from "../../src/cli/transfers.ts";
+import { NodeRequests } from "../../src/client/node-requests.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { settle } from "../support/fakes/manual-clock.ts";
@@ -189,5 +191,59 @@ describe("in a folder", () => {
       valid: true,
       settings: { CASK_PORT: "81" },
     });
+  });
+});
+
+describe("a command", () => {
+  afterEach(() => jest.restoreAllMocks());
+
+  test("that shows a problem has the exit code 1", async () => {
+    jest
+      .spyOn(NodeRequests.prototype, "json")
+      .mockResolvedValue({
+        node: { uuid: "a", free_bytes: null, version: "", base_url: "" },
+        members: [],
+        notices: [{ level: "bad", text: "full", nodes: [] }],
+      });
+    expect(await cask("status")).toMatch(/\nPROBLEM: full\nexit 1$/);
+  });
+
+  test("finds a node that responds before it sends a change of keys, once", async () => {
+    const send = jest
+      .spyOn(NodeRequests.prototype, "send")
+      .mockImplementation(async () => Response.json({ removed: true }));
+    await cask("key remove a");
+    expect(send.mock.calls).toMatchObject([["/healthz"], ["/keys/remove/", { isRepeatable: false }]]);
+  });
+
+  test("says whether stored keys need the old secret", async () => {
+    jest.spyOn(NodeRequests.prototype, "json").mockResolvedValue({ keys: [], needs_old_secret: true });
+    expect(await cask("key list")).toContain("\nKeep CASK_CLUSTER_SECRET_OLD");
+  });
+
+  test.each(["put FILE sized/", "put --by-hash FILE"])("shows the size and progress of a file: %s", async (line) => {
+    const [folders, advance] = [new TemporaryFolders(), jest.fn()];
+    const file = `${await folders.make()}/a`;
+    writeFileSync(file, "a");
+    const progress = jest
+      .spyOn(Terminal.prototype, "progress")
+      .mockImplementation((_name, _total, work) => work(advance));
+    await cask(line.replace("FILE", file)).finally(() => folders.removeAll());
+    expect([progress.mock.calls, advance.mock.calls]).toEqual([[["a", 1, expect.any(Function)]], [[1]]]);
+  });
+
+  test.each([
+    ["EPIPE", 0],
+    ["ENOSPC", 1],
+  ])("whose output fails with %s exits with %i", async (code, status) => {
+    const on = jest.spyOn(process.stdout, "on").mockReturnThis();
+    const write = jest.spyOn(process.stderr, "write").mockReturnValue(true);
+    jest.spyOn(Terminal.prototype, "result").mockResolvedValue();
+    jest.spyOn(process, "exit").mockImplementation((given) => {
+      throw new Error(`exit ${given}`);
+    });
+    await run(["node", "cask", "completion", "bash"]);
+    expect(() => stub<(error: object) => void>(on.mock.lastCall![1])({ code, message: "full" })).toThrow(`exit ${status}`);
+    expect(write.mock.calls).toEqual(status === 0 ? [] : [["cask: cannot write the output: full\n"]]);
   });
 });

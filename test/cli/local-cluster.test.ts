@@ -1,4 +1,5 @@
 import { readFileSync, writeFileSync } from "node:fs";
+import { Server } from "node:net";
 import { join } from "node:path";
 import { parseEnv } from "node:util";
 import { settingsOf } from "../../src/cli/local-cluster.ts";
@@ -95,4 +96,19 @@ test("a given UUID names one node, or begins the names of several", async () => 
 
 test("two replicas are enough in a local cluster", async () => {
   expect(await settingsOf(["a", "b"], {})).toMatchObject([{ CASK_WRITE_QUORUM: "2" }, { CASK_WRITE_QUORUM: "2" }]);
+});
+
+test("nodes take the usual ports, or the next free ones", async () => {
+  const listen = jest.spyOn(Server.prototype, "listen").mockImplementation(function (this: Server, port) {
+    process.nextTick(() => (port === 8081 ? this.emit("error", new Error("in use")) : this.emit("listening")));
+    return this;
+  });
+  expect(await settingsOf(["a", "b"], {}).finally(() => listen.mockRestore())).toMatchObject([
+    { CASK_PORT: "8080", CASK_S3_API_PORT: "9000", CASK_GOSSIP_PORT: "7946" },
+    { CASK_PORT: "8082", CASK_S3_API_PORT: "9001", CASK_GOSSIP_PORT: "7947" },
+  ]);
+});
+
+test("one node may have a state folder", async () => {
+  expect(await settingsOf(["a"], { CASK_STATE_DIR: "state" })).toMatchObject([{ CASK_STATE_DIR: "state" }]);
 });

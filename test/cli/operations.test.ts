@@ -1,7 +1,8 @@
-import { drain, removeNode, showStatus } from "../../src/cli/operations.ts";
+import { drain, purge, removeNode, showStatus } from "../../src/cli/operations.ts";
 import { type Terminal, table } from "../../src/cli/terminal.ts";
 import type { Cask } from "../../src/client/cask-on-node.ts";
 import { SystemClock } from "../../src/core/async/clock.ts";
+import { stub } from "../support/fakes/stub.ts";
 
 /** What a command prints, and the requests that it sends. `answers`: those of the node, in this order. */
 function setUp(answers: unknown[]) {
@@ -109,4 +110,37 @@ test("says which nodes did not learn that a node was removed", async () => {
   expect(printed).toEqual([
     'removed node2 on 2 nodes; http://c did not respond: repeat "cask remove node2" when it is back',
   ]);
+});
+
+test("a drain is watched once a second, and reported every tenth time", async () => {
+  const sleep = jest.spyOn(SystemClock.prototype, "sleep").mockResolvedValue();
+  const [first, ...later] = Array.from({ length: 22 }, (_, i) => ({
+    state: i < 21 ? "draining" : "done",
+    text: `${i}`,
+  }));
+  const { cask, terminal, notes } = setUp([first, ...later.map((drain) => ({ repair: { drain } }))]);
+  await drain(cask, terminal, { wait: true });
+  expect([notes, sleep.mock.calls]).toEqual([["0", "10", "20"], Array(21).fill([1_000])]);
+  sleep.mockRestore();
+});
+
+test("a command fails if its result can't be written", async () => {
+  const node = { uuid: "a", free_bytes: null, version: "", base_url: "" };
+  const json = async () => ({
+    node,
+    members: [],
+    notices: [{ level: "warn", text: "slow", nodes: ["a"] }],
+    nodes: 1,
+    told: [],
+    not_told: [],
+    text: "draining",
+  });
+  const [cask, terminal] = [
+    stub<Cask>({ requests: { json } }),
+    stub<Terminal>({ result: (_json: object, text: string) => Promise.reject(new Error(text)) }),
+  ];
+  await expect(showStatus(cask, terminal)).rejects.toThrow("note: a: slow");
+  await expect(drain(cask, terminal, {})).rejects.toThrow("draining");
+  await expect(purge(cask, terminal)).rejects.toThrow("on 1 node");
+  await expect(removeNode(cask, terminal, "b")).rejects.toThrow("on 0 nodes");
 });

@@ -5,6 +5,7 @@ import { SingleBar } from "cli-progress";
 import { LocalCluster, lastLines } from "../../src/cli/local-cluster.ts";
 import { start } from "../../src/cli/start.ts";
 import { Terminal } from "../../src/cli/terminal.ts";
+import { Cask } from "../../src/client/cask.ts";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { settle } from "../support/fakes/manual-clock.ts";
 import { isPending, stub } from "../support/fakes/stub.ts";
@@ -152,4 +153,46 @@ test("a result waits for a slow reader", async () => {
   expect(await isPending(written)).toBe(true);
   process.stdout.emit("drain");
   await written;
+});
+
+describe("cask start", () => {
+  const PORTS = { CASK_PORT: "8080", CASK_S3_API_PORT: "9000", CASK_GOSSIP_PORT: "7946" };
+
+  function begin() {
+    jest.spyOn(LocalCluster.prototype, "stop").mockResolvedValue();
+    const terminal = { note: jest.fn(), result: jest.fn(() => listeners.get("SIGTERM")!()) };
+    return { ...terminal, done: start(stub(terminal), [`${root}/a`, `${root}/b`], { sample: true }, PORTS) };
+  }
+
+  test("stores a sample on one node, and compares what another one returns", async () => {
+    jest.spyOn(Cask.prototype, "store").mockResolvedValue({ key: "K", copies: 2, wanted: 3 });
+    jest
+      .spyOn(Cask.prototype, "fetch")
+      .mockResolvedValueOnce(new Response("Hello from cask\n"))
+      .mockResolvedValue(null);
+    const { note, done } = begin();
+    await done;
+    expect(note.mock.calls.slice(-2)).toEqual([
+      ["\nStored a sample at http://127.0.0.1:8080: 2 replicas, key K"],
+      ['Fetched it from http://127.0.0.1:8081: "Hello from cask\\n"'],
+    ]);
+    await expect(begin().done).rejects.toThrow("8081 returned other bytes");
+  });
+
+  test("prints no instructions after Ctrl-C while it waits for the nodes", async () => {
+    jest.mocked(fetch).mockResolvedValue(new Response(null, { status: 503 }));
+    const sleep = jest
+      .spyOn(SystemClock.prototype, "sleep")
+      .mockImplementation(() => new Promise(() => listeners.get("SIGINT")!()));
+    const { result, done } = begin();
+    await done;
+    expect([result.mock.calls, sleep.mock.calls]).toEqual([[], [[100]]]);
+  });
+});
+
+test("a node continues if its log can't be written", () => {
+  clusterOf("a");
+  const { stdout, stderr } = children[0]!;
+  stdout.pipe.mock.lastCall![0].emit("error", new Error("ENOSPC"));
+  expect([stdout.resume.mock.calls, stderr.resume.mock.calls]).toEqual([[[]], [[]]]);
 });

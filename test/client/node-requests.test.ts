@@ -1,6 +1,7 @@
 import { Cask } from "../../src/client/cask.ts";
 import { NodeRequests } from "../../src/client/node-requests.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { streamOf } from "../support/fakes/stub.ts";
 
 /** Time passes only while somebody sleeps. */
 class SleepingClock extends ManualClock {
@@ -178,4 +179,41 @@ test.each([
     .catch((error: Error) => error.message);
   Reflect.deleteProperty(globalThis, "location");
   expect(/CORS.*add shop.example.org to CASK_ALLOWED_HOSTS/.test(String(message))).toBe(isNamed);
+});
+
+const client = () => new Cask({ nodes: "http://a", clock });
+
+test.each([
+  ["text", {}, 4],
+  ["text", { ifAbsent: true }, 1],
+  ["text", { ifMatch: "a" }, 1],
+  ["a stream", {}, 1],
+])("an upload of %s with %j is tried %i times", async (what, options, count) => {
+  answers["a"] = failed(503, "OVERLOADED");
+  await expect(
+    client()
+      .bucket("docs")
+      .put("a", what === "text" ? what : streamOf(), options),
+  ).rejects.toMatchObject({ code: "OVERLOADED" });
+  expect([asked.length, lastHeaders().get("content-length"), clock.pendingTimers]).toEqual([
+    count,
+    what === "text" ? "4" : null,
+    0,
+  ]);
+});
+
+test("a list and a question about a blob can be aborted, also in a pause", async () => {
+  const [controller, sleep] = [new AbortController(), jest.spyOn(clock, "sleep")];
+  const { signal } = controller;
+  answers["a"] = failed(503);
+  sleep.mockImplementation(async () => controller.abort(new Error("enough")));
+  await expect(client().bucket("docs").list({ signal }).next()).rejects.toThrow("enough");
+  await expect(client().has("key", { signal })).rejects.toThrow("enough");
+  expect([sleep.mock.calls, sent.mock.lastCall?.[1]?.method]).toEqual([[[500, signal]], "HEAD"]);
+});
+
+test("a response leaves no time limit for its body, and a range starts at 0 or later", async () => {
+  await client().fetch("key", { range: { start: 0 } });
+  expect([lastHeaders().get("range"), clock.pendingTimers]).toEqual(["bytes=0-", 0]);
+  await expect(client().fetch("key", { range: { start: -1 } })).rejects.toMatchObject({ code: "BAD_RANGE" });
 });

@@ -66,3 +66,24 @@ test.each([
   Reflect.deleteProperty(globalThis, "location");
   expect(String(error).includes("add app.example to CASK_ALLOWED_HOSTS")).toBe(isAdvised);
 });
+
+test("the two first owners of a blob are asked before the others, and a single node is not asked for members", async () => {
+  const all = Array.from({ length: 4 }, (_, i) => ({
+    state: "alive",
+    uuid: `n${i}`,
+    base_url: `http://n${i}`,
+    points: 16,
+  }));
+  const json = jest.spyOn(NodeRequests.prototype, "json").mockResolvedValue({ node: all[0], members: all.slice(1) });
+  const send = jest.spyOn(NodeRequests.prototype, "send").mockResolvedValue(null);
+  const key = keyOfBytes(Buffer.of(1));
+  await new Cask("http://n0").fetch(key);
+  expect(json).not.toHaveBeenCalled();
+  await new Cask({ nodes: ["http://n0", "http://n1"] }).fetch(key);
+  expect(send.mock.lastCall?.[1]?.first).toEqual(
+    new Ring(all)
+      .order(key)
+      .slice(0, 2)
+      .map((uuid) => `http://${uuid}`),
+  );
+});

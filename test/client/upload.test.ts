@@ -16,3 +16,23 @@ test("a repeated upload hashes and counts from the start, and another hash is an
   expect(onProgress.mock.calls).toEqual([[3], [3]]);
   await expect(send("abd")).rejects.toMatchObject({ code: "CORRUPT" });
 });
+
+test("a browser sends a stream as a whole, and verifies it with a hash of its own", async () => {
+  const { getBuiltinModule } = process;
+  Reflect.set(process, "getBuiltinModule", undefined);
+  try {
+    await jest.isolateModulesAsync(async () => {
+      const inBrowser = await import("../../src/client/upload.ts");
+      const json = (_path: string, { body }: NodeRequest) => (body!() as Blob).text();
+      expect(
+        await inBrowser.upload(stub({ json }), "/", {
+          content: new Blob(["abc"]).stream(),
+          request: {},
+          hashIn: hashOf,
+        }),
+      ).toBe("abc");
+    });
+  } finally {
+    process.getBuiltinModule = getBuiltinModule;
+  }
+});

@@ -1,5 +1,11 @@
 import { createHash, randomUUID } from "node:crypto";
+import { blake3 } from "@noble/hashes/blake3.js";
+import { Uses } from "../../src/files/uses.ts";
+import { blobsOf } from "../../src/http/files/action-result.ts";
+import { checkedBlob } from "../../src/http/files/cas-hash.ts";
+import { neededBlobs } from "../../src/http/files/result-check.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
+import { streamOf, stub } from "../support/fakes/stub.ts";
 
 let node: StartedNode;
 beforeAll(async () => {
@@ -68,4 +74,66 @@ it.each([
   const path = `ac/${hashOf(entry)}`;
   await send("PUT", path, entry);
   expect(Buffer.from(await (await send("GET", path)).arrayBuffer())).toEqual(entry);
+});
+
+it("finds the files in the root of a tree", async () => {
+  const root = field(1, field(1, named(file)));
+  expect(await blobsOf(outputDirectory(3, root), async () => root)).toEqual(new Set([root, file].map(hashOf)));
+});
+
+it.each([
+  [16 * 2 ** 20, 32 * 2 ** 20, true, 2],
+  [16 * 2 ** 20 + 1, 1, true, 0],
+  [1, 32 * 2 ** 20 + 1, true, undefined],
+  [1, 1, false, undefined],
+])(
+  "a result of %i bytes with a tree of %i bytes (readable: %s) needs %s blobs",
+  async (resultBytes, treeBytes, isReadable, count) => {
+    const files = { content: (entry: object) => ({ open: async () => ({ kind: "whole", ...entry }) }) };
+    const result = { name: `ac/${hashOf(tree)}`, sizeBytes: resultBytes, bytes: outputDirectory(3, tree) };
+    const blobs = await neededBlobs(
+      stub({ files, cacheFiles: { areReadable: async () => isReadable } }),
+      stub(result),
+      async () => stub({ sizeBytes: treeBytes, bytes: tree }),
+      new AbortController().signal,
+    );
+    expect(blobs?.length).toBe(count);
+  },
+);
+
+it("checks the BLAKE3 of a blob in many chunks, without the footer, after the body is complete", async () => {
+  const bytes = Buffer.alloc(140_000, "abc");
+  const complete = jest.fn().mockRejectedValueOnce(new Error("cut"));
+  const upload = checkedBlob(stub({ whole: async () => bytes, complete }), Buffer.from(blake3(bytes)).toString("hex"));
+  if ("whole" in upload) await upload.whole();
+  await expect(upload.complete()).rejects.toThrow("cut");
+  await upload.complete();
+  await upload.onStaged!(
+    stub({}),
+    stub({ read: () => streamOf(bytes.subarray(0, 135_000), bytes.subarray(135_000), Buffer.from("footer")) }),
+  );
+});
+
+it("answers a question about 1,000 artifacts", async () => {
+  const answer = await send("POST", "v8/artifacts", Buffer.from(JSON.stringify({ hashes: Array(1_000).fill("a") })));
+  expect(await answer.json()).toEqual({ a: null });
+});
+
+it("counts a result and its blobs as used by GET only, and links them if the cache has a size", async () => {
+  const [path, note, noteNeeded] = [
+    `ac/${hashOf(newBlob())}`,
+    jest.spyOn(Uses.prototype, "note"),
+    jest.spyOn(Uses.prototype, "noteNeeded"),
+  ];
+  await put(file);
+  jest.spyOn(Uses.prototype, "hasLimit").mockReturnValue(true);
+  await send("PUT", path, field(2, named(file)));
+  const [entry, blob] = [{ name: path }, { name: `cas/${hashOf(file)}` }];
+  expect(noteNeeded.mock.calls).toMatchObject([[entry, [blob]]]);
+  note.mockClear();
+  await send("HEAD", path);
+  expect(note).not.toHaveBeenCalled();
+  await send("GET", path);
+  expect(note.mock.calls).toMatchObject([[[entry, blob]]]);
+  jest.restoreAllMocks();
 });

@@ -306,3 +306,49 @@ describe("the forms of a bucket", () => {
     expect([response.status, await response.text()]).toEqual([400, expect.stringMatching(expected)]);
   });
 });
+
+it("a page has at most 5,000 files, read in steps of 500, and a search 100 of each bucket", async () => {
+  await store("found", { a: "1" });
+  pretendFiles(1_001);
+  const limits = () =>
+    jest
+      .mocked(Files.prototype.list)
+      .mock.calls.splice(0)
+      .map(([, { limit }]) => limit);
+  await page("many/?limit=1000");
+  expect(limits()).toEqual([500, 500]);
+  expect(await page("many/?limit=5001")).toContain("a number from 1 to 5000");
+  expect(await page("?prefix=a")).toContain("Nothing was found");
+  expect(new Set(limits())).toEqual(new Set([100]));
+});
+
+it.each([
+  [10_000, 2 ** 20, 404],
+  [10_001, 0, 400],
+  [1, 2 ** 20 + 1, 413],
+])("a list of %i parts in %i bytes for an unknown upload gets %i", async (count, size, expected) => {
+  const body = JSON.stringify({ parts: Array(count).fill("a") }).padEnd(size);
+  expect(await status(ask("POST", `parts/a?upload=${"0".repeat(32)}`, { body }))).toBe(expected);
+});
+
+it.each([
+  [2 ** 21, 404],
+  [2 ** 21 + 1, 413],
+])("an empty selection in %i bytes gets %i", async (size, expected) => {
+  expect(await status(ask("POST", "packed/?archive", { body: "selection={}".padEnd(size) }))).toBe(expected);
+});
+
+it("the forms create and delete an empty bucket, and lead to the next page", async () => {
+  const post = async (path: string, body = "") => (await ask("POST", path, { body })).headers.get("location");
+  const exists = async () => (await page("")).match(/>fresh<.*?"Files">(\d+).*?"Size">([^<]*)/s)?.slice(1);
+  expect(await page("fresh/?settings")).toContain("has 0 bytes in 0 files");
+  expect([await post("", "bucket=fresh&other=1"), await exists()]).toEqual([null, undefined]);
+  expect([await post("", "bucket=fresh"), await exists()]).toEqual(["/files/fresh/", ["0", "0 bytes"]]);
+  expect([await post("fresh/?delete"), await exists()]).toEqual(["/files/", undefined]);
+  expect([await post("fresh/?settings=expiry"), await exists()]).toEqual([
+    "/files/fresh/?settings&saved=expiry#expiry",
+    ["0", "0 bytes"],
+  ]);
+  await store("fresh", { a: "12" });
+  expect(await page("fresh/?settings")).toContain("has 2 bytes in 1 file.");
+});

@@ -1,4 +1,4 @@
-import { nodesSection, workSection } from "../../src/http/pages/dashboard/nodes-section.ts";
+import { bar, nodesSection, workSection } from "../../src/http/pages/dashboard/nodes-section.ts";
 import type { ShownNode, Snapshot } from "../../src/http/pages/dashboard/overview.ts";
 import type { MemberStatus } from "../../src/http/status/status.ts";
 import type { NodeOverview } from "../../src/peer/overview-protocol.ts";
@@ -71,4 +71,31 @@ test.each<[Partial<NodeOverview>, string]>([
   [{ scrub: { done: 9, of: 9, secondsLeft: null } }, "b nothing to do 9 of 9 [bar full 100]"],
 ])("shows the work of a node: %j", (overview, text) => {
   expect(shown(workSection, overview)).toBe(text);
+});
+
+test.each([
+  [-1, "bar", 0],
+  [0.9, "bar", 90],
+  [0.91, "bar full", 91],
+  [2, "bar full", 100],
+])("shows a share of %d as a %s of width %i", (share, name, width) => {
+  expect(bar(share).text).toMatch(new RegExp(`class="${name}".*class="part" width="${width}"`));
+});
+
+test("shows zones if a node has one, and marks this node", () => {
+  const nodes = ["rack", null].map((zone) => ({ baseUrl: "http://a", zone, isSelf: zone !== null }));
+  const { text } = nodesSection({ nodes, status: { members: [], node: { writeable: true } } } as unknown as Snapshot);
+  expect(text.match(/<th>Zone|"Zone">\w+|, this node|draining/g)).toEqual([
+    "<th>Zone",
+    ", this node",
+    '"Zone">rack',
+    '"Zone">none',
+  ]);
+});
+
+test.each([
+  [{ done: 1, of: 0 }, 0],
+  [{ done: 1, of: 1 }, 100],
+])("shows a scrub at %j with %i %%", (scrub, width) => {
+  expect(shown(workSection, { scrub: { ...scrub, secondsLeft: null } })).toContain(` ${width}]`);
 });

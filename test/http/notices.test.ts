@@ -1,5 +1,6 @@
 import { Traffic } from "../../src/core/traffic.ts";
 import { healthSection, statusOfAll } from "../../src/http/pages/dashboard/health-section.ts";
+import { clusterNotices, ownNotices } from "../../src/http/pages/dashboard/notices.ts";
 import { operations } from "../../src/http/pages/dashboard/operations.ts";
 import { overviewOf, type ShownNode } from "../../src/http/pages/dashboard/overview.ts";
 import { repairSection } from "../../src/http/pages/dashboard/repair-section.ts";
@@ -302,4 +303,59 @@ describe("the buttons", () => {
     const { text } = operations(statusOf({ members }));
     expect([...text.matchAll(/name="uuid" value="(\w+)"/g)].map((match) => match[1])).toEqual(["dead", "left"]);
   });
+});
+
+test.each<[string, Said, number]>([
+  [
+    "an upload that failed an hour ago",
+    { failed_uploads: { failed_in_a_row: 1, last_error: "", seconds_ago: 3_600 } },
+    1,
+  ],
+  ["an earlier one", { failed_uploads: { failed_in_a_row: 1, last_error: "", seconds_ago: 3_601 } }, 0],
+  ["a zone for each replica", { node: { zone: "a" }, members: [member({ zone: "b" }), member({ state: "left" })] }, 0],
+  [
+    "a suspect member without a zone",
+    { node: { zone: "a" }, members: [member({ zone: "b" }), member({ state: "suspect" })] },
+    1,
+  ],
+  ["a zone for each of too few nodes", { node: { zone: "a" }, members: [] }, 1],
+  [
+    "a single node without all names",
+    { members: [], replication: { wanted: 1, needed: 1, max: 1 }, names: { complete: false, clock_wrong: false } },
+    0,
+  ],
+  [
+    "a node that is read-only because it drains",
+    { node: { read_only_because: "it drains" }, repair: { drain: { state: "draining" } } },
+    1,
+  ],
+])("counts the notices for %s", (_what, said, count) => {
+  expect([...clusterNotices(statusOf(said)), ...ownNotices(statusOf(said))]).toHaveLength(count);
+});
+
+test("notices name all queued blobs, all nodes without a zone, and a dead member by its name", () => {
+  const members = [
+    member(),
+    member({ base_url: "http://c" }),
+    member({ uuid: "attic", base_url: "http://d", state: "dead" }),
+  ];
+  const status = statusOf({
+    node: { zone: "a" },
+    members,
+    repair: { reconcile: { missingCopies: 1 }, repair: { waiting: 3, retries: 2 } },
+  });
+  expect(noticesOf(status).map(({ text }) => text)).toEqual(
+    ["attic at http://d has not", "on http://b, http://c.", "(5 blobs in the queue)"].map((text) =>
+      expect.stringContaining(text),
+    ),
+  );
+});
+
+test.each([
+  [0, "moving</td>"],
+  [1, "moving (100 %)</td>"],
+])("a drain of %i keys never shows more than all of them", (keys, text) => {
+  expect(
+    repairSection(statusOf({ repair: { drain: { state: "draining", keys, vouched: 2, text: "moving" } } })).text,
+  ).toContain(text);
 });

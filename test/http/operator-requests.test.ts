@@ -1,14 +1,26 @@
 import { Put } from "../../src/blobs/put.ts";
+import { Forget } from "../../src/cluster/forget.ts";
+import { Heartbeat } from "../../src/cluster/heartbeat.ts";
+import { Join } from "../../src/cluster/join.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { PiecePool } from "../../src/core/memory/buffer-pool.ts";
+import { DEFAULTS } from "../../src/files/buckets.ts";
 import { Directory } from "../../src/files/directory/directory.ts";
+import { Files } from "../../src/files/files.ts";
 import { FoundFiles } from "../../src/files/found-files.ts";
 import { Replication } from "../../src/files/replication/replication.ts";
+import { Backups } from "../../src/files/system/backups.ts";
+import { StoredKeys } from "../../src/files/system/stored-keys.ts";
+import { findReplicas } from "../../src/http/blobs/blobs.ts";
+import { notReadyBecause } from "../../src/http/operators/routes.ts";
 import { fastPathOf } from "../../src/http/request-handler.ts";
 import type { FastPathSource } from "../../src/http/transfer/fast-path.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
+import { Drain } from "../../src/repair/drain.ts";
+import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { spyLog, stub } from "../support/fakes/stub.ts";
+import { viewOf } from "../support/fakes/views.ts";
 
 const SECRET = "a secret for tests";
 const KEY = keyOfBytes(Buffer.from("a blob"));
@@ -194,4 +206,99 @@ describe("the source of the fast path", () => {
       expect([pool.take(), pool.take()]).not.toContain(null);
     },
   );
+});
+
+test.each([
+  [{}, null],
+  [{ cluster: { joined: false } }, "has not joined its neighbors yet"],
+  [{ join: { hasTried: false } }, "has not joined its neighbors yet"],
+  [{ writes: { inConflict: true } }, "another node with this UUID is alive"],
+  [{ put: { outcomes: { areFailing: true, status: () => ({ last_error: "EIO" }) } } }, "uploads fail: EIO"],
+])("a node with %j is not ready because: %s", (state, reason) => {
+  expect(
+    notReadyBecause(
+      stub({ cluster: { joined: true }, join: { hasTried: true }, writes: {}, put: { outcomes: {} }, ...state }),
+    ),
+  ).toBe(reason);
+});
+
+const SEALED = { name: "n", id: "i", right: "read", buckets: null, createdMs: 1, sealed: {} };
+test.each<[string, string, object, object | null, boolean]>([
+  ["POST /join/", "joinNow", Join.prototype, { url: "http://b" }, true],
+  ["POST /forget/", "forget", Forget.prototype, { uuid: "b" }, true],
+  ["POST /heartbeat/", "receive", Heartbeat.prototype, { uuid: "b", base_url: "http://b" }, true],
+  ["GET /files-found/", "askAll", FoundFiles.prototype, null, true],
+  ["POST /", "put", Put.prototype, {}, true],
+  ["PUT /files/docs/c", "put", Files.prototype, {}, true],
+  ["POST /drain/", "begin", Drain.prototype, {}, false],
+  ["POST /drain/", "cancel", Drain.prototype, { cancel: true }, false],
+  ["POST /backup/", "setBucket", Files.prototype, { bucket: "docs", settings: DEFAULTS }, false],
+  ["POST /backup/", "restore", StoredKeys.prototype, { accessKey: SEALED }, false],
+  ["POST /backup-state/", "noteSaved", Backups.prototype, { id: "a", state: "saved" }, false],
+  ["POST /local/announce/", "fetchFrom", Replication.prototype, { from: "b" }, false],
+])(
+  "%s fails if %s does, and a client that leaves cancels long work",
+  async (request, method, part, body, isCanceled) => {
+    const step = jest
+      .spyOn(stub<Record<string, (...args: unknown[]) => Promise<void>>>(part), method)
+      .mockRejectedValue(new CaskError("NO_SPACE", "full"));
+    expect((await send(request, body, { "x-cask-cluster-secret": SECRET })).status).toBe(507);
+    expect(step.mock.lastCall?.at(-1) instanceof AbortSignal).toBe(isCanceled);
+  },
+);
+
+test("a removal names the nodes that don't know of it, as text and as a page", async () => {
+  jest.spyOn(Forget.prototype, "find").mockReturnValue("b123");
+  const forget = jest
+    .spyOn(Forget.prototype, "forget")
+    .mockResolvedValue({ told: ["A", "B"], notTold: [{ base_url: "C", reason: "down" }] });
+  expect((await send("POST /forget/", { uuid: "b" }, { accept: "*/*" })).text).toBe(
+    "removed b123 on 2 nodes\nNOT on C: down\n",
+  );
+  expect((await send("POST /forget/", { uuid: "b", forwarded: true }, PAGE)).text).toContain("Not removed on C: down");
+  expect(forget.mock.calls.map(([uuid, isForwarded]) => [uuid, isForwarded])).toEqual([
+    ["b123", false],
+    ["b", true],
+  ]);
+});
+
+test("a list for a backup that breaks ends with the reason, which is logged", async () => {
+  jest.spyOn(StoredKeys.prototype, "sealed").mockImplementation(() => {
+    throw new Error("broken");
+  });
+  expect((await send("GET /backup/")).text).toBe('{"error":"broken"}\n');
+  expect(log.warn).toHaveBeenLastCalledWith(expect.anything(), "a list for a backup ended early: broken");
+});
+
+test.each([
+  ["GET /metrics", "text/plain"],
+  ["GET /readyz", "text/plain"],
+  ["GET /config/", "application/json"],
+  ["GET /openapi.json", "application/json"],
+  ["GET /placement/", "application/json"],
+  ["GET /status/", "application/json"],
+  [`GET /file/${KEY}/copies/`, "application/json"],
+  ["GET /assets/style.css", "text/css"],
+])("%s is answered with %s", async (request, type) => {
+  const { status, headers, text } = await send(request);
+  expect([status, headers["content-type"]?.split(";")[0], text.length > 0]).toEqual([200, type, true]);
+});
+
+test("the list of replicas has the owners, and what each node knows", async () => {
+  const statuses = [
+    { state: "present", sizeBytes: 6, verifiedAtMs: 1_000 },
+    { state: "unknown", reason: "slow" },
+    { state: "present", sizeBytes: 6, verifiedAtMs: null },
+  ];
+  const view = () => viewOf({ peers: statuses.map((status, i) => stub({ uuid: `n${i}`, has: async () => [status] })) });
+  const { copies } = await findReplicas(
+    stub({ cluster: { view }, clock: new ManualClock() }),
+    KEY,
+    new AbortController().signal,
+  );
+  expect(copies.map((copy) => Object.values(copy).join())).toEqual([
+    "n0,http://n0,true,present,6,1970-01-01T00:00:01.000Z",
+    "n1,http://n1,true,unknown,,,slow",
+    "n2,http://n2,false,present,6,",
+  ]);
 });

@@ -6,6 +6,7 @@ import { forgottenPage, operations } from "../../src/http/pages/dashboard/operat
 import { overviewOf } from "../../src/http/pages/dashboard/overview.ts";
 import { repairSection } from "../../src/http/pages/dashboard/repair-section.ts";
 import { trafficSection } from "../../src/http/pages/dashboard/traffic-section.ts";
+import { fileTable } from "../../src/http/pages/files/file-table.ts";
 import { blobPage, bucketsPage, type FilesPage, filesPage, searchPage } from "../../src/http/pages/files/files-page.ts";
 import { type SettingsPage, settingsPage } from "../../src/http/pages/files/settings-page.ts";
 import { secretPage, uploadedPage } from "../../src/http/pages/forms.ts";
@@ -346,4 +347,13 @@ test("the progress of repair includes what waits and what is retried", () => {
     repair: { done: 1, of: 7, secondsLeft: 5 },
     scrub: { done: 0, of: 0 },
   });
+});
+
+test("a table has its files in groups of 50", async () => {
+  const { text } = await fileTable({ bucket: "docs", entries: Array(100).fill(FILE), mayWrite: false });
+  expect(text.match(/<tbody>.*?<\/tbody>/gs)?.map((group) => group.match(/<tr/g)?.length)).toEqual([50, 50]);
+});
+
+test("the bar of a quota shows how much is used", () => {
+  expect(settingsPage(stub({ settings: RULES, files: 1, bytes: 1_024 })).text).toContain('class="part" width="25"');
 });

@@ -1,4 +1,8 @@
+import { answerArchive } from "../../src/http/files/console/archive.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
+import { FakeResponse } from "../support/fakes/fake-response.ts";
+import { settle } from "../support/fakes/manual-clock.ts";
+import { streamOf, stub } from "../support/fakes/stub.ts";
 
 let node: StartedNode;
 beforeAll(async () => {
@@ -65,4 +69,36 @@ describe("the pages about files", () => {
     expect([answer.status, answer.headers.get("location")]).toEqual([303, "/files/new-one/"]);
     expect((await open("..")).status).toBe(400);
   });
+});
+
+test("an archive waits for a slow client, and closes its file when the client has stalled", async () => {
+  const [res, close] = [Object.assign(new FakeResponse(), { isFull: true }), jest.fn()];
+  const file = { name: "a", details: { modifiedMs: 0 } };
+  const files = {
+    list: async () => ({ files: [file], folders: [], next: null }),
+    find: async () => file,
+    content: () => ({ open: async () => ({ kind: "stream", chunks: streamOf(Buffer.of(1)), close }) }),
+  };
+  const sent = answerArchive(
+    stub({ context: { files, writeTimeoutMs: 700 }, req: { method: "GET" }, res }),
+    "docs",
+    new URLSearchParams(),
+  );
+  await settle();
+  expect([res.chunks.length, res.timeoutMs]).toEqual([1, 700]);
+  res.emit("timeout");
+  await sent;
+  expect([res.chunks.length, res.writableFinished, close.mock.calls.length]).toEqual([1, false, 1]);
+});
+
+test("the page of keys says that a node has none", async () => {
+  expect(await page("/keys/")).toContain("This node has no access keys.");
+});
+
+test.each([
+  ["/join/", "/join/"],
+  ["/drain/", "/"],
+])("a form for %s that fails leads back to %s", async (path, back) => {
+  const answer = await fetch(node.url + path, { method: "POST", body: "{", headers: { accept: "text/html" } });
+  expect(await answer.text()).toContain(`BAD_REQUEST</p>\n<p><a href="${back}">Back`);
 });

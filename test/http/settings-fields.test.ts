@@ -70,3 +70,14 @@ test.each<[Topic, string]>([
 ])("refuses an invalid form for %s (%#)", (topic, form) => {
   expect(changes(topic, form)).toBe("BAD_REQUEST");
 });
+
+test("a bucket has at most 100 rules, and a policy of 20 KiB", () => {
+  const rules = (count: number) =>
+    changes("cors", Array.from({ length: count }, (_, i) => `origins=*&methods${i}=GET`).join("&"));
+  expect(rules(100)).toHaveProperty("cors.length", 100);
+  expect(rules(101)).toBe("BAD_REQUEST");
+  const access = (length: number) => changes("access", `public=some&prefixes=${"a".repeat(length)}`);
+  const longest = 20_481 - (access(1) as { policy: string }).policy.length;
+  expect(access(longest)).toHaveProperty("policy.length", 20_480);
+  expect(access(longest + 1)).toBe("BAD_REQUEST");
+});

@@ -1,10 +1,14 @@
+import { Traffic } from "../../src/core/traffic.ts";
 import type { Html } from "../../src/http/html.ts";
 import { healthSection } from "../../src/http/pages/dashboard/health-section.ts";
 import { clusterNotices } from "../../src/http/pages/dashboard/notices.ts";
-import { nameOf, type ShownNode } from "../../src/http/pages/dashboard/overview.ts";
+import { nameOf, type ShownNode, takeSnapshot } from "../../src/http/pages/dashboard/overview.ts";
 import { storageSection } from "../../src/http/pages/dashboard/storage-section.ts";
 import type { Status } from "../../src/http/status/status.ts";
 import { startNode } from "../../src/node/start-node.ts";
+import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { isPending, spyLog, stub } from "../support/fakes/stub.ts";
+import { nodeInfoOf } from "../support/gossip/node-infos.ts";
 
 let status: Status;
 beforeAll(async () => {
@@ -54,4 +58,73 @@ test("shows the age of the last backup, and a notice if it is overdue or lacks f
 
 test("names a node after its UUID unless a person has named it", () => {
   expect(["1b4e28ba-2fa1-11d2-883f-0016d3cca427", "attic"].map(nameOf)).toEqual(["node-1b4e28ba", "attic"]);
+});
+
+test("shows each share of the total, by replicas while a size is unknown", () => {
+  const widths = (nodes: object[], buckets: object[] = []) =>
+    storageSection(stub({ status, nodes, buckets }))
+      .text.match(/(?<="part" width=")\w+/g)
+      ?.join();
+  const [one, three] = [{ overview: { replicas: 1, storedBytes: 9 } }, { overview: { replicas: 3 } }];
+  expect([widths([one, { overview: null }, three]), widths([one]), widths([], [{ files: 1, bytes: 0 }])]).toEqual([
+    "75,25",
+    "100",
+    "0",
+  ]);
+  expect(widths([], Array(7).fill({ files: 1, bytes: 1 }))).toBe("14,14,14,14,14,14,14");
+});
+
+test("the dashboard asks the live members, and waits a second for them", async () => {
+  const [clock, log, none] = [new ManualClock(), spyLog(), () => null];
+  const members = ["suspect", "alive", "dead", "left"].map((state) => ({
+    state,
+    stateSinceMs: -1_500,
+    nodeInfo: nodeInfoOf(state, { zone: "rack" }),
+  }));
+  const overviewAt = async (uuid: string) => (uuid === "suspect" ? clock.sleep(5_000) : { version: "0.1.0+abc" });
+  const view = {
+    nodes: [{ uuid: "suspect", peer: { unreachableBecause: "refused" } }],
+    node: (uuid: string) => ({ peer: { member: { overview: () => overviewAt(uuid) } } }),
+  };
+  const taken = takeSnapshot(
+    stub({
+      clock,
+      log,
+      traffic: new Traffic(clock),
+      writes: {},
+      backend: {},
+      workers: [],
+      gossip: none,
+      indexStatus: none,
+      s3Figures: none,
+      cache: { figures: none },
+      cluster: {
+        uuid: "own",
+        nodeInfo: () => nodeInfoOf("own"),
+        view: () => view,
+        members: () => members,
+        keyComparison: {},
+        otherClusters: { shown: none },
+      },
+      files: { status: () => status.names, backups: { last: none }, buckets: { totals: none } },
+      foundFiles: { lastCheck: { found: 0 } },
+      put: { outcomes: { status: none } },
+      antiEntropy: { status: () => status.repair },
+    }),
+  );
+  await clock.advance(999);
+  expect(await isPending(taken)).toBe(true);
+  await clock.advance(1);
+  const snapshot = await taken;
+  expect(snapshot.nodes.map(({ name, isSelf, overview }) => [name, isSelf, overview !== null])).toEqual([
+    ["alive", false, true],
+    ["dead", false, false],
+    ["own", true, true],
+    ["suspect", false, false],
+  ]);
+  expect(snapshot.status.members.slice(0, 2)).toMatchObject([
+    { version: "0.1.0", unreachable_because: "refused", state_since_seconds: 1.5, zone: "rack" },
+    { version: "0.1.0+abc", unreachable_because: null },
+  ]);
+  expect(log.debug).toHaveBeenCalledTimes(1);
 });

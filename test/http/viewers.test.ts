@@ -1,7 +1,9 @@
 import { EventEmitter } from "node:events";
 import type { ServerResponse } from "node:http";
-import { BUFFERED_MAX_BYTES, VIEWERS_MAX_COUNT, Viewers } from "../../src/http/pages/dashboard/viewers.ts";
+import { Viewers } from "../../src/http/pages/dashboard/viewers.ts";
 
+const BUFFERED_MAX_BYTES = 256 * 1024;
+const VIEWERS_MAX_COUNT = 200;
 class FakeResponse extends EventEmitter {
   writableLength = 0;
   readonly written: string[] = [];
@@ -35,4 +37,14 @@ test("refuses more viewers than it has room for, until one leaves", () => {
   expect(() => add(viewers)).toThrow("use another node");
   first?.destroy();
   expect(() => add(viewers)).not.toThrow();
+});
+
+test("sends the headers at once, and keeps a viewer that is 256 KiB behind", () => {
+  const [viewers, res] = [
+    new Viewers(),
+    Object.assign(new FakeResponse(), { writableLength: 262_144, flushHeaders: jest.fn() }),
+  ];
+  viewers.add(res as unknown as ServerResponse);
+  viewers.send("event");
+  expect([res.flushHeaders.mock.calls.length, res.written]).toEqual([1, ["event"]]);
 });

@@ -7,14 +7,18 @@ import { Metrics } from "../../src/core/metrics.ts";
 import { SeededRandom } from "../../src/core/random.ts";
 import { renewCertificates } from "../../src/node/certificates.ts";
 import type { NodeDependencies } from "../../src/node/dependencies.ts";
+import { addGauges } from "../../src/node/gauges.ts";
+import { thisMachine } from "../../src/node/machine.ts";
 import { buildMembers } from "../../src/node/members.ts";
 import { type NodeParts, startParts, stopParts } from "../../src/node/parts.ts";
 import { buildReplicas } from "../../src/node/replicas.ts";
+import { GoPeer } from "../../src/peer/go-peer.ts";
 import { parseNodeInfo } from "../../src/peer/protocol.ts";
 import { systemFiles } from "../../src/storage/fs/file-system.ts";
 import { Steps, systemError } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { spyLog, stub } from "../support/fakes/stub.ts";
+import { nodeInfoOf } from "../support/gossip/node-infos.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
 const folders = new TemporaryFolders();
@@ -150,4 +154,59 @@ describe("the parts of a node", () => {
     expect(counts).toEqual(["1 0", "1 0", "1 0", "1 1", "2 1", "2 2"]);
     expect(await steps.of(() => members.close())).toBe("close close");
   });
+});
+
+test("a node has 1.5 s to announce that it leaves", async () => {
+  const { clock, parts, servers } = setUp();
+  const leave = jest.spyOn(parts.members.gossip!.gossip, "leave");
+  await Promise.all([stopParts(parts, servers), clock.advance(20)]);
+  expect(leave.mock.calls).toEqual([[1_500]]);
+});
+
+test("a Go member gets a peer of its own kind", async () => {
+  const peer = thisMachine.makePeer(nodeInfoOf("go", { version: "unknown", start_nonce: "" }), stub({ config: {} }));
+  expect(peer).toBeInstanceOf(GoPeer);
+  await peer.close();
+});
+
+test("the metrics show the figures of all parts", async () => {
+  const amount = (count: number) => ({ count, bytes: 10 * count });
+  const metrics = new Metrics();
+  addGauges(
+    metrics,
+    stub({
+      cluster: { view: () => ({ nodes: [{ live: true }, { live: false }] }) },
+      writes: { isWriteable: true, freeBytes: 2 },
+      cache: { figures: () => ({ blobs: 3, bytes: 4, hits: 5, misses: 6 }) },
+      indexStatus: () => ({ waiting: 7 }),
+      s3Figures: () => ({ requests: { get: 8 }, bytes_out: 9, bytes_in: 10, retries: 11, failures: 12 }),
+      antiEntropy: {
+        status: () => ({
+          inventory: { keys: 13 },
+          reconcile: { missingCopies: 14, passes: 15, lastPassSeconds: 16 },
+          repair: { waiting: 10, retries: 7, sent_bytes: 18 },
+          trim: { waiting: 19, refused: 20 },
+          scrub: { storedBytes: 21, passes: 22, visited: 23, bytes: 24, secondsLeft: 25, unreadable: 26 },
+          quarantined: 27,
+          drain: { lacking: 28 },
+        }),
+      },
+      gossip: () => ({
+        healthScore: 29,
+        packetsOut: amount(30),
+        packetsIn: amount(31),
+        streamBytesOut: 32,
+        streamBytesIn: 33,
+        messagesIn: { ping: amount(34) },
+        messagesOut: { ack: amount(35) },
+        drops: { busy: 36 },
+        members: [
+          { name: "a", probeMs: 37 },
+          { name: "b", probeMs: null },
+        ],
+      }),
+    }),
+  );
+  // Dashboards of operators depend on the names. After a change, check the result of `jest -u`.
+  expect((await metrics.page()).text.match(/^cask_\S+ (?!0$).*/gm)?.join("\n")).toMatchSnapshot();
 });

@@ -1,5 +1,8 @@
+import { parseMetadata } from "../../src/cluster/metadata.ts";
 import { loadConfig } from "../../src/config/config.ts";
+import { digestKeys } from "../../src/core/access-key.ts";
 import { LogRing, silentLogger } from "../../src/core/log.ts";
+import { Gossip } from "../../src/gossip/gossip.ts";
 import { type CaskNode, createNode } from "../../src/node/node.ts";
 import { AntiEntropy } from "../../src/repair/anti-entropy.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
@@ -52,4 +55,22 @@ test("a running node changes access keys, the cluster secret and rates, and keep
   await node.renew(() => loadConfig({ ...settings, ...next }).config);
   expect(await accepted()).toEqual([401, 401, 200, 403, 200]);
   expect(changeRates.mock.calls).toEqual([[{ repair: 5e6, scrub: 20e6 }]]);
+});
+
+test("a running node gossips with a new secret, and announces its new access keys", async () => {
+  const [renewSecrets, updateMeta] = [
+    jest.spyOn(Gossip.prototype, "renewSecrets"),
+    jest.spyOn(Gossip.prototype, "updateMeta"),
+  ];
+  const next = {
+    CASK_CLUSTER_SECRET: "the third secret",
+    CASK_CLUSTER_SECRET_OLD: "the second secret",
+    CASK_ACCESS_KEYS: "third:secret-of-third:read",
+  };
+  const { config } = loadConfig({ ...settings, ...next });
+  await node.renew(() => config);
+  expect(renewSecrets.mock.calls).toEqual([[["the third secret", "the second secret"]]]);
+  expect(parseMetadata(updateMeta.mock.lastCall![0])?.nodeInfo.access_keys).toBe(
+    digestKeys(config.CASK_ACCESS_KEYS, "the third secret"),
+  );
 });

@@ -2,8 +2,12 @@ import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
+import { buildIndex } from "../../src/node/sql-index.ts";
 import { startNode } from "../../src/node/start-node.ts";
+import { SqlIndex } from "../../src/sql-index/sql-index.ts";
 import { Inventory } from "../../src/storage/inventory.ts";
+import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { stub } from "../support/fakes/stub.ts";
 import { until } from "../support/processes/processes.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
@@ -58,4 +62,57 @@ test("the index follows what a node stores and deletes, except blobs that it can
   await until("the file is gone", async () => files().length === 1);
   await node.stop();
   reading.mockRestore();
+});
+
+describe("what the index copies", () => {
+  function setUp(table: object = {}) {
+    const clock = new ManualClock(0);
+    const members = () =>
+      [true, false].map((isMet) => ({
+        isMet,
+        nodeInfo: { uuid: isMet ? "met" : "unmet" },
+        state: "dead",
+        stateSinceMs: 2_000,
+      }));
+    const status = jest.spyOn(SqlIndex.prototype, "status");
+    buildIndex(
+      stub({
+        config: { CASK_INDEX: ":memory:" },
+        members: { cluster: { uuid: "self", members } },
+        replicas: { backend: {} },
+        directory: { table: { seen: jest.fn(), ...table } },
+        clock,
+      }),
+    )?.status();
+    const { options } = stub<{ options: ConstructorParameters<typeof SqlIndex>[0] }>(status.mock.contexts[0]);
+    status.mockRestore();
+    return { ...options, clock };
+  }
+
+  test("has members that were not met only after a minute", async () => {
+    const { clock, states } = setUp();
+    await clock.advance(60_000);
+    expect(states().map(({ node, since }) => [node, Date.parse(since)])).toEqual([
+      ["self", 0],
+      ["met", 2_000],
+    ]);
+    await clock.advance(1);
+    expect(states().map(({ node }) => node)).toEqual(["self", "met", "unmet"]);
+  });
+
+  test.each([
+    [{}, 1],
+    [{ state: "open" }, 0],
+    [{ sizeBytes: -1 }, 0],
+    [{ bucket: "" }, 0],
+  ])("has an empty file with %j in %i rows", async (more, count) => {
+    const version = () => ({
+      state: "live",
+      bucket: "docs",
+      sizeBytes: 0,
+      details: { modifiedMs: 0, parts: [{}] },
+      ...more,
+    });
+    expect(await setUp({ version }).files.rows("id")).toHaveLength(count);
+  });
 });

@@ -1,6 +1,15 @@
 import { once } from "node:events";
+import { existsSync } from "node:fs";
 import { createServer } from "node:net";
+import { Placements } from "../../src/cluster/placements.ts";
+import type { WorkerOptions } from "../../src/core/async/worker.ts";
+import { Worker } from "../../src/core/async/worker.ts";
+import { Directory } from "../../src/files/directory/directory.ts";
+import { NetTransport } from "../../src/gossip/net-transport.ts";
 import { startNode } from "../../src/node/start-node.ts";
+import { MemoryBackend } from "../../src/storage/memory.ts";
+import { Steps } from "../conformance/steps.ts";
+import { spyLog, stub } from "../support/fakes/stub.ts";
 import { freePorts } from "../support/processes/free-ports.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
@@ -44,4 +53,55 @@ it("has the given buckets in its S3 API, and refuses a name that no bucket can h
   await node.stop();
   expect(statuses).toEqual([200, 200, 404]);
   await expect(startNode({ buckets: ["No Name"] })).rejects.toMatchObject({ code: "BAD_REQUEST" });
+});
+
+describe("the life of a node", () => {
+  const MEMBER = { CASK_CLUSTER_SECRET: "a-cluster-secret", CASK_GOSSIP_PORT: "0" };
+  afterEach(() => jest.restoreAllMocks());
+
+  it("is logged, and its temporary folder ends with it", async () => {
+    const [log, load] = [spyLog(), jest.spyOn(Placements, "load")];
+    const node = await startNode({ CASK_UUID: "a", CASK_ZOME: "a" }, { log });
+    await node.stop();
+    expect(existsSync(load.mock.lastCall![0])).toBe(false);
+    expect(log.warn).toHaveBeenCalledWith({}, expect.stringContaining("did you mean CASK_ZONE"));
+    expect(log.info).toHaveBeenCalledWith(
+      expect.objectContaining({ uuid: "a" }),
+      expect.stringMatching(/^node a serves http/),
+    );
+  });
+
+  it("ends with everything closed if a part can't be built", async () => {
+    const steps = new Steps();
+    const load = jest.spyOn(Placements, "load").mockRejectedValue(new Error("damaged"));
+    const watch = (name: string, part: object, method: string) => {
+const prototype = stub<Record<string, () => Promise<void>>>(part);
+      const real = prototype[method]!;
+      jest.spyOn(prototype, method).mockImplementation(async function (
+        this: unknown,
+      ) {
+        await Promise.all([steps.take(name, []), real.call(this)]);
+      });
+    };
+    watch("port", NetTransport.prototype, "stop");
+    watch("names", Directory.prototype, "close");
+    watch("storage", MemoryBackend.prototype, "close");
+    expect(await steps.of(() => startNode(MEMBER))).toBe("port names storage !damaged");
+    expect(existsSync(load.mock.lastCall![0])).toBe(false);
+  });
+
+  it("has background work at fixed intervals", async () => {
+    const start = jest.spyOn(Worker.prototype, "start");
+    await (await startNode({ ...MEMBER, CASK_INDEX: `${await folders.make()}/index.sqlite` })).stop();
+    const workers = start.mock.contexts.map((worker) => stub<{ options: WorkerOptions }>(worker).options);
+    expect(Object.fromEntries(workers.map(({ name, intervalMs }) => [name, intervalMs / 1_000]))).toMatchObject({
+      space: 5,
+      "lost names": 86_400,
+      names: 1,
+      "compare names": 86_400,
+      removal: 60,
+      index: 1,
+      keys: 2.5,
+    });
+  });
 });

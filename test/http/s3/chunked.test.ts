@@ -109,7 +109,7 @@ it.each<[string, string, Encoding]>([
   ],
   ["fewer bytes than announced", "IncompleteBody", { kind: KINDS[0], announcedBytes: 20_001 }],
   ["more bytes than announced", "IncompleteBody", { kind: KINDS[0], announcedBytes: 19_999 }],
-  ["small chunks in the middle", "InvalidChunkSizeError", { kind: KINDS[0], chunkBytes: 5_000 }],
+  ["small chunks in the middle", "InvalidChunkSizeError", { kind: KINDS[0], chunkBytes: 8_191 }],
   [
     "a chunk that is longer than it says",
     "IncompleteBody",
@@ -147,7 +147,7 @@ it.each<[string, string, Encoding]>([
     { kind: KINDS[2], change: (text) => text.replace(/x-amz-trailer.*\r\n/, "") },
   ],
 ])("rejects %s with %s, and stores nothing", async (_what, code, encoding) => {
-  expect(await upload(encoding)).toMatchObject({ code });
+  expect(await upload(encoding)).toMatchObject({ code, status: code === "SignatureDoesNotMatch" ? 403 : 400 });
   expect((await sendSigned(url, { method: "HEAD", path: "/docs/a" }, WRITER)).status).toBe(404);
 });
 
