@@ -198,13 +198,11 @@ describe("a command", () => {
   afterEach(() => jest.restoreAllMocks());
 
   test("that shows a problem has the exit code 1", async () => {
-    jest
-      .spyOn(NodeRequests.prototype, "json")
-      .mockResolvedValue({
-        node: { uuid: "a", free_bytes: null, version: "", base_url: "" },
-        members: [],
-        notices: [{ level: "bad", text: "full", nodes: [] }],
-      });
+    jest.spyOn(NodeRequests.prototype, "json").mockResolvedValue({
+      node: { uuid: "a", free_bytes: null, version: "", base_url: "" },
+      members: [],
+      notices: [{ level: "bad", text: "full", nodes: [] }],
+    });
     expect(await cask("status")).toMatch(/\nPROBLEM: full\nexit 1$/);
   });
 
@@ -243,7 +241,9 @@ describe("a command", () => {
       throw new Error(`exit ${given}`);
     });
     await run(["node", "cask", "completion", "bash"]);
-    expect(() => stub<(error: object) => void>(on.mock.lastCall![1])({ code, message: "full" })).toThrow(`exit ${status}`);
+    expect(() => stub<(error: object) => void>(on.mock.lastCall![1])({ code, message: "full" })).toThrow(
+      `exit ${status}`,
+    );
     expect(write.mock.calls).toEqual(status === 0 ? [] : [["cask: cannot write the output: full\n"]]);
   });
 });

@@ -283,3 +283,9 @@ async function listing(bucket: string, query: string) {
 function sha1(text: string): string {
   return createHash("sha1").update(text).digest("hex");
 }
+
+it("accepts an expiry in the last millisecond of the year 9999", async () => {
+  const put = async (time: string) =>
+    (await fetch(`${node.url}/files/late/a`, { method: "PUT", headers: { "x-cask-expires": time } })).status;
+  expect([await put("9999-12-31T23:59:59.999Z"), await put("+010000-01-01T00:00:00Z")]).toEqual([201, 400]);
+});

@@ -25,3 +25,23 @@ test.each([
   expect(nodes[1]?.now).toEqual({ partitions: PARTITIONS_COUNT, bytes });
   expect(zones).toMatchObject([{ zone: null, next: { partitions: 2 * PARTITIONS_COUNT } }]);
 });
+
+test("the estimate reads the sizes of 100 replicas, and a new node has nothing yet", async () => {
+  const has = jest.fn(async (keys: unknown[]) => keys.map(() => ({ state: "present", sizeBytes: 1 })));
+  const next = { ...tables.next, nodes: ["a", "new"].map((uuid) => ({ uuid, points: 8 })) };
+  const { nodes } = await placementJson(
+    stub({
+      cluster: { uuid: "a" },
+      coordinator: { tables: async () => ({ ...tables, next }) },
+      placements: {},
+      antiEntropy: { status: () => ({ inventory: { keys: 101 } }) },
+      localPeer: { keysIn: async () => ({ keys: Array(101).fill("k") }), has },
+    }),
+  );
+  expect(has.mock.lastCall?.[0]).toHaveLength(100);
+  expect(nodes.map(({ now, next: then }) => [now.partitions, then.partitions])).toEqual([
+    [4_096, 4_096],
+    [4_096, 0],
+    [0, 4_096],
+  ]);
+});

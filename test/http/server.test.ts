@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import * as http from "node:http";
 import * as https from "node:https";
-import { connect } from "node:net";
+import { connect, Server } from "node:net";
 import * as tls from "node:tls";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { STOP_TIMEOUT_MS } from "../../src/core/limits.ts";
@@ -237,3 +237,26 @@ describe("a server with a manual clock", () => {
     await (await started({ port })).server.stop();
   });
 });
+
+(process.platform === "linux" ? test : test.skip)(
+  "16 queues share the limit for connections, and a long request has no time limit",
+  async () => {
+    const listen = jest.spyOn(Server.prototype, "listen");
+    const server = new HttpServer({
+      handler: jest.fn(),
+      host: AT.host,
+      port: 0,
+      headTimeoutMs: 30_000,
+      clock: new ManualClock(),
+      tls: undefined,
+    });
+    await server.start();
+    const queues = (listen.mock.contexts as Server[]).filter(({ listening }) => listening);
+    listen.mockRestore();
+    await server.stop();
+    const openFiles = Number(/open files +(\d+)/.exec(readFileSync("/proc/self/limits", "utf8"))?.[1]);
+    const maxConnections = Math.ceil(Math.min(10_000, Math.floor(openFiles / 2)) / 16);
+    expect(queues).toMatchObject(Array(16).fill({ maxConnections, noDelay: true, listening: false }));
+    expect(queues[0]).toMatchObject({ requestTimeout: 0, connectionsCheckingInterval: 5_000 });
+  },
+);

@@ -1,12 +1,15 @@
 import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { createServer } from "node:net";
+import { Coordinator } from "../../src/cluster/coordinator.ts";
+import { GossipMembers } from "../../src/cluster/gossip-members.ts";
 import { Placements } from "../../src/cluster/placements.ts";
 import type { WorkerOptions } from "../../src/core/async/worker.ts";
 import { Worker } from "../../src/core/async/worker.ts";
 import { Directory } from "../../src/files/directory/directory.ts";
 import { NetTransport } from "../../src/gossip/net-transport.ts";
 import { startNode } from "../../src/node/start-node.ts";
+import { WriteState } from "../../src/replica/write-state.ts";
 import { MemoryBackend } from "../../src/storage/memory.ts";
 import { Steps } from "../conformance/steps.ts";
 import { spyLog, stub } from "../support/fakes/stub.ts";
@@ -75,11 +78,9 @@ describe("the life of a node", () => {
     const steps = new Steps();
     const load = jest.spyOn(Placements, "load").mockRejectedValue(new Error("damaged"));
     const watch = (name: string, part: object, method: string) => {
-const prototype = stub<Record<string, () => Promise<void>>>(part);
+      const prototype = stub<Record<string, () => Promise<void>>>(part);
       const real = prototype[method]!;
-      jest.spyOn(prototype, method).mockImplementation(async function (
-        this: unknown,
-      ) {
+      jest.spyOn(prototype, method).mockImplementation(async function (this: unknown) {
         await Promise.all([steps.take(name, []), real.call(this)]);
       });
     };
@@ -104,4 +105,19 @@ const prototype = stub<Record<string, () => Promise<void>>>(part);
       keys: 2.5,
     });
   });
+});
+
+it("a node measures its space, announces itself and looks for placement tables in the background", async () => {
+  const steps = [
+    jest.spyOn(WriteState.prototype, "check").mockRejectedValue(new Error("EIO")),
+    jest.spyOn(GossipMembers.prototype, "announce"),
+    jest.spyOn(Coordinator.prototype, "step"),
+  ];
+  const log = spyLog();
+  const node = await startNode({ CASK_CLUSTER_SECRET: "a-cluster-secret", CASK_GOSSIP_PORT: "0" }, { log });
+  await new Promise(setImmediate);
+  await node.stop();
+  expect(steps.map(({ mock }) => mock.calls[0])).toEqual([[], [], [expect.any(AbortSignal)]]);
+  expect(log.warn).toHaveBeenCalledWith(expect.anything(), "worker space failed and will retry");
+  jest.restoreAllMocks();
 });

@@ -1,5 +1,7 @@
+import { hash } from "node:crypto";
 import { CaskError } from "../../../src/core/errors.ts";
 import { Files } from "../../../src/files/files.ts";
+import { MultipartUploads } from "../../../src/files/multipart-uploads.ts";
 import { Replication } from "../../../src/files/replication/replication.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
 import { sendRaw } from "../../support/s3/signed-request.ts";
@@ -199,4 +201,99 @@ test("the console creates a bucket, saves its settings, and deletes it", async (
   expect(textsIn(await send("GET /made?lifecycle"), "Days")).toEqual(["2"]);
   expect(await post("/files/made/?delete")).toBe("/files/");
   expect((await send("HEAD /made")).status).toBe(404);
+});
+
+test.each([
+  ["PUT /list-b?cors", tag("CORSConfiguration", tag("CORSRule", ORIGIN, METHOD).repeat(100)), ""],
+  ["PUT /docs?cors", tag("CORSConfiguration", tag("CORSRule", ORIGIN, METHOD).repeat(101)), "MalformedXML"],
+  ["PUT /docs?cors", cors(ORIGIN), "MalformedXML"],
+  ["PUT /docs?cors", cors(ORIGIN, METHOD, "<Other/>"), "NotImplemented"],
+  ["PUT /docs?policy", "{}".padEnd(20_480), "MalformedPolicy"],
+  ["PUT /docs?policy", "{}".padEnd(20_481), "EntityTooLarge"],
+  ["PUT /docs?tagging", "<!".padEnd(2 ** 21), "MalformedXML"],
+  ["PUT /docs?tagging", tags(tag("Tag", "<Other/>")), "NotImplemented"],
+  ["PUT /docs?acl", tag("AccessControlPolicy", "<Other/>"), "NotImplemented"],
+  ["PUT /docs?acl", "", "MissingSecurityHeader"],
+  ["PUT /docs?lifecycle", lifecycle(rule(1).replace("</Days>", "</Days><Other/>")), "NotImplemented"],
+  ["PUT /docs?lifecycle", lifecycle(rule(1, "Enabled", tag("Expiration", tag("Days", 2)))), "MalformedXML"],
+  ["PUT /other", "x", "MalformedXML"],
+])("%s checks the size and the elements of its body (%#)", async (request, body, code) => {
+  expect((await send(request, body)).code).toBe(code);
+});
+
+test("a page of parts has at most 1,000 entries, and uploads of a folder are one entry", async () => {
+  const id = await begin("/list-b/f/2");
+  for (const name of ["g", "f/1", "e"]) await begin(`/list-b/${name}`);
+  expect(textsIn(await send(`GET /list-b/f/2?uploadId=${id}&max-parts=1001`), "MaxParts")).toEqual(["1000"]);
+  const page = async (query: string) =>
+    textsIn(await send(`GET /list-b?uploads&${query}`), "(?:NextKeyMarker|Key|Prefix)").join();
+  expect([
+    await page("delimiter=/&max-uploads=2"),
+    await page("delimiter=/&key-marker=f/"),
+    await page("upload-id-marker=x"),
+  ]).toEqual(["f/,,e,f/", ",g", ",e,f/1,f/2,g"]);
+  expect(textsIn(await send("GET /list-b?max-keys=1001"), "MaxKeys")).toEqual(["1000"]);
+});
+
+test("a repeated change of an object succeeds only when enough nodes have the first one", async () => {
+  const PRIVATE = { "x-amz-acl": "private" };
+  await send("PUT /docs/same", "a");
+  await send("PUT /docs/same?acl", "", PRIVATE);
+  jest.spyOn(Files.prototype, "acknowledged").mockRejectedValue(new CaskError("TOO_FEW_COPIES", ""));
+  expect([
+    (await send("PUT /docs/same?acl", "", PRIVATE)).status,
+    (await send("DELETE /docs/same?tagging")).status,
+  ]).toEqual([503, 503]);
+});
+
+test("an upload that another node has completed meanwhile succeeds, but only under its own name", async () => {
+  const version = { bucket: "docs", name: "done", details: { etag: "e-1" } };
+  const finished = jest
+    .spyOn(MultipartUploads.prototype, "finished")
+    .mockResolvedValueOnce(null)
+    .mockResolvedValue(version as never);
+  const body = tag("CompleteMultipartUpload", tag("Part", tag("PartNumber", 1), tag("ETag", "e")));
+  const complete = async (path: string, headers = {}) =>
+    (await send(`POST ${path}?uploadId=${"0".repeat(32)}`, body, headers)).status;
+  expect([
+    await complete("/docs/done", { "if-match": "e" }),
+    await complete("/docs/other"),
+    await complete("/list-a/done"),
+  ]).toEqual([200, 404, 404]);
+  expect(finished.mock.calls.map(([, isConditional]) => isConditional)).toEqual([
+    true,
+    true,
+    false,
+    false,
+    false,
+    false,
+  ]);
+});
+
+test("a composite checksum needs no number of parts, and a copy gets the checksum of its content", async () => {
+  const id = await begin("/docs/summed", { "x-amz-checksum-algorithm": "SHA1" });
+  const sum = hash("sha1", "part", "buffer");
+  await send(`PUT /docs/summed?uploadId=${id}&partNumber=1`, "part", { "x-amz-sdk-checksum-algorithm": "SHA1" });
+  const body = tag(
+    "CompleteMultipartUpload",
+    tag("Part", tag("PartNumber", 1), tag("ETag", hash("md5", "part")), tag("ChecksumSHA1", sum.toString("base64"))),
+  );
+  const complete = async (more: string) =>
+    (
+      await send(`POST /docs/summed?uploadId=${id}`, body, {
+        "x-amz-checksum-sha1": hash("sha1", sum, "base64") + more,
+      })
+    ).code;
+  expect([await complete("-2"), await complete("")]).toEqual(["BadDigest", ""]);
+  expect(textsIn(await send("PUT /docs/copy", "", { "x-amz-copy-source": "docs/summed" }), "Checksum\\w+")).toEqual([
+    sum.toString("base64"),
+    "FULL_OBJECT",
+  ]);
+});
+
+test("a client that leaves cancels the storing of its object or part", async () => {
+  const steps = [jest.spyOn(Files.prototype, "put"), jest.spyOn(MultipartUploads.prototype, "putPart")];
+  await send("PUT /docs/left", "a");
+  await send(`PUT /docs/left?uploadId=${await begin("/docs/left")}&partNumber=1`, "a");
+  expect(steps.map(({ mock }) => mock.calls[0]?.at(-1))).toEqual(Array(2).fill(expect.any(AbortSignal)));
 });

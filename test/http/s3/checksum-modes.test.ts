@@ -1,5 +1,13 @@
-import { checksumOf, hasherOf, isChecksum, modeIn } from "../../../src/http/s3/content/checksums.ts";
-import { outcomeOf } from "../../support/fakes/stub.ts";
+import { hash } from "node:crypto";
+import {
+  checkAlgorithm,
+  checksumOf,
+  combined,
+  hasherOf,
+  isChecksum,
+  modeIn,
+} from "../../../src/http/s3/content/checksums.ts";
+import { outcomeOf, stub } from "../../support/fakes/stub.ts";
 
 test.each([
   ...["crc32", "crc32c"].map((name) => [name, "COMPOSITE,COMPOSITE,FULL_OBJECT"]),
@@ -14,4 +22,16 @@ test.each([
   const typeFor = (type?: string) =>
     outcomeOf(() => modeIn({ "x-amz-checksum-algorithm": algorithm, "x-amz-checksum-type": type })?.type);
   expect([undefined, "composite", "FULL_OBJECT"].map(typeFor).join()).toBe(types);
+});
+
+test("a composite checksum is that of the checksums of the parts", async () => {
+  const parts = ["a", "b"].map((sum) => ({ details: { checksums: { "x-amz-checksum-sha1": btoa(sum) } } }));
+  expect(await combined({ algorithm: "sha1", type: "COMPOSITE" }, stub(parts))).toEqual({
+    "x-amz-checksum-sha1": `${hash("sha1", "ab", "base64")}-2`,
+    "x-amz-checksum-type": "COMPOSITE",
+  });
+});
+
+test("an unknown algorithm is named with 20 characters", () => {
+  expect(() => checkAlgorithm("x".repeat(21), "header")).toThrow(/ x{20}$/);
 });

@@ -1,6 +1,9 @@
 import { createHash } from "node:crypto";
+import { Readable } from "node:stream";
 import { crc32 } from "node:zlib";
+import { decodeChunked } from "../../../src/http/s3/content/aws-chunked.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
+import { streamOf } from "../../support/fakes/stub.ts";
 import {
   type Answered,
   dateOf,
@@ -157,4 +160,30 @@ it("rejects chunks in the wrong order", async () => {
     return [second, first, ...rest].join("");
   };
   expect(await upload({ kind: KINDS[1], change: swapped })).toMatchObject({ code: "SignatureDoesNotMatch" });
+});
+
+describe("chunks that arrive byte by byte", () => {
+  async function decode(text: string, sizeBytes: number) {
+    const [received, trailers] = [streamOf(...[...text].map((char) => Buffer.from(char))), new Map<string, string>()];
+    const chunks = await Readable.from(
+      decodeChunked(received, { signer: null, isSigned: false, sizeBytes, announced: ["b", "a"], trailers }),
+    ).toArray();
+    return [chunks.join(""), Object.fromEntries(trailers), (await received.next()).done];
+  }
+
+  it("may have one byte and trailers without CR, and are read to their end", async () => {
+    expect(await decode("1\r\nx\r\n0\r\nA: 1\nb:2\n\n\r\n", 1)).toEqual(["x", { a: "1", b: "2" }, true]);
+  });
+
+  it("are refused if a small one is not the last, or if they end early", async () => {
+    await expect(decode("1\r\nx\r\n1\r\n", 2)).rejects.toMatchObject({ code: "InvalidChunkSizeError" });
+    await expect(decode("2\r\nx", 2)).rejects.toThrow("ended within a chunk");
+  });
+});
+
+it("stores an empty body that is encoded in chunks", async () => {
+  const headers = { "x-amz-content-sha256": `STREAMING-${KINDS[0]}`, "x-amz-decoded-content-length": "0" };
+  expect(
+    await sendSigned(url, { method: "PUT", path: "/docs/empty", headers, body: "0\r\n\r\n" }, WRITER),
+  ).toMatchObject({ status: 200, headers: { "x-amz-object-size": "0" } });
 });

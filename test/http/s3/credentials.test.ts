@@ -2,7 +2,10 @@ import { CaskError } from "../../../src/core/errors.ts";
 import { aclIn, aclInXml } from "../../../src/http/s3/attributes/acl.ts";
 import { signedInHeader, signedInUrl } from "../../../src/http/s3/auth/credentials.ts";
 import { checkPolicy, verifyForm } from "../../../src/http/s3/auth/post-policy.ts";
+import { signUrlV2 } from "../../../src/http/s3/auth/signature-v2.ts";
 import { asS3Error } from "../../../src/http/s3/errors.ts";
+import { headersIn, textOf } from "../../../src/http/s3/headers.ts";
+import { hostOf, locationOf, parseRequest } from "../../../src/http/s3/request.ts";
 import { outcomeOf, stub } from "../../support/fakes/stub.ts";
 
 const DATE = "20260102T030405Z";
@@ -133,4 +136,49 @@ test.each([
       status,
       message: expect.stringMatching(/(^|\w: )why$/),
     });
+});
+
+describe("a request with the bucket in its host name", () => {
+  const query = "AWSAccessKeyId=app&Signature=a+b&Expires=9&versionId=1&acl&other=1&content-type=t&x-amz-b=2&x-amz-a=1";
+  const CONTEXT = { hosts: ["node"], s3ApiPath: "" };
+  const request = parseRequest(
+    stub({ method: "GET", url: `/a/b%20c?${query}`, headers: { host: "docs.node:1" }, socket: { encrypted: true } }),
+    CONTEXT,
+  );
+
+  test("is signed in version 2 with the bucket, and with sorted headers and parameters", () => {
+    expect(signUrlV2(request, () => "s", 0)).toMatchObject({
+      signature: "a+b",
+      text: "GET\n\nt\n9\nx-amz-a:1\nx-amz-b:2\n/docs/a/b%20c?acl&versionId=1",
+    });
+  });
+
+  test.each(["AWSAccessKeyId", "Signature", "Expires"])("has no signature of version 2 without %s", (missing) => {
+    expect(
+      signUrlV2({ ...request, query: new Map([...request.query].filter(([name]) => name !== missing)) }, () => "s", 0),
+    ).toBeNull();
+  });
+
+  test("names its node and its object", () => {
+    expect([hostOf(request), locationOf(request, CONTEXT)]).toEqual(["node:1", "https://docs.node:1/a/b%20c"]);
+  });
+});
+
+test("empty headers count as missing, and only repeated metadata loses its spaces", () => {
+  const headers = { "x-amz-acl": "", "x-amz-meta-a": "", "x-amz-meta-b": "1, 2", "cache-control": "1, 2" };
+  expect(headersIn(stub({ headers, headersDistinct: { "x-amz-meta-b": ["1", "2"] } }), new Map())).toEqual({
+    "x-amz-meta-a": "",
+    "x-amz-meta-b": "1,2",
+    "cache-control": "1, 2",
+  });
+  expect(["\xc3\xa4", "\xe4"].map(textOf)).toEqual(["ä", "ä"]);
+});
+
+test("a refusal names all parts of a signature that are missing", () => {
+  expect(() => signedInHeader(stub({ http: { headers: { authorization: `${SCHEME} Signature=f` } } }))).toThrow(
+    "Credential and SignedHeaders missing",
+  );
+  expect(() => signedInUrl(stub({ query: new Map([["X-Amz-Date", DATE]]) }))).toThrow(
+    "X-Amz-Algorithm, X-Amz-Credential, X-Amz-Expires",
+  );
 });

@@ -1,7 +1,11 @@
 import { createHash } from "node:crypto";
 import { silentLogger } from "../../../src/core/log.ts";
 import { Files } from "../../../src/files/files.ts";
+import { s3Handler } from "../../../src/http/s3/handler.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
+import { FakeResponse } from "../../support/fakes/fake-response.ts";
+import { ManualClock, settle } from "../../support/fakes/manual-clock.ts";
+import { spyLog, stub } from "../../support/fakes/stub.ts";
 import { sendRaw, type ToSend } from "../../support/s3/signed-request.ts";
 
 let node: StartedNode;
@@ -152,4 +156,27 @@ test("an ACL gives the client all rights", async () => {
   expect((await send("PUT", "/docs/a?acl", { body })).status).toBe(200);
   expect((await send("PUT", "/docs/a?acl", { body: "<AccessControlPolicy/>" })).code).toBe("MalformedXML");
   expect((await send("GET", "/docs/a?tagging")).body).toContain("<TagSet></TagSet>");
+});
+
+test("headers have at most 8 KiB, and each request is numbered, counted and logged", async () => {
+  const [log, begin] = [spyLog(), jest.fn()];
+  const handler = s3Handler(
+    stub({
+      log,
+      clock: new ManualClock(),
+      random: { hex: (bytes: number) => "ab".repeat(bytes) },
+      foreground: { begin },
+      metrics: { requests: { observe: jest.fn() } },
+    }),
+  );
+  const answer = async (size: number, headersSent = false) => {
+    const res = Object.assign(new FakeResponse(), { headersSent });
+    handler(stub({ url: "/?%zz", rawHeaders: ["a", "x".repeat(size - 1)], complete: true }), stub(res));
+    await settle();
+    return res;
+  };
+  expect((await answer(8_192)).body).toMatch(/InvalidURI.*<RequestId>abababab00000000</);
+  expect((await answer(8_193)).body).toMatch(/RequestHeaderSectionTooLarge.*<RequestId>abababab00000001</);
+  expect(await answer(1, true)).toMatchObject({ body: "", destroyed: true });
+  expect([begin.mock.calls.length, log.debug.mock.calls.length]).toEqual([3, 3]);
 });

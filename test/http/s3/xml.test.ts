@@ -1,4 +1,5 @@
-import { parseXml, parseXmlList } from "../../../src/http/s3/xml.ts";
+import { listOf, parseXml, parseXmlList, xmlOf } from "../../../src/http/s3/xml.ts";
+import { outcomeOf } from "../../support/fakes/stub.ts";
 
 const keyOf = (i: number) => `key ${i} &lt;&#34;é${"x".repeat(i % 50)}`;
 const objects = Array.from({ length: 3_000 }, (_, i) => `<Object><Key>${keyOf(i)}</Key></Object>`);
@@ -16,4 +17,30 @@ it.each([
   ["has another root", `<Other>${objects.join("")}</Other>`],
 ])("rejects a long list that %s", async (_what, text) => {
   await expect(parseXmlList(text, "Delete", "Object")).rejects.toMatchObject({ code: "MalformedXML" });
+});
+
+it("refuses text where elements belong, and tags that do not match", () => {
+  const texts = ["<A> </A>", "<A>text</A>", "<A><b></c></A>"];
+  expect(texts.map((text) => outcomeOf(() => parseXml(text, "A")))).toEqual([
+    {},
+    "400 MalformedXML",
+    "400 MalformedXML",
+  ]);
+  expect(outcomeOf(() => listOf("text"))).toBe("400 MalformedXML");
+});
+
+it("keeps white space and digits as they are, in both directions", () => {
+  const elements = { Key: " a\t\r\n ", Size: "007" };
+  expect(parseXml(xmlOf("A", { ...elements, Empty: null }), "A")).toEqual({ ...elements, Empty: "" });
+});
+
+it("lets other requests take a turn after each 8 KiB of a list", async () => {
+  const item = `${"<Part><A>".padEnd(8_192 - 4, "x")}</A></Part>`;
+  let [turns, isDone] = [0, false];
+  const parsed = parseXmlList(`<List>${item.repeat(10)}</List>`, "List", "Part").finally(() => {
+    isDone = true;
+  });
+  for (; !isDone; turns++) await new Promise(setImmediate);
+  await parsed;
+  expect(turns).toBeGreaterThanOrEqual(10);
 });

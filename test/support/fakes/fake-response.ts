@@ -16,6 +16,10 @@ export class FakeResponse extends EventEmitter {
     return this.chunks.join("");
   }
 
+  getHeader(name: string): unknown {
+    return this.headers[name];
+  }
+
   hasHeader(name: string): boolean {
     return name in this.headers;
   }
