@@ -2,6 +2,8 @@ import { Buckets } from "../../src/files/buckets.ts";
 import type { Directory } from "../../src/files/directory/directory.ts";
 import type { ChangesPart } from "../../src/peer/directory-protocol.ts";
 import { openDirectory } from "../conformance/directory.ts";
+import { Steps } from "../conformance/steps.ts";
+import { outcomeOf, stub } from "../support/fakes/stub.ts";
 
 async function* later(parts: Iterable<ChangesPart>): AsyncGenerator<ChangesPart> {
   yield* parts;
@@ -66,4 +68,56 @@ test("a bucket is not listed for a deletion that waits for a node that is down",
   const directory = await openDirectory(":memory:");
   await directory.write("hide", "photos", "cat.jpg", directory.newId());
   expect(new Buckets(directory).list()).toEqual([]);
+});
+
+test("numbers are whole and above 0, and a ttl is at most a thousand years", async () => {
+  const buckets = new Buckets(await openDirectory(":memory:"));
+  await buckets.set("photos", { ttlSeconds: 31_557_600_000 });
+  for (const changes of [{ ttlSeconds: 31_557_600_001 }, { maxBytes: 0 }, { quotaBytes: 1.5 }])
+    await expect(buckets.set("photos", changes)).rejects.toMatchObject({ code: "BAD_REQUEST" });
+});
+
+test("a quota alone makes no bucket, and outlasts its removal", async () => {
+  const buckets = new Buckets(await openDirectory(":memory:"));
+  await buckets.set("photos", { quotaBytes: 5, acl: "private" });
+  expect(buckets.hasSettings("photos")).toBe(true);
+  await buckets.remove("photos");
+  expect([buckets.hasSettings("photos"), buckets.list(), buckets.listWithQuotas()]).toEqual([false, [], ["photos"]]);
+  expect([5, 6].map((size) => outcomeOf(() => buckets.checkQuota({ bucket: "photos", name: "a" }, size)))).toEqual([
+    undefined,
+    "QUOTA_EXCEEDED",
+  ]);
+});
+
+test("a file in a bucket above its quota may be replaced by one that is not larger", () => {
+  const table = {
+    totals: () => [{ bucket: "photos", bytes: 9 }],
+    find: () => ({ sizeBytes: 3, details: { metadata: { settings: '{"quotaBytes":5}' } } }),
+  };
+  expect(
+    [3, 4].map((size) =>
+      outcomeOf(() => new Buckets(stub({ table })).checkQuota({ bucket: "photos", name: "a" }, size)),
+    ),
+  ).toEqual([undefined, "QUOTA_EXCEEDED"]);
+});
+
+test("the rows of a bucket are written one after the other", async () => {
+  const steps = new Steps();
+  const buckets = new Buckets(
+    stub({
+      ...steps.slow({ add: null, write: null }),
+      table: { find: () => ({ id: "1", details: { metadata: {} } }) },
+    }),
+  );
+  expect(await steps.of(() => buckets.set("photos", { acl: "private", ttlSeconds: 1 }))).toBe("write add add add");
+  expect(await steps.of(() => buckets.remove("photos"))).toMatch(/^write( write)+$/);
+});
+
+test("the settings of 10,000 buckets stay in memory", () => {
+  const buckets = new Buckets(stub({ settingsChanges: 0, table: { find: () => null } }));
+  const first = buckets.rule("0");
+  for (let i = 1; i < 10_000; i++) buckets.rule(`${i}`);
+  expect(buckets.rule("0")).toBe(first);
+  buckets.rule("one more");
+  expect(buckets.rule("0")).not.toBe(first);
 });

@@ -1,7 +1,9 @@
 import { CaskError, type ErrorCode } from "../../src/core/errors.ts";
 import { CacheFiles } from "../../src/files/cache-files.ts";
 import type { FileVersion } from "../../src/files/file-version.ts";
+import { Steps } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { stub } from "../support/fakes/stub.ts";
 
 const never = () => new Promise<never>(() => undefined);
 const version = (id: string, ...keys: string[]) =>
@@ -84,4 +86,42 @@ test.each<[string, ErrorCode, string | null, string[] | null]>([
   if (expected === null) await expect(put()).rejects.toMatchObject({ code: "PRECONDITION_FAILED" });
   else await put();
   expect(written).toEqual(expected ?? ["abandon new"]);
+});
+
+test.each([
+  ["a", true, "open", "store publish acknowledged"],
+  ["a", false, "live", "store publish acknowledged"],
+  ["a", false, "gone", "store publish !INTERNAL"],
+  ["", true, "open", "!BAD_REQUEST"],
+])("the entry %j (published now: %s, %s) needs one replica", async (name, isPublished, state, expected) => {
+  const steps = new Steps();
+  const directory = {
+    newId: () => "1",
+    write: (call: string) => steps.take(call, [], isPublished),
+    table: { version: () => ({ state }) },
+  };
+  const cacheFiles = new CacheFiles(
+    stub({
+      directory,
+      files: steps.slow({ store: null, acknowledged: new Error("ignored") }),
+      clock: new ManualClock(),
+    }),
+  );
+  expect(await steps.of(() => cacheFiles.put(stub({ name }), false, stub({}), signal))).toBe(expected);
+  if (!expected.includes("!"))
+    expect(steps.args).toMatchObject({ store: [{}, { quorum: 1 }, signal], acknowledged: [1] });
+});
+
+test("asks for 1,000 keys at a time, and waits for no node that has failed", async () => {
+  const has = jest.fn(async (_keys: string[]) => []);
+  const view = () => ({
+    ownNode: { peer: { has } },
+    nodes: [
+      { live: true, peer: { has: () => Promise.reject(new Error("down")) } },
+      { live: false, peer: { has } },
+    ],
+  });
+  const file = version("a", ...Array.from({ length: 2_000 }, (_, i) => `${i}`));
+  expect(await new CacheFiles(stub({ view, clock: new ManualClock() })).areReadable([file])).toBe(false);
+  expect(has.mock.calls.map(([keys]) => keys.length)).toEqual([1_000, 1_000]);
 });

@@ -75,3 +75,24 @@ it("follows clocks that were set", () => {
   for (const name of ["b", "c"]) clock.compare(name, own.nowMs() + 500, own.nowMs());
   expect(clock.newMs()).toBe(own.nowMs() + 500);
 });
+
+it.each([
+  [60_000, 60_000],
+  [60_001, null],
+])("a comparison that is %i ms old gives the time %s", async (ms, expected) => {
+  const { own, clock } = clockAmong([0]);
+  await own.advance(ms);
+  expect(clock.certainMs()).toBe(expected);
+});
+
+it.each([
+  [5_000, 0],
+  [5_001, null],
+])("after a jump of its own clock by %i ms, the time is %s until the next comparison", (ms, expected) => {
+  const { own, clock } = clockAmong([0]);
+  own.wallMs = () => ms;
+  expect(clock.certainMs()).toBe(expected);
+  own.wallMs = () => 3 * ms;
+  clock.compare("b", 7, 0);
+  expect(clock.certainMs()).toBe(7);
+});

@@ -5,6 +5,7 @@ import { SeededRandom } from "../../src/core/random.ts";
 import type { Directory } from "../../src/files/directory/directory.ts";
 import { Comparison } from "../../src/files/replication/comparison.ts";
 import { openDirectory } from "../conformance/directory.ts";
+import { stub } from "../support/fakes/stub.ts";
 
 /** Two nodes with the same names. `damage` changes a row on the first one, as a disk would. */
 async function setUp(names: readonly string[]) {
@@ -119,4 +120,24 @@ test("a backup has the same name in each of two buckets", async () => {
   const { own } = await setUp(["a"]);
   await own.add("photos", "a");
   expect([...own.allShown()].map(({ bucket, name }) => `${bucket}/${name}`)).toEqual(["docs/a", "photos/a"]);
+});
+
+test("continues 50 ms later behind the last name of an answer that may lack the rest, with a random live node", async () => {
+  const last = { bucket: "docs", name: "z", series: "unknown", number: 1 };
+  const compareNames = jest.fn().mockResolvedValueOnce(Array(2_000).fill(last)).mockResolvedValue(null);
+  const nodes = ["a", "b", "c", "own", "dead"].map((uuid) => ({
+    uuid,
+    live: uuid !== "dead",
+    peer: { member: uuid === "c" ? { compareNames } : {} },
+  }));
+  const comparison = new Comparison(
+    stub({
+      directory: await openDirectory(":memory:"),
+      replication: { isCurrent: true },
+      view: () => ({ self: "own", nodes }),
+      random: { next: () => 0.9 },
+    }),
+  );
+  expect([await comparison.step(), await comparison.step()]).toEqual([{ afterMs: 50 }, "idle"]);
+  expect(compareNames.mock.lastCall).toMatchObject([{ after: last }]);
 });

@@ -1,5 +1,6 @@
 import { ConditionalChanges, type ConditionalChangesOptions } from "../../src/files/conditional-changes.ts";
 import type { FileVersion } from "../../src/files/file-version.ts";
+import { stub } from "../support/fakes/stub.ts";
 
 /** `shown`: the ETag of the file on this node. `elsewhere`: that on most nodes, if it differs. */
 function setUp({ shown = null as string | null, elsewhere = null as string | null, copies = 3 } = {}) {
@@ -64,4 +65,19 @@ test("is uncertain if the upload has ended, or if fewer than most nodes noted th
   await expect(setUp().decide("absent", "unknown")).rejects.toMatchObject({ code: "DONT_KNOW" });
   await expect(setUp({ copies: 1 }).decide("absent")).rejects.toMatchObject({ code: "TOO_FEW_COPIES" });
   expect(await setUp({ copies: 2 }).decide("absent")).toBe(2);
+});
+
+test("refuses a change only when most nodes know the reason", async () => {
+  await expect(setUp({ copies: 1 }).decide("present")).rejects.toMatchObject({ code: "TOO_FEW_COPIES" });
+});
+
+test("the first node of a name decides, if it has named files", async () => {
+  const change = { bucket: "docs", name: "a", expected: "absent", id: "1" };
+  const make = (peer: object) =>
+    new ConditionalChanges(
+      stub({ view: () => ({ self: "a", order: () => [{ uuid: "b", peer }, { uuid: "a" }] }) }),
+    ).make(change);
+  const changeFile = jest.fn(async () => 2);
+  expect([await make({ member: { changeFile } }), changeFile.mock.calls]).toEqual([2, [[{ ...change, from: "a" }]]]);
+  await expect(make({})).rejects.toMatchObject({ code: "NOT_BUILT" });
 });

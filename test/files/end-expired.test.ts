@@ -2,8 +2,9 @@ import { silentLogger } from "../../src/core/log.ts";
 import { SystemRandom } from "../../src/core/random.ts";
 import { Buckets } from "../../src/files/buckets.ts";
 import { Directory } from "../../src/files/directory/directory.ts";
-import { endExpired } from "../../src/files/expiry.ts";
+import { Expiry, endExpired } from "../../src/files/expiry.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { stub } from "../support/fakes/stub.ts";
 
 /** A bucket with 500 expired files. Other nodes need `spreadMs` for each step. */
 async function expiredFiles(spreadMs = 0) {
@@ -60,4 +61,10 @@ test("does not date a file by the id of an upload that failed", async () => {
   await directory.write("abandon", id);
   await directory.add("docs", "a");
   expect(directory.find("docs", "a")?.details.shownMs).toBe(directory.clock.wallMs());
+});
+
+test("a file is over at its millisecond, and a rule of an older version spares older files", () => {
+  const expiry = new Expiry({ rule: () => ({ ttlSeconds: 2, isForAll: false }) }, { certainMs: () => 2_005 });
+  const files = [{ modifiedMs: 5, shownMs: 5 }, { modifiedMs: 6, shownMs: 6 }, { modifiedMs: 5 }];
+  expect(files.map((details) => expiry.isOver(stub({ expiresMs: null, details })))).toEqual([true, false, false]);
 });

@@ -2,6 +2,7 @@ import { CaskError } from "../../src/core/errors.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { FileContent } from "../../src/files/file-content.ts";
 import { bytesOf } from "../../src/replica/opened.ts";
+import { streamOf, stub } from "../support/fakes/stub.ts";
 
 const part = { key: keyOfBytes(Buffer.from("x")), sizeBytes: 10, blobBytes: 30 };
 const absent = async () => {
@@ -64,3 +65,37 @@ it.each(["whole", "stream"] as const)(
     }
   },
 );
+
+describe("the blobs of a file", () => {
+  const { signal } = new AbortController();
+
+  function contentOf(count: number, sizeBytes = 30) {
+    const close = jest.fn();
+    const open = () => ({ kind: "stream", sizeBytes, chunks: streamOf(), close });
+    return {
+      close,
+      content: new FileContent(stub({ getCached: open, open: async () => open() }), {
+        sizeBytes: 10 * count,
+        parts: Array(count).fill(part),
+      }),
+    };
+  }
+
+  it("come from the cache only if there is one", () => {
+    expect([1, 2].map((count) => contentOf(count).content.getCached()?.sizeBytes)).toEqual([10, undefined]);
+  });
+
+  it("are opened as a whole if all of a part is wanted, and closed once", async () => {
+    const { content, close } = contentOf(2);
+    const opened = stub<{ close(): void }>(await content.open(signal));
+    opened.close();
+    opened.close();
+    expect(close).toHaveBeenCalledTimes(1);
+  });
+
+  it("are closed and refused if they have another size", async () => {
+    const { content, close } = contentOf(1, 31);
+    await expect(content.open(signal)).rejects.toThrow("has 31 bytes, not 30");
+    expect(close).toHaveBeenCalledTimes(1);
+  });
+});

@@ -1,6 +1,9 @@
 import { silentLogger } from "../../src/core/log.ts";
 import { FoundFiles } from "../../src/files/found-files.ts";
+import { encodeFooter } from "../../src/replica/footer.ts";
+import { listOf, Steps } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { spyLog, streamOf, stub } from "../support/fakes/stub.ts";
 
 const { signal } = new AbortController();
 
@@ -54,4 +57,91 @@ test("all replicas are read, and the progress is reported", async () => {
     checked.push(part.checked);
   }
   expect(checked).toEqual([200, 400, 450]);
+});
+
+describe("the footers of replicas", () => {
+  const footer = (id: string, more = {}) =>
+    Buffer.from(
+      encodeFooter({
+        id: id.repeat(32),
+        part: 1,
+        bucket: "docs",
+        name: id,
+        expiresMs: null,
+        sizeBytes: 0,
+        sha1: "0".repeat(40),
+        type: null,
+        headers: {},
+        metadata: {},
+        modifiedMs: 1,
+        ...more,
+      }),
+    );
+
+  function withBlobs(...blobs: Buffer[]) {
+    const [steps, log, close] = [new Steps(), spyLog(), jest.fn()];
+    const get = async (key: number) => ({
+      sizeBytes: blobs[key]?.length,
+      chunks: (start: number) => streamOf(blobs[key]?.subarray(start)),
+      close,
+    });
+    const found = new FoundFiles(
+      stub({
+        log,
+        isJoined: () => true,
+        clock: steps.slow({ sleep: null }),
+        rate: steps.slow({ take: null }),
+        foreground: steps.slow({ yieldTo: null }),
+        directory: { ...steps.slow({ write: true }), table: { version: () => null }, isDeleted: () => false },
+        files: { ...steps.slow({ acknowledged: null }), replication: steps.slow({ fetchFromAll: [] }) },
+        backend: { keys: () => streamOf(...blobs.keys()), get, ready: true, count: blobs.length },
+      }),
+    );
+    return { steps, log, close, found };
+  }
+
+  test("are read at a limited rate, a long one twice, and restored after all members were asked", async () => {
+    const { steps, log, close, found } = withBlobs(footer("a", { metadata: { a: "x".repeat(4_096) } }));
+    expect(await steps.of(() => listOf(found.scan({ restore: true, bucket: null }, signal)))).toBe(
+      "yieldTo take take fetchFromAll write acknowledged",
+    );
+    expect([steps.args["yieldTo"], steps.args["take"], close.mock.calls.length]).toEqual([
+      [signal],
+      [131_072, signal],
+      2,
+    ]);
+    expect(log.warn.mock.calls).toEqual([[{}, expect.stringContaining("restored the names of 1 file")]]);
+  });
+
+  test("are counted if they are damaged or belong to parts, and chosen by their bucket", async () => {
+    const { log, found } = withBlobs(
+      footer("a"),
+      footer("b", { bucket: "other" }),
+      footer("c", { bucket: "" }),
+      footer("d").subarray(9),
+    );
+    const scan = (given: AbortSignal) => listOf(found.scan({ restore: false, bucket: "docs" }, given));
+    expect(await scan(signal)).toMatchObject([
+      { found: [{ name: "a" }], checked: 4, of: 4, unreadable: 1, uploadParts: 1 },
+    ]);
+    await expect(scan(AbortSignal.abort(new Error("enough")))).rejects.toThrow("enough");
+    expect(log.warn.mock.calls).toEqual([[expect.anything(), "can't read the footer of 3: the footer is damaged"]]);
+  });
+
+  test("are checked again after a minute if a name is lost, or may be", async () => {
+    const { steps, found } = withBlobs(footer("a"));
+    steps.answer("fetchFromAll", ["b"]);
+    expect([await found.check(signal), found.lastCheck, steps.args["sleep"]]).toEqual([
+      { afterMs: 60_000 },
+      { found: 0, of: 0 },
+      [1_000, signal],
+    ]);
+    steps.answer("fetchFromAll", []);
+    expect([await found.check(signal), found.lastCheck, steps.args["write"]]).toEqual([
+      { afterMs: 60_000 },
+      { found: 1, of: 1 },
+      undefined,
+    ]);
+    expect(await withBlobs().found.check(signal)).toBe("idle");
+  });
 });

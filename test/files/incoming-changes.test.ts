@@ -1,6 +1,8 @@
 import { CaskError } from "../../src/core/errors.ts";
 import { IncomingChanges } from "../../src/files/replication/incoming-changes.ts";
+import { listOf } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { streamOf, stub } from "../support/fakes/stub.ts";
 
 /** A node that could not store a change of `docs/a`, which member b has. */
 async function withFullDisk() {
@@ -29,4 +31,41 @@ test("forgets it only when its member has failed, and it has all changes of anot
   expect(incoming.mayBeNewer()).toBe(true);
   await incoming.store("c", async () => undefined);
   expect(incoming.mayBeNewer()).toBe(false);
+});
+
+function receiving(failure?: Error) {
+  const [clock, onRemoval] = [new ManualClock(), jest.fn()];
+  const apply = (parts: AsyncIterable<unknown>) => listOf(parts).then(() => failure && Promise.reject(failure));
+  const incoming = new IncomingChanges(stub({ directory: { apply }, onRemoval, clock }));
+  const receive = (versions: object[]) =>
+    incoming.store("b", (use) => use(stub(streamOf({ versions, end: {} })), jest.fn()));
+  return { incoming, clock, onRemoval, receive };
+}
+
+test.each([
+  [10_000, false],
+  [10_001, true],
+])(
+  "with %i changes that are not stored, any name may be newer: %s, until their member is removed",
+  async (count, mayBeNewer) => {
+    const { incoming, receive } = receiving(new CaskError("STORAGE_FAILED", "EIO"));
+    await expect(receive(Array.from({ length: count }, (_, name) => ({ bucket: "docs", name })))).rejects.toThrow(
+      "EIO",
+    );
+    incoming.keepOnly(() => true);
+    expect([incoming.mayBeNewer(), incoming.mayBeNewer("docs", "other")]).toEqual([true, mayBeNewer]);
+    incoming.keepOnly(() => false);
+    expect(incoming.mayBeNewer()).toBe(false);
+  },
+);
+
+test.each([
+  ["", "purged-files", 1],
+  ["", "blobs/a", 1],
+  ["", "buckets/a", 0],
+  ["docs", "blobs/a", 0],
+])("a change of %j %s wakes the removal %i times", async (bucket, name, count) => {
+  const { clock, onRemoval, receive } = receiving();
+  await receive([{ bucket, name }]);
+  expect([onRemoval.mock.calls.length, clock.pendingTimers]).toEqual([count, 0]);
 });

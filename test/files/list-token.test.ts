@@ -3,7 +3,9 @@ import { SystemRandom } from "../../src/core/random.ts";
 import { Directory } from "../../src/files/directory/directory.ts";
 import { DirectoryTable } from "../../src/files/directory/table.ts";
 import { ListToken } from "../../src/files/replication/list-token.ts";
+import { Steps } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { spyLog, stub } from "../support/fakes/stub.ts";
 
 const parts = { clock: new ManualClock(), random: new SystemRandom(), log: silentLogger() };
 
@@ -54,4 +56,44 @@ it("recognises a backup that was made before the latest change", async () => {
   await directory.add("docs", "a");
   await new Promise(setImmediate);
   expect((await start({ ...identity }, backup)).table.isComplete()).toBe(false);
+});
+
+it("renews the token at once after a change, then every second while names change, and at the stop", async () => {
+  const [clock, log, write, setNamesToken] = [new ManualClock(), spyLog(), jest.fn(), jest.fn()];
+  const directory = { write, onChange: (): void => undefined };
+  let count = 0;
+  const token = new ListToken(
+    stub({ directory, identity: { namesToken: null, setNamesToken }, random: { hex: () => ++count }, clock, log }),
+  );
+  await token.start();
+  setNamesToken.mockRejectedValueOnce(new Error("full"));
+  for (const [changes, ms, expected] of [
+    [2, 999, 2],
+    [0, 1, 3],
+    [0, 5_000, 3],
+    [1, 0, 4],
+  ] as const) {
+    for (let i = 0; i < changes; i++) directory.onChange();
+    await clock.advance(ms);
+    expect(count).toBe(expected);
+  }
+  await token.stop();
+  expect(write.mock.calls.map(([, , former]) => former)).toEqual([null, 1, 1, 3, 4]);
+  expect([clock.pendingTimers, log.debug.mock.calls.length]).toEqual([0, 1]);
+});
+
+it("saves a token only when the list has it, and ignores changes after the stop", async () => {
+  const [steps, clock, log] = [new Steps(), new ManualClock(), spyLog()];
+  const directory = {
+    write: (name: string) => steps.take(name, []),
+    table: { isComplete: () => true, tokens: () => [] },
+    onChange: (): void => undefined,
+  };
+  const token = new ListToken(
+    stub({ ...parts, clock, log, directory, identity: { namesToken: "lost", ...steps.slow({ setNamesToken: null }) } }),
+  );
+  expect(await steps.of(() => token.start())).toBe("markIncomplete renewToken setNamesToken");
+  expect(await steps.of(() => token.stop())).toBe("renewToken setNamesToken");
+  directory.onChange();
+  expect([clock.pendingTimers, log.warn.mock.calls.length]).toEqual([0, 1]);
 });

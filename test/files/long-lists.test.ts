@@ -3,6 +3,8 @@ import { silentLogger } from "../../src/core/log.ts";
 import { SystemRandom } from "../../src/core/random.ts";
 import { Directory } from "../../src/files/directory/directory.ts";
 import { Lookup, type LookupOptions } from "../../src/files/lookup.ts";
+import { Steps } from "../conformance/steps.ts";
+import { stub } from "../support/fakes/stub.ts";
 
 test("a list of large and expired entries lets other requests go on, and still has full pages", async () => {
   const directory = await Directory.open({
@@ -27,4 +29,45 @@ test("a list of large and expired entries lets other requests go on, and still h
     next: "h",
   });
   expect(other).toHaveBeenCalled();
+});
+
+describe("a node whose list is out of date", () => {
+  function setUp() {
+    const steps = new Steps();
+    const replication = {
+      ...steps.slow({ ready: null, afterLongAnswers: null, catchUp: ["b", "c"] }),
+      isCurrent: false,
+      mayBeNewer: jest.fn(),
+    };
+    return {
+      steps,
+      replication,
+      lookup: new Lookup(stub({ replication, directory: { find: () => null }, elsewhere: steps.slow({ ask: null }) })),
+    };
+  }
+
+  test("asks another node, and then waits for the names that it is fetching", async () => {
+    const { steps, replication, lookup } = setUp();
+    for (const ask of [() => lookup.list("docs", { limit: 1 }), () => lookup.find("docs", "a")]) {
+      expect(await steps.of(ask)).toBe("ready ask afterLongAnswers catchUp !DONT_KNOW");
+      expect(steps.result).toMatchObject({ message: expect.stringContaining(": b, c") });
+    }
+    expect(replication.mayBeNewer.mock.calls).toEqual([["docs", "a"]]);
+    replication.mayBeNewer.mockReturnValue(true);
+    await expect(lookup.find("docs", "a")).rejects.toThrow("knows of a newer version");
+    steps.answer("ask", { files: ["the file"] }, { files: [] });
+    expect(await lookup.find("docs", "a")).toBe("the file");
+    await expect(lookup.find("docs", "a")).rejects.toMatchObject({ code: "NOT_FOUND" });
+  });
+
+  test.each(["file", "list"])(
+    "answers others about a %s only when it is current, with what the asking node has seen",
+    async (kind) => {
+      const { steps, replication, lookup } = setUp();
+      const ask = () => steps.of(() => lookup.answer(stub({ kind })));
+      expect(await ask()).toBe("!DONT_KNOW");
+      replication.isCurrent = true;
+      expect([await ask(), steps.args["catchUp"]]).toEqual(["catchUp !DONT_KNOW", [{ kind }]]);
+    },
+  );
 });

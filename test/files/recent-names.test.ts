@@ -1,6 +1,7 @@
 import { RecentNames } from "../../src/files/directory/recent-names.ts";
 import type { TableCall } from "../../src/files/directory/thread.ts";
 import type { FileVersion } from "../../src/files/file-version.ts";
+import { stub } from "../support/fakes/stub.ts";
 
 function setUp() {
   const recent = new RecentNames();
@@ -23,4 +24,16 @@ test.each(["resolve", "reject"] as const)("remembers nothing from before or duri
   write[end](null);
   await written.catch(() => undefined);
   expect([find(), find()]).toEqual(["4", "4"]);
+});
+
+test.each([
+  [99, 2_000],
+  [100, 1_000],
+])("remembers files with %i parts up to a number of %i", (parts, count) => {
+  const [recent, details] = [new RecentNames(), { parts: Array(parts) }];
+  const find = (name: number) => recent.find({ find: () => stub({ details }) }, "docs", `${name}`);
+  const [first, second] = Array.from({ length: count + 1 }, (_, i) => find(i));
+  expect([find(1) === second, find(0) === first]).toEqual([true, false]);
+  recent.clear();
+  expect(find(1)).not.toBe(second);
 });

@@ -10,7 +10,9 @@ import { Removal } from "../../src/files/removal.ts";
 import { Replication } from "../../src/files/replication/replication.ts";
 import { Backups, HOLD_MS } from "../../src/files/system/backups.ts";
 import type { MemberRequests } from "../../src/peer/peer.ts";
+import { Steps } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { spyLog, stub } from "../support/fakes/stub.ts";
 
 const TWO_DAYS_MS = 2 * 86_400_000;
 
@@ -271,4 +273,106 @@ it.each(["ends", "is killed"])("keeps deleted bytes for a running backup until i
   await (end === "ends" ? backups.release("one") : clock.advance(HOLD_MS));
   await removal.step(signal);
   expect(removed).toEqual([key]);
+});
+
+describe("a step of the removal", () => {
+  const [DAY_MS, NOW_MS] = [86_400_000, 1e12];
+
+  function setUp(self = "b") {
+    const [steps, log] = [new Steps().answer("beginRemoval", []), spyLog()];
+    const table = {
+      deletedByKey: () => ["k"],
+      deletedBlobs: () => ["k"],
+      ended: jest.fn((): string[] => []),
+      expired: jest.fn(() => ["old"]),
+      list: () => ({ files: [] }),
+      find: () => ({ changedMs: NOW_MS, details: { shownMs: 5 } }),
+    };
+    const clock = { certainMs: () => NOW_MS, isOwnWrong: false };
+    const removal = new Removal(
+      stub({
+        ...steps.slow({ removeReplica: null }),
+        log,
+        keepMs: 7,
+        directory: { table, clock, write: (name: string, ...args: unknown[]) => steps.take(name, args, 0) },
+        buckets: {
+          list: () => ["docs"],
+          rule: () => ({ ttlSeconds: 2, isForAll: true }),
+          settings: () => ({ maxBytes: 9 }),
+        },
+        replication: {
+          ...steps.slow({ catchUp: [], fetchFromMajority: null, catchUpWithAll: true, spread: null }),
+          isComplete: true,
+          seenByAll: () => ({}),
+        },
+        view: () => ({ self, nodes: [..."abc"].map((uuid) => ({ uuid, live: uuid !== "a" })) }),
+      }),
+    );
+    return { steps, log, table, clock, step: (given = signal) => steps.of(() => removal.step(given)) };
+  }
+
+  it("abandons uploads after a day, and forgets versions a day after their bytes", async () => {
+    const { steps, table, step } = setUp();
+    expect(await step()).toBe(
+      "catchUp removeReplica fetchFromMajority removeReplica catchUpWithAll endAll endHidden shrink beginRemoval endRemoval purge",
+    );
+    expect([table.ended.mock.lastCall, table.expired.mock.lastCall]).toEqual([
+      [NOW_MS, NOW_MS - DAY_MS, 1_000],
+      ["docs", { untilMs: NOW_MS - 2_000, isForAll: true }, 1_000],
+    ]);
+    expect(steps.args).toMatchObject({
+      endAll: [["old"]],
+      shrink: ["docs", 9],
+      beginRemoval: [NOW_MS - 7, 1_000, 60_005],
+      purge: [NOW_MS - 7 - DAY_MS, {}, 1_000],
+    });
+  });
+
+  it("leaves it to the first live node to end files, and checks old deletions once", async () => {
+    const { steps, step } = setUp("c");
+    steps.answer("catchUp", ["b"], []);
+    expect([await step(), steps.result]).toEqual(["catchUp", { afterMs: 1_000 }]);
+    await step();
+    expect(await step()).toBe("removeReplica fetchFromMajority beginRemoval endRemoval purge");
+  });
+
+  it.each([
+    ["shrink", 998, "idle"],
+    ["shrink", 999, "busy"],
+    ["purge", 1_000, "busy"],
+  ])("with one expired file and a %s of %i is %s", async (name, count, result) => {
+    const { steps, step } = setUp();
+    steps.answer(name, count);
+    await step();
+    expect(steps.result).toBe(result);
+  });
+
+  it("lets other nodes catch up after 1,000 ended files", async () => {
+    const { steps, table, step } = setUp();
+    table.ended.mockReturnValue(Array(999).fill("a"));
+    expect([await step(), steps.args["spread"]]).toEqual([expect.stringContaining("endAll spread endHidden"), [1]]);
+  });
+
+  it("notes only the versions whose replicas are gone", async () => {
+    const { steps, log, step } = setUp();
+    steps.answer(
+      "beginRemoval",
+      [..."ab"].map((id) => ({ id, details: { parts: [{ key: id }] } })),
+    );
+    steps.answer("removeReplica", (key: string) => key === "a" && Promise.reject(new Error("EIO")));
+    await step();
+    expect([steps.args["endRemoval"], log.warn.mock.calls.length]).toEqual([[["b"]], 1]);
+    await step(AbortSignal.abort());
+    expect(steps.args["endRemoval"]).toEqual([[]]);
+  });
+
+  it("logs once each time that the clock becomes wrong", async () => {
+    const [{ clock, log, step }, counts] = [setUp(), [] as number[]];
+    for (const isWrong of [true, true, false, true]) {
+      clock.isOwnWrong = isWrong;
+      await step();
+      counts.push(log.error.mock.calls.length);
+    }
+    expect(counts).toEqual([1, 1, 1, 2]);
+  });
 });

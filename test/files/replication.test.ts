@@ -8,6 +8,7 @@ import { majorityOf } from "../../src/files/replication/members.ts";
 import { Replication } from "../../src/files/replication/replication.ts";
 import type { ChangesPart, ChangesRequest } from "../../src/peer/directory-protocol.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { isPending, stub } from "../support/fakes/stub.ts";
 
 it("does not take the few nodes that it has met for the whole cluster", async () => {
   const parts = { clock: new ManualClock(), random: new SystemRandom(), log: silentLogger() };
@@ -189,4 +190,81 @@ it("does not answer after a slow write while further changes are on their way", 
   writes[1]?.resolve(1);
   await clock.advance(0);
   expect(replication.isCurrent).toBe(true);
+});
+
+describe("a node with two members", () => {
+  async function setUp() {
+    const clock = new ManualClock();
+    const memberOf = () => ({ announceChanges: jest.fn(), fetchChanges: jest.fn() });
+    const [b, c] = [memberOf(), memberOf()];
+    const nodes = Object.entries({ a: {}, b, c }).map(([uuid, member]) => ({
+      uuid,
+      baseUrl: uuid,
+      live: true,
+      peer: { member },
+    }));
+    const view = () => ({
+      self: "a",
+      nodes,
+      node: (id: string) => nodes.find(({ uuid }) => uuid === id),
+      joined: true,
+      writeQuorum: 2,
+      leastReplicas: 2,
+    });
+    const directory = { clock: {}, isComplete: true, table: { seen: () => ({ s: 2 }) } };
+    const replication = new Replication(stub({ directory, view, clock, random: { next: () => 0.9 } }));
+    await replication.ready();
+    await clock.advance(5_000);
+    jest.clearAllMocks();
+    return { clock, replication, directory, nodes, b, c };
+  }
+
+  it("waits a second for a slow one, and not again until that has responded", async () => {
+    const { clock, replication, c } = await setUp();
+    c.announceChanges.mockReturnValue(clock.sleep(9_000));
+    const spread = replication.spread();
+    await clock.advance(999);
+    expect([await isPending(spread), replication.isAnyAway]).toEqual([true, false]);
+    await clock.advance(1);
+    expect(await isPending(spread)).toBe(false);
+    expect(await spread).toMatchObject({ copies: 2, failures: ["c did not respond in time"] });
+    expect([
+      await isPending(replication.spread()),
+      await isPending(replication.spread(3)),
+      replication.isAnyAway,
+    ]).toEqual([false, true, true]);
+    await clock.advance(8_000);
+    expect(replication.isAnyAway).toBe(false);
+  });
+
+  it("knows which of them have its changes", async () => {
+    const { clock, replication, c } = await setUp();
+    c.announceChanges.mockRejectedValueOnce(new Error("full"));
+    expect(await replication.spread()).toMatchObject({ failures: ["c: full"], confirmed: [{ uuid: "b" }] });
+    expect([replication.nameReplicas(), replication.seenByAll(), clock.pendingTimers]).toEqual([2, { s: 0 }, 0]);
+    replication.answer({ member: "c", seen: { s: 3 }, wallMs: 0, lacksNames: false });
+    expect([replication.nameReplicas(), replication.seenByAll()]).toEqual([3, { s: 2 }]);
+  });
+
+  it("compares with a random one in each step from 5 s after its start", async () => {
+    const { replication, b, c } = await setUp();
+    c.fetchChanges.mockRejectedValue(new Error("down"));
+    expect(await replication.step()).toBe("idle");
+    expect([b.fetchChanges.mock.calls, c.fetchChanges.mock.calls]).toMatchObject([
+      [],
+      [[{ member: "a", lacksNames: false }, expect.anything()]],
+    ]);
+  });
+
+  it("is part of a majority only with all names, and does not ask a member that has just asked", async () => {
+    const { replication, directory, b, c } = await setUp();
+    const asker = { member: "b", seen: {}, wallMs: 0, lacksNames: false };
+    replication.answer(asker);
+    c.fetchChanges.mockRejectedValue(new Error("down"));
+    expect([await replication.catchUp(asker), b.fetchChanges.mock.calls]).toEqual([[], []]);
+    await replication.fetchFromMajority();
+    directory.isComplete = false;
+    await expect(replication.fetchFromMajority()).rejects.toThrow("these do not: c");
+    await expect(replication.fetchFrom("d")).rejects.toMatchObject({ code: "DONT_KNOW" });
+  });
 });

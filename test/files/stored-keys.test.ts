@@ -6,11 +6,15 @@ import { silentLogger } from "../../src/core/log.ts";
 import { SystemRandom } from "../../src/core/random.ts";
 import { Directory } from "../../src/files/directory/directory.ts";
 import { Replication } from "../../src/files/replication/replication.ts";
-import { LEASE_MS } from "../../src/files/system/key-lease.ts";
+import { KeyLease, LEASE_MS } from "../../src/files/system/key-lease.ts";
 import type { SealedKey } from "../../src/files/system/key-rows.ts";
+import { KeyRows } from "../../src/files/system/key-rows.ts";
+import { Seal } from "../../src/files/system/seal.ts";
 import { StoredKeys } from "../../src/files/system/stored-keys.ts";
 import type { MemberRequests } from "../../src/peer/peer.ts";
+import { Steps } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { spyLog, stub } from "../support/fakes/stub.ts";
 
 const configured = readAccessKeys("boss:secret-of-boss:admin");
 const APP = { name: "app", right: "read", buckets: ["docs"] } as const;
@@ -144,4 +148,100 @@ test("adds no key while nodes of version 0.1 are members", async () => {
   const { network, nodes } = await openCluster(2);
   network.version = "0.1.0";
   await expect(nodes.a.keys.add({ ...APP, name: "other" })).rejects.toThrow("upgrade them first");
+});
+
+test("the format of sealed secrets stays the same, because backups have them", () => {
+  const seal = new Seal("old");
+  expect([seal.id, seal.decrypt("AQEBAQEBAQEBAQEBFDm+pkmderUL5uAHDSlmcjp9SoA=", "context")]).toEqual([
+    "9d5c2de15a450432",
+    "text",
+  ]);
+});
+
+test("a lease lasts 10 s from the beginning of its renewal", async () => {
+  const clock = new ManualClock();
+  const replication = { isComplete: true, fetchFromAll: () => clock.advance(1_000).then(() => []) };
+  const lease = new KeyLease({
+    replication,
+    clock,
+    view: () => stub({ joined: true, nodes: NAMES, leastReplicas: 1 }),
+  });
+  expect([lease.isValid, await lease.renew()]).toEqual([false, true]);
+  await clock.advance(8_999);
+  expect(lease.isValid).toBe(true);
+  await clock.advance(1);
+  expect(lease.isValid).toBe(false);
+});
+
+describe("the keys of a single node", () => {
+  const ROW: SealedKey = { ...APP, id: "1", createdMs: 0, sealed: {} };
+  afterEach(() => jest.restoreAllMocks());
+
+  function setUp(rows: SealedKey[]) {
+    const [steps, log, view] = [
+      new Steps(),
+      spyLog(),
+      { joined: true, nodes: [{ version: "1" }], leastReplicas: 1, writeQuorum: 1 },
+    ];
+    jest.spyOn(Seal.prototype, "id", "get").mockReturnValue("seal");
+    jest.spyOn(Seal.prototype, "encrypt").mockReturnValue("sealed");
+    jest.spyOn(Seal.prototype, "decrypt").mockReturnValue("secret");
+    const all = jest.spyOn(KeyRows.prototype, "all").mockReturnValue(rows);
+    const clock = new ManualClock();
+    const keys = new StoredKeys(
+      stub({
+        configured,
+        secrets: ["old"],
+        log,
+        clock,
+        random: new SystemRandom(),
+        view: () => view,
+        directory: { ...steps.slow({ add: null, write: null }), clock, settingsChanges: 0 },
+        replication: {
+          ...steps.slow({ spread: { copies: 1, needed: 1 } }),
+          fetchFromAll: async () => [],
+          isComplete: true,
+        },
+      }),
+    );
+    return { steps, log, view, all, keys };
+  }
+
+  test.each([
+    [999, 100, "add add spread"],
+    [1_000, 1, "!BAD_REQUEST"],
+    [0, 101, "!BAD_REQUEST"],
+  ])("beside %i keys, one for %i buckets: %s", async (count, buckets, expected) => {
+    const { steps, keys } = setUp(Array(count).fill(ROW));
+    expect(await steps.of(() => keys.add({ ...APP, name: "new", buckets: Array(buckets).fill("docs") }))).toBe(
+      expected,
+    );
+  });
+
+  test("are removed before that is spread, or when too few nodes have noted them", async () => {
+    const { steps, keys } = setUp([ROW]);
+    expect(await steps.of(() => keys.remove("app"))).toBe("write spread");
+    steps.answer("spread", { copies: 1, needed: 2, failures: [] });
+    expect(await steps.of(() => keys.add({ ...APP, name: "new" }))).toBe("add add spread write write !TOO_FEW_COPIES");
+  });
+
+  test("are sealed for a new secret, and a failure of that does not end the lease", async () => {
+    const { steps, log, view, keys } = setUp([ROW]);
+    expect(await steps.of(() => keys.step())).toBe("add spread");
+    steps.answer("add", new Error("full"));
+    expect([await keys.step(), log.warn.mock.calls.length]).toEqual(["idle", 1]);
+    view.joined = false;
+    expect(await keys.step()).toEqual({ afterMs: 250 });
+  });
+
+  test("are uncertain while their rows can't be read", async () => {
+    const { steps, log, all, keys } = setUp([{ ...ROW, sealed: { seal: "" } }]);
+    expect([await steps.of(() => keys.step()), keys.isCertain]).toEqual(["", true]);
+    all.mockImplementation(() => {
+      throw new Error("damaged");
+    });
+    keys.renew({ configured, secrets: ["new"] });
+    expect(keys.isCertain).toBe(false);
+    expect(log.error).toHaveBeenCalled();
+  });
 });

@@ -2,6 +2,8 @@ import { keyOfBytes } from "../../src/core/key.ts";
 import { type NewVersion, UNFINISHED } from "../../src/files/directory/schema.ts";
 import { after } from "../../src/files/directory/shown-names.ts";
 import { DirectoryTable } from "../../src/files/directory/table.ts";
+import type { VersionRecord } from "../../src/peer/directory-protocol.ts";
+import { stub } from "../support/fakes/stub.ts";
 
 const KEY = keyOfBytes(Buffer.from("a"));
 let table: DirectoryTable;
@@ -110,4 +112,80 @@ test("the end of a prefix skips characters that do not exist", () => {
     "\ue000",
     null,
   ]);
+});
+
+test("the parts of an upload end in steps of 1,000", () => {
+  for (let i = 0; i < 1_000; i++) put(`${i}`, { bucket: "", name: `parts/a/${i}` });
+  expect([table.endParts("a"), table.endParts("a")]).toEqual([false, true]);
+});
+
+test("the blob of a part is kept while its upload is open, or uses it", () => {
+  const [id, other] = ["a".repeat(32), keyOfBytes(Buffer.from("b"))];
+  table.begin(versionFor(id));
+  put("used", { bucket: "", name: `parts/${id}/00001` });
+  put("unused", { bucket: "", name: `parts/${id}/00002`, details: JSON.stringify({ parts: [{ key: other }] }) });
+  put("of an unknown upload", { bucket: "", name: "parts/b/00001" });
+  table.endAll(["used", "unused", "of an unknown upload"]);
+  expect(table.beginRemoval(100, 9)).toEqual([]);
+  table.publish(id);
+  expect([table.beginRemoval(100, 9).length, table.isDeleted(KEY), table.isDeleted(other)]).toEqual([2, false, true]);
+});
+
+test("parts that a crash left end, unless their upload is open", () => {
+  const id = "a".repeat(32);
+  put(id);
+  put("part", { bucket: "", name: `parts/${id}/00001` });
+  expect([table.ended(0, 99, 9), table.ended(0, 100, 9)]).toEqual([[], ["part"]]);
+});
+
+test("a deletion at an uncertain time counts from the next removal", () => {
+  put("a");
+  table.isCertain = false;
+  table.end("a");
+  table.nowMs = 500;
+  expect([499, 500].map((ms) => table.beginRemoval(ms, 9).length)).toEqual([0, 1]);
+});
+
+test("a step of a list reads about 750,000 characters, and no parts", () => {
+  const details = JSON.stringify({ parts: [{ key: KEY }], text: "x".repeat(248_000) });
+  const ids = [..."abcdef"];
+  for (const id of ids) put(id, { details });
+  const sizes = (list: "list" | "listDeleted") =>
+    [{ inSteps: true }, {}].map((more) =>
+      table[list]("docs", { limit: 9, ...more }).files.map((file) => file.details.parts.length),
+    );
+  const expected = [Array(4).fill(0), Array(6).fill(0)];
+  expect(sizes("list")).toEqual(expected);
+  table.endAll(ids);
+  expect(sizes("listDeleted")).toEqual(expected);
+  expect([...table.endedBlobs()]).toHaveLength(6);
+});
+
+test("keeps two tokens, and forgets unfinished answers at a start", () => {
+  for (const [token, former] of ["a-", "ba", "cb"]) table.renewToken(token!, former!);
+  table.stage(1, [{ ...versionFor("a"), state: "live", series: "other", number: 1 }]);
+  const restarted = new DirectoryTable(":memory:", "next", table.serialize());
+  const apply = (at: DirectoryTable) => at.apply(1, [], stub({ seen: {}, purged: {} }));
+  expect([table.tokens(), apply(restarted), apply(table)]).toEqual([["b", "c"], 0, 1]);
+  expect(table["db"].prepare("SELECT * FROM incoming").all()).toEqual([]);
+  restarted.close();
+});
+
+test("waits 10 s for another connection, and limits its cache and its log", () => {
+  const read = (name: string) => Object.values(table["db"].prepare(`PRAGMA ${name}`).get()!)[0];
+  expect(["busy_timeout", "cache_size", "journal_size_limit"].map(read)).toEqual([10_000, -32_768, 2 ** 27]);
+});
+
+test("a version counts as damaged only if the other node's is intact", () => {
+  put("a");
+  const [theirs] = [...table.changes({})] as [VersionRecord];
+  const verdicts = () => [theirs, { ...theirs, sizeBytes: 7 }].map((each) => table.isDamaged(each));
+  table.setFacts("a", { acl: "private" });
+  expect(verdicts()).toEqual([false, false]);
+  table.end("a");
+  expect(verdicts()).toEqual([false, false]);
+  for (const damage of ["UPDATE versions SET state = 0", "DELETE FROM versions"]) {
+    table["db"].exec(damage);
+    expect(verdicts()).toEqual([true, false]);
+  }
 });

@@ -4,6 +4,7 @@ import { Directory } from "../../src/files/directory/directory.ts";
 import type { FileVersion } from "../../src/files/file-version.ts";
 import { Uses } from "../../src/files/uses.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { spyLog, stub } from "../support/fakes/stub.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -63,4 +64,48 @@ it("lets a file be removed before those that it needs", async () => {
   expect(find("d").details.usedMs).toBe(find("b").details.modifiedMs);
   await directory.write("shrink", "cache", 30);
   expect(find("a")).toBeNull();
+});
+
+describe("in a bucket that covers 10 s", () => {
+  const usedAt = (modifiedMs: number, id = "a") => stub<FileVersion>({ id, bucket: "cache", details: { modifiedMs } });
+
+  function covering() {
+    const [clock, log, write, leastUsedMs] = [
+      new ManualClock(20_000),
+      spyLog(),
+      jest.fn().mockRejectedValue(new Error("full")),
+      jest.fn(() => 10_000),
+    ];
+    const uses = new Uses(
+      stub({
+        directory: { clock, write, table: { leastUsedMs } },
+        buckets: { settings: () => ({ maxBytes: 1 }) },
+        clock,
+        log,
+      }),
+    );
+    return { clock, log, write, leastUsedMs, uses };
+  }
+
+  it("writes uses from the older 5 s, and reads the oldest one once a second", async () => {
+    const { clock, log, write, leastUsedMs, uses } = covering();
+    uses.note([usedAt(15_000)]);
+    uses.note([usedAt(15_001, "newer")]);
+    uses.noteNeeded(usedAt(1, "as old"), [usedAt(1)]);
+    await clock.advance(1_000);
+    uses.note([usedAt(10_000, "b")]);
+    await clock.advance(1_000);
+    expect(write.mock.calls).toEqual([
+      ["use", new Map([["a", 20_000]])],
+      ["use", new Map([["b", 21_000]])],
+    ]);
+    expect([leastUsedMs.mock.calls.length, log.debug.mock.calls.length]).toEqual([2, 2]);
+  });
+
+  it("writes at most 10,000 uses a second", async () => {
+    const { clock, write, uses } = covering();
+    uses.note(Array.from({ length: 10_001 }, (_, i) => usedAt(0, `${i}`)));
+    await clock.advance(1_000);
+    expect(write.mock.lastCall[1].size).toBe(10_000);
+  });
 });

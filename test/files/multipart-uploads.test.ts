@@ -1,0 +1,155 @@
+import { hash } from "node:crypto";
+import { UNFINISHED } from "../../src/files/directory/schema.ts";
+import { MultipartUploads } from "../../src/files/multipart-uploads.ts";
+import { restoreFile } from "../../src/files/restored-files.ts";
+import { Steps } from "../conformance/steps.ts";
+import { stub } from "../support/fakes/stub.ts";
+
+const UPLOAD = {
+  bucket: "docs",
+  name: "a",
+  state: "open",
+  sizeBytes: UNFINISHED,
+  details: { sha1: "", checksums: { mode: "m" } },
+};
+const FINISHED = { ...UPLOAD, state: "live", details: { parts: [{}] } };
+const { signal } = new AbortController();
+
+/** The upload "1" has so many parts of one byte. */
+function setUp(partsCount = 1) {
+  const steps = new Steps();
+  const parts = Array.from({ length: partsCount }, (_, i) => ({
+    name: `parts/1/${String(i + 1).padStart(5, "0")}`,
+    sizeBytes: 1,
+    details: { etag: "ab", parts: [] },
+  }));
+  const list = jest.fn((_bucket, { from, limit }) => ({
+    files: parts.filter(({ name }) => name >= from).slice(0, limit),
+  }));
+  const version = jest.fn().mockReturnValue(UPLOAD);
+  const uploads = new MultipartUploads(
+    stub({
+      directory: {
+        write: (name: string, ...args: unknown[]) => steps.take(name, args, true),
+        newId: () => "1",
+        clock: { wallMs: () => 0 },
+        table: { version, list, uploads: () => [], knownDeletion: jest.fn() },
+      },
+      files: {
+        ...steps.slow({ acknowledged: null, prepareLists: null, write: {}, writeOpened: {}, publish: null }),
+        replication: steps.slow({ catchUp: [], readyForChanges: null }),
+        conditional: { acknowledged: () => steps.take("majority", []) },
+        buckets: steps.instant("checkQuota"),
+        content: () => steps.slow({ openRange: {} }),
+        modifiedMs: () => 0,
+        aclOf: jest.fn(),
+      },
+    }),
+  );
+  const complete = (number = 1, expected?: string) =>
+    uploads.complete({ id: "1", parts: [{ number, etag: "ab" }], expected, check: async () => ({ sum: "s" }) });
+  return { steps, uploads, version, list, complete };
+}
+
+test.each<[string, (uploads: MultipartUploads) => Promise<unknown>, string]>([
+  ["begin", (uploads) => uploads.begin(stub(UPLOAD)), "begin acknowledged"],
+  ["begin in an invalid bucket", (uploads) => uploads.begin(stub({ ...UPLOAD, bucket: "A" })), "!BAD_REQUEST"],
+  ["begin without a name", (uploads) => uploads.begin(stub({ ...UPLOAD, name: "" })), "!BAD_REQUEST"],
+  ["list", (uploads) => uploads.list("docs"), "prepareLists"],
+  ["abort", (uploads) => uploads.abort("1"), "end endParts endParts acknowledged"],
+  ["part 10,001", (uploads) => uploads.putPart({ id: "1", number: 10_001 }, stub({})), "!BAD_REQUEST"],
+  ["part 1.5", (uploads) => uploads.putPart({ id: "1", number: 1.5 }, stub({})), "!BAD_REQUEST"],
+  ["a restored part", (uploads) => uploads.putPart({ id: "1", number: 1, isRestored: true }, stub({})), "write"],
+])("%s waits for each of its steps", async (_what, work, expected) => {
+  const { steps, uploads } = setUp();
+  expect(await steps.answer("endParts", false, true).of(() => work(uploads))).toBe(expected);
+});
+
+test("a part needs room in the quota, and a copied one has the size of its range", async () => {
+  const { steps, uploads } = setUp();
+  await uploads.putPart({ id: "1", number: 10_000 }, stub({}), signal);
+  await uploads.copyPart(stub({ id: "1", number: 1, source: {}, range: { start: 2, end: 4 } }), signal);
+  expect(steps.args).toMatchObject({
+    checkQuota: [UPLOAD, 0],
+    write: [{ name: "parts/1/10000" }, {}, signal],
+    writeOpened: [{ name: "parts/1/00001" }, { sizeBytes: 3 }, { signal }],
+  });
+  expect(uploads.parts("1")).toMatchObject([{ number: 1 }]);
+});
+
+test("the parts are read in steps of 500, and end after the file is shown", async () => {
+  const { steps, complete, list } = setUp(501);
+  steps.answer("catchUp", ["b"]);
+  expect(await steps.of(() => complete(501))).toBe("readyForChanges catchUp checkQuota finish publish endParts");
+  expect(list.mock.calls.map(([, { from }]) => from)).toEqual(["parts/1/00001", "parts/1/00501"]);
+  expect(steps.args).toMatchObject({
+    finish: ["1", { sizeBytes: 1, details: expect.stringContaining(`${hash("md5", Buffer.of(0xab))}-1`) }],
+    publish: [{ id: "1" }, undefined, ["b"]],
+  });
+});
+
+test("an upload whose name could not be changed is unfinished again, unlike one in a single request", async () => {
+  const { steps, uploads, complete, version } = setUp();
+  await complete();
+  const details = JSON.parse((steps.args["finish"] as [string, { details: string }])[1].details);
+  version.mockReturnValue({ ...UPLOAD, sizeBytes: 1, details });
+  expect(await uploads.find("1")).toMatchObject(UPLOAD);
+  version.mockReturnValue({ ...UPLOAD, sizeBytes: 1, details: { sha1: "ab" } });
+  for (const work of [() => uploads.abort("1"), () => uploads.copyPart(stub({ id: "1" }), signal)])
+    expect(await steps.of(work)).toBe("!NOT_FOUND");
+});
+
+test("an upload or part that silent nodes may know is not called missing", async () => {
+  const { steps, uploads, complete, version } = setUp();
+  steps.answer("catchUp", ["b", "c"]);
+  await expect(complete(2)).rejects.toThrow("may know part 2: b, c");
+  version.mockReturnValueOnce(null);
+  expect(await uploads.find("1")).toBe(UPLOAD);
+  version.mockReturnValue(null);
+  await expect(uploads.find("1")).rejects.toThrow("may know the upload: b, c");
+});
+
+test.each([
+  [FINISHED, undefined, "acknowledged endParts"],
+  [FINISHED, "absent", "majority endParts"],
+  [{ ...FINISHED, details: { parts: [] } }, undefined, "!NOT_FOUND"],
+  [{ ...FINISHED, state: "gone" }, undefined, "catchUp !NOT_FOUND"],
+])("an upload that another node has ended succeeds only if it became a file (%#)", async (later, expected, rest) => {
+  const { steps, complete, version } = setUp();
+  version.mockReturnValueOnce(UPLOAD).mockReturnValue(later);
+  expect(await steps.answer("finish", false).of(() => complete(1, expected))).toBe(
+    `readyForChanges catchUp checkQuota finish ${rest}`,
+  );
+});
+
+describe("a file from a backup", () => {
+  function restore(steps: Steps, file: object) {
+    const store = (_file: unknown, { complete }: { complete(): Promise<void> }) =>
+      complete().then(() => ({ details: {} }));
+    const parts = steps.slow({
+      put: store,
+      begin: "1",
+      putPart: store,
+      complete: null,
+      abort: new Error("ignored"),
+      end: null,
+    });
+    return steps.of(() =>
+      restoreFile(stub(file), stub({ ...parts, take: jest.fn() }), stub({ files: parts, multipart: parts, signal })),
+    );
+  }
+
+  test("has one part if it has a hash", async () => {
+    const steps = new Steps();
+    for (const partBytes of [[], [1, 1]]) expect(await restore(steps, { sha1: "ab", partBytes })).toBe("!BAD_REQUEST");
+    expect([await restore(steps, { sha1: "ab", partBytes: [1] }), steps.args["put"]?.[2]]).toEqual(["put end", signal]);
+  });
+
+  test("ends with its last part, and is aborted if it can't be completed", async () => {
+    const steps = new Steps().answer("complete", new Error("full"));
+    expect(await restore(steps, { sha1: "", partBytes: [1, 1] })).toBe(
+      "begin putPart putPart end complete abort !full",
+    );
+    expect(steps.args["putPart"]).toMatchObject([{ number: 2, isRestored: true }, {}, signal]);
+  });
+});
