@@ -2,11 +2,13 @@ import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import {
   copyInto,
+  freeAlone,
   isPageAligned,
   isPiece,
   PiecePool,
   releaseBuffer,
   retainBuffer,
+  retainWhole,
 } from "../../src/core/memory/buffer-pool.ts";
 import { until } from "../support/processes/processes.ts";
 
@@ -144,4 +146,19 @@ describe("page-aligned buffers", () => {
       Reflect.set(globalThis, "WebAssembly", whole);
     }
   });
+});
+
+test("frees only memory that nothing else uses", () => {
+  const buffers = [Buffer.alloc(8), Buffer.alloc(8).subarray(1), poolOf(1).take()];
+  for (const bytes of buffers) freeAlone(bytes);
+  expect(buffers.map(({ length }) => length)).toEqual([0, 7, 1_000]);
+});
+
+test("retains a part alone, or with the rest of its buffer", () => {
+  const part = poolOf(1).take().subarray(10, 20);
+  copyInto(part, Buffer.of(7), 0);
+  expect([retainBuffer(part), retainWhole(part)].map((bytes) => [bytes[0], bytes.length])).toEqual([
+    [7, 10],
+    [7, 990],
+  ]);
 });

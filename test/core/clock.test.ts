@@ -123,3 +123,31 @@ test("inTime settles with the work or rejects after the time limit, and leaves n
   await clock.advance(100);
   await hanging;
 });
+
+test("a time limit counts from the last progress", async () => {
+  const clock = new ManualClock();
+  const failure = withTimeout(
+    clock,
+    100,
+    new Promise(() => undefined),
+    () => new Error("late"),
+    () => 1,
+  ).catch(() => clock.nowMs());
+  await clock.advance(1_000);
+  expect(await failure).toBe(101);
+});
+
+test("the longest wait has 24 days, and an aborted sleep leaves no timer", async () => {
+  jest.useFakeTimers({ now: 0 });
+  try {
+    const [clock, caller] = [new SystemClock(), new AbortController()];
+    const sleeping = clock.sleep(5, caller.signal);
+    caller.abort("gone");
+    await expect(sleeping).rejects.toBe("gone");
+    clock.timer(2 ** 40, () => undefined);
+    jest.advanceTimersToNextTimer();
+    expect(clock.wallMs()).toBe(2_147_483_647);
+  } finally {
+    jest.useRealTimers();
+  }
+});

@@ -108,3 +108,9 @@ test("rejects with the reason of the caller's abort", async () => {
   await expect(outcome).rejects.toThrow("gone");
   expect(aborted).toEqual(["a"]);
 });
+
+test("asks nobody if the caller has aborted already", async () => {
+  const { outcome, begun } = run({ a: { afterMs: 1, answer: "A" } }, { signal: AbortSignal.abort("gone") });
+  await expect(outcome).rejects.toBe("gone");
+  expect(begun).toEqual([]);
+});

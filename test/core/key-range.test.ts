@@ -108,3 +108,8 @@ describe("digests", () => {
 `);
   });
 });
+
+test("a range can be split into one part, and equal counts do not make equal digests", () => {
+  expect([0, 1].map((parts) => splitRange(WHOLE_RANGE, parts))).toEqual([[WHOLE_RANGE], [WHOLE_RANGE]]);
+  expect(sameDigest(digest(key(1)), digest(key(2)))).toBe(false);
+});

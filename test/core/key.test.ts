@@ -1,5 +1,6 @@
 import { createHash } from "node:crypto";
 import fc from "fast-check";
+import { digestKeys, readAccessKeys } from "../../src/core/access-key.ts";
 import { hexOf, isKey, KeyHasher, keyOfBytes, keyOfHex, parseKey } from "../../src/core/key.ts";
 
 const hexDigits = fc.string({ unit: fc.constantFrom(..."0123456789abcdef"), minLength: 40, maxLength: 40 });
@@ -64,4 +65,27 @@ test("computes the SHA-1 of the bytes, however they are split into chunks", () =
 
 test("computes a key for the empty blob", () => {
   expect(keyOfBytes(Buffer.alloc(0))).toBe("sha1:da39a3ee5e6b4b0d3255bfef95601890afd80709");
+});
+
+describe("an access key", () => {
+  test("has a secret of at least 8 characters, unless it is anonymous", () => {
+    expect(readAccessKeys(" a:12345678:write:docs, anonymous::read")).toEqual([
+      { name: "a", secret: "12345678", right: "write", buckets: ["docs"] },
+      { name: "anonymous", secret: "", right: "read", buckets: null },
+    ]);
+  });
+
+  test.each([
+    "a:1234567:read",
+    "a/b:12345678:read",
+    "a:12345678:all",
+    "a:12345678:read:b:c",
+    "anonymous:12345678:read",
+  ])("%s is rejected with the expected form", (text) => {
+    expect(() => readAccessKeys(text)).toThrow(/^expected NAME.* read, write, admin; a secret has at least 8/);
+  });
+
+  test("has the same digest in all versions", () => {
+    expect(digestKeys(readAccessKeys("b:12345678:read a:87654321:admin:docs"), "secret")).toMatchInlineSnapshot(`"Qv"`);
+  });
 });

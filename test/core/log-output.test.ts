@@ -1,6 +1,8 @@
-import { closeSync, openSync } from "node:fs";
+import fs, { closeSync, openSync } from "node:fs";
 import { PassThrough, Writable } from "node:stream";
-import { createLogger, FileOutput, LogRing, StreamOutput } from "../../src/core/log.ts";
+import tty from "node:tty";
+import { createLogger, FileOutput, LogRing, StreamOutput, standardOutput } from "../../src/core/log.ts";
+import { stub } from "../support/fakes/stub.ts";
 
 test("drops lines while the log cannot be written, and reports their number afterwards", () => {
   const ring = new LogRing();
@@ -43,4 +45,44 @@ test("uses a limited amount of memory if nothing reads the pipe", () => {
   let taken = 0;
   while (output.write(line)) taken++;
   expect(taken).toBeLessThan(20);
+});
+
+afterEach(() => jest.restoreAllMocks());
+
+test("accepts lines until more than 1 MiB is unread", () => {
+  const output = new StreamOutput(new Writable({ write: () => undefined }));
+  expect(["a".repeat(1_048_576), "b", "c"].map((line) => output.write(line))).toEqual([true, true, false]);
+});
+
+test("reports the first lost line at once", () => {
+  const ring = new LogRing();
+  const write = jest.fn().mockReturnValueOnce(false).mockReturnValue(true);
+  createLogger({ level: "info", ring, output: { write } }).info({}, "lost");
+  expect(ring.lines.map(({ level, fields }) => level + fields)).toEqual(["info", "error", 'warn{"lost":1}']);
+});
+
+test("starts a new line after one that the disk has cut", () => {
+  const write = jest
+    .spyOn(fs, "writeSync")
+    .mockReturnValueOnce(1)
+    .mockImplementation((_fd, bytes) => bytes.length);
+  const output = new FileOutput(-1);
+  expect(["a\n", "b\n", "c\n"].map((line) => output.write(line))).toEqual([false, true, true]);
+  expect(write.mock.calls.map(([, bytes]) => String(bytes))).toEqual(["a\n", "\nb\n", "c\n"]);
+});
+
+test.each([
+  ["pipe", StreamOutput],
+  ["socket", StreamOutput],
+  ["file", FileOutput],
+  ["closed file", FileOutput],
+  ["terminal", Object],
+])("chooses the output that suits a %s", (kind, expected) => {
+  const stat = jest.spyOn(fs, "fstatSync").mockImplementation(() => {
+    if (kind === "closed file") throw new Error("EBADF");
+    return stub<fs.Stats>({ isFIFO: () => kind === "pipe", isSocket: () => kind === "socket" });
+  });
+  jest.spyOn(tty, "isatty").mockReturnValue(kind === "terminal");
+  jest.spyOn(process.stdout, "on").mockReturnThis();
+  expect([standardOutput().constructor, stat.mock.calls]).toEqual([expected, [[1]]]);
 });

@@ -161,3 +161,25 @@ test("writes readable lines for a terminal", () => {
   expect(slow).toMatch(/^\d\d:\d\d:\d\d warn {2}too slow {2}\{"key":"a"\}\n$/);
   expect(started).toMatch(/^\d\d:\d\d:\d\d info {2}started\n$/);
 });
+
+test("holds back the repetitions of at most 1,000 warnings, for exactly a minute", () => {
+  jest.useFakeTimers();
+  const { log, lines } = logger();
+  try {
+    for (let i = 1; i <= 1_001; i++) log.warn({}, `${i}`);
+    for (const message of ["1000", "1001"]) log.warn({}, message);
+    jest.advanceTimersByTime(59_999);
+    log.info({}, "later");
+    jest.advanceTimersByTime(1);
+    expect(lines.slice(1_001).map((line) => JSON.parse(line).msg)).toEqual(["1001", "later", "1000 (once more)"]);
+  } finally {
+    jest.useRealTimers();
+  }
+});
+
+test("keeps 500 lines of 2,000 characters in memory", () => {
+  const { log, ring } = logger();
+  for (let i = 0; i < 500; i++) log.info({}, "short");
+  log.info({}, "m".repeat(2_001));
+  expect([ring.lines.length, ring.lines.at(-1)?.message.length]).toEqual([500, 2_000]);
+});

@@ -1,3 +1,4 @@
+import type { MemoryUse } from "../../src/core/memory/memory-limit.ts";
 import { MemoryLimit } from "../../src/core/memory/memory-limit.ts";
 
 test("releases the memory of the oldest entries, as many as needed, when the limit is exceeded", () => {
@@ -20,4 +21,17 @@ test("releases the memory of the oldest entries, as many as needed, when the lim
   c?.end();
   begin("d").add(100);
   expect(givenUp).toEqual(["a", "b"]);
+});
+
+test("stops releasing exactly at the limit, and asks no entry that has ended", () => {
+  const [limit, giveUp] = [new MemoryLimit(10), jest.fn()];
+  limit.begin(giveUp).end();
+  const oldest: MemoryUse = limit.begin(() => oldest.end());
+  const newest = limit.begin(giveUp);
+  oldest.add(5);
+  newest.add(10);
+  expect(giveUp).not.toHaveBeenCalled();
+  oldest.end();
+  newest.add(1);
+  expect(giveUp).toHaveBeenCalledTimes(1);
 });

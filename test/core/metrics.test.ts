@@ -159,3 +159,18 @@ test("exports the figures of the cache, the index, S3, the scrub and finished re
     expect(lines).toContain(`cask_${line}`);
   }
 });
+
+test("sorts durations into buckets from 1 ms to 30 s", async () => {
+  const metrics = new Metrics();
+  metrics.requests.observe(1);
+  expect((await metrics.page()).text.match(/(?<=le=")[^"]+/g)?.join(" ")).toBe(
+    "0.001 0.0025 0.005 0.01 0.025 0.05 0.1 0.25 0.5 1 2.5 5 10 30 +Inf",
+  );
+});
+
+test("drops a label that is no longer reported", async () => {
+  const metrics = new Metrics();
+  metrics.family("probe", "help", "member", jest.fn().mockReturnValueOnce({ a: 1 }).mockReturnValue({ b: 2 }));
+  await metrics.page();
+  expect((await metrics.page()).text.match(/^probe.*/gm)).toEqual(['probe{member="b"} 2']);
+});

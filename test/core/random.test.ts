@@ -42,3 +42,14 @@ test.each([
     expect(random.hex(0)).toBe("");
   },
 );
+
+test("the UUID of a seed is its first 16 bytes with version and variant", () => {
+  const digits = [...new SeededRandom(2).hex(16)].with(12, "4").with(16, "8").join("");
+  expect(new SeededRandom(2).uuid().replaceAll("-", "")).toBe(digits);
+});
+
+test("the system source returns any number of bytes, each only once", () => {
+  const random = new SystemRandom();
+  expect(random.hex(16)).not.toBe(random.hex(16));
+  expect(random.hex(3_000)).toHaveLength(6_000);
+});

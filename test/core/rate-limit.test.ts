@@ -1,5 +1,6 @@
 import { RateLimit } from "../../src/core/async/rate-limit.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { stub } from "../support/fakes/stub.ts";
 
 test("keeps to the rate and to the order of the requests", async () => {
   const clock = new ManualClock();
@@ -57,4 +58,12 @@ test("stops waiting when the signal aborts", async () => {
   const waiting = limit.take(1, controller.signal);
   controller.abort(new Error("stopped"));
   await expect(waiting).rejects.toThrow("stopped");
+});
+
+test("waits even for one millisecond, and grants nothing after an abort", async () => {
+  const sleep = jest.fn();
+  const limit = new RateLimit(1_000, stub({ nowMs: () => 0, sleep }));
+  await expect(limit.take(1, AbortSignal.abort("stopped"))).rejects.toBe("stopped");
+  for (const bytes of [100, 1, 1]) await limit.take(bytes);
+  expect(sleep.mock.calls).toEqual([[1, undefined]]);
 });

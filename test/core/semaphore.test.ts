@@ -70,3 +70,7 @@ test("refused tasks leave the queue, so that others can wait", async () => {
   await first;
   expect(await next).toBe("next");
 });
+
+test("does not run a task that is aborted already", async () => {
+  await expect(new Semaphore("test", 1, 1).run(async () => 1, AbortSignal.abort("gone"))).rejects.toBe("gone");
+});

@@ -44,3 +44,26 @@ test("adds the requests of nodes whose last steps differ", () => {
   expect(sum.end).toBe(1_000);
   expect(sum.steps.slice(-4)).toEqual([[], [11], [22], [0, 3]]);
 });
+
+test("durations are counted in 18 classes from 0.25 ms, and a step starts empty after an hour", async () => {
+  const { clock, traffic } = setUp();
+  traffic.note(0);
+  await clock.advance(20_000);
+  for (const seconds of [0, 0.00025, 0.00026, 0.002, 1_000]) traffic.note(seconds);
+  await clock.advance(3_580_000);
+  traffic.note(0.0005);
+  expect(traffic.lastHour()).toEqual({
+    end: 1_180,
+    steps: [[2, 1, 0, 1, ...Array(13).fill(0), 1], ...Array(178).fill([])],
+  });
+  await clock.advance(20_000);
+  expect(traffic.lastHour().steps).toEqual([...Array(178).fill([]), [0, 1]]);
+});
+
+test("a percentile is interpolated within its class", () => {
+  expect([0.5, 0.75, 1].map((share) => percentileMs([2, 0, 2], share))).toEqual([0.25, 2 ** -0.5, 1]);
+});
+
+test("no nodes have an empty hour", () => {
+  expect(sumOf([])).toEqual({ end: 0, steps: Array(179).fill([]) });
+});

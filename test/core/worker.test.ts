@@ -4,6 +4,7 @@ import { WORKER_BACKOFF_MAX_MS, WORKER_BACKOFF_MIN_MS } from "../../src/core/lim
 import { silentLogger } from "../../src/core/log.ts";
 import { type Random, SeededRandom } from "../../src/core/random.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
+import { spyLog } from "../support/fakes/stub.ts";
 
 const NO_JITTER = { next: () => 0.5, uuid: () => "", hex: () => "" };
 
@@ -198,4 +199,33 @@ test("runs no step while paused, reports that it is paused, and continues immedi
   expect(timesMs).toEqual([0, 600_010]);
   expect(worker.status().state).toBe("waiting");
   await worker.stop();
+});
+
+test("logs each failure, and waits 200 ms after the first and a minute at most", async () => {
+  const [clock, log, err] = [new ManualClock(), spyLog(), new Error("broken")];
+  const sleep = jest.spyOn(clock, "sleep");
+  const worker = new Worker({
+    name: "a",
+    intervalMs: 0,
+    step: () => Promise.reject(err),
+    clock,
+    log,
+    random: NO_JITTER,
+  });
+  worker.start();
+  await clock.advance(110_000);
+  await worker.stop();
+  expect(sleep.mock.calls.map(([ms]) => ms)).toEqual([
+    200, 400, 800, 1_600, 3_200, 6_400, 12_800, 25_600, 51_200, 60_000,
+  ]);
+  expect(log.warn.mock.calls).toEqual(Array(10).fill([{ worker: "a", err }, "worker a failed and will retry"]));
+});
+
+test("is not reported as paused during a step, or after its stop", async () => {
+  const { worker } = scripted(["idle"]);
+  worker.start();
+  worker.pause();
+  expect(worker.status().state).toBe("working");
+  await worker.stop();
+  expect(worker.status().state).toBe("stopped");
 });

@@ -102,3 +102,42 @@ test("every partition follows the rules for zones, and every node has its share,
   );
   fc.assert(property, { numRuns: 300 });
 });
+
+test("only the last round of copies leaves out zones, and shares follow the weights within these rules", () => {
+  const nodes = nodesOf(4, { zones: 3, weights: [1, 1, 1, 3] });
+  const rules = (copies: number) =>
+    [...zoneRules(nodes, copies).values()].map(({ least, most }) => `${least}-${most}`).join(" ");
+  expect([2, 3, 4, 5].map(rules)).toEqual(["0-1 0-1 0-1", "1-1 1-1 1-1", "2-2 1-1 1-1", "2-2 1-1 1-1"]);
+  expect([...fairShares(nodes, 2, 2).values()]).toEqual([0.5, 1.5, 1, 1].map((share) => expect.closeTo(share)));
+});
+
+// Two coordinators with different results would move blobs back and forth. A digit is a node.
+test("the result is the same for any order of the nodes, and in all versions", () => {
+  const before = "01 03 012 30 240 0369 - 19 0241 420 51 02"
+    .split(" ")
+    .map((owners) => [...owners].map((i) => `node${i}`));
+  const results = [0, 2, 3, 5].flatMap((zones) =>
+    [2, 3, 4].map((copies) => {
+      const nodes = nodesOf(7, { zones, weights: [3, 1, 2, 7] });
+      const after = evenOut(before, nodes, copies);
+      expect(evenOut(before, nodes.toReversed(), copies)).toEqual(after);
+      return `${zones} zones: ${after.map((uuids) => uuids.join("").replaceAll("node", "")).join(" ")}`;
+    }),
+  );
+  expect(results).toMatchInlineSnapshot(`
+[
+  "0 zones: 34 43 31 30 34 03 63 36 02 42 51 02",
+  "0 zones: 043 036 362 304 340 036 356 134 324 423 513 023",
+  "0 zones: 0463 0345 0123 3064 2403 0364 3645 1364 0243 4203 5132 0236",
+  "2 zones: 43 03 03 30 34 03 63 16 32 32 41 52",
+  "2 zones: 413 036 312 305 340 036 346 134 324 320 534 023",
+  "2 zones: 4356 0354 0123 3065 3405 0361 3465 1342 3241 3201 3146 0235",
+  "3 zones: 34 43 31 40 34 53 64 13 02 62 53 02",
+  "3 zones: 345 435 312 432 246 426 345 132 024 420 513 024",
+  "3 zones: 3165 0345 0123 3042 2403 4362 3645 1362 0243 4203 5634 0234",
+  "5 zones: 34 63 34 30 34 03 63 13 02 42 51 02",
+  "5 zones: 463 036 302 304 340 036 356 134 324 423 513 023",
+  "5 zones: 0634 0364 0123 3064 2403 0364 5364 1352 0243 4203 5134 0263",
+]
+`);
+});

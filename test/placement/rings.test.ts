@@ -39,3 +39,20 @@ test("does not evict the ring in use when other lists are requested", () => {
     expect(rings.of(nodes("a", "b")).ring).toBe(used);
   }
 });
+
+test.each([
+  [3, true],
+  [4, false],
+])("after %i other lists, a ring is still cached: %s", (count, isKept) => {
+  const rings = new Rings();
+  const { ring } = rings.of(nodes("a"));
+  for (let i = 0; i < count; i++) rings.of(nodes(`b${i}`));
+  expect(rings.of(nodes("a")).ring === ring).toBe(isKept);
+});
+
+test("nodes of all versions compute the same digest, with and without zones", () => {
+  const lists = [nodes("b", "a"), [{ uuid: "a", points: 1, zone: "z" }]];
+  expect(lists.map((list) => `sha1:${new Rings().of(list).digest}`)).toEqual(
+    ["a 16\nb 16", "a 1 z"].map((text) => keyOfBytes(Buffer.from(text))),
+  );
+});
