@@ -1,5 +1,6 @@
 import { keyOfHex } from "../../src/core/key.ts";
 import { WHOLE_RANGE } from "../../src/core/key-range.ts";
+import { KeyTable } from "../../src/storage/key-table.ts";
 import { BlobIndex, INDEXED_SEGMENT_MAX_ID } from "../../src/storage/segments/blob-index.ts";
 import { outcomeOf } from "../support/fakes/stub.ts";
 
@@ -25,4 +26,21 @@ test("a record whose state is unknown keeps its place, but is neither listed nor
   index.delete(key(1));
   index.remove(key(1));
   expect([index.count, index.place(key(1))]).toEqual([2, null]);
+});
+
+test("keys that arrive in order fill each leaf of 4 KiB, and empty leaves are freed", () => {
+  const table = new KeyTable();
+  const keys = Array.from({ length: 408 }, (_, i) => keyOfHex(String(i).padStart(40, "0")));
+  for (const each of keys) table.insert(each);
+  expect([table.sizeBytes, table.keysIn(WHOLE_RANGE, 0), table.keysIn(WHOLE_RANGE, 1)]).toEqual([8_192, [], [key(0)]]);
+  for (const each of keys) table.delete(each);
+  expect(table.sizeBytes).toBe(4_096);
+});
+
+test("a hidden record affects neither the digest nor the limit of another range", () => {
+  const index = new BlobIndex();
+  for (const digit of [1, 2, 3, 4]) index.setPlace(key(digit), PLACE);
+  index.delete(key(4));
+  const range = { from: key(1), to: key(3) };
+  expect([index.digest(range).count, index.keysIn(range, 1)]).toEqual([2, [key(1)]]);
 });

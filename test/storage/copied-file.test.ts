@@ -30,3 +30,17 @@ it("does not bring back a file that an operator has deleted", async () => {
   await rm(path);
   expect(await file.read()).toBeNull();
 });
+
+it("writes the format that older versions read, into a folder that it makes", async () => {
+  const folder = join(await folders.make(), "a/b");
+  await new StateFile(folder, "a.json").write(["x"]);
+  expect(await readFile(join(folder, "a.json"), "utf8")).toBe('[\n  "format 1",\n  "x"\n]\n');
+});
+
+it.each(["null", "1"])("reads its copy if it has only %s", async (text) => {
+  const { file, path } = await stored();
+  await writeFile(path, text);
+  expect(await file.read()).toEqual({ number: 1 });
+  await writeFile(`${path}.copy`, "{");
+  await expect(file.read()).rejects.toThrow("is damaged");
+});

@@ -1,17 +1,26 @@
 import { keyOfBytes } from "../../src/core/key.ts";
+import { PiecePool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
+import { ByteBudget } from "../../src/core/memory/byte-budget.ts";
 import { SeededRandom } from "../../src/core/random.ts";
 import { sourceOfBytes } from "../../src/peer/peer.ts";
 import { DiskBackend } from "../../src/storage/disk/disk-backend.ts";
 import { FileStore } from "../../src/storage/disk/file-store.ts";
-import { folderNames } from "../../src/storage/fs/layout.ts";
+import { Quarantine } from "../../src/storage/disk/quarantine.ts";
+import { compare } from "../../src/storage/fs/commit-rule.ts";
+import { DirectFiles } from "../../src/storage/fs/direct-io.ts";
+import type { FileSystem } from "../../src/storage/fs/file-system.ts";
+import { folderNames, Layout } from "../../src/storage/fs/layout.ts";
 import type { DiskStageOptions, StagedBytes } from "../../src/storage/fs/staged-file.ts";
+import { DiskStage } from "../../src/storage/fs/staged-file.ts";
+import { StateFile } from "../../src/storage/fs/state-file.ts";
 import { BlobIndex } from "../../src/storage/segments/blob-index.ts";
 import { seenAt } from "../../src/storage/segments/record-format.ts";
+import { SegmentFolder } from "../../src/storage/segments/segment-folder.ts";
 import { SegmentSet } from "../../src/storage/segments/segment-set.ts";
 import { Segments } from "../../src/storage/segments/segments.ts";
-import { Steps, systemError } from "../conformance/steps.ts";
-import { ManualClock } from "../support/fakes/manual-clock.ts";
-import { stub } from "../support/fakes/stub.ts";
+import { listOf, Steps, systemError } from "../conformance/steps.ts";
+import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
+import { isPending, streamOf, stub } from "../support/fakes/stub.ts";
 
 const BYTES = Buffer.from("abc");
 const KEY = keyOfBytes(BYTES);
@@ -154,4 +163,208 @@ test("a disk keeps a corrupt record in quarantine before it gives it up, and is 
   expect(steps.result).not.toHaveProperty("generation", seenAt(place));
   expect(await steps.of(() => backend.compact(new AbortController().signal))).toBe("checkpointIfDue deleteLeftovers");
   expect(await steps.of(() => backend.close())).toBe("abortAll close release");
+});
+
+describe("a disk", () => {
+  async function diskOf(find: () => object | null, segmentBlobMaxBytes = 3) {
+    const steps = new Steps();
+    const staging = steps.slow({ begin: null, abortAll: null });
+    const disk = {
+      root: { settings: { format: 2 } },
+      layout: {},
+      staging,
+      keys: () => streamOf(KEY),
+      ...steps.slow({ delete: true, probe: settle }),
+      ...steps.instant("release"),
+    };
+    const set = new SegmentSet(new BlobIndex());
+    jest.spyOn(FileStore, "open").mockResolvedValue(stub<FileStore>(disk));
+    jest
+      .spyOn(Segments, "open")
+      .mockResolvedValue(
+        stub<Segments>({ set, find, ...steps.slow({ read: EIO, isInPlace: EIO, restoreHeaders: null, close: null }) }),
+      );
+    return { steps, index: set.index, backend: await DiskBackend.open(stub({ segmentBlobMaxBytes })) };
+  }
+
+  test.each([
+    [0, "read !EIO"],
+    [1, "read read read !EIO"],
+  ])("reads a record that moves by %i segments each time: %s", async (step, expected) => {
+    let finds = 0;
+    const { steps, backend } = await diskOf(() => ({ segment: step * finds++ }));
+    expect(await steps.of(() => backend.get(KEY))).toBe(expected);
+  });
+
+  test("lets nobody rely on a record whose segment can't be checked", async () => {
+    const { steps, backend } = await diskOf(() => ({ segment: 1, offset: 64 }));
+    steps.answer("read", { bytes: BYTES, isIntact: true });
+    expect((await backend.get(KEY))?.generation).not.toBe((await backend.stat(KEY))?.generation);
+  });
+
+  test.each([
+    [0, 0, 0],
+    [1, 1, undefined],
+    [1, 2, 2],
+  ])("with records up to %i bytes, checks for %i bytes the space of %s", async (maxBytes, size, checked) => {
+    const { steps, backend } = await diskOf(() => null, maxBytes);
+    await backend.stage(size);
+    expect(steps.args["begin"]?.[1]).toBe(checked);
+  });
+
+  test("restores headers before a complete listing, and knows listed files until they are deleted", async () => {
+    const { steps, backend, index } = await diskOf(() => null);
+    expect([
+      await steps.of(() => listOf(backend.keys(KEY))),
+      await steps.of(() => listOf(backend.keys())),
+      index.count,
+    ]).toEqual(["", "restoreHeaders", 1]);
+    await backend.delete(KEY, stub({}));
+    expect(index.count).toBe(0);
+  });
+
+  test("stays locked until running operations have ended", async () => {
+    const { steps, backend } = await diskOf(() => null);
+    const probe = Promise.withResolvers<void>();
+    steps.answer("probe", () => probe.promise);
+    void backend.probe();
+    const closing = backend.close();
+    expect(await isPending(closing)).toBe(true);
+    probe.resolve();
+    await closing;
+  });
+});
+
+test.each([
+  ["EMFILE", /too few files \(EMFILE\): raise the limit/],
+  ["ENOTDIR", /a file has this name/],
+  ["EROFS", /must be able to write to it: .* mounted and not read-only$/],
+  ["ENOSPC", /^no space left while preparing/],
+])("a data folder that fails with %s is rejected with advice", async (code, advice) => {
+  const { steps, options } = setUp();
+  steps.answer("mkdir", systemError(code));
+  await expect(FileStore.open(stub(options))).rejects.toMatchObject({
+    message: expect.stringMatching(advice),
+    cause: { code },
+  });
+});
+
+test("an unreadable quarantine is not taken for an empty one", async () => {
+  const { steps, options } = setUp();
+  const quarantine = new Quarantine(stub(options.files), new Layout("/data"), options.random);
+  await quarantine.take(KEY, "a");
+  expect(steps.args["rename"]?.[1]).toMatch(/^\/data\/quarantine\/\w{40}\.\w{16}$/);
+  steps.answer("lstat", EIO).answer("readdir", EIO);
+  expect([await steps.of(() => quarantine.holds(KEY)), await steps.of(() => quarantine.count())]).toEqual([
+    "lstat !STORAGE_FAILED",
+    "readdir !STORAGE_FAILED",
+  ]);
+});
+
+test.each<[string, (files: FileSystem) => Promise<unknown>]>([
+  ["state file", (files) => new StateFile("/", "a", files).write({})],
+  ["segment", (files) => new SegmentFolder(files, "/").create(1, new SeededRandom(1), settle)],
+  [
+    "directly written file",
+    (files) => new DirectFiles(files).create("a", new PiecePool(65_536, 1, { aligned: true }).take()!),
+  ],
+])("only its owner may write to a new %s", async (_name, create) => {
+  const open = jest.fn().mockRejectedValue(EIO);
+  await create(stub({ open, mkdir: jest.fn() })).catch(() => undefined);
+  expect(open.mock.calls.filter(([, , mode]) => mode !== 0o644)).toEqual([]);
+});
+
+describe("a staged upload", () => {
+  const LARGE = Buffer.alloc(8_388_608);
+
+  function stageOf(large = false, budget = new ByteBudget(2 ** 21)) {
+    const { steps, options } = setUp();
+    const stage = new DiskStage(
+      stub({
+        ...options,
+        layout: new Layout("/data"),
+        budget,
+        large,
+        ...steps.slow({ freeBytes: 67_108_864 }),
+        ...steps.instant("onEnd"),
+      }),
+    );
+    return {
+      steps,
+      stage,
+      write: (bytes: number) => steps.of(() => stage.write(LARGE.subarray(0, bytes)).then(settle)),
+    };
+  }
+
+  test("checks every 8 MiB that 64 MiB are free, and syncs every 16 MiB", async () => {
+    const { steps, stage, write } = stageOf(true);
+    const calls: string[] = [];
+    for (let i = 0; i < 4; i++) calls.push(await write(8_388_607), await write(1));
+    const round = "write, freeBytes write, write, freeBytes write datasync";
+    expect(calls.join(", ")).toBe(`open ${round}, ${round}`);
+    expect(steps.args["open"]).toEqual([expect.stringMatching(/^\/data\/stage\/\w{32}$/), expect.any(Number), 0o644]);
+    steps.answer("freeBytes", 67_108_863);
+    expect([await write(8_388_608), await steps.of(() => stage.abort())]).toEqual([
+      "freeBytes !NO_SPACE",
+      "close unlink onEnd",
+    ]);
+  });
+
+  test.each<[string, (stage: DiskStage) => Promise<unknown>]>([
+    ["its last sync", (stage) => stage.toDurableFile()],
+    ["its removal", (stage) => stage.abort()],
+    ["the next sync", (stage) => stage.write(LARGE).then(() => stage.write(LARGE))],
+  ])("waits for a running sync before %s", async (_name, next) => {
+    const { steps, stage, write } = stageOf(true);
+    steps.answer("datasync", () => new Promise(() => undefined));
+    await write(LARGE.length);
+    await write(LARGE.length);
+    expect(await isPending(next(stage))).toBe(true);
+  });
+
+  test.each([
+    [1, true, true],
+    [1, undefined, false],
+    [1_114_112, true, true],
+    [1_114_113, true, false],
+  ])("of %i bytes, given: %s, uses the caller's memory: %s", async (size, isGiven, isKept) => {
+    const [{ stage }, bytes] = [stageOf(), Buffer.alloc(size)];
+    await stage.write(bytes, isGiven);
+    expect(stage.inMemory()?.buffer === bytes.buffer).toBe(isKept);
+  });
+
+  test("appends a second given chunk to a single byte, and gives up its memory for the file", async () => {
+    const { stage } = stageOf();
+    for (const text of ["a", "b"]) await stage.write(Buffer.alloc(1, text), true);
+    expect(String(stage.inMemory())).toBe("ab");
+    await stage.toDurableFile();
+    expect(stage.inMemory()).toBeUndefined();
+  });
+
+  test.each([
+    [262_143, 1],
+    [262_144, 0],
+  ])("of %i pooled bytes leaves %i buffers free, until it outgrows them", async (size, free) => {
+    const [{ stage, write }, pool] = [stageOf(), new PiecePool(262_144, 1)];
+    const bytes = pool.take()!;
+    await stage.write(bytes.subarray(0, size));
+    releaseBuffer(bytes);
+    expect([pool.free.length, await write(1), pool.free.length]).toEqual([free, "", 1]);
+  });
+});
+
+test.each([
+  ["ab,c", "a,bc", "equal"],
+  ["ab,c", "a,bx", "other"],
+  ["abc", "xbc", "other"],
+  ["abc", "ab", "other"],
+  ["x,bc", "abc", "corrupt"],
+])("a replica with the chunks %s, compared with an upload of %s, is %s", async (stored, staged, expected) => {
+  const chunksOf = (text: string) => streamOf(...text.split(",").map((chunk) => Buffer.from(chunk)));
+  const upload = chunksOf(staged);
+  const close = jest.spyOn(upload, "return");
+  expect(
+    await compare(KEY, { sizeBytes: 3, chunks: () => chunksOf(stored) }, { sizeBytes: 3, read: () => upload }),
+  ).toBe(expected);
+  expect(close).toHaveBeenCalledTimes(1);
 });

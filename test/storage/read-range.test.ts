@@ -153,3 +153,22 @@ describe("a range that is read at once", () => {
     releaseBuffer(bytes);
   });
 });
+
+test("reads 64 KiB and then 1 MiB at a time into pooled buffers, and nothing behind the end", async () => {
+  const { next, file } = setUp(2 ** 21, { end: 1_114_112 });
+  const chunks = [await next(), await next()];
+  expect(chunks.map((bytes) => [bytes.length, isPiece(bytes)])).toEqual([
+    [65_536, true],
+    [1_048_576, true],
+  ]);
+  expect(file.reads.map(({ at }) => at)).toEqual([0, 65_536, 1_114_112]);
+  expect([(await next()).length, await next(), file.reads.length]).toEqual([1, undefined, 3]);
+  for (const bytes of chunks) releaseBuffer(bytes);
+});
+
+test("an empty range has no chunk, and one of 64 KiB needs no pooled buffer", async () => {
+  expect([await setUp(0, { end: -1 }).next(), isPiece(await setUp(0, { end: 65_535 }).next())]).toEqual([
+    undefined,
+    false,
+  ]);
+});

@@ -1,3 +1,4 @@
+import { HeadBucketCommand } from "@aws-sdk/client-s3";
 import { S3_TIMING, S3Connection, type SendOptions } from "../../src/storage/s3/client.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { stub } from "../support/fakes/stub.ts";
@@ -58,4 +59,56 @@ test.each([
   caller.abort(new Error("enough"));
   await clock.advance(60_000);
   expect([await failure, traffic.retries]).toEqual([`${ms}: enough`, retries]);
+});
+
+describe("the client", () => {
+  function connectionTo(region?: string) {
+    const place = {
+      region,
+      endpoint: "http://127.0.0.1:1",
+      forcePathStyle: true,
+      credentials: { accessKeyId: "a", secretAccessKey: "b" },
+    };
+    return new S3Connection(stub({ place, clock: new ManualClock(5_000) }));
+  }
+
+  test.each([
+    [undefined, "us-east-1"],
+    ["mars", "mars"],
+  ])("for the region %s signs for %s, and does not retry by itself", async (given, region) => {
+    const { config } = connectionTo(given).client;
+    expect([await config.region(), await config.maxAttempts()]).toEqual([region, 1]);
+  });
+
+  test("learns the time of the server from responses that have one", async () => {
+    const connection = connectionTo();
+    const handle = jest.spyOn(connection.client.config.requestHandler, "handle");
+    const times = [connection.serverNowMs()];
+    for (const headers of [{ date: new Date(9_000).toUTCString() }, {}]) {
+      handle.mockResolvedValue({ response: { statusCode: 200, headers } });
+      await connection.client.send(new HeadBucketCommand({ Bucket: "b" }));
+      times.push(connection.serverNowMs());
+    }
+    expect(times).toEqual([5_000, 9_000, 9_000]);
+  });
+
+  test("keeps up to 2,000 connections until it is closed, and has 3 s for a new one", async () => {
+    const connection = connectionTo();
+    const handler = stub<{
+      handle(request: object, options: object): Promise<unknown>;
+      httpHandlerConfigs(): object;
+      destroy(): void;
+    }>(connection.client.config.requestHandler);
+    // The SDK reads its settings at the first request, even an aborted one.
+    await expect(handler.handle({ protocol: "http:" }, { abortSignal: AbortSignal.abort() })).rejects.toThrow("abort");
+    const agent = { maxSockets: 2_000, keepAlive: true };
+    expect(handler.httpHandlerConfigs()).toMatchObject({
+      connectionTimeout: 3_000,
+      httpAgent: agent,
+      httpsAgent: agent,
+    });
+    const destroy = jest.spyOn(handler, "destroy");
+    connection.close();
+    expect(destroy).toHaveBeenCalledTimes(1);
+  });
 });

@@ -3,7 +3,8 @@ import { S3Replica } from "../../src/storage/s3/blob-object.ts";
 import { S3_TIMING } from "../../src/storage/s3/client.ts";
 import { BadAnswer } from "../../src/storage/s3/errors.ts";
 import { S3Objects } from "../../src/storage/s3/objects.ts";
-import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { listOf } from "../conformance/steps.ts";
+import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
 import { isPending, stub } from "../support/fakes/stub.ts";
 
 function answering(answer: object) {
@@ -85,5 +86,84 @@ describe("a download that stalls", () => {
 
   test("fails after four attempts with longer waits", async () => {
     expect(await read("")).toMatchObject({ text: expect.stringMatching(/^5200: .* 1 bytes are missing/), retries: 3 });
+  });
+});
+
+test("a copy has two minutes, a deletion one attempt, and a missing version needs no request", async () => {
+  const send = jest.fn().mockResolvedValue(null);
+  const objects = new S3Objects(stub({ send }));
+  await objects.copy("a", "b", "e");
+  await objects.remove("a", "e");
+  for (const versionId of [undefined, "null"]) await objects.removeVersion("a", { versionId });
+  expect(send.mock.calls.map(([options]) => options)).toEqual([
+    { kind: "write", attemptMs: 120_000 },
+    { kind: "delete", attempts: 1 },
+  ]);
+});
+
+test("finds an object that appears while its absence is confirmed", async () => {
+  const answer = { ETag: "e", ContentLength: 1, ContentRange: "bytes 0-0/1", Body: new PassThrough() };
+  const { send, objects } = answering(answer);
+  send.mockRejectedValueOnce({ $metadata: { httpStatusCode: 404 } });
+  expect(await objects.head("a")).toEqual({ etag: "e", sizeBytes: 1, modifiedMs: 0, generation: "e 1 0 " });
+  expect(send.mock.calls.map(([{ input }]) => input.Range)).toEqual([undefined, "bytes=0-0", undefined]);
+  expect([answer.Body.destroyed, answer.Body.emit("error", new Error("late"))]).toEqual([true, true]);
+});
+
+test.each([{}, { IsTruncated: true }, { IsTruncated: false, KeyCount: 1 }])(
+  "refuses the empty page %j",
+  async (page) => {
+    await expect(answering(page).objects.list("a", undefined)).rejects.toThrow("is incomplete");
+  },
+);
+
+describe("an opened object", () => {
+  function opened(sizeBytes: number) {
+    const [first, second, sleep] = [new PassThrough(), new PassThrough(), jest.fn()];
+    const [stat, clock] = [{ sizeBytes }, Object.assign(new ManualClock(), { sleep })];
+    const open = jest.fn().mockResolvedValue({ stat, body: second });
+    const replica = new S3Replica(
+      stub({ objects: { open }, name: "a", opened: { stat, body: first }, timing: S3_TIMING, traffic: {}, clock }),
+    );
+    return { first, second, clock, open, replica };
+  }
+
+  test.each([
+    [67_108_863, [400, 800, 1_600]],
+    [201_326_592, [400, 800, 1_600, 3_200, 6_400, 6_400]],
+  ])("of %i bytes is requested again after %j ms", async (size, waits) => {
+    const { replica, open, clock } = opened(size);
+    open.mockRejectedValue(new Error("reset"));
+    await expect(listOf(replica.chunks(1))).rejects.toThrow("S3 failed while reading a: reset");
+    expect(clock.sleep.mock.calls.flat()).toEqual(waits);
+  });
+
+  test("serves its beginning from the first response, without waiting for the rest", async () => {
+    const { replica, first, clock } = opened(4);
+    await expect(listOf(replica.chunks(0, 4))).rejects.toThrow("a has 4 bytes");
+    first.write("a");
+    const reading = listOf(replica.chunks(0, 1));
+    await settle();
+    first.write("bc");
+    expect([(await reading).map(String), first.destroyed, clock.pendingTimers]).toEqual([["a", "b"], true, 0]);
+  });
+
+  test.each([0, 1])(
+    "waits for the end of a response from byte %i, so that its connection stays usable",
+    async (start) => {
+      const { replica, first, second, clock } = opened(2 + start);
+      first.write("ab");
+      second.write("b");
+      const reading = listOf(replica.chunks(start, 1));
+      expect([await isPending(reading), first.destroyed]).toEqual([true, start > 0]);
+      await replica.close();
+      await expect(reading).rejects.toThrow("a was closed");
+      expect(clock.sleep).not.toHaveBeenCalled();
+    },
+  );
+
+  test("releases the response of an empty blob", async () => {
+    const { replica, first } = opened(0);
+    expect([await listOf(replica.chunks()), first.destroyed]).toEqual([[], true]);
   });
 });

@@ -1,10 +1,22 @@
-import { keyOfBytes } from "../../src/core/key.ts";
+import { hexOf, keyOfBytes, keyOfHex } from "../../src/core/key.ts";
+import { FIRST_KEY } from "../../src/core/key-range.ts";
 import { SeededRandom } from "../../src/core/random.ts";
-import { isRefusal, mayStillHappen } from "../../src/storage/s3/errors.ts";
+import { sourceOfBytes } from "../../src/peer/peer.ts";
+import type { Generation } from "../../src/storage/backend.ts";
+import { Staging } from "../../src/storage/fs/staging.ts";
+import type { SendOptions } from "../../src/storage/s3/client.ts";
+import { S3_TIMING, S3Connection } from "../../src/storage/s3/client.ts";
+import { S3Removal } from "../../src/storage/s3/delete.ts";
+import { isRefusal, mayStillHappen, s3Failure } from "../../src/storage/s3/errors.ts";
+import { S3Layout } from "../../src/storage/s3/layout.ts";
+import { S3Objects } from "../../src/storage/s3/objects.ts";
+import { S3Owner } from "../../src/storage/s3/prefix-lease.ts";
 import { S3Quarantine } from "../../src/storage/s3/quarantine.ts";
+import { S3Backend } from "../../src/storage/s3/s3.ts";
 import { S3Uploads } from "../../src/storage/s3/upload.ts";
+import { listOf, Steps } from "../conformance/steps.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
-import { stub } from "../support/fakes/stub.ts";
+import { streamOf, stub } from "../support/fakes/stub.ts";
 
 const KEY = keyOfBytes(Buffer.from("a"));
 const answered = (httpStatusCode: number, name = "") => ({ name, $metadata: { httpStatusCode } });
@@ -97,4 +109,241 @@ test("unfinished uploads are removed from all pages, but only below the prefix",
     upload("n/b"),
   ]);
   for (const [, options] of send.mock.calls) expect(options.abortSignal).toBe(abortSignal);
+});
+
+test.each([
+  [answered(503, "SlowDown"), "SlowDown: no (HTTP 503)"],
+  [{ name: "Error" }, "no"],
+  [{ name: "" }, "no"],
+  [{ $metadata: null }, "no"],
+])("the failure %j is reported as %s", (fields, text) => {
+  expect(s3Failure({ ...fields, message: "no" }, "reading").message).toBe(`S3 failed while reading: ${text}`);
+});
+
+test("a listing starts right before its first key, and knows only names below its own prefix", () => {
+  const [layout, zeros] = [new S3Layout("/"), "0".repeat(39)];
+  expect(["0", "2"].map((digit) => layout.before(keyOfHex(zeros + digit)))).toEqual([
+    "blobs/sha1/",
+    `blobs/sha1/${zeros}1`,
+  ]);
+  expect([layout.keyOf(`other/sha1/${hexOf(KEY)}`), layout.keyOfQuarantined(layout.quarantined(KEY, "ab"))]).toEqual([
+    null,
+    KEY,
+  ]);
+});
+
+describe("uploads", () => {
+  test("run six at a time, in one request up to 8 MiB", async () => {
+    const put = jest.fn(() => new Promise(() => undefined));
+    const uploads = new S3Uploads(stub({}), stub({ put }));
+    for (const size of [8_388_608, 1, 1, 1, 1, 1, 1]) void uploads.put("a", sourceOfBytes(Buffer.alloc(size)), "tag");
+    await settle();
+    expect(put).toHaveBeenCalledTimes(6);
+  });
+
+  test("send nothing if bytes are missing", async () => {
+    const source = { sizeBytes: 3, read: () => streamOf(Buffer.of(1)) };
+    await expect(new S3Uploads(stub({}), stub({})).put("a", source, "tag")).rejects.toThrow("2 bytes are missing");
+  });
+
+  test("in parts have time for each part and for the completion, and clean up after a failure", async () => {
+    const [steps, sent] = [new Steps(), [] as SendOptions[]];
+    const { signal } = new AbortController();
+    const client = {
+      config: { requestHandler: {}, requestChecksumCalculation: async () => "WHEN_REQUIRED" },
+      ...steps.slow({
+        send: (_command: object, options: object) => {
+          expect(options).toEqual({ abortSignal: signal });
+          return { UploadId: "1", ETag: "e" };
+        },
+      }),
+    };
+    const send = async (options: SendOptions, use: (...args: unknown[]) => unknown) => {
+      sent.push(options);
+      if (options.attemptMs) throw new Error("refused");
+      return use(client, signal);
+    };
+    const uploads = new S3Uploads(stub({ bucket: "b", client, send }), stub({}));
+    expect(await steps.of(() => uploads.put("a", sourceOfBytes(Buffer.alloc(8_388_609)), "tag"))).toMatch(
+      / send !refused$/,
+    );
+    expect(sent.map((options) => Object.values(options).join(" ")).sort()).toEqual([
+      "delete 0",
+      "list",
+      "write 0",
+      "write 0 120000",
+      "write 1",
+      "write 8388608",
+    ]);
+  });
+});
+
+describe("the backend", () => {
+  afterEach(() => jest.restoreAllMocks());
+
+  /** All parts that send requests are replaced. */
+  function setUp() {
+    const steps = new Steps();
+    const replace = (part: { prototype: object }, methods: Record<string, (...args: unknown[]) => unknown>) => {
+      for (const [name, method] of Object.entries(methods))
+        jest.spyOn(part.prototype as typeof methods, name).mockImplementation(method);
+    };
+    replace(S3Connection, steps.instant("close", "send"));
+    replace(S3Objects, steps.slow({ list: { objects: [] }, look: { generation: "g" } }));
+    replace(S3Owner, steps.slow({ take: null, release: null, mustBeOurs: null, renew: null }));
+    replace(S3Uploads, steps.slow({ removeStray: 0 }));
+    replace(S3Quarantine, steps.slow({ load: null, keep: null }));
+    replace(S3Removal, steps.slow({ load: null, settled: null, remove: true }));
+    replace(Staging, steps.slow({ begin: null, abortAll: null }));
+    jest.spyOn(S3Owner.prototype, "store", "get").mockReturnValue("volume");
+    let dev = 0;
+    const files = steps.slow({ mkdir: null, stat: () => ({ dev: dev++ }), readdir: ["left"], unlink: null });
+    const place = {
+      prefix: "n",
+      endpoint: "http://127.0.0.1:1",
+      credentials: { accessKeyId: "a", secretAccessKey: "b" },
+    };
+    const takeLock = () => ({ release: steps.instant("unlock")["unlock"] });
+    return {
+      steps,
+      open: () =>
+        S3Backend.open(
+          stub({
+            place,
+            files,
+            takeLock,
+            stateDir: "/state",
+            random: new SeededRandom(1),
+            ...steps.instant("onNotice"),
+          }),
+        ),
+    };
+  }
+
+  test("cleans up only under its lease, and releases everything if it can't start", async () => {
+    const { steps, open } = setUp();
+    const begin = "mkdir stat stat readdir unlink list take removeStray";
+    expect([await steps.of(open), steps.args["list"]]).toEqual([`${begin} load load`, ["n/", undefined, 1]]);
+    steps.answer("removeStray", 1).answer("load", new Error("no"));
+    expect(await steps.of(open)).toBe(`${begin} onNotice load release close unlock !STORAGE_FAILED`);
+    expect(await steps.answer("mkdir", new Error("no")).of(open)).toBe("mkdir !BAD_ROOT");
+  });
+
+  test("removes only under its lease, which it keeps until that has ended", async () => {
+    const { steps, open } = setUp();
+    const backend = await open();
+    const both = () => Promise.all([backend.quarantine(KEY, "g" as Generation), backend.close()]);
+    expect(await steps.of(both)).toBe("abortAll+settled mustBeOurs look keep remove release close unlock");
+  });
+
+  test("closes once, and refuses all work afterwards", async () => {
+    const { steps, open } = setUp();
+    const backend = await open();
+    expect([await steps.of(() => backend.close()), await steps.of(() => backend.close())]).toEqual([
+      "abortAll release close unlock",
+      "",
+    ]);
+    for (const work of [
+      () => backend.stage(),
+      () => backend.space(),
+      () => backend.stat(KEY),
+      () => listOf(backend.keys()),
+    ])
+      await expect(work()).rejects.toThrow("is closed");
+  });
+
+  test.each([
+    [1_114_112, undefined],
+    [1_114_113, 1_114_113],
+  ])("checks for %i bytes the local space of %s", async (size, checked) => {
+    const { steps, open } = setUp();
+    await (await open()).stage(size);
+    expect(steps.args["begin"]?.[1]).toBe(checked);
+  });
+
+  test("estimates the cost of a scrub only from a complete listing", async () => {
+    const { steps, open } = setUp();
+    const backend = await open();
+    await listOf(backend.keys(FIRST_KEY));
+    expect(steps.args["list"]).toEqual(["n/blobs/sha1/", "n/blobs/sha1/"]);
+    expect(backend.figures()).toEqual({
+      requests: { read: 0, look: 0, write: 0, delete: 0, list: 0 },
+      bytes_in: 0,
+      bytes_out: 0,
+      retries: 0,
+      failures: 0,
+      foreign_objects: 0,
+      scrub_pass: null,
+    });
+    await listOf(backend.keys());
+    expect(backend.figures().scrub_pass).toEqual({ requests: 2, bytes: 0 });
+    steps.answer("list", { objects: Array(1_001).fill({ name: "foreign" }) });
+    await listOf(backend.keys());
+    expect(backend.figures().scrub_pass).toEqual({ requests: 4, bytes: 0 });
+  });
+});
+
+describe("the lease", () => {
+  function setUp(fields: object = {}) {
+    const [steps, clock] = [new Steps(), new ManualClock()];
+    const record = { format: 1, store: "aaaaaaaa", uuid: "a", nonce: "own", ...fields };
+    const open = () => ({
+      stat: { modifiedMs: 5_000 },
+      chunks: () => streamOf(JSON.stringify(record)),
+      close: jest.fn(),
+    });
+    const all = {
+      ...steps.slow({ read: Array(101).fill("own"), write: null, put: null }),
+      ...steps.instant("onLost", "onNotice"),
+    };
+    const owner = new S3Owner(
+      stub({
+        ...all,
+        open,
+        objects: all,
+        nonces: all,
+        clock,
+        uuid: "a",
+        layout: new S3Layout("n"),
+        timing: S3_TIMING,
+        random: { hex: () => "own" },
+        connection: { serverNowMs: () => 0 },
+      }),
+    );
+    return { steps, clock, record, owner };
+  }
+
+  test.each([
+    [{ uuid: 1 }, /damaged/],
+    [{ nonce: 1 }, /damaged/],
+    [{ nonce: "other" }, /lease 0 s ago.* in 120 s$/],
+  ])("is not taken with %j", async (fields, message) => {
+    await expect(setUp(fields).owner.take()).rejects.toThrow(message);
+  });
+
+  test("remembers 100 former processes besides this one until it is taken", async () => {
+    const { steps, owner } = setUp();
+    await steps.answer("put", new Error("no")).of(() => owner.take());
+    expect(steps.args["write"]?.[0]).toHaveLength(101);
+  });
+
+  test("ends for good when another node has it, and names that node", async () => {
+    const { steps, clock, record, owner } = setUp();
+    await owner.take();
+    record.uuid = "b";
+    steps.answer("put", Object.assign(new Error("changed"), answered(412)));
+    expect(await steps.of(() => clock.advance(90_000))).toBe("put onLost onNotice");
+    expect(steps.args["onLost"]).toMatchObject([
+      {
+        message: expect.stringContaining("taken by node b (start own)"),
+        cause: { message: "S3 failed while renewing the lease: changed (HTTP 412)" },
+      },
+    ]);
+  });
+
+  test("is released after a running renewal", async () => {
+    const { steps, owner } = setUp();
+    await owner.take();
+    expect(await steps.of(() => Promise.all([owner.renew(), owner.release()]))).toMatch(/^put put/);
+  });
 });

@@ -1,5 +1,13 @@
+import { keyOfHex } from "../../src/core/key.ts";
 import { SeededRandom } from "../../src/core/random.ts";
-import { SEGMENT_HEADER_BYTES } from "../../src/storage/segments/record-format.ts";
+import {
+  decodeSegmentHeader,
+  encodeBlobHeader,
+  encodeDeletion,
+  encodeSegmentHeader,
+  SEGMENT_HEADER_BYTES,
+  SegmentSalt,
+} from "../../src/storage/segments/record-format.ts";
 import { SimDisk } from "../support/sim/sim-disk.ts";
 import { SIM_ROOT } from "../support/sim/sim-root.ts";
 import { openSimTiers } from "../support/sim/sim-tiers.ts";
@@ -30,4 +38,28 @@ test.each([
   expect(after.bytesOf(FIRST).equals(later)).toBe(true);
   setFormat("1");
   expect(await listKeys(await open(after))).toEqual([key]);
+});
+
+test("headers and records have the bytes that earlier versions wrote", () => {
+  const [salt, key] = [new SegmentSalt(Buffer.alloc(16, 0x55)), keyOfHex("ab".repeat(20))];
+  const stamp = { offset: 128, seconds: 7, durableEnd: 64 };
+  const parts = [
+    encodeSegmentHeader(salt).subarray(32),
+    encodeBlobHeader(salt, key, 3, stamp),
+    encodeDeletion(salt, key, { segment: 9, offset: 72 }, stamp),
+  ];
+  expect(parts.map((bytes) => bytes.toString("hex"))).toMatchInlineSnapshot(`
+[
+  "4341534b5345473155555555555555555555555555555555aad3bca700000000",
+  "55555555555555550100000003000000abababababababababababababababababababab070000004000000051bf9927",
+  "55555555555555550200000009000000abababababababababababababababababababab0900000040000000dcef228d",
+]
+`);
+});
+
+test("a header counts if one of its copies is complete", () => {
+  const salt = SegmentSalt.make(new SeededRandom(1));
+  const header = encodeSegmentHeader(salt);
+  const rests = [header.subarray(0, 31), header.subarray(0, 32), Buffer.from(header).fill(0, 8, 24)];
+  expect(rests.map((bytes) => decodeSegmentHeader(bytes)?.bytes)).toEqual([undefined, salt.bytes, salt.bytes]);
 });
