@@ -52,3 +52,9 @@ test("respects packet size, queue limit and number of transmissions in every seq
     }),
   );
 });
+
+test("fills a packet to its last byte", () => {
+  const queue = new BroadcastQueue(1);
+  queue.add("a", Buffer.from("a"));
+  expect([2, 3].map((bytes) => texts(queue.take({ ...room, bytes })))).toEqual([[], ["a"]]);
+});

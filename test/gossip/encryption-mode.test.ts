@@ -71,3 +71,9 @@ test.each([
   expect(() => streamRead(mode, encodeStream(other, PING, random))).toThrow(refused);
   expect(mode.forDial(at(2))).toEqual([mode.to(at(2))]);
 });
+
+test("remembers that 1,000 addresses use encryption, and no more", () => {
+  const mode = modeOf("accept");
+  for (let port = 1; port <= 1_001; port++) mode.answered(at(2, port), KEYRING);
+  expect([1_000, 1_001].map((port) => mode.to(at(2, port)) !== null)).toEqual([true, false]);
+});

@@ -42,3 +42,7 @@ test("decodes what it encoded", () => {
   );
   fc.assert(fc.property(addresses, (addr) => hostOf(addrOf(hostOf(addr)) ?? new Uint8Array()) === hostOf(addr)));
 });
+
+test("shows each byte of an IPv6 address", () => {
+  expect(hostOf(addrOf("102:304:506:708:90a:b0c:d0e:fff")!)).toBe("102:304:506:708:90a:b0c:d0e:fff");
+});

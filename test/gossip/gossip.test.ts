@@ -1,12 +1,18 @@
+import dns from "node:dns/promises";
 import { CaskError } from "../../src/core/errors.ts";
 import { GOSSIP_STREAMS_MAX_COUNT } from "../../src/core/limits.ts";
 import { SeededRandom } from "../../src/core/random.ts";
 import { Gossip } from "../../src/gossip/gossip.ts";
 import { ownEndpoint } from "../../src/gossip/own-endpoint.ts";
+import { BroadcastQueue } from "../../src/gossip/swim/broadcast-queue.ts";
+import { Swim } from "../../src/gossip/swim/swim.ts";
 import { PROFILES } from "../../src/gossip/swim/timing.ts";
 import { formatEndpoint } from "../../src/gossip/wire/endpoint.ts";
+import { encodeMessage } from "../../src/gossip/wire/message-codec.ts";
 import type { StreamMessage } from "../../src/gossip/wire/messages.ts";
+import { makeCompound } from "../../src/gossip/wire/packet-codec.ts";
 import { encodeStream } from "../../src/gossip/wire/stream-codec.ts";
+import { systemError } from "../conformance/steps.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
 import { isPending, spyLog, streamOf } from "../support/fakes/stub.ts";
 import { MemoryNetwork } from "../support/gossip/memory-transport.ts";
@@ -18,7 +24,7 @@ const streamWith = (chunks: AsyncIterable<Uint8Array>) => ({ chunks, end: jest.f
 function start(
   name: string,
   { network = new MemoryNetwork(), clock = new ManualClock() } = {},
-  encryption: "true" | "false" = "false",
+  encryption: "true" | "accept" | "false" = "false",
 ) {
   const [port, onEvent] = [network.transport(), jest.fn()];
   const gossip = new Gossip({
@@ -124,4 +130,138 @@ test.each([
 ])("with %j, the address for other nodes is %s", async (more, expected) => {
   const found = ownEndpoint({ advertise: undefined, host: "::", port: 1, baseUrl: "http://[::1]", ...more });
   expect(await found.then(formatEndpoint, ({ code }) => code)).toBe(expected);
+});
+
+afterEach(() => jest.restoreAllMocks());
+
+test("a name is resolved with IPv4 first, and one without an address is a wrong setting", async () => {
+  const cause = new Error("ENOTFOUND");
+  const lookup = jest
+    .spyOn(dns, "lookup")
+    .mockResolvedValueOnce([{ address: "::1" }, { address: "127.0.0.1" }] as never)
+    .mockRejectedValue(cause);
+  const find = () => ownEndpoint({ advertise: undefined, host: "localhost", port: 1, baseUrl: "" });
+  expect([formatEndpoint(await find()), lookup.mock.calls]).toEqual(["127.0.0.1:1", [["localhost", { all: true }]]]);
+  await expect(find()).rejects.toMatchObject({ code: "BAD_CONFIG", cause });
+});
+
+test("counts a packet, its messages and its refused parts", () => {
+  const { gossip, endpoint } = start("a");
+  gossip.packet(makeCompound([encodeMessage({ type: "nack", seqNo: 1 }), Buffer.of(99)]), endpoint);
+  expect(gossip.stats.snapshot()).toEqual({
+    packetsIn: { count: 1, bytes: 16 },
+    packetsOut: { count: 0, bytes: 0 },
+    streamBytesIn: 0,
+    streamBytesOut: 0,
+    messagesIn: { nack: { count: 1, bytes: 9 } },
+    messagesOut: {},
+    drops: { type: 1 },
+  });
+});
+
+test("32 exchanges run at a time, and 256 wait until their callers give up", async () => {
+  const { gossip, transport, endpoint } = start("a");
+  const dial = jest.spyOn(transport, "dial").mockReturnValue(new Promise(() => undefined));
+  for (let i = 0; i < 287; i++) void gossip.join(endpoint);
+  const caller = new AbortController();
+  const last = gossip.join(endpoint, caller.signal);
+  await expect(gossip.join(endpoint)).rejects.toMatchObject({ code: "OVERLOADED" });
+  caller.abort("enough");
+  await expect(last).rejects.toBe("enough");
+  expect(dial).toHaveBeenCalledTimes(32);
+});
+
+test("a leave is checked every 20 ms until its time is over, and a stop waits for the transport", async () => {
+  const { gossip, clock, transport } = start("a");
+  jest.spyOn(Swim.prototype, "hasLeft").mockReturnValue(false);
+  const left = gossip.leave(40).then(() => clock.nowMs());
+  await clock.advance(100);
+  transport.stop = () => new Promise(() => undefined);
+  expect([await left, await isPending(gossip.stop())]).toEqual([40, true]);
+});
+
+const STATE = encoded({ type: "pushPull", join: false, nodes: [], userState: Buffer.of() });
+
+test.each<[string, (node: ReturnType<typeof start>) => unknown]>([
+  ["a packet", ({ gossip, endpoint }) => gossip.packet(Buffer.of(8), endpoint)],
+  ["a join", ({ gossip, endpoint }) => gossip.join(endpoint)],
+  ["a push/pull of another node", ({ gossip }) => gossip.stream(streamWith(streamOf(STATE)))],
+  ["new metadata", ({ gossip }) => gossip.updateMeta(Buffer.of())],
+  ["a leave", ({ gossip }) => gossip.leave(0)],
+])("work that %s makes due is done at once", async (_name, act) => {
+  const node = start("a");
+  expect(node.clock.pendingTimers).toBe(1);
+  node.transport.dial = async () => streamWith(streamOf(STATE));
+  jest.spyOn(Swim.prototype, "nextDueMs").mockReturnValueOnce(0).mockReturnValue(Number.POSITIVE_INFINITY);
+  const tick = jest.spyOn(Swim.prototype, "tick");
+  await act(node);
+  await node.clock.advance(1_000);
+  expect([tick.mock.calls, node.clock.pendingTimers]).toEqual([[[0]], 0]);
+});
+
+test.each([
+  [249, []],
+  [250, [[250, 1_250]]],
+])("a timer that is %i ms late is reported as the pauses %j", async (lateMs, pauses) => {
+  const clock = new ManualClock();
+  await clock.advance(1_000 + lateMs);
+  jest.spyOn(Swim.prototype, "nextDueMs").mockReturnValueOnce(1_000);
+  const lagged = jest.spyOn(Swim.prototype, "lagged");
+  start("a", { clock });
+  await clock.advance(0);
+  expect(lagged.mock.calls).toEqual(pauses);
+});
+
+test.each([
+  ["answered", encoded({ type: "ack", seqNo: 7, payload: null })],
+  ["silent", encoded({ type: "ack", seqNo: 8, payload: null })],
+  ["refused", new CaskError("PEER_FAILED", "no", systemError("ECONNREFUSED"))],
+  ["silent", new Error("no")],
+])("a ping over TCP counts as %s (%#)", async (outcome, response) => {
+  jest
+    .spyOn(Swim.prototype, "nextDueMs")
+    .mockReturnValueOnce(1)
+    .mockReturnValueOnce(99)
+    .mockReturnValueOnce(2)
+    .mockReturnValue(99);
+  const { clock, transport, endpoint } = start("a");
+  transport.dial = async () => (response instanceof Error ? Promise.reject(response) : streamWith(streamOf(response)));
+  const tick = jest
+    .spyOn(Swim.prototype, "tick")
+    .mockReturnValueOnce([{ do: "streamPing", to: endpoint, node: "b", seqNo: 7, timeoutMs: 50 }]);
+  const pinged = jest.spyOn(Swim.prototype, "streamPinged");
+  await clock.advance(2);
+  expect([pinged.mock.calls, tick.mock.calls, clock.pendingTimers]).toEqual([[[7, outcome, 1]], [[1], [2]], 1]);
+});
+
+test("only the request of a join is marked as one, and both sides report the other", async () => {
+  const merge = jest.spyOn(Swim.prototype, "merge");
+  const a = start("a");
+  const b = start("b", a);
+  await a.gossip.join(b.endpoint);
+  a.gossip.updateMeta(Buffer.of(1));
+  expect([a, b].map(({ onEvent }) => onEvent.mock.calls.map(([{ kind }]) => kind))).toEqual([
+    ["joined", "updated"],
+    ["joined"],
+  ]);
+  await a.clock.advance(1_500);
+  expect(merge.mock.calls.map(([{ join }]) => join)).toEqual([true, false, false, false, false, false]);
+});
+
+test("a node that accepts both modes remembers who needs encryption, and uses renewed secrets", async () => {
+  const a = start("a", {}, "accept");
+  const b = start("b", a, "true");
+  const dial = jest.spyOn(a.transport, "dial");
+  for (let i = 0; i < 2; i++) await a.gossip.join(b.endpoint);
+  expect(dial).toHaveBeenCalledTimes(3);
+  a.gossip.renewSecrets(["another"]);
+  await expect(a.gossip.join(b.endpoint)).rejects.toMatchObject({ code: "PEER_FAILED" });
+});
+
+test("broadcasts leave room for all layers in a packet of 1,400 bytes", async () => {
+  const take = jest.spyOn(BroadcastQueue.prototype, "take");
+  const a = start("a", {}, "true");
+  await a.gossip.join(start("b", a, "true").endpoint);
+  await a.gossip.leave(0);
+  expect(take.mock.calls).toMatchObject([[{ bytes: 1_360 }]]);
 });

@@ -1,5 +1,7 @@
 import { MEMBERS_MAX_COUNT } from "../../src/core/limits.ts";
+import type { Swim } from "../../src/gossip/swim/swim.ts";
 import { VSN } from "../../src/gossip/wire/messages.ts";
+import { stub } from "../support/fakes/stub.ts";
 import {
   aliveFrom,
   at,
@@ -244,4 +246,82 @@ test("removes dead and left members at the end of a round after their retention 
   expect(swim.members()).toHaveLength(3);
   runTo(swim, 32_000);
   expect(swim.members()).toHaveLength(1);
+});
+
+test("the highest incarnation can be reached, but not exceeded", () => {
+  const [swim, other] = [swimWith(["b"], { incarnation: 0xfffe_ffff }), newSwim()];
+  expect([1, 2].flatMap((ms) => told(swim.updateMeta(Buffer.of(ms), ms)))).toEqual(["updated me", "unrefuted me"]);
+  swim.received(dead("b", 0xffff_0000), at(3), 3);
+  other.received(suspect("me", 0xfffe_ffff), at(3), 3);
+  expect([state(swim), state(other, "me")]).toEqual(["dead 4294901760", "alive 4294901760"]);
+});
+
+test("the time of a state changes with the state, and not with the metadata", () => {
+  const swim = swimWith(["b"]);
+  const after = [aliveFrom("b", 2, 2), suspect("b", 2), aliveFrom("b", 2, 3)].map((message, i) => [
+    ...told(swim.received(message, at(2), i + 1)),
+    swim.member("b")?.stateSinceMs,
+  ]);
+  expect(after).toEqual([[0], ["state b", 2], ["state b", 3]]);
+});
+
+test("a refutation carries even one byte of metadata, and answers only what it outdates", () => {
+  const meta = Uint8Array.of(7);
+  const swim = newSwim({ meta });
+  swim.received(aliveFrom("me", 1, 1), at(2), 1);
+  expect(swim.localState()).toEqual([entry("me", 1, { meta, incarnation: 2 })]);
+  expect(sent(swim.received(suspect("me"), at(2), 1))).toEqual([{ to: 2, message: aliveFrom("me", 1, 2, { meta }) }]);
+  expect(swim.received(suspect("other"), at(2), 1)).toEqual([]);
+  swim.received(aliveFrom("me", 1, 2, { meta, vsn: Uint8Array.of(...VSN, 9) }), at(2), 1);
+  expect(state(swim, "me")).toBe("alive 2");
+});
+
+test("port 0 stands for the port of this node, and a push/pull with another address is a conflict", () => {
+  const swim = newSwim();
+  swim.received(aliveFrom("b", 2, 1, { port: 0 }), at(2), 0);
+  expect([at(2), at(3), at(2, 1)].map((endpoint) => told(swim.merge(merge([entry("b", 2, endpoint)]), 1)))).toEqual([
+    [],
+    ["conflict b"],
+    ["conflict b"],
+  ]);
+});
+
+test.each<[string, (swim: Swim, nowMs: number) => unknown]>([
+  ["a timer", (swim, ms) => swim.tick(ms)],
+  ["a push/pull", (swim, ms) => swim.merge(merge([]), ms)],
+  ["a ping over TCP", (swim, ms) => swim.streamPinged(1, "silent", ms)],
+  ["new metadata", (swim, ms) => swim.updateMeta(Buffer.of(), ms)],
+  ["a leave", (swim, ms) => swim.leave(ms)],
+])("%s that comes 250 ms after the due time raises the health score", (_name, act) => {
+  const scores = [249, 250, 1_001].map((lateMs) => {
+    const swim = newSwim();
+    act(swim, swim.nextDueMs() + lateMs);
+    return swim.status().healthScore;
+  });
+  expect(scores).toEqual([0, 1, 2]);
+});
+
+test("a pause that the caller reports counts once, and delays the nack for another member", () => {
+  const swim = newSwim();
+  swim.received({ type: "indirectPing", seqNo: 9, target: at(3).addr, port: 0, node: "c", nack: true }, at(2), 0);
+  swim.lagged(1_000, 1_000);
+  expect([runTo(swim, 2_000).map(({ atMs }) => atMs), swim.status().healthScore]).toEqual([[1_400], 1]);
+});
+
+test("pings have consecutive numbers of 32 bits from a random start", () => {
+  const swim = swimWith(["b", "c"], { random: stub({ next: () => 1 - 2 ** -31 }) });
+  expect(sent(swim.tick(0))).toMatchObject([{ message: { seqNo: 4_294_967_295 } }, { message: { seqNo: 0 } }]);
+});
+
+test.each([
+  [1, 1, 600],
+  [5, 4, 300],
+])("a node with %i others leaves with %i push/pulls, in %i ms", (count, exchanges, ms) => {
+  const swim = swimWith([..."bcdef"].slice(0, count));
+  expect(swim.hasLeft()).toBe(false);
+  expect(swim.leave(0).filter((effect) => effect.do === "pushPull")).toHaveLength(exchanges);
+  runTo(swim, ms - 1);
+  expect(swim.hasLeft()).toBe(false);
+  runTo(swim, ms);
+  expect(swim.hasLeft()).toBe(true);
 });

@@ -1,6 +1,7 @@
 import { MsgpackReader } from "../../src/gossip/codec/msgpack-reader.ts";
 import { MsgpackScanner } from "../../src/gossip/codec/msgpack-scanner.ts";
 import { MsgpackWriter } from "../../src/gossip/codec/msgpack-writer.ts";
+import { readStruct, STRUCTS } from "../../src/gossip/codec/structs.ts";
 
 const bytesOf = (hex: string) => Buffer.from(hex, "hex");
 const scan = (hex: string, maxBytes = 9_999) => new MsgpackScanner(maxBytes).scan(bytesOf(hex));
@@ -67,4 +68,36 @@ test.each([
 ])("writes %i as unsigned, signed and length like Go", (value, hex) => {
   const written = new MsgpackWriter(1).uint(value).int(value).raw(Buffer.alloc(value)).finish();
   expect(written.subarray(0, -value).toString("hex")).toBe(hex.replaceAll(" ", ""));
+});
+
+test.each([
+  ["8f", 30],
+  ["9f", 15],
+  ["bf", 31],
+])("reads the longest short form %s", (head, count) => {
+  expect([new MsgpackReader(bytesOf(head + zeros(count))).raw()?.length, scan(head + zeros(count))]).toEqual([
+    count,
+    count + 1,
+  ]);
+});
+
+test.each<["int" | "raw" | "container", string, string]>([
+  ["container", "a0", "neither a map"],
+  ["container", "7f", "neither a map"],
+  ["int", "80", "not an integer"],
+  ["raw", "91cd0100", "0 to 255"],
+  ["raw", "91ff", "0 to 255"],
+  ["raw", "91cfffffffffffffffff", "0 to 255"],
+])("refuses the %s %s", (method, hex, message) => {
+  expect(() => new MsgpackReader(bytesOf(hex))[method]()).toThrow(message);
+});
+
+test.each(["90", "80", "dc0000", "de0000"])("counts the container %s as a level", (inner) => {
+  expect(() => scan("91".repeat(1_023) + inner)).toThrow("depth");
+});
+
+test("missing fields are zero, and numbers must fit their fields", () => {
+  expect(readStruct(bytesOf("c0"), STRUCTS.compress)).toEqual({ algo: 0, buf: null });
+  expect(readStruct(bytesOf("80"), STRUCTS.pushPullHeader)).toEqual({ nodes: 0, userStateLen: 0, join: false });
+  expect(() => readStruct(bytesOf("91cd0100"), STRUCTS.compress)).toThrow("0 to 255");
 });

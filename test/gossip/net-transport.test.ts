@@ -1,9 +1,12 @@
-import { once } from "node:events";
-import { createServer } from "node:net";
+import { Socket as UdpSocket } from "node:dgram";
+import { getEventListeners, once } from "node:events";
+import { createServer, Server } from "node:net";
 import { networkInterfaces } from "node:os";
 import { type GossipStream, isRefusedConnection, NetTransport } from "../../src/gossip/net-transport.ts";
 import { formatEndpoint } from "../../src/gossip/wire/endpoint.ts";
 import type { Endpoint } from "../../src/gossip/wire/messages.ts";
+import { systemError } from "../conformance/steps.ts";
+import { settle } from "../support/fakes/manual-clock.ts";
 import { collect } from "../support/storage/store-blob.ts";
 
 const started: NetTransport[] = [];
@@ -98,4 +101,58 @@ if (!hasIPv6) console.log("net-transport.test: IPv6 is skipped, this machine has
   await until(() => four.packets.length > 0 && dual.packets.length > 0);
   expect([four.packets[0]?.text, dual.packets[0]?.text]).toEqual(["to IPv4", "from IPv4"]);
   expect(dual.packets[0]?.from.addr).toHaveLength(4);
+});
+
+afterEach(() => jest.restoreAllMocks());
+
+test.each([
+  ["EADDRINUSE", 20, "set CASK_GOSSIP_PORT"],
+  ["EACCES", 1, "check CASK_HOST"],
+])("after %s for UDP, tries %i free ports and closes each", async (code, tries, advice) => {
+  const [cause, listening] = [systemError(code), jest.spyOn(Server.prototype, "listen")];
+  const close = jest.spyOn(UdpSocket.prototype, "close");
+  jest.spyOn(UdpSocket.prototype, "bind").mockImplementation(function (this: UdpSocket) {
+    setImmediate(() => this.emit("error", cause));
+    return this;
+  });
+  await expect(listen()).rejects.toMatchObject({ message: expect.stringContaining(advice), cause });
+  expect(listening.mock.calls).toEqual(Array(tries).fill([0, "127.0.0.1"]));
+  expect(listening.mock.contexts).toMatchObject(Array(tries).fill({ listening: false, maxConnections: 128 }));
+  expect(close).toHaveBeenCalledTimes(tries);
+});
+
+test("binds UDP to its host, survives errors of packets, and sends nothing to an invalid address", async () => {
+  const [bind, send] = [
+    jest.spyOn(UdpSocket.prototype, "bind"),
+    jest.spyOn(UdpSocket.prototype, "send").mockImplementation(),
+  ];
+  const { transport, endpoint } = await listen();
+  const udp = bind.mock.contexts[0] as UdpSocket;
+  expect([udp.address().address, udp.emit("error", new Error("ICMP"))]).toEqual(["127.0.0.1", true]);
+  for (const change of [{ port: 0 }, { addr: Buffer.of(1) }, {}])
+    transport.send({ ...endpoint, ...change }, Buffer.of(1));
+  expect(send.mock.calls).toEqual([[Buffer.of(1), endpoint.port, "127.0.0.1", expect.any(Function)]]);
+});
+
+test("can respond long after the request has ended, and leaves no listener on the signal", async () => {
+  const { transport, endpoint } = await listen("127.0.0.1", async (stream) => {
+    for await (const _chunk of stream.chunks) break;
+    await settle();
+    stream.end(Buffer.from("late"));
+  });
+  const { signal } = new AbortController();
+  const stream = await transport.dial(endpoint, signal);
+  stream.end(Buffer.of(1));
+  expect(String(await collect(stream.chunks))).toBe("late");
+  await until(() => getEventListeners(signal, "abort").length === 0);
+});
+
+test("a connection that is aborted while it opens rejects with the reason, and a stop ends open ones", async () => {
+  const { transport, endpoint } = await listen("127.0.0.1", () => undefined);
+  const caller = new AbortController();
+  const dialing = transport.dial(endpoint, caller.signal);
+  caller.abort("enough");
+  await expect(dialing).rejects.toBe("enough");
+  const stream = await transport.dial(endpoint, never);
+  await Promise.all([expect(collect(stream.chunks)).rejects.toBeDefined(), transport.stop()]);
 });

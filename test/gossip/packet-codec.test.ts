@@ -4,7 +4,7 @@ import type { Refused } from "../../src/gossip/codec/refused.ts";
 import { deriveGossipKey, Keyring } from "../../src/gossip/wire/encryption.ts";
 import { encodeMessage } from "../../src/gossip/wire/message-codec.ts";
 import type { PacketMessage } from "../../src/gossip/wire/messages.ts";
-import { decodePacket, encodePacket, packetOverheadBytes } from "../../src/gossip/wire/packet-codec.ts";
+import { decodePacket, encodePacket, makeCompound, packetOverheadBytes } from "../../src/gossip/wire/packet-codec.ts";
 import { packetMessages } from "../support/gossip/gossip-arbitraries.ts";
 import {
   hex,
@@ -15,7 +15,7 @@ import {
   openMessages,
   VECTORS,
 } from "../support/gossip/gossip-vectors.ts";
-import { compressedParts } from "../support/gossip/lzw-encoder.ts";
+import { compress, compressedParts } from "../support/gossip/lzw-encoder.ts";
 
 const random = new SeededRandom(1);
 const KEYRING = new Keyring([deriveGossipKey("a")]);
@@ -174,3 +174,27 @@ test("an internal error is thrown and not treated as a malformed packet", () => 
 function unexpected(refused: Refused): void {
   throw new Error(`a part was refused: ${refused.message}`);
 }
+
+test.each<[string, number, (count: number) => Uint8Array]>([
+  ["bytes", 65_536, (count) => Buffer.alloc(count, 8)],
+  ["decompressed bytes", 262_144, (count) => compress(Buffer.alloc(count, 8))],
+  ["layers of compression", 8, (count) => Array(count).fill(0).reduce(compress, Buffer.of(8))],
+  [
+    "parts",
+    1_024,
+    (count) =>
+      makeCompound([
+        ...Array(4).fill(makeCompound(Array(255).fill(Buffer.of(8)))),
+        ...Array(count - 1_024).fill(Buffer.of(8)),
+      ]),
+  ],
+])("the limit for %s in a packet is exactly %i", (_name, limit, packetOf) => {
+  expect(decodePacket(null, packetOf(limit))).not.toHaveLength(0);
+  expect(() => decodePacket(null, packetOf(limit + 1))).toThrow(refusing("limit"));
+});
+
+test("reports how many parts of a packet are cut off", () => {
+  const onRefused = jest.fn();
+  expect(decodePacket(null, makeCompound(Array(3).fill(Buffer.of(8))).subarray(0, -1), onRefused)).toHaveLength(2);
+  expect(onRefused.mock.calls).toMatchObject([[{ message: "1 truncated messages" }]]);
+});

@@ -1,7 +1,17 @@
+import { BroadcastQueue } from "../../src/gossip/swim/broadcast-queue.ts";
+import { GossipRound } from "../../src/gossip/swim/gossip-round.ts";
 import { IndirectProbes } from "../../src/gossip/swim/indirect-probes.ts";
+import type { Member } from "../../src/gossip/swim/members.ts";
+import { Members } from "../../src/gossip/swim/members.ts";
+import { Outbox } from "../../src/gossip/swim/outbox.ts";
+import { Prober } from "../../src/gossip/swim/probe.ts";
 import { PushPullSchedule } from "../../src/gossip/swim/push-pull-schedule.ts";
 import { TcpBroadcast } from "../../src/gossip/swim/tcp-broadcast.ts";
+import { PROFILES } from "../../src/gossip/swim/timing.ts";
+import type { GossipMember } from "../../src/gossip/swim/types.ts";
+import { encodeMessage } from "../../src/gossip/wire/message-codec.ts";
 import { stub } from "../support/fakes/stub.ts";
+import { at } from "../support/gossip/swim-under-test.ts";
 
 const profile = { pushPullIntervalMs: 10_000, probeIntervalMs: 1_000, probeTimeoutMs: 600, gossipIntervalMs: 200 };
 const memberOf = (endpoint: string, state: string, udp = "tcpOnly") => ({
@@ -71,4 +81,75 @@ test("a ping for another member ends with a nack in time, later if this process 
   expect(run(probes, 3)).toEqual(["1325 ping nack", "1605", "Infinity"]);
   ask();
   expect([probes.acked(7), probes.acked(7)]).toEqual([true, false]);
+});
+
+function membersOf(maxCount: number, ...all: Partial<GossipMember>[]) {
+  const members = new Members(stub({ name: "me", state: "alive" }), maxCount, stub({ next: () => 0 }));
+  for (const shown of all) members.add(stub({ state: "alive", ...shown }));
+  return members;
+}
+
+test("the first probe is at a random time within an interval", () => {
+  expect(new Prober(stub({ ...setUp().parts, members: membersOf(1) })).nextDueMs()).toBe(600);
+});
+
+test("broadcasts go to three members in turn, and to a dead one for 30 s", () => {
+  const { parts, run, sent } = setUp();
+  const members = membersOf(
+    9,
+    { name: "a" },
+    { name: "b" },
+    { name: "c" },
+    { name: "dead", state: "dead", stateSinceMs: -29_600 },
+  );
+  const outbox = { sendNews: ({ name }: Member) => sent.push(name) };
+  const round = new GossipRound(stub({ ...parts, members, outbox, profile: PROFILES.lan, queue: { size: 1 } }));
+  round.tick(199);
+  expect(run(round, 3)).toEqual(["200 dead c b", "400 a dead c", "600 b a c"]);
+  for (let i = 0; i < 2; i++) round.joined(members.get("d") ?? members.add(stub({ name: "d", state: "alive" }))!);
+  expect(run(round, 2)).toEqual(["800 b d a", "1000 d c b"]);
+});
+
+test("a new member replaces the one that has been gone longest, and the others are forgotten in time", () => {
+  const members = membersOf(4, ...[2, 1, 3].map((ms) => ({ name: `${ms}`, state: "dead" as const, stateSinceMs: ms })));
+  const names = () => members.list().map(({ name }) => name);
+  members.add(stub({ name: "new" }));
+  expect(names()).toEqual(["me", "2", "3", "new"]);
+  members.forget(3);
+  expect(names()).toEqual(["me", "3", "new"]);
+});
+
+describe("a packet", () => {
+  const NACK = { type: "nack", seqNo: 1 } as const; // 9 bytes
+
+  function outboxOf(packetBytes: number, broadcasts: number) {
+    const queue = new BroadcastQueue(1_000);
+    for (let i = 0; i < broadcasts; i++) queue.add(`${i}`, Buffer.of(1));
+    return new Outbox({ queue, packetBytes, members: membersOf(1) });
+  }
+
+  test.each([
+    [16, 2],
+    [17, 3],
+    [9_999, 255],
+  ])("of %i bytes has %i parts", (bytes, length) => {
+    const outbox = outboxOf(bytes, 300);
+    outbox.send(at(2), "b", NACK);
+    outbox.sendBare(at(2), NACK);
+    expect(outbox.take()).toMatchObject([
+      { parts: [encodeMessage(NACK), ...Array(length - 1).fill(Buffer.of(1))], crc: false },
+      { parts: [encodeMessage(NACK)], crc: false },
+    ]);
+  });
+
+  test.each([
+    [4, false],
+    [5, true],
+  ])("with a broadcast is sent four times, for protocol %i with a checksum: %s", (protocol, crc) => {
+    const outbox = outboxOf(100, 1);
+    expect(
+      Array.from({ length: 5 }, () => outbox.sendNews(stub({ name: "b", shown: { vsn: [1, protocol, 2] } }))),
+    ).toEqual([true, true, true, true, false]);
+    expect(outbox.take()).toEqual(Array(4).fill({ do: "packet", parts: [Buffer.of(1)], crc }));
+  });
 });

@@ -239,3 +239,18 @@ function readOrRefused(bytes: Uint8Array): StreamMessage | null {
     return null;
   }
 }
+
+test("waits for an encrypted message of 2 MiB, but not for a longer one", () => {
+  expect(new StreamReader(KEYRING, "listener").push(hex("0a0020001d"))).toBeNull();
+  expect(() => new StreamReader(KEYRING, "listener").push(hex("0a0020001e"))).toThrow(refusing("limit"));
+});
+
+test("takes all bytes of the longest stream, and not one more", () => {
+  const push = (bytes: number) => new StreamReader(null, "listener").push(Buffer.concat([hex("0080")], bytes));
+  expect(push(2_097_186)).toEqual({ type: "ping", seqNo: 0, node: "" });
+  expect(() => push(2_097_187)).toThrow(refusing("limit"));
+});
+
+test("waits for compressed data that is longer than other values may be", () => {
+  expect(new StreamReader(null, "listener").push(hex("0981a3427566c600020000"))).toBeNull();
+});
