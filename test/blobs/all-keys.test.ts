@@ -1,8 +1,9 @@
 import { allKeys } from "../../src/blobs/all-keys.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { type Key, keyOfHex } from "../../src/core/key.ts";
-import { isInRange, type KeyRange } from "../../src/core/key-range.ts";
+import { isInRange, type KeyRange, WHOLE_RANGE } from "../../src/core/key-range.ts";
 import type { Peer } from "../../src/peer/peer.ts";
+import { stub } from "../support/fakes/stub.ts";
 import { type ViewOptions, viewOf } from "../support/fakes/views.ts";
 
 const PAGE_COUNT = 3;
@@ -41,4 +42,15 @@ test("fails only if so many nodes do not respond that a blob may be missing", as
     "blobs may be missing, because too few nodes responded: http://b: it is down; http://c: connection refused";
   await expect(listed({ peers, leastReplicas: 2, dead: ["b"] })).rejects.toThrow(refused);
   await expect(listed({ peers: [whole], leastReplicas: 1, unaware: ["a"] })).rejects.toThrow("its disk was replaced");
+});
+
+test("asks a failed node only once, and does not blame it for an abort", async () => {
+  const keysIn = jest.fn().mockRejectedValue(new Error("down"));
+  const peers = [peer("a", [1, 2, 3, 4]), stub<Peer>({ uuid: "b", keysIn })];
+  expect([await listed({ peers }), keysIn.mock.calls]).toEqual([
+    [1, 2, 3, 4],
+    [[WHOLE_RANGE, expect.any(AbortSignal)]],
+  ]);
+  await expect(allKeys(viewOf({ peers }), AbortSignal.abort("gone")).next()).rejects.toBe("gone");
+  expect(await listed({ peers: [peer("a", [])], leastReplicas: 0 })).toEqual([]);
 });

@@ -76,3 +76,8 @@ test("copies a blob from a pooled buffer only when it is requested again soon", 
   put(11);
   expect(cache.get(blob(11).key)).toBeUndefined(); // was evicted, and then requested once
 });
+
+test("takes a blob up to an eighth of its size with 400 bytes of overhead, and up to 1,088 KiB", () => {
+  expect([600, 601].map((bytes) => new BlobCache(8_000).takes(bytes))).toEqual([true, false]);
+  expect([1_114_112, 1_114_113].map((bytes) => new BlobCache(1e9).takes(bytes))).toEqual([true, false]);
+});

@@ -111,3 +111,22 @@ test("removes the result of an unsuccessful lookup if `open` is not called for i
   await get.open(KEY);
   expect(own.reads).toBe(1_003);
 });
+
+test.each([
+  [undefined, 250],
+  [100, 350],
+])("an owner that last responded at %s ms has until %i ms", async (lastHeardMs, ms) => {
+  const { get, clock, peers } = setUp();
+  Object.assign(peers[1], { onGetTogether: "hanging", lastHeardMs });
+  const ended = get.tryOpenSmall(KEY).then(() => clock.nowMs());
+  await clock.advance(1_000);
+  expect(await ended).toBe(ms);
+});
+
+test("uses an unsuccessful lookup once, and asks no node for a client that has left", async () => {
+  const { get, own, peers } = setUp();
+  own.known = true;
+  await get.tryOpenSmall(KEY);
+  for (let i = 0; i < 2; i++) await expect(get.open(KEY, AbortSignal.abort("left"))).rejects.toBe("left");
+  expect([own.reads, peers[0].gets]).toEqual([2, 0]);
+});

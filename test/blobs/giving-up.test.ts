@@ -1,12 +1,15 @@
 import { continuedBody } from "../../src/blobs/continued-body.ts";
 import { Get } from "../../src/blobs/get.ts";
-import { judge, type LookupAnswer } from "../../src/blobs/search.ts";
+import { askEverybody, judge, type LookupAnswer } from "../../src/blobs/search.ts";
 import { UnknownMembers } from "../../src/blobs/unknown-members.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import type { BlobBody } from "../../src/peer/peer.ts";
+import { BlobCache } from "../../src/storage/blob-cache.ts";
 import { listOf, Steps, systemError } from "../conformance/steps.ts";
+import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
-import { spyLog, stub } from "../support/fakes/stub.ts";
+import { isPending, spyLog, streamOf, stub } from "../support/fakes/stub.ts";
+import type { ViewOptions } from "../support/fakes/views.ts";
 import { viewOf } from "../support/fakes/views.ts";
 
 const BYTES = Buffer.from("abcd");
@@ -64,4 +67,95 @@ test("a node with other members is asked once for all searches, and again if it 
   const learn = () => unknown.learn([{ node: view.ownNode, holding: { state: "absent", members: "other" } }], view);
   for (const expected of ["meet", "meet", ""])
     expect(await steps.of(() => Promise.all([learn(), learn()]))).toBe(expected);
+});
+
+function getFrom(count: number, options: Partial<ViewOptions> = {}) {
+  const peers = Array.from({ length: count }, (_, i) => new FakePeer(`n${i}`));
+  const [clock, log, onFetched] = [new ManualClock(), spyLog(), jest.fn()];
+  const view = viewOf({ peers, ...options });
+  const get = new Get(
+    stub({ view: () => view, cache: new BlobCache(0), mayBeHere: () => false, clock, log, onFetched }),
+  );
+  return { peers, clock, log, onFetched, view, get };
+}
+
+test("a search asks 64 members at a time, and ends after a second for all of them", async () => {
+  const { peers, clock, view } = getFrom(65);
+  for (const peer of peers) peer.onHas = "hanging";
+  const search = askEverybody(KEY, view, clock);
+  await clock.advance(999);
+  expect(await isPending(search)).toBe(true);
+  await clock.advance(1);
+  expect((await search).map(({ holding }) => holding)).toEqual(
+    Array(65).fill({ state: "unknown", reason: "did not respond in time" }),
+  );
+  expect(peers.filter(({ asks }) => asks > 0)).toHaveLength(64);
+});
+
+test.each([
+  [1, 0],
+  [2, 1],
+])("with %i nodes, a hanging read causes %i searches after 750 ms", async (count, asks) => {
+  const { peers, clock, get } = getFrom(count);
+  for (const peer of peers) Object.assign(peer, { onGet: "hanging", onHas: "hanging" });
+  void get.open(KEY);
+  await clock.advance(750);
+  expect(peers[0]?.asks).toBe(asks);
+});
+
+test.each([
+  [true, "some nodes did not respond: http://n0 (told to), http://n1 (told to), http://n2 (told to)"],
+  [false, "this node has not joined its neighbors yet"],
+])(
+  "a failed read tries the owners, warns only of this node's disk, and explains its doubt (joined: %s)",
+  async (joined, why) => {
+    const { peers, clock, log, get } = getFrom(3, { replication: 1, joined });
+    for (const peer of peers) Object.assign(peer, { onGet: "failing", onHas: "unknown" });
+    await expect(get.open(KEY)).rejects.toThrow(`may exist: ${why}`);
+    expect([log.warn, log.debug].map(({ mock }) => mock.calls.map(([{ node }]) => node))).toEqual([["n0"], ["n1"]]);
+    expect(clock.pendingTimers).toBe(0);
+  },
+);
+
+test.each([
+  [[16_384, 16_384, 1], 0],
+  [[16_383, 1], 1],
+  [[16_384, 16_383, 1], 1],
+])("chunks of %j bytes, one in 200 ms, cause %i more requests", async (sizes, gets) => {
+  const { peers, clock, get } = getFrom(2);
+  const bytes = Buffer.alloc(sizes.reduce((sum, size) => sum + size));
+  async function* chunks() {
+    for (const size of sizes) yield await clock.sleep(200).then(() => Buffer.alloc(size));
+  }
+  peers[1]!.get = () =>
+    clock.sleep(200).then(() => ({ sizeBytes: bytes.length, chunks: chunks(), close: jest.fn(), hashed: jest.fn() }));
+  await Promise.all([get.open(keyOfBytes(bytes)), clock.advance(1_000)]);
+  expect(peers[0]?.gets).toBe(gets);
+});
+
+test("a blob that is opened for its size is closed, and a range is reported for read repair", async () => {
+  const { peers, get, onFetched } = getFrom(1);
+  const close = jest.fn();
+  Object.assign(peers[0]!, {
+    has: async () => [{ state: "present", sizeBytes: null }],
+    get: async () => ({ sizeBytes: 2e6, chunks: streamOf(BYTES), close }),
+  });
+  expect(await get.size(KEY)).toBe(2e6);
+  expect(close).toHaveBeenCalled();
+  await get.openRange(KEY, 2e6, { start: 0, end: 3 });
+  expect(onFetched.mock.calls).toEqual([[KEY]]);
+});
+
+test("a sender that opens after the reader has left is closed", async () => {
+  async function* broken() {
+    yield BYTES;
+    throw systemError("EIO");
+  }
+  const rest = { chunks: streamOf<Buffer>(), close: jest.fn() };
+  const body = continuedBody(stub({ chunks: broken(), close: jest.fn() }), 0, async () => {
+    body.close();
+    return rest;
+  });
+  await listOf(body.chunks);
+  expect(rest.close).toHaveBeenCalledTimes(1);
 });

@@ -1,12 +1,14 @@
-import { Put, type Upload } from "../../src/blobs/put.ts";
+import { Put, tooFewReplicas, type Upload } from "../../src/blobs/put.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { Metrics } from "../../src/core/metrics.ts";
 import { SeededRandom } from "../../src/core/random.ts";
+import { encodeFooter } from "../../src/replica/footer.ts";
 import { BlobCache } from "../../src/storage/blob-cache.ts";
 import { MemoryBackend } from "../../src/storage/memory.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { streamOf, stub } from "../support/fakes/stub.ts";
 import { type ViewOptions, viewOf } from "../support/fakes/views.ts";
 
 const MAX_BYTES = 100;
@@ -152,3 +154,78 @@ describe("the cache", () => {
     expect(cache.get(keyOfBytes(other))).toBeUndefined();
   });
 });
+
+function withSpies(reason: string | null = null) {
+  const [peers, inc, admit] = [[new FakePeer("a"), new FakePeer("b")], jest.fn(), jest.fn()];
+  const [cache, backend] = [new BlobCache(2 ** 20), new MemoryBackend(new SeededRandom(1))];
+  const view = () => viewOf({ peers, readOnly: reason ? ["a", "b"] : [] });
+  const put = new Put(
+    stub({
+      view,
+      backend,
+      cache,
+      writes: { admit, reason },
+      metrics: { uploads: { inc } },
+      maxUploadBytes: 65_537,
+      clock: new ManualClock(),
+    }),
+  );
+  const send = (bytes: Buffer, signal?: AbortSignal) => put.put(upload(bytes, { chunks: streamOf(bytes) }), signal);
+  return { peers, inc, admit, cache, backend, put, send };
+}
+
+test("counts each result, and holds only its own faults against the node", async () => {
+  const { peers, inc, admit, put, send } = withSpies();
+  await send(BYTES);
+  await expect(send(BYTES, AbortSignal.abort("left"))).rejects.toBe("left");
+  await expect(send(encodeFooter(stub({})))).rejects.toMatchObject({ code: "BAD_REQUEST" });
+  admit.mockRejectedValueOnce(new CaskError("NO_SPACE", "full"));
+  await expect(send(BYTES)).rejects.toThrow("full");
+  for (const peer of peers) peer.onPut = "failing";
+  await send(BYTES);
+  expect(inc.mock.calls).toEqual(["success", "refused", "too_few_copies"].map((result) => [{ result }]));
+  expect(put.outcomes.status()).toEqual({
+    failed_in_a_row: 2,
+    last_error: "http://a: a is broken; http://b: b is broken",
+    seconds_ago: 0,
+  });
+});
+
+test("says why this node is read-only, and stores nothing that its caller rejects", async () => {
+  await expect(withSpies("it is draining").send(BYTES)).rejects.toThrow(
+    "no node accepts new blobs (this one: it is draining)",
+  );
+  await expect(withSpies().put.put(upload(BYTES, { onStaged: () => Promise.reject("no") }))).rejects.toBe("no");
+});
+
+test.each([
+  [65_536, 1],
+  [65_537, 0],
+])("an upload of %i bytes adds %i blobs to the cache", async (size, blobs) => {
+  const { send, cache } = withSpies();
+  await send(Buffer.alloc(size));
+  expect(cache.figures()).toMatchObject({ blobs });
+});
+
+test("caches only its own part of the memory of a staged upload", async () => {
+  const { send, cache, backend } = withSpies();
+  const stage = Object.assign(await backend.stage(), { inMemory: () => Buffer.from(`<${BYTES}>`).subarray(1, -1) });
+  backend.stage = async () => stage;
+  await send(BYTES);
+  expect(cache.get(KEY)).toEqual(BYTES);
+});
+
+test.each([
+  [0, true, ["a"], "NO_SPACE", /^0 of 3 replicas were stored: no node/],
+  [1, true, ["a"], "TOO_FEW_COPIES", /^1 of 3 .* 2 are needed .*: a$/],
+  [0, false, ["a", "b"], "TOO_FEW_COPIES", /: a; b$/],
+  [0, false, [], "TOO_FEW_COPIES", /: too few nodes accept uploads/],
+])(
+  "%i replicas, with full disks: %s and the failures %j, are reported as %s",
+  (count, noSpace, failures, code, text) => {
+    expect(tooFewReplicas(stub({ copies: Array(count), wanted: 3, needed: 2, noSpace, failures }))).toMatchObject({
+      code,
+      message: expect.stringMatching(text),
+    });
+  },
+);

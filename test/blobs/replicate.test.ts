@@ -1,3 +1,4 @@
+import { getEventListeners } from "node:events";
 import { replicate } from "../../src/blobs/replicate.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { SeededRandom } from "../../src/core/random.ts";
@@ -182,4 +183,35 @@ test("tries a node again for the next upload after one failed PUT", async () => 
   expect((await run()).success).toBe(false);
   (peers[1] as FakePeer).onPut = "good";
   expect((await run()).success).toBe(true);
+});
+
+test("tries one more node for each slow one every 1.5 s, and then waits as long as the quorum took", async () => {
+  const { peers, clock, run } = await setUp(6, { replication: 2, writeQuorum: 1 });
+  for (const peer of peers.slice(0, 5)) peer.onPut = "hanging";
+  await clock.advance(100);
+  const { signal } = new AbortController();
+  const ended = run(signal).then(({ failures }) => [clock.nowMs(), failures.length]);
+  await clock.advance(1_500);
+  expect(peers.map(({ puts }) => puts)).toEqual([1, 1, 1, 1, 0, 0]);
+  await clock.advance(10_000);
+  expect([await ended, getEventListeners(signal, "abort")]).toEqual([[6_100, 5], []]);
+});
+
+test("replaces only the replicas that are missing, and says why it ends the slow one", async () => {
+  const { peers, clock, run } = await setUp();
+  peers[0]!.onPut = "hanging";
+  const [result] = await Promise.all([run(), clock.advance(1_500)]);
+  expect([peers.map(({ puts }) => puts), result.failures]).toEqual([
+    [1, 1, 1, 1, 0],
+    ["http://n0: enough replicas were stored"],
+  ]);
+});
+
+test.each([
+  ["good", false],
+  ["no-space", true],
+] as const)("a single node whose result is %s is full: %s", async (onPut, noSpace) => {
+  const { peers, run } = await setUp(1);
+  peers[0]!.onPut = onPut;
+  expect(await run()).toMatchObject({ noSpace });
 });

@@ -39,3 +39,14 @@ test("shortens keys, because anyone who knows a key can fetch the blob", () => {
   outcomes.note(`PUT ${key} failed`);
   expect(outcomes.status()?.last_error).toBe(`PUT ${key.slice(0, 13)}… failed`);
 });
+
+test("three failures count from the time of the last one, with 500 characters of its reason", async () => {
+  const { clock, outcomes, fail } = setUp();
+  await clock.advance(60_000);
+  fail(2);
+  outcomes.note("x".repeat(501));
+  expect([outcomes.areFailing, outcomes.status()]).toEqual([
+    true,
+    { failed_in_a_row: 3, last_error: "x".repeat(500), seconds_ago: 0 },
+  ]);
+});

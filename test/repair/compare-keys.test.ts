@@ -2,8 +2,9 @@ import type { Key } from "../../src/core/key.ts";
 import { FIRST_KEY } from "../../src/core/key-range.ts";
 import { HAS_KEYS_MAX_COUNT, KEYS_PAGE_MAX_COUNT } from "../../src/core/limits.ts";
 import { SeededRandom } from "../../src/core/random.ts";
-import type { ReplicaStatus } from "../../src/peer/peer.ts";
+import type { Peer, ReplicaStatus } from "../../src/peer/peer.ts";
 import { compareKeys, eachPage, lackingOf, RECONCILE_FINDINGS_MAX_COUNT } from "../../src/repair/compare-keys.ts";
+import { stub } from "../support/fakes/stub.ts";
 import { ListedKeys, numberedKey } from "../support/storage/listed-keys.ts";
 
 const ALL = { from: FIRST_KEY, to: undefined };
@@ -136,4 +137,35 @@ describe("asking a peer for single keys", () => {
     expect(found.truncated).toBe(true);
     expect(found.missingThere.length).toBeLessThanOrEqual(RECONCILE_FINDINGS_MAX_COUNT);
   });
+});
+
+test.each([
+  [256, []],
+  [257, [16]],
+])("a range with %i keys is split into %j parts, by requests that can be aborted", async (count, parts) => {
+  const nodes = [new ListedKeys(KEYS.slice(0, count)), new ListedKeys(KEYS.slice(1, count))] as const;
+  const spies = nodes.map((node) => jest.spyOn(stub<Peer>(node), "digests"));
+  await compare(...nodes);
+  for (const { mock } of spies)
+    expect(mock.calls.map(([{ length }, signal]) => [length, signal])).toEqual(parts.map((length) => [length, never]));
+});
+
+test("a single key on each side is compared", async () => {
+  expect(await compare(new ListedKeys(KEYS.slice(0, 1)), new ListedKeys(KEYS.slice(1, 2)))).toEqual({
+    missingThere: [KEYS[0]],
+    missingHere: 1,
+    truncated: false,
+  });
+});
+
+test("a peer is asked for 20,000 keys at most, 1,000 at a time", async () => {
+  const has = jest.fn().mockResolvedValue([]);
+  const found = await lackingOf(ALL, OWN, { has }, never);
+  expect([found.missingHere, OWN.requests]).toEqual([0, 10]);
+  expect(has.mock.calls.map(([{ length }, signal]) => [length, signal])).toEqual(Array(20).fill([1_000, never]));
+});
+
+test("the listing for an empty peer ends with the first page that has no room", async () => {
+  await compare(OWN, new ListedKeys());
+  expect(OWN.requests).toBe(11);
 });

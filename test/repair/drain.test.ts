@@ -268,3 +268,28 @@ describe("after a node that vouched was lost", () => {
     expect(handedOver.flat()).toHaveLength(4 * REPAIR_BATCH_COUNT);
   });
 });
+
+test.each([1, 2])("if every node holds all blobs, a replication of %i needs one other node", async (replication) => {
+  const { drain, commits } = setUp({ replication, dead: ["c", "d"], isEverywhere: true });
+  const made = drain();
+  await made.begin();
+  commits.activeCommits = 1;
+  expect(await made.step(never)).toEqual({ afterMs: 500 });
+});
+
+test("reports nothing as done or lacking after a restart, and lists every node that it waits for", async () => {
+  const { drain, disk, peers } = setUp({ keys: 1 });
+  disk.sinceMs = 0;
+  const made = drain();
+  for (const peer of peers) peer.onVouch = () => ({ vouched: false, reason: "no" });
+  await made.step(never);
+  expect(made.status()).toEqual({
+    state: "draining",
+    since: "1970-01-01T00:00:00.000Z",
+    keys: 1,
+    vouched: 0,
+    lacking: 1,
+    text: "0 of 1 blobs have 2 confirmed replicas on other nodes; waiting for http://b (no), http://c (no)",
+  });
+  expect(peers[1].vouchRequests[0]?.nonce).toHaveLength(32);
+});

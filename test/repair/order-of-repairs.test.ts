@@ -1,7 +1,8 @@
 import { CaskError } from "../../src/core/errors.ts";
+import type { Key } from "../../src/core/key.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import type { KeyRange } from "../../src/core/key-range.ts";
-import type { Peer } from "../../src/peer/peer.ts";
+import type { BlobSource, Peer } from "../../src/peer/peer.ts";
 import { AntiEntropy } from "../../src/repair/anti-entropy.ts";
 import { askForVouches } from "../../src/repair/ask-nodes.ts";
 import { Drain } from "../../src/repair/drain.ts";
@@ -11,7 +12,7 @@ import { Repair, type RepairOutcome } from "../../src/repair/repair.ts";
 import { RepairQueue } from "../../src/repair/repair-queue.ts";
 import { parseScrubPlace, Scrub } from "../../src/repair/scrub.ts";
 import { Trim } from "../../src/repair/trim.ts";
-import { Steps, systemError } from "../conformance/steps.ts";
+import { listOf, Steps, systemError } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { isPending, outcomeOf, streamOf, stub } from "../support/fakes/stub.ts";
 import { viewOf } from "../support/fakes/views.ts";
@@ -232,4 +233,61 @@ test("the status estimates the rest of a repair, and counts from zero when the q
   expect(rebalanced).toHaveBeenCalledTimes(160);
   await worker.stop();
   repair.mockRestore();
+});
+
+test("four keys are repaired at a time", async () => {
+  const parts = setUp("ab");
+  const yieldTo = jest.fn(() => new Promise(() => undefined));
+  await isPending(new Repair(stub({ ...parts, foreground: { yieldTo } })).repair(Array(5).fill(KEY), signal));
+  expect(yieldTo).toHaveBeenCalledTimes(4);
+});
+
+test("a node far behind the owners asks only a few of those ahead of it", async () => {
+  const parts = setUp("", "bcdefghia", { replication: 1, maxReplication: 2 });
+  const { steps } = parts;
+  expect(await steps.of(() => new Repair(stub(parts)).repair([KEY], signal))).toBe(`${"has+".repeat(4)}has yieldTo`);
+  expect(steps.result).toEqual([{ key: KEY, result: "gone", copies: 0, sentBytes: 0, error: "no node has it" }]);
+  const trim = new Trim(stub({ ...parts, localPeer: steps.instant("resolveTrims"), graceMs: 0 }));
+  trim.add(KEY);
+  expect(await steps.of(() => trim.step(signal))).toBe(`${"has+".repeat(5)}has resolveTrims`);
+});
+
+test("a large replica is opened again for each target, by a request that can be aborted", async () => {
+  const parts = setUp("a");
+  const { steps } = parts;
+  steps
+    .answer("get", { sizeBytes: 2e6, ...steps.instant("close") }, null)
+    .answer("put", (_key: Key, source: BlobSource) => listOf(source.read()));
+  expect(await steps.of(() => new Repair(stub(parts)).repair([KEY], signal))).toBe(
+    "has+has yieldTo get close take put get",
+  );
+  expect([steps.result, parts.lastArgs("get")]).toMatchObject([
+    [{ error: "http://b: the local replica was deleted" }],
+    [signal],
+  ]);
+});
+
+test.each(["has", "put"])("a repair that is aborted during %s rejects", async (request) => {
+  const [parts, caller] = [setUp("a"), new AbortController()];
+  parts.steps.answer(request, () => caller.abort(new Error("stopped")));
+  const order = await parts.steps.of(() => new Repair(stub(parts)).repair([KEY], caller.signal));
+  expect(order).toMatch(request === "has" ? /^has\+has\+debug\+debug !stopped/ : /put !stopped$/);
+});
+
+test.each([
+  [0, 1_500],
+  [100_000, 90_000],
+])("with a grace period of %i ms after the start, a trim is repeated after %i ms", async (graceMs, waitMs) => {
+  const parts = setUp("ab", "ba", { maxReplication: 1 });
+  const { steps, clock } = parts;
+  await clock.advance(1e6);
+  const trim = new Trim(stub({ ...parts, localPeer: { resolveTrims: jest.fn() }, graceMs }));
+  const stepAfter = (ms: number) => clock.advance(ms).then(() => steps.answer("has", EIO).of(() => trim.step(signal)));
+  trim.add(KEY);
+  expect(trim.status().blockedBecause === null).toBe(graceMs === 0);
+  expect([await stepAfter(graceMs), await stepAfter(waitMs - 1), await stepAfter(1)]).toEqual([
+    "has debug",
+    "",
+    "has debug",
+  ]);
 });

@@ -50,3 +50,13 @@ describe("fetching a blob", () => {
     expect(added).toEqual([A]);
   });
 });
+
+test("10,000 keys are queued in ten minutes, and a missing replica comes first", async () => {
+  const [clock, levels] = [new ManualClock(), [] as number[]];
+  const readRepair = new ReadRepair({ isBusy: false, add: (_key, copies) => levels.push(copies) > 0 }, clock);
+  await clock.advance(300_000);
+  for (let i = 0; i <= 10_000; i++) readRepair.fetched(`${i}` as Key);
+  await clock.advance(600_000);
+  for (let i = 0; i < 2; i++) readRepair.fetched(A, true);
+  expect(levels.slice(9_999)).toEqual([7, 1]);
+});

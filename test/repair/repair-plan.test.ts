@@ -156,3 +156,7 @@ describe("the owners", () => {
     expect(owners(options)).toBe(expected);
   });
 });
+
+test("a temporarily down node is not replaced if no other owner lacks a replica", () => {
+  expect(plan({ says: { a: has, b: "silent", c: absent }, awaited: ["b"], replication: 2 }).lacking).toBe("");
+});

@@ -1,3 +1,4 @@
+import type { Key } from "../../src/core/key.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { REPAIR_RETRIES_MAX_COUNT } from "../../src/core/limits.ts";
 import { REPAIR_QUEUE_MAX_COUNT, RepairQueue } from "../../src/repair/repair-queue.ts";
@@ -85,4 +86,28 @@ test("notifies waiting workers", () => {
   };
   queue.add(A, 2);
   expect(told).toBe(1);
+});
+
+test("orders by up to seven replicas, and keeps the place of a key that is added again", () => {
+  const queue = new RepairQueue();
+  for (const [name, copies] of [
+    ["a", 8],
+    ["b", 7],
+    ["c", 6],
+    ["d", 1],
+    ["e", 0],
+    ["f", 0],
+    ["e", 0],
+  ] as const)
+    queue.add(name as Key, copies);
+  expect([queue.size, queue.take(9, 0).join("")]).toEqual([6, "efdcab"]);
+});
+
+test("is busy above 5,000 keys, full with 50,000, and has room for 10,000 retries", () => {
+  const queue = new RepairQueue();
+  while (!queue.isBusy) queue.add(`${queue.size}` as Key, 7);
+  expect(queue.size).toBe(5_001);
+  while (!queue.isFull) queue.add(`${queue.size}` as Key, 7);
+  while (queue.retry(`${queue.waitingForRetry}` as Key, 1, 0));
+  expect([queue.add(A, 6), queue.add(A, 5), queue.size, queue.waitingForRetry]).toEqual([true, true, 50_000, 10_000]);
 });

@@ -17,6 +17,7 @@ import { LocalPeer } from "../../src/replica/local-peer.ts";
 import { Inventory } from "../../src/storage/inventory.ts";
 import { HEALTHY_WRITES } from "../support/fakes/healthy-writes.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { spyLog } from "../support/fakes/stub.ts";
 import { FaultyBackend } from "../support/storage/faulty-backend.ts";
 import { bytesOf, storeBlob } from "../support/storage/store-blob.ts";
 
@@ -286,4 +287,29 @@ test("estimates the rest of a pass from what it has read since the start", async
   await pass(made);
   await clock.advance(500);
   expect(made.status().secondsLeft).toBeNull();
+});
+
+test("counts the next pass from its own beginning, and never reports a negative time", async () => {
+  const { scrub, clock, disk } = await setUp(4);
+  let count = 4;
+  const made = scrub({ count: () => count });
+  await clock.advance(20_000);
+  await pass(made);
+  await made.step(never);
+  await clock.advance(1_000);
+  expect([made.status().secondsLeft, disk.place?.visited]).toEqual([1, 0]);
+  count = 0;
+  expect(made.status()).toMatchObject({ secondsLeft: 0, storedBytes: 0 });
+});
+
+test("logs unreadable replicas and folders, and pauses for an interval above ten seconds", async () => {
+  const { scrub, backend, keys } = await setUp(1);
+  const log = spyLog();
+  backend.faults.set(keys[0]!, "unopenable");
+  backend.listingFails = true;
+  expect(await pass(scrub({ log, intervalMs: 20_000 }))).toEqual({ afterMs: 20_000 });
+  expect(log.error.mock.calls.map(([, text]) => text)).toEqual([
+    `can't read the replica of ${keys[0]}; the scrub continues`,
+    "scrub: the folder 7f can't be read",
+  ]);
 });

@@ -259,3 +259,23 @@ test("limits the queue, the keys per request, and the bytes that other nodes mus
   expect(large.events.filter((event) => event.startsWith("ask"))).toEqual(["ask b for 1", "ask c for 1"]);
   expect(large.trim.status().waiting).toBe(1);
 });
+
+test.each([
+  [1, 200],
+  [67_108_863, 2],
+  [67_108_864, 1],
+])("of replicas with %i bytes, %i leave the queue in a step, also in a dry run", async (sizeBytes, count) => {
+  const { trim, hold, others } = await setUp({ sizeBytes, dryRun: true });
+  for (let i = 0; i < 201; i++) {
+    hold(keyOf(i));
+    trim.add(keyOf(i));
+  }
+  await trim.step(never);
+  expect([trim.status().waiting, others[0].vouchRequests[0]?.nonce.length]).toEqual([201 - count, 32]);
+});
+
+test("50,000 keys can wait", async () => {
+  const { trim } = await setUp();
+  for (let i = 0; i <= 50_000; i++) trim.add(`${i}` as Key);
+  expect(trim.status().waiting).toBe(50_000);
+});

@@ -1,5 +1,6 @@
 import { keyOfBytes } from "../../src/core/key.ts";
 import { READ_CHUNK_BYTES, READ_LARGE_CHUNK_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../src/core/limits.ts";
+import { PiecePool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import type { ByteRange } from "../../src/peer/peer.ts";
 import {
   FINGERPRINT_BYTES,
@@ -10,6 +11,7 @@ import {
   PieceFingerprints,
 } from "../../src/replica/fingerprints.ts";
 import type { Generation } from "../../src/storage/backend.ts";
+import { streamOf } from "../support/fakes/stub.ts";
 import { bytesOf, collect } from "../support/storage/store-blob.ts";
 
 const LARGE = bytesOf(READ_CHUNK_BYTES + 2 * READ_LARGE_CHUNK_BYTES + 12_345);
@@ -154,4 +156,37 @@ describe("matchingChunks", () => {
     const chunks = matchingChunks({ sizeBytes: LARGE.length, known, range: { start: 0, end: 9 }, read, onCorrupt });
     await expect(collect(chunks)).rejects.toThrow("corrupt");
   });
+});
+
+test("4 MiB hold the fingerprints, with 240 bytes more for each replica", () => {
+  const kept = [4_194_064, 4_194_065].map((bytes) => {
+    const replicas = new Fingerprints();
+    replicas.set(KEY, "g" as Generation, Buffer.allocUnsafe(bytes));
+    return replicas.get(KEY, "g" as Generation) !== null;
+  });
+  expect(kept).toEqual([true, false]);
+});
+
+test.each([
+  ["abcd", "b c"],
+  ["abcx", "b corrupt"],
+  ["ab", "corrupt"],
+])("a range of the replica %s yields %s, and releases all other buffers", async (text, expected) => {
+  const [pool, seen] = [new PiecePool(1, 4), [] as string[]];
+  const chunks = matchingChunks({
+    sizeBytes: 4,
+    known: fingerprintsOf(Buffer.from("abcd"), [4]),
+    range: { start: 1, end: 2 },
+    read: () => streamOf(...[...text].map((each) => pool.take()!.fill(each))),
+    onCorrupt: () => Promise.reject("corrupt"),
+  });
+  try {
+    for await (const chunk of chunks) {
+      seen.push(String(chunk));
+      releaseBuffer(chunk);
+    }
+  } catch (error) {
+    seen.push(String(error));
+  }
+  expect([seen.join(" "), pool.free.length]).toEqual([expected, text.length]);
 });

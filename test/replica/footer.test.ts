@@ -1,4 +1,13 @@
-import { encodeFooter, endsWithFooter, type Footer, readFooter } from "../../src/replica/footer.ts";
+import type { Key } from "../../src/core/key.ts";
+import {
+  encodeFooter,
+  endsWithFooter,
+  type Footer,
+  FooterCheck,
+  readFooter,
+  tailOf,
+} from "../../src/replica/footer.ts";
+import { streamOf } from "../support/fakes/stub.ts";
 
 const FOOTER: Footer = {
   id: "an id",
@@ -33,4 +42,25 @@ test("a footer is read as it was written, also one of older versions, which has 
 test("a footer of a later format is recognised, but not read", () => {
   expect(endsWithFooter(withFormat(2))).toBe(true);
   expect(() => readFooter(withFormat(2))).toThrow("the footer of docs/a was written by a newer version of cask");
+});
+
+test("a footer is read only if it is complete, and needs a length before its magic", () => {
+  const bytes = encodeFooter(FOOTER);
+  expect([readFooter(bytes.subarray(1)), endsWithFooter(bytes.subarray(-19))]).toEqual([null, false]);
+  expect([19, 21].map((length) => Buffer.from(tailOf(bytes.subarray(0, -length), bytes.subarray(-length))))).toEqual(
+    Array(2).fill(bytes.subarray(-20)),
+  );
+});
+
+test("the results for 10,000 blobs are remembered", async () => {
+  const [check, starts] = [new FooterCheck(), [] as number[]];
+  const look = (i: number) =>
+    check.has(`${i}` as Key, 1, (start) => {
+      starts.push(start);
+      return streamOf();
+    });
+  for (let i = 0; i <= 10_000; i++) await look(i);
+  await look(1);
+  await look(0);
+  expect(starts.slice(10_001)).toEqual([0]);
 });

@@ -3,6 +3,7 @@ import { silentLogger } from "../../src/core/log.ts";
 import { SeededRandom } from "../../src/core/random.ts";
 import type { BlobSource, VouchRequest } from "../../src/peer/peer.ts";
 import { LocalPeer } from "../../src/replica/local-peer.ts";
+import { TrimMarks } from "../../src/replica/trim-marks.ts";
 import { VouchServer } from "../../src/replica/vouch-server.ts";
 import type { Generation, StoredBlob } from "../../src/storage/backend.ts";
 import { Inventory } from "../../src/storage/inventory.ts";
@@ -10,6 +11,7 @@ import { MemoryBackend } from "../../src/storage/memory.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { HEALTHY_WRITES } from "../support/fakes/healthy-writes.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
+import { stub } from "../support/fakes/stub.ts";
 import { type ViewOptions, viewOf } from "../support/fakes/views.ts";
 import { bytesOf, collect } from "../support/storage/store-blob.ts";
 
@@ -311,4 +313,23 @@ describe("a vouch", () => {
     };
     expect(await ask()).toEqual(refused("another ring"));
   });
+});
+
+test("a refusal says when the grace period ends", async () => {
+  const { ask } = await setUp({ started: false });
+  expect(await ask()).toEqual(refused("confirms replicas from 2023-11-14T22:13:21.000Z on"));
+});
+
+test("a failed read is a refusal, and leaves no watch behind", async () => {
+  const { ask, backend, store } = await setUp();
+  const watch = jest.spyOn(store.marks, "watch");
+  backend.duringRead = () => Promise.reject(new Error("EIO"));
+  expect(await ask()).toEqual(refused("EIO"));
+  await marked(store);
+  expect(watch.mock.results).toMatchObject([{ value: { wasMarked: false } }]);
+});
+
+test("nothing is read for a node that has given up", async () => {
+  const server = new VouchServer(stub({ replicas: { marks: new TrimMarks() }, clock: new ManualClock() }));
+  await expect(server.vouch(stub({ keys: [KEY] }), AbortSignal.abort("gone"))).rejects.toBe("gone");
 });

@@ -1,14 +1,17 @@
 import { CaskError } from "../../src/core/errors.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
+import { WHOLE_RANGE } from "../../src/core/key-range.ts";
 import { PiecePool } from "../../src/core/memory/buffer-pool.ts";
+import { SeededRandom } from "../../src/core/random.ts";
 import { type BlobBody, sourceOfBytes } from "../../src/peer/peer.ts";
 import { encodeFooter, FooterCheck } from "../../src/replica/footer.ts";
 import { LocalPeer } from "../../src/replica/local-peer.ts";
+import type { OpenedStream } from "../../src/replica/opened.ts";
 import { bytesOf, closeOpened, copiesOf, firstBytes, openStream, sharedWhole } from "../../src/replica/opened.ts";
 import { type StageInTimeOptions, stageInTime, stageUpload } from "../../src/replica/staged-upload.ts";
 import { readVerified, verify } from "../../src/replica/verify.ts";
 import { DamagedReplica, type Generation } from "../../src/storage/backend.ts";
-import { inMemory } from "../../src/storage/memory.ts";
+import { inMemory, MemoryBackend } from "../../src/storage/memory.ts";
 import { listOf, Steps, systemError } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { spyLog, streamOf, stub } from "../support/fakes/stub.ts";
@@ -194,4 +197,77 @@ describe("the local peer", () => {
       expect(await steps.of(() => peer.get(KEY))).toBe(`get quarantine ${end}`);
     expect([peer.quarantinedCount, log.error.mock.calls.length]).toEqual([2, 3]);
   });
+});
+
+describe("the limits of the local peer", () => {
+  function peerOf(backend: object) {
+    const [clock, log] = [new ManualClock(), spyLog()];
+    return {
+      clock,
+      log,
+      peer: new LocalPeer(stub({ uuid: "a", backend: { wasHere: () => false, ...backend }, clock, log })),
+    };
+  }
+
+  test("16 keys are looked up at a time", () => {
+    const stat = jest.fn(() => new Promise(() => undefined));
+    void peerOf({ stat }).peer.has(Array(17).fill(KEY));
+    expect(stat).toHaveBeenCalledTimes(16);
+  });
+
+  test.each([
+    [2_000, false],
+    [2_001, true],
+  ])("of %i keys, a page has 2,000, and more follow: %s", async (count, more) => {
+    const { peer } = peerOf({ keysIn: (_range: object, limit: number) => Array(Math.min(count, limit)).fill(KEY) });
+    expect(await peer.keysIn(WHOLE_RANGE)).toEqual({ keys: Array(2_000).fill(KEY), more });
+  });
+
+  test("a lookup that finds a damaged replica gives its move to quarantine 3 s", async () => {
+    const { peer, clock, log } = peerOf({
+      stat: () => Promise.reject(new DamagedReplica("short", stub({}))),
+      quarantine: () => new Promise(() => undefined),
+    });
+    expect(await peer.has([KEY])).toEqual([{ state: "unknown", reason: "short" }]);
+    await clock.advance(3_000);
+    expect(log.error.mock.calls).toMatchObject([
+      [{ err: { message: "the storage of node a did not respond within 3000 ms" } }, expect.any(String)],
+    ]);
+  });
+
+  test.each([
+    [262_143, undefined],
+    [262_144, true],
+  ])("the second read of %i bytes uses fingerprints: %s", async (size, isVerified) => {
+    const bytes = Buffer.alloc(size);
+    const [key, blob] = [keyOfBytes(bytes), inMemory(bytes, "g" as Generation)];
+    const { peer, clock } = peerOf({ get: async () => blob, stat: async () => blob, quarantine: async () => false });
+    const body = (await peer.get(key))!;
+    await verify(body, key);
+    expect([(await peer.get(key))?.isVerified, await peer.has([key])]).toMatchObject([
+      isVerified,
+      [{ verifiedAtMs: clock.wallMs() }],
+    ]);
+    await body.hashed("corrupt");
+    expect(await peer.has([key])).toMatchObject([{ verifiedAtMs: null }]);
+  });
+
+  test("only the needed parts of a large replica are read for a footer and for a range", async () => {
+    const bytes = Buffer.alloc(1_200_000);
+    const [key, blob] = [keyOfBytes(bytes), inMemory(bytes, "g" as Generation)];
+    const chunks = jest.spyOn(blob, "chunks");
+    const body = (await peerOf({ get: async () => blob }).peer.get(key, { start: 1, end: 1 }))!;
+    expect([await listOf(body.chunks), await body.isOfFile?.()]).toEqual([[Buffer.of(0)], false]);
+    expect(chunks.mock.calls).toEqual([[], [0, 65_535], [1_199_980]]);
+  });
+});
+
+test("a footer is found across chunks, and the first bytes of a stream end within a chunk", async () => {
+  const footer = encodeFooter(stub({}));
+  const chunks = streamOf(footer.subarray(0, -1), footer.subarray(-1));
+  expect(
+    await stageUpload(stub({ chunks, backend: new MemoryBackend(new SeededRandom(1)), complete: jest.fn() })),
+  ).toMatchObject({ hasFooter: true });
+  const cut = firstBytes(stub({ kind: "stream", chunks: streamOf(BYTES, BYTES, BYTES) }), 5) as OpenedStream;
+  expect((await listOf(cut.chunks)).map(String)).toEqual(["abcd", "a"]);
 });

@@ -1,6 +1,7 @@
 import { randomBytes } from "node:crypto";
-import { isPiece, PiecePool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
-import { type InPiecesOptions, inPieces } from "../../src/replica/upload-buffers.ts";
+import { isPageAligned, isPiece, PiecePool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
+import { type InPiecesOptions, inOnePiece, inPieces } from "../../src/replica/upload-buffers.ts";
+import { listOf } from "../conformance/steps.ts";
 
 async function* each(chunks: readonly Uint8Array[], error?: Error): AsyncGenerator<Uint8Array> {
   yield* chunks;
@@ -77,4 +78,18 @@ test("releases all buffers if the source or the reader stops early", async () =>
   releaseBuffer((await left.next()).value as Uint8Array);
   await left.return(undefined);
   expect(pieces.take()).not.toBeNull();
+});
+
+test("24 uploads get an aligned buffer each, which returns if it is not used", async () => {
+  const other = Buffer.of(1);
+  const read = (readInto: (piece: Buffer) => Promise<Buffer>) => listOf(inOnePiece(readInto, () => each([other])));
+  await expect(read(() => Promise.reject("broken"))).rejects.toBe("broken");
+  expect(await read(async () => other)).toEqual([other]);
+  const all = (await Promise.all(Array.from({ length: 25 }, () => read(async (piece) => piece)))).flat();
+  expect(all.map(isPageAligned)).toEqual([...Array(24).fill(true), false]);
+  for (const piece of all) releaseBuffer(piece);
+});
+
+test("the last buffer belongs to its reader, also after the end", async () => {
+  expect((await listOf(inPieces(each([Buffer.of(1)]), { pieces: new PiecePool(2, 1) }))).map(isPiece)).toEqual([true]);
 });

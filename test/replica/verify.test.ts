@@ -1,6 +1,7 @@
 import { keyOfBytes } from "../../src/core/key.ts";
 import type { BlobBody } from "../../src/peer/peer.ts";
-import { readVerified, verifiedChunks } from "../../src/replica/verify.ts";
+import { openStream } from "../../src/replica/opened.ts";
+import { isSmall, readVerified, verifiedChunks } from "../../src/replica/verify.ts";
 import { bytesOf, collect } from "../support/storage/store-blob.ts";
 
 const BYTES = bytesOf(400_000);
@@ -46,4 +47,19 @@ describe.each([
 test("readVerified ignores empty chunks in any position", async () => {
   const { body } = setUp([EMPTY, BYTES, EMPTY, EMPTY]);
   expect((await readVerified(body, KEY)).equals(BYTES)).toBe(true);
+});
+
+test("a blob is small up to 1,088 KiB", () => {
+  expect([1_114_112, 1_114_113].map(isSmall)).toEqual([true, false]);
+});
+
+test("a single chunk is returned without a copy", async () => {
+  expect((await readVerified(setUp([BYTES]).body, KEY)).buffer === BYTES.buffer).toBe(true);
+});
+
+test("a stream closes its replica when its reader leaves after the first chunk", async () => {
+  const close = jest.fn();
+  const opened = await openStream({ ...setUp([BYTES.subarray(0, 1), BYTES.subarray(1)]).body, close }, KEY);
+  for await (const _chunk of opened.chunks) break;
+  expect(close).toHaveBeenCalledTimes(1);
 });
