@@ -18,8 +18,10 @@ import {
 import type { Target } from "../../src/backup/target.ts";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { RateLimit } from "../../src/core/async/rate-limit.ts";
+import { CaskError } from "../../src/core/errors.ts";
 import { hexOf, keyOfBytes } from "../../src/core/key.ts";
 import type { BackupLine } from "../../src/http/operators/backup.ts";
+import { Steps } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { stub } from "../support/fakes/stub.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
@@ -278,4 +280,57 @@ test("an unknown snapshot is answered with the last twenty", async () => {
   const find = (some: string[]) => findSnapshot(stub({ list: () => each(some.map(snapshotPath)) }), "x", jest.fn());
   await expect(find(names)).rejects.toThrow("there are n11, n12");
   await expect(find([])).rejects.toThrow("there are none");
+});
+
+test("without rules, the newest snapshot is kept alone", () => {
+  expect(snapshotsToKeep(["2026-01-01T00-00-00.000Z", NAME], [])).toEqual(new Set([NAME]));
+});
+
+test("a line of a snapshot may have 4 MiB", async () => {
+  const read = (chars: number) =>
+    all(
+      readSnapshot(
+        stub({ get: () => each([gzipSync(`{"format":2}\n{"blob":"${"a".repeat(chars)}"}\n{"end":1}\n`)]) }),
+        NAME,
+      ),
+    );
+  expect(await read(4_190_000)).toHaveLength(1);
+  await expect(read(4_300_000)).rejects.toMatchObject({ code: "CORRUPT", cause: { code: "PEER_FAILED" } });
+});
+
+test("a target that fails during a read is not taken for a damaged snapshot", async () => {
+  const failure = new CaskError("STORAGE_FAILED", "down");
+  async function* get() {
+    yield* [];
+    throw failure;
+  }
+  await expect(all(readSnapshot(stub({ get }), NAME))).rejects.toBe(failure);
+});
+
+test("a lock is written before others are read, and deleted after its last renewal", async () => {
+  const [steps, manual] = [new Steps(), new ManualClock()];
+  const timer = jest.spyOn(manual, "timer");
+  const slow = {
+    list: () => each(["locks/a.json"]),
+    ...steps.slow({ put: null, get: each([Buffer.from('{"renewedMs":0}')]), delete: null }),
+  };
+  const renew = async () => timer.mock.calls[0]?.[1]();
+  expect(await steps.of(() => Lock.hold(stub(slow), "removal", manual, renew))).toBe("put get delete put delete");
+  expect(steps.args["delete"]).toEqual([expect.stringMatching(/^locks\/removal-\w{16}\.json$/)]);
+});
+
+test("a removal deletes one file after the other, and stops when its lock is lost", async () => {
+  const [steps, manual] = [new Steps(), new ManualClock()];
+  for (const text of ["a", "b"]) await store(text);
+  for (const name of ["2026-01-01T00-00-00.000Z", NAME]) await writeSnapshot(target, name, each(BLOBS));
+  Object.assign(target, steps.slow({ put: null, delete: null }));
+  const remove = () => steps.of(() => removeOld(target, [], manual));
+  expect(await remove()).toBe("put delete delete delete delete");
+  steps.answer("delete", () => jest.spyOn(manual, "wallMs").mockReturnValue(2e12));
+  expect(await remove()).toBe("put delete delete !STORAGE_FAILED");
+});
+
+test("an empty cluster is no obstacle while no snapshot is removed", async () => {
+  await writeSnapshot(target, NAME, each([]));
+  expect(await removeOld(target, [])).toEqual({ kept: 1, snapshots: 0, contents: 0 });
 });

@@ -1,8 +1,10 @@
 import { randomBytes } from "node:crypto";
-import { CreateBucketCommand } from "@aws-sdk/client-s3";
+import { CreateBucketCommand, S3Client } from "@aws-sdk/client-s3";
+import { Upload } from "@aws-sdk/lib-storage";
 import { openTarget } from "../../src/backup/open-target.ts";
 import type { Target } from "../../src/backup/target.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
+import { stub } from "../support/fakes/stub.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 import { s3ClientFor } from "../support/s3/s3-client.ts";
 
@@ -90,4 +92,33 @@ test("names a target that can't be used", async () => {
   await expect(missing.get("a")).rejects.toThrow("NoSuchBucket");
   expect(() => openTarget("ftp://a/b")).toThrow("expected a folder, or s3://BUCKET/PREFIX");
   expect(() => openTarget("a", { endpoint: node.s3Url })).toThrow("--endpoint is for targets that begin with s3://");
+});
+
+afterEach(() => jest.restoreAllMocks());
+
+test.each([
+  [1, 8_388_608],
+  [9e10, 1e7],
+])("a file of %i bytes goes to a bucket in parts of %i, two at a time", async (size, partSize) => {
+  const cause = new Error("refused");
+  const done = jest.spyOn(Upload.prototype, "done").mockRejectedValue(cause);
+  await expect(openTarget("s3://backups", { endpoint: node.s3Url }).put("a", chunksOf(), size)).rejects.toMatchObject({
+    message: "the backup in s3://backups/: Error: refused",
+    cause,
+  });
+  expect(done.mock.contexts).toMatchObject([
+    { partSize, queueSize: 2, params: { Key: "a", Body: { destroyed: true, readableObjectMode: false } } },
+  ]);
+});
+
+test("a request to a bucket has five attempts, with limits for connecting and for silence", async () => {
+  const send = jest.spyOn(S3Client.prototype, "send");
+  await expect(openTarget("s3://no-such-bucket", { endpoint: node.s3Url }).delete("a")).rejects.toThrow("NoSuchBucket");
+  const { config } = send.mock.contexts[0] as S3Client;
+  const handler = stub<{ httpHandlerConfigs(): object }>(config.requestHandler);
+  expect([await config.maxAttempts(), config.forcePathStyle, handler.httpHandlerConfigs()]).toMatchObject([
+    5,
+    true,
+    { connectionTimeout: 5_000, socketTimeout: 60_000, httpAgent: { maxSockets: 256 } },
+  ]);
 });

@@ -33,3 +33,12 @@ test("takes a limited number of changes, and all of them can be put back", async
   feed.putBack(changes);
   expect(feed.waiting).toBe(42);
 });
+
+test("reads 16 rows before clients get a turn", async () => {
+  const rows = jest.fn().mockResolvedValue([]);
+  const feed = new Feed({ isReady: () => true, list: () => [], rows });
+  for (let i = 0; i < 17; i++) feed.note(`${i}`);
+  const seen = new Promise((resolve) => setImmediate(() => resolve(rows.mock.calls.length)));
+  await feed.take(17);
+  expect(await seen).toBe(16);
+});

@@ -1,5 +1,6 @@
 import { Thread } from "../../src/core/threads/thread.ts";
 import { isoTime, SqlIndex } from "../../src/sql-index/sql-index.ts";
+import type { Batch } from "../../src/sql-index/tables.ts";
 import { IndexTables } from "../../src/sql-index/tables.ts";
 import { IndexThread } from "../../src/sql-index/thread.ts";
 import { Steps, systemError } from "../conformance/steps.ts";
@@ -78,4 +79,36 @@ test("a database that is silent for 30 seconds is disconnected", async () => {
   await clock.advance(30_000);
   expect(await calling).toMatch(/^close !.* within 30 s$/);
   expect(await steps.of(() => thread.close())).toBe("");
+});
+
+test("writes 2,000 changes at a time before it compares, and the states only if the database may lack them", async () => {
+  const steps = new Steps().answer("write", ...[1, 2, 9, 10].map((batch) => ({ batch, writesFiles: false })));
+  jest
+    .spyOn(IndexThread.prototype, "call")
+    .mockImplementation((_signal, name, ...args) => stub(steps.take(name, args, [])));
+  const source = { isReady: () => true, list: () => [], rows: async () => [] };
+  const states = [{ node: "a", state: "alive" }];
+  const index = new SqlIndex(
+    stub({
+      clock: new ManualClock(),
+      replicas: source,
+      files: source,
+      self: () => ({}),
+      states: () => states,
+      yieldTo: jest.fn(),
+    }),
+  );
+  const step = async (changes: number) => {
+    for (let i = 0; i < changes; i++) index.noteReplica(`${i}`);
+    return [
+      await steps.of(() => index.step(signal)),
+      steps.result,
+      index.status().waiting,
+      (steps.args["write"]![0] as Batch).states,
+    ];
+  };
+  expect(await step(0)).toEqual(["compare write", "idle", 0, states]);
+  expect(await step(4_000)).toEqual(["write", "busy", 2_000, undefined]);
+  expect(await step(0)).toEqual(["write", "busy", 0, undefined]);
+  expect(await step(2_000)).toEqual(["write", "busy", 0, states]);
 });
