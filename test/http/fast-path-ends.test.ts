@@ -1,11 +1,14 @@
 import { randomBytes } from "node:crypto";
 import type { ServerResponse } from "node:http";
-import { connect } from "node:net";
+import { connect, type Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Key, keyOfBytes } from "../../src/core/key.ts";
 import { STOP_TIMEOUT_MS } from "../../src/core/limits.ts";
 import { PiecePool } from "../../src/core/memory/buffer-pool.ts";
+import type { FastPathSource } from "../../src/http/transfer/fast-path.ts";
+import { FastPath } from "../../src/http/transfer/fast-path.ts";
 import { FastPathServer, type FastPathServerOptions, fetchOf } from "../support/fakes/fast-path-server.ts";
+import { stub } from "../support/fakes/stub.ts";
 import { until } from "../support/processes/processes.ts";
 import { RawClient } from "../support/processes/raw-client.ts";
 
@@ -334,4 +337,36 @@ test("an incomplete request header times out, even on a connection that the fast
   expect((await client.ask(fetchOf(fastPath.add(Buffer.from("it")))))?.body.toString()).toBe("it");
   expect(await client.ask("GET /file/")).toMatchObject({ status: 408 });
   await client.closed;
+});
+
+test("writes each response in one system call, with the current date, and reports its duration", () => {
+  let nowMs = 0;
+  const calls: unknown[] = [];
+  const blobs = stub<FastPathSource>({ answered: (...report: unknown[]) => void calls.push(report) });
+  const clock = { nowMs: () => nowMs, wallMs: () => Date.UTC(2020, 0, 1) + nowMs };
+  const fastPath = new FastPath({ blobs, clock, keepAliveMs: 5_000, stallMs: STALL_MS });
+  const socket = stub<Socket>({
+    cork: () => void calls.push("cork"),
+    write: (data: unknown) => calls.push(String(data).replace(/.*Date: /s, "")) > 0,
+    uncork: () => void calls.push("uncork"),
+    writableLength: 0,
+  });
+  const bytes = Buffer.from("body");
+  for (nowMs of [999, 1_000]) fastPath.send(socket, { key: keyOfBytes(bytes), begunMs: 500 }, bytes);
+  const rest = "GMT\r\nConnection: keep-alive\r\nKeep-Alive: timeout=5\r\n\r\n";
+  expect(calls).toEqual([
+    ...["cork", `Wed, 01 Jan 2020 00:00:00 ${rest}`, "body", "uncork", ["200", 0.499]],
+    ...["cork", `Wed, 01 Jan 2020 00:00:01 ${rest}`, "body", "uncork", ["200", 0.5]],
+  ]);
+});
+
+test.each([
+  [2_048, "at the socket", ["200"]],
+  [2_049, "by node:http", []],
+])("a request of %i bytes is answered %s", async (sizeBytes, _, answered) => {
+  const fastPath = await serving();
+  const start = `${fetchOf(fastPath.add(Buffer.from("body"))).slice(0, -2)}User-Agent: `;
+  const client = await fastPath.activeClient();
+  await fastPath.sendPiece(client, `${start.padEnd(sizeBytes - 4, "x")}\r\n\r\n`);
+  expect([fastPath.answered, fastPath.handled.length]).toEqual([answered, 1 - answered.length]);
 });

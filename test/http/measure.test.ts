@@ -38,3 +38,18 @@ test("counts a request as aborted, and no longer as active, if the client discon
   const { counted, underWay } = setUp(true);
   expect([counted, underWay()]).toEqual([[{ status: "cut", seconds: 0 }], 0]);
 });
+
+test.each([
+  ["file", "PUT", "PUT", [[0]]],
+  ["metrics", "PATCH", "other", []],
+])("route %s: labels %s as %s, and counts only clients' requests as traffic", (route, asked, method, noted) => {
+  const [observe, note] = [jest.fn(), jest.fn()];
+  const foreground = { begin: () => () => undefined };
+  measure(
+    { metrics: { requests: { observe } }, foreground, clock: new ManualClock(), traffic: { note } } as never,
+    route,
+    { method: asked } as IncomingMessage,
+    { closed: true, writableFinished: true, statusCode: 201 } as ServerResponse,
+  );
+  expect([observe.mock.calls, note.mock.calls]).toEqual([[[{ route, method, status: "201" }, 0]], noted]);
+});
