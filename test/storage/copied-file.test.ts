@@ -1,6 +1,9 @@
 import { readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { StateFile } from "../../src/storage/fs/state-file.ts";
+import { parseVolumeRecord } from "../../src/storage/fs/volume-record.ts";
+import { Steps, systemError } from "../conformance/steps.ts";
+import { stub } from "../support/fakes/stub.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
 const folders = new TemporaryFolders();
@@ -43,4 +46,20 @@ it.each(["null", "1"])("reads its copy if it has only %s", async (text) => {
   expect(await file.read()).toEqual({ number: 1 });
   await writeFile(`${path}.copy`, "{");
   await expect(file.read()).rejects.toThrow("is damaged");
+});
+
+it("keeps the cause of a failure, and writes one content after the other", async () => {
+  const [steps, cause] = [new Steps(), systemError("EIO")];
+  const file = new StateFile("/data", "a", stub(steps.slow({ mkdir: cause, readFile: cause })));
+  expect(await steps.of(() => Promise.allSettled([file.write({}), file.write({})]))).toBe("mkdir mkdir");
+  expect(steps.result).toMatchObject(Array(2).fill({ reason: { code: "STORAGE_FAILED", cause } }));
+  await expect(file.read()).rejects.toMatchObject({ code: "BAD_ROOT", cause });
+  steps.answer("readFile", "{");
+  await expect(file.read()).rejects.toMatchObject({ cause: { name: "SyntaxError" } });
+});
+
+it("says what to do about a volume record that is damaged or too new", () => {
+  const parse = (text: string) => () => parseVolumeRecord(text, { name: "a", newestFormat: 1, elsewhere: "another" });
+  expect(parse('{"format":2}')).toThrow(/: run that version, or set another$/);
+  expect(parse("{")).toThrow(expect.objectContaining({ cause: expect.objectContaining({ name: "SyntaxError" }) }));
 });

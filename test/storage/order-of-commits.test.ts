@@ -368,3 +368,19 @@ test.each([
   ).toBe(expected);
   expect(close).toHaveBeenCalledTimes(1);
 });
+
+test("a checkpoint is due after 256 MiB", async () => {
+  const { steps, options, handle } = setUp();
+  steps.answer("open", handle, handle, ENOENT, handle);
+  const segments = await Segments.open(stub({ ...options, index: new BlobIndex(), lastSegment: 0, onCreated: settle }));
+  const [checkpoint, bytes] = [jest.spyOn(segments, "checkpoint").mockResolvedValue(), Buffer.alloc(1_048_576 - 48)];
+  for (let i = 0; i < 256; i++) await segments.store(KEY, bytes, null).then(() => segments.checkpointIfDue());
+  expect(checkpoint).toHaveBeenCalledTimes(1);
+});
+
+test("a disk has 24 MiB for large reads, and 32 MiB for staged uploads", async () => {
+  const take = jest.spyOn(ByteBudget.prototype, "tryTake");
+  const store = await FileStore.open(stub(setUp().options));
+  await store.probe();
+  expect([store.pieces, ...take.mock.contexts]).toEqual([{ freeBytes: 25_165_824 }, { freeBytes: 33_554_432 }]);
+});
