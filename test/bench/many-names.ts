@@ -1,11 +1,14 @@
 /**
  * `npm run bench-many-names [-- --files 100000] [--new-disk FOLDER]`: measures three nodes that know many
  * names. Shows the time to start, to fetch all names after the loss of a disk, and to end them all, and
- * how long clients wait meanwhile. Without `--new-disk`, all nodes share one disk. Needs Linux.
+ * how long clients wait meanwhile. Needs Linux.
+ *
+ * All nodes share one disk and the cores. `--new-disk` comes closer to a machine for each: the node that
+ * lost its disk gets this folder, and a lower priority than the others.
  */
 import { execFileSync } from "node:child_process";
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { setPriority, tmpdir } from "node:os";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -13,7 +16,7 @@ import { parseArgs } from "node:util";
 import { type NodeProcess, ProcessCluster, until } from "../support/processes/processes.ts";
 
 const { values } = parseArgs({
-  options: { files: { type: "string", default: "100000" }, "new-disk": { type: "string", default: tmpdir() } },
+  options: { files: { type: "string", default: "100000" }, "new-disk": { type: "string" } },
 });
 const count = Number(values.files);
 const LONG_MS = 1_800_000;
@@ -96,7 +99,7 @@ async function setBucket(settings: object): Promise<void> {
 const cluster = await ProcessCluster.start(3, { CASK_WRITE_QUORUM: "2", CASK_GOSSIP_PROFILE: "lan" });
 const { nodes } = cluster;
 const [first, last] = [cluster.node(0), cluster.node(2)];
-const newDisk = mkdtempSync(join(values["new-disk"], "cask-new-disk-"));
+const newDisk = mkdtempSync(join(values["new-disk"] ?? tmpdir(), "cask-new-disk-"));
 const isComplete = (status: string) => status.includes('"complete":true');
 try {
   for (const node of nodes) await untilStatus(node, isComplete);
@@ -114,6 +117,7 @@ try {
   symlinkSync(newDisk, last.root);
   execFileSync("sync");
   last.start();
+  if (values["new-disk"]) setPriority(last.pid, 10);
   await until("it listens", async () => (await fetch(`${last.url}/healthz`)).ok);
   await measure(`${last.name} has a new disk`, ["PUT", "GET", "list"], () => untilStatus(last, isComplete));
 
