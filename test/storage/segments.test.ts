@@ -169,6 +169,17 @@ describe("a process is killed before its upload was synced, and the power fails 
   });
 });
 
+test("reports a record that has lost only its padding, and gives its key no other bytes", async () => {
+  const [disk, cut, next] = [new SimDisk(), Buffer.from("abc"), Buffer.from("xyz")];
+  const before = await open(disk);
+  await storeBlob(before, cut);
+  await before.close();
+  disk.rot(FIRST, (bytes) => bytes.subarray(0, SEGMENT_HEADER_BYTES + RECORD_HEADER_BYTES + cut.length));
+  const backend = await open(disk);
+  await storeBlob(backend, next);
+  expect([backend.hasLost, await listKeys(backend)]).toEqual([true, [keyOfBytes(next)]]);
+});
+
 test("a version without segments rejects the folder, because it would report the blobs in them as absent", async () => {
   const disk = new SimDisk();
   await (await open(disk, { segmentBlobMaxBytes: 0 })).close();

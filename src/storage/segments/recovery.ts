@@ -5,13 +5,7 @@ import { SEGMENT_SCAN_BYTES } from "../../core/limits.ts";
 import { readFully } from "../../core/threads/read-thread.ts";
 import { type FileSystem, withFile, writeAll } from "../fs/file-system.ts";
 import { type CheckpointSegment, readCheckpoint, type StoredCheckpoint } from "./checkpoint.ts";
-import {
-  RECORD_HEADER_BYTES,
-  type RecordOf,
-  type RecordTarget,
-  SEGMENT_HEADER_BYTES,
-  SegmentSalt,
-} from "./record-format.ts";
+import { type RecordOf, type RecordTarget, recordBytes, SEGMENT_HEADER_BYTES, SegmentSalt } from "./record-format.ts";
 import { type ScannedRecord, scanSegment, scanWindow } from "./scan.ts";
 import type { SegmentFolder } from "./segment-folder.ts";
 import { SegmentFile, type SegmentSet } from "./segment-set.ts";
@@ -136,7 +130,7 @@ class SegmentLoading {
       if (sizeBytes === undefined) missing += gone.has(place.segment) ? 0 : 1;
       else if (!this.checkpointed.has(place.segment))
         return; // the entry belongs to another segment with this id
-      else if (place.offset + RECORD_HEADER_BYTES + place.sizeBytes <= sizeBytes) set.known(key, place);
+      else if (place.offset + recordBytes(place.sizeBytes) <= sizeBytes) set.known(key, place);
       else missing++;
     });
     if (missing > 0) this.lost(`${missing} replicas were in segments that are missing or too short`);
