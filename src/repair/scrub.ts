@@ -149,6 +149,10 @@ export class Scrub {
     } catch (error) {
       if (signal.aborted) throw error;
       if (hasCode(error, "DONT_KNOW")) return; // quarantined in the meantime
+      if (hasCode(error, "CORRUPT")) {
+        this.corrupt++; // its fingerprints have revealed that before its hash
+        return;
+      }
       this.unreadable.add(key);
       this.lastUnreadable = `${key}: ${messageOf(error)}`;
       log.error({ key, err: error }, `can't read the replica of ${key}; the scrub continues`);

@@ -313,3 +313,14 @@ test("logs unreadable replicas and folders, and pauses for an interval above ten
     "scrub: the folder 7f can't be read",
   ]);
 });
+
+test("counts a large replica that has changed since the last pass as corrupt", async () => {
+  const { scrub, backend, inventory, quarantined, verified } = await setUp(0);
+  await storeBlob(inventory, bytesOf(300_000, 1));
+  const made = scrub();
+  await pass(made);
+  await backend.rot(verified[0] as Key);
+  await pass(made);
+  expect(made.status()).toMatchObject({ corrupt: 1, unreadable: 0 });
+  expect(quarantined).toEqual(verified);
+});
