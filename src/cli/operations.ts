@@ -70,7 +70,10 @@ export async function removeNode(cask: Cask, terminal: Terminal, uuid: string): 
   const result = await post<Result>(cask, pathTo("forget"), { uuid });
   const repeat = `repeat "cask remove ${result.uuid}" when it is back`;
   const missed = result.not_told.map(({ base_url }) => `; ${base_url} did not respond: ${repeat}`);
-  await terminal.result(result, `removed ${result.uuid} on ${result.told.length} nodes${missed.join("")}`);
+  await terminal.result(
+    result,
+    `removed ${result.uuid} on ${formatCount(result.told.length, "node")}${missed.join("")}`,
+  );
 }
 
 function post<T>(cask: Cask, path: string, form: Record<string, string>): Promise<T> {

@@ -8,7 +8,7 @@ test.each<[string, (given: unknown) => unknown, object, Record<string, unknown[]
   [
     "settings",
     settingsIn,
-    { ...DEFAULTS, ttlSeconds: 0, cors: [RULE], tags: { a: "b" } },
+    { ...DEFAULTS, ttlSeconds: 0, cors: [RULE, { ...RULE, maxAgeSeconds: null }], tags: { a: "b" } },
     {
       ttlSeconds: [-1, 0.5, "1", undefined],
       cors: [{}, [null], [{}]],

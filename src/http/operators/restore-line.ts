@@ -33,7 +33,7 @@ const RULE: Record<keyof CorsRule, Check> = {
   methods: listOf(isText),
   headers: listOf(isText),
   exposed: listOf(isText),
-  maxAgeSeconds: optional(isNumber),
+  maxAgeSeconds: optional(orNull(Number.isFinite)), // older versions of cask accepted any value
 };
 
 const SETTINGS: Record<keyof BucketSettings, Check> = {

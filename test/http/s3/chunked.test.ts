@@ -110,6 +110,16 @@ it.each<[string, string, Encoding]>([
     "MalformedTrailerError",
     { kind: KINDS[0], change: (text) => text.replace("crc32", "sha1") },
   ],
+  [
+    "16 trailers",
+    "MalformedTrailerError",
+    { kind: KINDS[0], change: (text) => text.replace("x-amz", `${"a:b\r\n".repeat(15)}$&`) },
+  ],
+  [
+    "17 trailers",
+    "IncompleteBody",
+    { kind: KINDS[0], change: (text) => text.replace("x-amz", `${"a:b\r\n".repeat(16)}$&`) },
+  ],
   ["fewer bytes than announced", "IncompleteBody", { kind: KINDS[0], announcedBytes: 20_001 }],
   ["more bytes than announced", "IncompleteBody", { kind: KINDS[0], announcedBytes: 19_999 }],
   ["small chunks in the middle", "InvalidChunkSizeError", { kind: KINDS[0], chunkBytes: 8_191 }],

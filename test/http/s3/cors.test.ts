@@ -73,6 +73,7 @@ it("rejects rules that no browser could use, and deletes rules", async () => {
   expect(await codeOf(setRule([{ ...RULE, AllowedOrigins: ["*.*"] }]))).toBe("InvalidRequest");
   expect(await codeOf(setRule([{ ...RULE, AllowedOrigins: ["a".repeat(70_000)] }]))).toBe("InvalidRequest");
   expect(await codeOf(setRule([]))).toBe("MalformedXML");
+  expect(await codeOf(setRule([{ ...RULE, MaxAgeSeconds: "x" as never }]))).toBe("MalformedXML");
   expect(await codeOf(client.send(new GetBucketCorsCommand({ Bucket })))).toBe("");
   await client.send(new DeleteBucketCorsCommand({ Bucket }));
   expect(await codeOf(client.send(new GetBucketCorsCommand({ Bucket })))).toBe("NoSuchCORSConfiguration");

@@ -47,6 +47,7 @@ function ruleIn(rule: Readonly<Record<string, unknown>>): CorsRule {
   ) as [string[], string[], string[], string[]];
   if (origins.length === 0 || methods.length === 0) throw malformed();
   const maxAge = rule["MaxAgeSeconds"];
+  if (maxAge !== undefined && !Number.isSafeInteger(Number(maxAge))) throw malformed();
   const id = rule["ID"] === undefined ? undefined : String(rule["ID"]);
   return { id, origins, methods, headers, exposed, maxAgeSeconds: maxAge === undefined ? undefined : Number(maxAge) };
 }

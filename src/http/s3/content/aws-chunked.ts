@@ -5,6 +5,7 @@ import { ChunkInput, incomplete } from "./chunk-input.ts";
 /** As in S3, only the last chunk may be smaller. */
 const CHUNK_MIN_BYTES = 8_192;
 const EMPTY_HASH = createHash("sha256").digest("hex");
+const TRAILER_LINES_MAX_COUNT = 16;
 const TRAILER_SIGNATURE = "x-amz-trailer-signature";
 
 /** Signs texts like the request. */
@@ -80,7 +81,10 @@ async function readTrailers(
   { announced, trailers, isSigned }: ChunkedOptions,
 ): Promise<void> {
   const isDone = () => !isSigned || announced.length === 0 || trailers.has(TRAILER_SIGNATURE);
+  let count = 0;
   for (let line = await input.line(true); line !== "" || !isDone(); line = await input.line(true)) {
+    if (++count > TRAILER_LINES_MAX_COUNT)
+      throw incomplete(`more than ${TRAILER_LINES_MAX_COUNT} lines follow the body`);
     if (line === "") continue; // MinIO's clients send one before the signature
     const at = line.indexOf(":");
     trailers.set(line.slice(0, at).trim().toLowerCase(), line.slice(at + 1).trim());
