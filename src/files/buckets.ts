@@ -54,6 +54,7 @@ export const DEFAULTS: BucketSettings = {
 const PREFIX = "buckets/";
 const QUOTA = "bucket-quota/";
 const TTL = "bucket-ttl/";
+const MAX_BYTES = "bucket-max-bytes/";
 
 type SettingsRow = readonly [prefix: string, names: readonly (keyof BucketSettings)[]];
 
@@ -71,7 +72,7 @@ const OWN_ROWS: readonly SettingsRow[] = [
  */
 const MIRRORED_ROWS: readonly SettingsRow[] = [
   [TTL, ["ttlSeconds"]],
-  ["bucket-max-bytes/", ["maxBytes"]],
+  [MAX_BYTES, ["maxBytes"]],
   ["bucket-cors/", ["cors"]],
 ];
 
@@ -181,7 +182,9 @@ export class Buckets {
     const known = settings.get(bucket);
     if (known) return known;
     if (settings.size === KNOWN_MAX_COUNT) settings.clear();
-    const found = this.read(bucket);
+    // A flipped bit must not delete files on all nodes.
+    const isDamaged = [PREFIX, TTL, MAX_BYTES].some((prefix) => this.isDamaged(this.row(prefix, bucket)));
+    const found = { ...this.read(bucket), ...(isDamaged && { ttlSeconds: null, maxBytes: null }) };
     settings.set(bucket, found);
     return found;
   }
@@ -193,8 +196,13 @@ export class Buckets {
     const isForAll = ttlFor
       ? ttlFor === "all" || this.row(TTL, bucket) !== null
       : common?.details.shownMs !== undefined;
-    const settings = [common, ...own].map((row) => JSON.parse(row?.details.metadata["settings"] ?? "{}"));
+    const intact = [common, ...own].filter((row) => !this.isDamaged(row));
+    const settings = intact.map((row) => JSON.parse(row?.details.metadata["settings"] ?? "{}"));
     return Object.assign({ ...DEFAULTS }, ...settings, { isForAll });
+  }
+
+  private isDamaged(row: FileVersion | null): boolean {
+    return row !== null && !this.directory.table.matchesChecksum(row.id);
   }
 
   private row(prefix: string, bucket: string): FileVersion | null {

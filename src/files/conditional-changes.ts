@@ -48,10 +48,10 @@ export class ConditionalChanges {
   }
 
   /** Carries out a change for which this node decides. */
-  decide({ bucket, name, expected, id, from }: ConditionalChange): Promise<number> {
+  async decide({ bucket, name, expected, id, from }: ConditionalChange): Promise<number> {
     const { directory, replication, current, view } = this.options;
+    if (from !== view().self) await replication.fetchFrom(from); // it noted the upload there
     return this.mutex.run(`${bucket}/${name}`, async () => {
-      if (from !== view().self) await replication.fetchFrom(from); // it noted the upload there
       // Unconditional changes are only on `leastReplicas` nodes.
       await replication.fetchFromMajority(view().leastReplicas - 1);
       const found = current(bucket, name);
@@ -73,8 +73,8 @@ export class ConditionalChanges {
   /** Resolves with the number of nodes that have all changes: at least a majority. */
   async acknowledged(): Promise<number> {
     const { replication, view } = this.options;
-    const { copies, needed: quorum, failures } = await replication.spread();
-    const needed = Math.max(quorum, majorityOf(view().nodes));
+    const needed = Math.max(view().writeQuorum, majorityOf(view().nodes));
+    const { copies, failures } = await replication.spread(needed);
     if (copies >= needed) return copies;
     throw new CaskError("TOO_FEW_COPIES", `${copies} of ${needed} nodes noted the change: ${failures.join("; ")}`);
   }

@@ -289,7 +289,7 @@ export class Files {
 
   /** Forgets the settings of a bucket. Without files, it does not exist any more. */
   async removeBucket(bucket: string): Promise<void> {
-    await this.replication.catchUp();
+    await this.prepareLists(); // rows that this node lacks would stay
     await endExpired(this.options, bucket, null);
     await this.buckets.remove(bucket);
     await this.acknowledged();
@@ -305,7 +305,7 @@ export class Files {
 
   /** Allows uploads of a deleted blob again. */
   async allowBlob(key: Key): Promise<Spread> {
-    await this.replication.catchUp();
+    await this.prepareLists();
     await this.options.directory.write("remove", SYSTEM_BUCKET, deletedBlobName(key));
     return this.acknowledged();
   }

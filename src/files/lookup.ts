@@ -44,12 +44,16 @@ export class Lookup {
     const { replication } = this.options;
     await replication.ready();
     if (replication.isCurrent) return this.findHere(bucket, name);
-    const answer = await this.findElsewhere(bucket, name);
+    const answer = await this.askOrWait(() => this.findElsewhere(bucket, name));
     if (answer?.files[0]) return answer.files[0];
     if (answer) throw noSuchFile(bucket);
-    await replication.afterLongAnswers(); // nodes of version 0.1 can't answer for this one
     if (!replication.mayBeNewer(bucket, name)) return this.findHere(bucket, name);
     throw new CaskError("DONT_KNOW", "this node knows of a newer version, but can't write its list of names");
+  }
+
+  /** Nodes of version 0.1 can't answer for this one, and right after its start it knows no live ones. */
+  private async askOrWait(ask: () => Promise<Listing | null>): Promise<Listing | null> {
+    return (await ask()) ?? this.options.replication.afterLongAnswers(ask);
   }
 
   /** Resolves with null if no node can answer. */
@@ -91,10 +95,8 @@ export class Lookup {
     }
     await replication.ready(); // a new node learns here who can answer, and that it lacks many names
     const { prefix = "", delimiter = "", from = "", limit } = query;
-    const answer = await elsewhere.ask({ kind, bucket, prefix, delimiter, from, limit });
-    if (answer) return answer;
-    await replication.afterLongAnswers();
-    return this.listHere(kind, bucket, query);
+    const answer = await this.askOrWait(() => elsewhere.ask({ kind, bucket, prefix, delimiter, from, limit }));
+    return answer ?? this.listHere(kind, bucket, query);
   }
 
   private async listHere(kind: "list" | "deleted", bucket: string, query: ListQuery, asker?: Asker): Promise<Listing> {
@@ -136,6 +138,7 @@ export class Lookup {
   /** Answers another node, without asking a third one. */
   async answer(query: NamesQuery): Promise<NamesAnswer> {
     const { replication } = this.options;
+    await replication.ready();
     if (!replication.isCurrent) throw new CaskError("DONT_KNOW", "the list of names of this node is not complete");
     const { kind, bucket, prefix } = query;
     if (kind !== "file") return answerOf(await this.listHere(kind, bucket, query, query), query);

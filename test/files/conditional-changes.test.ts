@@ -6,7 +6,7 @@ import { stub } from "../support/fakes/stub.ts";
 function setUp({ shown = null as string | null, elsewhere = null as string | null, copies = 3 } = {}) {
   let etag = shown;
   const done: string[] = [];
-  const view = { self: "a", nodes: ["a", "b", "c"], leastReplicas: 2 };
+  const view = { self: "a", nodes: ["a", "b", "c"], leastReplicas: 2, writeQuorum: 1 };
   const changes = new ConditionalChanges({
     directory: {
       write: async (...call: string[]) => {
@@ -20,7 +20,7 @@ function setUp({ shown = null as string | null, elsewhere = null as string | nul
         done.push(`fetch from all but ${others}`);
         etag = elsewhere ?? shown;
       },
-      spread: async () => ({ copies, needed: 1, failures: [] }),
+      spread: async (needed = 1) => ({ copies: needed > 1 ? copies : 1, failures: [] }),
     },
     current: () => (etag === null ? null : ({ id: `id of ${etag}`, details: { etag } } as unknown as FileVersion)),
     view: () => view,

@@ -1,8 +1,10 @@
+import type { DatabaseSync } from "node:sqlite";
 import { silentLogger } from "../../src/core/log.ts";
 import { SystemRandom } from "../../src/core/random.ts";
 import { Buckets } from "../../src/files/buckets.ts";
 import { Directory } from "../../src/files/directory/directory.ts";
 import { Expiry, endExpired } from "../../src/files/expiry.ts";
+import { SYSTEM_BUCKET } from "../../src/files/file-version.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { stub } from "../support/fakes/stub.ts";
 
@@ -67,4 +69,40 @@ test("a file is over at its millisecond, and a rule of an older version spares o
   const expiry = new Expiry({ rule: () => ({ ttlSeconds: 2, isForAll: false }) }, { certainMs: () => 2_005 });
   const files = [{ modifiedMs: 5, shownMs: 5 }, { modifiedMs: 6, shownMs: 6 }, { modifiedMs: 5 }];
   expect(files.map((details) => expiry.isOver(stub({ expiresMs: null, details })))).toEqual([true, false, false]);
+});
+
+/** Changes a row as a failing disk would. */
+function damage({ table }: Directory, name: string, from: string, to: string): void {
+  const sql = "UPDATE versions SET details = replace(details, ?, ?) WHERE name = ?";
+  (table as unknown as { db: DatabaseSync }).db.prepare(sql).run(from, to, name);
+}
+
+test("ends the expired files behind one whose time is damaged", async () => {
+  const { directory, end, left } = await expiredFiles();
+  await directory.add("docs", "new");
+  damage(directory, "new", '"modifiedMs":0', '"modifiedMs":-1');
+  await end(null);
+  expect(left()).toBe(1);
+});
+
+test.each(["buckets/docs", "bucket-ttl/docs", "bucket-max-bytes/docs"])(
+  "applies no rule that deletes files while the row %s is damaged",
+  async (name) => {
+    const { directory } = await expiredFiles();
+    const [buckets, rules] = [new Buckets(directory), { ttlSeconds: 9_000, maxBytes: 9_000 }];
+    await buckets.set("docs", rules);
+    const intact = [...directory.table.changes({})].filter((row) => row.name === name && row.state === "live");
+    damage(directory, name, ":9000", ":1000");
+    expect(buckets.settings("docs")).toMatchObject({ ttlSeconds: null, maxBytes: null });
+    await directory.write("restoreDamaged", intact);
+    expect(buckets.settings("docs")).toMatchObject(rules);
+  },
+);
+
+test("does not copy a damaged setting into a new row", async () => {
+  const { directory } = await expiredFiles();
+  damage(directory, "bucket-ttl/docs", ":60", ":20");
+  await new Buckets(directory).set("docs", { cors: [] });
+  const { details } = directory.find(SYSTEM_BUCKET, "buckets/docs")!;
+  expect(JSON.parse(details.metadata["settings"]!)).toMatchObject({ ttlSeconds: 60 });
 });

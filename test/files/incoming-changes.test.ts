@@ -69,3 +69,11 @@ test.each([
   await receive([{ bucket, name }]);
   expect([onRemoval.mock.calls.length, clock.pendingTimers]).toEqual([count, 0]);
 });
+
+test("remembers such a change through several answers that end early", async () => {
+  const { incoming } = await withFullDisk();
+  for (let i = 0; i < 3; i++) {
+    await expect(incoming.store("b", (use) => use([] as never, () => undefined))).rejects.toThrow("full");
+  }
+  expect(incoming.mayBeNewer("docs", "a")).toBe(true);
+});

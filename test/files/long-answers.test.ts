@@ -7,6 +7,7 @@ import { Buckets } from "../../src/files/buckets.ts";
 import { Directory } from "../../src/files/directory/directory.ts";
 import { Files } from "../../src/files/files.ts";
 import { Replication } from "../../src/files/replication/replication.ts";
+import { currentSettings } from "../../src/http/s3/buckets/buckets.ts";
 import type { ChangesPart, ChangesRequest } from "../../src/peer/directory-protocol.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 
@@ -84,17 +85,22 @@ test("lets requests that no other node answers wait for many names, for 20 secon
     fetchChanges: (request: ChangesRequest, use: (parts: AsyncIterable<ChangesPart>) => unknown) =>
       use(answer(request)),
   }));
-  const fetched = replication.fetchFrom("b");
+  const fetched = replication.fetchFrom("b").catch((error) => error.code);
   await turn();
   expect(await Promise.race([replication.ready(), turn("waits")])).toBeUndefined();
   expect(replication.mayBeNewer()).toBe(true);
   const early = replication.readyForChanges().catch((error) => error.code);
   await turn();
   await parts.clock.advance(20_000);
-  expect(await early).toBe("DONT_KNOW");
+  expect([await early, await fetched]).toEqual(["DONT_KNOW", "DONT_KNOW"]);
   const late = replication.readyForChanges().then(() => directory.table.totals());
   const elsewhere = { ask: jest.fn().mockResolvedValue(null) }; // as with nodes of version 0.1
   const files = new Files({ directory, replication, elsewhere, buckets: new Buckets(directory) } as never);
+  const answeredLater = files.find("docs", "file 1");
+  await turn();
+  elsewhere.ask.mockResolvedValueOnce({ files: ["of another node"] });
+  await parts.clock.advance(1_000);
+  expect(await answeredLater).toBe("of another node");
   const found = files.find("docs", "file 1999");
   const key = keyOfBytes(Buffer.from("blob"));
   await files.assertNotDeleted(key);
@@ -105,7 +111,6 @@ test("lets requests that no other node answers wait for many names, for 20 secon
   last.resolve();
   expect(await found).toMatchObject({ name: "file 1999" });
   expect(await late).toMatchObject([{ files: FILES_COUNT }]);
-  await fetched;
 });
 
 test("refuses a change that needs a majority until it knows the time of one", async () => {
@@ -155,4 +160,12 @@ test("counts a new list as complete only after it has asked members that it met 
   const replication = new Replication({ directory, view, onRemoval: () => undefined, ...parts });
   expect([await replication.step(), replication.isComplete, asked.has("c")]).toEqual(["busy", false, false]);
   expect([await replication.step(), replication.isComplete, asked.has("c")]).toEqual(["idle", true, true]);
+});
+
+test("neither shows nor removes settings and deletions while it may lack newer ones", async () => {
+  const replication = { isCurrent: false, ready: async () => undefined, catchUp: async () => ["b", "c"] };
+  const files = new Files({ directory: full, replication, buckets: new Buckets(full) } as never);
+  const settings = currentSettings({ context: { files }, request: { bucket: "docs" } } as never);
+  const requests = [settings, files.removeBucket("docs"), files.allowBlob(keyOfBytes(Buffer.from("blob")))];
+  expect(await Promise.allSettled(requests)).toMatchObject(requests.map(() => ({ reason: { code: "DONT_KNOW" } })));
 });

@@ -65,9 +65,9 @@ describe("a node whose list is out of date", () => {
     async (kind) => {
       const { steps, replication, lookup } = setUp();
       const ask = () => steps.of(() => lookup.answer(stub({ kind })));
-      expect(await ask()).toBe("!DONT_KNOW");
+      expect(await ask()).toBe("ready !DONT_KNOW");
       replication.isCurrent = true;
-      expect([await ask(), steps.args["catchUp"]]).toEqual(["catchUp !DONT_KNOW", [{ kind }]]);
+      expect([await ask(), steps.args["catchUp"]]).toEqual(["ready catchUp !DONT_KNOW", [{ kind }]]);
     },
   );
 });

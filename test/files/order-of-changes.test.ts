@@ -225,7 +225,7 @@ describe("files", () => {
     expect(await find()).toBe("ready ask afterLongAnswers catchUp !NOT_FOUND");
     expect(await steps.of(() => files.find("docs", "b"))).toBe("ready ask afterLongAnswers !DONT_KNOW");
     expect(await steps.of(() => files.list("docs", { limit: 1 }))).toBe("ready ask afterLongAnswers catchUp");
-    expect(await steps.of(() => files.answer(stub({})))).toBe("!DONT_KNOW");
+    expect(await steps.of(() => files.answer(stub({})))).toBe("ready !DONT_KNOW");
   });
 
   test.each(["file", "list"])(

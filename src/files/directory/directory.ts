@@ -176,7 +176,7 @@ export class Directory {
       this.table.noteChange();
       if (name !== "renewToken") this.onChange();
       if (name === "markIncomplete") this.hasAllNames = false;
-      if (name === "remove" && args[0] === SYSTEM_BUCKET) this.settingsChanges++;
+      if (name === "restoreDamaged" || (name === "remove" && args[0] === SYSTEM_BUCKET)) this.settingsChanges++;
       return result as ReturnType<DirectoryTable[K]>;
     } catch (error) {
       if (hasCode(error, "CORRUPT")) this.repairFile("it is damaged");

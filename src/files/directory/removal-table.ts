@@ -33,14 +33,14 @@ export class RemovalTable extends NamesTable {
    * parts that a crash left when their upload ended.
    */
   ended(nowMs: number, abandonedMs: number, limit: number): string[] {
-    const expired = `SELECT * FROM versions WHERE state = ${LIVE} AND expires_ms <= ? LIMIT ?`;
+    const expired = `SELECT * FROM versions WHERE state = ${LIVE} AND expires_ms <= ?`;
     const abandoned = `SELECT id FROM versions WHERE state = ${OPEN} AND changed_ms <= ? LIMIT ?`;
     const ids = (rows: Row[]) => rows.map(({ id }) => id as string);
     const isIdle = (id: string) => !this.partsOf(id, LIVE).some(({ changedMs }) => changedMs > abandonedMs);
     const left = `SELECT id FROM versions AS part WHERE state = ${LIVE} AND bucket = ? AND name >= ? AND name < ?
       AND changed_ms <= ? AND EXISTS (SELECT 1 FROM versions WHERE id = substr(part.name, ${PARTS.length + 1}, 32) AND state <> ${OPEN}) LIMIT ?`;
     return [
-      ...this.idsOf(expired, [nowMs, limit], isIntact), // a damaged time would end the file on all nodes
+      ...this.idsOf(expired, [nowMs], limit, isIntact), // a damaged time would end the file on all nodes
       ...ids(this.all(abandoned, abandonedMs, limit)).filter(isIdle),
       ...ids(this.all(left, SYSTEM_BUCKET, PARTS, after(PARTS), abandonedMs, limit)),
     ];
@@ -54,17 +54,25 @@ export class RemovalTable extends NamesTable {
   ): string[] {
     const isIncluded = isForAll ? "TRUE" : "details ->> '$.shownMs' IS NOT NULL";
     const sql = `SELECT * FROM versions WHERE ${FOLLOWS_RULE} AND bucket = ? AND ${MODIFIED} <= ? AND ${isIncluded}
-      ORDER BY ${MODIFIED} LIMIT ?`;
+      ORDER BY ${MODIFIED}`;
     // The time in the id confirms the age, except after a restore or a wrong clock.
     const firstNewer = idAt(untilMs + 1);
-    return this.idsOf(sql, [bucket, untilMs, limit], (row) => (row["id"] as string) < firstNewer || isIntact(row));
+    return this.idsOf(sql, [bucket, untilMs], limit, (row) => (row["id"] as string) < firstNewer || isIntact(row));
   }
 
   /** Reads one row at a time, because each may have 10,000 parts. */
-  private idsOf(sql: string, values: readonly (string | number)[], isWanted: (row: Row) => boolean): string[] {
+  private idsOf(
+    sql: string,
+    values: readonly (string | number)[],
+    limit: number,
+    isWanted: (row: Row) => boolean,
+  ): string[] {
     const ids: string[] = [];
     try {
-      for (const row of this.iterate(sql, ...values)) if (isWanted(row)) ids.push(row["id"] as string);
+      for (const row of this.iterate(sql, ...values)) {
+        if (ids.length === limit) break;
+        if (isWanted(row)) ids.push(row["id"] as string);
+      }
     } catch (error) {
       throw this.problem(error);
     }
@@ -87,8 +95,8 @@ export class RemovalTable extends NamesTable {
 
   /**
    * Returns versions that were gone by `untilMs` and whose bytes this node must remove. From then
-   * on, `isDeleted` is true for their blobs. `purgedMs`: the same for those that have bytes. The
-   * others say which uploads must not be shown.
+   * on, `isDeleted` is true for their blobs. `purgedMs`: an operator purged what was gone by then. That
+   * spares the marks of deletions, which keep late uploads hidden.
    */
   beginRemoval(untilMs: number, limit: number, purgedMs = 0): FileVersion[] {
     const { nowMs } = this;

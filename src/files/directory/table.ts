@@ -97,6 +97,10 @@ export class DirectoryTable extends RemovalTable {
     return this.all(`${select} AND (bucket, name) <= (?, ?) ${order}`, ...places, limit).map(recordOf);
   }
 
+  matchesChecksum(id: string): boolean {
+    return this.all("SELECT * FROM versions WHERE id = ?", id).every(isIntact);
+  }
+
   /** Whether a live version of another node is missing or damaged here, or not found by its name. */
   isDamaged(theirs: VersionRecord): boolean {
     const { id, bucket, name, details } = theirs;

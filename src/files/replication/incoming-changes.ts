@@ -1,4 +1,5 @@
 import type { Clock } from "../../core/async/clock.ts";
+import { withTimeout } from "../../core/async/deadlines.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import type { ChangesEnd, ChangesPart } from "../../peer/directory-protocol.ts";
 import type { Directory } from "../directory/directory.ts";
@@ -13,6 +14,11 @@ const UNSTORED_MAX_COUNT = 10_000;
 
 /** An answer with so many parts is for a node that was away, or has lost its list. */
 export const LONG_ANSWER_PARTS_COUNT = 5;
+
+/** The longest time that a request waits while this node fetches many names. */
+export const LONG_ANSWER_WAIT_MS = 20_000;
+
+const ASK_AGAIN_MS = 1_000;
 
 interface IncomingOptions {
   readonly directory: Pick<Directory, "apply">;
@@ -51,6 +57,23 @@ export class IncomingChanges {
     return this.long?.promise;
   }
 
+  /**
+   * Resolves with null when no long answer is being stored, or with what `askOthers` finds meanwhile. Rejects
+   * with DONT_KNOW if that takes too long.
+   */
+  async afterLongAnswers<T>(fetchRest: () => Promise<unknown>, askOthers?: () => Promise<T | null>): Promise<T | null> {
+    const { clock } = this.options;
+    const endMs = clock.nowMs() + LONG_ANSWER_WAIT_MS;
+    while (this.long) {
+      if (clock.nowMs() >= endMs) throw stillFetching();
+      await withTimeout(clock, ASK_AGAIN_MS, this.long.promise, stillFetching).catch(() => undefined);
+      const answer = this.long && (await askOthers?.());
+      if (answer) return answer;
+      if (!this.long) await fetchRest(); // what has changed since, or all names again if their sender has failed
+    }
+    return null;
+  }
+
   noteAnnouncement(uuid: string): void {
     this.withNews.add(uuid);
     const stuck = this.unstored.get(uuid);
@@ -76,7 +99,7 @@ export class IncomingChanges {
       await received.waitsFor;
       return this.store(uuid, ask);
     }
-    // This member has sent what it knows of them. The rest is like any change of a node that is down.
+    // Stop waiting for the changes of members that failed: what this member lacks too, only they have.
     for (const [other, { isBroken }] of this.unstored) if (isBroken) this.unstored.delete(other);
     if (received.hasRemovals) this.options.onRemoval(); // the directory names them only now
   }
@@ -124,6 +147,10 @@ export class IncomingChanges {
   }
 }
 
+function stillFetching(): CaskError {
+  return new CaskError("DONT_KNOW", "this node is fetching many names: use another one, or try again later");
+}
+
 function isOfDisk(error: unknown): boolean {
   return hasCode(error, "STORAGE_FAILED") || hasCode(error, "NO_SPACE");
 }
@@ -139,11 +166,13 @@ class ReceivedNames {
   /** The end of the long answer for which this one was given up. */
   waitsFor: Promise<void> | undefined;
   names: Names = new Set();
-  /** What the last answer had, and this one will have when all of it has arrived. */
-  earlier: Names;
+  /** The names of earlier answers that were not stored. They count until this answer is complete. */
+  earlier: Names = new Set();
 
   constructor(unstored: ReceivedNames | undefined) {
-    this.earlier = unstored && !unstored.isBroken ? unstored.earlier && unstored.names : new Set();
+    if (!unstored || unstored.isBroken) return;
+    const { earlier, names } = unstored;
+    this.earlier = earlier && names && new Set([...earlier, ...names]);
   }
 
   add({ versions, end }: ChangesPart): void {

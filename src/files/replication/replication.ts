@@ -13,7 +13,7 @@ import {
   type Vector,
 } from "../../peer/directory-protocol.ts";
 import type { Directory } from "../directory/directory.ts";
-import { IncomingChanges, LONG_ANSWER_PARTS_COUNT } from "./incoming-changes.ts";
+import { IncomingChanges, LONG_ANSWER_PARTS_COUNT, LONG_ANSWER_WAIT_MS } from "./incoming-changes.ts";
 import { hasMetOthers, type Member, majorityOf } from "./members.ts";
 
 /** A change is acknowledged when enough nodes have it, and the others had this time. */
@@ -24,9 +24,6 @@ const CATCH_UP_TIMEOUT_MS = 1_000;
 
 /** After a start, nodes announce changes to each other only when gossip knows who is alive. */
 const NEW_FOR_MS = 5_000;
-
-/** The longest time that a request waits while this node fetches many names. */
-const LONG_ANSWER_WAIT_MS = 20_000;
 
 export interface ReplicationOptions {
   readonly directory: Directory;
@@ -90,7 +87,7 @@ export class Replication {
     await this.afterLongAnswers();
     const { directory, view } = this.options;
     const { writeQuorum, nodes } = view();
-    // A change that needs a majority anyway never gets the time of a single clock.
+    // One clock may be wrong. If the change needs a majority anyway, ask that for the time first.
     if (writeQuorum < Math.max(2, majorityOf(nodes)) || directory.clock.newMs() !== null) return;
     await this.fetchFromAll();
     if (directory.clock.newMs() !== null) return;
@@ -100,14 +97,9 @@ export class Replication {
     );
   }
 
-  /** Waits while this node fetches many names. Rejects with DONT_KNOW if that takes too long. */
-  async afterLongAnswers(): Promise<void> {
-    const { incoming, options } = this;
-    const endMs = options.clock.nowMs() + LONG_ANSWER_WAIT_MS;
-    while (incoming.longAnswer) {
-      await withTimeout(options.clock, endMs - options.clock.nowMs(), incoming.longAnswer, stillFetching);
-      await this.fetchFromAll(); // what has changed since, or all names again if their sender has failed
-    }
+  /** See `IncomingChanges`. */
+  afterLongAnswers<T>(askOthers?: () => Promise<T | null>): Promise<T | null> {
+    return this.incoming.afterLongAnswers(() => this.fetchFromAll(), askOthers);
   }
 
   private get isNew(): boolean {
@@ -240,12 +232,12 @@ export class Replication {
     return this.incoming.mayBeNewer(bucket, name);
   }
 
-  /** Fetches the changes of one member, for `announceChanges` of that member. */
+  /** Fetches the changes of one member, which has asked for that. Rejects with DONT_KNOW if it takes too long. */
   async fetchFrom(uuid: string): Promise<void> {
     const node = this.options.view().node(uuid);
     if (!node) throw new CaskError("DONT_KNOW", `node ${uuid} is not a member that this node knows`);
     this.incoming.noteAnnouncement(uuid);
-    await this.memberOf(node).fetch.run();
+    await withTimeout(this.options.clock, LONG_ANSWER_WAIT_MS, this.memberOf(node).fetch.run(), notStored);
   }
 
   /** Fetches the changes of all members. Returns false if one did not respond, or is unknown. */
@@ -384,6 +376,6 @@ function withoutFiles(): CaskError {
   return new CaskError("NOT_BUILT", "this node has no named files: upgrade it");
 }
 
-function stillFetching(): CaskError {
-  return new CaskError("DONT_KNOW", "this node is fetching many names: use another one, or try again later");
+function notStored(): CaskError {
+  return new CaskError("DONT_KNOW", "a node is fetching many names, or its disk is slow: try again later");
 }

@@ -93,7 +93,9 @@ async function listFiles(exchange: FileExchange, bucket: string, query: URLSearc
   if (isPage) return showFiles(exchange, { bucket, list, ...part }, query);
   const { files, folders, next, last } = await list(part);
   const nextAfter = next === null ? null : last;
-  sendJson(res, 200, { ...settingsJson(context, bucket), files: files.map(shown), folders, next: nextAfter });
+  // A node that is out of date gets the files from another one, but not the settings.
+  const settings = context.files.replication.mayBeNewer() ? { bucket } : settingsJson(context, bucket);
+  sendJson(res, 200, { ...settings, files: files.map(shown), folders, next: nextAfter });
 }
 
 function isJson({ headers }: IncomingMessage): boolean {

@@ -1,5 +1,5 @@
 import { type Acl, etagOf } from "../../../files/file-version.ts";
-import { bodyXml, mustExist, ownerOf } from "../buckets/buckets.ts";
+import { bodyXml, currentSettings, mustExist, ownerOf } from "../buckets/buckets.ts";
 import { checksumElements } from "../content/checksums.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { S3Error } from "../errors.ts";
@@ -46,8 +46,7 @@ export const putBucketAcl: Answer = async (exchange) => {
 };
 
 export const getBucketAcl: Answer = async (exchange) => {
-  await mustExist(exchange);
-  const { acl } = exchange.context.files.buckets.settings(exchange.request.bucket);
+  const { acl } = await currentSettings(exchange);
   sendXml(exchange, "AccessControlPolicy", grantsOf(ownerOf(exchange), acl === "public-read"));
 };
 
@@ -75,8 +74,7 @@ export const deleteObjectTagging: Answer = async (exchange) => {
 };
 
 export const getBucketTagging: Answer = async (exchange) => {
-  await mustExist(exchange);
-  const { tags } = exchange.context.files.buckets.settings(exchange.request.bucket);
+  const { tags } = await currentSettings(exchange);
   if (tags === null) throw new S3Error(404, "NoSuchTagSet");
   sendTags(exchange, tags);
 };

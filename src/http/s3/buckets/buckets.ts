@@ -1,5 +1,6 @@
 import { createHash } from "node:crypto";
 import { CaskError } from "../../../core/errors.ts";
+import type { BucketSettings } from "../../../files/buckets.ts";
 import { isoDate } from "../../transfer/dates.ts";
 import { readBytes } from "../../transfer/read-body.ts";
 import { aclIn } from "../attributes/acl.ts";
@@ -102,6 +103,14 @@ export async function exists({ context, request }: S3Exchange, bucket = request.
 /** `bucket`: by default, that of the request. */
 export async function mustExist(exchange: S3Exchange, bucket = exchange.request.bucket): Promise<void> {
   if (!(await exists(exchange, bucket))) throw noSuchBucket();
+}
+
+/** Returns the settings of the request's bucket. Rejects with DONT_KNOW if this node may have older ones. */
+export async function currentSettings(exchange: S3Exchange): Promise<BucketSettings> {
+  await mustExist(exchange);
+  const { files } = exchange.context;
+  if (!files.replication.isCurrent) await files.prepareLists();
+  return files.buckets.settings(exchange.request.bucket);
 }
 
 export function noSuchBucket(): S3Error {

@@ -5,11 +5,10 @@ import { CORS_METHODS, HEADER_NAME, problemOfRules, RULES_MAX_COUNT } from "../.
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { S3Error } from "../errors.ts";
 import { checkElements, listOf, malformed } from "../xml.ts";
-import { bodyXml, exists, mustExist, noSuchBucket } from "./buckets.ts";
+import { bodyXml, currentSettings, exists, mustExist, noSuchBucket } from "./buckets.ts";
 
 export const getCors: Answer = async (exchange) => {
-  await mustExist(exchange);
-  const { cors } = exchange.context.files.buckets.settings(exchange.request.bucket);
+  const { cors } = await currentSettings(exchange);
   if (cors.length === 0) throw new S3Error(404, "NoSuchCORSConfiguration");
   sendXml(exchange, "CORSConfiguration", {
     CORSRule: cors.map(({ id, origins, methods, headers, exposed, maxAgeSeconds }) => ({

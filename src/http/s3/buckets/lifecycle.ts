@@ -1,13 +1,12 @@
 import { type Answer, sendEmpty, sendXml } from "../context.ts";
 import { notImplemented, S3Error } from "../errors.ts";
 import { checkElements, listOf, malformed } from "../xml.ts";
-import { bodyXml, mustExist } from "./buckets.ts";
+import { bodyXml, currentSettings, mustExist } from "./buckets.ts";
 
 const DAY_SECONDS = 86_400;
 
 export const getLifecycle: Answer = async (exchange) => {
-  await mustExist(exchange);
-  const { ttlSeconds } = exchange.context.files.buckets.settings(exchange.request.bucket);
+  const { ttlSeconds } = await currentSettings(exchange);
   if (ttlSeconds === null) {
     throw new S3Error(404, "NoSuchLifecycleConfiguration");
   }

@@ -2,7 +2,7 @@ import { messageOf } from "../../../core/errors.ts";
 import { readBytes } from "../../transfer/read-body.ts";
 import { type Answer, type S3Exchange, sendEmpty } from "../context.ts";
 import { notImplemented, S3Error } from "../errors.ts";
-import { mustExist } from "./buckets.ts";
+import { currentSettings, mustExist } from "./buckets.ts";
 
 /** As in S3. */
 const POLICY_MAX_BYTES = 20_480;
@@ -35,8 +35,7 @@ export const deletePolicy: Answer = async (exchange) => {
 };
 
 async function policyOf(exchange: S3Exchange): Promise<string> {
-  await mustExist(exchange);
-  const { policy } = exchange.context.files.buckets.settings(exchange.request.bucket);
+  const { policy } = await currentSettings(exchange);
   if (policy !== null) return policy;
   throw new S3Error(404, "NoSuchBucketPolicy");
 }
