@@ -44,10 +44,12 @@ test("says why clients get 503, without their paths, so that the log counts equa
   };
   const node = await startNode({ ...settings, CASK_S3_API_PORT: "0" }, { log });
   const urls = [`${node.url}/files/docs/a`, `${node.url}/files/docs/b`, `${node.s3Url}/docs/a`];
+  urls.push(...["a", "b"].map((digit) => `${node.url}/file/sha1:${digit.repeat(40)}/`));
   for (const url of urls) expect((await fetch(url)).status).toBe(503);
   await node.stop();
   const reasons = lines.filter((line) => line.startsWith("clients get 503: "));
-  expect(reasons).toHaveLength(3);
+  expect(reasons).toHaveLength(5);
+  expect(reasons[3]).toBe(reasons[4]);
   expect(new Set(reasons.slice(0, 2)).size).toBe(1);
 });
 

@@ -128,9 +128,9 @@ function expected(req: IncomingMessage, thrown: unknown, log: Logger): CaskError
   return new CaskError("INTERNAL", "unexpected error; see the log of this node", thrown);
 }
 
-/** Without the path, so that the log counts lines with the same reason. */
+/** Without the path and keys, so that the log counts lines with the same reason. */
 export function logUnavailable(log: Logger, why: string): void {
-  log.warn({}, `clients get 503: ${why}`);
+  log.warn({}, `clients get 503: ${why.replaceAll(/sha1:[0-9a-f]{40}/g, "a blob")}`);
 }
 
 /** Throws BAD_REQUEST with the first name that is not known: ignoring it would do something else. */
