@@ -174,7 +174,7 @@ class Restore {
     if (this.blobs.has(key)) return "unchanged";
     return this.attempt(key, async () => {
       const headers = { "content-type": "application/octet-stream" };
-      const stored = await this.request(`/file/${key}/`, { method: "PUT", headers }, () => this.read([sha1]));
+      const stored = await this.request(pathTo("file", key), { method: "PUT", headers }, () => this.read([sha1]));
       if (!stored) throw new CaskError("DELETED", "an operator deleted these bytes for ever");
     });
   }

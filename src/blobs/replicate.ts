@@ -50,15 +50,15 @@ export interface ReplicateOptions {
  * Sends an upload to the first CASK_REPLICATION writeable nodes of its key in parallel. If one
  * fails, the next node gets a replica; if one is slow, the next node is tried beside it. Once
  * `quorum` replicas are durable, it waits for the others at most as long again, or
- * EXTRA_REPLICAS_WAIT_MS, and not for nodes that are known to be unreachable. Replicas are counted
+ * one of the times above, and not for nodes that are known to be unreachable. Replicas are counted
  * by volume. Rejects with KEY_COLLISION if a node holds other bytes under the key, and with DELETED
  * if the blob was deleted. Other failures are in the result.
  */
 export function replicate(options: ReplicateOptions): Promise<Replicated> {
-  return new Replication(options).run();
+  return new Copying(options).run();
 }
 
-class Replication {
+class Copying {
   private readonly options: ReplicateOptions;
   private readonly queue: ViewNode[];
   private readonly wanted: number;
@@ -69,7 +69,7 @@ class Replication {
   private readonly running = new Map<Promise<void>, ViewNode>();
   private refusal: CaskError | undefined;
   private readonly begunMs: number;
-  private isLate = false;
+  private isWaitOver = false;
   private cancelHedge: () => void = () => undefined;
   private cancelExtraWait: () => void = () => undefined;
   private wake: () => void = () => undefined;
@@ -112,7 +112,7 @@ class Replication {
     return (
       this.copies.size >= this.wanted ||
       this.running.size === 0 ||
-      this.isLate ||
+      this.isWaitOver ||
       (this.copies.size >= this.quorum && this.isRestUnreachable()) ||
       this.refusal !== undefined ||
       this.controller.signal.aborted
@@ -161,7 +161,7 @@ class Replication {
     const leastMs = isBusy && rest.length > 0 && rest.every(isBusy) ? BUSY_NODES_WAIT_MS : usualMs;
     const waitMs = Math.max(leastMs, clock.nowMs() - this.begunMs);
     this.cancelExtraWait = clock.timer(waitMs, () => {
-      this.isLate = true;
+      this.isWaitOver = true;
       this.wake();
     });
   }

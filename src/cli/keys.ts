@@ -48,7 +48,7 @@ async function remove(cask: Cask, terminal: Terminal, name: string): Promise<voi
 
 /** A repeated change would have another result. So a request that changes nothing finds a node that responds. */
 async function post<T>({ requests }: Cask, path: string, fields: object): Promise<T> {
-  await (await requests.send("/healthz"))?.arrayBuffer();
+  await (await requests.send(pathTo("healthz")))?.arrayBuffer();
   const body = () => new Blob([JSON.stringify(fields)], { type: "application/json" });
   return requests.json<T>(path, { method: "POST", body, isRepeatable: false });
 }

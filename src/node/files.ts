@@ -96,7 +96,7 @@ export function buildFiles({
     step: () => replication.step(),
     ...parts,
   });
-  // A new list should be complete when the node says that it is ready.
+  // Without delay: if a node fails while all lists are still new, the others can't list files.
   cluster.onMeeting = () => replication.isComplete || fetching.wake();
   const workers = [
     fetching,

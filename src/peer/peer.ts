@@ -80,15 +80,13 @@ export interface KeysPage {
 }
 
 /**
- * A node that stores replicas: this one (the local peer) or another one (HTTP or Go peer).
+ * What every holder of replicas does, also a Go node.
  *
  * `get` returns null if the key is absent and rejects for every other problem. Every call ends with
  * a response, an error or a timeout; `signal` ends it earlier.
  */
-export interface Peer {
+interface ReplicaRequests {
   readonly uuid: string;
-  /** Go Cask nodes have no `vouch`; `digests` and `keysIn` reject with NOT_BUILT. */
-  readonly isGo: boolean;
   /**
    * Stores a replica. When the promise resolves, it is durable and matches `key`. Rejects with
    * KEY_MISMATCH, KEY_COLLISION, DELETED, READ_ONLY, NO_SPACE, STORAGE_FAILED, OVERLOADED,
@@ -97,19 +95,28 @@ export interface Peer {
   put(key: Key, source: BlobSource, signal?: AbortSignal): Promise<PutReceipt>;
   /** The peer verifies the bytes of a range, for which it may have to read the whole replica. */
   get(key: Key, range?: ByteRange, signal?: AbortSignal): Promise<BlobBody | null>;
-  /** Reads a small replica together with others. Not verified. Null: call `get`. */
-  getTogether?(key: Key): Promise<Buffer | null> | null;
-  readonly lastHeardMs?: number;
-  /** Why no request gets a response from the peer; null if some do. */
-  readonly unreachableBecause?: string | null;
   /** Returns statuses in the order of the keys. At most HAS_KEYS_MAX_COUNT keys. */
   has(keys: readonly Key[], signal?: AbortSignal): Promise<ReplicaStatus[]>;
+}
+
+/** What repair asks. Go nodes have no `vouch`, and reject the others with NOT_BUILT. */
+interface RepairRequests {
   /** At most VOUCH_KEYS_MAX_COUNT keys. `sizeBytes` of all replicas determines the timeout. */
   vouch?(request: VouchRequest, sizeBytes: number, signal?: AbortSignal): Promise<Vouch[]>;
   /** At most DIGEST_RANGES_MAX_COUNT. Rejects with DONT_KNOW while the peer lists its keys. */
   digests(ranges: readonly KeyRange[], signal?: AbortSignal): Promise<KeyDigest[]>;
   /** The first KEYS_PAGE_MAX_COUNT keys of a range. Rejects with DONT_KNOW, too. */
   keysIn(range: KeyRange, signal?: AbortSignal): Promise<KeysPage>;
+}
+
+/** A node that stores replicas: this one (the local peer) or another one (HTTP or Go peer). */
+export interface Peer extends ReplicaRequests, RepairRequests {
+  readonly isGo: boolean;
+  /** Reads a small replica together with others. Not verified. Null: call `get`. */
+  getTogether?(key: Key): Promise<Buffer | null> | null;
+  readonly lastHeardMs?: number;
+  /** Why no request gets a response from the peer; null if some do. */
+  readonly unreachableBecause?: string | null;
   /** Undefined for Go nodes, and for this node as its own peer. */
   readonly member?: MemberRequests;
 }

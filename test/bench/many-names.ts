@@ -121,6 +121,9 @@ try {
   await until("it listens", async () => (await fetch(`${last.url}/healthz`)).ok);
   await measure(`${last.name} has a new disk`, ["PUT", "GET", "list"], () => untilStatus(last, isComplete));
 
+  await last.stop(); // for its usual priority
+  last.start();
+  await cluster.untilMet();
   await setBucket({ ttl: 1 });
   await measure("all files expire", ["PUT"], () => setBucket({ ttl: null })); // ends those that have expired
 } finally {

@@ -1,14 +1,20 @@
 import { DEFAULTS } from "../../src/files/buckets.ts";
 import type { Html } from "../../src/http/html.ts";
 import { html } from "../../src/http/html.ts";
+import { fileTable } from "../../src/http/pages/buckets/file-table.ts";
+import {
+  blobPage,
+  bucketsPage,
+  type FilesPage,
+  filesPage,
+  searchPage,
+} from "../../src/http/pages/buckets/files-page.ts";
+import { type SettingsPage, settingsPage } from "../../src/http/pages/buckets/settings-page.ts";
 import { healthSection } from "../../src/http/pages/dashboard/health-section.ts";
 import { forgottenPage, operations } from "../../src/http/pages/dashboard/operations.ts";
 import { overviewOf } from "../../src/http/pages/dashboard/overview.ts";
 import { repairSection } from "../../src/http/pages/dashboard/repair-section.ts";
 import { trafficSection } from "../../src/http/pages/dashboard/traffic-section.ts";
-import { fileTable } from "../../src/http/pages/files/file-table.ts";
-import { blobPage, bucketsPage, type FilesPage, filesPage, searchPage } from "../../src/http/pages/files/files-page.ts";
-import { type SettingsPage, settingsPage } from "../../src/http/pages/files/settings-page.ts";
 import { secretPage, uploadedPage } from "../../src/http/pages/forms.ts";
 import { keysPage } from "../../src/http/pages/keys-page.ts";
 import { layout } from "../../src/http/pages/layout.ts";

@@ -1,5 +1,5 @@
 import { DEFAULTS } from "../../src/files/buckets.ts";
-import { changesIn, fieldsOf, type Topic } from "../../src/http/pages/files/settings-fields.ts";
+import { changesIn, fieldsOf, type Topic } from "../../src/http/pages/buckets/settings-fields.ts";
 import { outcomeOf } from "../support/fakes/stub.ts";
 
 const changes = (topic: Topic, form: string) => outcomeOf(() => changesIn(topic, new URLSearchParams(form), "docs"));

@@ -19,7 +19,7 @@ export function uploadedPage(result: PutResult): Html {
   return html`
 <p class="notice" data-level="${success ? "good" : "bad"}">${text}</p>
 ${success ? null : html`<p>${tooFewReplicas(result).message}</p>`}
-<p>Key: <a class="mono" href="/file/${key}/">${key}</a> · <a href="/file/${key}/copies/">show its replicas</a></p>
+<p>Key: <a class="mono" href="${pathTo("file", key)}">${key}</a> · <a href="${pathTo("copies", key)}">show its replicas</a></p>
 <p><a href="${pathTo("upload")}">Upload another file</a></p>`;
 }
 

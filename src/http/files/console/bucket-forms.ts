@@ -1,8 +1,8 @@
 import { CaskError } from "../../../core/errors.ts";
 import { checkBucket } from "../../../files/names.ts";
 import type { FileExchange } from "../../context.ts";
-import { changesIn, TOPICS } from "../../pages/files/settings-fields.ts";
-import { type SettingsPage, settingsPage } from "../../pages/files/settings-page.ts";
+import { changesIn, TOPICS } from "../../pages/buckets/settings-fields.ts";
+import { type SettingsPage, settingsPage } from "../../pages/buckets/settings-page.ts";
 import { redirect, sendPage } from "../../pages/routes.ts";
 import { readBody } from "../../transfer/read-body.ts";
 import { assertKnown, STATUS_OF_CODE } from "../../transfer/responses.ts";

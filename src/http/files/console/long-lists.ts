@@ -3,7 +3,7 @@ import { CaskError } from "../../../core/errors.ts";
 import type { Listing } from "../../../files/directory/shown-names.ts";
 import type { ListQuery } from "../../../files/lookup.ts";
 import { formatNumber } from "../../html.ts";
-import { type Entry, entryOf, type Order } from "../../pages/files/file-table.ts";
+import { type Entry, entryOf, type Order } from "../../pages/buckets/file-table.ts";
 
 /** Entries that are read at once. Other requests go on after that. */
 const STEP_COUNT = 500;

@@ -78,7 +78,7 @@ export function blobPage({ key, wanted, copies }: FoundReplicas): Html {
 <h1><a href="/files/">Files</a> / Blob</h1>
 <section>
 <p class="mono">${key}</p>
-<p><a href="/file/${key}/" download="${key}">Download</a>, or see its replicas. There should be ${formatNumber(wanted)}.</p>
+<p><a href="${pathTo("file", key)}" download="${key}">Download</a>, or see its replicas. There should be ${formatNumber(wanted)}.</p>
 <table class="cards"><thead><tr><th>Node</th><th>Replica</th><th class="number">Size</th><th>Verified (UTC)</th></tr></thead><tbody>${rows}</tbody></table>
 </section>`;
 }
