@@ -51,7 +51,7 @@ test("cask start runs nodes until Ctrl-C, and reports one that ends", async () =
     ])
       expect(output).toContain(text);
     process.kill(Number.parseInt(readFileSync(join(cwd, "data/node1.pid"), "utf8"), 10), "SIGKILL");
-    await printed("To start it again");
+    await printed("To start the node again");
     expect(output).toContain(`The node at ${second} ended`);
     expect(output).toContain(`\nStill running: ${first}.`);
   } finally {
