@@ -74,7 +74,7 @@ test("cask start reports a node that ends, and the others continue", async () =>
   const { child, notes, nodes } = await start(["--nodes", "2"]);
   const children = await readFile(`/proc/${child.pid}/task/${child.pid}/children`, "utf8");
   process.kill(Number(children.trim().split(" ").at(-1)), "SIGKILL");
-  await until("the end is reported", async () => notes().includes("To start it again"));
+  await until("the end is reported", async () => notes().includes("To start the node again"));
   expect(notes()).toContain(`The node at ${nodes[1]?.url} ended`);
   expect((await fetch(`${nodes[0]?.url}/healthz`)).status).toBe(200);
   child.kill("SIGTERM");
