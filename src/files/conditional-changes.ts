@@ -73,8 +73,8 @@ export class ConditionalChanges {
   /** Resolves with the number of nodes that have all changes: at least a majority. */
   async acknowledged(): Promise<number> {
     const { replication, view } = this.options;
-    const needed = Math.max(view().writeQuorum, majorityOf(view().nodes));
-    const { copies, failures } = await replication.spread(needed);
+    const quorum = Math.max(view().writeQuorum, majorityOf(view().nodes));
+    const { copies, needed, failures } = await replication.spread(quorum);
     if (copies >= needed) return copies;
     throw new CaskError("TOO_FEW_COPIES", `${copies} of ${needed} nodes noted the change: ${failures.join("; ")}`);
   }

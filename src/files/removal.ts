@@ -3,6 +3,7 @@ import type { StepResult } from "../core/async/worker.ts";
 import { hasCode, messageOf } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
 import type { Logger } from "../core/log.ts";
+import type { Vector } from "../peer/directory-protocol.ts";
 import type { Buckets } from "./buckets.ts";
 import type { Directory } from "./directory/directory.ts";
 import { PURGED_FILES } from "./directory/schema.ts";
@@ -30,7 +31,7 @@ export interface RemovalOptions {
   readonly buckets: Buckets;
   readonly replication: Pick<
     Replication,
-    "isComplete" | "catchUp" | "catchUpWithAll" | "fetchFromMajority" | "seenByAll" | "spread"
+    "isComplete" | "isAnyAway" | "catchUp" | "catchUpWithAll" | "fetchFromMajority" | "seenByAll" | "spread"
   >;
   readonly view: () => ClusterView;
   /** Deletes this node's replica of a blob, if it has one. */
@@ -119,9 +120,18 @@ export class Removal {
     return purge === null ? 0 : Math.min(purge.changedMs, (purge.details.shownMs ?? 0) + PURGE_SPREADS_MS);
   }
 
+  /** Returns the changes that all members have, if this node also has all that they did before. */
+  private async settledChanges(): Promise<Vector> {
+    const { replication } = this.options;
+    if (replication.isAnyAway || !(await replication.catchUpWithAll())) return {};
+    const seen = replication.seenByAll();
+    return (await replication.catchUpWithAll()) ? seen : {};
+  }
+
   private async removeBytes(untilMs: number, signal: AbortSignal): Promise<number> {
     const { directory } = this.options;
-    const versions = await directory.write("beginRemoval", untilMs, BATCH_COUNT, this.purgedMs());
+    const settled = await this.settledChanges();
+    const versions = await directory.write("beginRemoval", untilMs, BATCH_COUNT, this.purgedMs(), settled);
     const removed: string[] = [];
     for (const { id, details } of versions) {
       const keys = details.parts.map(({ key }) => key);

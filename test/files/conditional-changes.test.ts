@@ -20,7 +20,7 @@ function setUp({ shown = null as string | null, elsewhere = null as string | nul
         done.push(`fetch from all but ${others}`);
         etag = elsewhere ?? shown;
       },
-      spread: async (needed = 1) => ({ copies: needed > 1 ? copies : 1, failures: [] }),
+      spread: async (needed = 1) => ({ copies, needed, failures: [] }),
     },
     current: () => (etag === null ? null : ({ id: `id of ${etag}`, details: { etag } } as unknown as FileVersion)),
     view: () => view,

@@ -3,6 +3,7 @@ import { silentLogger } from "../../src/core/log.ts";
 import { SystemRandom } from "../../src/core/random.ts";
 import { Buckets } from "../../src/files/buckets.ts";
 import { Directory } from "../../src/files/directory/directory.ts";
+import { DirectoryTable } from "../../src/files/directory/table.ts";
 import { Expiry, endExpired } from "../../src/files/expiry.ts";
 import { SYSTEM_BUCKET } from "../../src/files/file-version.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
@@ -105,4 +106,21 @@ test("does not copy a damaged setting into a new row", async () => {
   await new Buckets(directory).set("docs", { cors: [] });
   const { details } = directory.find(SYSTEM_BUCKET, "buckets/docs")!;
   expect(JSON.parse(details.metadata["settings"]!)).toMatchObject({ ttlSeconds: 60 });
+});
+
+test.each([
+  ["keeps", "in parts", 86_399_999, -1],
+  ["removes", "in parts", 86_400_000, -1],
+  ["removes", "in parts", 0, 0],
+  ["removes", "in one piece", 0, -1],
+])("%s the bytes of a deleted upload %s after %i ms, if all have %i more changes", async (does, how, ageMs, more) => {
+  const table = new DirectoryTable(":memory:", "own");
+  const details = JSON.stringify({ parts: [], sha1: how === "in parts" ? "" : "a".repeat(40) });
+  table.nowMs = 1_000;
+  table.begin({ id: "01", bucket: "docs", name: "a", expiresMs: null, sizeBytes: 1, details });
+  table.publish("01");
+  table.remove("docs", "a");
+  table.nowMs += ageMs;
+  const settled = { own: table.seen()["own"]! + more, other: 100 };
+  expect(table.beginRemoval(table.nowMs, 10, 0, settled)).toHaveLength(does === "removes" ? 1 : 0);
 });

@@ -378,11 +378,12 @@ describe("removal", () => {
     const { steps, step, table } = removing();
     table.deletedByKey.mockReturnValue([KEY]);
     table.deletedBlobs.mockReturnValue([KEY]);
-    const rest = "catchUpWithAll endAll endHidden beginRemoval removeReplica endRemoval purge";
+    const rest =
+      "catchUpWithAll endAll endHidden catchUpWithAll catchUpWithAll beginRemoval removeReplica endRemoval purge";
     expect(await step()).toBe(`catchUp removeReplica fetchFromMajority removeReplica ${rest}`);
     expect(await step()).toBe(`removeReplica fetchFromMajority ${rest}`);
     expect(steps.args).toMatchObject({
-      beginRemoval: [NOW_MS - 7, 1_000, 0],
+      beginRemoval: [NOW_MS - 7, 1_000, 0, { a: 1 }],
       endRemoval: [["id"]],
       purge: [NOW_MS - 7 - DAY_MS, { a: 1 }, 1_000],
     });

@@ -303,7 +303,7 @@ describe("a step of the removal", () => {
         replication: {
           ...steps.slow({ catchUp: [], fetchFromMajority: null, catchUpWithAll: true, spread: null }),
           isComplete: true,
-          seenByAll: () => ({}),
+          seenByAll: () => ({ a: 1 }),
         },
         view: () => ({ self, nodes: [..."abc"].map((uuid) => ({ uuid, live: uuid !== "a" })) }),
       }),
@@ -314,7 +314,7 @@ describe("a step of the removal", () => {
   it("abandons uploads after a day, and forgets versions a day after their bytes", async () => {
     const { steps, table, step } = setUp();
     expect(await step()).toBe(
-      "catchUp removeReplica fetchFromMajority removeReplica catchUpWithAll endAll endHidden shrink beginRemoval endRemoval purge",
+      "catchUp removeReplica fetchFromMajority removeReplica catchUpWithAll endAll endHidden shrink catchUpWithAll catchUpWithAll beginRemoval endRemoval purge",
     );
     expect([table.ended.mock.lastCall, table.expired.mock.lastCall]).toEqual([
       [NOW_MS, NOW_MS - DAY_MS, 1_000],
@@ -323,9 +323,16 @@ describe("a step of the removal", () => {
     expect(steps.args).toMatchObject({
       endAll: [["old"]],
       shrink: ["docs", 9],
-      beginRemoval: [NOW_MS - 7, 1_000, 60_005],
+      beginRemoval: [NOW_MS - 7, 1_000, 60_005, { a: 1 }],
       purge: [NOW_MS - 7 - DAY_MS, {}, 1_000],
     });
+  });
+
+  it("counts no change as settled while a member does not respond", async () => {
+    const { steps, step } = setUp();
+    steps.answer("catchUpWithAll", false);
+    await step();
+    expect(steps.args["beginRemoval"]?.at(-1)).toEqual({});
   });
 
   it("leaves it to the first live node to end files, and checks old deletions once", async () => {
@@ -333,7 +340,9 @@ describe("a step of the removal", () => {
     steps.answer("catchUp", ["b"], []);
     expect([await step(), steps.result]).toEqual(["catchUp", { afterMs: 1_000 }]);
     await step();
-    expect(await step()).toBe("removeReplica fetchFromMajority beginRemoval endRemoval purge");
+    expect(await step()).toBe(
+      "removeReplica fetchFromMajority catchUpWithAll catchUpWithAll beginRemoval endRemoval purge",
+    );
   });
 
   it.each([

@@ -1,4 +1,5 @@
 import type { Key } from "../../core/key.ts";
+import type { Vector } from "../../peer/directory-protocol.ts";
 import { type FileVersion, SYSTEM_BUCKET } from "../file-version.ts";
 import { NamesTable } from "./names-table.ts";
 import {
@@ -25,6 +26,17 @@ const DELETED_BLOBS_KEEP_MS = 90 * 86_400_000;
 /** Parts of an upload are kept until it has ended. */
 const IS_PART_OF_OPEN = `(bucket = '${SYSTEM_BUCKET}' AND name GLOB '${PARTS}*' AND EXISTS (SELECT 1 FROM versions AS upload
   WHERE upload.id = substr(versions.name, ${PARTS.length + 1}, 32) AND upload.state = ${OPEN}))`;
+
+/** Clients may repeat the completion of an upload in parts for this time. */
+const COMPLETED_AGAIN_MS = 86_400_000;
+
+/**
+ * An upload in parts that was shown after a time, and whose end is not among some changes. A node that knows
+ * neither may complete it again, and then needs its bytes.
+ */
+const MAY_RETURN = `(size > 0 AND details ->> '$.sha1' IS '' AND ifnull(details ->> '$.shownMs', 0) > ?
+  AND NOT EXISTS (SELECT 1 FROM json_each(?) JOIN series ON series.name = key
+    WHERE series.id = versions.series AND value >= number))`;
 
 /** The part of `DirectoryTable` that ends files, and knows whose bytes must be removed. */
 export class RemovalTable extends NamesTable {
@@ -96,9 +108,9 @@ export class RemovalTable extends NamesTable {
   /**
    * Returns versions that were gone by `untilMs` and whose bytes this node must remove. From then
    * on, `isDeleted` is true for their blobs. `purgedMs`: an operator purged what was gone by then. That
-   * spares the marks of deletions, which keep late uploads hidden.
+   * spares the marks of deletions, which keep late uploads hidden. `settled`: changes that no member can undo.
    */
-  beginRemoval(untilMs: number, limit: number, purgedMs = 0): FileVersion[] {
+  beginRemoval(untilMs: number, limit: number, purgedMs = 0, settled: Vector = {}): FileVersion[] {
     const { nowMs } = this;
     const unremoved = `state = ${GONE} AND removed = 0`;
     const isPart = `state = ${LIVE} AND bucket = '${SYSTEM_BUCKET}' AND name >= '${PARTS}' AND name < '${after(PARTS)}'`;
@@ -107,9 +119,11 @@ export class RemovalTable extends NamesTable {
     }
     const isDue = `changed_ms <= ? AND (changed_ms <= ? OR size <> ${HIDDEN}) AND NOT ${IS_PART_OF_OPEN}`;
     const rows = this.all(
-      `SELECT * FROM versions WHERE ${unremoved} AND ${isDue} LIMIT ?`,
+      `SELECT * FROM versions WHERE ${unremoved} AND ${isDue} AND NOT ${MAY_RETURN} LIMIT ?`,
       Math.max(untilMs, purgedMs),
       untilMs,
+      nowMs - COMPLETED_AGAIN_MS,
+      JSON.stringify(settled),
       limit,
     );
     const versions = rows.flatMap((row) => this.withRemovable(versionOf(row)));
