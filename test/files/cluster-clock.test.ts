@@ -96,3 +96,21 @@ it.each([
   clock.compare("b", 7, 0);
   expect(clock.certainMs()).toBe(7);
 });
+
+test.each([-86_400_000, 86_400_000])(
+  "slow answers let no file expire early if the own clock is off by %i ms",
+  (offMs) => {
+    const RIGHT_MS = 1_700_000_000_000;
+    const clock = new ClusterClock({ nowMs: () => 10_000, wallMs: () => RIGHT_MS + offMs });
+    clock.view = () => ({ self: "a", joined: true, nodes: [..."abc"].map((uuid) => ({ uuid })) }) as never;
+    const errorsAfter = (oneWayMs: number) => {
+      for (const uuid of "bc") clock.compare(uuid, RIGHT_MS - oneWayMs, 10_000 - 2 * oneWayMs);
+      return [clock.certainMs()! - RIGHT_MS, clock.newMs()! - RIGHT_MS];
+    };
+    expect([4_000, 1, 4_000].map(errorsAfter)).toEqual([
+      [-4_000, 4_000],
+      [-1, 1],
+      [-1, 1],
+    ]);
+  },
+);

@@ -13,9 +13,13 @@ const JUMP_MS = 5_000;
 /** Clocks that differ by more are reported. */
 const DIFFERENCE_MAX_MS = 60_000;
 
-/** A wall clock, relative to the monotonic clock of this node: that one never jumps. */
-interface Compared {
-  readonly offsetMs: number;
+/** Bounds for a wall clock, relative to the monotonic clock of this node: that one never jumps. */
+interface Offset {
+  readonly minMs: number;
+  readonly maxMs: number;
+}
+
+interface Compared extends Offset {
   readonly atMs: number;
 }
 
@@ -28,8 +32,8 @@ export class ClusterClock {
   view: (() => Pick<ClusterView, "nodes" | "self" | "joined">) | null = null;
   private readonly own: Pick<Clock, "wallMs" | "nowMs">;
   private readonly others = new Map<string, Compared>();
-  /** The offsets of all compared clocks, in order, when most were known. */
-  private known: { readonly offsets: readonly number[]; readonly atMs: number } = { offsets: [], atMs: 0 };
+  /** The offsets of all compared clocks, when most were known. */
+  private known: { readonly offsets: readonly Offset[]; readonly atMs: number } = { offsets: [], atMs: 0 };
   private ownOffsetMs: number;
 
   constructor(own: Pick<Clock, "wallMs" | "nowMs">) {
@@ -40,12 +44,17 @@ export class ClusterClock {
   /**
    * Notes the clock of another member, which was read between `askedMs` (monotonic clock) and now.
    * That gives a range of possible offsets. The known offset changes only if it is outside this range.
+   * If it is far outside, a clock is wrong, and all of the range counts until faster answers narrow it.
    */
   compare(uuid: string, wallMs: number, askedMs: number): void {
     const atMs = this.own.nowMs();
     this.noticeJump(this.own.wallMs() - atMs);
-    const knownMs = this.others.get(uuid)?.offsetMs ?? this.ownOffsetMs;
-    this.others.set(uuid, { offsetMs: Math.min(Math.max(knownMs, wallMs - atMs), wallMs - askedMs), atMs });
+    const known = this.others.get(uuid) ?? { minMs: this.ownOffsetMs, maxMs: this.ownOffsetMs };
+    const range = { minMs: wallMs - atMs, maxMs: wallMs - askedMs };
+    const within = (ms: number) => Math.min(Math.max(ms, range.minMs), range.maxMs);
+    const isFar = Math.max(range.minMs - known.maxMs, known.minMs - range.maxMs) > JUMP_MS;
+    const offset = isFar ? range : { minMs: within(known.minMs), maxMs: within(known.maxMs) };
+    this.others.set(uuid, { ...offset, atMs });
   }
 
   /**
@@ -53,7 +62,7 @@ export class ClusterClock {
    * few are known: then nothing ends.
    */
   certainMs(): number | null {
-    return this.middle((majority) => -majority);
+    return this.middle("minMs", (majority) => -majority);
   }
 
   /**
@@ -61,7 +70,7 @@ export class ClusterClock {
    * been stored must neither expire at once nor be older than what it replaces.
    */
   newMs(): number | null {
-    return this.middle((majority) => majority - 1);
+    return this.middle("maxMs", (majority) => majority - 1);
   }
 
   /** Like `newMs`, or the clock of this node. */
@@ -69,22 +78,21 @@ export class ClusterClock {
     return this.newMs() ?? this.own.wallMs();
   }
 
-  private middle(indexOf: (majority: number) => number): number | null {
+  private middle(bound: keyof Offset, indexOf: (majority: number) => number): number | null {
     const [nowMs, wallMs] = [this.own.nowMs(), this.own.wallMs()];
     this.noticeJump(wallMs - nowMs);
     if (this.view === null) return wallMs;
     const view = this.view();
     if (!view.joined) return null;
-    const offsets = [wallMs - nowMs];
+    const offsets: Offset[] = [{ minMs: wallMs - nowMs, maxMs: wallMs - nowMs }];
     for (const { uuid } of view.nodes) {
       const other = uuid === view.self ? undefined : this.others.get(uuid);
-      if (other && nowMs - other.atMs <= COMPARED_WITHIN_MS) offsets.push(other.offsetMs);
+      if (other && nowMs - other.atMs <= COMPARED_WITHIN_MS) offsets.push(other);
     }
-    offsets.sort((a, b) => a - b);
     if (offsets.length >= this.known.offsets.length || nowMs - this.known.atMs > KEPT_MS) {
       this.known = { offsets, atMs: nowMs };
     }
-    const { offsets: best } = this.known;
+    const best = this.known.offsets.map((offset) => offset[bound]).sort((a, b) => a - b);
     const offsetMs = best.at(indexOf(Math.floor(Math.max(best.length, view.nodes.length) / 2) + 1));
     return offsetMs === undefined ? null : Math.round(nowMs + offsetMs);
   }
