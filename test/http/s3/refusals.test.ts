@@ -48,7 +48,9 @@ describe("a list of deletions", () => {
     const deleteWith = (count: number) => deleteA(`</Object>${others(count).join("")}<Object><Key>last</Key>`);
     expect((await deleteWith(999)).body).toContain("MalformedXML");
     expect(await text("/docs/a")).toBe("old");
-    expect((await deleteWith(998)).body).toContain("<Deleted><Key>last</Key></Deleted>");
+    const { body } = await deleteWith(998);
+    expect(body).toContain("<Deleted><Key>last</Key></Deleted>");
+    expect(body.match(/<Deleted>/g)).toHaveLength(1_000);
     expect(await text("/docs/a")).toContain("NoSuchKey");
   });
 
