@@ -1,5 +1,6 @@
 import { KeyedMutex } from "../core/async/keyed-mutex.ts";
 import { CaskError } from "../core/errors.ts";
+import { type Logger, silentLogger } from "../core/log.ts";
 import type { Directory } from "./directory/directory.ts";
 import type { BucketTotals } from "./directory/shown-names.ts";
 import { type Acl, type FileFacts, type FileVersion, SYSTEM_BUCKET } from "./file-version.ts";
@@ -95,12 +96,14 @@ interface StoredSettings extends BucketSettings {
 /** Settings of buckets. They are versions of files without bytes, so they spread like names. */
 export class Buckets {
   private readonly directory: Directory;
+  private readonly log: Logger;
   /** As of the change of settings with this number, because each download needs them. */
   private known = { asOf: 0, settings: new Map<string, StoredSettings>() };
   private readonly mutex = new KeyedMutex();
 
-  constructor(directory: Directory) {
+  constructor(directory: Directory, log: Logger = silentLogger()) {
     this.directory = directory;
+    this.log = log;
   }
 
   /** Returns the names of all buckets that have files or settings. */
@@ -197,6 +200,12 @@ export class Buckets {
       ? ttlFor === "all" || this.row(TTL, bucket) !== null
       : common?.details.shownMs !== undefined;
     const intact = [common, ...own].filter((row) => !this.isDamaged(row));
+    if (intact.length <= own.length) {
+      this.log.error(
+        { bucket },
+        "the disk has damaged settings of a bucket, so they don't apply: set them again unless another node restores them",
+      );
+    }
     const settings = intact.map((row) => JSON.parse(row?.details.metadata["settings"] ?? "{}"));
     return Object.assign({ ...DEFAULTS }, ...settings, { isForAll });
   }
@@ -226,13 +235,21 @@ export class Buckets {
 
   private async write(bucket: string, changes: Partial<BucketSettings>): Promise<void> {
     const { directory } = this;
+    const common = this.row(PREFIX, bucket);
+    // The new row would replace the intact ones of other nodes.
+    if (this.isDamaged(common) && !("ttlSeconds" in changes && "maxBytes" in changes)) {
+      throw new CaskError(
+        "DONT_KNOW",
+        `the disk has damaged the settings of ${bucket}: use another node, or set ttl and max_bytes in one request`,
+      );
+    }
     const all = { ...this.read(bucket), ...changes };
     const add = async ([prefix, names]: SettingsRow, more = {}) => {
       if (!names.some((name) => name in changes)) return;
       const settings = JSON.stringify(Object.fromEntries(names.map((name) => [name, all[name]])));
       await directory.add(SYSTEM_BUCKET, prefix + bucket, { settings, ...more });
     };
-    const ignored = this.row(PREFIX, bucket)?.details.metadata["ttlFor"] ? [] : MIRRORED_ROWS;
+    const ignored = common?.details.metadata["ttlFor"] ? [] : MIRRORED_ROWS;
     const outdated = ignored.flatMap(([prefix]) => this.row(prefix, bucket)?.id ?? []);
     if (outdated.length > 0) await directory.write("endAll", outdated);
     for (const row of OWN_ROWS) await add(row);

@@ -51,7 +51,7 @@ export class ConditionalChanges {
   async decide({ bucket, name, expected, id, from }: ConditionalChange): Promise<number> {
     const { directory, replication, current, view } = this.options;
     if (from !== view().self) await replication.fetchFrom(from); // it noted the upload there
-    return this.mutex.run(`${bucket}/${name}`, async () => {
+    return this.inTurn(`${bucket}/${name}`, async () => {
       // Unconditional changes are only on `leastReplicas` nodes.
       await replication.fetchFromMajority(view().leastReplicas - 1);
       const found = current(bucket, name);
@@ -68,6 +68,16 @@ export class ConditionalChanges {
       }
       return this.acknowledged();
     });
+  }
+
+  /** A change whose time is up before its turn is not made. */
+  private async inTurn(name: string, change: () => Promise<number>): Promise<number> {
+    let isWanted = true;
+    try {
+      return await this.options.replication.withinLimit(this.mutex.run(name, async () => (isWanted ? change() : 0)));
+    } finally {
+      isWanted = false;
+    }
   }
 
   /** Resolves with the number of nodes that have all changes: at least a majority. */

@@ -125,6 +125,7 @@ export class Removal {
     const { replication } = this.options;
     if (replication.isAnyAway || !(await replication.catchUpWithAll())) return {};
     const seen = replication.seenByAll();
+    // A member may have completed an upload just before it saw its end.
     return (await replication.catchUpWithAll()) ? seen : {};
   }
 

@@ -59,7 +59,7 @@ export function buildFiles({
   const onRemoval = () => removing.wake();
   const replication = new Replication({ directory, view, onRemoval, ...parts });
   cluster.nameReplicas = () => replication.nameReplicas();
-  const buckets = new Buckets(directory);
+  const buckets = new Buckets(directory, parts.log);
   const files = new Files({
     directory,
     buckets,

@@ -7,6 +7,7 @@ function setUp({ shown = null as string | null, elsewhere = null as string | nul
   let etag = shown;
   const done: string[] = [];
   const view = { self: "a", nodes: ["a", "b", "c"], leastReplicas: 2, writeQuorum: 1 };
+  const timeouts: ((error: Error) => void)[] = [];
   const changes = new ConditionalChanges({
     directory: {
       write: async (...call: string[]) => {
@@ -20,6 +21,7 @@ function setUp({ shown = null as string | null, elsewhere = null as string | nul
         done.push(`fetch from all but ${others}`);
         etag = elsewhere ?? shown;
       },
+      withinLimit: (work: Promise<number>) => Promise.race([work, new Promise((_, reject) => timeouts.push(reject))]),
       spread: async (needed = 1) => ({ copies, needed, failures: [] }),
     },
     current: () => (etag === null ? null : ({ id: `id of ${etag}`, details: { etag } } as unknown as FileVersion)),
@@ -27,7 +29,7 @@ function setUp({ shown = null as string | null, elsewhere = null as string | nul
   } as unknown as ConditionalChangesOptions);
   const decide = (expected: string, id: string | null = "new", from = "a") =>
     changes.decide({ bucket: "docs", name: "a", expected, id, from });
-  return { decide, done };
+  return { decide, done, timeouts };
 }
 
 const ASKED = "fetch from all but 1";
@@ -80,4 +82,12 @@ test("the first node of a name decides, if it has named files", async () => {
   const changeFile = jest.fn(async () => 2);
   expect([await make({ member: { changeFile } }), changeFile.mock.calls]).toEqual([2, [[{ ...change, from: "a" }]]]);
   await expect(make({})).rejects.toMatchObject({ code: "NOT_BUILT" });
+});
+
+test("does not make a change whose time was up before its turn", async () => {
+  const { decide, done, timeouts } = setUp();
+  const changes = ["1", "2", "3"].map((id) => decide("absent", id).catch(({ message }) => message));
+  timeouts[1]!(new Error("late"));
+  expect(await Promise.all(changes)).toEqual([3, "late", 3]);
+  expect(done).toEqual([ASKED, "publish 1", ASKED, "publish 3"]);
 });

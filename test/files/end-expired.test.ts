@@ -3,6 +3,7 @@ import { silentLogger } from "../../src/core/log.ts";
 import { SystemRandom } from "../../src/core/random.ts";
 import { Buckets } from "../../src/files/buckets.ts";
 import { Directory } from "../../src/files/directory/directory.ts";
+import { partPrefix, UNFINISHED } from "../../src/files/directory/schema.ts";
 import { DirectoryTable } from "../../src/files/directory/table.ts";
 import { Expiry, endExpired } from "../../src/files/expiry.ts";
 import { SYSTEM_BUCKET } from "../../src/files/file-version.ts";
@@ -123,4 +124,46 @@ test.each([
   table.nowMs += ageMs;
   const settled = { own: table.seen()["own"]! + more, other: 100 };
   expect(table.beginRemoval(table.nowMs, 10, 0, settled)).toHaveLength(does === "removes" ? 1 : 0);
+});
+
+test("keeps the parts of an aborted upload until no member can have completed it", () => {
+  const table = new DirectoryTable(":memory:", "own");
+  const [id, key] = ["1".repeat(32), `sha1:${"a".repeat(40)}`];
+  table.begin({
+    id,
+    bucket: "docs",
+    name: "a",
+    expiresMs: null,
+    sizeBytes: UNFINISHED,
+    details: '{"parts":[],"sha1":""}',
+  });
+  const details = JSON.stringify({ parts: [{ key }], sha1: "a".repeat(40) });
+  table.begin({
+    id: "02",
+    bucket: SYSTEM_BUCKET,
+    name: `${partPrefix(id)}00001`,
+    expiresMs: null,
+    sizeBytes: 1,
+    details,
+  });
+  table.publish("02");
+  const beforeAbort = table.seen();
+  table.endAll([id]);
+  table.nowMs += 30 * 86_400_000;
+  expect(table.beginRemoval(table.nowMs, 10, 0, beforeAbort)).toEqual([]);
+  expect(table.beginRemoval(table.nowMs, 10, 0, table.seen())).toHaveLength(2);
+  expect([...table.deletedBlobs()]).toEqual([key]);
+});
+
+test("reports damaged settings, and replaces them only with new rules", async () => {
+  const { directory } = await expiredFiles();
+  const error = jest.fn();
+  const buckets = new Buckets(directory, stub({ error }));
+  damage(directory, "buckets/docs", ":60", ":20");
+  for (const some of [{ cors: [] }, { ttlSeconds: 5 }, { maxBytes: 5 }]) {
+    await expect(buckets.set("docs", some)).rejects.toMatchObject({ code: "DONT_KNOW" });
+  }
+  await buckets.set("docs", { ttlSeconds: 5, maxBytes: null });
+  expect(buckets.settings("docs").ttlSeconds).toBe(5);
+  expect(error.mock.calls).toEqual([[{ bucket: "docs" }, expect.stringContaining("damaged")]]);
 });

@@ -62,6 +62,7 @@ function setUp() {
   const replication = {
     isCurrent: true,
     isComplete: true,
+    withinLimit: (work: unknown) => work,
     isAnyAway: false,
     mayBeNewer: returning(false),
     seenByAll: () => ({ a: 1 }),

@@ -268,3 +268,17 @@ describe("a node with two members", () => {
     await expect(replication.fetchFrom("d")).rejects.toMatchObject({ code: "DONT_KNOW" });
   });
 });
+
+it("waits 20 seconds for a member that the quorum needs", async () => {
+  const clock = new ManualClock();
+  const parts = { clock, random: new SystemRandom(), log: silentLogger() };
+  const directory = await Directory.open({ path: ":memory:", ...parts });
+  const peer = { member: { announceChanges: () => new Promise(() => undefined) } };
+  const nodes = ["a", "b"].map((uuid) => ({ uuid, baseUrl: uuid, live: true, peer }));
+  const view = () => stub<ClusterView>({ self: "a", nodes, node: () => nodes[1], writeQuorum: 2 });
+  const spread = new Replication({ directory, view, onRemoval: () => undefined, ...parts }).spread();
+  await clock.advance(19_999);
+  expect(await isPending(spread)).toBe(true);
+  await clock.advance(1);
+  expect(await spread).toMatchObject({ copies: 1, failures: ["b did not respond in time"] });
+});

@@ -10,6 +10,7 @@ import {
   HIDDEN,
   LIVE,
   MODIFIED,
+  NEVER_SHOWN,
   OPEN,
   PARTS,
   partPrefix,
@@ -23,20 +24,23 @@ import { idAt, isIntact } from "./stamp.ts";
 /** After damage to a disk, deleted replicas may appear again. Until this time they are removed. */
 const DELETED_BLOBS_KEEP_MS = 90 * 86_400_000;
 
-/** Parts of an upload are kept until it has ended. */
-const IS_PART_OF_OPEN = `(bucket = '${SYSTEM_BUCKET}' AND name GLOB '${PARTS}*' AND EXISTS (SELECT 1 FROM versions AS upload
-  WHERE upload.id = substr(versions.name, ${PARTS.length + 1}, 32) AND upload.state = ${OPEN}))`;
-
-/** Clients may repeat the completion of an upload in parts for this time. */
+/** We assume that no client repeats the completion of an upload in parts later than this. */
 const COMPLETED_AGAIN_MS = 86_400_000;
 
 /**
- * An upload in parts that was shown after a time, and whose end is not among some changes. A node that knows
- * neither may complete it again, and then needs its bytes.
+ * An upload in parts that has ended, but may need its bytes again. A node that does not know of its end may have
+ * completed it before it was aborted, or may complete it a second time. Takes two values: since when a completion
+ * may be repeated, and the changes that no member can undo.
  */
-const MAY_RETURN = `(size > 0 AND details ->> '$.sha1' IS '' AND ifnull(details ->> '$.shownMs', 0) > ?
+const mayReturn = (row: string) => `(${row}.state = ${GONE} AND ${row}.details ->> '$.sha1' IS ''
+  AND (${row}.size = ${NEVER_SHOWN} OR (${row}.size > 0 AND ifnull(${row}.details ->> '$.shownMs', 0) > ?))
   AND NOT EXISTS (SELECT 1 FROM json_each(?) JOIN series ON series.name = key
-    WHERE series.id = versions.series AND value >= number))`;
+    WHERE series.id = ${row}.series AND value >= ${row}.number))`;
+
+/** A part of an upload that may still become a file. Takes the values of `mayReturn`. */
+const IS_NEEDED_PART = `(bucket = '${SYSTEM_BUCKET}' AND name GLOB '${PARTS}*' AND EXISTS (SELECT 1 FROM versions AS upload
+  WHERE upload.id = substr(versions.name, ${PARTS.length + 1}, 32)
+    AND (upload.state = ${OPEN} OR (upload.size = ${NEVER_SHOWN} AND ${mayReturn("upload")}))))`;
 
 /** The part of `DirectoryTable` that ends files, and knows whose bytes must be removed. */
 export class RemovalTable extends NamesTable {
@@ -117,13 +121,14 @@ export class RemovalTable extends NamesTable {
     for (const which of [unremoved, `state = ${OPEN}`, isPart]) {
       this.run(`UPDATE versions SET changed_ms = ? WHERE ${which} AND changed_ms > ?`, nowMs, nowMs);
     }
-    const isDue = `changed_ms <= ? AND (changed_ms <= ? OR size <> ${HIDDEN}) AND NOT ${IS_PART_OF_OPEN}`;
+    const isDue = `changed_ms <= ? AND (changed_ms <= ? OR size <> ${HIDDEN})`;
+    const limits = [nowMs - COMPLETED_AGAIN_MS, JSON.stringify(settled)];
     const rows = this.all(
-      `SELECT * FROM versions WHERE ${unremoved} AND ${isDue} AND NOT ${MAY_RETURN} LIMIT ?`,
+      `SELECT * FROM versions WHERE ${unremoved} AND ${isDue} AND NOT ${IS_NEEDED_PART} AND NOT ${mayReturn("versions")} LIMIT ?`,
       Math.max(untilMs, purgedMs),
       untilMs,
-      nowMs - COMPLETED_AGAIN_MS,
-      JSON.stringify(settled),
+      ...limits,
+      ...limits,
       limit,
     );
     const versions = rows.flatMap((row) => this.withRemovable(versionOf(row)));

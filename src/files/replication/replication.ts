@@ -118,12 +118,17 @@ export class Replication {
         const copies = 1 + confirmed.length;
         const isRestAway = [...waiting].every((node) => this.isAway(node));
         if (waiting.size > 0 && !(isRestAway && copies >= writeQuorum)) return;
+        end();
+      };
+      const end = () => {
+        const copies = 1 + confirmed.length;
         cancel();
         this.spreading.delete(settle);
         const late = [...waiting].map(({ baseUrl }) => `${baseUrl} did not respond in time`);
         resolve({ copies, needed: writeQuorum, failures: [...failures, ...late], confirmed: [...confirmed] });
       };
-      const cancel = clock.timer(OTHERS_WAIT_MS, () => {
+      let cancel = clock.timer(OTHERS_WAIT_MS, () => {
+        cancel = clock.timer(LONG_ANSWER_WAIT_MS - OTHERS_WAIT_MS, end);
         for (const node of waiting) this.memberOf(node).isLate = true;
         settle();
       });
@@ -237,7 +242,12 @@ export class Replication {
     const node = this.options.view().node(uuid);
     if (!node) throw new CaskError("DONT_KNOW", `node ${uuid} is not a member that this node knows`);
     this.incoming.noteAnnouncement(uuid);
-    await withTimeout(this.options.clock, LONG_ANSWER_WAIT_MS, this.memberOf(node).fetch.run(), notStored);
+    await this.withinLimit(this.memberOf(node).fetch.run());
+  }
+
+  /** Rejects with DONT_KNOW when a client has waited for other nodes long enough. The work goes on. */
+  withinLimit<T>(work: Promise<T>): Promise<T> {
+    return withTimeout(this.options.clock, LONG_ANSWER_WAIT_MS, work, notStored);
   }
 
   /** Fetches the changes of all members. Returns false if one did not respond, or is unknown. */

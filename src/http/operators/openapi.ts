@@ -33,7 +33,8 @@ export const SCHEMAS = {
   },
   Files: {
     type: "object",
-    description: "`next`: the value of `after` for the next page. `sha1` is empty after an upload in parts.",
+    description:
+      "`next`: the value of `after` for the next page. `sha1` is empty after an upload in parts. A node that is out of date leaves out the settings.",
     properties: {
       bucket: text,
       ttl: { type: ["integer", "null"] },
@@ -43,7 +44,7 @@ export const SCHEMAS = {
       folders: { type: "array", items: text },
       next: { type: ["string", "null"] },
     },
-    required: ["bucket", "ttl", "max_bytes", "files", "folders", "next"],
+    required: ["bucket", "files", "folders", "next"],
     additionalProperties: false,
   },
   Buckets: {
