@@ -3,18 +3,36 @@ import { runSeed } from "../support/sim/run-seed.ts";
 import { simulateFor } from "../support/sim/simulate-for.ts";
 
 const BUDGET_MS = 45_000;
-/** Continues far behind the seeds of sim.test.ts. */
-const FIRST_SEED = 1_001;
 
-test("clusters with all faults at once lose no acknowledged blob, return no wrong byte, and complete their repair", async () => {
-  expect(await simulateFor(BUDGET_MS, FIRST_SEED)).toBeGreaterThan(3);
-}, 180_000);
+test.each([1, 1_001])(
+  "from seed %i on, clusters with all faults at once lose no acknowledged blob, return no wrong byte, and complete their repair",
+  async (firstSeed) => {
+    expect(await simulateFor(BUDGET_MS, firstSeed)).toBeGreaterThan(3);
+  },
+  180_000,
+);
 
 test.each([1, 2, 3])(
   "the same holds with a replica on every node and a write quorum of %i",
   async (writeQuorum) => {
     const settings = { replication: ALL_NODES, maxReplication: ALL_NODES, writeQuorum };
     for (const seed of [11, 12, 13]) expect((await runSeed({ seed, settings })).breaches).toEqual([]);
+  },
+  180_000,
+);
+
+// 7 is for blobs, 8 for named files.
+test.each([7, 8])(
+  "seed %i always replays the same history, and the next one has another",
+  async (seed) => {
+    const [first, again, other] = [
+      await runSeed({ seed, blobs: 40 }),
+      await runSeed({ seed, blobs: 40 }),
+      await runSeed({ seed: seed + 1, blobs: 40 }),
+    ];
+    expect(again.digest).toBe(first.digest);
+    expect(again.history).toEqual(first.history);
+    expect(other.digest).not.toBe(first.digest);
   },
   180_000,
 );

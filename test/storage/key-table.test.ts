@@ -129,10 +129,12 @@ test("keeps the payload of each key when keys are moved", () => {
     for (const [i, key] of keys.entries()) if (i % 3 === 0) table.delete(key);
     for (const [i, key] of keys.entries()) if (i % 6 === 0) table.insert(key);
     expect(table.insert(keys[1] as Key, payload(999_999))).toBe(false);
-    for (const [i, key] of keys.entries()) {
-      const expected = i === 1 ? payload(999_999) : i % 6 === 0 ? Buffer.alloc(14) : i % 3 === 0 ? null : payload(i);
-      expect(table.payload(key, (bytes, at) => Buffer.from(bytes.subarray(at, at + 14)))).toEqual(expected);
-    }
+    const expected = keys.map((_, i) =>
+      i === 1 ? payload(999_999) : i % 6 === 0 ? Buffer.alloc(14) : i % 3 === 0 ? null : payload(i),
+    );
+    expect(keys.map((key) => table.payload(key, (bytes, at) => Buffer.from(bytes.subarray(at, at + 14))))).toEqual(
+      expected,
+    );
   }
 });
 
