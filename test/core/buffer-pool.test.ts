@@ -162,3 +162,8 @@ test("retains a part alone, or with the rest of its buffer", () => {
     [7, 990],
   ]);
 });
+
+test("a buffer has its full size, and skips the address at which reads are slow", () => {
+  const piece = new PiecePool(1_000, 1).take()!;
+  expect([piece.byteOffset, piece.length]).toEqual([48, 1_000]);
+});

@@ -11,6 +11,12 @@ declare const WebAssembly: {
 const WEB_ASSEMBLY_PAGE_BYTES = 64 * 1024;
 const ERASED = 0xdb;
 
+/**
+ * Large allocations begin 16 bytes after a page boundary. A read into that address takes twice as long on some
+ * AMD processors, so a buffer begins at the next cache line.
+ */
+const UNUSED_BYTES = 48;
+
 interface Loan {
   readonly pool: PiecePool;
   readonly memory: SharedArrayBuffer;
@@ -57,13 +63,13 @@ export class PiecePool {
   /** Returns a buffer with arbitrary content, or null if all are in use. */
   take(): Buffer | null {
     const memory = this.free.pop() ?? this.make();
-    return memory && Buffer.from(addUser({ pool: this, memory, users: 0 }));
+    return memory && Buffer.from(addUser({ pool: this, memory, users: 0 }), memory.byteLength - this.pieceBytes);
   }
 
   private make(): SharedArrayBuffer | null {
     if (this.madeCount >= this.maxCount) return null;
     this.madeCount++;
-    return this.pageAligned() ?? new SharedArrayBuffer(this.pieceBytes);
+    return this.pageAligned() ?? new SharedArrayBuffer(UNUSED_BYTES + this.pieceBytes);
   }
 
   /** Only WebAssembly memory starts at a page boundary. Each reserves 8 GiB of addresses. */
