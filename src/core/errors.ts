@@ -25,9 +25,10 @@ export const ERROR_CODES = {
   READ_ONLY: { retry: true, meaning: "The node currently accepts no uploads. `/status/` names the reason." },
   TOO_FEW_COPIES: {
     retry: true,
-    meaning: "Fewer replicas became durable than `CASK_WRITE_QUORUM` demands. They are kept.",
+    meaning:
+      "Fewer nodes stored the bytes or the change of a name than `CASK_WRITE_QUORUM` demands. What they stored is kept.",
   },
-  NOT_FOUND: { retry: false, meaning: "No node has a blob with that key." },
+  NOT_FOUND: { retry: false, meaning: "There is no such blob, file, upload or route." },
   DELETED: { retry: false, meaning: "The blob or file was deleted." },
   NAME_DELETED: { retry: false, meaning: "A file with this name was deleted. The name can't be used again." },
   NOT_CACHED: {
@@ -38,7 +39,11 @@ export const ERROR_CODES = {
     retry: false,
     meaning: "The file does not fulfil the condition of the request. Nothing was changed.",
   },
-  DONT_KNOW: { retry: true, meaning: "The blob was not found, but it may exist on nodes that did not respond." },
+  DONT_KNOW: {
+    retry: true,
+    meaning:
+      "The answer depends on nodes that did not respond, or on names that this node still lacks. The message says which.",
+  },
   CORRUPT: { retry: true, meaning: "The replica failed its checksum. It was moved to quarantine." },
   STORAGE_FAILED: { retry: true, meaning: "The disk or object store returned an error, or did not answer in time." },
   PEER_FAILED: { retry: true, meaning: "Another node could not be reached, or returned an error." },

@@ -118,7 +118,7 @@ test("an upload with too few replicas is logged, and answered with 503", async (
     status: 503,
     text: expect.stringMatching(/Not stored safely.*"bad">Only 1 of 3/s),
   });
-  expect(log.warn).toHaveBeenCalledWith(expect.anything(), "1 of 3 replicas stored");
+  expect(log.warn).toHaveBeenCalledWith({}, expect.stringMatching(/^clients get 503: 1 of 3 replicas were stored/));
 });
 
 test("a search for lost names that fails ends with its progress and the reason", async () => {

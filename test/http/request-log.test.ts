@@ -23,6 +23,25 @@ test("omits lines beyond 60 a minute, and then logs their number", async () => {
   expect(messages().slice(61)).toEqual(["omitted 40 more log lines about requests", "later"]);
 });
 
+test("a frequent warning is counted, and leaves room for others", async () => {
+  const { log, messages } = setUp();
+  for (let i = 0; i < 300; i++) log.warn({}, "frequent");
+  log.warn({}, "rare");
+  expect(messages()).toEqual(["frequent", "rare"]);
+});
+
+test("passes on each repetition of a warning, until 60 other lines have used up the next minute", async () => {
+  const [inner, clock] = [spyLog(), new ManualClock()];
+  const log = requestLog(inner, clock);
+  const count = () => inner.warn.mock.calls.filter(([, message]) => message === "frequent").length;
+  for (let i = 0; i < 300; i++) log.warn({}, "frequent");
+  expect(count()).toBe(300);
+  await clock.advance(60_000);
+  for (let i = 0; i < 60; i++) log.warn({}, `line ${i}`);
+  for (let i = 0; i < 2; i++) log.warn({}, "frequent");
+  expect(count()).toBe(300);
+});
+
 test("truncates text from clients", () => {
   const lines: string[] = [];
   const output = { write: (line: string) => lines.push(line) > 0 };
@@ -59,7 +78,7 @@ test("each level has 60 lines in each minute, and debug lines have no limit", as
   const write = (count: number) => {
     jest.clearAllMocks();
     return (["debug", "info", "warn", "error", "fatal"] as const).map((level) => {
-      for (let i = 0; i < count; i++) log[level]({}, "a line");
+      for (let i = 0; i < count; i++) log[level]({ path: "/a" }, "a line");
       return inner[level].mock.calls.length;
     });
   };

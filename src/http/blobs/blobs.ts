@@ -10,7 +10,7 @@ import { isSmall } from "../../replica/verify.ts";
 import { authorize } from "../authorize.ts";
 import type { HttpContext } from "../context.ts";
 import { expressPath } from "../routes.ts";
-import { RETRY_AFTER_SECONDS, STATUS_OF_CODE, sendJson } from "../transfer/responses.ts";
+import { logUnavailable, RETRY_AFTER_SECONDS, STATUS_OF_CODE, sendJson } from "../transfer/responses.ts";
 import { type Content, closeSignal, serveBlob } from "../transfer/serve-content.ts";
 import { uploadOf } from "../transfer/upload.ts";
 
@@ -99,12 +99,7 @@ export async function store(
 ): Promise<PutResult> {
   const upload = await uploadOf(req, context, named);
   const result = await context.put.put(upload, closeSignal(res));
-  if (!result.success) {
-    context.log.warn(
-      { key: result.key, failures: result.failures },
-      `${result.copies.length} of ${result.wanted} replicas stored`,
-    );
-  }
+  if (!result.success) logUnavailable(context.log, tooFewReplicas(result).message);
   return result;
 }
 
