@@ -1,6 +1,7 @@
 import { Get } from "../blobs/get.ts";
 import { Put } from "../blobs/put.ts";
 import { UnknownMembers } from "../blobs/unknown-members.ts";
+import type { Config } from "../config/config.ts";
 import type { Key } from "../core/key.ts";
 import type { Metrics } from "../core/metrics.ts";
 import type { Services } from "../core/services.ts";
@@ -14,14 +15,14 @@ export type Blobs = ReturnType<typeof buildBlobs>;
 
 interface BlobsOptions extends Omit<Replicas, "identity">, Pick<Members, "cluster" | "heartbeat">, Services {
   readonly metrics: Metrics;
-  readonly settings: { readonly maxUploadBytes: number; readonly cacheBytes: number; readonly trimGraceMs: number };
+  readonly config: Config;
 }
 
 export function buildBlobs(options: BlobsOptions) {
-  const { backend, localPeer, queue, writes, cluster, heartbeat, settings, metrics, clock, log } = options;
-  const { maxUploadBytes, cacheBytes, trimGraceMs } = settings;
+  const { backend, localPeer, queue, writes, cluster, heartbeat, config, metrics, clock, log } = options;
+  const { CASK_MAX_UPLOAD_SIZE: maxUploadBytes, CASK_TRIM_GRACE: trimGraceMs } = config;
   const view = () => cluster.view();
-  const cache = new BlobCache(cacheBytes);
+  const cache = new BlobCache(config.CASK_CACHE_BYTES);
   const readRepair = new ReadRepair(queue, clock);
   const get = new Get({
     view,

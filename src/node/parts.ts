@@ -90,12 +90,7 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
   const { backend } = replicas;
   const hasData = () => (backend.ready && backend.count > 0) || directory.table.greatestId() !== null;
   const members = await buildMembers(dependencies, { replicas, knownMembers, known, metrics, authorities, hasData });
-  const settings = {
-    maxUploadBytes: config.CASK_MAX_UPLOAD_SIZE,
-    cacheBytes: config.CASK_CACHE_BYTES,
-    trimGraceMs: config.CASK_TRIM_GRACE,
-  };
-  const blobs = buildBlobs({ ...replicas, ...members, settings, metrics, clock, log });
+  const blobs = buildBlobs({ ...replicas, ...members, config, metrics, clock, log });
   const named = buildFiles({ ...dependencies, ...replicas, ...members, directory, blobs, settings: config });
   const foreground = new ForegroundLoad(clock);
   const foundFiles = new FoundFiles({
@@ -133,14 +128,7 @@ function buildAntiEntropy({ config, opened, metrics, replicas, members, ...parts
     ...replicas,
     cluster: members.cluster,
     compact: segments ? (signal) => segments.compact(signal) : undefined,
-    settings: {
-      reconcileIntervalMs: config.CASK_RECONCILE_INTERVAL,
-      repairBytesPerSecond: config.CASK_REPAIR_RATE,
-      scrubBytesPerSecond: config.CASK_SCRUB_RATE,
-      scrubIntervalMs: config.CASK_AAE_INTERVAL,
-      trimGraceMs: config.CASK_TRIM_GRACE,
-      trimDryRun: config.CASK_TRIM_DRY_RUN,
-    },
+    settings: config,
     scrubPlace: {
       load: async () => parseScrubPlace(await scrubFile.read()),
       save: (place: ScrubPlace) => scrubFile.write(place),

@@ -31,14 +31,14 @@ export interface AntiEntropyOptions extends Services {
   readonly random: Random;
 }
 
-/** Times in milliseconds, rates in bytes per second. */
+/** The rows of `config/settings.ts` that repair reads. Times are in milliseconds, rates in bytes per second. */
 export interface RepairSettings {
-  readonly reconcileIntervalMs: number;
-  readonly repairBytesPerSecond: number;
-  readonly scrubBytesPerSecond: number;
-  readonly scrubIntervalMs: number;
-  readonly trimGraceMs: number;
-  readonly trimDryRun: boolean;
+  readonly CASK_RECONCILE_INTERVAL: number;
+  readonly CASK_REPAIR_RATE: number;
+  readonly CASK_SCRUB_RATE: number;
+  readonly CASK_AAE_INTERVAL: number;
+  readonly CASK_TRIM_GRACE: number;
+  readonly CASK_TRIM_DRY_RUN: boolean;
 }
 
 export interface RepairCounters {
@@ -67,8 +67,8 @@ export class AntiEntropy {
   constructor(options: AntiEntropyOptions) {
     const { settings, clock } = options;
     this.options = options;
-    this.repairRate = new RateLimit(settings.repairBytesPerSecond, clock);
-    this.scrubRate = new RateLimit(settings.scrubBytesPerSecond, clock);
+    this.repairRate = new RateLimit(settings.CASK_REPAIR_RATE, clock);
+    this.scrubRate = new RateLimit(settings.CASK_SCRUB_RATE, clock);
     this.parts = this.build();
     this.drain = this.parts.drain;
     this.workers = this.buildWorkers();
@@ -120,8 +120,8 @@ export class AntiEntropy {
     const trim: Trim = new Trim({
       ...shared,
       localPeer: own,
-      graceMs: settings.trimGraceMs,
-      dryRun: settings.trimDryRun,
+      graceMs: settings.CASK_TRIM_GRACE,
+      dryRun: settings.CASK_TRIM_DRY_RUN,
       onDeleted: () => counters.deleted(),
     });
     const onSurplus = (key: Key) => trim.add(key);
@@ -144,7 +144,7 @@ export class AntiEntropy {
       count: () => (backend.ready ? backend.count : null),
       rate: this.scrubRate,
       foreground,
-      intervalMs: settings.scrubIntervalMs,
+      intervalMs: settings.CASK_AAE_INTERVAL,
       audit: (signal) => backend.load(signal),
       onVerified: (key) => this.askGoNodes(key),
     });
@@ -165,7 +165,9 @@ export class AntiEntropy {
     const worker = (name: string, intervalMs: number, step: (signal: AbortSignal) => Promise<StepResult>) =>
       new Worker({ name, intervalMs, step, clock, random, log });
     const repair = worker("repair", IDLE_LOOK_MS, (signal) => this.repairSome(signal));
-    const reconcile = worker("reconcile", settings.reconcileIntervalMs, (signal) => this.parts.reconcile.step(signal));
+    const reconcile = worker("reconcile", settings.CASK_RECONCILE_INTERVAL, (signal) =>
+      this.parts.reconcile.step(signal),
+    );
     queue.onAdd = () => repair.wake();
     cluster.onViewChange = () => reconcile.wake();
     return [
@@ -177,7 +179,7 @@ export class AntiEntropy {
       }),
       repair,
       reconcile,
-      worker("scrub", settings.scrubIntervalMs, (signal) => this.parts.scrub.step(signal)),
+      worker("scrub", settings.CASK_AAE_INTERVAL, (signal) => this.parts.scrub.step(signal)),
       worker("trim", TRIM_IDLE_MS, (signal) => this.parts.trim.step(signal)),
       worker("drain", IDLE_LOOK_MS, (signal) => this.drain.step(signal)),
       ...(compact ? [worker("compaction", IDLE_LOOK_MS, (signal) => this.compactSome(compact, signal))] : []),
