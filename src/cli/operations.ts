@@ -60,7 +60,7 @@ export async function drain(cask: Cask, terminal: Terminal, { wait, cancel }: Dr
 
 /** Frees the space of deleted files. */
 export async function purge(cask: Cask, terminal: Terminal): Promise<void> {
-  const result = await cask.requests.json<{ nodes: number }>("/files/?deleted", { method: "DELETE" });
+  const result = await cask.requests.json<{ nodes: number }>(`${pathTo("buckets")}?deleted`, { method: "DELETE" });
   const nodes = formatCount(result.nodes, "node");
   await terminal.result(result, `deleted files lose their bytes now on ${nodes}, and on others when they are back`);
 }

@@ -1,6 +1,7 @@
 import type { Cask } from "../client/cask-on-node.ts";
 import { CaskError } from "../core/errors.ts";
 import type { SharedLink } from "../http/files/share.ts";
+import { pathTo } from "../http/routes.ts";
 import type { Terminal } from "./terminal.ts";
 
 /** Prints a link with which people can read `bucket/name` for some time, without an access key. */
@@ -8,7 +9,7 @@ export async function share(cask: Cask, terminal: Terminal, file: string, time: 
   const [, bucket, name] = /^([^/]+)\/(.+)$/s.exec(file) ?? [];
   if (!bucket || !name) throw new CaskError("BAD_REQUEST", "name a file: cask share <bucket>/<name>");
   const query = new URLSearchParams({ share: name, for: time });
-  const response = await cask.requests.send(`/files/${encodeURIComponent(bucket)}/?${query}`);
+  const response = await cask.requests.send(`${pathTo("bucket", encodeURIComponent(bucket))}?${query}`);
   if (!response) throw new CaskError("NOT_FOUND", `there is no ${file}`);
   const { path, expires } = (await response.json()) as SharedLink;
   const url = cask.requests.node + path;

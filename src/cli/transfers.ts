@@ -8,6 +8,7 @@ import type { Content } from "../client/upload.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { isKey } from "../core/key.ts";
 import { formatBytes } from "../http/html.ts";
+import { pathTo } from "../http/routes.ts";
 import type { Terminal } from "./terminal.ts";
 
 /** A file in a bucket, or a folder of names if `name` is empty or ends with a slash. */
@@ -147,7 +148,7 @@ export async function remove(cask: Cask, terminal: Terminal, files: readonly str
   for (const file of files) {
     const { bucket, name } = placeIn(file);
     if (isKey(file)) {
-      const { nodes } = await cask.requests.json<{ nodes: number }>(`/file/${file}`, { method: "DELETE" });
+      const { nodes } = await cask.requests.json<{ nodes: number }>(pathTo("file", file), { method: "DELETE" });
       await terminal.result({ deleted: file, nodes }, `deleted ${file} on all nodes, for ever`);
     } else if (await cask.bucket(bucket).delete(name)) {
       await terminal.result({ deleted: file }, `deleted ${file} (cask undelete ${file} restores it)`);

@@ -5,7 +5,6 @@ import type { HttpContext } from "./context.ts";
 import { localRoutes } from "./nodes/routes.ts";
 import { adminRoutes } from "./operators/routes.ts";
 import { answerError, pageRoutes } from "./pages/routes.ts";
-import { methodsOf, routeAt } from "./routes.ts";
 
 /** All routes. request-handler.ts answers the most frequent ones before express sees them. */
 export function createApp(context: HttpContext): Express {
@@ -31,10 +30,6 @@ function malformedUrl(error: unknown): unknown {
   return isMalformed ? new CaskError("BAD_REQUEST", "the path has invalid percent-encoding", error) : error;
 }
 
-/** No route matched: the path is unknown, or it does not support this method. */
-function refuse(req: Request): never {
-  const route = routeAt(req.path);
-  const shown = `${req.method} ${req.path.slice(0, 100)}`;
-  if (!route) throw new CaskError("NOT_FOUND", `no route for ${shown}; /openapi.json lists them`);
-  throw new CaskError("BAD_METHOD", `${shown} supports only ${methodsOf(route)}`);
+function refuse({ method, path }: Request): never {
+  throw new CaskError("NOT_FOUND", `no route for ${method} ${path.slice(0, 100)}; /openapi.json lists them`);
 }

@@ -1,5 +1,6 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import { ANONYMOUS } from "../core/access-key.ts";
+import { CaskError } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
 import { PATH } from "../peer/protocol.ts";
 import { endsWithFooter } from "../replica/footer.ts";
@@ -12,7 +13,17 @@ import { answerFiles, answerPublic } from "./files/files.ts";
 import { measure } from "./measure.ts";
 import { fetchBatch, putBatch } from "./nodes/batches.ts";
 import { getLocal, guard, putLocal } from "./nodes/routes.ts";
-import { BLOB_PATH, BLOB_ROUTES, CLIENT_ROUTES, pathOf, routeAt } from "./routes.ts";
+import {
+  BLOB_PATH,
+  BLOB_ROUTES,
+  CLIENT_ROUTES,
+  methodsOf,
+  needOf,
+  pathOf,
+  pathTo,
+  type Route,
+  routeAt,
+} from "./routes.ts";
 import type { ServerOptions } from "./server/server.ts";
 import { type FastPathSource, FETCH } from "./transfer/fast-path.ts";
 import { sendError, wantsPage } from "./transfer/responses.ts";
@@ -61,15 +72,28 @@ export function createRequestHandler(context: HttpContext): RequestListener {
       context.access.checkRoute(req, found);
     } catch (refusal) {
       if (leadsToFiles(context, req))
-        return void res.writeHead(303, { location: "/files/", "content-length": 0 }).end();
+        return void res.writeHead(303, { location: pathTo("buckets"), "content-length": 0 }).end();
       if (route !== "files") return fail(refusal);
       return void answerPublic(context, req, res, refusal).catch(fail);
     }
+    if (found && needOf(found, req) === undefined) return answerOtherMethod(found, req, res, fail);
     const posted = req.method === "POST" ? POSTS[url] : undefined;
     const answer = NAMED[route] ?? (blobRoute ? BLOBS[`${req.method} ${blobRoute}`] : posted);
     if (!answer) return app(req, res);
     answer(context, req, res, key as Key).catch(fail);
   };
+}
+
+/** OPTIONS lists the methods of the route. `sendError` lists them for all others. */
+function answerOtherMethod(
+  route: Route,
+  req: IncomingMessage,
+  res: ServerResponse,
+  fail: (error: CaskError) => void,
+): void {
+  const allow = methodsOf(route);
+  if (req.method === "OPTIONS") res.writeHead(200, { allow, "cache-control": "no-store", "content-length": 0 }).end();
+  else fail(new CaskError("BAD_METHOD", `${pathOf(req).slice(0, 100)} supports ${allow}, not ${req.method}`));
 }
 
 /** A person with the key of a bucket opens the address of the node, and may not see the cluster. */

@@ -122,6 +122,11 @@ export function routeAt(path: string): Route | undefined {
   return ROUTES.find((route) => route.path.test(path));
 }
 
+/** Returns undefined if the route does not support the method. */
+export function needOf({ methods }: Route, { method = "" }: Pick<IncomingMessage, "method">): Need | undefined {
+  return methods[method === "HEAD" ? "GET" : method];
+}
+
 /** For the header `Allow`. */
 export function methodsOf({ methods }: Route): string {
   return Object.keys(methods)

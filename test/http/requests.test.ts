@@ -1,7 +1,9 @@
 import { connect } from "node:net";
 import { CaskError } from "../../src/core/errors.ts";
+import { methodsOf, ROUTES } from "../../src/http/routes.ts";
 import { expectedBy, isWanted } from "../../src/http/transfer/preconditions.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
+import { PATH } from "../../src/peer/protocol.ts";
 import { stub } from "../support/fakes/stub.ts";
 import { sendRaw, signedHeaders } from "../support/s3/signed-request.ts";
 
@@ -92,10 +94,29 @@ test("accepts the whole URL in the request line", async () => {
   expect(await text(node.url.replace(/\/$/, ""))).toContain("<html");
 });
 
-test.each(["/files/docs/a", "/cache/a", "/metrics"])("names the methods of %s", async (path) => {
-  const { status, headers } = await send("PATCH", path);
-  expect([status, headers["allow"]]).toEqual([405, expect.stringContaining("GET, HEAD")]);
+test.each(ROUTES.flatMap((route) => route.at.map((at) => [at, methodsOf(route)] as const)))(
+  "%s refuses all methods but %s, and OPTIONS lists these",
+  async (at, allow) => {
+    const path = at.replace("<key>", `sha1:${"a".repeat(40)}`).replaceAll(/<\w+>/g, "docs");
+    for (const method of ["GET", "PUT", "POST", "DELETE", "PATCH", "OPTIONS"].filter((each) => !allow.includes(each))) {
+      const { status, headers } = await send(method, path);
+      expect([method, status, headers["allow"]]).toEqual([method, method === "OPTIONS" ? 200 : 405, allow]);
+    }
+  },
+);
+
+test("the table of routes has each path of requests between nodes", () => {
+  const paths = Object.values(PATH).filter((path) => typeof path === "string");
+  expect(ROUTES.flatMap(({ at }) => at)).toEqual(expect.arrayContaining(paths));
 });
+
+test.each(["/files/docs/a", "/cache/a", "/cache/v8/artifacts/status", "/metrics"])(
+  "names the methods of %s",
+  async (path) => {
+    const { status, headers } = await send("PATCH", path);
+    expect([status, headers["allow"]]).toEqual([405, expect.stringContaining("GET, HEAD")]);
+  },
+);
 
 test.each([
   ["a.txt", "text/plain; charset=utf-8"],

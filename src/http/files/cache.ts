@@ -16,6 +16,9 @@ import { neededBlobs } from "./result-check.ts";
 import { artifactHeaders, artifactMetadata, queryArtifacts, turboName } from "./turbo.ts";
 import { answerProperties } from "./webdav.ts";
 
+/** The route has POST too, for Turborepo's own paths. */
+const ENTRY_METHODS = "GET, HEAD, PUT, DELETE, PROPFIND, OPTIONS";
+
 interface Entry {
   readonly name: string;
   /** True if an entry is written once. */
@@ -44,7 +47,8 @@ export async function answerCache(context: HttpContext, req: IncomingMessage, re
     return queryArtifacts(exchange, (name) => find(context, bucket, name));
   }
   if (req.method !== "DELETE") {
-    throw new CaskError("BAD_METHOD", `an entry of a cache supports GET, HEAD, PUT and DELETE, not ${req.method}`);
+    res.setHeader("allow", ENTRY_METHODS);
+    throw new CaskError("BAD_METHOD", `an entry of a cache supports ${ENTRY_METHODS}, not ${req.method}`);
   }
   const expected = await expectedBy(context.files, { bucket, name: entry.name }, req.headers);
   await context.files.remove(bucket, entry.name, expected);

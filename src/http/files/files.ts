@@ -8,7 +8,7 @@ import { HEADER } from "../../peer/protocol.ts";
 import { publicFile } from "../authorize.ts";
 import type { FileExchange, HttpContext } from "../context.ts";
 import { sendErrorPage } from "../pages/routes.ts";
-import { decodePath, FILES_PATH, pathOf } from "../routes.ts";
+import { decodePath, FILES_PATH, pathOf, pathTo } from "../routes.ts";
 import { typeOf } from "../transfer/content-type.ts";
 import { httpDate } from "../transfer/dates.ts";
 import { checkNow, expectedBy } from "../transfer/preconditions.ts";
@@ -31,7 +31,7 @@ export async function answerFiles(context: HttpContext, req: IncomingMessage, re
   const { bucket, name } = placeIn(req);
   if (name === "") {
     return answerBucket(exchange, bucket, queryIn(req)).catch((error: unknown) =>
-      sendErrorPage(context, res, error, "/files/"),
+      sendErrorPage(context, res, error, pathTo("buckets")),
     );
   }
   if (req.method === "GET" || req.method === "HEAD") return sendFile(exchange, await context.files.find(bucket, name));
@@ -44,8 +44,7 @@ export async function answerFiles(context: HttpContext, req: IncomingMessage, re
   if (isBeginning) return beginUpload(exchange, { bucket, name });
   if (req.method === "PUT") return putFile(exchange, { bucket, name });
   if (req.method === "POST") return undelete(exchange, { bucket, name });
-  if (req.method === "DELETE") return deleteFile(exchange, { bucket, name });
-  throw new CaskError("BAD_METHOD", `files support GET, HEAD, PUT, POST and DELETE, not ${req.method}`);
+  return deleteFile(exchange, { bucket, name });
 }
 
 /** Answers a refused request if everybody may read the file, or it has a link that somebody shared. */

@@ -34,7 +34,6 @@ export async function answerUpload(exchange: FileExchange, upload: Named, query:
     const stored = await multipart.putPart(part, rawUpload(req, context), closeSignal(res));
     return sendJson(res, 200, { sha1: stored.details.sha1 });
   }
-  if (req.method !== "DELETE") throw new CaskError("BAD_METHOD", "uploads in parts support PUT, POST and DELETE");
   await multipart.abort(upload.id);
   res.writeHead(204).end();
 }

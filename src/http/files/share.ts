@@ -4,6 +4,7 @@ import { CaskError } from "../../core/errors.ts";
 import type { FileVersion } from "../../files/file-version.ts";
 import { checkBucket } from "../../files/names.ts";
 import type { FileExchange, HttpContext } from "../context.ts";
+import { pathTo } from "../routes.ts";
 import { isEqualSecret } from "../server/secret-check.ts";
 import { assertKnown, sendJson } from "../transfer/responses.ts";
 
@@ -30,10 +31,10 @@ export async function answerShare({ context, req, res }: FileExchange, bucket: s
     access.may(access.keyFor({ headers: {} }), "read", bucket) ||
     files.buckets.isPublic({ ...file, acl: file.details.acl });
   res.setHeader("cache-control", "no-store");
-  if (isPublic || !key) return sendJson(res, 200, { path: pathTo(file), expires: null } satisfies SharedLink);
+  if (isPublic || !key) return sendJson(res, 200, { path: pathOfFile(file), expires: null } satisfies SharedLink);
   const signed = new URLSearchParams({ by: key.name, until: `${until}`, signature: sign(key, file, `${until}`) });
   const expires = new Date(1_000 * until).toISOString();
-  sendJson(res, 200, { path: `${pathTo(file)}?${signed}`, expires } satisfies SharedLink);
+  sendJson(res, 200, { path: `${pathOfFile(file)}?${signed}`, expires } satisfies SharedLink);
 }
 
 /** Throws FORBIDDEN unless the query is that of a link to this file, by a key that may still read it. */
@@ -64,7 +65,7 @@ function secondsIn(text: string): number {
 }
 
 /** With slashes, so that a download gets the last part as its name, unless browsers would change the path. */
-function pathTo({ bucket, name }: Place): string {
+function pathOfFile({ bucket, name }: Place): string {
   const parts = name.split("/").map(encodeURIComponent);
-  return `/files/${bucket}/${parts.join(parts.some((part) => /^\.{0,2}$/.test(part)) ? "%2F" : "/")}`;
+  return `${pathTo("bucket", bucket)}${parts.join(parts.some((part) => /^\.{0,2}$/.test(part)) ? "%2F" : "/")}`;
 }

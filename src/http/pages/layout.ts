@@ -3,7 +3,7 @@ import { pathTo } from "../routes.ts";
 
 const PAGES = [
   ["/", "Cluster"],
-  ["/files/", "Files"],
+  [pathTo("buckets"), "Files"],
   [pathTo("config"), "Node"],
   [pathTo("log"), "Log"],
 ] as const;
@@ -12,7 +12,7 @@ const PAGES_OF_ADMINISTRATORS = [...PAGES, [pathTo("keys"), "Keys"]] as const;
 
 /** For those who may see files only. `/` itself leads them to their files. */
 const PAGES_OF_FILES = [
-  ["/files/", "Files"],
+  [pathTo("buckets"), "Files"],
   ["/?login", "Log in"],
 ] as const;
 

@@ -3,7 +3,7 @@ import { type AccessKey, ANONYMOUS, administersAll, includes, type Right } from 
 import { CaskError } from "../../core/errors.ts";
 import { STORED_SECRET, type StoredKeys, uncertainKeys } from "../../files/system/stored-keys.ts";
 import { HEADER } from "../../peer/protocol.ts";
-import { decodePath, FILES_PATH, type Need, pathOf, type Route } from "../routes.ts";
+import { decodePath, FILES_PATH, type Need, needOf, pathOf, type Route } from "../routes.ts";
 import type { AdminSessions } from "./admin-sessions.ts";
 import type { BrowserCheck } from "./browser-check.ts";
 import { isEqualSecret, type SecretCheck } from "./secret-check.ts";
@@ -82,7 +82,7 @@ export class Access {
   /** `route`: undefined for other paths, which may be spellings that only express accepts. */
   checkRoute(req: IncomingMessage, route: Route | undefined): void {
     const isRead = req.method === "GET" || req.method === "HEAD";
-    const need = route?.methods[isRead ? "GET" : (req.method ?? "")] ?? (isRead ? "inspect" : "write");
+    const need = (route && needOf(route, req)) ?? (isRead ? "inspect" : "write");
     this.check(req, { need, bucket: this.bucketOf(req, route) });
   }
 

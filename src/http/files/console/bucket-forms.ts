@@ -4,6 +4,7 @@ import type { FileExchange } from "../../context.ts";
 import { changesIn, TOPICS } from "../../pages/buckets/settings-fields.ts";
 import { type SettingsPage, settingsPage } from "../../pages/buckets/settings-page.ts";
 import { redirect, sendPage } from "../../pages/routes.ts";
+import { pathTo } from "../../routes.ts";
 import { readBody } from "../../transfer/read-body.ts";
 import { assertKnown, STATUS_OF_CODE } from "../../transfer/responses.ts";
 
@@ -18,7 +19,7 @@ export async function createBucket({ context, req, res }: FileExchange): Promise
   if (files.buckets.exists(bucket))
     await files.acknowledged(); // an earlier request may have failed
   else await files.setBucket(bucket, { createdMs: clock.wallMs(), acl: "private", policy: null, publicPrefixes: [] });
-  redirect(res, `/files/${bucket}/`);
+  redirect(res, pathTo("bucket", bucket));
 }
 
 /** `POST /files/<bucket>/?delete` */
@@ -27,7 +28,7 @@ export async function deleteBucket({ context, req, res }: FileExchange, bucket: 
   const { files } = await context.files.list(bucket, { limit: 1 });
   if (files.length > 0) throw new CaskError("PRECONDITION_FAILED", `${bucket} has files: delete them first`);
   await context.files.removeBucket(bucket);
-  redirect(res, "/files/");
+  redirect(res, pathTo("buckets"));
 }
 
 /** `GET /files/<bucket>/?settings` */
@@ -51,7 +52,7 @@ export async function showSettings(
     isOpen,
     ...outcome,
   });
-  sendPage(context, res, { path: "/files/", title: `Settings of ${bucket}`, body, hasHeading: true });
+  sendPage(context, res, { path: pathTo("buckets"), title: `Settings of ${bucket}`, body, hasHeading: true });
 }
 
 /** `POST /files/<bucket>/?settings=<topic>` */
@@ -67,7 +68,7 @@ export async function saveSettings(exchange: FileExchange, bucket: string, named
     await files.prepareLists();
     const created = files.buckets.exists(bucket) ? {} : { createdMs: clock.wallMs() };
     await files.setBucket(bucket, { ...created, ...changes });
-    redirect(res, `/files/${bucket}/?settings&saved=${topic}#${topic}`);
+    redirect(res, `${pathTo("bucket", bucket)}?settings&saved=${topic}#${topic}`);
   } catch (error) {
     if (!(error instanceof CaskError) || error.code !== "BAD_REQUEST") throw error;
     res.statusCode = STATUS_OF_CODE[error.code];

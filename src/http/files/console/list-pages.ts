@@ -9,6 +9,7 @@ import type { Html } from "../../html.ts";
 import { entryOf, type FileTable, ORDERS } from "../../pages/buckets/file-table.ts";
 import { blobPage, bucketsPage, filesPage, searchPage } from "../../pages/buckets/files-page.ts";
 import { redirect, sendPage } from "../../pages/routes.ts";
+import { pathTo } from "../../routes.ts";
 import { closeSignal } from "../../transfer/serve-content.ts";
 import { type List, pageByName, sortedPage } from "./long-lists.ts";
 
@@ -26,7 +27,7 @@ export async function showBuckets(
   const [opened, prefix] = [query.get("bucket"), query.get("prefix") ?? ""];
   if (opened !== null) {
     checkBucket(opened);
-    return redirect(res, `/files/${opened}/`);
+    return redirect(res, pathTo("bucket", opened));
   }
   if (prefix !== "") return search(exchange, prefix, names);
   const key = access.keyFor(req);
@@ -55,7 +56,7 @@ export async function showFiles(
   const [prefix, name] = [query.get("prefix") ?? "", query.get("after")];
   // Files may be named like a hash. Blobs are not shown here: the credentials may be for this bucket only.
   if (keyIn(prefix) && (await list({ from: "", limit: 1 })).last === "") {
-    return redirect(res, `/files/?prefix=${prefix}`);
+    return redirect(res, `${pathTo("buckets")}?prefix=${prefix}`);
   }
   const order = ORDERS.find((each) => each === (query.get("sort") ?? "name"));
   if (!order) throw new CaskError("BAD_REQUEST", `sort: expected one of ${ORDERS.join(", ")}`);
@@ -106,5 +107,11 @@ function keyIn(text: string): Key | null {
 }
 
 function sendFilesPage(context: HttpContext, res: ServerResponse, title: string, body: Html): void {
-  sendPage(context, res, { path: "/files/", title, body, hasHeading: true, scripts: ["files.js", "uploads.js"] });
+  sendPage(context, res, {
+    path: pathTo("buckets"),
+    title,
+    body,
+    hasHeading: true,
+    scripts: ["files.js", "uploads.js"],
+  });
 }

@@ -2,6 +2,7 @@ import { setImmediate as turn } from "node:timers/promises";
 import { lookup } from "mime-types";
 import type { FileVersion } from "../../../files/file-version.ts";
 import { formatBytes, type Html, html } from "../../html.ts";
+import { pathTo } from "../../routes.ts";
 
 /** Browsers lay out only the groups that are visible. style.css has their height. */
 const GROUP_ROWS = 50;
@@ -66,7 +67,7 @@ function row({ name, file }: Entry, { bucket, folder = "", mayWrite, isDeleted, 
   if (!file) {
     return html`<tr class="folder" data-name="${encoded}">${box}<th scope="row"><a href="?prefix=${encoded}">${shown}</a></th><td><button name="size" aria-label="Show size of ${shown}">Show size</button></td><td></td><td><a href="?archive&amp;prefix=${encoded}" aria-label="Download ${shown}">Download</a>${change}</td></tr>`;
   }
-  const path = `/files/${bucket}/${encoded}`;
+  const path = `${pathTo("bucket", bucket)}${encoded}`;
   const modified = new Date(file.modifiedMs).toISOString().slice(0, 16).replace("T", " ");
   const link = html`<a href="${path}" data-preview="${file.type ?? lookup(name)}">${shown}</a>`;
   const reading = html`${button("share", "Share")}<a href="${path}" download="${name.slice(name.lastIndexOf("/") + 1)}" aria-label="Download ${shown}">Download</a>`;

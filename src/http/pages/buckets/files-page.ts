@@ -28,21 +28,26 @@ const MESSAGE = html`<p id="message" role="status" tabindex="-1"></p>`;
 
 export function bucketsPage({ buckets, mayCreate }: BucketsPage): Html {
   const rows = buckets.map(
-    ({ bucket, files, bytes, settings }) => html`<tr><th scope="row"><a href="/files/${bucket}/">${bucket}</a></th>
+    ({
+      bucket,
+      files,
+      bytes,
+      settings,
+    }) => html`<tr><th scope="row"><a href="${pathTo("bucket", bucket)}">${bucket}</a></th>
 <td class="wide">${settings && remarksOn(settings)}</td>
 <td class="number" data-label="Files">${formatNumber(files)}</td><td class="number" data-label="Size">${formatBytes(bytes)}</td>
-<td class="actions">${settings && html`<a href="/files/${bucket}/?settings" aria-label="Settings of ${bucket}">Settings</a>`}</td></tr>`,
+<td class="actions">${settings && html`<a href="${pathTo("bucket", bucket)}?settings" aria-label="Settings of ${bucket}">Settings</a>`}</td></tr>`,
   );
   const table = html`<table class="cards buckets"><thead><tr><th>Bucket</th><th>Rules</th><th class="number">Files</th><th class="number">Size</th><th><span class="hidden">Actions</span></th></tr></thead>
 <tbody>${rows}</tbody></table>`;
-  const create = html`<form class="line" method="post" action="/files/">
+  const create = html`<form class="line" method="post" action="${pathTo("buckets")}">
 <label>New bucket: 3 to 63 lower-case letters, digits, dots and dashes <input name="bucket" required pattern="[a-z0-9][a-z0-9.\\-]{1,61}[a-z0-9]" placeholder="documents"></label>
 <button class="primary">Create</button>
 </form>`;
   const empty = html`<p class="empty">There are no files yet.${mayCreate ? " Create a bucket, and upload the first ones." : null}</p>`;
   const blobs = html`<p><small>To store bytes under their hash instead of a name, <a href="${pathTo("upload")}">upload a blob</a>.</small></p>`;
   return html`
-${heading(html`Files`, "/files/")}
+${heading(html`Files`, pathTo("buckets"))}
 <section>
 ${rows.length > 0 ? table : empty}
 ${mayCreate ? create : null}
@@ -64,7 +69,7 @@ export async function searchPage(prefix: string, found: readonly FileTable[]): P
   const tables: Html[] = [];
   for (const each of found) tables.push(html`<h2>${each.bucket}</h2>${await fileTable(each)}`);
   return html`
-${heading(html`<a href="/files/">Files</a> that begin with “${prefix}”`, "/files/", prefix)}
+${heading(html`<a href="${pathTo("buckets")}">Files</a> that begin with “${prefix}”`, pathTo("buckets"), prefix)}
 <section id="files">${tables.length === 0 ? html`<p class="empty">Nothing was found.</p>` : tables}</section>
 ${MESSAGE}`;
 }
@@ -75,7 +80,7 @@ export function blobPage({ key, wanted, copies }: FoundReplicas): Html {
 <td class="number">${size === null ? "" : formatBytes(size)}</td><td data-label="Verified">${verified?.slice(0, 19).replace("T", " ") ?? "not since the node started"}</td></tr>`,
   );
   return html`
-<h1><a href="/files/">Files</a> / Blob</h1>
+<h1><a href="${pathTo("buckets")}">Files</a> / Blob</h1>
 <section>
 <p class="mono">${key}</p>
 <p><a href="${pathTo("file", key)}" download="${key}">Download</a>, or see its replicas. There should be ${formatNumber(wanted)}.</p>
@@ -91,7 +96,7 @@ export async function filesPage(page: FilesPage): Promise<Html> {
   const table = await fileTable({ ...page, folder, canSelect, sorting: { order, linkTo } });
   const empty = isDeleted ? "There are no deleted files that can be restored." : "There are no files here.";
   return html`
-${heading(html`<a href="/files/">Files</a> / ${crumbs(bucket, folder)}`, `/files/${bucket}/`, prefix)}
+${heading(html`<a href="${pathTo("buckets")}">Files</a> / ${crumbs(bucket, folder)}`, pathTo("bucket", bucket), prefix)}
 ${mayInspect && bucketTabs(bucket, folder, isDeleted ? "Deleted files" : "Files")}
 ${mayWrite && !isDeleted && uploadSection(page)}
 <section id="files" data-bucket="${bucket}" data-folder="${encodeURIComponent(folder)}">
@@ -104,7 +109,8 @@ ${MESSAGE}`;
 export function bucketTabs(bucket: string, prefix: string, current: "Files" | "Deleted files" | "Settings"): Html {
   const tabs = { Files: query({ prefix }), "Deleted files": query({ prefix, deleted: "" }), Settings: "?settings" };
   const links = Object.entries(tabs).map(
-    ([text, to]) => html`<a href="/files/${bucket}/${to}" ${text === current && html`aria-current="page"`}>${text}</a>`,
+    ([text, to]) =>
+      html`<a href="${pathTo("bucket", bucket)}${to}" ${text === current && html`aria-current="page"`}>${text}</a>`,
   );
   return html`<nav class="tabs" aria-label="Bucket">${links}</nav>`;
 }
@@ -148,7 +154,7 @@ function crumbs(bucket: string, folder: string): Html {
   const links = folders.map((name, i) => {
     return html` / <a href="${query({ prefix: `${folders.slice(0, i + 1).join("/")}/` })}">${name}</a>`;
   });
-  return html`<a href="/files/${bucket}/">${bucket}</a>${links}`;
+  return html`<a href="${pathTo("bucket", bucket)}">${bucket}</a>${links}`;
 }
 
 function query(values: Readonly<Record<string, string>>): string {

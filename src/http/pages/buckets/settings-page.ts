@@ -1,6 +1,7 @@
 import type { BucketSettings } from "../../../files/buckets.ts";
 import type { BucketTotals } from "../../../files/directory/shown-names.ts";
 import { formatBytes, formatCount, type Html, html } from "../../html.ts";
+import { pathTo } from "../../routes.ts";
 import { CORS_METHODS } from "../../transfer/cors-rules.ts";
 import { bar } from "../dashboard/nodes-section.ts";
 import { bucketTabs } from "./files-page.ts";
@@ -36,7 +37,7 @@ const VIEWS: Readonly<Record<Topic, TopicView>> = {
 export function settingsPage(page: SettingsPage): Html {
   const { bucket, mayConfigure } = page;
   return html`
-<div class="heading"><h1><a href="/files/">Files</a> / <a href="/files/${bucket}/">${bucket}</a></h1></div>
+<div class="heading"><h1><a href="${pathTo("buckets")}">Files</a> / <a href="${pathTo("bucket", bucket)}">${bucket}</a></h1></div>
 ${bucketTabs(bucket, "", "Settings")}
 ${TOPICS.map((topic) => topicSection(topic, page))}
 ${mayConfigure ? deleteSection(page) : html`<p><small>Your access key can't change these settings.</small></p>`}`;
@@ -158,7 +159,7 @@ function ruleInputs(rule: ReturnType<typeof ruleFields>[number], i: number): Htm
 function deleteSection({ bucket, files }: SettingsPage): Html {
   const action =
     files > 0
-      ? html`<p>It has ${formatCount(files, "file")}. <a href="/files/${bucket}/">Select and delete them</a> first.</p>`
+      ? html`<p>It has ${formatCount(files, "file")}. <a href="${pathTo("bucket", bucket)}">Select and delete them</a> first.</p>`
       : html`<form method="post" action="?delete"><button class="danger">Delete ${bucket}</button></form>`;
   return html`<section class="topic"><div><h2>Delete the bucket</h2><p>Only an empty bucket can be deleted. Its settings are lost, except the quota.</p></div>${action}</section>`;
 }

@@ -1,4 +1,5 @@
 import { formatBytes, formatCount, type Html, html } from "../../html.ts";
+import { pathTo } from "../../routes.ts";
 import { bar } from "./nodes-section.ts";
 import { isFetchingNames } from "./notices.ts";
 import type { Snapshot } from "./overview.ts";
@@ -26,16 +27,18 @@ export function storageSection(snapshot: Snapshot): Html {
 
 function bucketShares({ status, buckets }: Snapshot): Html {
   if (isFetchingNames(status)) return html`<p>Unknown until this node has fetched all names.</p>`;
-  if (buckets.length === 0) return html`<p>No bucket has <a href="/files/">files</a> yet.</p>`;
+  if (buckets.length === 0) return html`<p>No bucket has <a href="${pathTo("buckets")}">files</a> yet.</p>`;
   const sorted = buckets.toSorted((a, b) => b.bytes - a.bytes);
   const others = sorted.splice(BUCKETS_MAX_COUNT);
   const share = (name: Html, some: typeof buckets) => {
     const [files, bytes] = [sum(some.map((each) => each.files)), sum(some.map((each) => each.bytes))];
     return { name, amount: bytes, text: `${formatBytes(bytes)} in ${formatCount(files, "file")}` };
   };
-  const shown = sorted.map((each) => share(html`<a href="/files/${each.bucket}/">${each.bucket}</a>`, [each]));
+  const shown = sorted.map((each) =>
+    share(html`<a href="${pathTo("bucket", each.bucket)}">${each.bucket}</a>`, [each]),
+  );
   if (others.length > 0)
-    shown.push(share(html`<a href="/files/">${formatCount(others.length, "other bucket")}</a>`, others));
+    shown.push(share(html`<a href="${pathTo("buckets")}">${formatCount(others.length, "other bucket")}</a>`, others));
   return shares(shown);
 }
 
