@@ -77,7 +77,7 @@ export class Get {
 
   /** Returns a small blob if one step is enough, else null: then call `open`. Never rejects. */
   async tryOpenSmall(key: Key): Promise<OpenedWhole | null> {
-    const result = await this.tryAtOnce(key);
+    const result = await this.tryQuickRead(key);
     if ("bytes" in result) return result;
     if (this.tried.size >= TRIED_MAX_COUNT) this.tried.clear(); // their callers did not come back
     this.tried.set(key, result);
@@ -86,7 +86,7 @@ export class Get {
 
   /** Concurrent readers of a small blob share one read, which continues if some of them leave. */
   async open(key: Key, signal?: AbortSignal): Promise<Opened> {
-    const tried = this.tried.get(key) ?? (await this.tryAtOnce(key));
+    const tried = this.tried.get(key) ?? (await this.tryQuickRead(key));
     this.tried.delete(key);
     if ("bytes" in tried) return tried;
     signal?.throwIfAborted();
@@ -146,7 +146,7 @@ export class Get {
     return opened.sizeBytes;
   }
 
-  private async tryAtOnce(key: Key): Promise<OpenedWhole | Tried> {
+  private async tryQuickRead(key: Key): Promise<OpenedWhole | Tried> {
     const { mayBeHere, readOwn, cache, onFetched } = this.options;
     const bytes = mayBeHere(key) ? await readOwn(key, GET_HEDGE_MS) : await this.readTogether(key);
     if (!Buffer.isBuffer(bytes)) return bytes ?? { slow: null };

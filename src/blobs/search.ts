@@ -7,7 +7,7 @@ import type { Key } from "../core/key.ts";
 import { MEMBERS_MAX_COUNT } from "../core/limits.ts";
 import type { ReplicaStatus } from "../peer/peer.ts";
 
-const SEARCH_AT_ONCE_COUNT = 64;
+const SEARCH_CONCURRENCY = 64;
 
 const SEARCH_TIMEOUT_MS = 1_000;
 
@@ -28,7 +28,7 @@ export async function askEverybody(
   clock: Clock,
   signal?: AbortSignal,
 ): Promise<LookupAnswer[]> {
-  const gate = new Semaphore("search", SEARCH_AT_ONCE_COUNT, MEMBERS_MAX_COUNT + 1);
+  const gate = new Semaphore("search", SEARCH_CONCURRENCY, MEMBERS_MAX_COUNT + 1);
   const timeout = new IdleTimeout(clock, SEARCH_TIMEOUT_MS, () => new Error("did not respond in time"), signal);
   try {
     const ask = (node: ViewNode) =>

@@ -1,6 +1,6 @@
 import { Semaphore } from "../core/async/semaphore.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
-import { INTRODUCTIONS_AT_ONCE_COUNT, MEMBERS_MAX_COUNT } from "../core/limits.ts";
+import { INTRODUCTIONS_CONCURRENCY, MEMBERS_MAX_COUNT } from "../core/limits.ts";
 import type { Logger } from "../core/log.ts";
 import type { NodeClient } from "../peer/node-client.ts";
 import { isGoNode } from "../peer/protocol.ts";
@@ -22,7 +22,7 @@ export interface Forgotten {
 /** Removes a member that never returns, on all nodes: they learn of members from each other. */
 export class Forget {
   private readonly options: ForgetOptions;
-  private readonly gate = new Semaphore("removing a member", INTRODUCTIONS_AT_ONCE_COUNT, MEMBERS_MAX_COUNT);
+  private readonly gate = new Semaphore("removing a member", INTRODUCTIONS_CONCURRENCY, MEMBERS_MAX_COUNT);
 
   constructor(options: ForgetOptions) {
     this.options = options;

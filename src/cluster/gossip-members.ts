@@ -1,7 +1,7 @@
 import type { Clock } from "../core/async/clock.ts";
 import { Semaphore } from "../core/async/semaphore.ts";
 import { hasCode, messageOf } from "../core/errors.ts";
-import { INTRODUCTIONS_AT_ONCE_COUNT, MEMBERS_MAX_COUNT } from "../core/limits.ts";
+import { INTRODUCTIONS_CONCURRENCY, MEMBERS_MAX_COUNT } from "../core/limits.ts";
 import type { Logger } from "../core/log.ts";
 import type { Gossip } from "../gossip/gossip.ts";
 import type { GossipMember, MemberEvent } from "../gossip/swim/types.ts";
@@ -33,7 +33,7 @@ export interface GossipMembersOptions {
 /** Converts between gossip metadata and the cluster's node information. */
 export class GossipMembers {
   private readonly options: GossipMembersOptions;
-  private readonly introductions = new Semaphore("introductions", INTRODUCTIONS_AT_ONCE_COUNT, MEMBERS_MAX_COUNT);
+  private readonly introductions = new Semaphore("introductions", INTRODUCTIONS_CONCURRENCY, MEMBERS_MAX_COUNT);
   private readonly introducing = new Map<string, Promise<void>>();
   /** Members that are being saved, so they get no replicas yet. */
   private readonly observing = new Set<Promise<void>>();

@@ -38,7 +38,7 @@ export interface JoinOptions extends Services {
 }
 
 /** Former members tried in one step. They lead back to the cluster after a long partition. */
-const LOST_AT_ONCE_COUNT = 4;
+const LOST_CONCURRENCY = 4;
 
 /** Joins the configured neighbors, and keeps trying those that are not members yet. */
 export class Join {
@@ -109,7 +109,7 @@ export class Join {
     if (clock.nowMs() < this.lostAtMs) return;
     this.lostAtMs = clock.nowMs() + SEED_RETRY_MAX_MS / 2;
     const dead = cluster.members().filter(({ state }) => state === "dead");
-    const tries = Array.from({ length: Math.min(LOST_AT_ONCE_COUNT, dead.length) }, () => {
+    const tries = Array.from({ length: Math.min(LOST_CONCURRENCY, dead.length) }, () => {
       const { base_url: url } = (dead[this.lostTurn++ % dead.length] as Member).nodeInfo;
       return this.meet({ kind: "url", url }, signal).catch((error: unknown) =>
         log.debug({ err: error }, `cannot reach former member ${url}`),

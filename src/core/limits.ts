@@ -36,7 +36,7 @@ export const PEER_ASK_TIMEOUT_MS = 1_500;
 /** Time without progress after which a request to a peer is canceled. */
 export const PEER_STALL_TIMEOUT_MS = 3_000;
 /** Time for a peer to make a replica durable: PEER_STALL_TIMEOUT_MS, and its size at this rate. */
-export const PEER_SYNC_LEAST_BYTES_PER_MS = 20_000;
+export const PEER_SYNC_MIN_BYTES_PER_MS = 20_000;
 /** If a peer has not begun to answer a GET after this time, the next one is asked too. */
 export const GET_HEDGE_MS = 250;
 /** Time limit for the local disk. A GET asks other nodes earlier. */
@@ -49,7 +49,7 @@ export const VOUCH_KEYS_MAX_COUNT = 200;
 export const VOUCH_BYTES_MAX = 64 * MIB;
 /** Time limit for a confirmation request, plus the size divided by the second rate. */
 export const VOUCH_TIMEOUT_MS = 10_000;
-export const VOUCH_LEAST_BYTES_PER_MS = 10_000;
+export const VOUCH_MIN_BYTES_PER_MS = 10_000;
 /** Key ranges per digest request. */
 export const DIGEST_RANGES_MAX_COUNT = 1_000;
 /** Keys per page when a range is listed. */
@@ -57,7 +57,7 @@ export const KEYS_PAGE_MAX_COUNT = 2_000;
 /** JSON and form bodies of routes that accept no blobs. */
 export const SMALL_BODY_MAX_BYTES = 256 * KIB;
 /** New members contacted over HTTP concurrently. */
-export const INTRODUCTIONS_AT_ONCE_COUNT = 32;
+export const INTRODUCTIONS_CONCURRENCY = 32;
 /** Concurrent requests and connections of a node. */
 export const CONNECTIONS_MAX_COUNT = 10_000;
 /** Known members. Further ones are refused. */

@@ -13,7 +13,7 @@ import { type FileDetails, SYSTEM_BUCKET } from "./file-version.ts";
 import type { Files } from "./files.ts";
 
 const BATCH_COUNT = 200;
-const CHECK_AGAIN_MS = 60_000;
+const CHECK_RETRY_MS = 60_000;
 
 /** Most footers fit into the first, all into the second. */
 const TAIL_BYTES = 4_096;
@@ -21,7 +21,7 @@ const LONG_TAIL_BYTES = 131_072;
 
 /** How often and at which interval members that do not respond are asked again. */
 const ASK_COUNT = 5;
-const ASK_AGAIN_MS = 1_000;
+const ASK_RETRY_MS = 1_000;
 
 export interface FoundFile extends Pick<Footer, "id" | "bucket" | "name" | "sizeBytes" | "modifiedMs"> {
   /** Whether the name shows the file now. Missing if files are only listed. */
@@ -76,9 +76,9 @@ export class FoundFiles {
       }
     } catch (error) {
       if (!hasCode(error, "DONT_KNOW")) throw error;
-      return { afterMs: CHECK_AGAIN_MS }; // other nodes may know the names
+      return { afterMs: CHECK_RETRY_MS }; // other nodes may know the names
     }
-    return this.lastCheck.found > 0 ? { afterMs: CHECK_AGAIN_MS } : "idle";
+    return this.lastCheck.found > 0 ? { afterMs: CHECK_RETRY_MS } : "idle";
   }
 
   /** Fetches the changes of all members. Rejects with DONT_KNOW if one may know more files. */
@@ -94,7 +94,7 @@ export class FoundFiles {
           `${names} did not respond, but may have the list of files. Start all nodes, or remove those that are lost with "cask remove"`,
         );
       }
-      await clock.sleep(ASK_AGAIN_MS, signal);
+      await clock.sleep(ASK_RETRY_MS, signal);
     }
   }
 

@@ -22,7 +22,7 @@ export const PURGE_AFTER_MS = DAY_MS;
 /** Nodes that are not down know of a purge by then, also if clocks differ. */
 const PURGE_SPREADS_MS = 60_000;
 
-const CATCH_UP_AGAIN_MS = 1_000;
+const CATCH_UP_RETRY_MS = 1_000;
 
 const BATCH_COUNT = 1_000;
 
@@ -58,7 +58,7 @@ export class Removal {
     const { directory, replication, keepMs, purgeAfterMs = PURGE_AFTER_MS } = this.options;
     // An older list may name blobs that are allowed again.
     this.hasCaughtUp ||= replication.isComplete && (await replication.catchUp()).length === 0;
-    if (!this.hasCaughtUp) return { afterMs: CATCH_UP_AGAIN_MS };
+    if (!this.hasCaughtUp) return { afterMs: CATCH_UP_RETRY_MS };
     await this.removeReplicas(directory.table.deletedByKey(), signal);
     const knowsMajority = await this.fetchFromMajority();
     this.reportClock();

@@ -20,7 +20,7 @@ import { encodeStream, StreamReader } from "./wire/stream-codec.ts";
 /** Size of a UDP packet. Fits in an Ethernet frame with room for tunnels, as in memberlist. */
 const GOSSIP_PACKET_BYTES = 1_400;
 
-const GOSSIP_DIALS_AT_ONCE_COUNT = 32;
+const GOSSIP_DIALS_CONCURRENCY = 32;
 const GOSSIP_DIALS_WAITING_MAX_COUNT = 256;
 
 export interface GossipOptions extends Services {
@@ -48,11 +48,7 @@ const LEAVE_CHECK_MS = 20;
 export class Gossip {
   readonly stats = new GossipStats();
   private readonly options: ReturnType<typeof withParts>;
-  private readonly dials = new Semaphore(
-    "gossip exchanges",
-    GOSSIP_DIALS_AT_ONCE_COUNT,
-    GOSSIP_DIALS_WAITING_MAX_COUNT,
-  );
+  private readonly dials = new Semaphore("gossip exchanges", GOSSIP_DIALS_CONCURRENCY, GOSSIP_DIALS_WAITING_MAX_COUNT);
   private readonly stopping = new AbortController();
   private incomingStreams = 0;
   private cancelTimer: () => void = () => undefined;

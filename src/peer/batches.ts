@@ -2,7 +2,7 @@ import { abortable } from "../core/async/deadlines.ts";
 import { type CaskError, hasCode } from "../core/errors.ts";
 import { BATCH_MAX_BYTES, BATCH_MAX_COUNT } from "../core/limits.ts";
 
-export const BATCHES_AT_ONCE_COUNT = 4;
+export const BATCHES_CONCURRENCY = 4;
 
 export interface BatchesOptions<Item, Result> {
   /** Sends items together. Resolves with a result or error for each, or rejects for all. */
@@ -67,7 +67,7 @@ export class Batches<Item, Result> {
 
   private mayGo(): boolean {
     if (this.active === 0) return true;
-    if (this.active >= BATCHES_AT_ONCE_COUNT) return false;
+    if (this.active >= BATCHES_CONCURRENCY) return false;
     if (this.waiting.length >= BATCH_MAX_COUNT || this.waitingBytes >= BATCH_MAX_BYTES) return true;
     return this.active < this.options.fewCount && this.crowd <= this.options.fewCount;
   }

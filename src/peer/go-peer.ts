@@ -19,7 +19,7 @@ import { HEADER, PATH } from "./protocol.ts";
 const GO_SIZES_MAX_COUNT = 10_000;
 
 /** Concurrent existence requests to a Go node, which accepts one key each. */
-export const GO_HEADS_AT_ONCE_COUNT = 16;
+export const GO_HEADS_CONCURRENCY = 16;
 
 export interface GoPeerOptions extends Omit<PeerConnectionOptions, "headers"> {
   /** Go nodes require the cluster secret itself. Undefined if it must not be sent. */
@@ -94,7 +94,7 @@ export class GoPeer extends PeerConnection implements RemotePeer {
           }
         }
       };
-      await Promise.all(Array.from({ length: GO_HEADS_AT_ONCE_COUNT }, ask));
+      await Promise.all(Array.from({ length: GO_HEADS_CONCURRENCY }, ask));
       signal?.throwIfAborted();
       if (failures.length > 0 && failures.length === keys.length) throw failures[0];
       return holdings;

@@ -7,9 +7,9 @@ import {
   BATCHED_BLOB_MAX_BYTES,
   PEER_ASK_TIMEOUT_MS,
   PEER_STALL_TIMEOUT_MS,
-  PEER_SYNC_LEAST_BYTES_PER_MS,
+  PEER_SYNC_MIN_BYTES_PER_MS,
   SMALL_BODY_MAX_BYTES,
-  VOUCH_LEAST_BYTES_PER_MS,
+  VOUCH_MIN_BYTES_PER_MS,
   VOUCH_TIMEOUT_MS,
 } from "../core/limits.ts";
 import {
@@ -74,7 +74,7 @@ import {
 import type { WholeAnswer } from "./whole-response.ts";
 
 /** Time until a node that did not support batches is asked again. */
-export const BATCH_OFFER_AGAIN_MS = 60_000;
+export const BATCH_OFFER_RETRY_MS = 60_000;
 
 /** With at least this many concurrent reads from a node, further ones are batched. */
 export const GETS_ALONE_COUNT = 4;
@@ -173,7 +173,7 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
     const [first] = items as [BatchItem];
     if (items.length === 1) return [await this.putAlone(first.key, sourceOfBytes(first.bytes))];
     const body = encodeBatch(items);
-    const stallMs = PEER_STALL_TIMEOUT_MS + body.length / PEER_SYNC_LEAST_BYTES_PER_MS;
+    const stallMs = PEER_STALL_TIMEOUT_MS + body.length / PEER_SYNC_MIN_BYTES_PER_MS;
     const answer = await this.postBatch(PATH.batch, body, stallMs, SMALL_BODY_MAX_BYTES);
     if (answer) {
       const outcomes = parseOutcomes(this.jsonOf(PATH.batch, answer.toString("utf8")), items.length);
@@ -195,7 +195,7 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
       const answer = await this.ask({ method: "POST", path, headers, body }, stall, maxBytes);
       if (answer.statusCode === 200) return answer.body;
       if (answer.statusCode !== 404 && answer.statusCode !== 405) throw this.errorIn(answer);
-      this.offeredFromMs[path] = this.clock.nowMs() + BATCH_OFFER_AGAIN_MS;
+      this.offeredFromMs[path] = this.clock.nowMs() + BATCH_OFFER_RETRY_MS;
       return null;
     });
   }
@@ -205,7 +205,7 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
   }
 
   async vouch(request: VouchRequest, sizeBytes: number, signal?: AbortSignal): Promise<Vouch[]> {
-    const stallMs = VOUCH_TIMEOUT_MS + sizeBytes / VOUCH_LEAST_BYTES_PER_MS;
+    const stallMs = VOUCH_TIMEOUT_MS + sizeBytes / VOUCH_MIN_BYTES_PER_MS;
     return parseVouches(await this.post(PATH.vouch, vouchJson(request), { stallMs, signal }), request);
   }
 

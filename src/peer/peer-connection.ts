@@ -5,7 +5,7 @@ import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import {
   PEER_ASK_TIMEOUT_MS,
   PEER_STALL_TIMEOUT_MS,
-  PEER_SYNC_LEAST_BYTES_PER_MS,
+  PEER_SYNC_MIN_BYTES_PER_MS,
   SMALL_BODY_MAX_BYTES,
   WHOLE_BLOB_MAX_BYTES,
 } from "../core/limits.ts";
@@ -306,7 +306,7 @@ export async function* progressing(
     yield chunk;
   }
   // Everything was sent: now the node hashes, writes and syncs it.
-  stall.progress(PEER_STALL_TIMEOUT_MS + sizeBytes / PEER_SYNC_LEAST_BYTES_PER_MS);
+  stall.progress(PEER_STALL_TIMEOUT_MS + sizeBytes / PEER_SYNC_MIN_BYTES_PER_MS);
 }
 
 /** The response is not needed, so an error of its body is ignored. */

@@ -3,7 +3,7 @@ import { IdleTimeout } from "../core/async/clock.ts";
 import { abortable } from "../core/async/deadlines.ts";
 import { messageOf } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
-import { VOUCH_LEAST_BYTES_PER_MS, VOUCH_TIMEOUT_MS } from "../core/limits.ts";
+import { VOUCH_MIN_BYTES_PER_MS, VOUCH_TIMEOUT_MS } from "../core/limits.ts";
 import type { Logger } from "../core/log.ts";
 import type { Services } from "../core/services.ts";
 import type { ReplicaStatus } from "../peer/peer.ts";
@@ -71,7 +71,7 @@ export async function askForVouches(wanted: VouchesWanted): Promise<Vouches> {
   const all = [...sizes.keys()];
   const stores = new Map(all.map((key) => [key, new Set<string>()]));
   const refusals = new Map<ViewNode, string>();
-  const timeoutMs = VOUCH_TIMEOUT_MS + bytesOf(all) / VOUCH_LEAST_BYTES_PER_MS;
+  const timeoutMs = VOUCH_TIMEOUT_MS + bytesOf(all) / VOUCH_MIN_BYTES_PER_MS;
   const timeout = new IdleTimeout(clock, timeoutMs, () => new Error("did not respond in time"), signal);
   const refuse = (node: ViewNode, reason: string, key?: Key) => {
     refusals.set(node, reason);

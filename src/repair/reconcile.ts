@@ -14,7 +14,7 @@ import { ownersOf } from "./repair-plan.ts";
 import type { RepairQueue } from "./repair-queue.ts";
 
 /** Wait after a comparison that found missing replicas or a peer that did not respond. */
-export const RECONCILE_AGAIN_MS = 2_000;
+export const RECONCILE_RETRY_MS = 2_000;
 
 export interface ReconcileOptions extends Services {
   readonly view: () => ClusterView;
@@ -103,7 +103,7 @@ export class Reconcile {
     if (pass.next < pass.parts.length) return "busy";
     await this.end(pass);
     // Replicas are being sent, or a peer has just started, so look again soon.
-    return pass.missing > 0 || pass.unanswered ? { afterMs: RECONCILE_AGAIN_MS } : "idle";
+    return pass.missing > 0 || pass.unanswered ? { afterMs: RECONCILE_RETRY_MS } : "idle";
   }
 
   /** Starts a new pass, also if the cluster changed during the last one. */

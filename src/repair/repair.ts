@@ -9,7 +9,7 @@ import { askForReplicas, type ReplicaStatuses } from "./ask-nodes.ts";
 import type { ForegroundLoad } from "./foreground-load.ts";
 import { ownersOf, planRepair, type RepairPlan } from "./repair-plan.ts";
 
-const REPAIR_AT_ONCE_COUNT = 4;
+const REPAIR_CONCURRENCY = 4;
 
 export interface RepairOptions extends Services {
   readonly view: () => ClusterView;
@@ -54,7 +54,7 @@ export class Repair {
         outcomes[i] = await this.one(key, view, holdings.get(key) as ReplicaStatuses, signal);
       }
     };
-    await Promise.all(Array.from({ length: REPAIR_AT_ONCE_COUNT }, work));
+    await Promise.all(Array.from({ length: REPAIR_CONCURRENCY }, work));
     signal.throwIfAborted();
     return outcomes;
   }

@@ -9,7 +9,7 @@ import { verify } from "../replica/verify.ts";
 import { type Backend, IncompleteListing } from "../storage/backend.ts";
 import type { ForegroundLoad } from "./foreground-load.ts";
 
-const SCRUB_AT_ONCE_COUNT = 2;
+const SCRUB_CONCURRENCY = 2;
 
 /** The pause after a pass is this multiple of the pass's duration, within the two limits. */
 const SCRUB_PAUSE_SHARE = 3;
@@ -84,7 +84,7 @@ export class Scrub {
   async step(signal: AbortSignal): Promise<StepResult> {
     const { clock, intervalMs, foreground } = this.options;
     const place = await this.begin();
-    const batch = await this.next(intervalMs > 0 ? 1 : SCRUB_AT_ONCE_COUNT);
+    const batch = await this.next(intervalMs > 0 ? 1 : SCRUB_CONCURRENCY);
     if (batch.length === 0) return this.endPass(place, signal);
     await foreground.yieldTo(signal);
     await Promise.all(batch.map((key) => this.visit(key, signal)));

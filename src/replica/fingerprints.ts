@@ -8,7 +8,7 @@ import type { ByteRange } from "../peer/peer.ts";
 import type { Generation } from "../storage/backend.ts";
 
 /** Hashing a smaller blob takes no longer than comparing fingerprints. */
-export const FINGERPRINTED_BLOB_LEAST_BYTES = 256 * KIB;
+export const FINGERPRINTED_BLOB_MIN_BYTES = 256 * KIB;
 /** Memory for all fingerprints (16 bytes per MiB), and the overhead of each replica in it. */
 export const FINGERPRINTS_MAX_BYTES = 4 * MIB;
 export const FINGERPRINTS_ENTRY_BYTES = 240;

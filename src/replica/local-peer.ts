@@ -18,7 +18,7 @@ import {
   type StoredBlob,
 } from "../storage/backend.ts";
 import type { Inventory } from "../storage/inventory.ts";
-import { FINGERPRINTED_BLOB_LEAST_BYTES, Fingerprints, matchingChunks, PieceFingerprints } from "./fingerprints.ts";
+import { FINGERPRINTED_BLOB_MIN_BYTES, Fingerprints, matchingChunks, PieceFingerprints } from "./fingerprints.ts";
 import { FooterCheck } from "./footer.ts";
 import { LostReplica, statusOfError } from "./lost-replica.ts";
 import { isStage, stageInTime } from "./staged-upload.ts";
@@ -29,7 +29,7 @@ import type { WriteState } from "./write-state.ts";
 const VERIFIED_TIMES_MAX_COUNT = 100_000;
 
 /** Keys of one such request that are looked up concurrently. */
-const HAS_AT_ONCE_COUNT = 16;
+const HAS_CONCURRENCY = 16;
 
 export interface LocalPeerOptions {
   readonly uuid: string;
@@ -99,7 +99,7 @@ export class LocalPeer implements Peer {
   private wholeOf(key: Key, blob: StoredBlob): BlobBody {
     const known = this.fingerprints.get(key, blob.generation);
     if (known) return this.matchingBody(key, blob, { start: 0, end: blob.sizeBytes - 1 }, known);
-    const isLarge = blob.sizeBytes >= FINGERPRINTED_BLOB_LEAST_BYTES;
+    const isLarge = blob.sizeBytes >= FINGERPRINTED_BLOB_MIN_BYTES;
     return this.bodyOf(key, blob, isLarge ? new PieceFingerprints(blob.sizeBytes) : undefined);
   }
 
@@ -133,7 +133,7 @@ export class LocalPeer implements Peer {
       }
     };
     // A disk answers immediately; a remote store needs a round trip or two for each key.
-    await Promise.all(Array.from({ length: Math.min(keys.length, HAS_AT_ONCE_COUNT) }, askSome));
+    await Promise.all(Array.from({ length: Math.min(keys.length, HAS_CONCURRENCY) }, askSome));
     return holdings;
   }
 

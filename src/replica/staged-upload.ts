@@ -62,7 +62,7 @@ async function stageWhole(
     bytes = Buffer.concat([bytes, footer({ sha1, sizeBytes: bytes.length })]);
   }
   const key = keyOfBytes(bytes);
-  mustBe(expected, key);
+  assertKey(expected, key);
   return stageBytes(key, bytes, { backend, areGiven: true });
 }
 
@@ -71,7 +71,7 @@ async function stageChunks(chunks: AsyncIterable<Uint8Array>, options: BesidesBo
   const stage = await backend.stage(sizeBytes);
   try {
     const staged = await fill(stage, chunks, options);
-    mustBe(expected, staged.key);
+    assertKey(expected, staged.key);
     return { ...staged, stage };
   } catch (error) {
     await stage.abort();
@@ -94,7 +94,7 @@ async function stageBytes(
   }
 }
 
-function mustBe(expected: Key | undefined, key: Key): void {
+function assertKey(expected: Key | undefined, key: Key): void {
   if (expected === undefined || key === expected) return;
   throw new CaskError("KEY_MISMATCH", `the hash of the body is ${key}, not ${expected}; nothing was stored`);
 }
@@ -175,7 +175,7 @@ async function stageSource(
 ): Promise<StagedUpload> {
   const bytes = source.inMemory?.();
   if (bytes) {
-    mustBe(key, keyOfBytes(bytes));
+    assertKey(key, keyOfBytes(bytes));
     return stageBytes(key, bytes, { backend, areGiven: false }); // the caller may reuse the memory
   }
   async function* timed(): AsyncGenerator<Uint8Array> {

@@ -1,8 +1,8 @@
 import { UPLOAD_PIECE_BYTES, UPLOAD_PIECES_MAX_COUNT } from "../core/limits.ts";
-import { copyInto, freeAlone, PiecePool, releaseBuffer } from "../core/memory/buffer-pool.ts";
+import { BufferPool, copyInto, freeAlone, releaseBuffer } from "../core/memory/buffer-pool.ts";
 
 /** Reused, because each byte is overwritten before it is read. Aligned for direct writes. */
-export const UPLOAD_PIECES = new PiecePool(UPLOAD_PIECE_BYTES, UPLOAD_PIECES_MAX_COUNT, { aligned: true });
+export const UPLOAD_PIECES = new BufferPool(UPLOAD_PIECE_BYTES, UPLOAD_PIECES_MAX_COUNT, { aligned: true });
 
 /** Yields `otherwise` if no buffer is free: waiting would let slow clients block others. */
 export async function* inOnePiece(
@@ -23,7 +23,7 @@ export async function* inOnePiece(
 export interface InPiecesOptions {
   /** Nobody else uses the chunks, so their memory can be freed once they are copied. */
   readonly chunksAreOwn?: boolean;
-  readonly pieces?: PiecePool;
+  readonly pieces?: BufferPool;
 }
 
 /** Collects small chunks in large buffers, which the receiver releases, while any are free. */

@@ -1,6 +1,6 @@
 import { withTimeout } from "../core/async/deadlines.ts";
 import { asCaskError, CaskError, hasCode, messageOf, SPACE_ADVICE, systemCode } from "../core/errors.ts";
-import { PEER_SYNC_LEAST_BYTES_PER_MS, STAGE_RESERVE_BYTES, WHOLE_BLOB_MAX_BYTES } from "../core/limits.ts";
+import { PEER_SYNC_MIN_BYTES_PER_MS, STAGE_RESERVE_BYTES, WHOLE_BLOB_MAX_BYTES } from "../core/limits.ts";
 import type { Services } from "../core/services.ts";
 import type { Backend, Space } from "../storage/backend.ts";
 
@@ -90,7 +90,7 @@ export class WriteState {
    */
   async durable<T>(commit: Promise<T>, sizeBytes: number): Promise<T> {
     const { clock } = this.options;
-    const allowedMs = DISK_STALL_MS + sizeBytes / PEER_SYNC_LEAST_BYTES_PER_MS;
+    const allowedMs = DISK_STALL_MS + sizeBytes / PEER_SYNC_MIN_BYTES_PER_MS;
     const latestMs = clock.nowMs() + COMMIT_TIMEOUT_MS - allowedMs;
     const lastProgressMs = () => Math.min(this.committedMs, latestMs);
     try {

@@ -15,7 +15,7 @@ export interface Source {
 const WAITING_MAX_COUNT = 100_000;
 
 /** Rows that are read before requests of clients get a turn. */
-const READ_AT_ONCE = 16;
+const READ_BATCH_COUNT = 16;
 
 /** Greater than every id. */
 const END = "z";
@@ -84,9 +84,9 @@ export class Feed {
     }
     const rows: Values[] = [];
     const gone: string[] = [];
-    for (let i = 0; i < ids.length; i += READ_AT_ONCE) {
+    for (let i = 0; i < ids.length; i += READ_BATCH_COUNT) {
       await Promise.all(
-        ids.slice(i, i + READ_AT_ONCE).map(async (id) => {
+        ids.slice(i, i + READ_BATCH_COUNT).map(async (id) => {
           const found = await this.source.rows(id);
           rows.push(...found);
           if (found.length === 0) gone.push(id);

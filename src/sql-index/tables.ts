@@ -56,7 +56,7 @@ const ROWS = "FROM json_array_elements($1) WHERE true";
 const LISTED = "(SELECT value ->> 0 FROM json_array_elements($1))";
 
 /** Rows of a removed node that are deleted in one transaction. */
-const REMOVED_AT_ONCE = 5_000;
+const REMOVE_BATCH_COUNT = 5_000;
 
 const SQL = {
   node: `INSERT INTO cask_nodes (node, url, zone, replication, updated, batch) VALUES ($1, $2, $3, $4, $5, 1)
@@ -67,7 +67,7 @@ const SQL = {
   claimFiles: `UPDATE cask_index SET files_by = $1
     WHERE NOT EXISTS (SELECT 1 FROM cask_nodes WHERE node = files_by AND updated >= $2)`,
   filesBy: "SELECT files_by FROM cask_index",
-  someReplicas: `SELECT key FROM cask_replicas WHERE node = $1 AND key > $2 ORDER BY key LIMIT ${REMOVED_AT_ONCE}`,
+  someReplicas: `SELECT key FROM cask_replicas WHERE node = $1 AND key > $2 ORDER BY key LIMIT ${REMOVE_BATCH_COUNT}`,
   clearStates: "DELETE FROM cask_node_states WHERE seen_by = $1",
   states: `INSERT INTO cask_node_states (seen_by, node, state, since)
     SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3 ${ROWS}`,

@@ -1,7 +1,7 @@
 import { LRUCache } from "lru-cache";
 import type { Key } from "../core/key.ts";
 import { WHOLE_BLOB_MAX_BYTES } from "../core/limits.ts";
-import { isAlone, isPiece } from "../core/memory/buffer-pool.ts";
+import { isAlone, isPooled } from "../core/memory/buffer-pool.ts";
 
 /** Memory of a cached blob besides its bytes: key, index entry, and objects. */
 export const CACHE_ENTRY_BYTES = 400;
@@ -44,7 +44,7 @@ export class BlobCache {
   /** `bytes` must match `key`. A pooled buffer is copied, and only at a blob's second request. */
   put(key: Key, bytes: Buffer): void {
     if (!this.takes(bytes.length) || this.entries.has(key)) return;
-    if (isPiece(bytes) && !this.wasSeen(key, bytes.length)) return;
+    if (isPooled(bytes) && !this.wasSeen(key, bytes.length)) return;
     this.entries.set(key, alone(bytes), { size: costOf(bytes.length) });
   }
 

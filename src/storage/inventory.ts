@@ -97,12 +97,12 @@ export class Inventory implements Backend {
 
   /** Throws DONT_KNOW until `ready`. */
   digest(range: KeyRange): KeyDigest {
-    this.mustBeReady();
+    this.assertReady();
     return this.table.digest(range);
   }
 
   keysIn(range: KeyRange, limit: number): Key[] {
-    this.mustBeReady();
+    this.assertReady();
     return this.table.keysIn(range, limit);
   }
 
@@ -282,7 +282,7 @@ export class Inventory implements Backend {
     if (!touched.has(key)) await this.look(key);
   }
 
-  private mustBeReady(): void {
+  private assertReady(): void {
     if (!this.ready) throw new CaskError("DONT_KNOW", "this node is still listing its keys");
   }
 }

@@ -4,7 +4,7 @@ import { type KeyDigest, type KeyRange, keyAfter, WHOLE_RANGE } from "../core/ke
 /** With small leaves, changes and digests of short ranges take little time. */
 const LEAF_BYTES = 4_096;
 
-const LISTED_AT_ONCE_COUNT = 1_000;
+const LIST_BATCH_COUNT = 1_000;
 
 /** A sum has 128 bits, in lanes of 32. */
 export const SUM_LANES = 4;
@@ -149,7 +149,7 @@ export class KeyTable implements KeySet {
   *select<T>({ from, to }: KeyRange, pick: (bytes: Buffer, at: number) => T | undefined): Generator<T> {
     for (let next: Key | undefined = from; next !== undefined; ) {
       const picked: T[] = [];
-      next = this.walk({ from: next, to }, LISTED_AT_ONCE_COUNT, (bytes, at) => {
+      next = this.walk({ from: next, to }, LIST_BATCH_COUNT, (bytes, at) => {
         const item = pick(bytes, at);
         if (item !== undefined) picked.push(item);
       });

@@ -103,7 +103,7 @@ class MemoryStage implements Stage {
   }
 
   async write(chunk: Uint8Array): Promise<void> {
-    this.mustBeOpen();
+    this.assertOpen();
     this.chunks.push(Buffer.from(chunk)); // copied, because the caller may reuse its buffer
     this.sizeBytes += chunk.length;
   }
@@ -117,7 +117,7 @@ class MemoryStage implements Stage {
   }
 
   async commit(key: Key): Promise<CommitOutcome> {
-    this.mustBeOpen();
+    this.assertOpen();
     this.state = "committed";
     const bytes = Buffer.concat(this.chunks, this.sizeBytes);
     this.chunks = bytes.length > 0 ? [bytes] : [];
@@ -129,7 +129,7 @@ class MemoryStage implements Stage {
     this.chunks = [];
   }
 
-  private mustBeOpen(): void {
+  private assertOpen(): void {
     if (this.state !== "open") throw ended();
   }
 }

@@ -1,5 +1,5 @@
 import { keyOfBytes } from "../../src/core/key.ts";
-import { PiecePool } from "../../src/core/memory/buffer-pool.ts";
+import { BufferPool } from "../../src/core/memory/buffer-pool.ts";
 import { BlobCache, CACHE_ENTRY_BYTES } from "../../src/storage/blob-cache.ts";
 
 const KIB = 1024;
@@ -55,7 +55,7 @@ test("does not keep the larger buffer alive that a blob is a slice of", () => {
 
 test("copies a blob from a pooled buffer only when it is requested again soon", () => {
   const cache = new BlobCache(10 * ENTRY);
-  const piece = new PiecePool(KIB, 1).take() as Buffer;
+  const piece = new BufferPool(KIB, 1).take() as Buffer;
   const put = (i: number) => {
     const { key, bytes } = blob(i);
     bytes.copy(piece);

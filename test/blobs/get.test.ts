@@ -5,7 +5,7 @@ import type { ClusterView } from "../../src/cluster/cluster-view.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { type Key, keyOfBytes } from "../../src/core/key.ts";
 import { silentLogger } from "../../src/core/log.ts";
-import { PiecePool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
+import { BufferPool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import type { BlobBody } from "../../src/peer/peer.ts";
 import type { Opened } from "../../src/replica/opened.ts";
 import { BlobCache } from "../../src/storage/blob-cache.ts";
@@ -408,7 +408,7 @@ test.each<[string, (opened: Extract<Opened, { kind: "stream" }>) => Promise<unkn
   ["after its first chunk", async ({ chunks }) => chunks[Symbol.asyncIterator]().next()],
 ])("a download that is aborted %s releases its buffers", async (_when, begin) => {
   const { get, peers } = setUp();
-  const pool = new PiecePool(2 ** 20, 1);
+  const pool = new BufferPool(2 ** 20, 1);
   const piece = pool.take() as Buffer;
   let hasEnded = false;
   peers[0].get = async () => ({
@@ -436,7 +436,7 @@ test.each<[string, (opened: Extract<Opened, { kind: "stream" }>) => Promise<unkn
 describe("the pooled buffer of a small blob is released exactly once", () => {
   function withPool() {
     const context = setUp();
-    const pool = new PiecePool(1_000, 1);
+    const pool = new BufferPool(1_000, 1);
     context.peers[0].pool = pool;
     context.peers[0].blobs.set(KEY, SMALL);
     const expectFreeOnce = async () => {

@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Key, keyOfBytes, keyOfHex } from "../../src/core/key.ts";
 import { WHOLE_BLOB_MAX_BYTES } from "../../src/core/limits.ts";
-import { PiecePool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
+import { BufferPool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import type { Backend, Stat } from "../../src/storage/backend.ts";
 import { bytesOf, collect, fetchBlob, listKeys, readAndClose, storeBlob } from "../support/storage/store-blob.ts";
 
@@ -105,7 +105,7 @@ export function backendConformance(name: string, make: () => Promise<BackendUnde
       });
 
       test("accepts pooled buffers and releases them: one, several, a small one, and more than fit in memory", async () => {
-        const pool = new PiecePool(2 ** 20, 2, { aligned: true });
+        const pool = new BufferPool(2 ** 20, 2, { aligned: true });
         for (const sizes of [[300_001], [2 ** 20], [300_001, 5_000], [300_001, 2 ** 20], [5_000]]) {
           const bytes = bytesOf(
             sizes.reduce((sum, size) => sum + size),

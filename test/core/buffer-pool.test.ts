@@ -1,11 +1,11 @@
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import {
+  BufferPool,
   copyInto,
   freeAlone,
   isPageAligned,
-  isPiece,
-  PiecePool,
+  isPooled,
   releaseBuffer,
   retainBuffer,
   retainWhole,
@@ -13,11 +13,11 @@ import {
 import { until } from "../support/processes/processes.ts";
 
 beforeEach(() => {
-  PiecePool.erasesReleased = false; // some tests recognise memory by its content
+  BufferPool.erasesReleased = false; // some tests recognise memory by its content
 });
 
 function poolOf(maxCount: number): { take: () => Buffer; takeOrNull: () => Buffer | null } {
-  const pool = new PiecePool(1_000, maxCount);
+  const pool = new BufferPool(1_000, maxCount);
   return { take: () => pool.take() as Buffer, takeOrNull: () => pool.take() };
 }
 
@@ -32,7 +32,7 @@ test("reuses a buffer only after it was released", () => {
 });
 
 test("overwrites released memory in tests, once its last user is done", () => {
-  PiecePool.erasesReleased = true;
+  BufferPool.erasesReleased = true;
   const one = poolOf(1).take().fill("abc");
   const other = retainBuffer(one.subarray(0, 3));
   releaseBuffer(one);
@@ -110,19 +110,19 @@ test("copies bytes to the given position of a buffer and nowhere else", () => {
 test("recognises buffers in use, and slices of them, as its own", () => {
   const pool = poolOf(1);
   const one = pool.take();
-  expect([isPiece(one), isPiece(one.subarray(5)), isPiece(Buffer.alloc(1_000))]).toEqual([true, true, false]);
+  expect([isPooled(one), isPooled(one.subarray(5)), isPooled(Buffer.alloc(1_000))]).toEqual([true, true, false]);
   releaseBuffer(one);
-  expect(isPiece(one)).toBe(false);
+  expect(isPooled(one)).toBe(false);
 });
 
 describe("page-aligned buffers", () => {
   const PAGES_BYTES = 64 * 1024;
 
   test("start at a memory page if the pool was created that way", () => {
-    const pool = new PiecePool(PAGES_BYTES, 1, { aligned: true });
+    const pool = new BufferPool(PAGES_BYTES, 1, { aligned: true });
     const piece = pool.take() as Buffer;
     expect(piece).toHaveLength(PAGES_BYTES);
-    expect([isPiece(piece), isPageAligned(piece), isPageAligned(piece.subarray(0, 10))]).toEqual([true, true, true]);
+    expect([isPooled(piece), isPageAligned(piece), isPageAligned(piece.subarray(0, 10))]).toEqual([true, true, true]);
     expect([isPageAligned(piece.subarray(16)), isPageAligned(poolOf(1).take())]).toEqual([false, false]);
     releaseBuffer(piece);
     expect(isPageAligned(piece)).toBe(false); // it may have another user by now
@@ -136,9 +136,9 @@ describe("page-aligned buffers", () => {
     };
     Reflect.set(globalThis, "WebAssembly", { Memory });
     try {
-      const pool = new PiecePool(PAGES_BYTES, 2, { aligned: true });
+      const pool = new BufferPool(PAGES_BYTES, 2, { aligned: true });
       const pieces = [pool.take() as Buffer, pool.take() as Buffer];
-      expect(pieces.map((piece) => [piece.length, isPiece(piece), isPageAligned(piece)])).toEqual([
+      expect(pieces.map((piece) => [piece.length, isPooled(piece), isPageAligned(piece)])).toEqual([
         [PAGES_BYTES, true, false],
         [PAGES_BYTES, true, false],
       ]);
@@ -164,6 +164,6 @@ test("retains a part alone, or with the rest of its buffer", () => {
 });
 
 test("a buffer has its full size, and skips the address at which reads are slow", () => {
-  const piece = new PiecePool(1_000, 1).take()!;
+  const piece = new BufferPool(1_000, 1).take()!;
   expect([piece.byteOffset, piece.length]).toEqual([48, 1_000]);
 });

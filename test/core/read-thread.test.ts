@@ -3,9 +3,9 @@ import { type FileHandle, open, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import {
   READ_BATCH_BLOB_MAX_BYTES,
-  READ_BATCH_LEAST_COUNT,
   READ_BATCH_MAX_COUNT,
-  READ_BATCHES_AT_ONCE_COUNT,
+  READ_BATCH_MIN_COUNT,
+  READ_BATCHES_CONCURRENCY,
   READ_COMPANY_COUNT,
   READ_SLOW_REST_COUNT,
   ReadThread,
@@ -16,7 +16,7 @@ import { until } from "../support/processes/processes.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
 const FILE = randomBytes(300_000);
-const ENOUGH = READ_BATCH_LEAST_COUNT;
+const ENOUGH = READ_BATCH_MIN_COUNT;
 const ANSWERS_ALL = "({ reads }) => parentPort.postMessage({ done: reads.length, missing: [] })";
 
 const folders = new TemporaryFolders();
@@ -223,13 +223,13 @@ test("accepts no more reads while too many batches are pending", async () => {
       const answer = () => (${ANSWERS_ALL})(batch);
       if (batch.reads.length < ${READ_BATCH_MAX_COUNT}) return answer();
       held.push(answer);
-      if (held.length < ${READ_BATCHES_AT_ONCE_COUNT}) return;
+      if (held.length < ${READ_BATCHES_CONCURRENCY}) return;
       for (const give of held) give();
       held = [];
     };
   })()`;
   const thread = await running(answersLate);
-  const full = READ_BATCHES_AT_ONCE_COUNT * READ_BATCH_MAX_COUNT;
+  const full = READ_BATCHES_CONCURRENCY * READ_BATCH_MAX_COUNT;
   // A full batch is sent with the next read, without waiting for the end of the event-loop turn.
   const taken = Array.from({ length: full }, () => thread.read(handle, 10, 0, 100));
   const more = Array.from({ length: 10 }, () => thread.read(handle, 10, 0, 100));

@@ -4,7 +4,7 @@ import { connect, type Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Key, keyOfBytes } from "../../src/core/key.ts";
 import { STOP_TIMEOUT_MS } from "../../src/core/limits.ts";
-import { PiecePool } from "../../src/core/memory/buffer-pool.ts";
+import { BufferPool } from "../../src/core/memory/buffer-pool.ts";
 import type { FastPathSource } from "../../src/http/transfer/fast-path.ts";
 import { FastPath } from "../../src/http/transfer/fast-path.ts";
 import { FastPathServer, type FastPathServerOptions, fetchOf } from "../support/fakes/fast-path-server.ts";
@@ -19,7 +19,7 @@ const PATIENCE_MS = 5_000;
 const LARGE_BYTES = 16 * 2 ** 20;
 const started: FastPathServer[] = [];
 beforeAll(() => {
-  PiecePool.erasesReleased = false; // responses are compared with buffers that were sent
+  BufferPool.erasesReleased = false; // responses are compared with buffers that were sent
 });
 afterEach(async () => {
   for (const server of started.splice(0)) await server.stop();
@@ -32,8 +32,8 @@ async function serving(options?: FastPathServerOptions): Promise<FastPathServer>
 }
 
 /** Stores a blob in a pooled buffer, which must be free after the fast path has sent it. */
-function pooled(fastPath: FastPathServer, sizeBytes = LARGE_BYTES): { pool: PiecePool; key: Key; bytes: Buffer } {
-  const pool = new PiecePool(sizeBytes, 1);
+function pooled(fastPath: FastPathServer, sizeBytes = LARGE_BYTES): { pool: BufferPool; key: Key; bytes: Buffer } {
+  const pool = new BufferPool(sizeBytes, 1);
   const bytes = pool.take() as Buffer;
   randomBytes(sizeBytes).copy(bytes);
   return { pool, key: fastPath.add(bytes), bytes };

@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import type { ServerResponse } from "node:http";
 import * as tls from "node:tls";
 import { type Key, keyOfBytes } from "../../src/core/key.ts";
-import { PiecePool } from "../../src/core/memory/buffer-pool.ts";
+import { BufferPool } from "../../src/core/memory/buffer-pool.ts";
 import { FastPathServer, type FastPathServerOptions, fetchOf } from "../support/fakes/fast-path-server.ts";
 import { Authority } from "../support/processes/certificates.ts";
 import { until } from "../support/processes/processes.ts";
@@ -106,7 +106,7 @@ describe("a fetch on the fast path", () => {
 
   test("releases its buffer when the operating system has accepted the bytes", async () => {
     const { client, bytes, answer } = await waitingClient();
-    const pool = new PiecePool(bytes.length, 1);
+    const pool = new BufferPool(bytes.length, 1);
     const piece = pool.take() as Buffer;
     bytes.copy(piece);
     answer(piece);
@@ -336,7 +336,7 @@ describe("responses are sent in the order of the requests for", () => {
     fastPath.blobs.set(key, bytes); // for the handler, which is called instead of the read
     await fastPath.sendPiece(client, fetchOf(fastPath.add(Buffer.from("second"))).replace("GET", method));
     expect(fastPath.handled[0]).toBe(`GET /file/${key}/`);
-    const pool = new PiecePool(bytes.length, 1);
+    const pool = new BufferPool(bytes.length, 1);
     answer(pool.take());
     expect((await client.answer())?.body.equals(bytes)).toBe(true);
     expect(await client.answer({ isHead: method === "HEAD" })).toMatchObject({ status: 200 });

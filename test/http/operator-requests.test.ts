@@ -4,7 +4,7 @@ import { Heartbeat } from "../../src/cluster/heartbeat.ts";
 import { Join } from "../../src/cluster/join.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
-import { PiecePool } from "../../src/core/memory/buffer-pool.ts";
+import { BufferPool } from "../../src/core/memory/buffer-pool.ts";
 import { DEFAULTS } from "../../src/files/buckets.ts";
 import { Directory } from "../../src/files/directory/directory.ts";
 import { Files } from "../../src/files/files.ts";
@@ -171,7 +171,7 @@ test.each([
 
 describe("the source of the fast path", () => {
   function setUp({ isPublic = true, closedBecause = null as string | null, isDeleted = false }) {
-    const [pool, ended, observe, note] = [new PiecePool(1, 2), jest.fn(), jest.fn(), jest.fn()];
+    const [pool, ended, observe, note] = [new BufferPool(1, 2), jest.fn(), jest.fn(), jest.fn()];
     const open = () => ({ kind: "whole", bytes: pool.take()?.fill("a") });
     const access = { isPublic: true, closedBecause };
     const context = {

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { type AddressInfo, connect } from "node:net";
 import { keyOfBytes } from "../../src/core/key.ts";
-import { PiecePool } from "../../src/core/memory/buffer-pool.ts";
+import { BufferPool } from "../../src/core/memory/buffer-pool.ts";
 import { type Content, closeSignal, serveBlob } from "../../src/http/transfer/serve-content.ts";
 import { FakeResponse } from "../support/fakes/fake-response.ts";
 import { settle } from "../support/fakes/manual-clock.ts";
@@ -15,7 +15,7 @@ const BYTES = randomBytes(16 * 2 ** 20);
 const KEY = keyOfBytes(BYTES);
 
 async function serving(before: (req: IncomingMessage, res: ServerResponse) => Promise<void> = async () => undefined) {
-  const pool = new PiecePool(BYTES.length, 1);
+  const pool = new BufferPool(BYTES.length, 1);
   let served = 0;
   const open: Content["open"] = async () => {
     const bytes = pool.take() as Buffer;
@@ -37,7 +37,7 @@ async function serving(before: (req: IncomingMessage, res: ServerResponse) => Pr
 }
 
 /** The pool returns its only buffer, and then no other. */
-async function expectFreeOnce(pool: PiecePool): Promise<void> {
+async function expectFreeOnce(pool: BufferPool): Promise<void> {
   await until("the buffer is free", async () => pool.take() !== null);
   await new Promise((resolve) => setTimeout(resolve, 50));
   expect(pool.take()).toBeNull();
@@ -130,7 +130,7 @@ test("a blob that turns out to be damaged while it is sent is never complete", a
 
 describe("a streamed blob", () => {
   function serve(res: FakeResponse) {
-    const [pool, close] = [new PiecePool(1, 2), jest.fn()];
+    const [pool, close] = [new BufferPool(1, 2), jest.fn()];
     const chunks = streamOf(...["a", "b"].map((text) => pool.take()?.fill(text)));
     const content = stub<Content>({ open: async () => ({ kind: "stream", sizeBytes: 2, chunks, close }) });
     return {

@@ -5,7 +5,7 @@ import type { BatchItem } from "../../src/peer/batch-protocol.ts";
 import { Batches } from "../../src/peer/batches.ts";
 import type { PutReceipt } from "../../src/peer/peer.ts";
 
-const BATCHES_AT_ONCE_COUNT = 4;
+const BATCHES_CONCURRENCY = 4;
 type Receipt = PutReceipt | CaskError;
 
 const FEW = 4;
@@ -77,8 +77,8 @@ test("sends the next batch when all earlier ones returned, and separate items ag
 test("sends a full batch immediately, up to a maximum number of pending batches", async () => {
   const { sent, put, sizes } = setUp(0);
   put("first");
-  for (let i = 0; i < BATCHES_AT_ONCE_COUNT * BATCH_MAX_COUNT - 1; i++) put("small");
-  const full = Array.from({ length: BATCHES_AT_ONCE_COUNT - 1 }, () => BATCH_MAX_COUNT);
+  for (let i = 0; i < BATCHES_CONCURRENCY * BATCH_MAX_COUNT - 1; i++) put("small");
+  const full = Array.from({ length: BATCHES_CONCURRENCY - 1 }, () => BATCH_MAX_COUNT);
   expect(sizes()).toEqual([1, ...full]);
   put("small");
   expect(sizes()).toEqual([1, ...full]);

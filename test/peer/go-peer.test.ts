@@ -9,7 +9,7 @@ import { FakeGoNode } from "../support/fakes/fake-go-node.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { bytesOf, collect } from "../support/storage/store-blob.ts";
 
-const GO_HEADS_AT_ONCE_COUNT = 16;
+const GO_HEADS_CONCURRENCY = 16;
 const SECRET = "known to all of them";
 const SMALL = Buffer.from("what a Go node holds");
 const MIDDLE = bytesOf(100_000, 2); // is sent in chunks, without a length
@@ -221,13 +221,13 @@ describe("has", () => {
     go.override = (req, res) => {
       if (!areHeld) return usual(req, res);
       held.push(() => usual(req, res));
-      if (held.length === GO_HEADS_AT_ONCE_COUNT) setTimeout(release, 50); // more must not arrive until then
+      if (held.length === GO_HEADS_CONCURRENCY) setTimeout(release, 50); // more must not arrive until then
     };
     const holdings = await peer().has(keys);
     expect(holdings.map(({ state }) => state)).toEqual(keys.map((_, i) => (i % 3 === 0 ? "present" : "absent")));
     expect(holdings[0]).toEqual({ state: "present", sizeBytes: null, verifiedAtMs: null, store: "go:go-1" });
     expect(go.requests.map(({ method }) => method)).toEqual(keys.map(() => "HEAD"));
-    expect(held).toHaveLength(GO_HEADS_AT_ONCE_COUNT);
+    expect(held).toHaveLength(GO_HEADS_CONCURRENCY);
   });
 
   test.each([400, 403, 405, 500, 503, 302])("treats status %i as unknown", async (status) => {

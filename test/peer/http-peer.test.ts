@@ -8,7 +8,7 @@ import {
   decodeBatch,
   encodeReplicas,
 } from "../../src/peer/batch-protocol.ts";
-import { BATCHES_AT_ONCE_COUNT } from "../../src/peer/batches.ts";
+import { BATCHES_CONCURRENCY } from "../../src/peer/batches.ts";
 import type { HttpPeer } from "../../src/peer/http-peer.ts";
 import { type BlobSource, sourceOfBytes } from "../../src/peer/peer.ts";
 import { PEER_REQUESTS_MAX_COUNT } from "../../src/peer/peer-connection.ts";
@@ -27,7 +27,7 @@ import {
 } from "../support/processes/other-node.ts";
 import { collect } from "../support/storage/store-blob.ts";
 
-const BATCH_OFFER_AGAIN_MS = 60_000;
+const BATCH_OFFER_RETRY_MS = 60_000;
 const GETS_ALONE_COUNT = 4;
 const GETS_WAITING_MAX_COUNT = 1_024;
 const PUTS_ALONE_COUNT = 4;
@@ -229,7 +229,7 @@ describe("small blobs in memory", () => {
       for (let i = 0; i < 2; i++)
         expect((await putAll(old)).map(({ status: end }) => end)).toEqual(blobs.map(() => "fulfilled"));
       expect(requests.filter(isBatch)).toHaveLength(1);
-      await clock.advance(BATCH_OFFER_AGAIN_MS);
+      await clock.advance(BATCH_OFFER_RETRY_MS);
       await putAll(old);
       expect(requests.filter(isBatch)).toHaveLength(2);
     },
@@ -317,7 +317,7 @@ describe("concurrent fetches from one node", () => {
     expect(await at.getTogether(KEY)).toBeNull();
     expect(at.getTogether(KEY)).toBeNull();
     expect(requests.filter(isFetch)).toHaveLength(1);
-    await clock.advance(BATCH_OFFER_AGAIN_MS);
+    await clock.advance(BATCH_OFFER_RETRY_MS);
     await crowd(at);
     expect(at.getTogether(KEY)).not.toBeNull();
   });
@@ -361,7 +361,7 @@ describe("concurrent fetches from one node", () => {
     const at = peer(clock);
     await crowd(at);
     const first = at.getTogether(KEY);
-    const sentCount = (BATCHES_AT_ONCE_COUNT - 1) * BATCH_MAX_COUNT;
+    const sentCount = (BATCHES_CONCURRENCY - 1) * BATCH_MAX_COUNT;
     const others = Array.from({ length: sentCount + GETS_WAITING_MAX_COUNT }, () => at.getTogether(KEY));
     expect(at.getTogether(KEY)).toBeNull();
     await until(() => requests.some(isFetch));

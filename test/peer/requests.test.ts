@@ -1,5 +1,5 @@
 import type { KeyRange } from "../../src/core/key-range.ts";
-import { VOUCH_LEAST_BYTES_PER_MS, VOUCH_TIMEOUT_MS } from "../../src/core/limits.ts";
+import { VOUCH_MIN_BYTES_PER_MS, VOUCH_TIMEOUT_MS } from "../../src/core/limits.ts";
 import type { HttpPeer } from "../../src/peer/http-peer.ts";
 import type { VouchRequest } from "../../src/peer/peer.ts";
 import { sourceOfBytes } from "../../src/peer/peer.ts";
@@ -61,7 +61,7 @@ test("a node that vouches has time to read its replicas", async () => {
   const clock = new ManualClock();
   other.handler = () => undefined;
   const ended = jest.fn();
-  const sizeBytes = 5_000 * VOUCH_LEAST_BYTES_PER_MS;
+  const sizeBytes = 5_000 * VOUCH_MIN_BYTES_PER_MS;
   const vouched = other.peer(clock).vouch(VOUCH, sizeBytes).catch(ended);
   await until(() => other.requests.length > 0);
   await clock.advance(VOUCH_TIMEOUT_MS + 4_999);

@@ -4,7 +4,7 @@ import { silentLogger } from "../../src/core/log.ts";
 import { SeededRandom } from "../../src/core/random.ts";
 import type { Segment } from "../../src/placement/placement.ts";
 import { Ring } from "../../src/placement/ring.ts";
-import { Division, RECONCILE_AGAIN_MS, Reconcile } from "../../src/repair/reconcile.ts";
+import { Division, RECONCILE_RETRY_MS, Reconcile } from "../../src/repair/reconcile.ts";
 import { RepairQueue } from "../../src/repair/repair-queue.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
@@ -187,7 +187,7 @@ describe("a pass", () => {
     peers[0].hold(KEYS);
     peers[1].hold(KEYS.slice(0, 59));
     peers[2].hold(KEYS.slice(0, 58));
-    expect(await pass()).toEqual({ afterMs: RECONCILE_AGAIN_MS });
+    expect(await pass()).toEqual({ afterMs: RECONCILE_RETRY_MS });
     expect(queue.take(9, 0)).toEqual([KEYS[59], KEYS[58]]);
     expect(reconcile.status().missingCopies).toBe(3);
   });

@@ -1,6 +1,6 @@
 import { keyOfBytes } from "../../src/core/key.ts";
 import { READ_CHUNK_BYTES, READ_LARGE_CHUNK_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../src/core/limits.ts";
-import { PiecePool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
+import { BufferPool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import type { ByteRange } from "../../src/peer/peer.ts";
 import {
   FINGERPRINT_BYTES,
@@ -172,7 +172,7 @@ test.each([
   ["abcx", "b corrupt"],
   ["ab", "corrupt"],
 ])("a range of the replica %s yields %s, and releases all other buffers", async (text, expected) => {
-  const [pool, seen] = [new PiecePool(1, 4), [] as string[]];
+  const [pool, seen] = [new BufferPool(1, 4), [] as string[]];
   const chunks = matchingChunks({
     sizeBytes: 4,
     known: fingerprintsOf(Buffer.from("abcd"), [4]),

@@ -1,7 +1,7 @@
 import { CaskError } from "../../src/core/errors.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { WHOLE_RANGE } from "../../src/core/key-range.ts";
-import { PiecePool } from "../../src/core/memory/buffer-pool.ts";
+import { BufferPool } from "../../src/core/memory/buffer-pool.ts";
 import { SeededRandom } from "../../src/core/random.ts";
 import { type BlobBody, sourceOfBytes } from "../../src/peer/peer.ts";
 import { encodeFooter, FooterCheck } from "../../src/replica/footer.ts";
@@ -70,7 +70,7 @@ describe("staging", () => {
 
 describe("pooled buffers return", () => {
   function pooled(...texts: string[]) {
-    const [steps, pool] = [new Steps(), new PiecePool(2, 2)];
+    const [steps, pool] = [new Steps(), new BufferPool(2, 2)];
     const pieces = texts.map((each) => pool.take()!.fill(each));
     const body = stub<BlobBody>({
       sizeBytes: 4,

@@ -1,6 +1,6 @@
 import { setImmediate } from "node:timers/promises";
 import { keyOfBytes } from "../../src/core/key.ts";
-import { PiecePool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
+import { BufferPool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import { type StageUploadOptions, stageUpload } from "../../src/replica/staged-upload.ts";
 import type { Stage } from "../../src/storage/backend.ts";
 
@@ -80,7 +80,7 @@ test("aborts an interrupted upload after the current write has ended", async () 
 });
 
 test("releases a buffer after it was written, not before", async () => {
-  const pieces = new PiecePool(1, 1);
+  const pieces = new BufferPool(1, 1);
   const piece = pieces.take() as Buffer;
   piece.write("a");
   const { stage, staging } = setUp([piece]);

@@ -1,5 +1,5 @@
 import { randomBytes } from "node:crypto";
-import { isPageAligned, isPiece, PiecePool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
+import { BufferPool, isPageAligned, isPooled, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import { type InPiecesOptions, inOnePiece, inPieces } from "../../src/replica/upload-buffers.ts";
 import { listOf } from "../conformance/steps.ts";
 
@@ -31,13 +31,13 @@ test.each([
   ["empty", [0], []],
 ])("copies chunks that are %s into pooled buffers in order", async (_name, chunkSizes, sizes) => {
   const chunks = chunkSizes.map((size) => randomBytes(size));
-  const pieces = new PiecePool(1_000, 1);
+  const pieces = new BufferPool(1_000, 1);
   expect(await sizesAndBytes(chunks, { pieces })).toEqual({ sizes, bytes: Buffer.concat(chunks) });
   expect(pieces.take()).not.toBeNull(); // all buffers were released
 });
 
 test("passes chunks on unchanged while no pooled buffer is free", async () => {
-  const pieces = new PiecePool(1_000, 1);
+  const pieces = new BufferPool(1_000, 1);
   const taken = pieces.take() as Buffer;
   const chunks = [randomBytes(300), randomBytes(400), randomBytes(500)];
   const all = Buffer.concat(chunks);
@@ -45,7 +45,7 @@ test("passes chunks on unchanged while no pooled buffer is free", async () => {
   const shared: boolean[] = [];
   for await (const piece of inPieces(each(chunks), { chunksAreOwn: true, pieces })) {
     got.push(Buffer.from(piece));
-    shared.push(isPiece(piece));
+    shared.push(isPooled(piece));
     if (got.length === 2) releaseBuffer(taken);
   }
   expect(Buffer.concat(got)).toEqual(all);
@@ -53,7 +53,7 @@ test("passes chunks on unchanged while no pooled buffer is free", async () => {
 });
 
 test("passes on unchanged what does not fit into the last free buffer", async () => {
-  const pieces = new PiecePool(1_000, 1);
+  const pieces = new BufferPool(1_000, 1);
   const chunk = randomBytes(1_700);
   const got: Uint8Array[] = [];
   for await (const piece of inPieces(each([chunk]), { chunksAreOwn: true, pieces })) got.push(piece);
@@ -62,7 +62,7 @@ test("passes on unchanged what does not fit into the last free buffer", async ()
 });
 
 test("frees the memory of its chunks after copying them, but not memory that they share with others", async () => {
-  const pieces = new PiecePool(1_000, 2);
+  const pieces = new BufferPool(1_000, 2);
   const [whole, other] = [owned(randomBytes(300)), owned(randomBytes(300))];
   const part = owned(randomBytes(300)).subarray(10);
   await sizesAndBytes([whole, part], { chunksAreOwn: true, pieces });
@@ -71,7 +71,7 @@ test("frees the memory of its chunks after copying them, but not memory that the
 });
 
 test("releases all buffers if the source or the reader stops early", async () => {
-  const pieces = new PiecePool(1_000, 1);
+  const pieces = new BufferPool(1_000, 1);
   const broken = inPieces(each([randomBytes(10)], new Error("broke off")), { pieces });
   await expect(broken.next()).rejects.toThrow("broke off");
   const left = inPieces(each([randomBytes(1_500)]), { pieces });
@@ -91,5 +91,7 @@ test("24 uploads get an aligned buffer each, which returns if it is not used", a
 });
 
 test("the last buffer belongs to its reader, also after the end", async () => {
-  expect((await listOf(inPieces(each([Buffer.of(1)]), { pieces: new PiecePool(2, 1) }))).map(isPiece)).toEqual([true]);
+  expect((await listOf(inPieces(each([Buffer.of(1)]), { pieces: new BufferPool(2, 1) }))).map(isPooled)).toEqual([
+    true,
+  ]);
 });

@@ -2,7 +2,7 @@ import { closeSync, constants, mkdtempSync, openSync, rmSync } from "node:fs";
 import { open, readdir, readFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { PiecePool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
+import { BufferPool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import { DirectFiles } from "../../src/storage/fs/direct-io.ts";
 import { type FileSystem, systemFiles } from "../../src/storage/fs/file-system.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
@@ -35,7 +35,7 @@ beforeEach(async () => {
   direct = new DirectFiles(files);
 });
 
-const pool = new PiecePool(PIECE_BYTES, 1, { aligned: true });
+const pool = new BufferPool(PIECE_BYTES, 1, { aligned: true });
 
 function piece(bytes: Uint8Array): Buffer {
   const taken = pool.take() as Buffer;
@@ -87,7 +87,7 @@ describe("a file that is written with O_DIRECT", () => {
     expect(await direct.create(path, bytes.subarray(16))).toBeNull();
     expect(await direct.create(path, bytes.subarray(0, 0))).toBeNull();
     expect(await direct.create(path, Buffer.alloc(PIECE_BYTES))).toBeNull();
-    const shared = new PiecePool(PIECE_BYTES, 1).take() as Buffer;
+    const shared = new BufferPool(PIECE_BYTES, 1).take() as Buffer;
     expect(await direct.create(path, shared)).toBeNull();
     expect(openFlags).toEqual([]);
     releaseBuffer(bytes);

@@ -2,7 +2,7 @@ import { readdir, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { STAGE_RESERVE_BYTES, STAGED_IN_MEMORY_MAX_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../src/core/limits.ts";
-import { PiecePool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
+import { BufferPool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import { ByteBudget } from "../../src/core/memory/byte-budget.ts";
 import { SystemRandom } from "../../src/core/random.ts";
 import type { Stage } from "../../src/storage/backend.ts";
@@ -133,7 +133,7 @@ describe("a failed staged write", () => {
 
 describe("a staged write in a pooled buffer", () => {
   const BYTES = bytesOf(700_000);
-  const pool = new PiecePool(WHOLE_BLOB_MAX_BYTES, 1, { aligned: true });
+  const pool = new BufferPool(WHOLE_BLOB_MAX_BYTES, 1, { aligned: true });
 
   async function pieceStage(bytes: Uint8Array): Promise<Stage> {
     const piece = pool.take() as Buffer;

@@ -1,5 +1,5 @@
 import { keyOfBytes } from "../../src/core/key.ts";
-import { PiecePool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
+import { BufferPool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import { ByteBudget } from "../../src/core/memory/byte-budget.ts";
 import { SeededRandom } from "../../src/core/random.ts";
 import { sourceOfBytes } from "../../src/peer/peer.ts";
@@ -266,7 +266,7 @@ test.each<[string, (files: FileSystem) => Promise<unknown>]>([
   ["segment", (files) => new SegmentFolder(files, "/").create(1, new SeededRandom(1), settle)],
   [
     "directly written file",
-    (files) => new DirectFiles(files).create("a", new PiecePool(65_536, 1, { aligned: true }).take()!),
+    (files) => new DirectFiles(files).create("a", new BufferPool(65_536, 1, { aligned: true }).take()!),
   ],
 ])("only its owner may write to a new %s", async (_name, create) => {
   const open = jest.fn().mockRejectedValue(EIO);
@@ -345,7 +345,7 @@ describe("a staged upload", () => {
     [262_143, 1],
     [262_144, 0],
   ])("of %i pooled bytes leaves %i buffers free, until it outgrows them", async (size, free) => {
-    const [{ stage, write }, pool] = [stageOf(), new PiecePool(262_144, 1)];
+    const [{ stage, write }, pool] = [stageOf(), new BufferPool(262_144, 1)];
     const bytes = pool.take()!;
     await stage.write(bytes.subarray(0, size));
     releaseBuffer(bytes);

@@ -455,7 +455,7 @@ describe("on S3", () => {
     for (const expected of [RENEWED, ""]) expect(await steps.of(() => owner.release())).toBe(expected);
     expect([
       clock.pendingTimers,
-      await steps.of(() => owner.mustBeOurs()),
+      await steps.of(() => owner.assertOurs()),
       await steps.of(() => owner.renew()),
     ]).toEqual([0, "!ROOT_IN_USE", "!ROOT_IN_USE"]);
   });
@@ -465,11 +465,11 @@ describe("on S3", () => {
     await clock.advance(5);
     await owner.take();
     steps.answer("put", answered(500));
-    expect(await steps.of(() => clock.advance(59_999).then(() => owner.mustBeOurs()))).toBe("put onNotice");
-    expect(await steps.of(() => clock.advance(1).then(() => owner.mustBeOurs()))).toBe(
+    expect(await steps.of(() => clock.advance(59_999).then(() => owner.assertOurs()))).toBe("put onNotice");
+    expect(await steps.of(() => clock.advance(1).then(() => owner.assertOurs()))).toBe(
       "put onNotice put !STORAGE_FAILED",
     );
-    expect(await steps.answer("put", answered(404), put).of(() => owner.mustBeOurs())).toBe("put put open close");
+    expect(await steps.answer("put", answered(404), put).of(() => owner.assertOurs())).toBe("put put open close");
     expect(steps.args["put"]?.[3]).toEqual({ ifAbsent: true });
     for (const status of [409, 412])
       expect(await steps.answer("put", answered(status)).of(() => owner.renew())).toBe("put open close");

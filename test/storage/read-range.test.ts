@@ -2,7 +2,7 @@ import { randomBytes } from "node:crypto";
 import type { FileHandle } from "node:fs/promises";
 import { setImmediate } from "node:timers/promises";
 import { READ_CHUNK_BYTES, READ_LARGE_CHUNK_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../src/core/limits.ts";
-import { isPiece, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
+import { isPooled, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import { ByteBudget } from "../../src/core/memory/byte-budget.ts";
 import { READ_WHOLE_PIECES_MAX_COUNT, readRange } from "../../src/storage/fs/read-range.ts";
 
@@ -129,13 +129,13 @@ describe("a range that is read at once", () => {
   test("uses pooled buffers while there are some, unless it is small", async () => {
     const taken: Uint8Array[] = [];
     for (let i = 0; i < READ_WHOLE_PIECES_MAX_COUNT; i++) taken.push(await whole().next());
-    expect(taken.every(isPiece)).toBe(true);
+    expect(taken.every(isPooled)).toBe(true);
     const [other, small] = [await whole().next(), await whole(READ_CHUNK_BYTES - 1).next()];
-    expect([isPiece(other), isPiece(small)]).toEqual([false, false]);
+    expect([isPooled(other), isPooled(small)]).toEqual([false, false]);
     expect(other).toHaveLength(WHOLE_BLOB_MAX_BYTES);
     for (const bytes of taken) releaseBuffer(bytes);
     const again = await whole(READ_CHUNK_BYTES).next();
-    expect(isPiece(again)).toBe(true);
+    expect(isPooled(again)).toBe(true);
     expect(BYTES.subarray(0, READ_CHUNK_BYTES + 1).equals(again)).toBe(true);
     releaseBuffer(again);
   });
@@ -149,7 +149,7 @@ describe("a range that is read at once", () => {
       await step;
     }
     const bytes = await whole().next();
-    expect(isPiece(bytes)).toBe(true);
+    expect(isPooled(bytes)).toBe(true);
     releaseBuffer(bytes);
   });
 });
@@ -157,7 +157,7 @@ describe("a range that is read at once", () => {
 test("reads 64 KiB and then 1 MiB at a time into pooled buffers, and nothing behind the end", async () => {
   const { next, file } = setUp(2 ** 21, { end: 1_114_112 });
   const chunks = [await next(), await next()];
-  expect(chunks.map((bytes) => [bytes.length, isPiece(bytes)])).toEqual([
+  expect(chunks.map((bytes) => [bytes.length, isPooled(bytes)])).toEqual([
     [65_536, true],
     [1_048_576, true],
   ]);
@@ -167,7 +167,7 @@ test("reads 64 KiB and then 1 MiB at a time into pooled buffers, and nothing beh
 });
 
 test("an empty range has no chunk, and one of 64 KiB needs no pooled buffer", async () => {
-  expect([await setUp(0, { end: -1 }).next(), isPiece(await setUp(0, { end: 65_535 }).next())]).toEqual([
+  expect([await setUp(0, { end: -1 }).next(), isPooled(await setUp(0, { end: 65_535 }).next())]).toEqual([
     undefined,
     false,
   ]);

@@ -190,7 +190,7 @@ describe("the backend", () => {
     };
     replace(S3Connection, steps.instant("close", "send"));
     replace(S3Objects, steps.slow({ list: { objects: [] }, look: { generation: "g" } }));
-    replace(S3Owner, steps.slow({ take: null, release: null, mustBeOurs: null, renew: null }));
+    replace(S3Owner, steps.slow({ take: null, release: null, assertOurs: null, renew: null }));
     replace(S3Uploads, steps.slow({ removeStray: 0 }));
     replace(S3Quarantine, steps.slow({ load: null, keep: null }));
     replace(S3Removal, steps.slow({ load: null, settled: null, remove: true }));
@@ -233,7 +233,7 @@ describe("the backend", () => {
     const { steps, open } = setUp();
     const backend = await open();
     const both = () => Promise.all([backend.quarantine(KEY, "g" as Generation), backend.close()]);
-    expect(await steps.of(both)).toBe("abortAll+settled mustBeOurs look keep remove release close unlock");
+    expect(await steps.of(both)).toBe("abortAll+settled assertOurs look keep remove release close unlock");
   });
 
   test("closes once, and refuses all work afterwards", async () => {

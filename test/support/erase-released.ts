@@ -1,3 +1,3 @@
-import { PiecePool } from "../../src/core/memory/buffer-pool.ts";
+import { BufferPool } from "../../src/core/memory/buffer-pool.ts";
 
-PiecePool.erasesReleased = true;
+BufferPool.erasesReleased = true;

@@ -384,7 +384,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "src/files/removal.ts",
-        from: "    if (!this.hasCaughtUp) return { afterMs: CATCH_UP_AGAIN_MS };\n",
+        from: "    if (!this.hasCaughtUp) return { afterMs: CATCH_UP_RETRY_MS };\n",
         to: "",
       },
     ],

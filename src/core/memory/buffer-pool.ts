@@ -18,7 +18,7 @@ const ERASED = 0xdb;
 const UNUSED_BYTES = 48;
 
 interface Loan {
-  readonly pool: PiecePool;
+  readonly pool: BufferPool;
   readonly memory: SharedArrayBuffer;
   users: number;
 }
@@ -39,12 +39,12 @@ function addUser(loan: Loan): SharedArrayBuffer {
 
 function endUse(loan: Loan): void {
   if (--loan.users > 0) return;
-  if (PiecePool.erasesReleased) new Uint8Array(loan.memory).fill(ERASED);
+  if (BufferPool.erasesReleased) new Uint8Array(loan.memory).fill(ERASED);
   loan.pool.free.push(loan.memory);
 }
 
 /** Reusable buffers in shared memory, which the garbage collector does not count: so limited. */
-export class PiecePool {
+export class BufferPool {
   /** Set by tests: code that reads a buffer after its release then gets wrong bytes at once. */
   static erasesReleased = false;
   readonly pieceBytes: number;
@@ -111,7 +111,7 @@ export function copyInto(into: Buffer, bytes: Uint8Array, at: number): void {
   if (bytes.length > 0) into.fill(bytes, at, at + bytes.length);
 }
 
-export function isPiece(bytes: Uint8Array): boolean {
+export function isPooled(bytes: Uint8Array): boolean {
   return loans.has(bytes.buffer);
 }
 

@@ -4,7 +4,7 @@ import { SystemClock } from "../async/clock.ts";
 import { answerEach } from "./thread.ts";
 
 /** A slower batch is stopped, because its bytes are not in the page cache. */
-const READ_BATCH_LEAST_SLOW_MS = 1;
+const READ_BATCH_MIN_SLOW_MS = 1;
 const READ_SLOW_MS = 0.05;
 
 export interface BatchedRead {
@@ -42,7 +42,7 @@ answerEach(({ reads, memory }: ReadBatch): BatchAnswer => {
     at += length;
     done++;
     const ms = clock.nowMs() - begunMs;
-    if (ms > READ_BATCH_LEAST_SLOW_MS && ms > done * READ_SLOW_MS) break;
+    if (ms > READ_BATCH_MIN_SLOW_MS && ms > done * READ_SLOW_MS) break;
   }
   return { done, missing };
 });

@@ -7,14 +7,14 @@ import { programBeside, Thread } from "./thread.ts";
 export const READ_SLOW_REST_COUNT = 1_000;
 
 /** With this many batches waiting, further reads bypass the thread, because its disk may hang. */
-export const READ_BATCHES_AT_ONCE_COUNT = 4;
+export const READ_BATCHES_CONCURRENCY = 4;
 
 /**
  * Concurrent reads of records up to this size are batched in one thread. Batching starts at this
  * number of concurrent reads, and stops after this many consecutive reads without others.
  */
 export const READ_BATCH_BLOB_MAX_BYTES = 68 * KIB;
-export const READ_BATCH_LEAST_COUNT = 5;
+export const READ_BATCH_MIN_COUNT = 5;
 export const READ_COMPANY_COUNT = 8;
 export const READ_BATCH_MAX_COUNT = 32;
 const READ_BATCH_MAX_BYTES = 272 * KIB;
@@ -43,8 +43,8 @@ export class ReadThread {
 
   /** Returns the bytes, or null if the caller must read them itself and handle any error. */
   read({ fd }: Pick<FileHandle, "fd">, length: number, position: number, count: number): Promise<Buffer | null> | null {
-    if (this.company === 0 && count < READ_BATCH_LEAST_COUNT) return null;
-    if (length > READ_BATCH_BLOB_MAX_BYTES || this.active >= READ_BATCHES_AT_ONCE_COUNT) return null;
+    if (this.company === 0 && count < READ_BATCH_MIN_COUNT) return null;
+    if (length > READ_BATCH_BLOB_MAX_BYTES || this.active >= READ_BATCHES_CONCURRENCY) return null;
     if (this.resting > 0) {
       this.resting--;
       return null;

@@ -17,7 +17,7 @@ import { callTable, DirectoryThread, LateWriter, type TableWriter, type WriteNam
 const ID_RANDOM_BYTES = 10;
 
 /** Parts of an answer. Copying them for the thread blocks the event loop. */
-const STAGED_AT_ONCE_COUNT = 10;
+const STAGE_CONCURRENCY = 10;
 
 const SERIES_BYTES = 6;
 
@@ -249,7 +249,7 @@ export class Directory {
         // Several at the same time share one sync.
         staging.push(this.write("stage", answer, versions));
         staging.at(-1)?.catch(() => undefined); // it is awaited later
-        if (staging.length === STAGED_AT_ONCE_COUNT) await Promise.all(staging.splice(0));
+        if (staging.length === STAGE_CONCURRENCY) await Promise.all(staging.splice(0));
       }
       throw new CaskError("PEER_FAILED", "the list of changed files ended early");
     } catch (error) {

@@ -25,7 +25,7 @@ import { idAt, isIntact } from "./stamp.ts";
 const DELETED_BLOBS_KEEP_MS = 90 * 86_400_000;
 
 /** We assume that no client repeats the completion of an upload in parts later than this. */
-const COMPLETED_AGAIN_MS = 86_400_000;
+const COMPLETION_RETRY_MAX_MS = 86_400_000;
 
 /**
  * An upload in parts that has ended, but may need its bytes again. A node that does not know of its end may have
@@ -122,7 +122,7 @@ export class RemovalTable extends NamesTable {
       this.run(`UPDATE versions SET changed_ms = ? WHERE ${which} AND changed_ms > ?`, nowMs, nowMs);
     }
     const isDue = `changed_ms <= ? AND (changed_ms <= ? OR size <> ${HIDDEN})`;
-    const limits = [nowMs - COMPLETED_AGAIN_MS, JSON.stringify(settled)];
+    const limits = [nowMs - COMPLETION_RETRY_MAX_MS, JSON.stringify(settled)];
     const rows = this.all(
       `SELECT * FROM versions WHERE ${unremoved} AND ${isDue} AND NOT ${IS_NEEDED_PART} AND NOT ${mayReturn("versions")} LIMIT ?`,
       Math.max(untilMs, purgedMs),

@@ -15,7 +15,7 @@ const PAGE_COUNT = 200;
 /** Keeps a comparison of many names from slowing down requests. */
 const PAUSE_MS = 50;
 
-const TRY_AGAIN_MS = 2_000;
+const RETRY_MS = 2_000;
 
 const START: Place = { bucket: "", name: "" };
 
@@ -44,13 +44,13 @@ export class Comparison {
     const { nodes, self } = view();
     const others = nodes.filter(({ uuid, live, peer }) => uuid !== self && live && peer.member);
     const peer = others[Math.floor(random.next() * others.length)]?.peer;
-    if (!replication.isCurrent || !peer?.member) return { afterMs: TRY_AGAIN_MS };
+    if (!replication.isCurrent || !peer?.member) return { afterMs: RETRY_MS };
     const page = directory.table.page(this.after, PAGE_COUNT);
     const last = page.length === PAGE_COUNT ? (page.at(-1) as VersionRecord) : null;
     const until = last && { bucket: last.bucket, name: last.name };
     const compared = { after: this.after, until, digest: digestOf(page) };
     const theirs = await peer.member.compareNames(compared).catch(unlessPeerFailed);
-    if (theirs === undefined) return { afterMs: TRY_AGAIN_MS };
+    if (theirs === undefined) return { afterMs: RETRY_MS };
     if (theirs) await this.repair(theirs);
     this.after = (theirs?.length === COMPARED_MAX_COUNT ? theirs.at(-1) : until) ?? START;
     return this.after === START ? "idle" : { afterMs: PAUSE_MS };

@@ -18,7 +18,7 @@ export const LONG_ANSWER_PARTS_COUNT = 5;
 /** The longest time that a request waits while this node fetches many names. */
 export const LONG_ANSWER_WAIT_MS = 20_000;
 
-const ASK_AGAIN_MS = 1_000;
+const ASK_RETRY_MS = 1_000;
 
 interface IncomingOptions {
   readonly directory: Pick<Directory, "apply">;
@@ -66,7 +66,7 @@ export class IncomingChanges {
     const endMs = clock.nowMs() + LONG_ANSWER_WAIT_MS;
     while (this.long) {
       if (clock.nowMs() >= endMs) throw stillFetching();
-      await withTimeout(clock, ASK_AGAIN_MS, this.long.promise, stillFetching).catch(() => undefined);
+      await withTimeout(clock, ASK_RETRY_MS, this.long.promise, stillFetching).catch(() => undefined);
       const answer = this.long && (await askOthers?.());
       if (answer) return answer;
       if (!this.long) await fetchRest(); // what has changed since, or all names again if their sender has failed

@@ -10,7 +10,7 @@ import { observed } from "../transfer/upload.ts";
 const FUNCTIONS: Readonly<Record<number, string>> = { 40: "sha1", 64: "sha256", 96: "sha384", 128: "sha512" };
 
 /** Blocks the event loop for half a millisecond. */
-const BLAKE3_AT_ONCE_BYTES = 65_536;
+const BLAKE3_STEP_BYTES = 65_536;
 
 /** The hash of a blob in Bazel's cache, or undefined for other paths. */
 export function hashOfBlob(path: string): string | undefined {
@@ -52,8 +52,8 @@ async function blake3Of(staged: BlobSource, sizeBytes: number): Promise<string> 
   for await (const chunk of copiesOf(staged.read())) {
     const bytes = chunk.subarray(0, left);
     left -= bytes.length;
-    for (let at = 0; at < bytes.length; at += BLAKE3_AT_ONCE_BYTES) {
-      hash.update(bytes.subarray(at, at + BLAKE3_AT_ONCE_BYTES));
+    for (let at = 0; at < bytes.length; at += BLAKE3_STEP_BYTES) {
+      hash.update(bytes.subarray(at, at + BLAKE3_STEP_BYTES));
       await new Promise(setImmediate);
     }
   }

@@ -16,7 +16,7 @@ import { sendJson } from "../transfer/responses.ts";
 
 /** Stores each blob independently: one that is refused does not affect the others. */
 export async function putBatch(context: HttpContext, req: IncomingMessage, res: ServerResponse): Promise<void> {
-  mustBeWriteable(context);
+  assertWriteable(context);
   const items = decodeBatch(await readBytes(req, BATCH_BODY_MAX_BYTES, context));
   const copies = await Promise.all(
     items.map(({ key, bytes }) =>
@@ -41,7 +41,7 @@ export async function fetchBatch(context: HttpContext, req: IncomingMessage, res
 }
 
 /** Checked before the body is read, and again when the blob is stored. */
-export function mustBeWriteable(context: HttpContext): void {
+export function assertWriteable(context: HttpContext): void {
   const { reason, isLow } = context.writes;
   if (reason === null) return;
   const message = `node ${context.cluster.uuid} accepts no new blobs: ${reason}`;

@@ -23,7 +23,7 @@ import { readBody } from "../transfer/read-body.ts";
 import { sendJson, sendLines } from "../transfer/responses.ts";
 import { type Content, closeSignal, serveBlob } from "../transfer/serve-content.ts";
 import { uploadOf } from "../transfer/upload.ts";
-import { fetchBatch, mustBeWriteable, putBatch } from "./batches.ts";
+import { assertWriteable, fetchBatch, putBatch } from "./batches.ts";
 
 /** After this many interim responses (15 minutes) the request is considered stuck. */
 export const PEER_PROCESSING_MAX_COUNT = 1_200;
@@ -147,7 +147,7 @@ async function withStaged(
   expected: Key | undefined,
   then: (staged: StagedUpload) => Promise<void>,
 ): Promise<void> {
-  mustBeWriteable(context);
+  assertWriteable(context);
   const upload = await uploadOf(req, context, expected);
   const staged = await stageUpload({
     ...upload,

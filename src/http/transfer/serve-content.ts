@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
-import { isPiece, releaseBuffer } from "../../core/memory/buffer-pool.ts";
+import { isPooled, releaseBuffer } from "../../core/memory/buffer-pool.ts";
 import type { ByteRange } from "../../peer/peer.ts";
 import type { Opened } from "../../replica/opened.ts";
 import { parseRange } from "./byte-range.ts";
@@ -139,7 +139,7 @@ async function send(res: ServerResponse, { opened, status, headers, stallMs }: S
 
 /** `close` is emitted once, when all bytes were handed to the operating system. */
 function releaseWhenSent(res: ServerResponse, bytes: Buffer): void {
-  if (!isPiece(bytes)) return;
+  if (!isPooled(bytes)) return;
   if (res.closed) releaseBuffer(bytes);
   else res.once("close", () => releaseBuffer(bytes));
 }

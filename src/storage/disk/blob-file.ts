@@ -70,7 +70,7 @@ async function firstPresent<T>(files: FileSystem, layout: Layout, key: Key, look
     const found =
       (await unlessAbsent(look, layout.blob(key), false)) ?? (await unlessAbsent(look, layout.legacyBlob(key), true));
     if (found !== null) return found;
-    await mustBeFolder(files, layout.folder(key));
+    await assertFolder(files, layout.folder(key));
     return null;
   } catch (error) {
     throw storageFailure(error, `looking for ${key}`);
@@ -87,7 +87,7 @@ async function unlessAbsent<T>(look: Look<T>, path: string, isLegacy: boolean): 
 }
 
 /** Created at start. A missing folder means a damaged disk, so its blobs are not "absent". */
-async function mustBeFolder(files: FileSystem, folder: string): Promise<void> {
+async function assertFolder(files: FileSystem, folder: string): Promise<void> {
   const stats = await files.stat(folder);
   if (!stats.isDirectory()) throw new CaskError("STORAGE_FAILED", `${folder} is not a folder`);
 }

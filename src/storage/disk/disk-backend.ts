@@ -97,7 +97,7 @@ export class DiskBackend implements Backend {
   }
 
   async stage(sizeHint?: number): Promise<Stage> {
-    this.mustBeOpen();
+    this.assertOpen();
     // space for small blobs is checked when they are written
     const isSmall = sizeHint !== undefined && this.isForSegments(sizeHint);
     return this.disk.staging.begin((key, staged) => this.commit(key, staged), isSmall ? undefined : sizeHint);
@@ -307,7 +307,7 @@ export class DiskBackend implements Backend {
   }
 
   private async *fileKeys(from: Key | undefined, to: Key | undefined): AsyncGenerator<Key> {
-    this.mustBeOpen();
+    this.assertOpen();
     for await (const key of this.disk.keys(from, to)) {
       this.index.noteFile(key);
       yield key;
@@ -319,7 +319,7 @@ export class DiskBackend implements Backend {
   }
 
   private async track<T>(act: () => Promise<T>): Promise<T> {
-    this.mustBeOpen();
+    this.assertOpen();
     const work = act();
     this.active.add(work);
     try {
@@ -329,7 +329,7 @@ export class DiskBackend implements Backend {
     }
   }
 
-  private mustBeOpen(): void {
+  private assertOpen(): void {
     if (this.closed) throw new CaskError("STORAGE_FAILED", `the data folder ${this.options.root} is closed`);
   }
 }

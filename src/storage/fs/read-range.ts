@@ -1,7 +1,7 @@
 import type { FileHandle } from "node:fs/promises";
 import { CaskError } from "../../core/errors.ts";
 import { READ_CHUNK_BYTES, READ_LARGE_CHUNK_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
-import { PiecePool, releaseBuffer } from "../../core/memory/buffer-pool.ts";
+import { BufferPool, releaseBuffer } from "../../core/memory/buffer-pool.ts";
 import type { ByteBudget } from "../../core/memory/byte-budget.ts";
 import { readFully } from "../../core/threads/read-thread.ts";
 import { storageFailure } from "./storage-error.ts";
@@ -13,9 +13,9 @@ export const READ_WHOLE_PIECES_MAX_COUNT = 32;
 const READ_LARGE_PIECES_MAX_COUNT = 24;
 
 /** Shared by all readers: the memory is always overwritten before it is returned. */
-const LARGE_PIECES = new PiecePool(READ_LARGE_CHUNK_BYTES, READ_LARGE_PIECES_MAX_COUNT);
-const WHOLE_PIECES = new PiecePool(WHOLE_BLOB_MAX_BYTES, READ_WHOLE_PIECES_MAX_COUNT);
-const FIRST_PIECES = new PiecePool(READ_CHUNK_BYTES, READ_LARGE_PIECES_MAX_COUNT);
+const LARGE_PIECES = new BufferPool(READ_LARGE_CHUNK_BYTES, READ_LARGE_PIECES_MAX_COUNT);
+const WHOLE_PIECES = new BufferPool(WHOLE_BLOB_MAX_BYTES, READ_WHOLE_PIECES_MAX_COUNT);
+const FIRST_PIECES = new BufferPool(READ_CHUNK_BYTES, READ_LARGE_PIECES_MAX_COUNT);
 
 export interface ReadRangeOptions {
   readonly handle: FileHandle;
@@ -86,7 +86,7 @@ function beginSmall(options: ReadRangeOptions, at: number): Piece {
   return { sizeBytes, isLarge: false, bytes: begin(options, at, into), release };
 }
 
-function memoryOf(pool: PiecePool, sizeBytes: number): Buffer {
+function memoryOf(pool: BufferPool, sizeBytes: number): Buffer {
   return (sizeBytes === pool.pieceBytes && pool.take()) || Buffer.allocUnsafeSlow(sizeBytes);
 }
 

@@ -3,7 +3,7 @@ import type { FileHandle } from "node:fs/promises";
 import { CaskError, messageOf, SPACE_ADVICE } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import { KIB, MIB, SPACE_CHECK_EVERY_BYTES, STAGE_RESERVE_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
-import { isAlone, isPiece, releaseBuffer, retainWhole } from "../../core/memory/buffer-pool.ts";
+import { isAlone, isPooled, releaseBuffer, retainWhole } from "../../core/memory/buffer-pool.ts";
 import type { ByteBudget } from "../../core/memory/byte-budget.ts";
 import type { Random } from "../../core/random.ts";
 import type { CommitOutcome, Stage } from "../backend.ts";
@@ -14,7 +14,7 @@ import { readRange } from "./read-range.ts";
 import { storageFailure } from "./storage-error.ts";
 
 /** Larger pooled chunks are kept by their stage. Smaller ones are copied. */
-export const STAGED_PIECE_LEAST_BYTES = 256 * KIB;
+export const STAGED_PIECE_MIN_BYTES = 256 * KIB;
 
 /** A stage starts a sync after each of these, so that the final sync is short. */
 export const SYNC_EVERY_BYTES = 16 * MIB;
@@ -83,7 +83,7 @@ export class DiskStage implements Stage, StagedBytes {
   }
 
   async write(chunk: Uint8Array, isGiven = false): Promise<void> {
-    this.mustBeOpen();
+    this.assertOpen();
     await this.track(this.append(chunk, isGiven));
   }
 
@@ -93,7 +93,7 @@ export class DiskStage implements Stage, StagedBytes {
     if (this.buffer) {
       // Callers may release what they get, but a pooled buffer belongs to this stage.
       const bytes = this.buffer.subarray(0, this.size);
-      if (this.size > 0) yield isPiece(bytes) ? Buffer.from(bytes) : bytes;
+      if (this.size > 0) yield isPooled(bytes) ? Buffer.from(bytes) : bytes;
     } else if (this.handle) {
       const { pieces } = this.options;
       yield* readRange({ handle: this.handle, start: 0, end: this.size - 1, path: this.path ?? "the stage", pieces });
@@ -101,7 +101,7 @@ export class DiskStage implements Stage, StagedBytes {
   }
 
   async commit(key: Key): Promise<CommitOutcome> {
-    this.mustBeOpen();
+    this.assertOpen();
     this.state = "committed";
     return this.track(this.options.commit(key, this));
   }
@@ -128,7 +128,7 @@ export class DiskStage implements Stage, StagedBytes {
     try {
       if (!this.handle) await this.spillAll();
       await this.syncing;
-      this.mustBeSyncable();
+      this.assertSyncable();
       if (!this.durable) await this.open().sync();
       this.durable = true;
       return this.path as string;
@@ -143,7 +143,7 @@ export class DiskStage implements Stage, StagedBytes {
 
   private async append(chunk: Uint8Array, isGiven: boolean): Promise<void> {
     try {
-      this.mustBeSyncable();
+      this.assertSyncable();
       if (!this.keepFirst(chunk, isGiven)) {
         if (!this.handle && !this.fitsInMemory(chunk.length)) {
           await this.spill(this.newPath());
@@ -165,10 +165,10 @@ export class DiskStage implements Stage, StagedBytes {
    */
   private keepFirst(chunk: Uint8Array, isGiven: boolean): boolean {
     if (this.size > 0 || this.handle || this.options.large) return false;
-    const isPooled = isPiece(chunk) && chunk.length >= STAGED_PIECE_LEAST_BYTES;
+    const isLargePooled = isPooled(chunk) && chunk.length >= STAGED_PIECE_MIN_BYTES;
     const isOwn = isGiven && isAlone(chunk) && chunk.length > 0 && chunk.length <= WHOLE_BLOB_MAX_BYTES;
-    if (!(isPooled || isOwn)) return false;
-    const kept = isPooled ? retainWhole(chunk as Buffer) : Buffer.from(chunk.buffer); // a footer may follow
+    if (!(isLargePooled || isOwn)) return false;
+    const kept = isLargePooled ? retainWhole(chunk as Buffer) : Buffer.from(chunk.buffer); // a footer may follow
     if (this.options.budget.tryTake(kept.length)) this.buffer = kept;
     else releaseBuffer(kept);
     return this.buffer !== undefined;
@@ -195,12 +195,12 @@ export class DiskStage implements Stage, StagedBytes {
   private async spillAll(): Promise<void> {
     const path = this.newPath();
     const { direct } = this.options;
-    if (direct && this.buffer && isPiece(this.buffer)) {
+    if (direct && this.buffer && isPooled(this.buffer)) {
       this.path = path;
       this.handle = (await direct.create(path, this.buffer.subarray(0, this.size))) ?? undefined;
     }
     if (!this.handle) await this.spill(path);
-    if (this.buffer && !isPiece(this.buffer)) this.dropBuffer();
+    if (this.buffer && !isPooled(this.buffer)) this.dropBuffer();
   }
 
   /** Writes the bytes to a file. They stay in memory until then. */
@@ -231,7 +231,7 @@ export class DiskStage implements Stage, StagedBytes {
   }
 
   /** After a failed sync the kernel may have dropped bytes. The next sync then succeeds. */
-  private mustBeSyncable(): void {
+  private assertSyncable(): void {
     if (this.syncError !== undefined) throw this.syncError;
   }
 
@@ -285,7 +285,7 @@ export class DiskStage implements Stage, StagedBytes {
     return this.handle;
   }
 
-  private mustBeOpen(): void {
+  private assertOpen(): void {
     if (this.state !== "open") throw ended();
   }
 }

@@ -43,7 +43,7 @@ export class S3Replica implements StoredBlob {
     if (end >= this.sizeBytes) throw new CaskError("STORAGE_FAILED", `${name} has ${this.sizeBytes} bytes`);
     const retriesMax = timing.attempts - 1 + Math.floor(this.sizeBytes / BYTES_PER_RETRY);
     for (let at = start, retries = 0; at <= end; ) {
-      this.mustBeOpen();
+      this.assertOpen();
       let body: Readable | undefined;
       const isFirst = at === 0 && this.first !== undefined;
       try {
@@ -57,7 +57,7 @@ export class S3Replica implements StoredBlob {
         }
         if (at <= end) throw new BadAnswer(`${end + 1 - at} bytes are missing`);
       } catch (error) {
-        this.mustBeOpen();
+        this.assertOpen();
         if (error instanceof CaskError || isRefusal(error) || ++retries > retriesMax) throw this.failure(error);
         this.options.traffic.retries++;
         await clock.sleep(timing.backoffMs * 2 ** Math.min(retries, 5));
@@ -116,7 +116,7 @@ export class S3Replica implements StoredBlob {
     return s3Failure(error, `reading ${this.options.name}`);
   }
 
-  private mustBeOpen(): void {
+  private assertOpen(): void {
     if (this.closed) throw new CaskError("STORAGE_FAILED", `${this.options.name} was closed`);
   }
 }

@@ -33,7 +33,7 @@ export const S3_TIMING = {
 export type S3Timing = Readonly<typeof S3_TIMING>;
 
 /** An attempt with a body may take longer, at this rate. */
-const S3_LEAST_BYTES_PER_MS = 200;
+const S3_MIN_BYTES_PER_MS = 200;
 
 export interface S3ConnectionOptions {
   readonly place: S3Place;
@@ -119,7 +119,7 @@ export class S3Connection {
     const { kind, bodyBytes = 0, signal } = options;
     const { timing, traffic, clock } = this.options;
     const usualMs = kind === "read" || kind === "look" ? timing.attemptMs : timing.changeMs;
-    const ms = (options.attemptMs ?? usualMs) + bodyBytes / S3_LEAST_BYTES_PER_MS;
+    const ms = (options.attemptMs ?? usualMs) + bodyBytes / S3_MIN_BYTES_PER_MS;
     const deadline = new IdleTimeout(clock, ms, () => new Error(`no response within ${Math.round(ms)} ms`), signal);
     traffic.requests[kind]++;
     traffic.bytes_out += bodyBytes;

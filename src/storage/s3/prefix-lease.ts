@@ -70,7 +70,7 @@ export class S3Owner {
     const { nonces, random, uuid } = this.options;
     const former = ((await nonces.read()) ?? []) as string[];
     const found = await this.find();
-    if (found) this.mustBeFree(found, former);
+    if (found) this.assertFree(found, former);
     await nonces.write([...former.slice(-100), this.nonce]);
     const store = found?.record.store ?? random.hex(STORE_BYTES);
     await this.write({ format: S3_FORMAT, store, uuid, nonce: this.nonce }, found?.stat);
@@ -79,7 +79,7 @@ export class S3Owner {
   }
 
   /** Must be awaited before every write and deletion. Needs no request while the lease is fresh. */
-  async mustBeOurs(): Promise<void> {
+  async assertOurs(): Promise<void> {
     if (this.ended) throw this.lost();
     const { clock, timing } = this.options;
     if (clock.nowMs() - this.renewedMs < timing.ownerStaleMs / 2) return;
@@ -124,7 +124,7 @@ export class S3Owner {
     throw damagedRecord(name);
   }
 
-  private mustBeFree({ record, stat }: Found, former: readonly string[]): void {
+  private assertFree({ record, stat }: Found, former: readonly string[]): void {
     const { uuid, layout, connection, timing } = this.options;
     const where = `the prefix "${layout.prefix}" of the bucket ${connection.bucket}`;
     if (record.uuid !== uuid) {

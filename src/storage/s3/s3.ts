@@ -99,7 +99,7 @@ export class S3Backend implements Backend {
   }
 
   async stage(sizeHint?: number): Promise<Stage> {
-    this.mustBeOpen();
+    this.assertOpen();
     const staysInMemory = sizeHint !== undefined && sizeHint <= WHOLE_BLOB_MAX_BYTES;
     return this.parts.staging.begin((key, staged) => this.commit(key, staged), staysInMemory ? undefined : sizeHint);
   }
@@ -132,7 +132,7 @@ export class S3Backend implements Backend {
   }
 
   async *keys(from?: Key, to?: Key): AsyncGenerator<Key> {
-    this.mustBeOpen();
+    this.assertOpen();
     const { objects, layout, traffic } = this.parts;
     let [count, bytes, foreign] = [0, 0, 0];
     try {
@@ -161,7 +161,7 @@ export class S3Backend implements Backend {
   }
 
   async space(): Promise<Space> {
-    this.mustBeOpen();
+    this.assertOpen();
     return { freeBytes: null, totalBytes: null };
   }
 
@@ -179,7 +179,7 @@ export class S3Backend implements Backend {
   private commit(key: Key, staged: UploadSource): Promise<CommitOutcome> {
     return this.track(`storing ${key}`, () =>
       this.mutex.run(key, async () => {
-        await this.parts.owner.mustBeOurs();
+        await this.parts.owner.assertOurs();
         return this.committing.commit(key, staged);
       }),
     );
@@ -194,7 +194,7 @@ export class S3Backend implements Backend {
     return this.track(`removing ${key}`, () =>
       this.mutex.run(key, async () => {
         await this.parts.removal.settled(key);
-        await this.parts.owner.mustBeOurs();
+        await this.parts.owner.assertOurs();
         const name = this.parts.layout.blob(key);
         const stat = await this.parts.objects.look(name);
         return stat?.generation === generation && act(name, stat);
@@ -203,7 +203,7 @@ export class S3Backend implements Backend {
   }
 
   private async track<T>(doing: string, act: () => Promise<T>): Promise<T> {
-    this.mustBeOpen();
+    this.assertOpen();
     const work = act();
     this.active.add(work);
     try {
@@ -217,7 +217,7 @@ export class S3Backend implements Backend {
     }
   }
 
-  private mustBeOpen(): void {
+  private assertOpen(): void {
     if (this.closed) throw new CaskError("STORAGE_FAILED", `the bucket ${this.parts.connection.bucket} is closed`);
   }
 }

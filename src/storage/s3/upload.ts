@@ -14,8 +14,8 @@ import { hasStatus } from "./errors.ts";
 import { PUT_TAG, type S3Objects } from "./objects.ts";
 
 /** Concurrent parts per blob, and concurrent uploads. Their product limits the memory. */
-const S3_PARTS_AT_ONCE_COUNT = 2;
-const S3_UPLOADS_AT_ONCE_COUNT = 6;
+const S3_PARTS_CONCURRENCY = 2;
+const S3_UPLOADS_CONCURRENCY = 6;
 
 /** Parts per object, as limited by S3. */
 const S3_PARTS_MAX_COUNT = 10_000;
@@ -33,7 +33,7 @@ export class S3Uploads {
   private readonly connection: S3Connection;
   private readonly objects: S3Objects;
   /** Each holds one or two parts in memory. */
-  private readonly gate = new Semaphore("uploads to S3", S3_UPLOADS_AT_ONCE_COUNT, CONNECTIONS_MAX_COUNT);
+  private readonly gate = new Semaphore("uploads to S3", S3_UPLOADS_CONCURRENCY, CONNECTIONS_MAX_COUNT);
 
   constructor(connection: S3Connection, objects: S3Objects) {
     this.connection = connection;
@@ -101,7 +101,7 @@ export class S3Uploads {
       client: this.patientClient(failure),
       params: { Bucket: this.connection.bucket, Key: name, Body: body, Metadata: { [PUT_TAG]: putTag } },
       partSize: Math.max(S3_PART_BYTES, Math.ceil(source.sizeBytes / S3_PARTS_MAX_COUNT)),
-      queueSize: S3_PARTS_AT_ONCE_COUNT,
+      queueSize: S3_PARTS_CONCURRENCY,
     });
     try {
       await upload.done();

@@ -51,7 +51,7 @@ export class Compaction {
     const corrupt = await this.move(live, signal);
     // Records with damaged headers are only known to the index.
     if (corrupt.length === 0 && segment.liveBytes > 0) corrupt.push(...(await this.move(this.restOf(segment), signal)));
-    await segments.deleteAgain(deletions.filter(({ target }) => this.mustBeKept(segment, target.segment)));
+    await segments.deleteAgain(deletions.filter(({ target }) => this.isNeeded(segment, target.segment)));
     if (segment.liveBytes === 0) await segments.drop(segment);
     else this.stuck.set(segment.id, this.needed(segment));
     return { segment: segment.id, corrupt };
@@ -73,7 +73,7 @@ export class Compaction {
     return segment.neededBytes(this.options.segments.set.exists);
   }
 
-  private mustBeKept(segment: SegmentFile, target: number): boolean {
+  private isNeeded(segment: SegmentFile, target: number): boolean {
     return target !== segment.id && this.options.segments.set.exists(target);
   }
 

@@ -104,7 +104,7 @@ export async function hashesIn(folder: string): Promise<Record<string, string>> 
   return Object.fromEntries(hashes);
 }
 
-export async function mustBeSame(folder: string, other: string): Promise<void> {
+export async function assertSame(folder: string, other: string): Promise<void> {
   mustEqual(await hashesIn(other), await hashesIn(folder));
 }
 

@@ -1,6 +1,6 @@
 import { mkdir, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { type CheckedClient, type ClientRun, command, mustBeSame, mustEqual, mustMatch } from "./client-run.ts";
+import { assertSame, type CheckedClient, type ClientRun, command, mustEqual, mustMatch } from "./client-run.ts";
 
 /** Each tool writes through one node, and reads through another. */
 export const S3_TOOLS: readonly CheckedClient[] = [
@@ -18,7 +18,7 @@ async function checkAwsCli(run: ClientRun): Promise<string> {
   await aws(0, "s3", "mb", "s3://aws");
   await aws(0, "s3", "cp", "--recursive", "--only-show-errors", files, "s3://aws/files");
   await aws(1, "s3", "sync", "--only-show-errors", "s3://aws/files", back);
-  await mustBeSame(files, back);
+  await assertSame(files, back);
   mustEqual(await aws(2, "s3", "sync", files, "s3://aws/files"), "");
   await aws(0, "s3", "cp", "--only-show-errors", "s3://aws/files/large", "s3://aws/copy");
   await aws(1, "s3", "mv", "--only-show-errors", "s3://aws/copy", join(folder, "copy"));
@@ -80,7 +80,7 @@ async function checkRclone(run: ClientRun): Promise<string> {
   await rclone("check", "--download", files, "node1:rclone/files");
   await rclone("copy", "node2:rclone/files", "node2:rclone/copy");
   await rclone("sync", "node1:rclone/copy", join(folder, "back"));
-  await mustBeSame(files, join(folder, "back"));
+  await assertSame(files, join(folder, "back"));
   await rm(join(folder, "back", "small"));
   await rclone("sync", join(folder, "back"), "node0:rclone/copy");
   mustEqual((await rclone("lsf", "node1:rclone/copy")).includes("small"), false);
@@ -98,7 +98,7 @@ async function checkRestic(run: ClientRun): Promise<string> {
   await restic(1, "backup", join(folder, "more"));
   mustMatch(await restic(2, "check", "--read-data"), /no errors were found/);
   await restic(1, "restore", "latest", "--path", files, "--target", join(folder, "back"));
-  await mustBeSame(files, join(folder, "back", files));
+  await assertSame(files, join(folder, "back", files));
   await restic(2, "forget", "--keep-last", "1", "--group-by", "", "--prune");
   mustMatch(await restic(0, "check", "--read-data"), /no errors were found/);
   return "backup, check --read-data, restore, forget --prune";
@@ -115,7 +115,7 @@ async function checkS3cmd(run: ClientRun): Promise<string> {
   await s3cmd(0, "sync", `${files}/`, "s3://s3cmd/files/");
   await mkdir(join(folder, "back"));
   await s3cmd(1, "sync", "s3://s3cmd/files/", `${folder}/back/`);
-  await mustBeSame(files, join(folder, "back"));
+  await assertSame(files, join(folder, "back"));
   await s3cmd(2, "cp", "s3://s3cmd/files/large", "s3://s3cmd/copy");
   await s3cmd(1, "get", "s3://s3cmd/copy", join(folder, "copy"));
   await command(run, ["cmp", join(files, "large"), join(folder, "copy")]);

@@ -1,7 +1,7 @@
 import { CaskError } from "../../../src/core/errors.ts";
 import type { Key } from "../../../src/core/key.ts";
 import { isInRange, type KeyDigest, type KeyRange } from "../../../src/core/key-range.ts";
-import type { PiecePool } from "../../../src/core/memory/buffer-pool.ts";
+import type { BufferPool } from "../../../src/core/memory/buffer-pool.ts";
 import type {
   BlobBody,
   BlobSource,
@@ -26,7 +26,7 @@ export class FakePeer implements RemotePeer {
   store: string;
   onGet: Behaviour = "good";
   /** If set, fetched blobs arrive in a buffer of this pool, as from a disk. */
-  pool: PiecePool | undefined;
+  pool: BufferPool | undefined;
   onPut: "good" | "failing" | "hanging" | "collision" | "no-space" = "good";
   onHas: "good" | "failing" | "hanging" | "unknown" | "quarantined" = "good";
   gets = 0;
@@ -129,7 +129,7 @@ export class FakePeer implements RemotePeer {
   }
 }
 
-async function* inPiece(pool: PiecePool, bytes: Buffer): AsyncGenerator<Uint8Array> {
+async function* inPiece(pool: BufferPool, bytes: Buffer): AsyncGenerator<Uint8Array> {
   const piece = pool.take();
   if (!piece) throw new Error("a piece was not recycled");
   bytes.copy(piece);

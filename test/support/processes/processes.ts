@@ -17,8 +17,8 @@ import { freePorts } from "./free-ports.ts";
 const MAIN = resolve("dist/main.js");
 /** Code that reads a buffer after its release gets wrong bytes, and a test fails. */
 const ERASE_RELEASED = `data:text/javascript,${encodeURIComponent(
-  `import { PiecePool } from "${pathToFileURL(resolve("dist/core/memory/buffer-pool.js"))}";
-  PiecePool.erasesReleased = true;`,
+  `import { BufferPool } from "${pathToFileURL(resolve("dist/core/memory/buffer-pool.js"))}";
+  BufferPool.erasesReleased = true;`,
 )}`;
 export const SECRET = "a secret for tests";
 /** The variables that a process gets from the test that starts it. */

@@ -1,13 +1,13 @@
 import { keyOfBytes } from "../../../src/core/key.ts";
-import { PiecePool, releaseBuffer } from "../../../src/core/memory/buffer-pool.ts";
+import { BufferPool, releaseBuffer } from "../../../src/core/memory/buffer-pool.ts";
 import type { SeededRandom } from "../../../src/core/random.ts";
 import type { Backend } from "../../../src/storage/backend.ts";
-import { STAGED_PIECE_LEAST_BYTES } from "../../../src/storage/fs/staged-file.ts";
+import { STAGED_PIECE_MIN_BYTES } from "../../../src/storage/fs/staged-file.ts";
 import { type CrashedStorage, filesOnly } from "./crashes.ts";
 
 const PIECE_BYTES = 512 * 1024;
 
-const newPool = () => new PiecePool(PIECE_BYTES, 3, { aligned: true });
+const newPool = () => new BufferPool(PIECE_BYTES, 3, { aligned: true });
 
 /** Storage of blobs that arrive in one pooled buffer and are written with O_DIRECT. */
 export class PieceFiles {
@@ -24,7 +24,7 @@ export class PieceFiles {
       store: (backend, bytes) => this.store(backend, bytes),
       blobSizes: (random: SeededRandom) =>
         // Just large enough for a staged write to keep its buffer, in complete blocks or not.
-        Array.from({ length: 6 }, (_, i) => STAGED_PIECE_LEAST_BYTES + (i % 2) * Math.floor(random.next() * 10_000)),
+        Array.from({ length: 6 }, (_, i) => STAGED_PIECE_MIN_BYTES + (i % 2) * Math.floor(random.next() * 10_000)),
     };
   }
 

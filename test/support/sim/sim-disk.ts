@@ -223,7 +223,7 @@ export class SimDisk {
     if (!node) throw simError("ENOENT", "rename", path);
     if (node.kind === "folder" && `${to}/`.startsWith(`${path}/`)) throw simError("EINVAL", "rename", path);
     if (target.node === node) return;
-    if (target.node) this.mustBeReplaceable(node, target.node, to);
+    if (target.node) this.assertReplaceable(node, target.node, to);
     if (node.kind === "folder") this.folders.clear();
     const rename: Rename = { added: undefined };
     if (target.node) this.unlinked(target.node);
@@ -340,7 +340,7 @@ export class SimDisk {
     file.rot(bytes);
   }
 
-  private mustBeReplaceable(node: SimNode, replaced: SimNode, path: string): void {
+  private assertReplaceable(node: SimNode, replaced: SimNode, path: string): void {
     if (node.kind === "file" && replaced.kind === "folder") throw simError("EISDIR", "rename", path);
     if (node.kind === "folder" && replaced.kind === "file") throw simError("ENOTDIR", "rename", path);
     if (replaced.kind === "folder" && replaced.entries.size > 0) throw simError("ENOTEMPTY", "rename", path);

@@ -251,7 +251,7 @@ class SimHandle {
   private syncBy(name: string): Promise<void> {
     const { process, disk, node, path } = this.options;
     const work = () => {
-      this.mustBeOpen("fsync");
+      this.assertOpen("fsync");
       disk.sync(node);
     };
     return process.call({ name, path }, work, () => {
@@ -263,7 +263,7 @@ class SimHandle {
     const { process, path } = this.options;
     const call = bytes === undefined ? { name, path } : { name, path, bytes };
     return process.call(call, () => {
-      this.mustBeOpen(name);
+      this.assertOpen(name);
       return work();
     });
   }
@@ -275,7 +275,7 @@ class SimHandle {
     return node;
   }
 
-  private mustBeOpen(syscall: string): void {
+  private assertOpen(syscall: string): void {
     if (this.isClosed) throw simError("EBADF", syscall, this.options.path);
   }
 }

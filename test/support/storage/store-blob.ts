@@ -1,5 +1,5 @@
 import { type Key, keyOfBytes } from "../../../src/core/key.ts";
-import { type PiecePool, releaseBuffer } from "../../../src/core/memory/buffer-pool.ts";
+import { type BufferPool, releaseBuffer } from "../../../src/core/memory/buffer-pool.ts";
 import type { Backend, CommitOutcome, StoredBlob } from "../../../src/storage/backend.ts";
 
 /** Stores bytes like the service: staged in chunks, committed under a key, released. */
@@ -24,7 +24,7 @@ export async function storeBlob(
 export async function storePiece(
   backend: Pick<Backend, "stage">,
   bytes: Uint8Array,
-  pool: PiecePool,
+  pool: BufferPool,
 ): Promise<CommitOutcome> {
   const stage = await backend.stage(bytes.length);
   const piece = pool.take();
