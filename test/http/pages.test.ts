@@ -1,12 +1,13 @@
 import { answerArchive } from "../../src/http/files/console/archive.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { FakeResponse } from "../support/fakes/fake-response.ts";
-import { settle } from "../support/fakes/manual-clock.ts";
+import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
 import { streamOf, stub } from "../support/fakes/stub.ts";
 
 let node: StartedNode;
 beforeAll(async () => {
-  node = await startNode({ CASK_CLUSTER_SECRET: "a secret for tests", CASK_GOSSIP_PORT: "0" });
+  const clock = new ManualClock(); // on a busy machine, gossip would find itself slow
+  node = await startNode({ CASK_CLUSTER_SECRET: "a secret for tests", CASK_GOSSIP_PORT: "0" }, { clock });
 });
 afterAll(() => node.stop());
 
