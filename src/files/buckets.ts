@@ -138,10 +138,13 @@ export class Buckets {
     return hasSettings || this.directory.table.list(bucket, { limit: 1 }).files.length > 0;
   }
 
-  /** Forgets the settings of a bucket. The quota stays: those whom it limits may delete the bucket. */
+  /**
+   * Forgets the settings of a bucket, also those that only a node knows which is away. The quota stays: those
+   * whom it limits may delete the bucket.
+   */
   async remove(bucket: string): Promise<void> {
     for (const [prefix] of [...OWN_ROWS, [PREFIX], ...MIRRORED_ROWS]) {
-      if (prefix !== QUOTA) await this.directory.write("remove", SYSTEM_BUCKET, prefix + bucket);
+      if (prefix !== QUOTA) await this.directory.write("hide", SYSTEM_BUCKET, prefix + bucket, this.directory.newId());
     }
   }
 
@@ -251,7 +254,7 @@ export class Buckets {
     };
     const ignored = common?.details.metadata["ttlFor"] ? [] : MIRRORED_ROWS;
     const outdated = ignored.flatMap(([prefix]) => this.row(prefix, bucket)?.id ?? []);
-    if (outdated.length > 0) await directory.write("endAll", outdated);
+    for (const id of outdated) await directory.write("end", id);
     for (const row of OWN_ROWS) await add(row);
     await add([PREFIX, COMMON], { ttlFor: all.isForAll ? "all" : "new" });
     for (const row of MIRRORED_ROWS) await add(row); // last, or another node would take them for outdated

@@ -62,7 +62,8 @@ export class ConditionalChanges {
         const shown = found === null ? "there is no such file" : `the file has the ETag "${etagOf(found)}"`;
         throw new CaskError("PRECONDITION_FAILED", `nothing was changed, because ${shown}`);
       }
-      if (id === null) await directory.write("remove", bucket, name);
+      if (id === null && replication.isAnyAway) await directory.write("hide", bucket, name, directory.newId());
+      else if (id === null) await directory.write("remove", bucket, name);
       else if (!(await directory.write("publish", id))) {
         throw new CaskError("DONT_KNOW", "the upload is not known any more");
       }

@@ -303,10 +303,11 @@ export class Files {
     return this.acknowledged();
   }
 
-  /** Allows uploads of a deleted blob again. */
+  /** Allows uploads of a deleted blob again, also if only a node that is away knows of its deletion. */
   async allowBlob(key: Key): Promise<Spread> {
     await this.prepareLists();
-    await this.options.directory.write("remove", SYSTEM_BUCKET, deletedBlobName(key));
+    const { directory } = this.options;
+    await directory.write("hide", SYSTEM_BUCKET, deletedBlobName(key), directory.newId());
     return this.acknowledged();
   }
 

@@ -5,7 +5,7 @@ import { KeyedMutex } from "../core/async/keyed-mutex.ts";
 import { CaskError } from "../core/errors.ts";
 import type { ByteRange } from "../peer/peer.ts";
 import type { Directory } from "./directory/directory.ts";
-import { partPrefix, UNFINISHED } from "./directory/schema.ts";
+import { NEVER_SHOWN, partPrefix, UNFINISHED } from "./directory/schema.ts";
 import type { NewFile } from "./file-upload.ts";
 import { etagOf, type FileDetails, type FileVersion, SYSTEM_BUCKET } from "./file-version.ts";
 import type { ContentObserver, Files } from "./files.ts";
@@ -68,8 +68,7 @@ export interface MultipartUploadsOptions {
  * the file, so finishing an upload copies nothing.
  */
 export class MultipartUploads {
-  /** Lets requests that complete the same upload wait for each other. */
-  readonly completing = new KeyedMutex();
+  private readonly completing = new KeyedMutex();
   private readonly options: MultipartUploadsOptions;
 
   constructor(options: MultipartUploadsOptions) {
@@ -98,8 +97,30 @@ export class MultipartUploads {
     const silent = found ? [] : await files.replication.catchUp();
     const uploadNow = unfinished(directory.table.version(id));
     if (uploadNow) return uploadNow;
+    if (directory.table.version(id)) return this.reportEnded();
     if (silent.length === 0) throw new CaskError("NOT_FOUND", "there is no such upload, or it has ended");
     throw new CaskError("DONT_KNOW", `nodes that did not respond may know the upload: ${silent.join(", ")}`);
+  }
+
+  /** The request that ended an upload may have failed, and its client takes NOT_FOUND for success. */
+  private async reportEnded(): Promise<never> {
+    await this.options.files.acknowledged();
+    throw new CaskError("NOT_FOUND", "the upload has ended");
+  }
+
+  /** Lets requests that complete the same upload wait for each other. Rejects with DONT_KNOW after a long wait. */
+  async inTurn<T>(id: string, complete: () => Promise<T>): Promise<T> {
+    const [begun, ended] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    void this.completing.run(id, () => {
+      begun.resolve();
+      return ended.promise;
+    });
+    try {
+      await this.options.files.replication.withinLimit(begun.promise);
+      return await complete();
+    } finally {
+      ended.resolve();
+    }
   }
 
   /**
@@ -187,10 +208,12 @@ export class MultipartUploads {
     const content = { sizeBytes, details: JSON.stringify(details), expiresMs: null };
     if (!(await directory.write("finish", id, content))) {
       const finished = await this.finished(id, expected !== undefined); // through another node
-      if (finished) return finished;
-      throw new CaskError("NOT_FOUND", "the upload has ended");
+      return finished ?? this.reportEnded();
     }
-    await files.publish({ id, bucket, name }, expected, silent); // if it fails, the client may try again
+    await files.publish({ id, bucket, name }, expected, silent).catch((error: unknown) => {
+      if (directory.table.version(id)?.sizeBytes === NEVER_SHOWN) return this.reportEnded(); // aborted meanwhile
+      throw error; // the client may try again
+    });
     await this.endParts(id);
     return directory.table.version(id) as FileVersion;
   }
@@ -203,7 +226,7 @@ export class MultipartUploads {
   async abort(id: string): Promise<void> {
     const { directory, files } = this.options;
     await this.find(id);
-    await directory.write("end", id);
+    if (!(await directory.write("abandon", id))) await this.reportEnded(); // it may have become a file meanwhile
     await this.endParts(id);
     await files.acknowledged();
   }

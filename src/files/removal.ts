@@ -24,6 +24,9 @@ const PURGE_SPREADS_MS = 60_000;
 
 const CATCH_UP_RETRY_MS = 1_000;
 
+/** A member that lacks changes of this age probably can't write its list. */
+const STUCK_AFTER_MS = 30_000;
+
 const BATCH_COUNT = 1_000;
 
 export interface RemovalOptions {
@@ -31,7 +34,14 @@ export interface RemovalOptions {
   readonly buckets: Buckets;
   readonly replication: Pick<
     Replication,
-    "isComplete" | "isAnyAway" | "catchUp" | "catchUpWithAll" | "fetchFromMajority" | "seenByAll" | "spread"
+    | "isComplete"
+    | "isAnyAway"
+    | "catchUp"
+    | "catchUpWithAll"
+    | "fetchFromMajority"
+    | "seenByAll"
+    | "membersWith"
+    | "spread"
   >;
   readonly view: () => ClusterView;
   /** Deletes this node's replica of a blob, if it has one. */
@@ -49,6 +59,12 @@ export class Removal {
   private wasClockWrong = false;
   private isChecked = false;
   private hasCaughtUp = false;
+  /** The changes that this node had at a time, and those that it had at least STUCK_AFTER_MS earlier. */
+  private had: { readonly atMs: number; readonly seen: Vector; readonly earlier: Vector } = {
+    atMs: 0,
+    seen: {},
+    earlier: {},
+  };
 
   constructor(options: RemovalOptions) {
     this.options = options;
@@ -66,7 +82,7 @@ export class Removal {
     if (nowMs === null) return "idle";
     // After damage to its disk, a node may find replicas again that it had deleted.
     if (!this.isChecked) this.isChecked = await this.removeReplicas(directory.table.deletedBlobs(), signal);
-    const ended = knowsMajority && this.isFirst() ? await this.endFiles(nowMs) : 0;
+    const ended = knowsMajority && this.isFirst(nowMs) ? await this.endFiles(nowMs) : 0;
     const removed = await this.removeBytes(Math.min(nowMs - keepMs, new Backups(directory).heldSinceMs()), signal);
     const purgeUntilMs = nowMs - keepMs - purgeAfterMs;
     const purged = await directory.write("purge", purgeUntilMs, replication.seenByAll(), BATCH_COUNT);
@@ -158,10 +174,13 @@ export class Removal {
     return areGone;
   }
 
-  /** One node is enough to end a file for all. If nodes disagree about who that is, several do. */
-  private isFirst(): boolean {
-    const { nodes, self } = this.options.view();
-    return nodes.every(({ uuid, live }) => !live || uuid >= self);
+  /** The first node that keeps up with changes ends files for all. If nodes disagree about who that is, several do. */
+  private isFirst(nowMs: number): boolean {
+    const { directory, replication, view } = this.options;
+    if (Math.abs(nowMs - this.had.atMs) >= STUCK_AFTER_MS) {
+      this.had = { atMs: nowMs, seen: directory.table.seen(), earlier: this.had.seen };
+    }
+    return replication.membersWith(this.had.earlier).every(({ uuid, live }) => !live || uuid > view().self);
   }
 
   private reportClock(): void {

@@ -107,10 +107,13 @@ test("the rows of a bucket are written one after the other", async () => {
   const buckets = new Buckets(
     stub({
       ...steps.slow({ add: null, write: null }),
+      newId: () => "2",
       table: { matchesChecksum: () => true, find: () => ({ id: "1", details: { metadata: {} } }) },
     }),
   );
-  expect(await steps.of(() => buckets.set("photos", { acl: "private", ttlSeconds: 1 }))).toBe("write add add add");
+  expect(await steps.of(() => buckets.set("photos", { acl: "private", ttlSeconds: 1 }))).toBe(
+    "write write write add add add",
+  );
   expect(await steps.of(() => buckets.remove("photos"))).toMatch(/^write( write)+$/);
 });
 

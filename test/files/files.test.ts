@@ -59,12 +59,15 @@ describe("the steps of a change", () => {
           rule: () => ({ ttlSeconds: 1 }),
           isPublic: () => false,
         },
-        replication: steps.slow({
-          readyForChanges: null,
-          catchUp: [],
-          fetchInTime: null,
-          spread: { copies: 2, needed: 2, confirmed: ["b"] },
-        }),
+        replication: {
+          withinLimit: (work: unknown) => work,
+          ...steps.slow({
+            readyForChanges: null,
+            catchUp: [],
+            fetchInTime: null,
+            spread: { copies: 2, needed: 2, confirmed: ["b"] },
+          }),
+        },
         put: steps.slow({ put: { success: true, copies: [] } }),
         view: () => ({ nodes, writeQuorum: 2 }),
       }),
@@ -74,7 +77,7 @@ describe("the steps of a change", () => {
 
   it.each<[string, (files: Files) => Promise<unknown>, string]>([
     ["deleteBlob", (files) => files.deleteBlob(KEY), "catchUp add onRemoval spread"],
-    ["allowBlob", (files) => files.allowBlob(KEY), "catchUp remove spread"],
+    ["allowBlob", (files) => files.allowBlob(KEY), "catchUp hide spread"],
     ["purgeDeleted", (files) => files.purgeDeleted(), "catchUp add onRemoval spread"],
     ["setFacts", (files) => files.setFacts(VERSION, {}), "setFacts spread"],
     ["setBucket", (files) => files.setBucket("docs", { ttlSeconds: null }), "catchUp endAll set spread"],

@@ -56,7 +56,7 @@ test.each<[string, (uploads: MultipartUploads) => Promise<unknown>, string]>([
   ["begin in an invalid bucket", (uploads) => uploads.begin(stub({ ...UPLOAD, bucket: "A" })), "!BAD_REQUEST"],
   ["begin without a name", (uploads) => uploads.begin(stub({ ...UPLOAD, name: "" })), "!BAD_REQUEST"],
   ["list", (uploads) => uploads.list("docs"), "prepareLists"],
-  ["abort", (uploads) => uploads.abort("1"), "end endParts endParts acknowledged"],
+  ["abort", (uploads) => uploads.abort("1"), "abandon endParts endParts acknowledged"],
   ["part 10,001", (uploads) => uploads.putPart({ id: "1", number: 10_001 }, stub({})), "!BAD_REQUEST"],
   ["part 1.5", (uploads) => uploads.putPart({ id: "1", number: 1.5 }, stub({})), "!BAD_REQUEST"],
   ["a restored part", (uploads) => uploads.putPart({ id: "1", number: 1, isRestored: true }, stub({})), "write"],
@@ -96,7 +96,7 @@ test("an upload whose name could not be changed is unfinished again, unlike one 
   expect(await uploads.find("1")).toMatchObject(UPLOAD);
   version.mockReturnValue({ ...UPLOAD, sizeBytes: 1, details: { sha1: "ab" } });
   for (const work of [() => uploads.abort("1"), () => uploads.copyPart(stub({ id: "1" }), signal)])
-    expect(await steps.of(work)).toBe("!NOT_FOUND");
+    expect(await steps.of(work)).toBe("acknowledged !NOT_FOUND");
 });
 
 test("an upload or part that silent nodes may know is not called missing", async () => {
@@ -112,14 +112,27 @@ test("an upload or part that silent nodes may know is not called missing", async
 test.each([
   [FINISHED, undefined, "acknowledged endParts"],
   [FINISHED, "absent", "majority endParts"],
-  [{ ...FINISHED, details: { parts: [] } }, undefined, "!NOT_FOUND"],
-  [{ ...FINISHED, state: "gone" }, undefined, "catchUp !NOT_FOUND"],
+  [{ ...FINISHED, details: { parts: [] } }, undefined, "acknowledged !NOT_FOUND"],
+  [{ ...FINISHED, state: "gone" }, undefined, "catchUp acknowledged !NOT_FOUND"],
 ])("an upload that another node has ended succeeds only if it became a file (%#)", async (later, expected, rest) => {
   const { steps, complete, version } = setUp();
   version.mockReturnValueOnce(UPLOAD).mockReturnValue(later);
   expect(await steps.answer("finish", false).of(() => complete(1, expected))).toBe(
     `readyForChanges catchUp checkQuota finish ${rest}`,
   );
+});
+
+test("a completion that has waited too long for an earlier one is not made, and the next one is", async () => {
+  const timeouts: ((error: Error) => void)[] = [];
+  const withinLimit = (work: Promise<void>) => Promise.race([work, new Promise((_, reject) => timeouts.push(reject))]);
+  const uploads = new MultipartUploads(stub({ files: { replication: { withinLimit } } }));
+  const [first, later] = [Promise.withResolvers<string>(), jest.fn(async () => "later")];
+  const results = [() => first.promise, later, later].map((complete) => uploads.inTurn("1", complete));
+  timeouts[1]!(new Error("late"));
+  await expect(results[1]).rejects.toThrow("late");
+  expect(later).not.toHaveBeenCalled();
+  first.resolve("first");
+  expect([await results[0], await results[2], later.mock.calls.length]).toEqual(["first", "later", 1]);
 });
 
 describe("a file from a backup", () => {

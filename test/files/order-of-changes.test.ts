@@ -46,6 +46,7 @@ function setUp() {
     ended: returning([]),
     list: returning(NOTHING),
     uploads: returning([]),
+    seen: returning({}),
     deletedByKey: returning([]),
     deletedBlobs: returning([]),
   };
@@ -66,6 +67,7 @@ function setUp() {
     isAnyAway: false,
     mayBeNewer: returning(false),
     seenByAll: () => ({ a: 1 }),
+    membersWith: () => [],
     ...steps.slow({
       ready: null,
       readyForChanges: null,
@@ -112,7 +114,7 @@ function setUp() {
 describe("files", () => {
   test.each<[string, (files: Files) => Promise<unknown>, string]>([
     ["deleting a blob", (files) => files.deleteBlob(KEY), "catchUp add onRemoval spread"],
-    ["allowing a blob", (files) => files.allowBlob(KEY), "catchUp remove spread"],
+    ["allowing a blob", (files) => files.allowBlob(KEY), "catchUp hide spread"],
     ["a purge", (files) => files.purgeDeleted(), "catchUp add onRemoval spread"],
     ["new facts", (files) => files.setFacts(FILE, {}), "setFacts spread"],
     ["the end of a ttl", (files) => files.setBucket("docs", { ttlSeconds: null }), "catchUp endAll set spread"],
@@ -265,7 +267,7 @@ describe("an upload in parts", () => {
     expect(await steps.of(() => uploads.begin(stub(NAME)))).toBe("begin spread");
     expect(await steps.of(() => uploads.list("docs"))).toBe("catchUp");
     expect(await steps.answer("endParts", false, true).of(() => uploads.abort("id"))).toBe(
-      "end endParts endParts spread",
+      "abandon endParts endParts spread",
     );
   });
 
@@ -303,7 +305,7 @@ describe("an upload in parts", () => {
     expect(await complete("other")).toBe("readyForChanges catchUp !DONT_KNOW");
     expect(await complete()).toContain("publish spread fetchInTime endParts");
     steps.answer("finish", false);
-    expect(await complete()).toBe("readyForChanges catchUp check finish catchUp !NOT_FOUND");
+    expect(await complete()).toBe("readyForChanges catchUp check finish catchUp spread !NOT_FOUND");
     table.version.mockReturnValue(FILE).mockReturnValueOnce(OPENED);
     expect([await complete(), steps.result]).toEqual(["readyForChanges catchUp check finish spread endParts", FILE]);
   });
@@ -477,8 +479,8 @@ test("settings of a bucket are written row by row, and have limits", async () =>
   expect(await set({}, "X")).toBe("!BAD_REQUEST");
   expect(await set({ ttlSeconds: 31_557_600_000, quotaBytes: 1 })).toBe("add add add");
   table.find.mockImplementation((_bucket, name) => (name === "bucket-ttl/docs" ? FILE : null));
-  expect(await set({ createdMs: 1 })).toBe("endAll add");
-  expect(await steps.of(() => buckets.remove("docs"))).toMatch(/^remove( remove)+$/);
+  expect(await set({ createdMs: 1 })).toBe("end add");
+  expect(await steps.of(() => buckets.remove("docs"))).toMatch(/^hide( hide)+$/);
 });
 
 test("a stored key has limits, and is taken back if too few nodes note it", async () => {

@@ -281,6 +281,7 @@ describe("a step of the removal", () => {
   function setUp(self = "b") {
     const [steps, log] = [new Steps().answer("beginRemoval", []), spyLog()];
     const table = {
+      seen: jest.fn(() => ({ a: 1 })),
       deletedByKey: () => ["k"],
       deletedBlobs: () => ["k"],
       ended: jest.fn((): string[] => []),
@@ -289,6 +290,7 @@ describe("a step of the removal", () => {
       find: () => ({ changedMs: NOW_MS, details: { shownMs: 5 } }),
     };
     const clock = { certainMs: () => NOW_MS, isOwnWrong: false };
+    const others = [..."abc"].filter((uuid) => uuid !== self).map((uuid) => ({ uuid, live: uuid !== "a" }));
     const removal = new Removal(
       stub({
         ...steps.slow({ removeReplica: null }),
@@ -304,8 +306,9 @@ describe("a step of the removal", () => {
           ...steps.slow({ catchUp: [], fetchFromMajority: null, catchUpWithAll: true, spread: null }),
           isComplete: true,
           seenByAll: () => ({ a: 1 }),
+          membersWith: ({ a = 0 }) => (a > 1 ? [] : others),
         },
-        view: () => ({ self, nodes: [..."abc"].map((uuid) => ({ uuid, live: uuid !== "a" })) }),
+        view: () => ({ self }),
       }),
     );
     return { steps, log, table, clock, step: (given = signal) => steps.of(() => removal.step(given)) };
@@ -333,6 +336,17 @@ describe("a step of the removal", () => {
     steps.answer("catchUpWithAll", false);
     await step();
     expect(steps.args["beginRemoval"]?.at(-1)).toEqual({});
+  });
+
+  it("ends files in place of a first node that lacks changes for 30 seconds", async () => {
+    const { table, clock, step } = setUp("c");
+    table.seen.mockReturnValue({ a: 2 });
+    const ends = [];
+    for (const ms of [0, 29_999, 30_000]) {
+      clock.certainMs = () => NOW_MS + ms;
+      ends.push((await step()).includes("endAll"));
+    }
+    expect(ends).toEqual([false, false, true]);
   });
 
   it("leaves it to the first live node to end files, and checks old deletions once", async () => {

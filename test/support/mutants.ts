@@ -480,8 +480,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "src/files/multipart-uploads.ts",
-        from: "    await files.publish({ id, bucket, name }, expected, silent);",
-        to: '    await files.publish({ id, bucket, name }, expected, silent).finally(() => directory.write("endParts", id));',
+        from: "files.publish({ id, bucket, name }, expected, silent)",
+        to: 'files.publish({ id, bucket, name }, expected, silent).finally(() => directory.write("endParts", id))',
       },
     ],
   },

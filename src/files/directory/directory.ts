@@ -35,6 +35,9 @@ const NOT_A_DATABASE = /malformed|not a database/;
 /** Changes of each upload. */
 const DELETES_NOTHING: ReadonlySet<WriteName> = new Set(["note", "publish"]);
 
+/** Changes whose first argument is the bucket. */
+const ENDS_NAME: ReadonlySet<WriteName> = new Set(["remove", "hide"]);
+
 export interface DirectoryOptions {
   /** The file, or ":memory:". */
   readonly path: string;
@@ -176,7 +179,7 @@ export class Directory {
       this.table.noteChange();
       if (name !== "renewToken") this.onChange();
       if (name === "markIncomplete") this.hasAllNames = false;
-      if (name === "restoreDamaged" || (name === "remove" && args[0] === SYSTEM_BUCKET)) this.settingsChanges++;
+      if (name === "restoreDamaged" || (ENDS_NAME.has(name) && args[0] === SYSTEM_BUCKET)) this.settingsChanges++;
       return result as ReturnType<DirectoryTable[K]>;
     } catch (error) {
       if (hasCode(error, "CORRUPT")) this.repairFile("it is damaged");

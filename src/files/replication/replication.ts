@@ -305,7 +305,12 @@ export class Replication {
 
   /** Returns on how many nodes all changes are that were made with other settings than today's. */
   nameReplicas(): number {
-    return 1 + this.others().filter((node) => covers(this.memberOf(node).seen, this.seenAtStart)).length;
+    return 1 + this.membersWith(this.seenAtStart).length;
+  }
+
+  /** Returns the other members that have these changes. */
+  membersWith(changes: Vector): ViewNode[] {
+    return this.others().filter((node) => covers(this.memberOf(node).seen, changes));
   }
 
   /**

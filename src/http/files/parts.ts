@@ -24,7 +24,7 @@ export async function answerUpload(exchange: FileExchange, upload: Named, query:
   assertKnown("header", given, req.method === "POST" ? CONDITIONS : []);
   if (req.method === "POST") {
     const parts = partsIn(await readBytes(req, LIST_MAX_BYTES, context));
-    const version = await multipart.completing.run(upload.id, () => complete(exchange, upload, parts));
+    const version = await multipart.inTurn(upload.id, () => complete(exchange, upload, parts));
     res.setHeader("etag", `"${etagOf(version)}"`);
     return sendJson(res, 200, { bucket: version.bucket, name: version.name, size: version.sizeBytes, sha1: "" });
   }

@@ -16,7 +16,7 @@ import {
 } from "./content/checksums.ts";
 import { type Answer, type S3Exchange, sendXml } from "./context.ts";
 import { S3Error } from "./errors.ts";
-import { findUpload, uploadIdIn } from "./multipart.ts";
+import { findUpload, noSuchUpload, uploadIdIn } from "./multipart.ts";
 import { expectedOf, noSuchKey } from "./objects.ts";
 import { locationOf } from "./request.ts";
 import { listOf, malformed } from "./xml.ts";
@@ -33,7 +33,7 @@ interface ListedPart extends ChosenPart {
 
 /** Clients repeat this request when its response takes long. Each of them gets the result. */
 export const completeUpload: Answer = (exchange) =>
-  exchange.context.multipart.completing.run(uploadIdIn(exchange), () => complete(exchange));
+  exchange.context.multipart.inTurn(uploadIdIn(exchange), () => complete(exchange));
 
 async function complete(exchange: S3Exchange): Promise<void> {
   const finished = await finishedBefore(exchange);
@@ -71,6 +71,7 @@ async function completeNow(exchange: S3Exchange): Promise<FileVersion> {
     .complete({ id: upload.id, parts, expected: await expectedOf(exchange), check })
     .catch((error: Error & { code?: string }) => {
       if (error.code === "BAD_REQUEST") throw new S3Error(400, "InvalidPart", error.message);
+      if (error.code === "NOT_FOUND") throw noSuchUpload();
       return noSuchKey(exchange, error);
     });
 }

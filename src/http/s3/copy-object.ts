@@ -33,6 +33,7 @@ export async function copySource(exchange: S3Exchange): Promise<FileVersion> {
   const { headers } = request;
   const { bucket, name } = sourceIn(String(headers[SOURCE]));
   checkAccess(exchange, { need: "read", bucket, method: "GET" });
+  await context.files.replication.catchUp(); // a copy of an outdated version would outlive the newer one
   const version = await context.files.find(bucket, name).catch(async (error: unknown) => {
     if (!hasCode(error, "NOT_FOUND")) throw error;
     await mustExist(exchange, bucket);

@@ -26,9 +26,7 @@ export const createUpload: Answer = async (exchange) => {
 export async function findUpload(exchange: S3Exchange): Promise<FileVersion> {
   const { context, request } = exchange;
   await mustExist(exchange);
-  const upload = await context.multipart.find(uploadIdIn(exchange)).catch((error: { code?: string }) => {
-    throw error.code === "NOT_FOUND" ? noSuchUpload() : error;
-  });
+  const upload = await context.multipart.find(uploadIdIn(exchange)).catch(asNoSuchUpload);
   if (upload.bucket !== request.bucket || upload.name !== request.key) throw noSuchUpload();
   return upload;
 }
@@ -41,6 +39,10 @@ export function uploadIdIn({ request }: S3Exchange): string {
 
 export function noSuchUpload(): S3Error {
   return new S3Error(404, "NoSuchUpload");
+}
+
+function asNoSuchUpload(error: { code?: string }): never {
+  throw error.code === "NOT_FOUND" ? noSuchUpload() : error;
 }
 
 export const uploadPart: Answer = async (exchange) => {
@@ -91,6 +93,6 @@ export const abortUpload: Answer = async (exchange) => {
   if (time < Math.floor(details.modifiedMs / 1_000) * 1_000) {
     throw new S3Error(412, "PreconditionFailed", "the upload began at another time");
   }
-  await exchange.context.multipart.abort(id);
+  await exchange.context.multipart.abort(id).catch(asNoSuchUpload);
   sendEmpty(exchange, 204);
 };

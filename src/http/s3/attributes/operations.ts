@@ -1,4 +1,4 @@
-import { type Acl, etagOf } from "../../../files/file-version.ts";
+import { type Acl, etagOf, type FileVersion } from "../../../files/file-version.ts";
 import { bodyXml, currentSettings, mustExist, ownerOf } from "../buckets/buckets.ts";
 import { checksumElements } from "../content/checksums.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
@@ -23,8 +23,14 @@ async function givenAcl(exchange: S3Exchange): Promise<Acl> {
   return named;
 }
 
+/** A change of a version that another node has replaced would have no effect. */
+async function findLatest(exchange: S3Exchange): Promise<FileVersion> {
+  await exchange.context.files.prepareLists();
+  return findObject(exchange);
+}
+
 export const putObjectAcl: Answer = async (exchange) => {
-  const file = await findObject(exchange);
+  const file = await findLatest(exchange);
   const acl = await givenAcl(exchange);
   const { files } = exchange.context;
   if (file.details.acl !== acl) await files.setFacts(file, { acl });
@@ -61,12 +67,12 @@ export const getObjectTagging: Answer = async (exchange) => {
 
 export const putObjectTagging: Answer = async (exchange) => {
   const tags = tagsInXml(await bodyXml(exchange, "Tagging"), OBJECT_TAGS_MAX_COUNT);
-  await exchange.context.files.setFacts(await findObject(exchange), { tags });
+  await exchange.context.files.setFacts(await findLatest(exchange), { tags });
   sendEmpty(exchange, 200);
 };
 
 export const deleteObjectTagging: Answer = async (exchange) => {
-  const file = await findObject(exchange);
+  const file = await findLatest(exchange);
   const { files } = exchange.context;
   if (file.details.tags !== undefined) await files.setFacts(file, { tags: undefined });
   else await files.acknowledged(); // an earlier request may have failed
