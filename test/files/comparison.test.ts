@@ -123,7 +123,7 @@ test("a backup has the same name in each of two buckets", async () => {
 });
 
 test("continues 50 ms later behind the last name of an answer that may lack the rest, with a random live node", async () => {
-  const last = { bucket: "docs", name: "z", series: "unknown", number: 1 };
+  const last = { bucket: "docs", name: "z", details: "{}", series: "unknown", number: 1 };
   const compareNames = jest.fn().mockResolvedValueOnce(Array(2_000).fill(last)).mockResolvedValue(null);
   const nodes = ["a", "b", "c", "own", "dead"].map((uuid) => ({
     uuid,

@@ -108,8 +108,10 @@ describe("in a file", () => {
     for (let i = 0; i < 200; i++) await directory.add("docs", `file ${i}`);
     await directory.write("markComplete");
     await directory.close();
+    new DirectoryTable(path, "checkpoint").close(); // moves all pages from the log into the file
     const bytes = readFileSync(path);
-    writeFileSync(path, bytes.fill(0, bytes.length / 2, bytes.length / 2 + 8_192));
+    const pageOfRows = Math.floor(bytes.lastIndexOf('"sum":') / 4_096) * 4_096;
+    writeFileSync(path, bytes.fill(0, pageOfRows, pageOfRows + 4_096));
     const damaged = await openDirectory(path);
     damaged.clock.view = () => ({ self: "a", joined: true, nodes: [{ uuid: "a" }, { uuid: "b" }] }) as never;
     const readAll = () => [...damaged.changes({})];

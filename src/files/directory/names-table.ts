@@ -19,7 +19,7 @@ import {
 } from "./schema.ts";
 import { after, ShownNames } from "./shown-names.ts";
 import type { Row } from "./sqlite-file.ts";
-import { restamped, shownMsOf, stamped } from "./stamp.ts";
+import { isIntact, restamped, shownMsOf, stamped } from "./stamp.ts";
 
 /** Changes that share one transaction. */
 const BATCH_COUNT = 1_000;
@@ -150,9 +150,13 @@ export class NamesTable extends ShownNames {
     }
   }
 
-  /** Leaves one live version of a name. Changes that did not know of each other make several. */
+  /**
+   * Leaves one live version of a name. Changes that did not know of each other make several. A damaged
+   * row neither wins nor ends, because it may belong to another name.
+   */
   protected settle(bucket: string, name: string): void {
-    const rows = this.all(`SELECT id, size, details FROM versions WHERE ${NAMED}`, bucket, name);
+    const live = this.all(`SELECT id, expires_ms, size, details FROM versions WHERE ${NAMED}`, bucket, name);
+    const rows = live.length > 1 ? live.filter((row) => isIntact({ ...row, bucket, name })) : live;
     const latest = rows
       .filter((row) => row["size"] === HIDDEN || this.mayShow(bucket, name, row))
       .toSorted((a, b) => shownMsOf(a) - shownMsOf(b) || (String(a["id"]) < String(b["id"]) ? -1 : 1))
@@ -165,7 +169,7 @@ export class NamesTable extends ShownNames {
     for (const [id, usedMs] of uses) this.describe(id, () => ({ usedMs }));
   }
 
-  /** Changes facts about a file. Returns false if its name does not show it any more. */
+  /** Changes facts about a file. Returns false if its name does not show it any more, or its row is damaged. */
   setFacts(id: string, facts: FileFacts): boolean {
     return this.describe(id, ({ setMs }) => {
       const names = Object.keys(facts) as (keyof FileFacts)[];
@@ -176,7 +180,7 @@ export class NamesTable extends ShownNames {
 
   private describe(id: string, factsOf: (details: FileDetails) => Partial<FileDetails>): boolean {
     const row = this.get("SELECT * FROM versions WHERE id = ?", id);
-    if (row?.["state"] !== LIVE) return false;
+    if (row?.["state"] !== LIVE || !isIntact(row)) return false; // a new checksum would hide the damage
     const details = restamped(row, factsOf(JSON.parse(row["details"] as string)));
     const set = "details = ?, series = ?, number = ?";
     this.run(`UPDATE versions SET ${set} WHERE id = ?`, details, ...this.nextChange(), id);
@@ -188,6 +192,7 @@ export class NamesTable extends ShownNames {
    * were used together, the blobs of Bazel's cache stay longest. Returns how many ended.
    */
   shrink(bucket: string, maxBytes: number): number {
+    this.correctTotals();
     let excess = ((this.get("SELECT bytes FROM totals WHERE bucket = ?", bucket)?.["bytes"] ?? 0) as number) - maxBytes;
     const oldest = `SELECT id, size FROM versions INDEXED BY least_used
       WHERE ${COUNTED} AND bucket = ? ORDER BY ${LAST_USE}, name GLOB 'cas/*', id LIMIT ${BATCH_COUNT}`;
@@ -199,6 +204,19 @@ export class NamesTable extends ShownNames {
     }
     for (const id of ended) this.end(id);
     return ended.length;
+  }
+
+  /** Reads all names only if the totals differ from their copy. */
+  protected correctTotals(): void {
+    const onlyIn = (a: string, b: string) => `EXISTS (SELECT * FROM ${a} EXCEPT SELECT * FROM ${b})`;
+    if (this.get(`SELECT 1 WHERE ${onlyIn("totals", "totals_copy")} OR ${onlyIn("totals_copy", "totals")}`))
+      this.recount();
+  }
+
+  protected recount(): void {
+    this.db.exec(`DELETE FROM totals; DELETE FROM totals_copy;
+      INSERT INTO totals SELECT bucket, count(*), sum(size) FROM versions WHERE ${COUNTED} GROUP BY bucket;
+      INSERT INTO totals_copy SELECT * FROM totals`);
   }
 
   /** Notes the content of an upload in parts. It can then be published, or get another content. */

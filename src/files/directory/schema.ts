@@ -63,23 +63,22 @@ export type NewVersion = Pick<VersionRecord, "id" | "bucket" | "name" | "expires
  * Triggers count the files and bytes of each bucket, because counting them would take seconds. A file
  * ends before its row is deleted, so the count reveals a row that was lost in any other way.
  */
-function totals(): string {
+function totals(table: string, triggers: string): string {
   const isCounted = (row: string) => `${row}.state = ${LIVE} AND ${row}.size >= 0`;
-  const add = `INSERT INTO totals VALUES (new.bucket, 1, new.size)
+  const add = `INSERT INTO ${table} VALUES (new.bucket, 1, new.size)
     ON CONFLICT DO UPDATE SET files = files + 1, bytes = bytes + excluded.bytes`;
-  const subtract = "UPDATE totals SET files = files - 1, bytes = bytes - old.size WHERE bucket = old.bucket";
+  const subtract = `UPDATE ${table} SET files = files - 1, bytes = bytes - old.size WHERE bucket = old.bucket`;
   const trigger = (name: string, event: string, row: string, then: string) =>
-    `CREATE TRIGGER IF NOT EXISTS ${name} AFTER ${event} ON versions WHEN ${isCounted(row)} BEGIN ${then}; END;`;
+    `CREATE TRIGGER IF NOT EXISTS ${triggers}_${name} AFTER ${event} ON versions WHEN ${isCounted(row)} BEGIN ${then}; END;`;
   return `
-  CREATE TABLE IF NOT EXISTS totals (
+  CREATE TABLE IF NOT EXISTS ${table} (
     bucket TEXT PRIMARY KEY,
     files INTEGER NOT NULL,
     bytes INTEGER NOT NULL
   ) STRICT, WITHOUT ROWID;
-  ${trigger("count_new", "INSERT", "new", add)}
-  DROP TRIGGER IF EXISTS count_deleted;
-  ${trigger("count_before", "UPDATE OF state, size", "old", subtract)}
-  ${trigger("count_after", "UPDATE OF state, size", "new", add)}`;
+  ${trigger("new", "INSERT", "new", add)}
+  ${trigger("before", "UPDATE OF state, size", "old", subtract)}
+  ${trigger("after", "UPDATE OF state, size", "new", add)}`;
 }
 
 /** The version of the format. */
@@ -88,6 +87,7 @@ export const FORMAT = 1;
 /**
  * `series` numbers the changes: each start of a node begins a new one. `versions` is also the queue
  * for replication: other nodes ask for the rows with higher numbers than they have seen.
+ * `totals_copy` reveals damage to `totals`, where older versions allow no column for a checksum.
  */
 export const SCHEMA = `
   CREATE TABLE IF NOT EXISTS series (
@@ -132,7 +132,10 @@ export const SCHEMA = `
   CREATE INDEX IF NOT EXISTS deleted_since ON deleted_blobs (since_ms);
   CREATE TABLE IF NOT EXISTS state (is_complete INTEGER NOT NULL) STRICT;
   CREATE TABLE IF NOT EXISTS tokens (value TEXT PRIMARY KEY) STRICT, WITHOUT ROWID;
-  ${totals()}
+  DROP TRIGGER IF EXISTS count_deleted;
+  ${totals("totals", "count")}
+  ${totals("totals_copy", "copy")}
+  INSERT INTO totals_copy SELECT * FROM totals WHERE NOT EXISTS (SELECT 1 FROM totals_copy);
   PRAGMA user_version = ${FORMAT};
 `;
 

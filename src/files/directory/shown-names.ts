@@ -51,12 +51,20 @@ export class ShownNames extends SqliteFile {
     if (!columns) return null;
     const [id, changed_ms, expires_ms, size, details] = columns;
     if (size === HIDDEN) return null;
-    return versionOf({ id, bucket, name, state: LIVE, changed_ms, expires_ms, size, details } as Row);
+    return this.parsed({ id, bucket, name, state: LIVE, changed_ms, expires_ms, size, details } as Row);
   }
 
   version(id: string): FileVersion | null {
     const row = this.get("SELECT * FROM versions WHERE id = ?", id);
-    return row ? versionOf(row) : null;
+    return row ? this.parsed(row) : null;
+  }
+
+  private parsed(row: Row): FileVersion {
+    try {
+      return versionOf(row);
+    } catch (error) {
+      throw this.problem(error);
+    }
   }
 
   /** Returns when the file was used that was not used for longest, or null. */
@@ -139,7 +147,7 @@ export class ShownNames extends SqliteFile {
     const deleted = `state = ${GONE} AND removed = 0 AND size >= 0`;
     const sql = `SELECT * FROM versions WHERE ${deleted} AND bucket = ? AND name = ? ORDER BY ${SHOWN_AT} DESC LIMIT 1`;
     const row = this.get(sql, bucket, name);
-    return row ? versionOf(row) : null;
+    return row ? this.parsed(row) : null;
   }
 
   /** Lists what the names showed last that show nothing now, if the bytes are still kept. */
@@ -170,7 +178,7 @@ export class ShownNames extends SqliteFile {
     const sql = `SELECT * FROM versions INDEXED BY deleted_names WHERE state = ${GONE} AND removed = 0
       AND (bucket, name, id) > (?, ?, ?) ORDER BY bucket, name, id LIMIT 20`;
     for (let last: Pick<FileVersion, "bucket" | "name" | "id"> | undefined = { bucket: "", name: "", id: "" }; last; ) {
-      const versions: FileVersion[] = this.all(sql, last.bucket, last.name, last.id).map((row) => versionOf(row));
+      const versions: FileVersion[] = this.all(sql, last.bucket, last.name, last.id).map((row) => this.parsed(row));
       for (const { details } of versions) yield details.parts.map(({ key }) => key);
       last = versions.at(-1);
     }
@@ -199,7 +207,7 @@ export class ShownNames extends SqliteFile {
   /** Uploads in parts that have no file yet, in the order of their begin. */
   uploads(bucket: string): FileVersion[] {
     const sql = `SELECT * FROM versions WHERE state = ${OPEN} AND bucket = ? ORDER BY id`;
-    return this.all(sql, bucket).map((row) => versionOf(row));
+    return this.all(sql, bucket).map((row) => this.parsed(row));
   }
 
   /** Returns the greatest id, which begins with the latest time that any node has used. */

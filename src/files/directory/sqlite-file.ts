@@ -73,7 +73,7 @@ export class SqliteFile {
       return result;
     } catch (error) {
       if (this.db.isTransaction) this.db.exec("ROLLBACK");
-      throw error;
+      throw this.problem(error);
     }
   }
 
@@ -143,10 +143,14 @@ export class SqliteFile {
     }
   }
 
-  /** Returns CORRUPT if SQLite says that the file is damaged, and any other error as it is. */
+  /**
+   * Returns CORRUPT if the file is damaged, and any other error as it is. Malformed JSON counts, because
+   * SQLite can neither change nor delete its row. So callers must check the JSON of other nodes first.
+   */
   protected problem(error: unknown): unknown {
-    const { errcode = 0 } = error as { errcode?: number };
-    if (!DAMAGED.includes(errcode & 0xff)) return error;
+    const { errcode = 0, name, message } = error as Error & { errcode?: number };
+    const isMalformed = name === "SyntaxError" || message === "malformed JSON";
+    if (!isMalformed && !DAMAGED.includes(errcode & 0xff)) return error;
     this.onDamaged();
     return new CaskError("CORRUPT", "the list of names is damaged on this node", error);
   }

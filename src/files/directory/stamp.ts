@@ -1,5 +1,7 @@
 import { crc32 } from "node:zlib";
+import type { VersionRecord } from "../../peer/directory-protocol.ts";
 import type { FileDetails, FileFacts } from "../file-version.ts";
+import { NEVER_SHOWN } from "./schema.ts";
 import type { Row } from "./sqlite-file.ts";
 
 /** `,"sum":"` and eight hexadecimal digits and `"}`. */
@@ -45,11 +47,38 @@ export function hasSum(details: string): boolean {
   return SUM.test(details.slice(-SUM_CHARS));
 }
 
-/** Returns false if the row was damaged on a disk. Rows that older versions wrote have no checksum. */
+/** Returns false if the row was damaged on a disk. Uploads and rows of older versions have no checksum. */
 export function isIntact(row: Row): boolean {
   const details = row["details"] as string;
   const sum = SUM.exec(details.slice(-SUM_CHARS))?.[1];
-  return sum === undefined || sum === sumOf(row, details.slice(0, -SUM_CHARS));
+  return sum === undefined ? detailsIn(details) !== null : sum === sumOf(row, details.slice(0, -SUM_CHARS));
+}
+
+/** Like `isIntact`, for what nodes exchange. */
+export function isIntactRecord(record: VersionRecord): boolean {
+  // The details of an upload may be a copy, with the checksum of another row.
+  const isPublished = record.state !== "open" && record.sizeBytes !== NEVER_SHOWN;
+  return isPublished ? isIntact(columnsOf(record)) : detailsIn(record.details) !== null;
+}
+
+/** Returns the columns that the checksum covers. */
+export function columnsOf({ id, bucket, name, details, expiresMs, sizeBytes }: VersionRecord): Row {
+  return { id, bucket, name, details, expires_ms: expiresMs, size: sizeBytes };
+}
+
+/** Whether a damaged record is safe to store. A wrong size would make a bucket with `max_bytes` shrink. */
+export function isPlausible({ details, sizeBytes }: VersionRecord): boolean {
+  const parts = detailsIn(details)?.parts;
+  return Array.isArray(parts) && sizeBytes <= parts.reduce((sum, part) => sum + part.sizeBytes, 0);
+}
+
+/** Returns null if the text is no JSON. */
+function detailsIn(text: string): Partial<FileDetails> | null {
+  try {
+    return JSON.parse(text);
+  } catch (_malformed) {
+    return null;
+  }
 }
 
 /** Of two versions that did not know of each other, the one with the later time wins. */

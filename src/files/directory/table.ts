@@ -9,8 +9,8 @@ import {
 } from "../../peer/directory-protocol.ts";
 import type { Place } from "../../peer/names-protocol.ts";
 import { RemovalTable } from "./removal-table.ts";
-import { COUNTED, GONE, LIVE, MERGE, NAMED, NEVER_SHOWN, OPEN, recordOf, STATES } from "./schema.ts";
-import { hasSum, isIntact, joined, shownMsOf } from "./stamp.ts";
+import { GONE, LIVE, MERGE, NAMED, NEVER_SHOWN, OPEN, recordOf, STATES } from "./schema.ts";
+import { columnsOf, hasSum, isIntact, isIntactRecord, isPlausible, joined, shownMsOf } from "./stamp.ts";
 
 const VECTORS = {
   seen: "SELECT json_group_object(name, seen) FROM series WHERE seen > 0",
@@ -74,7 +74,9 @@ export class DirectoryTable extends RemovalTable {
       WHERE series = (SELECT id FROM series WHERE name = ?1) AND number > ?2 ORDER BY number`;
     for (const [name, newest] of Object.entries(own)) {
       const known = seen[name] ?? 0;
-      if (known < newest) for (const row of this.iterate(select, name, known)) yield recordOf(row);
+      if (known >= newest) continue;
+      // Other nodes would refuse the whole answer for one damaged state.
+      for (const row of this.iterate(select, name, known)) if (STATES[row["state"] as number]) yield recordOf(row);
     }
   }
 
@@ -104,7 +106,7 @@ export class DirectoryTable extends RemovalTable {
   /** Whether a live version of another node is missing or damaged here, or not found by its name. */
   isDamaged(theirs: VersionRecord): boolean {
     const { id, bucket, name, details } = theirs;
-    const other = { id, bucket, name, details, expires_ms: theirs.expiresMs, size: theirs.sizeBytes };
+    const other = columnsOf(theirs);
     const row = this.get("SELECT * FROM versions WHERE id = ?", id);
     if (row?.["state"] === GONE && row["size"] !== NEVER_SHOWN) return false;
     // Only a version that was published has a checksum.
@@ -119,12 +121,13 @@ export class DirectoryTable extends RemovalTable {
     this.db.exec("REINDEX versions"); // a row can't be deleted while an index lacks it
     for (const version of versions) {
       this.run("DELETE FROM versions WHERE id = ?", version.id);
+      // The same row under a damaged id. If it ended, the bytes of the file would be removed.
+      const { bucket, name, details } = version;
+      if (hasSum(details)) this.run(`DELETE FROM versions WHERE ${NAMED} AND details = ?`, bucket, name, details);
       this.merge(version);
-      this.settle(version.bucket, version.name);
+      this.settle(bucket, name);
     }
-    // The triggers did not see what the disk changed.
-    this.db.exec(`DELETE FROM totals;
-      INSERT INTO totals SELECT bucket, count(*), sum(size) FROM versions WHERE ${COUNTED} GROUP BY bucket`);
+    this.recount(); // the triggers did not see what the disk changed
   }
 
   /** False until this table was compared with all members: it may lack what was on a lost disk. */
@@ -207,6 +210,23 @@ export class DirectoryTable extends RemovalTable {
   }
 
   private merge(version: VersionRecord): number {
+    return isIntactRecord(version) ? this.store(version) : this.mergeDamaged(version);
+  }
+
+  /**
+   * A damaged record never replaces a published row, but a deletion still counts. Without such a row, it
+   * is better than "absent" until the comparison restores it.
+   */
+  private mergeDamaged(version: VersionRecord): number {
+    const { id, state, sizeBytes, series, number } = version;
+    const isKnown = this.get(`SELECT 1 FROM versions WHERE id = ? AND state <> ${OPEN}`, id) !== undefined;
+    if (!isKnown) return isPlausible(version) ? this.store(version) : 0;
+    if (state !== "gone" || sizeBytes === NEVER_SHOWN) return 0;
+    const end = `UPDATE versions SET state = ${GONE}, changed_ms = ?, series = ?, number = ? WHERE id = ? AND state = ${LIVE}`;
+    return Number(this.run(end, this.changedMs, this.seriesId(series), number, id).changes);
+  }
+
+  private store(version: VersionRecord): number {
     const { id, bucket, name, state, expiresMs, sizeBytes, details, series, number } = version;
     if (state === "live" && details.includes('"setMs":') && this.joinFacts(version)) return 1;
     const values = [id, bucket, name, STATES.indexOf(state), this.changedMs, expiresMs, sizeBytes, details];
@@ -216,7 +236,8 @@ export class DirectoryTable extends RemovalTable {
   /** Of each fact about a file, the later change counts. Returns whether that changes the row. */
   private joinFacts({ id, details: theirs, series, number }: VersionRecord): boolean {
     const row = this.get("SELECT * FROM versions WHERE id = ?", id);
-    if (row?.["state"] !== LIVE || shownMsOf(row) !== shownMsOf({ ...row, details: theirs })) return false;
+    if (row?.["state"] !== LIVE || !isIntact(row)) return false; // a new checksum would hide the damage
+    if (shownMsOf(row) !== shownMsOf({ ...row, details: theirs })) return false;
     const details = joined(row, theirs);
     if (details === row["details"]) return false;
     // If both nodes have changed facts, the result is a change of its own.
@@ -241,6 +262,7 @@ export class DirectoryTable extends RemovalTable {
    * every member has seen. `seenByAll`: the changes that all members have. Returns their number.
    */
   purge(untilMs: number, seenByAll: Vector, limit: number): number {
+    this.correctTotals(); // for quotas: each node purges regularly, but only one shrinks buckets
     const rows = this.all(
       `SELECT versions.id, series.name, number FROM versions JOIN series ON series.id = series
        WHERE state = ${GONE} AND removed = 1 AND changed_ms <= ? LIMIT ?`,

@@ -8,6 +8,7 @@ import type { Random } from "../../core/random.ts";
 import type { VersionRecord } from "../../peer/directory-protocol.ts";
 import { COMPARED_MAX_COUNT, type NamesComparison, type Place } from "../../peer/names-protocol.ts";
 import type { Directory } from "../directory/directory.ts";
+import { isIntactRecord } from "../directory/stamp.ts";
 import type { Replication } from "./replication.ts";
 
 const PAGE_COUNT = 200;
@@ -52,6 +53,13 @@ export class Comparison {
     const theirs = await peer.member.compareNames(compared).catch(unlessPeerFailed);
     if (theirs === undefined) return { afterMs: RETRY_MS };
     if (theirs) await this.repair(theirs);
+    // One of the two may have copied its list from the other, with the damage.
+    if (!(theirs ?? page).every(isIntactRecord)) {
+      for (const other of others.filter((node) => node.peer !== peer)) {
+        const third = await other.peer.member?.compareNames(compared).catch(unlessPeerFailed);
+        if (third) await this.repair(third);
+      }
+    }
     this.after = (theirs?.length === COMPARED_MAX_COUNT ? theirs.at(-1) : until) ?? START;
     return this.after === START ? "idle" : { afterMs: PAUSE_MS };
   }
