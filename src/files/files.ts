@@ -273,7 +273,10 @@ export class Files {
     const { directory, view } = this.options;
     assertUpgraded(view(), "undo the change"); // they do not know which of two facts is newer
     if (!(await directory.write("setFacts", id, facts))) {
-      throw new CaskError("DONT_KNOW", "the file was replaced or deleted meanwhile: try again");
+      throw new CaskError(
+        "DONT_KNOW",
+        "the file was replaced or deleted meanwhile, or its entry is damaged: try again",
+      );
     }
     await this.acknowledged();
   }

@@ -113,8 +113,8 @@ export class Removal {
     }
     await directory.write("endAll", ended);
     if (ended.length >= BATCH_COUNT) await replication.spread(1); // uploads would wait for nodes that fall behind
-    await directory.write("endHidden", replication.seenByAll());
-    return ended.length + (await this.shrinkBuckets());
+    const hidden = await directory.write("endHidden", replication.seenByAll());
+    return ended.length + hidden + (await this.shrinkBuckets());
   }
 
   private async shrinkBuckets(): Promise<number> {

@@ -70,6 +70,16 @@ test("a row with an unknown state is not sent", () => {
   expect([...table.changes({})].map(({ id }) => id)).toEqual([B]);
 });
 
+test.each([
+  ['"parts":[{"key":"key-a"', '"partr":[{"key":"key-a"'],
+  ['"key":"key-a"', '"key":"key-c"'],
+])("a deleted file with %s changed to %s neither stops the removal nor names a blob", (from, to) => {
+  const before = filled();
+  before.endAll([A, B]);
+  const removed = damaged(before, from, to).beginRemoval(100, 9);
+  expect(removed.map(({ details }) => details.parts.map(({ key }) => key))).toEqual([[], ["key-b"]]);
+});
+
 describe("damaged totals", () => {
   const TOTALS = [{ bucket: "docs", files: 2, bytes: 20 }];
 

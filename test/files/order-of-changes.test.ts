@@ -372,7 +372,7 @@ test("a name with a hash is deleted also if it is uncertain whether it exists", 
 describe("removal", () => {
   function removing() {
     const parts = setUp();
-    parts.steps.answer("beginRemoval", [FILE]).answer("purge", 0).answer("shrink", 1);
+    parts.steps.answer("beginRemoval", [FILE]).answer("purge", 0).answer("endHidden", 0).answer("shrink", 1);
     const removal = new Removal(stub({ ...parts, keepMs: 7, ...parts.steps.slow({ removeReplica: null }) }));
     return { ...parts, step: () => parts.steps.of(() => removal.step(signal)) };
   }

@@ -338,6 +338,13 @@ describe("a step of the removal", () => {
     expect(steps.args["beginRemoval"]?.at(-1)).toEqual({});
   });
 
+  it("goes on at once after it has ended many marks of deletions", async () => {
+    const { steps, step } = setUp();
+    steps.answer("endHidden", 999);
+    await step();
+    expect(steps.result).toBe("busy");
+  });
+
   it("ends files in place of a first node that lacks changes for 30 seconds", async () => {
     const { table, clock, step } = setUp("c");
     table.seen.mockReturnValue({ a: 2 });

@@ -5,7 +5,7 @@ import type { StartedNode } from "../../src/node/start-node.ts";
 import { SECRET, startNodes } from "../support/processes/local-nodes.ts";
 import { until } from "../support/processes/processes.ts";
 
-type Fetching = { options: ReplicationOptions; fetch(uuid: string): Promise<void> };
+type Fetching = { options: ReplicationOptions; isNew: boolean; fetch(uuid: string): Promise<void> };
 
 let nodes: StartedNode[];
 /** The node that exchanges no names with the others. */
@@ -51,6 +51,7 @@ beforeAll(async () => {
   nodes = await startNodes(3, { CASK_WRITE_QUORUM: "2", CASK_S3_API_PORT: "0" });
   for (const node of [0, 1, 2]) await until("it lists", async () => (await send(http(node, "/files/"))).status === 200);
   await send(s3(0, "/docs"), "PUT");
+  jest.spyOn(prototype, "isNew", "get").mockReturnValue(false); // a new node asks the others for each request
 });
 beforeEach(settle);
 afterAll(() => Promise.all(nodes.map((node) => node.stop())));

@@ -136,18 +136,18 @@ export class NamesTable extends ShownNames {
     return count;
   }
 
-  /** Ends what `hide` made and all members have seen. */
-  endHidden(seenByAll: Vector): void {
+  /** Ends what `hide` made and all members have seen. Returns how many. */
+  endHidden(seenByAll: Vector): number {
     const hidden = this.all(
       `SELECT versions.id, bucket, versions.name, number, series.name AS series_name
        FROM versions JOIN series ON series.id = series WHERE state = ${LIVE} AND size < 0 LIMIT ${BATCH_COUNT}`,
-    );
-    for (const row of hidden) {
-      const { id, bucket, name, number } = row as { id: string; bucket: string; name: string; number: number };
-      if ((seenByAll[row["series_name"] as string] ?? 0) < number) continue;
+    ) as { id: string; bucket: string; name: string; number: number; series_name: string }[];
+    const seen = hidden.filter(({ series_name, number }) => (seenByAll[series_name] ?? 0) >= number);
+    for (const { id, bucket, name } of seen) {
       this.settle(bucket, name);
       this.end(id);
     }
+    return seen.length;
   }
 
   /**

@@ -14,12 +14,13 @@ import {
   OPEN,
   PARTS,
   partPrefix,
+  recordOf,
   uploadOf,
   versionOf,
 } from "./schema.ts";
 import { after } from "./shown-names.ts";
 import type { Row } from "./sqlite-file.ts";
-import { idAt, isIntact } from "./stamp.ts";
+import { idAt, isIntact, isIntactRecord } from "./stamp.ts";
 
 /** After damage to a disk, deleted replicas may appear again. Until this time they are removed. */
 const DELETED_BLOBS_KEEP_MS = 90 * 86_400_000;
@@ -41,6 +42,11 @@ const mayReturn = (row: string) => `(${row}.state = ${GONE} AND ${row}.details -
 const IS_NEEDED_PART = `(bucket = '${SYSTEM_BUCKET}' AND name GLOB '${PARTS}*' AND EXISTS (SELECT 1 FROM versions AS upload
   WHERE upload.id = substr(versions.name, ${PARTS.length + 1}, 32)
     AND (upload.state = ${OPEN} OR (upload.size = ${NEVER_SHOWN} AND ${mayReturn("upload")}))))`;
+
+/** A damaged row may name other blobs, or none. Its own stay on the disk. */
+function withIntactParts(row: Row): FileVersion {
+  return isIntactRecord(recordOf(row)) ? versionOf(row) : versionOf(row, '{"parts":[]}');
+}
 
 /** The part of `DirectoryTable` that ends files, and knows whose bytes must be removed. */
 export class RemovalTable extends NamesTable {
@@ -131,7 +137,7 @@ export class RemovalTable extends NamesTable {
       ...limits,
       limit,
     );
-    const versions = rows.flatMap((row) => this.withRemovable(versionOf(row)));
+    const versions = rows.flatMap((row) => this.withRemovable(withIntactParts(row)));
     for (const { key } of versions.flatMap(({ details }) => details.parts)) {
       this.run("INSERT OR IGNORE INTO deleted_blobs VALUES (?, ?)", key, nowMs);
     }
