@@ -76,6 +76,7 @@ export class Cluster {
   private readonly peers = new Map<string, RemotePeer>();
   private hasMetSomebody = false;
   private hasNeighbors: boolean;
+  private membersHaveData: boolean;
   /** Members that are being saved; they are not in the view yet. */
   private readonly remembering = new Map<string, KnownMember>();
   private readonly bySender = new KeyedMutex();
@@ -95,6 +96,7 @@ export class Cluster {
   constructor(options: ClusterOptions) {
     this.options = options;
     this.hasNeighbors = options.hasNeighbors;
+    this.membersHaveData = options.known.haveData ?? false;
     this.otherClusters = new OtherClusters(options.clock);
     this.placements = options.placements ?? new Placements();
     // The data folder may have belonged to another node, which knew this one and its uploads.
@@ -241,10 +243,11 @@ export class Cluster {
   }
 
   nodeInfo(): NodeInfo {
+    const state = this.options.state();
     return {
-      has_data: false,
       ...this.options.self,
-      ...this.options.state(),
+      ...state,
+      has_data: state.has_data || this.membersHaveData,
       joined: this.joined,
       replication: this.announced.replication,
       write_quorum: this.writeQuorum,
@@ -266,6 +269,7 @@ export class Cluster {
       if (state !== "alive" && this.membership.hasForgotten(nodeInfo.uuid)) return;
       // This node may hold blobs that the member acknowledged.
       this.leastReplicas = Math.min(this.leastReplicas, nodeInfo.write_quorum);
+      this.membersHaveData ||= nodeInfo.has_data;
       await this.remember(this.membership.knownOnceObserved(nodeInfo));
       const change = this.membership.observed(nodeInfo, state, this.options.clock.nowMs());
       if (change) this.tell(change);
@@ -274,7 +278,8 @@ export class Cluster {
   }
 
   /** Adds members that another node knows, because they must be asked before a 404. */
-  async learn(neighbors: readonly Neighbor[]): Promise<void> {
+  async learn(neighbors: readonly Neighbor[], haveData = false): Promise<void> {
+    this.membersHaveData ||= haveData;
     const nowMs = this.options.clock.nowMs();
     const others = neighbors.filter(({ uuid }) => uuid !== this.uuid);
     if (!others.map((neighbor) => this.membership.heardOf(neighbor, nowMs)).includes(true)) return;
@@ -326,7 +331,8 @@ export class Cluster {
   }
 
   private saveNow(members: readonly KnownMember[]): Promise<void> {
-    return this.options.save({ members, forgotten: this.membership.forgotten(), leastReplicas: this.leastReplicas });
+    const { membership, leastReplicas, membersHaveData: haveData } = this;
+    return this.options.save({ members, forgotten: membership.forgotten(), leastReplicas, haveData });
   }
 
   private tell(change: MembershipChange): void {

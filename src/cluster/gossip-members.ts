@@ -39,8 +39,8 @@ export class GossipMembers {
   private readonly observing = new Set<Promise<void>>();
   /** Members that may belong to another cluster: they have not responded yet. */
   private readonly unknown = new Map<string, { readonly nodeInfo: NodeInfo; readonly state: MemberState }>();
-  /** Processes of another cluster. */
-  private readonly refused = new Map<string, string>();
+  /** Nodes whose last response showed that they belong to another cluster. */
+  private readonly refused = new Set<string>();
   private readonly warned = new Set<string>();
   private announced = "";
 
@@ -90,38 +90,45 @@ export class GossipMembers {
     if (kind === "joined") this.introduce(nodeInfo);
   }
 
-  private mayBeOfOtherCluster({ uuid, has_data }: NodeInfo): boolean {
+  /** An empty node is asked too, also one with a new disk: its response binds it to one cluster. */
+  private mayBeOfOtherCluster(nodeInfo: NodeInfo): boolean {
     const { cluster } = this.options;
-    return has_data && !cluster.member(uuid) && cluster.nodeInfo().has_data;
+    const store = cluster.member(nodeInfo.uuid)?.nodeInfo.store;
+    if (store === nodeInfo.store || store === "" || isGoNode(nodeInfo)) return false;
+    return nodeInfo.has_data || cluster.nodeInfo().has_data;
   }
 
   /** Adds a member unless its list of members shows that it belongs to another cluster. */
   private observeUnknown(nodeInfo: NodeInfo, state: MemberState): void {
-    const { uuid, start_nonce } = nodeInfo;
-    if (this.refused.get(uuid) === start_nonce) return;
-    const isAsked = this.unknown.has(uuid);
-    this.unknown.set(uuid, { nodeInfo, state });
-    if (!isAsked) this.track(this.ask(uuid, MEETINGS_MAX_COUNT));
+    const isAsked = this.unknown.has(nodeInfo.uuid);
+    this.unknown.set(nodeInfo.uuid, { nodeInfo, state });
+    if (!isAsked) this.track(this.ask(nodeInfo.uuid, MEETINGS_MAX_COUNT));
   }
 
+  /** A refused node is asked as long as it lives: the pages keep the notice, and the clusters may be joined. */
   private async ask(uuid: string, triesLeft: number): Promise<void> {
     const { cluster, heartbeat, clock } = this.options;
     const asked = this.unknown.get(uuid);
     if (!asked) return;
+    let isAccepted = true;
     try {
       await heartbeat.meet(asked.nodeInfo.base_url);
+      this.refused.delete(uuid);
     } catch (error) {
-      if (hasCode(error, "OTHER_CLUSTER")) this.refused.set(uuid, asked.nodeInfo.start_nonce);
-      else if (triesLeft > 1) {
-        clock.timer(INTRODUCTION_RETRY_MS, () => this.track(this.ask(uuid, triesLeft - 1)));
-        return;
-      }
+      if (hasCode(error, "OTHER_CLUSTER")) this.refused.add(uuid);
+      isAccepted = !this.refused.has(uuid) && triesLeft <= 1;
     }
     const latest = this.unknown.get(uuid);
-    this.unknown.delete(uuid);
-    if (latest && this.refused.get(uuid) !== latest.nodeInfo.start_nonce) {
-      await cluster.observed(latest.nodeInfo, latest.state);
+    if (!latest) return;
+    if (isAccepted) {
+      this.unknown.delete(uuid);
+      return cluster.observed(latest.nodeInfo, latest.state);
     }
+    if (this.refused.has(uuid) && !isLive(latest)) this.unknown.delete(uuid);
+    else clock.timer(INTRODUCTION_RETRY_MS, () => this.track(this.ask(uuid, triesLeft - 1)));
+    // Gossip reports no end of a process whose successor has another disk.
+    const former = cluster.member(uuid);
+    if (former && isLive(former)) await cluster.observed(former.nodeInfo, "dead");
   }
 
   private track(observed: Promise<void>): void {

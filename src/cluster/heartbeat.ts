@@ -1,11 +1,16 @@
+import type { Clock } from "../core/async/clock.ts";
 import { KeyedMutex } from "../core/async/keyed-mutex.ts";
-import { CaskError, messageOf } from "../core/errors.ts";
+import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import type { Logger } from "../core/log.ts";
 import { type NodeClient, UuidConflict } from "../peer/node-client.ts";
 import type { NodeInfo } from "../peer/protocol.ts";
 import type { Cluster } from "./cluster.ts";
 import type { Identity } from "./identity.ts";
-import { isSameProcess, isUnaware } from "./membership.ts";
+import { isLive, isSameProcess, isUnaware } from "./membership.ts";
+import { isExpectedBy } from "./other-cluster.ts";
+
+/** An empty node with several neighbors waits so long for a cluster that expects it, before it joins another. */
+const OWN_CLUSTER_WAIT_MS = 1_000;
 
 export interface HeartbeatOptions {
   readonly cluster: Cluster;
@@ -15,6 +20,7 @@ export interface HeartbeatOptions {
   readonly onRefused: (error: CaskError) => void;
   /** Another live node has this UUID, and both have joined: this node must accept no uploads. */
   readonly onConflict: () => void;
+  readonly clock: Pick<Clock, "sleep">;
   readonly log: Logger;
 }
 
@@ -31,7 +37,7 @@ export class Heartbeat {
   async meet(baseUrl: string, signal?: AbortSignal): Promise<NodeInfo | null> {
     const { cluster, client } = this.options;
     try {
-      const answer = await client.exchange(baseUrl, cluster.nodeInfo(), signal);
+      const answer = await this.exchange(baseUrl, signal);
       if (answer.uuid === cluster.uuid) return this.metOwnUuid(answer);
       const knownStore = await this.check(answer, signal);
       // includes the other node itself, because gossip may report it later
@@ -58,8 +64,32 @@ export class Heartbeat {
       return own;
     }
     const knownStore = await this.check(nodeInfo, signal);
-    await cluster.learn(nodeInfo.neighbors);
+    // An empty sender may still join the cluster of another neighbor, and take its members there.
+    const isUndecided = own.has_data && !nodeInfo.has_data && nodeInfo.seeds.length > 1;
+    await cluster.learn(isUndecided ? [] : nodeInfo.neighbors);
     return { ...own, ...(knownStore ? { known_store: knownStore } : {}) };
+  }
+
+  /** Rejects with OTHER_CLUSTER. A member that counts as dead may be back with a new disk, in another cluster. */
+  async assertSameCluster(uuid: string, signal?: AbortSignal): Promise<void> {
+    const member = this.options.cluster.member(uuid);
+    if (!member || isLive(member)) return;
+    await this.meet(member.nodeInfo.base_url, signal).catch((error: unknown) => {
+      if (hasCode(error, "OTHER_CLUSTER")) throw error;
+    });
+  }
+
+  private async exchange(baseUrl: string, signal?: AbortSignal): Promise<NodeInfo> {
+    const { cluster, client, log } = this.options;
+    try {
+      return await client.exchange(baseUrl, cluster.nodeInfo(), signal);
+    } catch (error) {
+      if (hasCode(error, "OTHER_CLUSTER")) {
+        const { why, isNew } = cluster.otherClusters.note(baseUrl, `${baseUrl} refuses this node: ${messageOf(error)}`);
+        if (isNew) log.error({}, why);
+      }
+      throw error;
+    }
   }
 
   private metOwnUuid(answer: NodeInfo): null {
@@ -75,17 +105,25 @@ export class Heartbeat {
       if (known && (await this.livesElsewhere(known.nodeInfo, nodeInfo, signal))) {
         throw new CaskError("UUID_IN_USE", conflictMessage(nodeInfo.uuid, known.nodeInfo.base_url));
       }
-      if (!known) this.checkCluster(nodeInfo);
+      await this.checkCluster(nodeInfo, signal);
       await this.learnOwnStore(nodeInfo);
       return known?.knownStore;
     });
   }
 
-  private checkCluster(nodeInfo: NodeInfo): void {
-    const { cluster, log } = this.options;
-    const refusal = cluster.otherClusters.refusalOf(nodeInfo, cluster.nodeInfo());
+  /** An empty node belongs to the first cluster with data that it accepts. */
+  private async checkCluster(nodeInfo: NodeInfo, signal?: AbortSignal): Promise<void> {
+    const { cluster, clock, log } = this.options;
+    let own = cluster.nodeInfo();
+    if (nodeInfo.has_data && !own.has_data && own.seeds.length > 1 && !isExpectedBy(nodeInfo, own)) {
+      await clock.sleep(OWN_CLUSTER_WAIT_MS, signal);
+      own = cluster.nodeInfo();
+    }
+    const refusal = cluster.otherClusters.refusalOf(nodeInfo, own);
     if (refusal?.isNew) log.error({}, refusal.why);
     if (refusal) throw new CaskError("OTHER_CLUSTER", refusal.why);
+    // Nothing is awaited since the check, so a concurrent meeting is checked against these members.
+    if (nodeInfo.has_data && !own.has_data) await cluster.learn([...nodeInfo.neighbors, nodeInfo], true);
   }
 
   /** A wiped disk has lost its state, but the other nodes remember the former volume. */

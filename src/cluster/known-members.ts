@@ -10,6 +10,8 @@ export interface KnownCluster {
   readonly forgotten: readonly string[];
   /** Each acknowledged blob has at least so many replicas. Null in files of older versions. */
   readonly leastReplicas: number | null;
+  /** Set once a member has reported data: this node belongs to that cluster, even while it is empty. */
+  readonly haveData?: boolean;
 }
 
 export class KnownMembers {
@@ -33,9 +35,9 @@ export class KnownMembers {
     }
   }
 
-  async save({ members, forgotten, leastReplicas }: KnownCluster): Promise<void> {
+  async save({ members, forgotten, leastReplicas, haveData }: KnownCluster): Promise<void> {
     const sorted = [...members].sort((a, b) => (a.uuid < b.uuid ? -1 : 1));
-    const content: KnownCluster = { members: sorted, forgotten, leastReplicas };
+    const content: KnownCluster = { members: sorted, forgotten, leastReplicas, ...(haveData ? { haveData } : {}) };
     const text = JSON.stringify(content);
     if (text === this.written) return;
     await this.file.write(content);
@@ -52,6 +54,7 @@ function parseKnown(value: object): KnownCluster {
     members: members.map(parseMember),
     forgotten: forgotten.map(parseNodeId),
     leastReplicas: leastReplicas as number | null,
+    ...(fieldsOf(value)["haveData"] === true ? { haveData: true } : {}),
   };
 }
 

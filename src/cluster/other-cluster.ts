@@ -1,5 +1,6 @@
 import type { Clock } from "../core/async/clock.ts";
 import { MEMBERS_MAX_COUNT } from "../core/limits.ts";
+import type { RemotePeer } from "../peer/peer.ts";
 import type { NodeInfo } from "../peer/protocol.ts";
 
 const SHOWN_MS = 60_000;
@@ -26,12 +27,22 @@ export class OtherClusters {
   refusalOf(other: NodeInfo, own: NodeInfo): Refusal | null {
     if (!own.has_data || !other.has_data) return null;
     const volumes = new Set(volumesOf(own));
-    if (volumesOf(other).some((store) => volumes.has(store)) || (names(own, other) && names(other, own))) return null;
-    const why =
-      `${other.base_url} belongs to another cluster with the same secret, and both have files. Correct CASK_NEIGHBORS, ` +
-      `or to join the clusters, name ${own.base_url} and ${other.base_url} in CASK_NEIGHBORS of each other`;
-    const isNew = !this.refused.has(other.uuid);
-    if (this.refused.size < MEMBERS_MAX_COUNT) this.refused.set(other.uuid, { why, atMs: this.clock.nowMs() });
+    if (volumesOf(other).some((store) => volumes.has(store))) return null;
+    const stray = hasStrayed(other, own) ? other : hasStrayed(own, other) ? own : null;
+    if (!stray && names(own, other) && names(other, own)) return null;
+    const advice = stray
+      ? `${stray.base_url} has joined the wrong one with a new disk: correct its CASK_NEIGHBORS, and empty its data folder`
+      : `Correct CASK_NEIGHBORS, or to join the clusters, name ${own.base_url} and ${other.base_url} in CASK_NEIGHBORS of each other`;
+    return this.note(
+      other.base_url,
+      `${other.base_url} belongs to another cluster with the same secret, and both clusters have files. ${advice}`,
+    );
+  }
+
+  /** Records a refusal between this node and the one at `baseUrl`, whichever of them refused. */
+  note(baseUrl: string, why: string): Refusal {
+    const isNew = !this.refused.has(baseUrl);
+    if (this.refused.size < MEMBERS_MAX_COUNT) this.refused.set(baseUrl, { why, atMs: this.clock.nowMs() });
     return { why, isNew };
   }
 
@@ -40,6 +51,40 @@ export class OtherClusters {
     const sinceMs = this.clock.nowMs() - SHOWN_MS;
     return [...this.refused.values()].filter(({ atMs }) => atMs > sinceMs).map(({ why }) => why);
   }
+}
+
+/** Lets `check` reject the names that the peer sends, before they are stored. */
+export function checkingNames(peer: RemotePeer, check: (signal?: AbortSignal) => Promise<void>): RemotePeer {
+  const { member } = peer;
+  if (!member) return peer;
+  const fetchChanges = member.fetchChanges.bind(member);
+  member.fetchChanges = (request, use, signal) =>
+    fetchChanges(request, (parts) => use(checked(parts, () => check(signal))), signal);
+  return peer;
+}
+
+/** Checks within the iteration, so that a rejection closes the response. */
+async function* checked<T>(parts: AsyncIterable<T>, check: () => Promise<void>): AsyncGenerator<T> {
+  let passed: Promise<void> | undefined;
+  for await (const part of parts) {
+    passed ??= check();
+    await passed;
+    yield part;
+  }
+}
+
+/** Whether `node` is a member of the other's cluster, or is named as a neighbor there. */
+export function isExpectedBy(other: NodeInfo, node: NodeInfo): boolean {
+  return other.neighbors.some(({ uuid }) => uuid === node.uuid) || names(other, node);
+}
+
+/**
+ * Whether `node` is a member of the other's cluster, but has only members from elsewhere. If the two
+ * name each other, that is left from the former disk, and is no request to join the clusters.
+ */
+function hasStrayed(node: NodeInfo, other: NodeInfo): boolean {
+  const uuids = new Set([other, ...other.neighbors].map(({ uuid }) => uuid));
+  return uuids.has(node.uuid) && node.neighbors.length > 0 && !node.neighbors.some(({ uuid }) => uuids.has(uuid));
 }
 
 function volumesOf({ store, neighbors }: NodeInfo): string[] {

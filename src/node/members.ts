@@ -7,6 +7,7 @@ import { Join, nameOf } from "../cluster/join.ts";
 import type { KnownCluster, KnownMembers } from "../cluster/known-members.ts";
 import type { MembershipChange } from "../cluster/membership.ts";
 import { encodeMetadata } from "../cluster/metadata.ts";
+import { checkingNames } from "../cluster/other-cluster.ts";
 import { Placements } from "../cluster/placements.ts";
 import type { Config } from "../config/config.ts";
 import { digestKeys } from "../core/access-key.ts";
@@ -46,11 +47,12 @@ export async function buildMembers(dependencies: Required<NodeDependencies>, inp
       config.CASK_PLACEMENT === "table",
       machine.fileSystem,
     );
-    const cluster = buildCluster(dependencies, input, { nodeSecret, keyDigests, port, placements });
+    const check: ClusterParts["check"] = (uuid, signal) => heartbeat.assertSameCluster(uuid, signal);
+    const cluster = buildCluster(dependencies, input, { nodeSecret, keyDigests, port, placements, check });
     const client = machine.makeClient({ ...dependencies, nodeSecret, authorities: input.authorities });
     const { identity, writes } = input.replicas;
     const onConflict = () => writes.noteConflict();
-    const heartbeat = new Heartbeat({ cluster, client, identity, onRefused: onFatal, onConflict, log });
+    const heartbeat = new Heartbeat({ cluster, client, identity, onRefused: onFatal, onConflict, clock, log });
     const gossip = port && buildGossip(dependencies, { cluster, heartbeat, port });
     return {
       cluster,
@@ -91,12 +93,13 @@ interface ClusterParts {
   readonly keyDigests: readonly string[];
   readonly port: GossipPort | null;
   readonly placements: Placements;
+  readonly check: Heartbeat["assertSameCluster"];
 }
 
 function buildCluster(
   dependencies: Required<NodeDependencies>,
   { replicas, knownMembers, known, metrics, authorities, hasData }: MembersInput,
-  { nodeSecret, keyDigests, port, placements }: ClusterParts,
+  { nodeSecret, keyDigests, port, placements, check }: ClusterParts,
 ): Cluster {
   const { config, clock, random, log } = dependencies;
   const { identity, writes, localPeer } = replicas;
@@ -130,7 +133,10 @@ function buildCluster(
     seeds: config.CASK_NEIGHBORS.map(nameOf),
     ownPeer: localPeer,
     repairGraceMs: config.CASK_REPAIR_GRACE,
-    makePeer: (info) => dependencies.machine.makePeer(info, { ...dependencies, nodeSecret, authorities }),
+    makePeer: (info) => {
+      const peer = dependencies.machine.makePeer(info, { ...dependencies, nodeSecret, authorities });
+      return checkingNames(peer, (signal) => check(info.uuid, signal));
+    },
     known,
     isNew: identity.isNew,
     save: (changed) => knownMembers.save(changed),

@@ -138,7 +138,7 @@ const NODE_INFO = {
   placement: text(32),
   free_bytes: (json: Json) => (isAmount(json["free_bytes"]) ? json["free_bytes"] : null),
   neighbors: (json: Json) => parseNeighbors(json["neighbors"]),
-  /** The node has files or blobs. */
+  /** The node or one of its members has files or blobs. */
   has_data: isTrue,
   /** Its neighbors as configured, base URLs or gossip addresses. */
   seeds: (json: Json) => textsIn(json["seeds"]),

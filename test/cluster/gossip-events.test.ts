@@ -30,7 +30,7 @@ function setUp() {
   );
   const notify = (kind: string, info: object | null, secret = "s") => {
     const meta = Buffer.from(
-      JSON.stringify(info && { secret, nodeInfo: { uuid: "b", base_url: "B", start_nonce: "1", ...info } }),
+      JSON.stringify(info && { secret, nodeInfo: { uuid: "b", base_url: "B", start_nonce: "1", store: "v", ...info } }),
     );
     members.onEvent(stub({ kind, member: { name: secret, meta, state: "alive" }, otherMeta: meta }));
     return members.introduced();
@@ -38,11 +38,16 @@ function setUp() {
   return { clock, log, updateMeta, meet, observed, cluster, notify };
 }
 
-test("a process of another cluster is asked once, and never added", async () => {
-  const { meet, observed, notify } = setUp();
-  meet.mockRejectedValueOnce(new CaskError("OTHER_CLUSTER", ""));
-  for (const start_nonce of ["1", "1", "2"]) await notify("joined", { has_data: true, start_nonce });
-  expect(meet).toHaveBeenCalledTimes(2);
+test("a node of another cluster is asked as long as it lives, and added only when it is accepted", async () => {
+  const { clock, meet, observed, notify } = setUp();
+  meet.mockRejectedValueOnce(new CaskError("OTHER_CLUSTER", "")).mockRejectedValue(new Error("silent"));
+  await notify("joined", {});
+  await clock.advance(20 * INTRODUCTION_RETRY_MS);
+  await notify("dead", {});
+  await clock.advance(20 * INTRODUCTION_RETRY_MS);
+  expect([meet.mock.calls.length, observed.mock.calls]).toEqual([22, []]);
+  meet.mockResolvedValue(null);
+  await notify("joined", { start_nonce: "2" });
   expect(observed.mock.calls).toMatchObject([[{ start_nonce: "2" }, "alive"]]);
 });
 
@@ -79,7 +84,7 @@ test.each([
   ["alive", "restarted", 1],
 ])("a silent member that is %s (process %s) is asked %i times in 5 s", async (state, start_nonce, count) => {
   const { clock, cluster, log, meet, notify } = setUp();
-  cluster.member.mockReturnValue({ state, nodeInfo: { uuid: "b", started_ms: 4, start_nonce } });
+  cluster.member.mockReturnValue({ state, nodeInfo: { uuid: "b", started_ms: 4, start_nonce, store: "v" } });
   meet.mockRejectedValue(new Error("silent"));
   await notify("joined", { started_ms: 4 });
   await clock.advance(5_000);
@@ -94,9 +99,10 @@ test("a Go node need not respond, and is asked once at a time", async () => {
 });
 
 test("a silent node is not asked again once it is a member", async () => {
-  const { clock, meet, observed, notify } = setUp();
+  const { clock, cluster, meet, observed, notify } = setUp();
   meet.mockRejectedValue(new Error("silent"));
   await notify("joined", { has_data: true });
+  cluster.member.mockReturnValue({ nodeInfo: { store: "v" } });
   await notify("left", { has_data: false });
   await clock.advance(60_000);
   expect([meet.mock.calls.length, observed.mock.calls]).toMatchObject([1, [[{ uuid: "b" }, "left"]]]);

@@ -238,7 +238,12 @@ export const MUTANTS: readonly Mutant[] = [
     what: "members that other nodes know are not added, so that they are not asked before a 404",
     edits: [
       { file: "src/cluster/heartbeat.ts", from: "[...answer.neighbors, answer]", to: "[]" },
-      { file: "src/cluster/heartbeat.ts", from: "    await cluster.learn(nodeInfo.neighbors);\n", to: "" },
+      {
+        file: "src/cluster/heartbeat.ts",
+        from: "    await cluster.learn(isUndecided ? [] : nodeInfo.neighbors);\n",
+        to: "",
+      },
+      { file: "src/cluster/heartbeat.ts", from: "[...nodeInfo.neighbors, nodeInfo]", to: "[]" },
     ],
   },
   {

@@ -29,6 +29,9 @@ export interface NodeOptions {
   readonly seeds?: readonly string[];
   readonly store?: string;
   readonly known?: readonly KnownMember[];
+  readonly hasData?: boolean;
+  /** As saved with `known`. */
+  readonly haveData?: boolean;
   readonly replication?: number;
   readonly secret?: string;
   /** Accepted in addition to `secret`. */
@@ -39,6 +42,7 @@ export interface NodeOptions {
 interface Outside {
   /** What the node has stored on disk. */
   saved: readonly KnownMember[];
+  haveData: boolean;
   incomplete: boolean;
   writeable: boolean;
   conflictUntilMs: number;
@@ -80,7 +84,7 @@ export class ClusterNetwork {
     const { uuid, url = `http://${uuid}`, secret = SECRET, encryption = "true" } = options;
     const { transport, endpoint } = this.gossip.transport();
     const gossipAddress = formatEndpoint(endpoint);
-    const outside: Outside = { saved: [], incomplete: false, writeable: true, conflictUntilMs: 0 };
+    const outside: Outside = { saved: [], haveData: false, incomplete: false, writeable: true, conflictUntilMs: 0 };
     const cluster = this.cluster(options, url, gossipAddress, outside);
     const refusals: CaskError[] = [];
     const log = silentLogger();
@@ -96,6 +100,7 @@ export class ClusterNetwork {
       onConflict: () => {
         outside.conflictUntilMs = this.clock.nowMs() + CONFLICT_READ_ONLY_MS;
       },
+      clock: this.clock,
       log,
     });
     const secretInClear = encryption === "true" ? undefined : secret;
@@ -202,13 +207,16 @@ export class ClusterNetwork {
         incomplete: outside.incomplete,
         draining: false,
         free_bytes: null,
+        has_data: options.hasData ?? false,
       }),
+      seeds,
       settings: { replication, maxReplication: undefined },
       hasNeighbors: seeds.length > 0,
       ownPeer: new FakePeer(uuid),
-      known: { members: known, forgotten: [], leastReplicas: null },
+      known: { members: known, forgotten: [], leastReplicas: null, haveData: options.haveData ?? false },
       isNew: true,
-      save: async ({ members }) => {
+      save: async ({ members, haveData = false }) => {
+        outside.haveData = haveData;
         outside.saved = members;
       },
       repairGraceMs: 600_000,

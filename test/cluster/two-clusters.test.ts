@@ -1,0 +1,100 @@
+import { KnownMembers } from "../../src/cluster/known-members.ts";
+import { checkingNames } from "../../src/cluster/other-cluster.ts";
+import { stub } from "../support/fakes/stub.ts";
+import { ClusterNetwork, type NetworkNode, statesSeenBy } from "../support/gossip/cluster-network.ts";
+import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
+
+let network: ClusterNetwork;
+afterEach(() => network?.stop());
+
+/** Production and test, with two nodes each. */
+async function twoClusters() {
+  network = new ClusterNetwork();
+  const start = (uuid: string, seed: string) => network.node({ uuid, seeds: [`http://${seed}`], hasData: true });
+  const [p0, p1] = [await start("p0", "p1"), await start("p1", "p0")];
+  const [t0, t1] = [await start("t0", "t1"), await start("t1", "t0")];
+  await network.pass(2_000);
+  return { p0, p1, t0, t1 };
+}
+
+const membersOf = (...nodes: NetworkNode[]) => nodes.map((node) => Object.keys(statesSeenBy(node)).sort().join(" "));
+const noticesOf = (node: NetworkNode) => node.cluster.otherClusters.shown().join();
+
+describe.each(["url", "gossipAddress"] as const)("with neighbors given by %s", (by) => {
+  test("an empty node that names two clusters joins one, and both sides keep reporting the other", async () => {
+    const { p0, p1, t0, t1 } = await twoClusters();
+    const x = await network.node({ uuid: "x", seeds: [t0[by], p0[by]] });
+    await network.pass(70_000);
+    expect([
+      ["p1", "p0", "t1 x", "t0 x", "t0 t1"],
+      ["p1 x", "p0 x", "t1", "t0", "p0 p1"],
+    ]).toContainEqual(membersOf(p0, p1, t0, t1, x));
+    expect(Object.values(statesSeenBy(x))).toEqual(["alive", "alive"]);
+    for (const node of [x, x.cluster.member("t0") ? p0 : t0]) expect(noticesOf(node)).toContain("another cluster");
+  });
+
+  test("a node that is still empty stays in its cluster after a restart, when only the other one responds", async () => {
+    const { p0, p1, t0, t1 } = await twoClusters();
+    const first = await network.node({ uuid: "x", seeds: [t0[by]] });
+    await network.pass(2_000);
+    await network.kill(first);
+    const x = await network.node({ uuid: "x", seeds: [t0[by], p0[by]], known: first.saved, haveData: first.haveData });
+    network.partition([t0, t1], [p0, p1, x]);
+    await network.pass(5_000);
+    expect(membersOf(p0, p1, x)).toEqual(["p1", "p0", "t0 t1"]);
+  });
+
+  test("a node with a new disk and one wrong neighbor returns to its own cluster", async () => {
+    const { p0, p1, t0, t1 } = await twoClusters();
+    await network.kill(p1);
+    await network.pass(15_000);
+    const x = await network.node({ uuid: "p1", store: "new", seeds: [t0[by], p0[by]] });
+    await network.pass(15_000);
+    expect(membersOf(p0, x, t0, t1)).toEqual(["p1", "p0", "t1", "t0"]);
+    expect([statesSeenBy(p0), x.incomplete]).toEqual([{ p1: "alive" }, true]);
+  });
+
+  test("a node with a new disk that has joined the wrong cluster is refused by its own", async () => {
+    const { p0, p1, t0, t1 } = await twoClusters();
+    await network.kill(p1);
+    const x = await network.node({ uuid: "p1", store: "new", seeds: [t0[by], p0[by]] });
+    network.partition([p0], [t0, t1, x]);
+    await network.pass(3_000);
+    network.partition();
+    await network.pass(20_000);
+    expect([statesSeenBy(p0), ...membersOf(x, t0)]).toEqual([{ p1: "dead" }, "t0 t1", "p1 t1"]);
+    expect(noticesOf(p0)).toContain("http://p1 has joined the wrong one with a new disk");
+  });
+});
+
+test("a cluster does not learn the members of an empty node that joins another one", async () => {
+  const { p0, t0 } = await twoClusters();
+  const y = await network.node({ uuid: "y" });
+  const x = await network.node({ uuid: "x", seeds: [t0.url, p0.url] });
+  await x.heartbeat.meet(y.url);
+  await network.pass(15_000);
+  expect(membersOf(p0)).toEqual(["p1"]);
+});
+
+test("names of a dead member are stored unless it responds from another cluster", async () => {
+  const { p0, p1, t0 } = await twoClusters();
+  await network.kill(p1);
+  await network.pass(15_000);
+  const member = { fetchChanges: (_: unknown, use: (parts: unknown) => unknown) => use(["names"]) };
+  const peer = checkingNames(stub({ member }), () => p0.heartbeat.assertSameCluster("p1"));
+  const fetch = () => peer.member?.fetchChanges(stub({}), (parts) => parts[Symbol.asyncIterator]().next());
+  expect(await fetch()).toMatchObject({ value: "names" });
+  const x = await network.node({ uuid: "p1", store: "new" });
+  await x.heartbeat.meet(t0.url);
+  await expect(fetch()).rejects.toMatchObject({ code: "OTHER_CLUSTER" });
+});
+
+const folders = new TemporaryFolders();
+afterAll(() => folders.removeAll());
+
+test("members.json records that the members have data", async () => {
+  const known = { members: [], forgotten: [], leastReplicas: 1, haveData: true };
+  const folder = await folders.make();
+  await new KnownMembers(folder).save(known);
+  expect(await new KnownMembers(folder).load()).toEqual(known);
+});
