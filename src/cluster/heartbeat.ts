@@ -117,7 +117,8 @@ export class Heartbeat {
     let own = cluster.nodeInfo();
     if (nodeInfo.has_data && !own.has_data && own.seeds.length > 1 && !isExpectedBy(nodeInfo, own)) {
       await clock.sleep(OWN_CLUSTER_WAIT_MS, signal);
-      own = cluster.nodeInfo();
+      // An upload during the wait must not make this node a cluster of its own.
+      if (cluster.members().length > 0) own = cluster.nodeInfo();
     }
     const refusal = cluster.otherClusters.refusalOf(nodeInfo, own);
     if (refusal?.isNew) log.error({}, refusal.why);

@@ -76,6 +76,16 @@ test("a cluster does not learn the members of an empty node that joins another o
   expect(membersOf(p0)).toEqual(["p1"]);
 });
 
+test("a node that gets an upload while it waits for its own cluster still joins", async () => {
+  const { p0, p1 } = await twoClusters();
+  const options = { uuid: "x", seeds: [p0.url, p1.url], hasData: false };
+  await network.node(options);
+  await network.pass(500);
+  options.hasData = true;
+  await network.pass(3_000);
+  expect(statesSeenBy(p0)).toEqual({ p1: "alive", x: "alive" });
+});
+
 test("names of a dead member are stored unless it responds from another cluster", async () => {
   const { p0, p1, t0 } = await twoClusters();
   await network.kill(p1);
