@@ -44,16 +44,8 @@ interface NamedFilesOptions extends Services {
   readonly random: Random;
 }
 
-export function buildFiles({
-  directory,
-  cluster,
-  blobs,
-  localPeer,
-  backend,
-  settings,
-  identity,
-  ...parts
-}: NamedFilesOptions) {
+export function buildFiles(options: NamedFilesOptions) {
+  const { directory, cluster, blobs, localPeer, backend, settings, identity, ...parts } = options;
   const { clock } = parts;
   const view = () => cluster.view();
   const onRemoval = () => removing.wake();

@@ -217,6 +217,30 @@ const keyPaths = {
   [openApiPath("remove-key")]: { post: operation("Remove an access key", state, form({ ...secret, name: text })) },
 };
 
+const operatorPaths = {
+  [openApiPath("status")]: { get: operation("Show the node and the cluster", state) },
+  [openApiPath("metrics")]: { get: operation("Show metrics for Prometheus", words) },
+  [openApiPath("healthz")]: { get: operation("Check that the process runs", words) },
+  [openApiPath("readyz")]: { get: operation("Check that the node is ready for requests", words) },
+  [openApiPath("join")]: { post: operation("Join another cluster", words, form({ ...secret, url: text })) },
+  [openApiPath("forget")]: {
+    post: operation("Remove a dead node permanently", words, form({ ...secret, uuid: text })),
+  },
+  [openApiPath("drain")]: {
+    post: operation("Move all replicas to other nodes", words, form({ ...secret, cancel: text })),
+  },
+  [openApiPath("placement")]: {
+    get: operation("Show which nodes have which part of the blobs, and what the next table would move", state),
+    post: operation("Make the next placement table, or use a given one", words, {
+      requestBody: { content: { "application/json": { schema: { type: "object", properties: placementChange } } } },
+    }),
+  },
+  [openApiPath("workers")]: {
+    parameters: [inPath("name"), inPath("action", { type: "string", enum: ["pause", "resume"] })],
+    post: operation("Pause or resume background work", words, form(secret)),
+  },
+};
+
 /** The response of `GET /openapi.json`, for the routes of clients and operators. */
 export function openApi(version: string) {
   return {
@@ -249,27 +273,7 @@ export function openApi(version: string) {
         put: operation("Store an entry of a build cache", { 200: "Stored" }, upload),
         delete: operation("Delete an entry of a build cache", { 204: "Deleted" }),
       },
-      [openApiPath("status")]: { get: operation("Show the node and the cluster", state) },
-      [openApiPath("metrics")]: { get: operation("Show metrics for Prometheus", words) },
-      [openApiPath("healthz")]: { get: operation("Check that the process runs", words) },
-      [openApiPath("readyz")]: { get: operation("Check that the node is ready for requests", words) },
-      [openApiPath("join")]: { post: operation("Join another cluster", words, form({ ...secret, url: text })) },
-      [openApiPath("forget")]: {
-        post: operation("Remove a dead node permanently", words, form({ ...secret, uuid: text })),
-      },
-      [openApiPath("drain")]: {
-        post: operation("Move all replicas to other nodes", words, form({ ...secret, cancel: text })),
-      },
-      [openApiPath("placement")]: {
-        get: operation("Show which nodes have which part of the blobs, and what the next table would move", state),
-        post: operation("Make the next placement table, or use a given one", words, {
-          requestBody: { content: { "application/json": { schema: { type: "object", properties: placementChange } } } },
-        }),
-      },
-      [openApiPath("workers")]: {
-        parameters: [inPath("name"), inPath("action", { type: "string", enum: ["pause", "resume"] })],
-        post: operation("Pause or resume background work", words, form(secret)),
-      },
+      ...operatorPaths,
       ...backupPaths,
       ...keyPaths,
       [openApiPath("files-found")]: {
