@@ -352,6 +352,8 @@ export class SimCluster {
               const file = this.files.blobs.get(key);
               const isGone = file && run.stateOf(file.versionId) === "gone";
               const isRemoved = isGone || file?.isPart || this.removable.has(key);
+              // Another node may be trimming this blob, and has not yet learned that its file is gone.
+              if (isGone) oracle.noteDestroyed(key);
               if (!isRemoved) oracle.deleted(host.uuid, key);
             }
             return deleted;
