@@ -1,6 +1,8 @@
+import { createHash } from "node:crypto";
 import { CaskError } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
 import { encodeFooter } from "../replica/footer.ts";
+import type { Opened } from "../replica/opened.ts";
 import type { NewVersion } from "./directory/schema.ts";
 import type { FileDetails, FileFacts } from "./file-version.ts";
 
@@ -71,5 +73,33 @@ export class FileUpload {
     const { id, name, part, file } = this;
     const details = JSON.stringify({ parts: [{ key, ...part }], ...this.details });
     return { id, bucket: file.bucket, name, expiresMs: file.expiresMs, sizeBytes: part.sizeBytes, details };
+  }
+}
+
+/** Sees the content of a copy while it is stored. */
+export interface ContentObserver {
+  update(bytes: Uint8Array): void;
+  /** Called after the last byte. */
+  end(): Promise<Pick<FileDetails, "checksums">>;
+}
+
+/** Returns the content of another file as an upload. `more` has its ETag and checksums once that is complete. */
+export function copyOf(opened: Opened, observer: ContentObserver | undefined) {
+  const md5 = createHash("md5");
+  const chunks = observed(opened.kind === "whole" ? [opened.bytes] : opened.chunks, observer ? [md5, observer] : [md5]);
+  let seen: Pick<FileDetails, "etag" | "checksums"> = {};
+  const complete = async () => {
+    seen = { etag: md5.digest("hex"), ...(await observer?.end()) };
+  };
+  return { body: { sizeBytes: opened.sizeBytes, expected: undefined, complete, chunks }, more: () => seen };
+}
+
+async function* observed(
+  chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
+  observers: readonly { update(bytes: Uint8Array): unknown }[],
+) {
+  for await (const chunk of chunks) {
+    for (const observer of observers) observer.update(chunk);
+    yield chunk;
   }
 }

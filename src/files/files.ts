@@ -1,4 +1,3 @@
-import { createHash } from "node:crypto";
 import type { Get } from "../blobs/get.ts";
 import { type Put, type PutResult, tooFewReplicas, type Upload } from "../blobs/put.ts";
 import type { ClusterView } from "../cluster/cluster-view.ts";
@@ -14,8 +13,8 @@ import { deletedBlobName, PURGED_FILES } from "./directory/schema.ts";
 import type { Listing } from "./directory/shown-names.ts";
 import { Expiry, endExpired } from "./expiry.ts";
 import { FileContent } from "./file-content.ts";
-import { FileUpload, type NewFile } from "./file-upload.ts";
-import { type Acl, type FileDetails, type FileFacts, type FileVersion, SYSTEM_BUCKET } from "./file-version.ts";
+import { type ContentObserver, copyOf, FileUpload, type NewFile } from "./file-upload.ts";
+import { type Acl, type FileFacts, type FileVersion, SYSTEM_BUCKET } from "./file-version.ts";
 import { type ListQuery, Lookup } from "./lookup.ts";
 import { checkBucket, checkName } from "./names.ts";
 import type { NamesElsewhere } from "./replication/names-elsewhere.ts";
@@ -46,13 +45,6 @@ export interface StoredFile {
   readonly replicas: number;
   /** CASK_REPLICATION. */
   readonly wanted: number;
-}
-
-/** Sees the content of a copy while it is stored. */
-export interface ContentObserver {
-  update(bytes: Uint8Array): void;
-  /** Called after the last byte. */
-  end(): Promise<Pick<FileDetails, "checksums">>;
 }
 
 /** Stores, finds, lists and deletes named files: the bytes in blobs, the names in the directory. */
@@ -232,16 +224,9 @@ export class Files {
     opened: Opened,
     { signal, observer }: { readonly signal: AbortSignal; readonly observer?: ContentObserver | undefined },
   ): Promise<StoredFile> {
-    const md5 = createHash("md5");
-    const chunks = opened.kind === "whole" ? [opened.bytes] : opened.chunks;
-    let seen: Pick<FileDetails, "etag" | "checksums"> = {};
-    const complete = async () => {
-      seen = { etag: md5.digest("hex"), ...(await observer?.end()) };
-    };
-    const observers = observer ? [md5, observer] : [md5];
-    const body = { sizeBytes: opened.sizeBytes, expected: undefined, complete, chunks: observed(chunks, observers) };
+    const { body, more } = copyOf(opened, observer);
     try {
-      return await this.write({ ...file, more: () => seen }, body, signal);
+      return await this.write({ ...file, more }, body, signal);
     } finally {
       closeOpened(opened);
     }
@@ -387,15 +372,5 @@ export class Files {
       "TOO_FEW_COPIES",
       `${copies} nodes noted the change, ${needed} are needed (CASK_WRITE_QUORUM): ${failures.join("; ") || "the others are down"}`,
     );
-  }
-}
-
-async function* observed(
-  chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
-  observers: readonly { update(bytes: Uint8Array): unknown }[],
-) {
-  for await (const chunk of chunks) {
-    for (const observer of observers) observer.update(chunk);
-    yield chunk;
   }
 }

@@ -6,9 +6,9 @@ import { CaskError } from "../core/errors.ts";
 import type { ByteRange } from "../peer/peer.ts";
 import type { Directory } from "./directory/directory.ts";
 import { NEVER_SHOWN, partPrefix, UNFINISHED } from "./directory/schema.ts";
-import type { NewFile } from "./file-upload.ts";
+import type { ContentObserver, NewFile } from "./file-upload.ts";
 import { etagOf, type FileDetails, type FileVersion, SYSTEM_BUCKET } from "./file-version.ts";
-import type { ContentObserver, Files } from "./files.ts";
+import type { Files } from "./files.ts";
 import { checkBucket, checkName } from "./names.ts";
 
 export const PARTS_MAX_COUNT = 10_000;

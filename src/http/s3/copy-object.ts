@@ -1,6 +1,6 @@
 import { hasCode } from "../../core/errors.ts";
+import type { ContentObserver } from "../../files/file-upload.ts";
 import type { FileVersion } from "../../files/file-version.ts";
-import type { ContentObserver } from "../../files/files.ts";
 import { checkBucket, checkName } from "../../files/names.ts";
 import type { Opened } from "../../replica/opened.ts";
 import { isWanted, shownBy } from "../transfer/preconditions.ts";
