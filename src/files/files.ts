@@ -17,6 +17,7 @@ import { type ContentObserver, copyOf, FileUpload, type NewFile } from "./file-u
 import { type Acl, type FileFacts, type FileVersion, SYSTEM_BUCKET } from "./file-version.ts";
 import { type ListQuery, Lookup } from "./lookup.ts";
 import { checkBucket, checkName } from "./names.ts";
+import { majorityOf } from "./replication/members.ts";
 import type { NamesElsewhere } from "./replication/names-elsewhere.ts";
 import { assertNotOvertaken, fetchEarlierChanges } from "./replication/overtaken.ts";
 import type { Replication, Spread } from "./replication/replication.ts";
@@ -251,6 +252,15 @@ export class Files {
       throw new CaskError("PRECONDITION_FAILED", "there is a newer file with this name: delete it first");
     }
     return { ...version, expiresMs: null };
+  }
+
+  /**
+   * Fetches the changes that a change of facts must know: on a replaced version it would have no effect. With a
+   * low quorum it goes on while nodes are silent, as an upload does.
+   */
+  async prepareFacts(): Promise<void> {
+    const { writeQuorum, nodes } = this.options.view();
+    await (writeQuorum < majorityOf(nodes) ? this.replication.catchUp() : this.prepareLists());
   }
 
   /** Changes facts about the file that a name shows. Resolves when that is acknowledged. */

@@ -335,6 +335,15 @@ describe("an upload in parts", () => {
   });
 });
 
+test.each([
+  [1, "catchUp"],
+  [2, "catchUp !DONT_KNOW"],
+])("with a quorum of %i of 3 and silent nodes, a change of facts is prepared by: %s", async (writeQuorum, expected) => {
+  const parts = setUp();
+  const files = new Files(stub({ ...parts, view: () => ({ writeQuorum, nodes: [1, 2, 3] }) }));
+  expect(await parts.steps.answer("catchUp", ["b", "c"]).of(() => files.prepareFacts())).toBe(expected);
+});
+
 test("an entry of a cache needs one node, and is abandoned if another upload was first", async () => {
   const parts = setUp();
   const { steps, table } = parts;

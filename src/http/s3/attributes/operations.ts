@@ -23,9 +23,8 @@ async function givenAcl(exchange: S3Exchange): Promise<Acl> {
   return named;
 }
 
-/** A change of a version that another node has replaced would have no effect. */
 async function findLatest(exchange: S3Exchange): Promise<FileVersion> {
-  await exchange.context.files.prepareLists();
+  await exchange.context.files.prepareFacts();
   return findObject(exchange);
 }
 
