@@ -1,4 +1,3 @@
-import type { Clock } from "../core/async/clock.ts";
 import { KeyedMutex } from "../core/async/keyed-mutex.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import type { Logger } from "../core/log.ts";
@@ -7,10 +6,6 @@ import type { NodeInfo } from "../peer/protocol.ts";
 import type { Cluster } from "./cluster.ts";
 import type { Identity } from "./identity.ts";
 import { isLive, isSameProcess, isUnaware } from "./membership.ts";
-import { isExpectedBy } from "./other-cluster.ts";
-
-/** An empty node with several neighbors waits so long for a cluster that expects it, before it joins another. */
-const OWN_CLUSTER_WAIT_MS = 1_000;
 
 export interface HeartbeatOptions {
   readonly cluster: Cluster;
@@ -20,7 +15,6 @@ export interface HeartbeatOptions {
   readonly onRefused: (error: CaskError) => void;
   /** Another live node has this UUID, and both have joined: this node must accept no uploads. */
   readonly onConflict: () => void;
-  readonly clock: Pick<Clock, "sleep">;
   readonly log: Logger;
 }
 
@@ -105,21 +99,16 @@ export class Heartbeat {
       if (known && (await this.livesElsewhere(known.nodeInfo, nodeInfo, signal))) {
         throw new CaskError("UUID_IN_USE", conflictMessage(nodeInfo.uuid, known.nodeInfo.base_url));
       }
-      await this.checkCluster(nodeInfo, signal);
+      await this.checkCluster(nodeInfo);
       await this.learnOwnStore(nodeInfo);
       return known?.knownStore;
     });
   }
 
   /** An empty node belongs to the first cluster with data that it accepts. */
-  private async checkCluster(nodeInfo: NodeInfo, signal?: AbortSignal): Promise<void> {
-    const { cluster, clock, log } = this.options;
-    let own = cluster.nodeInfo();
-    if (nodeInfo.has_data && !own.has_data && own.seeds.length > 1 && !isExpectedBy(nodeInfo, own)) {
-      await clock.sleep(OWN_CLUSTER_WAIT_MS, signal);
-      // An upload during the wait must not make this node a cluster of its own.
-      if (cluster.members().length > 0) own = cluster.nodeInfo();
-    }
+  private async checkCluster(nodeInfo: NodeInfo): Promise<void> {
+    const { cluster, log } = this.options;
+    const own = cluster.nodeInfo();
     const refusal = cluster.otherClusters.refusalOf(nodeInfo, own);
     if (refusal?.isNew) log.error({}, refusal.why);
     if (refusal) throw new CaskError("OTHER_CLUSTER", refusal.why);

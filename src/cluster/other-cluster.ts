@@ -28,6 +28,7 @@ export class OtherClusters {
     if (!own.has_data || !other.has_data) return null;
     const volumes = new Set(volumesOf(own));
     if (volumesOf(other).some((store) => volumes.has(store))) return null;
+    if (hasMember(own, other) && hasMember(other, own)) return null; // all volumes may be new, as in memory
     const stray = hasStrayed(other, own) ? other : hasStrayed(own, other) ? own : null;
     if (!stray && names(own, other) && names(other, own)) return null;
     const advice = stray
@@ -73,9 +74,9 @@ async function* checked<T>(parts: AsyncIterable<T>, check: () => Promise<void>):
   }
 }
 
-/** Whether `node` is a member of the other's cluster, or is named as a neighbor there. */
-export function isExpectedBy(other: NodeInfo, node: NodeInfo): boolean {
-  return other.neighbors.some(({ uuid }) => uuid === node.uuid) || names(other, node);
+/** Clusters may use the same UUIDs, but not the same addresses. */
+function hasMember({ neighbors }: NodeInfo, node: NodeInfo): boolean {
+  return neighbors.some(({ uuid, base_url }) => uuid === node.uuid && base_url === node.base_url);
 }
 
 /**

@@ -52,7 +52,7 @@ export async function buildMembers(dependencies: Required<NodeDependencies>, inp
     const client = machine.makeClient({ ...dependencies, nodeSecret, authorities: input.authorities });
     const { identity, writes } = input.replicas;
     const onConflict = () => writes.noteConflict();
-    const heartbeat = new Heartbeat({ cluster, client, identity, onRefused: onFatal, onConflict, clock, log });
+    const heartbeat = new Heartbeat({ cluster, client, identity, onRefused: onFatal, onConflict, log });
     const gossip = port && buildGossip(dependencies, { cluster, heartbeat, port });
     return {
       cluster,

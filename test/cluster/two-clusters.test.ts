@@ -44,16 +44,6 @@ describe.each(["url", "gossipAddress"] as const)("with neighbors given by %s", (
     expect(membersOf(p0, p1, x)).toEqual(["p1", "p0", "t0 t1"]);
   });
 
-  test("a node with a new disk and one wrong neighbor returns to its own cluster", async () => {
-    const { p0, p1, t0, t1 } = await twoClusters();
-    await network.kill(p1);
-    await network.pass(15_000);
-    const x = await network.node({ uuid: "p1", store: "new", seeds: [t0[by], p0[by]] });
-    await network.pass(15_000);
-    expect(membersOf(p0, x, t0, t1)).toEqual(["p1", "p0", "t1", "t0"]);
-    expect([statesSeenBy(p0), x.incomplete]).toEqual([{ p1: "alive" }, true]);
-  });
-
   test("a node with a new disk that has joined the wrong cluster is refused by its own", async () => {
     const { p0, p1, t0, t1 } = await twoClusters();
     await network.kill(p1);
@@ -76,14 +66,30 @@ test("a cluster does not learn the members of an empty node that joins another o
   expect(membersOf(p0)).toEqual(["p1"]);
 });
 
-test("a node that gets an upload while it waits for its own cluster still joins", async () => {
+test("two empty nodes that are added together join at once, also if one of them gets an upload", async () => {
   const { p0, p1 } = await twoClusters();
-  const options = { uuid: "x", seeds: [p0.url, p1.url], hasData: false };
+  const x = await network.node({ uuid: "x", seeds: [p0.url, p1.url] });
+  const options = { uuid: "y", seeds: [x.url], hasData: false };
   await network.node(options);
   await network.pass(500);
+  expect(x.cluster.member("p0")).toBeDefined();
   options.hasData = true;
   await network.pass(3_000);
-  expect(statesSeenBy(p0)).toEqual({ p1: "alive", x: "alive" });
+  expect(statesSeenBy(p0)).toEqual({ p1: "alive", x: "alive", y: "alive" });
+});
+
+test("members whose volumes are all new accept each other, unlike nodes with their UUIDs elsewhere", async () => {
+  const { p0, p1 } = await twoClusters();
+  const [own, other] = [p0, p1].map(({ cluster }) => ({
+    ...cluster.nodeInfo(),
+    store: `new ${cluster.uuid}`,
+    seeds: [],
+  }));
+  const refusalOf = (base_url: string) => p0.cluster.otherClusters.refusalOf({ ...other!, base_url }, own!);
+  expect([refusalOf(p1.url), refusalOf("http://elsewhere")?.why]).toEqual([
+    null,
+    expect.stringContaining("another cluster"),
+  ]);
 });
 
 test("names of a dead member are stored unless it responds from another cluster", async () => {

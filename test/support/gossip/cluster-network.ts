@@ -100,7 +100,6 @@ export class ClusterNetwork {
       onConflict: () => {
         outside.conflictUntilMs = this.clock.nowMs() + CONFLICT_READ_ONLY_MS;
       },
-      clock: this.clock,
       log,
     });
     const secretInClear = encryption === "true" ? undefined : secret;
