@@ -17,7 +17,7 @@ const NOT_PLAIN = /[^A-Za-z0-9._~/-]+/g;
 
 export interface UniqueFilesOptions {
   readonly bucket: string;
-  readonly files: Pick<Files, "put" | "find" | "acknowledged">;
+  readonly files: Pick<Files, "put" | "find" | "acknowledged" | "replication">;
   readonly directory: Directory;
   readonly clock: Clock;
 }
@@ -55,12 +55,21 @@ export class UniqueFiles {
   /** Rejects with NOT_FOUND if no node has the file. */
   async remove(name: string): Promise<void> {
     const { bucket, files, directory } = this.options;
-    if (this.isDeleted(name)) await files.acknowledged(); // an earlier request may have failed
-    await this.find(name).catch((error: unknown) => {
+    await this.find(name).catch(async (error: unknown) => {
+      if (hasCode(error, "NOT_FOUND")) await this.confirmDeletion(name);
       if (hashIn(name) === null || !hasCode(error, "DONT_KNOW")) throw error;
     });
     await directory.write("hide", bucket, name, directory.newId());
     await files.acknowledged();
+  }
+
+  /** A file may be missing because of a deletion that failed, here or on the node that has answered for this one. */
+  private async confirmDeletion(name: string): Promise<void> {
+    const { files } = this.options;
+    if (this.isDeleted(name)) await files.acknowledged();
+    else if (!files.replication.isCurrent) {
+      throw new CaskError("DONT_KNOW", "this node lacks changes of names: use another one, or try again later");
+    }
   }
 
   private nameFor(asked: string, sha1: string): string {

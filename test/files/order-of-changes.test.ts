@@ -378,6 +378,18 @@ test("a name with a hash is deleted also if it is uncertain whether it exists", 
   expect(steps.args["put"]?.[1]).toBe(signal);
 });
 
+test("a unique name is called missing only if its deletion is on enough nodes", async () => {
+  const parts = setUp();
+  const { steps, table, replication } = parts;
+  const remove = () => steps.of(() => new UniqueFiles(stub({ ...parts, bucket: "docs" })).remove("a.txt"));
+  table.isHidden.mockReturnValue(true).mockReturnValueOnce(false); // it is fetched meanwhile
+  expect(await remove()).toBe("ready catchUp spread !NOT_FOUND");
+  table.isHidden.mockReturnValue(false);
+  replication.isCurrent = false;
+  steps.answer("ask", NOTHING);
+  expect(await remove()).toBe("ready ask !DONT_KNOW");
+});
+
 describe("removal", () => {
   function removing() {
     const parts = setUp();
