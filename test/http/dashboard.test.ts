@@ -41,10 +41,24 @@ async function watch(): Promise<IncomingMessage> {
   return answer.setEncoding("utf8");
 }
 
+/** One chunk may have several events: the later ones are left for the next call. */
 async function nextEvent(answer: IncomingMessage): Promise<Record<string, string>> {
-  let text = "";
-  while (!text.endsWith("\n\n")) text += (await once(answer, "data"))[0];
-  return JSON.parse(text.replace(/^data: /, ""));
+  let text = answer.read() ?? "";
+  while (!text.includes("\n\n")) {
+    await once(answer, "readable");
+    text += answer.read() ?? "";
+  }
+  const end = text.indexOf("\n\n") + 2;
+  if (end < text.length) answer.unshift(text.slice(end));
+  return JSON.parse(text.slice(0, end).replace(/^data: /, ""));
+}
+
+/** Skips the updates from before the first upload. */
+async function healthAfterUpload(answer: IncomingMessage): Promise<string> {
+  for (;;) {
+    const { health = "" } = await nextEvent(answer);
+    if (/[1-9] bytes/.test(health)) return health;
+  }
 }
 
 test("sends all sections at first, then those that changed", async () => {
@@ -52,8 +66,7 @@ test("sends all sections at first, then those that changed", async () => {
   expect(answer.headers["content-type"]).toBe("text/event-stream");
   expect(Object.keys(await nextEvent(answer))).toEqual(["health", "nodes", "storage", "traffic", "work", "operations"]);
   await fetch(`${node.url}/files/docs/a.txt`, { method: "PUT", body: "12345" });
-  const { health } = await nextEvent(answer);
-  expect(health).toContain("5 bytes");
+  expect(await healthAfterUpload(answer)).toContain("5 bytes");
   answer.destroy();
 });
 
@@ -66,7 +79,7 @@ test("sends all sections to each viewer, also after all others have left", async
   const third = await watch();
   expect(Object.keys(await nextEvent(third))).toEqual(sections);
   await fetch(`${node.url}/files/docs/a.txt`, { method: "PUT", body: "1234567" });
-  expect((await nextEvent(third))["health"]).toContain("7 bytes");
+  expect(await healthAfterUpload(third)).toContain("7 bytes");
   third.destroy();
 });
 
