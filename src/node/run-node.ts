@@ -1,3 +1,4 @@
+import { setFlagsFromString } from "node:v8";
 import { environment, loadConfig, setDiskThreads } from "../config/config.ts";
 import { hasSettingFiles } from "../config/setting-files.ts";
 import { CaskError } from "../core/errors.ts";
@@ -7,6 +8,12 @@ import { createNode } from "./node.ts";
 
 /** `refused`: another live node has the same UUID, or uses the same prefix on S3. */
 const EXIT = { stopped: 0, failed: 1, badConfig: 2, refused: 3 } as const;
+
+/**
+ * V8 counts buffers as growth of the heap, and would scan all of it after each 8 MiB that a node has sent.
+ * This is the most growth that it otherwise chooses by itself.
+ */
+const HEAP_GROWTH = "--heap-growing-percent=300";
 
 function loadOrExit() {
   try {
@@ -22,6 +29,7 @@ async function main(): Promise<void> {
   const { config, warnings } = loadOrExit();
   setDiskThreads(config);
   readInThread();
+  setFlagsFromString(HEAP_GROWTH);
   const logRing = new LogRing();
   const log = createLogger({ level: config.CASK_LOG_LEVEL, ring: logRing });
   for (const warning of warnings) log.warn({}, warning);
