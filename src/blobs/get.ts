@@ -136,9 +136,9 @@ export class Get {
   async size(key: Key, signal?: AbortSignal): Promise<number> {
     const view = this.options.view();
     const [own] = await view.ownNode.peer.has([key], signal);
-    const holdings = own?.state === "present" ? [own] : (await this.holders(key, view, signal)).map((f) => f.holding);
-    for (const holding of holdings) {
-      if (holding.state === "present" && holding.sizeBytes !== null) return holding.sizeBytes;
+    const statuses = own?.state === "present" ? [own] : (await this.holders(key, view, signal)).map((f) => f.status);
+    for (const status of statuses) {
+      if (status.state === "present" && status.sizeBytes !== null) return status.sizeBytes;
     }
     // Go nodes don't report sizes, so the blob is opened.
     const opened = await this.fetch(key, signal);
@@ -249,12 +249,12 @@ export class Get {
 
   private async search(key: Key, view: ClusterView, signal?: AbortSignal): Promise<SearchResult> {
     const { clock, unknownMembers } = this.options;
-    const findings = await askEverybody(key, view, clock, signal);
-    const result = judge(findings, view);
+    const answers = await askEverybody(key, view, clock, signal);
+    const result = judge(answers, view);
     if (result.found || !result.certain) return result;
-    const unmet = await abortable(unknownMembers.learn(findings, view), signal);
+    const unmet = await abortable(unknownMembers.learn(answers, view), signal);
     const learned = this.options.view();
-    if (learned.membersDigest === view.membersDigest) return judge(findings, view, unmet);
+    if (learned.membersDigest === view.membersDigest) return judge(answers, view, unmet);
     return judge(await askEverybody(key, learned, clock, signal), learned, unmet);
   }
 

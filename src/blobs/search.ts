@@ -13,7 +13,7 @@ const SEARCH_TIMEOUT_MS = 1_000;
 
 export interface LookupAnswer {
   readonly node: ViewNode;
-  readonly holding: ReplicaStatus;
+  readonly status: ReplicaStatus;
 }
 
 export type SearchResult =
@@ -33,9 +33,9 @@ export async function askEverybody(
   try {
     const ask = (node: ViewNode) =>
       gate.run(() => askOne(key, node, timeout.signal), timeout.signal).catch((error) => unknown(node, error));
-    const findings = await Promise.all(view.nodes.map(ask));
+    const answers = await Promise.all(view.nodes.map(ask));
     signal?.throwIfAborted();
-    return findings;
+    return answers;
   } finally {
     timeout.stop();
   }
@@ -43,29 +43,29 @@ export async function askEverybody(
 
 /** `unmet`: nodes that may know members which were not asked. */
 export function judge(
-  findings: readonly LookupAnswer[],
+  answers: readonly LookupAnswer[],
   view: ClusterView,
   unmet: readonly string[] = [],
 ): SearchResult {
-  const holders = findings.filter(({ holding }) => holding.state === "present");
+  const holders = answers.filter(({ status }) => status.state === "present");
   if (holders.length > 0) return { found: true, holders: inOrder(holders, view) };
-  const unsure = findings.flatMap(({ node, holding }) =>
-    holding.state === "unknown" ? [`${node.baseUrl} (${holding.reason})`] : [],
+  const unsure = answers.flatMap(({ node, status }) =>
+    status.state === "unknown" ? [`${node.baseUrl} (${status.reason})`] : [],
   );
   // An acknowledged blob has at least that many replicas. If fewer members are silent, one of the
   // others would have it. This does not hold if a replica is known to be corrupt or lost, because
   // the same fault may have affected others.
-  const wasStored = findings.some(({ holding }) => holding.state === "unknown" && holding.wasStored);
+  const wasStored = answers.some(({ status }) => status.state === "unknown" && status.wasStored);
   const certain = view.joined && !wasStored && unmet.length === 0 && unsure.length < view.leastReplicas;
   return { found: false, certain, unsure: [...unsure, ...unmet.map((url) => `${url} (knows other members)`)] };
 }
 
 async function askOne(key: Key, node: ViewNode, signal: AbortSignal): Promise<LookupAnswer> {
-  const [holding] = await abortable(node.peer.has([key], signal), signal);
-  if (holding?.state === "absent" && (node.unaware || isOfAnotherDisk(node, holding.store))) {
-    return { node, holding: { state: "unknown", reason: "its disk was replaced, and it does not know that yet" } };
+  const [status] = await abortable(node.peer.has([key], signal), signal);
+  if (status?.state === "absent" && (node.unaware || isOfAnotherDisk(node, status.store))) {
+    return { node, status: { state: "unknown", reason: "its disk was replaced, and it does not know that yet" } };
   }
-  return { node, holding: holding ?? { state: "unknown", reason: "did not respond" } };
+  return { node, status: status ?? { state: "unknown", reason: "did not respond" } };
 }
 
 /** The node came back with another disk, and this node has not heard of that yet. */
@@ -75,7 +75,7 @@ function isOfAnotherDisk({ knownStore }: ViewNode, store: string | undefined): b
 
 function unknown(node: ViewNode, error: unknown): LookupAnswer {
   const reason = messageOf(error);
-  return { node, holding: { state: "unknown", reason } };
+  return { node, status: { state: "unknown", reason } };
 }
 
 /** The local replica first, then live nodes, then the others. */

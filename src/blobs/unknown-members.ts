@@ -19,11 +19,11 @@ export class UnknownMembers {
   }
 
   /** Resolves with the base URLs of nodes that did not respond. */
-  async learn(findings: readonly LookupAnswer[], view: ClusterView): Promise<readonly string[]> {
+  async learn(answers: readonly LookupAnswer[], view: ClusterView): Promise<readonly string[]> {
     const failed: string[] = [];
     await Promise.all(
-      findings.map(async ({ node, holding }) => {
-        const theirs = holding.state === "absent" ? holding.members : undefined;
+      answers.map(async ({ node, status }) => {
+        const theirs = status.state === "absent" ? status.members : undefined;
         if (theirs === undefined || theirs === view.membersDigest) return;
         const both = `${theirs} ${view.membersDigest}`;
         if (this.harmless.get(node.uuid) === both) return;

@@ -38,9 +38,9 @@ export function splitRange({ from, to }: KeyRange, parts: number): KeyRange[] {
   const width = end - start;
   if (width <= 0n) return [];
   const count = BigInt(Math.max(1, Math.floor(parts)));
-  const pieces = count < width ? count : width;
-  const cutAt = (i: bigint) => keyAt(start + (width * i) / pieces);
-  return Array.from({ length: Number(pieces) }, (_, i) => ({
+  const ranges = count < width ? count : width;
+  const cutAt = (i: bigint) => keyAt(start + (width * i) / ranges);
+  return Array.from({ length: Number(ranges) }, (_, i) => ({
     from: cutAt(BigInt(i)) as Key,
     to: cutAt(BigInt(i + 1)),
   }));

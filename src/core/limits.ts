@@ -18,8 +18,8 @@ export const READ_CHUNK_BYTES = 64 * KIB;
 export const READ_LARGE_CHUNK_BYTES = MIB;
 export const READ_LARGE_CHUNKS_MAX_BYTES = 24 * MIB;
 /** Large uploads are collected in buffers of this size; the second constant is their number. */
-export const UPLOAD_PIECE_BYTES = WHOLE_BLOB_MAX_BYTES;
-export const UPLOAD_PIECES_MAX_COUNT = 24;
+export const UPLOAD_BUFFER_BYTES = WHOLE_BLOB_MAX_BYTES;
+export const UPLOAD_BUFFERS_MAX_COUNT = 24;
 /** A full disk would stop the node, so uploads of unknown length must leave this much space. */
 export const STAGE_RESERVE_BYTES = 64 * MIB;
 /** Free space is checked after this much was written, counting all small uploads together. */

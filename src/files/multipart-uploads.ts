@@ -250,7 +250,7 @@ function unfinished(version: FileVersion | null): FileVersion | null {
   if (version?.state !== "open") return null;
   if (version.sizeBytes === UNFINISHED) return version;
   const { uploadChecksums, checksums: _ofFile, etag: _ofParts, ...kept }: UploadDetails = version.details;
-  if (kept.sha1 !== "") return null; // an upload in one piece
+  if (kept.sha1 !== "") return null; // an upload without parts
   const details = { ...kept, parts: [], ...(uploadChecksums ? { checksums: uploadChecksums } : {}) };
   return { ...version, sizeBytes: UNFINISHED, details };
 }

@@ -79,25 +79,25 @@ export class GoPeer extends PeerConnection implements RemotePeer {
   /** One request per key. Rejects if none was answered: then the node is down. */
   has(keys: readonly Key[], signal?: AbortSignal): Promise<ReplicaStatus[]> {
     return this.run("existence", { stallMs: PEER_ASK_TIMEOUT_MS, signal }, async (stall) => {
-      const holdings: ReplicaStatus[] = [];
+      const statuses: ReplicaStatus[] = [];
       const failures: unknown[] = [];
       const waiting = [...keys.entries()];
       const ask = async () => {
         for (let next = waiting.shift(); next; next = waiting.shift()) {
           const [i, key] = next;
           try {
-            holdings[i] = await this.head(key, stall);
+            statuses[i] = await this.head(key, stall);
           } catch (error) {
             failures.push(error);
             const failure = this.failure("existence", error, stall.signal);
-            holdings[i] = { state: "unknown", reason: messageOf(failure) };
+            statuses[i] = { state: "unknown", reason: messageOf(failure) };
           }
         }
       };
       await Promise.all(Array.from({ length: GO_HEADS_CONCURRENCY }, ask));
       signal?.throwIfAborted();
       if (failures.length > 0 && failures.length === keys.length) throw failures[0];
-      return holdings;
+      return statuses;
     });
   }
 

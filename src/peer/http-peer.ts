@@ -64,8 +64,8 @@ import {
 import { errorIn, HEADER, type Json, PATH, parseJsonObject } from "./protocol.ts";
 import {
   parseDigests,
-  parseHoldings,
   parseKeysPage,
+  parseStatuses,
   parseVouches,
   rangeJson,
   rangesJson,
@@ -201,7 +201,7 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
   }
 
   async has(keys: readonly Key[], signal?: AbortSignal): Promise<ReplicaStatus[]> {
-    return parseHoldings(await this.post(PATH.has, { keys }, { stallMs: PEER_ASK_TIMEOUT_MS, signal }), keys.length);
+    return parseStatuses(await this.post(PATH.has, { keys }, { stallMs: PEER_ASK_TIMEOUT_MS, signal }), keys.length);
   }
 
   async vouch(request: VouchRequest, sizeBytes: number, signal?: AbortSignal): Promise<Vouch[]> {

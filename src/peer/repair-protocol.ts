@@ -17,11 +17,11 @@ export function parseHasRequest(json: Json): Key[] {
   return parseKeys(json, HAS_KEYS_MAX_COUNT);
 }
 
-export function parseHoldings(json: Json, expected: number): ReplicaStatus[] {
-  return listIn(json, "holdings", expected).map(parseHolding);
+export function parseStatuses(json: Json, expected: number): ReplicaStatus[] {
+  return listIn(json, "holdings", expected).map(parseStatus);
 }
 
-function parseHolding(value: unknown): ReplicaStatus {
+function parseStatus(value: unknown): ReplicaStatus {
   const { state, store: volume, members, sizeBytes, verifiedAtMs, reason, lacking, wasStored } = fieldsOf(value);
   const store = shortText(volume);
   if (state === "absent") {

@@ -115,8 +115,8 @@ export async function lackingOf(
   });
   found.truncated = all.length >= RECONCILE_FINDINGS_MAX_COUNT;
   for (const keys of inParts(all, HAS_KEYS_MAX_COUNT)) {
-    const holdings = await peer.has(keys, signal);
-    const missing = keys.filter((_, i) => holdings[i]?.state !== "present");
+    const statuses = await peer.has(keys, signal);
+    const missing = keys.filter((_, i) => statuses[i]?.state !== "present");
     if (!note(missing, found)) break;
   }
   return found;

@@ -156,13 +156,13 @@ export class Drain {
 
   /** A key that is no longer on this node needs no confirmation. */
   private async vouchedFor(keys: readonly Key[], view: ClusterView, signal: AbortSignal): Promise<Set<Key>> {
-    const holdings = await this.options.own.has(keys, signal);
+    const statuses = await this.options.own.has(keys, signal);
     const sizes = new Map<Key, number>();
     const good = new Set<Key>();
     for (const [i, key] of keys.entries()) {
-      const holding = holdings[i];
-      if (holding?.state === "present") sizes.set(key, holding.sizeBytes ?? 0);
-      else if (holding?.state === "absent") good.add(key);
+      const status = statuses[i];
+      if (status?.state === "present") sizes.set(key, status.sizeBytes ?? 0);
+      else if (status?.state === "absent") good.add(key);
     }
     const { clock, random, log, store: ownStore } = this.options;
     const nodesOf = (key: Key) =>

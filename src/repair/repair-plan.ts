@@ -6,7 +6,7 @@ export interface RepairSituation {
   readonly order: readonly ViewNode[];
   readonly self: string;
   /** Answers by UUID. Missing: the node was not asked or did not respond. */
-  readonly holdings: ReadonlyMap<string, ReplicaStatus>;
+  readonly statuses: ReadonlyMap<string, ReplicaStatus>;
   readonly replication: number;
   readonly maxReplication: number;
 }
@@ -53,7 +53,7 @@ export function ownersOf(order: readonly ViewNode[], replication: number): ViewN
 }
 
 function walkOwners(situation: RepairSituation, awaitedCount: boolean): { lacking: ViewNode[]; unsure: boolean } {
-  const { order, replication, holdings } = situation;
+  const { order, replication, statuses } = situation;
   const lacking: ViewNode[] = [];
   let counted = 0;
   let unsure = false;
@@ -65,23 +65,23 @@ function walkOwners(situation: RepairSituation, awaitedCount: boolean): { lackin
       continue;
     }
     if (holds(situation, node)) counted++;
-    else if (lacks(holdings.get(node.uuid))) {
+    else if (lacks(statuses.get(node.uuid))) {
       if (!node.writeable) continue;
       lacking.push(node);
       counted++;
     } else {
       unsure = true;
       // it is asked again before an extra replica is made
-      if (!holdings.has(node.uuid) && node.writeable) counted++;
+      if (!statuses.has(node.uuid) && node.writeable) counted++;
     }
   }
   return { lacking, unsure };
 }
 
-function holds({ holdings }: RepairSituation, node: ViewNode): boolean {
-  return node.live && holdings.get(node.uuid)?.state === "present";
+function holds({ statuses }: RepairSituation, node: ViewNode): boolean {
+  return node.live && statuses.get(node.uuid)?.state === "present";
 }
 
-function lacks(holding: ReplicaStatus | undefined): boolean {
-  return holding?.state === "absent" || (holding?.state === "unknown" && holding.lacking === true);
+function lacks(status: ReplicaStatus | undefined): boolean {
+  return status?.state === "absent" || (status?.state === "unknown" && status.lacking === true);
 }

@@ -44,14 +44,14 @@ export class Repair {
   async repair(keys: readonly Key[], signal: AbortSignal): Promise<RepairOutcome[]> {
     const { view: current, log } = this.options;
     const view = current();
-    const holdings = await askForReplicas(keys, (key) => this.askedFor(key, view), { log, signal });
+    const statuses = await askForReplicas(keys, (key) => this.askedFor(key, view), { log, signal });
     const waiting = [...keys.entries()];
     const outcomes: RepairOutcome[] = [];
     const work = async () => {
       for (let next = waiting.shift(); next; next = waiting.shift()) {
         const [i, key] = next;
         await this.options.foreground.yieldTo(signal);
-        outcomes[i] = await this.one(key, view, holdings.get(key) as ReplicaStatuses, signal);
+        outcomes[i] = await this.one(key, view, statuses.get(key) as ReplicaStatuses, signal);
       }
     };
     await Promise.all(Array.from({ length: REPAIR_CONCURRENCY }, work));
@@ -75,7 +75,7 @@ export class Repair {
     known: ReplicaStatuses,
     signal: AbortSignal,
   ): Promise<ReplicaStatuses> {
-    const passedOver = [...known.values()].filter((holding) => holding.state === "unknown" && !holding.lacking).length;
+    const passedOver = [...known.values()].filter((status) => status.state === "unknown" && !status.lacking).length;
     if (passedOver === 0) return known;
     const spare = ownersOf(view.repairOrder(key), view.replication + passedOver);
     const nodes = spare.filter((node) => node.live && !known.has(node.uuid));
@@ -84,9 +84,9 @@ export class Repair {
   }
 
   private async one(key: Key, view: ClusterView, known: ReplicaStatuses, signal: AbortSignal): Promise<RepairOutcome> {
-    const holdings = await this.askSpare(key, view, known, signal);
+    const statuses = await this.askSpare(key, view, known, signal);
     const { replication, maxReplication, self } = view;
-    const plan = planRepair({ order: view.repairOrder(key), self, holdings, replication, maxReplication });
+    const plan = planRepair({ order: view.repairOrder(key), self, statuses, replication, maxReplication });
     if (plan.holders.length === 0) {
       return { key, result: plan.unsure ? "failed" : "gone", copies: 0, sentBytes: 0, error: "no node has it" };
     }

@@ -15,12 +15,12 @@ export const FINGERPRINTS_ENTRY_BYTES = 240;
 
 interface Entry {
   readonly generation: Generation;
-  readonly pieces: Buffer;
+  readonly blocks: Buffer;
 }
 
 /**
  * Fingerprints of local replicas, taken when they were last hashed and matched. Later reads compare
- * each piece with its fingerprint, which takes less time than SHA-1 and also verifies ranges. The
+ * each block with its fingerprint, which takes less time than SHA-1 and also verifies ranges. The
  * least recently read are dropped first. Scrub, confirmations and trimming always use SHA-1, and a
  * comparison with fingerprints does not count as verification.
  */
@@ -35,23 +35,23 @@ export class Fingerprints {
   /** Returns null if the replica has changed or is not in the cache. */
   get(key: Key, generation: Generation): Buffer | null {
     const entry = this.replicas.get(key);
-    return entry?.generation === generation ? entry.pieces : null;
+    return entry?.generation === generation ? entry.blocks : null;
   }
 
   /** Must be called only after the bytes were hashed and matched the key. */
-  set(key: Key, generation: Generation, pieces: Buffer): void {
-    this.replicas.set(key, { generation, pieces }, { size: pieces.length + FINGERPRINTS_ENTRY_BYTES });
+  set(key: Key, generation: Generation, blocks: Buffer): void {
+    this.replicas.set(key, { generation, blocks }, { size: blocks.length + FINGERPRINTS_ENTRY_BYTES });
   }
 }
 
-interface Piece {
+interface Block {
   readonly index: number;
   readonly start: number;
   readonly end: number;
 }
 
-/** Pieces have the size in which large files are read, so that each is complete in one buffer. */
-function pieceAt(at: number, sizeBytes: number): Piece {
+/** Blocks have the size in which large files are read, so that each is complete in one buffer. */
+function blockAt(at: number, sizeBytes: number): Block {
   if (sizeBytes <= WHOLE_BLOB_MAX_BYTES) return { index: 0, start: 0, end: sizeBytes };
   if (at < READ_CHUNK_BYTES) return { index: 0, start: 0, end: READ_CHUNK_BYTES };
   const before = Math.floor((at - READ_CHUNK_BYTES) / READ_LARGE_CHUNK_BYTES);
@@ -59,10 +59,10 @@ function pieceAt(at: number, sizeBytes: number): Piece {
   return { index: before + 1, start, end: Math.min(start + READ_LARGE_CHUNK_BYTES, sizeBytes) };
 }
 
-/** Computes the fingerprints of a blob while it is read, beginning at the start of a piece. */
-export class PieceFingerprints {
+/** Computes the fingerprints of a blob while it is read, beginning at the start of a block. */
+export class BlockFingerprints {
   readonly done: Buffer[] = [];
-  /** The end of the last complete piece. */
+  /** The end of the last complete block. */
   completeBytes: number;
   private readonly sizeBytes: number;
   private under: Fingerprinter | null = null;
@@ -83,7 +83,7 @@ export class PieceFingerprints {
 
   add(bytes: Uint8Array): void {
     for (let taken = 0; taken < bytes.length && this.at < this.sizeBytes; ) {
-      const { end } = pieceAt(this.at, this.sizeBytes);
+      const { end } = blockAt(this.at, this.sizeBytes);
       const part = bytes.subarray(taken, taken + end - this.at);
       this.under ??= new Fingerprinter();
       this.under.update(part);
@@ -106,30 +106,30 @@ export interface MatchingOptions {
   readonly onCorrupt: () => Promise<never>;
 }
 
-/** Only the last chunk waits until all pieces match: more would take a MiB for each reader. */
+/** Only the last chunk waits until all blocks match: more would take a MiB for each reader. */
 export async function* matchingChunks(options: MatchingOptions): AsyncGenerator<Uint8Array> {
   const { sizeBytes, known, range, read, onCorrupt } = options;
-  const first = pieceAt(range.start, sizeBytes);
+  const first = blockAt(range.start, sizeBytes);
   let at = first.start;
   let compared = first.index * FINGERPRINT_BYTES;
-  const pieces = new PieceFingerprints(sizeBytes, at);
+  const blocks = new BlockFingerprints(sizeBytes, at);
   const held: { readonly part: Uint8Array; readonly end: number }[] = [];
   try {
-    for await (const chunk of read(at, pieceAt(range.end, sizeBytes).end - 1)) {
-      pieces.add(chunk);
+    for await (const chunk of read(at, blockAt(range.end, sizeBytes).end - 1)) {
+      blocks.add(chunk);
       const part = chunk.subarray(Math.max(range.start - at, 0), Math.max(range.end + 1 - at, 0));
       at += chunk.length;
       if (part.length > 0) held.push({ part, end: at });
       else releaseBuffer(chunk);
-      const found = Buffer.concat(pieces.done.splice(0));
+      const found = Buffer.concat(blocks.done.splice(0));
       if (!found.equals(known.subarray(compared, compared + found.length))) await onCorrupt();
       compared += found.length;
-      for (let next = held[0]; next && (held.length > 1 || next.end <= pieces.completeBytes); next = held[0]) {
+      for (let next = held[0]; next && (held.length > 1 || next.end <= blocks.completeBytes); next = held[0]) {
         held.shift();
         yield next.part;
       }
     }
-    if (pieces.completeBytes <= range.end) await onCorrupt(); // the replica became shorter
+    if (blocks.completeBytes <= range.end) await onCorrupt(); // the replica became shorter
   } finally {
     for (const { part } of held) releaseBuffer(part);
   }

@@ -18,7 +18,7 @@ import {
   type StoredBlob,
 } from "../storage/backend.ts";
 import type { Inventory } from "../storage/inventory.ts";
-import { FINGERPRINTED_BLOB_MIN_BYTES, Fingerprints, matchingChunks, PieceFingerprints } from "./fingerprints.ts";
+import { BlockFingerprints, FINGERPRINTED_BLOB_MIN_BYTES, Fingerprints, matchingChunks } from "./fingerprints.ts";
 import { FooterCheck } from "./footer.ts";
 import { LostReplica, statusOfError } from "./lost-replica.ts";
 import { isStage, stageInTime } from "./staged-upload.ts";
@@ -100,7 +100,7 @@ export class LocalPeer implements Peer {
     const known = this.fingerprints.get(key, blob.generation);
     if (known) return this.matchingBody(key, blob, { start: 0, end: blob.sizeBytes - 1 }, known);
     const isLarge = blob.sizeBytes >= FINGERPRINTED_BLOB_MIN_BYTES;
-    return this.bodyOf(key, blob, isLarge ? new PieceFingerprints(blob.sizeBytes) : undefined);
+    return this.bodyOf(key, blob, isLarge ? new BlockFingerprints(blob.sizeBytes) : undefined);
   }
 
   /**
@@ -123,18 +123,18 @@ export class LocalPeer implements Peer {
   }
 
   async has(keys: readonly Key[], signal?: AbortSignal): Promise<ReplicaStatus[]> {
-    const holdings = new Array<ReplicaStatus>(keys.length);
+    const statuses = new Array<ReplicaStatus>(keys.length);
     let next = 0;
     const askSome = async () => {
       while (next < keys.length) {
         signal?.throwIfAborted();
         const at = next++;
-        holdings[at] = await this.holding(keys[at] as Key);
+        statuses[at] = await this.statusOf(keys[at] as Key);
       }
     };
     // A disk answers immediately; a remote store needs a round trip or two for each key.
     await Promise.all(Array.from({ length: Math.min(keys.length, HAS_CONCURRENCY) }, askSome));
-    return holdings;
+    return statuses;
   }
 
   async digests(ranges: readonly KeyRange[]): Promise<KeyDigest[]> {
@@ -241,7 +241,7 @@ export class LocalPeer implements Peer {
     return this.withTimeout(this.options.backend.stat(key), LOCAL_READ_TIMEOUT_MS);
   }
 
-  private async holding(key: Key): Promise<ReplicaStatus> {
+  private async statusOf(key: Key): Promise<ReplicaStatus> {
     const { backend } = this.options;
     try {
       const stat = await this.stat(key);
@@ -292,15 +292,15 @@ export class LocalPeer implements Peer {
     }
   }
 
-  /** `pieces` receives the fingerprints. The caller keeps them if the hash matches. */
-  private bodyOf(key: Key, blob: StoredBlob, pieces?: PieceFingerprints): BlobBody {
+  /** `blocks` receives the fingerprints. The caller keeps them if the hash matches. */
+  private bodyOf(key: Key, blob: StoredBlob, blocks?: BlockFingerprints): BlobBody {
     const chunks = this.inTimeChunks(blob.chunks());
     return {
       sizeBytes: blob.sizeBytes,
-      chunks: pieces?.readFrom(chunks) ?? chunks,
+      chunks: blocks?.readFrom(chunks) ?? chunks,
       close: () => this.closeBlob(blob),
       hashed: async (result) => {
-        if (pieces && result === "verified") this.fingerprints.set(key, blob.generation, Buffer.concat(pieces.done));
+        if (blocks && result === "verified") this.fingerprints.set(key, blob.generation, Buffer.concat(blocks.done));
         await this.hashed(key, blob.generation, result);
       },
     };
@@ -340,9 +340,9 @@ export class LocalPeer implements Peer {
     const replica = `${key} ${blob.generation}`;
     const active = this.verifying.get(replica);
     if (active) return active;
-    const pieces = new PieceFingerprints(blob.sizeBytes);
-    const result = verify({ ...this.bodyOf(key, blob, pieces), close: () => undefined }, key)
-      .then((matches) => (matches ? Buffer.concat(pieces.done) : null))
+    const blocks = new BlockFingerprints(blob.sizeBytes);
+    const result = verify({ ...this.bodyOf(key, blob, blocks), close: () => undefined }, key)
+      .then((matches) => (matches ? Buffer.concat(blocks.done) : null))
       .finally(() => this.verifying.delete(replica));
     this.verifying.set(replica, result);
     return result;

@@ -99,7 +99,7 @@ function assertKey(expected: Key | undefined, key: Key): void {
   throw new CaskError("KEY_MISMATCH", `the hash of the body is ${key}, not ${expected}; nothing was stored`);
 }
 
-/** Hashes a piece and receives the next one while it is written. No write is left at the end. */
+/** Hashes a chunk and receives the next one while it is written. No write is left at the end. */
 async function fill(
   stage: Stage,
   chunks: AsyncIterable<Uint8Array>,
@@ -110,15 +110,15 @@ async function fill(
   let receivedBytes = 0;
   let writing: Promise<void> | undefined;
   try {
-    for await (const piece of chunks) {
-      if (piece.length === 0) continue;
-      receivedBytes += piece.length;
+    for await (const chunk of chunks) {
+      if (chunk.length === 0) continue;
+      receivedBytes += chunk.length;
       if (receivedBytes > maxBytes) throw tooLarge(maxBytes);
       if (writing) await writing;
-      tail = tailOf(tail, piece); // before the piece is released
-      writing = writeAndRecycle(stage, piece);
+      tail = tailOf(tail, chunk); // before the chunk is released
+      writing = writeAndRecycle(stage, chunk);
       writing.catch(() => undefined); // the next await of it rejects
-      hasher.update(piece);
+      hasher.update(chunk);
     }
     await complete();
     await writing;
@@ -133,11 +133,11 @@ async function fill(
   }
 }
 
-async function writeAndRecycle(stage: Stage, piece: Uint8Array): Promise<void> {
+async function writeAndRecycle(stage: Stage, chunk: Uint8Array): Promise<void> {
   try {
-    await stage.write(piece);
+    await stage.write(chunk);
   } finally {
-    releaseBuffer(piece);
+    releaseBuffer(chunk);
   }
 }
 
@@ -152,7 +152,7 @@ export interface StageInTimeOptions {
   readonly whose: string;
 }
 
-/** Limits the time that the disk may take for each piece. The source must limit its own. */
+/** Limits the time that the disk may take for each chunk. The source must limit its own. */
 export async function stageInTime(key: Key, source: BlobSource, options: StageInTimeOptions): Promise<StagedUpload> {
   const { backend, clock, late, whose } = options;
   const stall = new IdleTimeout(clock, LOCAL_READ_TIMEOUT_MS, late);

@@ -56,15 +56,15 @@ test("a download that is continued closes each sender, and blames none for the h
 
 test("holders are tried in the order: this node, healthy, suspect, dead", () => {
   const view = viewOf({ peers: [..."dcba"].map((uuid) => stub({ uuid })), self: "a", suspect: ["c"], dead: ["d"] });
-  const findings = view.nodes.map((node) => stub<LookupAnswer>({ node, holding: { state: "present" } }));
-  expect(judge(findings, view)).toEqual({ found: true, holders: findings.toReversed() });
+  const answers = view.nodes.map((node) => stub<LookupAnswer>({ node, status: { state: "present" } }));
+  expect(judge(answers, view)).toEqual({ found: true, holders: answers.toReversed() });
 });
 
 test("a node with other members is asked once for all searches, and again if it failed", async () => {
   const steps = new Steps().answer("meet", systemError("EIO"), null);
   const view = viewOf({ peers: [stub({ uuid: "a" })] });
   const unknown = new UnknownMembers(stub({ view: () => view, ...steps.slow({ meet: null }) }));
-  const learn = () => unknown.learn([{ node: view.ownNode, holding: { state: "absent", members: "other" } }], view);
+  const learn = () => unknown.learn([{ node: view.ownNode, status: { state: "absent", members: "other" } }], view);
   for (const expected of ["meet", "meet", ""])
     expect(await steps.of(() => Promise.all([learn(), learn()]))).toBe(expected);
 });
@@ -86,7 +86,7 @@ test("a search asks 64 members at a time, and ends after a second for all of the
   await clock.advance(999);
   expect(await isPending(search)).toBe(true);
   await clock.advance(1);
-  expect((await search).map(({ holding }) => holding)).toEqual(
+  expect((await search).map(({ status }) => status)).toEqual(
     Array(65).fill({ state: "unknown", reason: "did not respond in time" }),
   );
   expect(peers.filter(({ asks }) => asks > 0)).toHaveLength(64);

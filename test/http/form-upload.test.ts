@@ -4,7 +4,7 @@ import { Readable } from "node:stream";
 import fc from "fast-check";
 import { releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import { formUpload, readForm } from "../../src/http/transfer/form-upload.ts";
-import { UPLOAD_PIECES } from "../../src/replica/upload-buffers.ts";
+import { UPLOAD_BUFFERS } from "../../src/replica/upload-buffers.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { stub } from "../support/fakes/stub.ts";
 
@@ -102,7 +102,7 @@ describe.each([
 
 test("extracts a medium file as it arrives if no pooled buffer is free", async () => {
   const taken: Buffer[] = [];
-  for (let piece = UPLOAD_PIECES.take(); piece; piece = UPLOAD_PIECES.take()) taken.push(piece);
+  for (let piece = UPLOAD_BUFFERS.take(); piece; piece = UPLOAD_BUFFERS.take()) taken.push(piece);
   const file = randomBytes(500_000);
   expect((await fileOf(form([part(FILE, file), END]))).equals(file)).toBe(true);
   await expect(fileOf(form([part(FILE, file)]))).rejects.toMatchObject({ code: "BAD_REQUEST" });
@@ -112,7 +112,7 @@ test("extracts a medium file as it arrives if no pooled buffer is free", async (
 test("releases all pooled buffers", async () => {
   const free = () => {
     const taken: Buffer[] = [];
-    for (let piece = UPLOAD_PIECES.take(); piece; piece = UPLOAD_PIECES.take()) taken.push(piece);
+    for (let piece = UPLOAD_BUFFERS.take(); piece; piece = UPLOAD_BUFFERS.take()) taken.push(piece);
     for (const piece of taken) releaseBuffer(piece);
     return taken.length;
   };

@@ -3,7 +3,7 @@ import { Readable } from "node:stream";
 import { type Key, keyOfBytes } from "../../src/core/key.ts";
 import { isPageAligned, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import { rawUpload, uploadOf } from "../../src/http/transfer/upload.ts";
-import { UPLOAD_PIECES } from "../../src/replica/upload-buffers.ts";
+import { UPLOAD_BUFFERS } from "../../src/replica/upload-buffers.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 
 /** Returns a request as the parser does, with the bytes that have arrived so far. */
@@ -41,7 +41,7 @@ async function chunksOf(body: string): Promise<Uint8Array[]> {
 
 function pieces(): Buffer[] {
   const taken: Buffer[] = [];
-  for (let piece = UPLOAD_PIECES.take(); piece; piece = UPLOAD_PIECES.take()) taken.push(piece);
+  for (let piece = UPLOAD_BUFFERS.take(); piece; piece = UPLOAD_BUFFERS.take()) taken.push(piece);
   for (const piece of taken) releaseBuffer(piece);
   return taken;
 }
@@ -67,7 +67,7 @@ test("releases all buffers if a body is aborted or never read", async () => {
 
 test("passes a body on as it arrives if no pooled buffer is free, and still checks its length", async () => {
   const taken: Buffer[] = [];
-  for (let piece = UPLOAD_PIECES.take(); piece; piece = UPLOAD_PIECES.take()) taken.push(piece);
+  for (let piece = UPLOAD_BUFFERS.take(); piece; piece = UPLOAD_BUFFERS.take()) taken.push(piece);
   try {
     const body = "0123456789".repeat(20_000);
     const chunks = await chunksOf(body);

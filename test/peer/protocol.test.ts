@@ -10,7 +10,7 @@ import {
   parseNodeId,
   parseNodeInfo,
 } from "../../src/peer/protocol.ts";
-import { parseHasRequest, parseHoldings } from "../../src/peer/repair-protocol.ts";
+import { parseHasRequest, parseStatuses } from "../../src/peer/repair-protocol.ts";
 import { nodeInfoOf } from "../support/gossip/node-infos.ts";
 
 const badRequest = expect.objectContaining({ code: "BAD_REQUEST" });
@@ -230,7 +230,7 @@ describe("a replica status", () => {
       { state: "unknown", reason: "io" },
       { state: "unknown", reason: "in quarantine", lacking: true, wasStored: true },
     ];
-    expect(parseHoldings(json({ holdings }), 6)).toEqual(holdings);
+    expect(parseStatuses(json({ holdings }), 6)).toEqual(holdings);
   });
 
   test.each([
@@ -247,13 +247,13 @@ describe("a replica status", () => {
     { state: "present", sizeBytes: null },
     { state: ["absent"] },
   ])("is unknown, never absent, if it is malformed (%p)", (value) => {
-    expect(parseHoldings({ holdings: [value] }, 1)).toEqual([{ state: "unknown", reason: expect.any(String) }]);
+    expect(parseStatuses({ holdings: [value] }, 1)).toEqual([{ state: "unknown", reason: expect.any(String) }]);
   });
 
   test('is absent only if it is exactly the word "absent"', () => {
     fc.assert(
       fc.property(fc.anything(), (value) => {
-        const [holding] = parseHoldings({ holdings: [value] }, 1);
+        const [holding] = parseStatuses({ holdings: [value] }, 1);
         const saysAbsent = typeof value === "object" && value !== null && "state" in value && value.state === "absent";
         if (!saysAbsent) expect(holding?.state).not.toBe("absent");
       }),
@@ -262,17 +262,17 @@ describe("a replica status", () => {
 
   test("may have additional fields of limited length next to a valid size", () => {
     const holding = { state: "present", sizeBytes: 0, verifiedAtMs: "yesterday", store: 7 };
-    expect(parseHoldings({ holdings: [holding] }, 1)).toEqual([
+    expect(parseStatuses({ holdings: [holding] }, 1)).toEqual([
       { state: "present", sizeBytes: 0, verifiedAtMs: null, store: "" },
     ]);
-    const [long] = parseHoldings({ holdings: [{ state: "unknown", reason: "r".repeat(5_000) }] }, 1);
+    const [long] = parseStatuses({ holdings: [{ state: "unknown", reason: "r".repeat(5_000) }] }, 1);
     expect(long).toEqual({ state: "unknown", reason: "r".repeat(300) });
   });
 
   test.each([[undefined], [null], ["absent"], [[]], [[present]], [[present, present, present]]])(
     "rejects as a failure of the peer for another number of keys (%p for 2)",
     (holdings) => {
-      expect(() => parseHoldings({ holdings }, 2)).toThrow(expect.objectContaining({ code: "PEER_FAILED" }));
+      expect(() => parseStatuses({ holdings }, 2)).toThrow(expect.objectContaining({ code: "PEER_FAILED" }));
     },
   );
 });

@@ -9,7 +9,7 @@ import { HttpPeer } from "../../src/peer/http-peer.ts";
 import { sourceOfBytes } from "../../src/peer/peer.ts";
 import { header, PEER_DOWNLOADS_MAX_COUNT, progressing } from "../../src/peer/peer-connection.ts";
 import { errorIn, parseNodeInfo } from "../../src/peer/protocol.ts";
-import { parseDigests, parseHoldings } from "../../src/peer/repair-protocol.ts";
+import { parseDigests, parseStatuses } from "../../src/peer/repair-protocol.ts";
 import { listOf } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { outcomeOf, streamOf, stub } from "../support/fakes/stub.ts";
@@ -141,7 +141,7 @@ describe("what a node says about itself", () => {
 test("long texts of other nodes are shortened", () => {
   const [long, store, reason] = [600, 64, 300].map((length) => "x".repeat(length));
   expect(errorIn(long!).message).toHaveLength(500);
-  expect(parseHoldings({ holdings: [{ state: "absent", store: long }, { reason: long }] }, 2)).toEqual([
+  expect(parseStatuses({ holdings: [{ state: "absent", store: long }, { reason: long }] }, 2)).toEqual([
     { state: "absent", store },
     { state: "unknown", reason },
   ]);

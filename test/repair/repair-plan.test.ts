@@ -28,8 +28,8 @@ function plan({ says, self, readOnly = [], draining = [], awaited = [], replicat
   const view = viewOf({ peers: names.map((name) => new FakePeer(name)), readOnly, draining, awaited });
   const order = names.map((name) => view.node(name) as ViewNode);
   const answers = Object.entries(says).filter(([, holding]) => holding !== "silent");
-  const holdings = new Map(answers as Array<[string, ReplicaStatus]>);
-  const made = planRepair({ order, self: self ?? (names[0] as string), holdings, replication, maxReplication: max });
+  const statuses = new Map(answers as Array<[string, ReplicaStatus]>);
+  const made = planRepair({ order, self: self ?? (names[0] as string), statuses, replication, maxReplication: max });
   return { ...made, lacking: names_(made.lacking), holders: names_(made.holders) };
 }
 

@@ -3,12 +3,12 @@ import { READ_CHUNK_BYTES, READ_LARGE_CHUNK_BYTES, WHOLE_BLOB_MAX_BYTES } from "
 import { BufferPool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import type { ByteRange } from "../../src/peer/peer.ts";
 import {
+  BlockFingerprints,
   FINGERPRINT_BYTES,
   FINGERPRINTS_ENTRY_BYTES,
   FINGERPRINTS_MAX_BYTES,
   Fingerprints,
   matchingChunks,
-  PieceFingerprints,
 } from "../../src/replica/fingerprints.ts";
 import type { Generation } from "../../src/storage/backend.ts";
 import { streamOf } from "../support/fakes/stub.ts";
@@ -21,7 +21,7 @@ const KEY = keyOfBytes(LARGE);
 const OTHER_KEY = keyOfBytes(Buffer.from("other"));
 
 function fingerprintsOf(bytes: Uint8Array, chunkSizes: readonly number[]): Buffer {
-  const pieces = new PieceFingerprints(bytes.length);
+  const pieces = new BlockFingerprints(bytes.length);
   for (const chunk of cut(bytes, chunkSizes)) pieces.add(chunk);
   return Buffer.concat(pieces.done);
 }
@@ -34,7 +34,7 @@ function* cut(bytes: Uint8Array, sizes: readonly number[]): Generator<Uint8Array
   }
 }
 
-describe("PieceFingerprints", () => {
+describe("BlockFingerprints", () => {
   test("has one fingerprint for each section of a blob, however the blob is split into chunks", () => {
     const whole = fingerprintsOf(LARGE, [LARGE.length]);
     expect(whole).toHaveLength(PIECE_SIZES.length * FINGERPRINT_BYTES);

@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { BufferPool, isPageAligned, isPooled, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
-import { type InPiecesOptions, inOnePiece, inPieces } from "../../src/replica/upload-buffers.ts";
+import { type InBuffersOptions, inBuffers, inOneBuffer } from "../../src/replica/upload-buffers.ts";
 import { listOf } from "../conformance/steps.ts";
 
 async function* each(chunks: readonly Uint8Array[], error?: Error): AsyncGenerator<Uint8Array> {
@@ -14,9 +14,9 @@ function owned(bytes: Uint8Array): Uint8Array {
   return own;
 }
 
-async function sizesAndBytes(chunks: readonly Uint8Array[], options: InPiecesOptions) {
+async function sizesAndBytes(chunks: readonly Uint8Array[], options: InBuffersOptions) {
   const pieces: Buffer[] = [];
-  for await (const piece of inPieces(each(chunks), options)) {
+  for await (const piece of inBuffers(each(chunks), options)) {
     pieces.push(Buffer.from(piece));
     releaseBuffer(piece);
   }
@@ -31,19 +31,19 @@ test.each([
   ["empty", [0], []],
 ])("copies chunks that are %s into pooled buffers in order", async (_name, chunkSizes, sizes) => {
   const chunks = chunkSizes.map((size) => randomBytes(size));
-  const pieces = new BufferPool(1_000, 1);
-  expect(await sizesAndBytes(chunks, { pieces })).toEqual({ sizes, bytes: Buffer.concat(chunks) });
-  expect(pieces.take()).not.toBeNull(); // all buffers were released
+  const pool = new BufferPool(1_000, 1);
+  expect(await sizesAndBytes(chunks, { pool })).toEqual({ sizes, bytes: Buffer.concat(chunks) });
+  expect(pool.take()).not.toBeNull(); // all buffers were released
 });
 
 test("passes chunks on unchanged while no pooled buffer is free", async () => {
-  const pieces = new BufferPool(1_000, 1);
-  const taken = pieces.take() as Buffer;
+  const pool = new BufferPool(1_000, 1);
+  const taken = pool.take() as Buffer;
   const chunks = [randomBytes(300), randomBytes(400), randomBytes(500)];
   const all = Buffer.concat(chunks);
   const got: Buffer[] = [];
   const shared: boolean[] = [];
-  for await (const piece of inPieces(each(chunks), { chunksAreOwn: true, pieces })) {
+  for await (const piece of inBuffers(each(chunks), { chunksAreOwn: true, pool })) {
     got.push(Buffer.from(piece));
     shared.push(isPooled(piece));
     if (got.length === 2) releaseBuffer(taken);
@@ -53,36 +53,36 @@ test("passes chunks on unchanged while no pooled buffer is free", async () => {
 });
 
 test("passes on unchanged what does not fit into the last free buffer", async () => {
-  const pieces = new BufferPool(1_000, 1);
+  const pool = new BufferPool(1_000, 1);
   const chunk = randomBytes(1_700);
   const got: Uint8Array[] = [];
-  for await (const piece of inPieces(each([chunk]), { chunksAreOwn: true, pieces })) got.push(piece);
+  for await (const piece of inBuffers(each([chunk]), { chunksAreOwn: true, pool })) got.push(piece);
   expect(got.map(({ length }) => length)).toEqual([1_000, 700]);
   expect(Buffer.concat(got)).toEqual(chunk);
 });
 
 test("frees the memory of its chunks after copying them, but not memory that they share with others", async () => {
-  const pieces = new BufferPool(1_000, 2);
+  const pool = new BufferPool(1_000, 2);
   const [whole, other] = [owned(randomBytes(300)), owned(randomBytes(300))];
   const part = owned(randomBytes(300)).subarray(10);
-  await sizesAndBytes([whole, part], { chunksAreOwn: true, pieces });
-  await sizesAndBytes([other], { pieces });
+  await sizesAndBytes([whole, part], { chunksAreOwn: true, pool });
+  await sizesAndBytes([other], { pool });
   expect([whole, part, other].map(({ length }) => length)).toEqual([0, 290, 300]);
 });
 
 test("releases all buffers if the source or the reader stops early", async () => {
-  const pieces = new BufferPool(1_000, 1);
-  const broken = inPieces(each([randomBytes(10)], new Error("broke off")), { pieces });
+  const pool = new BufferPool(1_000, 1);
+  const broken = inBuffers(each([randomBytes(10)], new Error("broke off")), { pool });
   await expect(broken.next()).rejects.toThrow("broke off");
-  const left = inPieces(each([randomBytes(1_500)]), { pieces });
+  const left = inBuffers(each([randomBytes(1_500)]), { pool });
   releaseBuffer((await left.next()).value as Uint8Array);
   await left.return(undefined);
-  expect(pieces.take()).not.toBeNull();
+  expect(pool.take()).not.toBeNull();
 });
 
 test("24 uploads get an aligned buffer each, which returns if it is not used", async () => {
   const other = Buffer.of(1);
-  const read = (readInto: (piece: Buffer) => Promise<Buffer>) => listOf(inOnePiece(readInto, () => each([other])));
+  const read = (readInto: (piece: Buffer) => Promise<Buffer>) => listOf(inOneBuffer(readInto, () => each([other])));
   await expect(read(() => Promise.reject("broken"))).rejects.toBe("broken");
   expect(await read(async () => other)).toEqual([other]);
   const all = (await Promise.all(Array.from({ length: 25 }, () => read(async (piece) => piece)))).flat();
@@ -91,7 +91,5 @@ test("24 uploads get an aligned buffer each, which returns if it is not used", a
 });
 
 test("the last buffer belongs to its reader, also after the end", async () => {
-  expect((await listOf(inPieces(each([Buffer.of(1)]), { pieces: new BufferPool(2, 1) }))).map(isPooled)).toEqual([
-    true,
-  ]);
+  expect((await listOf(inBuffers(each([Buffer.of(1)]), { pool: new BufferPool(2, 1) }))).map(isPooled)).toEqual([true]);
 });

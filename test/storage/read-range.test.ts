@@ -4,7 +4,7 @@ import { setImmediate } from "node:timers/promises";
 import { READ_CHUNK_BYTES, READ_LARGE_CHUNK_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../src/core/limits.ts";
 import { isPooled, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import { ByteBudget } from "../../src/core/memory/byte-budget.ts";
-import { READ_WHOLE_PIECES_MAX_COUNT, readRange } from "../../src/storage/fs/read-range.ts";
+import { READ_WHOLE_BUFFERS_MAX_COUNT, readRange } from "../../src/storage/fs/read-range.ts";
 
 const BYTES = randomBytes(3 * READ_LARGE_CHUNK_BYTES);
 
@@ -31,26 +31,26 @@ class SlowFile {
 
 function setUp(budgetBytes: number, { start = 0, end = BYTES.length - 1 } = {}) {
   const file = new SlowFile();
-  const pieces = new ByteBudget(budgetBytes);
-  const chunks = readRange({ handle: file as unknown as FileHandle, start, end, path: "a-file", pieces });
+  const readBudget = new ByteBudget(budgetBytes);
+  const chunks = readRange({ handle: file as unknown as FileHandle, start, end, path: "a-file", readBudget });
   const next = async () => {
     const step = chunks.next();
     await setImmediate();
     file.finishAll();
     return (await step).value as Uint8Array;
   };
-  return { file, pieces, chunks, next };
+  return { file, readBudget, chunks, next };
 }
 
 test("returns all bytes of a range in order, whether or not buffers are reused", async () => {
-  const { next, pieces } = setUp(2 * READ_LARGE_CHUNK_BYTES, { start: 5, end: BYTES.length - 7 });
+  const { next, readBudget } = setUp(2 * READ_LARGE_CHUNK_BYTES, { start: 5, end: BYTES.length - 7 });
   const copies: Buffer[] = [];
   for (let chunk = await next(); chunk; chunk = await next()) {
     copies.push(Buffer.from(chunk));
     releaseBuffer(chunk);
   }
   expect(Buffer.concat(copies).equals(BYTES.subarray(5, BYTES.length - 6))).toBe(true);
-  expect(pieces.freeBytes).toBe(2 * READ_LARGE_CHUNK_BYTES);
+  expect(readBudget.freeBytes).toBe(2 * READ_LARGE_CHUNK_BYTES);
 });
 
 const FIRST_TWO_BYTES = READ_CHUNK_BYTES + READ_LARGE_CHUNK_BYTES;
@@ -95,24 +95,24 @@ test("does not read ahead if memory is short", async () => {
 });
 
 test("can be closed without waiting for a hanging read, whose buffer stays occupied until it ends", async () => {
-  const { file, pieces, chunks, next } = setUp(2 * READ_LARGE_CHUNK_BYTES);
+  const { file, readBudget, chunks, next } = setUp(2 * READ_LARGE_CHUNK_BYTES);
   await next();
   await next();
   await chunks.return(undefined);
-  expect(pieces.freeBytes).toBe(READ_LARGE_CHUNK_BYTES);
+  expect(readBudget.freeBytes).toBe(READ_LARGE_CHUNK_BYTES);
   file.finishAll();
   await setImmediate();
-  expect(pieces.freeBytes).toBe(2 * READ_LARGE_CHUNK_BYTES);
+  expect(readBudget.freeBytes).toBe(2 * READ_LARGE_CHUNK_BYTES);
 });
 
 test("reports an error while reading ahead only when the reader requests that section", async () => {
-  const { file, pieces, chunks, next } = setUp(2 * READ_LARGE_CHUNK_BYTES);
+  const { file, readBudget, chunks, next } = setUp(2 * READ_LARGE_CHUNK_BYTES);
   await next();
   await next();
   file.reads.at(-1)?.finish(new Error("EIO"));
   await setImmediate();
   await expect(chunks.next()).rejects.toMatchObject({ code: "STORAGE_FAILED" });
-  expect(pieces.freeBytes).toBe(2 * READ_LARGE_CHUNK_BYTES);
+  expect(readBudget.freeBytes).toBe(2 * READ_LARGE_CHUNK_BYTES);
 
   const left = setUp(2 * READ_LARGE_CHUNK_BYTES);
   await left.next();
@@ -120,7 +120,7 @@ test("reports an error while reading ahead only when the reader requests that se
   await left.chunks.return(undefined);
   left.file.reads.at(-1)?.finish(new Error("EIO"));
   await setImmediate();
-  expect(left.pieces.freeBytes).toBe(2 * READ_LARGE_CHUNK_BYTES);
+  expect(left.readBudget.freeBytes).toBe(2 * READ_LARGE_CHUNK_BYTES);
 });
 
 describe("a range that is read at once", () => {
@@ -128,7 +128,7 @@ describe("a range that is read at once", () => {
 
   test("uses pooled buffers while there are some, unless it is small", async () => {
     const taken: Uint8Array[] = [];
-    for (let i = 0; i < READ_WHOLE_PIECES_MAX_COUNT; i++) taken.push(await whole().next());
+    for (let i = 0; i < READ_WHOLE_BUFFERS_MAX_COUNT; i++) taken.push(await whole().next());
     expect(taken.every(isPooled)).toBe(true);
     const [other, small] = [await whole().next(), await whole(READ_CHUNK_BYTES - 1).next()];
     expect([isPooled(other), isPooled(small)]).toEqual([false, false]);
@@ -141,7 +141,7 @@ describe("a range that is read at once", () => {
   });
 
   test("releases its buffer if the read fails", async () => {
-    for (let i = 0; i <= READ_WHOLE_PIECES_MAX_COUNT; i++) {
+    for (let i = 0; i <= READ_WHOLE_BUFFERS_MAX_COUNT; i++) {
       const { file, chunks } = whole();
       const step = expect(chunks.next()).rejects.toMatchObject({ code: "STORAGE_FAILED" });
       await setImmediate();

@@ -1,6 +1,6 @@
 import { keyOfBytes, readKey } from "../../src/core/key.ts";
 import { BlobIndex } from "../../src/storage/segments/blob-index.ts";
-import { CHECKPOINT_PIECE_ENTRIES, readCheckpoint, writeCheckpoint } from "../../src/storage/segments/checkpoint.ts";
+import { CHECKPOINT_CHUNK_ENTRIES, readCheckpoint, writeCheckpoint } from "../../src/storage/segments/checkpoint.ts";
 import type { RecordPlace } from "../../src/storage/segments/record-format.ts";
 import { SimDisk } from "../support/sim/sim-disk.ts";
 import { SimProcess } from "../support/sim/sim-process.ts";
@@ -36,9 +36,9 @@ async function written(count: number, segmentCount: number) {
 test.each([
   [0, 0],
   [1, 1],
-  [CHECKPOINT_PIECE_ENTRIES, 30],
-  [CHECKPOINT_PIECE_ENTRIES + 1, 31],
-  [2 * CHECKPOINT_PIECE_ENTRIES - 1, 300],
+  [CHECKPOINT_CHUNK_ENTRIES, 30],
+  [CHECKPOINT_CHUNK_ENTRIES + 1, 31],
+  [2 * CHECKPOINT_CHUNK_ENTRIES - 1, 300],
 ])(
   "restores %i replicas in %i segments, in the order of their keys, without those in files",
   async (count, segmentCount) => {

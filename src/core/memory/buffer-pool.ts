@@ -47,15 +47,15 @@ function endUse(loan: Loan): void {
 export class BufferPool {
   /** Set by tests: code that reads a buffer after its release then gets wrong bytes at once. */
   static erasesReleased = false;
-  readonly pieceBytes: number;
+  readonly bufferBytes: number;
   readonly free: SharedArrayBuffer[] = [];
   isAligned: boolean;
   private readonly maxCount: number;
   private madeCount = 0;
 
   /** `aligned`: buffers start at a page boundary if possible; needs multiples of 64 KiB. */
-  constructor(pieceBytes: number, maxCount: number, { aligned = false } = {}) {
-    this.pieceBytes = pieceBytes;
+  constructor(bufferBytes: number, maxCount: number, { aligned = false } = {}) {
+    this.bufferBytes = bufferBytes;
     this.maxCount = maxCount;
     this.isAligned = aligned;
   }
@@ -63,19 +63,19 @@ export class BufferPool {
   /** Returns a buffer with arbitrary content, or null if all are in use. */
   take(): Buffer | null {
     const memory = this.free.pop() ?? this.make();
-    return memory && Buffer.from(addUser({ pool: this, memory, users: 0 }), memory.byteLength - this.pieceBytes);
+    return memory && Buffer.from(addUser({ pool: this, memory, users: 0 }), memory.byteLength - this.bufferBytes);
   }
 
   private make(): SharedArrayBuffer | null {
     if (this.madeCount >= this.maxCount) return null;
     this.madeCount++;
-    return this.pageAligned() ?? new SharedArrayBuffer(UNUSED_BYTES + this.pieceBytes);
+    return this.pageAligned() ?? new SharedArrayBuffer(UNUSED_BYTES + this.bufferBytes);
   }
 
   /** Only WebAssembly memory starts at a page boundary. Each reserves 8 GiB of addresses. */
   private pageAligned(): SharedArrayBuffer | null {
     if (!this.isAligned) return null;
-    const pages = this.pieceBytes / WEB_ASSEMBLY_PAGE_BYTES;
+    const pages = this.bufferBytes / WEB_ASSEMBLY_PAGE_BYTES;
     try {
       return new WebAssembly.Memory({ initial: pages, maximum: pages, shared: true }).buffer;
     } catch (_noAddresses) {

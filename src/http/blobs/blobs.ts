@@ -126,26 +126,25 @@ export type FoundReplicas = Awaited<ReturnType<typeof findReplicas>>;
 /** Asks all nodes. `owner`: it should have the blob. Rejects with NOT_FOUND or DONT_KNOW. */
 export async function findReplicas({ cluster, get, clock }: HttpContext, key: Key, signal: AbortSignal) {
   const view = cluster.view();
-  const findings = await askEverybody(key, view, clock, signal);
+  const answers = await askEverybody(key, view, clock, signal);
   const owners = new Set(
     view
       .writeOrder(key)
       .slice(0, view.replication)
       .map((node) => node.uuid),
   );
-  if (findings.every(({ holding }) => holding.state === "absent")) await get.size(key, signal); // rejects
+  if (answers.every(({ status }) => status.state === "absent")) await get.size(key, signal); // rejects
   return {
     key,
     wanted: view.replication,
-    copies: findings.map(({ node, holding }) => ({
+    copies: answers.map(({ node, status }) => ({
       uuid: node.uuid,
       base_url: node.baseUrl,
       owner: owners.has(node.uuid),
-      state: holding.state,
-      size: holding.state === "present" ? holding.sizeBytes : null,
-      verified:
-        holding.state === "present" && holding.verifiedAtMs ? new Date(holding.verifiedAtMs).toISOString() : null,
-      ...(holding.state === "unknown" ? { reason: holding.reason } : {}),
+      state: status.state,
+      size: status.state === "present" ? status.sizeBytes : null,
+      verified: status.state === "present" && status.verifiedAtMs ? new Date(status.verifiedAtMs).toISOString() : null,
+      ...(status.state === "unknown" ? { reason: status.reason } : {}),
     })),
   };
 }

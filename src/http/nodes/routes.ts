@@ -196,10 +196,10 @@ function localContent({ localPeer }: HttpContext, key: Key, onOfFile: () => void
     },
     async size(signal): Promise<number> {
       if (localPeer.marks.isMarked(key)) throw absent(key); // a Go node must not count this replica
-      const [holding] = await localPeer.has([key], signal);
-      if (holding?.state === "present" && holding.sizeBytes !== null) return holding.sizeBytes;
-      if (holding?.state === "absent") throw absent(key);
-      throw new CaskError("DONT_KNOW", holding?.state === "unknown" ? holding.reason : "no answer");
+      const [status] = await localPeer.has([key], signal);
+      if (status?.state === "present" && status.sizeBytes !== null) return status.sizeBytes;
+      if (status?.state === "absent") throw absent(key);
+      throw new CaskError("DONT_KNOW", status?.state === "unknown" ? status.reason : "no answer");
     },
   };
 }

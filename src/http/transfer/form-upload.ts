@@ -4,10 +4,10 @@ import { pipeline } from "node:stream/promises";
 import { Busboy, type BusboyConfig, type BusboyHeaders, type BusboyInstance } from "@fastify/busboy";
 import type { Upload } from "../../blobs/put.ts";
 import { asCaskError, CaskError } from "../../core/errors.ts";
-import { CACHED_UPLOAD_MAX_BYTES, UPLOAD_PIECE_BYTES } from "../../core/limits.ts";
+import { CACHED_UPLOAD_MAX_BYTES, UPLOAD_BUFFER_BYTES } from "../../core/limits.ts";
 import { copyInto, freeAlone } from "../../core/memory/buffer-pool.ts";
 import type { UploadBody } from "../../replica/staged-upload.ts";
-import { inOnePiece, inPieces } from "../../replica/upload-buffers.ts";
+import { inBuffers, inOneBuffer } from "../../replica/upload-buffers.ts";
 import { contentLength, type ReadTiming, readChunks, receivedChunks } from "./read-body.ts";
 
 /** Parts of a multipart body (one file, and fields that are ignored). */
@@ -30,11 +30,11 @@ export async function formUpload(req: IncomingMessage, timing: ReadTiming): Prom
     yield* chunks;
     await complete();
   }
-  if (length <= UPLOAD_PIECE_BYTES + FORM_HEAD_MAX_BYTES) {
-    return { ...whole, chunks: inOnePiece((piece) => wholeFile(req, length, timing, piece), streamed) };
+  if (length <= UPLOAD_BUFFER_BYTES + FORM_HEAD_MAX_BYTES) {
+    return { ...whole, chunks: inOneBuffer((buffer) => wholeFile(req, length, timing, buffer), streamed) };
   }
   const { chunks, complete } = await streamedFile(req.headers, receivedChunks(req, timing));
-  return { sizeBytes: undefined, chunks: inPieces(chunks), complete };
+  return { sizeBytes: undefined, chunks: inBuffers(chunks), complete };
 }
 
 /** A form whose fields come before its file, as S3 needs it. Names are in lower case. */
@@ -53,7 +53,7 @@ export async function readForm(req: IncomingMessage, timing: ReadTiming): Promis
   const fields = new Map<string, string>();
   const note = (name: string, value: string) => fields.set(name.toLowerCase(), value);
   const { chunks, complete, ...file } = await streamedFile(req.headers, receivedChunks(req, timing), note);
-  const upload = { sizeBytes: undefined, expected: undefined, chunks: inPieces(chunks), complete };
+  const upload = { sizeBytes: undefined, expected: undefined, chunks: inBuffers(chunks), complete };
   return { fields, upload, ...file };
 }
 

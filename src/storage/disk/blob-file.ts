@@ -32,22 +32,22 @@ export class UnreadableFile extends CaskError {
 /** Reads the file that was opened, even if it is deleted or replaced in the meantime. */
 export type BlobFile = StoredBlob & Located;
 
-/** Where to look for blobs. `pieces`: the budget of all readers of large blobs. */
+/** Where to look for blobs. `readBudget`: the budget of all readers of large blobs. */
 export interface BlobFileOptions {
   readonly files: FileSystem;
   readonly layout: Layout;
-  readonly pieces: ByteBudget;
+  readonly readBudget: ByteBudget;
 }
 
 /** Returns null if the blob is absent in both layouts. Rejects if that can't be determined. */
-export async function openBlobFile({ files, layout, pieces }: BlobFileOptions, key: Key): Promise<BlobFile | null> {
+export async function openBlobFile({ files, layout, readBudget }: BlobFileOptions, key: Key): Promise<BlobFile | null> {
   return firstPresent(files, layout, key, async (path, isLegacy) => {
     const handle = await files.open(path, READ_FLAGS);
     try {
       const place = located(await handle.stat({ bigint: true }), path, isLegacy);
       return {
         ...place,
-        chunks: (start = 0, end = place.sizeBytes - 1) => readRange({ handle, start, end, path, pieces }),
+        chunks: (start = 0, end = place.sizeBytes - 1) => readRange({ handle, start, end, path, readBudget }),
         close: () => handle.close(),
       };
     } catch (error) {

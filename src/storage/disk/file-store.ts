@@ -38,7 +38,7 @@ export class FileStore {
   readonly root: OpenRoot;
   readonly quarantined: Quarantine;
   readonly staging: Staging;
-  readonly pieces = new ByteBudget(READ_LARGE_CHUNKS_MAX_BYTES);
+  readonly readBudget = new ByteBudget(READ_LARGE_CHUNKS_MAX_BYTES);
   /**
    * After a failed sync the kernel may have dropped bytes, and reports the next sync as a success.
    * So until a restart, an existing file is written again, not only synced.
@@ -52,7 +52,7 @@ export class FileStore {
     const { files, directIo, random, onNotice, stageBudget: budget } = options;
     const { layout } = root;
     const direct = directIo ? new DirectFiles(files) : null;
-    this.staging = new Staging({ files, direct, layout, random, budget, pieces: this.pieces, onNotice });
+    this.staging = new Staging({ files, direct, layout, random, budget, readBudget: this.readBudget, onNotice });
   }
 
   get files(): FileSystem {

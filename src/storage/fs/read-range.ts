@@ -7,15 +7,15 @@ import { readFully } from "../../core/threads/read-thread.ts";
 import { storageFailure } from "./storage-error.ts";
 
 /** Reusable buffers for blobs that are read whole. Further readers allocate their own. */
-export const READ_WHOLE_PIECES_MAX_COUNT = 32;
+export const READ_WHOLE_BUFFERS_MAX_COUNT = 32;
 
 /** Reusable buffers of that size. */
-const READ_LARGE_PIECES_MAX_COUNT = 24;
+const READ_LARGE_BUFFERS_MAX_COUNT = 24;
 
 /** Shared by all readers: the memory is always overwritten before it is returned. */
-const LARGE_PIECES = new BufferPool(READ_LARGE_CHUNK_BYTES, READ_LARGE_PIECES_MAX_COUNT);
-const WHOLE_PIECES = new BufferPool(WHOLE_BLOB_MAX_BYTES, READ_WHOLE_PIECES_MAX_COUNT);
-const FIRST_PIECES = new BufferPool(READ_CHUNK_BYTES, READ_LARGE_PIECES_MAX_COUNT);
+const LARGE_BUFFERS = new BufferPool(READ_LARGE_CHUNK_BYTES, READ_LARGE_BUFFERS_MAX_COUNT);
+const WHOLE_BUFFERS = new BufferPool(WHOLE_BLOB_MAX_BYTES, READ_WHOLE_BUFFERS_MAX_COUNT);
+const FIRST_BUFFERS = new BufferPool(READ_CHUNK_BYTES, READ_LARGE_BUFFERS_MAX_COUNT);
 
 export interface ReadRangeOptions {
   readonly handle: FileHandle;
@@ -23,10 +23,10 @@ export interface ReadRangeOptions {
   readonly end: number;
   readonly path: string;
   /** The budget for large buffers. Without any left, reads are small. */
-  readonly pieces: ByteBudget;
+  readonly readBudget: ByteBudget;
 }
 
-interface Piece {
+interface Chunk {
   readonly sizeBytes: number;
   readonly isLarge: boolean;
   readonly bytes: Promise<Buffer>;
@@ -40,18 +40,18 @@ export async function* readRange(options: ReadRangeOptions): AsyncGenerator<Uint
   const length = end + 1 - start;
   if (length <= 0) return;
   if (length <= WHOLE_BLOB_MAX_BYTES) return yield await readWhole(options, start, length);
-  let ahead: Piece | null = null;
+  let ahead: Chunk | null = null;
   try {
     for (let at = start; at <= end; ) {
-      const piece: Piece = ahead ?? beginLarge(options, at) ?? beginSmall(options, at);
+      const chunk: Chunk = ahead ?? beginLarge(options, at) ?? beginSmall(options, at);
       ahead = null;
       try {
-        const bytes = await piece.bytes;
-        at += piece.sizeBytes;
-        if (piece.isLarge && at <= end) ahead = beginLarge(options, at);
+        const bytes = await chunk.bytes;
+        at += chunk.sizeBytes;
+        if (chunk.isLarge && at <= end) ahead = beginLarge(options, at);
         yield bytes;
       } finally {
-        piece.release();
+        chunk.release();
       }
     }
   } finally {
@@ -61,47 +61,47 @@ export async function* readRange(options: ReadRangeOptions): AsyncGenerator<Uint
 
 /** Allocating memory for each read costs more than the read. */
 async function readWhole(options: ReadRangeOptions, start: number, length: number): Promise<Buffer> {
-  const piece = length > READ_CHUNK_BYTES ? WHOLE_PIECES.take() : null;
+  const buffer = length > READ_CHUNK_BYTES ? WHOLE_BUFFERS.take() : null;
   try {
-    return await readPiece(options, start, piece ? piece.subarray(0, length) : Buffer.allocUnsafeSlow(length));
+    return await readChunk(options, start, buffer ? buffer.subarray(0, length) : Buffer.allocUnsafeSlow(length));
   } catch (error) {
-    if (piece) releaseBuffer(piece);
+    if (buffer) releaseBuffer(buffer);
     throw error;
   }
 }
 
 /** Returns null for the first read, and if the budget is used up. */
-function beginLarge(options: ReadRangeOptions, at: number): Piece | null {
-  const { start, end, pieces } = options;
-  if (at === start || !pieces.tryTake(READ_LARGE_CHUNK_BYTES)) return null;
+function beginLarge(options: ReadRangeOptions, at: number): Chunk | null {
+  const { start, end, readBudget } = options;
+  if (at === start || !readBudget.tryTake(READ_LARGE_CHUNK_BYTES)) return null;
   const sizeBytes = Math.min(READ_LARGE_CHUNK_BYTES, end + 1 - at);
-  const release = () => pieces.give(READ_LARGE_CHUNK_BYTES);
-  return { sizeBytes, isLarge: true, bytes: begin(options, at, memoryOf(LARGE_PIECES, sizeBytes)), release };
+  const release = () => readBudget.give(READ_LARGE_CHUNK_BYTES);
+  return { sizeBytes, isLarge: true, bytes: begin(options, at, memoryOf(LARGE_BUFFERS, sizeBytes)), release };
 }
 
-function beginSmall(options: ReadRangeOptions, at: number): Piece {
+function beginSmall(options: ReadRangeOptions, at: number): Chunk {
   const sizeBytes = Math.min(READ_CHUNK_BYTES, options.end + 1 - at);
   const release = () => undefined;
-  const into = at === options.start ? memoryOf(FIRST_PIECES, sizeBytes) : Buffer.allocUnsafeSlow(sizeBytes);
+  const into = at === options.start ? memoryOf(FIRST_BUFFERS, sizeBytes) : Buffer.allocUnsafeSlow(sizeBytes);
   return { sizeBytes, isLarge: false, bytes: begin(options, at, into), release };
 }
 
 function memoryOf(pool: BufferPool, sizeBytes: number): Buffer {
-  return (sizeBytes === pool.pieceBytes && pool.take()) || Buffer.allocUnsafeSlow(sizeBytes);
+  return (sizeBytes === pool.bufferBytes && pool.take()) || Buffer.allocUnsafeSlow(sizeBytes);
 }
 
 function begin(options: ReadRangeOptions, at: number, into: Buffer): Promise<Buffer> {
-  const reading = readPiece(options, at, into);
+  const reading = readChunk(options, at, into);
   reading.catch(() => undefined); // the caller gets the rejection with the next chunk, if it asks for one
   return reading;
 }
 
 /** The memory stays in use until the system has finished the read. */
-function giveUp({ bytes, release }: Piece): void {
+function giveUp({ bytes, release }: Chunk): void {
   bytes.then(releaseBuffer, () => undefined).then(release);
 }
 
-async function readPiece({ handle, path }: ReadRangeOptions, at: number, into: Buffer): Promise<Buffer> {
+async function readChunk({ handle, path }: ReadRangeOptions, at: number, into: Buffer): Promise<Buffer> {
   const bytes = await readFully(handle, into, at).catch((error: unknown) =>
     Promise.reject(storageFailure(error, `reading ${path}`)),
   );

@@ -14,7 +14,7 @@ import { readRange } from "./read-range.ts";
 import { storageFailure } from "./storage-error.ts";
 
 /** Larger pooled chunks are kept by their stage. Smaller ones are copied. */
-export const STAGED_PIECE_MIN_BYTES = 256 * KIB;
+export const STAGED_CHUNK_MIN_BYTES = 256 * KIB;
 
 /** A stage starts a sync after each of these, so that the final sync is short. */
 export const SYNC_EVERY_BYTES = 16 * MIB;
@@ -46,7 +46,7 @@ export interface DiskStageOptions {
   readonly random: Random;
   readonly budget: ByteBudget;
   /** See readRange. */
-  readonly pieces: ByteBudget;
+  readonly readBudget: ByteBudget;
   /** The bytes are written to a file from the start. */
   readonly large: boolean;
   readonly freeBytes: () => Promise<number>;
@@ -95,8 +95,14 @@ export class DiskStage implements Stage, StagedBytes {
       const bytes = this.buffer.subarray(0, this.size);
       if (this.size > 0) yield isPooled(bytes) ? Buffer.from(bytes) : bytes;
     } else if (this.handle) {
-      const { pieces } = this.options;
-      yield* readRange({ handle: this.handle, start: 0, end: this.size - 1, path: this.path ?? "the stage", pieces });
+      const { readBudget } = this.options;
+      yield* readRange({
+        handle: this.handle,
+        start: 0,
+        end: this.size - 1,
+        path: this.path ?? "the stage",
+        readBudget,
+      });
     }
   }
 
@@ -165,7 +171,7 @@ export class DiskStage implements Stage, StagedBytes {
    */
   private keepFirst(chunk: Uint8Array, isGiven: boolean): boolean {
     if (this.size > 0 || this.handle || this.options.large) return false;
-    const isLargePooled = isPooled(chunk) && chunk.length >= STAGED_PIECE_MIN_BYTES;
+    const isLargePooled = isPooled(chunk) && chunk.length >= STAGED_CHUNK_MIN_BYTES;
     const isOwn = isGiven && isAlone(chunk) && chunk.length > 0 && chunk.length <= WHOLE_BLOB_MAX_BYTES;
     if (!(isLargePooled || isOwn)) return false;
     const kept = isLargePooled ? retainWhole(chunk as Buffer) : Buffer.from(chunk.buffer); // a footer may follow

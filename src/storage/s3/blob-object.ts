@@ -49,9 +49,9 @@ export class S3Replica implements StoredBlob {
       try {
         body = await this.bodyFrom(at, end);
         for await (const chunk of this.withTimeout(body)) {
-          const piece = chunk.subarray(0, end + 1 - at); // the first body may be longer than requested
-          at += piece.length;
-          yield piece;
+          const wanted = chunk.subarray(0, end + 1 - at); // the first body may be longer than requested
+          at += wanted.length;
+          yield wanted;
           // otherwise the response ends, and its connection can be reused
           if (at > end && isFirst && at < this.sizeBytes) break;
         }

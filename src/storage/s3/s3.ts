@@ -228,7 +228,7 @@ function assemble(given: S3BackendOptions) {
   const { stageBudget: budget = new ByteBudget(STAGED_IN_MEMORY_MAX_BYTES) } = given;
   const state = new Layout(resolve(given.stateDir));
   // uploads are sent from memory without a file in between, so there are no direct writes
-  const staging = new Staging({ files, direct: null, layout: state, random, budget, pieces: budget, onNotice });
+  const staging = new Staging({ files, direct: null, layout: state, random, budget, readBudget: budget, onNotice });
   const layout = new S3Layout(place.prefix);
   const traffic = new S3Traffic();
   const connection = new S3Connection({ place, timing, traffic, clock, random });

@@ -8,7 +8,7 @@ import { readFully } from "../../core/threads/read-thread.ts";
 import { type FileSystem, replaceFile, withFile, writeAll } from "../fs/file-system.ts";
 import type { RecordPlace } from "./record-format.ts";
 
-export const CHECKPOINT_PIECE_ENTRIES = 8_192;
+export const CHECKPOINT_CHUNK_ENTRIES = 8_192;
 
 /**
  * The index at some time, so that a start reads only the records written since. It is an
@@ -61,20 +61,20 @@ export function writeCheckpoint(files: FileSystem, path: string, { segments, ent
 
 async function writeTo(handle: FileHandle, head: CheckpointHead, entries: Checkpoint["entries"]): Promise<number> {
   let [at, check] = [0, 0];
-  const write = async (piece: Buffer) => {
-    check = crc32(piece, check);
-    await writeAll(handle, piece, at);
-    at += piece.length;
+  const write = async (chunk: Buffer) => {
+    check = crc32(chunk, check);
+    await writeAll(handle, chunk, at);
+    at += chunk.length;
   };
   await write(Buffer.from(`${JSON.stringify(head)}\n`));
-  const piece = Buffer.alloc(CHECKPOINT_PIECE_ENTRIES * ENTRY_BYTES);
+  const chunk = Buffer.alloc(CHECKPOINT_CHUNK_ENTRIES * ENTRY_BYTES);
   for (let next: Key | undefined = FIRST_KEY; next !== undefined; ) {
     let used = 0;
-    next = entries(next, CHECKPOINT_PIECE_ENTRIES, (key, place) => {
-      encodeEntry(piece, used, key, place);
+    next = entries(next, CHECKPOINT_CHUNK_ENTRIES, (key, place) => {
+      encodeEntry(chunk, used, key, place);
       used += ENTRY_BYTES;
     });
-    await write(piece.subarray(0, used));
+    await write(chunk.subarray(0, used));
   }
   const end = Buffer.alloc(CHECK_BYTES);
   end.writeUInt32LE(check);
@@ -96,7 +96,7 @@ export async function readCheckpoint(files: FileSystem, path: string): Promise<S
       if (version !== 1) return null;
       const walk = (each: EachEntry) =>
         withFile(files, path, constants.O_RDONLY, async (again) => {
-          if (check === (await checkOf(again, { head, count: entryCount }, (piece) => showEntries(piece, each))))
+          if (check === (await checkOf(again, { head, count: entryCount }, (chunk) => showEntries(chunk, each))))
             return;
           throw new CaskError("STORAGE_FAILED", `${path} changed while it was read`);
         });
@@ -107,9 +107,9 @@ export async function readCheckpoint(files: FileSystem, path: string): Promise<S
   }
 }
 
-function showEntries(piece: Buffer, each: EachEntry): void {
-  for (let at = 0; at < piece.length; at += ENTRY_BYTES) {
-    each(piece.subarray(at, at + KEY_BYTES), decodePlace(piece, at + KEY_BYTES));
+function showEntries(chunk: Buffer, each: EachEntry): void {
+  for (let at = 0; at < chunk.length; at += ENTRY_BYTES) {
+    each(chunk.subarray(at, at + KEY_BYTES), decodePlace(chunk, at + KEY_BYTES));
   }
 }
 
@@ -127,15 +127,15 @@ async function readHead(handle: FileHandle): Promise<Buffer | null> {
 async function checkOf(
   handle: FileHandle,
   { head, count }: { head: Buffer; count: number },
-  show: (piece: Buffer) => void = () => undefined,
+  show: (chunk: Buffer) => void = () => undefined,
 ): Promise<number> {
-  const memory = Buffer.alloc(Math.min(count, CHECKPOINT_PIECE_ENTRIES) * ENTRY_BYTES);
+  const memory = Buffer.alloc(Math.min(count, CHECKPOINT_CHUNK_ENTRIES) * ENTRY_BYTES);
   const end = head.length + count * ENTRY_BYTES;
   let check = crc32(head);
   for (let at = head.length; at < end; at += memory.length) {
-    const piece = await readFully(handle, memory.subarray(0, Math.min(memory.length, end - at)), at);
-    check = crc32(piece, check);
-    show(piece.subarray(0, piece.length - (piece.length % ENTRY_BYTES)));
+    const chunk = await readFully(handle, memory.subarray(0, Math.min(memory.length, end - at)), at);
+    check = crc32(chunk, check);
+    show(chunk.subarray(0, chunk.length - (chunk.length % ENTRY_BYTES)));
   }
   return check;
 }

@@ -9,7 +9,7 @@ import { BufferPool } from "../../../src/core/memory/buffer-pool.ts";
 import { SystemRandom } from "../../../src/core/random.ts";
 import type { DiskBackend } from "../../../src/storage/disk/disk-backend.ts";
 import { Layout } from "../../../src/storage/fs/layout.ts";
-import { STAGED_PIECE_MIN_BYTES } from "../../../src/storage/fs/staged-file.ts";
+import { STAGED_CHUNK_MIN_BYTES } from "../../../src/storage/fs/staged-file.ts";
 import { openTiers, type Tiers } from "../storage/real-tiers.ts";
 import { recordAt } from "../storage/segment-records.ts";
 import { bytesOf, storeBlob, storePiece } from "../storage/store-blob.ts";
@@ -106,7 +106,7 @@ async function put(sizeBytes: number, seed: number): Promise<Key> {
   const bytes = bytesOf(sizeBytes, seed);
   const key = keyOfBytes(bytes);
   await step("put", key, async () => {
-    if (sizeBytes >= STAGED_PIECE_MIN_BYTES && sizeBytes <= WHOLE_BLOB_MAX_BYTES)
+    if (sizeBytes >= STAGED_CHUNK_MIN_BYTES && sizeBytes <= WHOLE_BLOB_MAX_BYTES)
       await storePiece(backend, bytes, pieces);
     else await storeBlob(backend, bytes, { chunkBytes: 600_000 });
   });

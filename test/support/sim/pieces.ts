@@ -2,7 +2,7 @@ import { keyOfBytes } from "../../../src/core/key.ts";
 import { BufferPool, releaseBuffer } from "../../../src/core/memory/buffer-pool.ts";
 import type { SeededRandom } from "../../../src/core/random.ts";
 import type { Backend } from "../../../src/storage/backend.ts";
-import { STAGED_PIECE_MIN_BYTES } from "../../../src/storage/fs/staged-file.ts";
+import { STAGED_CHUNK_MIN_BYTES } from "../../../src/storage/fs/staged-file.ts";
 import { type CrashedStorage, filesOnly } from "./crashes.ts";
 
 const PIECE_BYTES = 512 * 1024;
@@ -24,7 +24,7 @@ export class PieceFiles {
       store: (backend, bytes) => this.store(backend, bytes),
       blobSizes: (random: SeededRandom) =>
         // Just large enough for a staged write to keep its buffer, in complete blocks or not.
-        Array.from({ length: 6 }, (_, i) => STAGED_PIECE_MIN_BYTES + (i % 2) * Math.floor(random.next() * 10_000)),
+        Array.from({ length: 6 }, (_, i) => STAGED_CHUNK_MIN_BYTES + (i % 2) * Math.floor(random.next() * 10_000)),
     };
   }
 
