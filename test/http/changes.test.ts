@@ -1,5 +1,8 @@
 import { connect } from "node:net";
+import { withPauses } from "../../src/http/nodes/routes.ts";
 import { startNode } from "../../src/node/start-node.ts";
+import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { stub } from "../support/fakes/stub.ts";
 
 const SECRET = "a-cluster-secret";
 
@@ -27,3 +30,14 @@ it("disconnects a node that stops reading the list of changed files", async () =
   expect(received).toBeLessThan(FILES * 8_000);
   await node.stop();
 }, 30_000);
+
+it("pauses between the parts of a list of changed files, but not before or after them", async () => {
+  const clock = new ManualClock();
+  const sentMs: number[] = [];
+  const send = async () => {
+    for await (const _part of withPauses(stub([{}, {}, { end: {} }]), clock)) sentMs.push(clock.nowMs());
+    sentMs.push(clock.nowMs());
+  };
+  await Promise.all([send(), clock.advance(1_000)]);
+  expect(sentMs).toEqual([0, 5, 10, 10]);
+});

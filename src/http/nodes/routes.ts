@@ -1,9 +1,10 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type Request, type Response, Router } from "express";
+import type { Clock } from "../../core/async/clock.ts";
 import { CaskError } from "../../core/errors.ts";
 import { type Key, parseKey } from "../../core/key.ts";
 import { LOCAL_READ_TIMEOUT_MS } from "../../core/limits.ts";
-import { parseChangesRequest, parseConditionalChange } from "../../peer/directory-protocol.ts";
+import { type ChangesPart, parseChangesRequest, parseConditionalChange } from "../../peer/directory-protocol.ts";
 import { parseNamesComparison, parseNamesQuery } from "../../peer/names-protocol.ts";
 import { type ByteRange, withMembers } from "../../peer/peer.ts";
 import { HEADER, type Json, PATH, parseJsonObject, parseNodeId } from "../../peer/protocol.ts";
@@ -31,6 +32,9 @@ export const PEER_PROCESSING_MAX_COUNT = 1_200;
 /** Must be well below PEER_ASK_TIMEOUT_MS. */
 export const PEER_PROCESSING_MS = 750;
 
+/** Between the parts of a long list of changes. */
+const PART_PAUSE_MS = 5;
+
 /** Routes for other nodes. They never call another node, and require the cluster secret. */
 export function localRoutes(context: HttpContext): Router {
   const router = Router();
@@ -44,7 +48,7 @@ export function localRoutes(context: HttpContext): Router {
     const request = parseChangesRequest(parseJsonObject(await readBody(req, context)));
     // A node that stops reading would keep a transaction open, and the log of SQLite would grow.
     res.setTimeout(context.writeTimeoutMs, () => res.destroy());
-    await sendLines(res, context.files.replication.answer(request));
+    await sendLines(res, withPauses(context.files.replication.answer(request), context.clock));
   });
   const { cluster, localPeer, vouchServer, files, placements, dashboard } = context;
   /** The request and the response are JSON. An empty body counts as an empty object. */
@@ -206,4 +210,12 @@ function localContent({ localPeer }: HttpContext, key: Key, onOfFile: () => void
 
 function absent(key: Key): CaskError {
   return new CaskError("NOT_FOUND", `this node has no replica of ${key}`);
+}
+
+/** An upload takes many turns of the event loop. Without pauses, each turn would wait for a part. */
+export async function* withPauses(parts: Iterable<ChangesPart>, clock: Clock): AsyncGenerator<ChangesPart> {
+  for (const part of parts) {
+    yield part;
+    if (!part.end) await clock.sleep(PART_PAUSE_MS);
+  }
 }
