@@ -65,10 +65,10 @@ export class Heartbeat {
   }
 
   /** Rejects with OTHER_CLUSTER. A member that counts as dead may be back with a new disk, in another cluster. */
-  async assertSameCluster(uuid: string, signal?: AbortSignal): Promise<void> {
+  async assertSameCluster(uuid: string): Promise<void> {
     const member = this.options.cluster.member(uuid);
     if (!member || isLive(member)) return;
-    await this.meet(member.nodeInfo.base_url, signal).catch((error: unknown) => {
+    await this.meet(member.nodeInfo.base_url).catch((error: unknown) => {
       if (hasCode(error, "OTHER_CLUSTER")) throw error;
     });
   }

@@ -1,6 +1,5 @@
 import type { Clock } from "../core/async/clock.ts";
 import { MEMBERS_MAX_COUNT } from "../core/limits.ts";
-import type { RemotePeer } from "../peer/peer.ts";
 import type { NodeInfo } from "../peer/protocol.ts";
 
 const SHOWN_MS = 60_000;
@@ -51,26 +50,6 @@ export class OtherClusters {
   shown(): readonly string[] {
     const sinceMs = this.clock.nowMs() - SHOWN_MS;
     return [...this.refused.values()].filter(({ atMs }) => atMs > sinceMs).map(({ why }) => why);
-  }
-}
-
-/** Lets `check` reject the names that the peer sends, before they are stored. */
-export function checkingNames(peer: RemotePeer, check: (signal?: AbortSignal) => Promise<void>): RemotePeer {
-  const { member } = peer;
-  if (!member) return peer;
-  const fetchChanges = member.fetchChanges.bind(member);
-  member.fetchChanges = (request, use, signal) =>
-    fetchChanges(request, (parts) => use(checked(parts, () => check(signal))), signal);
-  return peer;
-}
-
-/** Checks within the iteration, so that a rejection closes the response. */
-async function* checked<T>(parts: AsyncIterable<T>, check: () => Promise<void>): AsyncGenerator<T> {
-  let passed: Promise<void> | undefined;
-  for await (const part of parts) {
-    passed ??= check();
-    await passed;
-    yield part;
   }
 }
 

@@ -36,6 +36,7 @@ export async function openDirectory({ config, ...parts }: Required<NodeDependenc
 interface NamedFilesOptions extends Services {
   readonly directory: Directory;
   readonly cluster: Pick<Members["cluster"], "view" | "nameReplicas" | "onMeeting">;
+  readonly heartbeat: Pick<Members["heartbeat"], "assertSameCluster">;
   readonly blobs: Pick<Blobs, "put" | "get" | "cache">;
   readonly localPeer: Pick<Replicas["localPeer"], "remove">;
   readonly backend: Pick<Replicas["backend"], "mayBeHere">;
@@ -45,11 +46,12 @@ interface NamedFilesOptions extends Services {
 }
 
 export function buildFiles(options: NamedFilesOptions) {
-  const { directory, cluster, blobs, localPeer, backend, settings, identity, ...parts } = options;
+  const { directory, cluster, heartbeat, blobs, localPeer, backend, settings, identity, ...parts } = options;
   const { clock } = parts;
   const view = () => cluster.view();
   const onRemoval = () => removing.wake();
-  const replication = new Replication({ directory, view, onRemoval, ...parts });
+  const assertSameCluster = (uuid: string) => heartbeat.assertSameCluster(uuid);
+  const replication = new Replication({ directory, view, onRemoval, assertSameCluster, ...parts });
   cluster.nameReplicas = () => replication.nameReplicas();
   const buckets = new Buckets(directory, parts.log);
   const files = new Files({

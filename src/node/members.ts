@@ -7,7 +7,6 @@ import { Join, nameOf } from "../cluster/join.ts";
 import type { KnownCluster, KnownMembers } from "../cluster/known-members.ts";
 import type { MembershipChange } from "../cluster/membership.ts";
 import { encodeMetadata } from "../cluster/metadata.ts";
-import { checkingNames } from "../cluster/other-cluster.ts";
 import { Placements } from "../cluster/placements.ts";
 import type { Config } from "../config/config.ts";
 import { digestKeys } from "../core/access-key.ts";
@@ -47,8 +46,7 @@ export async function buildMembers(dependencies: Required<NodeDependencies>, inp
       config.CASK_PLACEMENT === "table",
       machine.fileSystem,
     );
-    const check: ClusterParts["check"] = (uuid, signal) => heartbeat.assertSameCluster(uuid, signal);
-    const cluster = buildCluster(dependencies, input, { nodeSecret, keyDigests, port, placements, check });
+    const cluster = buildCluster(dependencies, input, { nodeSecret, keyDigests, port, placements });
     const client = machine.makeClient({ ...dependencies, nodeSecret, authorities: input.authorities });
     const { identity, writes } = input.replicas;
     const onConflict = () => writes.noteConflict();
@@ -93,13 +91,12 @@ interface ClusterParts {
   readonly keyDigests: readonly string[];
   readonly port: GossipPort | null;
   readonly placements: Placements;
-  readonly check: Heartbeat["assertSameCluster"];
 }
 
 function buildCluster(
   dependencies: Required<NodeDependencies>,
   { replicas, knownMembers, known, metrics, authorities, hasData }: MembersInput,
-  { nodeSecret, keyDigests, port, placements, check }: ClusterParts,
+  { nodeSecret, keyDigests, port, placements }: ClusterParts,
 ): Cluster {
   const { config, clock, random, log } = dependencies;
   const { identity, writes, localPeer } = replicas;
@@ -133,10 +130,7 @@ function buildCluster(
     seeds: config.CASK_NEIGHBORS.map(nameOf),
     ownPeer: localPeer,
     repairGraceMs: config.CASK_REPAIR_GRACE,
-    makePeer: (info) => {
-      const peer = dependencies.machine.makePeer(info, { ...dependencies, nodeSecret, authorities });
-      return checkingNames(peer, (signal) => check(info.uuid, signal));
-    },
+    makePeer: (info) => dependencies.machine.makePeer(info, { ...dependencies, nodeSecret, authorities }),
     known,
     isNew: identity.isNew,
     save: (changed) => knownMembers.save(changed),

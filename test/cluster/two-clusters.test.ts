@@ -1,5 +1,5 @@
 import { KnownMembers } from "../../src/cluster/known-members.ts";
-import { checkingNames } from "../../src/cluster/other-cluster.ts";
+import { IncomingChanges } from "../../src/files/replication/incoming-changes.ts";
 import { stub } from "../support/fakes/stub.ts";
 import { ClusterNetwork, type NetworkNode, statesSeenBy } from "../support/gossip/cluster-network.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
@@ -96,13 +96,18 @@ test("names of a dead member are stored unless it responds from another cluster"
   const { p0, p1, t0 } = await twoClusters();
   await network.kill(p1);
   await network.pass(15_000);
-  const member = { fetchChanges: (_: unknown, use: (parts: unknown) => unknown) => use(["names"]) };
-  const peer = checkingNames(stub({ member }), () => p0.heartbeat.assertSameCluster("p1"));
-  const fetch = () => peer.member?.fetchChanges(stub({}), (parts) => parts[Symbol.asyncIterator]().next());
-  expect(await fetch()).toMatchObject({ value: "names" });
+  const stored: unknown[] = [];
+  const apply = async (parts: AsyncIterable<unknown>) => {
+    for await (const part of parts) stored.push(part);
+  };
+  const assertSameCluster = (uuid: string) => p0.heartbeat.assertSameCluster(uuid);
+  const incoming = new IncomingChanges(stub({ directory: { apply }, assertSameCluster, clock: network.clock }));
+  const fetch = () => incoming.store("p1", (use) => use(stub([{ versions: [] }]), () => undefined));
+  await fetch();
   const x = await network.node({ uuid: "p1", store: "new" });
   await x.heartbeat.meet(t0.url);
   await expect(fetch()).rejects.toMatchObject({ code: "OTHER_CLUSTER" });
+  expect(stored).toEqual([{ versions: [] }]);
 });
 
 const folders = new TemporaryFolders();

@@ -85,7 +85,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "src/replica/staged-upload.ts",
-        from: "    for await (const piece of chunks) {",
+        from: "    for await (const chunk of chunks) {",
         to: "    for await (const piece of untilItBreaks(chunks)) {",
       },
       {

@@ -20,9 +20,12 @@ export const LONG_ANSWER_WAIT_MS = 20_000;
 
 const ASK_RETRY_MS = 1_000;
 
-interface IncomingOptions {
+export interface IncomingOptions {
   readonly directory: Pick<Directory, "apply">;
+  /** Called when another node reports that an operator deleted a blob, or purged deleted files. */
   readonly onRemoval: () => void;
+  /** Called before an answer is stored. Rejects if the member's address leads to another cluster. */
+  readonly assertSameCluster?: (uuid: string) => Promise<void>;
   readonly clock: Clock;
 }
 
@@ -132,6 +135,7 @@ export class IncomingChanges {
   private async *noted(uuid: string, received: ReceivedNames, ...[parts, onEnd]: Parameters<Use>) {
     let count = 0;
     for await (const part of parts) {
+      if (count === 0) await this.options.assertSameCluster?.(uuid); // in the loop, which closes the response
       received.add(part);
       if (part.end) onEnd(part.end);
       else this.unstored.set(uuid, received);

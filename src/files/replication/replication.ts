@@ -1,5 +1,4 @@
 import type { ClusterView, ViewNode } from "../../cluster/cluster-view.ts";
-import type { Clock } from "../../core/async/clock.ts";
 import { withTimeout } from "../../core/async/deadlines.ts";
 import { SharedRun } from "../../core/async/shared-run.ts";
 import type { StepResult } from "../../core/async/worker.ts";
@@ -13,7 +12,12 @@ import {
   type Vector,
 } from "../../peer/directory-protocol.ts";
 import type { Directory } from "../directory/directory.ts";
-import { IncomingChanges, LONG_ANSWER_PARTS_COUNT, LONG_ANSWER_WAIT_MS } from "./incoming-changes.ts";
+import {
+  IncomingChanges,
+  type IncomingOptions,
+  LONG_ANSWER_PARTS_COUNT,
+  LONG_ANSWER_WAIT_MS,
+} from "./incoming-changes.ts";
 import { hasMetOthers, type Member, majorityOf } from "./members.ts";
 
 /** A change is acknowledged when enough nodes have it, and the others had this time. */
@@ -25,12 +29,9 @@ const CATCH_UP_TIMEOUT_MS = 1_000;
 /** After a start, nodes announce changes to each other only when gossip knows who is alive. */
 const NEW_FOR_MS = 5_000;
 
-export interface ReplicationOptions {
+export interface ReplicationOptions extends IncomingOptions {
   readonly directory: Directory;
   readonly view: () => ClusterView;
-  /** Called when another node reports that an operator deleted a blob, or purged deleted files. */
-  readonly onRemoval: () => void;
-  readonly clock: Clock;
   readonly random: Random;
 }
 
