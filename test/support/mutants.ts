@@ -86,7 +86,7 @@ export const MUTANTS: readonly Mutant[] = [
       {
         file: "src/replica/staged-upload.ts",
         from: "    for await (const chunk of chunks) {",
-        to: "    for await (const piece of untilItBreaks(chunks)) {",
+        to: "    for await (const chunk of untilItBreaks(chunks)) {",
       },
       {
         file: "src/replica/staged-upload.ts",
