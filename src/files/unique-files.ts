@@ -55,21 +55,25 @@ export class UniqueFiles {
   /** Rejects with NOT_FOUND if no node has the file. */
   async remove(name: string): Promise<void> {
     const { bucket, files, directory } = this.options;
-    await this.find(name).catch(async (error: unknown) => {
-      if (hasCode(error, "NOT_FOUND")) await this.confirmDeletion(name);
+    await this.assertExists(name).catch((error: unknown) => {
       if (hashIn(name) === null || !hasCode(error, "DONT_KNOW")) throw error;
     });
     await directory.write("hide", bucket, name, directory.newId());
     await files.acknowledged();
   }
 
-  /** A file may be missing because of a deletion that failed, here or on the node that has answered for this one. */
-  private async confirmDeletion(name: string): Promise<void> {
+  /** A file may be missing because of a deletion that failed, here or on a node that has answered for this one. */
+  private async assertExists(name: string): Promise<void> {
     const { files } = this.options;
-    if (this.isDeleted(name)) await files.acknowledged();
-    else if (!files.replication.isCurrent) {
-      throw new CaskError("DONT_KNOW", "this node lacks changes of names: use another one, or try again later");
-    }
+    const wasCurrent = files.replication.isCurrent;
+    await this.find(name).catch(async (error: unknown) => {
+      if (!hasCode(error, "NOT_FOUND")) throw error;
+      if (!this.isDeleted(name) && !(wasCurrent && files.replication.isCurrent)) {
+        throw new CaskError("DONT_KNOW", "this node lacks changes of names: use another one, or try again later");
+      }
+      await files.acknowledged();
+      throw error;
+    });
   }
 
   private nameFor(asked: string, sha1: string): string {
