@@ -255,12 +255,14 @@ export class Files {
   }
 
   /**
-   * Fetches the changes that a change of facts must know: on a replaced version it would have no effect. With a
-   * low quorum it goes on while nodes are silent, as an upload does.
+   * Fetches the changes that a change of facts must know: on a replaced version it has no effect. With a low
+   * quorum, resolves with false if nodes are silent. But a file must not stay public, so that rejects with DONT_KNOW.
    */
-  async prepareFacts(): Promise<void> {
+  async prepareFacts({ acl }: FileFacts): Promise<boolean> {
     const { writeQuorum, nodes } = this.options.view();
-    await (writeQuorum < majorityOf(nodes) ? this.replication.catchUp() : this.prepareLists());
+    if (acl !== "private" && writeQuorum < majorityOf(nodes)) return (await this.replication.catchUp()).length === 0;
+    await this.prepareLists();
+    return true;
   }
 
   /** Changes facts about the file that a name shows. Resolves when that is acknowledged. */

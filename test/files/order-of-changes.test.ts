@@ -336,13 +336,18 @@ describe("an upload in parts", () => {
 });
 
 test.each([
-  [1, "catchUp"],
-  [2, "catchUp !DONT_KNOW"],
-])("with a quorum of %i of 3 and silent nodes, a change of facts is prepared by: %s", async (writeQuorum, expected) => {
-  const parts = setUp();
-  const files = new Files(stub({ ...parts, view: () => ({ writeQuorum, nodes: [1, 2, 3] }) }));
-  expect(await parts.steps.answer("catchUp", ["b", "c"]).of(() => files.prepareFacts())).toBe(expected);
-});
+  [1, "public-read", "catchUp"],
+  [1, "private", "catchUp !DONT_KNOW"],
+  [2, "public-read", "catchUp !DONT_KNOW"],
+] as const)(
+  "with a quorum of %i of 3 and silent nodes, the ACL %s is prepared by: %s",
+  async (writeQuorum, acl, expected) => {
+    const parts = setUp();
+    const files = new Files(stub({ ...parts, view: () => ({ writeQuorum, nodes: [1, 2, 3] }) }));
+    const prepare = async () => expect(await files.prepareFacts({ acl })).toBe(false);
+    expect(await parts.steps.answer("catchUp", ["b", "c"]).of(prepare)).toBe(expected);
+  },
+);
 
 test("an entry of a cache needs one node, and is abandoned if another upload was first", async () => {
   const parts = setUp();
@@ -366,7 +371,7 @@ test("a name with a hash is deleted also if it is uncertain whether it exists", 
   const { steps, table } = parts;
   const unique = new UniqueFiles(stub({ ...parts, bucket: "docs" }));
   const remove = (name = `a_${"0".repeat(40)}.txt`) => steps.of(() => unique.remove(name));
-  expect(await remove()).toBe("ready catchUp !NOT_FOUND");
+  expect(await remove()).toBe("ready catchUp spread !NOT_FOUND"); // another API may have failed to delete it
   steps.answer("catchUp", ["b"]);
   expect([await remove(), await remove("a.txt")]).toEqual(["ready catchUp hide spread", "ready catchUp !DONT_KNOW"]);
   table.isHidden.mockReturnValue(true);
@@ -381,13 +386,17 @@ test("a name with a hash is deleted also if it is uncertain whether it exists", 
 test("a unique name is called missing only if its deletion is on enough nodes", async () => {
   const parts = setUp();
   const { steps, table, replication } = parts;
-  const remove = () => steps.of(() => new UniqueFiles(stub({ ...parts, bucket: "docs" })).remove("a.txt"));
+  const remove = (name = "a.txt") => steps.of(() => new UniqueFiles(stub({ ...parts, bucket: "docs" })).remove(name));
   table.isHidden.mockReturnValue(true).mockReturnValueOnce(false); // it is fetched meanwhile
   expect(await remove()).toBe("ready catchUp spread !NOT_FOUND");
   table.isHidden.mockReturnValue(false);
   replication.isCurrent = false;
   steps.answer("ask", NOTHING);
   expect(await remove()).toBe("ready ask !DONT_KNOW");
+  expect(await remove(`a_${"0".repeat(40)}.txt`)).toBe("ready ask hide spread");
+  const removing = remove();
+  replication.isCurrent = true;
+  expect(await removing).toMatch(/!DONT_KNOW$/);
 });
 
 describe("removal", () => {

@@ -1,3 +1,4 @@
+import { Files } from "../../src/files/files.ts";
 import { Replication } from "../../src/files/replication/replication.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { sendRaw } from "../support/s3/signed-request.ts";
@@ -21,6 +22,16 @@ afterAll(async () => {
 
 const RULE = "<Status>Enabled</Status><Filter/><Expiration><Days>2</Days></Expiration>";
 const CORS = "<AllowedOrigin>*</AllowedOrigin><AllowedMethod>GET</AllowedMethod>";
+
+test("tags are deleted also where a file has none, if silent nodes may know some", async () => {
+  const setFacts = jest.spyOn(Files.prototype, "setFacts").mockResolvedValueOnce();
+  const remove = () => sendRaw(node.s3Url, { method: "DELETE", path: "/docs/a?tagging" });
+  await remove();
+  expect(setFacts).not.toHaveBeenCalled();
+  jest.spyOn(Files.prototype, "prepareFacts").mockResolvedValueOnce(false);
+  await remove();
+  expect(setFacts.mock.calls).toStrictEqual([[expect.anything(), { tags: undefined }]]);
+});
 
 /** Otherwise a client would believe in a change that is lost with this node. */
 test.each([

@@ -1,4 +1,4 @@
-import { type Acl, etagOf, type FileVersion } from "../../../files/file-version.ts";
+import { type Acl, etagOf, type FileFacts } from "../../../files/file-version.ts";
 import { bodyXml, currentSettings, mustExist, ownerOf } from "../buckets/buckets.ts";
 import { checksumElements } from "../content/checksums.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
@@ -23,17 +23,17 @@ async function givenAcl(exchange: S3Exchange): Promise<Acl> {
   return named;
 }
 
-async function findLatest(exchange: S3Exchange): Promise<FileVersion> {
-  await exchange.context.files.prepareFacts();
-  return findObject(exchange);
+async function setFacts(exchange: S3Exchange, facts: FileFacts): Promise<void> {
+  const { files } = exchange.context;
+  const isLatest = await files.prepareFacts(facts);
+  const file = await findObject(exchange);
+  const isSame = Object.entries(facts).every(([name, value]) => file.details[name as keyof FileFacts] === value);
+  if (!isLatest || !isSame) await files.setFacts(file, facts);
+  else await files.acknowledged(); // an earlier request may have failed
 }
 
 export const putObjectAcl: Answer = async (exchange) => {
-  const file = await findLatest(exchange);
-  const acl = await givenAcl(exchange);
-  const { files } = exchange.context;
-  if (file.details.acl !== acl) await files.setFacts(file, { acl });
-  else await files.acknowledged(); // an earlier request may have failed
+  await setFacts(exchange, { acl: await givenAcl(exchange) });
   sendEmpty(exchange, 200);
 };
 
@@ -66,15 +66,12 @@ export const getObjectTagging: Answer = async (exchange) => {
 
 export const putObjectTagging: Answer = async (exchange) => {
   const tags = tagsInXml(await bodyXml(exchange, "Tagging"), OBJECT_TAGS_MAX_COUNT);
-  await exchange.context.files.setFacts(await findLatest(exchange), { tags });
+  await setFacts(exchange, { tags });
   sendEmpty(exchange, 200);
 };
 
 export const deleteObjectTagging: Answer = async (exchange) => {
-  const file = await findLatest(exchange);
-  const { files } = exchange.context;
-  if (file.details.tags !== undefined) await files.setFacts(file, { tags: undefined });
-  else await files.acknowledged(); // an earlier request may have failed
+  await setFacts(exchange, { tags: undefined });
   sendEmpty(exchange, 204);
 };
 
