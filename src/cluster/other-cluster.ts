@@ -21,13 +21,14 @@ export class OtherClusters {
 
   /**
    * Returns why a node is refused, or null. It belongs to another cluster if both nodes have data, no
-   * volume is known to both, and they do not name each other as neighbors.
+   * volume is known to both, and they do not name each other as neighbors. Members that have both lost
+   * their volumes, as those in memory do, stay together.
    */
   refusalOf(other: NodeInfo, own: NodeInfo): Refusal | null {
     if (!own.has_data || !other.has_data) return null;
     const volumes = new Set(volumesOf(own));
     if (volumesOf(other).some((store) => volumes.has(store))) return null;
-    if (hasMember(own, other) && hasMember(other, own)) return null; // all volumes may be new, as in memory
+    if (hasNewVolume(own, other) && hasNewVolume(other, own)) return null;
     const stray = hasStrayed(other, own) ? other : hasStrayed(own, other) ? own : null;
     if (!stray && names(own, other) && names(other, own)) return null;
     const advice = stray
@@ -53,9 +54,9 @@ export class OtherClusters {
   }
 }
 
-/** Clusters may use the same UUIDs, but not the same addresses. */
-function hasMember({ neighbors }: NodeInfo, node: NodeInfo): boolean {
-  return neighbors.some(({ uuid, base_url }) => uuid === node.uuid && base_url === node.base_url);
+/** UUID and address are not enough: clusters from one manifest have the same. */
+function hasNewVolume(node: NodeInfo, { neighbors }: NodeInfo): boolean {
+  return node.incomplete && neighbors.some(({ uuid, base_url }) => uuid === node.uuid && base_url === node.base_url);
 }
 
 /**

@@ -78,18 +78,18 @@ test("two empty nodes that are added together join at once, also if one of them 
   expect(statesSeenBy(p0)).toEqual({ p1: "alive", x: "alive", y: "alive" });
 });
 
-test("members whose volumes are all new accept each other, unlike nodes with their UUIDs elsewhere", async () => {
+test("members whose volumes are all new accept each other, unlike other nodes with their UUIDs", async () => {
   const { p0, p1 } = await twoClusters();
   const [own, other] = [p0, p1].map(({ cluster }) => ({
     ...cluster.nodeInfo(),
     store: `new ${cluster.uuid}`,
+    incomplete: true,
     seeds: [],
   }));
-  const refusalOf = (base_url: string) => p0.cluster.otherClusters.refusalOf({ ...other!, base_url }, own!);
-  expect([refusalOf(p1.url), refusalOf("http://elsewhere")?.why]).toEqual([
-    null,
-    expect.stringContaining("another cluster"),
-  ]);
+  const refusalOf = (changes: object) => p0.cluster.otherClusters.refusalOf({ ...other!, ...changes }, own!);
+  expect(refusalOf({})).toBeNull();
+  for (const changes of [{ base_url: "http://elsewhere" }, { incomplete: false }])
+    expect(refusalOf(changes)?.why).toContain("another cluster");
 });
 
 test("names of a dead member are stored unless it responds from another cluster", async () => {
