@@ -114,7 +114,7 @@ export class Identity {
 
 async function read({ stateFolder, configuredUuid, random, files }: IdentityOptions) {
   const file = new StateFile(stateFolder, "node.json", files);
-  const kept = parseKept(await file.read());
+  const kept = parseKept(await file.read(parseKept));
   return { file, kept, uuid: configuredUuid ?? kept?.uuid ?? random.uuid() };
 }
 

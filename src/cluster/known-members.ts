@@ -23,7 +23,7 @@ export class KnownMembers {
   }
 
   async load(): Promise<KnownCluster> {
-    const value = await this.file.read();
+    const value = await this.file.read(parseKnown);
     if (value === null) return { members: [], forgotten: [], leastReplicas: null };
     try {
       const known = parseKnown(value);

@@ -32,7 +32,7 @@ export class Placements {
     if (!usesTable) return new Placements();
     const file = new StateFile(stateFolder, "placement.json", files);
     const placements = new Placements(file);
-    const json = await file.read();
+    const json = await file.read(parseTable);
     if (!json) return placements;
     try {
       placements.use(parseTable(json));

@@ -139,6 +139,14 @@ describe("the list of known members", () => {
     expect([members, leastReplicas]).toEqual([[{ ...without, leastReplicas: 2 }], null]);
   });
 
+  test("is read from its copy if damage has left valid JSON", async () => {
+    const folder = await folders.make();
+    const known = { members: [], forgotten: ["a"], leastReplicas: 2 };
+    await new KnownMembers(folder).save(known);
+    await writeFile(path.join(folder, "members.json"), JSON.stringify({ nembers: [] }));
+    expect(await new KnownMembers(folder).load()).toEqual(known);
+  });
+
   test.each([
     ["no list", {}],
     ["a list of other values", { members: ["a"] }],

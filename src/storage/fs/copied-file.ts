@@ -10,20 +10,23 @@ export async function writeCopied(files: FileSystem, file: string, text: string,
   if (copies) await replaceFile(files, copyOf(file), (handle) => handle.writeFile(text)).catch(() => undefined);
 }
 
+export type Check = (value: object) => unknown;
+
 /**
- * Returns the content, or that of the copy if the file is no JSON object. Rejects with ENOENT
- * without the file, also if there is a copy: an operator may have deleted it.
+ * Returns the content, or that of the copy if the file is no JSON object or `check` throws. Rejects with
+ * ENOENT without the file, also if there is a copy: an operator may have deleted it.
  */
-export async function readCopied(files: FileSystem, file: string): Promise<string> {
+export async function readCopied(files: FileSystem, file: string, check?: Check): Promise<string> {
   const text = await files.readFile(file, "utf8");
-  if (isObject(text)) return text;
+  if (isValid(text, check)) return text;
   const copy = await files.readFile(copyOf(file), "utf8").catch(() => "");
-  return isObject(copy) ? copy : text;
+  return isValid(copy, check) ? copy : text;
 }
 
-function isObject(text: string): boolean {
+function isValid(text: string, check: Check | undefined): boolean {
   try {
     const value = JSON.parse(text);
+    check?.(value);
     return typeof value === "object" && value !== null;
   } catch (_damaged) {
     return false;

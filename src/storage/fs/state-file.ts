@@ -1,6 +1,6 @@
 import path from "node:path";
 import { CaskError, systemCode } from "../../core/errors.ts";
-import { readCopied, writeCopied } from "./copied-file.ts";
+import { type Check, readCopied, writeCopied } from "./copied-file.ts";
 import { type FileSystem, syncFolder, systemFiles } from "./file-system.ts";
 import { assertKnownFormat } from "./volume-record.ts";
 
@@ -18,11 +18,14 @@ export class StateFile {
     this.file = path.join(folder, name);
   }
 
-  /** Returns null if there is no file. Rejects with BAD_ROOT if it is damaged, or has a later format. */
-  async read(): Promise<object | null> {
+  /**
+   * Returns null if there is no file. Rejects with BAD_ROOT if it is damaged, or has a later format. `check`: see
+   * `readCopied`.
+   */
+  async read(check?: Check): Promise<object | null> {
     let text: string;
     try {
-      text = await readCopied(this.files, this.file);
+      text = await readCopied(this.files, this.file, check);
     } catch (error) {
       if (systemCode(error) === "ENOENT") return null;
       throw new CaskError("BAD_ROOT", `cannot read ${this.file}; check the folder's permissions`, error);
