@@ -1,6 +1,7 @@
 import { hash } from "node:crypto";
 import type { Key } from "../core/key.ts";
 import type { Peer } from "../peer/peer.ts";
+import { ALL_NODES } from "../peer/protocol.ts";
 import type { Placement } from "../placement/placement.ts";
 
 /**
@@ -81,4 +82,24 @@ export function clusterView({ placement, repairPlacement, ...facts }: ClusterVie
       return digest;
     },
   };
+}
+
+/**
+ * As configured. Without `replication` it is 3, or 1 for a node that has no neighbors and never met
+ * another node. ALL_NODES: every node holds every blob.
+ */
+export interface ReplicationSettings {
+  readonly replication: number | undefined;
+  readonly maxReplication: number | undefined;
+  /** Default: all replicas. */
+  readonly writeQuorum?: number | undefined;
+}
+
+const DEFAULT_REPLICATION = 3;
+
+/** Returns the numbers of replicas with their defaults. */
+export function replicasOf(settings: ReplicationSettings, isAlone: boolean) {
+  const replication = settings.replication ?? (isAlone ? 1 : DEFAULT_REPLICATION);
+  const maxReplication = settings.maxReplication ?? Math.min(replication + 1, ALL_NODES);
+  return { replication, maxReplication };
 }

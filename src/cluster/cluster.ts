@@ -4,7 +4,7 @@ import { CaskError, messageOf } from "../core/errors.ts";
 import type { Services } from "../core/services.ts";
 import type { Peer, RemotePeer } from "../peer/peer.ts";
 import { ALL_NODES, isGoNode, type Neighbor, type NodeInfo } from "../peer/protocol.ts";
-import { type ClusterView, clusterView, type ViewNode } from "./cluster-view.ts";
+import { type ClusterView, clusterView, type ReplicationSettings, replicasOf, type ViewNode } from "./cluster-view.ts";
 import { disagreementsOf } from "./disagreements.ts";
 import { compareKeys, type KeyComparison } from "./key-comparison.ts";
 import type { KnownCluster } from "./known-members.ts";
@@ -23,19 +23,6 @@ import { Placements } from "./placements.ts";
 
 /** A new member is accepted after this time even if the disk that should store it hangs. */
 export const REMEMBER_TIMEOUT_MS = 500;
-
-/**
- * As configured. Without `replication` it is 3, or 1 for a node that has no neighbors and never met
- * another node. ALL_NODES: every node holds every blob.
- */
-export interface ReplicationSettings {
-  readonly replication: number | undefined;
-  readonly maxReplication: number | undefined;
-  /** Default: all replicas. */
-  readonly writeQuorum?: number | undefined;
-}
-
-const DEFAULT_REPLICATION = 3;
 
 export interface ClusterOptions extends Services {
   /** What this process announces about itself all the time. */
@@ -141,11 +128,7 @@ export class Cluster {
 
   /** As it was set. Nodes with other settings disagree with this one. */
   private get announced() {
-    const { settings } = this.options;
-    const alone = this.membership.all().length === 0 && !this.hasNeighbors;
-    const replication = settings.replication ?? (alone ? 1 : DEFAULT_REPLICATION);
-    const maxReplication = settings.maxReplication ?? Math.min(replication + 1, ALL_NODES);
-    return { replication, maxReplication };
+    return replicasOf(this.options.settings, this.membership.all().length === 0 && !this.hasNeighbors);
   }
 
   private get isEverywhere(): boolean {
@@ -294,8 +277,10 @@ export class Cluster {
   }
 
   /** All configured neighbors are this node itself. */
-  noteNoNeighbors(): void {
+  async noteNoNeighbors(): Promise<void> {
     this.hasNeighbors = false;
+    this.leastReplicas = Math.min(this.leastReplicas, this.writeQuorum);
+    await this.save(this.membership.known());
   }
 
   /** Resolves with whether the member was known, when the removal is on disk. */

@@ -60,7 +60,7 @@ export class Join {
     const due = this.seeds.filter((seed) => seed.retryAtMs <= clock.nowMs() && this.isMissing(seed));
     await Promise.all([...due.map((seed) => this.try(seed, signal)), this.tryLost(signal)]);
     const isAlone = this.seeds.length > 0 && this.seeds.every((seed) => seed.isSelf);
-    if (!this.hasTried && isAlone) this.options.cluster.noteNoNeighbors();
+    if (!this.hasTried && isAlone) await this.options.cluster.noteNoNeighbors();
     this.hasTried = true;
     return { afterMs: SEED_RETRY_MS };
   }

@@ -124,10 +124,12 @@ describe("the view of a cluster", () => {
     expect(cluster.view().disagreements).toEqual([expect.stringContaining("b:8080 and http://c:8080 have copies")]);
   });
 
-  test("is that of a single node if all neighbors are the node itself", () => {
-    const { cluster } = setUp();
-    cluster.noteNoNeighbors();
-    expect(cluster.view()).toMatchObject({ joined: true, replication: 1 });
+  test("is that of a single node if all neighbors are the node itself", async () => {
+    const save = jest.fn(async () => undefined);
+    const { cluster } = setUp({ save, isNew: true, known: { members: [], forgotten: [], leastReplicas: null } });
+    await cluster.noteNoNeighbors();
+    expect(save).toHaveBeenLastCalledWith(expect.objectContaining({ leastReplicas: 1 }));
+    expect(cluster.view()).toMatchObject({ joined: true, replication: 1, leastReplicas: 1 });
   });
 
   test("wants no replica on this node while it drains", async () => {

@@ -40,7 +40,7 @@ function setUp(seeds: string, meet: Meet, addresses: Record<string, readonly str
     cluster: {
       members: () => members,
       noteMeeting: () => void met.push("met"),
-      noteNoNeighbors: () => void met.push("alone"),
+      noteNoNeighbors: async () => void met.push("alone"),
     },
     heartbeat: {
       meet: async (url) => {
