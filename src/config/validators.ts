@@ -61,7 +61,9 @@ export const httpPort = validator((text) => {
 });
 
 export const replicas = whole(1, ALL_NODES);
-export const replicasOrAll = validator((text) => (text === "all" ? ALL_NODES : readWhole(1, ALL_NODES)(text)));
+export const replicasOrAll = validator((text) =>
+  text.toLowerCase() === "all" ? ALL_NODES : readWhole(1, ALL_NODES)(text),
+);
 
 /** Returns NaN for anything but a number, perhaps with a unit. */
 function amountIn(text: string, units: ReadonlyMap<string, number>): number {

@@ -236,7 +236,8 @@ describe("replication", () => {
       "CASK_WRITE_QUORUM: is 3, above CASK_REPLICATION, which is 2",
     );
     expect(refusal({ CASK_REPLICATION: "all", CASK_MAX_REPLICATION: "3" })).toContain("CASK_REPLICATION, which is all");
-    expect(loadConfig({ CASK_REPLICATION: "all" }).config.CASK_REPLICATION).toBe(ALL_NODES);
+    for (const all of ["all", "ALL"])
+      expect(loadConfig({ CASK_REPLICATION: all }).config.CASK_REPLICATION).toBe(ALL_NODES);
     const { config } = loadConfig({ CASK_REPLICATION: "4", CASK_MAX_REPLICATION: "4" });
     expect(config).toMatchObject({ CASK_REPLICATION: 4, CASK_MAX_REPLICATION: 4 });
   });
