@@ -18,9 +18,9 @@ function commands(data: string, backup: string): string[] {
 }
 
 (missing.length > 0 ? test.skip : test)(
-  "the documented commands back up a running node, and restore names and bytes in an empty one",
+  "the documented commands back up a running node, and restore names and bytes in an empty cluster",
   async () => {
-    const [old, next] = await Promise.all([ProcessCluster.start(1), ProcessCluster.start(1)]);
+    const [old, next] = await Promise.all([ProcessCluster.start(1), ProcessCluster.start(3)]);
     try {
       const [from, to] = [old.node(0), next.node(0)];
       const put = (name: string, body: string) => fetch(`${from.url}/files/docs/${name}`, { method: "PUT", body });
@@ -40,10 +40,13 @@ function commands(data: string, backup: string): string[] {
       for (const name of readdirSync(to.root)) if (name.startsWith("files.sqlite")) rmSync(join(to.root, name));
       run(commands(to.root, backup)[3] as string);
       to.start();
-      await until("it has started", async () => (await fetch(`${to.url}/readyz`)).ok);
-      const text = async (name: string) => (await fetch(`${to.url}/files/docs/${name}`)).text();
-      expect([await text("small"), await text("large")]).toEqual(["a small file", LARGE]);
-      expect(await to.json("/files/docs/")).toMatchObject({ files: [{ name: "large" }, { name: "small" }] });
+      await next.untilMet();
+      const other = next.node(1);
+      const text = async (name: string) => (await fetch(`${other.url}/files/docs/${name}`)).text();
+      await until("another node has the names", async () => (await text("small")) === "a small file");
+      expect(await text("large")).toBe(LARGE);
+      for (const node of [to, other])
+        expect(await node.json("/files/docs/")).toMatchObject({ files: [{ name: "large" }, { name: "small" }] });
     } finally {
       await Promise.all([old.stop(), next.stop()]);
     }
