@@ -139,12 +139,14 @@ describe("the list of known members", () => {
     expect([members, leastReplicas]).toEqual([[{ ...without, leastReplicas: 2 }], null]);
   });
 
-  test("is read from its copy if damage has left valid JSON", async () => {
+  test("is read from its copy if damage has left valid JSON, but not for a later format", async () => {
     const folder = await folders.make();
     const known = { members: [], forgotten: ["a"], leastReplicas: 2 };
     await new KnownMembers(folder).save(known);
     await writeFile(path.join(folder, "members.json"), JSON.stringify({ nembers: [] }));
     expect(await new KnownMembers(folder).load()).toEqual(known);
+    await writeFile(path.join(folder, "members.json"), JSON.stringify({ format: 2 }));
+    await expect(new KnownMembers(folder).load()).rejects.toMatchObject({ code: "BAD_ROOT" });
   });
 
   test.each([

@@ -25,7 +25,7 @@ export class StateFile {
   async read(check?: Check): Promise<object | null> {
     let text: string;
     try {
-      text = await readCopied(this.files, this.file, check);
+      text = await readCopied(this.files, this.file, (value) => isLater(value) || check?.(value));
     } catch (error) {
       if (systemCode(error) === "ENOENT") return null;
       throw new CaskError("BAD_ROOT", `cannot read ${this.file}; check the folder's permissions`, error);
@@ -74,6 +74,11 @@ export class StateFile {
       throw new CaskError("STORAGE_FAILED", `cannot write ${this.file}`, error);
     }
   }
+}
+
+/** Such a file is refused, not replaced by an older copy. */
+function isLater({ format }: { format?: unknown }): boolean {
+  return Number(format) > FORMAT;
 }
 
 /** The first element of a list, or a field of an object. */
