@@ -276,10 +276,14 @@ export class Cluster {
     this.onMeeting();
   }
 
-  /** All configured neighbors are this node itself. */
-  async noteNoNeighbors(): Promise<void> {
+  /**
+   * All configured neighbors are this node itself. While it is empty, it may be a member that has lost its disk.
+   * `hasWaited`: the other members would have found it by now.
+   */
+  async noteNoNeighbors(hasWaited: boolean): Promise<void> {
     this.hasNeighbors = false;
-    this.leastReplicas = Math.min(this.leastReplicas, this.writeQuorum);
+    if (this.leastReplicas <= this.writeQuorum || !(hasWaited || this.options.state().has_data)) return;
+    this.leastReplicas = this.writeQuorum;
     await this.save(this.membership.known());
   }
 

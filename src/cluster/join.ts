@@ -18,6 +18,9 @@ const SEED_ADDRESSES_MAX_COUNT = 64;
 export const SEED_RETRY_MS = 500;
 export const SEED_RETRY_MAX_MS = 10_000;
 
+/** Running members reach a node within this time after its start. */
+const FOUND_WITHIN_MS = SEED_RETRY_MAX_MS + 2_000;
+
 interface Seed {
   readonly address: NeighborAddress;
   /** The gossip address where it was last reached. */
@@ -44,6 +47,7 @@ const LOST_CONCURRENCY = 4;
 export class Join {
   private readonly options: JoinOptions;
   private readonly seeds: Seed[];
+  private readonly startedMs: number;
   /** True after the first attempt to join. Nodes without neighbors are not ready before it. */
   hasTried = false;
   private lostTurn = 0;
@@ -51,6 +55,7 @@ export class Join {
 
   constructor(options: JoinOptions) {
     this.options = options;
+    this.startedMs = options.clock.nowMs();
     const untried = { endpoint: undefined, isSelf: false, failures: 0, retryAtMs: 0, toldOfCertificate: false };
     this.seeds = options.seeds.map((address) => ({ address, ...untried }));
   }
@@ -60,7 +65,7 @@ export class Join {
     const due = this.seeds.filter((seed) => seed.retryAtMs <= clock.nowMs() && this.isMissing(seed));
     await Promise.all([...due.map((seed) => this.try(seed, signal)), this.tryLost(signal)]);
     const isAlone = this.seeds.length > 0 && this.seeds.every((seed) => seed.isSelf);
-    if (!this.hasTried && isAlone) await this.options.cluster.noteNoNeighbors();
+    if (isAlone) await this.options.cluster.noteNoNeighbors(clock.nowMs() - this.startedMs >= FOUND_WITHIN_MS);
     this.hasTried = true;
     return { afterMs: SEED_RETRY_MS };
   }

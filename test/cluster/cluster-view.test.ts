@@ -124,13 +124,22 @@ describe("the view of a cluster", () => {
     expect(cluster.view().disagreements).toEqual([expect.stringContaining("b:8080 and http://c:8080 have copies")]);
   });
 
-  test("is that of a single node if all neighbors are the node itself", async () => {
-    const save = jest.fn(async () => undefined);
-    const { cluster } = setUp({ save, isNew: true, known: { members: [], forgotten: [], leastReplicas: null } });
-    await cluster.noteNoNeighbors();
-    expect(save).toHaveBeenLastCalledWith(expect.objectContaining({ leastReplicas: 1 }));
-    expect(cluster.view()).toMatchObject({ joined: true, replication: 1, leastReplicas: 1 });
-  });
+  test.each([
+    [false, false, 3],
+    [true, false, 1],
+    [false, true, 1],
+  ])(
+    "is that of a single node if all neighbors are the node itself (waited: %s, data: %s)",
+    async (hasWaited, has_data, leastReplicas) => {
+      const save = jest.fn(async () => undefined);
+      const known = { members: [], forgotten: [], leastReplicas: null };
+      const { cluster } = setUp({ save, isNew: true, known, state: () => ({ has_data }) });
+      await cluster.start();
+      await cluster.noteNoNeighbors(hasWaited);
+      expect(save).toHaveBeenLastCalledWith(expect.objectContaining({ leastReplicas }));
+      expect(cluster.view()).toMatchObject({ joined: true, replication: 1, leastReplicas });
+    },
+  );
 
   test("wants no replica on this node while it drains", async () => {
     const { cluster } = setUp({ settings: { replication: ALL_NODES }, state: () => ({ draining: true }) });

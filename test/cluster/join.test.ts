@@ -40,7 +40,7 @@ function setUp(seeds: string, meet: Meet, addresses: Record<string, readonly str
     cluster: {
       members: () => members,
       noteMeeting: () => void met.push("met"),
-      noteNoNeighbors: async () => void met.push("alone"),
+      noteNoNeighbors: async (hasWaited) => void met.push(hasWaited ? "alone for long" : "alone"),
     },
     heartbeat: {
       meet: async (url) => {
@@ -152,7 +152,7 @@ describe("a gossip address as a seed", () => {
   test("is not retried if it belongs to this node", async () => {
     const { pass, tried, met } = setUp(OWN, () => good);
     await pass(100_000);
-    expect([tried(OWN), met]).toEqual([[], ["alone"]]);
+    expect([tried(OWN), met[0]]).toEqual([[], "alone"]);
   });
 });
 
@@ -257,8 +257,10 @@ describe("after a network partition", () => {
 
 test("a node whose only neighbor is itself has none", async () => {
   const { pass, met } = setUp("http://self:8080", () => null);
-  await pass(SEED_RETRY_MS);
-  expect(met).toEqual(["alone"]);
+  await pass(SEED_RETRY_MAX_MS + 1_000);
+  expect(new Set(met)).toEqual(new Set(["alone"]));
+  await pass(2_000);
+  expect(met.at(-1)).toBe("alone for long");
 });
 
 test("the pauses double up to 10 s, and begin again after a success", async () => {
