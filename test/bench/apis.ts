@@ -148,6 +148,6 @@ try {
     await takeTurns(work, await Promise.all(apis.filter(isAble).map((api) => laneOf(api, work))));
   }
 } finally {
-  for (const api of apis) api.stop();
+  await Promise.all(apis.map((api) => api.stop()));
   rmSync(folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 200 });
 }

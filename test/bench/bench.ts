@@ -88,7 +88,7 @@ try {
     if (here.length > 0) await measure(here, builds, references);
   }
 } finally {
-  for (const server of running) server.stop();
+  await Promise.all(running.map((server) => server.stop()));
   rmSync(folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 200 });
 }
 await import("./apis.ts");
@@ -105,7 +105,7 @@ async function measure(here: readonly Work[], builds: readonly Build[], referenc
     if ("get" in work) for (const lane of lanes) await checkBodies(lane, sets.get(work.get) as Blob[]);
     await takeTurns(work, lanes);
   }
-  for (const servers of ours.values()) for (const server of servers) server.stop();
+  await Promise.all([...ours.values()].flat().map((server) => server.stop()));
 }
 
 async function startHome(home: Work["home"], build: Build): Promise<readonly Server[]> {

@@ -40,7 +40,7 @@ try {
   if (`sha1:${hash.digest("hex")}` !== keys[0]) throw new Error("the fetched bytes differ from those that were sent");
 } finally {
   clearInterval(watch);
-  server.stop();
+  await server.stop();
   rmSync(folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 200 });
 }
 

@@ -59,7 +59,7 @@ async function look(what: string, root: string): Promise<number> {
     `${what}: serves after ${(servesMs / 1000).toFixed(1)} s, knows its ${keys} keys after ` +
       `${(knowsMs / 1000).toFixed(1)} s, ${(resident / 2 ** 20).toFixed(0)} MiB resident`,
   );
-  await stop(server);
+  await server.stop();
   return resident;
 }
 
@@ -79,7 +79,7 @@ async function serve(): Promise<void> {
   }
   for (const [name, all] of rates)
     say(`GET from ${name}: ${all.sort((a, b) => a - b)[ROUNDS >> 1]?.toFixed(0)} per second`);
-  for (const { server } of lanes) await stop(server);
+  for (const { server } of lanes) await server.stop();
 }
 
 function paths(total: number): string[] {
@@ -93,19 +93,6 @@ function paths(total: number): string[] {
 async function start(root: string, cache: string): Promise<Server> {
   const settings = { CASK_DISK_BACKEND_ROOT: root, CASK_CACHE_BYTES: cache } as const;
   return startNode({ name: root, main: "dist/main.js", folder, settings });
-}
-
-async function stop({ pids, stop }: Server): Promise<void> {
-  stop();
-  while (isRunning(pids[0] as number)) await sleep(50);
-}
-
-function isRunning(pid: number): boolean {
-  try {
-    return !/^State:\s+Z/m.test(readFileSync(`/proc/${pid}/status`, "utf8"));
-  } catch (_gone) {
-    return false;
-  }
 }
 
 function residentBytes({ pids }: Server): number {

@@ -4,10 +4,9 @@
  * functions with the most CPU time. The profile is kept for viewers of flame graphs.
  */
 import { randomBytes } from "node:crypto";
-import { existsSync, mkdtempSync, readdirSync, readFileSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { startNode } from "./servers.ts";
 import { runWrk } from "./wrk.ts";
@@ -40,10 +39,7 @@ const { url, pids } = server;
 const round = { url, pids, load, connections: Number(options.connections), seconds: Number(options.seconds), folder };
 const { perSecond, cpuUs } = await runWrk(round);
 console.log(`${perSecond.toFixed(0)} per second, ${cpuUs.toFixed(0)} µs of CPU time each`);
-server.stop();
-while (existsSync(`/proc/${pids[0]}`) && readdirSync(folder).every((name) => !name.endsWith(".cpuprofile")))
-  await sleep(50);
-await sleep(500);
+await server.stop();
 const name = readdirSync(folder).find((file) => file.endsWith(".cpuprofile")) as string;
 showProfile(join(folder, name));
 

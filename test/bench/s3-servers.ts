@@ -103,10 +103,10 @@ export async function startS3Servers(parent: string, key: Key): Promise<Server[]
       const { args, env } = start(setup);
       const options = { env: { PATH: process.env["PATH"], HOME: folder, ...env }, stdio: "ignore" } as const;
       const child = spawn(command, args, options);
-      const stop = () => void child.kill("SIGKILL"); // their files are deleted anyway
-      process.once("exit", stop);
+      const server = serverOf(name, `http://${at(port)}`, child, "SIGKILL"); // their files are deleted anyway
+      process.once("exit", server.stop);
       await prepare?.(setup);
-      return { ...serverOf(name, `http://${at(port)}`, child), stop };
+      return server;
     }),
   );
 }

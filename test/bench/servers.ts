@@ -12,7 +12,8 @@ export interface Server {
   readonly name: string;
   readonly url: string;
   readonly pids: readonly number[];
-  stop(): void;
+  /** Resolves when it has exited. Until then, its folder can't be removed. */
+  stop(): Promise<void>;
 }
 
 export interface NodeOptions {
@@ -97,6 +98,9 @@ export async function startNginx(folder: string, files: string): Promise<Server>
   return { ...serverOf("nginx, 2 workers", `http://127.0.0.1:${port}`, child), pids: [] };
 }
 
-export function serverOf(name: string, url: string, child: ChildProcess): Server {
-  return { name, url, pids: [child.pid as number], stop: () => void child.kill("SIGTERM") };
+export function serverOf(name: string, url: string, child: ChildProcess, signal: NodeJS.Signals = "SIGTERM"): Server {
+  const stop = async () => {
+    if (child.kill(signal)) await once(child, "exit");
+  };
+  return { name, url, pids: [child.pid as number], stop };
 }

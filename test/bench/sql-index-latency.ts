@@ -90,7 +90,7 @@ try {
     }
   }
 } finally {
-  for (const { server } of nodes) server.stop();
+  await Promise.all(nodes.map(({ server }) => server.stop()));
   await postgres.remove();
   await sleep(1_000);
   rmSync(folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 200 });

@@ -35,7 +35,7 @@ try {
     say(`${question.padEnd(60)} ${ms.toFixed(0)} ms`);
   }
 } finally {
-  node?.stop();
+  await node?.stop();
   await postgres.remove();
   rmSync(folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 200 });
 }
@@ -57,8 +57,7 @@ async function indexed(what: string): Promise<void> {
   const cpu = `, with ${cpuSeconds(node.pids).toFixed(1)} s of processor time in the node`;
   const [rows] = await postgres.query("SELECT count(*) AS count FROM cask_replicas");
   say(`${(ms / 1_000).toFixed(1)} s ${what}: ${rows?.["count"]}, ${Math.round(count / (ms / 1_000))} a second${cpu}`);
-  node.stop();
-  await sleep(1_000);
+  await node.stop();
 }
 
 async function isComparing(url: string): Promise<boolean> {
