@@ -6,11 +6,11 @@ import { parseArgs } from "node:util";
 import { MUTANTS, type Mutant, mutated } from "../support/mutants.ts";
 
 /**
- * `npm run mutants [-- --seeds 200] [--only NAME]`: puts each known defect back into a copy of the
+ * `npm run mutants [-- --seeds 300] [--only NAME]`: puts each known defect back into a copy of the
  * code and expects the simulator to find it. Exits with code 1 if one is not found.
  */
 
-const { values } = parseArgs({ options: { seeds: { type: "string", default: "200" }, only: { type: "string" } } });
+const { values } = parseArgs({ options: { seeds: { type: "string", default: "300" }, only: { type: "string" } } });
 const ROOT = path.resolve(import.meta.dirname, "../..");
 const write = (line: string) => process.stdout.write(`${line}\n`);
 
