@@ -34,8 +34,9 @@ export class Batches<Item, Result> {
     this.options = options;
   }
 
+  /** Also between the rounds of a busy period, whose items may all arrive in one turn of the event loop. */
   get isBusy(): boolean {
-    return this.active > 0;
+    return this.active > 0 || this.crowd > 1;
   }
 
   get waitingCount(): number {

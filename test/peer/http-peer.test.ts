@@ -298,7 +298,10 @@ describe("concurrent fetches from one node", () => {
     expect(got).toEqual(copies.map((bytes, i) => (i === 7 ? null : bytes)));
     expect(requests.filter(isFetch)).toHaveLength(2);
     await leave();
-    expect(at.getTogether(KEY)).toBeNull();
+    // The next ones may be the next round of the same clients. Those that come alone end the batches.
+    let alone = 0;
+    while (alone < 20 && (await at.getTogether(keys[0]!))) alone++;
+    expect([alone > 0, alone < 20, at.getTogether(KEY)]).toEqual([true, true, null]);
   });
 
   test("are separate if batches are turned off", async () => {
