@@ -32,7 +32,7 @@ export const PEER_PROCESSING_MAX_COUNT = 1_200;
 /** Must be well below PEER_ASK_TIMEOUT_MS. */
 export const PEER_PROCESSING_MS = 750;
 
-/** Between the parts of a long list of changes. */
+/** Between the parts of the list for a node that has lost its own. */
 const PART_PAUSE_MS = 5;
 
 /** Routes for other nodes. They never call another node, and require the cluster secret. */
@@ -48,7 +48,9 @@ export function localRoutes(context: HttpContext): Router {
     const request = parseChangesRequest(parseJsonObject(await readBody(req, context)));
     // A node that stops reading would keep a transaction open, and the log of SQLite would grow.
     res.setTimeout(context.writeTimeoutMs, () => res.destroy());
-    await sendLines(res, withPauses(context.files.replication.answer(request), context.clock));
+    const parts = context.files.replication.answer(request);
+    // With pauses, a member that is only behind could fall behind further and further.
+    await sendLines(res, request.lacksNames ? withPauses(parts, context.clock) : parts);
   });
   const { cluster, localPeer, vouchServer, files, placements, dashboard } = context;
   /** The request and the response are JSON. An empty body counts as an empty object. */
