@@ -54,7 +54,7 @@ export class OtherClusters {
   }
 }
 
-/** UUID and address are not enough: clusters from one manifest have the same. */
+/** Whether `node` is a member that lost its volume. Clusters from one manifest have equal UUIDs and addresses. */
 function hasNewVolume(node: NodeInfo, { neighbors }: NodeInfo): boolean {
   return node.incomplete && neighbors.some(({ uuid, base_url }) => uuid === node.uuid && base_url === node.base_url);
 }

@@ -255,8 +255,8 @@ export class Files {
   }
 
   /**
-   * Fetches the changes that a change of facts must know: on a replaced version it has no effect. With a low
-   * quorum, resolves with false if nodes are silent. But a file must not stay public, so that rejects with DONT_KNOW.
+   * Fetches the latest changes, because new facts have no effect on a replaced version. Rejects with DONT_KNOW
+   * if silent nodes may know more. With a low quorum it resolves with false instead, except for the ACL `private`.
    */
   async prepareFacts({ acl }: FileFacts): Promise<boolean> {
     const { writeQuorum, nodes } = this.options.view();

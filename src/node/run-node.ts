@@ -10,8 +10,8 @@ import { createNode } from "./node.ts";
 const EXIT = { stopped: 0, failed: 1, badConfig: 2, refused: 3 } as const;
 
 /**
- * V8 counts buffers as growth of the heap, and would scan all of it after each 8 MiB that a node has sent.
- * This is the most growth that it otherwise chooses by itself.
+ * Lets the heap grow to four times its live size before a full collection. V8 counts buffers as growth, and by
+ * default would collect after about each 8 MiB of them.
  */
 const HEAP_GROWTH = "--heap-growing-percent=300";
 

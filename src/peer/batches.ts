@@ -34,7 +34,7 @@ export class Batches<Item, Result> {
     this.options = options;
   }
 
-  /** Also between the rounds of a busy period, whose items may all arrive in one turn of the event loop. */
+  /** True also after large batches, because their callers are likely to return together. */
   get isBusy(): boolean {
     return this.active > 0 || this.crowd > 1;
   }

@@ -22,6 +22,13 @@ test("creates a UUID once and keeps it", async () => {
   expect((await load(await folders.make(), "s1")).uuid).not.toBe(first.uuid);
 });
 
+test("reads the copy of a damaged node.json that is still JSON", async () => {
+  const folder = await folders.make();
+  const { uuid } = await load(folder, "s1");
+  await writeFile(path.join(folder, "node.json"), "{}");
+  expect((await load(folder, "s1")).uuid).toBe(uuid);
+});
+
 test("uses and stores a configured UUID", async () => {
   const folder = await folders.make();
   expect((await load(folder, "s1", "node-a")).uuid).toBe("node-a");

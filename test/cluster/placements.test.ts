@@ -50,6 +50,13 @@ test("a damaged file prevents the start, and the error names it", async () => {
   }
 });
 
+test("the copy of a damaged file is read, also if the file is still JSON", async () => {
+  const folder = await folders.make();
+  await (await Placements.load(folder, true)).adopt(tableOf(1));
+  await writeFile(path.join(folder, "placement.json"), "{}");
+  expect((await Placements.load(folder, true)).reported).toBe(idOf(tableOf(1)));
+});
+
 test("a table of a later format is refused, and one without a format is not", () => {
   expect(parseTable({ ...tableOf(1), format: 1 })).toEqual(parseTable(tableOf(1)));
   expect(() => parseTable({ ...tableOf(1), format: 2 })).toThrow("has format 2: it needs a newer version of cask");

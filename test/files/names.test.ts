@@ -32,7 +32,10 @@ describe("a name that is used once", () => {
     new UniqueFiles(
       stub({
         clock: new ManualClock(),
-        files: steps.slow({ put: null, acknowledged: null, find: new CaskError("DONT_KNOW", "") }),
+        files: {
+          ...steps.slow({ put: null, acknowledged: null, find: new CaskError("DONT_KNOW", "") }),
+          replication: { isCurrent: true },
+        },
         directory: { ...steps.slow({ write: null }), newId: () => "1", table: { isHidden: () => isHidden } },
       }),
     );

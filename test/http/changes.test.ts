@@ -1,10 +1,16 @@
 import { connect } from "node:net";
-import { withPauses } from "../../src/http/nodes/routes.ts";
+import { Heartbeat } from "../../src/cluster/heartbeat.ts";
+import { SystemClock } from "../../src/core/async/clock.ts";
+import { CaskError } from "../../src/core/errors.ts";
+import { Replication } from "../../src/files/replication/replication.ts";
 import { startNode } from "../../src/node/start-node.ts";
-import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { stub } from "../support/fakes/stub.ts";
+import { freePorts } from "../support/processes/free-ports.ts";
+import { until } from "../support/processes/processes.ts";
 
 const SECRET = "a-cluster-secret";
+
+afterEach(() => jest.restoreAllMocks());
 
 /** More than the sockets of both sides hold. */
 const FILES = 1_500;
@@ -31,13 +37,37 @@ it("disconnects a node that stops reading the list of changed files", async () =
   await node.stop();
 }, 30_000);
 
-it("pauses between the parts of a list of changed files, but not before or after them", async () => {
-  const clock = new ManualClock();
-  const sentMs: number[] = [];
-  const send = async () => {
-    for await (const _part of withPauses(stub([{}, {}, { end: {} }]), clock)) sentMs.push(clock.nowMs());
-    sentMs.push(clock.nowMs());
-  };
-  await Promise.all([send(), clock.advance(1_000)]);
-  expect(sentMs).toEqual([0, 5, 10, 10]);
+it.each([
+  [true, 2],
+  [false, 0],
+])("a node whose lacksNames is %s gets three parts of the list with %i pauses", async (lacksNames, pauses) => {
+  const node = await startNode({ CASK_CLUSTER_SECRET: SECRET, CASK_GOSSIP_PORT: "0" });
+  jest.spyOn(Replication.prototype, "answer").mockReturnValue(stub([{}, {}, { end: {} }]));
+  const sleep = jest.spyOn(SystemClock.prototype, "sleep");
+  const body = JSON.stringify({ member: "other", seen: {}, wallMs: 0, lacksNames });
+  const headers = { "x-cask-cluster-secret": SECRET };
+  const text = await (await fetch(`${node.url}/local/changes/`, { method: "POST", headers, body })).text();
+  await node.stop();
+  expect(text).toBe('{}\n{}\n{"end":{}}\n');
+  expect(sleep.mock.calls.filter(([ms, signal]) => ms === 5 && !signal)).toHaveLength(pauses);
 });
+
+it("stores no names of a member that responds from another cluster", async () => {
+  const [a, b, gossipA, gossipB] = (await freePorts(4)).map(String) as [string, string, string, string];
+  const start = (port: string, gossipPort: string, neighbor: string) =>
+    startNode({
+      CASK_CLUSTER_SECRET: SECRET,
+      CASK_REPLICATION: "2",
+      CASK_PORT: port,
+      CASK_GOSSIP_PORT: gossipPort,
+      CASK_BASE_URL: `http://127.0.0.1:${port}`,
+      CASK_NEIGHBORS: `http://127.0.0.1:${neighbor}`,
+    });
+  const [first, second] = [await start(a, gossipA, b), await start(b, gossipB, a)];
+  const put = async () => (await fetch(`${first.url}/files/docs/a`, { method: "PUT", body: "a" })).ok;
+  await until("both nodes store names", put);
+  jest.spyOn(Heartbeat.prototype, "assertSameCluster").mockRejectedValue(new CaskError("OTHER_CLUSTER", "another"));
+  const isStored = await put();
+  await Promise.all([first.stop(), second.stop()]);
+  expect(isStored).toBe(false);
+}, 30_000);

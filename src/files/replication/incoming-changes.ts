@@ -135,7 +135,8 @@ export class IncomingChanges {
   private async *noted(uuid: string, received: ReceivedNames, ...[parts, onEnd]: Parameters<Use>) {
     let count = 0;
     for await (const part of parts) {
-      if (count === 0) await this.options.assertSameCluster?.(uuid); // in the loop, which closes the response
+      // Inside the loop, a rejection closes the response.
+      if (count === 0) await this.options.assertSameCluster?.(uuid);
       received.add(part);
       if (part.end) onEnd(part.end);
       else this.unstored.set(uuid, received);

@@ -32,7 +32,7 @@ export const PEER_PROCESSING_MAX_COUNT = 1_200;
 /** Must be well below PEER_ASK_TIMEOUT_MS. */
 export const PEER_PROCESSING_MS = 750;
 
-/** Between the parts of the list for a node that has lost its own. */
+/** The pause between two parts of the list of names, for a node that has lost its list. */
 const PART_PAUSE_MS = 5;
 
 /** Routes for other nodes. They never call another node, and require the cluster secret. */
@@ -49,7 +49,7 @@ export function localRoutes(context: HttpContext): Router {
     // A node that stops reading would keep a transaction open, and the log of SQLite would grow.
     res.setTimeout(context.writeTimeoutMs, () => res.destroy());
     const parts = context.files.replication.answer(request);
-    // With pauses, a member that is only behind could fall behind further and further.
+    // Other members get no pauses: while many files change, they might never catch up.
     await sendLines(res, request.lacksNames ? withPauses(parts, context.clock) : parts);
   });
   const { cluster, localPeer, vouchServer, files, placements, dashboard } = context;
@@ -214,8 +214,8 @@ function absent(key: Key): CaskError {
   return new CaskError("NOT_FOUND", `this node has no replica of ${key}`);
 }
 
-/** An upload takes many turns of the event loop. Without pauses, each turn would wait for a part. */
-export async function* withPauses(parts: Iterable<ChangesPart>, clock: Clock): AsyncGenerator<ChangesPart> {
+/** Keeps uploads fast meanwhile: they take many turns of the event loop, and making a part blocks one. */
+async function* withPauses(parts: Iterable<ChangesPart>, clock: Clock): AsyncGenerator<ChangesPart> {
   for (const part of parts) {
     yield part;
     if (!part.end) await clock.sleep(PART_PAUSE_MS);

@@ -33,6 +33,7 @@ async function setFacts(exchange: S3Exchange, facts: FileFacts): Promise<void> {
 }
 
 export const putObjectAcl: Answer = async (exchange) => {
+  await findObject(exchange); // NoSuchKey comes before errors in the ACL
   await setFacts(exchange, { acl: await givenAcl(exchange) });
   sendEmpty(exchange, 200);
 };
