@@ -112,10 +112,9 @@ export class NamesTable extends ShownNames {
   /** Returns the greatest id that the name has shown, as far as the bytes are still kept. */
   private latestId(bucket: string, name: string): string | null {
     const states = [`state = ${LIVE}`, `state = ${GONE} AND removed = 0 AND size >= ${HIDDEN}`];
-    const select = states.map((state) => `SELECT id FROM versions WHERE ${state} AND bucket = ?1 AND name = ?2`);
-    return (this.get(`SELECT max(id) AS id FROM (${select.join(" UNION ALL ")})`, bucket, name)?.["id"] ?? null) as
-      | string
-      | null;
+    const select = states.map((state) => `SELECT id FROM versions WHERE ${state} AND bucket = ? AND name = ?`);
+    const row = this.get(`SELECT max(id) AS id FROM (${select.join(" UNION ALL ")})`, bucket, name, bucket, name);
+    return (row?.["id"] ?? null) as string | null;
   }
 
   /** Returns how many versions of the name were live. */

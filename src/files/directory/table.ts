@@ -70,13 +70,15 @@ export class DirectoryTable extends RemovalTable {
 
   /** Returns the versions that changed after `seen`. */
   *changes(seen: Vector, own = this.seen()): Generator<VersionRecord> {
-    const select = `SELECT *, ?1 AS series_name FROM versions
-      WHERE series = (SELECT id FROM series WHERE name = ?1) AND number > ?2 ORDER BY number`;
+    const select = `SELECT *, ? AS series_name FROM versions
+      WHERE series = (SELECT id FROM series WHERE name = ?) AND number > ? ORDER BY number`;
     for (const [name, newest] of Object.entries(own)) {
       const known = seen[name] ?? 0;
       if (known >= newest) continue;
       // Other nodes would refuse the whole answer for one damaged state.
-      for (const row of this.iterate(select, name, known)) if (STATES[row["state"] as number]) yield recordOf(row);
+      for (const row of this.iterate(select, name, name, known)) {
+        if (STATES[row["state"] as number]) yield recordOf(row);
+      }
     }
   }
 
