@@ -13,6 +13,11 @@ const UPLOAD_TIMEOUT_MS = 120_000;
 const PROBE_TIMEOUT_MS = 2_000;
 /** A 404 without it comes from another program. */
 const ERROR_HEADER = "x-cask-error";
+/**
+ * Only Node.js knows iterables as bodies, and needs `duplex` for them. Without the other two options,
+ * `fetch` keeps a copy of the whole body in memory, in case it must send it again.
+ */
+const STREAMED = { duplex: "half", redirect: "error", window: null } as const;
 
 export interface NodesOptions {
   /** Base URLs of one or several nodes. If one fails, the next one is asked. */
@@ -96,8 +101,7 @@ export class NodeRequests {
     const headers = headersOf({ ...this.headers, ...request.headers });
     const waitMs = body ? UPLOAD_TIMEOUT_MS : RESPONSE_TIMEOUT_MS;
     const idle = new IdleTimeout(this.clock, waitMs, () => new Error(`no response within ${waitMs / 1_000} s`));
-    // Only Node.js knows iterables as bodies, and needs `duplex` for them.
-    const sent = body ? { body: watched(body(), idle) as Blob, duplex: "half" as const } : {};
+    const sent = body ? watched(body(), idle) : {};
     const signal = request.signal ? AbortSignal.any([request.signal, idle.signal]) : idle.signal;
     try {
       const response = await fetch(node + path, { method, headers, signal, ...sent });
@@ -132,9 +136,9 @@ async function corsAdvice(node: string, signal: AbortSignal): Promise<string> {
 }
 
 /** The time limit counts while a node is slow, not the body. Browsers can't tell which is. */
-function watched(body: Blob | AsyncIterable<Uint8Array>, idle: IdleTimeout): Blob | AsyncIterable<Uint8Array> {
+function watched(body: Blob | AsyncIterable<Uint8Array>, idle: IdleTimeout): RequestInit {
   idle.pause();
-  return body instanceof Blob ? body : whileAccepted(body, idle);
+  return body instanceof Blob ? { body } : { body: whileAccepted(body, idle) as unknown as Blob, ...STREAMED };
 }
 
 async function* whileAccepted(chunks: AsyncIterable<Uint8Array>, idle: IdleTimeout): AsyncGenerator<Uint8Array> {
