@@ -38,7 +38,8 @@ async function sourceOf(path: string): Promise<Source> {
     throw new CaskError("BAD_REQUEST", `${path} is a folder: copy folders with rclone (docs/s3.md)`);
   const name = basename(path);
   if (!stats.isFile() || stats.size === 0) return { name, content: createReadStream(path), sizeBytes: null };
-  return { name, content: await openAsBlob(path), sizeBytes: stats.size };
+  const blob = await openAsBlob(path); // fails if the file changes, but has its size only modulo 4 GiB
+  return { name, content: { size: stats.size, stream: () => blob.stream() }, sizeBytes: stats.size };
 }
 
 export async function putFiles(cask: Cask, terminal: Terminal, paths: readonly string[], to: string): Promise<void> {
@@ -58,8 +59,9 @@ export async function putFiles(cask: Cask, terminal: Terminal, paths: readonly s
   const twice = names.find((each, i) => names.indexOf(each) !== i);
   if (twice !== undefined) throw new CaskError("BAD_REQUEST", `two files are named ${twice}: store them one by one`);
   for (const source of sources) {
+    const inParts = source.sizeBytes === null; // a pipe can't be read again when it turns out to be too large
     const stored = await terminal.progress(source.name, source.sizeBytes, (onProgress) =>
-      cask.bucket(bucket).put(isFolder ? name + source.name : name, source.content, { onProgress }),
+      cask.bucket(bucket).put(isFolder ? name + source.name : name, source.content, { onProgress, inParts }),
     );
     await terminal.result(stored, `${stored.bucket}/${stored.name}  ${formatBytes(stored.size)}`);
   }

@@ -1,6 +1,7 @@
-import { CaskError } from "../core/errors.ts";
+import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { NodeRequests, type NodesOptions } from "./node-requests.ts";
-import { type Content, type UploadOptions, upload } from "./upload.ts";
+import { type Content, sourceOf, type UploadOptions, upload, wasRead } from "./upload.ts";
+import { uploadInParts } from "./upload-in-parts.ts";
 import { verifiedDownload } from "./verified-download.ts";
 
 // biome-ignore lint/performance/noBarrelFile: applications import only this file
@@ -32,12 +33,15 @@ export interface FileOptions extends UploadOptions {
   readonly ifAbsent?: boolean;
   /** Replace only a file with this ETag. Otherwise rejects with PRECONDITION_FAILED. */
   readonly ifMatch?: string;
+  /** Send 16 MiB or more in parts. A stream needs it to be larger than `CASK_MAX_UPLOAD_SIZE`. */
+  readonly inParts?: boolean;
 }
 
 export interface StoredFile {
   readonly bucket: string;
   readonly name: string;
   readonly size: number;
+  /** Empty if the file was stored in parts. */
   readonly sha1: string;
 }
 
@@ -123,22 +127,34 @@ export class Bucket {
     return this.requests.node + this.path(file);
   }
 
-  /** Stores a file, or replaces it. */
+  /** Stores a file, or replaces it. One above `CASK_MAX_UPLOAD_SIZE` goes in parts. */
   async put(file: string, content: Content, options: FileOptions = {}): Promise<StoredFile> {
-    const { type, expires, metadata = {}, ifAbsent, ifMatch } = options;
-    const headers = {
+    const { type, expires, metadata = {}, ifAbsent, ifMatch, inParts } = options;
+    if (inParts && expires) throw new CaskError("BAD_REQUEST", "a file in parts can't expire: leave out one option");
+    const details = {
       ...(type ? { "content-type": type } : {}),
       ...(expires ? { "x-cask-expires": expires.toUTCString() } : {}),
-      ...(ifAbsent ? { "if-none-match": "*" } : {}),
-      ...(ifMatch ? { "if-match": ifMatch } : {}),
       ...Object.fromEntries(Object.entries(metadata).map(([name, value]) => [`x-cask-meta-${name}`, value])),
     };
+    const condition = { ...(ifAbsent ? { "if-none-match": "*" } : {}), ...(ifMatch ? { "if-match": ifMatch } : {}) };
+    const path = this.path(file);
+    const first = this.nodesOf(path);
+    const parts = { ...options, path, first, details, condition };
+    if (inParts) {
+      const whole = (bytes: Uint8Array) => this.put(file, bytes, { ...options, inParts: false });
+      return uploadInParts(this.requests, await sourceOf(content), parts, whole);
+    }
     // If the response to a successful attempt was lost, a second one would fail on its condition.
     const isRepeatable = !ifAbsent && !ifMatch;
-    const path = this.path(file);
-    const request = { method: "PUT", headers, isRepeatable, first: this.nodesOf(path) };
-    const hashIn = ({ sha1 }: StoredFile) => sha1;
-    return upload(this.requests, path, { ...options, content, request, hashIn });
+    const request = { method: "PUT", headers: { ...details, ...condition }, isRepeatable, first };
+    try {
+      return await upload(this.requests, path, { ...options, content, request, hashIn: ({ sha1 }) => sha1 });
+    } catch (error) {
+      if (!hasCode(error, "TOO_LARGE")) throw error;
+      if (!expires && !wasRead(content)) return uploadInParts(this.requests, await sourceOf(content), parts);
+      const advice = expires ? "such a file goes in parts, and can't expire" : "store such a stream with inParts: true";
+      throw new CaskError("TOO_LARGE", `${messageOf(error)}: ${advice}`, error);
+    }
   }
 
   /** Like `Cask.fetch`. Headers of the response have the type, the ETag and the metadata. */

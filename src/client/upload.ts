@@ -2,8 +2,16 @@ import { CaskError, messageOf } from "../core/errors.ts";
 import type { NodeRequest, NodeRequests } from "./node-requests.ts";
 import { createSha1, type Sha1 } from "./sha1.ts";
 
+/** Content that can be read again, such as a Blob. */
+export interface Repeatable {
+  readonly size: number;
+  stream(): AsyncIterable<Uint8Array>;
+}
+
 /** Streams and iterables can be read only once, so a failed upload of them is not repeated. */
-export type Content = string | Uint8Array | ArrayBuffer | Blob | ReadableStream<Uint8Array> | AsyncIterable<Uint8Array>;
+export type Source = Repeatable | AsyncIterable<Uint8Array>;
+
+export type Content = string | Uint8Array | ArrayBuffer | Blob | ReadableStream<Uint8Array> | Source;
 
 export interface UploadOptions {
   readonly signal?: AbortSignal;
@@ -34,18 +42,18 @@ export async function upload<T>(requests: NodeRequests, path: string, options: U
     hash = createSha1();
     readError = null;
     try {
-      yield* hashing(source instanceof Blob ? source.stream() : source, hash, onProgress);
+      yield* hashing(isRepeatable(source) ? ofSize(chunksOf(source), source.size) : chunksOf(source), hash, onProgress);
     } catch (error) {
-      readError = new CaskError("BAD_REQUEST", `cannot read what should be stored: ${messageOf(error)}`, error);
+      readError = error instanceof CaskError ? error : new CaskError("BAD_REQUEST", messageOf(error), error);
       throw readError;
     }
   }
   const stored = await requests.json<T>(path, {
     ...request,
-    headers: { ...request.headers, ...(source instanceof Blob ? { "content-length": String(source.size) } : {}) },
+    headers: { ...request.headers, ...(isRepeatable(source) ? { "content-length": String(source.size) } : {}) },
     body: CAN_STREAM ? hashed : () => source as Blob,
     readError: () => readError,
-    isRepeatable: request.isRepeatable !== false && source instanceof Blob,
+    isRepeatable: request.isRepeatable !== false && isRepeatable(source),
     signal,
   });
   if (!CAN_STREAM) for await (const _chunk of hashed());
@@ -53,14 +61,56 @@ export async function upload<T>(requests: NodeRequests, path: string, options: U
   throw new CaskError("CORRUPT", "other bytes arrived than were sent: store them again");
 }
 
-async function sourceOf(content: Content): Promise<Blob | AsyncIterable<Uint8Array>> {
-  if (content instanceof Blob) return content;
+function isRepeatable(content: Content): content is Repeatable {
+  const { size, stream } = content as Partial<Repeatable>;
+  return typeof size === "number" && typeof stream === "function";
+}
+
+/** Whether an upload has read this stream. */
+export function wasRead(content: Content): boolean {
+  return READ.has(content as object);
+}
+
+/** Must be called once for a stream. */
+export async function sourceOf(content: Content): Promise<Source> {
   if (typeof content === "string" || content instanceof ArrayBuffer || ArrayBuffer.isView(content)) {
     return new Blob([content as Uint8Array<ArrayBuffer>]);
   }
+  if (isRepeatable(content)) return content;
   if (READ.has(content)) throw new CaskError("BAD_REQUEST", "this stream was read before: open it again");
   READ.add(content);
-  return CAN_STREAM ? content : new Response(content as ReadableStream).blob();
+  return CAN_STREAM ? (content as Source) : new Response(content as ReadableStream).blob();
+}
+
+/** Returns the body of a request with this text. */
+export function bodyOf(text: string): () => Blob | AsyncIterable<Uint8Array> {
+  return () => (CAN_STREAM ? new Blob([text]).stream() : new Blob([text]));
+}
+
+/** Fails with BAD_REQUEST if the source does. */
+export async function* chunksOf(source: Source): AsyncGenerator<Uint8Array> {
+  try {
+    yield* isRepeatable(source) ? source.stream() : source;
+  } catch (error) {
+    throw new CaskError("BAD_REQUEST", `cannot read what should be stored: ${messageOf(error)}`, error);
+  }
+}
+
+/**
+ * Fails if there are more or fewer bytes. A node stores the file as soon as it has the announced
+ * bytes, so the last chunk waits for the end. `openAsBlob` of Node.js reports the size modulo 4 GiB.
+ */
+async function* ofSize(chunks: AsyncIterable<Uint8Array>, sizeBytes: number): AsyncGenerator<Uint8Array> {
+  let last: Uint8Array | undefined;
+  let read = 0;
+  for await (const chunk of chunks) {
+    read += chunk.length;
+    if (read > sizeBytes) throw new CaskError("TOO_LARGE", `the content is larger than its size of ${sizeBytes} bytes`);
+    if (read < sizeBytes) yield chunk;
+    else last ??= chunk;
+  }
+  if (read < sizeBytes) throw new CaskError("BAD_REQUEST", `the content ended after ${read} of ${sizeBytes} bytes`);
+  if (last) yield last;
 }
 
 async function* hashing(

@@ -100,7 +100,7 @@ export const SETTINGS = {
     example: "20GB",
     desc: "Below this free space the node accepts no uploads",
   }),
-  CASK_MAX_UPLOAD_SIZE: v.bytes(1)({ default: "2GiB", example: "100GB", desc: "Largest accepted file" }),
+  CASK_MAX_UPLOAD_SIZE: v.bytes(1)({ default: "2GiB", example: "100GB", desc: "Largest upload or part of one" }),
   CASK_MAX_PROCS: v.whole(1, 1024)({ shown: "4", example: "16", desc: "Threads that read and write files" }),
   CASK_READ_TIMEOUT: v.seconds(0.1)({ default: "30s", example: "2m", desc: "Timeout for clients that send nothing" }),
   CASK_WRITE_TIMEOUT: v.seconds(0.1)({
