@@ -1,6 +1,6 @@
 import { CaskError, hasCode } from "../core/errors.ts";
 import type { NodeRequest, NodeRequests } from "./node-requests.ts";
-import { bodyOf, chunksOf, type Source, type UploadOptions, upload } from "./upload.ts";
+import { bodyOf, chunksOf, type Source, type UploadOptions, upload, viewOf } from "./upload.ts";
 
 const PART_BYTES = 16 * 2 ** 20;
 const PARTS_MAX_COUNT = 10_000;
@@ -103,17 +103,17 @@ class PartsUpload {
     }
   }
 
-  private async send(content: Uint8Array): Promise<void> {
+  private async send(part: Uint8Array): Promise<void> {
     const { first, signal, onProgress } = this.options;
     const { sha1 } = await upload<{ sha1: string }>(this.requests, `${this.path}&part=${this.hashes.length + 1}`, {
-      content,
+      content: viewOf(part),
       request: { method: "PUT", first },
       hashIn: (stored) => stored.sha1,
       onProgress: (bytes) => onProgress?.(this.storedBytes + bytes),
       ...(signal ? { signal } : {}),
     });
     this.hashes.push(sha1);
-    this.storedBytes += content.length;
+    this.storedBytes += part.length;
   }
 
   /** Nodes answer a repeated request like the first one, also if it has a condition. */

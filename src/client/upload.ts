@@ -26,6 +26,8 @@ interface UploadRequest<T> extends UploadOptions {
   readonly hashIn: (stored: T) => string;
 }
 
+const CHUNK_BYTES = 64 * 1_024;
+
 /** They are empty now: to store them again would replace a file by nothing. */
 const READ = new WeakSet<object>();
 
@@ -80,6 +82,14 @@ export async function sourceOf(content: Content): Promise<Source> {
   if (READ.has(content)) throw new CaskError("BAD_REQUEST", "this stream was read before: open it again");
   READ.add(content);
   return CAN_STREAM ? (content as Source) : new Response(content as ReadableStream).blob();
+}
+
+/** Returns bytes as content, on Node.js without a copy. They must not change during the upload. */
+export function viewOf(bytes: Uint8Array): Repeatable {
+  async function* stream() {
+    for (let at = 0; at < bytes.length; at += CHUNK_BYTES) yield bytes.subarray(at, at + CHUNK_BYTES);
+  }
+  return CAN_STREAM ? { size: bytes.length, stream } : new Blob([bytes as Uint8Array<ArrayBuffer>]);
 }
 
 /** Returns the body of a request with this text. */
