@@ -4,13 +4,14 @@ import { once } from "node:events";
 import { createWriteStream, existsSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import path from "node:path";
-import { parseEnv } from "node:util";
 import { type Environment, loadConfig } from "../config/config.ts";
+import { loadEnvFile } from "../config/env-file.ts";
 import { SystemClock } from "../core/async/clock.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { pathTo } from "../http/routes.ts";
 
-const READY_WITHIN_MS = 30_000;
+/** After this time, `cask start` says which node it waits for. */
+const SLOW_START_MS = 30_000;
 const MAIN = path.resolve(import.meta.dirname, "..", "main.js");
 const FIRST_PORTS = { CASK_PORT: 8080, CASK_S3_API_PORT: 9000, CASK_GOSSIP_PORT: 7946 } as const;
 const NOT_SHARED = ["CASK_STATE_DIR", "CASK_GOSSIP_ADVERTISE"];
@@ -35,7 +36,7 @@ export async function settingsOf(places: readonly string[], env: Environment): P
     const ports = await portsAfter(used, env, own);
     const url = `${base?.protocol ?? "http:"}//${base?.hostname ?? "127.0.0.1"}:${ports["CASK_PORT"]}`;
     nodes.push({
-      ...(base ? {} : own),
+      ...(base ? forOtherMachines(own) : own),
       ...caskVariables(env),
       ...ports,
       ...nameOf({ name, folder }, folders.length, env),
@@ -60,9 +61,14 @@ export async function settingsOf(places: readonly string[], env: Environment): P
 function settingsIn(place: string) {
   const name = path.basename(place);
   if (!statSync(place, { throwIfNoEntry: false })?.isFile()) return { CASK_UUID: name, CASK_DISK_BACKEND_ROOT: place };
-  const given = parseEnv(readFileSync(place, "utf8")) as Settings;
+  const given = loadEnvFile(place).env;
   const { CASK_CLUSTER_SECRET: _replaced, CASK_CLUSTER_SECRET_FILE: _alsoReplaced, ...settings } = given;
   return { CASK_UUID: name, CASK_DISK_BACKEND_ROOT: `data/${name}`, ...settings };
+}
+
+/** With `CASK_BASE_URL` in the shell, the addresses in a file don't apply. */
+function forOtherMachines({ CASK_HOST: _local, CASK_GOSSIP_ADVERTISE: _alsoLocal, ...settings }: Settings): Settings {
+  return settings;
 }
 
 /** Only this machine can reach the nodes. Each folder has its own secret: a cluster of its own. */
@@ -115,30 +121,51 @@ export interface LocalNode {
   readonly folder: string;
   readonly log: string;
   readonly process: ChildProcess;
+  /** Resolves when the process has ended, and all its output is in the log. */
+  readonly ended: Promise<void>;
 }
 
 /** Nodes in processes of their own. Their logs and process ids are in files beside the data folders. */
 export class LocalCluster {
   readonly nodes: readonly LocalNode[];
   private readonly clock = new SystemClock();
+  private isReady = false;
   private isStopping = false;
 
-  /** `onEnd`: called if a node ends by itself. */
+  /** `onEnd`: called if a node ends by itself after `ready`. */
   constructor(settings: readonly Settings[], env: Environment, onEnd: (node: LocalNode) => void) {
     this.nodes = settings.map((each) => startNode(each, env));
-    for (const node of this.nodes) node.process.on("exit", () => this.isStopping || onEnd(node));
+    for (const node of this.nodes) void node.ended.then(() => this.isReady && !this.isStopping && onEnd(node));
     process.once("exit", () => void this.stop()); // for example after `cask start | head`
   }
 
-  /** Resolves when all nodes have met. If one does not start, rejects with the end of its log. */
-  async ready(): Promise<void> {
-    const deadlineMs = this.clock.nowMs() + READY_WITHIN_MS;
+  /**
+   * Resolves when all nodes have met, or are being stopped. Rejects if one ends before. There is no time
+   * limit, because a busy machine or a large disk may need minutes. `onSlow` is called at most once.
+   */
+  async ready(onSlow: (node: LocalNode) => void = () => undefined): Promise<void> {
+    let slowMs = this.clock.nowMs() + SLOW_START_MS;
     for (const node of this.nodes) {
-      while (!(await hasMet(node, this.nodes.length - 1))) {
-        if (isRunning(node) && this.clock.nowMs() < deadlineMs) await this.clock.sleep(100);
-        else throw new CaskError("INTERNAL", `the node at ${node.url} did not start:\n${lastLines(node)}`);
+      while (!this.isStopping && !(await hasMet(node, this.nodes.length - 1))) {
+        await this.assertRunning();
+        if (this.clock.nowMs() >= slowMs) {
+          slowMs = Number.POSITIVE_INFINITY;
+          onSlow(node);
+        }
+        await this.clock.sleep(100);
       }
     }
+    await this.assertRunning();
+    this.isReady = true;
+  }
+
+  private async assertRunning(): Promise<void> {
+    const failed = this.nodes.find((node) => !isRunning(node));
+    if (!failed || this.isStopping) return;
+    await failed.ended;
+    const { exitCode, signalCode } = failed.process;
+    const how = signalCode ?? `exit code ${exitCode}`;
+    throw new CaskError("INTERNAL", `the node at ${failed.url} did not start (${how}):\n${lastLines(failed)}`);
   }
 
   get running(): readonly LocalNode[] {
@@ -171,8 +198,9 @@ function startNode(settings: Settings, env: Environment): LocalNode {
   for (const output of [child.stdout, child.stderr]) output.pipe(file, { end: false });
   // The node continues without a log, for example on a full disk.
   file.on("error", () => void [child.stdout.resume(), child.stderr.resume()]);
+  const ended = new Promise<void>((resolve) => child.on("close", () => file.end(() => resolve())));
   const s3Url = `http://127.0.0.1:${settings["CASK_S3_API_PORT"]}`;
-  return { url: settings["CASK_BASE_URL"] as string, s3Url, folder, log, process: child };
+  return { url: settings["CASK_BASE_URL"] as string, s3Url, folder, log, process: child, ended };
 }
 
 function isRunning({ process: { exitCode, signalCode } }: LocalNode): boolean {
@@ -180,15 +208,18 @@ function isRunning({ process: { exitCode, signalCode } }: LocalNode): boolean {
 }
 
 async function hasMet({ url }: LocalNode, others: number): Promise<boolean> {
-  const ready = await fetch(`${url}${pathTo("readyz")}`).catch(() => null);
-  if (!ready?.ok) return false;
-  const metrics = await (await fetch(`${url}${pathTo("metrics")}`)).text(); // needs no access key
+  const textAt = (path: string) =>
+    fetch(url + path, { signal: AbortSignal.timeout(SLOW_START_MS) })
+      .then((response) => (response.ok ? response.text() : null))
+      .catch(() => null);
+  if ((await textAt(pathTo("readyz"))) === null) return false;
+  const metrics = (await textAt(pathTo("metrics"))) ?? ""; // needs no access key
   return Number(/^cask_cluster_total (\d+)/m.exec(metrics)?.[1]) > others;
 }
 
 export function lastLines({ log }: LocalNode): string {
   try {
-    return readFileSync(log, "utf8").trimEnd().split("\n").slice(-5).join("\n");
+    return readFileSync(log, "utf8").trimEnd().split("\n").slice(-5).join("\n") || `${log} is empty`;
   } catch (error) {
     return `${log} can't be read: ${messageOf(error)}`;
   }

@@ -1,18 +1,17 @@
-import { readFileSync } from "node:fs";
 import { Command, InvalidArgumentError } from "commander";
 import { Cask } from "../client/cask-on-node.ts";
-import { type Environment, environment, loadConfig } from "../config/config.ts";
-import { type EnvFile, readEnvFile } from "../config/env-file.ts";
+import { type Environment, environment } from "../config/config.ts";
 import { readSettingFiles } from "../config/setting-files.ts";
 import { CaskError } from "../core/errors.ts";
 import { BUILD } from "../core/version.ts";
 import { HEADER } from "../peer/protocol.ts";
+import { checkConfig } from "./check-config.ts";
 import { completion } from "./completion.ts";
 import { addKeyCommands } from "./keys.ts";
 import { drain, purge, removeNode, showStatus } from "./operations.ts";
 import { share } from "./share.ts";
 import { start } from "./start.ts";
-import { Terminal, table } from "./terminal.ts";
+import { Terminal } from "./terminal.ts";
 import { get, list, putBlobs, putFiles, remove, undelete } from "./transfers.ts";
 
 interface GlobalOptions {
@@ -56,12 +55,7 @@ export function program(env: Environment = environment()): Command {
   config
     .command("check [file]")
     .description("check the CASK_… variables of this shell, or of a file with one on each line")
-    .action((file) =>
-      checkConfig(
-        terminal(),
-        file === undefined ? { env, verbatim: env, warnings: [] } : readEnvFile(readFileSync(file, "utf8")),
-      ),
-    );
+    .action((file) => checkConfig(terminal(), file, env));
   cask
     .command("completion <shell>")
     .description("print the completion for bash, zsh or fish")
@@ -185,18 +179,6 @@ function addBackup(cask: Command, { terminal, admin }: Parts, region: string | u
     .action(async (target, place, options) =>
       (await commands()).runRestore(admin(), terminal(), [target, place], { ...options, region }),
     );
-}
-
-async function checkConfig(terminal: Terminal, file: EnvFile): Promise<void> {
-  for (const warning of file.warnings) terminal.note(`warning: ${warning}`); // also if a setting is invalid
-  const { config, warnings: others } = loadConfig(file.env);
-  if (file.warnings.length > 0) loadConfig(file.verbatim);
-  for (const warning of others) terminal.note(`warning: ${warning}`);
-  const warnings = [...file.warnings, ...others];
-  const set = config.shown.filter(({ value }) => !value.endsWith("(default)"));
-  const rows = set.map(({ name, value }) => [name, value]);
-  const text = rows.length === 0 ? "valid: all settings have their defaults" : `${table(rows)}\nvalid`;
-  await terminal.result({ valid: true, warnings, settings: Object.fromEntries(rows) }, text);
 }
 
 function wholeNumber(text: string): number {

@@ -29,7 +29,10 @@ export async function start(
   });
   try {
     for (const { url, folder } of cluster.nodes) terminal.note(`  ${url}  (files in ${folder}, log in ${folder}.log)`);
-    if (await Promise.race([cluster.ready().then(() => false), stopped.then(() => true)])) return;
+    const ready = cluster.ready(({ url, log }) =>
+      terminal.note(`Still waiting for ${url}: see ${log}, or press Ctrl-C.`),
+    );
+    if (await Promise.race([ready.then(() => false), stopped.then(() => true)])) return;
     if (sample) await storeSample(terminal, cluster.nodes);
     const addresses = cluster.nodes.map(({ url, s3Url }) => ({ url, s3_url: s3Url }));
     const hasKeys = [env, ...settings].some((each) => each["CASK_ACCESS_KEYS"] || each["CASK_ACCESS_KEYS_FILE"]);

@@ -1,7 +1,8 @@
 import path from "node:path";
 import { customCleanEnv, EnvMissingError } from "envalid";
 import { CaskError } from "../core/errors.ts";
-import { conflicts, warningsFor } from "./rules.ts";
+import { readEnvironment } from "./environment.ts";
+import { conflicts, mistypedKeys, warningsFor } from "./rules.ts";
 import { readSettingFiles } from "./setting-files.ts";
 import { SETTINGS, type Values } from "./settings.ts";
 import type { Setting } from "./validators.ts";
@@ -23,9 +24,9 @@ export function setDiskThreads({ CASK_MAX_PROCS: threads }: Pick<Config, "CASK_M
   if (threads !== undefined) process.env["UV_THREADPOOL_SIZE"] = String(threads);
 }
 
-/** The only reader of process.env. */
+/** The only reader of process.env. Throws BAD_CONFIG if a file of `node --env-file` has unclear lines. */
 export function environment(): Environment {
-  return process.env;
+  return readEnvironment(process.env, process.execArgv);
 }
 
 /** Throws BAD_CONFIG with a list of all invalid variables, their values, and what is expected. */
@@ -36,7 +37,8 @@ export function loadConfig(variables: Environment): LoadedConfig {
   const config = customCleanEnv(given, SETTINGS, (values) => complete(values, env), {
     reporter: ({ errors, env: values }) => {
       const others = Object.entries(errors).filter(([name]) => !problems.has(name));
-      report([...problems.values(), ...invalid(others, env), ...conflicts(values as Partial<Values>)]);
+      const together = [...conflicts(values as Partial<Values>), ...mistypedKeys(env)];
+      report([...problems.values(), ...invalid(others, env), ...together]);
     },
   });
   return { config, warnings: [...warningsFor(config, env)] };

@@ -1,32 +1,129 @@
+import { readFileSync } from "node:fs";
 import { parseEnv } from "node:util";
-import type { Environment } from "./config.ts";
+import { CaskError, messageOf } from "../core/errors.ts";
+import { textOf } from "./text-file.ts";
 
-const SETTING = /^\s*(?:export\s+)?(CASK_\w+)\s*=/;
+type Variables = Record<string, string>;
+
+/** Spaces of all kinds, and the characters without width that pasted text may have. */
+const BLANK = String.raw`[\s\u200B\u2060]*`;
+const BLANKS_AROUND = new RegExp(`^${BLANK}|${BLANK}$`, "g");
+const ASSIGNMENT = new RegExp(String.raw`^(?:export\s+)?([A-Za-z_][\w.-]*)${BLANK}=${BLANK}(.*)$`, "s");
+const COMMENT = /^([#;]|$)/;
 
 /** What `node --env-file`, Docker Compose and systemd read as the same value. */
-const PORTABLE = /^\s*\w+=\s*(?:'[^'\\]*'|"[^"\\$`]*"|[^'"\\$`#]*)\s*$/;
+const PORTABLE = /^[ \t]*(?:'[^'\\\n]*'|"[^"\\$`\n]*"|[^'"\\$`#]*)\s*$/;
 
 export interface EnvFile {
-  /** As `node --env-file` and Docker Compose read it. */
-  readonly env: Environment;
+  /** As a node with `--env-file` and `cask start` read it. */
+  readonly env: Variables;
   /** As `docker run --env-file` and systemd read it: a comment after a value is a part of it. */
-  readonly verbatim: Environment;
-  /** Lines in which they differ. */
+  readonly verbatim: Variables;
+  /** Lines in which they differ, and settings that are given twice. */
   readonly warnings: readonly string[];
 }
 
-export function readEnvFile(text: string): EnvFile {
-  const env = parseEnv(text);
-  const verbatim = { ...env };
-  const warnings: string[] = [];
-  for (const [i, line] of text.split(/\r?\n/).entries()) {
-    const name = SETTING.exec(line)?.[1];
-    if (name === undefined || PORTABLE.test(line)) continue;
-    verbatim[name] = line.slice(line.indexOf("=") + 1).trim();
-    warnings.push(
-      `line ${i + 1}: Node.js, Docker and systemd read ${name} differently. ` +
-        "Put comments on lines of their own, and special characters in 'single quotes'",
-    );
+/** Throws BAD_CONFIG with the numbers of all lines that are unclear. */
+export function loadEnvFile(path: string): EnvFile {
+  let bytes: Buffer;
+  try {
+    bytes = readFileSync(path);
+  } catch (error) {
+    throw new CaskError("BAD_CONFIG", `cannot read ${path}: ${messageOf(error)}`, error);
   }
-  return { env, verbatim, warnings };
+  return readEnvFile(bytes, path);
+}
+
+/** Like `loadEnvFile`. No message quotes a line, because it may have a secret. */
+export function readEnvFile(content: string | Buffer, path = "the file"): EnvFile {
+  const bytes = Buffer.from(content);
+  const [env, verbatim]: [Variables, Variables] = [{}, {}];
+  const [warnings, problems]: [string[], string[]] = [[], []];
+  const numbers = new Map<string, number>();
+  const seen = namesForSystemd(bytes);
+  for (const { number, name, value, problem } of entriesIn(textOf(bytes).split("\n"))) {
+    if (problem !== undefined) {
+      problems.push(`  line ${number}: ${problem}`);
+      continue;
+    }
+    const read = parseEnv(`NAME=${value}`)["NAME"] ?? "";
+    if (numbers.has(name)) {
+      const twice = `line ${number}: ${name} is already set in line ${numbers.get(name)}`;
+      if (name === "CASK_ACCESS_KEYS" && read !== env[name]) {
+        problems.push(`  ${twice}; write all keys on one line, separated by commas`);
+      } else if (name.startsWith("CASK_")) warnings.push(`${twice}; the later line counts`);
+    }
+    numbers.set(name, number);
+    env[name] = read;
+    if (!name.startsWith("CASK_")) continue;
+    const how = seen.get(name);
+    if (how !== undefined) verbatim[name] = PORTABLE.test(value) ? read : (value.split("\n")[0] as string);
+    if (how === undefined) warnings.push(`line ${number}: ${ignored(name)}`);
+    else if (how === "exported" || !PORTABLE.test(value)) warnings.push(`line ${number}: ${different(name)}`);
+  }
+  if (problems.length === 0) return { env, verbatim, warnings };
+  throw new CaskError("BAD_CONFIG", `cask cannot start, because ${path} has unclear lines:\n${problems.join("\n")}`);
+}
+
+const ignored = (name: string) =>
+  `systemd would ignore ${name}. Save the file as UTF-8 without a byte order mark, and type the line again`;
+
+const different = (name: string) =>
+  `Node.js, Docker and systemd read ${name} differently. ` +
+  "Put comments on lines of their own, and special characters in 'single quotes'";
+
+/** systemd knows only UTF-8, and only ASCII spaces around a name. A line with `export` is meant for a shell. */
+function namesForSystemd(bytes: Buffer): Map<string, "plain" | "exported"> {
+  const lines = bytes.toString("latin1").matchAll(/^[ \t]*(export[ \t]+)?([\w.-]+)[ \t]*=/gm);
+  return new Map([...lines].map(([, word, name]) => [(name as string).toUpperCase(), word ? "exported" : "plain"]));
+}
+
+interface Entry {
+  readonly number: number;
+  readonly name: string;
+  /** With its quotes and its comment. */
+  readonly value: string;
+  readonly problem: string | undefined;
+}
+
+function* entriesIn(given: readonly string[]): Iterable<Entry> {
+  const lines = given.map((line) => line.replace(BLANKS_AROUND, ""));
+  for (let i = 0; i < lines.length; i++) {
+    const [line, number] = [lines[i] as string, i + 1];
+    if (COMMENT.test(line)) continue;
+    const [, typed, first = ""] = ASSIGNMENT.exec(line) ?? [];
+    if (typed === undefined) {
+      yield { number, name: "", value: "", problem: adviceOn(line) };
+      continue;
+    }
+    const name = /^cask_/i.test(typed) ? typed.toUpperCase() : typed;
+    const rest = given.slice(number, endOfQuote(first, lines, i) + 1);
+    i += rest.length;
+    yield { number, name, value: [first, ...rest].join("\n"), problem: problemOf(name, first, rest) };
+  }
+}
+
+/** Returns the index of the line in which a value ends: one in quotes may have several lines. */
+function endOfQuote(value: string, lines: readonly string[], start: number): number {
+  const quote = /^['"`]/.exec(value)?.[0];
+  if (quote === undefined || value.includes(quote, 1)) return start;
+  return Math.max(
+    start,
+    lines.findIndex((line, i) => i > start && line.includes(quote)),
+  );
+}
+
+function problemOf(name: string, first: string, rest: readonly string[]): string | undefined {
+  if (rest.some((line) => /^\W*(export\s+)?CASK_\w+\s*=/i.test(line))) return "the closing quote is missing";
+  const inner = /(?:^|^[^'"`#][^#]*\s)(CASK_\w+)=/.exec(first)?.[1];
+  if (inner !== undefined) return adviceOn(inner);
+  if (!/^cask[_.-]/i.test(name)) return undefined;
+  if (/[.-]/.test(name)) return `write ${name.toUpperCase().replace(/[.-]/g, "_")}, with underscores`;
+  return /^[“”„‘’]/.test(first) ? `${name} has typographic quotes; use 'straight ones', or none` : undefined;
+}
+
+function adviceOn(line: string): string {
+  const name = /^\W*(?:\w+\s+)?(CASK_\w+)/i.exec(line)?.[1]?.toUpperCase();
+  if (name !== undefined) return `write ${name}=VALUE, with nothing before it`;
+  return "is neither NAME=VALUE nor a comment. Write each value on one line, and begin comments with #";
 }

@@ -7,6 +7,7 @@ import { messageOf } from "../core/errors.ts";
 import { GOSSIP_METADATA_BYTES } from "../core/limits.ts";
 import { ALL_NODES } from "../peer/protocol.ts";
 import { nearestName } from "./nearest-name.ts";
+import { VARIABLES } from "./setting-files.ts";
 import { SETTINGS, type Values } from "./settings.ts";
 
 /** Gossip metadata besides UUID, base URL, zone, and secret. */
@@ -34,6 +35,17 @@ export function* conflicts(values: Partial<Values>): Iterable<string> {
   }
   yield* tlsConflicts(values);
   yield* metadataConflicts(values);
+}
+
+/** Other unknown names are only warnings, but without this setting the node is open to everybody. */
+export function* mistypedKeys(env: Readonly<Record<string, string | undefined>>): Iterable<string> {
+  if (env["CASK_ACCESS_KEYS"]?.trim()) return;
+  for (const [name, value] of Object.entries(env)) {
+    if (!/^cask/i.test(name) || VARIABLES.includes(name) || !value?.trim()) continue;
+    const nearest = nearestName(name.toUpperCase(), VARIABLES);
+    if (nearest?.startsWith("CASK_ACCESS_KEYS"))
+      yield `${name}: is not a setting of cask; write ${nearest}, or remove it`;
+  }
 }
 
 function* tlsConflicts(values: Partial<Values>): Iterable<string> {
@@ -115,6 +127,6 @@ function unknownName(name: string): string {
   if (/^CASK_(SERVICE_|PORT_\d+_)/.test(name)) {
     return `${name} was set by Kubernetes for a service named "cask"; it is ignored (enableServiceLinks: false avoids it)`;
   }
-  const nearest = nearestName(name, Object.keys(SETTINGS));
+  const nearest = nearestName(name, VARIABLES);
   return `${name} is not a setting of cask and is ignored${nearest ? `; did you mean ${nearest}?` : ""}`;
 }

@@ -1,6 +1,6 @@
-import { readFileSync } from "node:fs";
 import { messageOf } from "../core/errors.ts";
 import { SETTINGS } from "./settings.ts";
+import { readTextFile } from "./text-file.ts";
 import type { Setting } from "./validators.ts";
 
 type Variables = Readonly<Record<string, string | undefined>>;
@@ -10,6 +10,9 @@ const RATES = ["CASK_REPAIR_RATE", "CASK_SCRUB_RATE"];
 const SECRETS = Object.entries<Setting>(SETTINGS).flatMap(([name, { secret }]) => (secret ? [name] : []));
 
 const IN_FILES = [...SECRETS, ...RATES];
+
+/** The names of all variables that a node reads. */
+export const VARIABLES = [...Object.keys(SETTINGS), ...IN_FILES.map((name) => `${name}_FILE`)];
 
 /** Its file may be missing or empty, so that it can appear while the secret is being changed. */
 const MAY_BE_MISSING = "CASK_CLUSTER_SECRET_OLD";
@@ -37,7 +40,7 @@ export function readSettingFiles(given: Variables): ReadEnvironment {
     if (given[name]?.trim()) problems.set(name, `${variable}: ${name} is set, too; set one of them`);
     else {
       try {
-        env[name] = contentOf(file, name === MAY_BE_MISSING);
+        env[name] = contentOf(file, name);
       } catch (error) {
         problems.set(name, `${variable}: ${messageOf(error)}`);
       }
@@ -46,14 +49,16 @@ export function readSettingFiles(given: Variables): ReadEnvironment {
   return { env, problems };
 }
 
-function contentOf(file: string, mayBeMissing: boolean): string | undefined {
+function contentOf(file: string, name: string): string | undefined {
+  const mayBeMissing = name === MAY_BE_MISSING;
   let text = "";
   try {
-    text = readFileSync(file, "utf8").trim();
+    text = readTextFile(file);
   } catch (error) {
     if (!mayBeMissing || (error as NodeJS.ErrnoException).code !== "ENOENT") throw error;
   }
-  if (text !== "") return text;
+  // Errors in access keys name their line, so empty lines at the beginning stay.
+  if (text.trim() !== "") return name === "CASK_ACCESS_KEYS" ? text : text.trim();
   if (mayBeMissing) return undefined;
   throw new Error(`${file} is empty`);
 }

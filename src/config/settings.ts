@@ -212,22 +212,22 @@ export const SETTINGS = {
     example: "5m",
     desc: "How often this node compares its blobs with other owners",
   }),
-  CASK_REPAIR_GRACE: v.seconds(0)({
+  CASK_REPAIR_GRACE: v.period({
     default: "10m",
     example: "1h",
     desc: "Blobs of a node that is down for less than this are not copied elsewhere",
   }),
-  CASK_REPAIR_RATE: v.bytes(1)({
+  CASK_REPAIR_RATE: v.rate({
     default: "20MB",
     example: "100MB",
     desc: "Limit for sending by repair, for each second",
   }),
-  CASK_SCRUB_RATE: v.bytes(1)({
+  CASK_SCRUB_RATE: v.rate({
     default: "20MB",
     example: "5MB",
     desc: "Limit for reading by the scrub, for each second",
   }),
-  CASK_TRIM_GRACE: v.seconds(0)({
+  CASK_TRIM_GRACE: v.period({
     default: "5m",
     example: "1h",
     desc: "Replicas are deleted only after the cluster was stable for this time",
@@ -268,7 +268,7 @@ export const SETTINGS = {
     example: "cache-forks,cache-guests",
     desc: "Buckets whose keys also read the common build cache, see docs/build-cache.md",
   }),
-  CASK_FILES_KEEP: v.seconds(0)({
+  CASK_FILES_KEEP: v.period({
     default: "7d",
     example: "24h",
     desc: "The bytes of deleted and replaced files are kept for this time",

@@ -45,7 +45,7 @@ export const whole = (min: number, max: number) => validator(readWhole(min, max)
 
 function readWhole(min: number, max: number) {
   return (text: string) => {
-    if (/^\d+$/.test(text) && Number(text) >= min && Number(text) <= max) return Number(text);
+    if (/^\d+$/.test(text.trim()) && Number(text) >= min && Number(text) <= max) return Number(text);
     throw new Error(`expected a whole number from ${min} to ${max}`);
   };
 }
@@ -62,52 +62,92 @@ export const httpPort = validator((text) => {
 
 export const replicas = whole(1, ALL_NODES);
 export const replicasOrAll = validator((text) =>
-  text.toLowerCase() === "all" ? ALL_NODES : readWhole(1, ALL_NODES)(text),
+  text.trim().toLowerCase() === "all" ? ALL_NODES : readWhole(1, ALL_NODES)(text),
 );
 
 /** Returns NaN for anything but a number, perhaps with a unit. */
 function amountIn(text: string, units: ReadonlyMap<string, number>): number {
-  const [, amount, unit = ""] = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/i.exec(text) ?? [];
+  const [, amount, unit = ""] = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/i.exec(text.trim()) ?? [];
   return Number(amount) * (units.get(unit.toLowerCase()) ?? Number.NaN);
 }
 
+/** `factors`: by the spellings of each unit, separated by spaces. */
+function unitsOf(factors: Readonly<Record<string, number>>): ReadonlyMap<string, number> {
+  const entries = Object.entries(factors);
+  return new Map(entries.flatMap(([names, factor]) => names.split(" ").map((name) => [name, factor] as const)));
+}
+
 /** Eleven days: a timer of more than 24 days would fire at once. */
-const SECONDS_MAX = 1_000_000;
+const TIMER_MAX_SECONDS = 1_000_000;
+const YEAR_SECONDS = 365 * 86_400;
 
-const TIME_UNITS = new Map(Object.entries({ "": 1, ms: 0.001, s: 1, m: 60, h: 3_600, d: 86_400 }));
+const TIME_UNITS = unitsOf({
+  "": 1,
+  ms: 0.001,
+  "s sec secs second seconds": 1,
+  "m min mins minute minutes": 60,
+  "h hr hrs hour hours": 3_600,
+  "d day days": 86_400,
+  "w week weeks": 7 * 86_400,
+  "y year years": YEAR_SECONDS,
+});
 
-/** "90", "0.5", "10m", "1.5h". Returns milliseconds. */
-export const seconds = (min: number) =>
-  validator((text) => {
-    const value = amountIn(text, TIME_UNITS);
-    if (value >= min && value <= SECONDS_MAX) return Math.round(value * 1000);
-    throw new Error(`expected seconds from ${min} to ${SECONDS_MAX}, or a time with a unit such as 10m or 2h`);
-  });
+/** Adds up terms such as "1h30m". Each of them needs a unit: "1h30" is unclear. */
+function secondsIn(text: string): number {
+  const terms = text.trim().split(/(?<=[a-z])\s*(?=\d)/i);
+  if (terms.length > 1 && /\d$/.test(text.trim())) return Number.NaN;
+  return terms.reduce((sum, term) => sum + amountIn(term, TIME_UNITS), 0);
+}
 
-const DECIMAL_UNITS = { "": 1, b: 1, kb: 1e3, mb: 1e6, gb: 1e9, tb: 1e12 };
-const BINARY_UNITS = { kib: 2 ** 10, mib: 2 ** 20, gib: 2 ** 30, tib: 2 ** 40 };
-const BYTE_UNITS = new Map(Object.entries({ ...DECIMAL_UNITS, ...BINARY_UNITS }));
+function readSeconds(min: number, max: number, shownMax: string) {
+  return (text: string) => {
+    const value = secondsIn(text);
+    if (value >= min && value <= max) return Math.round(value * 1000);
+    throw new Error(`expected seconds, or a time such as 10m or 1h30m, from ${min} seconds to ${shownMax}`);
+  };
+}
 
-/** "1073741824", "512MiB", "1.5 GiB", "10GB". */
-export const bytes = (min: number, max = Number.MAX_SAFE_INTEGER) =>
-  validator((text) => {
+/** For timers: "90", "0.5", "10m", "1.5h", "1h30m". Returns milliseconds. */
+export const seconds = (min: number) => validator(readSeconds(min, TIMER_MAX_SECONDS, "11 days"));
+
+/** Like `seconds`, for times that are only compared with a clock. */
+export const period = validator(readSeconds(0, 100 * YEAR_SECONDS, "100 years"));
+
+/** As in Kubernetes: G is decimal, and Gi is binary. */
+const DECIMAL_UNITS = { "": 1, b: 1, "k kb": 1e3, "m mb": 1e6, "g gb": 1e9, "t tb": 1e12 };
+const BINARY_UNITS = { "ki kib": 2 ** 10, "mi mib": 2 ** 20, "gi gib": 2 ** 30, "ti tib": 2 ** 40 };
+const BYTE_UNITS = unitsOf({ ...DECIMAL_UNITS, ...BINARY_UNITS });
+
+function readBytes(min: number, max: number) {
+  return (text: string) => {
     const value = Math.round(amountIn(text, BYTE_UNITS));
     if (value >= min && value <= max) return value;
     const least = min > 0 ? `, at least ${min}` : "";
     const most = max < Number.MAX_SAFE_INTEGER ? `, at most ${max}` : "";
     throw new Error(`expected bytes: a number, or one with a unit such as 512MiB, 1GiB or 10GB${least}${most}`);
-  });
+  };
+}
+
+/** "1073741824", "512MiB", "1.5 GiB", "10GB", "10G", "10Gi". */
+export const bytes = (min: number, max = Number.MAX_SAFE_INTEGER) => validator(readBytes(min, max));
+
+/** Bytes for each second: "20MB" or "20MB/s". */
+export const rate = validator((text) => {
+  if (/[KMGT]i?b\s*\/|bit|bps/.test(text))
+    throw new Error("expected bytes instead of bits for each second, such as 20MB/s");
+  return readBytes(1, Number.MAX_SAFE_INTEGER)(text.replace(/\/\s*s(ec)?\s*$/i, ""));
+});
 
 export const flag = validator((text) => {
-  if (/^(true|1|yes)$/i.test(text)) return true;
-  if (/^(false|0|no)$/i.test(text)) return false;
+  if (/^(true|1|yes|on)$/i.test(text.trim())) return true;
+  if (/^(false|0|no|off)$/i.test(text.trim())) return false;
   throw new Error("expected true or false");
 });
 
 /** `choices` are in lower case. Operators may write them in any case. */
 export const choice = <T extends string>(...choices: readonly T[]) =>
   validator((text) => {
-    const found = choices.find((each) => each === text.toLowerCase());
+    const found = choices.find((each) => each === text.trim().toLowerCase());
     if (found !== undefined) return found;
     throw new Error(`expected one of ${choices.join(", ")}`);
   });
@@ -121,9 +161,9 @@ export const secret = validator((text) => {
 });
 
 export const accessKeys = validator((text) => {
-  const keys = readAccessKeys(text);
-  for (const bucket of keys.flatMap(({ buckets }) => buckets ?? [])) checkBucket(bucket);
-  return keys;
+  const keys = readAccessKeys(text, checkBucket);
+  if (keys.length > 0 || text === "") return keys;
+  throw new Error("expected at least one key; do not set it if everybody may read and write");
 });
 
 export const buckets = validator((text): readonly string[] => {

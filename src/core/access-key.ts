@@ -1,4 +1,5 @@
 import { createHmac } from "node:crypto";
+import { messageOf } from "./errors.ts";
 
 export const RIGHTS = ["read", "write", "admin"] as const;
 
@@ -20,18 +21,44 @@ export const ANONYMOUS = "anonymous";
 
 const SECRET_MIN_CHARS = 8;
 
-/** Parses `NAME:SECRET:RIGHT` or `NAME:SECRET:RIGHT:BUCKET`, separated by commas or spaces. */
-export function readAccessKeys(text: string): readonly AccessKey[] {
-  const keys = text
-    .split(/[\s,]+/)
-    .filter((entry) => entry !== "")
-    .map(readAccessKey);
-  const names = keys.map(({ name }) => name);
-  if (new Set(names).size < names.length) throw new Error("expected each name once");
-  const secrets = keys.map(({ secret }) => secret);
-  // Its owner could use both keys, and a bearer token would not say which one is meant.
-  if (new Set(secrets).size < secrets.length) throw new Error("expected another secret for each key");
+/**
+ * Parses `NAME:SECRET:RIGHT` or `NAME:SECRET:RIGHT:BUCKET`, separated by commas, spaces or line ends.
+ * A comment begins with a `#` that follows a space or begins a line. Errors never have a secret.
+ */
+export function readAccessKeys(text: string, checkBucket: (name: string) => void = () => undefined): AccessKey[] {
+  const keys: AccessKey[] = [];
+  const lines = text.split("\n");
+  for (const [i, line] of lines.entries()) {
+    for (const entry of line.replace(/(^|\s)#.*/s, "").match(/[^\s,]+/g) ?? []) {
+      try {
+        const key = readAccessKey(entry);
+        for (const bucket of key.buckets ?? []) checkBucket(bucket);
+        checkUnique(key, keys);
+        keys.push(key);
+      } catch (error) {
+        const place = lines.length > 1 ? `line ${i + 1}` : `entry ${keys.length + 1}`;
+        throw new Error(`${place}${nameIn(entry)}: ${messageOf(error)}`);
+      }
+    }
+  }
   return keys;
+}
+
+/** An entry without a name begins with its secret, which must not be shown. */
+function nameIn(entry: string): string {
+  const [, name, second = ""] = /^([\w.-]+):([^:]*):/.exec(entry) ?? [];
+  return name === undefined || rightOf(second) ? "" : `, key ${name}`;
+}
+
+function rightOf(text: string): Right | undefined {
+  return RIGHTS.find((each) => each === text.toLowerCase());
+}
+
+function checkUnique({ name, secret }: AccessKey, others: readonly AccessKey[]): void {
+  if (others.some((other) => other.name === name)) throw new Error("expected each name once");
+  // Its owner could use both keys, and a bearer token would not say which one is meant.
+  const same = others.find((other) => other.secret === secret);
+  if (same) throw new Error(`expected another secret than that of ${same.name}`);
 }
 
 /** The digest of a node without access keys. */
@@ -50,8 +77,8 @@ export function digestKeys(keys: readonly AccessKey[], clusterSecret: string): s
 }
 
 function readAccessKey(entry: string): AccessKey {
-  const [name = "", secret = "", right, bucket, ...more] = entry.split(":");
-  const known = RIGHTS.find((each) => each === right);
+  const [name = "", secret = "", right = "", bucket, ...more] = entry.split(":");
+  const known = rightOf(right);
   const isSecret = name === ANONYMOUS ? secret === "" : secret.length >= SECRET_MIN_CHARS;
   const buckets = bucket === undefined ? null : [bucket];
   if (/^[\w.-]+$/.test(name) && isSecret && known && more.length === 0) return { name, secret, right: known, buckets };

@@ -17,7 +17,8 @@ const HEAP_GROWTH = "--heap-growing-percent=300";
 
 function loadOrExit() {
   try {
-    return loadConfig(environment());
+    const env = environment();
+    return { env, ...loadConfig(env) };
   } catch (error) {
     if (!(error instanceof CaskError)) throw error;
     console.error(error.message);
@@ -26,7 +27,7 @@ function loadOrExit() {
 }
 
 async function main(): Promise<void> {
-  const { config, warnings } = loadOrExit();
+  const { env, config, warnings } = loadOrExit();
   setDiskThreads(config);
   readInThread();
   setFlagsFromString(HEAP_GROWTH);
@@ -55,7 +56,7 @@ async function main(): Promise<void> {
       void stopAndExit(EXIT.stopped);
     });
   }
-  const again = hasSettingFiles(environment()) ? () => loadConfig(environment()).config : undefined;
+  const again = hasSettingFiles(env) ? () => loadConfig(env).config : undefined;
   process.on("SIGHUP", () => void node.renew(again));
   await node.start();
 }

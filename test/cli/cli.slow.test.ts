@@ -145,7 +145,10 @@ test("frees the space of deleted files only with the secret", async () => {
 });
 
 test("checks settings", async () => {
-  expect(await cask(["config", "check"])).toMatchObject({ code: 0, out: "valid: all settings have their defaults\n" });
+  expect(await cask(["config", "check"])).toMatchObject({
+    code: 0,
+    out: expect.stringMatching(/^valid: all settings have their defaults\nno access keys/),
+  });
   await writeFile(join(folder, "node.env"), "CASK_PORT=8080 # note\n");
   expect(await cask(["config", "check", "node.env"])).toMatchObject({
     code: 1,

@@ -9,6 +9,7 @@ import { Cask } from "../../src/client/cask.ts";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { settle } from "../support/fakes/manual-clock.ts";
 import { isPending, stub } from "../support/fakes/stub.ts";
+import { until } from "../support/processes/processes.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
 jest.mock("node:child_process", () => ({ ...jest.requireActual("node:child_process"), spawn: jest.fn() }));
@@ -25,6 +26,7 @@ class Child extends EventEmitter {
   exit(): void {
     this.exitCode = 0;
     this.emit("exit");
+    this.emit("close");
   }
 }
 
@@ -76,20 +78,34 @@ test("a node has its own settings, a log, and a file with its process id until i
   expect([existsSync(pid), cluster.running]).toEqual([false, []]);
 });
 
-test("nodes have 30 seconds to meet, and the error has the end of the log", async () => {
+test("nodes may need minutes to meet, which is reported once after 30 seconds", async () => {
   let nowMs = 0;
   jest.spyOn(SystemClock.prototype, "nowMs").mockImplementation(() => nowMs);
   jest.spyOn(SystemClock.prototype, "sleep").mockImplementation(async () => {
     nowMs += 10_000;
   });
-  const cluster = clusterOf("a", "b", "c");
-  writeFileSync(cluster.nodes[0]!.log, "1\n2\n3\n4\n5\n6\n");
-  await expect(cluster.ready()).rejects.toThrow("the node at a did not start:\n2\n3\n4\n5\n6");
-  children[0]!.exit();
+  jest.mocked(fetch).mockImplementation(async () => new Response(`cask_cluster_total ${nowMs < 300_000 ? 2 : 3}`));
+  const slow: unknown[] = [];
+  await clusterOf("a", "b", "c").ready(({ url }) => slow.push([url, nowMs]));
+  expect([slow, nowMs]).toEqual([[["a", 30_000]], 300_000]);
+});
+
+test("any node that ends while the nodes start is an error with the end of its log", async () => {
   jest.mocked(fetch).mockRejectedValue(new Error("refused"));
-  await expect(cluster.ready()).rejects.toThrow("did not start");
-  expect(nowMs).toBe(30_000);
+  const cluster = clusterOf("a", "b", "c");
+  writeFileSync(cluster.nodes[2]!.log, "1\n2\n3\n4\n5\n6\n");
+  children[2]!.exit();
+  await expect(cluster.ready()).rejects.toThrow("the node at c did not start (exit code 0):\n2\n3\n4\n5\n6");
+  writeFileSync(cluster.nodes[2]!.log, "");
+  expect(lastLines(cluster.nodes[2]!)).toMatch(/c\.log is empty$/);
   expect(lastLines(stub({ log: `${root}/none` }))).toContain("none can't be read");
+});
+
+test("the wait for nodes ends when they are stopped", async () => {
+  const cluster = clusterOf("a", "b", "c");
+  const [ready, stopped] = [cluster.ready(), cluster.stop()];
+  for (const child of children) child.exit();
+  await expect(Promise.all([ready, stopped])).resolves.toHaveLength(2);
 });
 
 test.each([
@@ -111,6 +127,7 @@ test.each([
   lines.push(await printed.promise);
   await settle();
   children[0]!.exit();
+  await until("the end is reported", async () => lines.some((line) => line.includes("ended")));
   listeners.get("SIGINT")!();
   expect(await isPending(done)).toBe(names.length > 1);
   children[1]?.exit();

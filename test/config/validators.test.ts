@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { readNeighbors } from "../../src/cluster/neighbor-address.ts";
 import { nearestName } from "../../src/config/nearest-name.ts";
-import { bytes, choice, flag, nodeId, seconds, secret, url, whole } from "../../src/config/validators.ts";
+import { bytes, choice, flag, nodeId, period, rate, seconds, secret, url, whole } from "../../src/config/validators.ts";
 
 type Validator = (row: { readonly desc: string; readonly example: string }) => {
   readonly _parse: (text: string) => unknown;
@@ -18,6 +18,16 @@ const GOOD: readonly Row[] = [
   ["minutes", seconds(0), "10m", 600_000],
   ["zero seconds", seconds(0), "1.5 H", 5_400_000],
   ["milliseconds", seconds(0), "250ms", 250],
+  ["hours and minutes", seconds(0), "1h30m", 5_400_000],
+  ["units as words", seconds(0), "1 day 2 hours 5min", 93_900_000],
+  ["a period longer than a timer", period, "30d", 30 * 86_400_000],
+  ["weeks", period, "2w", 14 * 86_400_000],
+  ["G as decimal", bytes(0), "10G", 10e9],
+  ["Gi as binary", bytes(0), "10Gi", 10 * 2 ** 30],
+  ["a rate", rate, "20MB/s", 20e6],
+  ["a rate without /s", rate, "1 MiB", 2 ** 20],
+  ["a number with a line end of Windows", whole(1, 10), "10\r", 10],
+  ["off", flag, "off ", false],
   ["bytes", bytes(0), "1073741824", 2 ** 30],
   ["MiB", bytes(0), "512MiB", 512 * 2 ** 20],
   ["GiB with a fraction and a space", bytes(0), "1.5 GiB", 1.5 * 2 ** 30],
@@ -45,6 +55,14 @@ const BAD: ReadonlyArray<readonly [name: string, validator: Validator, text: str
   ["a word instead of a number", whole(1, 10), "ten"],
   ["seconds with an unknown unit", seconds(0), "5 elephants"],
   ["a time without a number", seconds(0), "m"],
+  ["a last term without a unit", seconds(0), "1h30"],
+  ["months", period, "1 month"],
+  ["a period of centuries", period, "101y"],
+  ["a comma in a number", bytes(0), "1,500GB"],
+  ["a rate as a size", bytes(0), "20MB/s"],
+  ["a rate in Mb/s, which may be bits", rate, "100Mb/s"],
+  ["a rate in bits", rate, "100Mbit/s"],
+  ["a rate for each hour", rate, "20MB/h"],
   ["negative seconds", seconds(0), "-1"],
   ["fewer seconds than the minimum", seconds(0.1), "0.05"],
   ["more seconds than a timer supports", seconds(0), "3000000"],

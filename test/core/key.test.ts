@@ -82,7 +82,9 @@ describe("an access key", () => {
     "a:12345678:read:b:c",
     "anonymous:12345678:read",
   ])("%s is rejected with the expected form", (text) => {
-    expect(() => readAccessKeys(text)).toThrow(/^expected NAME.* read, write, admin; a secret has at least 8/);
+    expect(() => readAccessKeys(text)).toThrow(
+      /^entry 1(, key \w+)?: expected NAME.* read, write, admin; a secret has at least 8/,
+    );
   });
 
   test("has the same digest in all versions", () => {

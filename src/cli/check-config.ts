@@ -1,0 +1,24 @@
+import { type Environment, loadConfig } from "../config/config.ts";
+import { loadEnvFile } from "../config/env-file.ts";
+import { CaskError } from "../core/errors.ts";
+import { type Terminal, table } from "./terminal.ts";
+
+const NO_KEYS = "no access keys: everybody who reaches the node may read and write (CASK_ACCESS_KEYS)";
+
+/** Checks the settings in a file, or else those of `shell`. A file must be valid for all programs that read it. */
+export async function checkConfig(terminal: Terminal, path: string | undefined, shell: Environment): Promise<void> {
+  const file = path === undefined ? { env: shell, verbatim: shell, warnings: [] } : loadEnvFile(path);
+  for (const warning of file.warnings) terminal.note(`warning: ${warning}`); // also if a setting is invalid
+  const { config, warnings: others } = loadConfig(file.env);
+  const keysCount = config.CASK_ACCESS_KEYS.length;
+  if (file.warnings.length > 0 && loadConfig(file.verbatim).config.CASK_ACCESS_KEYS.length === 0 && keysCount > 0) {
+    throw new CaskError("BAD_CONFIG", "with systemd, the node would have no access keys: correct the lines above");
+  }
+  for (const warning of others) terminal.note(`warning: ${warning}`);
+  const warnings = [...file.warnings, ...others];
+  const set = config.shown.filter(({ value }) => !value.endsWith("(default)"));
+  const rows = set.map(({ name, value }) => [name, value]);
+  const valid = rows.length === 0 ? "valid: all settings have their defaults" : `${table(rows)}\nvalid`;
+  const result = { valid: true, warnings, access_keys: keysCount, settings: Object.fromEntries(rows) };
+  await terminal.result(result, keysCount === 0 ? `${valid}\n${NO_KEYS}` : valid);
+}

@@ -1,0 +1,47 @@
+import { readFileSync, statSync } from "node:fs";
+import { parseArgs, parseEnv } from "node:util";
+import { CaskError } from "../core/errors.ts";
+import { readEnvFile } from "./env-file.ts";
+import { VARIABLES } from "./setting-files.ts";
+
+type Environment = Readonly<Record<string, string | undefined>>;
+
+const FILE_OPTIONS = { "env-file": { type: "string" }, "env-file-if-exists": { type: "string" } } as const;
+
+/**
+ * Returns the variables of a process, as its operator meant them. `options`: those of Node.js. Throws
+ * BAD_CONFIG if that is unclear, because a node without its line of access keys is open to everybody.
+ */
+export function readEnvironment(variables: Environment, options: readonly string[]): Environment {
+  const [meant, byNode] = [{}, {}] as [Record<string, string>, Record<string, string | undefined>];
+  for (const path of filesIn(options)) {
+    const bytes = readFileSync(path);
+    Object.assign(meant, readEnvFile(bytes, path).env);
+    Object.assign(byNode, parseEnv(bytes.toString())); // it skips some lines silently, and joins others
+  }
+  const ofShell = Object.entries(variables).filter(([name, value]) => byNode[name] !== value);
+  return { ...meant, ...withUsualNames(Object.fromEntries(ofShell)) };
+}
+
+/** A pipe can't be read a second time. */
+function filesIn(args: readonly string[]): string[] {
+  const { tokens } = parseArgs({ args, options: FILE_OPTIONS, strict: false, tokens: true });
+  return tokens
+    .flatMap((token) => (token.kind === "option" && token.name in FILE_OPTIONS ? (token.value ?? []) : []))
+    .filter((path) => statSync(path, { throwIfNoEntry: false })?.isFile());
+}
+
+/** Other programs pass on names in lower case, or with invisible characters or a dash of YAML before them. */
+function withUsualNames(given: Environment): Environment {
+  const env = { ...given };
+  for (const [typed, value] of Object.entries(given)) {
+    const name = typed.replace(/^[^\w#;]+|\W+$/g, "").toUpperCase();
+    if (name === typed || !VARIABLES.includes(name) || !value) continue;
+    if (env[name] && env[name] !== value) {
+      throw new CaskError("BAD_CONFIG", `${name} is also set as ${JSON.stringify(typed)}: remove one of them`);
+    }
+    env[name] = value;
+    delete env[typed];
+  }
+  return env;
+}
