@@ -20,7 +20,7 @@ export interface AnnouncementOptions {
  * Lets the cluster keep deleted bytes while `work` runs, and reports the result for the dashboard. A
  * cluster that can't note that, for example because its disks are full, is backed up anyway.
  */
-export async function whileAnnounced<T extends { readonly problems: number }>(
+export async function whileAnnounced<T extends { readonly problems: number; readonly shrunk?: boolean }>(
   { cask, clock, everySeconds, onNote }: AnnouncementOptions,
   work: () => Promise<T>,
 ): Promise<T> {
@@ -45,7 +45,12 @@ export async function whileAnnounced<T extends { readonly problems: number }>(
   let last: Omit<BackupState, "id"> = { state: "failed" };
   try {
     const result = await work();
-    last = { state: "saved", problems: result.problems, every_seconds: everySeconds };
+    last = {
+      state: "saved",
+      problems: result.problems,
+      every_seconds: everySeconds,
+      shrunk: result.shrunk || undefined,
+    };
     return result;
   } finally {
     ended.abort();

@@ -9,9 +9,13 @@ import type { BackupLine } from "../http/operators/backup.ts";
 import { pathTo } from "../http/routes.ts";
 import type { KeyTable } from "../storage/key-table.ts";
 import { type AnnouncementOptions, whileAnnounced } from "./announcement.ts";
+import { type ClusterFacts, clusterFacts } from "./cluster-facts.ts";
 import { ClusterLists } from "./cluster-lists.ts";
 import { Contents, isUnreadable } from "./contents.ts";
-import { FormerParts } from "./former-parts.ts";
+import { clusterWith, readCatalog } from "./history/catalog.ts";
+import { Totals } from "./history/comparison.ts";
+import { FormerParts } from "./history/former-parts.ts";
+import { nextHeader } from "./history/next-header.ts";
 import { inOrder, weightOfSize } from "./in-order.ts";
 import { Lock, STALE_MS } from "./lock.ts";
 import { type Saved, type SavedFile, snapshotName, writeSnapshot } from "./snapshot.ts";
@@ -27,6 +31,8 @@ export interface BackupOptions extends Pick<AnnouncementOptions, "everySeconds" 
   readonly target: Target;
   readonly bytesPerSecond: number;
   readonly clock?: Clock;
+  /** A person agrees that the cluster lacks files of earlier snapshots. */
+  readonly acceptsLoss?: boolean | undefined;
   /** Called with the bytes that were sent until now. */
   readonly onProgress?: (bytes: number) => void;
   /** Called for each file or blob that could not be read. The snapshot does not name it. */
@@ -41,14 +47,18 @@ export interface BackupResult {
   readonly sent: number;
   readonly sentBytes: number;
   readonly problems: number;
+  /** Whether it lacks much of an earlier snapshot. */
+  readonly shrunk: boolean;
 }
 
 type ListedFile = Extract<BackupLine, { readonly file: unknown }>["file"];
 
 /** Saves everything that the cluster has now. May be interrupted and repeated at any time. */
 export async function backUp(options: BackupOptions): Promise<BackupResult> {
-  const { target, clock = new SystemClock() } = options;
-  const announced = (lock: Lock) => whileAnnounced({ ...options, clock }, () => save(options, lock, clock));
+  const { cask, target } = options;
+  const facts = await clusterFacts(cask, options.clock ?? new SystemClock());
+  const { clock } = facts;
+  const announced = (lock: Lock) => whileAnnounced({ ...options, clock }, () => save(options, lock, facts));
   for (let waitedMs = 0; ; waitedMs += LOCK_RETRY_MS) {
     try {
       return await Lock.hold(target, "backup", clock, announced);
@@ -60,38 +70,61 @@ export async function backUp(options: BackupOptions): Promise<BackupResult> {
   }
 }
 
-function save(options: BackupOptions, lock: Lock, clock: Clock): Promise<BackupResult> {
-  const { cask, target } = options;
+function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterFacts): Promise<BackupResult> {
+  const { cask, target, onNote } = options;
   return ClusterLists.use(cask, async (lists) => {
-    const backup = new Backup(options, new Contents(target, new RateLimit(options.bytesPerSecond, clock)));
+    const catalog = await readCatalog(target, onNote);
+    if (catalog.length === 0) onNote?.(`${target.name} has no snapshots yet: this is the first one`);
+    const own = clusterWith(volumes, catalog) ?? "";
+    const former = new FormerParts(target, catalog.findLast(({ cluster, error }) => cluster === own && !error)?.name);
+    const backup = new Backup(options, new Contents(target, new RateLimit(options.bytesPerSecond, clock)), former);
     await backup.contents.load();
-    const name = snapshotName(clock.wallMs());
+    let timeMs = clock.wallMs();
+    while (catalog.some(({ name }) => name === snapshotName(timeMs))) timeMs++; // the clock may have been set back
     // The blobs of files that are stored after this are not in the list.
     const blobs = await lists.blobs();
-    const names = await lists.names();
-    async function* saved() {
-      yield* backup.saved(names, blobs);
-      lock.check();
+    const lines = await lists.copy(backup.saved(await lists.names(), blobs));
+    const next = { lines, totals: backup.totals, timeMs, volumes, isAccepted: options.acceptsLoss === true };
+    const [snapshot, header] = [snapshotName(timeMs), await nextHeader(target, catalog, next)];
+    async function* whileLocked() {
+      yield* lines;
+      await lock.confirm();
     }
-    await writeSnapshot(target, name, saved());
-    return { snapshot: name, ...backup.result() };
+    await writeSnapshot(target, snapshot, whileLocked(), header);
+    if (header.shrunk) {
+      const isOwn = catalog.some(({ name, cluster }) => name === header.previous && cluster === header.cluster);
+      onNote?.(lossAdvice(`${header.previous}${isOwn ? "" : " (from another cluster, or from lost disks)"}`));
+    }
+    return { snapshot, ...backup.result(), shrunk: header.shrunk === true };
   });
+}
+
+function lossAdvice(previous: string): string {
+  return `WARNING: the cluster lacks most files of the snapshot ${previous}, or of one of its buckets. If they were lost, run "cask restore". If that is intended, run this command once with --accept-loss`;
 }
 
 class Backup {
   readonly contents: Contents;
+  readonly totals = new Totals();
   private readonly options: BackupOptions;
   private readonly former: FormerParts;
-  private readonly counts = { files: 0, blobs: 0, problems: 0 };
+  private problems = 0;
 
-  constructor(options: BackupOptions, contents: Contents) {
+  constructor(options: BackupOptions, contents: Contents, former: FormerParts) {
     this.options = options;
     this.contents = contents;
-    this.former = new FormerParts(options.target);
+    this.former = former;
   }
 
   result() {
-    return { ...this.counts, sent: this.contents.sentCount, sentBytes: this.contents.sentBytes };
+    const { totals, contents, problems } = this;
+    return {
+      files: totals.files,
+      blobs: totals.blobs.count,
+      problems,
+      sent: contents.sentCount,
+      sentBytes: contents.sentBytes,
+    };
   }
 
   /** Returns the lines of the snapshot. The target has the contents of each. */
@@ -103,13 +136,13 @@ class Backup {
     };
     const weightOf = (line: BackupLine) => weightOfSize("file" in line ? line.file.sizeBytes : 0);
     for await (const saved of inOrder(names, FILES_CONCURRENCY, work, weightOf)) {
-      if (saved && "file" in saved) this.counts.files++;
+      if (saved) this.totals.add(saved);
       if (saved) yield saved;
       this.options.onProgress?.(this.contents.sentBytes);
     }
-    for await (const key of inOrder(iterated(blobs.keys()), BLOBS_CONCURRENCY, (each) => this.saveBlob(each))) {
+    for await (const key of inOrder(blobs.keys(), BLOBS_CONCURRENCY, (each) => this.saveBlob(each))) {
       if (key === null) continue;
-      this.counts.blobs++;
+      this.totals.add({ blob: hexOf(key) });
       yield { blob: hexOf(key) };
       this.options.onProgress?.(this.contents.sentBytes);
     }
@@ -174,7 +207,7 @@ class Backup {
   /** Throws the error unless it concerns only this file. */
   private note(what: string, error: unknown): void {
     if (!isUnreadable(error)) throw error;
-    this.counts.problems++;
+    this.problems++;
     this.options.onProblem(`${what}: ${(error as CaskError).message}`);
   }
 }
@@ -185,8 +218,4 @@ function pathOf({ key, sizeBytes, blobBytes }: FilePart): string {
 
 async function* bodyOf({ body }: Response): AsyncGenerator<Uint8Array> {
   if (body) yield* body as unknown as AsyncIterable<Uint8Array>;
-}
-
-async function* iterated<T>(items: Iterable<T>): AsyncGenerator<T> {
-  yield* items;
 }

@@ -4,6 +4,7 @@ import { hasCode } from "../core/errors.ts";
 import { hexOf, type Key, keyOfHex } from "../core/key.ts";
 import { KeyTable } from "../storage/key-table.ts";
 import { CONTENTS, contentAt, contentPath, readContent } from "./contents.ts";
+import { readCatalog } from "./history/catalog.ts";
 import { inOrder } from "./in-order.ts";
 import { hashesIn } from "./keep.ts";
 import { listSnapshots, readSnapshot, type Saved } from "./snapshot.ts";
@@ -17,6 +18,7 @@ export interface CheckOptions {
   /** Delete damaged contents, so that the next backup sends them again. */
   readonly deletesDamaged?: boolean | undefined;
   readonly onProgress?: (bytes: number) => void;
+  readonly onNote?: (text: string) => void;
   readonly onProblem: (problem: string) => void;
 }
 
@@ -39,7 +41,7 @@ export async function checkBackup(options: CheckOptions): Promise<CheckResult> {
   };
   /** Contents that were not read, or are damaged or missing. */
   const unproven = new KeyTable();
-  const snapshots = await listSnapshots(target);
+  const snapshots = (await readCatalog(target, options.onNote)).map(({ name }) => name);
   for (const name of snapshots) {
     const addAll = (saved: Saved) => hashesIn(saved).forEach((sha1) => void unproven.insert(keyOfHex(sha1)));
     // The lines of a damaged snapshot may have any form.

@@ -1,4 +1,3 @@
-import { createWriteStream } from "node:fs";
 import { type FileHandle, mkdtemp, open, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -30,6 +29,7 @@ export class ClusterLists {
   private readonly cask: Cask;
   private readonly folder: string;
   private readonly files: FileHandle[] = [];
+  private copies = 0;
 
   private constructor(cask: Cask, folder: string) {
     this.cask = cask;
@@ -48,16 +48,20 @@ export class ClusterLists {
   }
 
   /** Returns access keys, the settings of all buckets, then all names in order. They can be read several times. */
-  async names(): Promise<AsyncIterable<BackupLine>> {
-    const path = join(this.folder, "names");
-    await this.repeated(async () => {
-      const lines = Readable.from(jsonLines(this.request(pathTo("backup"))));
-      await pipeline(lines, createGzip({ level: 1 }), createWriteStream(path));
-    });
-    const file = await open(path);
-    await rm(path); // so that nothing is left if this process is killed
+  names(): Promise<AsyncIterable<BackupLine>> {
+    return this.repeated(() => this.copy(this.request(pathTo("backup"))));
+  }
+
+  /** Reads all values into a temporary file, so that their source need not wait. They can be read several times. */
+  async copy<T extends object>(values: AsyncIterable<T>): Promise<AsyncIterable<T>> {
+    const path = join(this.folder, String(this.copies++));
+    const file = await open(path, "wx+");
     this.files.push(file);
-    return { [Symbol.asyncIterator]: () => linesIn(file) };
+    await rm(path); // so that nothing is left if this process is killed
+    await pipeline(jsonLines(values), createGzip({ level: 1 }), async (chunks: AsyncIterable<Buffer>) => {
+      for await (const chunk of chunks) await file.writeFile(chunk);
+    });
+    return { [Symbol.asyncIterator]: () => linesIn<T>(file) };
   }
 
   /** Returns the keys of all blobs, also of those that belong to files, unless these have ended. */
@@ -92,7 +96,7 @@ export class ClusterLists {
     throw new CaskError("PEER_FAILED", "the list of names ended early");
   }
 
-  private async repeated(work: () => Promise<void>): Promise<void> {
+  private async repeated<T>(work: () => Promise<T>): Promise<T> {
     for (let attempt = 1; ; attempt++) {
       try {
         return await work();
@@ -116,12 +120,12 @@ async function* watched(chunks: AsyncIterable<Buffer>, idle: IdleTimeout): Async
   }
 }
 
-async function* linesIn(file: FileHandle): AsyncGenerator<BackupLine> {
+async function* linesIn<T>(file: FileHandle): AsyncGenerator<T> {
   const text = createGunzip();
   const source = Readable.from(chunksIn(file));
   source.once("error", (error) => text.destroy(error)).pipe(text);
   try {
-    for await (const line of linesOf(text, LINE_MAX_BYTES)) yield JSON.parse(line) as BackupLine;
+    for await (const line of linesOf(text, LINE_MAX_BYTES)) yield JSON.parse(line) as T;
   } finally {
     source.destroy();
     text.destroy();

@@ -10,7 +10,7 @@ export function weightOfSize(sizeBytes: number): number {
  * `weightOf`: for how many an item counts.
  */
 export async function* inOrder<T, R>(
-  items: AsyncIterable<T>,
+  items: AsyncIterable<T> | Iterable<T>,
   concurrency: number,
   work: (item: T) => Promise<R>,
   weightOf: (item: T) => number = () => 1,

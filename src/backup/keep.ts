@@ -3,11 +3,15 @@ import { CaskError } from "../core/errors.ts";
 import { keyOfHex } from "../core/key.ts";
 import { KeyTable } from "../storage/key-table.ts";
 import { CONTENTS, contentAt } from "./contents.ts";
+import { type Entry, hasOwnName, readCatalog } from "./history/catalog.ts";
 import { Lock } from "./lock.ts";
-import { listSnapshots, readSnapshot, type Saved, snapshotMs, snapshotPath } from "./snapshot.ts";
+import { readSnapshot, type Saved, snapshotMs, snapshotPath } from "./snapshot.ts";
 import type { Target } from "./target.ts";
 
 const DAY_MS = 86_400_000;
+
+/** Somebody must have time to notice a loss, before a later snapshot of the same day replaces the last good one. */
+const YOUNG_MS = 2 * DAY_MS;
 
 /** 1970 began on a Thursday, and weeks begin on Mondays. */
 const DAYS_BEFORE_1970 = 3;
@@ -69,32 +73,39 @@ export interface RemovalResult {
   readonly contents: number;
 }
 
+export interface RemovalOptions {
+  /** The snapshot that was just made. Default: the last one. */
+  readonly after?: string;
+  readonly clock?: Clock;
+  readonly onNote?: (text: string) => void;
+}
+
 /**
- * Removes old snapshots, and the contents that none of the others names. Rejects with
- * PRECONDITION_FAILED while a backup runs or if the newest snapshot is empty, and with CORRUPT if
+ * Removes old snapshots of one cluster, and the contents that none of the others names. Rejects with
+ * PRECONDITION_FAILED while a backup runs or if the new snapshot is empty or has shrunk, and with CORRUPT if
  * a snapshot to keep is damaged.
  */
 export function removeOld(
   target: Target,
   rules: readonly KeepRule[],
-  clock: Clock = new SystemClock(),
+  options: RemovalOptions = {},
 ): Promise<RemovalResult> {
-  return Lock.hold(target, "removal", clock, async (lock) => {
-    const names = await listSnapshots(target);
-    const kept = snapshotsToKeep(names, rules);
-    if (kept.size < names.length) await assertNotEmpty(target, names.at(-1) as string);
+  return Lock.hold(target, "removal", options.clock ?? new SystemClock(), async (lock) => {
+    const catalog = await readCatalog(target);
+    const old = oldSnapshots(catalog, rules, options);
+    const kept = catalog.filter(({ name }) => !old.includes(name));
     const named = new KeyTable();
-    for (const name of kept) {
+    for (const { name } of kept) {
       for await (const saved of readSnapshot(target, name))
         for (const sha1 of hashesIn(saved)) named.insert(keyOfHex(sha1));
     }
-    const removed = { kept: kept.size, snapshots: 0, contents: 0 };
+    await lock.confirm();
+    const removed = { kept: kept.length, snapshots: 0, contents: 0 };
     const remove = async (path: string) => {
       lock.check();
       await target.delete(path);
     };
-    for (const name of names) {
-      if (kept.has(name)) continue;
+    for (const name of old) {
       await remove(snapshotPath(name));
       removed.snapshots++;
     }
@@ -108,13 +119,36 @@ export function removeOld(
   });
 }
 
-/** After the loss of all disks, a timer may back up the new nodes before anybody restores them. */
-async function assertNotEmpty(target: Target, name: string): Promise<void> {
-  for await (const saved of readSnapshot(target, name)) if ("file" in saved || "blob" in saved) return;
-  throw new CaskError(
-    "PRECONDITION_FAILED",
-    `${name} has no files. If the cluster has lost them, restore an older one with --snapshot`,
-  );
+function oldSnapshots(
+  catalog: readonly Entry[],
+  rules: readonly KeepRule[],
+  { after, onNote }: RemovalOptions,
+): string[] {
+  const at = catalog.findLastIndex(({ name }) => name === (after ?? name));
+  const last = catalog[at];
+  if (!last) return [];
+  if (last.shrunk) throw new CaskError("PRECONDITION_FAILED", `${last.name} lacks most files of ${last.previous}`);
+  const made = catalog.slice(0, at + 1).filter((entry) => hasOwnName(entry) && !entry.error);
+  const own = made.filter(({ cluster }) => cluster === last.cluster);
+  const losses = own.slice(own.findLastIndex(({ accepted }) => accepted) + 1).filter(({ shrunk }) => shrunk);
+  const held = new Set([last, ...losses].flatMap(({ name, previous }) => [name, previous]));
+  // One with a later time had a wrong clock, or the last one has. It stays, but stands for no period.
+  const ageMs = (name: string) => snapshotMs(last.name) - snapshotMs(name);
+  const whole = own.flatMap(({ name, shrunk }) => (shrunk || ageMs(name) < 0 ? [] : name));
+  const kept = snapshotsToKeep(whole, rules);
+  const old = own
+    .map(({ name }) => name)
+    .filter((name) => !kept.has(name) && !held.has(name) && ageMs(name) >= YOUNG_MS);
+  if (last.isEmpty && old.length > 0) throw new CaskError("PRECONDITION_FAILED", `${last.name} has no files`);
+  if (losses.length > 0) {
+    onNote?.(`the snapshots around the loss of ${losses[0]?.name} stay until you run this command with --accept-loss`);
+  }
+  if (own.length < made.length) {
+    onNote?.(
+      'snapshots of other clusters, or of lost disks, stay until you delete them; "cask backup list" shows them',
+    );
+  }
+  return old;
 }
 
 /** Returns the hashes of the contents that a line of a snapshot names. */

@@ -32,6 +32,7 @@ export class Lock {
   private readonly purpose: Purpose;
   private readonly path: string;
   private renewedMs = 0;
+  private wasDeleted = false;
   private cancel: () => void = () => undefined;
   private renewing: Promise<void> = Promise.resolve();
 
@@ -59,8 +60,14 @@ export class Lock {
 
   /** Throws if others may have taken this lock for a stale one. */
   check(): void {
-    if (this.clock.wallMs() - this.renewedMs < STALE_MS / 2) return;
+    if (!this.wasDeleted && this.clock.wallMs() - this.renewedMs < STALE_MS / 2) return;
     throw new CaskError("STORAGE_FAILED", `could not renew ${this.path} in time: run the command again`);
+  }
+
+  /** Like `check`. Also notices that a process with another time has taken this lock for a stale one. */
+  async confirm(): Promise<void> {
+    if (!(await this.target.exists(this.path))) this.wasDeleted = true;
+    this.check();
   }
 
   private async checkOthers(): Promise<void> {
@@ -68,7 +75,7 @@ export class Lock {
       if (path === this.path || !LOCK_PATH.test(path)) continue;
       const holder = await this.read(path);
       if (!holder || (this.purpose === "backup" && holder.purpose === "backup")) continue;
-      if (this.clock.wallMs() - holder.renewedMs >= STALE_MS) {
+      if (Math.abs(this.clock.wallMs() - holder.renewedMs) >= STALE_MS) {
         await this.target.delete(path);
         continue;
       }
@@ -81,13 +88,18 @@ export class Lock {
     }
   }
 
-  /** Returns null if the lock was released meanwhile. */
+  /** Returns null if the lock was released meanwhile, or is damaged: a running process writes it whole. */
   private async read(path: string): Promise<Holder | null> {
     const chunks = await this.target.get(path);
     if (!chunks) return null;
     const bytes: Uint8Array[] = [];
     for await (const chunk of chunks) bytes.push(chunk);
-    return JSON.parse(Buffer.concat(bytes).toString("utf8")) as Holder;
+    try {
+      const holder = JSON.parse(Buffer.concat(bytes).toString("utf8")) as Holder;
+      return Number.isFinite(holder.renewedMs) ? holder : null;
+    } catch (_damaged) {
+      return null;
+    }
   }
 
   private async write(): Promise<void> {
@@ -104,7 +116,9 @@ export class Lock {
   private renewLater(): void {
     this.cancel = this.clock.timer(RENEW_MS, () => {
       // If it fails, the next one may succeed. `check` finds out.
-      this.renewing = this.write().catch(() => undefined);
+      this.renewing = this.confirm()
+        .then(() => this.write())
+        .catch(() => undefined);
       this.renewLater();
     });
   }

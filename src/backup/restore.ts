@@ -6,12 +6,14 @@ import { keyOfHex } from "../core/key.ts";
 import type { RestoreLine } from "../http/operators/backup.ts";
 import { pathTo } from "../http/routes.ts";
 import type { KeyTable } from "../storage/key-table.ts";
+import { clusterFacts } from "./cluster-facts.ts";
 import { ClusterLists } from "./cluster-lists.ts";
 import { readContent } from "./contents.ts";
+import { findSnapshot } from "./history/find-snapshot.ts";
 import { inOrder, weightOfSize } from "./in-order.ts";
 import { CurrentFiles, type ListedFile } from "./restoring/current-files.ts";
 import { CurrentSettings } from "./restoring/current-settings.ts";
-import { findSnapshot, readSnapshot, type Saved, type SavedBucket, type SavedFile, type SavedKey } from "./snapshot.ts";
+import { readSnapshot, type Saved, type SavedBucket, type SavedFile, type SavedKey, sizeOf } from "./snapshot.ts";
 import type { Target } from "./target.ts";
 
 /** Uploads at the same moment share syncs, and requests between nodes. */
@@ -20,7 +22,7 @@ const CONCURRENCY = 128;
 export interface RestoreOptions {
   readonly cask: Cask;
   readonly target: Target;
-  /** The beginning of the name of a snapshot. Default: the newest. */
+  /** The beginning of the name of a snapshot. Default: see `findSnapshot`. */
   readonly snapshot?: string | undefined;
   /** Restore only files whose `bucket/name` begins with it. Without a slash, it is a bucket. */
   readonly place?: string | undefined;
@@ -61,17 +63,21 @@ interface Step {
 
 /** Stores what a snapshot has and the cluster lacks. May be interrupted and repeated at any time. */
 export async function restore(options: RestoreOptions): Promise<RestoreResult> {
+  const { cask, target, snapshot: wanted = "", onNote = () => undefined } = options;
+  const { clock, volumes } = await clusterFacts(cask, options.clock ?? new SystemClock());
   let damaged = 0;
-  const snapshot = await findSnapshot(options.target, options.snapshot ?? "", (problem) => {
+  const onDamaged = (problem: string) => {
     // Files would be replaced by older ones than the operator expects.
     if (options.replace) throw new CaskError("CORRUPT", `${problem}: choose another with --snapshot`);
     damaged++;
     options.onProblem(`${problem}; the one before it is used`);
-  });
-  return ClusterLists.use(options.cask, async (lists) => {
+  };
+  return ClusterLists.use(cask, async (lists) => {
+    const read = (name: string) => lists.copy(readSnapshot(target, name));
+    const { name: snapshot, lines } = await findSnapshot(target, { wanted, volumes, read, onDamaged, onNote });
     const names = await lists.names();
     const [settings, blobs] = [await CurrentSettings.read(names), await lists.blobs()];
-    const counts = await new Restore(options, new CurrentFiles(names), settings, blobs).run(snapshot);
+    const counts = await new Restore({ ...options, clock }, new CurrentFiles(names), settings, blobs).run(lines);
     return { snapshot, ...counts, problems: counts.problems + damaged };
   });
 }
@@ -101,7 +107,7 @@ class Restore {
     this.rate = new RateLimit(options.bytesPerSecond, this.clock);
   }
 
-  async run(snapshot: string) {
+  async run(snapshot: AsyncIterable<Saved>) {
     const { onProgress } = this.options;
     // Started one after the other, and run at the same time.
     const weightOf = ({ sizeBytes = Number.POSITIVE_INFINITY }: Step) => weightOfSize(sizeBytes);
@@ -112,10 +118,10 @@ class Restore {
     return this.counts;
   }
 
-  private async *steps(snapshot: string): AsyncGenerator<Step> {
+  private async *steps(snapshot: AsyncIterable<Saved>): AsyncGenerator<Step> {
     const { place = "" } = this.options;
     const prefix = place === "" || place.includes("/") ? place : `${place}/`;
-    for await (const saved of readSnapshot(this.options.target, snapshot)) {
+    for await (const saved of snapshot) {
       if (!placeOf(saved).startsWith(prefix)) continue;
       if ("settings" in saved)
         await this.restoreSettings(saved); // before its files
@@ -241,10 +247,6 @@ class Restore {
 function placeOf(saved: Saved): string {
   if ("settings" in saved) return `${saved.bucket}/`;
   return "file" in saved ? `${saved.file.bucket}/${saved.file.name}` : "";
-}
-
-function sizeOf({ contents }: Pick<SavedFile, "contents">): number {
-  return contents.reduce((sum, [, bytes]) => sum + bytes, 0);
 }
 
 function isSame({ file, contents }: SavedFile, { expiresMs, sizeBytes, details }: ListedFile): boolean {

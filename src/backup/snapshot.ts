@@ -1,6 +1,6 @@
 import { Readable } from "node:stream";
 import { createGunzip, createGzip } from "node:zlib";
-import { CaskError, hasCode, messageOf } from "../core/errors.ts";
+import { CaskError, messageOf } from "../core/errors.ts";
 import type { BucketSettings } from "../files/buckets.ts";
 import type { RestoredFile } from "../files/restored-files.ts";
 import type { SealedKey } from "../files/system/key-rows.ts";
@@ -41,6 +41,31 @@ export interface SavedKey {
 
 export type Saved = SavedKey | SavedBucket | SavedFile | SavedBlob;
 
+/** The first line of a snapshot. Those of version 0.2 have none of these fields. */
+export interface Header {
+  /** Greater than that of all earlier snapshots in the target. */
+  readonly number: number;
+  /** Equal in all snapshots of one cluster. */
+  readonly cluster: string;
+  /** The ids of the cluster's volumes. While one of them is left, it is the same cluster. */
+  readonly volumes: readonly string[];
+  /** The snapshot with which this one was compared. */
+  readonly previous?: string | undefined;
+  /** The snapshot of another cluster whose files this cluster had at its beginning. */
+  readonly origin?: string | undefined;
+  /** It lacks much of `previous`, and nobody has agreed. */
+  readonly shrunk?: true | undefined;
+  /** A person has agreed to all that the cluster has lost until now. */
+  readonly accepted?: true | undefined;
+  readonly files: number;
+  readonly bytes: number;
+  readonly blobs: number;
+}
+
+export function sizeOf({ contents }: Pick<SavedFile, "contents">): number {
+  return contents.reduce((sum, [, bytes]) => sum + bytes, 0);
+}
+
 /** Returns the names of all complete snapshots, the oldest first. Names that are no times count as the oldest. */
 export async function listSnapshots(target: Target): Promise<string[]> {
   const names: string[] = [];
@@ -66,35 +91,16 @@ export function snapshotPath(name: string): string {
   return SNAPSHOTS + name + END;
 }
 
-/**
- * Returns the newest intact snapshot whose name begins with `wanted`. It reads each to its end, because
- * only the checksum there shows that all lines are right. Rejects with NOT_FOUND or CORRUPT.
- */
-export async function findSnapshot(
-  target: Target,
-  wanted: string,
-  onDamaged: (problem: string) => void,
-): Promise<string> {
-  const names = await listSnapshots(target);
-  const matching = names.filter((name) => name.startsWith(wanted));
-  for (const name of matching.toReversed()) {
-    try {
-      for await (const _line of readSnapshot(target, name));
-      return name;
-    } catch (error) {
-      if (!hasCode(error, "CORRUPT") || name === matching[0]) throw error;
-      onDamaged(error.message);
-    }
-  }
-  const others = names.length === 0 ? "there are none" : `there are ${names.slice(-20).join(", ")}`;
-  throw new CaskError("NOT_FOUND", `${target.name} has no such snapshot: ${others}`);
-}
-
 /** The snapshot exists when `saved` has ended. If that throws, nothing is stored. */
-export async function writeSnapshot(target: Target, name: string, saved: AsyncIterable<Saved>): Promise<void> {
+export async function writeSnapshot(
+  target: Target,
+  name: string,
+  saved: AsyncIterable<Saved>,
+  header?: Header,
+): Promise<void> {
   async function* lines() {
     let count = 0;
-    yield { format: FORMAT, time: new Date(snapshotMs(name)).toISOString() };
+    yield { format: FORMAT, time: new Date(snapshotMs(name)).toISOString(), ...header };
     for await (const each of saved) {
       count++;
       yield each;
@@ -112,8 +118,24 @@ export async function writeSnapshot(target: Target, name: string, saved: AsyncIt
   }
 }
 
+/** Reads only the first lines. Rejects as `readSnapshot` does. */
+export async function readBeginning(target: Target, name: string): Promise<Partial<Header> & { isEmpty: boolean }> {
+  let header: Partial<Header> = {};
+  const onHeader = (first: Partial<Header>) => {
+    header = first;
+  };
+  for await (const saved of readSnapshot(target, name, onHeader)) {
+    if ("file" in saved || "blob" in saved) return { ...header, isEmpty: false };
+  }
+  return { ...header, isEmpty: true };
+}
+
 /** Rejects with CORRUPT if the snapshot is damaged, also at its end, and with BAD_ROOT if its format is later. */
-export async function* readSnapshot(target: Target, name: string): AsyncGenerator<Saved> {
+export async function* readSnapshot(
+  target: Target,
+  name: string,
+  onHeader?: (header: Partial<Header>) => void,
+): AsyncGenerator<Saved> {
   const damaged = (reason: string, cause?: unknown) =>
     new CaskError("CORRUPT", `${snapshotPath(name)} is damaged: ${reason}`, cause);
   const zipped = await target.get(snapshotPath(name));
@@ -126,8 +148,10 @@ export async function* readSnapshot(target: Target, name: string): AsyncGenerato
   try {
     for await (const line of linesOf(text, LINE_MAX_BYTES)) {
       const value = JSON.parse(line) as Saved & { readonly format?: number; readonly end?: number };
-      if (count === -1) checkFormat(value.format, snapshotPath(name));
-      else if (value.end === undefined) yield value;
+      if (count === -1) {
+        checkFormat(value.format, snapshotPath(name));
+        onHeader?.(value as Partial<Header>);
+      } else if (value.end === undefined) yield value;
       else end = value.end;
       count++;
     }

@@ -1,10 +1,11 @@
 import { backUp } from "../backup/back-up.ts";
 import { checkBackup } from "../backup/check.ts";
-import { type KeepRule, parseKeep, removeOld } from "../backup/keep.ts";
+import { clusterFacts } from "../backup/cluster-facts.ts";
+import { parseKeep, type RemovalResult, removeOld } from "../backup/keep.ts";
 import { openTarget } from "../backup/open-target.ts";
 import { restore } from "../backup/restore.ts";
-import type { Target } from "../backup/target.ts";
 import type { Cask } from "../client/cask-on-node.ts";
+import { SystemClock } from "../core/async/clock.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import { formatBytes, formatCount } from "../http/html.ts";
 import type { Terminal } from "./terminal.ts";
@@ -21,6 +22,7 @@ interface Options {
 export interface BackupCommandOptions extends Options {
   readonly keep?: string;
   readonly every?: string;
+  readonly acceptLoss?: boolean;
 }
 
 export async function runBackup(
@@ -33,7 +35,7 @@ export async function runBackup(
   const target = openTarget(to, options);
   const chosen = { cask, target, bytesPerSecond: rateIn(options), everySeconds: intervalIn(options) };
   const result = await terminal.progress("backup", null, (onProgress) =>
-    backUp({ ...chosen, onProgress, ...notesTo(terminal) }),
+    backUp({ ...chosen, acceptsLoss: options.acceptLoss, onProgress, ...notesTo(terminal) }),
   );
   const { snapshot, files, blobs, sent, sentBytes, problems } = result;
   const what = `${formatCount(files, "file")} and ${formatCount(blobs, "blob")}`;
@@ -42,18 +44,21 @@ export async function runBackup(
   await terminal.result(result, lines.join("\n"));
   if (problems > 0) process.exitCode = 1;
   if (rules && problems > 0) terminal.note("old snapshots stay, because they may have what this one lacks");
-  else if (rules) await removeSnapshots(terminal, target, rules);
+  else if (rules) {
+    const { clock } = await clusterFacts(cask, new SystemClock());
+    await removeSnapshots(terminal, () => removeOld(target, rules, { after: snapshot, clock, ...notesTo(terminal) }));
+  }
 }
 
 /** The backup has succeeded, so a reason to wait is no error. */
-async function removeSnapshots(terminal: Terminal, target: Target, rules: readonly KeepRule[]): Promise<void> {
+async function removeSnapshots(terminal: Terminal, remove: () => Promise<RemovalResult>): Promise<void> {
   try {
-    const { kept, snapshots, contents } = await removeOld(target, rules);
+    const { kept, snapshots, contents } = await remove();
     const what = `${formatCount(snapshots, "old snapshot")} and ${formatCount(contents, "content")}`;
     terminal.note(`removed ${what}, kept ${formatCount(kept, "snapshot")}`);
   } catch (error) {
     if (!hasCode(error, "PRECONDITION_FAILED")) throw error;
-    terminal.note(`old snapshots stay until the next backup: ${error.message}`);
+    terminal.note(`old snapshots stay: ${error.message}`);
   }
 }
 

@@ -153,6 +153,7 @@ function addBackup(cask: Command, { terminal, admin }: Parts, region: string | u
     .option(...rate)
     .option("--every <time>", "how often you run it, such as 1d or never: the dashboard says when one is overdue")
     .option("--keep <times>", "then remove old snapshots, except the last of, for example, 7d,4w,12m")
+    .option("--accept-loss", "agree that the cluster lacks most files of an earlier snapshot, so that --keep goes on")
     .action(async (target, options) =>
       (await commands()).runBackup(admin(), terminal(), target, { ...options, region }),
     );
@@ -172,7 +173,7 @@ function addBackup(cask: Command, { terminal, admin }: Parts, region: string | u
     .description("restore all files, or <bucket>/<beginning of the name>, from a backup (CASK_CLUSTER_SECRET)")
     .option(...endpoint)
     .option(...rate)
-    .option("--snapshot <time>", "a snapshot whose name begins with this; the newest by default")
+    .option("--snapshot <time>", "a snapshot whose name begins with this; by default the newest of this cluster")
     .option("--expired", "also restore files that would expire at once, as new files")
     .option("--keys", "also restore access keys, even those that were removed on purpose")
     .option("--replace", "replace newer files and settings in the cluster")

@@ -67,7 +67,7 @@ const TABLE = {
   "files-found": { at: ["/files-found/"], methods: { GET: "operate", POST: "operate" } },
   backup: { at: ["/backup/"], methods: { GET: "operate", POST: "operate" } },
   "backup-content": { at: ["/backup/<key>/"], methods: { GET: "operate" } },
-  "backup-state": { at: ["/backup-state/"], methods: { POST: "operate" } },
+  "backup-state": { at: ["/backup-state/"], methods: { GET: "operate", POST: "operate" } },
   keys: { at: ["/keys/"], methods: { GET: "operate", POST: "operate" } },
   "remove-key": { at: ["/keys/remove/"], methods: { POST: "operate" } },
   forget: { at: [PATH.forget], methods: { POST: "operate" } },

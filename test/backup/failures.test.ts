@@ -6,12 +6,13 @@ import { FolderTarget } from "../../src/backup/folder-target.ts";
 import { inOrder, weightOfSize } from "../../src/backup/in-order.ts";
 import { restore } from "../../src/backup/restore.ts";
 import { CurrentSettings } from "../../src/backup/restoring/current-settings.ts";
-import { findSnapshot, snapshotPath } from "../../src/backup/snapshot.ts";
+import { snapshotPath } from "../../src/backup/snapshot.ts";
 import type { Cask } from "../../src/client/cask-on-node.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { hexOf, keyOfBytes } from "../../src/core/key.ts";
 import { DEFAULTS } from "../../src/files/buckets.ts";
 import type { BackupLine } from "../../src/http/operators/backup.ts";
+import { nameFound } from "../support/backup/find.ts";
 import { JumpingClock } from "../support/fakes/jumping-clock.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
 import { isPending, streamOf, stub } from "../support/fakes/stub.ts";
@@ -207,7 +208,9 @@ describe("with a file and a blob", () => {
       list: () => streamOf("locks/a.json"),
       get: async () => streamOf(lock),
     };
-    await expect(backUp(stub({ target, clock, onNote }))).rejects.toMatchObject({ code: "PRECONDITION_FAILED" });
+    await expect(backUp(stub({ cask: cluster([], [], jest.fn()), target, clock, onNote }))).rejects.toMatchObject({
+      code: "PRECONDITION_FAILED",
+    });
     expect([clock.jumpedMs, onNote.mock.calls]).toEqual([
       902_000,
       [[expect.stringContaining("waiting, because a removal")]],
@@ -218,8 +221,8 @@ describe("with a file and a blob", () => {
     const { result, ...options } = await saved();
     await options.target.put(snapshotPath(result.snapshot), streamOf(Buffer.from("damaged")));
     expect(await checkBackup(options)).toMatchObject({ contents: 0, problems: 1 });
-    await expect(findSnapshot(options.target, "", jest.fn())).rejects.toMatchObject({ code: "CORRUPT" });
-    await expect(findSnapshot(options.target, "1999", jest.fn())).rejects.toThrow(`there are ${result.snapshot}`);
+    await expect(nameFound(options.target, "")).rejects.toMatchObject({ code: "CORRUPT" });
+    await expect(nameFound(options.target, "1999")).rejects.toThrow(`there are ${result.snapshot}`);
   });
 });
 

@@ -2,19 +2,12 @@ import { gunzipSync, gzipSync } from "node:zlib";
 import { checkBackup } from "../../src/backup/check.ts";
 import { Contents, contentPath } from "../../src/backup/contents.ts";
 import { FolderTarget } from "../../src/backup/folder-target.ts";
-import { FormerParts } from "../../src/backup/former-parts.ts";
+import { FormerParts } from "../../src/backup/history/former-parts.ts";
 import { jsonLines } from "../../src/backup/json-lines.ts";
 import { parseKeep, removeOld, snapshotsToKeep } from "../../src/backup/keep.ts";
 import { Lock } from "../../src/backup/lock.ts";
 import { CurrentFiles } from "../../src/backup/restoring/current-files.ts";
-import {
-  findSnapshot,
-  listSnapshots,
-  readSnapshot,
-  type Saved,
-  snapshotPath,
-  writeSnapshot,
-} from "../../src/backup/snapshot.ts";
+import { listSnapshots, readSnapshot, type Saved, snapshotPath, writeSnapshot } from "../../src/backup/snapshot.ts";
 import type { Target } from "../../src/backup/target.ts";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { RateLimit } from "../../src/core/async/rate-limit.ts";
@@ -22,6 +15,7 @@ import { CaskError } from "../../src/core/errors.ts";
 import { hexOf, keyOfBytes } from "../../src/core/key.ts";
 import type { BackupLine } from "../../src/http/operators/backup.ts";
 import { Steps } from "../conformance/steps.ts";
+import { nameFound } from "../support/backup/find.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { stub } from "../support/fakes/stub.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
@@ -173,6 +167,15 @@ test("a lock that became stale while the machine was suspended stays lost", asyn
   expect(() => held.check()).toThrow("could not renew");
 });
 
+test("a lock is lost if a process with another time has deleted it, and one from the future is stale", async () => {
+  const held = Lock.hold(target, "backup", new ManualClock(900_000), async (lock) => {
+    await lock.confirm();
+    await Lock.hold(target, "removal", new ManualClock(0), async () => undefined);
+    await lock.confirm();
+  });
+  await expect(held).rejects.toThrow("could not renew");
+});
+
 test("reads a lock that its holder deletes meanwhile", async () => {
   await target.put("locks/a", each([Buffer.from("a")]));
   const chunks = (await target.get("locks/a")) as AsyncIterable<Uint8Array>;
@@ -184,21 +187,32 @@ test("a snapshot that an operator has copied stays, and does not count as the ne
   await writeSnapshot(target, NAME, each(BLOBS));
   await target.put(snapshotPath("before-upgrade-2"), each([await bytesOf(snapshotPath(NAME))]));
   expect(await removeOld(target, parseKeep("1d"))).toMatchObject({ kept: 2, snapshots: 0 });
-  const find = (wanted: string) => findSnapshot(target, wanted, () => undefined);
+  const find = (wanted: string) => nameFound(target, wanted);
   expect([await find(""), await find("before")]).toEqual([NAME, "before-upgrade-2"]);
 });
 
 test("removes nothing after the backup of an empty cluster", async () => {
   const sha1 = await store("the last copy");
-  await writeSnapshot(target, "2026-12-23T03-00-00.000Z", each([{ blob: sha1 }]));
+  await writeSnapshot(target, "2026-12-20T03-00-00.000Z", each([{ blob: sha1 }]));
   await writeSnapshot(target, NAME, each([]));
-  await expect(removeOld(target, parseKeep("7d,4w,12m"))).rejects.toThrow("has no files");
+  await expect(removeOld(target, parseKeep("1d"))).rejects.toThrow("has no files");
   expect([await target.exists(contentPath(sha1)), (await listSnapshots(target)).length]).toEqual([true, 2]);
 });
 
 test("ignores files of other programs among the locks", async () => {
   await target.put("locks/.DS_Store", each([Buffer.alloc(4)]));
-  expect(await Lock.hold(target, "backup", clock, async () => "done")).toBe("done");
+  for (const text of ["", "null", "{}"]) await target.put(`locks/${text.length}.json`, each([Buffer.from(text)]));
+  expect(await Lock.hold(target, "removal", clock, async () => "done")).toBe("done");
+});
+
+test("names files of other programs among the snapshots, and ignores them", async () => {
+  await writeSnapshot(target, NAME, each([{ blob: await store("a") }]));
+  await target.put(snapshotPath(`._${NAME}`), each([Buffer.alloc(4)]));
+  const onNote = jest.fn();
+  const checked = await checkBackup({ target, bytesPerSecond: 1e9, onNote, onProblem: onNote });
+  expect([checked.snapshots, checked.problems]).toEqual([[NAME], 0]);
+  expect(onNote.mock.calls).toEqual([[`ignored snapshots/._${NAME}.jsonl.gz: it is no snapshot`]]);
+  expect(await removeOld(target, [])).toEqual({ kept: 1, snapshots: 0, contents: 0 });
 });
 
 test("saves a file although another one with the same content is damaged", async () => {
@@ -212,7 +226,12 @@ test("saves a file although another one with the same content is damaged", async
 
 test("a lock is renewed each minute, and is lost after seven and a half without that", async () => {
   const [manual, put] = [new ManualClock(), jest.fn().mockResolvedValue(undefined)];
-  const failing = stub<Target>({ put, list: () => each([]), delete: () => Promise.reject(new Error("ignored")) });
+  const failing = stub<Target>({
+    put,
+    exists: async () => true,
+    list: () => each([]),
+    delete: () => Promise.reject(new Error("ignored")),
+  });
   await Lock.hold(failing, "backup", manual, async (lock) => {
     await manual.advance(120_000);
     expect(put).toHaveBeenCalledTimes(3);
@@ -234,7 +253,7 @@ test("the lock of a killed removal counts for 15 minutes", async () => {
 
 test("the hashes of parts come from the last snapshot, unless it is damaged", async () => {
   const line = stub<Saved>({ id: "1", file: { sha1: "" }, contents: [["a", 1]] });
-  const hashes = () => new FormerParts(target).hashesOf(stub({ id: "1" }));
+  const hashes = () => new FormerParts(target, NAME).hashesOf(stub({ id: "1" }));
   await writeSnapshot(target, NAME, each([line, ...BLOBS]));
   expect(await hashes()).toEqual(["a"]);
   await putZipped(`{"format":2}\n${JSON.stringify(line)}\n`);
@@ -277,7 +296,11 @@ test.each([true, false])(
 
 test("an unknown snapshot is answered with the last twenty", async () => {
   const names = Array.from({ length: 21 }, (_, i) => `n${10 + i}`);
-  const find = (some: string[]) => findSnapshot(stub({ list: () => each(some.map(snapshotPath)) }), "x", jest.fn());
+  const find = (some: string[]) =>
+    nameFound(
+      stub({ list: () => each(some.map(snapshotPath)), get: () => each([gzipSync('{"format":2}\n{"end":0}\n')]) }),
+      "x",
+    );
   await expect(find(names)).rejects.toThrow("there are n11, n12");
   await expect(find([])).rejects.toThrow("there are none");
 });
@@ -312,6 +335,7 @@ test("a lock is written before others are read, and deleted after its last renew
   const timer = jest.spyOn(manual, "timer");
   const slow = {
     list: () => each(["locks/a.json"]),
+    exists: async () => true,
     ...steps.slow({ put: null, get: each([Buffer.from('{"renewedMs":0}')]), delete: null }),
   };
   const renew = async () => timer.mock.calls[0]?.[1]();
@@ -323,8 +347,8 @@ test("a removal deletes one file after the other, and stops when its lock is los
   const [steps, manual] = [new Steps(), new ManualClock()];
   for (const text of ["a", "b"]) await store(text);
   for (const name of ["2026-01-01T00-00-00.000Z", NAME]) await writeSnapshot(target, name, each(BLOBS));
-  Object.assign(target, steps.slow({ put: null, delete: null }));
-  const remove = () => steps.of(() => removeOld(target, [], manual));
+  Object.assign(target, steps.slow({ put: null, delete: null }), { exists: async () => true });
+  const remove = () => steps.of(() => removeOld(target, [], { clock: manual }));
   expect(await remove()).toBe("put delete delete delete delete");
   steps.answer("delete", () => jest.spyOn(manual, "wallMs").mockReturnValue(2e12));
   expect(await remove()).toBe("put delete delete !STORAGE_FAILED");

@@ -14,9 +14,10 @@ import { CaskError } from "../../src/core/errors.ts";
 import { hexOf, keyOfBytes } from "../../src/core/key.ts";
 import { DEFAULTS } from "../../src/files/buckets.ts";
 import { listOf } from "../conformance/steps.ts";
+import { MemoryTarget } from "../support/backup/memory-target.ts";
 import { JumpingClock } from "../support/fakes/jumping-clock.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
-import { streamOf, stub } from "../support/fakes/stub.ts";
+import { stub } from "../support/fakes/stub.ts";
 
 const NAME = "2026-12-23T09-30-00.000Z";
 const keyOf = (text: string) => keyOfBytes(Buffer.from(text));
@@ -45,16 +46,9 @@ function savedFile(name: string, sizeBytes = 4, expiresMs: number | null = null)
 
 /** A cluster with these lists, and a target in memory with one snapshot. */
 function setUp({ names = [] as object[], blobs = [] as string[], saved = [] as object[] }) {
-  const files = new Map<string, Buffer>([
-    [snapshotPath(NAME), gzipSync(textOf([{ format: 2 }, ...saved, { end: saved.length }]))],
-  ]);
-  const target = stub<Target>({
-    put: async (path: string, chunks: AsyncIterable<Uint8Array>) =>
-      files.set(path, Buffer.concat(await listOf(chunks))),
-    get: async (path: string) => (files.has(path) ? streamOf(files.get(path)) : null),
-    list: (folder: string) => streamOf(...[...files.keys()].filter((path) => path.startsWith(folder))),
-    delete: async (path: string) => files.delete(path),
-  });
+  const target: Target & MemoryTarget = new MemoryTarget();
+  const { files } = target;
+  files.set(snapshotPath(NAME), gzipSync(textOf([{ format: 2 }, ...saved, { end: saved.length }])));
   const [transfer, clock] = [jest.fn(), new ManualClock(10_000)];
   const send = async (path: string, request?: { signal?: AbortSignal }) => {
     if (!request?.signal) return transfer(path, request);

@@ -177,7 +177,9 @@ test("saves all files, verifies the backup, and restores deleted ones", async ()
     code: 0,
     out: expect.stringMatching(/^20\S+Z: saved \d+ files and \d+ blobs?; sent /),
   });
-  expect(saved.error).toBe("removed 0 old snapshots and 0 contents, kept 1 snapshot\n");
+  expect(saved.error).toMatch(
+    /^\S+backups has no snapshots yet: .*\nremoved 0 old snapshots and 0 contents, kept 1 snapshot\n$/,
+  );
   const checked = await cask(["--json", "backup", "check", "backups", "--rate", "100"]);
   expect(JSON.parse(checked.out)).toMatchObject({ problems: 0, snapshots: [saved.out.split(": ")[0]] });
   await cask(["rm", "saved/a.txt"]);

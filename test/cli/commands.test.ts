@@ -101,7 +101,7 @@ test.each([
 });
 
 describe("backup", () => {
-  const RESULT = { snapshot: "S", files: 1, blobs: 2, sent: 3, sentBytes: 4, problems: 0 };
+  const RESULT = { snapshot: "S", files: 1, blobs: 2, sent: 3, sentBytes: 4, problems: 0, shrunk: false };
   const SAVED = "S: saved 1 file and 2 blobs; sent 3 new contents, 4 bytes";
   beforeEach(() => void jest.mocked(backUp).mockResolvedValue(RESULT));
 
@@ -122,7 +122,7 @@ describe("backup", () => {
 
   test("succeeds if the removal of old snapshots must wait, but not if it fails", async () => {
     jest.mocked(removeOld).mockRejectedValue(new CaskError("PRECONDITION_FAILED", "locked"));
-    expect(await cask("backup none --keep 1d")).toBe(`${SAVED}\nold snapshots stay until the next backup: locked`);
+    expect(await cask("backup none --keep 1d")).toBe(`${SAVED}\nold snapshots stay: locked`);
     jest.mocked(removeOld).mockRejectedValue(new Error("broken"));
     await expect(cask("backup none --keep 1d")).rejects.toThrow("broken");
   });

@@ -155,7 +155,8 @@ test("restores all files, settings and blobs into a new cluster", async () => {
 }, 60_000);
 
 test("saves to a bucket of another cluster, and removes old snapshots there", async () => {
-  const [cluster, other] = [await newNode(), await newNode()];
+  const clock = new SystemClock();
+  const [cluster, other] = [await newNode({}, clock), await newNode()];
   await other.s3.send(new CreateBucketCommand({ Bucket: "backups" }));
   const environment = { ...process.env };
   Object.assign(process.env, { AWS_ACCESS_KEY_ID: "boss", AWS_SECRET_ACCESS_KEY: "secret-of-boss" });
@@ -167,7 +168,9 @@ test("saves to a bucket of another cluster, and removes old snapshots there", as
     await save(cluster);
     await docs.put("b", "new");
     expect(await save(cluster)).toMatchObject({ files: 2, sent: 1, problems: [] });
-    expect(await removeOld(target, parseKeep("1d"))).toEqual({ kept: 1, snapshots: 1, contents: 1 });
+    clock.wallMs = () => Date.now() + 3 * 86_400_000;
+    await save(cluster);
+    expect(await removeOld(target, parseKeep("1d"))).toEqual({ kept: 2, snapshots: 1, contents: 1 });
     const fresh = await newNode();
     expect(await bringBack(fresh)).toMatchObject({ restored: 2, problems: [] });
     expect(await stateOf(fresh)).toEqual(await stateOf(cluster));
@@ -208,7 +211,8 @@ test("names damaged contents, restores everything else, and sends them again", a
 });
 
 test("keeps newer files and settings in the cluster, unless it is asked to replace them", async () => {
-  const cluster = await newNode();
+  const clock = new SystemClock();
+  const cluster = await newNode({}, clock);
   const docs = cluster.cask.bucket("docs");
   const read = async (name: string) => (await docs.get(name))?.text();
   const setTtl = (ttl: number) =>
@@ -227,7 +231,6 @@ test("keeps newer files and settings in the cluster, unless it is asked to repla
   await docs.delete("expired");
   await docs.put("replaced", "new");
   await setTtl(2_000);
-  const clock = new SystemClock();
   clock.wallMs = () => Date.now() + 10_000;
   expect(await bringBack(cluster, { clock })).toMatchObject({ restored: 1, unchanged: 1, newer: 1, expired: 1 });
   expect([await read("deleted"), await read("replaced"), await read("expired")]).toEqual([
@@ -308,7 +311,10 @@ test("restores access keys only on request, and only with their cluster secret",
   await save(old);
   const onNote = jest.fn();
   expect(await bringBack(same, { onNote })).toMatchObject({ restored: 0 });
-  expect(onNote.mock.calls).toEqual([["left out the access key app; --keys restores it"]]);
+  expect(onNote.mock.calls).toEqual([
+    [expect.stringContaining("from another cluster")],
+    ["left out the access key app; --keys restores it"],
+  ]);
   expect(await bringBack(same, { keys: true })).toMatchObject({ restored: 1, problems: [] });
   expect(await new Cask({ nodes: same.node.url, token: key.secret }).buckets()).toEqual([]);
   expect((await bringBack(other, { keys: true })).problems).toEqual([

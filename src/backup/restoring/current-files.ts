@@ -8,16 +8,16 @@ interface Place {
 }
 
 /** Finds files in a list of the cluster, which has the same order as a snapshot. So neither is in memory. */
-export class CurrentFiles {
-  private readonly lines: AsyncIterator<BackupLine>;
-  private next: ListedFile | null | undefined;
+export class CurrentFiles<File extends Place = ListedFile> {
+  private readonly lines: AsyncIterator<object>;
+  private next: File | null | undefined;
 
-  constructor(lines: AsyncIterable<BackupLine>) {
+  constructor(lines: AsyncIterable<{ readonly file: File } | Exclude<BackupLine, { readonly file: unknown }>>) {
     this.lines = lines[Symbol.asyncIterator]();
   }
 
   /** Must be called in the order of the names. Returns null if there is no such file. */
-  async find(place: Place): Promise<ListedFile | null> {
+  async find(place: Place): Promise<File | null> {
     for (;;) {
       const file = await this.current();
       const order = file === null ? 1 : compare(file, place);
@@ -27,11 +27,11 @@ export class CurrentFiles {
   }
 
   /** Returns the first file that was not passed yet, or null. */
-  private async current(): Promise<ListedFile | null> {
+  private async current(): Promise<File | null> {
     while (this.next === undefined) {
       const { done, value } = await this.lines.next();
       if (done) this.next = null;
-      else if ("file" in value) this.next = value.file;
+      else if ("file" in value) this.next = value.file as File;
     }
     return this.next;
   }

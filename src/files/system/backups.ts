@@ -18,6 +18,8 @@ const OVERDUE_FACTOR = 1.5;
 export interface BackupReport {
   /** Files and blobs that could not be saved. */
   readonly problems: number;
+  /** Whether the snapshot lacks much of an earlier one. */
+  readonly shrunk?: boolean | undefined;
   /** The time between two backups. Null: no further one is expected. Default: as reported before. */
   readonly everySeconds?: number | null | undefined;
 }
@@ -29,6 +31,7 @@ export interface LastBackup {
   readonly every_seconds: number | null;
   readonly overdue: boolean;
   readonly problems: number;
+  readonly shrunk?: boolean | undefined;
 }
 
 /** What `cask backup` reports to the cluster. These are rows, so they spread like names. */
@@ -39,11 +42,20 @@ export class Backups {
     this.directory = directory;
   }
 
+  /** The time of the cluster, or of this node while too few others respond. */
+  wallMs(): number {
+    return this.directory.clock.wallMs();
+  }
+
   /** Returns null if this node knows of none. */
   last(): LastBackup | null {
     const row = this.directory.table.find(SYSTEM_BUCKET, LAST);
     if (!row) return null;
-    const { problems, everySeconds = null }: BackupReport = JSON.parse(row.details.metadata["report"] as string);
+    const {
+      problems,
+      shrunk,
+      everySeconds = null,
+    }: BackupReport = JSON.parse(row.details.metadata["report"] as string);
     const ageSeconds = Math.max(0, Math.round((this.directory.clock.wallMs() - writtenMs(row)) / 1_000));
     return {
       ended: new Date(writtenMs(row)).toISOString(),
@@ -51,12 +63,13 @@ export class Backups {
       every_seconds: everySeconds,
       overdue: everySeconds !== null && ageSeconds > OVERDUE_FACTOR * everySeconds,
       problems,
+      shrunk,
     };
   }
 
   /** Notes that a snapshot is complete. */
-  noteSaved({ problems, everySeconds = this.last()?.every_seconds }: BackupReport): Promise<void> {
-    return this.directory.add(SYSTEM_BUCKET, LAST, { report: JSON.stringify({ problems, everySeconds }) });
+  noteSaved({ problems, shrunk, everySeconds = this.last()?.every_seconds }: BackupReport): Promise<void> {
+    return this.directory.add(SYSTEM_BUCKET, LAST, { report: JSON.stringify({ problems, shrunk, everySeconds }) });
   }
 
   /** Keeps the bytes of files that are deleted after the first call. Must be repeated within HOLD_MS. */

@@ -39,6 +39,13 @@ export type RestoreLine =
   | { readonly bucket: string; readonly settings: BucketSettings }
   | { readonly file: RestoredFile; readonly expected?: string | undefined };
 
+/** The response of `GET /backup-state/`. */
+export interface ClusterState {
+  readonly time_ms: number;
+  /** The ids of the volumes of all members. */
+  readonly volumes: readonly string[];
+}
+
 /** What `cask backup` and `cask restore` need beside the routes for clients. */
 export function backupRoutes(context: HttpContext): Router {
   const router = Router();
@@ -49,9 +56,18 @@ export function backupRoutes(context: HttpContext): Router {
     await sendLines(res, toTheEnd(context, lines), WRITE_MIN_CHARS);
   });
   router.post(expressPath("backup"), (req, res) => restore(context, req, res));
+  router.get(expressPath("backup-state"), (req, res) => {
+    authorize(context, req, {});
+    sendJson(res, 200, clusterState(context));
+  });
   router.post(expressPath("backup-state"), (req, res) => noteState(context, req, res));
   router.get(expressPath("backup-content"), (req, res) => sendContent(context, req, res));
   return router;
+}
+
+function clusterState({ cluster, backend, files }: HttpContext): ClusterState {
+  const volumes = [backend.store, ...cluster.view().nodes.map(({ knownStore }) => knownStore)];
+  return { time_ms: files.backups.wallMs(), volumes: [...new Set(volumes)].filter((volume) => volume !== "") };
 }
 
 async function* toTheEnd({ log }: HttpContext, lines: Iterable<BackupLine> | AsyncIterable<BackupLine>) {
@@ -135,9 +151,9 @@ async function restore(context: HttpContext, req: Request, res: Response): Promi
 /** Needs no quorum: a backup matters most while nodes are down. */
 async function noteState(context: HttpContext, req: Request, res: Response): Promise<void> {
   const { secret: _checked, ...given } = await operation(context, req, res);
-  const { id, state, problems = 0, every_seconds: everySeconds } = stateIn(given);
+  const { id, state, problems = 0, every_seconds: everySeconds, shrunk } = stateIn(given);
   const { backups, replication } = context.files;
-  if (state === "saved") await backups.noteSaved({ problems, everySeconds });
+  if (state === "saved") await backups.noteSaved({ problems, everySeconds, shrunk });
   await (state === "running" ? backups.hold(id) : backups.release(id));
   sendJson(res, 200, { nodes: (await replication.spread(1)).copies });
 }

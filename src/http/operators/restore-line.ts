@@ -121,6 +121,7 @@ export interface BackupState {
   readonly id: string;
   readonly state: "running" | "saved" | "failed";
   readonly problems?: number;
+  readonly shrunk?: boolean | undefined;
   readonly every_seconds?: number | null | undefined;
 }
 
@@ -128,6 +129,7 @@ const STATE: Record<keyof BackupState, Check> = {
   id: (value) => isText(value) && /^\w{1,64}$/.test(value as string),
   state: (value) => value === "running" || value === "saved" || value === "failed",
   problems: optional(isNumber),
+  shrunk: optional((value) => typeof value === "boolean"),
   every_seconds: optional(orNull(isNumber)),
 };
 

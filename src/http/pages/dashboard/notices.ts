@@ -51,6 +51,11 @@ function aboutBackup({ last_backup: last }: Status): Notice[] {
     const text = `The last backup is ${formatSeconds(last.age_seconds)} old, but one is expected every ${formatSeconds(last.every_seconds)}. Check the job that runs "cask backup".`;
     notices.push({ level: "warn", text });
   }
+  if (last?.shrunk) {
+    const text =
+      'The last backup lacks most files of an earlier one, so old snapshots stay. If the files were lost, run "cask restore". If not, run "cask backup" once with --accept-loss.';
+    notices.push({ level: "warn", text });
+  }
   if (last && last.problems > 0) {
     const text = `The last backup lacks ${formatCount(last.problems, "file")}. Run "cask backup" again: it names what it can't save.`;
     notices.push({ level: "warn", text });

@@ -1,7 +1,7 @@
-import { CaskError } from "../core/errors.ts";
-import type { FileVersion } from "../files/file-version.ts";
-import { listSnapshots, readSnapshot } from "./snapshot.ts";
-import type { Target } from "./target.ts";
+import { CaskError } from "../../core/errors.ts";
+import type { FileVersion } from "../../files/file-version.ts";
+import { readSnapshot } from "../snapshot.ts";
+import type { Target } from "../target.ts";
 
 /**
  * The hashes of the parts of files, as the last snapshot has them. A node would have to read the
@@ -9,10 +9,13 @@ import type { Target } from "./target.ts";
  */
 export class FormerParts {
   private readonly target: Target;
+  private readonly last: string | undefined;
   private known: Promise<ReadonlyMap<string, readonly string[]>> | undefined;
 
-  constructor(target: Target) {
+  /** `last`: the last snapshot of this cluster. */
+  constructor(target: Target, last: string | undefined) {
     this.target = target;
+    this.last = last;
   }
 
   /** Returns null if the last snapshot does not have this version of the file. */
@@ -24,7 +27,7 @@ export class FormerParts {
   /** Only files that were uploaded in parts, which are few and large. */
   private async load(): Promise<ReadonlyMap<string, readonly string[]>> {
     const known = new Map<string, readonly string[]>();
-    const last = (await listSnapshots(this.target)).at(-1);
+    const { last } = this;
     if (last === undefined) return known;
     try {
       for await (const saved of readSnapshot(this.target, last)) {

@@ -1,0 +1,29 @@
+import type { Cask } from "../client/cask-on-node.ts";
+import type { Clock } from "../core/async/clock.ts";
+import { hasCode } from "../core/errors.ts";
+import type { ClusterState } from "../http/operators/backup.ts";
+import { pathTo } from "../http/routes.ts";
+
+export interface ClusterFacts {
+  /** Has the cluster's time of day, because that of this machine may be wrong. */
+  readonly clock: Clock;
+  /** Empty if the node has version 0.2. */
+  readonly volumes: readonly string[];
+}
+
+export async function clusterFacts(cask: Cask, own: Clock): Promise<ClusterFacts> {
+  const { time_ms: timeMs = own.wallMs(), volumes = [] } = await cask.requests
+    .json<Partial<ClusterState>>(pathTo("backup-state"))
+    .catch((error: unknown): Partial<ClusterState> => {
+      if (hasCode(error, "BAD_METHOD")) return {};
+      throw error;
+    });
+  const offsetMs = timeMs - own.wallMs();
+  const clock: Clock = {
+    wallMs: () => own.wallMs() + offsetMs,
+    nowMs: () => own.nowMs(),
+    sleep: (ms, signal) => own.sleep(ms, signal),
+    timer: (ms, then) => own.timer(ms, then),
+  };
+  return { clock, volumes };
+}

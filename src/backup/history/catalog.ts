@@ -1,0 +1,54 @@
+import { CaskError } from "../../core/errors.ts";
+import { inOrder } from "../in-order.ts";
+import { type Header, listSnapshots, readBeginning, snapshotMs, snapshotPath } from "../snapshot.ts";
+import type { Target } from "../target.ts";
+
+const CONCURRENCY = 8;
+
+/** A snapshot, as its first lines describe it. */
+export interface Entry extends Partial<Header> {
+  readonly name: string;
+  readonly number: number;
+  /** Empty for snapshots of version 0.2, and for the later ones of their cluster. */
+  readonly cluster: string;
+  /** Whether it has neither files nor blobs. */
+  readonly isEmpty: boolean;
+  /** CORRUPT or BAD_ROOT. Then only the name is known. */
+  readonly error?: CaskError;
+}
+
+/**
+ * Returns all snapshots in the order in which they were made, whatever the clocks said. Leaves out
+ * files of other programs, and calls `onForeign` for each.
+ */
+export async function readCatalog(target: Target, onForeign?: (text: string) => void): Promise<Entry[]> {
+  const entries: Entry[] = [];
+  for await (const entry of inOrder(await listSnapshots(target), CONCURRENCY, (name) => entryOf(target, name))) {
+    if (!entry) continue;
+    if (entry.error?.code === "CORRUPT" && !hasOwnName(entry)) {
+      onForeign?.(`ignored ${snapshotPath(entry.name)}: it is no snapshot`);
+    } else entries.push(entry.error ? { ...entry, number: entries.at(-1)?.number ?? 0 } : entry);
+  }
+  return entries.sort((a, b) => Number(hasOwnName(a)) - Number(hasOwnName(b)) || a.number - b.number);
+}
+
+/** False for a snapshot that a person has copied or renamed. */
+export function hasOwnName({ name }: Pick<Entry, "name">): boolean {
+  return Number.isFinite(snapshotMs(name));
+}
+
+/** Returns the `cluster` of the snapshots that were made while it had one of these volumes. */
+export function clusterWith(volumes: readonly string[], entries: readonly Entry[]): string | undefined {
+  return entries.findLast((entry) => entry.volumes?.some((volume) => volumes.includes(volume)))?.cluster;
+}
+
+/** Returns null if a removal has deleted it. */
+async function entryOf(target: Target, name: string): Promise<Entry | null> {
+  const unknown = { number: 0, cluster: "" };
+  try {
+    return { ...unknown, ...(await readBeginning(target, name)), name };
+  } catch (error) {
+    if (!(error instanceof CaskError) || error.code === "STORAGE_FAILED") throw error;
+    return error.code === "NOT_FOUND" ? null : { ...unknown, name, isEmpty: false, error };
+  }
+}

@@ -1,0 +1,101 @@
+import { keyOfHex } from "../../core/key.ts";
+import type { BucketSettings } from "../../files/buckets.ts";
+import { KeyTable } from "../../storage/key-table.ts";
+import { CurrentFiles } from "../restoring/current-files.ts";
+import { type Saved, sizeOf } from "../snapshot.ts";
+
+/** Below these, a bucket counts only as a part of all files: small buckets come and go. */
+const BUCKET_MIN = { files: 100, bytes: 100e6 };
+
+/** No bucket has this name. */
+const BLOBS = "";
+
+interface Amount {
+  files: number;
+  bytes: number;
+}
+
+/** What a snapshot has. */
+export class Totals {
+  files = 0;
+  bytes = 0;
+  readonly blobs = new KeyTable();
+  readonly bucketBytes = new Map<string, number>();
+
+  add(saved: Saved): void {
+    if ("blob" in saved) this.blobs.insert(keyOfHex(saved.blob));
+    if (!("file" in saved)) return;
+    this.files++;
+    this.bytes += sizeOf(saved);
+    this.bucketBytes.set(saved.file.bucket, (this.bucketBytes.get(saved.file.bucket) ?? 0) + sizeOf(saved));
+  }
+}
+
+export interface NewSnapshot {
+  readonly lines: AsyncIterable<Saved>;
+  readonly totals: Totals;
+  readonly timeMs: number;
+}
+
+export interface Comparison {
+  /** More than half of the files or bytes are missing, of all or of one large bucket. */
+  readonly hasShrunk: boolean;
+  /** Both have a version with the same id. Ids are random, and a restore makes new ones. */
+  readonly isSameCluster: boolean;
+}
+
+/** Compares by names, so that new files hide no loss. Files that have expired or were evicted do not count. */
+export async function compare(before: AsyncIterable<Saved>, now: NewSnapshot): Promise<Comparison> {
+  const current = new CurrentFiles(versionsIn(now.lines));
+  const [settings, losses] = [new Map<string, BucketSettings>(), new Losses()];
+  let isSameCluster = false;
+  for await (const saved of before) {
+    if ("settings" in saved) settings.set(saved.bucket, saved.settings);
+    if ("blob" in saved) losses.add(BLOBS, 0, now.totals.blobs.has(keyOfHex(saved.blob)) ? 0 : null);
+    if (!("file" in saved)) continue;
+    const { bucket, expiresMs, modifiedMs } = saved.file;
+    const found = await current.find(saved.file);
+    if (found?.id === saved.id) isSameCluster = true;
+    const { ttlSeconds, maxBytes } = settings.get(bucket) ?? {};
+    const hasExpired = (expiresMs ?? modifiedMs + 1_000 * (ttlSeconds ?? Number.POSITIVE_INFINITY)) <= now.timeMs;
+    const evicts = maxBytes && (now.totals.bucketBytes.get(bucket) ?? 0) > maxBytes / 2;
+    if (!hasExpired && !evicts) losses.add(bucket, sizeOf(saved), found?.sizeBytes ?? null);
+  }
+  return { hasShrunk: losses.areLarge(), isSameCluster };
+}
+
+async function* versionsIn(lines: AsyncIterable<Saved>) {
+  for await (const saved of lines) {
+    if (!("file" in saved)) continue;
+    yield { file: { bucket: saved.file.bucket, name: saved.file.name, id: saved.id, sizeBytes: sizeOf(saved) } };
+  }
+}
+
+class Losses {
+  private readonly all = noLoss();
+  private readonly buckets = new Map<string, ReturnType<typeof noLoss>>();
+
+  /** `nowBytes`: null if the file is missing. */
+  add(bucket: string, beforeBytes: number, nowBytes: number | null): void {
+    const ofBucket = this.buckets.get(bucket) ?? noLoss();
+    this.buckets.set(bucket, ofBucket);
+    for (const { before, lost } of [this.all, ofBucket]) {
+      before.files++;
+      before.bytes += beforeBytes;
+      if (nowBytes === null) lost.files++;
+      lost.bytes += Math.max(0, beforeBytes - (nowBytes ?? 0));
+    }
+  }
+
+  areLarge(): boolean {
+    const isLarge = ({ before, lost }: ReturnType<typeof noLoss>, min: Amount) =>
+      (["files", "bytes"] as const).some((unit) => lost[unit] >= min[unit] && lost[unit] > before[unit] / 2);
+    return (
+      isLarge(this.all, { files: 0, bytes: 0 }) || [...this.buckets.values()].some((each) => isLarge(each, BUCKET_MIN))
+    );
+  }
+}
+
+function noLoss(): { readonly before: Amount; readonly lost: Amount } {
+  return { before: { files: 0, bytes: 0 }, lost: { files: 0, bytes: 0 } };
+}

@@ -1,0 +1,52 @@
+import { hasCode } from "../../core/errors.ts";
+import { type Header, readSnapshot, snapshotName } from "../snapshot.ts";
+import type { Target } from "../target.ts";
+import { clusterWith, type Entry, hasOwnName } from "./catalog.ts";
+import { compare, type NewSnapshot } from "./comparison.ts";
+
+export interface NextSnapshot extends NewSnapshot {
+  readonly volumes: readonly string[];
+  /** A person agrees that files are missing. */
+  readonly isAccepted: boolean;
+}
+
+/**
+ * Finds the cluster and the predecessor of a new snapshot, and whether it has shrunk. The predecessor is
+ * the cluster's last snapshot that has not shrunk. New nodes have none, and take that of another cluster.
+ */
+export async function nextHeader(target: Target, catalog: readonly Entry[], next: NextSnapshot): Promise<Header> {
+  const { volumes, totals, isAccepted } = next;
+  const known = clusterWith(volumes, catalog);
+  const whole = catalog.filter((entry) => hasOwnName(entry) && !entry.error && !entry.shrunk);
+  const own = whole.filter(({ cluster }) => cluster === known);
+  const found = await compareWithLast(target, own.length > 0 ? own : whole.filter(({ isEmpty }) => !isEmpty), next);
+  const inherited = found?.isSameCluster ? found.previous.cluster : undefined;
+  const cluster = known ?? inherited ?? volumes.toSorted()[0] ?? snapshotName(next.timeMs);
+  const origin = found?.previous.cluster === cluster ? found.previous.origin : found?.previous.name;
+  const isStranger = found?.hasShrunk && found.previous.cluster !== cluster;
+  return {
+    number: 1 + catalog.reduce((last, { number }) => Math.max(last, number), 0),
+    cluster,
+    volumes,
+    previous: found?.previous.name,
+    origin: isStranger ? undefined : origin,
+    shrunk: (found?.hasShrunk && !isAccepted) || undefined,
+    accepted: isAccepted || undefined,
+    files: totals.files,
+    bytes: totals.bytes,
+    blobs: totals.blobs.count,
+  };
+}
+
+/** Skips damaged snapshots. Returns null if there is no other. */
+async function compareWithLast(target: Target, entries: readonly Entry[], next: NewSnapshot) {
+  for (const previous of entries.toReversed()) {
+    try {
+      for await (const _line of readSnapshot(target, previous.name)); // those of a damaged one may have any form
+      return { previous, ...(await compare(readSnapshot(target, previous.name), next)) };
+    } catch (error) {
+      if (!hasCode(error, "CORRUPT") && !hasCode(error, "NOT_FOUND")) throw error;
+    }
+  }
+  return null;
+}

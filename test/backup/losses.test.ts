@@ -1,0 +1,177 @@
+import { gunzipSync, gzipSync } from "node:zlib";
+import { compare, Totals } from "../../src/backup/history/comparison.ts";
+import { listSnapshots, type Saved, snapshotName, snapshotPath } from "../../src/backup/snapshot.ts";
+import type { StatusOfAll } from "../../src/http/pages/dashboard/health-section.ts";
+import { MemoryTarget } from "../support/backup/memory-target.ts";
+import { Calendar, DAY_MS, HOUR_MS, Site } from "../support/backup/site.ts";
+import { streamOf, stub } from "../support/fakes/stub.ts";
+
+let target: MemoryTarget;
+let calendar: Calendar;
+const sites: Site[] = [];
+beforeEach(() => {
+  [target, calendar] = [new MemoryTarget(), new Calendar()];
+});
+afterEach(() => Promise.all(sites.splice(0).map((site) => site.stop())));
+
+async function siteWith(...places: string[]): Promise<Site> {
+  const site = await new Site(target, calendar).renew();
+  sites.push(site);
+  for (const place of places) await site.put(place);
+  return site;
+}
+
+/** Returns the names of the new snapshots. */
+async function nights(site: Site, count: number, keep: string | null = "1d"): Promise<string[]> {
+  const names = [];
+  for (let i = 0; i < count; i++) {
+    calendar.nowMs += DAY_MS;
+    names.push((await site.backUp(keep)).snapshot);
+  }
+  return names;
+}
+
+const placesIn = async (site: Site) => Object.keys(await site.files());
+
+test("snapshots stay for two days, whatever the rules say", async () => {
+  const site = await siteWith("docs/a");
+  const names = [];
+  for (const hours of [0, 1, 46, 1]) {
+    calendar.nowMs += hours * HOUR_MS;
+    names.push((await site.backUp("1h")).snapshot);
+  }
+  expect(await listSnapshots(target)).toEqual(names.slice(1));
+  expect(site.notes).toEqual(["memory has no snapshots yet: this is the first one"]);
+});
+
+test("after a loss, nothing is removed until a person agrees, and the dashboard says so", async () => {
+  const site = await siteWith("docs/a", "docs/b", "docs/c");
+  const notices = async () => JSON.stringify((await site.cask.requests.json<StatusOfAll>("/status/?notices")).notices);
+  const before = await nights(site, 2);
+  for (const name of ["a", "b"]) await site.delete(`docs/${name}`);
+  for (const name of ["d", "e", "f"]) await site.put(`docs/${name}`);
+  const after = await nights(site, 4);
+  expect(await listSnapshots(target)).toEqual([...before, ...after]);
+  expect(site.notes.at(-1)).toContain(`lacks most files of the snapshot ${before[1]}, or`);
+  expect(await notices()).toContain("--accept-loss");
+  await expect(site.restore()).rejects.toThrow(
+    `Choose:\n  --snapshot ${before[1]}  3 files, 18 bytes, from this cluster\n  --snapshot ${after[3]}  4 files`,
+  );
+  expect(await site.backUp("1d", { acceptsLoss: true })).toMatchObject({ shrunk: false });
+  const later = await nights(site, 3);
+  expect(await listSnapshots(target)).toEqual(later.slice(1));
+  expect(await notices()).not.toContain("--accept-loss");
+});
+
+test("after a restore, removals go on, but the snapshots around the loss stay", async () => {
+  const site = await siteWith("docs/a");
+  const [good] = await nights(site, 1);
+  await site.delete("docs/a");
+  const [empty] = await nights(site, 1);
+  expect(await site.restore()).toMatchObject({ snapshot: good, restored: 1 });
+  const later = await nights(site, 4);
+  expect(await listSnapshots(target)).toEqual([good, empty, ...later.slice(2)]);
+});
+
+test("new nodes restore the last snapshot with files, also after a second total loss", async () => {
+  const site = await siteWith("docs/a");
+  for (const added of ["docs/b", "docs/c"]) {
+    const [, good] = await nights(site, 2);
+    const places = await placesIn(site);
+    await site.renew();
+    await nights(site, 3);
+    expect(await site.restore()).toMatchObject({ snapshot: good, problems: 0 });
+    expect(await placesIn(site)).toEqual(places);
+    await site.put(added);
+  }
+  expect(site.notes).toContain("skipped later snapshots without files; --snapshot names one");
+});
+
+test("two clusters in one target remove and restore only their own snapshots", async () => {
+  const [a, b] = [await siteWith("docs/a", "docs/b"), await siteWith("tests/c")];
+  const ofA = await nights(a, 1);
+  await b.backUp("1d", { acceptsLoss: true });
+  const ofB = await nights(b, 4);
+  expect(await listSnapshots(target)).toEqual([...ofA, ...ofB.slice(2)]);
+  await a.delete("docs/a");
+  expect([(await a.restore()).snapshot, (await b.restore()).snapshot]).toEqual([ofA[0], ofB[3]]);
+  const fresh = await siteWith();
+  await expect(fresh.restore()).rejects.toThrow("several clusters use this target");
+  await fresh.restore({ snapshot: ofA[0] });
+  expect([await placesIn(fresh), fresh.notes]).toEqual([
+    ["docs/a", "docs/b"],
+    [expect.stringContaining("another cluster")],
+  ]);
+});
+
+test("a copy of a cluster removes no snapshot of the original", async () => {
+  const [original, copy] = [await siteWith("docs/a"), await siteWith()];
+  const names = await nights(original, 2);
+  await copy.restore();
+  const later = await nights(copy, 4);
+  expect(await listSnapshots(target)).toEqual([...names, ...later.slice(2)]);
+});
+
+test("a snapshot has the time of the cluster, and so has a restore", async () => {
+  const site = await siteWith();
+  await site.cask.bucket("docs").put("a", "a", { expires: new Date(calendar.nowMs + DAY_MS) });
+  site.machineClock.errorMs = 400 * DAY_MS;
+  expect((await site.backUp()).snapshot).toBe(snapshotName(calendar.nowMs));
+  await site.delete("docs/a");
+  expect(await site.restore()).toMatchObject({ restored: 1, expired: 0 });
+});
+
+test.each([400, -400])("the last snapshot is the newest after the cluster's clock was off by %i days", async (days) => {
+  const site = await siteWith("docs/a");
+  await nights(site, 1);
+  for (const errorMs of [days * DAY_MS, 0]) {
+    site.nodeClock.errorMs = errorMs;
+    const [last] = await nights(site, 1);
+    expect((await site.restore()).snapshot).toBe(last);
+  }
+});
+
+test("snapshots of version 0.2 belong to the cluster that still has their files", async () => {
+  const [site, other] = [await siteWith("docs/a"), await siteWith("docs/a")];
+  const old = await nights(site, 2);
+  for (const path of old.map(snapshotPath)) {
+    const text = String(gunzipSync(target.files.get(path) as Buffer));
+    target.files.set(path, gzipSync(text.replace(/,"number".*/, "}")));
+  }
+  const files = new Map(target.files);
+  await nights(other, 3);
+  expect(await listSnapshots(target)).toEqual(expect.arrayContaining(old));
+  Object.assign(target, { files });
+  const later = await nights(site, 3);
+  expect(await listSnapshots(target)).toEqual(later.slice(1));
+});
+
+describe("a snapshot has shrunk", () => {
+  const files = (bucket: string, count: number, sizeBytes = 1, expiresMs: number | null = null) =>
+    Array.from({ length: count }, (_, i) =>
+      stub<Saved>({ file: { bucket, name: `${1_000 + i}`, expiresMs, modifiedMs: 0 }, contents: [["", sizeBytes]] }),
+    );
+  const rule = (settings: object) => stub<Saved>({ bucket: "a", settings });
+  const blobs = (text: string) => [...text].map((digit) => ({ blob: digit.repeat(40) }));
+
+  test.each<[string, boolean, Saved[], Saved[]]>([
+    ["half of the files", false, files("a", 4), files("a", 2)],
+    ["more than half", true, files("a", 5, 0), files("a", 2, 0)],
+    ["most bytes", true, files("a", 4, 9), files("a", 4, 4)],
+    ["most blobs", true, blobs("123"), blobs("145")],
+    ["one of three blobs", false, blobs("123"), blobs("12")],
+    ["a bucket of 99 files", false, [...files("a", 99), ...files("b", 200)], files("b", 200)],
+    ["a bucket of 100 files", true, [...files("a", 100), ...files("b", 200)], files("b", 200)],
+    ["a bucket of 100 MB", true, [...files("a", 1, 1e8), ...files("b", 2, 1e9)], files("b", 2, 1e9)],
+    ["expired files", false, files("a", 4, 1, 5_000), []],
+    ["files that expire later", true, files("a", 4, 1, 5_001), []],
+    ["files behind their ttl", false, [rule({ ttlSeconds: 5 }), ...files("a", 4)], []],
+    ["files of a full cache", false, [rule({ maxBytes: 9 }), ...files("a", 9)], files("a", 1, 5)],
+    ["files of an emptied cache", true, [rule({ maxBytes: 9 }), ...files("a", 9)], files("a", 1, 4)],
+  ])("if it lacks %s: %s", async (_what, hasShrunk, before, now) => {
+    const totals = new Totals();
+    for (const saved of now) totals.add(saved);
+    const next = { lines: streamOf(...now), totals, timeMs: 5_000 };
+    expect(await compare(streamOf(...before), next)).toMatchObject({ hasShrunk });
+  });
+});

@@ -1,0 +1,12 @@
+import { findSnapshot } from "../../../src/backup/history/find-snapshot.ts";
+import { readSnapshot } from "../../../src/backup/snapshot.ts";
+import type { Target } from "../../../src/backup/target.ts";
+
+/** Returns the name of the snapshot that new nodes would restore. */
+export async function nameFound(target: Target, wanted: string): Promise<string> {
+  const read = async (name: string) => {
+    for await (const _line of readSnapshot(target, name));
+  };
+  const ignore = () => undefined;
+  return (await findSnapshot(target, { wanted, volumes: [], read, onDamaged: ignore, onNote: ignore })).name;
+}
