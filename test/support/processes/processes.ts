@@ -39,6 +39,8 @@ export class NodeProcess {
   output = "";
   /** The build that `start` runs. */
   main = MAIN;
+  /** The Node.js that `start` runs. */
+  program = process.execPath;
   private readonly prefix: readonly string[];
   private child: ChildProcess | undefined;
   private exited: Promise<number | null> = Promise.resolve(null);
@@ -56,7 +58,7 @@ export class NodeProcess {
   start(more: NodeSettings = {}): void {
     if (!existsSync(this.main)) throw new Error(`${this.main} is missing: npm run build`);
     const env = { ...INHERITED, ...this.settings, ...more };
-    const [command, ...args] = [...this.prefix, process.execPath, "--import", ERASE_RELEASED, this.main];
+    const [command, ...args] = [...this.prefix, this.program, "--import", ERASE_RELEASED, this.main];
     const child = spawn(command as string, args, { env, stdio: ["ignore", "pipe", "pipe"], cwd: tmpdir() });
     for (const stream of [child.stdout, child.stderr]) {
       stream.setEncoding("utf8").on("data", (text: string) => {
