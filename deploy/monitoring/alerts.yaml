@@ -38,6 +38,17 @@ groups:
         annotations:
           summary: "{{ $value }} replicas have been missing for two hours"
           action: Start missing nodes, or raise CASK_REPAIR_RATE. The log names keys without a good replica.
+      - alert: CaskFilesLost
+        expr: max(cask_files_lost) > 0
+        annotations:
+          summary: No node has the bytes of {{ $value }} files
+          action: List them with `cask lost`. Restore them with `cask restore`, upload them again, or delete them.
+      - alert: CaskFilesUnavailable
+        expr: max(cask_files_unavailable) > 0
+        for: 5m
+        annotations:
+          summary: Only nodes that do not respond may have the bytes of {{ $value }} files
+          action: Start these nodes. Do not remove them while `cask lost` lists files.
       - alert: CaskReplicasCorrupt
         expr: increase(cask_quarantined_total[1d]) > 0
         annotations:

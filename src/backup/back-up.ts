@@ -1,10 +1,10 @@
 import type { Cask } from "../client/cask-on-node.ts";
-import { verifiedDownload } from "../client/verified-download.ts";
 import { type Clock, SystemClock } from "../core/async/clock.ts";
 import { RateLimit } from "../core/async/rate-limit.ts";
-import { CaskError, hasCode } from "../core/errors.ts";
+import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { hexOf, type Key } from "../core/key.ts";
 import type { FilePart } from "../files/file-version.ts";
+import { formatCount } from "../http/html.ts";
 import type { BackupLine } from "../http/operators/backup.ts";
 import { pathTo } from "../http/routes.ts";
 import type { KeyTable } from "../storage/key-table.ts";
@@ -18,7 +18,9 @@ import { FormerParts } from "./history/former-parts.ts";
 import { nextHeader } from "./history/next-header.ts";
 import { inOrder, weightOfSize } from "./in-order.ts";
 import { Lock, STALE_MS } from "./lock.ts";
+import { type ListedFile, savedFormOf } from "./restoring/current-files.ts";
 import { type Saved, type SavedFile, snapshotName, writeSnapshot } from "./snapshot.ts";
+import { resumed } from "./streams/resumed.ts";
 import type { Target } from "./target.ts";
 
 const FILES_CONCURRENCY = 32;
@@ -31,6 +33,7 @@ export interface BackupOptions extends Pick<AnnouncementOptions, "everySeconds" 
   readonly target: Target;
   readonly bytesPerSecond: number;
   readonly clock?: Clock;
+  readonly signal?: AbortSignal;
   /** A person agrees that the cluster lacks files of earlier snapshots. */
   readonly acceptsLoss?: boolean | undefined;
   /** Called with the bytes that were sent until now. */
@@ -51,8 +54,6 @@ export interface BackupResult {
   readonly shrunk: boolean;
 }
 
-type ListedFile = Extract<BackupLine, { readonly file: unknown }>["file"];
-
 /** Saves everything that the cluster has now. May be interrupted and repeated at any time. */
 export async function backUp(options: BackupOptions): Promise<BackupResult> {
   const { cask, target } = options;
@@ -65,7 +66,7 @@ export async function backUp(options: BackupOptions): Promise<BackupResult> {
     } catch (error) {
       if (!hasCode(error, "PRECONDITION_FAILED") || waitedMs > STALE_MS) throw error;
       if (waitedMs === 0) options.onNote?.(`waiting, because ${error.message}`);
-      await clock.sleep(LOCK_RETRY_MS);
+      await clock.sleep(LOCK_RETRY_MS, options.signal);
     }
   }
 }
@@ -83,6 +84,7 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterFac
     while (catalog.some(({ name }) => name === snapshotName(timeMs))) timeMs++; // the clock may have been set back
     // The blobs of files that are stored after this are not in the list.
     const blobs = await lists.blobs();
+    const { count: lost } = await lists.lost();
     const lines = await lists.copy(backup.saved(await lists.names(), blobs));
     const next = { lines, totals: backup.totals, timeMs, volumes, isAccepted: options.acceptsLoss === true };
     const [snapshot, header] = [snapshotName(timeMs), await nextHeader(target, catalog, next)];
@@ -91,6 +93,10 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterFac
       await lock.confirm();
     }
     await writeSnapshot(target, snapshot, whileLocked(), header);
+    if (lost > 0) {
+      const what = `WARNING: the cluster can't read ${formatCount(lost, "file")}; "cask lost" lists them`;
+      onNote?.(`${what}. The snapshot has those that were saved earlier, and "cask restore" restores them`);
+    }
     if (header.shrunk) {
       const isOwn = catalog.some(({ name, cluster }) => name === header.previous && cluster === header.cluster);
       onNote?.(lossAdvice(`${header.previous}${isOwn ? "" : " (from another cluster, or from lost disks)"}`));
@@ -136,11 +142,13 @@ class Backup {
     };
     const weightOf = (line: BackupLine) => weightOfSize("file" in line ? line.file.sizeBytes : 0);
     for await (const saved of inOrder(names, FILES_CONCURRENCY, work, weightOf)) {
+      this.options.signal?.throwIfAborted();
       if (saved) this.totals.add(saved);
       if (saved) yield saved;
       this.options.onProgress?.(this.contents.sentBytes);
     }
     for await (const key of inOrder(blobs.keys(), BLOBS_CONCURRENCY, (each) => this.saveBlob(each))) {
+      this.options.signal?.throwIfAborted();
       if (key === null) continue;
       this.totals.add({ blob: hexOf(key) });
       yield { blob: hexOf(key) };
@@ -150,16 +158,18 @@ class Backup {
 
   /** Returns null if the bytes can't be read. Removes the blobs of the file from `blobs`. */
   private async saveFile(file: ListedFile, blobs: KeyTable): Promise<SavedFile | null> {
-    const { id, bucket, name, expiresMs, details } = file;
+    const { id, bucket, name, details } = file;
     for (const { key } of details.parts) blobs.delete(key);
-    const { sha1, etag, checksums, type, modifiedMs, headers, metadata, acl, tags } = details;
-    const kept = { bucket, name, expiresMs, sha1, etag, checksums, type, modifiedMs, headers, metadata, acl, tags };
     try {
       const hashes = await this.hashesOf(file);
       for (const [i, part] of details.parts.entries()) {
-        await this.contents.add(hashes[i] as string, part.sizeBytes, () => this.readPart(part, hashes[i] as string));
+        await this.contents.add(hashes[i] as string, part.sizeBytes, () => this.readPart(part));
       }
-      return { file: kept, id, contents: details.parts.map(({ sizeBytes }, i) => [hashes[i] as string, sizeBytes]) };
+      return {
+        file: savedFormOf(file),
+        id,
+        contents: details.parts.map(({ sizeBytes }, i) => [hashes[i] as string, sizeBytes]),
+      };
     } catch (error) {
       this.note(`${bucket}/${name}`, error);
       return null;
@@ -181,12 +191,16 @@ class Backup {
     return hashes;
   }
 
-  private async readPart(part: FilePart, sha1: string): Promise<AsyncIterable<Uint8Array>> {
-    const get = (offset = 0) =>
-      this.options.cask.requests.send(pathOf(part), offset === 0 ? {} : { headers: { range: `bytes=${offset}-` } });
-    const response = await get();
-    if (!response) throw new CaskError("NOT_FOUND", `no node has ${part.key}`);
-    return bodyOf(verifiedDownload(response, { sha1, continueAt: get }));
+  private async readPart(part: FilePart): Promise<AsyncIterable<Uint8Array>> {
+    const open = async (offset: number) => {
+      const request = offset === 0 ? {} : { headers: { range: `bytes=${offset}-` } };
+      const response = await this.options.cask.requests.send(pathOf(part), request);
+      if (!response) throw new CaskError("NOT_FOUND", `no node has ${part.key}`);
+      return bodyOf(response);
+    };
+    const failed = (error: unknown) =>
+      new CaskError("DONT_KNOW", `its download broke each time: ${messageOf(error)}`, error);
+    return resumed(await open(0), open, failed);
   }
 
   /** Returns null for blobs that belong to files which were replaced or deleted. */

@@ -3,11 +3,12 @@ import { RateLimit } from "../core/async/rate-limit.ts";
 import { hasCode } from "../core/errors.ts";
 import { hexOf, type Key, keyOfHex } from "../core/key.ts";
 import { KeyTable } from "../storage/key-table.ts";
-import { CONTENTS, contentAt, contentPath, readContent } from "./contents.ts";
+import { CONTENTS, contentAt, contentPath, readContent, UnreadableContent } from "./contents.ts";
 import { readCatalog } from "./history/catalog.ts";
 import { inOrder } from "./in-order.ts";
 import { hashesIn } from "./keep.ts";
 import { listSnapshots, readSnapshot, type Saved } from "./snapshot.ts";
+import { paced } from "./streams/paced.ts";
 import type { Target } from "./target.ts";
 
 const CONCURRENCY = 4;
@@ -57,14 +58,12 @@ export async function checkBackup(options: CheckOptions): Promise<CheckResult> {
   let bytes = 0;
   const check = async (key: Key) => {
     try {
-      for await (const chunk of readContent(target, hexOf(key))) {
-        await rate.take(chunk.length);
-        bytes += chunk.length;
-      }
+      for await (const chunk of paced(readContent(target, hexOf(key)), rate)) bytes += chunk.length;
       return key;
     } catch (error) {
       const isDamaged = hasCode(error, "KEY_MISMATCH");
-      if (!isDamaged && !hasCode(error, "NOT_FOUND")) throw error;
+      if (error instanceof UnreadableContent) options.onNote?.(error.message);
+      else if (!isDamaged && !hasCode(error, "NOT_FOUND")) throw error;
       if (isDamaged && options.deletesDamaged) await target.delete(contentPath(hexOf(key)));
       return null;
     }

@@ -6,13 +6,14 @@ import { pipeline } from "node:stream/promises";
 import { createGunzip, createGzip } from "node:zlib";
 import type { Cask } from "../client/cask-on-node.ts";
 import { IdleTimeout } from "../core/async/clock.ts";
-import { CaskError, messageOf } from "../core/errors.ts";
-import type { Key } from "../core/key.ts";
+import { CaskError, hasCode, messageOf } from "../core/errors.ts";
+import { type Key, keyOfBytes } from "../core/key.ts";
 import type { BackupLine } from "../http/operators/backup.ts";
+import type { LostFile, LostLine } from "../http/operators/lost-files.ts";
 import { pathTo } from "../http/routes.ts";
 import { linesOf } from "../peer/lines.ts";
 import { KeyTable } from "../storage/key-table.ts";
-import { jsonLines } from "./json-lines.ts";
+import { jsonLines } from "./streams/json-lines.ts";
 
 const LINE_MAX_BYTES = 4 * 2 ** 20;
 const ATTEMPTS = 4;
@@ -49,7 +50,7 @@ export class ClusterLists {
 
   /** Returns access keys, the settings of all buckets, then all names in order. They can be read several times. */
   names(): Promise<AsyncIterable<BackupLine>> {
-    return this.repeated(() => this.copy(this.request(pathTo("backup"))));
+    return this.repeated(() => this.copy(requestList<BackupLine>(this.cask, pathTo("backup"))));
   }
 
   /** Reads all values into a temporary file, so that their source need not wait. They can be read several times. */
@@ -69,7 +70,7 @@ export class ClusterLists {
     let keys = new KeyTable();
     await this.repeated(async () => {
       keys = new KeyTable();
-      for await (const line of this.request(`${pathTo("backup")}?blobs`)) {
+      for await (const line of requestList<BackupLine>(this.cask, `${pathTo("backup")}?blobs`)) {
         if ("keys" in line) for (const key of line.keys) keys.insert(key as Key);
         if ("ended" in line) for (const key of line.ended) keys.delete(key as Key);
       }
@@ -77,23 +78,18 @@ export class ClusterLists {
     return keys;
   }
 
-  /** Rejects if the list ends early. */
-  private async *request(path: string): AsyncGenerator<BackupLine> {
-    const late = () => new CaskError("PEER_SLOW", "the list of names made no progress");
-    const idle = new IdleTimeout(this.cask.requests.clock, STALL_MS, late);
-    try {
-      const response = await this.cask.requests.send(path, { signal: idle.signal });
-      if (!response?.body) throw new CaskError("NOT_BUILT", `a node has no ${path}: upgrade all nodes`);
-      for await (const text of linesOf(watched(Readable.fromWeb(response.body), idle), LINE_MAX_BYTES)) {
-        const line = JSON.parse(text) as BackupLine;
-        if ("error" in line) throw new CaskError("DONT_KNOW", line.error);
-        if ("done" in line) return;
-        yield line;
+  /** Returns the files whose bytes can't be read. A node of version 0.2 knows of none. */
+  lost(): Promise<LostVersions> {
+    return this.repeated(async () => {
+      const keyOf = (id: string) => keyOfBytes(Buffer.from(id));
+      const ids = new KeyTable();
+      try {
+        for await (const { id } of lostFiles(this.cask)) ids.insert(keyOf(id));
+      } catch (error) {
+        if (!hasCode(error, "NOT_BUILT")) throw error;
       }
-    } finally {
-      idle.stop();
-    }
-    throw new CaskError("PEER_FAILED", "the list of names ended early");
+      return { count: ids.count, has: (id) => ids.count > 0 && ids.has(keyOf(id)) };
+    });
   }
 
   private async repeated<T>(work: () => Promise<T>): Promise<T> {
@@ -109,6 +105,35 @@ export class ClusterLists {
       }
     }
   }
+}
+
+export interface LostVersions {
+  readonly count: number;
+  has(id: string): boolean;
+}
+
+/** Lets a node search for files whose bytes can't be read. */
+export async function* lostFiles(cask: Cask): AsyncGenerator<LostFile> {
+  for await (const line of requestList<LostLine>(cask, pathTo("files-lost"))) if ("state" in line) yield line;
+}
+
+/** Rejects if the list ends early. */
+async function* requestList<Line extends object>({ requests }: Cask, path: string): AsyncGenerator<Line> {
+  const late = () => new CaskError("PEER_SLOW", "the list of names made no progress");
+  const idle = new IdleTimeout(requests.clock, STALL_MS, late);
+  try {
+    const response = await requests.send(path, { signal: idle.signal });
+    if (!response?.body) throw new CaskError("NOT_BUILT", `a node has no ${path}: upgrade all nodes`);
+    for await (const text of linesOf(watched(Readable.fromWeb(response.body), idle), LINE_MAX_BYTES)) {
+      const line = JSON.parse(text) as Line;
+      if ("error" in line) throw new CaskError("DONT_KNOW", String(line.error));
+      if ("done" in line) return;
+      yield line;
+    }
+  } finally {
+    idle.stop();
+  }
+  throw new CaskError("PEER_FAILED", "the list of names ended early");
 }
 
 /** Only the time counts in which the node sends nothing. */

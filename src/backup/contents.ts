@@ -1,8 +1,9 @@
 import { createHash } from "node:crypto";
-import type { RateLimit } from "../core/async/rate-limit.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import { type Key, keyOfHex } from "../core/key.ts";
 import { KeyTable } from "../storage/key-table.ts";
+import { SNAPSHOTS } from "./snapshot.ts";
+import { paced, type Rate } from "./streams/paced.ts";
 import type { Target } from "./target.ts";
 
 export const CONTENTS = "contents/";
@@ -13,7 +14,7 @@ export function contentPath(sha1: string): string {
 
 /** Returns the hash in a path, or null for a file that cask did not write. */
 export function contentAt(path: string): Key | null {
-  const [, sha1] = /^contents\/[0-9a-f]{2}\/([0-9a-f]{40})$/.exec(path.replaceAll("\\", "/")) ?? [];
+  const [, , sha1] = /^contents\/([0-9a-f]{2})\/(\1[0-9a-f]{38})$/.exec(path.replaceAll("\\", "/")) ?? [];
   return sha1 === undefined ? null : keyOfHex(sha1);
 }
 
@@ -28,11 +29,11 @@ export class Contents {
   sentBytes = 0;
   sentCount = 0;
   private readonly target: Target;
-  private readonly rate: Pick<RateLimit, "take">;
+  private readonly rate: Rate;
   private readonly known = new KeyTable();
   private readonly sending = new Map<string, Promise<void>>();
 
-  constructor(target: Target, rate: Pick<RateLimit, "take">) {
+  constructor(target: Target, rate: Rate) {
     this.target = target;
     this.rate = rate;
   }
@@ -74,19 +75,38 @@ export class Contents {
   }
 
   private async *counted(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-    for await (const chunk of chunks) {
-      await this.rate.take(chunk.length);
+    for await (const chunk of paced(chunks, this.rate)) {
       yield chunk;
       this.sentBytes += chunk.length;
     }
   }
 }
 
-/** Reads a content. Rejects with NOT_FOUND, or at its end with KEY_MISMATCH. To repeat that does not help. */
+/** The target works, but can't read one content. */
+export class UnreadableContent extends CaskError {
+  constructor(sha1: string, cause: CaskError) {
+    super("STORAGE_FAILED", `${contentPath(sha1)} can't be read: ${cause.message}`, cause);
+  }
+
+  override get retry(): boolean {
+    return false;
+  }
+}
+
+/**
+ * Reads a content. Rejects with NOT_FOUND or UnreadableContent, or at its end with KEY_MISMATCH. Other errors
+ * concern the whole target.
+ */
 export async function* readContent(target: Target, sha1: string): AsyncGenerator<Uint8Array> {
-  const chunks = await target.get(contentPath(sha1));
-  if (!chunks) throw new CaskError("NOT_FOUND", `${contentPath(sha1)} is missing in the backup`);
-  yield* verified(chunks, sha1, "KEY_MISMATCH");
+  try {
+    const chunks = await target.get(contentPath(sha1));
+    if (!chunks) throw new CaskError("NOT_FOUND", `${contentPath(sha1)} is missing in the backup`);
+    yield* verified(chunks, sha1, "KEY_MISMATCH");
+  } catch (error) {
+    if (!hasCode(error, "STORAGE_FAILED")) throw error;
+    for await (const _path of target.list(SNAPSHOTS)) throw new UnreadableContent(sha1, error);
+    throw error;
+  }
 }
 
 /** Holds the last chunk back until the hash was right. */

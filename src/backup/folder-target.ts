@@ -3,7 +3,8 @@ import { dirname, join, resolve } from "node:path";
 import { SystemClock } from "../core/async/clock.ts";
 import { CaskError, messageOf, systemCode } from "../core/errors.ts";
 import { SystemRandom } from "../core/random.ts";
-import type { Target } from "./target.ts";
+import { untilAborted } from "./streams/until-aborted.ts";
+import type { Target, TargetOptions } from "./target.ts";
 
 /** Files that are not complete. */
 const UNFINISHED = "unfinished";
@@ -19,12 +20,15 @@ const UNFINISHED_FOR_MS = 2 * 86_400_000;
 /** Backups in a folder of this machine. */
 export class FolderTarget implements Target {
   readonly name: string;
-  private readonly synced = new Set<string>();
+  private readonly folders = new Map<string, Promise<void>>();
   private isClean = false;
   private readonly clock = new SystemClock();
   private readonly random = new SystemRandom();
 
-  constructor(folder: string) {
+  private readonly signal: AbortSignal | undefined;
+
+  constructor(folder: string, { signal }: TargetOptions = {}) {
+    this.signal = signal;
     this.name = resolve(folder);
   }
 
@@ -37,7 +41,7 @@ export class FolderTarget implements Target {
     });
     const handle = await this.attempt(() => open(part, "wx"));
     try {
-      for await (const chunk of chunks) await this.attempt(() => handle.writeFile(chunk));
+      for await (const chunk of untilAborted(chunks, this.signal)) await this.attempt(() => handle.writeFile(chunk));
       await this.attempt(() => handle.sync());
       await this.attempt(() => handle.close());
       await this.attempt(() => rename(part, file));
@@ -79,12 +83,23 @@ export class FolderTarget implements Target {
     return this.attempt(() => access(join(this.name, path)).then(() => true), false);
   }
 
-  private async makeFolder(folder: string): Promise<void> {
-    if (this.synced.has(folder)) return;
-    if (await mkdir(folder, { recursive: true, mode: PRIVATE })) {
-      for (let made = folder; made.length > this.name.length; made = dirname(made)) await syncFolder(dirname(made));
-    }
-    this.synced.add(folder);
+  /** Never makes the parent of the target: it may be missing because a disk is not mounted. */
+  private makeFolder(folder: string): Promise<void> {
+    const make = async () => {
+      if (folder !== this.name) await this.makeFolder(dirname(folder));
+      try {
+        await mkdir(folder, { mode: PRIVATE });
+      } catch (error) {
+        if (systemCode(error) === "EEXIST") return;
+        this.folders.delete(folder);
+        const advice = `${dirname(folder)} does not exist: mount the disk, or create that folder`;
+        throw systemCode(error) === "ENOENT" ? new Error(advice) : error;
+      }
+      await syncFolder(dirname(folder));
+    };
+    const made = this.folders.get(folder) ?? make();
+    this.folders.set(folder, made);
+    return made;
   }
 
   private async clean(): Promise<void> {
@@ -93,7 +108,8 @@ export class FolderTarget implements Target {
     for (const name of await readdir(join(this.name, UNFINISHED))) {
       const path = join(this.name, UNFINISHED, name);
       const stats = await stat(path).catch(() => null); // another backup may have completed it
-      if (stats && this.clock.wallMs() - stats.mtimeMs > UNFINISHED_FOR_MS) await rm(path, { force: true });
+      if (!stats || this.clock.wallMs() - stats.mtimeMs <= UNFINISHED_FOR_MS) continue;
+      await rm(path, { force: true }).catch(() => undefined); // it may belong to another program
     }
   }
 

@@ -77,7 +77,8 @@ export interface RemovalOptions {
   /** The snapshot that was just made. Default: the last one. */
   readonly after?: string;
   readonly clock?: Clock;
-  readonly onNote?: (text: string) => void;
+  readonly signal?: AbortSignal;
+  readonly onNote?: ((text: string) => void) | undefined;
 }
 
 /**
@@ -102,6 +103,7 @@ export function removeOld(
     await lock.confirm();
     const removed = { kept: kept.length, snapshots: 0, contents: 0 };
     const remove = async (path: string) => {
+      options.signal?.throwIfAborted();
       lock.check();
       await target.delete(path);
     };

@@ -4,12 +4,12 @@ import { S3Target, type S3TargetOptions } from "./s3-target.ts";
 import type { Target } from "./target.ts";
 
 /** `text`: a folder, or `s3://bucket/prefix`. */
-export function openTarget(text: string, server: Pick<S3TargetOptions, "endpoint" | "region"> = {}): Target {
+export function openTarget(text: string, server: Pick<S3TargetOptions, "endpoint" | "region" | "signal"> = {}): Target {
   const [, bucket, prefix = ""] = /^s3:\/\/([^/]+)\/?(.*)$/s.exec(text) ?? [];
   if (bucket !== undefined) return new S3Target({ bucket, prefix, ...server });
   if (/^[a-z0-9]+:\/\//i.test(text)) {
     throw new CaskError("BAD_REQUEST", `${text}: expected a folder, or s3://BUCKET/PREFIX`);
   }
-  if (server.endpoint === undefined) return new FolderTarget(text);
+  if (server.endpoint === undefined) return new FolderTarget(text, server);
   throw new CaskError("BAD_REQUEST", "--endpoint is for targets that begin with s3://");
 }

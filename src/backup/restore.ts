@@ -1,19 +1,23 @@
+import { isDeepStrictEqual } from "node:util";
 import type { Cask } from "../client/cask-on-node.ts";
 import { type Clock, SystemClock } from "../core/async/clock.ts";
 import { RateLimit } from "../core/async/rate-limit.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { keyOfHex } from "../core/key.ts";
+import { etagOf } from "../files/file-version.ts";
+import { formatCount } from "../http/html.ts";
 import type { RestoreLine } from "../http/operators/backup.ts";
 import { pathTo } from "../http/routes.ts";
 import type { KeyTable } from "../storage/key-table.ts";
 import { clusterFacts } from "./cluster-facts.ts";
-import { ClusterLists } from "./cluster-lists.ts";
+import { ClusterLists, type LostVersions } from "./cluster-lists.ts";
 import { readContent } from "./contents.ts";
 import { findSnapshot } from "./history/find-snapshot.ts";
 import { inOrder, weightOfSize } from "./in-order.ts";
-import { CurrentFiles, type ListedFile } from "./restoring/current-files.ts";
+import { CurrentFiles, type ListedFile, savedFormOf } from "./restoring/current-files.ts";
 import { CurrentSettings } from "./restoring/current-settings.ts";
 import { readSnapshot, type Saved, type SavedBucket, type SavedFile, type SavedKey, sizeOf } from "./snapshot.ts";
+import { paced } from "./streams/paced.ts";
 import type { Target } from "./target.ts";
 
 /** Uploads at the same moment share syncs, and requests between nodes. */
@@ -26,6 +30,10 @@ export interface RestoreOptions {
   readonly snapshot?: string | undefined;
   /** Restore only files whose `bucket/name` begins with it. Without a slash, it is a bucket. */
   readonly place?: string | undefined;
+  /** `place` is the whole name of one file. */
+  readonly exact?: boolean | undefined;
+  /** Makes it a dry run: nothing is stored, and this is called instead. */
+  readonly onPlanned?: ((what: string) => Promise<void>) | undefined;
   /** Replace newer files and settings in the cluster. */
   readonly replace?: boolean | undefined;
   /** Restore files that would expire at once, as if they were uploaded now. */
@@ -76,10 +84,19 @@ export async function restore(options: RestoreOptions): Promise<RestoreResult> {
     const read = (name: string) => lists.copy(readSnapshot(target, name));
     const { name: snapshot, lines } = await findSnapshot(target, { wanted, volumes, read, onDamaged, onNote });
     const names = await lists.names();
-    const [settings, blobs] = [await CurrentSettings.read(names), await lists.blobs()];
-    const counts = await new Restore({ ...options, clock }, new CurrentFiles(names), settings, blobs).run(lines);
+    const [settings, blobs, lost] = [await CurrentSettings.read(names), await lists.blobs(), await lists.lost()];
+    const cluster = { files: new CurrentFiles(names), settings, blobs, lost };
+    const counts = await new Restore({ ...options, clock }, cluster).run(lines);
     return { snapshot, ...counts, problems: counts.problems + damaged };
   });
+}
+
+/** What the cluster has before the restore. */
+interface Current {
+  readonly files: CurrentFiles;
+  readonly settings: CurrentSettings;
+  readonly blobs: KeyTable;
+  readonly lost: LostVersions;
 }
 
 class Restore {
@@ -87,6 +104,10 @@ class Restore {
   private readonly current: CurrentFiles;
   private readonly settings: CurrentSettings;
   private readonly blobs: KeyTable;
+  private readonly lost: LostVersions;
+  /** Lost files that the snapshot has a name for. */
+  private lostSeen = 0;
+  private readonly savedKeys = new Set<string>();
   private readonly clock: Clock;
   private readonly rate: RateLimit;
   private readonly counts: Record<Outcome, number> = {
@@ -98,9 +119,10 @@ class Restore {
   };
   private bytes = 0;
 
-  constructor(options: RestoreOptions, current: CurrentFiles, settings: CurrentSettings, blobs: KeyTable) {
+  constructor(options: RestoreOptions, { files, settings, blobs, lost }: Current) {
     this.options = options;
-    this.current = current;
+    this.current = files;
+    this.lost = lost;
     this.settings = settings;
     this.blobs = blobs;
     this.clock = options.clock ?? new SystemClock();
@@ -108,21 +130,30 @@ class Restore {
   }
 
   async run(snapshot: AsyncIterable<Saved>) {
-    const { onProgress } = this.options;
+    const { onProgress, onNote, keys, place } = this.options;
     // Started one after the other, and run at the same time.
     const weightOf = ({ sizeBytes = Number.POSITIVE_INFINITY }: Step) => weightOfSize(sizeBytes);
     for await (const outcome of inOrder(this.steps(snapshot), CONCURRENCY, ({ run }) => run(), weightOf)) {
       if (outcome) this.counts[outcome]++;
       onProgress?.(this.bytes);
     }
+    for (const name of keys ? this.settings.keys.keys() : []) {
+      if (!this.savedKeys.has(name))
+        onNote?.(`the access key ${name} is not in the snapshot, and stays; "cask key remove" removes it`);
+    }
+    if (place === undefined && this.lost.count > this.lostSeen) {
+      onNote?.(
+        `the snapshot lacks ${formatCount(this.lost.count - this.lostSeen, "lost file")}; "cask lost" lists them`,
+      );
+    }
     return this.counts;
   }
 
   private async *steps(snapshot: AsyncIterable<Saved>): AsyncGenerator<Step> {
-    const { place = "" } = this.options;
+    const { place = "", exact } = this.options;
     const prefix = place === "" || place.includes("/") ? place : `${place}/`;
     for await (const saved of snapshot) {
-      if (!placeOf(saved).startsWith(prefix)) continue;
+      if (exact ? placeOf(saved) !== place : !placeOf(saved).startsWith(prefix)) continue;
       if ("settings" in saved)
         await this.restoreSettings(saved); // before its files
       else if ("accessKey" in saved) yield { run: () => this.restoreKey(saved) };
@@ -136,24 +167,44 @@ class Restore {
   }
 
   private async restoreKey(saved: SavedKey): Promise<Outcome | null> {
-    const { name } = saved.accessKey;
-    if (this.settings.keys.has(name)) return null;
-    if (this.options.keys) return this.attempt(`the access key ${name}`, () => this.send(saved));
-    this.options.onNote?.(`left out the access key ${name}; --keys restores it`);
+    const { name, right, buckets, createdMs } = saved.accessKey;
+    const { keys, onNote } = this.options;
+    const current = this.settings.keys.get(name);
+    this.savedKeys.add(name);
+    if (!keys) {
+      if (!current) onNote?.(`left out the access key ${name}; --keys restores it`);
+      return null;
+    }
+    // A restore keeps the time at which a key was made, and with it the secret.
+    if (current && isDeepStrictEqual([current.right, current.buckets, current.createdMs], [right, buckets, createdMs]))
+      return null;
+    const outcome = current ? "newer" : await this.attempt(`the access key ${name}`, () => this.send(saved));
+    if (outcome !== "newer") return outcome;
+    onNote?.(`the access key ${name} differs from the saved one, and stays; to restore it, remove it first`);
     return null;
   }
 
   private async restoreSettings(saved: SavedBucket): Promise<void> {
-    const { replace = false, onNote = () => undefined } = this.options;
+    const { replace = false, onPlanned, onNote = () => undefined } = this.options;
     const settings = this.settings.choose(saved, { replace, onNote, nowMs: this.clock.wallMs() });
-    if (settings) await this.send({ bucket: saved.bucket, settings });
+    if (!settings) return;
+    await (onPlanned ? onPlanned(`the settings of ${saved.bucket}`) : this.send({ bucket: saved.bucket, settings }));
   }
 
   private async restoreFile(saved: SavedFile, current: ListedFile | null): Promise<Outcome> {
-    const { contents } = saved;
-    const { replace, expired, onNote } = this.options;
-    if (current && isSame(saved, current)) return "unchanged";
-    if (current && !replace && current.details.modifiedMs >= saved.file.modifiedMs) return "newer";
+    const { replace, expired, onNote, onProblem } = this.options;
+    const isLost = current !== null && this.lost.has(current.id);
+    if (isLost) this.lostSeen++;
+    if (isLost && !replace && hasSameBytes(saved, current)) {
+      // Tags and the ACL may have changed since the backup.
+      return this.sendFile({ ...saved, file: savedFormOf(current) }, etagOf(current));
+    }
+    if (current && !isLost && isSame(saved, current)) return "unchanged";
+    if (current && !replace && current.details.modifiedMs >= saved.file.modifiedMs) {
+      if (!isLost) return "newer";
+      onProblem(`${placeOf(saved)}: it is lost, and the snapshot has an older version; --replace restores that`);
+      return "problems";
+    }
     const isExpired = this.isExpired(saved.file);
     if (isExpired && !expired) {
       onNote?.(`would expire at once: ${placeOf(saved)}`);
@@ -161,14 +212,18 @@ class Restore {
     }
     const file = isExpired ? { ...saved.file, expiresMs: null, modifiedMs: this.clock.wallMs() } : saved.file;
     // A file that was stored meanwhile is newer, too.
-    const expected = replace ? undefined : current ? (current.details.etag ?? current.details.sha1) : "absent";
-    const line = { file: { ...file, partBytes: contents.map(([, sizeBytes]) => sizeBytes) }, expected };
-    return this.attempt(placeOf(saved), () =>
-      this.send(
-        line,
-        contents.map(([sha1]) => sha1),
-      ),
+    return this.sendFile(
+      { ...saved, file },
+      replace ? undefined : current ? etagOf(current) : "absent",
+      current !== null,
     );
+  }
+
+  private sendFile(saved: SavedFile, expected: string | undefined, exists = false): Promise<Outcome> {
+    const { file, contents } = saved;
+    const line = { file: { ...file, partBytes: contents.map(([, sizeBytes]) => sizeBytes) }, expected };
+    const hashes = contents.map(([sha1]) => sha1);
+    return this.attempt(placeOf(saved), () => this.send(line, hashes), exists ? ", in place of the current file" : "");
   }
 
   private isExpired(file: Parameters<CurrentSettings["expiryOf"]>[0]): boolean {
@@ -186,9 +241,10 @@ class Restore {
   }
 
   /** Names what can't be restored. Throws errors that concern all files. */
-  private async attempt(what: string, work: () => Promise<unknown>): Promise<Outcome> {
+  private async attempt(what: string, work: () => Promise<unknown>, detail = ""): Promise<Outcome> {
+    const { onPlanned } = this.options;
     try {
-      await work();
+      await (onPlanned ? onPlanned(what + detail) : work());
       return "restored";
     } catch (error) {
       if (hasCode(error, "PRECONDITION_FAILED")) return "newer";
@@ -234,8 +290,7 @@ class Restore {
 
   private async *read(contents: readonly string[]): AsyncGenerator<Uint8Array> {
     for (const sha1 of contents) {
-      for await (const chunk of readContent(this.options.target, sha1)) {
-        await this.rate.take(chunk.length);
+      for await (const chunk of paced(readContent(this.options.target, sha1), this.rate)) {
         yield chunk;
         this.bytes += chunk.length;
       }
@@ -247,6 +302,12 @@ class Restore {
 function placeOf(saved: Saved): string {
   if ("settings" in saved) return `${saved.bucket}/`;
   return "file" in saved ? `${saved.file.bucket}/${saved.file.name}` : "";
+}
+
+/** After an upload in parts, only the ETag is made from the bytes. */
+function hasSameBytes(saved: SavedFile, { sizeBytes, details }: ListedFile): boolean {
+  const { sha1, etag } = saved.file;
+  return sizeOf(saved) === sizeBytes && sha1 === details.sha1 && (sha1 !== "" || etag === details.etag);
 }
 
 function isSame({ file, contents }: SavedFile, { expiresMs, sizeBytes, details }: ListedFile): boolean {

@@ -1,16 +1,22 @@
+import { hash } from "node:crypto";
 import { Readable } from "node:stream";
 import {
   DeleteObjectCommand,
   GetObjectCommand,
   HeadObjectCommand,
   type ListObjectsV2CommandOutput,
+  PutObjectCommand,
   paginateListObjectsV2,
   S3Client,
+  UploadPartCommand,
 } from "@aws-sdk/client-s3";
 import { Upload } from "@aws-sdk/lib-storage";
+import { loadConfig, NODE_REGION_CONFIG_FILE_OPTIONS, NODE_REGION_CONFIG_OPTIONS } from "@smithy/core/config";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { MIB } from "../core/limits.ts";
-import type { Target } from "./target.ts";
+import { resumed } from "./streams/resumed.ts";
+import { untilAborted } from "./streams/until-aborted.ts";
+import type { Target, TargetOptions } from "./target.ts";
 
 const ATTEMPTS = 5;
 const CONNECT_MS = 5_000;
@@ -21,13 +27,15 @@ const AGENT = { maxSockets: 256 };
 const PART_BYTES = 8 * MIB;
 /** S3 allows 10,000. */
 const PARTS_MAX_COUNT = 9_000;
+/** Amazon redirects from here to the region of the bucket. */
+const FIRST_REGION = "us-east-1";
 
-export interface S3TargetOptions {
+export interface S3TargetOptions extends TargetOptions {
   readonly bucket: string;
   readonly prefix: string;
   /** Undefined: Amazon's. */
   readonly endpoint?: string | undefined;
-  /** Most other servers accept any. Undefined: the SDK finds it. */
+  /** Undefined: the SDK finds it. Most other servers accept any. */
   readonly region?: string | undefined;
 }
 
@@ -37,25 +45,29 @@ export class S3Target implements Target {
   private readonly client: S3Client;
   private readonly bucket: string;
   private readonly prefix: string;
+  private readonly signal: AbortSignal | undefined;
 
-  constructor({ bucket, prefix, endpoint, region }: S3TargetOptions) {
+  constructor({ bucket, prefix, endpoint, region, signal }: S3TargetOptions) {
+    this.signal = signal;
     this.bucket = bucket;
     this.prefix = prefix === "" || prefix.endsWith("/") ? prefix : `${prefix}/`;
     this.name = `s3://${bucket}/${this.prefix}`;
     this.client = new S3Client({
       maxAttempts: ATTEMPTS,
-      requestChecksumCalculation: "WHEN_REQUIRED", // other servers may not know them
+      requestChecksumCalculation: "WHEN_REQUIRED", // other servers may know only Content-MD5
       responseChecksumValidation: "WHEN_REQUIRED",
       requestHandler: { connectionTimeout: CONNECT_MS, socketTimeout: IDLE_MS, httpAgent: AGENT, httpsAgent: AGENT },
-      ...(endpoint === undefined ? {} : { endpoint, forcePathStyle: true, region: region ?? "us-east-1" }),
+      region: region ?? regionOfProfile(endpoint),
+      ...(endpoint === undefined ? { followRegionRedirects: true } : { endpoint, forcePathStyle: true }),
     });
   }
 
   async put(path: string, chunks: AsyncIterable<Uint8Array>, sizeBytes = 0): Promise<void> {
+    const { signal } = this;
     let cause: unknown;
     async function* read() {
       try {
-        yield* chunks;
+        yield* untilAborted(chunks, signal);
       } catch (error) {
         cause = error;
         throw error;
@@ -64,27 +76,37 @@ export class S3Target implements Target {
     const body = Readable.from(read(), { objectMode: false });
     const partSize = Math.max(PART_BYTES, Math.ceil(sizeBytes / PARTS_MAX_COUNT));
     const params = { ...this.place(path), Body: body };
-    const upload = new Upload({ client: this.client, params, partSize, queueSize: 2 });
+    const upload = new Upload({ client: this.uploader(), params, partSize, queueSize: 2 });
     try {
       await upload.done();
     } catch (error) {
-      throw cause ?? this.failed(error);
+      throw cause ?? signal?.reason ?? this.failed(error);
     } finally {
       body.destroy();
     }
   }
 
-  async get(path: string): Promise<AsyncIterable<Uint8Array> | null> {
-    const found = await this.find(() => this.client.send(new GetObjectCommand(this.place(path))));
-    return found && this.read(found.Body as Readable);
+  /** `Upload` can neither send Content-MD5, which buckets with a retention demand, nor end a request. */
+  private uploader(): S3Client {
+    const { client, signal } = this;
+    const send = (command: PutObjectCommand) => {
+      const hasBytes = [PutObjectCommand, UploadPartCommand].some((kind) => command instanceof kind);
+      if (hasBytes) command.input.ContentMD5 = hash("md5", command.input.Body as Uint8Array, "base64");
+      return client.send(command, hasBytes && signal ? { abortSignal: signal } : undefined);
+    };
+    return Object.create(client, { send: { value: send } }) as S3Client;
   }
 
-  private async *read(body: Readable): AsyncGenerator<Uint8Array> {
-    try {
-      yield* body;
-    } catch (error) {
-      throw this.failed(error);
-    }
+  async get(path: string): Promise<AsyncIterable<Uint8Array> | null> {
+    const found = await this.find(() => this.client.send(new GetObjectCommand(this.place(path))));
+    if (!found) return null;
+    const reopen = async (offset: number) => {
+      if (offset === found.ContentLength) return Readable.from([]);
+      const rest = new GetObjectCommand({ ...this.place(path), Range: `bytes=${offset}-`, IfMatch: found.ETag });
+      return (await this.client.send(rest).catch((error: unknown) => Promise.reject(this.failed(error))))
+        .Body as Readable;
+    };
+    return resumed(found.Body as Readable, reopen, (error) => this.failed(error));
   }
 
   async *list(folder: string): AsyncGenerator<string> {
@@ -128,4 +150,11 @@ export class S3Target implements Target {
     const shown = reason.includes(name) ? reason : `${name}: ${reason}`;
     return new CaskError("STORAGE_FAILED", `the backup in ${this.name}: ${shown}`, error);
   }
+}
+
+/** Reads the files of `aws`. Only for Amazon's S3, the SDK then asks the machine in which region it runs. */
+function regionOfProfile(endpoint: string | undefined): () => Promise<string> {
+  const ofMachine = NODE_REGION_CONFIG_OPTIONS.default as () => Promise<string>;
+  const fallback = async () => (endpoint === undefined ? ofMachine().catch(() => FIRST_REGION) : FIRST_REGION);
+  return loadConfig({ ...NODE_REGION_CONFIG_OPTIONS, default: fallback }, NODE_REGION_CONFIG_FILE_OPTIONS);
 }

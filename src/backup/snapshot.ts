@@ -5,13 +5,13 @@ import type { BucketSettings } from "../files/buckets.ts";
 import type { RestoredFile } from "../files/restored-files.ts";
 import type { SealedKey } from "../files/system/key-rows.ts";
 import { linesOf } from "../peer/lines.ts";
-import { jsonLines } from "./json-lines.ts";
+import { jsonLines } from "./streams/json-lines.ts";
 import type { Target } from "./target.ts";
 
 /** The version of the format, which docs/formats.md describes. */
 export const FORMAT = 2;
 
-const SNAPSHOTS = "snapshots/";
+export const SNAPSHOTS = "snapshots/";
 const END = ".jsonl.gz";
 
 /** A file may have 10,000 parts. */

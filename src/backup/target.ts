@@ -15,3 +15,8 @@ export interface Target {
   delete(path: string): Promise<void>;
   exists(path: string): Promise<boolean>;
 }
+
+export interface TargetOptions {
+  /** Ends each `put`, which then removes what it has stored. */
+  readonly signal?: AbortSignal | undefined;
+}

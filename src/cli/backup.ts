@@ -1,6 +1,8 @@
+import { setMaxListeners } from "node:events";
 import { backUp } from "../backup/back-up.ts";
 import { checkBackup } from "../backup/check.ts";
 import { clusterFacts } from "../backup/cluster-facts.ts";
+import { listBackup } from "../backup/history/list.ts";
 import { parseKeep, type RemovalResult, removeOld } from "../backup/keep.ts";
 import { openTarget } from "../backup/open-target.ts";
 import { restore } from "../backup/restore.ts";
@@ -8,9 +10,12 @@ import type { Cask } from "../client/cask-on-node.ts";
 import { SystemClock } from "../core/async/clock.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import { formatBytes, formatCount } from "../http/html.ts";
-import type { Terminal } from "./terminal.ts";
+import { type Terminal, table } from "./terminal.ts";
 
 const MB = 1e6;
+
+/** Time to remove unfinished uploads and the lock after Ctrl-C. */
+const CLEAN_UP_MS = 10_000;
 
 interface Options {
   readonly endpoint?: string;
@@ -25,17 +30,43 @@ export interface BackupCommandOptions extends Options {
   readonly acceptLoss?: boolean;
 }
 
-export async function runBackup(
+export function runBackup(cask: Cask, terminal: Terminal, to: string, options: BackupCommandOptions): Promise<void> {
+  return untilInterrupted((signal) => saveAndRemove(cask, terminal, to, { ...options, signal }));
+}
+
+/** After Ctrl-C or SIGTERM, the process ends by that signal when `work` has ended. A second one ends it at once. */
+async function untilInterrupted(work: (signal: AbortSignal) => Promise<void>): Promise<void> {
+  const interrupted = new AbortController();
+  setMaxListeners(0, interrupted.signal); // one for each transfer
+  let end: (() => void) | undefined;
+  const stopListening = () => process.off("SIGINT", onSignal).off("SIGTERM", onSignal);
+  const onSignal = (name: NodeJS.Signals) => {
+    stopListening();
+    end = () => void process.kill(process.pid, name);
+    new SystemClock().timer(CLEAN_UP_MS, end);
+    interrupted.abort(new CaskError("STOPPING", "the backup was interrupted"));
+  };
+  process.on("SIGINT", onSignal).on("SIGTERM", onSignal);
+  try {
+    await work(interrupted.signal);
+  } finally {
+    stopListening();
+    end?.();
+  }
+}
+
+async function saveAndRemove(
   cask: Cask,
   terminal: Terminal,
   to: string,
-  options: BackupCommandOptions,
+  options: BackupCommandOptions & { readonly signal: AbortSignal },
 ): Promise<void> {
+  const { signal } = options;
   const rules = options.keep === undefined ? null : parseKeep(options.keep);
   const target = openTarget(to, options);
   const chosen = { cask, target, bytesPerSecond: rateIn(options), everySeconds: intervalIn(options) };
   const result = await terminal.progress("backup", null, (onProgress) =>
-    backUp({ ...chosen, acceptsLoss: options.acceptLoss, onProgress, ...notesTo(terminal) }),
+    backUp({ ...chosen, signal, acceptsLoss: options.acceptLoss, onProgress, ...notesTo(terminal) }),
   );
   const { snapshot, files, blobs, sent, sentBytes, problems } = result;
   const what = `${formatCount(files, "file")} and ${formatCount(blobs, "blob")}`;
@@ -46,7 +77,9 @@ export async function runBackup(
   if (rules && problems > 0) terminal.note("old snapshots stay, because they may have what this one lacks");
   else if (rules) {
     const { clock } = await clusterFacts(cask, new SystemClock());
-    await removeSnapshots(terminal, () => removeOld(target, rules, { after: snapshot, clock, ...notesTo(terminal) }));
+    await removeSnapshots(terminal, () =>
+      removeOld(target, rules, { after: snapshot, clock, signal, ...notesTo(terminal) }),
+    );
   }
 }
 
@@ -60,6 +93,38 @@ async function removeSnapshots(terminal: Terminal, remove: () => Promise<Removal
     if (!hasCode(error, "PRECONDITION_FAILED")) throw error;
     terminal.note(`old snapshots stay: ${error.message}`);
   }
+}
+
+export async function runList(terminal: Terminal, from: string, options: Omit<Options, "rate">): Promise<void> {
+  const target = openTarget(from, options);
+  const entries = await listBackup(target, (text) => terminal.note(text));
+  if (entries.length === 0) throw new CaskError("NOT_FOUND", `${target.name} has no snapshots`);
+  const shown = entries.map(
+    ({ name, cluster, files = null, bytes = null, blobs = null, shrunk = false, previous = null, error }) => ({
+      snapshot: name,
+      cluster,
+      files,
+      bytes,
+      blobs,
+      shrunk,
+      previous,
+      problem: error?.message ?? null,
+    }),
+  );
+  if (entries.some(({ error }) => error)) process.exitCode = 1;
+  if (terminal.isJson) {
+    for (const each of shown) await terminal.result(each, "");
+    return;
+  }
+  const rows = shown.map(({ snapshot, cluster, files, bytes, blobs, shrunk, previous, problem }) => [
+    snapshot,
+    cluster.slice(0, 8) || "-",
+    String(files ?? "-"),
+    bytes === null ? "-" : formatBytes(bytes),
+    String(blobs ?? "-"),
+    problem ?? (shrunk ? `lacks most files of ${previous}` : ""),
+  ]);
+  await terminal.result({}, table([["SNAPSHOT", "CLUSTER", "FILES", "SIZE", "BLOBS", ""], ...rows]));
 }
 
 export interface CheckCommandOptions extends Options {
@@ -85,6 +150,8 @@ export interface RestoreCommandOptions extends Options {
   readonly replace?: boolean;
   readonly expired?: boolean;
   readonly keys?: boolean;
+  readonly exact?: boolean;
+  readonly dryRun?: boolean;
 }
 
 export async function runRestore(
@@ -96,14 +163,24 @@ export async function runRestore(
   const target = openTarget(from, options);
   if (options.keys && place !== undefined)
     throw new CaskError("BAD_REQUEST", `--keys: keys are not in ${place}, leave that out`);
-  const chosen = { ...options, cask, target, place, bytesPerSecond: rateIn(options) };
+  if (options.exact && !/.\/./s.test(place ?? ""))
+    throw new CaskError("BAD_REQUEST", "--exact: name a file, such as docs/a.txt");
+  const onPlanned = options.dryRun
+    ? (what: string) => terminal.result({ would_restore: what }, `would restore ${what}`)
+    : undefined;
+  const chosen = { ...options, onPlanned, cask, target, place, bytesPerSecond: rateIn(options) };
   const result = await terminal.progress("restore", null, (onProgress) =>
     restore({ ...chosen, onProgress, ...notesTo(terminal) }),
   );
   const { restored, unchanged, newer, expired, problems } = result;
   if (place !== undefined && restored + unchanged + newer + expired + problems === 0)
-    throw new CaskError("NOT_FOUND", `${result.snapshot} has no files that begin with ${place}`);
-  const lines = [`${result.snapshot}: restored ${restored}, ${unchanged} were there already`];
+    throw new CaskError(
+      "NOT_FOUND",
+      `${result.snapshot} has no ${options.exact ? "file" : "files that begin with"} ${place}`,
+    );
+  const lines = [
+    `${result.snapshot}: ${options.dryRun ? "would restore" : "restored"} ${restored}, ${unchanged} were there already`,
+  ];
   if (newer > 0) lines.push(`kept ${newer} that are newer in the cluster; --replace replaces them`);
   if (expired > 0) lines.push(`left out ${expired} that have expired; --expired restores them as new files`);
   if (problems > 0) lines.push(`NOT restored: ${problems} (see above)`);

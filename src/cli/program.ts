@@ -44,7 +44,7 @@ export function program(env: Environment = environment()): Command {
   addTransfers(cask, { terminal, client, admin });
   addOperations(cask, { terminal, client, admin });
   addKeyCommands(cask, admin, terminal);
-  addBackup(cask, { terminal, client, admin }, env["AWS_REGION"] ?? env["AWS_DEFAULT_REGION"]);
+  addBackup(cask, { terminal, client, admin }, env["AWS_REGION"] || env["AWS_DEFAULT_REGION"] || undefined);
   cask
     .command("start [folders...]")
     .description("start nodes on this machine, one for each folder, disk, or file with settings")
@@ -157,23 +157,38 @@ function addBackup(cask: Command, { terminal, admin }: Parts, region: string | u
     .action(async (target, options) =>
       (await commands()).runBackup(admin(), terminal(), target, { ...options, region }),
     );
+  /** `backup` takes the options that it knows, also after the name of a subcommand. */
+  const sharedWith = (command: string) => {
+    const { keep, every, acceptLoss, ...shared } = backup.opts();
+    if (!(keep ?? every ?? acceptLoss)) return { ...shared, region };
+    throw new CaskError("BAD_REQUEST", `--keep, --every and --accept-loss are not for \`cask backup ${command}\``);
+  };
+  backup
+    .command("list <target>")
+    .description("list the snapshots of a backup, without reading its contents")
+    .option(...endpoint)
+    .action(async (target) => (await commands()).runList(terminal(), target, sharedWith("list")));
   backup
     .command("check <target>")
     .description("list the snapshots of a backup, and verify all its contents")
     .option(...endpoint)
     .option(...rate)
     .option("--delete-damaged", "delete damaged contents, so that the next backup sends them again")
-    .action(async (target, options) => {
-      const { keep, every, ...shared } = backup.opts(); // `backup` takes the options that it knows, too
-      if (keep ?? every) throw new CaskError("BAD_REQUEST", "--keep and --every are not for `cask backup check`");
-      return (await commands()).runCheck(terminal(), target, { ...options, ...shared, region });
-    });
+    .action(async (target, options) =>
+      (await commands()).runCheck(terminal(), target, { ...options, ...sharedWith("check") }),
+    );
+  cask
+    .command("lost")
+    .description("list files whose bytes no node has; the exit code is 1 if there are any (CASK_CLUSTER_SECRET)")
+    .action(async () => (await import("./lost.ts")).listLost(admin(), terminal()));
   cask
     .command("restore <target> [place]")
     .description("restore all files, or <bucket>/<beginning of the name>, from a backup (CASK_CLUSTER_SECRET)")
     .option(...endpoint)
     .option(...rate)
     .option("--snapshot <time>", "a snapshot whose name begins with this; by default the newest of this cluster")
+    .option("--dry-run", "only print what would be restored")
+    .option("--exact", "restore only the file with exactly this name")
     .option("--expired", "also restore files that would expire at once, as new files")
     .option("--keys", "also restore access keys, even those that were removed on purpose")
     .option("--replace", "replace newer files and settings in the cluster")

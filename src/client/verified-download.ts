@@ -1,7 +1,7 @@
 import { CaskError } from "../core/errors.ts";
 import { createSha1 } from "./sha1.ts";
 
-/** A download that breaks is continued this often. */
+/** A download that breaks is continued this often without a further byte. */
 const CONTINUATIONS = 5;
 
 export interface DownloadOptions {
@@ -38,6 +38,7 @@ async function* chunksOf(
       for await (const chunk of readAll(response, closing)) {
         hash?.update(chunk);
         offset += chunk.length;
+        continuations = 0;
         yield chunk;
       }
       break;

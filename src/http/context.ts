@@ -24,6 +24,7 @@ import type { GossipStatus } from "../gossip/gossip.ts";
 import type { NodeOverview } from "../peer/overview-protocol.ts";
 import type { AntiEntropy } from "../repair/anti-entropy.ts";
 import type { ForegroundLoad } from "../repair/foreground-load.ts";
+import type { LostFiles } from "../repair/lost-files.ts";
 import type { LocalPeer } from "../replica/local-peer.ts";
 import type { VouchServer } from "../replica/vouch-server.ts";
 import type { WriteState } from "../replica/write-state.ts";
@@ -86,6 +87,7 @@ export interface HttpContext {
   readonly gossip: () => GossipStatus | null;
   readonly coordinator: Coordinator;
   readonly foundFiles: FoundFiles;
+  readonly lostFiles: Pick<LostFiles, "counts" | "search">;
   readonly antiEntropy: Pick<AntiEntropy, "status" | "drain">;
   /** Null without CASK_INDEX. */
   readonly indexStatus: () => IndexStatus | null;

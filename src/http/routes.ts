@@ -65,6 +65,7 @@ const TABLE = {
   drain: { at: ["/drain/"], methods: { POST: "operate" } },
   workers: { at: ["/workers/<name>/<action>/"], methods: { POST: "operate" } },
   "files-found": { at: ["/files-found/"], methods: { GET: "operate", POST: "operate" } },
+  "files-lost": { at: ["/files-lost/"], methods: { GET: "operate" } },
   backup: { at: ["/backup/"], methods: { GET: "operate", POST: "operate" } },
   "backup-content": { at: ["/backup/<key>/"], methods: { GET: "operate" } },
   "backup-state": { at: ["/backup-state/"], methods: { GET: "operate", POST: "operate" } },

@@ -20,6 +20,7 @@ import { renewCertificates } from "./certificates.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import { openDirectory } from "./files.ts";
 import { addGauges } from "./gauges.ts";
+import { buildLostFiles } from "./lost-files.ts";
 import { thisMachine } from "./machine.ts";
 import { buildParts, type NodeParts, startParts, stopParts } from "./parts.ts";
 import { settingsRenewal } from "./renewal.ts";
@@ -59,11 +60,13 @@ export async function createNode(dependencies: NodeDependencies): Promise<CaskNo
 
 interface Parts extends NodeParts {
   readonly guards: ReturnType<typeof buildAccess>;
+  readonly lostFiles: ReturnType<typeof buildLostFiles>["lostFiles"];
 }
 
 function withServers(built: NodeParts): CaskNode {
   const guards = buildAccess({ ...built, files: built.named.files });
-  const parts: Parts = { ...built, guards, workers: [...built.workers, guards.keysWorker] };
+  const { lostFiles, worker } = buildLostFiles(built);
+  const parts: Parts = { ...built, guards, lostFiles, workers: [...built.workers, guards.keysWorker, worker] };
   const servers = buildServers(parts);
   guards.storedKeys.onRemoval = () => servers.dashboard.stop(); // its viewers are checked when they reconnect
   const renewSettings = settingsRenewal({ ...built, ...guards, onChange: () => servers.dashboard.stop() });

@@ -85,6 +85,11 @@ export class Inventory implements Backend {
     return this.uncertain.size;
   }
 
+  /** Replicas that disappeared without being deleted by this process. */
+  get vanishedCount(): number {
+    return this.vanished.size;
+  }
+
   /** A replica was here that this process did not delete. The blob may exist elsewhere. */
   wasHere(key: Key): boolean {
     return this.table.has(key) || this.uncertain.has(key) || this.vanished.has(key);

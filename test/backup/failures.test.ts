@@ -101,6 +101,7 @@ describe("with a file and a blob", () => {
   function cluster(names: object[], keys: string[], transfer: Transfer): Cask {
     const send: Transfer = async (path, request) => {
       if (path === "/backup/?blobs") return listOf({ keys }, { done: true });
+      if (path === "/files-lost/") return null;
       return path === "/backup/" && !request?.body ? listOf(...names, { done: true }) : transfer("file", request);
     };
     return stub({

@@ -53,7 +53,7 @@ test("waits for each step of a write, prepares folders once, and removes a file 
     jest.spyOn(stub<typeof files>(promises), name).mockImplementation(method);
   const put = () => steps.of(() => target.put("a", streamOf(Buffer.of(1))));
   expect(await put()).toBe(
-    "mkdir open sync close mkdir readdir stat rm open writeFile sync close rename open sync close",
+    "mkdir open sync close mkdir open sync close readdir stat rm open writeFile sync close rename open sync close",
   );
   expect(steps.args["rm"]).toEqual([join(target.name, "unfinished/old"), { force: true }]);
   steps.answer("writeFile", systemError("ENOSPC"));

@@ -190,6 +190,20 @@ describe("a restore", () => {
     expect(await restored({ saved, names: saved }, { keys: true })).toEqual({ lines: [], notes: [] });
   });
 
+  test.each([{ right: "admin" }, { buckets: ["docs"] }, { createdMs: 1 }])(
+    "names a key that differs by %j, and one that the snapshot lacks",
+    async (other) => {
+      const [saved, names] = [
+        [{ accessKey: { name: "a" } }],
+        [{ accessKey: { name: "a", ...other } }, { accessKey: { name: "b" } }],
+      ];
+      expect(await restored({ saved, names }, { keys: true })).toEqual({
+        lines: [],
+        notes: [expect.stringContaining("key a differs"), expect.stringContaining("key b is not in the snapshot")],
+      });
+    },
+  );
+
   test("replaces the settings of a bucket only on request, and otherwise keeps its quota", async () => {
     const bucket = (settings: object, more = {}) => [
       { bucket: "docs", settings: { ...DEFAULTS, ...settings }, ...more },

@@ -117,7 +117,7 @@ describe("a download that breaks", () => {
     const rest = BYTES.slice(Number(start), end === "" ? undefined : Number(end) + 1);
     const isBroken = broken-- > 0;
     async function* body() {
-      yield Buffer.from(isBroken ? rest.slice(0, 1) : rest);
+      if (broken < 10) yield Buffer.from(isBroken ? rest.slice(0, 1) : rest);
       if (isBroken) throw new Error("ECONNRESET");
     }
     const headers = { etag: etag(), "content-length": String(rest.length), "x-content-sha1": SHA1 };
@@ -133,13 +133,15 @@ describe("a download that breaks", () => {
     etag = () => '"1"';
   });
 
-  test("is continued where it broke, up to five times", async () => {
+  test("is continued where it broke, up to five times without progress", async () => {
     broken = 5;
     expect(await read()).toBe(BYTES);
     broken = 5;
     expect(await read({ start: 2, end: 8 })).toBe("2345678");
     expect(asked).toHaveLength(12);
-    broken = 6;
+    broken = 9;
+    expect(await read()).toBe(BYTES);
+    broken = 16;
     await expect(read()).rejects.toThrow("ECONNRESET");
   });
 

@@ -76,6 +76,7 @@ interface Said {
   readonly workers?: Status["workers"];
   readonly failed_uploads?: Status["failed_uploads"];
   readonly files_without_names?: Status["files_without_names"];
+  readonly files_without_bytes?: Status["files_without_bytes"];
   readonly names?: Status["names"];
 }
 
@@ -90,6 +91,7 @@ function statusOf({
   workers = [],
   failed_uploads = null,
   files_without_names = { found: 0, of: 9 },
+  files_without_bytes = null,
   names = { complete: true, clock_wrong: false },
 }: Said = {}): Status {
   const merged = Object.fromEntries(
@@ -123,6 +125,7 @@ function statusOf({
     refused,
     failed_uploads,
     files_without_names,
+    files_without_bytes,
     names,
     members: [...members],
     index: null,
@@ -215,6 +218,8 @@ describe("notices", () => {
       /^http:\/\/b is alive, but does not respond.*Check CASK_BASE_URL of that node/,
     ],
     ["lost names", { files_without_names: { found: 4, of: 5 } }, "bad", /^Lost names: 4 of 5 replicas/],
+    ["lost files", { files_without_bytes: { lost: 2, unavailable: 0 } }, "bad", /^Lost files: .* of 2 files/],
+    ["unavailable files", { files_without_bytes: { lost: 0, unavailable: 1 } }, "bad", /^Unavailable .* of 1 file/],
     ["another cluster", { refused: ["http://x belongs to another cluster"] }, "bad", /^http:..x belongs to another/],
     ["a wrong clock", { names: { complete: true, clock_wrong: true } }, "warn", /^The clock of this node differs/],
     ["missing names", { names: { complete: false, clock_wrong: false } }, "warn", /fetches the names of files/],

@@ -1,6 +1,13 @@
 import type { BackupLine } from "../../http/operators/backup.ts";
+import type { SavedFile } from "../snapshot.ts";
 
 export type ListedFile = Extract<BackupLine, { readonly file: unknown }>["file"];
+
+/** Returns what a snapshot keeps about a file. */
+export function savedFormOf({ bucket, name, expiresMs, details }: ListedFile): SavedFile["file"] {
+  const { sha1, etag, checksums, type, modifiedMs, headers, metadata, acl, tags } = details;
+  return { bucket, name, expiresMs, sha1, etag, checksums, type, modifiedMs, headers, metadata, acl, tags };
+}
 
 interface Place {
   readonly bucket: string;

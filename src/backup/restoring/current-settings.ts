@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { type BucketSettings, DEFAULTS } from "../../files/buckets.ts";
+import type { SealedKey } from "../../files/system/key-rows.ts";
 import type { BackupLine } from "../../http/operators/backup.ts";
 import type { SavedBucket, SavedFile } from "../snapshot.ts";
 
@@ -19,8 +20,8 @@ export interface Choice {
 
 /** The settings that the cluster has during a restore. */
 export class CurrentSettings {
-  /** Names of stored access keys. */
-  readonly keys = new Set<string>();
+  /** Stored access keys, by their names. */
+  readonly keys = new Map<string, SealedKey>();
   private readonly buckets = new Map<string, Bucket>();
 
   static async read(lines: AsyncIterable<BackupLine>): Promise<CurrentSettings> {
@@ -30,7 +31,7 @@ export class CurrentSettings {
   }
 
   private add(line: BackupLine): void {
-    if ("accessKey" in line) this.keys.add(line.accessKey.name);
+    if ("accessKey" in line) this.keys.set(line.accessKey.name, line.accessKey);
     if ("settings" in line) {
       const settings = { ...DEFAULTS, ...line.settings };
       // Older nodes do not say it.

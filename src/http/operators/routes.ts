@@ -20,6 +20,7 @@ import { closeSignal } from "../transfer/serve-content.ts";
 import { backupRoutes } from "./backup.ts";
 import { answerFound } from "./found-files.ts";
 import { keyRoutes } from "./keys.ts";
+import { answerLost } from "./lost-files.ts";
 import { openApi } from "./openapi.ts";
 import { fields, operation } from "./operation.ts";
 
@@ -32,6 +33,7 @@ export function adminRoutes(context: HttpContext): Router {
   router.post(expressPath("drain"), (req, res) => drain(context, req, res));
   router.get(expressPath("files-found"), (req, res) => found(context, req, res, {}));
   router.post(expressPath("files-found"), async (req, res) => found(context, req, res, await fields(context, req)));
+  router.get(expressPath("files-lost"), (req, res) => answerLost(context, req, res));
   router.post(expressPath("workers"), (req, res) => switchWorker(context, req, res));
   router.get(expressPath("placement"), async (req, res) => {
     const shown = await placementJson(context);

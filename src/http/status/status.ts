@@ -41,6 +41,7 @@ export function statusJson(context: StatusContext) {
     names: context.files.status(),
     last_backup: context.files.backups.last(),
     files_without_names: context.foundFiles.lastCheck,
+    files_without_bytes: context.lostFiles.counts,
     failed_uploads: context.put.outcomes.status(),
     gossip,
     repair: context.antiEntropy.status(),

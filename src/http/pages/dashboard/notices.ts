@@ -25,6 +25,7 @@ export function ownNotices(status: Status): Notice[] {
   return [
     ...aboutNode(status),
     ...aboutNames(status),
+    ...aboutLostFiles(status),
     ...aboutUploads(status),
     ...aboutReplicas(status),
     ...aboutWorkers(status),
@@ -127,6 +128,19 @@ function aboutNames(status: Status): Notice[] {
     `Lost names: ${found} of ${formatCount(of, "replica")} that were checked belong to files that no node lists. ` +
     "They are kept. POST /files-found/ restores their names; docs/files.md describes it.";
   return [...notices, { level: "bad", text }];
+}
+
+function aboutLostFiles({ files_without_bytes: counts }: Status): Notice[] {
+  const notices: Notice[] = [];
+  if (counts?.lost) {
+    const text = `Lost files: no node has the bytes of ${formatCount(counts.lost, "file")}. "cask lost" lists them. Restore them with "cask restore", upload them again, or delete them.`;
+    notices.push({ level: "bad", text });
+  }
+  if (counts?.unavailable) {
+    const text = `Unavailable files: only nodes that do not respond may have the bytes of ${formatCount(counts.unavailable, "file")}. Start these nodes before you remove any. "cask lost" lists the files.`;
+    notices.push({ level: "bad", text });
+  }
+  return notices;
 }
 
 /** Upload failures that clients saw, for any reason. */

@@ -1,0 +1,26 @@
+/** So many connections in a row may break without a byte. */
+const ATTEMPTS = 5;
+
+/**
+ * Reads a download, and continues it where it broke. A server closes a connection from which nobody reads,
+ * which is usual beside a slow line. `reopen` has its own attempts, so its errors are passed on.
+ */
+export async function* resumed(
+  first: AsyncIterable<Uint8Array>,
+  reopen: (offset: number) => Promise<AsyncIterable<Uint8Array>>,
+  failed: (error: unknown) => Error,
+): AsyncGenerator<Uint8Array> {
+  let [offset, failures] = [0, 0];
+  for (let chunks = first; ; chunks = await reopen(offset)) {
+    try {
+      for await (const chunk of chunks) {
+        offset += chunk.length;
+        failures = 0;
+        yield chunk;
+      }
+      return;
+    } catch (error) {
+      if (++failures === ATTEMPTS) throw failed(error);
+    }
+  }
+}

@@ -1,0 +1,124 @@
+import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
+import type { StepResult } from "../core/async/worker.ts";
+import { hasCode } from "../core/errors.ts";
+import type { Key } from "../core/key.ts";
+import { HAS_KEYS_MAX_COUNT } from "../core/limits.ts";
+import type { Services } from "../core/services.ts";
+import type { ForegroundLoad } from "./foreground-load.ts";
+
+/** A search follows after so many times the duration of the last one: if there is a reason, and without one. */
+const PAUSE_FACTOR = { soon: 20, always: 1_000 };
+const PAUSE_MIN_MS = { soon: 1_000, always: 600_000 };
+const PAUSE_MAX_MS = 86_400_000;
+
+export interface NamedFile {
+  readonly id: string;
+  readonly bucket: string;
+  readonly name: string;
+  readonly sizeBytes: number;
+  readonly details: { readonly parts: readonly { readonly key: Key }[] };
+}
+
+/** `lost`: every member says that it has no replica. `unavailable`: a member that did not say so may have one. */
+export type Lack = "lost" | "unavailable";
+
+export interface SearchedPage {
+  /** Files in the page. */
+  readonly checked: number;
+  readonly found: readonly { readonly file: NamedFile; readonly lack: Lack }[];
+}
+
+export interface LostFilesOptions extends Services {
+  /** Returns all current files, some at a time. Rejects with DONT_KNOW. */
+  readonly pages: () => AsyncIterable<readonly NamedFile[]>;
+  /** False if the file was deleted or replaced. */
+  readonly isCurrent: (file: NamedFile) => boolean;
+  readonly view: () => ClusterView;
+  /** Changes when this node finds one of its replicas damaged or missing. */
+  readonly ownLosses: () => number;
+  readonly foreground: Pick<ForegroundLoad, "yieldTo">;
+}
+
+/** Finds files whose names exist, but whose bytes no node has. Repair can't, because it begins at a replica. */
+export class LostFiles {
+  /** What the last complete search has found. Null before the first one. */
+  counts: Readonly<Record<Lack, number>> | null = null;
+  private readonly options: LostFilesOptions;
+  private last = { state: "", endedMs: Number.NEGATIVE_INFINITY, tookMs: 0 };
+
+  constructor(options: LostFilesOptions) {
+    this.options = options;
+  }
+
+  /** Searches soon after members or disks have changed, and while files are lost. */
+  async step(signal: AbortSignal): Promise<StepResult> {
+    const { clock } = this.options;
+    const { state, endedMs, tookMs } = this.last;
+    const hasReason = this.state() !== state || !this.counts || this.counts.lost + this.counts.unavailable > 0;
+    const when = hasReason ? "soon" : "always";
+    const pauseMs = Math.min(PAUSE_MAX_MS, Math.max(PAUSE_MIN_MS[when], PAUSE_FACTOR[when] * tookMs));
+    if (clock.nowMs() - endedMs < pauseMs) return "idle";
+    const begunMs = clock.nowMs();
+    try {
+      for await (const _page of this.search(signal));
+    } catch (error) {
+      if (!hasCode(error, "DONT_KNOW")) throw error; // names may be missing here, and the dashboard says so
+      this.last = { state: "", endedMs: clock.nowMs(), tookMs: clock.nowMs() - begunMs };
+    }
+    return "idle";
+  }
+
+  /** Asks the members for the blobs of all files. It reads none of them. */
+  async *search(signal: AbortSignal): AsyncGenerator<SearchedPage> {
+    const { pages, isCurrent, foreground, clock, log } = this.options;
+    const [state, begunMs, counts] = [this.state(), clock.nowMs(), { lost: 0, unavailable: 0 }];
+    for await (const page of pages()) {
+      await foreground.yieldTo(signal);
+      const suspects = (await this.lacking(page, signal)).map(({ file }) => file);
+      // A replica may have moved between two answers.
+      const found = (await this.lacking(suspects, signal)).filter(({ file }) => isCurrent(file));
+      for (const { lack } of found) counts[lack]++;
+      yield { checked: page.length, found };
+    }
+    if (counts.lost > (this.counts?.lost ?? 0)) {
+      log.error(
+        {},
+        `no node has the bytes of ${counts.lost} files: "cask lost" lists them, "cask restore" restores them`,
+      );
+    }
+    this.counts = counts;
+    this.last = { state, endedMs: clock.nowMs(), tookMs: clock.nowMs() - begunMs };
+  }
+
+  private async lacking(files: readonly NamedFile[], signal: AbortSignal): Promise<SearchedPage["found"]> {
+    const { nodes, ownNode, joined } = this.options.view();
+    const keysOf = (file: NamedFile) => file.details.parts.map(({ key }) => key);
+    const lacks = new Map<Key, Lack>(files.flatMap(keysOf).map((key) => [key, joined ? "lost" : "unavailable"]));
+    for (const node of [ownNode, ...nodes.filter((each) => each !== ownNode)]) await ask(node, lacks, signal);
+    return files.flatMap((file) => {
+      const ofParts = keysOf(file).flatMap((key) => lacks.get(key) ?? []);
+      return ofParts.length === 0 ? [] : { file, lack: ofParts.includes("lost") ? "lost" : "unavailable" };
+    });
+  }
+
+  private state(): string {
+    const { nodes, joined } = this.options.view();
+    const members = nodes.map(({ uuid, live, knownStore, unaware }) => [uuid, live, knownStore, unaware]);
+    return JSON.stringify([this.options.ownLosses(), joined, members]);
+  }
+}
+
+/** Removes the keys that the node has, and marks those that it may have. */
+async function ask({ peer, live }: ViewNode, lacks: Map<Key, Lack>, signal: AbortSignal): Promise<void> {
+  const open = [...lacks.keys()];
+  for (let at = 0; at < open.length; at += HAS_KEYS_MAX_COUNT) {
+    const keys = open.slice(at, at + HAS_KEYS_MAX_COUNT);
+    const statuses = live ? await peer.has(keys, signal).catch(() => []) : [];
+    signal.throwIfAborted();
+    for (const [i, key] of keys.entries()) {
+      const status = statuses[i];
+      if (status?.state === "present") lacks.delete(key);
+      else if (status?.state !== "absent" && !status?.lacking) lacks.set(key, "unavailable");
+    }
+  }
+}

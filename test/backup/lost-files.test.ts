@@ -1,0 +1,117 @@
+import { hash } from "node:crypto";
+import { readdir, rm } from "node:fs/promises";
+import { join } from "node:path";
+import { program } from "../../src/cli/program.ts";
+import { Terminal } from "../../src/cli/terminal.ts";
+import { Cask } from "../../src/client/cask-on-node.ts";
+import { type StartedNode, startNode } from "../../src/node/start-node.ts";
+import { until } from "../support/processes/processes.ts";
+import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
+
+const TOKEN = "secret-of-boss";
+const folders = new TemporaryFolders();
+let node: StartedNode;
+let client: Cask;
+let root: string;
+let target: string;
+beforeEach(async () => {
+  [root, target] = [await folders.make(), await folders.make()];
+  const disk = { CASK_BACKEND: "disk", CASK_DISK_BACKEND_ROOT: root, CASK_STATE_DIR: root, CASK_KEEP_FREE: "1MiB" };
+  node = await startNode({ ...disk, CASK_ACCESS_KEYS: `boss:${TOKEN}:admin`, CASK_CACHE_BYTES: "0" });
+  client = new Cask({ nodes: node.url, token: TOKEN });
+});
+afterEach(async () => {
+  jest.restoreAllMocks();
+  await node.stop();
+  await folders.removeAll();
+});
+
+/** Returns what the command prints, and its exit code unless that is 0. */
+async function cask(line: string): Promise<string> {
+  const lines: string[] = [];
+  jest.spyOn(Terminal.prototype, "note").mockImplementation((text) => void lines.push(text));
+  jest.spyOn(Terminal.prototype, "result").mockImplementation(async (_json, text) => void lines.push(text));
+  const words = line.replace("TARGET", target).split(" ");
+  await program({ CASK_URL: node.url, CASK_TOKEN: TOKEN }).parseAsync(words, { from: "user" });
+  if (process.exitCode) lines.push(`exit ${process.exitCode}`);
+  process.exitCode = undefined;
+  return lines.join("\n");
+}
+
+/** Large enough for a file of its own on the disk. */
+const large = (text: string) => text.repeat(1e6);
+const hashOf = async (name: string) => hash("sha1", (await (await client.bucket("docs").get(name))?.text()) ?? "");
+
+async function loseLargeBlobs(): Promise<void> {
+  const entries = await readdir(join(root, "sha1"), { recursive: true, withFileTypes: true });
+  for (const entry of entries) if (entry.isFile()) await rm(join(entry.parentPath, entry.name));
+}
+
+test("the cluster reports a lost file by itself, and a restore brings it back", async () => {
+  await client.bucket("docs").put("a", large("a"), { metadata: { owner: "Ann" } });
+  await client.bucket("docs").put("small", "small");
+  await client.bucket("cache").put("entry", large("c"));
+  await cask("backup TARGET");
+  await loseLargeBlobs();
+  await fetch(`${node.url}/files/docs/a`, { headers: { authorization: `Bearer ${TOKEN}` } }).then((r) => r.text());
+  await until("it reports the loss", async () =>
+    /PROBLEM: .*Lost files: .* of 1 file\..*exit 1$/s.test(await cask("status")),
+  );
+  expect(await (await fetch(`${node.url}/metrics`)).text()).toContain("\ncask_files_lost 1\n");
+  expect(await cask("lost")).toMatch(/^lost +docs\/a\nno node has the bytes of 1 file: .*\nexit 1$/);
+  expect(await cask("backup TARGET")).toMatch(/^WARNING: the cluster can't read 1 file.*\n.*saved 3 files/);
+  expect(await cask("restore TARGET")).toMatch(/: restored 1, 2 were there already$/);
+  expect(await hashOf("a")).toBe(hash("sha1", large("a")));
+  expect((await client.bucket("docs").get("a"))?.headers.get("x-cask-meta-owner")).toBe("Ann");
+  expect(await cask("lost")).toBe("no file is lost");
+  expect(await cask("status")).not.toContain("Lost files");
+});
+
+test("a lost file keeps its newer attributes, and gets older bytes only with --replace", async () => {
+  const docs = client.bucket("docs");
+  for (const name of ["a", "b"]) await docs.put(name, large(name));
+  await cask("backup TARGET");
+  await docs.put("a", large("a"), { type: "text/newer" });
+  for (const name of ["b", "c"]) await docs.put(name, large("x"));
+  await loseLargeBlobs();
+  expect(await cask("restore TARGET")).toMatch(
+    /^PROBLEM: docs\/b: it is lost, .*--replace.*\nthe snapshot lacks 1 lost file.*\n.*restored 1, .*\nexit 1$/s,
+  );
+  expect((await docs.get("a"))?.headers.get("content-type")).toBe("text/newer");
+  await cask("restore TARGET docs/b --replace");
+  expect(await hashOf("b")).toBe(hash("sha1", large("b")));
+});
+
+test("a dry run says what a restore does, and --exact restores one file", async () => {
+  const docs = client.bucket("docs");
+  const put = (text: string) => Promise.all(["a", "a.bak"].map((name) => docs.put(name, text)));
+  await put("old");
+  await docs.put("b", "old");
+  await cask("backup TARGET");
+  await put("new");
+  await docs.delete("b");
+  const texts = () => Promise.all(["a", "a.bak", "b"].map(async (name) => (await docs.get(name))?.text()));
+  expect((await cask("restore TARGET --replace --dry-run")).split("\n")).toEqual([
+    "would restore docs/a, in place of the current file",
+    "would restore docs/a.bak, in place of the current file",
+    "would restore docs/b",
+    expect.stringMatching(/: would restore 3, 0 were there already$/),
+  ]);
+  expect(await texts()).toEqual(["new", "new", undefined]);
+  await cask("restore TARGET docs/a --replace --exact");
+  expect(await texts()).toEqual(["old", "new", undefined]);
+  await expect(cask("restore TARGET docs/a. --exact")).rejects.toThrow("has no file docs/a.");
+  await expect(cask("restore TARGET docs --exact")).rejects.toThrow("--exact: name a file");
+});
+
+test("the list of snapshots needs no contents", async () => {
+  await expect(cask("backup list TARGET")).rejects.toThrow("has no snapshots");
+  await client.bucket("docs").put("a", "abc");
+  await cask("backup TARGET");
+  await client.bucket("docs").delete("a");
+  await cask("backup TARGET");
+  await rm(join(target, "contents"), { recursive: true });
+  expect(await cask("backup list TARGET")).toMatch(
+    /^SNAPSHOT +CLUSTER +FILES +SIZE +BLOBS\n(\S+) +(\w{8}) +1 +3 bytes +0\n\S+ +\2 +0 +0 bytes +0 +lacks most files of \1$/,
+  );
+});

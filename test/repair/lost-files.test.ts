@@ -1,0 +1,95 @@
+import type { ClusterView } from "../../src/cluster/cluster-view.ts";
+import { CaskError } from "../../src/core/errors.ts";
+import { type Key, keyOfBytes } from "../../src/core/key.ts";
+import { LostFiles, type NamedFile } from "../../src/repair/lost-files.ts";
+import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { spyLog, streamOf, stub } from "../support/fakes/stub.ts";
+
+const STATUSES = {
+  present: { state: "present" },
+  absent: { state: "absent" },
+  quarantined: { state: "unknown", lacking: true },
+  unreadable: { state: "unknown" },
+};
+type Answer = keyof typeof STATUSES | "down" | "failing";
+
+const { signal } = new AbortController();
+const keyOf = (text: string) => keyOfBytes(Buffer.from(text));
+const FILE: NamedFile = { id: "1", bucket: "docs", name: "a", sizeBytes: 1, details: { parts: [{ key: keyOf("a") }] } };
+
+function setUp(answers: Answer[], file = FILE) {
+  const nodes = answers.map((answer, i) => ({
+    uuid: String(i),
+    live: answer !== "down",
+    peer: {
+      has: jest.fn(async (keys: Key[]): Promise<object[]> => {
+        if (answer === "down" || answer === "failing") throw new Error("no response");
+        return keys.map((key) => (key === keyOf("a") ? STATUSES[answer] : STATUSES.present));
+      }),
+    },
+  }));
+  const view = { nodes, ownNode: nodes[0], joined: true };
+  const options = {
+    pages: jest.fn(() => streamOf([file])),
+    isCurrent: jest.fn(() => true),
+    view: () => stub<ClusterView>(view),
+    ownLosses: jest.fn(() => 0),
+    foreground: { yieldTo: async () => undefined },
+    clock: new ManualClock(),
+    log: spyLog(),
+  };
+  const lostFiles = new LostFiles(options);
+  const counts = () => lostFiles.step(signal).then(() => lostFiles.counts);
+  return { ...options, nodes, view, counts };
+}
+
+test.each<[Answer[], number, number]>([
+  [["absent", "present", "down"], 0, 0],
+  [["absent", "absent"], 1, 0],
+  [["quarantined", "absent"], 1, 0],
+  [["absent", "down"], 0, 1],
+  [["absent", "failing"], 0, 1],
+  [["unreadable", "absent"], 0, 1],
+])("with the answers %j, %i file is lost and %i unavailable", async (answers, lost, unavailable) => {
+  expect(await setUp(answers).counts()).toEqual({ lost, unavailable });
+});
+
+test("a file is lost with one of its parts, and that is logged once", async () => {
+  const { counts, log, clock } = setUp(["absent"], {
+    ...FILE,
+    details: { parts: [{ key: keyOf("b") }, { key: keyOf("a") }] },
+  });
+  await counts();
+  await clock.advance(1_000);
+  expect([await counts(), log.error.mock.calls.length]).toEqual([{ lost: 1, unavailable: 0 }, 1]);
+});
+
+test("a file is not lost if it was deleted, its replica has moved, or other members may exist", async () => {
+  const [deleted, moved, alone] = [setUp(["absent"]), setUp(["present"]), setUp(["absent"])];
+  deleted.isCurrent.mockReturnValue(false);
+  moved.nodes[0]?.peer.has.mockResolvedValueOnce([STATUSES.absent]);
+  alone.view.joined = false;
+  for (const { counts } of [deleted, moved, alone]) expect(await counts()).toMatchObject({ lost: 0 });
+});
+
+test("searches every ten minutes, and soon after a member or a replica has failed", async () => {
+  const { counts, clock, pages, nodes, ownLosses } = setUp(["present", "present"]);
+  const searchesAfter = (ms: number) =>
+    clock
+      .advance(ms)
+      .then(counts)
+      .then(() => pages.mock.calls.length);
+  expect([await searchesAfter(0), await searchesAfter(599_999), await searchesAfter(1)]).toEqual([1, 1, 2]);
+  Object.assign(nodes[1] as object, { live: false });
+  expect([await searchesAfter(999), await searchesAfter(1), await searchesAfter(1_000)]).toEqual([2, 3, 3]);
+  ownLosses.mockReturnValue(1);
+  expect(await searchesAfter(0)).toBe(4);
+});
+
+test("has no counts while names may be missing", async () => {
+  const { counts, pages } = setUp(["present"]);
+  pages.mockImplementation(() => {
+    throw new CaskError("DONT_KNOW", "incomplete");
+  });
+  expect(await counts()).toBeNull();
+});
