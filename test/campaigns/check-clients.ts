@@ -1,7 +1,7 @@
 /**
- * `npm run check-clients [-- NAME…]`: runs real clients of S3 and of build caches on three real
+ * `npm run check-clients [-- --sdks | NAME…]`: runs real clients of S3 and of build caches on three real
  * nodes with access keys, and compares all bytes. Clients that are not installed are skipped. Exits
- * with code 1 if one fails.
+ * with code 1 if one fails. `--sdks` runs one client of each family of SDKs, with smaller files.
  */
 import { spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
@@ -14,19 +14,22 @@ import { BUILD_CACHES } from "../support/clients/build-caches.ts";
 import { type CheckedClient, type ClientRun, pathOf } from "../support/clients/client-run.ts";
 import { MOVE } from "../support/clients/move.ts";
 import { S3_TOOLS } from "../support/clients/s3-tools.ts";
+import { OTHER_SDKS } from "../support/clients/sdk-families.ts";
 import { freePorts } from "../support/processes/free-ports.ts";
 import { type NodeProcess, ProcessCluster, type Status, until } from "../support/processes/processes.ts";
 
 const [KEY, SECRET] = ["clients", "secret-of-clients"];
+const SDKS = ["pyarrow", "obstore", "rclone", "mc", "boto3", AWS_SDK.name, "aws-sdk-ruby", "fog-aws"];
+const isShort = process.argv.includes("--sdks");
 const FILES: Readonly<Record<string, number>> = {
   "one-byte": 1,
   small: 10_000,
   "folder/with space + ü": 300_000,
   "folder/medium": 9_000_000,
-  large: 200_000_000,
+  large: isShort ? 40_000_000 : 200_000_000,
 };
 
-const wanted = process.argv.slice(2);
+const wanted = isShort ? SDKS : process.argv.slice(2);
 const root = await mkdtemp(join(tmpdir(), "cask-clients-")); // too large for a folder in memory
 const files = join(root, "files");
 await mkdir(join(files, "folder"), { recursive: true });
@@ -45,7 +48,7 @@ try {
   await Promise.all(cluster.nodes.map(untilMet));
   const s3 = ports.map((port) => `http://127.0.0.1:${port}`) as unknown as ClientRun["s3"];
   const caches = cluster.nodes.map(({ url }) => `${url}/cache`) as unknown as ClientRun["caches"];
-  for (const client of [...S3_TOOLS, AWS_SDK, ...APPLICATIONS, MOVE, ...BUILD_CACHES]) {
+  for (const client of [...S3_TOOLS, AWS_SDK, ...OTHER_SDKS, ...APPLICATIONS, MOVE, ...BUILD_CACHES]) {
     if (wanted.length > 0 && !wanted.includes(client.name)) continue;
     const folder = await mkdtemp(join(root, "client-"));
     if (!(await passes(client, { s3, caches, key: KEY, secret: SECRET, files, folder }))) failed++;

@@ -1,6 +1,7 @@
 import { createReadStream, createWriteStream } from "node:fs";
 import { join } from "node:path";
 import type { Readable } from "node:stream";
+import { buffer } from "node:stream/consumers";
 import { pipeline } from "node:stream/promises";
 import {
   CopyObjectCommand,
@@ -8,6 +9,7 @@ import {
   DeleteBucketCommand,
   DeleteObjectsCommand,
   GetObjectCommand,
+  ListObjectsV2Command,
 } from "@aws-sdk/client-s3";
 import { Upload } from "@aws-sdk/lib-storage";
 import { s3ClientFor } from "../s3/s3-client.ts";
@@ -30,9 +32,14 @@ async function checkSdk({ s3, key, secret, files, folder }: ClientRun): Promise<
     await pipeline(Body as Readable, createWriteStream(join(folder, "back")));
     mustEqual(await sha256OfFile(join(folder, "back")), await sha256OfFile(path));
   }
-  const Objects = names.flatMap((Key) => [{ Key }, { Key: `copy/${Key}` }]);
+  const { Body } = await second.send(new GetObjectCommand({ Bucket, Key: "large", Range: "bytes=9000000-11999999" }));
+  const range = await buffer(createReadStream(join(files, "large"), { start: 9_000_000, end: 11_999_999 }));
+  mustEqual(range.equals(await buffer(Body as Readable)), true);
+  const { Contents = [] } = await first.send(new ListObjectsV2Command({ Bucket }));
+  const Objects = Contents.map(({ Key }) => ({ Key }));
+  mustEqual(Objects.length, 2 * names.length);
   await second.send(new DeleteObjectsCommand({ Bucket, Delete: { Objects } }));
   await third.send(new DeleteBucketCommand({ Bucket }));
   for (const client of [first, second, third]) client.destroy();
-  return "lib-storage, copy, get, delete";
+  return "lib-storage, copy, get, ranges, list, delete";
 }

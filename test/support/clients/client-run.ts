@@ -19,7 +19,7 @@ export interface ClientRun {
   readonly caches: readonly [string, string, string];
   readonly key: string;
   readonly secret: string;
-  /** Files to upload, from 1 byte to 200 MB. */
+  /** Files to upload, from 1 byte to at least 20 MB. */
   readonly files: string;
   /** An empty folder for this client. */
   readonly folder: string;

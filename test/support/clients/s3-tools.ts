@@ -5,7 +5,7 @@ import { assertSame, type CheckedClient, type ClientRun, command, mustEqual, mus
 /** Each tool writes through one node, and reads through another. */
 export const S3_TOOLS: readonly CheckedClient[] = [
   { name: "aws-cli", command: "aws", check: checkAwsCli },
-  { name: "boto3", command: "python3", check: checkBoto3 },
+  { name: "boto3", command: "python3", library: ["python3", "-c", "import boto3"], check: checkBoto3 },
   { name: "rclone", command: "rclone", check: checkRclone },
   { name: "restic", command: "restic", check: checkRestic },
   { name: "s3cmd", command: "s3cmd", check: checkS3cmd },
@@ -53,6 +53,7 @@ for name in ["one-byte", "small", "large"]:
         assert urllib.request.urlopen(url).read() == content, url
     b.copy({"Bucket": "boto", "Key": name}, "boto", "copy of " + name, Config=config)
     assert a.get_object(Bucket="boto", Key="copy of " + name)["Body"].read() == content
+assert b.get_object(Bucket="boto", Key="large", Range="bytes=9000000-11999999")["Body"].read() == content[9_000_000:12_000_000]
 url = b.generate_presigned_url("put_object", Params={"Bucket": "boto", "Key": "put"})
 urllib.request.urlopen(urllib.request.Request(url, data=b"put", method="PUT"))
 assert a.get_object(Bucket="boto", Key="put")["Body"].read() == b"put"
@@ -66,7 +67,7 @@ print(boto3.__version__)
 async function checkBoto3(run: ClientRun): Promise<string> {
   const [one, two] = run.s3;
   await command(run, ["python3", "-c", BOTO3, one, two, run.files]);
-  return "multipart, presigned URLs of V2 and V4, copy, pages, delete";
+  return "multipart, presigned URLs of V2 and V4, ranges, copy, pages, delete";
 }
 
 async function checkRclone(run: ClientRun): Promise<string> {
@@ -75,7 +76,8 @@ async function checkRclone(run: ClientRun): Promise<string> {
     return `[node${i}]\ntype = s3\nprovider = Other\nendpoint = ${endpoint}\naccess_key_id = ${key}\nsecret_access_key = ${secret}\n`;
   });
   await writeFile(join(folder, "rclone.conf"), remotes.join("\n"));
-  const rclone = (...args: string[]) => command(run, ["rclone", "--config", join(folder, "rclone.conf"), ...args]);
+  const flags = ["--config", join(folder, "rclone.conf"), "--s3-upload-cutoff=8M", "--multi-thread-cutoff=8M"];
+  const rclone = (...args: string[]) => command(run, ["rclone", ...flags, ...args]);
   await rclone("copy", files, "node0:rclone/files");
   await rclone("check", "--download", files, "node1:rclone/files");
   await rclone("copy", "node2:rclone/files", "node2:rclone/copy");
@@ -85,7 +87,7 @@ async function checkRclone(run: ClientRun): Promise<string> {
   await rclone("sync", join(folder, "back"), "node0:rclone/copy");
   mustEqual((await rclone("lsf", "node1:rclone/copy")).includes("small"), false);
   await rclone("purge", "node2:rclone");
-  return "copy, check --download, server-side copy, sync, purge";
+  return "copy in parts, check --download, server-side copy, sync in ranges, purge";
 }
 
 async function checkRestic(run: ClientRun): Promise<string> {
