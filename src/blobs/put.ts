@@ -3,7 +3,6 @@ import type { Clock } from "../core/async/clock.ts";
 import { CaskError, type ErrorCode, SPACE_ADVICE } from "../core/errors.ts";
 import { type Key, keyOfBytes } from "../core/key.ts";
 import { CACHED_UPLOAD_MAX_BYTES } from "../core/limits.ts";
-import type { Metrics } from "../core/metrics.ts";
 import type { BlobSource } from "../peer/peer.ts";
 import { type ReceivedUpload, type StagedUpload, stageUpload, tooLarge } from "../replica/staged-upload.ts";
 import type { WriteState } from "../replica/write-state.ts";
@@ -29,7 +28,6 @@ export interface PutOptions {
   readonly maxUploadBytes: number;
   /** Called if an upload succeeded with fewer replicas than wanted. */
   readonly onUnderReplicated: (key: Key, replicas: number) => void;
-  readonly metrics: Pick<Metrics, "uploads">;
   readonly clock: Clock;
 }
 
@@ -50,18 +48,13 @@ export class Put {
    * block all others. Their connections and memory are.
    */
   async put(upload: Upload, signal?: AbortSignal): Promise<PutResult> {
-    const { uploads } = this.options.metrics;
     try {
       const result = await this.store(upload, signal);
       const { success, failures } = result;
       this.outcomes.note(success ? null : failures.join("; ") || "too few nodes accept uploads");
-      uploads.inc({ result: success ? "success" : "too_few_copies" });
       return result;
     } catch (error) {
-      if (error instanceof CaskError && OWN_FAULTS.has(error.code)) {
-        this.outcomes.note(error.message);
-        uploads.inc({ result: "refused" });
-      }
+      if (error instanceof CaskError && OWN_FAULTS.has(error.code)) this.outcomes.note(error.message);
       throw error;
     }
   }

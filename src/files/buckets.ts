@@ -138,6 +138,18 @@ export class Buckets {
     return hasSettings || this.directory.table.list(bucket, { limit: 1 }).files.length > 0;
   }
 
+  /** A bucket that an upload made has no time of its own: it is as old as its settings or its oldest file. */
+  createdMs(bucket: string): number {
+    const { createdMs } = this.stored(bucket);
+    if (createdMs !== null) return createdMs;
+    const settings = this.row(PREFIX, bucket);
+    const times = [
+      settings && (settings.details.shownMs ?? settings.changedMs),
+      this.directory.table.leastUsedMs(bucket),
+    ];
+    return Math.min(this.directory.clock.wallMs(), ...times.filter((ms) => ms !== null));
+  }
+
   /**
    * Forgets the settings of a bucket, also those that only a node knows which is away. The quota stays: those
    * whom it limits may delete the bucket.

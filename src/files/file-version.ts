@@ -8,6 +8,8 @@ export interface FilePart {
   readonly sizeBytes: number;
   /** Size of the blob, which ends with a footer. */
   readonly blobBytes: number;
+  /** Of a part of an upload in parts, in base64. The checksum of the file has the same algorithm. */
+  readonly checksum?: string | undefined;
 }
 
 /** Who may read a file by its name: those with an access key, or everybody. */

@@ -174,6 +174,11 @@ export class Files {
     return this.lookup.current(bucket, name);
   }
 
+  /** Returns the file with the time at which it expires, which may follow from its bucket. */
+  withExpiry(file: FileVersion): FileVersion {
+    return this.lookup.shown(file);
+  }
+
   /** Returns what a name shows. Rejects with NOT_FOUND, or with DONT_KNOW if that is uncertain. */
   find(bucket: string, name: string): Promise<FileVersion> {
     return this.lookup.find(bucket, name);

@@ -7,7 +7,7 @@ import type { ByteRange } from "../peer/peer.ts";
 import type { Directory } from "./directory/directory.ts";
 import { NEVER_SHOWN, partPrefix, UNFINISHED } from "./directory/schema.ts";
 import type { ContentObserver, NewFile } from "./file-upload.ts";
-import { etagOf, type FileDetails, type FileVersion, SYSTEM_BUCKET } from "./file-version.ts";
+import { etagOf, type FileDetails, type FilePart, type FileVersion, SYSTEM_BUCKET } from "./file-version.ts";
 import type { Files } from "./files.ts";
 import { checkBucket, checkName } from "./names.ts";
 
@@ -198,7 +198,7 @@ export class MultipartUploads {
       ...kept,
       ...(uploadChecksums ? { uploadChecksums } : {}),
       ...(checksums ? { checksums } : {}),
-      parts: parts.flatMap((part) => part.details.parts),
+      parts: parts.flatMap((part) => blobsOf(part, checksums)),
       etag: etagOfParts(parts),
       modifiedMs: files.modifiedMs(bucket),
       ...restored,
@@ -230,6 +230,13 @@ export class MultipartUploads {
     await this.endParts(id);
     await files.acknowledged();
   }
+
+  /** Ends the unfinished uploads of a bucket that is deleted. */
+  async abortAll(bucket: string): Promise<void> {
+    for (const { id } of await this.list(bucket)) {
+      if (await this.options.directory.write("abandon", id)) await this.endParts(id);
+    }
+  }
 }
 
 function partFile(id: string, number: number): NewFile {
@@ -253,6 +260,12 @@ function unfinished(version: FileVersion | null): FileVersion | null {
   if (kept.sha1 !== "") return null; // an upload without parts
   const details = { ...kept, parts: [], ...(uploadChecksums ? { checksums: uploadChecksums } : {}) };
   return { ...version, sizeBytes: UNFINISHED, details };
+}
+
+/** Keeps the checksum of the part if the file has one of the same kind. */
+function blobsOf({ details }: FileVersion, ofFile: FileDetails["checksums"] = {}): FilePart[] {
+  const checksum = Object.entries(details.checksums ?? {}).find(([kind]) => kind in ofFile)?.[1];
+  return details.parts.map((blob) => ({ ...blob, checksum }));
 }
 
 /** As S3 computes it: the MD5 of the MD5s, and the number of parts. */

@@ -1,8 +1,12 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { CaskError, type ErrorCode } from "../core/errors.ts";
 import type { HttpContext } from "./context.ts";
 import { CLIENT_ROUTES } from "./routes.ts";
+import { STATUS_OF_CODE } from "./transfer/responses.ts";
 
 const METHODS = new Set(["DELETE", "GET", "HEAD", "POST", "PUT"]);
+
+const OF_OTHER_NODES: ReadonlySet<ErrorCode> = new Set(["TOO_FEW_COPIES", "DONT_KNOW", "PEER_FAILED", "PEER_SLOW"]);
 
 type Measuring = Pick<HttpContext, "metrics" | "foreground" | "traffic" | "clock">;
 
@@ -27,4 +31,28 @@ export function measure(
   // The client may have gone during the lookup, in which case no event will follow.
   if (res.closed) count();
   else res.once("close", count);
+}
+
+type UploadResult = "success" | "too_few_copies" | "refused";
+
+/**
+ * Counts an upload by what its client gets, wherever it fails. Faults of the client don't count.
+ * `resultOf`: returns null for what is not counted.
+ */
+export async function countUpload<T>(
+  { metrics }: Pick<HttpContext, "metrics">,
+  upload: Promise<T>,
+  resultOf: (value: T) => UploadResult | null = () => "success",
+): Promise<T> {
+  const count = (result: UploadResult | null) => result && metrics.uploads.inc({ result });
+  try {
+    const value = await upload;
+    count(resultOf(value));
+    return value;
+  } catch (error) {
+    if (error instanceof CaskError && STATUS_OF_CODE[error.code] >= 500 && error.code !== "NOT_BUILT") {
+      count(OF_OTHER_NODES.has(error.code) ? "too_few_copies" : "refused");
+    }
+    throw error;
+  }
 }

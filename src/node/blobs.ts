@@ -19,7 +19,7 @@ interface BlobsOptions extends Omit<Replicas, "identity">, Pick<Members, "cluste
 }
 
 export function buildBlobs(options: BlobsOptions) {
-  const { backend, localPeer, queue, writes, cluster, heartbeat, config, metrics, clock, log } = options;
+  const { backend, localPeer, queue, writes, cluster, heartbeat, config, clock, log } = options;
   const { CASK_MAX_UPLOAD_SIZE: maxUploadBytes, CASK_TRIM_GRACE: trimGraceMs } = config;
   const view = () => cluster.view();
   const cache = new BlobCache(config.CASK_CACHE_BYTES);
@@ -36,7 +36,7 @@ export function buildBlobs(options: BlobsOptions) {
   });
   // Ahead of all other blobs with the same number of replicas.
   const onUnderReplicated = (key: Key, replicas: number) => void queue.add(key, replicas - 1);
-  const put = new Put({ view, backend, writes, cache, maxUploadBytes, onUnderReplicated, metrics, clock });
+  const put = new Put({ view, backend, writes, cache, maxUploadBytes, onUnderReplicated, clock });
   const vouchServer = new VouchServer({ view, replicas: localPeer, writes, trimGraceMs, clock });
   return { cache, get, put, vouchServer };
 }

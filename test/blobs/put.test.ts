@@ -1,7 +1,6 @@
 import { Put, tooFewReplicas, type Upload } from "../../src/blobs/put.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
-import { Metrics } from "../../src/core/metrics.ts";
 import { SeededRandom } from "../../src/core/random.ts";
 import { encodeFooter } from "../../src/replica/footer.ts";
 import { BlobCache } from "../../src/storage/blob-cache.ts";
@@ -40,7 +39,6 @@ function setUp({
         return stage;
       },
     },
-    metrics: new Metrics(),
     writes: {
       isLow,
       reason: null,
@@ -156,7 +154,7 @@ describe("the cache", () => {
 });
 
 function withSpies(reason: string | null = null) {
-  const [peers, inc, admit] = [[new FakePeer("a"), new FakePeer("b")], jest.fn(), jest.fn()];
+  const [peers, admit] = [[new FakePeer("a"), new FakePeer("b")], jest.fn()];
   const [cache, backend] = [new BlobCache(2 ** 20), new MemoryBackend(new SeededRandom(1))];
   const view = () => viewOf({ peers, readOnly: reason ? ["a", "b"] : [] });
   const put = new Put(
@@ -165,17 +163,16 @@ function withSpies(reason: string | null = null) {
       backend,
       cache,
       writes: { admit, reason },
-      metrics: { uploads: { inc } },
       maxUploadBytes: 65_537,
       clock: new ManualClock(),
     }),
   );
   const send = (bytes: Buffer, signal?: AbortSignal) => put.put(upload(bytes, { chunks: streamOf(bytes) }), signal);
-  return { peers, inc, admit, cache, backend, put, send };
+  return { peers, admit, cache, backend, put, send };
 }
 
-test("counts each result, and holds only its own faults against the node", async () => {
-  const { peers, inc, admit, put, send } = withSpies();
+test("holds only its own faults against the node", async () => {
+  const { peers, admit, put, send } = withSpies();
   await send(BYTES);
   await expect(send(BYTES, AbortSignal.abort("left"))).rejects.toBe("left");
   await expect(send(encodeFooter(stub({})))).rejects.toMatchObject({ code: "BAD_REQUEST" });
@@ -183,7 +180,6 @@ test("counts each result, and holds only its own faults against the node", async
   await expect(send(BYTES)).rejects.toThrow("full");
   for (const peer of peers) peer.onPut = "failing";
   await send(BYTES);
-  expect(inc.mock.calls).toEqual(["success", "refused", "too_few_copies"].map((result) => [{ result }]));
   expect(put.outcomes.status()).toEqual({
     failed_in_a_row: 2,
     last_error: "http://a: a is broken; http://b: b is broken",

@@ -131,3 +131,12 @@ it("keeps entries of a key with a bucket of its own away from others", async () 
 it("does not let a reader write", async () => {
   expect((await send("PUT", "x", "dev", "x")).status).toBe(403);
 });
+
+it("answers an entry of Nx above the quota with 409", async () => {
+  const limited = await startNode();
+  const settings = { headers: { "content-type": "application/json" }, body: '{"quota_bytes": 10}' };
+  await fetch(`${limited.url}/files/cache/`, { method: "PUT", ...settings });
+  const answer = await fetch(`${limited.url}/cache/v1/cache/123`, { method: "PUT", body: Buffer.alloc(11) });
+  expect([answer.status, await answer.json()]).toMatchObject([409, { error: { code: "NOT_CACHED" } }]);
+  await limited.stop();
+});

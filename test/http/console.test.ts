@@ -187,6 +187,12 @@ describe("an archive", () => {
     expect([names, bytes.toString()]).toEqual([["__/a~0", ".._b", "_/c", "__/a"], "1234"]);
   });
 
+  (HAS_UNZIP ? it : it.skip)("renames a file that has the name of a folder", async () => {
+    await store("clash", { a: "1", "a.txt": "2", "a/b": "3", "a~0/c": "4", d: "5", "d/": "" });
+    const { names, bytes } = await unpacked(ask("GET", "clash/?archive"));
+    expect([names, bytes.toString()]).toEqual([["a~0~0", "a.txt", "a/b", "a~0/c", "d~1", "d/"], "12345"]);
+  });
+
   it("is refused before it begins if a file is missing or the selection is wrong", async () => {
     const wrong = [{ files: ["none"] }, { folders: ["none/"] }, { files: "a" }, { names: [] }];
     expect(await Promise.all(wrong.map((each) => status(select("packed", each))))).toEqual([404, 404, 400, 400]);

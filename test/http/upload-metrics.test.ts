@@ -25,3 +25,26 @@ test("counts the uploads through each API by their result", async () => {
     await Promise.all([node.stop(), full.stop()]);
   }
 });
+
+test("counts uploads that fail before or after their bytes are stored, and no faults of clients", async () => {
+  const node = await startNode({ CASK_S3_API_PORT: "0", CASK_REPLICATION: "3" });
+  const send = async (method: string, url: string, headers = {}) => (await fetch(url, { method, headers })).status;
+  try {
+    const statuses = [
+      await send("POST", node.url),
+      await send("PUT", `${node.url}/files/docs/a`),
+      await send("POST", `${node.url}/files/docs/a?uploads`),
+      await send("PUT", `${node.s3Url}/docs/a`),
+      await send("POST", `${node.s3Url}/docs/a?uploads`),
+      await send("PUT", `${node.s3Url}/docs/a`, { "x-amz-copy-source": "docs/b" }),
+      await send("PUT", `${node.s3Url}/docs/a`, { "x-amz-acl": "none" }),
+      await send("PUT", `${node.url}/files/docs/a?mistake`),
+      await send("GET", `${node.s3Url}/docs/a`),
+    ];
+    expect(statuses).toEqual([503, 503, 503, 503, 503, 503, 400, 400, 503]);
+    const counted = (await (await fetch(`${node.url}/metrics`)).text()).match(/^cask_put_total.*$/gm);
+    expect(counted).toEqual(['cask_put_total{result="too_few_copies"} 6']);
+  } finally {
+    await node.stop();
+  }
+});

@@ -9,6 +9,7 @@ import { closeOpened, type Opened } from "../../replica/opened.ts";
 import { isSmall } from "../../replica/verify.ts";
 import { authorize } from "../authorize.ts";
 import type { HttpContext } from "../context.ts";
+import { countUpload } from "../measure.ts";
 import { expressPath } from "../routes.ts";
 import { logUnavailable, RETRY_AFTER_SECONDS, STATUS_OF_CODE, sendJson } from "../transfer/responses.ts";
 import { type Content, closeSignal, serveBlob } from "../transfer/serve-content.ts";
@@ -98,7 +99,8 @@ export async function store(
   named?: Key,
 ): Promise<PutResult> {
   const upload = await uploadOf(req, context, named);
-  const result = await context.put.put(upload, closeSignal(res));
+  const storing = context.put.put(upload, closeSignal(res));
+  const result = await countUpload(context, storing, ({ success }) => (success ? "success" : "too_few_copies"));
   if (!result.success) logUnavailable(context.log, tooFewReplicas(result).message);
   return result;
 }

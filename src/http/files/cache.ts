@@ -4,6 +4,7 @@ import type { Logger } from "../../core/log.ts";
 import type { FileVersion } from "../../files/file-version.ts";
 import { noSuchFile } from "../../files/lookup.ts";
 import type { FileExchange, HttpContext } from "../context.ts";
+import { countUpload } from "../measure.ts";
 import { decodePath, pathOf } from "../routes.ts";
 import { CACHE_BUCKET } from "../server/access.ts";
 import { expectedBy } from "../transfer/preconditions.ts";
@@ -98,17 +99,22 @@ async function putEntry(exchange: FileExchange, bucket: string, entry: Entry): P
   const encoding = req.headers["content-encoding"];
   const headers: Record<string, string> = encoding === undefined ? {} : { "content-encoding": encoding };
   const file = { bucket, name, type: null, headers, metadata: artifactMetadata(req.headers), expiresMs: null };
-  const expected = isImmutable ? undefined : await expectedBy(context.files, file, req.headers);
-  const received = rawUpload(req, context);
-  const body = hash === undefined ? received : checkedBlob(received, hash);
-  try {
+  const store = async () => {
+    const expected = isImmutable ? undefined : await expectedBy(context.files, file, req.headers);
+    const received = rawUpload(req, context);
+    const body = hash === undefined ? received : checkedBlob(received, hash);
     if (expected === undefined) await context.cacheFiles.put(file, isImmutable, body, closeSignal(res));
     else await context.files.put({ ...file, expected }, body, closeSignal(res));
+  };
+  try {
+    await countUpload(context, store());
   } catch (error) {
     if (!isImmutable) throw error;
-    if (hasCode(error, "TOO_LARGE")) throw notCached(error); // other statuses end a build of Nx
-    if (!hasCode(error, "PRECONDITION_FAILED")) throw error;
-    return sendJson(res, 409, { error: { code: error.code, message: "the entry exists already" } });
+    if (hasCode(error, "PRECONDITION_FAILED")) {
+      return sendJson(res, 409, { error: { code: error.code, message: "the entry exists already" } });
+    }
+    // Nx ends a build at every status but 200, 403 and 409. `cacheError` converts the faults of nodes.
+    throw error instanceof CaskError && STATUS_OF_CODE[error.code] < 500 ? notCached(error) : error;
   }
   await noteBlobs(exchange, bucket, name).catch(() => undefined); // the entry is stored
   sendJson(res, 200, { name });

@@ -2,7 +2,7 @@ import type { IncomingMessage, RequestListener, ServerResponse } from "node:http
 import { CaskError } from "../../core/errors.ts";
 import { COCKATIEL_BUCKET } from "../../files/file-version.ts";
 import type { FileExchange, HttpContext } from "../context.ts";
-import { measure } from "../measure.ts";
+import { countUpload, measure } from "../measure.ts";
 import { decodePath, pathOf } from "../routes.ts";
 import { checkNow } from "../transfer/preconditions.ts";
 import { sendError, sendJson } from "../transfer/responses.ts";
@@ -19,7 +19,10 @@ const METHODS = ["GET", "HEAD", "PUT", "DELETE"];
 export function cockatielHandler(context: HttpContext): RequestListener {
   return (req, res) => {
     measure(context, "cockatiel", req, res);
-    answer(context, req, res).catch((error: unknown) => sendError(req, res, error, context));
+    const answering = answer(context, req, res);
+    (req.method === "PUT" ? countUpload(context, answering) : answering).catch((error: unknown) =>
+      sendError(req, res, error, context),
+    );
   };
 }
 

@@ -7,10 +7,11 @@ import { noSuchFile } from "../../files/lookup.ts";
 import { HEADER } from "../../peer/protocol.ts";
 import { publicFile } from "../authorize.ts";
 import type { FileExchange, HttpContext } from "../context.ts";
+import { countUpload } from "../measure.ts";
 import { sendErrorPage } from "../pages/routes.ts";
 import { decodePath, FILES_PATH, pathOf, pathTo } from "../routes.ts";
 import { typeOf } from "../transfer/content-type.ts";
-import { httpDate } from "../transfer/dates.ts";
+import { httpDate, parseDate } from "../transfer/dates.ts";
 import { checkNow, expectedBy } from "../transfer/preconditions.ts";
 import { assertKnown, sendJson } from "../transfer/responses.ts";
 import { closeSignal, type Headers, serveContent } from "../transfer/serve-content.ts";
@@ -35,6 +36,14 @@ export async function answerFiles(context: HttpContext, req: IncomingMessage, re
     );
   }
   if (req.method === "GET" || req.method === "HEAD") return sendFile(exchange, await context.files.find(bucket, name));
+  const changing = answerChange(exchange, { bucket, name });
+  if (req.method === "DELETE") return changing;
+  const hasBytes = req.method === "PUT" || queryIn(req).has("undelete");
+  return countUpload(context, changing, () => (hasBytes ? "success" : null));
+}
+
+async function answerChange(exchange: FileExchange, { bucket, name }: Place): Promise<void> {
+  const { req } = exchange;
   const query = queryIn(req);
   const id = query.get("upload");
   const isBeginning = req.method === "POST" && query.has("uploads");
@@ -181,7 +190,7 @@ function expiryIn({ headers }: IncomingMessage, files: Pick<HttpContext["files"]
   const text = headers["x-cask-expires"]?.toString();
   if (text === undefined) return null;
   const nowMs = files.certainMs();
-  const atMs = /^\d+$/.test(text) ? nowMs + Number(text) * 1_000 : Date.parse(text);
+  const atMs = /^\d+$/.test(text) ? nowMs + Number(text) * 1_000 : parseDate(text);
   if (atMs > nowMs && atMs <= EXPIRY_MAX_MS) return atMs;
   throw new CaskError("BAD_REQUEST", "X-Cask-Expires: expected a date in the future, or a number of seconds");
 }

@@ -14,6 +14,7 @@ import { placementPage } from "../pages/placement-page.ts";
 import { sendPage } from "../pages/routes.ts";
 import { expressPath, pathTo } from "../routes.ts";
 import { placementJson } from "../status/placement.ts";
+import { notReadyBecause } from "../status/readiness.ts";
 import { statusJson } from "../status/status.ts";
 import { sendJson, wantsPage } from "../transfer/responses.ts";
 import { closeSignal } from "../transfer/serve-content.ts";
@@ -63,18 +64,6 @@ function readyz(context: HttpContext, res: Response): void {
     .status(reason === null ? 200 : 503)
     .type("text/plain")
     .send(`${reason ?? "ready"}\n`);
-}
-
-/** Why `/readyz` answers 503; null when clients should send requests to this node. */
-export function notReadyBecause({
-  cluster,
-  writes,
-  join,
-  put,
-}: Pick<HttpContext, "cluster" | "writes" | "join" | "put">): string | null {
-  if (!cluster.joined || join?.hasTried === false) return "has not joined its neighbors yet";
-  if (writes.inConflict) return "another node with this UUID is alive";
-  return put.outcomes.areFailing ? `uploads fail: ${put.outcomes.status()?.last_error}` : null;
 }
 
 async function heartbeat(context: HttpContext, req: Request, res: Response): Promise<void> {

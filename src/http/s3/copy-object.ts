@@ -5,6 +5,7 @@ import { checkBucket, checkName } from "../../files/names.ts";
 import type { Opened } from "../../replica/opened.ts";
 import { isWanted, shownBy } from "../transfer/preconditions.ts";
 import { closeSignal } from "../transfer/serve-content.ts";
+import { ENCRYPTION } from "./attributes/encryption.ts";
 import { checkAccess } from "./auth/check-access.ts";
 import { mustExist } from "./buckets/buckets.ts";
 import {
@@ -20,13 +21,13 @@ import {
 import { type Answer, type S3Exchange, sendXml, shownDate } from "./context.ts";
 import { S3Error } from "./errors.ts";
 import { COPY_SOURCE as SOURCE, textOf } from "./headers.ts";
-import { expectedOf, newFile, noSuchKey, REDIRECT } from "./objects.ts";
+import { confirmStored, expectedOf, newFile, noSuchKey, REDIRECT } from "./objects.ts";
 import { checkVersionId } from "./read-object.ts";
 
 const COPY_TO_ITSELF =
   "This copy request is illegal because it is trying to copy an object to itself without changing the object's metadata, storage class, website redirect location or encryption attributes.";
 /** Headers that ask for a change of the object, also if it changes nothing in cask. */
-const CHANGES = ["x-amz-storage-class", REDIRECT];
+const CHANGES = ["x-amz-storage-class", ENCRYPTION, REDIRECT];
 
 export async function copySource(exchange: S3Exchange): Promise<FileVersion> {
   const { context, request } = exchange;
@@ -95,6 +96,7 @@ export const copyObject: Answer = async (exchange) => {
   const observer = observerOf(algorithm, source);
   const stored = context.files.writeOpened(file, opened, { signal, observer });
   const { version } = await stored.catch((error: unknown) => noSuchKey(exchange, error));
+  confirmStored(exchange, version);
   sendXml(exchange, "CopyObjectResult", copyResult(version));
 };
 

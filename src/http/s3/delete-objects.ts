@@ -1,5 +1,6 @@
 import { setImmediate as turn } from "node:timers/promises";
 import type { FileVersion } from "../../files/file-version.ts";
+import { parseDate } from "../transfer/dates.ts";
 import { type Conditions, expectedBy } from "../transfer/preconditions.ts";
 import { bodyXml, mustExist } from "./buckets/buckets.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "./context.ts";
@@ -39,7 +40,7 @@ async function remove({ context, request }: S3Exchange, deletion: Deletion): Pro
   const seconds = (ms: number) => Math.floor(ms / 1_000);
   const isMeant = ({ sizeBytes, details }: FileVersion) =>
     (size === undefined || size === String(sizeBytes)) &&
-    (time === undefined || seconds(Date.parse(time)) === seconds(details.modifiedMs));
+    (time === undefined || seconds(parseDate(time)) === seconds(details.modifiedMs));
   const more = size === undefined && time === undefined ? undefined : isMeant;
   await context.files.remove(bucket, name, await expectedBy(context.files, { bucket, name }, conditions, more));
 }

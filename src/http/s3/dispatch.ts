@@ -1,22 +1,24 @@
+import { ENCRYPTION } from "./attributes/encryption.ts";
 import { notImplemented, S3Error } from "./errors.ts";
-import { COPY_SOURCE, HINTS, namesOf } from "./headers.ts";
+import { COPY_SOURCE, namesOf } from "./headers.ts";
 import { OPERATIONS, type Operation } from "./operations.ts";
 import type { S3Request } from "./request.ts";
+import { UNSUPPORTED_HEADERS, UNSUPPORTED_PARAMETERS } from "./unsupported.ts";
 
-/** Read in every request: by the signature, or by the code that reads bodies. */
-const COMMON = [
-  "x-amz-date",
-  "x-amz-content-sha256",
-  "x-amz-security-token",
-  "x-amz-expected-bucket-owner",
-  "x-amz-sdk-checksum-algorithm",
-];
+const UNSUPPORTED_HEADER = namesOf(UNSUPPORTED_HEADERS);
 
-/** Headers that ask for something. All others describe the connection, the client or the body. */
-const ASKING = /^(x-amz-|if-|content-range$)/;
+/** These restrict a change. An operation that does not read them would change more than the client wants. */
+const RESTRICTING_HEADER = namesOf(["if-*", "x-amz-if-*", "content-range", `${COPY_SOURCE}-*`]);
+const RESTRICTING_PARAMETERS = ["versionId", "partNumber"];
 
-/** Parameters of signatures, headers in signed URLs, and those that S3 leaves to its users. */
-const NO_OPERATION = /^(x-.*|AWSAccessKeyId|Signature|Expires|content-type|content-md5)$/i;
+/** Parameters with which a request is never a plain GET, PUT or DELETE. */
+const OF_OPERATIONS = new Set([
+  ...UNSUPPORTED_PARAMETERS,
+  ...OPERATIONS.flatMap(({ request }) => request.split("?")[1] ?? []),
+]);
+
+/** How S3 spells the parameters that name operations. They have no value. */
+const LIKE_OPERATION = /^(?!x-|content-|cache-control$|expires$)[a-z][a-zA-Z-]*$/;
 
 /** One row of the table, prepared for requests. */
 interface Rule {
@@ -36,13 +38,13 @@ function ruleOf(operation: Operation): Rule {
     operation,
     parameter: request.split("?")[1] ?? "",
     isCopy: headers.includes(COPY_SOURCE),
-    headers: namesOf([...COMMON, ...HINTS, ...headers]),
+    headers: namesOf(headers),
   };
 }
 
 /**
  * Finds the operation that a request asks for. Throws NotImplemented if there is none, or if it does
- * not read a parameter or header: ignoring it would do something else.
+ * not carry out a parameter or header that S3 defines.
  */
 export function operationOf(request: S3Request): Operation {
   const { method, bucket, key, query, headers } = request;
@@ -56,18 +58,28 @@ export function operationOf(request: S3Request): Operation {
   if (method === "PUT" && query.has("partNumber") && !query.has("uploadId")) {
     throw new S3Error(400, "InvalidArgument", "partNumber needs uploadId");
   }
-  const unread = [...query].find((parameter) => !isRead(request, rule, parameter))?.[0];
-  if (unread !== undefined) throw isElsewhere(request, unread) ?? notImplemented(`?${unread} in ${target}`);
+  const refused = [...query].find((parameter) => isRefused(request, rule, parameter))?.[0];
+  if (refused !== undefined) throw isElsewhere(request, refused) ?? notImplemented(`?${refused} in ${target}`);
   if (!rule) throw missing(request, target);
   checkHeaders(request, rule);
   checkName(request, rule);
   return rule.operation;
 }
 
-function isRead({ method, key }: S3Request, rule: Rule | undefined, [name, value]: [string, string]): boolean {
-  if (NO_OPERATION.test(name) || name === rule?.parameter || rule?.operation.parameters?.includes(name)) return true;
-  // Web pages add such parameters to get around caches. Operations have no value.
-  return rule?.parameter === "" && key !== "" && value !== "" && (method === "GET" || method === "HEAD");
+function isRefused({ method, key }: S3Request, rule: Rule | undefined, [name, value]: [string, string]): boolean {
+  if (name === rule?.parameter || rule?.operation.parameters?.includes(name)) return false;
+  const isPlain = rule?.parameter === "";
+  if (!isChange(method)) {
+    const isDownload = isPlain && key !== "";
+    return OF_OPERATIONS.has(name) && !(isDownload && value !== ""); // web pages add parameters such as ?id=7
+  }
+  // An operation that is newer than the SDK must not replace or delete a file either.
+  const mayBeOperation = isPlain && value === "" && LIKE_OPERATION.test(name);
+  return OF_OPERATIONS.has(name) || RESTRICTING_PARAMETERS.includes(name) || mayBeOperation;
+}
+
+function isChange(method: string): boolean {
+  return method !== "GET" && method !== "HEAD";
 }
 
 /** Returns S3's error for a parameter that is for buckets, but not for objects, or the reverse. */
@@ -84,12 +96,14 @@ function missing({ method, bucket, key }: S3Request, target: string): S3Error {
   return new S3Error(405, "MethodNotAllowed", advice);
 }
 
-function checkHeaders({ method, headers }: S3Request, { headers: known }: Rule): void {
-  const isChange = method !== "GET" && method !== "HEAD";
+function checkHeaders({ method, headers }: S3Request, { headers: read }: Rule): void {
   for (const name in headers) {
-    if (!ASKING.test(name) || known.test(name)) continue;
-    // Without a condition, a client only gets a response that it has already.
-    if (isChange || !name.startsWith("if-")) throw notImplemented(`the header ${name} in this request`);
+    const isRefused =
+      UNSUPPORTED_HEADER.test(name) || (isChange(method) && RESTRICTING_HEADER.test(name) && !read.test(name));
+    if (isRefused) throw notImplemented(`the header ${name} in this request`);
+  }
+  if (!isChange(method) && headers[ENCRYPTION] !== undefined) {
+    throw new S3Error(400, "InvalidArgument", `${ENCRYPTION} is for uploads only`);
   }
 }
 

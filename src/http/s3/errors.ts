@@ -1,9 +1,11 @@
 import { CaskError, type ErrorCode, messageOf } from "../../core/errors.ts";
+import { isoDate } from "../transfer/dates.ts";
 
 /** An error with one of S3's codes, which clients understand, and its text. */
 export class S3Error extends Error {
   readonly code: string;
   readonly status: number;
+  readonly advice: string;
   /** Elements of the response in addition to those of all errors. */
   readonly more: Readonly<Record<string, string | undefined>>;
 
@@ -12,6 +14,7 @@ export class S3Error extends Error {
     super([TEXTS[code] ?? "", advice].filter((text) => text !== "").join(": "));
     this.status = status;
     this.code = code;
+    this.advice = advice;
     this.more = more;
   }
 }
@@ -42,6 +45,17 @@ export function asS3Error(error: unknown): S3Error {
     return new S3Error(500, "InternalError", "unexpected error; see the log of the node");
   const [status, code] = OF_CODE[error.code] ?? (error.retry ? [503, "ServiceUnavailable"] : [400, "InvalidRequest"]);
   return new S3Error(status, code, messageOf(error));
+}
+
+/** AccessDenied with another text of S3. Programs compare it, so nothing is added. */
+export function denied(text: string, more: S3Error["more"] = {}): S3Error {
+  return Object.assign(new S3Error(403, "AccessDenied", text, more), { message: text });
+}
+
+/** Uploaders such as Uppy sign a link again if they get exactly this text. */
+export function expired(expiredMs: number, nowMs: number): S3Error {
+  const time = (ms: number) => (Number.isFinite(ms) && ms > 0 ? isoDate(ms) : undefined);
+  return denied("Request has expired", { Expires: time(expiredMs), ServerTime: time(nowMs) });
 }
 
 export function notImplemented(what: string): S3Error {

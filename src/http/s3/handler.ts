@@ -1,70 +1,94 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
-import type { CorsRule } from "../../files/buckets.ts";
 import type { FileVersion } from "../../files/file-version.ts";
 import { publicFile } from "../authorize.ts";
 import type { HttpContext } from "../context.ts";
-import { measure } from "../measure.ts";
+import { countUpload, measure } from "../measure.ts";
 import { pathOf } from "../routes.ts";
 import { closeAfter, logUnavailable, RETRY_AFTER_SECONDS } from "../transfer/responses.ts";
+import { checkEncryption, ENCRYPTION } from "./attributes/encryption.ts";
 import { checkAccess } from "./auth/check-access.ts";
 import { secretFor, verifySignature } from "./auth/signature.ts";
 import { allowPage, answerPreflight, ruleFor } from "./buckets/cors.ts";
-import type { S3Exchange, S3Need } from "./context.ts";
+import type { S3Exchange } from "./context.ts";
 import { operationOf } from "./dispatch.ts";
 import { asS3Error, S3Error } from "./errors.ts";
+import type { Operation } from "./operations.ts";
 import { isForm, postObject } from "./post-object.ts";
-import { parseRequest, type S3Request } from "./request.ts";
+import { answerProbe } from "./probes.ts";
+import { checkLength, parseRequest, type S3Request } from "./request.ts";
 import { xmlOf } from "./xml.ts";
 
 /** As in S3, so that programs tested with cask also work there. */
 const HEADERS_MAX_BYTES = 8_192;
 
+/** Clients choose the names that are refused. */
+const LOGGED_MAX_COUNT = 1_000;
+
 /** The API of Amazon S3, as far as docs/s3.md lists it. */
 export function s3Handler(context: HttpContext): RequestListener {
   const process = context.random.hex(4);
+  const logRefusal = refusalLog(context);
   let count = 0;
   return (req, res) => {
+    if (answerProbe(context, req, res)) return;
     measure(context, "s3", req, res);
     res.setHeader("x-amz-request-id", process + (count++).toString(16).padStart(8, "0"));
-    answer(context, req, res).catch((error: unknown) => sendS3Error(context, req, res, error));
+    answer(context, req, res).catch((error: unknown) => {
+      if (error instanceof S3Error && error.code === "NotImplemented") logRefusal(error.advice);
+      sendS3Error(context, req, res, error);
+    });
+  };
+}
+
+/** Logs each reason once. The response to HEAD has no body for it, and many programs hide the others. */
+function refusalLog({ log }: HttpContext): (reason: string) => void {
+  const logged = new Set<string>();
+  return (whole) => {
+    const reason = whole.slice(0, 300);
+    if (logged.has(reason) || logged.size === LOGGED_MAX_COUNT) return;
+    logged.add(reason);
+    log.warn({}, `refused a request to the S3 API: ${reason}`);
   };
 }
 
 async function answer(context: HttpContext, http: IncomingMessage, response: ServerResponse): Promise<void> {
   checkHeaders(http);
   const request = parseRequest(http, context);
-  const { access, clock } = context;
+  // Also for errors: otherwise a page can't tell a refusal from a node that is down.
+  const rule = ruleFor(context, request.bucket, request.method, http.headers.origin);
+  if (rule) allowPage(response, rule, http.headers.origin as string);
+  checkLength(request.key);
   if (request.method === "OPTIONS") {
     return answerPreflight({ context, request, response, signature: null, key: null });
   }
-  if (isForm(request)) return postObject(context, request, response);
+  if (isForm(request)) return countUpload(context, postObject(context, request, response));
+  const { access, clock } = context;
   // Without access keys every credential is valid, and its secret is unknown.
   const signature = access.isOpen ? null : verifySignature(request, secretFor(access), clock.wallMs());
   const key = signature ? access.keyOf(signature.accessKey) : access.keyFor(http);
-  const { need, isPublic = false, answer: operation } = operationOf(request);
-  const exchange = { context, request, response, signature, key };
-  const admitted = await admit(exchange, need, isPublic);
-  if (admitted.rule) allowPage(response, admitted.rule, http.headers.origin as string);
+  const operation = operationOf(request);
+  const answering = carryOut({ context, request, response, signature, key }, operation);
+  const { upload } = operation;
+  return upload ? countUpload(context, answering, () => (upload === "bytes" ? "success" : null)) : answering;
+}
+
+async function carryOut(exchange: S3Exchange, operation: Operation): Promise<void> {
+  const { context, request, key } = exchange;
+  const file = await admit(exchange, operation);
   if (key) checkOwner(request, key.name);
-  await operation({ ...exchange, publicFile: admitted.file });
+  if (operation.upload) checkEncryption(request.headers[ENCRYPTION], context);
+  await operation.answer({ ...exchange, publicFile: file });
 }
 
-interface Admitted {
-  /** Allows the page that sent the request. */
-  readonly rule: CorsRule | undefined;
-  /** Only if the request may read nothing else. */
-  readonly file?: FileVersion;
-}
-
-async function admit(exchange: S3Exchange, need: S3Need, isPublic: boolean): Promise<Admitted> {
-  const { context, request } = exchange;
-  const { bucket, key, http } = request;
+/** Resolves with a file only if the request may read nothing else. */
+async function admit(exchange: S3Exchange, { need, isPublic }: Operation): Promise<FileVersion | undefined> {
+  const { bucket, key } = exchange.request;
   try {
-    return { rule: checkAccess(exchange, { need, bucket }) };
+    checkAccess(exchange, { need, bucket });
+    return undefined;
   } catch (refusal) {
     if (!isPublic) throw refusal;
-    const file = await publicFile(context, { bucket, name: key }, refusal);
-    return { rule: ruleFor(context, bucket, request.method, http.headers.origin), file };
+    return publicFile(exchange.context, { bucket, name: key }, refusal);
   }
 }
 

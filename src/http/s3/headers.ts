@@ -4,19 +4,16 @@ import { S3Error } from "./errors.ts";
 /** The header that makes an upload a copy. */
 export const COPY_SOURCE = "x-amz-copy-source";
 
-/** Ignored: cask has nothing that they could change. docs/s3.md lists them. */
+/** S3 defines these, and cask ignores them: it has nothing that they could change. docs/s3.md lists them. */
 export const HINTS: readonly string[] = [
   "x-amz-bypass-governance-retention",
-  "x-amz-cf-id",
   "x-amz-mfa",
   "x-amz-object-annotation-directive",
   "x-amz-object-ownership",
   "x-amz-optional-object-attributes",
   "x-amz-request-payer",
   "x-amz-storage-class",
-  "x-amz-te",
   "x-amz-transition-default-minimum-object-size",
-  "x-amz-user-agent",
 ];
 
 /** Returns a test for names of headers, in which `*` stands for any text. */

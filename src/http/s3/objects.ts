@@ -4,9 +4,10 @@ import { etagOf, type FileVersion } from "../../files/file-version.ts";
 import { expectedBy } from "../transfer/preconditions.ts";
 import { closeSignal } from "../transfer/serve-content.ts";
 import { aclIn } from "./attributes/acl.ts";
-import { checkEncryption } from "./attributes/encryption.ts";
+import { confirmEncryption } from "./attributes/encryption.ts";
 import { tagsIn } from "./attributes/tags.ts";
 import { mustExist } from "./buckets/buckets.ts";
+import { EXPIRATION, expirationOf } from "./buckets/lifecycle.ts";
 import { bodyOf } from "./content/body.ts";
 import { type ChecksumMode, FULL_OBJECT } from "./content/checksums.ts";
 import { type Answer, type S3Exchange, sendEmpty } from "./context.ts";
@@ -70,16 +71,23 @@ export function bodyOfExchange({ context, request, signature, body }: S3Exchange
   return bodyOf(request, { signer: signature?.chunks ?? null, mode, readTimeoutMs, clock, raw: body });
 }
 
+/** Adds the headers that say how a new file is kept. */
+export function confirmStored(exchange: S3Exchange, { expiresMs }: FileVersion): void {
+  confirmEncryption(exchange);
+  if (expiresMs !== null) exchange.response.setHeader(EXPIRATION, expirationOf(expiresMs));
+}
+
 /** The response to an upload has its ETag and checksums. */
-export function setDetails({ response }: S3Exchange, version: FileVersion): void {
+export function setDetails(exchange: S3Exchange, version: FileVersion): void {
+  const { response } = exchange;
+  confirmStored(exchange, version);
   response.setHeader("etag", `"${etagOf(version)}"`);
   for (const [name, value] of Object.entries(version.details.checksums ?? {})) response.setHeader(name, value);
 }
 
 /** The file that the headers of a request describe. */
-export function newFile({ context, request }: S3Exchange): NewFile & { readonly name: string } {
+export function newFile({ request }: S3Exchange): NewFile & { readonly name: string } {
   const { headers } = request;
-  checkEncryption(headers["x-amz-server-side-encryption"], context);
   const kept = KEPT_HEADERS.flatMap((name) => {
     const value = String(headers[name] ?? "");
     const text = name === "content-encoding" ? encodingOf(value) : value;

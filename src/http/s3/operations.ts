@@ -1,5 +1,7 @@
+import { ENCRYPTION } from "./attributes/encryption.ts";
 import {
   deleteBucketTagging,
+  deleteEncryption,
   deleteObjectTagging,
   getAttributes,
   getBucketAcl,
@@ -17,7 +19,6 @@ import { createBucket, deleteBucket, headBucket, listBuckets, mustExist } from "
 import { deleteCors, getCors, putCors } from "./buckets/cors.ts";
 import { deleteLifecycle, getLifecycle, putLifecycle } from "./buckets/lifecycle.ts";
 import { deletePolicy, getPolicy, putPolicy } from "./buckets/policy.ts";
-import { completeUpload } from "./complete-upload.ts";
 import { type Answer, type S3Exchange, type S3Need, sendXml } from "./context.ts";
 import { copyObject } from "./copy-object.ts";
 import { deleteObject, deleteObjects } from "./delete-objects.ts";
@@ -25,12 +26,13 @@ import { S3Error } from "./errors.ts";
 import { COPY_SOURCE } from "./headers.ts";
 import { listObjects, listObjectsV2, listVersions } from "./lists/list-objects.ts";
 import { listParts, listUploads } from "./lists/list-uploads.ts";
-import { abortUpload, copyPart, createUpload, uploadPart } from "./multipart.ts";
 import { putObject } from "./objects.ts";
+import { completeUpload } from "./parts/complete-upload.ts";
+import { abortUpload, copyPart, createUpload, uploadPart } from "./parts/multipart.ts";
 import { getObject } from "./read-object.ts";
 import type { XmlElements } from "./xml.ts";
 
-/** An operation of S3, and all that it reads in a request. Others are refused by name. */
+/** An operation of S3, and all that it reads in a request. Other operations are refused by name. */
 export interface Operation {
   /** As in Amazon's documentation and SDKs. */
   readonly name: string;
@@ -40,6 +42,8 @@ export interface Operation {
   /** Everybody may do it with a public file. */
   readonly isPublic?: boolean;
   readonly answer: Answer;
+  /** It stores `bytes`, or is another `step` of an upload in parts. Metrics count the failures of both. */
+  readonly upload?: "bytes" | "step";
   /** More parameters of the URL. */
   readonly parameters?: readonly string[];
   /** Headers with a meaning of their own, see `dispatch.ts`. A `*` at the end stands for any text. */
@@ -53,7 +57,6 @@ const READ = {
   headers: ["x-amz-checksum-mode", "if-*"],
 };
 const ACL = ["x-amz-acl", "x-amz-grant-*"];
-const ENCRYPTION = "x-amz-server-side-encryption";
 const NEW = ["x-amz-meta-*", "x-amz-website-redirect-location", "x-amz-tagging", ENCRYPTION, ...ACL];
 const CHECKSUMS = ["x-amz-checksum-*", "x-amz-trailer", "x-amz-decoded-content-length"];
 const SOURCE = [COPY_SOURCE, `${COPY_SOURCE}-if-*`, "x-amz-source-expected-bucket-owner"];
@@ -125,6 +128,7 @@ export const OPERATIONS: readonly Operation[] = [
     answer: putEncryption,
     headers: CHECKSUMS,
   },
+  { name: "DeleteBucketEncryption", request: "DELETE /bucket?encryption", need: "configure", answer: deleteEncryption },
   {
     name: "GetObjectLockConfiguration",
     request: "GET /bucket?object-lock",
@@ -176,6 +180,7 @@ export const OPERATIONS: readonly Operation[] = [
     request: "PUT /bucket/key",
     need: "write",
     answer: putObject,
+    upload: "bytes",
     headers: [...NEW, ...CHECKSUMS, "if-*"],
   },
   {
@@ -183,6 +188,7 @@ export const OPERATIONS: readonly Operation[] = [
     request: "PUT /bucket/key",
     need: "write",
     answer: copyObject,
+    upload: "bytes",
     headers: [...NEW, ...SOURCE, ...DIRECTIVES, "x-amz-checksum-algorithm", "if-*"],
   },
   {
@@ -214,7 +220,7 @@ export const OPERATIONS: readonly Operation[] = [
     need: "read",
     answer: getAttributes,
     parameters: ["versionId"],
-    headers: ["x-amz-object-attributes"],
+    headers: ["x-amz-object-attributes", "x-amz-max-parts", "x-amz-part-number-marker"],
   },
   {
     name: "GetObjectTagging",
@@ -243,6 +249,7 @@ export const OPERATIONS: readonly Operation[] = [
     request: "POST /bucket/key?uploads",
     need: "write",
     answer: createUpload,
+    upload: "step",
     headers: [...NEW, "x-amz-checksum-algorithm", "x-amz-checksum-type", "if-*"],
   },
   {
@@ -250,14 +257,16 @@ export const OPERATIONS: readonly Operation[] = [
     request: "PUT /bucket/key?uploadId",
     need: "write",
     answer: uploadPart,
+    upload: "bytes",
     parameters: ["partNumber"],
-    headers: [...ACL, ...CHECKSUMS], // the ACL is that of the upload
+    headers: CHECKSUMS,
   },
   {
     name: "UploadPartCopy",
     request: "PUT /bucket/key?uploadId",
     need: "write",
     answer: copyPart,
+    upload: "bytes",
     parameters: ["partNumber"],
     headers: [...SOURCE, `${COPY_SOURCE}-range`],
   },
@@ -266,7 +275,8 @@ export const OPERATIONS: readonly Operation[] = [
     request: "POST /bucket/key?uploadId",
     need: "write",
     answer: completeUpload,
-    headers: [...ACL, ...CHECKSUMS, "x-amz-mp-object-size", "if-*"],
+    upload: "step",
+    headers: [...CHECKSUMS, "x-amz-mp-object-size", "if-*"],
   },
   {
     name: "AbortMultipartUpload",

@@ -4,18 +4,18 @@ import { etagOf, type FileVersion } from "../../files/file-version.ts";
 import type { HttpContext } from "../context.ts";
 import { type Form, readForm } from "../transfer/form-upload.ts";
 import { observed } from "../transfer/upload.ts";
+import { checkEncryption, ENCRYPTION } from "./attributes/encryption.ts";
 import { tagsInXml } from "./attributes/tags.ts";
 import { checkAccess } from "./auth/check-access.ts";
 import { checkPolicy, type Fields, type SizeRange, verifyForm } from "./auth/post-policy.ts";
 import { secretFor } from "./auth/signature.ts";
-import { allowPage } from "./buckets/cors.ts";
 import { type S3Exchange, sendEmpty, sendXml } from "./context.ts";
 import { operationOf } from "./dispatch.ts";
 import { S3Error } from "./errors.ts";
 import { checkedHeader, latin1Of } from "./headers.ts";
 import { storeObject } from "./objects.ts";
 import { checkLength, locationOf, type S3Request } from "./request.ts";
-import { parseXml } from "./xml.ts";
+import { escaped, parseXml } from "./xml.ts";
 
 /** Fields that are no headers of an upload. */
 const OF_FORM =
@@ -23,6 +23,9 @@ const OF_FORM =
 
 /** Fields that are sent with each download. */
 const OF_FILE = /^(x-amz-|content-|cache-control$|expires$)/;
+
+const FILENAME = /\$\{filename\}/g;
+const FIELD_MAX_CHARS = 2 ** 16;
 
 /** Whether a page sends a file with an HTML form (`PostObject`). */
 export function isForm({ method, bucket, key, headers }: S3Request): boolean {
@@ -47,26 +50,38 @@ async function storeForm(
   response: ServerResponse,
   form: Form,
 ): Promise<void> {
-  const key = form.fields.get("key")?.replaceAll(/\$\{filename\}/g, () => form.filename);
+  const fields = new Map([...withFilename(form), ["bucket", request.bucket]]);
+  const key = fields.get("key");
   if (!key) throw new S3Error(400, "InvalidArgument", 'the field "key" must come before the file');
   checkLength(key);
-  const fields = new Map([...form.fields, ["key", key], ["bucket", request.bucket]]);
   const { access, clock } = context;
   const signature = access.isOpen ? null : verifyForm(fields, secretFor(access));
   const range = checkPolicy(fields, clock.wallMs());
-  const put = {
+  const put: S3Request = {
     ...request,
     method: "PUT",
     key,
     query: new Map(),
     headers: { "content-type": checkedHeader("content-type", latin1Of(form.type)), ...headersOf(fields) },
   };
-  operationOf(put); // refuses fields that cask would ignore
+  operationOf(put); // refuses fields that cask does not carry out
   const accessKey = signature ? access.keyOf(signature.accessKey) : access.keyFor(request.http);
   const exchange = { context, request: put, response, signature, key: accessKey, body: limited(form.upload, range) };
-  const rule = checkAccess(exchange, { need: "write", bucket: request.bucket, method: "POST" });
-  if (rule) allowPage(response, rule, request.http.headers.origin as string);
+  checkAccess(exchange, { need: "write", bucket: request.bucket, method: "POST" });
+  checkEncryption(put.headers[ENCRYPTION], context);
   answerForm(exchange, fields, await storeObject(exchange));
+}
+
+/** As in S3, the policy applies to the fields with the name of the file in them. */
+function withFilename({ fields, filename }: Form): [name: string, value: string][] {
+  return [...fields].map(([name, value]) => {
+    const text = name === "tagging" ? escaped(filename) : filename;
+    // Each field is limited, and so is the name, but not their product.
+    if (value.split(FILENAME).length * text.length > FIELD_MAX_CHARS) {
+      throw new S3Error(400, "InvalidArgument", `the field ${name} is too long with the name of the file`);
+    }
+    return [name, value.replaceAll(FILENAME, () => text)];
+  });
 }
 
 function headersOf(fields: Fields): IncomingHttpHeaders {

@@ -6,8 +6,10 @@ import { typeOf } from "../transfer/content-type.ts";
 import { httpDate } from "../transfer/dates.ts";
 import { isWanted, shownBy } from "../transfer/preconditions.ts";
 import { type Headers, rangeApplies, serveContent } from "../transfer/serve-content.ts";
-import { ENCRYPTED } from "./attributes/encryption.ts";
+import { ALGORITHM, ENCRYPTION } from "./attributes/encryption.ts";
 import { mustExist } from "./buckets/buckets.ts";
+import { EXPIRATION, expirationOf } from "./buckets/lifecycle.ts";
+import { checksumsOfRange } from "./content/checksums.ts";
 import type { Answer, S3Exchange } from "./context.ts";
 import { S3Error } from "./errors.ts";
 import { latin1Of } from "./headers.ts";
@@ -31,7 +33,7 @@ export const getObject: Answer = async (exchange) => {
     return void response.writeHead(304, headers).end();
   const isSame = rangeApplies(request, headers); // if not, the client needs the whole object
   const range = rangeOf(isSame ? request.headers.range : undefined, part, version);
-  if (!range) Object.assign(headers, checksumsOf(exchange, version));
+  if (wantsChecksums(exchange)) Object.assign(headers, checksumsOfRange(version, range));
   if (part !== null && etagOf(version).includes("-")) headers["x-amz-mp-parts-count"] = version.details.parts.length;
   if (request.method === "HEAD") return sendHead(exchange, headers, range, version.sizeBytes);
   const rangeHeader = range ? { range: `bytes=${range.start}-${range.end}` } : {};
@@ -81,7 +83,7 @@ function sendHead({ response }: S3Exchange, headers: Headers, range: ByteRange |
 /** Where the API has the same host name as the pages, a script in a file must not run as one of theirs. */
 const SANDBOXED = { "x-content-type-options": "nosniff", "content-security-policy": "sandbox" };
 
-function headersOf({ context, request, publicFile }: S3Exchange, { name, details }: FileVersion) {
+function headersOf({ context, request, publicFile }: S3Exchange, { name, expiresMs, details }: FileVersion) {
   const headers: Record<string, string | number> = {
     "content-type": details.type ?? shownType(name),
     "accept-ranges": "bytes",
@@ -91,7 +93,8 @@ function headersOf({ context, request, publicFile }: S3Exchange, { name, details
   };
   if (context.s3ApiPath !== "") Object.assign(headers, SANDBOXED);
   if (details.tags) headers["x-amz-tagging-count"] = Object.keys(details.tags).length;
-  if (context.hasEncryptedDisks) Object.assign(headers, ENCRYPTED);
+  if (context.hasEncryptedDisks) headers[ENCRYPTION] = ALGORITHM;
+  if (expiresMs !== null) headers[EXPIRATION] = expirationOf(expiresMs);
   Object.assign(headers, details.headers);
   for (const key in details.metadata) headers[METADATA_PREFIX + key] = details.metadata[key] as string;
   for (const [key, value] of request.query) {
@@ -115,6 +118,6 @@ function shownType(name: string): string {
   return name.endsWith("/") ? "application/x-directory" : (typeOf(name) ?? "binary/octet-stream");
 }
 
-function checksumsOf({ request }: S3Exchange, { details }: FileVersion) {
-  return request.headers["x-amz-checksum-mode"]?.toString().toUpperCase() === "ENABLED" ? details.checksums : {};
+function wantsChecksums({ request }: S3Exchange): boolean {
+  return request.headers["x-amz-checksum-mode"]?.toString().toUpperCase() === "ENABLED";
 }

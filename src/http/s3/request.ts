@@ -13,13 +13,18 @@ export interface S3Request {
   readonly method: string;
   /** As the client sent it, which it has signed. */
   readonly rawPath: string;
+  /** CASK_S3_API_PATH if the path begins with it, or "". */
+  readonly basePath: string;
   /** True if the host name begins with the bucket. */
   readonly isInHost: boolean;
   /** Empty for the list of buckets. */
   readonly bucket: string;
   /** Empty for requests about the bucket. */
   readonly key: string;
+  /** Of a parameter that is repeated, the last value. */
   readonly query: Query;
+  /** All of them, for the signature. */
+  readonly parameters: readonly (readonly [name: string, value: string])[];
   /** What the client asks for. A signed URL may have some of it, so that a browser need not send it. */
   readonly headers: IncomingHttpHeaders;
   readonly http: IncomingMessage;
@@ -34,21 +39,22 @@ export function parseRequest(
   { hosts, s3ApiPath }: Pick<HttpContext, "hosts" | "s3ApiPath">,
 ): S3Request {
   const [rawPath, search] = cutAt(http.url as string, "?");
-  const query = search === "" ? NO_QUERY : new Map(parseQuery(search));
+  const parameters = search === "" ? [] : parseQuery(search);
+  const query = search === "" ? NO_QUERY : new Map(parameters);
   const inHost = bucketInHost(http.headers.host ?? "", hosts);
-  const isBelow = s3ApiPath !== "" && `${rawPath}/`.startsWith(`${s3ApiPath}/`);
-  const path = rawPath.slice((isBelow ? s3ApiPath.length : 0) + 1);
+  const basePath = s3ApiPath !== "" && `${rawPath}/`.startsWith(`${s3ApiPath}/`) ? s3ApiPath : "";
+  const path = rawPath.slice(basePath.length + 1);
   const [bucket, key] = inHost === null ? cutAt(path, "/") : [inHost, path];
   const isInHost = inHost !== null;
-  const name = decoded(key);
-  checkLength(name);
   return {
     method: http.method ?? "",
     rawPath,
+    basePath,
     isInHost,
     bucket: decoded(bucket),
-    key: name,
+    key: decoded(key),
     query,
+    parameters,
     headers: headersIn(http, query),
     http,
   };
@@ -61,10 +67,17 @@ export function checkLength(key: string): void {
 }
 
 /** The URL of the object, as the client reaches it. */
-export function locationOf({ http, isInHost, bucket, key }: S3Request, { hosts }: Pick<HttpContext, "hosts">): string {
-  const protocol = "encrypted" in http.socket ? "https" : "http";
+export function locationOf(request: S3Request, { hosts }: Pick<HttpContext, "hosts">): string {
+  const { http, basePath, isInHost, bucket, key } = request;
   const path = key.split("/").map(encodeURIComponent).join("/");
-  return `${protocol}://${http.headers.host ?? hosts[0]}${isInHost ? "" : `/${bucket}`}/${path}`;
+  return `${protocolOf(http)}://${http.headers.host ?? hosts[0]}${basePath}${isInHost ? "" : `/${bucket}`}/${path}`;
+}
+
+/** A proxy that ends TLS says so in a header. Of several proxies, the first one talks to the client. */
+function protocolOf({ headers, socket }: IncomingMessage): string {
+  const forwarded =
+    headers["x-forwarded-proto"]?.toString() ?? /^[^,]*\bproto="?(\w+)/i.exec(headers.forwarded ?? "")?.[1];
+  return /^https?\b/i.exec(forwarded ?? "")?.[0].toLowerCase() ?? ("encrypted" in socket ? "https" : "http");
 }
 
 /** The name of the node in `Host`, without the bucket. */
@@ -72,15 +85,23 @@ export function hostOf({ http, isInHost, bucket }: S3Request): string {
   return (http.headers.host ?? "").slice(isInHost ? bucket.length + 1 : 0);
 }
 
+/** The longest name of the node counts: `s3.example.org` is no bucket below `example.org`. */
 function bucketInHost(host: string, hosts: readonly string[]): string | null {
   const name = cutAt(host, ":")[0].toLowerCase();
-  const own = hosts.find((end) => name.at(-end.length - 1) === "." && name.endsWith(end));
-  return own === undefined ? null : name.slice(0, -own.length - 1);
+  let own = "";
+  for (const end of hosts) {
+    if (name === end) return null;
+    if (end.length > own.length && name.at(-end.length - 1) === "." && name.endsWith(end)) own = end;
+  }
+  return own === "" ? null : name.slice(0, -own.length - 1);
 }
 
 /** Unlike URLSearchParams, it refuses invalid encoding. Both read "+" as a space, as S3 does. */
 function parseQuery(text: string): [string, string][] {
-  const pairs = text.replaceAll("+", " ").split("&");
+  const pairs = text
+    .replaceAll("+", " ")
+    .split("&")
+    .filter((pair) => pair !== "");
   return pairs.map((pair) => cutAt(pair, "=").map(decoded) as [string, string]);
 }
 

@@ -55,13 +55,14 @@ const PARSER = new XMLParser({
   parseTagValue: false,
   ignoreAttributes: true,
   trimValues: false,
+  removeNSPrefix: true,
+  ignorePiTags: true,
   htmlEntities: true, // also decodes &#34;, which clients in Go send for a quote
 });
 
 /** Returns the content of the root element. Throws MalformedXML. */
-export function parseXml(text: string, root: string): Readonly<Record<string, unknown>> {
-  // Declarations of entities could make a short text very long.
-  if (text.includes("<!")) throw malformed();
+export function parseXml(given: string, root: string): Readonly<Record<string, unknown>> {
+  const text = plain(given);
   let parsed: unknown;
   try {
     parsed = PARSER.parse(text, true)[root];
@@ -73,11 +74,24 @@ export function parseXml(text: string, root: string): Readonly<Record<string, un
   throw malformed();
 }
 
+/** Also matches without its end, or the time to search a document would grow with the square of its length. */
+const COMMENT_OR_CDATA = /<!--.*?(-->|$)|<!\[CDATA\[(.*?)(\]\]>|$)|<!/gs;
+
+/** Returns the same document without comments and CDATA, so that each `<` begins a tag. */
+function plain(text: string): string {
+  return text.replaceAll(COMMENT_OR_CDATA, (_all, commentEnd?: string, data?: string, dataEnd?: string) => {
+    // Also refuses declarations of entities, which could make a short text very long.
+    if (!commentEnd && !dataEnd) throw malformed();
+    return escapeHtml(data ?? "");
+  });
+}
+
 /** Longer documents are parsed in steps, so that other requests go on. */
 const STEP_CHARS = 8_192;
 
 /** Like `parseXml`, for thousands of elements with the name `item`. */
-export async function parseXmlList(text: string, root: string, item: string): Promise<ReturnType<typeof parseXml>> {
+export async function parseXmlList(given: string, root: string, item: string): Promise<ReturnType<typeof parseXml>> {
+  const text = plain(given);
   const first = text.indexOf(`<${item}`);
   if (text.length <= STEP_CHARS || first < 0) return parseXml(text, root);
   const items: unknown[] = [];

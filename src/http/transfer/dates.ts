@@ -20,3 +20,12 @@ export function isoDate(ms: number): string {
 function timeOf(at: Date): string {
   return `${TWO_DIGITS[at.getUTCHours()]}:${TWO_DIGITS[at.getUTCMinutes()]}:${TWO_DIGITS[at.getUTCSeconds()]}`;
 }
+
+const ZONE = /(\b(GMT|UTC?|[ECMP][SD]T)\b|\dZ$|:\d\d(\.\d+)? ?[+-]\d\d:?\d\d\b)/i;
+
+/** Like `Date.parse`, but a time without a zone is in UTC, so that all nodes read the same time. */
+export function parseDate(text: string): number {
+  const date = text.trim();
+  if (ZONE.test(date)) return Date.parse(date);
+  return Date.parse(/^\d{4}-\d\d-\d\dT/i.test(date) ? `${date}Z` : `${date} GMT`);
+}

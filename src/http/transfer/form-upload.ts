@@ -51,7 +51,11 @@ export interface Form {
 /** Returns when the file begins. Later fields are ignored, as in S3. */
 export async function readForm(req: IncomingMessage, timing: ReadTiming): Promise<Form> {
   const fields = new Map<string, string>();
-  const note = (name: string, value: string) => fields.set(name.toLowerCase(), value);
+  const note = (given: string, value: string) => {
+    const name = given.toLowerCase();
+    const before = name.startsWith("x-amz-meta-") ? fields.get(name) : undefined; // as repeated headers
+    fields.set(name, before === undefined ? value : `${before},${value}`);
+  };
   const { chunks, complete, ...file } = await streamedFile(req.headers, receivedChunks(req, timing), note);
   const upload = { sizeBytes: undefined, expected: undefined, chunks: inBuffers(chunks), complete };
   return { fields, upload, ...file };

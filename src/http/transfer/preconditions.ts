@@ -2,6 +2,7 @@ import type { IncomingHttpHeaders } from "node:http";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import { etagOf, type FileVersion } from "../../files/file-version.ts";
 import type { Files } from "../../files/files.ts";
+import { parseDate } from "./dates.ts";
 
 export type Conditions = Pick<IncomingHttpHeaders, "if-match" | "if-none-match" | "if-unmodified-since" | "expect">;
 
@@ -84,7 +85,7 @@ export function isWanted(
   const { "if-none-match": noneMatch, "if-modified-since": since } = asked;
   if (noneMatch !== undefined) return !hasWeakTag(noneMatch, shown);
   if (since === undefined) return true;
-  const sinceMs = Date.parse(since);
+  const sinceMs = parseDate(since);
   return !(wholeSeconds(shown) <= sinceMs && sinceMs <= nowMs);
 }
 
@@ -95,7 +96,7 @@ function isMeant({ "if-match": match, "if-unmodified-since": since }: Conditions
 }
 
 function isNewer(shown: Shown, since: string | undefined): boolean {
-  return since !== undefined && wholeSeconds(shown) > Date.parse(since);
+  return since !== undefined && wholeSeconds(shown) > parseDate(since);
 }
 
 /** As dates in headers have them. */

@@ -113,7 +113,7 @@ test.each([
   [
     "PUT /docs?policy",
     501,
-    ['{"Other":1}', policy({ Other: 1 }), policy({ Principal: { AWS: ["*", "a"] } }), policy({ Principal: "a" })],
+    ['{"Other":1}', policy({ Other: 1 }), policy({ Principal: { AWS: ["b", "a"] } }), policy({ Principal: "a" })],
   ],
   ["PUT /docs?tagging", 204, [tags(), manyTags(50), tags(pair("k".repeat(128), "v".repeat(256)))]],
   [

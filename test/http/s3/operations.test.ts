@@ -1,15 +1,27 @@
 import { readFileSync } from "node:fs";
 import type { IncomingMessage } from "node:http";
 import { operationOf } from "../../../src/http/s3/dispatch.ts";
-import { HINTS } from "../../../src/http/s3/headers.ts";
+import { HINTS, namesOf } from "../../../src/http/s3/headers.ts";
 import { OPERATIONS } from "../../../src/http/s3/operations.ts";
 import { parseRequest } from "../../../src/http/s3/request.ts";
+import { UNSUPPORTED_HEADERS, UNSUPPORTED_PARAMETERS } from "../../../src/http/s3/unsupported.ts";
 import { type Member, type SdkOperation, sdkOperations } from "../../support/s3/sdk-operations.ts";
 
 const OPERATIONS_OF_SDK = sdkOperations();
 const SERVED = new Set(OPERATIONS.map(({ name }) => name));
 
 const PARAMETERS = new Map(OPERATIONS.map(({ name, parameters = [] }) => [name, parameters]));
+
+/** Every operation reads the headers of HTTP itself, and these. */
+const COMMON = [
+  "x-amz-expected-bucket-owner",
+  "x-amz-sdk-checksum-algorithm",
+  "content-*",
+  "cache-control",
+  "expires",
+  "range",
+];
+const HEADERS = new Map(OPERATIONS.map(({ name, headers = [] }) => [name, namesOf([...headers, ...COMMON, ...HINTS])]));
 
 /** The operation that a request gets, or the message with which it is refused. */
 function answerTo({ method, path }: Pick<SdkOperation, "method" | "path">, members: readonly Member[]): string {
@@ -51,8 +63,22 @@ test.each(OPERATIONS_OF_SDK)("$name is served, or refused by name", (operation) 
       if (SERVED.has(name) && answer !== name) expect(answer).toContain(member.name);
       // A download with an unknown parameter is served, so that nobody notices a new one.
       if (answer === name && member.kind === "parameter") expect(PARAMETERS.get(name)).toContain(member.name);
+      if (answer === name && member.kind === "header") expect(member.name).toMatch(HEADERS.get(name) as RegExp);
     }
   }
+});
+
+test("refuses exactly the names that the SDK has, and that no operation of cask reads", () => {
+  const members = OPERATIONS_OF_SDK.flatMap(({ required, optional }) => [...required, ...optional]);
+  const named = (kind: string) => [...new Set(members.flatMap((each) => (each.kind === kind ? [each.name] : [])))];
+  const inPaths = OPERATIONS_OF_SDK.flatMap(({ path }) => [...new URLSearchParams(path.split("?")[1]).keys()]);
+  const read = OPERATIONS.flatMap(({ request, parameters = [] }) => [request.split("?")[1], ...parameters]);
+  const parameters = new Set([...named("parameter"), ...inPaths]).difference(new Set([...read, "x-id"]));
+  expect(UNSUPPORTED_PARAMETERS).toEqual([...parameters].sort());
+
+  const headers = named("header").filter((name) => ![...HEADERS.values()].some((known) => known.test(name)));
+  expect(headers.filter((name) => !namesOf(UNSUPPORTED_HEADERS).test(name))).toEqual([]);
+  expect(UNSUPPORTED_HEADERS.filter((pattern) => !headers.some((name) => namesOf([pattern]).test(name)))).toEqual([]);
 });
 
 test("docs/s3.md lists the operations and hints", () => {

@@ -72,12 +72,12 @@ describe("a node with access keys", () => {
     expect((await sendSigned(node.s3Url, ask, BOSS)).status).toBe(200);
   });
 
-  test("nobody learns without a key which buckets exist", async () => {
+  test("a page that no rule allows does not learn which buckets exist", async () => {
     node = await startNode({ CASK_S3_API_PORT: "0", CASK_ACCESS_KEYS: "boss:secret-of-boss:admin" });
     await sendSigned(node.s3Url, { method: "PUT", path: "/shop" }, BOSS);
     await sendSigned(node.s3Url, { method: "PUT", path: "/shop?cors", body: CORS }, BOSS);
     const ask = async (method: string, bucket: string) => {
-      const headers = { origin: method === "GET" ? SHOP.origin : EVIL.origin, "access-control-request-method": "GET" };
+      const headers = { origin: EVIL.origin, "access-control-request-method": "GET" };
       const { status, code, headers: given } = await sendRaw(node.s3Url, { method, path: `/${bucket}/a`, headers });
       return { status, code, origin: given["access-control-allow-origin"] };
     };

@@ -69,6 +69,19 @@ it("stores a file from a form, with the headers, metadata and tags in its fields
   expect((await fetch(`${node.s3Url}/docs/user/f.txt`)).status).toBe(200);
 });
 
+it("puts the name of the file into all fields", async () => {
+  const more = { "x-amz-meta-was": "${filename}", "Content-Disposition": 'attachment; filename="${filename}"' };
+  const Conditions = Object.keys(more).map(
+    (name) => ["starts-with", `$${name}`, ""] as ["starts-with", string, string],
+  );
+  await post({ Key: "named", Conditions }, { more, filename: "$&.txt" });
+  expect(await read("named")).toMatchObject({
+    Metadata: { was: "$&.txt" },
+    ContentDisposition: 'attachment; filename="$&.txt"',
+  });
+  expect((await post({ Key: "${filename}".repeat(5_000) }, { filename: "f".repeat(200) })).status).toBe(400);
+});
+
 // biome-ignore-end lint/suspicious/noTemplateCurlyInString: a placeholder of S3
 
 it("keeps the type that the browser knows", async () => {
@@ -182,4 +195,18 @@ it.each([
     { file },
   );
   expect(answer.status).toBe(status);
+});
+
+it.each([
+  ['"2099-01-01T00:00:00"', "", 204],
+  ['"2099-01-01T00:00:00Z"', String.raw`,["starts-with","\$key","\\\$"]`, 403],
+  ['"2099-01-01T00:00:00Z"', String.raw`,["starts-with","\$key","r"]`, 204],
+  ['"Dec 2099"', "", 400],
+  ['"2099-01-01T00:00:00Z"', ",{}", 400],
+])("answers a policy that expires at %s, and has the condition %s, with %i", async (expiration, more, status) => {
+  const text = `{"expiration":${expiration},"conditions":[{"bucket":"docs"},{"key":"raw"}${more}]}`;
+  const policy = Buffer.from(text).toString("base64");
+  const signature = createHmac("sha1", credentials.secretAccessKey).update(policy).digest("base64");
+  const fields = { key: "raw", AWSAccessKeyId: "app", policy, signature };
+  expect(await send(`${node.s3Url}/docs`, fields, new Blob(["x"]))).toMatchObject({ status });
 });

@@ -125,7 +125,7 @@ it.each([
   ["another effect", { ...READ, Effect: "Deny" }],
   ["a single user", { ...READ, Principal: { AWS: "arn:aws:iam::1:user/a" } }],
   ["another action", { ...READ, Action: ["s3:GetObject", "s3:ListBucket"] }],
-  ["only versions", { ...READ, Action: "s3:GetObjectVersion" }],
+  ["a variable", { ...READ, Resource: "arn:aws:s3:::BUCKET/$" + "{aws:username}/*" }],
   ["a condition", { ...READ, Condition: { IpAddress: { "aws:SourceIp": "10.0.0.0/8" } } }],
   ["another bucket", { ...READ, Resource: "arn:aws:s3:::other/*" }],
   ["a pattern within names", { ...READ, Resource: "arn:aws:s3:::BUCKET/*.jpg" }],
@@ -155,4 +155,24 @@ it.each<[string, object]>([
   const Bucket = await bucketWith("a.txt");
   expect(await codeOf(client.send(new PutObjectAclCommand({ Bucket, Key: "a.txt", ...given })))).toBe(code);
   expect(await readable(Bucket, "a.txt")).toBe(false);
+});
+
+it("refuses a policy that makes only versions public", async () => {
+  const Bucket = await bucketWith("a.txt");
+  const Policy = policyOf({ ...READ, Action: "s3:GetObjectVersion", Resource: `arn:aws:s3:::${Bucket}/*` });
+  expect(await codeOf(client.send(new PutBucketPolicyCommand({ Bucket, Policy })))).toBe("NotImplemented");
+});
+
+it.each([
+  ["the bucket beside its files", [{ Resource: ["arn:aws:s3:::BUCKET", "arn:aws:s3:::BUCKET/*"] }]],
+  ["a star behind the bucket", [{ Resource: "arn:aws:s3:::BUCKET*" }]],
+  ["another partition", [{ Resource: "arn:aws-cn:s3:::BUCKET/**" }]],
+  ["a user beside everybody", [{ Principal: { AWS: ["arn:aws:iam::1:root", "*"] } }]],
+  ["no conditions", [{ Sid: "", Condition: {} }]],
+  ["a statement for each action", [{ Action: "s3:GetObjectVersion" }, {}]],
+])("makes files public by a policy with %s", async (_what, statements) => {
+  const Bucket = await bucketWith("a.txt");
+  const whole = statements.map((each) => ({ ...READ, Resource: "arn:aws:s3:::BUCKET/*", ...each }));
+  await client.send(new PutBucketPolicyCommand({ Bucket, Policy: policyOf(...whole).replaceAll("BUCKET", Bucket) }));
+  expect(await readable(Bucket, "a.txt")).toBe(true);
 });

@@ -1,7 +1,9 @@
 import { createHash } from "node:crypto";
 import { connect } from "node:net";
 import { text as textOf } from "node:stream/consumers";
+import { silentLogger } from "../../../src/core/log.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
+import { stub } from "../../support/fakes/stub.ts";
 import { sendRaw, type ToSend } from "../../support/s3/signed-request.ts";
 
 let node: StartedNode;
@@ -63,9 +65,16 @@ describe("a list of deletions", () => {
 test.each<[string, string, ToSend["headers"]]>([
   ["PUT", "/docs/a?renameObject", {}],
   ["PUT", "/docs/a", { "x-amz-rename-source": "/docs/b" }],
-  ["PUT", "/docs/a?append=1", {}],
+  ["PUT", "/docs/a?append", {}],
   ["PUT", "/docs/a", { "x-amz-write-offset-bytes": "3" }],
-  ["PUT", "/docs/a", { "x-amz-new-condition": "1" }],
+  ["PUT", "/docs/a", { "x-amz-if-match-size": "1" }],
+  ["PUT", "/docs/a", { "x-amz-object-lock-mode": "COMPLIANCE" }],
+  ["PUT", "/docs/a", { "x-amz-copy-source-range": "bytes=0-1", "x-amz-copy-source": "/docs/a" }],
+  ["GET", "/docs/a", { "x-amz-server-side-encryption-customer-key": "a" }],
+  ["PUT", "/docs/a?versionId=1", {}],
+  ["PUT", "/docs/a?retention=1", {}],
+  ["DELETE", "/docs/a?acl", {}],
+  ["DELETE", "/docs/a?operationOfTomorrow", {}],
   ["PUT", "/docs/a", { "content-range": "bytes 0-1/3" }],
   ["PUT", "/docs/a?x-id=RenameObject", {}],
   ["DELETE", "/docs/a?annotation", {}],
@@ -76,6 +85,31 @@ test.each<[string, string, ToSend["headers"]]>([
   expect(answer).toMatchObject({ status: 501, code: "NotImplemented" });
   expect(answer.body).toContain(Object.keys(headers)[0] ?? /(\w+)$/.exec(path.replace("=1", ""))?.[1]);
   expect(await text("/docs/a")).toBe("old");
+});
+
+test.each<[string, string, ToSend["headers"], number]>([
+  ["GET", "/docs/a", { "x-amz-api-version": "2006-03-01", "x-amz-acl": "private" }, 200],
+  ["GET", "/docs/a?1421925028", {}, 200],
+  ["GET", "/docs/a?download&id=7", {}, 200],
+  ["GET", "/docs?list-type=2&metadata=true&events=a&events=b", {}, 200],
+  ["GET", "/docs?location&max-keys=1&withUpdatedAt=true", {}, 200],
+  ["PUT", "/docs/a?Cache-Control=no-cache&Content-Type=&_=1&12345", { "x-amz-of-tomorrow": "1" }, 200],
+  ["DELETE", "/docs/none?reason=old", { "x-amz-api-version": "2006-03-01", "x-amz-acl": "private" }, 204],
+])("ignores in %s %s %j what S3 does not define for it", async (method, path, headers, status) => {
+  expect(await send(method, path, { headers })).toMatchObject({ status });
+});
+
+test("logs each refused name once", async () => {
+  const log = { ...silentLogger(), info: jest.fn(), debug: jest.fn(), warn: jest.fn() };
+  const other = await startNode({ buckets: ["docs"] }, { log: stub({ ...log, child: () => log }) });
+  for (const path of ["/docs/a?torrent", "/docs/b?torrent", "/docs/a?retention"]) {
+    await sendRaw(other.s3Url, { method: "HEAD", path });
+  }
+  await other.stop();
+  expect(log.warn.mock.calls.map(([, text]) => text).filter((text) => text.includes("S3"))).toEqual([
+    "refused a request to the S3 API: cask does not support ?torrent in HEAD /bucket/key",
+    "refused a request to the S3 API: cask does not support ?retention in HEAD /bucket/key",
+  ]);
 });
 
 test("accepts hints, and parameters that get around caches", async () => {

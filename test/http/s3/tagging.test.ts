@@ -37,8 +37,8 @@ const setTags = (Key: string, ...TagSet: Tag[]) =>
 it("keeps the tags of an upload, replaces them and deletes them, and nothing else changes", async () => {
   await put("a", "project=x&owner=Jos%C3%A9%20M.");
   expect(await tagsOf("a")).toEqual([
-    { Key: "project", Value: "x" },
     { Key: "owner", Value: "José M." },
+    { Key: "project", Value: "x" },
   ]);
   const before = await client.send(new HeadObjectCommand({ Bucket, Key: "a" }));
   await setTags("a", { Key: "k", Value: "" });

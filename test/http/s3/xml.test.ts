@@ -44,3 +44,18 @@ it("lets other requests take a turn after each 8 KiB of a list", async () => {
   await parsed;
   expect(turns).toBeGreaterThanOrEqual(10);
 });
+
+it("reads CDATA as text, and skips comments, instructions and prefixes", async () => {
+  const key = "<Key>a<![CDATA[</Key></Object>&amp;<!--]]>&amp;lt;<!-- <Key>b</Key> <![CDATA[ --></Key>";
+  const list = `<?xml version="1.0"?><!-- <Object> --><Delete><?hint?>${`<Object>${key}</Object>`.repeat(500)}</Delete>`;
+  const objects = Array(500).fill({ Key: "a</Key></Object>&amp;<!--&lt;" });
+  expect(await parseXmlList(list, "Delete", "Object")).toEqual({ Object: objects });
+  expect(parseXml('<s:A xmlns:s="x"><s:B>1</s:B></s:A>', "A")).toEqual({ B: "1" });
+});
+
+it.each(['<!DOCTYPE A [<!ENTITY e "x">]><A/>', "<A><![CDATA[</A>", `<A>${"<!--".repeat(500_000)}</A>`])(
+  "refuses declarations, and what has no end (%#)",
+  (text) => {
+    expect(outcomeOf(() => parseXml(text, "A"))).toBe("400 MalformedXML");
+  },
+);

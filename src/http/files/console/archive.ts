@@ -9,6 +9,7 @@ import { formatNumber } from "../../html.ts";
 import { readBytes } from "../../transfer/read-body.ts";
 import { assertKnown, drainedOrClosed } from "../../transfer/responses.ts";
 import { closeSignal } from "../../transfer/serve-content.ts";
+import { ArchivePaths, safePath } from "./archive-paths.ts";
 import { stepsOf } from "./long-lists.ts";
 
 /** The library counts the entries of small archives in 16 bits. */
@@ -97,7 +98,7 @@ async function* entriesOf(
   names: ReadonlySet<string>,
   signal: AbortSignal,
 ) {
-  const renamed = new Set<string>();
+  const paths = new ArchivePaths([...names].map((name) => name.slice(prefix.length)));
   for (const name of names) {
     await turn(); // files in the cache need no other wait
     const version = await files.find(bucket, name);
@@ -108,11 +109,7 @@ async function* entriesOf(
       if (wanted !== "") yield { name: safePath(wanted.slice(0, -1)), lastModified };
       continue;
     }
-    let path = safePath(wanted);
-    if (path !== wanted) {
-      while (names.has(prefix + path) || renamed.has(path)) path += `~${renamed.size}`;
-      renamed.add(path);
-    }
+    const path = paths.ofFile(wanted);
     const opened = await files.content(version).open(signal);
     try {
       yield { name: path, lastModified, input: copiesOf(opened.kind === "whole" ? [opened.bytes] : opened.chunks) };
@@ -120,15 +117,6 @@ async function* entriesOf(
       closeOpened(opened);
     }
   }
-}
-
-/** Names are not paths. No entry may leave the folder into which the archive is unpacked. */
-function safePath(name: string): string {
-  const parts = name
-    .replaceAll("\\", "_")
-    .replace(/^(\w):/, "$1_")
-    .split("/");
-  return parts.map((part) => (/^\.{0,2}$/.test(part) ? "_".repeat(part.length || 1) : part)).join("/");
 }
 
 async function send({ context, res }: FileExchange, zip: ReadableStream<Uint8Array>): Promise<void> {

@@ -27,6 +27,7 @@ export async function deleteBucket({ context, req, res }: FileExchange, bucket: 
   context.access.check(req, { need: "configure", bucket });
   const { files } = await context.files.list(bucket, { limit: 1 });
   if (files.length > 0) throw new CaskError("PRECONDITION_FAILED", `${bucket} has files: delete them first`);
+  await context.multipart.abortAll(bucket);
   await context.files.removeBucket(bucket);
   redirect(res, pathTo("buckets"));
 }

@@ -1,10 +1,11 @@
-import { type Acl, etagOf, type FileFacts } from "../../../files/file-version.ts";
+import { type Acl, etagOf, type FileFacts, type FileVersion } from "../../../files/file-version.ts";
 import { bodyXml, currentSettings, mustExist, ownerOf } from "../buckets/buckets.ts";
-import { checksumElements } from "../content/checksums.ts";
+import { checksumElements, checksumsOfPart } from "../content/checksums.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { S3Error } from "../errors.ts";
 import { findObject } from "../read-object.ts";
-import { listOf, malformed } from "../xml.ts";
+import { countIn } from "../request.ts";
+import { listOf, malformed, type XmlElements } from "../xml.ts";
 import { aclIn, aclInXml, grantsOf } from "./acl.ts";
 import { ALGORITHM, checkEncryption } from "./encryption.ts";
 import { OBJECT_TAGS_MAX_COUNT, type Tags, tagsInXml } from "./tags.ts";
@@ -57,7 +58,9 @@ export const getBucketAcl: Answer = async (exchange) => {
 };
 
 function sendTags(exchange: S3Exchange, tags: Tags): void {
-  const Tag = Object.entries(tags).map(([Key, Value]) => ({ Key, Value }));
+  const Tag = Object.keys(tags)
+    .sort()
+    .map((Key) => ({ Key, Value: tags[Key] }));
   sendXml(exchange, "Tagging", { TagSet: { Tag } });
 }
 
@@ -112,6 +115,13 @@ export const putEncryption: Answer = async (exchange) => {
   sendEmpty(exchange, 200);
 };
 
+/** Changes nothing. As in S3, the objects of a bucket stay encrypted. */
+export const deleteEncryption: Answer = async (exchange) => {
+  await mustExist(exchange);
+  sendEmpty(exchange, 204);
+};
+
+const PARTS_PAGE_COUNT = 1_000;
 const ATTRIBUTES = ["ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize"] as const;
 
 export const getAttributes: Answer = async (exchange) => {
@@ -119,12 +129,12 @@ export const getAttributes: Answer = async (exchange) => {
   const other = wanted.find((name) => !ATTRIBUTES.some((known) => known === name));
   if (other !== undefined) throw new S3Error(400, "InvalidArgument", `x-amz-object-attributes: "${other}" is unknown`);
   const version = await findObject(exchange);
-  const { checksums, parts, modifiedMs } = version.details;
+  const { checksums, modifiedMs } = version.details;
   const etag = etagOf(version);
   const attributes = {
     ETag: etag,
     Checksum: checksums ? checksumElements(checksums) : undefined,
-    ObjectParts: etag.includes("-") ? { PartsCount: parts.length } : undefined,
+    ObjectParts: etag.includes("-") && wanted.includes("ObjectParts") ? partsOf(exchange, version) : undefined,
     StorageClass: "STANDARD",
     ObjectSize: version.sizeBytes,
   };
@@ -132,3 +142,24 @@ export const getAttributes: Answer = async (exchange) => {
   const shown = Object.entries(attributes).filter(([name]) => wanted.includes(name));
   sendXml(exchange, "GetObjectAttributesResponse", Object.fromEntries(shown));
 };
+
+/** A page of the parts of a file, which are numbered from 1. */
+function partsOf({ request }: S3Exchange, file: FileVersion): XmlElements {
+  const count = (name: string) => countIn(new Map([[name, String(request.headers[name] ?? "")]]), name);
+  const marker = count("x-amz-part-number-marker") ?? 0;
+  const limit = Math.min(count("x-amz-max-parts") ?? PARTS_PAGE_COUNT, PARTS_PAGE_COUNT);
+  const { parts } = file.details;
+  const page = parts.slice(marker, marker + limit);
+  return {
+    PartsCount: parts.length,
+    PartNumberMarker: marker,
+    NextPartNumberMarker: marker + page.length,
+    MaxParts: limit,
+    IsTruncated: marker + page.length < parts.length,
+    Part: page.map((part, i) => ({
+      PartNumber: marker + i + 1,
+      Size: part.sizeBytes,
+      ...checksumElements(checksumsOfPart(file, part)),
+    })),
+  };
+}

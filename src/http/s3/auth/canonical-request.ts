@@ -11,7 +11,7 @@ const EMPTY_HASH = createHash("sha256").digest("hex");
  * spells it when it signs.
  */
 export function canonicalRequest(
-  { method, query, headers, http }: S3Request,
+  { method, query, parameters, headers, http }: S3Request,
   { headers: names, expiresSeconds }: Signed,
   path: string,
 ): string {
@@ -21,13 +21,12 @@ export function canonicalRequest(
   for (const name of names) lines += `${name}:${String(sent[name] ?? "").replace(/[ \t]+/g, " ")}\n`;
   const isInUrl = query.has("X-Amz-Content-Sha256") || names.includes(CONTENT_HASH);
   const hash = expiresSeconds === null || isInUrl ? (headers[CONTENT_HASH] ?? EMPTY_HASH) : UNSIGNED;
-  return `${method}\n${path}\n${canonicalQuery(query)}\n${lines}\n${names.join(";")}\n${hash}`;
+  return `${method}\n${path}\n${canonicalQuery(parameters)}\n${lines}\n${names.join(";")}\n${hash}`;
 }
 
-function canonicalQuery(query: S3Request["query"]): string {
-  if (query.size === 0) return "";
-  const pairs = [...query].filter(([name]) => name !== "X-Amz-Signature").map((pair) => pair.map(encoded));
-  pairs.sort(([a = ""], [b = ""]) => (a < b ? -1 : 1));
+function canonicalQuery(parameters: S3Request["parameters"]): string {
+  const pairs = parameters.filter(([name]) => name !== "X-Amz-Signature").map((pair) => pair.map(encoded));
+  pairs.sort(([a = "", x = ""], [b = "", y = ""]) => ((a === b ? x < y : a < b) ? -1 : 1));
   return pairs.map((pair) => pair.join("=")).join("&");
 }
 

@@ -1,3 +1,4 @@
+import { parseDate } from "../../transfer/dates.ts";
 import { S3Error } from "../errors.ts";
 import type { S3Request } from "../request.ts";
 
@@ -22,7 +23,7 @@ const ISO_DATE = /^\d{8}T\d{6}Z$/;
 
 /** Clients that send only `Date` sign the other form of it. */
 function dateIn(header: string): string {
-  const ms = ISO_DATE.test(header) ? Number.NaN : Date.parse(header);
+  const ms = ISO_DATE.test(header) ? Number.NaN : parseDate(header);
   return Number.isNaN(ms) ? header : new Date(ms).toISOString().replaceAll(/[-:]|\.\d+/g, "");
 }
 

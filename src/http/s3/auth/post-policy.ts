@@ -1,5 +1,6 @@
 import { createHmac } from "node:crypto";
-import { S3Error } from "../errors.ts";
+import { parseDate } from "../../transfer/dates.ts";
+import { denied, S3Error } from "../errors.ts";
 import { parseCredential } from "./credentials.ts";
 import { isEqualSignature, type Signature } from "./signature.ts";
 import { SigningKeys } from "./signing-key.ts";
@@ -16,6 +17,7 @@ export interface SizeRange {
 const FREE = /^(x-amz-signature|signature|awsaccesskeyid|policy|x-ignore-.*)$/;
 const SIGNED = ["policy", "x-amz-algorithm", "x-amz-credential", "x-amz-date", "x-amz-signature"];
 const ALGORITHM = "AWS4-HMAC-SHA256";
+const WITH_DAY = /^\d{4}-\d\d-\d\d|\d\d:\d\d/;
 const KEYS = new SigningKeys();
 
 /**
@@ -27,7 +29,7 @@ export function verifyForm(fields: Fields, secretOf: (accessKey: string) => stri
   const credential = fields.get("x-amz-credential");
   const old = fields.get("awsaccesskeyid"); // boto3 still makes such forms
   if (credential === undefined && old === undefined && !fields.has("x-amz-signature")) return null;
-  const missing = (old === undefined ? SIGNED : ["policy"]).find((name) => !fields.has(name));
+  const missing = (old === undefined ? SIGNED : ["policy", "signature"]).find((name) => !fields.has(name));
   if (missing) throw new S3Error(400, "InvalidArgument", `the field ${missing} is missing in the form`);
   if (credential === undefined) {
     const accessKey = old as string;
@@ -55,7 +57,9 @@ export function checkPolicy(fields: Fields, nowMs: number): SizeRange {
   const any = { minBytes: 0, maxBytes: Number.POSITIVE_INFINITY };
   if (text === undefined) return any;
   const { expiration, conditions } = parsed(text);
-  if (!(Date.parse(expiration) > nowMs)) throw refused("Policy expired.");
+  const expiresMs = WITH_DAY.test(expiration) ? parseDate(expiration) : Number.NaN;
+  if (Number.isNaN(expiresMs)) throw malformed("expiration must be a time such as 2030-01-31T12:00:00Z");
+  if (expiresMs <= nowMs) throw refused("Policy expired.");
   const allowed = new Set<string>();
   let range = any;
   for (const condition of conditions.flatMap(normalised)) {
@@ -90,7 +94,7 @@ function isMet([operator, , value]: readonly unknown[], field: string, given: st
 
 function parsed(text: string): { expiration: string; conditions: readonly unknown[] } {
   try {
-    const { expiration, conditions } = JSON.parse(Buffer.from(text, "base64").toString("utf8"));
+    const { expiration, conditions } = JSON.parse(asJson(Buffer.from(text, "base64").toString("utf8")));
     if (typeof expiration === "string" && Array.isArray(conditions)) return { expiration, conditions };
   } catch (_notJson) {
     throw malformed("it is no JSON in base64");
@@ -98,12 +102,22 @@ function parsed(text: string): { expiration: string; conditions: readonly unknow
   throw malformed("expiration or conditions are missing");
 }
 
+/** Policies have two more escapes than JSON. */
+function asJson(text: string): string {
+  return text.replaceAll(/\\./g, (pair) => (pair === "\\$" ? "$" : pair === "\\v" ? "\\u000b" : pair));
+}
+
 /** `{"acl": "private"}` is short for `["eq", "$acl", "private"]`. */
 function normalised(condition: unknown): (readonly unknown[])[] {
   if (Array.isArray(condition) && condition.length === 3) {
     return [[String(condition[0]).toLowerCase(), condition[1], condition[2]]];
   }
-  if (typeof condition !== "object" || condition === null || Array.isArray(condition)) {
+  if (
+    typeof condition !== "object" ||
+    condition === null ||
+    Array.isArray(condition) ||
+    Object.keys(condition).length === 0
+  ) {
     throw malformed(`the condition ${JSON.stringify(condition)}`);
   }
   return Object.entries(condition).map(([name, value]) => ["eq", `$${name}`, value]);
@@ -114,5 +128,5 @@ function malformed(what: string): S3Error {
 }
 
 function refused(why: string): S3Error {
-  return new S3Error(403, "AccessDenied", `Invalid according to Policy: ${why}`);
+  return denied(`Invalid according to Policy: ${why}`);
 }

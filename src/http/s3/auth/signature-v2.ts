@@ -1,11 +1,11 @@
 import { createHmac } from "node:crypto";
-import { S3Error } from "../errors.ts";
+import { expired } from "../errors.ts";
 import { headersInUrl, latin1Of } from "../headers.ts";
 import type { S3Request } from "../request.ts";
 
 /** Parameters that are signed with the path. */
 const SIGNED_PARAMETERS =
-  /^(acl|cors|delete|lifecycle|location|partNumber|policy|response-.+|tagging|uploadId|uploads|versionId|versioning|versions)$/;
+  /^(acl|cors|delete|lifecycle|location|object-lock|partNumber|policy|response-.+|tagging|uploadId|uploads|versionId|versioning|versions)$/;
 
 /**
  * Returns the signature that a URL of version 2 must have, or null if the URL is not signed that
@@ -15,7 +15,7 @@ export function signUrlV2(request: S3Request, secretOf: (accessKey: string) => s
   const { query, http, method } = request;
   const [accessKey, signature, expires] = ["AWSAccessKeyId", "Signature", "Expires"].map((name) => query.get(name));
   if (accessKey === undefined || signature === undefined || expires === undefined) return null;
-  if (!(Number(expires) * 1_000 > nowMs)) throw new S3Error(403, "AccessDenied", "the URL has expired");
+  if (!(Number(expires) * 1_000 > nowMs)) throw expired(Number(expires) * 1_000, nowMs);
   const headers = { ...http.headers, ...Object.fromEntries(headersInUrl(query)) };
   const { "content-md5": md5 = "", "content-type": type = "" } = headers;
   const text = [method, md5, type, expires, ...amzHeaders(headers), resourceOf(request)].join("\n");

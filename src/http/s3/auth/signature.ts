@@ -2,7 +2,7 @@ import { hash, timingSafeEqual } from "node:crypto";
 import type { Access } from "../../server/access.ts";
 import type { ChunkSigner } from "../content/aws-chunked.ts";
 import { hashIn } from "../content/body.ts";
-import { S3Error } from "../errors.ts";
+import { denied, expired, S3Error } from "../errors.ts";
 import { HINTS, headersInUrl, namesOf, textOf } from "../headers.ts";
 import type { S3Request } from "../request.ts";
 import { CONTENT_HASH, canonicalPath, canonicalRequest } from "./canonical-request.ts";
@@ -13,7 +13,8 @@ import { SigningKeys } from "./signing-key.ts";
 const CLOCK_DIFFERENCE_MAX_MS = 15 * 60_000;
 const PRESIGNED_MAX_SECONDS = 604_800;
 const TOKEN = "x-amz-security-token";
-const HINT = namesOf(HINTS);
+/** Proxies and SDKs add these after a request is signed. They change nothing. */
+const MAY_BE_UNSIGNED = namesOf([...HINTS, "x-amz-cf-id", "x-amz-te", "x-amz-user-agent"]);
 const KEYS = new SigningKeys();
 
 export interface Signature {
@@ -50,6 +51,7 @@ export function verifySignature(
   const day = date.slice(0, 8);
   const sign = KEYS.of(secretOf(accessKey), day, region);
   checkHeaders(request, signed);
+  checkBodyIsSigned(request, signed);
   const scope = `${date}\n${day}/${region}/s3/aws4_request`;
   const attempt = (path: string) => {
     const canonical = canonicalRequest(request, signed, path);
@@ -90,15 +92,26 @@ function timeOf(date: string): number {
 function checkHeaders({ http, headers: asked, query }: S3Request, { headers }: Signed): void {
   const unsigned = Object.keys(http.headers).filter((name) => {
     if (!name.startsWith("x-amz-") || name === CONTENT_HASH || headers.includes(name)) return false;
-    return !HINT.test(name) && http.headers[name] !== (new Map(headersInUrl(query)).get(name) ?? "");
+    return !MAY_BE_UNSIGNED.test(name) && http.headers[name] !== (new Map(headersInUrl(query)).get(name) ?? "");
   });
+  if (!headers.includes("host")) unsigned.push("host"); // it may name the bucket
   if (unsigned.length > 0) {
-    const text = "There were headers present in the request which were not signed";
-    throw new S3Error(403, "AccessDenied", `${text}: ${unsigned.join(", ")}`);
+    const HeadersNotSigned = unsigned.join(", ");
+    throw denied(`There were headers present in the request which were not signed: ${HeadersNotSigned}`, {
+      HeadersNotSigned,
+    });
   }
   if (asked[TOKEN] !== undefined || query.get("X-Amz-Security-Token")) {
     throw new S3Error(400, "InvalidToken", "this node has no session tokens: unset AWS_SESSION_TOKEN");
   }
+}
+
+/** Without its hash in a header, a request is signed for an empty body. */
+function checkBodyIsSigned({ http, headers }: S3Request, { expiresSeconds }: Signed): void {
+  if (expiresSeconds !== null || headers[CONTENT_HASH] !== undefined) return;
+  if (http.headers["transfer-encoding"] === undefined && Number(http.headers["content-length"] ?? 0) === 0) return;
+  const advice = "send the SHA-256 of the body, or UNSIGNED-PAYLOAD";
+  throw new S3Error(400, "InvalidRequest", `Missing required header for this request: ${CONTENT_HASH}: ${advice}`);
 }
 
 function checkTime({ expiresSeconds }: Signed, signedMs: number, nowMs: number): void {
@@ -109,6 +122,6 @@ function checkTime({ expiresSeconds }: Signed, signedMs: number, nowMs: number):
   if (!(expiresSeconds > 0 && expiresSeconds <= PRESIGNED_MAX_SECONDS)) {
     throw malformedUrl(`X-Amz-Expires must be from 1 to ${PRESIGNED_MAX_SECONDS} seconds`);
   }
-  const isValid = nowMs >= signedMs - CLOCK_DIFFERENCE_MAX_MS && nowMs <= signedMs + 1_000 * expiresSeconds;
-  if (!isValid) throw new S3Error(403, "AccessDenied", "the URL has expired");
+  if (nowMs < signedMs - CLOCK_DIFFERENCE_MAX_MS) throw denied("Request is not valid yet");
+  if (nowMs > signedMs + 1_000 * expiresSeconds) throw expired(signedMs + 1_000 * expiresSeconds, nowMs);
 }

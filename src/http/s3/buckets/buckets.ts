@@ -36,10 +36,11 @@ export const listBuckets: Answer = async (exchange) => {
   const isShown = (name: string) => name.startsWith(prefix) && name > after && context.access.may(key, "read", name);
   const names = files.buckets.list().filter(isShown);
   const page = names.slice(0, limit);
-  const buckets = page.map((Name) => {
-    const { createdMs } = files.buckets.settings(Name);
-    return { Name, CreationDate: isoDate(createdMs ?? 0), BucketRegion: REGION };
-  });
+  const buckets = page.map((Name) => ({
+    Name,
+    CreationDate: isoDate(files.buckets.createdMs(Name)),
+    BucketRegion: REGION,
+  }));
   sendXml(exchange, "ListAllMyBucketsResult", {
     Owner: ownerOf(exchange),
     Buckets: { Bucket: buckets },
@@ -69,7 +70,7 @@ export const createBucket: Answer = async (exchange) => {
     if (!(error instanceof CaskError) || error.code !== "BAD_REQUEST") throw error;
     throw new S3Error(400, "InvalidBucketName", error.message);
   }
-  response.setHeader("location", `/${bucket}`);
+  response.setHeader("location", `${request.basePath}/${bucket}`);
   response.setHeader("x-amz-bucket-arn", `arn:aws:s3:::${bucket}`);
   sendEmpty(exchange, 200);
 };
@@ -82,10 +83,11 @@ export const headBucket: Answer = async (exchange) => {
 
 export const deleteBucket: Answer = async (exchange) => {
   await mustExist(exchange);
-  const { files } = exchange.context;
+  const { files, multipart } = exchange.context;
   const { bucket } = exchange.request;
   const { files: some } = await files.list(bucket, { limit: 1 });
   if (some.length > 0) throw new S3Error(409, "BucketNotEmpty");
+  await multipart.abortAll(bucket);
   await files.removeBucket(bucket);
   sendEmpty(exchange, 204);
 };
@@ -97,7 +99,7 @@ export async function exists({ context, request }: S3Exchange, bucket = request.
   const silent = await files.replication.catchUp();
   if (files.buckets.exists(bucket)) return true;
   if (silent.length === 0) return false;
-  throw new S3Error(503, "ServiceUnavailable", `nodes that did not respond may know the bucket: ${silent.join(", ")}`);
+  throw new CaskError("DONT_KNOW", `nodes that did not respond may know the bucket: ${silent.join(", ")}`);
 }
 
 /** `bucket`: by default, that of the request. */
@@ -118,15 +120,28 @@ export function noSuchBucket(): S3Error {
 }
 
 /**
- * The XML body of a request. Rejects with BadDigest if it does not match its checksums. `isOfObject`:
- * the headers have the checksum of an object. `item`: an element of which there may be thousands.
+ * The XML body of a request. Rejects as `bodyText` does. `item`: an element of which there may be
+ * thousands.
  */
 export async function bodyXml(
-  { context, request }: S3Exchange,
+  exchange: S3Exchange,
   root: string,
   { isOfObject = false, item = "" }: { readonly isOfObject?: boolean; readonly item?: string } = {},
 ) {
-  const bytes = await readBytes(request.http, XML_MAX_BYTES, context);
+  const text = await bodyText(exchange, XML_MAX_BYTES, isOfObject);
+  return item === "" ? parseXml(text, root) : parseXmlList(text, root, item);
+}
+
+/**
+ * Rejects if the body does not match its checksums, or the hash that is signed. `isOfObject`: the
+ * headers have the checksum of an object.
+ */
+export async function bodyText(
+  { context, request }: S3Exchange,
+  maxBytes: number,
+  isOfObject = false,
+): Promise<string> {
+  const bytes = await readBytes(request.http, maxBytes, context);
   const md5 = request.headers["content-md5"]?.toString();
   const sha256 = String(request.headers["x-amz-content-sha256"]);
   if (sha256.startsWith("STREAMING-")) {
@@ -140,6 +155,5 @@ export async function bodyXml(
     throw new S3Error(400, "XAmzContentSHA256Mismatch");
   }
   if (!isOfObject) await checkChecksum(request.headers, bytes);
-  const text = bytes.toString("utf8");
-  return item === "" ? parseXml(text, root) : parseXmlList(text, root, item);
+  return new TextDecoder().decode(bytes); // without a byte order mark
 }

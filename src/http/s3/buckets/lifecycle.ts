@@ -1,9 +1,18 @@
+import { httpDate } from "../../transfer/dates.ts";
 import { type Answer, sendEmpty, sendXml } from "../context.ts";
 import { notImplemented, S3Error } from "../errors.ts";
 import { checkElements, listOf, malformed } from "../xml.ts";
 import { bodyXml, currentSettings, mustExist } from "./buckets.ts";
 
 const DAY_SECONDS = 86_400;
+const RULE_ID = "expiration";
+
+export const EXPIRATION = "x-amz-expiration";
+
+/** The header that says when a file expires. */
+export function expirationOf(expiresMs: number): string {
+  return `expiry-date="${httpDate(expiresMs)}", rule-id="${RULE_ID}"`;
+}
 
 export const getLifecycle: Answer = async (exchange) => {
   const { ttlSeconds } = await currentSettings(exchange);
@@ -11,7 +20,7 @@ export const getLifecycle: Answer = async (exchange) => {
     throw new S3Error(404, "NoSuchLifecycleConfiguration");
   }
   const Days = Math.ceil(ttlSeconds / DAY_SECONDS);
-  const rule = { ID: "expiration", Status: "Enabled", Filter: { Prefix: "" }, Expiration: { Days } };
+  const rule = { ID: RULE_ID, Status: "Enabled", Filter: { Prefix: "" }, Expiration: { Days } };
   sendXml(exchange, "LifecycleConfiguration", { Rule: rule });
 };
 

@@ -1,8 +1,7 @@
 import { messageOf } from "../../../core/errors.ts";
-import { readBytes } from "../../transfer/read-body.ts";
 import { type Answer, type S3Exchange, sendEmpty } from "../context.ts";
 import { notImplemented, S3Error } from "../errors.ts";
-import { currentSettings, mustExist } from "./buckets.ts";
+import { bodyText, currentSettings, mustExist } from "./buckets.ts";
 
 /** As in S3. */
 const POLICY_MAX_BYTES = 20_480;
@@ -16,7 +15,7 @@ const READ = ["s3:getobject", "s3:getobjectversion"];
 export const putPolicy: Answer = async (exchange) => {
   await mustExist(exchange);
   const { context, request } = exchange;
-  const text = (await readBytes(request.http, POLICY_MAX_BYTES, context)).toString("utf8");
+  const text = await bodyText(exchange, POLICY_MAX_BYTES);
   const publicPrefixes = prefixesIn(text, request.bucket);
   await context.files.setBucket(request.bucket, { policy: text, publicPrefixes });
   sendEmpty(exchange, 204);
@@ -45,31 +44,49 @@ function prefixesIn(text: string, bucket: string): readonly string[] {
   assertNone(others, "the policy");
   const statements = listOf(Statement);
   if (statements.length === 0) throw new S3Error(400, "MalformedPolicy", "the policy has no statements");
-  return statements.flatMap((statement, i) => prefixesOf(statement, bucket, i + 1));
+  const grants = statements.map((statement, i) => grantOf(statement, bucket, i + 1));
+  const prefixes = grants.flatMap((grant) => (grant.isForFiles ? grant.prefixes : []));
+  // Reading versions is possible only where the files are public.
+  const other = grants.find((grant) => !grant.prefixes.every((its) => prefixes.some((each) => its.startsWith(each))));
+  if (other) throw notImplemented(`${other.name}: its actions lack s3:GetObject`);
+  return prefixes;
 }
 
-function prefixesOf(statement: unknown, bucket: string, number: number): readonly string[] {
-  const { Sid, Effect, Principal, Action, Resource, ...others } = fieldsOf(statement);
-  const name = `the statement ${Sid === undefined ? number : `"${Sid}"`}`;
-  assertNone(others, name);
+/** What a statement lets everybody read. */
+interface Grant {
+  readonly name: string;
+  readonly prefixes: readonly string[];
+  /** False if it has only s3:GetObjectVersion. */
+  readonly isForFiles: boolean;
+}
+
+function grantOf(statement: unknown, bucket: string, number: number): Grant {
+  const { Sid, Effect, Principal, Action, Resource, Condition = {}, ...others } = fieldsOf(statement);
+  const name = `the statement ${Sid ? `"${Sid}"` : number}`;
+  assertNone(Object.keys(fieldsOf(Condition)).length === 0 ? others : { Condition }, name);
   if (Effect !== "Allow") throw notImplemented(`${name}: its effect is not "Allow"`);
-  const principals = typeof Principal === "string" ? [Principal] : listOf(fieldsOf(Principal)["AWS"]);
-  if (principals.length !== 1 || principals[0] !== "*") {
+  const principals = listOf(
+    typeof Principal === "string" || Array.isArray(Principal) ? Principal : fieldsOf(Principal)["AWS"],
+  );
+  if (!principals.includes("*")) {
     throw notImplemented(`${name}: its principal is not "*". Access keys decide about single users (docs/access.md)`);
   }
   const action = listOf(Action).find((each) => !READ.includes(String(each).toLowerCase()));
   if (action !== undefined) {
     throw notImplemented(`${name}: everybody can only get s3:GetObject, not ${action}`);
   }
-  if (!listOf(Action).some((each) => String(each).toLowerCase() === "s3:getobject")) {
-    throw notImplemented(`${name}: its actions lack s3:GetObject`);
-  }
-  const begin = `arn:aws:s3:::${bucket}/`;
-  return listOf(Resource).map((resource) => {
-    const [, prefix] = /^([^*?]*)\*$/.exec(String(resource)) ?? [];
-    if (prefix?.startsWith(begin)) return prefix.slice(begin.length);
-    throw notImplemented(`${name}: its resource is not ${begin}PREFIX*`);
-  });
+  const prefixes = listOf(Resource).flatMap((resource) => prefixesOf(String(resource), bucket, name));
+  if (prefixes.length === 0) throw new S3Error(400, "MalformedPolicy", `${name}: its resources name no files`);
+  return { name, prefixes, isForFiles: listOf(Action).some((each) => String(each).toLowerCase() === "s3:getobject") };
+}
+
+/** Many policies name the bucket itself beside its files. No action for files applies to it. */
+function prefixesOf(resource: string, bucket: string, statement: string): readonly string[] {
+  const [, path = "", stars] = /^arn:aws[\w-]*:s3:::([^*?]*)(\**)$/.exec(resource) ?? [];
+  if (path === bucket) return stars ? [""] : [];
+  const hasVariable = path.includes("${");
+  if (stars && path.startsWith(`${bucket}/`) && !hasVariable) return [path.slice(bucket.length + 1)];
+  throw notImplemented(`${statement}: its resource is not arn:aws:s3:::${bucket}/PREFIX*`);
 }
 
 function parsed(text: string): Readonly<Record<string, unknown>> {

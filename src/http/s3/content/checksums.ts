@@ -1,7 +1,8 @@
 import { createHash } from "node:crypto";
 import { crc32 } from "node:zlib";
 import { Xxh3_64, Xxh3_128, Xxh64 } from "@aws-sdk/checksums/xxh";
-import type { FileVersion } from "../../../files/file-version.ts";
+import type { FilePart, FileVersion } from "../../../files/file-version.ts";
+import type { ByteRange } from "../../../peer/peer.ts";
 import { S3Error } from "../errors.ts";
 import { combineCrcs } from "./combine-crcs.ts";
 import { Crc, type CrcKind } from "./crc.ts";
@@ -138,6 +139,25 @@ export function modeOfFile({ details: { checksums } }: Pick<FileVersion, "detail
   if (!checksums) return null;
   const algorithm = Object.keys(ALGORITHMS).find((name) => checksums[CHECKSUM_PREFIX + name] !== undefined);
   return algorithm === undefined ? null : { algorithm, type: checkType(checksums[TYPE]) ?? "FULL_OBJECT" };
+}
+
+/** The checksum of one part of a file, if its upload had them. */
+export function checksumsOfPart(file: FileVersion, { checksum }: FilePart): Checksums {
+  const algorithm = modeOfFile(file)?.algorithm;
+  return checksum === undefined || algorithm === undefined ? {} : { [CHECKSUM_PREFIX + algorithm]: checksum };
+}
+
+/** The headers with which a client can check these bytes of a file. Only a whole file or part has them. */
+export function checksumsOfRange(file: FileVersion, range: ByteRange | null): Checksums {
+  const { parts, checksums = {} } = file.details;
+  if (!range) return checksums;
+  let start = 0;
+  for (const part of parts) {
+    const isMeant = start === range.start && start + part.sizeBytes === range.end + 1;
+    if (isMeant && part.checksum) return { ...checksumsOfPart(file, part), [TYPE]: checksums[TYPE] ?? "FULL_OBJECT" };
+    start += part.sizeBytes;
+  }
+  return range.start === 0 && range.end + 1 === file.sizeBytes ? checksums : {};
 }
 
 /** Computes the checksum of an object from those of its parts. */

@@ -4,7 +4,7 @@ import { mustExist, ownerOf } from "../buckets/buckets.ts";
 import { checksumElements, modeOf } from "../content/checksums.ts";
 import { type Answer, type S3Exchange, sendXml, shownDate } from "../context.ts";
 import { S3Error } from "../errors.ts";
-import { findUpload } from "../multipart.ts";
+import { findUpload } from "../parts/multipart.ts";
 import { countIn, isUrlEncoded, type Query } from "../request.ts";
 
 const PAGE_COUNT = 1_000;

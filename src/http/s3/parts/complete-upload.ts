@@ -1,7 +1,7 @@
 import { setImmediate as turn } from "node:timers/promises";
-import { etagOf, type FileVersion } from "../../files/file-version.ts";
-import type { ChosenPart } from "../../files/multipart-uploads.ts";
-import { bodyXml } from "./buckets/buckets.ts";
+import { etagOf, type FileVersion } from "../../../files/file-version.ts";
+import type { ChosenPart } from "../../../files/multipart-uploads.ts";
+import { bodyXml } from "../buckets/buckets.ts";
 import {
   CHECKSUM_PREFIX,
   type ChecksumMode,
@@ -13,13 +13,13 @@ import {
   combined,
   isChecksum,
   modeOf,
-} from "./content/checksums.ts";
-import { type Answer, type S3Exchange, sendXml } from "./context.ts";
-import { S3Error } from "./errors.ts";
+} from "../content/checksums.ts";
+import { type Answer, type S3Exchange, sendXml } from "../context.ts";
+import { S3Error } from "../errors.ts";
+import { confirmStored, expectedOf, noSuchKey } from "../objects.ts";
+import { locationOf } from "../request.ts";
+import { listOf, malformed } from "../xml.ts";
 import { findUpload, noSuchUpload, uploadIdIn } from "./multipart.ts";
-import { expectedOf, noSuchKey } from "./objects.ts";
-import { locationOf } from "./request.ts";
-import { listOf, malformed } from "./xml.ts";
 
 /** As in S3, only the last part may be smaller. */
 const PART_MIN_BYTES = 5 * 2 ** 20;
@@ -149,5 +149,6 @@ function sendResult(exchange: S3Exchange, version: FileVersion): void {
   const { request, context } = exchange;
   const { bucket: Bucket, key: Key } = request;
   const result = { Location: locationOf(request, context), Bucket, Key, ETag: `"${etagOf(version)}"` };
+  confirmStored(exchange, context.files.withExpiry(version));
   sendXml(exchange, "CompleteMultipartUploadResult", { ...result, ...checksumElements(version.details.checksums) });
 }

@@ -1,15 +1,17 @@
-import type { FileVersion } from "../../files/file-version.ts";
-import { PARTS_MAX_COUNT } from "../../files/multipart-uploads.ts";
-import { parseRange } from "../transfer/byte-range.ts";
-import { checkNow } from "../transfer/preconditions.ts";
-import { closeSignal } from "../transfer/serve-content.ts";
-import { mustExist } from "./buckets/buckets.ts";
-import { keptMode, modeIn, modeOf } from "./content/checksums.ts";
-import { type Answer, type S3Exchange, sendEmpty, sendXml } from "./context.ts";
-import { checksumObserver, copyResult, copySource } from "./copy-object.ts";
-import { S3Error } from "./errors.ts";
-import { bodyOfExchange, newFile, setDetails } from "./objects.ts";
-import { partNumberIn } from "./request.ts";
+import type { FileVersion } from "../../../files/file-version.ts";
+import { PARTS_MAX_COUNT } from "../../../files/multipart-uploads.ts";
+import { parseRange } from "../../transfer/byte-range.ts";
+import { parseDate } from "../../transfer/dates.ts";
+import { checkNow } from "../../transfer/preconditions.ts";
+import { closeSignal } from "../../transfer/serve-content.ts";
+import { confirmEncryption } from "../attributes/encryption.ts";
+import { mustExist } from "../buckets/buckets.ts";
+import { keptMode, modeIn, modeOf } from "../content/checksums.ts";
+import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
+import { checksumObserver, copyResult, copySource } from "../copy-object.ts";
+import { S3Error } from "../errors.ts";
+import { bodyOfExchange, newFile, setDetails } from "../objects.ts";
+import { partNumberIn } from "../request.ts";
 
 export const createUpload: Answer = async (exchange) => {
   const { bucket, name, type, headers, metadata, acl, tags } = newFile(exchange);
@@ -19,6 +21,7 @@ export const createUpload: Answer = async (exchange) => {
   const upload = { bucket, name, type, headers, metadata, acl, tags, checksums: mode };
   const UploadId = await exchange.context.multipart.begin(upload);
   for (const [header, value] of Object.entries(mode)) exchange.response.setHeader(header, value);
+  confirmEncryption(exchange);
   sendXml(exchange, "InitiateMultipartUploadResult", { Bucket: bucket, Key: name, UploadId });
 };
 
@@ -65,6 +68,7 @@ export const copyPart: Answer = async (exchange) => {
   const copy = { id: upload.id, number, source, range };
   const observer = mode ? { observer: checksumObserver(mode.algorithm) } : {};
   const part = await context.multipart.copyPart({ ...copy, ...observer }, closeSignal(response));
+  confirmEncryption(exchange);
   sendXml(exchange, "CopyPartResult", copyResult(part));
 };
 
@@ -89,7 +93,7 @@ function numberIn({ request }: S3Exchange): number {
 
 export const abortUpload: Answer = async (exchange) => {
   const { id, details } = await findUpload(exchange);
-  const time = Date.parse(exchange.request.headers["x-amz-if-match-initiated-time"]?.toString() ?? "");
+  const time = parseDate(exchange.request.headers["x-amz-if-match-initiated-time"]?.toString() ?? "");
   if (time < Math.floor(details.modifiedMs / 1_000) * 1_000) {
     throw new S3Error(412, "PreconditionFailed", "the upload began at another time");
   }

@@ -1,0 +1,58 @@
+import type { IncomingMessage, ServerResponse } from "node:http";
+import type { HttpContext } from "../context.ts";
+import { measure } from "../measure.ts";
+import { pathOf } from "../routes.ts";
+import { notReadyBecause } from "../status/readiness.ts";
+import { parseRequest } from "./request.ts";
+
+/** For each path, a function that returns why the answer is 503, or null. */
+const PROBES = new Map<string, (context: HttpContext) => string | null>([
+  ["/healthz", () => null],
+  ["/readyz", notReadyBecause],
+  ["/minio/health/live", () => null],
+  ["/minio/health/ready", notReadyBecause],
+  ["/minio/health/cluster/read", notReadyBecause],
+  ["/minio/health/cluster", (context) => notReadyBecause(context) ?? noQuorumBecause(context, 0)],
+]);
+
+/** Other parameters may be a signature. Nothing in such a URL needs decoding. */
+const PLAIN_URL = /^[^?%]*(\?(maintenance|verify)=\w*)?$/;
+
+/**
+ * Answers the health checks of load balancers, which often know only the port of the S3 API, and those
+ * that were written for MinIO. Returns false for other requests.
+ */
+export function answerProbe(context: HttpContext, req: IncomingMessage, res: ServerResponse): boolean {
+  const path = pathOf(req);
+  const probe =
+    PROBES.get(path) ?? (path.startsWith(context.s3ApiPath) && PROBES.get(path.slice(context.s3ApiPath.length)));
+  if (!probe || (req.method !== "GET" && req.method !== "HEAD") || isForFiles(context, req)) return false;
+  measure(context, "health", req, res);
+  // MinIO's way to ask whether the node may be stopped.
+  const isStopping = /[?&]maintenance=true\b/.test(req.url as string);
+  const reason = probe(context);
+  const needed = reason === null && isStopping ? noQuorumBecause(context, 1) : null;
+  const text = `${reason ?? needed ?? "ok"}\n`;
+  const headers = {
+    "content-type": "text/plain",
+    "content-length": Buffer.byteLength(text),
+    "cache-control": "no-store",
+  };
+  res.writeHead(reason ? 503 : needed ? 412 : 200, headers).end(text);
+  return true;
+}
+
+/** The paths of probes are also those of a bucket or a file. */
+function isForFiles(context: HttpContext, req: IncomingMessage): boolean {
+  if (req.headers.authorization !== undefined || !PLAIN_URL.test(req.url as string)) return true;
+  const { bucket, key, isInHost } = parseRequest(req, context);
+  const { files } = context;
+  return isInHost || (key === "" ? files.buckets.exists(bucket) : files.current(bucket, key) !== null);
+}
+
+/** `lessCount`: nodes that are about to stop. */
+function noQuorumBecause({ cluster }: HttpContext, lessCount: number): string | null {
+  const { nodes, writeQuorum } = cluster.view();
+  const count = nodes.filter(({ live, writeable }) => live && writeable).length - lessCount;
+  return count >= writeQuorum ? null : `uploads need ${writeQuorum} nodes (CASK_WRITE_QUORUM), and would have ${count}`;
+}

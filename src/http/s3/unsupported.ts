@@ -1,0 +1,64 @@
+/**
+ * What S3 defines, and no operation of cask carries out. A request with one of these names is refused,
+ * because ignoring it would do something else. Names that S3 does not define are ignored, as in S3.
+ *
+ * The schemas of `@aws-sdk/client-s3` decide what S3 defines: a test fails if they have a name that is
+ * neither here, nor in `operations.ts`, nor a hint.
+ */
+
+/** A `*` at the end stands for any text. */
+export const UNSUPPORTED_HEADERS: readonly string[] = [
+  "x-amz-bucket-namespace",
+  "x-amz-bucket-object-lock-token",
+  "x-amz-client-token",
+  "x-amz-copy-source-server-side-encryption-*",
+  "x-amz-create-session-mode",
+  "x-amz-fwd-*",
+  "x-amz-object-if-match",
+  "x-amz-object-lock-*",
+  "x-amz-rename-source*",
+  "x-amz-request-route",
+  "x-amz-request-token",
+  "x-amz-server-side-encryption-*",
+  "x-amz-skip-destination-validation",
+  "x-amz-write-offset-bytes",
+];
+
+/** Most of them name an operation. */
+export const UNSUPPORTED_PARAMETERS: readonly string[] = [
+  "abac",
+  "accelerate",
+  "analytics",
+  "annotation",
+  "annotation-prefix",
+  "annotationName",
+  "default-storage-class",
+  "id",
+  "intelligent-tiering",
+  "inventory",
+  "legal-hold",
+  "logging",
+  "max-annotation-results",
+  "max-directory-buckets",
+  "metadataAnnotationTable",
+  "metadataConfiguration",
+  "metadataInventoryTable",
+  "metadataJournalTable",
+  "metadataTable",
+  "metrics",
+  "notification",
+  "ownershipControls",
+  "part",
+  "policyStatus",
+  "publicAccessBlock",
+  "renameObject",
+  "replication",
+  "requestPayment",
+  "restore",
+  "retention",
+  "select",
+  "select-type",
+  "session",
+  "torrent",
+  "website",
+];
