@@ -20,6 +20,7 @@ import { inOrder, weightOfSize } from "./in-order.ts";
 import { Lock, STALE_MS } from "./lock.ts";
 import { type ListedFile, savedFormOf } from "./restoring/current-files.ts";
 import { type Saved, type SavedFile, snapshotName, writeSnapshot } from "./snapshot.ts";
+import { plainFetch } from "./streams/plain-fetch.ts";
 import { resumed } from "./streams/resumed.ts";
 import type { Target } from "./target.ts";
 
@@ -194,7 +195,7 @@ class Backup {
   private async readPart(part: FilePart): Promise<AsyncIterable<Uint8Array>> {
     const open = async (offset: number) => {
       const request = offset === 0 ? {} : { headers: { range: `bytes=${offset}-` } };
-      const response = await this.options.cask.requests.send(pathOf(part), request);
+      const response = await this.options.cask.requests.send(pathOf(part), { ...request, fetch: plainFetch });
       if (!response) throw new CaskError("NOT_FOUND", `no node has ${part.key}`);
       return bodyOf(response);
     };

@@ -2,7 +2,9 @@ import { access, type FileHandle, mkdir, open, readdir, rename, rm, stat } from 
 import { dirname, join, resolve } from "node:path";
 import { SystemClock } from "../core/async/clock.ts";
 import { CaskError, messageOf, systemCode } from "../core/errors.ts";
+import { MIB } from "../core/limits.ts";
 import { SystemRandom } from "../core/random.ts";
+import { CONTENTS } from "./contents.ts";
 import { untilAborted } from "./streams/until-aborted.ts";
 import type { Target, TargetOptions } from "./target.ts";
 
@@ -14,6 +16,12 @@ const PRIVATE = 0o700;
 
 const ID_BYTES = 16;
 
+/** Each read and write is handed to another thread. Up to 32 large files are read at a time. */
+const [READ_BYTES, WRITE_BYTES] = [MIB / 2, MIB];
+
+/** The disk writes this much while the next bytes arrive. */
+const SYNC_BYTES = 32 * MIB;
+
 /** An interrupted backup leaves some. */
 const UNFINISHED_FOR_MS = 2 * 86_400_000;
 
@@ -21,6 +29,9 @@ const UNFINISHED_FOR_MS = 2 * 86_400_000;
 export class FolderTarget implements Target {
   readonly name: string;
   private readonly folders = new Map<string, Promise<void>>();
+  /** Folders of contents whose new names are not durable yet. */
+  private readonly unsynced = new Set<string>();
+  private syncing: Promise<void> = Promise.resolve();
   private isClean = false;
   private readonly clock = new SystemClock();
   private readonly random = new SystemRandom();
@@ -41,16 +52,53 @@ export class FolderTarget implements Target {
     });
     const handle = await this.attempt(() => open(part, "wx"));
     try {
-      for await (const chunk of untilAborted(chunks, this.signal)) await this.attempt(() => handle.writeFile(chunk));
-      await this.attempt(() => handle.sync());
-      await this.attempt(() => handle.close());
-      await this.attempt(() => rename(part, file));
-      await this.attempt(() => syncFolder(dirname(file)));
+      await this.write(handle, untilAborted(chunks, this.signal));
+      await this.attempt(async () => {
+        await handle.sync();
+        await handle.close();
+        const isContent = path.startsWith(CONTENTS);
+        if (!isContent) await this.syncContents();
+        await rename(part, file);
+        if (isContent) this.unsynced.add(dirname(file));
+        else await syncFolder(dirname(file));
+      });
     } catch (error) {
       await handle.close().catch(() => undefined);
       await rm(part, { force: true }).catch(() => undefined);
       throw error;
     }
+  }
+
+  /** One write and one sync run while the next bytes arrive. */
+  private async write(handle: FileHandle, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+    const begin = (work: () => Promise<void>) => {
+      const running = this.attempt(work);
+      running.catch(() => undefined); // it is awaited later
+      return running;
+    };
+    let [writing, syncing, unsyncedBytes] = [Promise.resolve(), Promise.resolve(), 0];
+    for await (const batch of batchesOf(chunks)) {
+      await writing;
+      if (unsyncedBytes >= SYNC_BYTES) {
+        await syncing;
+        [syncing, unsyncedBytes] = [begin(() => handle.datasync()), 0];
+      }
+      writing = begin(() => writeAll(handle, batch));
+      unsyncedBytes += sizeOf(batch);
+    }
+    await writing;
+    await syncing;
+  }
+
+  /** Many contents share the sync of a folder. After a failure, all later calls fail: names may be lost. */
+  private syncContents(): Promise<void> {
+    this.syncing = this.syncing.then(async () => {
+      for (const folder of [...this.unsynced]) {
+        this.unsynced.delete(folder);
+        await syncFolder(folder);
+      }
+    });
+    return this.syncing;
   }
 
   async get(path: string): Promise<AsyncIterable<Uint8Array> | null> {
@@ -60,14 +108,24 @@ export class FolderTarget implements Target {
 
   private async *read(file: FileHandle): AsyncGenerator<Uint8Array> {
     try {
-      yield* file.createReadStream();
+      const { size } = await file.stat();
+      for (let position = 0; position < size; ) {
+        const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(Math.min(READ_BYTES, size - position)));
+        if (bytesRead === 0) return;
+        position += bytesRead;
+        yield buffer.subarray(0, bytesRead);
+      }
     } catch (error) {
       throw this.failed(error);
+    } finally {
+      await file.close();
     }
   }
 
   async *list(folder: string): AsyncGenerator<string> {
     const entries = await this.attempt(() => readdir(join(this.name, folder), { withFileTypes: true }), []);
+    // A killed backup may not have synced the contents that the next one finds.
+    if (folder.startsWith(CONTENTS) && entries.length > 0) this.unsynced.add(join(this.name, folder));
     for (const entry of entries) {
       const path = join(folder, entry.name);
       if (entry.isDirectory()) yield* this.list(path);
@@ -126,6 +184,28 @@ export class FolderTarget implements Target {
   private failed(error: unknown): CaskError {
     return new CaskError("STORAGE_FAILED", `the backup in ${this.name}: ${messageOf(error)}`, error);
   }
+}
+
+async function* batchesOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array[]> {
+  let [batch, bytes] = [[] as Uint8Array[], 0];
+  for await (const chunk of chunks) {
+    batch.push(chunk);
+    bytes += chunk.length;
+    if (bytes < WRITE_BYTES) continue;
+    yield batch;
+    [batch, bytes] = [[], 0];
+  }
+  if (bytes > 0) yield batch;
+}
+
+function sizeOf(batch: readonly Uint8Array[]): number {
+  return batch.reduce((sum, { length }) => sum + length, 0);
+}
+
+/** After a short write, `writeFile` writes the rest, or says why it can't. */
+async function writeAll(handle: FileHandle, batch: Uint8Array[]): Promise<void> {
+  const { bytesWritten } = await handle.writev(batch);
+  if (bytesWritten < sizeOf(batch)) await handle.writeFile(Buffer.concat(batch).subarray(bytesWritten));
 }
 
 async function syncFolder(folder: string): Promise<void> {

@@ -18,6 +18,7 @@ import { CurrentFiles, type ListedFile, savedFormOf } from "./restoring/current-
 import { CurrentSettings } from "./restoring/current-settings.ts";
 import { readSnapshot, type Saved, type SavedBucket, type SavedFile, type SavedKey, sizeOf } from "./snapshot.ts";
 import { paced } from "./streams/paced.ts";
+import { plainFetch } from "./streams/plain-fetch.ts";
 import type { Target } from "./target.ts";
 
 /** Uploads at the same moment share syncs, and requests between nodes. */
@@ -283,7 +284,12 @@ class Restore {
         throw error;
       }
     }
-    const response = await this.options.cask.requests.send(path, { ...request, body, readError: () => problem });
+    const response = await this.options.cask.requests.send(path, {
+      ...request,
+      body,
+      readError: () => problem,
+      fetch: plainFetch,
+    });
     await response?.arrayBuffer();
     return response !== null;
   }

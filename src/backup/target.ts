@@ -3,7 +3,8 @@ export interface Target {
   /** For people. */
   readonly name: string;
   /**
-   * Stores a file, or replaces it. It is visible only when it is complete and durable. If `chunks`
+   * Stores a file, or replaces it. It is visible only when it is complete. A power cut may lose a
+   * content, but no other file, and none that was stored before such a one. If `chunks`
    * throws, nothing is stored, and the error is passed on. `sizeBytes`: about, if it is known.
    */
   put(path: string, chunks: AsyncIterable<Uint8Array>, sizeBytes?: number): Promise<void>;

@@ -40,6 +40,8 @@ export interface NodeRequest {
   readonly isRepeatable?: boolean;
   /** Nodes to ask first, if they are among the given ones. */
   readonly first?: readonly string[];
+  /** Used instead of the global one. */
+  readonly fetch?: (url: string, init: RequestInit) => Promise<Response>;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -104,7 +106,7 @@ export class NodeRequests {
     const sent = body ? watched(body(), idle) : {};
     const signal = request.signal ? AbortSignal.any([request.signal, idle.signal]) : idle.signal;
     try {
-      const response = await fetch(node + path, { method, headers, signal, ...sent });
+      const response = await (request.fetch ?? fetch)(node + path, { method, headers, signal, ...sent });
       if (response.ok) return response;
       const error = await errorOf(response, node);
       if (error.code === "NOT_FOUND" || error.code === "DELETED") return null;

@@ -1,8 +1,8 @@
 import { existsSync, readdirSync, statSync, utimesSync, writeFileSync } from "node:fs";
 import promises, { open } from "node:fs/promises";
-import { join } from "node:path";
+import { join, relative } from "node:path";
 import { FolderTarget } from "../../src/backup/folder-target.ts";
-import { Steps, systemError } from "../conformance/steps.ts";
+import { listOf, Steps, systemError } from "../conformance/steps.ts";
 import { settle } from "../support/fakes/manual-clock.ts";
 import { streamOf, stub } from "../support/fakes/stub.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
@@ -25,6 +25,37 @@ test("syncs new folders and the file before it is visible, and its folder afterw
   expect(statSync(join(root, "a")).mode & 0o777).toBe(0o700);
 });
 
+test("syncs the folders of contents once, before another file is visible, also those of a killed backup", async () => {
+  const root = await folders.make();
+  await new FolderTarget(root).put("contents/aa/1", streamOf());
+  const target = new FolderTarget(root);
+  await listOf(target.list("contents/"));
+  for (const path of ["contents/bb/1", "contents/bb/2"]) await target.put(path, streamOf());
+  const [opened, renamed] = [jest.spyOn(promises, "open"), jest.spyOn(promises, "rename")];
+  await target.put("a", streamOf());
+  const before = opened.mock.calls.filter(
+    (_call, i) => opened.mock.invocationCallOrder[i]! < renamed.mock.invocationCallOrder[0]!,
+  );
+  expect(before.slice(1).map(([path]) => relative(root, String(path)))).toEqual([
+    "contents",
+    "contents/aa",
+    "contents/bb",
+  ]);
+});
+
+test("stores a large file whole, and syncs its beginning meanwhile", async () => {
+  const root = await folders.make();
+  const handle = await open(root);
+  await handle.close();
+  const datasync = jest.spyOn(Object.getPrototypeOf(handle), "datasync").mockResolvedValue(undefined);
+  const chunks = Array.from({ length: 70 }, (_, i) => Buffer.alloc(2 ** 19 + 1, i));
+  const target = new FolderTarget(root);
+  await target.put("a", streamOf(...chunks));
+  expect(Buffer.concat(await listOf((await target.get("a"))!)).equals(Buffer.concat(chunks))).toBe(true);
+  datasync.mockRejectedValue(systemError("EIO"));
+  await expect(target.put("b", streamOf(...chunks))).rejects.toMatchObject({ cause: { code: "EIO" } });
+});
+
 test("removes unfinished files of other backups after two days", async () => {
   const root = await folders.make();
   await new FolderTarget(root).put("a", streamOf());
@@ -40,7 +71,7 @@ test("removes unfinished files of other backups after two days", async () => {
 test("waits for each step of a write, prepares folders once, and removes a file that it could not write", async () => {
   const target = new FolderTarget(await folders.make());
   const steps = new Steps().answer("mkdir", "made", undefined);
-  const handle = steps.slow({ writeFile: null, sync: null, close: null });
+  const handle = steps.slow({ writev: { bytesWritten: 0 }, writeFile: null, sync: null, close: null });
   const files = steps.slow({
     open: handle,
     mkdir: null,
@@ -53,12 +84,12 @@ test("waits for each step of a write, prepares folders once, and removes a file 
     jest.spyOn(stub<typeof files>(promises), name).mockImplementation(method);
   const put = () => steps.of(() => target.put("a", streamOf(Buffer.of(1))));
   expect(await put()).toBe(
-    "mkdir open sync close mkdir open sync close readdir stat rm open writeFile sync close rename open sync close",
+    "mkdir open sync close mkdir open sync close readdir stat rm open writev writeFile sync close rename open sync close",
   );
   expect(steps.args["rm"]).toEqual([join(target.name, "unfinished/old"), { force: true }]);
   steps.answer("writeFile", systemError("ENOSPC"));
   expect([await put(), steps.result]).toMatchObject([
-    "open writeFile close rm !STORAGE_FAILED",
+    "open writev writeFile close rm !STORAGE_FAILED",
     { cause: { code: "ENOSPC" } },
   ]);
   expect(steps.args["rm"]).toEqual([expect.stringMatching(/unfinished\/\w{32}$/), { force: true }]);

@@ -8,6 +8,7 @@ import { ClusterLists } from "../../src/backup/cluster-lists.ts";
 import { contentPath } from "../../src/backup/contents.ts";
 import { restore } from "../../src/backup/restore.ts";
 import { listSnapshots, snapshotPath } from "../../src/backup/snapshot.ts";
+import { plainFetch } from "../../src/backup/streams/plain-fetch.ts";
 import type { Target } from "../../src/backup/target.ts";
 import { RateLimit } from "../../src/core/async/rate-limit.ts";
 import { CaskError } from "../../src/core/errors.ts";
@@ -92,7 +93,7 @@ describe("a backup", () => {
     const path = `/backup/${keyOf("part")}/?size=4&blob=9`;
     expect(options.transfer.mock.calls).toEqual([
       [path, { method: "HEAD" }],
-      [path, {}],
+      [path, { fetch: plainFetch }],
     ]);
     expect(put).toHaveBeenCalledWith(contentPath(sha1Of("part")), expect.anything(), 4);
     expect(JSON.parse(await options.json.mock.lastCall[1].body().text())).toEqual({
