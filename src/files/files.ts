@@ -199,6 +199,11 @@ export class Files {
     return this.lookup.list(bucket, query);
   }
 
+  /** Lists what this node knows, with parts, also while that is uncertain. It includes expired files. */
+  listKnown(bucket: string, query: ListQuery): Listing {
+    return this.options.directory.table.list(bucket, { ...query, withParts: true, inSteps: true });
+  }
+
   listDeleted(bucket: string, query: ListQuery): Promise<Listing> {
     return this.lookup.listDeleted(bucket, query);
   }

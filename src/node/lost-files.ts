@@ -1,4 +1,6 @@
+import { setImmediate as turn } from "node:timers/promises";
 import { Worker } from "../core/async/worker.ts";
+import { hasCode } from "../core/errors.ts";
 import type { Files } from "../files/files.ts";
 import { CACHE_BUCKET } from "../http/server/access.ts";
 import { LostFiles } from "../repair/lost-files.ts";
@@ -32,14 +34,15 @@ export function buildLostFiles({
 }
 
 async function* pagesOf(files: Files, leftOut: readonly string[]) {
-  if (!files.status().complete) await files.prepareLists();
+  // Lists are uncertain exactly when so many nodes are down that files may be unavailable.
+  await files.prepareLists().catch((error: unknown) => {
+    if (!hasCode(error, "DONT_KNOW") || !files.status().complete) throw error;
+  });
   for (const bucket of files.buckets.list().filter((each) => !leftOut.includes(each))) {
     for (let from: string | null = ""; from !== null; ) {
-      const page = await files.list(bucket, { from, limit: PAGE_COUNT, withParts: true });
-      // The answer of another node has no parts.
-      yield page.files.map((file) =>
-        file.details.parts.length > 0 ? file : (files.current(bucket, file.name) ?? file),
-      );
+      const page = files.listKnown(bucket, { from, limit: PAGE_COUNT });
+      yield page.files;
+      await turn(); // or requests would wait for the whole search
       from = page.next;
     }
   }

@@ -58,12 +58,11 @@ export class LostFiles {
     const when = hasReason ? "soon" : "always";
     const pauseMs = Math.min(PAUSE_MAX_MS, Math.max(PAUSE_MIN_MS[when], PAUSE_FACTOR[when] * tookMs));
     if (clock.nowMs() - endedMs < pauseMs) return "idle";
-    const begunMs = clock.nowMs();
     try {
       for await (const _page of this.search(signal));
     } catch (error) {
       if (!hasCode(error, "DONT_KNOW")) throw error; // names may be missing here, and the dashboard says so
-      this.last = { state: "", endedMs: clock.nowMs(), tookMs: clock.nowMs() - begunMs };
+      this.last = { state: "", endedMs: clock.nowMs(), tookMs };
     }
     return "idle";
   }
@@ -71,12 +70,14 @@ export class LostFiles {
   /** Asks the members for the blobs of all files. It reads none of them. */
   async *search(signal: AbortSignal): AsyncGenerator<SearchedPage> {
     const { pages, isCurrent, foreground, clock, log } = this.options;
-    const [state, begunMs, counts] = [this.state(), clock.nowMs(), { lost: 0, unavailable: 0 }];
+    const [state, counts] = [this.state(), { lost: 0, unavailable: 0 }];
+    let begunMs: number | undefined;
     for await (const page of pages()) {
       await foreground.yieldTo(signal);
       const suspects = (await this.lacking(page, signal)).map(({ file }) => file);
       // A replica may have moved between two answers.
       const found = (await this.lacking(suspects, signal)).filter(({ file }) => isCurrent(file));
+      begunMs ??= clock.nowMs(); // the first page may wait for silent nodes, which is no work
       for (const { lack } of found) counts[lack]++;
       yield { checked: page.length, found };
     }
@@ -87,7 +88,7 @@ export class LostFiles {
       );
     }
     this.counts = counts;
-    this.last = { state, endedMs: clock.nowMs(), tookMs: clock.nowMs() - begunMs };
+    this.last = { state, endedMs: clock.nowMs(), tookMs: clock.nowMs() - (begunMs ?? clock.nowMs()) };
   }
 
   private async lacking(files: readonly NamedFile[], signal: AbortSignal): Promise<SearchedPage["found"]> {

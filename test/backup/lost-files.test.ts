@@ -1,10 +1,13 @@
 import { hash } from "node:crypto";
 import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
+import { lostFiles } from "../../src/backup/cluster-lists.ts";
 import { program } from "../../src/cli/program.ts";
 import { Terminal } from "../../src/cli/terminal.ts";
 import { Cask } from "../../src/client/cask-on-node.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
+import { listOf } from "../conformance/steps.ts";
+import { SECRET, startNodes } from "../support/processes/local-nodes.ts";
 import { until } from "../support/processes/processes.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
@@ -80,6 +83,20 @@ test("a lost file keeps its newer attributes, and gets older bytes only with --r
   expect((await docs.get("a"))?.headers.get("content-type")).toBe("text/newer");
   await cask("restore TARGET docs/b --replace");
   expect(await hashOf("b")).toBe(hash("sha1", large("b")));
+});
+
+test("a file on a node that is down is unavailable, not lost", async () => {
+  const nodes = await startNodes(2, { CASK_REPLICATION: "1" });
+  const [first, second] = nodes as [StartedNode, StartedNode];
+  try {
+    const admin = new Cask({ nodes: first.url, headers: { "x-cask-cluster-secret": SECRET } });
+    await Promise.all(Array.from({ length: 30 }, (_, i) => admin.bucket("docs").put(String(i), "text")));
+    expect(await listOf(lostFiles(admin))).toEqual([]);
+    await second.stop();
+    expect(new Set((await listOf(lostFiles(admin))).map(({ state }) => state))).toEqual(new Set(["unavailable"]));
+  } finally {
+    await first.stop();
+  }
 });
 
 test("a dry run says what a restore does, and --exact restores one file", async () => {

@@ -1,0 +1,38 @@
+import { cp } from "node:fs/promises";
+import { backUp } from "../../src/backup/back-up.ts";
+import { FolderTarget } from "../../src/backup/folder-target.ts";
+import { listBackup } from "../../src/backup/history/list.ts";
+import { restore } from "../../src/backup/restore.ts";
+import { readSnapshot, type Saved } from "../../src/backup/snapshot.ts";
+import { Cask } from "../../src/client/cask-on-node.ts";
+import { startNode } from "../../src/node/start-node.ts";
+import { listOf } from "../conformance/steps.ts";
+import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
+
+const folders = new TemporaryFolders();
+afterAll(() => folders.removeAll());
+
+/** Without what a restore makes anew. */
+function factsOf(saved: Saved): object {
+  if ("accessKey" in saved) return { ...saved.accessKey, id: null, sealed: Object.keys(saved.accessKey.sealed) };
+  return { ...saved, id: null };
+}
+
+test("a backup that version 0.2 made is listed, and restored whole", async () => {
+  const target = new FolderTarget(await folders.make());
+  await cp("test/fixtures/backup-0.2", target.name, { recursive: true });
+  expect(await listBackup(target)).toMatchObject([{ files: 4, bytes: 26, blobs: 1 }]);
+  const secrets = { CASK_CLUSTER_SECRET: "not-a-secret-change-me", CASK_ACCESS_KEYS: "boss:secret-of-boss:admin" };
+  const node = await startNode({ ...secrets, CASK_GOSSIP_PORT: "0" });
+  try {
+    const cask = new Cask({ nodes: node.url, token: "secret-of-boss" });
+    const options = { cask, target, bytesPerSecond: 1e9, onProblem: jest.fn() };
+    const old = await restore({ ...options, keys: true });
+    expect(old).toMatchObject({ restored: 6, problems: 0 });
+    const again = { ...options, target: new FolderTarget(await folders.make()) };
+    const now = await listOf(readSnapshot(again.target, (await backUp(again)).snapshot));
+    expect(now.map(factsOf)).toMatchObject((await listOf(readSnapshot(target, old.snapshot))).map(factsOf));
+  } finally {
+    await node.stop();
+  }
+});
