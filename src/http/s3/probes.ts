@@ -15,8 +15,7 @@ const PROBES = new Map<string, (context: HttpContext) => string | null>([
   ["/minio/health/cluster", (context) => notReadyBecause(context) ?? noQuorumBecause(context, 0)],
 ]);
 
-/** Other parameters may be a signature. Nothing in such a URL needs decoding. */
-const PLAIN_URL = /^[^?%]*(\?(maintenance|verify)=\w*)?$/;
+const SIGNATURE_IN_URL = /[?&](X-Amz-)?Signature=/;
 
 /**
  * Answers the health checks of load balancers, which often know only the port of the S3 API, and those
@@ -44,10 +43,15 @@ export function answerProbe(context: HttpContext, req: IncomingMessage, res: Ser
 
 /** The paths of probes are also those of a bucket or a file. */
 function isForFiles(context: HttpContext, req: IncomingMessage): boolean {
-  if (req.headers.authorization !== undefined || !PLAIN_URL.test(req.url as string)) return true;
-  const { bucket, key, isInHost } = parseRequest(req, context);
-  const { files } = context;
-  return isInHost || (key === "" ? files.buckets.exists(bucket) : files.current(bucket, key) !== null);
+  if (req.headers.authorization !== undefined || SIGNATURE_IN_URL.test(req.url as string)) return true;
+  const { files, log } = context;
+  try {
+    const { bucket, key, isInHost } = parseRequest(req, context);
+    return isInHost || (key === "" ? files.buckets.exists(bucket) : files.current(bucket, key) !== null);
+  } catch (error) {
+    log.debug({ err: error }, "S3 API: cannot tell whether a file has the path of a health check");
+    return false;
+  }
 }
 
 /** `lessCount`: nodes that are about to stop. */

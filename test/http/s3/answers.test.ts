@@ -11,6 +11,7 @@ import {
   type S3Client,
   UploadPartCommand,
 } from "@aws-sdk/client-s3";
+import { Buckets } from "../../../src/files/buckets.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
 import { s3ClientFor } from "../../support/s3/s3-client.ts";
 import {
@@ -208,6 +209,21 @@ describe("health checks", () => {
     expect(await statusOf(node.s3Url, "/storage/healthz")).toBe(200);
     expect(await statusOf(node.s3Url, "/minio/health/cluster?maintenance=true")).toBe(412);
     await alone.stop();
+  });
+
+  test("ignore parameters, except those of a signature", async () => {
+    const paths = ["/healthz?_=123", "/readyz?verbose", "/minio/health/live?", "/minio/health/ready?a=1&b=2"];
+    for (const path of paths) expect([path, await statusOf(node.s3Url, path)]).toEqual([path, 200]);
+    expect(await statusOf(node.s3Url, "/minio/health/cluster?distributed=true&maintenance=true")).toBe(412);
+    expect(await statusOf(node.s3Url, linkAt(Date.now()).replace("/docs/a", "/healthz"))).toBe(403);
+    expect(await statusOf(node.s3Url, "/healthz?AWSAccessKeyId=writer&Signature=0&Expires=9")).toBe(403);
+  });
+
+  test("are answered while the list of names can't be read", async () => {
+    const exists = jest.spyOn(Buckets.prototype, "exists").mockImplementation(() => {
+      throw new Error("disk I/O error");
+    });
+    expect(await statusOf(node.s3Url, "/healthz").finally(() => exists.mockRestore())).toBe(200);
   });
 
   test("leave buckets and files with the same names alone", async () => {
