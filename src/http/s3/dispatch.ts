@@ -55,6 +55,7 @@ export function operationOf(request: S3Request): Operation {
   const possible = named.length > 0 ? named : rules.filter(({ parameter }) => parameter === "");
   const rule = possible.find((each) => each.isCopy === isCopy) ?? possible[0];
   if (isCopy && method !== "PUT") throw new S3Error(400, "InvalidArgument", `${COPY_SOURCE} is for copies only`);
+  if (isCopy && key === "") throw new S3Error(400, "InvalidArgument", "the copy needs a key");
   if (method === "PUT" && query.has("partNumber") && !query.has("uploadId")) {
     throw new S3Error(400, "InvalidArgument", "partNumber needs uploadId");
   }

@@ -99,6 +99,11 @@ test.each<[string, string, ToSend["headers"], number]>([
   expect(await send(method, path, { headers })).toMatchObject({ status });
 });
 
+test("takes a copy without a key for no other operation", async () => {
+  const answer = await send("PUT", "/target/", { headers: { "x-amz-copy-source": "/docs/a" } });
+  expect([answer.status, (await send("HEAD", "/target")).status]).toEqual([400, 404]);
+});
+
 test("logs each refused name once", async () => {
   const log = { ...silentLogger(), info: jest.fn(), debug: jest.fn(), warn: jest.fn() };
   const other = await startNode({ buckets: ["docs"] }, { log: stub({ ...log, child: () => log }) });
