@@ -97,17 +97,24 @@ export function bodyOf(text: string): () => Blob | AsyncIterable<Uint8Array> {
   return () => (CAN_STREAM ? new Blob([text]).stream() : new Blob([text]));
 }
 
-/** Fails with BAD_REQUEST if the source does. */
+/** Fails with BAD_REQUEST if the source does, or if it has fewer bytes than its size. */
 export async function* chunksOf(source: Source): AsyncGenerator<Uint8Array> {
+  let read = 0;
   try {
-    yield* isRepeatable(source) ? source.stream() : source;
+    for await (const chunk of isRepeatable(source) ? source.stream() : source) {
+      read += chunk.length;
+      yield chunk;
+    }
   } catch (error) {
     throw new CaskError("BAD_REQUEST", `cannot read what should be stored: ${messageOf(error)}`, error);
+  }
+  if (isRepeatable(source) && read < source.size) {
+    throw new CaskError("BAD_REQUEST", `the content ended after ${read} of ${source.size} bytes`);
   }
 }
 
 /**
- * Fails if there are more or fewer bytes. A node stores the file as soon as it has the announced
+ * Fails if there are more bytes. A node stores the file as soon as it has the announced
  * bytes, so the last chunk waits for the end. `openAsBlob` of Node.js reports the size modulo 4 GiB.
  */
 async function* ofSize(chunks: AsyncIterable<Uint8Array>, sizeBytes: number): AsyncGenerator<Uint8Array> {
@@ -119,7 +126,6 @@ async function* ofSize(chunks: AsyncIterable<Uint8Array>, sizeBytes: number): As
     if (read < sizeBytes) yield chunk;
     else last ??= chunk;
   }
-  if (read < sizeBytes) throw new CaskError("BAD_REQUEST", `the content ended after ${read} of ${sizeBytes} bytes`);
   if (last) yield last;
 }
 

@@ -118,6 +118,17 @@ describe("content of another length than its size", () => {
     expect(await (await docs.get("shorter"))?.text()).toBe("good");
   });
 
+  test.each([
+    [LARGE.length + 1, false],
+    [LARGE.length + 1, true],
+    [10, true],
+  ])("changes nothing if it is shorter than %i bytes, and goes in parts (inParts: %s)", async (size, inParts) => {
+    await docs.put("shorter", "good");
+    const content = { size, stream: () => pieces(LARGE.subarray(0, size - 1)) };
+    await expect(docs.put("shorter", content, { inParts })).rejects.toThrow(`ended after ${size - 1} of ${size} bytes`);
+    expect([await (await docs.get("shorter"))?.text(), await unfinishedCount()]).toEqual(["good", 0]);
+  });
+
   test.each([2 ** 32, 2 ** 32 + MIB])("never leaves the beginning of a file of %i bytes", async (size) => {
     const path = join(await folders.make(), "sparse");
     await writeFile(path, "new");
