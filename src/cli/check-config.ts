@@ -7,15 +7,17 @@ const NO_KEYS = "no access keys: everybody who reaches the node may read and wri
 
 /** Checks the settings in a file, or else those of `shell`. A file must be valid for all programs that read it. */
 export async function checkConfig(terminal: Terminal, path: string | undefined, shell: Environment): Promise<void> {
-  const file = path === undefined ? { env: shell, verbatim: shell, warnings: [] } : loadEnvFile(path);
-  for (const warning of file.warnings) terminal.note(`warning: ${warning}`); // also if a setting is invalid
+  const file = path === undefined ? { env: shell, verbatim: shell, warnings: [], foreignLines: [] } : loadEnvFile(path);
+  const foreign = file.foreignLines.map((number) => `line ${number}: is not a setting of cask; those begin with CASK_`);
+  const ofLines = [...file.warnings, ...foreign];
+  for (const warning of ofLines) terminal.note(`warning: ${warning}`); // also if a setting is invalid
   const { config, warnings: others } = loadConfig(file.env);
   const keysCount = config.CASK_ACCESS_KEYS.length;
   if (file.warnings.length > 0 && loadConfig(file.verbatim).config.CASK_ACCESS_KEYS.length === 0 && keysCount > 0) {
     throw new CaskError("BAD_CONFIG", "with systemd, the node would have no access keys: correct the lines above");
   }
   for (const warning of others) terminal.note(`warning: ${warning}`);
-  const warnings = [...file.warnings, ...others];
+  const warnings = [...ofLines, ...others];
   const set = config.shown.filter(({ value }) => !value.endsWith("(default)"));
   const rows = set.map(({ name, value }) => [name, value]);
   const valid = rows.length === 0 ? "valid: all settings have their defaults" : `${table(rows)}\nvalid`;

@@ -9,6 +9,8 @@ type Variables = Record<string, string>;
 const BLANK = String.raw`[\s\u200B\u2060]*`;
 const BLANKS_AROUND = new RegExp(`^${BLANK}|${BLANK}$`, "g");
 const ASSIGNMENT = new RegExp(String.raw`^(?:export\s+)?([A-Za-z_][\w.-]*)${BLANK}=${BLANK}(.*)$`, "s");
+/** Node.js and the libraries of a node read these. */
+const OF_RUNTIME = /^(NODE_|UV_|AWS_|PG|TZ$)/;
 const COMMENT = /^([#;]|$)/;
 
 /** What `node --env-file`, Docker Compose and systemd read as the same value. */
@@ -21,6 +23,8 @@ export interface EnvFile {
   readonly verbatim: Variables;
   /** Lines in which they differ, and settings that are given twice. */
   readonly warnings: readonly string[];
+  /** The numbers of the lines with variables that a node does not read. */
+  readonly foreignLines: readonly number[];
 }
 
 /** Throws BAD_CONFIG with the numbers of all lines that are unclear. */
@@ -39,6 +43,7 @@ export function readEnvFile(content: string | Buffer, path = "the file"): EnvFil
   const bytes = Buffer.from(content);
   const [env, verbatim]: [Variables, Variables] = [{}, {}];
   const [warnings, problems]: [string[], string[]] = [[], []];
+  const foreignLines: number[] = [];
   const numbers = new Map<string, number>();
   const seen = namesForSystemd(bytes);
   for (const { number, name, value, problem } of entriesIn(textOf(bytes).split("\n"))) {
@@ -55,26 +60,35 @@ export function readEnvFile(content: string | Buffer, path = "the file"): EnvFil
     }
     numbers.set(name, number);
     env[name] = read;
-    if (!name.startsWith("CASK_")) continue;
+    if (!name.startsWith("CASK_")) {
+      if (!OF_RUNTIME.test(name)) foreignLines.push(number);
+      continue;
+    }
     const how = seen.get(name);
     if (how !== undefined) verbatim[name] = PORTABLE.test(value) ? read : (value.split("\n")[0] as string);
     if (how === undefined) warnings.push(`line ${number}: ${ignored(name)}`);
     else if (how === "exported" || !PORTABLE.test(value)) warnings.push(`line ${number}: ${different(name)}`);
   }
-  if (problems.length === 0) return { env, verbatim, warnings };
+  if (problems.length === 0) return { env, verbatim, warnings, foreignLines };
   throw new CaskError("BAD_CONFIG", `cask cannot start, because ${path} has unclear lines:\n${problems.join("\n")}`);
 }
 
 const ignored = (name: string) =>
-  `systemd would ignore ${name}. Save the file as UTF-8 without a byte order mark, and type the line again`;
+  `systemd would ignore ${name}. Save the file as UTF-8 without a byte order mark, and type the line again. ` +
+  "No line before it may end with a backslash or lack its closing quote";
 
 const different = (name: string) =>
   `Node.js, Docker and systemd read ${name} differently. ` +
   "Put comments on lines of their own, and special characters in 'single quotes'";
 
-/** systemd knows only UTF-8, and only ASCII spaces around a name. A line with `export` is meant for a shell. */
+/**
+ * systemd knows only UTF-8, and only ASCII spaces around a name. It reads on after a backslash at the end of
+ * a line, and after a quote that is never closed. A line with `export` is meant for a shell.
+ */
 function namesForSystemd(bytes: Buffer): Map<string, "plain" | "exported"> {
-  const lines = bytes.toString("latin1").matchAll(/^[ \t]*(export[ \t]+)?([\w.-]+)[ \t]*=/gm);
+  const joined = bytes.toString("latin1").replaceAll("\\\n", "");
+  const text = joined.replace(/^([ \t]*\w+[ \t]*=)[ \t]*(['"])(?!.*\2).*/ms, "$1");
+  const lines = text.matchAll(/^[ \t]*(export[ \t]+)?([\w.-]+)[ \t]*=/gm);
   return new Map([...lines].map(([, word, name]) => [(name as string).toUpperCase(), word ? "exported" : "plain"]));
 }
 
@@ -115,10 +129,13 @@ function endOfQuote(value: string, lines: readonly string[], start: number): num
 
 function problemOf(name: string, first: string, rest: readonly string[]): string | undefined {
   if (rest.some((line) => /^\W*(export\s+)?CASK_\w+\s*=/i.test(line))) return "the closing quote is missing";
-  const inner = /(?:^|^[^'"`#][^#]*\s)(CASK_\w+)=/.exec(first)?.[1];
+  const quoted = /^(['"`]).*?\1/.exec(first)?.[0] ?? "";
+  const unquoted = first.slice(quoted.length).replace(/#.*/s, "");
+  const inner = /(CASK_\w+)=/.exec(unquoted)?.[1]; // `echo >>` appends to a last line without a line end
   if (inner !== undefined) return adviceOn(inner);
   if (!/^cask[_.-]/i.test(name)) return undefined;
   if (/[.-]/.test(name)) return `write ${name.toUpperCase().replace(/[.-]/g, "_")}, with underscores`;
+  if (quoted !== "" && unquoted.trim() !== "") return `${name} goes on after its closing quote; quote the whole value`;
   return /^[“”„‘’]/.test(first) ? `${name} has typographic quotes; use 'straight ones', or none` : undefined;
 }
 

@@ -41,8 +41,10 @@ export function* conflicts(values: Partial<Values>): Iterable<string> {
 export function* mistypedKeys(env: Readonly<Record<string, string | undefined>>): Iterable<string> {
   if (env["CASK_ACCESS_KEYS"]?.trim()) return;
   for (const [name, value] of Object.entries(env)) {
-    if (!/^cask/i.test(name) || VARIABLES.includes(name) || !value?.trim()) continue;
-    const nearest = nearestName(name.toUpperCase(), VARIABLES);
+    if (VARIABLES.includes(name) || !value?.trim()) continue;
+    const lacksPrefix = /ACCESS_KEYS$/i.test(name) && /:.*:(read|write|admin)\b/i.test(value);
+    if (!/^cask/i.test(name) && !lacksPrefix) continue;
+    const nearest = lacksPrefix ? "CASK_ACCESS_KEYS" : nearestName(name.toUpperCase(), VARIABLES);
     if (nearest?.startsWith("CASK_ACCESS_KEYS"))
       yield `${name}: is not a setting of cask; write ${nearest}, or remove it`;
   }

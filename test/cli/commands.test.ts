@@ -196,6 +196,12 @@ describe("in a folder", () => {
     });
   });
 
+  test("a check of settings names a line of another program, but not its text", async () => {
+    const file = `${await folders.make()}/env`;
+    writeFileSync(file, "CASK_PORT=81\nrestOfSecret==\n");
+    expect(await cask(`config check ${file}`)).toMatch(/^warning: line 2: is not a setting of cask;(?!.*Secret)/s);
+  });
+
   test("a check of settings fails if systemd would not see the access keys", async () => {
     const file = `${await folders.make()}/env`;
     writeFileSync(file, "CASK_ACCESS_KEYS=a:secret-of-a:admin\n");

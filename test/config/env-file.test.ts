@@ -69,6 +69,9 @@ test.each([
   [`"${LINE}"`, "line 1: write CASK_ACCESS_KEYS=VALUE"],
   [`Environment=${LINE}`, "line 1: write CASK_ACCESS_KEYS=VALUE"],
   [`CASK_HOST=::1 ${LINE}`, "line 1: write CASK_ACCESS_KEYS=VALUE"],
+  [`CASK_CLUSTER_SECRET=no-line-end${LINE}`, "line 1: write CASK_ACCESS_KEYS=VALUE"],
+  [`CASK_ZONE="a" ${LINE}`, "line 1: write CASK_ACCESS_KEYS=VALUE"],
+  [`CASK_ACCESS_KEYS="${KEYS}",b:secret-of-b:read`, "line 1: CASK_ACCESS_KEYS goes on after its closing quote"],
   [`cask-access-keys=${KEYS}`, "line 1: write CASK_ACCESS_KEYS, with underscores"],
   [`CASK_ACCESS_KEYS=“${KEYS}”`, "line 1: CASK_ACCESS_KEYS has typographic quotes"],
   [`CASK_ZONE="a\nCASK_ACCESS_KEYS="${KEYS}"`, "line 1: the closing quote is missing"],
@@ -77,6 +80,22 @@ test.each([
 ])("refuses %j by its line, without the secret", (content, message) => {
   expect(() => readEnvFile(content)).toThrow(message);
   expect(() => readEnvFile(content)).not.toThrow("secret-of");
+});
+
+test.each(["CASK_PORT=1 # or CASK_PORT=2", "OTHER='CASK_PORT=2' # CASK_PORT=3\nCASK_PORT=1"])(
+  "takes no setting from the comment or the quotes in %j",
+  (content) => expect(readEnvFile(content).env["CASK_PORT"]).toBe("1"),
+);
+
+test.each(["OTHER=C:\\", "# keys \\", 'OTHER="open'])("warns that systemd joins %s and the next line", (before) => {
+  const { env, verbatim, warnings } = readEnvFile(`${before}\n${LINE}\n`);
+  expect([env["CASK_ACCESS_KEYS"], verbatim["CASK_ACCESS_KEYS"]]).toEqual([KEYS, undefined]);
+  expect(warnings).toEqual([expect.stringContaining("line 2: systemd would ignore")]);
+});
+
+test("finds the lines that neither cask nor Node.js reads, such as the rest of a secret", () => {
+  const content = "CASK_CLUSTER_SECRET=abcd\nefgh==\nNODE_OPTIONS=--trace-gc\nAWS_REGION=a\nREPLICATION=3";
+  expect(readEnvFile(content).foreignLines).toEqual([2, 5]);
 });
 
 test("warns about a setting that is given twice", () => {

@@ -52,6 +52,11 @@ describe("a process", () => {
     expect(() => loadConfig({ [name]: KEYS })).toThrow(`${name}: is not a setting of cask; write ${meant},`);
     expect(loadConfig({ [name]: KEYS, CASK_ACCESS_KEYS: KEYS }).warnings).toHaveLength(1);
   });
+
+  test.each(["ACCESS_KEYS", "ASK_ACCESS_KEYS"])("does not start without keys if %s has keys of cask", (name) => {
+    expect(() => loadConfig({ [name]: KEYS })).toThrow(`${name}: is not a setting of cask; write CASK_ACCESS_KEYS,`);
+    expect(loadConfig({ [name]: "of-another-program" }).config.CASK_ACCESS_KEYS).toEqual([]);
+  });
 });
 
 describe("a file of keys", () => {
