@@ -1,6 +1,7 @@
 import type { Cask } from "../client/cask-on-node.ts";
 import { type Clock, SystemClock } from "../core/async/clock.ts";
 import { RateLimit } from "../core/async/rate-limit.ts";
+import { Semaphore } from "../core/async/semaphore.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { hexOf, type Key } from "../core/key.ts";
 import type { FilePart } from "../files/file-version.ts";
@@ -27,6 +28,8 @@ import type { Target } from "./target.ts";
 const FILES_CONCURRENCY = 32;
 /** Their sizes are not known in advance. */
 const BLOBS_CONCURRENCY = 8;
+/** Of one file, and of all files together: each may need three parts of S3 in memory. */
+const [PARTS_CONCURRENCY, LARGE_CONCURRENCY] = [4, 8];
 const LOCK_RETRY_MS = 2_000;
 
 export interface BackupOptions extends Pick<AnnouncementOptions, "everySeconds" | "onNote"> {
@@ -115,6 +118,7 @@ class Backup {
   readonly totals = new Totals();
   private readonly options: BackupOptions;
   private readonly former: FormerParts;
+  private readonly large = new Semaphore("large parts", LARGE_CONCURRENCY, FILES_CONCURRENCY * PARTS_CONCURRENCY);
   private problems = 0;
 
   constructor(options: BackupOptions, contents: Contents, former: FormerParts) {
@@ -162,34 +166,31 @@ class Backup {
     const { id, bucket, name, details } = file;
     for (const { key } of details.parts) blobs.delete(key);
     try {
-      const hashes = await this.hashesOf(file);
-      for (const [i, part] of details.parts.entries()) {
-        await this.contents.add(hashes[i] as string, part.sizeBytes, () => this.readPart(part));
-      }
-      return {
-        file: savedFormOf(file),
-        id,
-        contents: details.parts.map(({ sizeBytes }, i) => [hashes[i] as string, sizeBytes]),
+      const hashes = details.sha1 === "" ? await this.former.hashesOf(file) : [details.sha1];
+      const save = ([i, part]: [number, FilePart]) => {
+        const work = () => this.savePart(part, hashes?.[i]);
+        return weightOfSize(part.sizeBytes) > 1 ? this.large.run(work) : work();
       };
+      const contents: SavedFile["contents"][number][] = [];
+      for await (const content of inOrder(details.parts.entries(), PARTS_CONCURRENCY, save)) contents.push(content);
+      return { file: savedFormOf(file), id, contents };
     } catch (error) {
       this.note(`${bucket}/${name}`, error);
       return null;
     }
   }
 
-  private async hashesOf(file: ListedFile): Promise<readonly string[]> {
-    const { parts, sha1 } = file.details;
-    if (sha1 !== "") return [sha1];
-    const former = await this.former.hashesOf(file);
-    if (former) return former;
-    const hashes: string[] = [];
-    for (const part of parts) {
-      const response = await this.options.cask.requests.send(pathOf(part), { method: "HEAD" });
-      const hash = response?.headers.get("x-content-sha1");
-      if (!hash) throw new CaskError("NOT_FOUND", `no node has ${part.key}`);
-      hashes.push(hash);
-    }
-    return hashes;
+  private async savePart(part: FilePart, known: string | undefined): Promise<SavedFile["contents"][number]> {
+    const sha1 = known ?? (await this.hashOf(part));
+    await this.contents.add(sha1, part.sizeBytes, () => this.readPart(part));
+    return [sha1, part.sizeBytes];
+  }
+
+  private async hashOf(part: FilePart): Promise<string> {
+    const response = await this.options.cask.requests.send(pathOf(part), { method: "HEAD" });
+    const hash = response?.headers.get("x-content-sha1");
+    if (hash) return hash;
+    throw new CaskError("NOT_FOUND", `no node has ${part.key}`);
   }
 
   private async readPart(part: FilePart): Promise<AsyncIterable<Uint8Array>> {

@@ -38,6 +38,10 @@ function listed(name: string, sizeBytes = 4, more = {}) {
   return { file: { id: name, bucket: "docs", name, expiresMs: null, sizeBytes, details } };
 }
 
+function inParts(name: string) {
+  return listed(name, 5e6, { sha1: "", parts: numbers(5).map((i) => ({ key: keyOf(name + i), sizeBytes: 1e6 })) });
+}
+
 function savedFile(name: string, sizeBytes = 4, expiresMs: number | null = null) {
   return {
     file: { bucket: "docs", name, sha1: sha1Of(name), modifiedMs: 5, expiresMs },
@@ -79,6 +83,8 @@ describe("a backup", () => {
   test.each([
     [32, "small files", { names: numbers(33).map((name) => listed(name)) }],
     [8, "large files", { names: numbers(9).map((name) => listed(name, 1e6)) }],
+    [4, "parts of a file", { names: [inParts("a")] }],
+    [8, "parts of all files", { names: ["a", "b", "c"].map(inParts) }],
     [8, "blobs", { blobs: numbers(9) }],
   ])("reads %i %s at a time", async (count, _what, content) => {
     const options = setUp(content);

@@ -1,10 +1,11 @@
 /**
- * `npm run bench-backup [-- --files 20000 --mebibytes 5120 --rounds 3 --rclone PATH]`: backs up one node to a folder
- * and restores it into a new node, in turn with `rclone sync` through S3. Prints seconds and memory.
+ * `npm run bench-backup [-- --files 20000 --mebibytes 5120 --rounds 3 --rclone PATH --parts]`: backs up one node to a
+ * folder and restores it into a new node, in turn with `rclone sync` through S3. Prints seconds and memory. With
+ * `--parts`, rclone stores the large file. It then has an MD5, which rclone verifies as cask verifies the SHA-1.
  */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { mkdtemp, rm } from "node:fs/promises";
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { loadavg, tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs, promisify } from "node:util";
@@ -19,6 +20,7 @@ const { values } = parseArgs({
     files: { type: "string", default: "20000" },
     mebibytes: { type: "string", default: "5120" },
     rounds: { type: "string", default: "3" },
+    parts: { type: "boolean" },
     rclone: { type: "string", default: "rclone" },
   },
 });
@@ -37,12 +39,18 @@ function storeSmall({ s3Url }: Node): Promise<void> {
   return times(files, (i) => send("PUT", `${s3Url}/docs/${i % 100}/${i}`, bytesOf(`file ${i}`, 4_096)));
 }
 
-async function storeLarge({ url }: Node): Promise<void> {
+async function storeLarge(node: Node): Promise<void> {
   const chunk = bytesOf("large", 2 ** 20);
   async function* body() {
-    for (let i = 0; i < mebibytes; i++) yield chunk;
+    for (let i = 0; i < mebibytes; i++) yield Buffer.from(chunk).fill(`${i} `, 0, 8); // equal parts are saved once
   }
-  const response = await request(`${url}/files/docs/large`, { method: "PUT", body: body() as never });
+  if (values.parts) {
+    const folder = await mkdtemp(join(tmpdir(), "cask-large-"));
+    await writeFile(join(folder, "large"), body());
+    await rclone(node, folder, ":s3:docs").finally(() => rm(folder, { recursive: true }));
+    return;
+  }
+  const response = await request(`${node.url}/files/docs/large`, { method: "PUT", body: body() as never });
   assert.equal(response.statusCode, 201, await response.body.text());
 }
 
