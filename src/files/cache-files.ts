@@ -4,6 +4,7 @@ import { withTimeout } from "../core/async/deadlines.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
 import { HAS_KEYS_MAX_COUNT } from "../core/limits.ts";
+import type { Agreement } from "./agreement/agreement.ts";
 import { FileUpload, type NewFile } from "./file-upload.ts";
 import type { FileVersion } from "./file-version.ts";
 import type { Files } from "./files.ts";
@@ -17,7 +18,8 @@ const OTHERS_WAIT_MS = 500;
 const HURRY_MS = 10_000;
 
 export interface CacheFilesOptions extends UsesOptions {
-  readonly files: Pick<Files, "find" | "current" | "store" | "acknowledged" | "conditional">;
+  readonly files: Pick<Files, "find" | "current" | "store">;
+  readonly agreement: Pick<Agreement, "write" | "decide">;
   readonly view: () => ClusterView;
 }
 
@@ -81,10 +83,11 @@ export class CacheFiles {
   }
 
   private async publishOnce(upload: FileUpload): Promise<void> {
-    const { files, directory } = this.options;
+    const { files, directory, agreement } = this.options;
     const { bucket, name, id } = upload;
+    const change = async () => ({ bucket, name, expected: "absent", id });
     try {
-      await this.inTime(() => files.conditional.make({ bucket, name, expected: "absent", id }));
+      await this.inTime(() => agreement.decide({ needs: "nothing", change }));
     } catch (error) {
       const found = files.current(bucket, name);
       if (!hasCode(error, "PRECONDITION_FAILED") && (found === null || found.id === id)) return this.publish(upload);
@@ -94,10 +97,10 @@ export class CacheFiles {
   }
 
   private async publish({ id }: FileUpload): Promise<void> {
-    const { files, directory } = this.options;
+    const { directory, agreement } = this.options;
     const isShown = (await directory.write("publish", id)) || directory.table.version(id)?.state === "live";
     if (!isShown) throw new CaskError("INTERNAL", "the upload has ended");
-    const spreading = files.acknowledged(1).catch(() => undefined); // so that other nodes find the entry
+    const spreading = agreement.write({ needs: "nothing", quorum: 1 }).catch(() => undefined); // so that other nodes find the entry
     await this.inTime(() => spreading).catch(() => undefined);
   }
 

@@ -1,9 +1,11 @@
+import type { Clock } from "../core/async/clock.ts";
+import { withinLimit } from "../core/async/request-limit.ts";
 import { CaskError } from "../core/errors.ts";
+import type { Agreement } from "./agreement/agreement.ts";
 import type { Buckets } from "./buckets.ts";
+import type { ClusterClock } from "./directory/cluster-clock.ts";
 import type { Directory } from "./directory/directory.ts";
 import type { FileVersion } from "./file-version.ts";
-import type { ClusterClock } from "./replication/cluster-clock.ts";
-import type { Replication } from "./replication/replication.ts";
 
 const ENDED_BATCH_COUNT = 200;
 
@@ -40,12 +42,19 @@ export class Expiry {
   }
 }
 
+export interface EndingParts {
+  readonly directory: Directory;
+  readonly buckets: Buckets;
+  readonly agreement: Pick<Agreement, "write">;
+  readonly clock: Clock;
+}
+
 /**
  * Ends the expired files that would return if their bucket got this rule. Rejects with DONT_KNOW if they
  * are too many for one request.
  */
 export async function endExpired(
-  { directory, buckets, replication }: { directory: Directory; buckets: Buckets; replication: Replication },
+  { directory, buckets, agreement, clock }: EndingParts,
   bucket: string,
   nextTtlSeconds: number | null,
 ): Promise<void> {
@@ -55,9 +64,9 @@ export async function endExpired(
   const rule = { untilMs: nowMs - 1_000 * ttlSeconds, isForAll };
   do {
     const ids = directory.table.expired(bucket, rule, ENDED_BATCH_COUNT);
-    if (ids.length > 0) await replication.withinLimit(directory.write("endAll", ids));
+    if (ids.length > 0) await withinLimit(clock, directory.write("endAll", ids));
     if (ids.length < ENDED_BATCH_COUNT) return;
-    await replication.spread(1); // so that no node falls behind
+    await agreement.write({ needs: "nothing", quorum: 1 }); // so that no node falls behind
   } while ((directory.clock.certainMs() ?? nowMs) < nowMs + ENDING_MAX_MS);
   throw new CaskError("DONT_KNOW", `${bucket} keeps its ttl until its expired files are deleted: try again later`);
 }

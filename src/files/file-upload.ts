@@ -94,7 +94,7 @@ export function copyOf(opened: Opened, observer: ContentObserver | undefined) {
   return { body: { sizeBytes: opened.sizeBytes, expected: undefined, complete, chunks }, more: () => seen };
 }
 
-async function* observed(
+export async function* observed(
   chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
   observers: readonly { update(bytes: Uint8Array): unknown }[],
 ) {

@@ -1,39 +1,46 @@
 import type { Get } from "../blobs/get.ts";
 import { type Put, type PutResult, tooFewReplicas, type Upload } from "../blobs/put.ts";
 import type { ClusterView } from "../cluster/cluster-view.ts";
+import type { Clock } from "../core/async/clock.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
 import type { NamesAnswer, NamesQuery } from "../peer/names-protocol.ts";
 import type { BlobSource } from "../peer/peer.ts";
 import { closeOpened, type Opened } from "../replica/opened.ts";
-import type { BucketSettings, Buckets } from "./buckets.ts";
-import { ConditionalChanges } from "./conditional-changes.ts";
+import { type Agreement, type Known, type ListStatus, NO_CHANGE, type Preparation } from "./agreement/agreement.ts";
+import { BucketRequests } from "./bucket-requests.ts";
+import type { Buckets } from "./buckets.ts";
 import type { Directory } from "./directory/directory.ts";
-import { deletedBlobName, PURGED_FILES } from "./directory/schema.ts";
+import { PURGED_FILES } from "./directory/schema.ts";
 import type { Listing } from "./directory/shown-names.ts";
-import { Expiry, endExpired } from "./expiry.ts";
+import { Expiry } from "./expiry.ts";
 import { FileContent } from "./file-content.ts";
 import { type ContentObserver, copyOf, FileUpload, type NewFile } from "./file-upload.ts";
-import { type Acl, type FileFacts, type FileVersion, SYSTEM_BUCKET } from "./file-version.ts";
+import { type Acl, etagOf, type FileFacts, type FileVersion, SYSTEM_BUCKET } from "./file-version.ts";
 import { type ListQuery, Lookup } from "./lookup.ts";
 import { checkBucket, checkName } from "./names.ts";
-import { majorityOf } from "./replication/members.ts";
-import type { NamesElsewhere } from "./replication/names-elsewhere.ts";
-import { assertNotOvertaken, fetchEarlierChanges } from "./replication/overtaken.ts";
-import type { Replication, Spread } from "./replication/replication.ts";
 import { Backups } from "./system/backups.ts";
+import { DeletedBlobs } from "./system/deleted-blobs.ts";
 import { assertUpgraded } from "./system/older-nodes.ts";
 
 export interface FilesOptions {
   readonly directory: Directory;
   readonly buckets: Buckets;
-  readonly replication: Replication;
-  readonly elsewhere: Pick<NamesElsewhere, "ask">;
+  readonly agreement: Agreement;
   readonly put: Pick<Put, "put">;
   readonly get: Pick<Get, "getCached" | "open" | "openRange">;
   readonly view: () => ClusterView;
+  readonly clock: Clock;
   /** Called when bytes must be removed now. */
   readonly onRemoval: () => void;
+}
+
+/** How a name comes to show an upload. */
+export interface Publication extends Preparation {
+  /** See NewFile. */
+  readonly expected: string | undefined;
+  /** Returns the upload, which must be complete by then. */
+  readonly upload: (known: Known) => Promise<Pick<FileVersion, "bucket" | "name" | "id">>;
 }
 
 export interface StoredFile {
@@ -50,22 +57,23 @@ export interface StoredFile {
 
 /** Stores, finds, lists and deletes named files: the bytes in blobs, the names in the directory. */
 export class Files {
-  readonly replication: Replication;
-  readonly conditional: ConditionalChanges;
+  readonly listStatus: ListStatus;
+  /** What this node knows about buckets. Requests about them use `bucketRequests`. */
   readonly buckets: Buckets;
+  readonly bucketRequests: BucketRequests;
+  readonly deletedBlobs: DeletedBlobs;
   readonly backups: Backups;
   private readonly options: FilesOptions;
   private readonly lookup: Lookup;
 
   constructor(options: FilesOptions) {
     this.options = options;
-    this.replication = options.replication;
+    this.listStatus = options.agreement.status;
     this.buckets = options.buckets;
+    this.bucketRequests = new BucketRequests(options);
+    this.deletedBlobs = new DeletedBlobs(options);
     this.backups = new Backups(options.directory);
-    const expiry = new Expiry(options.buckets, options.directory.clock);
-    this.lookup = new Lookup({ ...options, expiry });
-    const current = (bucket: string, name: string) => this.lookup.current(bucket, name);
-    this.conditional = new ConditionalChanges({ ...options, current });
+    this.lookup = new Lookup({ ...options, expiry: new Expiry(options.buckets, options.directory.clock) });
   }
 
   /** Rejects as `Put.put` does, and with TOO_FEW_COPIES or PRECONDITION_FAILED. */
@@ -82,32 +90,45 @@ export class Files {
   }
 
   /** Like `put`, also for the system bucket. */
-  async write(given: NewFile, body: Upload, signal?: AbortSignal): Promise<StoredFile> {
+  async write(file: NewFile, body: Upload, signal?: AbortSignal): Promise<StoredFile> {
     const { directory } = this.options;
-    await this.replication.readyForChanges();
+    let upload: FileUpload | undefined;
+    let [isNew, replicas, wanted] = [false, 0, 0];
+    const copies = await this.publish({
+      needs: typeof file.name === "string" ? "asked" : "ready",
+      expected: file.expected,
+      meanwhile: async () => {
+        upload = this.uploadOf(file, body);
+        const stored = await this.store(upload, body, signal);
+        [replicas, wanted] = [stored.copies.length, stored.wanted];
+      },
+      upload: async () => {
+        const { bucket, name, id } = upload as FileUpload;
+        isNew = this.lookup.current(bucket, name) === null;
+        return { bucket, name, id };
+      },
+    }).catch(async (error: unknown) => {
+      const isRefused = hasCode(error, "PRECONDITION_FAILED");
+      if (upload && isRefused) await directory.write("abandon", upload.id).catch(() => undefined);
+      throw error;
+    });
+    const version = this.lookup.shown(directory.table.version((upload as FileUpload).id) as FileVersion);
+    return { version, isNew, copies, replicas, wanted };
+  }
+
+  /** Throws before the body is read if the file can't be stored. */
+  private uploadOf(given: NewFile, { sizeBytes = 0 }: Upload): FileUpload {
+    const { directory } = this.options;
     const file = { ...given, acl: this.aclOf(given) };
-    const { bucket } = file;
-    const deletionOf = (name: string) => directory.table.knownDeletion(bucket, name);
+    const { bucket, name } = file;
     const upload = new FileUpload(file, {
       id: directory.newId(),
       modifiedMs: () => file.modifiedMs ?? this.modifiedMs(bucket),
-      deletionOf,
+      deletionOf: (chosen) => directory.table.knownDeletion(bucket, chosen),
     });
-    this.modifiedMs(bucket); // throws before the body is read
-    if (typeof file.name === "string" && !upload.isRestored) {
-      this.buckets.checkQuota({ bucket, name: file.name }, body.sizeBytes ?? 0);
-    }
-    const isUnique = typeof file.name !== "string";
-    const caughtUp = isUnique ? undefined : this.replication.catchUp();
-    const stored = await this.store(upload, body, signal);
-    const silent = await caughtUp; // a version that this node does not know would come back later
-    const isNew = this.lookup.current(bucket, upload.name) === null;
-    const copies = await this.publish(upload, file.expected, silent).catch(async (error: unknown) => {
-      if (hasCode(error, "PRECONDITION_FAILED")) await directory.write("abandon", upload.id).catch(() => undefined);
-      throw error;
-    });
-    const version = this.lookup.shown(directory.table.version(upload.id) as FileVersion);
-    return { version, isNew, copies, replicas: stored.copies.length, wanted: stored.wanted };
+    this.modifiedMs(bucket);
+    if (typeof name === "string" && !upload.isRestored) this.buckets.checkQuota({ bucket, name }, sizeBytes);
+    return upload;
   }
 
   /** The time for a file that is stored now. Throws DONT_KNOW if its bucket needs the exact time. */
@@ -127,7 +148,7 @@ export class Files {
         // A part has no footer from which it could be found after a power cut.
         await directory.write(upload.bucket === SYSTEM_BUCKET ? "begin" : "note", version);
       };
-      const stored = await put.put({ ...body, footer, onStaged, isBusy: this.replication.isLate }, signal);
+      const stored = await put.put({ ...body, footer, onStaged, isBusy: this.listStatus.isLate }, signal);
       if (!stored.success) throw tooFewReplicas(stored);
       return stored;
     } catch (error) {
@@ -136,21 +157,26 @@ export class Files {
     }
   }
 
-  /** Makes the name show the upload. Returns how many nodes know that. `silent`: from the last `catchUp`. */
-  async publish(
-    { bucket, name, id }: Pick<FileVersion, "bucket" | "name" | "id">,
-    expected?: string,
-    silent: readonly string[] = [],
-  ): Promise<number> {
-    if (expected !== undefined) return this.conditional.make({ bucket, name, expected, id });
-    const { directory } = this.options;
-    if (await directory.write("publish", id)) {
-      const { copies, confirmed } = await this.acknowledged();
-      if (silent.length > 0) await assertNotOvertaken(this.options, id, confirmed);
-      return copies;
+  /** Makes a name show an upload. Returns how many nodes know that. */
+  publish({ expected, upload, ...preparation }: Publication): Promise<number> {
+    const { directory, agreement } = this.options;
+    if (expected !== undefined) {
+      return agreement.decide({ ...preparation, change: async (known) => ({ ...(await upload(known)), expected }) });
     }
-    if (!directory.table.isHidden(bucket, name)) throw new CaskError("INTERNAL", "the upload has ended");
-    throw new CaskError("NAME_DELETED", "a file with this name was deleted meanwhile; upload it under another name");
+    let publishedId = "";
+    const store = async (known: Known) => {
+      const { bucket, name, id } = await upload(known);
+      publishedId = id;
+      if (await directory.write("publish", id)) return;
+      if (!directory.table.isHidden(bucket, name)) throw new CaskError("INTERNAL", "the upload has ended");
+      throw new CaskError("NAME_DELETED", "a file with this name was deleted meanwhile; upload it under another name");
+    };
+    const review = async (isCertain: boolean) => {
+      if (!isCertain || directory.table.version(publishedId)?.state !== "gone") return false;
+      const why = "another change of this name won, which this node did not know: upload the file again";
+      throw new CaskError("DONT_KNOW", why);
+    };
+    return agreement.write({ ...preparation, store, review });
   }
 
   /** For operators. */
@@ -184,10 +210,28 @@ export class Files {
     return this.lookup.find(bucket, name);
   }
 
+  /** Like `find`, but asks the others first, for a file from which a change is made. */
+  findLatest(bucket: string, name: string): Promise<FileVersion> {
+    return this.options.agreement.read(() => this.find(bucket, name), { stale: "if-silent" });
+  }
+
+  /**
+   * Returns `NewFile.expected` for a change that is made only if the name still shows the same. Rejects with
+   * PRECONDITION_FAILED unless the file, or its absence, fulfils a condition.
+   */
+  async expectation(bucket: string, name: string, isMet: (file: FileVersion | null) => boolean): Promise<string> {
+    const file = await this.findLatest(bucket, name).catch((error: unknown) => {
+      if (hasCode(error, "NOT_FOUND")) return null;
+      throw error;
+    });
+    if (isMet(file)) return file === null ? "absent" : etagOf(file);
+    await this.options.agreement.write(NO_CHANGE);
+    throw new CaskError("PRECONDITION_FAILED", "nothing was changed, because the file does not fulfil the conditions");
+  }
+
   /** Returns what all names show at one moment, in their order. Rejects with DONT_KNOW if some may be missing. */
-  async listAll(): Promise<Iterable<FileVersion>> {
-    await this.lookup.prepareLists();
-    return this.options.directory.allShown();
+  listAll(): Promise<Iterable<FileVersion>> {
+    return this.options.agreement.read(() => this.options.directory.allShown());
   }
 
   endedBlobs(): Iterable<Key[]> {
@@ -206,10 +250,6 @@ export class Files {
 
   listDeleted(bucket: string, query: ListQuery): Promise<Listing> {
     return this.lookup.listDeleted(bucket, query);
-  }
-
-  prepareLists(): Promise<void> {
-    return this.lookup.prepareLists();
   }
 
   /** Answers another node's question about names. */
@@ -251,101 +291,48 @@ export class Files {
   /** Returns what `undelete` restores. Rejects with NOT_FOUND or PRECONDITION_FAILED. */
   async findDeleted(bucket: string, name: string): Promise<FileVersion> {
     checkBucket(bucket);
-    await this.prepareLists();
-    const { directory } = this.options;
-    const last = directory.table.find(bucket, name);
+    const { directory, agreement } = this.options;
+    const last = await agreement.read(() => directory.table.find(bucket, name));
     if (last && !this.lookup.current(bucket, name)) await directory.write("end", last.id); // it has expired
     const version = directory.table.deletedVersion(bucket, name);
     if (!version) throw new CaskError("NOT_FOUND", `${bucket} has no deleted file with this name`);
     if (this.lookup.current(bucket, name)) {
-      await this.acknowledged();
+      await agreement.write(NO_CHANGE);
       throw new CaskError("PRECONDITION_FAILED", "there is a newer file with this name: delete it first");
     }
     return { ...version, expiresMs: null };
   }
 
   /**
-   * Fetches the latest changes, because new facts have no effect on a replaced version. Rejects with DONT_KNOW
-   * if silent nodes may know more. With a low quorum it resolves with false instead, except for the ACL `private`.
+   * Changes facts about the file that `find` returns. They have no effect on a version that silent nodes have
+   * replaced. A cluster with a low quorum accepts that risk, except for the ACL `private`.
    */
-  async prepareFacts({ acl }: FileFacts): Promise<boolean> {
-    const { writeQuorum, nodes } = this.options.view();
-    if (acl !== "private" && writeQuorum < majorityOf(nodes)) return (await this.replication.catchUp()).length === 0;
-    await this.prepareLists();
-    return true;
-  }
-
-  /** Changes facts about the file that a name shows. Resolves when that is acknowledged. */
-  async setFacts({ id }: Pick<FileVersion, "id">, facts: FileFacts): Promise<void> {
-    const { directory, view } = this.options;
-    assertUpgraded(view(), "undo the change"); // they do not know which of two facts is newer
-    if (!(await directory.write("setFacts", id, facts))) {
+  async setFacts(find: () => Promise<FileVersion>, facts: FileFacts): Promise<void> {
+    const { directory, agreement, view } = this.options;
+    const isQuorumLow = 2 * view().writeQuorum <= view().nodes.length;
+    const store = async ({ silent }: Known) => {
+      const { id, details } = await find();
+      const isSame = Object.entries(facts).every(([name, value]) => details[name as keyof FileFacts] === value);
+      if (isSame && silent.length === 0) return;
+      assertUpgraded(view(), "undo the change"); // they do not know which of two facts is newer
+      if (await directory.write("setFacts", id, facts)) return;
       throw new CaskError(
         "DONT_KNOW",
         "the file was replaced or deleted meanwhile, or its entry is damaged: try again",
       );
-    }
-    await this.acknowledged();
+    };
+    await agreement.write({ needs: isQuorumLow && facts.acl !== "private" ? "asked" : "current", store });
   }
 
-  /** Changes some settings of a bucket. Resolves when that is acknowledged. */
-  async setBucket(bucket: string, changes: Partial<BucketSettings>): Promise<void> {
-    if (changes.quotaBytes) assertUpgraded(this.options.view(), "ignore the quota");
-    await this.prepareLists(); // the other settings of the bucket are written again
-    if (changes.ttlSeconds !== undefined) await endExpired(this.options, bucket, changes.ttlSeconds);
-    await this.buckets.set(bucket, changes);
-    await this.acknowledged();
+  /** Lets all nodes remove the bytes of the files that are deleted now. Resolves with how many know it. */
+  purgeDeleted(): Promise<number> {
+    const { directory, agreement, onRemoval } = this.options;
+    return agreement.write({ needs: "asked", store: () => directory.add(SYSTEM_BUCKET, PURGED_FILES).then(onRemoval) });
   }
 
-  /** Forgets the settings of a bucket. Without files, it does not exist any more. */
-  async removeBucket(bucket: string): Promise<void> {
-    await this.prepareLists(); // rows that this node lacks would stay
-    await endExpired(this.options, bucket, null);
-    await this.buckets.remove(bucket);
-    await this.acknowledged();
-  }
-
-  /** Deletes a blob that was stored by its hash, on all nodes and for ever. */
-  async deleteBlob(key: Key): Promise<Spread> {
-    await this.replication.catchUp();
-    await this.options.directory.add(SYSTEM_BUCKET, deletedBlobName(key));
-    this.options.onRemoval();
-    return this.acknowledged();
-  }
-
-  /** Allows uploads of a deleted blob again, also if only a node that is away knows of its deletion. */
-  async allowBlob(key: Key): Promise<Spread> {
-    await this.prepareLists();
-    const { directory } = this.options;
-    await directory.write("hide", SYSTEM_BUCKET, deletedBlobName(key), directory.newId());
-    return this.acknowledged();
-  }
-
-  /** Lets all nodes remove the bytes of the files that are deleted now. They can't be restored then. */
-  async purgeDeleted(): Promise<Spread> {
-    await this.replication.catchUp();
-    await this.options.directory.add(SYSTEM_BUCKET, PURGED_FILES);
-    this.options.onRemoval();
-    return this.acknowledged();
-  }
-
-  /** False if `assertNotDeleted` would resolve without asking another node. */
-  mayBeDeletedBlob(key: Key): boolean {
-    return this.isDeletedBlob(key) || this.replication.mayBeNewer(SYSTEM_BUCKET, deletedBlobName(key));
-  }
-
-  /** Rejects with DELETED. A node that is out of date asks another one, and uses its own list if none responds. */
-  async assertNotDeleted(key: Key): Promise<void> {
-    const name = deletedBlobName(key);
-    const answer =
-      this.replication.mayBeNewer(SYSTEM_BUCKET, name) && (await this.lookup.findElsewhere(SYSTEM_BUCKET, name));
-    if (answer ? answer.files.length > 0 : this.isDeletedBlob(key))
-      throw new CaskError("DELETED", `${key} was deleted`);
-  }
-
-  isDeletedBlob(key: Key): boolean {
-    const { directory } = this.options;
-    return directory.isDeleted(key) && directory.table.find(SYSTEM_BUCKET, deletedBlobName(key)) !== null;
+  /** Needs no quorum: a backup matters most while nodes are down. Resolves with how many nodes know it. */
+  noteBackup(note: (backups: Backups) => Promise<void>): Promise<number> {
+    return this.options.agreement.write({ needs: "nothing", quorum: 1, store: () => note(this.backups) });
   }
 
   content({ sizeBytes, details }: FileVersion): FileContent {
@@ -359,40 +346,23 @@ export class Files {
   async remove(bucket: string, name: string, expected?: string): Promise<boolean> {
     checkBucket(bucket);
     checkName(name);
-    await this.replication.readyForChanges();
-    const silent = await this.replication.catchUp();
+    const { directory, agreement } = this.options;
     if (expected !== undefined) {
-      await this.conditional.make({ bucket, name, expected, id: null });
+      await agreement.decide({ needs: "asked", change: async () => ({ bucket, name, expected, id: null }) });
       return true;
     }
-    const { directory } = this.options;
     const isThere = () => directory.table.find(bucket, name) !== null;
-    const wasThere = isThere();
-    const isHidden = silent.length > 0 || (wasThere && this.replication.isAnyAway);
-    if (isHidden) await directory.write("hide", bucket, name, directory.newId());
-    else if (wasThere) await directory.write("remove", bucket, name);
-    // Also if an earlier request has deleted it, which may have failed.
-    const { confirmed } = await this.acknowledged();
-    if (silent.length === 0) return wasThere;
-    await Promise.all([this.replication.catchUp(), fetchEarlierChanges(this.options, confirmed)]);
-    if (isThere()) {
-      await directory.write("hide", bucket, name, directory.newId());
-      await this.acknowledged();
-    }
-    return true;
-  }
-
-  /**
-   * Resolves when enough nodes have all changes of this node. Rejects with TOO_FEW_COPIES. `quorum`:
-   * by default, CASK_WRITE_QUORUM.
-   */
-  async acknowledged(quorum?: number): Promise<Spread> {
-    const spread = await this.replication.spread(quorum);
-    const { copies, needed, failures } = spread;
-    if (copies >= needed) return spread;
-    throw new CaskError(
-      "TOO_FEW_COPIES",
-      `${copies} nodes noted the change, ${needed} are needed (CASK_WRITE_QUORUM): ${failures.join("; ") || "the others are down"}`,
-    );
+    const hide = () => directory.write("hide", bucket, name, directory.newId());
+    let mayHaveBeenThere = true;
+    const store = async (known: Known) => {
+      const wasThere = isThere();
+      mayHaveBeenThere = wasThere || known.silent.length > 0;
+      const isHidden = known.silent.length > 0 || (wasThere && known.isAnyAway);
+      if (isHidden) await hide();
+      else if (wasThere) await directory.write("remove", bucket, name);
+    };
+    const review = async () => (await agreement.read(isThere, { stale: "if-silent" })) && hide().then(() => true);
+    await agreement.write({ needs: "asked", store, review });
+    return mayHaveBeenThere;
   }
 }

@@ -7,10 +7,11 @@ import type { ForegroundLoad } from "../repair/foreground-load.ts";
 import { endsWithFooter, type Footer, readFooter } from "../replica/footer.ts";
 import { copiesOf } from "../replica/opened.ts";
 import type { Inventory } from "../storage/inventory.ts";
+import { type Agreement, NO_CHANGE } from "./agreement/agreement.ts";
+import type { Replication } from "./agreement/replication.ts";
 import type { Directory } from "./directory/directory.ts";
 import type { NewVersion } from "./directory/schema.ts";
 import { type FileDetails, SYSTEM_BUCKET } from "./file-version.ts";
-import type { Files } from "./files.ts";
 
 const BATCH_COUNT = 200;
 const CHECK_RETRY_MS = 60_000;
@@ -47,7 +48,8 @@ export interface ScanOptions {
 
 export interface FoundFilesOptions extends Services {
   readonly directory: Directory;
-  readonly files: Pick<Files, "replication" | "acknowledged">;
+  readonly agreement: Pick<Agreement, "write">;
+  readonly replication: Pick<Replication, "fetchFromAll">;
   readonly backend: Pick<Inventory, "get" | "keys" | "ready" | "count">;
   readonly isJoined: () => boolean;
   readonly rate: Pick<RateLimit, "take">;
@@ -83,9 +85,9 @@ export class FoundFiles {
 
   /** Fetches the changes of all members. Rejects with DONT_KNOW if one may know more files. */
   async askAll(signal: AbortSignal): Promise<void> {
-    const { files, isJoined, clock } = this.options;
+    const { replication, isJoined, clock } = this.options;
     for (let asked = 1; ; asked++) {
-      const silent = await files.replication.fetchFromAll();
+      const silent = await replication.fetchFromAll();
       if (silent.length === 0 && isJoined()) return;
       if (asked === ASK_COUNT) {
         const names = silent.join(", ") || "the neighbors";
@@ -100,7 +102,7 @@ export class FoundFiles {
 
   /** Reads the footers of all replicas on this node. */
   async *scan({ restore, bucket }: ScanOptions, signal: AbortSignal): AsyncGenerator<ScanPart> {
-    const { backend, foreground, files, log } = this.options;
+    const { backend, foreground, agreement, log } = this.options;
     const sums = { checked: 0, unreadable: 0, uploadParts: 0 };
     let restored = 0;
     for await (const keys of batches(backend.keys())) {
@@ -120,7 +122,7 @@ export class FoundFiles {
     }
     if (!restore) return;
     log.warn({}, `an operator restored the names of ${restored} files from their footers`);
-    await files.acknowledged();
+    await agreement.write(NO_CHANGE);
   }
 
   /** Replicas may arrive before their names, so all members are asked before a file is unknown. */

@@ -1,19 +1,17 @@
 import { setImmediate as turn } from "node:timers/promises";
-import { CaskError, hasCode } from "../core/errors.ts";
+import { CaskError } from "../core/errors.ts";
 import type { NamesAnswer, NamesQuery } from "../peer/names-protocol.ts";
+import type { Agreement } from "./agreement/agreement.ts";
 import type { Directory } from "./directory/directory.ts";
 import type { Listing, ListOptions } from "./directory/shown-names.ts";
 import type { Expiry } from "./expiry.ts";
 import type { FileVersion } from "./file-version.ts";
 import { checkBucket } from "./names.ts";
-import { answerOf, type NamesElsewhere } from "./replication/names-elsewhere.ts";
-import type { Asker, Replication } from "./replication/replication.ts";
 
 export interface LookupOptions {
   readonly directory: Pick<Directory, "table" | "find">;
   readonly expiry: Expiry;
-  readonly replication: Pick<Replication, "ready" | "afterLongAnswers" | "catchUp" | "isCurrent" | "mayBeNewer">;
-  readonly elsewhere: Pick<NamesElsewhere, "ask">;
+  readonly agreement: Pick<Agreement, "read">;
 }
 
 export type ListQuery = Omit<ListOptions, "isExpired" | "inSteps">;
@@ -41,37 +39,11 @@ export class Lookup {
 
   /** Rejects with NOT_FOUND, or with DONT_KNOW if that is uncertain. */
   async find(bucket: string, name: string): Promise<FileVersion> {
-    const { replication } = this.options;
-    await replication.ready();
-    if (replication.isCurrent) return this.findHere(bucket, name);
-    const answer = await this.askOrWait(() => this.findElsewhere(bucket, name));
-    if (answer?.files[0]) return answer.files[0];
-    if (answer) throw noSuchFile(bucket);
-    if (!replication.mayBeNewer(bucket, name)) return this.findHere(bucket, name);
-    throw new CaskError("DONT_KNOW", "this node knows of a newer version, but can't write its list of names");
-  }
-
-  /** Nodes of version 0.1 can't answer for this one, and right after its start it knows no live ones. */
-  private async askOrWait(ask: () => Promise<Listing | null>): Promise<Listing | null> {
-    return (await ask()) ?? this.options.replication.afterLongAnswers(ask);
-  }
-
-  /** Resolves with null if no node can answer. */
-  findElsewhere(bucket: string, name: string): Promise<Listing | null> {
-    return this.options.elsewhere.ask({ kind: "file", bucket, prefix: name, delimiter: "", from: "", limit: 1 });
-  }
-
-  private async findHere(bucket: string, name: string, asker?: Asker): Promise<FileVersion> {
-    const found = this.current(bucket, name);
+    const elsewhere = { question: questionAbout(bucket, name), resultOf: ({ files }: Listing) => files[0] ?? null };
+    const query = () => this.current(bucket, name);
+    const found = await this.options.agreement.read(query, { stale: "if-found", what: "the file", elsewhere });
     if (found) return found;
-    const silent = await this.options.replication.catchUp(asker);
-    const foundNow = this.current(bucket, name);
-    if (foundNow) return foundNow;
-    if (silent.length === 0) throw noSuchFile(bucket);
-    throw new CaskError(
-      "DONT_KNOW",
-      `this node does not know the file, but nodes that did not respond may: ${silent.join(", ")}`,
-    );
+    throw noSuchFile(bucket);
   }
 
   /** Rejects with DONT_KNOW if files may be missing: programs delete copies of what a list does not show. */
@@ -86,22 +58,14 @@ export class Lookup {
 
   private async listWith(kind: "list" | "deleted", bucket: string, query: ListQuery): Promise<Listing> {
     checkBucket(bucket);
-    const { replication, elsewhere } = this.options;
-    try {
-      const listing = replication.isCurrent && (await this.listHere(kind, bucket, query));
-      if (listing && replication.isCurrent) return listing;
-    } catch (error) {
-      if (replication.isCurrent) throw error; // otherwise it has just learned that it lacks many changes
-    }
-    await replication.ready(); // a new node learns here who can answer, and that it lacks many names
     const { prefix = "", delimiter = "", from = "", limit } = query;
-    const answer = await this.askOrWait(() => elsewhere.ask({ kind, bucket, prefix, delimiter, from, limit }));
-    return answer ?? this.listHere(kind, bucket, query);
+    const question = { kind, bucket, prefix, delimiter, from, limit };
+    const elsewhere = { question, resultOf: (answer: Listing) => answer };
+    return this.options.agreement.read(() => this.listHere(kind, bucket, query), { elsewhere });
   }
 
-  private async listHere(kind: "list" | "deleted", bucket: string, query: ListQuery, asker?: Asker): Promise<Listing> {
+  private async listHere(kind: "list" | "deleted", bucket: string, query: ListQuery): Promise<Listing> {
     const { directory, expiry } = this.options;
-    await this.prepareLists(asker);
     const isExpired = (file: FileVersion) => expiry.isOver(file);
     const step = (rest: ListQuery) =>
       directory.table[kind === "list" ? kind : "listDeleted"](bucket, {
@@ -128,26 +92,33 @@ export class Lookup {
     return kind === "deleted" ? listing : { ...listing, files: listing.files.map((file) => this.shown(file)) };
   }
 
-  /** Resolves when this node knows all names, so that lists are complete. Rejects with DONT_KNOW. */
-  async prepareLists(asker?: Asker): Promise<void> {
-    const silent = await this.options.replication.catchUp(asker);
-    if (silent.length === 0) return;
-    throw new CaskError("DONT_KNOW", `the list may lack files that only these nodes know: ${silent.join(", ")}`);
-  }
-
   /** Answers another node, without asking a third one. */
-  async answer(query: NamesQuery): Promise<NamesAnswer> {
-    const { replication } = this.options;
-    await replication.ready();
-    if (!replication.isCurrent) throw new CaskError("DONT_KNOW", "the list of names of this node is not complete");
-    const { kind, bucket, prefix } = query;
-    if (kind !== "file") return answerOf(await this.listHere(kind, bucket, query, query), query);
-    const found = await this.findHere(bucket, prefix, query).catch((error: unknown) => {
-      if (hasCode(error, "NOT_FOUND")) return null;
-      throw error;
+  async answer(asker: NamesQuery): Promise<NamesAnswer> {
+    const { agreement } = this.options;
+    const { kind, bucket, prefix } = asker;
+    if (kind !== "file")
+      return answerOf(await agreement.read(() => this.listHere(kind, bucket, asker), { asker }), asker);
+    const found = await agreement.read(() => this.current(bucket, prefix), {
+      stale: "if-found",
+      what: "the file",
+      asker,
     });
-    return answerOf({ files: found ? [found] : [], folders: [], next: null, last: "" }, query);
+    return answerOf({ files: found ? [found] : [], folders: [], next: null, last: "" }, asker);
   }
+}
+
+/** Asks another node what a name shows. */
+export function questionAbout(bucket: string, name: string) {
+  return { kind: "file", bucket, prefix: name, delimiter: "", from: "", limit: 1 } as const;
+}
+
+/** For another node. Lists need no parts, of which a file may have thousands. */
+export function answerOf(listing: Listing, { kind }: NamesQuery): NamesAnswer {
+  const files = listing.files.map(({ state: _live, ...file }) => {
+    const details = kind === "file" ? file.details : { ...file.details, parts: [] };
+    return { ...file, details: JSON.stringify(details) };
+  });
+  return { ...listing, files };
 }
 
 function countOf({ files, folders }: Listing): number {

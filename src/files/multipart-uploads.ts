@@ -1,9 +1,12 @@
 import { createHash } from "node:crypto";
 import { setImmediate as turn } from "node:timers/promises";
 import type { Upload } from "../blobs/put.ts";
+import type { Clock } from "../core/async/clock.ts";
 import { KeyedMutex } from "../core/async/keyed-mutex.ts";
+import { withinLimit } from "../core/async/request-limit.ts";
 import { CaskError } from "../core/errors.ts";
 import type { ByteRange } from "../peer/peer.ts";
+import { type Agreement, type Known, NO_CHANGE } from "./agreement/agreement.ts";
 import type { Directory } from "./directory/directory.ts";
 import { NEVER_SHOWN, partPrefix, UNFINISHED } from "./directory/schema.ts";
 import type { ContentObserver, NewFile } from "./file-upload.ts";
@@ -61,6 +64,8 @@ export interface Completion {
 export interface MultipartUploadsOptions {
   readonly directory: Directory;
   readonly files: Files;
+  readonly agreement: Agreement;
+  readonly clock: Clock;
 }
 
 /**
@@ -79,32 +84,25 @@ export class MultipartUploads {
   async begin({ bucket, name, ...file }: NewMultipartFile): Promise<string> {
     checkBucket(bucket);
     checkName(name);
-    const { directory, files } = this.options;
+    const { directory, agreement } = this.options;
     const id = directory.newId();
     const details: FileDetails = { ...file, parts: [], sha1: "", modifiedMs: directory.clock.wallMs() };
     const version = { id, bucket, name, expiresMs: null, sizeBytes: UNFINISHED, details: JSON.stringify(details) };
-    await directory.write("begin", version);
-    await files.acknowledged();
+    await agreement.write({ needs: "nothing", store: () => directory.write("begin", version) });
     return id;
   }
 
   /** Returns an unfinished upload. Rejects with NOT_FOUND, or DONT_KNOW if uncertain. */
   async find(id: string): Promise<FileVersion> {
-    const { directory, files } = this.options;
-    const found = directory.table.version(id);
-    const upload = unfinished(found);
-    if (upload) return upload;
-    const silent = found ? [] : await files.replication.catchUp();
-    const uploadNow = unfinished(directory.table.version(id));
-    if (uploadNow) return uploadNow;
-    if (directory.table.version(id)) return this.reportEnded();
-    if (silent.length === 0) throw new CaskError("NOT_FOUND", "there is no such upload, or it has ended");
-    throw new CaskError("DONT_KNOW", `nodes that did not respond may know the upload: ${silent.join(", ")}`);
+    const { directory, agreement } = this.options;
+    const found = await agreement.read(() => directory.table.version(id), { stale: "if-found", what: "the upload" });
+    if (!found) throw new CaskError("NOT_FOUND", "there is no such upload, or it has ended");
+    return unfinished(found) ?? this.reportEnded();
   }
 
   /** The request that ended an upload may have failed, and its client takes NOT_FOUND for success. */
   private async reportEnded(): Promise<never> {
-    await this.options.files.acknowledged();
+    await this.options.agreement.write(NO_CHANGE);
     throw new CaskError("NOT_FOUND", "the upload has ended");
   }
 
@@ -116,7 +114,7 @@ export class MultipartUploads {
       return ended.promise;
     });
     try {
-      await this.options.files.replication.withinLimit(begun.promise);
+      await withinLimit(this.options.clock, begun.promise);
       return await complete();
     } finally {
       ended.resolve();
@@ -128,18 +126,23 @@ export class MultipartUploads {
    * not get, and the first one may have failed after this node noted the file.
    */
   async finished(id: string, isConditional = false): Promise<FileVersion | null> {
-    const { directory, files } = this.options;
-    if (directory.table.version(id)?.state !== "live") await files.replication.catchUp();
-    const found = directory.table.version(id);
+    const { directory, agreement } = this.options;
+    const query = () => directory.table.version(id);
+    const found = await agreement.read(query, { stale: query()?.state === "live" ? "always" : "if-silent" });
     if (found?.state !== "live" || found.details.parts.length === 0) return null;
-    await (isConditional ? files.conditional : files).acknowledged();
+    await agreement.write({ ...NO_CHANGE, quorum: isConditional ? "majority" : undefined });
     await this.endParts(id);
     return found;
   }
 
-  async list(bucket: string): Promise<FileVersion[]> {
-    await this.options.files.prepareLists();
-    return this.options.directory.table.uploads(bucket).flatMap((version) => unfinished(version) ?? []);
+  list(bucket: string): Promise<FileVersion[]> {
+    const { directory, agreement } = this.options;
+    return agreement.read(() => directory.table.uploads(bucket).flatMap((version) => unfinished(version) ?? []));
+  }
+
+  /** Like `parts`, but rejects with DONT_KNOW if some may be missing: clients complete an upload with them. */
+  listParts(id: string, afterNumber: number, limit: number): Promise<Part[]> {
+    return this.options.agreement.read(() => this.parts(id, afterNumber, limit));
   }
 
   async putPart({ id, number, more, isRestored }: NewPart, body: Upload, signal?: AbortSignal): Promise<FileVersion> {
@@ -170,11 +173,34 @@ export class MultipartUploads {
   }
 
   /** Makes the file from these parts. Rejects with BAD_REQUEST if one of them does not exist. */
-  async complete({ id, parts: chosen, expected, check, restored }: Completion): Promise<FileVersion> {
+  async complete(completion: Completion): Promise<FileVersion> {
     const { directory, files } = this.options;
-    await files.replication.readyForChanges();
-    const upload = await this.find(id);
-    const silent = await files.replication.catchUp();
+    const { id, expected } = completion;
+    let hasEnded = false;
+    const upload = async (known: Known) => {
+      const found = await this.find(id);
+      hasEnded = !(await this.finish(found, completion, known));
+      if (hasEnded) throw new CaskError("NOT_FOUND", "the upload has ended");
+      return { id, bucket: found.bucket, name: found.name };
+    };
+    try {
+      await files.publish({ needs: "asked", expected, upload });
+    } catch (error) {
+      if (hasEnded) return (await this.finished(id, expected !== undefined)) ?? this.reportEnded(); // through another node
+      if (directory.table.version(id)?.sizeBytes === NEVER_SHOWN) return this.reportEnded(); // aborted meanwhile
+      throw error; // the client may try again
+    }
+    await this.endParts(id);
+    return directory.table.version(id) as FileVersion;
+  }
+
+  /** Gives an upload the content of the chosen parts. Returns false if it has ended. */
+  private async finish(
+    upload: FileVersion,
+    { id, parts: chosen, check, restored }: Completion,
+    { silent }: Known,
+  ): Promise<boolean> {
+    const { directory, files } = this.options;
     const known = new Map<number, FileVersion>();
     for (let last: number | undefined = 0; last !== undefined; ) {
       const page = this.parts(id, last, STEP_COUNT);
@@ -205,17 +231,7 @@ export class MultipartUploads {
       deletion: directory.table.knownDeletion(bucket, name),
       acl: files.aclOf({ acl: kept.acl, bucket, name }),
     };
-    const content = { sizeBytes, details: JSON.stringify(details), expiresMs: null };
-    if (!(await directory.write("finish", id, content))) {
-      const finished = await this.finished(id, expected !== undefined); // through another node
-      return finished ?? this.reportEnded();
-    }
-    await files.publish({ id, bucket, name }, expected, silent).catch((error: unknown) => {
-      if (directory.table.version(id)?.sizeBytes === NEVER_SHOWN) return this.reportEnded(); // aborted meanwhile
-      throw error; // the client may try again
-    });
-    await this.endParts(id);
-    return directory.table.version(id) as FileVersion;
+    return directory.write("finish", id, { sizeBytes, details: JSON.stringify(details), expiresMs: null });
   }
 
   /** In steps, because other uploads wait for each. */
@@ -224,11 +240,13 @@ export class MultipartUploads {
   }
 
   async abort(id: string): Promise<void> {
-    const { directory, files } = this.options;
+    const { directory, agreement } = this.options;
     await this.find(id);
-    if (!(await directory.write("abandon", id))) await this.reportEnded(); // it may have become a file meanwhile
-    await this.endParts(id);
-    await files.acknowledged();
+    const store = async () => {
+      if (!(await directory.write("abandon", id))) await this.reportEnded(); // it may have become a file meanwhile
+      await this.endParts(id);
+    };
+    await agreement.write({ needs: "nothing", store });
   }
 
   /** Ends the unfinished uploads of a bucket that is deleted. */

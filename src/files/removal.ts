@@ -4,11 +4,11 @@ import { hasCode, messageOf } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
 import type { Logger } from "../core/log.ts";
 import type { Vector } from "../peer/directory-protocol.ts";
+import type { Replication } from "./agreement/replication.ts";
 import type { Buckets } from "./buckets.ts";
 import type { Directory } from "./directory/directory.ts";
 import { PURGED_FILES } from "./directory/schema.ts";
 import { SYSTEM_BUCKET } from "./file-version.ts";
-import type { Replication } from "./replication/replication.ts";
 import { Backups } from "./system/backups.ts";
 
 const DAY_MS = 86_400_000;

@@ -1,4 +1,5 @@
 import { CaskError } from "../core/errors.ts";
+import { type ContentObserver, observed } from "./file-upload.ts";
 import type { FileDetails, FileVersion } from "./file-version.ts";
 import type { Files } from "./files.ts";
 import type { MultipartUploads } from "./multipart-uploads.ts";
@@ -21,6 +22,8 @@ export interface Restoring {
   /** See NewFile. */
   readonly expected: string | undefined;
   readonly signal: AbortSignal;
+  /** Computes the checksum of a part again, if the file has one. A backup does not keep those. */
+  readonly observerOf?: (file: RestoredFile) => ContentObserver | undefined;
 }
 
 /** Gives the next bytes of a request. */
@@ -52,9 +55,15 @@ async function restoreParts(file: RestoredFile, body: Body, restoring: Restoring
   try {
     const parts: FileVersion[] = [];
     for (const [i, sizeBytes] of partBytes.entries()) {
-      const complete = i === partBytes.length - 1 ? () => body.end() : async () => undefined;
-      const upload = { sizeBytes, expected: undefined, complete, chunks: body.take(sizeBytes) };
-      parts.push(await multipart.putPart({ id, number: i + 1, isRestored: true }, upload, signal));
+      const observer = restoring.observerOf?.(file);
+      let seen = {};
+      const complete = async () => {
+        if (i === partBytes.length - 1) await body.end();
+        seen = (await observer?.end()) ?? {};
+      };
+      const chunks = observed(body.take(sizeBytes), observer ? [observer] : []);
+      const part = { id, number: i + 1, isRestored: true, more: () => seen };
+      parts.push(await multipart.putPart(part, { sizeBytes, expected: undefined, complete, chunks }, signal));
     }
     const chosen = parts.map(({ details: { sha1 } }, i) => ({ number: i + 1, etag: sha1 }));
     const restored = { modifiedMs, ...(etag === undefined ? {} : { etag }) };

@@ -37,7 +37,7 @@ export async function publicFile(
   });
   const { acl } = file.details;
   // Another node may have answered, but the settings of the bucket are those that this one knows.
-  if (acl === undefined && !files.replication.isCurrent) {
+  if (acl === undefined && !files.listStatus.isCurrent) {
     throw new CaskError("DONT_KNOW", "this node does not know yet whether the bucket is public");
   }
   if (!files.buckets.isPublic({ bucket, name, acl })) throw refusal;

@@ -13,11 +13,13 @@ import type { Logger, LogRing } from "../core/log.ts";
 import type { Metrics } from "../core/metrics.ts";
 import type { Random } from "../core/random.ts";
 import type { Traffic } from "../core/traffic.ts";
+import type { Comparison } from "../files/agreement/comparison.ts";
+import type { ConditionalChanges } from "../files/agreement/conditional-changes.ts";
+import type { Replication } from "../files/agreement/replication.ts";
 import type { CacheFiles } from "../files/cache-files.ts";
 import type { Files } from "../files/files.ts";
 import type { FoundFiles } from "../files/found-files.ts";
 import type { MultipartUploads } from "../files/multipart-uploads.ts";
-import type { Comparison } from "../files/replication/comparison.ts";
 import type { StoredKeys } from "../files/system/stored-keys.ts";
 import type { UniqueFiles } from "../files/unique-files.ts";
 import type { GossipStatus } from "../gossip/gossip.ts";
@@ -99,6 +101,9 @@ export interface HttpContext {
   readonly cacheFiles: CacheFiles;
   readonly uniqueFiles: UniqueFiles;
   readonly multipart: MultipartUploads;
+  /** These three are for the requests of other nodes. */
+  readonly replication: Pick<Replication, "answer" | "fetchFrom">;
+  readonly conditional: Pick<ConditionalChanges, "decide">;
   readonly comparison: Comparison;
   /** Names of this node, before which clients of S3 may put the bucket. */
   readonly hosts: readonly string[];

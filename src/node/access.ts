@@ -1,6 +1,6 @@
 import { Worker } from "../core/async/worker.ts";
+import type { Replication } from "../files/agreement/replication.ts";
 import type { Directory } from "../files/directory/directory.ts";
-import type { Files } from "../files/files.ts";
 import { LEASE_MS } from "../files/system/key-lease.ts";
 import { StoredKeys } from "../files/system/stored-keys.ts";
 import { Access } from "../http/server/access.ts";
@@ -15,11 +15,11 @@ interface AccessParts extends Required<NodeDependencies> {
   readonly replicas: Pick<Replicas, "identity">;
   readonly members: Pick<Members, "cluster">;
   readonly directory: Directory;
-  readonly files: Pick<Files, "replication">;
+  readonly replication: Replication;
 }
 
 /** The parts that decide who may do what. */
-export function buildAccess({ config, replicas, members, directory, files, clock, random, log }: AccessParts) {
+export function buildAccess({ config, replicas, members, directory, replication, clock, random, log }: AccessParts) {
   const services = { clock, random, log };
   const secrets = new SecretCheck(secretsOf(config));
   const sessions = new AdminSessions({ uuid: replicas.identity.uuid, random, clock });
@@ -29,7 +29,7 @@ export function buildAccess({ config, replicas, members, directory, files, clock
   const stored = new StoredKeys({
     ...services,
     directory,
-    replication: files.replication,
+    replication,
     view: () => members.cluster.view(),
     configured: keys,
     secrets: secretsOf(config),

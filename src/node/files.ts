@@ -1,9 +1,16 @@
 import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
+import type { ClusterView } from "../cluster/cluster-view.ts";
 import type { Config } from "../config/config.ts";
 import { Worker } from "../core/async/worker.ts";
 import type { Random } from "../core/random.ts";
 import type { Services } from "../core/services.ts";
+import { Agreement } from "../files/agreement/agreement.ts";
+import { Comparison } from "../files/agreement/comparison.ts";
+import { ConditionalChanges } from "../files/agreement/conditional-changes.ts";
+import { ListToken, type ListTokenOptions } from "../files/agreement/list-token.ts";
+import { NamesElsewhere } from "../files/agreement/names-elsewhere.ts";
+import { Replication } from "../files/agreement/replication.ts";
 import { Buckets } from "../files/buckets.ts";
 import { CacheFiles } from "../files/cache-files.ts";
 import { Directory } from "../files/directory/directory.ts";
@@ -11,10 +18,6 @@ import { COCKATIEL_BUCKET } from "../files/file-version.ts";
 import { Files } from "../files/files.ts";
 import { MultipartUploads } from "../files/multipart-uploads.ts";
 import { Removal, type RemovalOptions } from "../files/removal.ts";
-import { Comparison } from "../files/replication/comparison.ts";
-import { ListToken, type ListTokenOptions } from "../files/replication/list-token.ts";
-import { NamesElsewhere } from "../files/replication/names-elsewhere.ts";
-import { Replication } from "../files/replication/replication.ts";
 import { UniqueFiles } from "../files/unique-files.ts";
 import type { Blobs } from "./blobs.ts";
 import type { NodeDependencies } from "./dependencies.ts";
@@ -54,16 +57,8 @@ export function buildFiles(options: NamedFilesOptions) {
   const replication = new Replication({ directory, view, onRemoval, assertSameCluster, ...parts });
   cluster.nameReplicas = () => replication.nameReplicas();
   const buckets = new Buckets(directory, parts.log);
-  const files = new Files({
-    directory,
-    buckets,
-    replication,
-    elsewhere: new NamesElsewhere({ directory, view, ...parts }),
-    put: blobs.put,
-    get: blobs.get,
-    view,
-    onRemoval,
-  });
+  const { agreement, conditional } = buildAgreement({ directory, replication, view, ...parts }, () => files);
+  const files: Files = new Files({ directory, buckets, agreement, ...blobs, view, clock, onRemoval });
   const removal = new Removal({
     directory,
     buckets,
@@ -97,9 +92,32 @@ export function buildFiles(options: NamedFilesOptions) {
     removing,
     new Worker({ name: "compare names", intervalMs: COMPARE_ALL_EVERY_MS, step: () => comparison.step(), ...parts }),
   ];
-  const uniqueFiles = new UniqueFiles({ files, directory, bucket: COCKATIEL_BUCKET, clock });
-  const cacheFiles = new CacheFiles({ files, directory, buckets, view, ...parts });
-  const multipart = new MultipartUploads({ directory, files });
+  const uniqueFiles = new UniqueFiles({ files, agreement, directory, bucket: COCKATIEL_BUCKET, clock });
+  const cacheFiles = new CacheFiles({ files, agreement, directory, buckets, view, ...parts });
+  const multipart = new MultipartUploads({ directory, files, agreement, clock });
   const listToken = new ListToken({ directory, identity, ...parts });
-  return { files, cacheFiles, uniqueFiles, multipart, listToken, comparison, workers };
+  return {
+    files,
+    cacheFiles,
+    uniqueFiles,
+    multipart,
+    listToken,
+    agreement,
+    replication,
+    conditional,
+    comparison,
+    workers,
+  };
+}
+
+interface AgreementParts extends Services {
+  readonly directory: Directory;
+  readonly replication: Replication;
+  readonly view: () => ClusterView;
+  readonly random: Random;
+}
+
+function buildAgreement(parts: AgreementParts, files: () => Files) {
+  const conditional = new ConditionalChanges({ ...parts, current: (bucket, name) => files().current(bucket, name) });
+  return { conditional, agreement: new Agreement({ ...parts, conditional, elsewhere: new NamesElsewhere(parts) }) };
 }

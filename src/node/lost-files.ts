@@ -35,10 +35,11 @@ export function buildLostFiles({
 
 async function* pagesOf(files: Files, leftOut: readonly string[]) {
   // Lists are uncertain exactly when so many nodes are down that files may be unavailable.
-  await files.prepareLists().catch((error: unknown) => {
-    if (!hasCode(error, "DONT_KNOW") || !files.status().complete) throw error;
+  const buckets = await files.bucketRequests.list().catch((error: unknown) => {
+    if (!hasCode(error, "DONT_KNOW") || !files.listStatus.isComplete) throw error;
+    return files.buckets.list();
   });
-  for (const bucket of files.buckets.list().filter((each) => !leftOut.includes(each))) {
+  for (const bucket of buckets.filter((each) => !leftOut.includes(each))) {
     for (let from: string | null = ""; from !== null; ) {
       const page = files.listKnown(bucket, { from, limit: PAGE_COUNT });
       yield page.files;

@@ -64,7 +64,7 @@ interface Parts extends NodeParts {
 }
 
 function withServers(built: NodeParts): CaskNode {
-  const guards = buildAccess({ ...built, files: built.named.files });
+  const guards = buildAccess({ ...built, replication: built.named.replication });
   const { lostFiles, worker } = buildLostFiles(built);
   const parts: Parts = { ...built, guards, lostFiles, workers: [...built.workers, guards.keysWorker, worker] };
   const servers = buildServers(parts);
@@ -75,7 +75,9 @@ function withServers(built: NodeParts): CaskNode {
     start: () => start(parts, servers),
     async createBucket(name) {
       const { files } = built.named;
-      await files.setBucket(name, { createdMs: files.buckets.settings(name).createdMs ?? built.clock.wallMs() });
+      await files.bucketRequests.set(name, {
+        createdMs: files.buckets.settings(name).createdMs ?? built.clock.wallMs(),
+      });
     },
     async renew(read) {
       await renewCertificates({ ...built, servers: listening(servers) });

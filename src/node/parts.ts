@@ -95,7 +95,8 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
   const foreground = new ForegroundLoad(clock);
   const foundFiles = new FoundFiles({
     directory,
-    files: named.files,
+    agreement: named.agreement,
+    replication: named.replication,
     backend: replicas.backend,
     isJoined: () => members.cluster.view().joined,
     rate: new RateLimit(config.CASK_SCRUB_RATE, clock),

@@ -17,9 +17,8 @@ function setUp(others: ReadonlyArray<readonly string[] | null> = []) {
     find: jest.fn(async () => version("elsewhere")),
     current: jest.fn((): FileVersion | null => null),
     store: async () => undefined,
-    acknowledged: async () => undefined,
-    conditional: { make: jest.fn(async () => undefined as unknown) },
   };
+  const agreement = { write: async () => undefined, decide: jest.fn(async () => undefined as unknown) };
   const written: string[] = [];
   const directory = {
     newId: () => "new",
@@ -33,12 +32,12 @@ function setUp(others: ReadonlyArray<readonly string[] | null> = []) {
   };
   const ownNode = nodeWith(["own"]);
   const view = () => ({ ownNode, nodes: [ownNode, ...others.map(nodeWith)] });
-  const cacheFiles = new CacheFiles({ files, directory, view, clock } as never);
+  const cacheFiles = new CacheFiles({ files, agreement, directory, view, clock } as never);
   const put = () => {
     const file = { bucket: "cache", name: "a", type: null, headers: {}, metadata: {}, expiresMs: null };
     return cacheFiles.put(file, true, {} as never, signal);
   };
-  return { clock, files, cacheFiles, written, put };
+  return { clock, files, agreement, cacheFiles, written, put };
 }
 
 test.each<[string, string[], Array<string[] | null>, boolean]>([
@@ -79,9 +78,9 @@ test.each<[string, ErrorCode, string | null, string[] | null]>([
   ["rejects an entry that exists on this node", "DONT_KNOW", "other", null],
   ["rejects an entry that exists on another node", "PRECONDITION_FAILED", null, null],
 ])("%s", async (_what, code, shown, expected) => {
-  const { files, put, written } = setUp();
+  const { files, agreement, put, written } = setUp();
   files.find.mockRejectedValue(new CaskError("NOT_FOUND", "why"));
-  files.conditional.make.mockRejectedValue(new CaskError(code, "why"));
+  agreement.decide.mockRejectedValue(new CaskError(code, "why"));
   files.current.mockReturnValue(shown === null ? null : version(shown));
   if (expected === null) await expect(put()).rejects.toMatchObject({ code: "PRECONDITION_FAILED" });
   else await put();
@@ -89,8 +88,8 @@ test.each<[string, ErrorCode, string | null, string[] | null]>([
 });
 
 test.each([
-  ["a", true, "open", "store publish acknowledged"],
-  ["a", false, "live", "store publish acknowledged"],
+  ["a", true, "open", "store publish write"],
+  ["a", false, "live", "store publish write"],
   ["a", false, "gone", "store publish !INTERNAL"],
   ["", true, "open", "!BAD_REQUEST"],
 ])("the entry %j (published now: %s, %s) needs one replica", async (name, isPublished, state, expected) => {
@@ -103,13 +102,14 @@ test.each([
   const cacheFiles = new CacheFiles(
     stub({
       directory,
-      files: steps.slow({ store: null, acknowledged: new Error("ignored") }),
+      files: steps.slow({ store: null }),
+      agreement: steps.slow({ write: new Error("ignored") }),
       clock: new ManualClock(),
     }),
   );
   expect(await steps.of(() => cacheFiles.put(stub({ name }), false, stub({}), signal))).toBe(expected);
   if (!expected.includes("!"))
-    expect(steps.args).toMatchObject({ store: [{}, { quorum: 1 }, signal], acknowledged: [1] });
+    expect(steps.args).toMatchObject({ store: [{}, { quorum: 1 }, signal], write: [{ needs: "nothing", quorum: 1 }] });
 });
 
 test("asks for 1,000 keys at a time, and waits for no node that has failed", async () => {

@@ -1,4 +1,4 @@
-import { ClusterClock } from "../../src/files/replication/cluster-clock.ts";
+import { ClusterClock } from "../../src/files/directory/cluster-clock.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 
 const HOUR_MS = 3_600_000;

@@ -2,8 +2,8 @@ import type { ClusterView } from "../../src/cluster/cluster-view.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { silentLogger } from "../../src/core/log.ts";
 import { SeededRandom } from "../../src/core/random.ts";
+import { Comparison } from "../../src/files/agreement/comparison.ts";
 import type { Directory } from "../../src/files/directory/directory.ts";
-import { Comparison } from "../../src/files/replication/comparison.ts";
 import { openDirectory } from "../conformance/directory.ts";
 import { stub } from "../support/fakes/stub.ts";
 

@@ -1,4 +1,4 @@
-import { ConditionalChanges, type ConditionalChangesOptions } from "../../src/files/conditional-changes.ts";
+import { ConditionalChanges, type ConditionalChangesOptions } from "../../src/files/agreement/conditional-changes.ts";
 import type { FileVersion } from "../../src/files/file-version.ts";
 import { stub } from "../support/fakes/stub.ts";
 

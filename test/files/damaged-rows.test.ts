@@ -1,9 +1,9 @@
 import type { DatabaseSync } from "node:sqlite";
 import { silentLogger } from "../../src/core/log.ts";
+import { Comparison } from "../../src/files/agreement/comparison.ts";
 import { Directory } from "../../src/files/directory/directory.ts";
 import { idAt } from "../../src/files/directory/stamp.ts";
 import { DirectoryTable } from "../../src/files/directory/table.ts";
-import { Comparison } from "../../src/files/replication/comparison.ts";
 import type { ChangesEnd, VersionRecord } from "../../src/peer/directory-protocol.ts";
 import { stub } from "../support/fakes/stub.ts";
 

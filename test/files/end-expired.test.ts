@@ -18,10 +18,10 @@ async function expiredFiles(spreadMs = 0) {
   await buckets.set("docs", { ttlSeconds: 60 });
   for (let i = 0; i < 500; i++) await directory.add("docs", `file ${i}`);
   await clock.advance(120_000);
-  const replication = { spread: () => clock.advance(spreadMs), withinLimit: (work: unknown) => work } as never;
+  const agreement = { write: () => clock.advance(spreadMs) } as never;
   return {
     directory,
-    end: (ttlSeconds: number | null) => endExpired({ directory, buckets, replication }, "docs", ttlSeconds),
+    end: (ttlSeconds: number | null) => endExpired({ directory, buckets, agreement, clock }, "docs", ttlSeconds),
     left: () => buckets.totals()[0]?.files ?? 0,
   };
 }

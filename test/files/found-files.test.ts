@@ -15,7 +15,8 @@ function setUp(silent: string[][], { isJoined = true, keyCount = 0 } = {}) {
     for (let i = 0; i < keyCount; i++) yield `key ${i}`;
   };
   const found = new FoundFiles({
-    files: { replication: { fetchFromAll }, acknowledged: async () => undefined },
+    replication: { fetchFromAll },
+    agreement: { write: async () => undefined },
     backend: { keys, get: async () => null, ready: true, count: keyCount },
     isJoined: () => isJoined,
     rate: { take: async () => undefined },
@@ -93,7 +94,8 @@ describe("the footers of replicas", () => {
         rate: steps.slow({ take: null }),
         foreground: steps.slow({ yieldTo: null }),
         directory: { ...steps.slow({ write: true }), table: { version: () => null }, isDeleted: () => false },
-        files: { ...steps.slow({ acknowledged: null }), replication: steps.slow({ fetchFromAll: [] }) },
+        agreement: { write: () => steps.take("acknowledged", []) },
+        replication: steps.slow({ fetchFromAll: [] }),
         backend: { keys: () => streamOf(...blobs.keys()), get, ready: true, count: blobs.length },
       }),
     );

@@ -1,5 +1,5 @@
 import { CaskError } from "../../src/core/errors.ts";
-import { IncomingChanges } from "../../src/files/replication/incoming-changes.ts";
+import { IncomingChanges } from "../../src/files/agreement/incoming-changes.ts";
 import { listOf } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { streamOf, stub } from "../support/fakes/stub.ts";

@@ -1,8 +1,8 @@
 import { silentLogger } from "../../src/core/log.ts";
 import { SystemRandom } from "../../src/core/random.ts";
+import { ListToken } from "../../src/files/agreement/list-token.ts";
 import { Directory } from "../../src/files/directory/directory.ts";
 import { DirectoryTable } from "../../src/files/directory/table.ts";
-import { ListToken } from "../../src/files/replication/list-token.ts";
 import { Steps } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { spyLog, stub } from "../support/fakes/stub.ts";

@@ -3,13 +3,14 @@ import type { ClusterView } from "../../src/cluster/cluster-view.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { silentLogger } from "../../src/core/log.ts";
 import { SystemRandom } from "../../src/core/random.ts";
+import { Replication } from "../../src/files/agreement/replication.ts";
 import { Buckets } from "../../src/files/buckets.ts";
 import { Directory } from "../../src/files/directory/directory.ts";
 import { Files } from "../../src/files/files.ts";
-import { Replication } from "../../src/files/replication/replication.ts";
 import { currentSettings } from "../../src/http/s3/buckets/buckets.ts";
 import type { ChangesPart, ChangesRequest } from "../../src/peer/directory-protocol.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { withAgreement } from "../support/files/agreement.ts";
 
 const FILES_COUNT = 2_000;
 const parts = { clock: new ManualClock(), random: new SystemRandom(), log: silentLogger() };
@@ -95,7 +96,9 @@ test("lets requests that no other node answers wait for many names, for 20 secon
   expect([await early, await fetched]).toEqual(["DONT_KNOW", "DONT_KNOW"]);
   const late = replication.readyForChanges().then(() => directory.table.totals());
   const elsewhere = { ask: jest.fn().mockResolvedValue(null) }; // as with nodes of version 0.1
-  const files = new Files({ directory, replication, elsewhere, buckets: new Buckets(directory) } as never);
+  const files = new Files(
+    withAgreement({ directory, replication, elsewhere, buckets: new Buckets(directory) }) as never,
+  );
   const answeredLater = files.find("docs", "file 1");
   await turn();
   elsewhere.ask.mockResolvedValueOnce({ files: ["of another node"] });
@@ -103,11 +106,11 @@ test("lets requests that no other node answers wait for many names, for 20 secon
   expect(await answeredLater).toBe("of another node");
   const found = files.find("docs", "file 1999");
   const key = keyOfBytes(Buffer.from("blob"));
-  await files.assertNotDeleted(key);
+  await files.deletedBlobs.assertAllowed(key);
   await turn();
-  expect(files.mayBeDeletedBlob(key)).toBe(true);
+  expect(files.deletedBlobs.mayHave(key)).toBe(true);
   elsewhere.ask.mockResolvedValue({ files: [{}] });
-  await expect(files.assertNotDeleted(key)).rejects.toMatchObject({ code: "DELETED" });
+  await expect(files.deletedBlobs.assertAllowed(key)).rejects.toMatchObject({ code: "DELETED" });
   last.resolve();
   expect(await found).toMatchObject({ name: "file 1999" });
   expect(await late).toMatchObject([{ files: FILES_COUNT }]);
@@ -138,7 +141,9 @@ test("lets another node list if it learns meanwhile that it lacks many names", a
   };
   const listing = full.table.list("docs", { limit: 1 });
   const elsewhere = { ask: async () => listing };
-  const files = new Files({ directory, replication, elsewhere, buckets: new Buckets(directory) } as never);
+  const files = new Files(
+    withAgreement({ directory, replication, elsewhere, buckets: new Buckets(directory) }) as never,
+  );
   expect(await files.list("docs", { limit: 1 })).toBe(listing);
 });
 
@@ -164,8 +169,12 @@ test("counts a new list as complete only after it has asked members that it met 
 
 test("neither shows nor removes settings and deletions while it may lack newer ones", async () => {
   const replication = { isCurrent: false, ready: async () => undefined, catchUp: async () => ["b", "c"] };
-  const files = new Files({ directory: full, replication, buckets: new Buckets(full) } as never);
+  const files = new Files(withAgreement({ directory: full, replication, buckets: new Buckets(full) }) as never);
   const settings = currentSettings({ context: { files }, request: { bucket: "docs" } } as never);
-  const requests = [settings, files.removeBucket("docs"), files.allowBlob(keyOfBytes(Buffer.from("blob")))];
+  const requests = [
+    settings,
+    files.bucketRequests.remove("docs"),
+    files.deletedBlobs.allow(keyOfBytes(Buffer.from("blob"))),
+  ];
   expect(await Promise.allSettled(requests)).toMatchObject(requests.map(() => ({ reason: { code: "DONT_KNOW" } })));
 });

@@ -5,6 +5,7 @@ import { Directory } from "../../src/files/directory/directory.ts";
 import { Lookup, type LookupOptions } from "../../src/files/lookup.ts";
 import { Steps } from "../conformance/steps.ts";
 import { stub } from "../support/fakes/stub.ts";
+import { withAgreement } from "../support/files/agreement.ts";
 
 test("a list of large and expired entries lets other requests go on, and still has full pages", async () => {
   const directory = await Directory.open({
@@ -18,7 +19,7 @@ test("a list of large and expired entries lets other requests go on, and still h
     await directory.add("docs", name, large);
   const expiry = { hasRule: () => true, of: () => null, isOver: ({ name }: { name: string }) => name.endsWith("old") };
   const replication = { isCurrent: true, ready: async () => undefined, catchUp: async () => [] };
-  const lookup = new Lookup({ directory, expiry, replication } as unknown as LookupOptions);
+  const lookup = new Lookup(withAgreement({ directory, expiry, replication }) as unknown as LookupOptions);
   const other = jest.fn();
   setImmediate(other);
   const page = await lookup.list("docs", { delimiter: "/", limit: 4 });
@@ -42,7 +43,9 @@ describe("a node whose list is out of date", () => {
     return {
       steps,
       replication,
-      lookup: new Lookup(stub({ replication, directory: { find: () => null }, elsewhere: steps.slow({ ask: null }) })),
+      lookup: new Lookup(
+        stub(withAgreement({ replication, directory: { find: () => null }, elsewhere: steps.slow({ ask: null }) })),
+      ),
     };
   }
 

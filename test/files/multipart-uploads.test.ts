@@ -1,9 +1,12 @@
 import { hash } from "node:crypto";
 import { UNFINISHED } from "../../src/files/directory/schema.ts";
+import { Files, type Publication } from "../../src/files/files.ts";
 import { MultipartUploads } from "../../src/files/multipart-uploads.ts";
 import { restoreFile } from "../../src/files/restored-files.ts";
 import { Steps } from "../conformance/steps.ts";
+import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { stub } from "../support/fakes/stub.ts";
+import { withAgreement } from "../support/files/agreement.ts";
 
 const UPLOAD = {
   bucket: "docs",
@@ -27,25 +30,29 @@ function setUp(partsCount = 1) {
     files: parts.filter(({ name }) => name >= from).slice(0, limit),
   }));
   const version = jest.fn().mockReturnValue(UPLOAD);
-  const uploads = new MultipartUploads(
-    stub({
-      directory: {
-        write: (name: string, ...args: unknown[]) => steps.take(name, args, true),
-        newId: () => "1",
-        clock: { wallMs: () => 0 },
-        table: { version, list, uploads: () => [], knownDeletion: jest.fn() },
-      },
-      files: {
-        ...steps.slow({ acknowledged: null, prepareLists: null, write: {}, writeOpened: {}, publish: null }),
-        replication: steps.slow({ catchUp: [], readyForChanges: null }),
-        conditional: { acknowledged: () => steps.take("majority", []) },
-        buckets: steps.instant("checkQuota"),
-        content: () => steps.slow({ openRange: {} }),
-        modifiedMs: () => 0,
-        aclOf: jest.fn(),
-      },
-    }),
-  );
+  const spread = async (quorum?: number) => {
+    await steps.take(quorum === undefined ? "acknowledged" : "majority", []);
+    return { copies: 1, needed: 1 };
+  };
+  const own = withAgreement({
+    directory: {
+      write: (name: string, ...args: unknown[]) => steps.take(name, args, true),
+      newId: () => "1",
+      clock: { wallMs: () => 0 },
+      table: { version, list, uploads: () => [], knownDeletion: jest.fn() },
+    },
+    replication: { ready: jest.fn(), spread, ...steps.slow({ catchUp: [], readyForChanges: null }) },
+    view: () => ({ writeQuorum: 1, nodes: ["a", "b", "c"] }),
+  });
+  const files = {
+    ...steps.slow({ write: {}, writeOpened: {} }),
+    publish: (publication: Publication) => Files.prototype.publish.call({ options: own }, publication),
+    buckets: steps.instant("checkQuota"),
+    content: () => steps.slow({ openRange: {} }),
+    modifiedMs: () => 0,
+    aclOf: jest.fn(),
+  };
+  const uploads = new MultipartUploads(stub({ ...own, files }));
   const complete = (number = 1, expected?: string) =>
     uploads.complete({ id: "1", parts: [{ number, etag: "ab" }], expected, check: async () => ({ sum: "s" }) });
   return { steps, uploads, version, list, complete };
@@ -55,7 +62,7 @@ test.each<[string, (uploads: MultipartUploads) => Promise<unknown>, string]>([
   ["begin", (uploads) => uploads.begin(stub(UPLOAD)), "begin acknowledged"],
   ["begin in an invalid bucket", (uploads) => uploads.begin(stub({ ...UPLOAD, bucket: "A" })), "!BAD_REQUEST"],
   ["begin without a name", (uploads) => uploads.begin(stub({ ...UPLOAD, name: "" })), "!BAD_REQUEST"],
-  ["list", (uploads) => uploads.list("docs"), "prepareLists"],
+  ["list", (uploads) => uploads.list("docs"), "catchUp"],
   ["abort", (uploads) => uploads.abort("1"), "abandon endParts endParts acknowledged"],
   ["part 10,001", (uploads) => uploads.putPart({ id: "1", number: 10_001 }, stub({})), "!BAD_REQUEST"],
   ["part 1.5", (uploads) => uploads.putPart({ id: "1", number: 1.5 }, stub({})), "!BAD_REQUEST"],
@@ -80,11 +87,13 @@ test("a part needs room in the quota, and a copied one has the size of its range
 test("the parts are read in steps of 500, and end after the file is shown", async () => {
   const { steps, complete, list } = setUp(501);
   steps.answer("catchUp", ["b"]);
-  expect(await steps.of(() => complete(501))).toBe("readyForChanges catchUp checkQuota finish publish endParts");
+  expect(await steps.of(() => complete(501))).toBe(
+    "readyForChanges catchUp checkQuota finish publish acknowledged endParts",
+  );
   expect(list.mock.calls.map(([, { from }]) => from)).toEqual(["parts/1/00001", "parts/1/00501"]);
   expect(steps.args).toMatchObject({
     finish: ["1", { sizeBytes: 1, details: expect.stringContaining(`${hash("md5", Buffer.of(0xab))}-1`) }],
-    publish: [{ id: "1" }, undefined, ["b"]],
+    publish: ["1"],
   });
 });
 
@@ -106,7 +115,7 @@ test("an upload or part that silent nodes may know is not called missing", async
   version.mockReturnValueOnce(null);
   expect(await uploads.find("1")).toBe(UPLOAD);
   version.mockReturnValue(null);
-  await expect(uploads.find("1")).rejects.toThrow("may know the upload: b, c");
+  await expect(uploads.find("1")).rejects.toThrow(/the upload.*: b, c/);
 });
 
 test.each([
@@ -123,13 +132,16 @@ test.each([
 });
 
 test("a completion that has waited too long for an earlier one is not made, and the next one is", async () => {
-  const timeouts: ((error: Error) => void)[] = [];
-  const withinLimit = (work: Promise<void>) => Promise.race([work, new Promise((_, reject) => timeouts.push(reject))]);
-  const uploads = new MultipartUploads(stub({ files: { replication: { withinLimit } } }));
+  const clock = new ManualClock();
+  const uploads = new MultipartUploads(stub({ clock }));
   const [first, later] = [Promise.withResolvers<string>(), jest.fn(async () => "later")];
-  const results = [() => first.promise, later, later].map((complete) => uploads.inTurn("1", complete));
-  timeouts[1]!(new Error("late"));
-  await expect(results[1]).rejects.toThrow("late");
+  const results = [() => first.promise, later].map((complete) =>
+    uploads.inTurn("1", complete).catch(({ code }) => code),
+  );
+  await clock.advance(1);
+  await clock.advance(20_000);
+  expect(await results[1]).toBe("DONT_KNOW");
+  results.push(uploads.inTurn("1", later));
   expect(later).not.toHaveBeenCalled();
   first.resolve("first");
   expect([await results[0], await results[2], later.mock.calls.length]).toEqual(["first", "later", 1]);

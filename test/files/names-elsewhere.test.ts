@@ -1,4 +1,5 @@
-import { answerOf, NamesElsewhere } from "../../src/files/replication/names-elsewhere.ts";
+import { NamesElsewhere } from "../../src/files/agreement/names-elsewhere.ts";
+import { answerOf } from "../../src/files/lookup.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { isPending, stub } from "../support/fakes/stub.ts";
 

@@ -22,6 +22,7 @@ import type { NamesQuery } from "../../src/peer/names-protocol.ts";
 import { Steps } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { spyLog, streamOf, stub } from "../support/fakes/stub.ts";
+import { withAgreement } from "../support/files/agreement.ts";
 
 const KEY = keyOfBytes(Buffer.from("a"));
 const { signal } = new AbortController();
@@ -96,7 +97,7 @@ function setUp() {
     return { success: true, copies: [{}, {}], wanted: 3 };
   };
   const opened = { kind: "stream", sizeBytes: 1, chunks: streamOf(), ...steps.instant("close") };
-  const parts = {
+  const parts = withAgreement({
     directory,
     replication,
     buckets,
@@ -107,19 +108,23 @@ function setUp() {
     get: steps.slow({ open: opened, openRange: opened }),
     elsewhere: steps.slow({ ask: null }),
     ...steps.instant("onRemoval"),
-  };
+  });
   return { ...parts, steps, table, files: new Files(stub(parts)) };
 }
 
 describe("files", () => {
   test.each<[string, (files: Files) => Promise<unknown>, string]>([
-    ["deleting a blob", (files) => files.deleteBlob(KEY), "catchUp add onRemoval spread"],
-    ["allowing a blob", (files) => files.allowBlob(KEY), "catchUp hide spread"],
-    ["a purge", (files) => files.purgeDeleted(), "catchUp add onRemoval spread"],
-    ["new facts", (files) => files.setFacts(FILE, {}), "setFacts spread"],
-    ["the end of a ttl", (files) => files.setBucket("docs", { ttlSeconds: null }), "catchUp endAll set spread"],
-    ["another setting", (files) => files.setBucket("docs", { maxBytes: 1 }), "catchUp set spread"],
-    ["deleting a bucket", (files) => files.removeBucket("docs"), "catchUp endAll remove spread"],
+    ["deleting a blob", (files) => files.deletedBlobs.add(KEY), "readyForChanges catchUp add onRemoval spread"],
+    ["allowing a blob", (files) => files.deletedBlobs.allow(KEY), "catchUp hide spread"],
+    ["a purge", (files) => files.purgeDeleted(), "readyForChanges catchUp add onRemoval spread"],
+    ["new facts", (files) => files.setFacts(async () => FILE, { acl: "private" }), "catchUp setFacts spread"],
+    [
+      "the end of a ttl",
+      (files) => files.bucketRequests.set("docs", { ttlSeconds: null }),
+      "catchUp endAll set spread",
+    ],
+    ["another setting", (files) => files.bucketRequests.set("docs", { maxBytes: 1 }), "catchUp set spread"],
+    ["deleting a bucket", (files) => files.bucketRequests.remove("docs"), "catchUp endAll remove spread"],
     ["deleting no file", (files) => files.remove("docs", "a"), "readyForChanges catchUp spread"],
     [
       "a conditional deletion",
@@ -176,7 +181,9 @@ describe("files", () => {
     const { steps, files, buckets, directory } = setUp();
     buckets.rule.mockReturnValue({ ttlSeconds: 1 });
     directory.clock.newMs.mockReturnValue(null);
-    expect(await steps.of(() => files.put(stub(NAME), stub({})))).toBe("readyForChanges !DONT_KNOW");
+    expect(await steps.of(() => files.put(stub(NAME), stub({})))).toBe(
+      "readyForChanges catchUp !DONT_KNOW (unfinished)",
+    );
   });
 
   test("a deletion leaves a marker while nodes are away, and repeats it for a version that arrives late", async () => {
@@ -187,9 +194,9 @@ describe("files", () => {
     replication.isAnyAway = true;
     expect(await remove()).toBe("readyForChanges catchUp hide spread");
     steps.answer("catchUp", ["b"]);
-    expect(await remove()).toBe("readyForChanges catchUp hide spread catchUp+fetchInTime hide spread");
+    expect(await remove()).toBe("readyForChanges catchUp hide spread fetchInTime catchUp hide spread");
     table.find.mockReturnValue(null);
-    expect([await remove(), steps.result]).toEqual(["readyForChanges catchUp hide spread catchUp+fetchInTime", true]);
+    expect([await remove(), steps.result]).toEqual(["readyForChanges catchUp hide spread fetchInTime catchUp", true]);
   });
 
   test("restoring ends an expired version, closes its source, and keeps a newer file", async () => {
@@ -204,11 +211,11 @@ describe("files", () => {
 
   test("a node that is out of date asks another one whether a blob was deleted", async () => {
     const { steps, files, replication } = setUp();
-    const check = () => steps.of(() => files.assertNotDeleted(KEY));
-    expect([files.mayBeDeletedBlob(KEY), await check()]).toEqual([false, ""]);
+    const check = () => steps.of(() => files.deletedBlobs.assertAllowed(KEY));
+    expect([files.deletedBlobs.mayHave(KEY), await check()]).toEqual([false, ""]);
     replication.mayBeNewer.mockImplementation((_bucket, name) => name === `blobs/${KEY}`);
     steps.answer("ask", { files: [FILE] }, NOTHING, null);
-    expect([files.mayBeDeletedBlob(KEY), await check(), await check(), await check()]).toEqual([
+    expect([files.deletedBlobs.mayHave(KEY), await check(), await check(), await check()]).toEqual([
       true,
       "ask !DELETED",
       "ask",
@@ -267,18 +274,18 @@ describe("an upload in parts", () => {
     expect(await steps.of(() => uploads.begin(stub(NAME)))).toBe("begin spread");
     expect(await steps.of(() => uploads.list("docs"))).toBe("catchUp");
     expect(await steps.answer("endParts", false, true).of(() => uploads.abort("id"))).toBe(
-      "abandon endParts endParts spread",
+      "ready abandon endParts endParts spread",
     );
   });
 
   test("is unknown only if all nodes say so", async () => {
     const { steps, uploads, table } = begun();
     table.version.mockReturnValueOnce(null);
-    expect(await steps.of(() => uploads.find("id"))).toBe("catchUp");
+    expect(await steps.of(() => uploads.find("id"))).toBe("ready catchUp");
     table.version.mockReturnValue(null);
-    expect(await steps.of(() => uploads.abort("id"))).toBe("catchUp !NOT_FOUND");
+    expect(await steps.of(() => uploads.abort("id"))).toBe("ready catchUp !NOT_FOUND");
     expect(await steps.answer("catchUp", ["b", "c"]).of(() => uploads.copyPart(stub({}), signal))).toBe(
-      "catchUp !DONT_KNOW",
+      "ready catchUp !DONT_KNOW",
     );
     expect(String(steps.result)).toContain("b, c");
   });
@@ -288,7 +295,7 @@ describe("an upload in parts", () => {
     const put = (number: number) => steps.of(() => uploads.putPart({ id: "id", number }, stub({}), signal));
     for (const number of [0, 1.5, 10_001]) expect(await put(number)).toBe("!BAD_REQUEST");
     for (const number of [1, 10_000])
-      expect(await put(number)).toBe("readyForChanges catchUp+put begin publish spread");
+      expect(await put(number)).toBe("ready readyForChanges catchUp+put begin publish spread");
     expect(steps.args["put"]?.[1]).toBe(signal);
     expect(buckets.checkQuota).toHaveBeenCalledWith(OPENED, 0);
   });
@@ -299,15 +306,18 @@ describe("an upload in parts", () => {
       steps.of(() =>
         uploads.complete(stub({ id: "id", parts: [{ number: 1, etag }], ...steps.slow({ check: undefined }) })),
       );
-    expect(await complete()).toBe("readyForChanges catchUp check finish publish spread endParts");
-    expect(await complete("other")).toBe("readyForChanges catchUp !BAD_REQUEST");
+    expect(await complete()).toBe("readyForChanges catchUp ready check finish publish spread endParts");
+    expect(await complete("other")).toBe("readyForChanges catchUp ready !BAD_REQUEST");
     steps.answer("catchUp", ["b"]);
-    expect(await complete("other")).toBe("readyForChanges catchUp !DONT_KNOW");
+    expect(await complete("other")).toBe("readyForChanges catchUp ready !DONT_KNOW");
     expect(await complete()).toContain("publish spread fetchInTime endParts");
     steps.answer("finish", false);
-    expect(await complete()).toBe("readyForChanges catchUp check finish catchUp spread !NOT_FOUND");
+    expect(await complete()).toBe("readyForChanges catchUp ready check finish catchUp spread !NOT_FOUND");
     table.version.mockReturnValue(FILE).mockReturnValueOnce(OPENED);
-    expect([await complete(), steps.result]).toEqual(["readyForChanges catchUp check finish spread endParts", FILE]);
+    expect([await complete(), steps.result]).toEqual([
+      "readyForChanges catchUp ready check finish spread endParts",
+      FILE,
+    ]);
   });
 
   test("from a backup is aborted if it fails, and checks the end of the body after the last part", async () => {
@@ -336,16 +346,17 @@ describe("an upload in parts", () => {
 });
 
 test.each([
-  [1, "public-read", "catchUp"],
+  [1, "public-read", "readyForChanges catchUp setFacts spread"],
   [1, "private", "catchUp !DONT_KNOW"],
   [2, "public-read", "catchUp !DONT_KNOW"],
 ] as const)(
-  "with a quorum of %i of 3 and silent nodes, the ACL %s is prepared by: %s",
+  "with a quorum of %i of 3 and silent nodes, the ACL %s is set by: %s",
   async (writeQuorum, acl, expected) => {
     const parts = setUp();
-    const files = new Files(stub({ ...parts, view: () => ({ writeQuorum, nodes: [1, 2, 3] }) }));
-    const prepare = async () => expect(await files.prepareFacts({ acl })).toBe(false);
-    expect(await parts.steps.answer("catchUp", ["b", "c"]).of(prepare)).toBe(expected);
+    const nodes = Array(3).fill({ version: "0.2.0" });
+    const files = new Files(stub({ ...parts, view: () => ({ writeQuorum, nodes }) }));
+    const set = () => files.setFacts(async () => stub({ details: { acl } }), { acl }); // silent nodes may have another one
+    expect(await parts.steps.answer("catchUp", ["b", "c"]).of(set)).toBe(expected);
   },
 );
 

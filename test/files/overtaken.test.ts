@@ -1,6 +1,8 @@
 import type { ClusterView } from "../../src/cluster/cluster-view.ts";
 import { DirectoryTable } from "../../src/files/directory/table.ts";
-import { assertNotOvertaken } from "../../src/files/replication/overtaken.ts";
+import { Files } from "../../src/files/files.ts";
+import { stub } from "../support/fakes/stub.ts";
+import { withAgreement } from "../support/files/agreement.ts";
 
 function publishedAt(id: string, nowMs: number): DirectoryTable {
   const table = Object.assign(new DirectoryTable(":memory:", id), { nowMs });
@@ -20,10 +22,14 @@ test.each([
     for (const { versions, end } of [...other.answer({}, 0)]) if (end) table.apply(1, versions, end);
   };
   const view = () => ({ writeQuorum: 2, nodes: ["a", "b", "c"] }) as unknown as ClusterView;
-  const checked = assertNotOvertaken(
-    { directory: { table }, replication: { fetchInTime }, view },
-    "01",
-    view().nodes.slice(2),
-  );
-  expect(await checked.catch((error) => error.code)).toBe(code);
+  const spread = async () => ({ copies: 2, needed: 2, confirmed: ["c"] });
+  const replication = { readyForChanges: jest.fn(), catchUp: async () => ["b", "c"], spread, fetchInTime };
+  const files = new Files(stub(withAgreement({ directory: { table, write: async () => true }, replication, view })));
+  const published = files.publish({ needs: "asked", expected: undefined, upload: async () => stub({ id: "01" }) });
+  expect(
+    await published.then(
+      () => undefined,
+      ({ code }) => code,
+    ),
+  ).toBe(code);
 });

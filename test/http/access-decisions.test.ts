@@ -82,7 +82,7 @@ test.each([
 
 test("a file is public only if the node is certain of it", async () => {
   const read = (find: () => Promise<object>, isCurrent: boolean, bucket = "docs") => {
-    const files = { find, replication: { isCurrent }, buckets: { isPublic: () => true } };
+    const files = { find, listStatus: { isCurrent }, buckets: { isPublic: () => true } };
     return publicFile(stub({ files }), { bucket, name: "a" }, new CaskError("FORBIDDEN", "")).then(
       () => "public",
       ({ code }) => code,

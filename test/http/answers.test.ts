@@ -2,6 +2,8 @@ import { hash } from "node:crypto";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { hexOf, keyOfBytes } from "../../src/core/key.ts";
+import { Agreement } from "../../src/files/agreement/agreement.ts";
+import { BucketRequests } from "../../src/files/bucket-requests.ts";
 import { Files } from "../../src/files/files.ts";
 import { MultipartUploads } from "../../src/files/multipart-uploads.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
@@ -262,7 +264,7 @@ test.each<[string, Request[]]>([
       form({ success_action_status: "200" }),
       form({ success_action_status: "201" }),
       form({ redirect: "http://app.example/" }),
-      form({ "x-amz-other": "1" }),
+      form({ "x-amz-object-lock-mode": "1" }),
       form({ policy: sized(3, 3) }),
       form({ policy: sized(0, 2) }),
       form({ policy: sized(4, 5) }),
@@ -399,9 +401,16 @@ test.each<[string, Request[]]>([
   expect(await conversation(node.url, requests)).toMatchSnapshot();
 });
 
-test.each<
-  ["setFacts" | "setBucket" | "removeBucket" | "remove" | "acknowledged" | "prepareLists", "url" | "s3Url", Request]
->([
+const STEPS = {
+  setFacts: [Files.prototype, "setFacts"],
+  remove: [Files.prototype, "remove"],
+  setBucket: [BucketRequests.prototype, "set"],
+  removeBucket: [BucketRequests.prototype, "remove"],
+  write: [Agreement.prototype, "write"],
+  read: [Agreement.prototype, "read"],
+} as const;
+
+test.each<[keyof typeof STEPS, "url" | "s3Url", Request]>([
   ["setFacts", "s3Url", ["PUT /docs/source?acl", "", { "x-amz-acl": "public-read" }]],
   ["setFacts", "s3Url", "DELETE /docs/source?tagging"],
   ["setFacts", "s3Url", ["PUT /docs/source?tagging", tag("Tagging", tag("TagSet"))]],
@@ -413,15 +422,17 @@ test.each<
   ["removeBucket", "url", "POST /files/empty/?delete"],
   ["remove", "s3Url", "DELETE /docs/source"],
   ["remove", "url", "DELETE /cache/a"],
-  ["acknowledged", "s3Url", "PUT /docs"],
-  ["acknowledged", "url", ["POST /files/", "bucket=docs"]],
-  ["acknowledged", "url", ["PUT /files/docs/source", "", { "if-unmodified-since": EARLIER }]],
-  ["prepareLists", "s3Url", "GET /"],
-  ["prepareLists", "url", ["POST /files/", "bucket=other"]],
+  ["write", "s3Url", "PUT /docs"],
+  ["write", "url", ["POST /files/", "bucket=docs"]],
+  ["write", "url", ["PUT /files/docs/source", "", { "if-unmodified-since": EARLIER }]],
+  ["read", "s3Url", "GET /"],
+  ["read", "url", ["POST /files/", "bucket=other"]],
 ])("if %s fails, the client at %s and the log learn why: %j", async (step, api, request) => {
   await send(node.s3Url, "PUT /empty");
   log.warn.mockClear();
-  jest.spyOn(Files.prototype, step).mockRejectedValue(new CaskError("TOO_FEW_COPIES", "too few"));
+  jest
+    .spyOn(STEPS[step][0] as Files, STEPS[step][1] as "remove")
+    .mockRejectedValue(new CaskError("TOO_FEW_COPIES", "too few"));
   expect(await send(node[api], request)).toMatchObject({
     status: 503,
     headers: { "retry-after": "2" },

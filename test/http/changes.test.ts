@@ -2,7 +2,7 @@ import { connect } from "node:net";
 import { Heartbeat } from "../../src/cluster/heartbeat.ts";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { CaskError } from "../../src/core/errors.ts";
-import { Replication } from "../../src/files/replication/replication.ts";
+import { Replication } from "../../src/files/agreement/replication.ts";
 import { startNode } from "../../src/node/start-node.ts";
 import { stub } from "../support/fakes/stub.ts";
 import { freePorts } from "../support/processes/free-ports.ts";

@@ -54,7 +54,7 @@ describe.each([
   ["GET", {}, 200],
   ["GET", { range: "bytes=0-0" }, 206],
 ])("%s %j of a large blob", (method, headers, status) => {
-  function ask(isOfFile: boolean, assertNotDeleted = async () => undefined) {
+  function ask(isOfFile: boolean, assertAllowed = async () => undefined) {
     const [close, sizeBytes, { res, sent }] = [jest.fn(), 2 ** 30, response()];
     const open = jest.fn(async () => ({
       kind: "stream",
@@ -68,7 +68,7 @@ describe.each([
       open,
       close,
       sent,
-      done: getBlob(stub({ get, files: { assertNotDeleted } }), request(method, headers), res, KEY),
+      done: getBlob(stub({ get, files: { deletedBlobs: { assertAllowed } } }), request(method, headers), res, KEY),
     };
   }
 

@@ -1,6 +1,6 @@
 import { CaskError } from "../../src/core/errors.ts";
+import { Replication, type ReplicationOptions } from "../../src/files/agreement/replication.ts";
 import { Directory } from "../../src/files/directory/directory.ts";
-import { Replication, type ReplicationOptions } from "../../src/files/replication/replication.ts";
 import type { StartedNode } from "../../src/node/start-node.ts";
 import { SECRET, startNodes } from "../support/processes/local-nodes.ts";
 import { until } from "../support/processes/processes.ts";

@@ -5,16 +5,17 @@ import { Join } from "../../src/cluster/join.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { BufferPool } from "../../src/core/memory/buffer-pool.ts";
+import { Replication } from "../../src/files/agreement/replication.ts";
+import { BucketRequests } from "../../src/files/bucket-requests.ts";
 import { DEFAULTS } from "../../src/files/buckets.ts";
 import { Directory } from "../../src/files/directory/directory.ts";
 import { Files } from "../../src/files/files.ts";
 import { FoundFiles } from "../../src/files/found-files.ts";
-import { Replication } from "../../src/files/replication/replication.ts";
 import { Backups } from "../../src/files/system/backups.ts";
 import { StoredKeys } from "../../src/files/system/stored-keys.ts";
 import { findReplicas } from "../../src/http/blobs/blobs.ts";
-import { notReadyBecause } from "../../src/http/operators/routes.ts";
 import { fastPathOf } from "../../src/http/request-handler.ts";
+import { notReadyBecause } from "../../src/http/status/readiness.ts";
 import type { FastPathSource } from "../../src/http/transfer/fast-path.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { Drain } from "../../src/repair/drain.ts";
@@ -177,7 +178,7 @@ describe("the source of the fast path", () => {
     const context = {
       access,
       get: { getCached: open, tryOpenSmall: open },
-      files: { mayBeDeletedBlob: () => isDeleted },
+      files: { deletedBlobs: { mayHave: () => isDeleted } },
       foreground: { begin: () => ended },
       metrics: { requests: { observe } },
       traffic: { note },
@@ -232,7 +233,7 @@ test.each<[string, string, object, object | null, boolean]>([
   ["PUT /files/docs/c", "put", Files.prototype, {}, true],
   ["POST /drain/", "begin", Drain.prototype, {}, false],
   ["POST /drain/", "cancel", Drain.prototype, { cancel: true }, false],
-  ["POST /backup/", "setBucket", Files.prototype, { bucket: "docs", settings: DEFAULTS }, false],
+  ["POST /backup/", "set", BucketRequests.prototype, { bucket: "docs", settings: DEFAULTS }, false],
   ["POST /backup/", "restore", StoredKeys.prototype, { accessKey: SEALED }, false],
   ["POST /backup-state/", "noteSaved", Backups.prototype, { id: "a", state: "saved" }, false],
   ["POST /local/announce/", "fetchFrom", Replication.prototype, { from: "b" }, false],

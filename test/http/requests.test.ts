@@ -1,10 +1,12 @@
 import { connect } from "node:net";
 import { CaskError } from "../../src/core/errors.ts";
+import { Files } from "../../src/files/files.ts";
 import { methodsOf, ROUTES } from "../../src/http/routes.ts";
 import { expectedBy, isWanted } from "../../src/http/transfer/preconditions.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { PATH } from "../../src/peer/protocol.ts";
 import { stub } from "../support/fakes/stub.ts";
+import { withAgreement } from "../support/files/agreement.ts";
 import { sendRaw, signedHeaders } from "../support/s3/signed-request.ts";
 
 const KEY = { name: "writer", secret: "secret-of-writer" };
@@ -164,9 +166,8 @@ describe("the conditions of a request", () => {
       find: async () => null,
       [step]: () => Promise.reject(new CaskError("DONT_KNOW", "why")),
     };
-    await expect(expectedBy(stub({ ...steps, replication: steps }), NAME, { "if-none-match": "a" })).rejects.toThrow(
-      "why",
-    );
+    const files = Object.assign(new Files(stub(withAgreement({ replication: steps, directory: {} }))), steps);
+    await expect(expectedBy(files, NAME, { "if-none-match": "a" })).rejects.toThrow("why");
   });
 
   test("compare times in whole seconds", () => {

@@ -1,5 +1,6 @@
-import { Files } from "../../src/files/files.ts";
-import { Replication } from "../../src/files/replication/replication.ts";
+import { Agreement } from "../../src/files/agreement/agreement.ts";
+import { Replication } from "../../src/files/agreement/replication.ts";
+import { Directory } from "../../src/files/directory/directory.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { sendRaw } from "../support/s3/signed-request.ts";
 
@@ -24,13 +25,17 @@ const RULE = "<Status>Enabled</Status><Filter/><Expiration><Days>2</Days></Expir
 const CORS = "<AllowedOrigin>*</AllowedOrigin><AllowedMethod>GET</AllowedMethod>";
 
 test("tags are deleted also where a file has none, if silent nodes may know some", async () => {
-  const setFacts = jest.spyOn(Files.prototype, "setFacts").mockResolvedValueOnce();
+  const write = jest.spyOn(Directory.prototype, "write");
+  const changes = () => write.mock.calls.filter(([name]) => name === "setFacts");
   const remove = () => sendRaw(node.s3Url, { method: "DELETE", path: "/docs/a?tagging" });
   await remove();
-  expect(setFacts).not.toHaveBeenCalled();
-  jest.spyOn(Files.prototype, "prepareFacts").mockResolvedValueOnce(false);
+  expect(changes()).toEqual([]);
+  jest.spyOn(Agreement.prototype, "write").mockImplementationOnce(async ({ store }) => {
+    await store?.({ silent: ["b"], isAnyAway: true });
+    return 1;
+  });
   await remove();
-  expect(setFacts.mock.calls).toStrictEqual([[expect.anything(), { tags: undefined }]]);
+  expect(changes()).toStrictEqual([["setFacts", expect.anything(), { tags: undefined }]]);
 });
 
 /** Otherwise a client would believe in a change that is lost with this node. */

@@ -94,7 +94,13 @@ async function stateOf({ cask, node }: Running) {
     const sha1 = createHash("sha1")
       .update(Buffer.from(await got.arrayBuffer()))
       .digest("hex");
-    shown.push({ ...file, ...kept, parts: parts.map(({ sizeBytes }) => sizeBytes), bytes: sha1, headers });
+    shown.push({
+      ...file,
+      ...kept,
+      parts: parts.map(({ sizeBytes, checksum }) => [sizeBytes, checksum]),
+      bytes: sha1,
+      headers,
+    });
   }
   return shown;
 }
@@ -126,12 +132,18 @@ async function fill({ s3, cask }: Running): Promise<string> {
   await s3.send(new PutObjectTaggingCommand({ Bucket: "media", Key: "public.bin", Tagging: { TagSet } }));
   const film = { Bucket: "media", Key: "film" };
   const begun = await s3.send(
-    new CreateMultipartUploadCommand({ ...film, ContentType: "video/mp4", Metadata: { x: "y" } }),
+    new CreateMultipartUploadCommand({
+      ChecksumAlgorithm: "CRC32",
+      ...film,
+      ContentType: "video/mp4",
+      Metadata: { x: "y" },
+    }),
   );
   const parts = [];
   for (const [i, size] of [5 * 2 ** 20, 5 * 2 ** 20 + 1, 77].entries()) {
     const part = { ...film, UploadId: begun.UploadId, PartNumber: i + 1, Body: randomBytes(size) };
-    parts.push({ PartNumber: i + 1, ETag: (await s3.send(new UploadPartCommand(part))).ETag });
+    const { ETag, ChecksumCRC32 } = await s3.send(new UploadPartCommand(part));
+    parts.push({ PartNumber: i + 1, ETag, ChecksumCRC32 });
   }
   const done = { ...film, UploadId: begun.UploadId, MultipartUpload: { Parts: parts } };
   await s3.send(new CompleteMultipartUploadCommand(done));

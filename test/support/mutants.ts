@@ -328,9 +328,9 @@ export const MUTANTS: readonly Mutant[] = [
     what: "a node that was down shows files before it has asked the others for their changes",
     edits: [
       {
-        file: "src/files/lookup.ts",
-        from: "    await replication.ready();\n    if (replication.isCurrent)",
-        to: "    if (replication.isCurrent)",
+        file: "src/files/agreement/reads.ts",
+        from: 'if (stale === "if-found" || asker) await',
+        to: "if (asker) await",
       },
     ],
   },
@@ -339,9 +339,9 @@ export const MUTANTS: readonly Mutant[] = [
     what: "a node answers 404 for a name that it does not know, without asking the others",
     edits: [
       {
-        file: "src/files/lookup.ts",
-        from: "    const silent = await this.options.replication.catchUp(asker);\n    const foundNow",
-        to: "    const silent: string[] = [];\n    const foundNow",
+        file: "src/files/agreement/reads.ts",
+        from: "const silent = await this.options.replication.catchUp(asker);",
+        to: 'const silent = what === "the file" ? [] : await this.options.replication.catchUp(asker);',
       },
     ],
   },
@@ -351,8 +351,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "src/files/files.ts",
-        from: "const isHidden = silent.length > 0 || (wasThere && this.replication.isAnyAway);",
-        to: "const isHidden = silent.length < 0;",
+        from: "const isHidden = known.silent.length > 0 || (wasThere && known.isAnyAway);",
+        to: "const isHidden = known.silent.length < 0;",
       },
     ],
   },
@@ -362,12 +362,16 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: "names",
     edits: [
       {
-        file: "src/files/replication/members.ts",
+        file: "src/files/agreement/members.ts",
         from: "return Math.floor(members.length / 2) + 1;",
         to: "return Math.ceil(members.length / 2);",
       },
       // With a quorum of two, this second rule alone prevents it.
-      { file: "src/files/conditional-changes.ts", from: "Majority(view().leastReplicas - 1)", to: "Majority()" },
+      {
+        file: "src/files/agreement/conditional-changes.ts",
+        from: "Majority(view().leastReplicas - 1)",
+        to: "Majority()",
+      },
     ],
   },
   {
@@ -376,7 +380,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: "names",
     edits: [
       {
-        file: "src/files/replication/cluster-clock.ts",
+        file: "src/files/directory/cluster-clock.ts",
         from: "return offsetMs === undefined ? null : Math.round(nowMs + offsetMs);",
         to: "return offsetMs === undefined ? null : this.own.wallMs();",
       },
@@ -401,8 +405,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "src/files/files.ts",
-        from: "const wasThere = isThere();",
-        to: "const wasThere = isThere(); if (directory.table.isHidden(bucket, name)) return true;",
+        from: "let mayHaveBeenThere = true;",
+        to: "let mayHaveBeenThere = true; if (directory.table.isHidden(bucket, name)) return true;",
       },
     ],
   },
@@ -413,7 +417,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "src/files/multipart-uploads.ts",
-        from: "    await (isConditional ? files.conditional : files).acknowledged();\n",
+        from: '    await agreement.write({ ...NO_CHANGE, quorum: isConditional ? "majority" : undefined });\n',
         to: "",
       },
     ],
@@ -424,7 +428,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: "names",
     edits: [
       {
-        file: "src/files/replication/replication.ts",
+        file: "src/files/agreement/replication.ts",
         from: "if (!this.memberOf(node).lacksNames) unsure.delete(node);",
         to: "unsure.delete(node);",
       },
@@ -436,7 +440,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: "names",
     edits: [
       {
-        file: "src/files/replication/list-token.ts",
+        file: "src/files/agreement/list-token.ts",
         from: "!directory.table.tokens().includes(saved)",
         to: 'directory.table.tokens().includes("")',
       },
@@ -448,9 +452,9 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: "names",
     edits: [
       {
-        file: "src/files/lookup.ts",
-        from: "if (replication.isCurrent) return this.findHere(bucket, name);",
-        to: 'if (name !== "") return this.findHere(bucket, name);',
+        file: "src/files/agreement/reads.ts",
+        from: "!mayBeNewer() : replication.isCurrent) return here();",
+        to: "!mayBeNewer() : true) return here();",
       },
     ],
   },
@@ -461,8 +465,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "src/files/lookup.ts",
-        from: "    await this.prepareLists(asker);\n    const isExpired",
-        to: "    await this.options.replication.ready();\n    const isExpired",
+        from: "this.listHere(kind, bucket, query), { elsewhere });",
+        to: 'this.listHere(kind, bucket, query), { stale: "if-found", elsewhere });',
       },
     ],
   },
@@ -485,8 +489,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "src/files/multipart-uploads.ts",
-        from: "files.publish({ id, bucket, name }, expected, silent)",
-        to: 'files.publish({ id, bucket, name }, expected, silent).finally(() => directory.write("endParts", id))',
+        from: 'files.publish({ needs: "asked", expected, upload })',
+        to: 'files.publish({ needs: "asked", expected, upload }).finally(() => directory.write("endParts", id))',
       },
     ],
   },

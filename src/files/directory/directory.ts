@@ -7,7 +7,7 @@ import type { Logger } from "../../core/log.ts";
 import type { Random } from "../../core/random.ts";
 import { type ChangesEnd, type ChangesPart, covers, type Vector } from "../../peer/directory-protocol.ts";
 import { type FileDetails, type FileVersion, SYSTEM_BUCKET } from "../file-version.ts";
-import { ClusterClock } from "../replication/cluster-clock.ts";
+import { ClusterClock } from "./cluster-clock.ts";
 import { RecentNames } from "./recent-names.ts";
 import { PARTS } from "./schema.ts";
 import { ID_TIME_CHARS, idAt } from "./stamp.ts";

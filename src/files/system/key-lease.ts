@@ -1,7 +1,7 @@
 import type { ClusterView } from "../../cluster/cluster-view.ts";
 import type { Clock } from "../../core/async/clock.ts";
-import { majorityOf } from "../replication/members.ts";
-import type { Replication } from "../replication/replication.ts";
+import { majorityOf } from "../agreement/members.ts";
+import type { Replication } from "../agreement/replication.ts";
 
 /** A node trusts its stored keys for this time after it has asked enough others. */
 export const LEASE_MS = 10_000;

@@ -34,7 +34,7 @@ async function deleteBlob(context: HttpContext, req: Request, res: Response): Pr
   const key = parseKey(req.params["key"] as string);
   authorize(context, req, {});
   const isLifted = req.query["lift"] !== undefined;
-  const { copies } = await (isLifted ? context.files.allowBlob(key) : context.files.deleteBlob(key));
+  const copies = await (isLifted ? context.files.deletedBlobs.allow(key) : context.files.deletedBlobs.add(key));
   context.log.warn({ key }, `an operator ${isLifted ? "allowed" : "deleted"} ${key}`);
   sendJson(res, 200, { key, deleted: !isLifted, nodes: copies });
 }
@@ -50,18 +50,18 @@ function publicContent({ get, files }: HttpContext, key: Key, isRange: boolean):
   return {
     getCached() {
       const opened = get.getCached(key);
-      return opened && !endsWithFooter(opened.bytes) && !files.mayBeDeletedBlob(key) ? opened : null;
+      return opened && !endsWithFooter(opened.bytes) && !files.deletedBlobs.mayHave(key) ? opened : null;
     },
     async open(signal) {
-      await files.assertNotDeleted(key);
+      await files.deletedBlobs.assertAllowed(key);
       return refuseFile(key, await get.open(key, signal));
     },
     async openRange(sizeBytes, range, signal) {
-      await files.assertNotDeleted(key);
+      await files.deletedBlobs.assertAllowed(key);
       return refuseFile(key, await get.openRange(key, sizeBytes, range, signal));
     },
     async size(signal) {
-      await files.assertNotDeleted(key);
+      await files.deletedBlobs.assertAllowed(key);
       const sizeBytes = isRange ? await get.size(key, signal) : 0;
       if (!isSmall(sizeBytes)) return sizeBytes; // `openRange` refuses it
       const opened = await refuseFile(key, await get.open(key, signal));

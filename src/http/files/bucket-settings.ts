@@ -19,5 +19,5 @@ export async function changeSettings(
   if (hasQuota) context.access.check(req, { need: "limit", bucket });
   const isOnlyQuota = hasQuota && Object.keys(given).length === 1;
   const changes = { ...(isOnlyQuota ? {} : { ttlSeconds, maxBytes }), ...(hasQuota ? { quotaBytes } : {}) };
-  await context.files.setBucket(bucket, changes as Partial<BucketSettings>); // checks the values
+  await context.files.bucketRequests.set(bucket, changes as Partial<BucketSettings>); // checks the values
 }

@@ -58,7 +58,7 @@ async function putFile({ context, req, res }: FileExchange, name: string): Promi
 
 /** The number of changes that each other node lacks. */
 function statusOf({ files }: HttpContext) {
-  const queues = files.replication
+  const queues = files.listStatus
     .missingChanges(COCKATIEL_BUCKET)
     .map(({ baseUrl, count }) => [baseUrl, { length: count }]);
   return { queues: Object.fromEntries(queues) };

@@ -56,7 +56,7 @@ async function purgeDeleted({ context, req, res }: FileExchange): Promise<void> 
   if (!/\?deleted$/.test(req.url as string)) {
     throw new CaskError("BAD_REQUEST", "DELETE /files/ supports only ?deleted, which purges deleted files");
   }
-  const { copies } = await context.files.purgeDeleted();
+  const copies = await context.files.purgeDeleted();
   context.log.warn({}, "an operator purged the deleted files");
   sendJson(res, 200, { nodes: copies });
 }
@@ -65,8 +65,7 @@ async function listBuckets(exchange: FileExchange, query: URLSearchParams): Prom
   const { context, req, res } = exchange;
   const { access, files } = context;
   const key = access.keyFor(req);
-  await files.prepareLists();
-  const names = files.buckets.list().filter((name) => access.may(key, "read", name));
+  const names = (await files.bucketRequests.list()).filter((name) => access.may(key, "read", name));
   if (wantsPage(req)) return showBuckets(exchange, names, query);
   sendJson(res, 200, { buckets: names });
 }
@@ -94,7 +93,7 @@ async function listFiles(exchange: FileExchange, bucket: string, query: URLSearc
   const { files, folders, next, last } = await list(part);
   const nextAfter = next === null ? null : last;
   // A node that is out of date gets the files from another one, but not the settings.
-  const settings = context.files.replication.mayBeNewer() ? { bucket } : settingsJson(context, bucket);
+  const settings = context.files.listStatus.mayBeNewer() ? { bucket } : settingsJson(context, bucket);
   sendJson(res, 200, { ...settings, files: files.map(shown), folders, next: nextAfter });
 }
 

@@ -48,7 +48,7 @@ export function localRoutes(context: HttpContext): Router {
     const request = parseChangesRequest(parseJsonObject(await readBody(req, context)));
     // A node that stops reading would keep a transaction open, and the log of SQLite would grow.
     res.setTimeout(context.writeTimeoutMs, () => res.destroy());
-    const parts = context.files.replication.answer(request);
+    const parts = context.replication.answer(request);
     // Other members get no pauses: while many files change, they might never catch up.
     await sendLines(res, request.lacksNames ? withPauses(parts, context.clock) : parts);
   });
@@ -71,10 +71,10 @@ export function localRoutes(context: HttpContext): Router {
   post(PATH.digests, async (json) => digestsJson(await localPeer.digests(parseRanges(json))));
   post(PATH.keys, (json) => localPeer.keysIn(parseRangeRequest(json)));
   post(PATH.announce, async ({ from }) => {
-    await files.replication.fetchFrom(parseNodeId(from));
+    await context.replication.fetchFrom(parseNodeId(from));
     return {};
   });
-  post(PATH.changeFile, async (json) => ({ copies: await files.conditional.decide(parseConditionalChange(json)) }));
+  post(PATH.changeFile, async (json) => ({ copies: await context.conditional.decide(parseConditionalChange(json)) }));
   post(PATH.names, (json) => files.answer(parseNamesQuery(json)));
   post(PATH.compareNames, (json) => ({ versions: context.comparison.answer(parseNamesComparison(json)) }));
   post(PATH.table, () => ({ table: placements.table }));

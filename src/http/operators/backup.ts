@@ -13,6 +13,7 @@ import { bytesOf } from "../../replica/opened.ts";
 import { authorize } from "../authorize.ts";
 import type { HttpContext } from "../context.ts";
 import { expressPath } from "../routes.ts";
+import { partObserver } from "../s3/copy-object.ts";
 import { LineAndBytes } from "../transfer/line-and-bytes.ts";
 import { receivedChunks } from "../transfer/read-body.ts";
 import { sendJson, sendLines } from "../transfer/responses.ts";
@@ -135,12 +136,18 @@ async function restore(context: HttpContext, req: Request, res: Response): Promi
   try {
     const given = parseJsonObject(await body.line());
     if (given["settings"] !== undefined) {
-      await files.setBucket(String(given["bucket"]), settingsIn(given["settings"]));
+      await files.bucketRequests.set(String(given["bucket"]), settingsIn(given["settings"]));
     } else if (given["accessKey"] !== undefined) {
       await context.storedKeys.restore(sealedKeyIn(given["accessKey"]));
     } else {
       const expected = given["expected"] === undefined ? undefined : String(given["expected"]);
-      await restoreFile(fileIn(given["file"]), body, { files, multipart, expected, signal: closeSignal(res) });
+      await restoreFile(fileIn(given["file"]), body, {
+        files,
+        multipart,
+        expected,
+        observerOf: partObserver,
+        signal: closeSignal(res),
+      });
     }
     sendJson(res, 200, { restored: true });
   } finally {
@@ -148,12 +155,12 @@ async function restore(context: HttpContext, req: Request, res: Response): Promi
   }
 }
 
-/** Needs no quorum: a backup matters most while nodes are down. */
 async function noteState(context: HttpContext, req: Request, res: Response): Promise<void> {
   const { secret: _checked, ...given } = await operation(context, req, res);
   const { id, state, problems = 0, every_seconds: everySeconds, shrunk } = stateIn(given);
-  const { backups, replication } = context.files;
-  if (state === "saved") await backups.noteSaved({ problems, everySeconds, shrunk });
-  await (state === "running" ? backups.hold(id) : backups.release(id));
-  sendJson(res, 200, { nodes: (await replication.spread(1)).copies });
+  const nodes = await context.files.noteBackup(async (backups) => {
+    if (state === "saved") await backups.noteSaved({ problems, everySeconds, shrunk });
+    await (state === "running" ? backups.hold(id) : backups.release(id));
+  });
+  sendJson(res, 200, { nodes });
 }

@@ -34,8 +34,8 @@ export async function copySource(exchange: S3Exchange): Promise<FileVersion> {
   const { headers } = request;
   const { bucket, name } = sourceIn(String(headers[SOURCE]));
   checkAccess(exchange, { need: "read", bucket, method: "GET" });
-  await context.files.replication.catchUp(); // a copy of an outdated version would outlive the newer one
-  const version = await context.files.find(bucket, name).catch(async (error: unknown) => {
+  // A copy of an outdated version would outlive the newer one.
+  const version = await context.files.findLatest(bucket, name).catch(async (error: unknown) => {
     if (!hasCode(error, "NOT_FOUND")) throw error;
     await mustExist(exchange, bucket);
     // S3 reads "+" as a space, so some clients send one for it, and others never encode it.
@@ -72,6 +72,16 @@ export function checksumObserver(algorithm: string, type: Checksums = {}): Conte
   const hasher = hasherOf(algorithm);
   const end = async () => ({ checksums: { [CHECKSUM_PREFIX + algorithm]: await checksumOf(hasher), ...type } });
   return { update: (bytes) => hasher.update(bytes), end };
+}
+
+/** Computes the checksum of one part of a file, with the algorithm of the file's checksum. */
+export function partObserver({
+  checksums,
+}: {
+  readonly checksums?: Checksums | undefined;
+}): ContentObserver | undefined {
+  const mode = checksums && modeOfFile({ details: { checksums } });
+  return mode ? checksumObserver(mode.algorithm) : undefined;
 }
 
 export const copyObject: Answer = async (exchange) => {

@@ -1,5 +1,5 @@
 import type { IncomingHttpHeaders } from "node:http";
-import { CaskError, hasCode } from "../../core/errors.ts";
+import { CaskError } from "../../core/errors.ts";
 import { etagOf, type FileVersion } from "../../files/file-version.ts";
 import type { Files } from "../../files/files.ts";
 import { parseDate } from "./dates.ts";
@@ -27,20 +27,14 @@ export async function expectedBy(
   const isAsking = conditions.expect !== undefined && (match ?? noneMatch ?? since) !== undefined;
   const simple = more || isAsking ? null : simpleCondition(conditions);
   if (simple !== null) return simple;
-  await files.replication.catchUp();
-  const version = await files.find(bucket, name).catch((error: unknown) => {
-    if (hasCode(error, "NOT_FOUND")) return null;
-    throw error;
+  return files.expectation(bucket, name, (version) => {
+    const shown = version && shownBy(version);
+    return (
+      isMeant(conditions, shown) &&
+      !(noneMatch !== undefined && shown && hasWeakTag(noneMatch, shown)) &&
+      (version === null || !more || more(version))
+    );
   });
-  const shown = version && shownBy(version);
-  const isMet =
-    isMeant(conditions, shown) &&
-    !(noneMatch !== undefined && shown && hasWeakTag(noneMatch, shown)) &&
-    (version === null || !more || more(version));
-  // The change is made only if the name still shows the same.
-  if (isMet) return version === null ? "absent" : etagOf(version);
-  await files.acknowledged(); // the change that decided must not be lost
-  throw new CaskError("PRECONDITION_FAILED", "nothing was changed, because the file does not fulfil the conditions");
 }
 
 /** For requests that change the name later or never. Rejects as `expectedBy` does. */

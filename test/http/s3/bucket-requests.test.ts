@@ -1,8 +1,9 @@
 import { hash } from "node:crypto";
 import { CaskError } from "../../../src/core/errors.ts";
+import { Replication } from "../../../src/files/agreement/replication.ts";
+import { BucketRequests } from "../../../src/files/bucket-requests.ts";
 import { Files } from "../../../src/files/files.ts";
 import { MultipartUploads } from "../../../src/files/multipart-uploads.ts";
-import { Replication } from "../../../src/files/replication/replication.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
 import { sendRaw } from "../../support/s3/signed-request.ts";
 
@@ -56,7 +57,7 @@ describe.each([
   });
 
   test("is not acknowledged if too few nodes have the change", async () => {
-    jest.spyOn(Files.prototype, "setBucket").mockRejectedValue(new CaskError("TOO_FEW_COPIES", ""));
+    jest.spyOn(BucketRequests.prototype, "set").mockRejectedValue(new CaskError("TOO_FEW_COPIES", ""));
     expect([(await send(`PUT /docs?${name}`, body)).status, (await send(`DELETE /docs?${name}`)).status]).toEqual([
       503, 503,
     ]);
@@ -239,7 +240,7 @@ test("a repeated change of an object succeeds only when enough nodes have the fi
   const PRIVATE = { "x-amz-acl": "private" };
   await send("PUT /docs/same", "a");
   await send("PUT /docs/same?acl", "", PRIVATE);
-  jest.spyOn(Files.prototype, "acknowledged").mockRejectedValue(new CaskError("TOO_FEW_COPIES", ""));
+  jest.spyOn(Replication.prototype, "spread").mockResolvedValue({ copies: 1, needed: 2, failures: [], confirmed: [] });
   expect([
     (await send("PUT /docs/same?acl", "", PRIVATE)).status,
     (await send("DELETE /docs/same?tagging")).status,

@@ -73,7 +73,7 @@ test("refuses exactly the names that the SDK has, and that no operation of cask 
   const named = (kind: string) => [...new Set(members.flatMap((each) => (each.kind === kind ? [each.name] : [])))];
   const inPaths = OPERATIONS_OF_SDK.flatMap(({ path }) => [...new URLSearchParams(path.split("?")[1]).keys()]);
   const read = OPERATIONS.flatMap(({ request, parameters = [] }) => [request.split("?")[1], ...parameters]);
-  const parameters = new Set([...named("parameter"), ...inPaths]).difference(new Set([...read, "x-id"]));
+  const parameters = new Set([...named("parameter"), ...inPaths].filter((name) => ![...read, "x-id"].includes(name)));
   expect(UNSUPPORTED_PARAMETERS).toEqual([...parameters].sort());
 
   const headers = named("header").filter((name) => ![...HEADERS.values()].some((known) => known.test(name)));

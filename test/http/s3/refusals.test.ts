@@ -96,7 +96,7 @@ test.each<[string, string, ToSend["headers"], number]>([
   ["PUT", "/docs/a?Cache-Control=no-cache&Content-Type=&_=1&12345", { "x-amz-of-tomorrow": "1" }, 200],
   ["DELETE", "/docs/none?reason=old", { "x-amz-api-version": "2006-03-01", "x-amz-acl": "private" }, 204],
 ])("ignores in %s %s %j what S3 does not define for it", async (method, path, headers, status) => {
-  expect(await send(method, path, { headers })).toMatchObject({ status });
+  expect(await send(method, path, { headers: { ...headers } })).toMatchObject({ status });
 });
 
 test("takes a copy without a key for no other operation", async () => {

@@ -100,7 +100,7 @@ const at = (url) => new Client({ endPoint: "127.0.0.1", port: Number(new URL(url
 const [client, bytes] = [at(one), require("node:fs").readFileSync(path)];
 async function post(maxBytes) {
   const policy = client.newPostPolicy();
-  policy.setBucket("minio-js");
+  policy.bucketRequests.set("minio-js");
   policy.setKey("posted");
   policy.setContentType("image/png");
   policy.setContentLengthRange(1, maxBytes);

@@ -101,7 +101,8 @@ export function watchEachOther(cluster: SimCluster, random: Random): Detector {
         for (const other of cluster.hosts) {
           if (other.run === run) continue;
           const target = other.run;
-          const passes = network.isOpen(run.url, other.url) && network.isOpen(other.url, run.url);
+          const hasGossip = !cluster.withoutGossip.has(run.uuid) && !cluster.withoutGossip.has(other.uuid);
+          const passes = hasGossip && network.isOpen(run.url, other.url) && network.isOpen(other.url, run.url);
           const answers = target?.ready && !target.clock.isFrozen && random.next() >= network.faults.loss;
           if (passes && answers) {
             if (random.next() >= 0.8) continue;

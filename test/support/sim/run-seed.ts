@@ -117,7 +117,7 @@ async function growFromOne(cluster: SimCluster, uploads: Uploads, random: Random
 }
 
 /** Determines the replication, its maximum and the grace periods from the seed. */
-function settingsOf(seed: number): SimSettings {
+export function settingsOf(seed: number): SimSettings {
   return {
     replication: 3,
     maxReplication: seed % 3 === 0 ? 4 : 3,

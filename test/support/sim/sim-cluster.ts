@@ -69,6 +69,8 @@ export class SimCluster {
   readonly files: FileClients;
   /** Blobs that an operator has deleted by their hash. */
   readonly removable = new Set<Key>();
+  /** Nodes whose port for gossip is blocked. They still respond to requests. */
+  readonly withoutGossip = new Set<string>();
   private readonly hash = createHash("sha1");
   private readonly random: (stream: string) => Random;
   private readonly detector: Detector;

@@ -4,8 +4,10 @@ import { CaskError } from "../../../src/core/errors.ts";
 import type { Key } from "../../../src/core/key.ts";
 import type { KeyDigest, KeyRange } from "../../../src/core/key-range.ts";
 import { BATCHED_BLOB_MAX_BYTES, GET_HEDGE_MS, VOUCH_TIMEOUT_MS } from "../../../src/core/limits.ts";
+import type { Comparison } from "../../../src/files/agreement/comparison.ts";
+import type { ConditionalChanges } from "../../../src/files/agreement/conditional-changes.ts";
+import type { Replication } from "../../../src/files/agreement/replication.ts";
 import type { Files } from "../../../src/files/files.ts";
-import type { Comparison } from "../../../src/files/replication/comparison.ts";
 import type {
   ChangesPart,
   ChangesRequest,
@@ -39,6 +41,8 @@ export interface ServingNode extends Reached {
   readonly cluster: Cluster;
   readonly isWriteable: boolean;
   readonly files: Files;
+  readonly replication: Replication;
+  readonly conditional: ConditionalChanges;
   readonly comparison: Comparison;
   readonly placements: Placements;
 }
@@ -134,7 +138,7 @@ export class SimPeer implements RemotePeer, MemberRequests {
     use: (parts: AsyncIterable<ChangesPart>) => Promise<T>,
     signal?: AbortSignal,
   ): Promise<T> {
-    const parts = await this.call(async (node) => [...node.files.replication.answer(request)], signal);
+    const parts = await this.call(async (node) => [...node.replication.answer(request)], signal);
     const { network, caller } = this.options;
     const cutAt = network.cuts() ? parts.length - 1 : null;
     const ms = network.faults.versionMs * parts.reduce((sum, { versions }) => sum + versions.length, 0);
@@ -143,11 +147,11 @@ export class SimPeer implements RemotePeer, MemberRequests {
   }
 
   announceChanges(from: string, signal?: AbortSignal): Promise<void> {
-    return this.call((node) => node.files.replication.fetchFrom(from), signal);
+    return this.call((node) => node.replication.fetchFrom(from), signal);
   }
 
   changeFile(change: ConditionalChange, signal?: AbortSignal): Promise<number> {
-    return this.call((node) => node.files.conditional.decide(change), signal);
+    return this.call((node) => node.conditional.decide(change), signal);
   }
 
   askNames(query: NamesQuery, signal?: AbortSignal): Promise<NamesAnswer> {

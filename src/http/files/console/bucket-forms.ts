@@ -10,15 +10,11 @@ import { assertKnown, STATUS_OF_CODE } from "../../transfer/responses.ts";
 
 /** `POST /files/`. A bucket that exists is only opened. */
 export async function createBucket({ context, req, res }: FileExchange): Promise<void> {
-  const { files, clock } = context;
   const fields = new URLSearchParams(await readBody(req, context));
   assertKnown("field", fields.keys(), ["bucket"]);
   const bucket = fields.get("bucket") ?? "";
   checkBucket(bucket);
-  await files.prepareLists();
-  if (files.buckets.exists(bucket))
-    await files.acknowledged(); // an earlier request may have failed
-  else await files.setBucket(bucket, { createdMs: clock.wallMs(), acl: "private", policy: null, publicPrefixes: [] });
+  await context.files.bucketRequests.create(bucket, { acl: "private", policy: null, publicPrefixes: [] });
   redirect(res, pathTo("bucket", bucket));
 }
 
@@ -28,7 +24,7 @@ export async function deleteBucket({ context, req, res }: FileExchange, bucket: 
   const { files } = await context.files.list(bucket, { limit: 1 });
   if (files.length > 0) throw new CaskError("PRECONDITION_FAILED", `${bucket} has files: delete them first`);
   await context.multipart.abortAll(bucket);
-  await context.files.removeBucket(bucket);
+  await context.files.bucketRequests.remove(bucket);
   redirect(res, pathTo("buckets"));
 }
 
@@ -41,13 +37,11 @@ export async function showSettings(
   const { access, files } = context;
   const mayConfigure = access.may(access.keyFor(req), "configure", bucket);
   if (!mayConfigure) access.check(req, { need: "inspect", bucket });
-  await files.prepareLists();
-  const totals = files.buckets.totals().find((each) => each.bucket === bucket) ?? { bucket, files: 0, bytes: 0 };
+  const described = await files.bucketRequests.describe(bucket);
   const isOpen = access.may(access.keyFor({ headers: {} }), "read", bucket);
   const maySetQuota = access.may(access.keyFor(req), "limit", bucket);
   const body = settingsPage({
-    ...totals,
-    settings: files.buckets.settings(bucket),
+    ...described,
     mayConfigure,
     maySetQuota,
     isOpen,
@@ -66,9 +60,8 @@ export async function saveSettings(exchange: FileExchange, bucket: string, named
   const fields = new URLSearchParams(await readBody(req, context));
   try {
     const changes = changesIn(topic, fields, bucket);
-    await files.prepareLists();
-    const created = files.buckets.exists(bucket) ? {} : { createdMs: clock.wallMs() };
-    await files.setBucket(bucket, { ...created, ...changes });
+    const created = (await files.bucketRequests.exists(bucket)) ? {} : { createdMs: clock.wallMs() };
+    await files.bucketRequests.set(bucket, { ...created, ...changes });
     redirect(res, `${pathTo("bucket", bucket)}?settings&saved=${topic}#${topic}`);
   } catch (error) {
     if (!(error instanceof CaskError) || error.code !== "BAD_REQUEST") throw error;

@@ -24,13 +24,8 @@ async function givenAcl(exchange: S3Exchange): Promise<Acl> {
   return named;
 }
 
-async function setFacts(exchange: S3Exchange, facts: FileFacts): Promise<void> {
-  const { files } = exchange.context;
-  const isLatest = await files.prepareFacts(facts);
-  const file = await findObject(exchange);
-  const isSame = Object.entries(facts).every(([name, value]) => file.details[name as keyof FileFacts] === value);
-  if (!isLatest || !isSame) await files.setFacts(file, facts);
-  else await files.acknowledged(); // an earlier request may have failed
+function setFacts(exchange: S3Exchange, facts: FileFacts): Promise<void> {
+  return exchange.context.files.setFacts(() => findObject(exchange), facts);
 }
 
 export const putObjectAcl: Answer = async (exchange) => {
@@ -48,7 +43,7 @@ export const getObjectAcl: Answer = async (exchange) => {
 export const putBucketAcl: Answer = async (exchange) => {
   await mustExist(exchange);
   const acl = await givenAcl(exchange);
-  await exchange.context.files.setBucket(exchange.request.bucket, { acl });
+  await exchange.context.files.bucketRequests.set(exchange.request.bucket, { acl });
   sendEmpty(exchange, 200);
 };
 
@@ -88,13 +83,13 @@ export const getBucketTagging: Answer = async (exchange) => {
 export const putBucketTagging: Answer = async (exchange) => {
   await mustExist(exchange);
   const tags = tagsInXml(await bodyXml(exchange, "Tagging"));
-  await exchange.context.files.setBucket(exchange.request.bucket, { tags });
+  await exchange.context.files.bucketRequests.set(exchange.request.bucket, { tags });
   sendEmpty(exchange, 204);
 };
 
 export const deleteBucketTagging: Answer = async (exchange) => {
   await mustExist(exchange);
-  await exchange.context.files.setBucket(exchange.request.bucket, { tags: null });
+  await exchange.context.files.bucketRequests.set(exchange.request.bucket, { tags: null });
   sendEmpty(exchange, 204);
 };
 

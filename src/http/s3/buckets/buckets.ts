@@ -32,9 +32,8 @@ export const listBuckets: Answer = async (exchange) => {
   }
   const [prefix, after] = [query.get("prefix") ?? "", query.get("continuation-token") ?? ""];
   const { files } = context;
-  await files.prepareLists();
   const isShown = (name: string) => name.startsWith(prefix) && name > after && context.access.may(key, "read", name);
-  const names = files.buckets.list().filter(isShown);
+  const names = (await files.bucketRequests.list()).filter(isShown);
   const page = names.slice(0, limit);
   const buckets = page.map((Name) => ({
     Name,
@@ -61,11 +60,8 @@ export const createBucket: Answer = async (exchange) => {
   checkElements(body, ["LocationConstraint", "Tags"]);
   const tags = body["Tags"] === undefined ? null : tagsInXml({ TagSet: body["Tags"] });
   try {
-    if (await exists(exchange)) {
-      await context.files.acknowledged(); // an earlier request may have failed
-      throw new S3Error(409, "BucketAlreadyOwnedByYou");
-    }
-    await context.files.setBucket(bucket, { createdMs: context.clock.wallMs(), acl, tags });
+    const isNew = await context.files.bucketRequests.create(bucket, { acl, tags });
+    if (!isNew) throw new S3Error(409, "BucketAlreadyOwnedByYou");
   } catch (error) {
     if (!(error instanceof CaskError) || error.code !== "BAD_REQUEST") throw error;
     throw new S3Error(400, "InvalidBucketName", error.message);
@@ -88,18 +84,12 @@ export const deleteBucket: Answer = async (exchange) => {
   const { files: some } = await files.list(bucket, { limit: 1 });
   if (some.length > 0) throw new S3Error(409, "BucketNotEmpty");
   await multipart.abortAll(bucket);
-  await files.removeBucket(bucket);
+  await files.bucketRequests.remove(bucket);
   sendEmpty(exchange, 204);
 };
 
-export async function exists({ context, request }: S3Exchange, bucket = request.bucket): Promise<boolean> {
-  const { files } = context;
-  await files.replication.ready();
-  if (files.buckets.exists(bucket)) return true;
-  const silent = await files.replication.catchUp();
-  if (files.buckets.exists(bucket)) return true;
-  if (silent.length === 0) return false;
-  throw new CaskError("DONT_KNOW", `nodes that did not respond may know the bucket: ${silent.join(", ")}`);
+export function exists({ context, request }: S3Exchange, bucket = request.bucket): Promise<boolean> {
+  return context.files.bucketRequests.exists(bucket);
 }
 
 /** `bucket`: by default, that of the request. */
@@ -110,9 +100,7 @@ export async function mustExist(exchange: S3Exchange, bucket = exchange.request.
 /** Returns the settings of the request's bucket. Rejects with DONT_KNOW if this node may have older ones. */
 export async function currentSettings(exchange: S3Exchange): Promise<BucketSettings> {
   await mustExist(exchange);
-  const { files } = exchange.context;
-  if (!files.replication.isCurrent) await files.prepareLists();
-  return files.buckets.settings(exchange.request.bucket);
+  return exchange.context.files.bucketRequests.settings(exchange.request.bucket);
 }
 
 export function noSuchBucket(): S3Error {

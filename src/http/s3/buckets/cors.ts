@@ -29,13 +29,13 @@ export const putCors: Answer = async (exchange) => {
   if (cors.length === 0 || cors.length > RULES_MAX_COUNT) throw malformed();
   const problem = problemOfRules(cors);
   if (problem !== null) throw invalid(problem);
-  await context.files.setBucket(request.bucket, { cors });
+  await context.files.bucketRequests.set(request.bucket, { cors });
   sendEmpty(exchange, 200);
 };
 
 export const deleteCors: Answer = async (exchange) => {
   await mustExist(exchange);
-  await exchange.context.files.setBucket(exchange.request.bucket, { cors: [] });
+  await exchange.context.files.bucketRequests.set(exchange.request.bucket, { cors: [] });
   sendEmpty(exchange, 204);
 };
 

@@ -45,7 +45,7 @@ export const putLifecycle: Answer = async (exchange) => {
   if (!Number.isInteger(days) || days <= 0) throw notImplemented("lifecycle rules without an expiration in days");
   if (rule["Status"] !== "Enabled" && rule["Status"] !== "Disabled") throw malformed();
   const ttlSeconds = rule["Status"] === "Enabled" ? days * DAY_SECONDS : null;
-  await context.files.setBucket(request.bucket, { ttlSeconds });
+  await context.files.bucketRequests.set(request.bucket, { ttlSeconds });
   sendEmpty(exchange, 200);
 };
 
@@ -58,6 +58,6 @@ function elementsIn(value: unknown): Readonly<Record<string, unknown>> {
 
 export const deleteLifecycle: Answer = async (exchange) => {
   await mustExist(exchange);
-  await exchange.context.files.setBucket(exchange.request.bucket, { ttlSeconds: null });
+  await exchange.context.files.bucketRequests.set(exchange.request.bucket, { ttlSeconds: null });
   sendEmpty(exchange, 204);
 };

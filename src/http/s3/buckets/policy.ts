@@ -17,7 +17,7 @@ export const putPolicy: Answer = async (exchange) => {
   const { context, request } = exchange;
   const text = await bodyText(exchange, POLICY_MAX_BYTES);
   const publicPrefixes = prefixesIn(text, request.bucket);
-  await context.files.setBucket(request.bucket, { policy: text, publicPrefixes });
+  await context.files.bucketRequests.set(request.bucket, { policy: text, publicPrefixes });
   sendEmpty(exchange, 204);
 };
 
@@ -29,7 +29,7 @@ export const getPolicy: Answer = async (exchange) => {
 
 export const deletePolicy: Answer = async (exchange) => {
   await mustExist(exchange);
-  await exchange.context.files.setBucket(exchange.request.bucket, { policy: null, publicPrefixes: [] });
+  await exchange.context.files.bucketRequests.set(exchange.request.bucket, { policy: null, publicPrefixes: [] });
   sendEmpty(exchange, 204);
 };
 

@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { crc32 } from "node:zlib";
 import { Xxh3_64, Xxh3_128, Xxh64 } from "@aws-sdk/checksums/xxh";
-import type { FilePart, FileVersion } from "../../../files/file-version.ts";
+import type { FileDetails, FilePart, FileVersion } from "../../../files/file-version.ts";
 import type { ByteRange } from "../../../peer/peer.ts";
 import { S3Error } from "../errors.ts";
 import { combineCrcs } from "./combine-crcs.ts";
@@ -135,7 +135,11 @@ export function modeOf({ details }: Pick<FileVersion, "details">): ChecksumMode 
 }
 
 /** How the checksum of a finished file was made, or null. */
-export function modeOfFile({ details: { checksums } }: Pick<FileVersion, "details">): ChecksumMode | null {
+export function modeOfFile({
+  details: { checksums },
+}: {
+  readonly details: Pick<FileDetails, "checksums">;
+}): ChecksumMode | null {
   if (!checksums) return null;
   const algorithm = Object.keys(ALGORITHMS).find((name) => checksums[CHECKSUM_PREFIX + name] !== undefined);
   return algorithm === undefined ? null : { algorithm, type: checkType(checksums[TYPE]) ?? "FULL_OBJECT" };

@@ -13,9 +13,8 @@ export const listParts: Answer = async (exchange) => {
   const { context, request } = exchange;
   const limit = Math.min(countIn(request.query, "max-parts") ?? PAGE_COUNT, PAGE_COUNT);
   const marker = countIn(request.query, "part-number-marker") ?? 0;
-  await context.files.prepareLists(); // clients complete an upload with the parts that it lists
+  const parts = await context.multipart.listParts(request.query.get("uploadId") ?? "", marker, limit + 1);
   const upload = await findUpload(exchange);
-  const parts = context.multipart.parts(upload.id, marker, limit + 1);
   const page = parts.slice(0, limit);
   sendXml(exchange, "ListPartsResult", {
     Bucket: request.bucket,

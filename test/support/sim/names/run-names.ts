@@ -88,9 +88,11 @@ interface Parts {
 async function makeBucket(cluster: SimCluster, expires: boolean): Promise<void> {
   let isMade = false;
   const [run] = cluster.running();
-  void run?.files.setBucket(BUCKET, { createdMs: run.clock.wallMs(), ttlSeconds: expires ? 3_600 : null }).then(() => {
-    isMade = true;
-  });
+  void run?.files.bucketRequests
+    .set(BUCKET, { createdMs: run.clock.wallMs(), ttlSeconds: expires ? 3_600 : null })
+    .then(() => {
+      isMade = true;
+    });
   await cluster.pass(3_000);
   if (!isMade) throw new Error("a cluster without faults can't make a bucket");
 }

@@ -11,6 +11,8 @@ import type { FileVersion } from "../file-version.ts";
 const ANSWER_TIMEOUT_MS = 2_000;
 const NODES_MAX_COUNT = 3;
 
+export type Question = Omit<NamesQuery, "member" | "seen" | "lacksNames">;
+
 /** Lets other nodes answer while the list of this node is incomplete or out of date. */
 export class NamesElsewhere {
   private readonly options: {
@@ -25,7 +27,7 @@ export class NamesElsewhere {
   }
 
   /** Returns null if no node can answer. */
-  async ask(asked: Omit<NamesQuery, "member" | "seen" | "lacksNames">): Promise<Listing | null> {
+  async ask(asked: Question): Promise<Listing | null> {
     const { directory, view, clock, random } = this.options;
     const { nodes, self } = view();
     const query = { ...asked, member: self, seen: directory.table.seen(), lacksNames: !directory.isComplete };
@@ -39,15 +41,6 @@ export class NamesElsewhere {
     }
     return null;
   }
-}
-
-/** For `NamesElsewhere` of another node. Lists need no parts, of which a file may have thousands. */
-export function answerOf(listing: Listing, { kind }: NamesQuery): NamesAnswer {
-  const files = listing.files.map(({ state: _live, ...file }) => {
-    const details = kind === "file" ? file.details : { ...file.details, parts: [] };
-    return { ...file, details: JSON.stringify(details) };
-  });
-  return { ...listing, files };
 }
 
 function versionOf({ details, ...file }: NamesAnswer["files"][number]): FileVersion {

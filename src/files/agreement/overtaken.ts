@@ -1,13 +1,11 @@
 import type { ClusterView, ViewNode } from "../../cluster/cluster-view.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
-import type { Directory } from "../directory/directory.ts";
 import { majorityOf } from "./members.ts";
 import type { Replication } from "./replication.ts";
 
 const FETCH_TIMEOUT_MS = 10_000;
 
 interface Parts {
-  readonly directory: Pick<Directory, "table">;
   readonly replication: Pick<Replication, "fetchInTime">;
   readonly view: () => ClusterView;
 }
@@ -28,14 +26,4 @@ export async function fetchEarlierChanges(
   } catch (error) {
     throw new CaskError("DONT_KNOW", `this node lacks changes of the others, try again: ${messageOf(error)}`, error);
   }
-}
-
-/** Rejects with DONT_KNOW if an upload has ended after `fetchEarlierChanges`: an earlier change may have won. */
-export async function assertNotOvertaken(parts: Parts, id: string, confirmed: readonly ViewNode[]): Promise<void> {
-  if (!(await fetchEarlierChanges(parts, confirmed))) return;
-  if (parts.directory.table.version(id)?.state !== "gone") return;
-  throw new CaskError(
-    "DONT_KNOW",
-    "another change of this name won, which this node did not know: upload the file again",
-  );
 }

@@ -1,5 +1,6 @@
 import type { ClusterView, ViewNode } from "../../cluster/cluster-view.ts";
 import { withTimeout } from "../../core/async/deadlines.ts";
+import { WAIT_MAX_MS, withinLimit } from "../../core/async/request-limit.ts";
 import { SharedRun } from "../../core/async/shared-run.ts";
 import type { StepResult } from "../../core/async/worker.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
@@ -12,12 +13,7 @@ import {
   type Vector,
 } from "../../peer/directory-protocol.ts";
 import type { Directory } from "../directory/directory.ts";
-import {
-  IncomingChanges,
-  type IncomingOptions,
-  LONG_ANSWER_PARTS_COUNT,
-  LONG_ANSWER_WAIT_MS,
-} from "./incoming-changes.ts";
+import { IncomingChanges, type IncomingOptions, LONG_ANSWER_PARTS_COUNT } from "./incoming-changes.ts";
 import { hasMetOthers, type Member, majorityOf } from "./members.ts";
 
 /** A change is acknowledged when enough nodes have it, and the others had this time. */
@@ -129,7 +125,7 @@ export class Replication {
         resolve({ copies, needed: writeQuorum, failures: [...failures, ...late], confirmed: [...confirmed] });
       };
       let cancel = clock.timer(OTHERS_WAIT_MS, () => {
-        cancel = clock.timer(LONG_ANSWER_WAIT_MS - OTHERS_WAIT_MS, end);
+        cancel = clock.timer(WAIT_MAX_MS - OTHERS_WAIT_MS, end);
         for (const node of waiting) this.memberOf(node).isLate = true;
         settle();
       });
@@ -248,7 +244,7 @@ export class Replication {
 
   /** Rejects with DONT_KNOW when a client has waited for other nodes long enough. The work goes on. */
   withinLimit<T>(work: Promise<T>): Promise<T> {
-    return withTimeout(this.options.clock, LONG_ANSWER_WAIT_MS, work, notStored);
+    return withinLimit(this.options.clock, work);
   }
 
   /** Fetches the changes of all members. Returns false if one did not respond, or is unknown. */
@@ -390,8 +386,4 @@ export class Replication {
 
 function withoutFiles(): CaskError {
   return new CaskError("NOT_BUILT", "this node has no named files: upgrade it");
-}
-
-function notStored(): CaskError {
-  return new CaskError("DONT_KNOW", "a node is fetching many names, or its disk is slow: try again later");
 }

@@ -1,12 +1,12 @@
-import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
-import { KeyedMutex } from "../core/async/keyed-mutex.ts";
-import { CaskError } from "../core/errors.ts";
-import { keyOfBytes } from "../core/key.ts";
-import type { ConditionalChange } from "../peer/directory-protocol.ts";
-import type { Directory } from "./directory/directory.ts";
-import { etagOf, type FileVersion } from "./file-version.ts";
-import { majorityOf } from "./replication/members.ts";
-import type { Replication } from "./replication/replication.ts";
+import type { ClusterView, ViewNode } from "../../cluster/cluster-view.ts";
+import { KeyedMutex } from "../../core/async/keyed-mutex.ts";
+import { CaskError } from "../../core/errors.ts";
+import { keyOfBytes } from "../../core/key.ts";
+import type { ConditionalChange } from "../../peer/directory-protocol.ts";
+import type { Directory } from "../directory/directory.ts";
+import { etagOf, type FileVersion } from "../file-version.ts";
+import { majorityOf } from "./members.ts";
+import type { Replication } from "./replication.ts";
 
 export interface ConditionalChangesOptions {
   readonly directory: Directory;
@@ -82,7 +82,7 @@ export class ConditionalChanges {
   }
 
   /** Resolves with the number of nodes that have all changes: at least a majority. */
-  async acknowledged(): Promise<number> {
+  private async acknowledged(): Promise<number> {
     const { replication, view } = this.options;
     const quorum = Math.max(view().writeQuorum, majorityOf(view().nodes));
     const { copies, needed, failures } = await replication.spread(quorum);

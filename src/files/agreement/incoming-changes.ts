@@ -1,5 +1,6 @@
 import type { Clock } from "../../core/async/clock.ts";
 import { withTimeout } from "../../core/async/deadlines.ts";
+import { WAIT_MAX_MS } from "../../core/async/request-limit.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import type { ChangesEnd, ChangesPart } from "../../peer/directory-protocol.ts";
 import type { Directory } from "../directory/directory.ts";
@@ -14,9 +15,6 @@ const UNSTORED_MAX_COUNT = 10_000;
 
 /** An answer with so many parts is for a node that was away, or has lost its list. */
 export const LONG_ANSWER_PARTS_COUNT = 5;
-
-/** The longest time that a request waits while this node fetches many names. */
-export const LONG_ANSWER_WAIT_MS = 20_000;
 
 const ASK_RETRY_MS = 1_000;
 
@@ -66,7 +64,7 @@ export class IncomingChanges {
    */
   async afterLongAnswers<T>(fetchRest: () => Promise<unknown>, askOthers?: () => Promise<T | null>): Promise<T | null> {
     const { clock } = this.options;
-    const endMs = clock.nowMs() + LONG_ANSWER_WAIT_MS;
+    const endMs = clock.nowMs() + WAIT_MAX_MS;
     while (this.long) {
       if (clock.nowMs() >= endMs) throw stillFetching();
       await withTimeout(clock, ASK_RETRY_MS, this.long.promise, stillFetching).catch(() => undefined);
