@@ -117,13 +117,21 @@ test.each([
     remove: async (name: string) => name === "full" && Promise.reject(new CaskError("NO_SPACE", "")),
     put: async (name: string) => ({ version: { name }, isNew: true, copies: 2, replicas: 1, wanted: 3 }),
   };
-  const [check, begin] = [jest.fn(), jest.fn()];
+  const [check, begin, inc] = [jest.fn(), jest.fn(), jest.fn()];
   cockatielHandler(
-    stub({ uniqueFiles, access: { check }, foreground: { begin }, clock: new ManualClock(), log: spyLog() }),
+    stub({
+      uniqueFiles,
+      metrics: { uploads: { inc } },
+      access: { check },
+      foreground: { begin },
+      clock: new ManualClock(),
+      log: spyLog(),
+    }),
   )(request(method, {}, path), res);
   await settle();
   expect(sent).toMatchObject({ status, headers });
   expect([check.mock.calls[0][1].need, begin.mock.calls.length]).toEqual(["write", 1]);
+  expect(inc.mock.calls).toEqual(method === "PUT" ? [[{ result: "success" }]] : []);
 });
 
 describe("a result of a build", () => {
