@@ -20,7 +20,7 @@ import { nextHeader } from "./history/next-header.ts";
 import { inOrder, weightOfSize } from "./in-order.ts";
 import { Lock, STALE_MS } from "./lock.ts";
 import { type ListedFile, savedFormOf } from "./restoring/current-files.ts";
-import { type Saved, type SavedFile, snapshotName, writeSnapshot } from "./snapshot.ts";
+import { type Saved, type SavedFile, snapshotName, snapshotPath, writeSnapshot } from "./snapshot.ts";
 import { plainFetch } from "./streams/plain-fetch.ts";
 import { resumed } from "./streams/resumed.ts";
 import type { Target } from "./target.ts";
@@ -79,7 +79,12 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterFac
   const { cask, target, onNote } = options;
   return ClusterLists.use(cask, async (lists) => {
     const catalog = await readCatalog(target, onNote);
-    if (catalog.length === 0) onNote?.(`${target.name} has no snapshots yet: this is the first one`);
+    const last = catalog.at(-1);
+    if (last?.error?.code === "STORAGE_FAILED") {
+      // Without it, a loss may go unnoticed.
+      throw new CaskError("STORAGE_FAILED", `can't read ${snapshotPath(last.name)}: ${last.error.message}`, last.error);
+    }
+    if (!last) onNote?.(`${target.name} has no snapshots yet: this is the first one`);
     const own = clusterWith(volumes, catalog) ?? "";
     const former = new FormerParts(target, catalog.findLast(({ cluster, error }) => cluster === own && !error)?.name);
     const backup = new Backup(options, new Contents(target, new RateLimit(options.bytesPerSecond, clock)), former);

@@ -1,6 +1,7 @@
 import { gunzipSync, gzipSync } from "node:zlib";
 import { compare, Totals } from "../../src/backup/history/comparison.ts";
 import { listSnapshots, type Saved, snapshotName, snapshotPath } from "../../src/backup/snapshot.ts";
+import { CaskError } from "../../src/core/errors.ts";
 import type { StatusOfAll } from "../../src/http/pages/dashboard/health-section.ts";
 import { MemoryTarget } from "../support/backup/memory-target.ts";
 import { Calendar, DAY_MS, HOUR_MS, Site } from "../support/backup/site.ts";
@@ -129,6 +130,25 @@ test.each([400, -400])("the last snapshot is the newest after the cluster's cloc
     const [last] = await nights(site, 1);
     expect((await site.restore()).snapshot).toBe(last);
   }
+});
+
+test("an old snapshot that can't be read stops only removals, and the last one also backups", async () => {
+  const site = await siteWith("docs/a");
+  const names = await nights(site, 2);
+  const get = target.get.bind(target);
+  const failAt = (name = "") => {
+    target.get = (path) =>
+      path === snapshotPath(name) ? Promise.reject(new CaskError("STORAGE_FAILED", "EIO")) : get(path);
+  };
+  failAt(names[0]);
+  const [last] = await nights(site, 1, null);
+  expect((await site.restore()).snapshot).toBe(last);
+  await expect(nights(site, 1)).rejects.toThrow("EIO");
+  failAt((await listSnapshots(target)).at(-1));
+  await expect(site.backUp()).rejects.toThrow("can't read snapshots/");
+  await expect(site.restore()).rejects.toThrow("EIO");
+  expect((await site.restore({ snapshot: last })).snapshot).toBe(last);
+  expect(await listSnapshots(target)).toHaveLength(4);
 });
 
 test("snapshots of version 0.2 belong to the cluster that still has their files", async () => {

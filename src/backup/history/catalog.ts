@@ -13,7 +13,7 @@ export interface Entry extends Partial<Header> {
   readonly cluster: string;
   /** Whether it has neither files nor blobs. */
   readonly isEmpty: boolean;
-  /** CORRUPT or BAD_ROOT. Then only the name is known. */
+  /** CORRUPT, BAD_ROOT or STORAGE_FAILED. Then only the name is known. */
   readonly error?: CaskError;
 }
 
@@ -48,7 +48,7 @@ async function entryOf(target: Target, name: string): Promise<Entry | null> {
   try {
     return { ...unknown, ...(await readBeginning(target, name)), name };
   } catch (error) {
-    if (!(error instanceof CaskError) || error.code === "STORAGE_FAILED") throw error;
+    if (!(error instanceof CaskError)) throw error;
     return error.code === "NOT_FOUND" ? null : { ...unknown, name, isEmpty: false, error };
   }
 }
