@@ -321,13 +321,14 @@ export class Files {
         "the file was replaced or deleted meanwhile, or its entry is damaged: try again",
       );
     };
-    await agreement.write({ needs: isQuorumLow && facts.acl !== "private" ? "asked" : "current", store });
+    await agreement.write({ needs: isQuorumLow && facts.acl !== "private" ? "fetched" : "current", store });
   }
 
   /** Lets all nodes remove the bytes of the files that are deleted now. Resolves with how many know it. */
   purgeDeleted(): Promise<number> {
     const { directory, agreement, onRemoval } = this.options;
-    return agreement.write({ needs: "asked", store: () => directory.add(SYSTEM_BUCKET, PURGED_FILES).then(onRemoval) });
+    const store = () => directory.add(SYSTEM_BUCKET, PURGED_FILES).then(onRemoval);
+    return agreement.write({ needs: "fetched", store });
   }
 
   /** Needs no quorum: a backup matters most while nodes are down. Resolves with how many nodes know it. */

@@ -87,9 +87,9 @@ describe("the steps of a change", () => {
   }
 
   it.each<[string, (files: Files) => Promise<unknown>, string]>([
-    ["deleteBlob", (files) => files.deletedBlobs.add(KEY), "readyForChanges catchUp add onRemoval spread"],
+    ["deleteBlob", (files) => files.deletedBlobs.add(KEY), "catchUp add onRemoval spread"],
     ["allowBlob", (files) => files.deletedBlobs.allow(KEY), "catchUp hide spread"],
-    ["purgeDeleted", (files) => files.purgeDeleted(), "readyForChanges catchUp add onRemoval spread"],
+    ["purgeDeleted", (files) => files.purgeDeleted(), "catchUp add onRemoval spread"],
     ["setFacts", (files) => setFacts(files), "catchUp setFacts spread"],
     ["setBucket", (files) => files.bucketRequests.set("docs", { ttlSeconds: null }), "catchUp endAll set spread"],
     ["removeBucket", (files) => files.bucketRequests.remove("docs"), "catchUp endAll remove spread"],

@@ -114,9 +114,9 @@ function setUp() {
 
 describe("files", () => {
   test.each<[string, (files: Files) => Promise<unknown>, string]>([
-    ["deleting a blob", (files) => files.deletedBlobs.add(KEY), "readyForChanges catchUp add onRemoval spread"],
+    ["deleting a blob", (files) => files.deletedBlobs.add(KEY), "catchUp add onRemoval spread"],
     ["allowing a blob", (files) => files.deletedBlobs.allow(KEY), "catchUp hide spread"],
-    ["a purge", (files) => files.purgeDeleted(), "readyForChanges catchUp add onRemoval spread"],
+    ["a purge", (files) => files.purgeDeleted(), "catchUp add onRemoval spread"],
     ["new facts", (files) => files.setFacts(async () => FILE, { acl: "private" }), "catchUp setFacts spread"],
     [
       "the end of a ttl",
@@ -346,7 +346,7 @@ describe("an upload in parts", () => {
 });
 
 test.each([
-  [1, "public-read", "readyForChanges catchUp setFacts spread"],
+  [1, "public-read", "catchUp setFacts spread"],
   [1, "private", "catchUp !DONT_KNOW"],
   [2, "public-read", "catchUp !DONT_KNOW"],
 ] as const)(

@@ -20,11 +20,13 @@ export type ListStatus = Pick<Replication, "isComplete" | "isCurrent" | "mayBeNe
 export interface Preparation {
   /**
    * - `current`: the list has every acknowledged change. Otherwise the change is refused with DONT_KNOW.
-   * - `asked`: the list has the changes of those that respond, and the node knows the time.
-   * - `ready`: like `asked`, for a name that no earlier change can have. Usually needs no request.
+   * - `fetched`: the list has the changes of the nodes that respond. The change is never refused for that.
+   * - `ready`: the node is not fetching many names, and knows the time if its quorum is a majority. Enough for
+   *   a name that no earlier change can have. Usually needs no request.
+   * - `asked`: both `ready` and `fetched`.
    * - `nothing`: for changes that must not wait for other nodes.
    */
-  readonly needs: "current" | "asked" | "ready" | "nothing";
+  readonly needs: "current" | "fetched" | "ready" | "asked" | "nothing";
   /** Runs while other nodes are asked, such as storing the bytes of an upload. */
   readonly meanwhile?: () => Promise<void>;
 }
@@ -99,8 +101,8 @@ export class Agreement {
   private async prepare({ needs, meanwhile }: Preparation): Promise<Known> {
     const { replication } = this.options;
     if (needs === "current") await this.read(() => undefined);
-    else if (needs !== "nothing") await replication.readyForChanges();
-    const asking = needs === "asked" ? replication.catchUp() : [];
+    if (needs === "ready" || needs === "asked") await replication.readyForChanges();
+    const asking = needs === "fetched" || needs === "asked" ? replication.catchUp() : [];
     const [silent] = await Promise.all([asking, meanwhile?.()]);
     return {
       silent,

@@ -26,7 +26,7 @@ export class DeletedBlobs {
   add(key: Key): Promise<number> {
     const { directory, agreement, onRemoval } = this.options;
     const store = () => directory.add(SYSTEM_BUCKET, deletedBlobName(key)).then(onRemoval);
-    return agreement.write({ needs: "asked", store });
+    return agreement.write({ needs: "fetched", store });
   }
 
   /** Allows uploads of a blob again, also if only a node that is away knows of its deletion. */
