@@ -95,7 +95,10 @@ export class MultipartUploads {
   /** Returns an unfinished upload. Rejects with NOT_FOUND, or DONT_KNOW if uncertain. */
   async find(id: string): Promise<FileVersion> {
     const { directory, agreement } = this.options;
-    const found = await agreement.read(() => directory.table.version(id), { stale: "if-found", what: "the upload" });
+    const known = directory.table.version(id);
+    const query = () => known ?? directory.table.version(id);
+    // Each part looks for its upload. After a start, `if-found` would wait for silent nodes each time.
+    const found = await agreement.read(query, { stale: known ? "always" : "if-found", what: "the upload" });
     if (!found) throw new CaskError("NOT_FOUND", "there is no such upload, or it has ended");
     return unfinished(found) ?? this.reportEnded();
   }

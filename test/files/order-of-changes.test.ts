@@ -274,13 +274,14 @@ describe("an upload in parts", () => {
     expect(await steps.of(() => uploads.begin(stub(NAME)))).toBe("begin spread");
     expect(await steps.of(() => uploads.list("docs"))).toBe("catchUp");
     expect(await steps.answer("endParts", false, true).of(() => uploads.abort("id"))).toBe(
-      "ready abandon endParts endParts spread",
+      "abandon endParts endParts spread",
     );
   });
 
   test("is unknown only if all nodes say so", async () => {
     const { steps, uploads, table } = begun();
-    table.version.mockReturnValueOnce(null);
+    expect(await steps.of(() => uploads.find("id"))).toBe("");
+    table.version.mockReturnValueOnce(null).mockReturnValueOnce(null);
     expect(await steps.of(() => uploads.find("id"))).toBe("ready catchUp");
     table.version.mockReturnValue(null);
     expect(await steps.of(() => uploads.abort("id"))).toBe("ready catchUp !NOT_FOUND");
@@ -295,7 +296,7 @@ describe("an upload in parts", () => {
     const put = (number: number) => steps.of(() => uploads.putPart({ id: "id", number }, stub({}), signal));
     for (const number of [0, 1.5, 10_001]) expect(await put(number)).toBe("!BAD_REQUEST");
     for (const number of [1, 10_000])
-      expect(await put(number)).toBe("ready readyForChanges catchUp+put begin publish spread");
+      expect(await put(number)).toBe("readyForChanges catchUp+put begin publish spread");
     expect(steps.args["put"]?.[1]).toBe(signal);
     expect(buckets.checkQuota).toHaveBeenCalledWith(OPENED, 0);
   });
@@ -306,18 +307,15 @@ describe("an upload in parts", () => {
       steps.of(() =>
         uploads.complete(stub({ id: "id", parts: [{ number: 1, etag }], ...steps.slow({ check: undefined }) })),
       );
-    expect(await complete()).toBe("readyForChanges catchUp ready check finish publish spread endParts");
-    expect(await complete("other")).toBe("readyForChanges catchUp ready !BAD_REQUEST");
+    expect(await complete()).toBe("readyForChanges catchUp check finish publish spread endParts");
+    expect(await complete("other")).toBe("readyForChanges catchUp !BAD_REQUEST");
     steps.answer("catchUp", ["b"]);
-    expect(await complete("other")).toBe("readyForChanges catchUp ready !DONT_KNOW");
+    expect(await complete("other")).toBe("readyForChanges catchUp !DONT_KNOW");
     expect(await complete()).toContain("publish spread fetchInTime endParts");
     steps.answer("finish", false);
-    expect(await complete()).toBe("readyForChanges catchUp ready check finish catchUp spread !NOT_FOUND");
+    expect(await complete()).toBe("readyForChanges catchUp check finish catchUp spread !NOT_FOUND");
     table.version.mockReturnValue(FILE).mockReturnValueOnce(OPENED);
-    expect([await complete(), steps.result]).toEqual([
-      "readyForChanges catchUp ready check finish spread endParts",
-      FILE,
-    ]);
+    expect([await complete(), steps.result]).toEqual(["readyForChanges catchUp check finish spread endParts", FILE]);
   });
 
   test("from a backup is aborted if it fails, and checks the end of the body after the last part", async () => {
