@@ -23,6 +23,8 @@ export class RecordingClients {
   private moment = 0;
   private name = "f0";
   private sentCount = 0;
+  /** The moment at which `readAll` began. */
+  private lastReadsFrom = 0;
   /** What a client last learned about the name. */
   private known: Shown = null;
 
@@ -54,13 +56,18 @@ export class RecordingClients {
     const change = { kind: "change", value, expected, begin: ++this.moment } as const;
     const at =
       history.push({ ...change, text: `${what} at ${run.uuid}: no answer`, outcome: "unknown", end: Infinity }) - 1;
-    const send = async (to: NodeRun) =>
+    const send = async (to: NodeRun): Promise<string | boolean> =>
       bytes ? putFile(to, { name, bytes, expected }) : to.files.remove(BUCKET, name, expected);
     const [span, reply] = await this.ask(run, what, send);
     const isRefused = reply.kind === "refused" && reply.code === "PRECONDITION_FAILED";
     if (reply.kind !== "done" && !isRefused) return;
     const outcome = isRefused ? "refused" : "done";
-    history[at] = { ...change, text: `${span}: ${outcome}`, outcome, end: ++this.moment };
+    // A deletion that finds no file gets 404 from `/files/`. That answer holds only for an empty name.
+    const answer =
+      reply.kind === "done" && reply.value === false
+        ? { expected: "absent", text: `${span}: no such file` }
+        : { text: `${span}: ${outcome}` };
+    history[at] = { ...change, ...answer, outcome, end: ++this.moment };
     if (!isRefused && name === this.name) this.known = value;
   }
 
@@ -92,15 +99,21 @@ export class RecordingClients {
   /** Reads each name through each node. */
   readAll(): Promise<unknown> {
     const names = [...this.histories.keys()];
+    this.lastReadsFrom = this.moment;
     return Promise.all(this.cluster.running().flatMap((run) => names.map((name) => this.send("get", run, name))));
   }
 
-  /** Reports a breach for each name that is not linearizable. */
+  /**
+   * Reports a breach for each name that is not linearizable, or for which no node answered `readAll`. Errors
+   * contradict nothing, so a cluster that has lost a name and answers only with errors would pass otherwise.
+   */
   judge(): void {
     for (const [name, history] of this.histories) {
       const last = contradictionIn(history)?.slice(-SHOWN_COUNT);
       if (last)
         this.cluster.oracle.breach([`${name} is not linearizable:`, ...last.map(({ text }) => text)].join("\n    "));
+      else if (!history.some(({ kind, begin }) => kind === "read" && begin > this.lastReadsFrom))
+        this.cluster.oracle.breach(`no node answers for ${name} after the faults have ended`);
     }
   }
 }
