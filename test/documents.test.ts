@@ -3,6 +3,7 @@ import { SETTINGS } from "../src/config/settings.ts";
 import type { Setting } from "../src/config/validators.ts";
 import { ERROR_CODES } from "../src/core/errors.ts";
 import { STATUS_OF_CODE } from "../src/http/transfer/responses.ts";
+import { sourceFiles } from "./support/rules/source-files.ts";
 
 /** Pages beside the code. */
 const pages = ["src/storage", "src/gossip", "src/files", "src/repair", "test/support/sim"];
@@ -94,4 +95,13 @@ test.each(pages)("the page in %s names only files that exist, and has at most 60
   const places = ["", "src/", `${folder}/`];
   expect(names.filter((name) => !places.some((place) => existsSync(place + name)))).toEqual([]);
   expect(text.split("\n").length).toBeLessThanOrEqual(61);
+});
+
+test("docs/repair.md lists every worker", () => {
+  const source = sourceFiles("src")
+    .map(({ text }) => text)
+    .join("\n");
+  const made = [...source.matchAll(/(?:new Worker\(\{[^}]*?name: |\bworker\(\s*)"([\w ]+)"/g)].map(([, name]) => name);
+  const [, table = ""] = /^## Workers\n(.*?)\nTrimming/ms.exec(readFileSync("docs/repair.md", "utf8")) ?? [];
+  expect([...table.matchAll(/^\| `([\w ]+)`/gm)].map(([, name]) => name).sort()).toEqual(made.sort());
 });
