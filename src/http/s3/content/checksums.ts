@@ -5,7 +5,7 @@ import type { FileDetails, FilePart, FileVersion } from "../../../files/file-ver
 import type { ByteRange } from "../../../peer/peer.ts";
 import { S3Error } from "../errors.ts";
 import { combineCrcs } from "./combine-crcs.ts";
-import { Crc, type CrcKind } from "./crc.ts";
+import { CrcKind } from "./crc.ts";
 
 export interface Hasher {
   update(bytes: Uint8Array): void;
@@ -34,14 +34,11 @@ class Crc32 implements Hasher {
   }
 }
 
-const CRC32C: CrcKind = { polynomial: 0x82f63b78n, bytes: 4 };
-const CRC64NVME: CrcKind = { polynomial: 0x9a6c9329ac4bc9b5n, bytes: 8 };
-
 /** By their names in headers. */
 const ALGORITHMS: Readonly<Record<string, Algorithm>> = {
   crc32: { create: () => new Crc32(), bytes: 4, polynomial: 0xedb88320n },
-  crc32c: { create: () => new Crc(CRC32C), ...CRC32C },
-  crc64nvme: { create: () => new Crc(CRC64NVME), ...CRC64NVME },
+  crc32c: new CrcKind(0x82f63b78n, 4),
+  crc64nvme: new CrcKind(0x9a6c9329ac4bc9b5n, 8),
   sha1: { create: () => createHash("sha1"), bytes: 20 },
   sha256: { create: () => createHash("sha256"), bytes: 32 },
   sha512: { create: () => createHash("sha512"), bytes: 64 },
