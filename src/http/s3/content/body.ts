@@ -1,24 +1,24 @@
-import { createHash, type Hash } from "node:crypto";
 import type { Upload } from "../../../blobs/put.ts";
+import { inBuffers } from "../../../replica/upload-buffers.ts";
 import { type ReadTiming, receivedChunks } from "../../transfer/read-body.ts";
-import { observed, rawUpload } from "../../transfer/upload.ts";
+import { rawUpload } from "../../transfer/upload.ts";
 import { notImplemented, S3Error } from "../errors.ts";
 import type { S3Request } from "../request.ts";
 import { type ChunkSigner, decodeChunked } from "./aws-chunked.ts";
+import type { Digests } from "./body-hashes.ts";
 import {
   CHECKSUM_PREFIX,
   type ChecksumMode,
   type Checksums,
   checkAlgorithm,
   checksumIn,
-  checksumOf,
-  type Hasher,
-  hasherOf,
   isChecksum,
 } from "./checksums.ts";
+import { HashThread, IN_THREAD_MIN_BYTES } from "./hash-thread.ts";
 
 const STREAMING = /^STREAMING-(UNSIGNED-PAYLOAD-TRAILER|AWS4-HMAC-SHA256-PAYLOAD(-TRAILER)?)$/;
 const SDK_ALGORITHM = "x-amz-sdk-checksum-algorithm";
+const HASHES = new HashThread();
 
 /** The body of an upload, and what is known about it once it was read. */
 export interface S3Body {
@@ -49,28 +49,25 @@ export function bodyOf(request: S3Request, options: BodyOptions): S3Body {
     options.raw ??
     (isChunked ? chunkedUpload(request, contentHash, trailers, options) : rawUpload(request.http, options));
 
-  const hashes = new BodyHashes(announced?.algorithm ?? null, hashIn(contentHash));
+  const sha256 = hashIn(contentHash);
+  const { body, digests } = HASHES.hashed(raw, { algorithm: announced?.algorithm ?? null, hasSha256: sha256 !== null });
+  let found: Digests = { md5: "", sha256: null, checksum: "" };
   const complete = async () => {
     await raw.complete();
-    await hashes.end();
-    if (wantedMd5 !== undefined && wantedMd5 !== hashes.md5.toString("base64")) throw badDigest("Content-MD5");
-    if (hashes.sha256 !== hashIn(contentHash)) {
-      throw new S3Error(400, "XAmzContentSHA256Mismatch");
-    }
+    found = await digests();
+    if (wantedMd5 !== undefined && Buffer.from(wantedMd5, "base64").toString("hex") !== found.md5)
+      throw badDigest("Content-MD5");
+    if (found.sha256 !== sha256) throw new S3Error(400, "XAmzContentSHA256Mismatch");
     if (!announced) return;
     const header = CHECKSUM_PREFIX + announced.algorithm;
     const wanted = announced.value ?? trailers.get(header);
-    if (wanted === undefined || wanted === hashes.checksum) return;
+    if (wanted === undefined || wanted === found.checksum) return;
     if (!isChecksum(announced.algorithm, wanted)) throw invalidChecksum(header);
     throw badDigest(header);
   };
-  const body = observed(raw, (bytes) => hashes.update(bytes));
   const upload: Upload = { ...body, sizeBytes: raw.sizeBytes, expected: undefined, complete };
-  const checksums = () => ({ [CHECKSUM_PREFIX + announced?.algorithm]: hashes.checksum });
-  return {
-    upload,
-    more: () => ({ etag: hashes.md5.toString("hex"), ...(announced ? { checksums: checksums() } : {}) }),
-  };
+  const checksums = () => ({ [CHECKSUM_PREFIX + announced?.algorithm]: found.checksum });
+  return { upload, more: () => ({ etag: found.md5, ...(announced ? { checksums: checksums() } : {}) }) };
 }
 
 function chunkedUpload(
@@ -89,7 +86,12 @@ function chunkedUpload(
     announced,
     trailers,
   });
-  return { chunks, sizeBytes, expected: undefined, complete: async () => undefined };
+  return {
+    chunks: sizeBytes >= IN_THREAD_MIN_BYTES ? inBuffers(chunks) : chunks,
+    sizeBytes,
+    expected: undefined,
+    complete: async () => undefined,
+  };
 }
 
 /** Returns the SHA-256 in `x-amz-content-sha256`, or null if the client sent none. */
@@ -134,34 +136,6 @@ function decodedLength({ headers }: S3Request): number {
   const length = Number(headers["x-amz-decoded-content-length"] || Number.NaN);
   if (Number.isSafeInteger(length) && length >= 0) return length;
   throw new S3Error(411, "MissingContentLength", "x-amz-decoded-content-length is missing");
-}
-
-/** Hashes a body while it is read. */
-class BodyHashes {
-  /** Known after `end`, like the others. */
-  md5: Buffer = Buffer.alloc(0);
-  /** Null if it was not needed. */
-  sha256: string | null = null;
-  checksum = "";
-  private readonly md5Hash = createHash("md5");
-  private readonly sha256Hash: Hash | null;
-  private readonly hasher: Hasher | null;
-
-  /** `algorithm`: of the checksum. */
-  constructor(algorithm: string | null, wantedSha256: string | null) {
-    this.hasher = algorithm === null ? null : hasherOf(algorithm);
-    this.sha256Hash = wantedSha256 === null ? null : createHash("sha256");
-  }
-
-  async end(): Promise<void> {
-    this.md5 = this.md5Hash.digest();
-    if (this.sha256Hash) this.sha256 = this.sha256Hash.digest("hex");
-    if (this.hasher) this.checksum = await checksumOf(this.hasher);
-  }
-
-  update(bytes: Uint8Array): void {
-    for (const hash of [this.md5Hash, this.sha256Hash, this.hasher]) hash?.update(bytes);
-  }
 }
 
 function invalidChecksum(header: string): S3Error {
