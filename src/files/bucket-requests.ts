@@ -45,7 +45,8 @@ export class BucketRequests {
 
   /** Returns false if the bucket exists already. It keeps its settings then. */
   async create(bucket: string, settings: Partial<BucketSettings>): Promise<boolean> {
-    const isNew = !(await this.exists(bucket));
+    // This node may have missed that the bucket was deleted.
+    const isNew = !(await this.options.agreement.read(() => this.exists(bucket), { stale: "if-silent" }));
     if (isNew) await this.set(bucket, { createdMs: this.options.clock.wallMs(), ...settings });
     else await this.options.agreement.write(NO_CHANGE);
     return isNew;

@@ -4,7 +4,7 @@ import type { Upload } from "../blobs/put.ts";
 import type { Clock } from "../core/async/clock.ts";
 import { KeyedMutex } from "../core/async/keyed-mutex.ts";
 import { withinLimit } from "../core/async/request-limit.ts";
-import { CaskError } from "../core/errors.ts";
+import { CaskError, hasCode } from "../core/errors.ts";
 import type { ByteRange } from "../peer/peer.ts";
 import { type Agreement, type Known, NO_CHANGE } from "./agreement/agreement.ts";
 import type { Directory } from "./directory/directory.ts";
@@ -189,8 +189,9 @@ export class MultipartUploads {
     try {
       await files.publish({ needs: "asked", expected, upload });
     } catch (error) {
-      if (hasEnded) return (await this.finished(id, expected !== undefined)) ?? this.reportEnded(); // through another node
-      if (directory.table.version(id)?.sizeBytes === NEVER_SHOWN) return this.reportEnded(); // aborted meanwhile
+      const finished = hasCode(error, "NOT_FOUND") && (await this.finished(id, expected !== undefined));
+      if (finished) return finished; // through another node
+      if (hasEnded || directory.table.version(id)?.sizeBytes === NEVER_SHOWN) return this.reportEnded();
       throw error; // the client may try again
     }
     await this.endParts(id);

@@ -178,3 +178,9 @@ describe("a file from a backup", () => {
     expect(steps.args["putPart"]).toMatchObject([{ number: 2, isRestored: true }, {}, signal]);
   });
 });
+
+test("an upload that another node completed before this one fetched its changes succeeds", async () => {
+  const { steps, complete, version } = setUp();
+  version.mockReturnValue(FINISHED);
+  expect([await steps.of(() => complete()), steps.result]).toEqual([expect.stringMatching(/endParts$/), FINISHED]);
+});

@@ -60,7 +60,7 @@ export async function saveSettings(exchange: FileExchange, bucket: string, named
   const fields = new URLSearchParams(await readBody(req, context));
   try {
     const changes = changesIn(topic, fields, bucket);
-    const created = (await files.bucketRequests.exists(bucket)) ? {} : { createdMs: clock.wallMs() };
+    const created = (await files.bucketRequests.list()).includes(bucket) ? {} : { createdMs: clock.wallMs() };
     await files.bucketRequests.set(bucket, { ...created, ...changes });
     redirect(res, `${pathTo("bucket", bucket)}?settings&saved=${topic}#${topic}`);
   } catch (error) {
