@@ -74,7 +74,7 @@ export class LostFiles {
     let begunMs: number | undefined;
     for await (const page of pages()) {
       await foreground.yieldTo(signal);
-      const suspects = (await this.lacking(page, signal)).map(({ file }) => file);
+      const suspects = (await this.lacking(await this.notAtOwners(page, signal), signal)).map(({ file }) => file);
       // A replica may have moved between two answers.
       const found = (await this.lacking(suspects, signal)).filter(({ file }) => isCurrent(file));
       begunMs ??= clock.nowMs(); // the first page may wait for silent nodes, which is no work
@@ -91,9 +91,21 @@ export class LostFiles {
     this.last = { state, endedMs: clock.nowMs(), tookMs: clock.nowMs() - (begunMs ?? clock.nowMs()) };
   }
 
+  /** Asks one owner for each key. A member without the replica would have to search its disk. */
+  private async notAtOwners(files: readonly NamedFile[], signal: AbortSignal): Promise<NamedFile[]> {
+    const view = this.options.view();
+    const likely = (key: Key) => view.order(key)[0] ?? view.ownNode;
+    const open = new Set<Key>();
+    for (const [node, keys] of Map.groupBy(files.flatMap(keysOf), likely)) {
+      const lacks = new Map<Key, Lack>(keys.map((key) => [key, "lost"]));
+      await ask(node, lacks, signal);
+      for (const key of lacks.keys()) open.add(key);
+    }
+    return files.filter((file) => keysOf(file).some((key) => open.has(key)));
+  }
+
   private async lacking(files: readonly NamedFile[], signal: AbortSignal): Promise<SearchedPage["found"]> {
     const { nodes, ownNode, joined } = this.options.view();
-    const keysOf = (file: NamedFile) => file.details.parts.map(({ key }) => key);
     const lacks = new Map<Key, Lack>(files.flatMap(keysOf).map((key) => [key, joined ? "lost" : "unavailable"]));
     for (const node of [ownNode, ...nodes.filter((each) => each !== ownNode)]) await ask(node, lacks, signal);
     return files.flatMap((file) => {
@@ -107,6 +119,10 @@ export class LostFiles {
     const members = nodes.map(({ uuid, live, knownStore, unaware }) => [uuid, live, knownStore, unaware]);
     return JSON.stringify([this.options.ownLosses(), joined, members]);
   }
+}
+
+function keysOf(file: NamedFile): Key[] {
+  return file.details.parts.map(({ key }) => key);
 }
 
 /** Removes the keys that the node has, and marks those that it may have. */

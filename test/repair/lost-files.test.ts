@@ -28,7 +28,7 @@ function setUp(answers: Answer[], file = FILE) {
       }),
     },
   }));
-  const view = { nodes, ownNode: nodes[0], joined: true };
+  const view = { nodes, ownNode: nodes[0], joined: true, order: () => nodes.filter(({ live }) => live).reverse() };
   const options = {
     pages: jest.fn(() => streamOf([file])),
     isCurrent: jest.fn(() => true),
@@ -54,6 +54,12 @@ test.each<[Answer[], number, number]>([
   expect(await setUp(answers).counts()).toEqual({ lost, unavailable });
 });
 
+test("asks no other member if the first owner has the replica", async () => {
+  const { counts, nodes } = setUp(["absent", "absent", "present"]);
+  await counts();
+  expect(nodes.map(({ peer }) => peer.has.mock.calls.length)).toEqual([0, 0, 1]);
+});
+
 test("a file is lost with one of its parts, and that is logged once", async () => {
   const { counts, log, clock } = setUp(["absent"], {
     ...FILE,
@@ -67,7 +73,7 @@ test("a file is lost with one of its parts, and that is logged once", async () =
 test("a file is not lost if it was deleted, its replica has moved, or other members may exist", async () => {
   const [deleted, moved, alone] = [setUp(["absent"]), setUp(["present"]), setUp(["absent"])];
   deleted.isCurrent.mockReturnValue(false);
-  moved.nodes[0]?.peer.has.mockResolvedValueOnce([STATUSES.absent]);
+  moved.nodes[0]?.peer.has.mockResolvedValueOnce([STATUSES.absent]).mockResolvedValueOnce([STATUSES.absent]);
   alone.view.joined = false;
   for (const { counts } of [deleted, moved, alone]) expect(await counts()).toMatchObject({ lost: 0 });
 });
