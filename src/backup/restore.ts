@@ -131,7 +131,7 @@ class Restore {
   }
 
   async run(snapshot: AsyncIterable<Saved>) {
-    const { onProgress, onNote, keys, place } = this.options;
+    const { onProgress, onNote, onProblem, keys, place } = this.options;
     // Started one after the other, and run at the same time.
     const weightOf = ({ sizeBytes = Number.POSITIVE_INFINITY }: Step) => weightOfSize(sizeBytes);
     for await (const outcome of inOrder(this.steps(snapshot), CONCURRENCY, ({ run }) => run(), weightOf)) {
@@ -143,9 +143,9 @@ class Restore {
         onNote?.(`the access key ${name} is not in the snapshot, and stays; "cask key remove" removes it`);
     }
     if (place === undefined && this.lost.count > this.lostSeen) {
-      onNote?.(
-        `the snapshot lacks ${formatCount(this.lost.count - this.lostSeen, "lost file")}; "cask lost" lists them`,
-      );
+      const count = this.lost.count - this.lostSeen;
+      this.counts.problems += count;
+      onProblem(`the snapshot lacks ${formatCount(count, "lost or unavailable file")}; "cask lost" lists them`);
     }
     return this.counts;
   }
@@ -203,7 +203,9 @@ class Restore {
     if (current && !isLost && isSame(saved, current)) return "unchanged";
     if (current && !replace && current.details.modifiedMs >= saved.file.modifiedMs) {
       if (!isLost) return "newer";
-      onProblem(`${placeOf(saved)}: it is lost, and the snapshot has an older version; --replace restores that`);
+      onProblem(
+        `${placeOf(saved)}: it is lost or unavailable, and the snapshot has an older version; --replace restores that`,
+      );
       return "problems";
     }
     const isExpired = this.isExpired(saved.file);

@@ -78,11 +78,19 @@ test("a lost file keeps its newer attributes, and gets older bytes only with --r
   for (const name of ["b", "c"]) await docs.put(name, large("x"));
   await loseLargeBlobs();
   expect(await cask("restore TARGET")).toMatch(
-    /^PROBLEM: docs\/b: it is lost, .*--replace.*\nthe snapshot lacks 1 lost file.*\n.*restored 1, .*\nexit 1$/s,
+    /^PROBLEM: docs\/b: it is lost .*--replace.*\nPROBLEM: the snapshot lacks 1 lost .*\n.*restored 1, .*\nexit 1$/s,
   );
   expect((await docs.get("a"))?.headers.get("content-type")).toBe("text/newer");
   await cask("restore TARGET docs/b --replace");
   expect(await hashOf("b")).toBe(hash("sha1", large("b")));
+});
+
+test("a restore fails if a lost file is not in the snapshot", async () => {
+  await client.bucket("docs").put("small", "small");
+  await cask("backup TARGET");
+  await client.bucket("docs").put("a", large("a"));
+  await loseLargeBlobs();
+  expect(await cask("restore TARGET")).toMatch(/^PROBLEM: the snapshot lacks 1 .*\nNOT restored: 1 .*\nexit 1$/s);
 });
 
 test("a file on a node that is down is unavailable, not lost", async () => {
@@ -129,6 +137,6 @@ test("the list of snapshots needs no contents", async () => {
   await cask("backup TARGET");
   await rm(join(target, "contents"), { recursive: true });
   expect(await cask("backup list TARGET")).toMatch(
-    /^SNAPSHOT +CLUSTER +FILES +SIZE +BLOBS\n(\S+) +(\w{8}) +1 +3 bytes +0\n\S+ +\2 +0 +0 bytes +0 +lacks most files of \1$/,
+    /^SNAPSHOT +CLUSTER +FILES +SIZE +BLOBS\n(\S+) +(\w{8}) +1 +3 bytes +0\n\S+ +\2 +0 +0 bytes +0 +lacks many files of \1$/,
   );
 });
