@@ -3,7 +3,8 @@ import { CaskError } from "../core/errors.ts";
 import { keyOfHex } from "../core/key.ts";
 import { KeyTable } from "../storage/key-table.ts";
 import { CONTENTS, contentAt } from "./contents.ts";
-import { type Entry, hasOwnName, readCatalog } from "./history/catalog.ts";
+import { type Entry, hasOwnName, readCatalog, sinceAccepted } from "./history/catalog.ts";
+import { compare, Totals } from "./history/comparison.ts";
 import { Lock } from "./lock.ts";
 import { readSnapshot, type Saved, snapshotMs, snapshotPath } from "./snapshot.ts";
 import type { Target } from "./target.ts";
@@ -93,7 +94,7 @@ export function removeOld(
 ): Promise<RemovalResult> {
   return Lock.hold(target, "removal", options.clock ?? new SystemClock(), async (lock) => {
     const catalog = await readCatalog(target);
-    const old = oldSnapshots(catalog, rules, options);
+    const old = await oldSnapshots(target, catalog, rules, options);
     const kept = catalog.filter(({ name }) => !old.includes(name));
     const named = new KeyTable();
     for (const { name } of kept) {
@@ -121,15 +122,16 @@ export function removeOld(
   });
 }
 
-function oldSnapshots(
+async function oldSnapshots(
+  target: Target,
   catalog: readonly Entry[],
   rules: readonly KeepRule[],
   { after, onNote }: RemovalOptions,
-): string[] {
+): Promise<string[]> {
   const at = catalog.findLastIndex(({ name }) => name === (after ?? name));
   const last = catalog[at];
   if (!last) return [];
-  if (last.shrunk) throw new CaskError("PRECONDITION_FAILED", `${last.name} lacks most files of ${last.previous}`);
+  if (last.shrunk) throw new CaskError("PRECONDITION_FAILED", `${last.name} lacks many files of ${last.previous}`);
   const made = catalog.slice(0, at + 1).filter((entry) => hasOwnName(entry) && !entry.error);
   const own = made.filter(({ cluster }) => cluster === last.cluster);
   const losses = own.slice(own.findLastIndex(({ accepted }) => accepted) + 1).filter(({ shrunk }) => shrunk);
@@ -150,7 +152,28 @@ function oldSnapshots(
       'snapshots of other clusters, or of lost disks, stay until you delete them; "cask backup list" shows them',
     );
   }
-  return old;
+  const earlier = sinceAccepted(last, own).filter(({ name }) => old.includes(name));
+  const larger = await muchLarger(target, earlier, last);
+  if (larger.length > 0) {
+    onNote?.(`the cluster has shrunk since ${larger[0]}, which stays until you run this command with --accept-loss`);
+  }
+  return old.filter((name) => !larger.includes(name));
+}
+
+/** A loss in many small steps marks no snapshot as shrunk. The totals keep the usual change of names from counting. */
+async function muchLarger(target: Target, entries: readonly Entry[], last: Entry): Promise<string[]> {
+  const units = ["files", "bytes", "blobs"] as const;
+  const doubles = entries.filter((entry) => units.some((unit) => (entry[unit] ?? 0) > 2 * (last[unit] ?? 0)));
+  if (doubles.length === 0) return [];
+  const [totals, larger] = [new Totals(), [] as string[]];
+  for await (const saved of readSnapshot(target, last.name)) totals.add(saved);
+  for (const { name } of doubles) {
+    const lines = readSnapshot(target, last.name);
+    const now = { lines, totals, timeMs: snapshotMs(last.name) };
+    const { hasShrunk } = await compare(readSnapshot(target, name), now).finally(() => lines.return(undefined));
+    if (hasShrunk) larger.push(name);
+  }
+  return larger;
 }
 
 /** Returns the hashes of the contents that a line of a snapshot names. */

@@ -122,7 +122,7 @@ export async function runList(terminal: Terminal, from: string, options: Omit<Op
     String(files ?? "-"),
     bytes === null ? "-" : formatBytes(bytes),
     String(blobs ?? "-"),
-    problem ?? (shrunk ? `lacks most files of ${previous}` : ""),
+    problem ?? (shrunk ? `lacks many files of ${previous}` : ""),
   ]);
   await terminal.result({}, table([["SNAPSHOT", "CLUSTER", "FILES", "SIZE", "BLOBS", ""], ...rows]));
 }

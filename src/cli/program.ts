@@ -153,7 +153,7 @@ function addBackup(cask: Command, { terminal, admin }: Parts, region: string | u
     .option(...rate)
     .option("--every <time>", "how often you run it, such as 1d or never: the dashboard says when one is overdue")
     .option("--keep <times>", "then remove old snapshots, except the last of, for example, 7d,4w,12m")
-    .option("--accept-loss", "agree that the cluster lacks most files of an earlier snapshot, so that --keep goes on")
+    .option("--accept-loss", "agree that the cluster lacks many files of an earlier snapshot, so that --keep goes on")
     .action(async (target, options) =>
       (await commands()).runBackup(admin(), terminal(), target, { ...options, region }),
     );

@@ -53,7 +53,7 @@ test("after a loss, nothing is removed until a person agrees, and the dashboard 
   for (const name of ["d", "e", "f"]) await site.put(`docs/${name}`);
   const after = await nights(site, 4);
   expect(await listSnapshots(target)).toEqual([...before, ...after]);
-  expect(site.notes.at(-1)).toContain(`lacks most files of the snapshot ${before[1]}, or`);
+  expect(site.notes.at(-1)).toContain(`lacks many files of the snapshot ${before[1]}, or`);
   expect(await notices()).toContain("--accept-loss");
   await expect(site.restore()).rejects.toThrow(
     `Choose:\n  --snapshot ${before[1]}  3 files, 18 bytes, from this cluster\n  --snapshot ${after[3]}  4 files`,
@@ -86,6 +86,62 @@ test("new nodes restore the last snapshot with files, also after a second total 
     await site.put(added);
   }
   expect(site.notes).toContain("skipped later snapshots without files; --snapshot names one");
+});
+
+test.each(["files", "disks"])("a backup during a restore after lost %s does not hide the rest", async (what) => {
+  const places = ["docs/a1", "docs/a2", "docs/b"];
+  const site = await siteWith(...places);
+  const [good] = await nights(site, 1);
+  if (what === "disks") await site.renew();
+  else for (const place of places) await site.delete(place);
+  await nights(site, 1);
+  await site.restore({ place: "docs/a" });
+  await nights(site, 4);
+  await expect(site.restore()).rejects.toThrow(`--snapshot ${good}`);
+  await site.restore({ snapshot: good });
+  expect(await site.backUp()).toMatchObject({ shrunk: false });
+});
+
+test("a cluster with the same names and other contents does not continue the first one", async () => {
+  const [a, b] = [await siteWith("docs/a"), await siteWith()];
+  await b.put("docs/a", "a test");
+  const [ofA] = await nights(a, 1);
+  await nights(b, 1);
+  await a.renew();
+  await expect(a.restore()).rejects.toThrow(`--snapshot ${ofA}`);
+});
+
+test("new nodes with a backup of their own can choose among all clusters", async () => {
+  const [a, b] = [await siteWith("docs/a"), await siteWith("tests/b")];
+  const [ofA] = await nights(a, 1);
+  await b.backUp("1d", { acceptsLoss: true });
+  await (await a.renew()).put("docs/new");
+  await nights(a, 1);
+  await expect(a.restore()).rejects.toThrow(`--snapshot ${ofA}`);
+});
+
+test("a cluster that shrinks in small steps keeps its larger snapshots, and a restore names one", async () => {
+  const places = [..."abcdefgh"].map((name) => `docs/${name}`);
+  const site = await siteWith(...places);
+  const [good] = await nights(site, 1);
+  for (const count of [3, 2]) {
+    for (const place of places.splice(0, count)) await site.delete(place);
+    await nights(site, 1);
+  }
+  await nights(site, 3);
+  expect(await listSnapshots(target)).toContain(good);
+  await site.restore();
+  expect(site.notes.at(-1)).toContain(`--snapshot ${good}`);
+  await site.backUp("1d", { acceptsLoss: true });
+  expect(await listSnapshots(target)).not.toContain(good);
+});
+
+test("files that have expired keep no snapshot", async () => {
+  const site = await siteWith("docs/a");
+  const expires = new Date(calendar.nowMs + 1.5 * DAY_MS);
+  for (const name of ["b", "c"]) await site.cask.bucket("docs").put(name, name, { expires });
+  const names = await nights(site, 4);
+  expect(await listSnapshots(target)).toEqual(names.slice(2));
 });
 
 test("two clusters in one target remove and restore only their own snapshots", async () => {

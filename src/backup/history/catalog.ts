@@ -42,6 +42,18 @@ export function clusterWith(volumes: readonly string[], entries: readonly Entry[
   return entries.findLast((entry) => entry.volumes?.some((volume) => volumes.includes(volume)))?.cluster;
 }
 
+/** Returns the snapshots of the same cluster before `last`, back to the last one at which a person accepted a loss. */
+export function sinceAccepted(last: Entry, entries: readonly Entry[]): Entry[] {
+  const own = entries.slice(0, entries.indexOf(last) + 1).filter((entry) => entry.cluster === last.cluster);
+  return own.slice(
+    Math.max(
+      0,
+      own.findLastIndex(({ accepted }) => accepted),
+    ),
+    -1,
+  );
+}
+
 /** Returns null if a removal has deleted it. */
 async function entryOf(target: Target, name: string): Promise<Entry | null> {
   const unknown = { number: 0, cluster: "" };

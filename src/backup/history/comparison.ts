@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from "node:util";
 import { keyOfHex } from "../../core/key.ts";
 import type { BucketSettings } from "../../files/buckets.ts";
 import { KeyTable } from "../../storage/key-table.ts";
@@ -40,6 +41,10 @@ export interface NewSnapshot {
 export interface Comparison {
   /** More than half of the files or bytes are missing, of all or of one large bucket. */
   readonly hasShrunk: boolean;
+  /** The same for more than a tenth. */
+  readonly isIncomplete: boolean;
+  /** More than half are missing or have other contents. */
+  readonly isUnlike: boolean;
   /** Both have a version with the same id. Ids are random, and a restore makes new ones. */
   readonly isSameCluster: boolean;
 }
@@ -47,11 +52,13 @@ export interface Comparison {
 /** Compares by names, so that new files hide no loss. Files that have expired or were evicted do not count. */
 export async function compare(before: AsyncIterable<Saved>, now: NewSnapshot): Promise<Comparison> {
   const current = new CurrentFiles(versionsIn(now.lines));
-  const [settings, losses] = [new Map<string, BucketSettings>(), new Losses()];
+  const [settings, losses, changes] = [new Map<string, BucketSettings>(), new Losses(), new Losses()];
   let isSameCluster = false;
   for await (const saved of before) {
     if ("settings" in saved) settings.set(saved.bucket, saved.settings);
-    if ("blob" in saved) losses.add(BLOBS, 0, now.totals.blobs.has(keyOfHex(saved.blob)) ? 0 : null);
+    if ("blob" in saved) {
+      for (const each of [losses, changes]) each.add(BLOBS, 0, now.totals.blobs.has(keyOfHex(saved.blob)) ? 0 : null);
+    }
     if (!("file" in saved)) continue;
     const { bucket, expiresMs, modifiedMs } = saved.file;
     const found = await current.find(saved.file);
@@ -59,15 +66,22 @@ export async function compare(before: AsyncIterable<Saved>, now: NewSnapshot): P
     const { ttlSeconds, maxBytes } = settings.get(bucket) ?? {};
     const hasExpired = (expiresMs ?? modifiedMs + 1_000 * (ttlSeconds ?? Number.POSITIVE_INFINITY)) <= now.timeMs;
     const evicts = maxBytes && (now.totals.bucketBytes.get(bucket) ?? 0) > maxBytes / 2;
-    if (!hasExpired && !evicts) losses.add(bucket, sizeOf(saved), found?.sizeBytes ?? null);
+    if (hasExpired || evicts) continue;
+    losses.add(bucket, sizeOf(saved), found ? sizeOf(found) : null);
+    changes.add(
+      bucket,
+      sizeOf(saved),
+      found && isDeepStrictEqual(found.contents, saved.contents) ? sizeOf(saved) : null,
+    );
   }
-  return { hasShrunk: losses.areLarge(), isSameCluster };
+  const [hasShrunk, isIncomplete, isUnlike] = [losses.exceed(1 / 2), losses.exceed(1 / 10), changes.exceed(1 / 2)];
+  return { hasShrunk, isIncomplete, isUnlike, isSameCluster };
 }
 
 async function* versionsIn(lines: AsyncIterable<Saved>) {
   for await (const saved of lines) {
     if (!("file" in saved)) continue;
-    yield { file: { bucket: saved.file.bucket, name: saved.file.name, id: saved.id, sizeBytes: sizeOf(saved) } };
+    yield { file: { bucket: saved.file.bucket, name: saved.file.name, id: saved.id, contents: saved.contents } };
   }
 }
 
@@ -87,9 +101,9 @@ class Losses {
     }
   }
 
-  areLarge(): boolean {
+  exceed(share: number): boolean {
     const isLarge = ({ before, lost }: ReturnType<typeof noLoss>, min: Amount) =>
-      (["files", "bytes"] as const).some((unit) => lost[unit] >= min[unit] && lost[unit] > before[unit] / 2);
+      (["files", "bytes"] as const).some((unit) => lost[unit] >= min[unit] && lost[unit] > share * before[unit]);
     return (
       isLarge(this.all, { files: 0, bytes: 0 }) || [...this.buckets.values()].some((each) => isLarge(each, BUCKET_MIN))
     );

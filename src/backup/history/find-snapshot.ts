@@ -1,7 +1,7 @@
 import { CaskError, hasCode } from "../../core/errors.ts";
 import { formatBytes, formatCount } from "../../http/html.ts";
 import type { Target } from "../target.ts";
-import { clusterWith, type Entry, hasOwnName, readCatalog } from "./catalog.ts";
+import { clusterWith, type Entry, hasOwnName, readCatalog, sinceAccepted } from "./catalog.ts";
 
 const SHOWN_COUNT = 20;
 
@@ -40,6 +40,10 @@ export async function findSnapshot<T>(target: Target, search: Search<T>): Promis
       if (entry.volumes?.length && volumes.length > 0 && entry.cluster !== own) {
         onNote(`${entry.name} is from another cluster, or from before this one lost all its disks`);
       }
+      const larger = entry.name === wanted ? entry : sinceAccepted(entry, catalog).reduce(withMoreFiles, entry);
+      if (larger !== entry) {
+        onNote(`an earlier snapshot has more files (${larger.files}); to restore them, add --snapshot ${larger.name}`);
+      }
       return { name: entry.name, lines };
     } catch (error) {
       if (!hasCode(error, "CORRUPT") || matching.length === 1) throw error;
@@ -51,17 +55,23 @@ export async function findSnapshot<T>(target: Target, search: Search<T>): Promis
   throw new CaskError("NOT_FOUND", `${target.name} has no such snapshot: there are ${names.join(", ") || "none"}`);
 }
 
+function withMoreFiles(a: Entry, b: Entry): Entry {
+  return (b.files ?? 0) > (a.files ?? Number.POSITIVE_INFINITY) ? b : a;
+}
+
 /** The newest one with files: of this cluster, or else of the only other one that no later cluster continues. */
 function choose(entries: readonly Entry[], own: string | undefined): Entry {
   const filled = entries.filter(({ isEmpty, error }) => !isEmpty && !error);
   const newest = [...new Map(filled.map((entry) => [entry.cluster, entry])).values()];
-  const ours = newest.filter(({ cluster }) => cluster === own);
+  // If all its snapshots have shrunk, it may be new nodes for any of the other clusters.
+  const isSettled = entries.some(({ cluster, shrunk }) => cluster === own && !shrunk);
+  const ours = newest.filter(({ cluster }) => cluster === own && isSettled);
   const open = ours.length > 0 ? ours : newest.filter(({ name }) => !newest.some(({ origin }) => origin === name));
   const before = filled.filter(({ name }) => open.some(({ shrunk, previous }) => shrunk && previous === name));
   const choices = filled.filter((entry) => open.includes(entry) || before.includes(entry));
   if (choices.length <= 1) return choices[0] ?? (entries.at(-1) as Entry);
   const why =
-    before.length > 0 ? "the last snapshot lacks most files of an earlier one" : "several clusters use this target";
+    before.length > 0 ? "the last snapshot lacks many files of an earlier one" : "several clusters use this target";
   const lines = choices.map((entry) => `  --snapshot ${entry.name}  ${described(entry, own)}`);
   throw new CaskError("PRECONDITION_FAILED", [`nothing was restored, because ${why}. Choose:`, ...lines].join("\n"));
 }

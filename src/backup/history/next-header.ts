@@ -23,14 +23,17 @@ export async function nextHeader(target: Target, catalog: readonly Entry[], next
   const inherited = found?.isSameCluster ? found.previous.cluster : undefined;
   const cluster = known ?? inherited ?? volumes.toSorted()[0] ?? snapshotName(next.timeMs);
   const origin = found?.previous.cluster === cluster ? found.previous.origin : found?.previous.name;
-  const isStranger = found?.hasShrunk && found.previous.cluster !== cluster;
+  const isOfOther = found !== null && found.previous.cluster !== cluster;
+  // A restore may be half done, and its next run must still take the snapshot from before the loss.
+  const isRecovering = isOfOther || catalog.findLast((entry) => entry.cluster === cluster && !entry.error)?.shrunk;
+  const hasShrunk = (isRecovering ? found?.isIncomplete : found?.hasShrunk) || (isOfOther && found.isUnlike);
   return {
     number: 1 + catalog.reduce((last, { number }) => Math.max(last, number), 0),
     cluster,
     volumes,
     previous: found?.previous.name,
-    origin: isStranger ? undefined : origin,
-    shrunk: (found?.hasShrunk && !isAccepted) || undefined,
+    origin: isOfOther && hasShrunk ? undefined : origin,
+    shrunk: (hasShrunk && !isAccepted) || undefined,
     accepted: isAccepted || undefined,
     files: totals.files,
     bytes: totals.bytes,

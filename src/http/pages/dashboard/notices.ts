@@ -54,7 +54,7 @@ function aboutBackup({ last_backup: last }: Status): Notice[] {
   }
   if (last?.shrunk) {
     const text =
-      'The last backup lacks most files of an earlier one, so old snapshots stay. If the files were lost, run "cask restore". If not, run "cask backup" once with --accept-loss.';
+      'The last backup lacks many files of an earlier one, so old snapshots stay. If the files were lost, run "cask restore". If not, run "cask backup" once with --accept-loss.';
     notices.push({ level: "warn", text });
   }
   if (last && last.problems > 0) {
