@@ -1,6 +1,6 @@
 import { gunzipSync, gzipSync } from "node:zlib";
 import { compare, Totals } from "../../src/backup/history/comparison.ts";
-import { listSnapshots, type Saved, snapshotName, snapshotPath } from "../../src/backup/snapshot.ts";
+import { listSnapshots, type Saved, snapshotName, snapshotPath, writeSnapshot } from "../../src/backup/snapshot.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import type { StatusOfAll } from "../../src/http/pages/dashboard/health-section.ts";
 import { MemoryTarget } from "../support/backup/memory-target.ts";
@@ -134,6 +134,16 @@ test("a cluster that shrinks in small steps keeps its larger snapshots, and a re
   expect(site.notes.at(-1)).toContain(`--snapshot ${good}`);
   await site.backUp("1d", { acceptsLoss: true });
   expect(await listSnapshots(target)).not.toContain(good);
+});
+
+test("a restore names an earlier snapshot that has more blobs", async () => {
+  const [before, last] = [snapshotName(1), snapshotName(2)];
+  const header = { cluster: "a", volumes: [], files: 0, bytes: 0 };
+  await writeSnapshot(target, before, streamOf(), { ...header, number: 1, blobs: 3 });
+  await writeSnapshot(target, last, streamOf(), { ...header, number: 2, blobs: 2 });
+  const site = await siteWith();
+  await site.restore();
+  expect(site.notes).toEqual([expect.stringContaining(`--snapshot ${before}`)]);
 });
 
 test("files that have expired keep no snapshot", async () => {

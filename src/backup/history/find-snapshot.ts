@@ -40,9 +40,9 @@ export async function findSnapshot<T>(target: Target, search: Search<T>): Promis
       if (entry.volumes?.length && volumes.length > 0 && entry.cluster !== own) {
         onNote(`${entry.name} is from another cluster, or from before this one lost all its disks`);
       }
-      const larger = entry.name === wanted ? entry : sinceAccepted(entry, catalog).reduce(withMoreFiles, entry);
+      const larger = entry.name === wanted ? entry : sinceAccepted(entry, catalog).reduce(fuller, entry);
       if (larger !== entry) {
-        onNote(`an earlier snapshot has more files (${larger.files}); to restore them, add --snapshot ${larger.name}`);
+        onNote(`an earlier snapshot has more files or blobs; to restore them, add --snapshot ${larger.name}`);
       }
       return { name: entry.name, lines };
     } catch (error) {
@@ -55,8 +55,10 @@ export async function findSnapshot<T>(target: Target, search: Search<T>): Promis
   throw new CaskError("NOT_FOUND", `${target.name} has no such snapshot: there are ${names.join(", ") || "none"}`);
 }
 
-function withMoreFiles(a: Entry, b: Entry): Entry {
-  return (b.files ?? 0) > (a.files ?? Number.POSITIVE_INFINITY) ? b : a;
+/** Snapshots of version 0.2 have no totals, so `a` stays. */
+function fuller(a: Entry, b: Entry): Entry {
+  const countOf = ({ files = Number.NaN, blobs = 0 }: Entry) => files + blobs;
+  return countOf(b) > countOf(a) ? b : a;
 }
 
 /** The newest one with files: of this cluster, or else of the only other one that no later cluster continues. */
