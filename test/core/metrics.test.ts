@@ -31,6 +31,7 @@ function metricsOf(sources: object = {}): Metrics {
     indexStatus: () => null,
     cache: { figures: () => ({ blobs: 1, bytes: 2, max_bytes: 3, hits: 4, misses: 5 }) },
     s3Figures: () => null,
+    lostFiles: { counts: null },
     ...sources,
   };
   addGauges(metrics, given as unknown as MetricSources);

@@ -108,6 +108,7 @@ test("the dashboard asks the live members, and waits a second for them", async (
       },
       files: { status: () => status.names, backups: { last: none }, buckets: { totals: none } },
       foundFiles: { lastCheck: { found: 0 } },
+      lostFiles: { counts: null },
       put: { outcomes: { status: none } },
       antiEntropy: { status: () => status.repair },
     }),
