@@ -192,7 +192,8 @@ testWithOpenssl(
         /certificate was issued by an unknown authority: set CASK_SSL_CA/.test(good.output),
       );
       // The node with the expired certificate can connect to others, and so is a member, but no
-      // node can send it a replica.
+      // node can send it a replica. A node that has blobs would try for a minute to meet it first.
+      await until("the node with the expired certificate is a member", () => hasMet(good, own.cert, 1));
       await until("an upload reports the expired certificate", async () => {
         const { bytes } = await ask(good, "/", own.cert, Buffer.from("a blob"));
         return /certificate has expired; renew the certificate there/.test(bytes.toString());
