@@ -12,7 +12,7 @@ import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 const folders = new TemporaryFolders();
 afterAll(() => folders.removeAll());
 
-/** Without what a restore makes anew. */
+/** Leaves out the fields that get new values in a restore. */
 function factsOf(saved: Saved): object {
   if ("accessKey" in saved) return { ...saved.accessKey, id: null, sealed: Object.keys(saved.accessKey.sealed) };
   return { ...saved, id: null };
