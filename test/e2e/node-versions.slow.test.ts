@@ -35,10 +35,15 @@ function install(version: string): string | null {
   return null;
 }
 
+/** Prints the peak memory in KiB. On Linux, `maxRSS` is at least the memory of the parent, which is Jest. */
+const REPORT = `data:text/javascript,${encodeURIComponent(`import { existsSync, readFileSync } from "node:fs";
+  const status = "/proc/self/status";
+  const ownPeak = () => /VmHWM:\\s*(\\d+)/.exec(readFileSync(status, "utf8"))[1];
+  process.on("exit", () => console.error(existsSync(status) ? ownPeak() : process.resourceUsage().maxRSS));`)}`;
+
 /** Runs the command cask. Resolves with its peak memory in MiB. */
 async function cask(program: string, url: string, ...args: string[]): Promise<number> {
-  const report = "data:text/javascript,process.on('exit', () => console.error(process.resourceUsage().maxRSS))";
-  const command = ["--import", report, resolve("dist/cli/cask.js"), "--node", url, ...args];
+  const command = ["--import", REPORT, resolve("dist/cli/cask.js"), "--node", url, ...args];
   const { stderr } = await promisify(execFile)(program, command, { cwd: folder, env: INHERITED });
   return Number(stderr.trim().split("\n").at(-1)) / 1_024;
 }
