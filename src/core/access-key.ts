@@ -1,25 +1,25 @@
 import { createHmac } from "node:crypto";
 import { messageOf } from "./errors.ts";
+import type { Rights } from "./grants.ts";
 
 export const RIGHTS = ["read", "write", "admin"] as const;
 
 /** `write` includes `read`, and `admin` includes both. */
 export type Right = (typeof RIGHTS)[number];
 
-export interface AccessKey {
+export interface AccessKey extends Rights {
   /** The access key id of S3 clients, and the user name of basic authentication. */
   readonly name: string;
   /** Also accepted as a bearer token. */
   readonly secret: string;
-  readonly right: Right;
-  /** Null: all buckets. */
-  readonly buckets: readonly string[] | null;
+  /** When a stored key stops working. */
+  readonly endsMs?: number | undefined;
 }
 
 /** Requests without credentials have the rights of the key with this name. */
 export const ANONYMOUS = "anonymous";
 
-const SECRET_MIN_CHARS = 8;
+export const SECRET_MIN_CHARS = 8;
 
 /**
  * Parses `NAME:SECRET:RIGHT` or `NAME:SECRET:RIGHT:BUCKET`, separated by commas, spaces or line ends.
@@ -86,11 +86,6 @@ function readAccessKey(entry: string): AccessKey {
     `expected NAME:SECRET:RIGHT or NAME:SECRET:RIGHT:BUCKET, separated by commas. RIGHT is ${RIGHTS.join(", ")}; ` +
       `a secret has at least ${SECRET_MIN_CHARS} characters, and none for the name ${ANONYMOUS}`,
   );
-}
-
-/** Returns whether a key with this right may do what needs the other. */
-export function includes(right: Right, needed: Right): boolean {
-  return RIGHTS.indexOf(right) >= RIGHTS.indexOf(needed);
 }
 
 /** Whether the key may operate the cluster. */

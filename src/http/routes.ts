@@ -4,9 +4,9 @@ import { PATH } from "../peer/protocol.ts";
 
 /**
  * What a request needs; docs/access.md explains it. `operate`: the handler calls `authorize`, because
- * the secret may be in the body. `node`: it calls `guard`.
+ * the secret may be in the body. `node`: it calls `guard`. `add`: it stores through `server/add-only.ts`.
  */
-export type Need = "nothing" | "list" | "read" | "inspect" | "write" | "configure" | "operate" | "node";
+export type Need = "nothing" | "list" | "read" | "inspect" | "add" | "write" | "configure" | "operate" | "node";
 
 export interface Route {
   /** The label of the metrics. */
@@ -47,11 +47,11 @@ const TABLE = {
     name: "files",
     path: /^\/files\/$/,
   },
-  // POST downloads an archive. The forms that change the bucket check their own needs.
+  // POST downloads an archive. A key for a prefix passes `read`, so each handler checks what it shows or changes.
   bucket: { at: ["/files/<bucket>/"], methods: { GET: "read", PUT: "configure", POST: "read" }, name: "files" },
   files: {
     at: ["/files/<bucket>/<name>"],
-    methods: { GET: "read", PUT: "write", POST: "write", DELETE: "write" },
+    methods: { GET: "read", PUT: "add", POST: "add", DELETE: "write" },
     path: FILES_PATH,
   },
   // POST asks which artifacts exist, or reports statistics.

@@ -77,6 +77,18 @@ test("adds, lists and removes access keys", async () => {
   await expect(cask("key remove nobody")).rejects.toThrow("no node accepts a key nobody");
 });
 
+test("adds a key for folders with a secret from a file, and points out a missing bucket", async () => {
+  const folders = new TemporaryFolders();
+  const file = `${await folders.make()}/secret`;
+  writeFileSync(file, "secret-from-minio\n");
+  const added = await cask(`key add app pics/a,b/ pics/public/:read --for 2d --secret-from ${file}`);
+  await folders.removeAll();
+  expect(added).toMatch(/^added app with the given secret\nvalid until \S+\nThe bucket pics does not exist.*$/);
+  expect(await cask("key list")).toMatch(/^app +write +pics\/a,b\/ .* ends \S+\napp +read +pics\/public\/ /m);
+  expect(await cask("--token secret-from-minio ls pics/a,b/")).toBe("");
+  await expect(cask(`key add other pics --secret-from ${file}`)).rejects.toThrow("cannot read");
+});
+
 test("prints a line for each file that it stores, lists, deletes or restores", async () => {
   expect(await cask("put LICENSE docs/a/b/")).toMatch(/^docs\/a\/b\/LICENSE {2}\d/);
   expect(await cask("ls")).toBe("docs/");

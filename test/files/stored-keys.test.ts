@@ -83,6 +83,41 @@ test.each([1, 2])("a node that is cut off accepts no key after its removal, with
   expect(answers()).toEqual(["absent", "absent", "absent"]);
 });
 
+describe("a key with limits", () => {
+  const LIMITED = { name: "part", right: "read", buckets: [] } as const;
+  const grants = [{ bucket: "docs", prefix: "a/", right: "add" }] as const;
+
+  test("works on no node after its end", async () => {
+    const { clock, nodes, step } = await openCluster(3);
+    const { secret } = await nodes.a.keys.add({ ...APP, name: "short", endsMs: clock.wallMs() + 1_000 });
+    const found = () => NAMES.map((name) => nodes[name].keys.withSecret(secret) ?? nodes[name].keys.named("short"));
+    nodes.b.keys.onRemoval = jest.fn();
+    await clock.advance(999);
+    expect(found()).not.toContain(null);
+    await clock.advance(1);
+    await step();
+    expect(nodes.b.keys.onRemoval).toHaveBeenCalledTimes(1);
+    expect(found()).toEqual([null, null, null]);
+    expect((await nodes.a.keys.list()).at(-1)?.problem).toContain("has ended");
+  });
+
+  test.each([
+    [{ ...LIMITED, grants }, { grants: undefined }],
+    [{ ...LIMITED, grants }, { grants: [{ ...grants[0], prefix: "" }] }],
+    [{ ...APP, name: "part", endsMs: 2 ** 45 }, { endsMs: undefined }],
+  ])("%j can't be decrypted with %j, as by an older version", async (key, change) => {
+    const { keys } = (await openCluster(3)).nodes.a;
+    const made = await keys.add(key);
+    const row = keys.sealed().at(-1) as SealedKey;
+    const seal = new Seal("old");
+    expect(seal.decrypt(row.sealed[seal.id] ?? "", JSON.stringify([row.name, row.right, row.buckets]))).toBeNull();
+    await keys.remove("part");
+    await expect(keys.restore({ ...row, ...change })).rejects.toThrow("encrypted with another");
+    await keys.restore(row);
+    expect(keys.named("part")).toEqual(made);
+  });
+});
+
 test("a minority acknowledges no change, and the majority keeps serving", async () => {
   const { clock, network, nodes, step, answers, remove } = await openCluster(1);
   network.apart = "a";

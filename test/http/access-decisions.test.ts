@@ -13,7 +13,14 @@ const basic = (text: string) => ({ authorization: `Basic ${btoa(text)}` });
 function accessWith(keys: string, stored = {}) {
   return new Access({
     keys: readAccessKeys(keys),
-    stored: { hasAny: false, isCertain: true, named: () => null, withSecret: () => null, ...stored },
+    stored: {
+      hasAny: false,
+      isCertain: true,
+      named: () => null,
+      withSecret: () => null,
+      hadSecret: () => false,
+      ...stored,
+    },
     cacheSpaces: ["forks"],
     browsers: { check: () => undefined },
     secrets: { acceptsOperator: (secret) => secret === "of the cluster" },
@@ -57,6 +64,8 @@ test("a node that may have missed a stored key does not call it wrong", () => {
   expect(answer(certain, "GET /status/", stored)).toBe("UNAUTHORIZED");
   expect(answer(uncertain, "GET /status/", stored)).toBe("DONT_KNOW");
   expect(answer(uncertain, "GET /status/", bearer("of-another-form"))).toBe("UNAUTHORIZED");
+  const taken = accessWith(KEYS, { isCertain: false, hadSecret: () => true });
+  expect(answer(taken, "GET /status/", bearer("of-another-form"))).toBe("DONT_KNOW");
   expect(answer(uncertain, "GET /healthz", stored)).toBe("allowed");
   expect(answer(uncertain, "POST /drain/", stored)).toBe("DONT_KNOW");
   expect(answer(uncertain, "POST /drain/", { ...stored, "x-cask-cluster-secret": "x" })).toBe("allowed");

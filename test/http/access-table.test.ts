@@ -15,7 +15,7 @@ const KEYS = [
 ];
 
 const READS: readonly Need[] = ["nothing", "list", "read", "inspect"];
-const WRITES: readonly Need[] = [...READS, "write", "configure"];
+const WRITES: readonly Need[] = [...READS, "add", "write", "configure"];
 const bearer = (name: string) => ({ authorization: `Bearer secret-of-${name}` });
 
 /** What each sender may do. `bucket`: the only one for which that holds. */
@@ -80,7 +80,7 @@ test.each(Object.entries(SENDERS))("%s may do what the table says", async (_name
 });
 
 test("everybody may use files, but not see or operate the cluster, with a public key", async () => {
-  await expectRights(open, (need) => ["nothing", "list", "read", "write", "configure"].includes(need));
+  await expectRights(open, (need) => ["nothing", "list", "read", "add", "write", "configure"].includes(need));
 });
 
 test("docs/access.md has one row for each route", () => {

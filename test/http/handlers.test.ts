@@ -197,7 +197,12 @@ test.each([
     { bucket: "docs", name: "a/../b", details: {} },
     response(),
   ];
-  const access = { keyFor: ({ method }: IncomingMessage) => method && key, keyOf: () => key, may: Boolean };
+  const access = {
+    keyFor: ({ method }: IncomingMessage) => method && key,
+    keyOf: () => key,
+    may: Boolean,
+    check: () => undefined,
+  };
   const context = stub<HttpContext>({
     clock,
     access,

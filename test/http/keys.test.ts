@@ -31,6 +31,19 @@ test("a key works in its buckets through HTTP and S3 until it is removed, also i
   expect([await put("one", key), (await get()).code]).toEqual([401, "SignatureDoesNotMatch"]);
 });
 
+test("a key takes over a secret, has an end, and names its missing buckets", async () => {
+  const fields = { name: "moved", buckets: "absent", right: "write", for: "90d", key_secret: "it's/a+secret" };
+  const key = (await (await post("/keys/", fields)).json()) as AddedKey;
+  expect(key).toMatchObject({ secret: fields.key_secret, missing_buckets: ["absent"] });
+  expect(Math.round((Date.parse(key.ends ?? "") - Date.now()) / 86_400_000)).toBe(90);
+  expect(key.examples["curl"]).toContain(`Bearer it'\\''s/a+secret' `);
+  expect(await put("absent", key)).toBe(201);
+  expect((await sendSigned(node.s3Url, { method: "GET", path: "/absent/a" }, key)).body).toBe("a");
+  const link = await fetch(`${node.url}/files/absent/?share=a&for=365d`, { headers: bearer(key.secret) });
+  expect(await link.json()).toMatchObject({ expires: key.ends?.replace(/\.\d+/, ".000") });
+  expect(await (await post("/keys/", { ...fields, name: "twin" })).text()).toContain("has this secret");
+});
+
 test("shows a secret only once", async () => {
   const added = await post("/keys/", { name: "once", buckets: "*", right: "read" }, { ...bearer(BOSS), ...PAGE });
   const [secret = "none"] = /[0-9a-f]{40}/.exec(await added.text()) ?? [];
@@ -60,6 +73,16 @@ test.each([
   [{ right: "all" }, "right: expected"],
   [{ buckets: "" }, "buckets: expected"],
   [{ buckets: "one,*" }, "the bucket needs a name"],
+  [{ buckets: "one/uploads" }, "with the last slash"],
+  [{ buckets: "one/a/../" }, "buckets: expected"],
+  [{ buckets: "*/a/" }, "buckets: expected"],
+  [{ buckets: "one:all" }, "buckets: expected"],
+  [{ buckets: "one/a/:admin" }, "admin is for whole buckets"],
+  [{ for: "soon" }, "for: expected"],
+  [{ key_secret: "short" }, "the secret needs"],
+  [{ key_secret: "with some spaces" }, "the secret needs"],
+  [{ key_secret: BOSS }, "has this secret"],
+  [{ key_secret: SECRET.CASK_CLUSTER_SECRET }, "has this secret"],
   [{ expires: "1" }, "expires"],
 ])("refuses a key with %j", async (fields, message) => {
   expect(await (await post("/keys/", { name: "a", right: "read", buckets: "*", ...fields })).text()).toContain(message);

@@ -90,6 +90,7 @@ test.each<[string, Partial<FilesPage>]>([
     bucket: "docs",
     entries: [FILE],
     mayWrite: true,
+    mayAdd: more.mayWrite ?? true,
     prefix: "",
     order: "name",
     next: null,

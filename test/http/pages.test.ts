@@ -1,4 +1,5 @@
 import { answerArchive } from "../../src/http/files/console/archive.ts";
+import { VisibleNames } from "../../src/http/server/visible-names.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { FakeResponse } from "../support/fakes/fake-response.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
@@ -80,8 +81,9 @@ test("an archive waits for a slow client, and closes its file when the client ha
     find: async () => file,
     content: () => ({ open: async () => ({ kind: "stream", chunks: streamOf(Buffer.of(1)), close }) }),
   };
+  const access = { keyFor: () => null, may: () => true, visibleNames: () => new VisibleNames([""]) };
   const sent = answerArchive(
-    stub({ context: { files, writeTimeoutMs: 700 }, req: { method: "GET" }, res }),
+    stub({ context: { access, files, writeTimeoutMs: 700 }, req: { method: "GET" }, res }),
     "docs",
     new URLSearchParams(),
   );

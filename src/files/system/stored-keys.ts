@@ -1,14 +1,15 @@
 import { hash } from "node:crypto";
 import type { ClusterView } from "../../cluster/cluster-view.ts";
-import { type AccessKey, ANONYMOUS, administersAll } from "../../core/access-key.ts";
+import { type AccessKey, ANONYMOUS, administersAll, SECRET_MIN_CHARS } from "../../core/access-key.ts";
 import { KeyedMutex } from "../../core/async/keyed-mutex.ts";
 import type { StepResult } from "../../core/async/worker.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
+import { grantsOf } from "../../core/grants.ts";
 import type { Random } from "../../core/random.ts";
 import type { Services } from "../../core/services.ts";
 import type { Replication } from "../agreement/replication.ts";
 import type { Directory } from "../directory/directory.ts";
-import { checkBucket } from "../names.ts";
+import { checkBucket, checkName } from "../names.ts";
 import { KeyLease, LEASE_MS } from "./key-lease.ts";
 import { KeyRows, type SealedKey } from "./key-rows.ts";
 import { assertUpgraded } from "./older-nodes.ts";
@@ -19,7 +20,9 @@ const KEYS_MAX_COUNT = 1_000;
 const BUCKETS_MAX_COUNT = 100;
 const RENEW_RETRY_MS = 250;
 
-/** The form of all secrets of stored keys. */
+const SECRET_MAX_CHARS = 128;
+
+/** The form of the secrets that cask makes. */
 export const STORED_SECRET = /^[0-9a-f]{40}$/;
 
 export interface KeySettings {
@@ -48,6 +51,8 @@ export interface ListedKey extends NewKey {
 interface Known {
   /** `Directory.settingsChanges` when the rows were read. */
   readonly asOf: number;
+  /** When the next of the keys ends. */
+  readonly untilMs: number;
   readonly rows: readonly SealedKey[];
   readonly byName: ReadonlyMap<string, AccessKey>;
   /** By hashes, so that the time of a lookup reveals nothing about secrets. */
@@ -63,8 +68,9 @@ export class StoredKeys {
   private readonly lease: KeyLease;
   private readonly mutex = new KeyedMutex();
   private configured: readonly AccessKey[] = [];
+  private secrets: readonly string[] = [];
   private seals: readonly Seal[] = [];
-  private known: Known = { asOf: -1, rows: [], byName: new Map(), bySecret: new Map() };
+  private known: Known = { asOf: -1, untilMs: 0, rows: [], byName: new Map(), bySecret: new Map() };
 
   constructor(options: StoredKeysOptions) {
     this.options = options;
@@ -75,6 +81,7 @@ export class StoredKeys {
 
   renew({ configured, secrets }: KeySettings): void {
     this.configured = configured;
+    this.secrets = secrets;
     this.seals = secrets.map((secret) => new Seal(secret));
     this.known = { ...this.known, asOf: -1 };
   }
@@ -108,6 +115,11 @@ export class StoredKeys {
     return (this.hasAny && this.isCertain && this.known.bySecret.get(hash("sha256", secret))) || null;
   }
 
+  /** Whether the secret was that of a key when this node last knew. It admits nobody. */
+  hadSecret(secret: string): boolean {
+    return this.known.bySecret.has(hash("sha256", secret));
+  }
+
   /** Renews the lease, and encrypts secrets for a new cluster secret. */
   async step(): Promise<StepResult> {
     if (!this.isInUse) return "idle";
@@ -123,8 +135,7 @@ export class StoredKeys {
   /** Also those of CASK_ACCESS_KEYS. Rejects with DONT_KNOW. */
   async list(): Promise<ListedKey[]> {
     const stored = (await this.current()).map((row) => {
-      const { name, right, buckets, createdMs } = row;
-      return { name, right, buckets, createdMs, problem: this.problemOf(row) };
+      return { ...keyIn(row), createdMs: row.createdMs, problem: this.problemOf(row) };
     });
     return [...this.configured.map(({ secret: _, ...key }) => ({ ...key, createdMs: null, problem: null })), ...stored];
   }
@@ -141,10 +152,10 @@ export class StoredKeys {
     return this.rows.all();
   }
 
-  /** Makes a key with a random secret. Rejects with PRECONDITION_FAILED if the name is in use. */
-  async add(key: NewKey): Promise<AccessKey> {
+  /** Makes a key, by default with a random secret. Rejects with PRECONDITION_FAILED if the name is in use. */
+  async add(key: NewKey, secret?: string): Promise<AccessKey> {
     const { random, directory } = this.options;
-    const made = { ...key, secret: random.hex(SECRET_BYTES) };
+    const made = { ...key, secret: secret ?? random.hex(SECRET_BYTES) };
     await this.store(made, directory.clock.wallMs());
     return made;
   }
@@ -176,12 +187,14 @@ export class StoredKeys {
     const { view, random } = this.options;
     if (this.missingSetting) throw new CaskError("BAD_REQUEST", `to add keys, set ${this.missingSetting} on all nodes`);
     checkKey(key);
+    checkSecret(secret);
     assertUpgraded(view(), "refuse the key");
     await this.mutex.run(key.name, async () => {
       const rows = await this.current();
       if (this.isConfigured(key.name) || rows.some(({ name }) => name === key.name)) {
         throw new CaskError("PRECONDITION_FAILED", `there is a key ${key.name} already: choose another name`);
       }
+      this.checkUnused(secret, rows);
       if (rows.length >= KEYS_MAX_COUNT)
         throw new CaskError("BAD_REQUEST", `there are ${rows.length} keys: remove one`);
       const sealed = this.seals.map((seal) => [seal.id, seal.encrypt(secret, contextOf(key), random)]);
@@ -192,6 +205,13 @@ export class StoredKeys {
         throw error;
       });
     });
+  }
+
+  /** Its owner could use both, and a bearer token would not say which one is meant. */
+  private checkUnused(secret: string, rows: readonly SealedKey[]): void {
+    const keys = [...this.configured, ...rows.flatMap((row) => this.open(row) ?? [])];
+    if (!keys.some((key) => key.secret === secret) && !this.secrets.includes(secret)) return;
+    throw new CaskError("BAD_REQUEST", "another key or the cluster has this secret: choose another one");
   }
 
   /** Returns how many nodes have all changes of this one. */
@@ -224,12 +244,14 @@ export class StoredKeys {
   private refresh(): boolean {
     const { directory, log } = this.options;
     const [before, asOf] = [this.known, directory.settingsChanges];
-    if (before.asOf === asOf) return true;
+    if (before.asOf === asOf && !this.isOver(before.untilMs)) return true;
     try {
       const rows = this.rows.all();
-      const keys = rows.flatMap((row) => (this.isConfigured(row.name) ? [] : (this.open(row) ?? [])));
+      const valid = rows.filter((row) => !this.isConfigured(row.name) && !this.isOver(endOf(row)));
+      const keys = valid.flatMap((row) => this.open(row) ?? []);
+      const untilMs = Math.min(...keys.map(endOf));
       const bySecret = new Map(keys.map((key) => [hash("sha256", key.secret), key]));
-      this.known = { asOf, rows, bySecret, byName: new Map(keys.map((key) => [key.name, key])) };
+      this.known = { asOf, untilMs, rows, bySecret, byName: new Map(keys.map((key) => [key.name, key])) };
     } catch (error) {
       log.error({ err: error }, `could not read the stored access keys: ${messageOf(error)}`);
       return false;
@@ -238,17 +260,22 @@ export class StoredKeys {
     return true;
   }
 
-  private open({ name, right, buckets, sealed }: SealedKey): AccessKey | null {
+  private open(row: SealedKey): AccessKey | null {
     for (const seal of this.seals) {
-      const secret = seal.decrypt(sealed[seal.id] ?? "", contextOf({ name, right, buckets }));
-      if (secret !== null) return { name, secret, right, buckets };
+      const secret = seal.decrypt(row.sealed[seal.id] ?? "", contextOf(row));
+      if (secret !== null) return { ...keyIn(row), secret };
     }
     return null;
   }
 
   private problemOf(row: SealedKey): string | null {
     if (this.isConfigured(row.name)) return "CASK_ACCESS_KEYS has a key with this name, which is used instead";
+    if (this.isOver(endOf(row))) return "the key has ended: remove it";
     return this.open(row) ? null : OTHER_SECRET;
+  }
+
+  private isOver(endMs: number): boolean {
+    return Number.isFinite(endMs) && endMs <= this.options.directory.clock.wallMs();
   }
 
   private isConfigured(name: string): boolean {
@@ -262,20 +289,46 @@ export function uncertainKeys(): CaskError {
   return new CaskError("DONT_KNOW", "this node may have missed changes of access keys: try again, or use another node");
 }
 
-/** Somebody who can write to a backup must not be able to give a key more rights. */
-function contextOf({ name, right, buckets }: NewKey): string {
-  return JSON.stringify([name, right, buckets]);
+function keyIn({ name, right, buckets, grants, endsMs }: NewKey): NewKey {
+  return { name, right, buckets, ...(grants && { grants }), ...(endsMs !== undefined && { endsMs }) };
 }
 
-function checkKey({ name, buckets }: NewKey): void {
+function endOf({ endsMs }: NewKey): number {
+  return endsMs ?? Number.POSITIVE_INFINITY;
+}
+
+/**
+ * Somebody who can write to a backup must not be able to give a key more rights. A version of cask
+ * that does not know a limit of the key can't decrypt its secret.
+ */
+function contextOf({ name, right, buckets, grants, endsMs }: NewKey): string {
+  const limits = [grants?.map((grant) => [grant.bucket, grant.prefix, grant.right]), endsMs];
+  return JSON.stringify([name, right, buckets, ...(grants || endsMs !== undefined ? limits : [])]);
+}
+
+/** It must fit into the header of a request. */
+function checkSecret(secret: string): void {
+  if (/^[!-~]+$/.test(secret) && secret.length >= SECRET_MIN_CHARS && secret.length <= SECRET_MAX_CHARS) return;
+  const length = `${SECRET_MIN_CHARS} to ${SECRET_MAX_CHARS}`;
+  throw new CaskError("BAD_REQUEST", `the secret needs ${length} printable ASCII characters, without spaces`);
+}
+
+function checkKey(key: NewKey): void {
+  const [{ name }, grants] = [key, grantsOf(key)];
   if (!/^\w[\w.-]{0,63}$/.test(name) || name === ANONYMOUS) {
     throw new CaskError(
       "BAD_REQUEST",
       `name: expected up to 64 letters, digits, dots and dashes, and not ${ANONYMOUS}`,
     );
   }
-  if (buckets?.length === 0 || (buckets?.length ?? 0) > BUCKETS_MAX_COUNT) {
+  if (grants.length === 0 || grants.length > BUCKETS_MAX_COUNT) {
     throw new CaskError("BAD_REQUEST", `buckets: expected 1 to ${BUCKETS_MAX_COUNT} names, or * for all`);
   }
-  for (const bucket of buckets ?? []) checkBucket(bucket);
+  if (key.grants?.some(({ right }) => right === "admin")) {
+    throw new CaskError("BAD_REQUEST", "admin is for whole buckets, and for keys without other rights");
+  }
+  for (const { bucket, prefix } of grants) {
+    if (bucket !== null) checkBucket(bucket);
+    if (prefix !== "") checkName(prefix);
+  }
 }

@@ -10,6 +10,7 @@ import type { FileExchange, HttpContext } from "../context.ts";
 import { countUpload } from "../measure.ts";
 import { sendErrorPage } from "../pages/routes.ts";
 import { decodePath, FILES_PATH, pathOf, pathTo } from "../routes.ts";
+import { putAs } from "../server/add-only.ts";
 import { typeOf } from "../transfer/content-type.ts";
 import { httpDate, parseDate } from "../transfer/dates.ts";
 import { checkNow, expectedBy } from "../transfer/preconditions.ts";
@@ -115,7 +116,7 @@ async function putFile({ context, req, res }: FileExchange, place: Place): Promi
     sha1: headers["x-content-sha1"]?.toString().toLowerCase(),
     expected: await expectedBy(context.files, place, headers),
   };
-  answerStored(res, await context.files.put(file, body, closeSignal(res)));
+  answerStored(res, await putAs({ context, key: context.access.keyFor(req), signal: closeSignal(res) }, file, body));
 }
 
 /** `POST /files/<bucket>/<name>?uploads` */
@@ -144,6 +145,7 @@ async function undelete({ context, req, res }: FileExchange, { bucket, name }: P
   if (!/\?undelete$/.test(req.url as string)) {
     throw new CaskError("BAD_REQUEST", "store a file with PUT; POST supports only ?undelete and uploads in parts");
   }
+  context.access.check(req, { need: "write", bucket, scope: name });
   const signal = closeSignal(res);
   await checkNow(context.files, { bucket, name }, req.headers);
   const deleted = await context.files.findDeleted(bucket, name);

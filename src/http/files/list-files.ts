@@ -1,6 +1,8 @@
 import type { IncomingMessage } from "node:http";
 import { CaskError } from "../../core/errors.ts";
+import { ANY_PREFIX } from "../../core/grants.ts";
 import { type FileVersion, SYSTEM_BUCKET } from "../../files/file-version.ts";
+import type { ListQuery } from "../../files/lookup.ts";
 import { checkBucket, nameAfter } from "../../files/names.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import { authorize } from "../authorize.ts";
@@ -65,7 +67,7 @@ async function listBuckets(exchange: FileExchange, query: URLSearchParams): Prom
   const { context, req, res } = exchange;
   const { access, files } = context;
   const key = access.keyFor(req);
-  const names = (await files.bucketRequests.list()).filter((name) => access.may(key, "read", name));
+  const names = (await files.bucketRequests.list()).filter((name) => access.may(key, "read", name, ANY_PREFIX));
   if (wantsPage(req)) return showBuckets(exchange, names, query);
   sendJson(res, 200, { buckets: names });
 }
@@ -81,19 +83,20 @@ async function listFiles(exchange: FileExchange, bucket: string, query: URLSearc
   const [prefix, after] = [query.get("prefix") ?? "", query.get("after") ?? ""];
   const isDeleted = query.has("deleted");
   // that everybody may read the files does not include those that were withdrawn
-  if (isDeleted) context.access.check(req, { need: "inspect", bucket });
+  if (isDeleted) context.access.check(req, { need: "inspect", bucket, scope: ANY_PREFIX });
   const delimiter = query.get("delimiter") ?? (isPage && !isDeleted ? "/" : "");
   const part = {
     from: nameAfter(after, prefix, delimiter),
     limit: limitIn(query.get("limit"), isPage ? PAGE_MAX_COUNT : LIMIT_MAX_COUNT),
   };
-  const list: List = (some) =>
-    context.files[isDeleted ? "listDeleted" : "list"](bucket, { prefix, delimiter, ...some });
+  const visible = context.access.visibleNames(context.access.keyFor(req), bucket, isDeleted ? "inspect" : "read");
+  const all = (asked: ListQuery) => context.files[isDeleted ? "listDeleted" : "list"](bucket, asked);
+  const list: List = (some) => visible.list(all, { prefix, delimiter: isDeleted ? "" : delimiter, ...some });
   if (isPage) return showFiles(exchange, { bucket, list, ...part }, query);
   const { files, folders, next, last } = await list(part);
   const nextAfter = next === null ? null : last;
   // A node that is out of date gets the files from another one, but not the settings.
-  const settings = context.files.listStatus.mayBeNewer() ? { bucket } : settingsJson(context, bucket);
+  const settings = context.files.listStatus.mayBeNewer() || !visible.isAll ? { bucket } : settingsJson(context, bucket);
   sendJson(res, 200, { ...settings, files: files.map(shown), folders, next: nextAfter });
 }
 

@@ -3,6 +3,7 @@ import { etagOf, type FileVersion } from "../../files/file-version.ts";
 import { type ChosenPart, PARTS_MAX_COUNT } from "../../files/multipart-uploads.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import type { FileExchange, HttpContext } from "../context.ts";
+import { completeAs, onlyAdds } from "../server/add-only.ts";
 import { expectedBy } from "../transfer/preconditions.ts";
 import { readBytes } from "../transfer/read-body.ts";
 import { assertKnown, sendJson } from "../transfer/responses.ts";
@@ -39,17 +40,18 @@ export async function answerUpload(exchange: FileExchange, upload: Named, query:
 }
 
 /** A client may repeat this request if it did not get the result. */
-async function complete({ context, req }: FileExchange, upload: Named, parts: ChosenPart[]): Promise<FileVersion> {
+async function complete({ context, req, res }: FileExchange, upload: Named, parts: ChosenPart[]): Promise<FileVersion> {
   const { multipart, files } = context;
-  const isConditional = CONDITIONS.some((name) => name in req.headers);
+  const uploader = { context, key: context.access.keyFor(req), signal: closeSignal(res) };
+  const isConditional = CONDITIONS.some((name) => name in req.headers) || onlyAdds(uploader, upload);
   const finished = await multipart.finished(upload.id, isConditional);
   assertSameFile(finished ?? (await multipart.find(upload.id)), upload);
   if (finished) return finished;
   const expected = await expectedBy(files, upload, req.headers);
-  return multipart.complete({ id: upload.id, parts, expected, check: async () => undefined });
+  return completeAs(uploader, upload, { id: upload.id, parts, expected, check: async () => undefined });
 }
 
-/** The right to write was checked for the bucket in the path. */
+/** The right to write was checked for the file in the path. */
 function assertSameFile(found: FileVersion, { bucket, name }: Named): void {
   if (found.bucket !== bucket || found.name !== name) throw new CaskError("NOT_FOUND", "this file has no such upload");
 }

@@ -9,7 +9,7 @@ import { isEqualSecret } from "../server/secret-check.ts";
 import { assertKnown, sendJson } from "../transfer/responses.ts";
 
 const UNIT_SECONDS: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3_600, d: 86_400 };
-const LINK_MAX_SECONDS = 365 * 86_400;
+const LINK_MAX_DAYS = 365;
 
 type Place = Pick<FileVersion, "bucket" | "name">;
 
@@ -24,9 +24,11 @@ export interface SharedLink {
 export async function answerShare({ context, req, res }: FileExchange, bucket: string, query: URLSearchParams) {
   assertKnown("parameter", query.keys(), ["share", "for"]);
   const { access, files, clock } = context;
-  const until = Math.floor(clock.wallMs() / 1_000) + secondsIn(query.get("for") ?? "7d");
-  const key = access.keyFor(req);
-  const file = await files.find(bucket, query.get("share") ?? "");
+  const [key, name] = [access.keyFor(req), query.get("share") ?? ""];
+  access.check(req, { need: "read", bucket, scope: name });
+  const wantedMs = clock.wallMs() + 1_000 * secondsIn(query.get("for") ?? "7d", LINK_MAX_DAYS);
+  const until = Math.floor(Math.min(wantedMs, key?.endsMs ?? wantedMs) / 1_000);
+  const file = await files.find(bucket, name);
   const isPublic =
     access.may(access.keyFor({ headers: {} }), "read", bucket) ||
     files.buckets.isPublic({ ...file, acl: file.details.acl });
@@ -44,7 +46,7 @@ export function checkLink({ access, clock }: HttpContext, place: Place, query: U
   const until = query.get("until") ?? "";
   const isSigned =
     key && key.name !== ANONYMOUS && isEqualSecret(sign(key, place, until), query.get("signature") ?? "");
-  if (!isSigned || !access.may(key, "read", place.bucket)) {
+  if (!isSigned || !access.may(key, "read", place.bucket, place.name)) {
     throw new CaskError("FORBIDDEN", "the link is incomplete, or its access key was removed: ask for a new link");
   }
   if (!(clock.wallMs() < 1_000 * Number(until)))
@@ -57,11 +59,12 @@ function sign({ secret }: AccessKey, { bucket, name }: Place, until: string): st
     .digest("hex");
 }
 
-function secondsIn(text: string): number {
+/** Reads the parameter `for`. Throws BAD_REQUEST. */
+export function secondsIn(text: string, maxDays: number): number {
   const [, amount, unit = ""] = /^(\d+)([smhd])$/.exec(text) ?? [];
   const seconds = Number(amount) * (UNIT_SECONDS[unit] ?? 0);
-  if (seconds > 0 && seconds <= LINK_MAX_SECONDS) return seconds;
-  throw new CaskError("BAD_REQUEST", "for: expected a time such as 30m, 12h or 7d, and at most 365d");
+  if (seconds > 0 && seconds <= maxDays * 86_400) return seconds;
+  throw new CaskError("BAD_REQUEST", `for: expected a time such as 30m, 12h or 7d, and at most ${maxDays}d`);
 }
 
 /** With slashes, so that a download gets the last part as its name, unless browsers would change the path. */

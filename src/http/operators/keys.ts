@@ -1,9 +1,10 @@
 import { type Request, type Response, Router } from "express";
-import { RIGHTS } from "../../core/access-key.ts";
 import { CaskError } from "../../core/errors.ts";
+import { GRANTED_RIGHTS, grantsOf, readGrant, rightsFrom } from "../../core/grants.ts";
 import type { ListedKey, NewKey } from "../../files/system/stored-keys.ts";
 import { authorize } from "../authorize.ts";
 import type { HttpContext } from "../context.ts";
+import { secondsIn } from "../files/share.ts";
 import type { Html } from "../html.ts";
 import { type AddedKey, addedKeyPage, type KeyList, keysPage, noKeysPage } from "../pages/keys-page.ts";
 import { sendPage } from "../pages/routes.ts";
@@ -11,6 +12,8 @@ import { expressPath, pathTo } from "../routes.ts";
 import { assertKnown, sendJson, wantsPage } from "../transfer/responses.ts";
 import { examplesFor } from "./key-examples.ts";
 import { operation } from "./operation.ts";
+
+const KEY_MAX_DAYS = 3_650;
 
 /** Access keys at run time, for `cask key` and browsers. */
 export function keyRoutes(context: HttpContext): Router {
@@ -35,24 +38,41 @@ async function list(context: HttpContext, req: Request, res: Response): Promise<
 }
 
 function shown({ createdMs, ...key }: ListedKey): KeyList["keys"][number] {
-  return { ...key, created: createdMs === null ? null : new Date(createdMs).toISOString() };
+  return { ...withEnd(key), created: createdMs === null ? null : new Date(createdMs).toISOString() };
+}
+
+function withEnd<Key extends NewKey>({ endsMs, ...key }: Key) {
+  return { ...key, ...(endsMs !== undefined && { ends: new Date(endsMs).toISOString() }) };
 }
 
 async function add(context: HttpContext, req: Request, res: Response): Promise<void> {
-  const key = await context.storedKeys.add(keyIn(await operation(context, req, res)));
+  const given = await operation(context, req, res);
+  const secret = given["key_secret"] === undefined ? undefined : textIn(given, "key_secret");
+  const key = await context.storedKeys.add(keyIn(given, context.clock.wallMs()), secret);
   context.log.warn({}, `an operator added the access key ${key.name}`);
-  const added: AddedKey = { ...key, examples: examplesFor(context, key) };
+  const named = new Set(grantsOf(key).flatMap(({ bucket }) => bucket ?? []));
+  const missing = [...named].filter((bucket) => !context.files.buckets.exists(bucket));
+  const added: AddedKey = { ...withEnd(key), examples: examplesFor(context, key), missing_buckets: missing };
   if (wantsPage(req)) sendKeysPage(context, res, addedKeyPage(added));
   else sendJson(res, 201, added);
 }
 
 /** A key is for all buckets only if the request says so. */
-function keyIn(given: Record<string, unknown>): NewKey {
-  assertKnown("field", Object.keys(given), ["name", "right", "buckets", "secret"]);
-  const right = RIGHTS.find((each) => each === given["right"]);
-  if (!right) throw new CaskError("BAD_REQUEST", `right: expected one of ${RIGHTS.join(", ")}`);
-  const buckets = [...new Set(textIn(given, "buckets").match(/[^\s,]+/g))];
-  return { name: textIn(given, "name"), right, buckets: buckets.join() === "*" ? null : buckets };
+function keyIn(given: Record<string, unknown>, nowMs: number): NewKey {
+  assertKnown("field", Object.keys(given), ["name", "right", "buckets", "for", "key_secret", "secret"]);
+  const right = GRANTED_RIGHTS.find((each) => each === given["right"]);
+  if (!right) throw new CaskError("BAD_REQUEST", `right: expected one of ${GRANTED_RIGHTS.join(", ")}`);
+  const grants = [...new Set(placesIn(given))].map((place) => readGrant(place, right));
+  const time = given["for"] === undefined ? "" : textIn(given, "for");
+  const end = time === "" ? {} : { endsMs: Math.floor(nowMs) + 1_000 * secondsIn(time, KEY_MAX_DAYS) };
+  return { name: textIn(given, "name"), ...rightsFrom(grants), ...end };
+}
+
+/** In a list, prefixes may contain spaces and commas. */
+function placesIn(given: Record<string, unknown>): readonly string[] {
+  const { buckets } = given;
+  if (Array.isArray(buckets) && buckets.every((place) => typeof place === "string")) return buckets;
+  return textIn(given, "buckets").match(/[^\s,]+/g) ?? [];
 }
 
 async function remove(context: HttpContext, req: Request, res: Response): Promise<void> {

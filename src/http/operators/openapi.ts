@@ -1,4 +1,4 @@
-import { RIGHTS } from "../../core/access-key.ts";
+import { GRANTED_RIGHTS } from "../../core/grants.ts";
 import { openApiPath } from "../routes.ts";
 import { STATUS_OF_CODE } from "../transfer/responses.ts";
 
@@ -208,8 +208,13 @@ const backupPaths = {
 const newKey = {
   ...secret,
   name: text,
-  right: { enum: RIGHTS },
-  buckets: { ...text, description: "Names with commas between them, or `*`" },
+  right: { enum: GRANTED_RIGHTS },
+  buckets: {
+    ...text,
+    description: "`*`, `BUCKET` or `BUCKET/PREFIX/`, each perhaps with `:RIGHT`, and commas between them",
+  },
+  for: { ...text, description: "When the key ends, such as `90d`" },
+  key_secret: { ...text, description: "The secret of the key. By default a random one" },
 };
 const keyPaths = {
   [openApiPath("keys")]: {

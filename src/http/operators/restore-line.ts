@@ -1,6 +1,7 @@
 import { validateHeaderName, validateHeaderValue } from "node:http";
 import { RIGHTS } from "../../core/access-key.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
+import { GRANTED_RIGHTS, type Grant } from "../../core/grants.ts";
 import { type BucketSettings, type CorsRule, EXPIRY_MAX_MS } from "../../files/buckets.ts";
 import type { RestoredFile } from "../../files/restored-files.ts";
 import type { SealedKey } from "../../files/system/key-rows.ts";
@@ -64,12 +65,22 @@ const FILE: Record<keyof RestoredFile, Check> = {
   tags: optional(mapOf(isText)),
 };
 
+const GRANT: Record<keyof Grant, Check> = {
+  bucket: orNull(isText),
+  prefix: isText,
+  right: (value) => GRANTED_RIGHTS.some((right) => right === value),
+};
+
+const isTime: Check = (value) => isNumber(value) && (value as number) <= EXPIRY_MAX_MS;
+
 const SEALED_KEY: Record<keyof SealedKey, Check> = {
   name: isText,
   id: isText,
   right: (value) => RIGHTS.some((right) => right === value),
   buckets: orNull(listOf(isText)),
-  createdMs: (value) => isNumber(value) && (value as number) <= EXPIRY_MAX_MS,
+  grants: optional(listOf((grant) => isObject(grant) && problemIn(grant, GRANT) === null)),
+  endsMs: optional(isTime),
+  createdMs: isTime,
   sealed: mapOf(isText),
 };
 

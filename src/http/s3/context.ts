@@ -10,7 +10,7 @@ import type { S3Request } from "./request.ts";
 import { type XmlElements, xmlOf } from "./xml.ts";
 
 /** What an operation needs in its bucket. */
-export type S3Need = Extract<Need, "list" | "read" | "write" | "configure">;
+export type S3Need = Extract<Need, "list" | "read" | "add" | "write" | "configure">;
 
 /** One request, and what is needed to answer it. */
 export interface S3Exchange {

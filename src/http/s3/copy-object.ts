@@ -2,9 +2,8 @@ import { hasCode } from "../../core/errors.ts";
 import type { ContentObserver } from "../../files/file-upload.ts";
 import type { FileVersion } from "../../files/file-version.ts";
 import { checkBucket, checkName } from "../../files/names.ts";
-import type { Opened } from "../../replica/opened.ts";
+import { copyAs } from "../server/add-only.ts";
 import { isWanted, shownBy } from "../transfer/preconditions.ts";
-import { closeSignal } from "../transfer/serve-content.ts";
 import { ENCRYPTION } from "./attributes/encryption.ts";
 import { checkAccess } from "./auth/check-access.ts";
 import { mustExist } from "./buckets/buckets.ts";
@@ -21,7 +20,7 @@ import {
 import { type Answer, type S3Exchange, sendXml, shownDate } from "./context.ts";
 import { S3Error } from "./errors.ts";
 import { COPY_SOURCE as SOURCE, textOf } from "./headers.ts";
-import { confirmStored, expectedOf, newFile, noSuchKey, REDIRECT } from "./objects.ts";
+import { confirmStored, expectedOf, newFile, noSuchKey, REDIRECT, uploaderOf } from "./objects.ts";
 import { checkVersionId } from "./read-object.ts";
 
 const COPY_TO_ITSELF =
@@ -33,7 +32,7 @@ export async function copySource(exchange: S3Exchange): Promise<FileVersion> {
   const { context, request } = exchange;
   const { headers } = request;
   const { bucket, name } = sourceIn(String(headers[SOURCE]));
-  checkAccess(exchange, { need: "read", bucket, method: "GET" });
+  checkAccess(exchange, { need: "read", bucket, scope: name, method: "GET" });
   // A copy of an outdated version would outlive the newer one.
   const version = await context.files.findLatest(bucket, name).catch(async (error: unknown) => {
     if (!hasCode(error, "NOT_FOUND")) throw error;
@@ -41,6 +40,7 @@ export async function copySource(exchange: S3Exchange): Promise<FileVersion> {
     // S3 reads "+" as a space, so some clients send one for it, and others never encode it.
     const spaced = sourceIn(String(headers[SOURCE]).replaceAll("+", " ")).name;
     if (spaced === name) throw error;
+    checkAccess(exchange, { need: "read", bucket, scope: spaced, method: "GET" });
     return context.files.find(bucket, spaced);
   });
   const conditions = ["if-match", "if-none-match", "if-modified-since", "if-unmodified-since"].map((condition) => [
@@ -85,7 +85,7 @@ export function partObserver({
 }
 
 export const copyObject: Answer = async (exchange) => {
-  const { context, request, response } = exchange;
+  const { context, request } = exchange;
   const replaces = isReplaced(exchange, "x-amz-metadata-directive");
   const replacesTags = isReplaced(exchange, "x-amz-tagging-directive");
   const wanted = request.headers["x-amz-checksum-algorithm"];
@@ -101,10 +101,15 @@ export const copyObject: Answer = async (exchange) => {
   const { type, headers, metadata } = replaces ? described : copied;
   const tags = replacesTags ? described.tags : (described.tags ?? source.details.tags);
   const file = { ...described, type, headers, metadata, tags, expected: await expectedOf(exchange) };
-  const signal = closeSignal(response);
-  const opened: Opened = await context.files.content(source).open(signal);
-  const observer = observerOf(algorithm, source);
-  const stored = context.files.writeOpened(file, opened, { signal, observer });
+  const uploader = uploaderOf(exchange);
+  const stored = copyAs(uploader, source, file, async (expected) => {
+    const { signal } = uploader;
+    const opened = await context.files.content(source).open(signal);
+    return context.files.writeOpened({ ...file, expected }, opened, {
+      signal,
+      observer: observerOf(algorithm, source),
+    });
+  });
   const { version } = await stored.catch((error: unknown) => noSuchKey(exchange, error));
   confirmStored(exchange, version);
   sendXml(exchange, "CopyObjectResult", copyResult(version));

@@ -2,6 +2,7 @@ import { setImmediate as turn } from "node:timers/promises";
 import type { FileVersion } from "../../files/file-version.ts";
 import { parseDate } from "../transfer/dates.ts";
 import { type Conditions, expectedBy } from "../transfer/preconditions.ts";
+import { checkAccess } from "./auth/check-access.ts";
 import { bodyXml, mustExist } from "./buckets/buckets.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "./context.ts";
 import { asS3Error } from "./errors.ts";
@@ -66,6 +67,7 @@ export const deleteObjects: Answer = async (exchange) => {
 async function resultOf(exchange: S3Exchange, deletion: Deletion) {
   const named = { Key: deletion.key, VersionId: deletion.versionId };
   try {
+    checkAccess(exchange, { need: "write", bucket: exchange.request.bucket, scope: deletion.key });
     await remove(exchange, deletion);
     return { Deleted: named };
   } catch (error) {

@@ -1,4 +1,5 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
+import { ANY_PREFIX } from "../../core/grants.ts";
 import type { FileVersion } from "../../files/file-version.ts";
 import { publicFile } from "../authorize.ts";
 import type { HttpContext } from "../context.ts";
@@ -81,10 +82,13 @@ async function carryOut(exchange: S3Exchange, operation: Operation): Promise<voi
 }
 
 /** Resolves with a file only if the request may read nothing else. */
-async function admit(exchange: S3Exchange, { need, isPublic }: Operation): Promise<FileVersion | undefined> {
+async function admit(
+  exchange: S3Exchange,
+  { need, isPublic, isForPrefixes }: Operation,
+): Promise<FileVersion | undefined> {
   const { bucket, key } = exchange.request;
   try {
-    checkAccess(exchange, { need, bucket });
+    checkAccess(exchange, { need, bucket, scope: key || (isForPrefixes ? ANY_PREFIX : undefined) });
     return undefined;
   } catch (refusal) {
     if (!isPublic) throw refusal;

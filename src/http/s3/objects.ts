@@ -1,6 +1,7 @@
 import { CaskError } from "../../core/errors.ts";
 import type { NewFile } from "../../files/file-upload.ts";
 import { etagOf, type FileVersion } from "../../files/file-version.ts";
+import { putAs, type Uploader } from "../server/add-only.ts";
 import { expectedBy } from "../transfer/preconditions.ts";
 import { closeSignal } from "../transfer/serve-content.ts";
 import { aclIn } from "./attributes/acl.ts";
@@ -34,7 +35,6 @@ export const putObject: Answer = async (exchange) => {
 };
 
 export async function storeObject(exchange: S3Exchange): Promise<FileVersion> {
-  const { context, response } = exchange;
   const file = newFile(exchange);
   const { upload, more } = bodyOfExchange(exchange, null);
   await mustExist(exchange);
@@ -43,10 +43,14 @@ export async function storeObject(exchange: S3Exchange): Promise<FileVersion> {
     const { etag, checksums } = more();
     return { etag, ...(checksums ? { checksums: { ...checksums, ...FULL_OBJECT } } : {}) };
   };
-  const stored = context.files.put({ ...file, more: details, expected }, upload, closeSignal(response));
+  const stored = putAs(uploaderOf(exchange), { ...file, more: details, expected }, upload);
   const { version } = await stored.catch((error: unknown) => noSuchKey(exchange, error));
   setDetails(exchange, version);
   return version;
+}
+
+export function uploaderOf({ context, key, response }: S3Exchange): Uploader {
+  return { context, key, signal: closeSignal(response) };
 }
 
 /** What a change expects of the object in its path. Like S3, it supports no other If-None-Match than `*`. */

@@ -39,6 +39,8 @@ export interface Operation {
   /** The method, the kind of path, and the parameter that names the operation, if there is one. */
   readonly request: `${string} /${"" | "bucket" | "bucket/key"}${string}`;
   readonly need: S3Need;
+  /** Of an operation on a bucket: the right for any prefix is enough, because `answer` keeps to it. */
+  readonly isForPrefixes?: boolean;
   /** Everybody may do it with a public file. */
   readonly isPublic?: boolean;
   readonly answer: Answer;
@@ -73,22 +75,25 @@ export const OPERATIONS: readonly Operation[] = [
   {
     name: "CreateBucket",
     request: "PUT /bucket",
-    need: "write",
+    need: "add",
+    isForPrefixes: true,
     answer: createBucket,
     headers: ["x-amz-bucket-object-lock-enabled", ...ACL, ...CHECKSUMS],
   },
-  { name: "HeadBucket", request: "HEAD /bucket", need: "read", answer: headBucket },
+  { name: "HeadBucket", request: "HEAD /bucket", need: "read", isForPrefixes: true, answer: headBucket },
   { name: "DeleteBucket", request: "DELETE /bucket", need: "configure", answer: deleteBucket },
   {
     name: "GetBucketLocation",
     request: "GET /bucket?location",
     need: "read",
+    isForPrefixes: true,
     answer: always(mustExist, "LocationConstraint", () => ({})),
   },
   {
     name: "GetBucketVersioning",
     request: "GET /bucket?versioning",
     need: "read",
+    isForPrefixes: true,
     answer: always(mustExist, "VersioningConfiguration", () => ({})),
   },
   { name: "GetBucketAcl", request: "GET /bucket?acl", need: "read", answer: getBucketAcl },
@@ -133,6 +138,7 @@ export const OPERATIONS: readonly Operation[] = [
     name: "GetObjectLockConfiguration",
     request: "GET /bucket?object-lock",
     need: "read",
+    isForPrefixes: true,
     answer: absent("ObjectLockConfigurationNotFoundError"),
   },
   { name: "GetBucketTagging", request: "GET /bucket?tagging", need: "read", answer: getBucketTagging },
@@ -148,6 +154,7 @@ export const OPERATIONS: readonly Operation[] = [
     name: "ListObjects",
     request: "GET /bucket",
     need: "read",
+    isForPrefixes: true,
     answer: listObjects,
     parameters: [...PAGE, "max-keys", "marker"],
   },
@@ -155,6 +162,7 @@ export const OPERATIONS: readonly Operation[] = [
     name: "ListObjectsV2",
     request: "GET /bucket?list-type",
     need: "read",
+    isForPrefixes: true,
     answer: listObjectsV2,
     parameters: [...PAGE, "max-keys", "continuation-token", "start-after", "fetch-owner"],
   },
@@ -162,6 +170,7 @@ export const OPERATIONS: readonly Operation[] = [
     name: "ListObjectVersions",
     request: "GET /bucket?versions",
     need: "read",
+    isForPrefixes: true,
     answer: listVersions,
     parameters: [...PAGE, "max-keys", "key-marker", "version-id-marker"],
   },
@@ -169,16 +178,24 @@ export const OPERATIONS: readonly Operation[] = [
     name: "ListMultipartUploads",
     request: "GET /bucket?uploads",
     need: "read",
+    isForPrefixes: true,
     answer: listUploads,
     parameters: [...PAGE, "max-uploads", "key-marker", "upload-id-marker"],
   },
-  { name: "DeleteObjects", request: "POST /bucket?delete", need: "write", answer: deleteObjects, headers: CHECKSUMS },
+  {
+    name: "DeleteObjects",
+    request: "POST /bucket?delete",
+    need: "write",
+    isForPrefixes: true,
+    answer: deleteObjects,
+    headers: CHECKSUMS,
+  },
   { name: "GetObject", request: "GET /bucket/key", need: "read", isPublic: true, answer: getObject, ...READ },
   { name: "HeadObject", request: "HEAD /bucket/key", need: "read", isPublic: true, answer: getObject, ...READ },
   {
     name: "PutObject",
     request: "PUT /bucket/key",
-    need: "write",
+    need: "add",
     answer: putObject,
     upload: "bytes",
     headers: [...NEW, ...CHECKSUMS, "if-*"],
@@ -186,7 +203,7 @@ export const OPERATIONS: readonly Operation[] = [
   {
     name: "CopyObject",
     request: "PUT /bucket/key",
-    need: "write",
+    need: "add",
     answer: copyObject,
     upload: "bytes",
     headers: [...NEW, ...SOURCE, ...DIRECTIVES, "x-amz-checksum-algorithm", "if-*"],
@@ -247,7 +264,7 @@ export const OPERATIONS: readonly Operation[] = [
   {
     name: "CreateMultipartUpload",
     request: "POST /bucket/key?uploads",
-    need: "write",
+    need: "add",
     answer: createUpload,
     upload: "step",
     headers: [...NEW, "x-amz-checksum-algorithm", "x-amz-checksum-type", "if-*"],
@@ -255,7 +272,7 @@ export const OPERATIONS: readonly Operation[] = [
   {
     name: "UploadPart",
     request: "PUT /bucket/key?uploadId",
-    need: "write",
+    need: "add",
     answer: uploadPart,
     upload: "bytes",
     parameters: ["partNumber"],
@@ -264,7 +281,7 @@ export const OPERATIONS: readonly Operation[] = [
   {
     name: "UploadPartCopy",
     request: "PUT /bucket/key?uploadId",
-    need: "write",
+    need: "add",
     answer: copyPart,
     upload: "bytes",
     parameters: ["partNumber"],
@@ -273,7 +290,7 @@ export const OPERATIONS: readonly Operation[] = [
   {
     name: "CompleteMultipartUpload",
     request: "POST /bucket/key?uploadId",
-    need: "write",
+    need: "add",
     answer: completeUpload,
     upload: "step",
     headers: [...CHECKSUMS, "x-amz-mp-object-size", "if-*"],

@@ -67,7 +67,7 @@ async function storeForm(
   operationOf(put); // refuses fields that cask does not carry out
   const accessKey = signature ? access.keyOf(signature.accessKey) : access.keyFor(request.http);
   const exchange = { context, request: put, response, signature, key: accessKey, body: limited(form.upload, range) };
-  checkAccess(exchange, { need: "write", bucket: request.bucket, method: "POST" });
+  checkAccess(exchange, { need: "add", bucket: request.bucket, scope: key, method: "POST" });
   checkEncryption(put.headers[ENCRYPTION], context);
   answerForm(exchange, fields, await storeObject(exchange));
 }

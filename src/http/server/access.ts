@@ -1,19 +1,21 @@
 import type { IncomingMessage } from "node:http";
-import { type AccessKey, ANONYMOUS, administersAll, includes, type Right } from "../../core/access-key.ts";
+import { type AccessKey, ANONYMOUS, administersAll } from "../../core/access-key.ts";
 import { CaskError } from "../../core/errors.ts";
+import { ANY_PREFIX, type GrantedRight, grantsOf, hasRight, type Scope } from "../../core/grants.ts";
 import { STORED_SECRET, type StoredKeys, uncertainKeys } from "../../files/system/stored-keys.ts";
 import { HEADER } from "../../peer/protocol.ts";
 import { decodePath, FILES_PATH, type Need, needOf, pathOf, type Route } from "../routes.ts";
 import type { AdminSessions } from "./admin-sessions.ts";
 import type { BrowserCheck } from "./browser-check.ts";
 import { isEqualSecret, type SecretCheck } from "./secret-check.ts";
+import { VisibleNames } from "./visible-names.ts";
 
 /** The bucket of the common build cache. */
 export const CACHE_BUCKET = "cache";
 
 export interface AccessOptions {
   readonly keys: readonly AccessKey[];
-  readonly stored: Pick<StoredKeys, "hasAny" | "isCertain" | "named" | "withSecret">;
+  readonly stored: Pick<StoredKeys, "hasAny" | "isCertain" | "named" | "withSecret" | "hadSecret">;
   /** Buckets whose keys also read the common build cache. */
   readonly cacheSpaces: readonly string[];
   readonly browsers: Pick<BrowserCheck, "check">;
@@ -30,6 +32,8 @@ interface Asked {
   readonly need: Need | "limit";
   /** Null if the request is not about a single one. */
   readonly bucket: string | null;
+  /** By default, the request needs the right for the whole bucket. */
+  readonly scope?: Scope;
   /** By default, that of the headers. Null: unknown credentials. */
   readonly key?: AccessKey | null;
   /** No page of another site can have sent the request, or it may do so. */
@@ -83,28 +87,31 @@ export class Access {
   checkRoute(req: IncomingMessage, route: Route | undefined): void {
     const isRead = req.method === "GET" || req.method === "HEAD";
     const need = (route && needOf(route, req)) ?? (isRead ? "inspect" : "write");
-    this.check(req, { need, bucket: this.bucketOf(req, route) });
+    this.check(req, { need, ...this.placeOf(req, route, need) });
   }
 
-  private bucketOf(req: IncomingMessage, route: Route | undefined): string | null {
-    if (route?.name === "cache") return this.cacheBucketOf(req);
-    return route?.name === "files" ? decodePath(FILES_PATH.exec(pathOf(req))?.[1] ?? "") || null : null;
+  private placeOf(req: IncomingMessage, route: Route | undefined, need: Need): Pick<Asked, "bucket" | "scope"> {
+    if (route?.name === "cache") return { bucket: this.cacheBucketOf(req) };
+    const [, bucket = "", name = ""] = (route?.name === "files" && FILES_PATH.exec(pathOf(req))) || [];
+    if (bucket === "") return { bucket: null };
+    return { bucket: decodePath(bucket), scope: decodePath(name) || (need === "read" ? ANY_PREFIX : undefined) };
   }
 
   /**
    * Every request passes this check, on each port. Throws CROSS_ORIGIN, CLOSED, DONT_KNOW, UNAUTHORIZED or
    * FORBIDDEN. Routes for nodes and operators check the cluster secret, too.
    */
-  check(req: Head, { need, bucket, key = this.keyFor(req), isTrusted = false }: Asked): void {
+  check(req: Head, { need, bucket, scope, key = this.keyFor(req), isTrusted = false }: Asked): void {
     if (!isTrusted) this.options.browsers.check(req);
     if (need === "operate" && !key && !req.headers[HEADER.secret]) this.assertUnknown(req);
     if (need === "nothing" || need === "node" || need === "operate") return;
     const { closedBecause } = this;
     if (closedBecause !== null) throw new CaskError("CLOSED", closedBecause);
-    if (this.may(key, need, bucket)) return;
+    if (this.may(key, need, bucket, scope)) return;
     if (!key) this.assertUnknown(req);
     const what = need === "configure" ? "change settings" : need === "limit" ? "administer" : RIGHT_FOR[need];
-    const needed = `the right to ${what}${bucket === null ? "" : ` in ${bucket}`}`;
+    const part = key?.grants && scope !== ANY_PREFIX ? `${scope === undefined ? "all" : "this part"} of ` : "";
+    const needed = `the right to ${what}${bucket === null ? "" : ` in ${part}${bucket}`}`;
     // A browser asks for other credentials only after 401.
     if (!key || key.name === ANONYMOUS || isLoggedInPage(req)) {
       throw new CaskError("UNAUTHORIZED", `send an access key with ${needed}, as a bearer token or a password`);
@@ -113,18 +120,26 @@ export class Access {
   }
 
   /** Whether a request with this key passes `check`. Known keys may also do what everybody may. */
-  may(key: AccessKey | null, need: keyof typeof RIGHT_FOR, bucket: string | null): boolean {
+  may(key: AccessKey | null, need: keyof typeof RIGHT_FOR, bucket: string | null, scope?: Scope): boolean {
     if (this.isOpen) return true;
-    return key !== null && [key, this.everybody].some((each) => each !== null && this.allows(each, need, bucket));
+    return (
+      key !== null && [key, this.everybody].some((each) => each !== null && this.allows(each, need, bucket, scope))
+    );
   }
 
-  private allows(key: AccessKey, need: keyof typeof RIGHT_FOR, bucket: string | null): boolean {
+  /** What lists show to a request with this key. */
+  visibleNames(key: AccessKey | null, bucket: string, need: "read" | "inspect" = "read"): VisibleNames {
+    if (this.may(key, need, bucket)) return new VisibleNames([""]);
+    const own = key?.grants?.filter((grant) => grant.bucket === bucket) ?? [];
+    return new VisibleNames(own.map(({ prefix }) => prefix));
+  }
+
+  private allows(key: AccessKey, need: keyof typeof RIGHT_FOR, bucket: string | null, scope: Scope): boolean {
     if (need === "list" && key.name !== ANONYMOUS) return true;
-    if (key.buckets !== null && (bucket === null || !key.buckets.includes(bucket))) return false;
-    if (need === "inspect") return key.name !== ANONYMOUS;
+    if (need === "inspect" && key.name === ANONYMOUS) return false;
     // Outside contributors hold the keys of spaces, and must not remove their limits.
     const isLimited = need === "configure" && key.buckets !== null && this.options.cacheSpaces.includes(bucket ?? "");
-    return includes(key.right, isLimited ? "admin" : RIGHT_FOR[need]);
+    return hasRight(key, isLimited ? "admin" : RIGHT_FOR[need], bucket, scope);
   }
 
   /**
@@ -146,7 +161,9 @@ export class Access {
 
   /** The bucket in which a request to the build cache stores its entries. */
   cacheBucketOf(req: Head): string {
-    return this.keyFor(req)?.buckets?.find((bucket) => this.options.cacheSpaces.includes(bucket)) ?? CACHE_BUCKET;
+    const key = this.keyFor(req);
+    const whole = key ? grantsOf(key).filter(({ prefix }) => prefix === "") : [];
+    return whole.find(({ bucket }) => this.options.cacheSpaces.includes(bucket ?? ""))?.bucket ?? CACHE_BUCKET;
   }
 
   /** Returns the key of a request, or null. */
@@ -159,8 +176,8 @@ export class Access {
 
   /** Throws DONT_KNOW if unknown credentials may be those of a stored key. */
   private assertUnknown({ headers }: Head): void {
-    if (STORED_SECRET.test(credentialsIn(headers)?.secret ?? "") && !this.options.stored.isCertain)
-      throw uncertainKeys();
+    const [{ stored }, secret] = [this.options, credentialsIn(headers)?.secret ?? ""];
+    if (!stored.isCertain && (STORED_SECRET.test(secret) || stored.hadSecret(secret))) throw uncertainKeys();
   }
 
   private withSecret(secret: string): AccessKey | null {
@@ -178,10 +195,11 @@ const RIGHT_FOR = {
   list: "read",
   read: "read",
   inspect: "read",
+  add: "add",
   write: "write",
   configure: "write",
   limit: "admin",
-} as const satisfies Partial<Record<Asked["need"], Right>>;
+} as const satisfies Partial<Record<Asked["need"], GrantedRight>>;
 
 /** Returns null unless the request has a bearer token, which has no name, or basic authentication. */
 function credentialsIn({ authorization = "" }: Head["headers"]): { name?: string; secret: string } | null {

@@ -10,7 +10,7 @@ import { readBytes } from "../../transfer/read-body.ts";
 import { assertKnown, drainedOrClosed } from "../../transfer/responses.ts";
 import { closeSignal } from "../../transfer/serve-content.ts";
 import { ArchivePaths, safePath } from "./archive-paths.ts";
-import { stepsOf } from "./long-lists.ts";
+import { type List, stepsOf } from "./long-lists.ts";
 
 /** The library counts the entries of small archives in 16 bits. */
 const FILES_MAX_COUNT = 65_000;
@@ -37,7 +37,7 @@ export async function answerArchive(exchange: FileExchange, bucket: string, quer
   const chosen = req.method === "POST" ? await selectionIn(exchange) : { files: [], folders: [""] };
   const selection = { bucket, prefix, ...chosen };
   await ARCHIVES.run(async () => {
-    const names = await namesIn(context.files, selection, signal);
+    const names = await namesIn(exchange, selection, signal);
     const { makeZip } = await import("client-zip");
     const title = encodeURIComponent(prefix.split("/").at(-2) || bucket).replaceAll("'", "%27");
     res.writeHead(200, {
@@ -65,25 +65,30 @@ async function selectionIn({ context, req }: FileExchange): Promise<Pick<Selecti
 
 /** Before the response begins, so that a refusal can say why. */
 async function namesIn(
-  files: Files,
+  { context: { files, access }, req }: FileExchange,
   { bucket, prefix, ...chosen }: Selection,
   signal: AbortSignal,
 ): Promise<Set<string>> {
   const names = new Set<string>();
+  const key = access.keyFor(req);
+  const visible = access.visibleNames(key, bucket);
   let count = 0;
   const add = ({ name }: { readonly name: string }) => {
-    names.add(name);
+    if (access.may(key, "read", bucket, name)) names.add(name);
     if (++count <= FILES_MAX_COUNT) return;
     const limit = formatNumber(FILES_MAX_COUNT);
     throw new CaskError("TOO_LARGE", `an archive has at most ${limit} files: select fewer, or use a client of S3`);
   };
   for (const name of chosen.files) {
+    access.check(req, { need: "read", bucket, scope: prefix + name, key });
     add(await files.find(bucket, prefix + name));
     await turn();
     signal.throwIfAborted();
   }
   for (const folder of chosen.folders) {
-    const steps = stepsOf((part) => files.list(bucket, { ...part, prefix: prefix + folder }), FILES_MAX_COUNT + 1);
+    const list: List = (part) =>
+      visible.list((asked) => files.list(bucket, asked), { ...part, prefix: prefix + folder });
+    const steps = stepsOf(list, FILES_MAX_COUNT + 1);
     for await (const step of steps) step.files.forEach(add);
     signal.throwIfAborted();
   }

@@ -1,6 +1,7 @@
 import type { ServerResponse } from "node:http";
 import { setImmediate as turn } from "node:timers/promises";
 import { CaskError, hasCode } from "../../../core/errors.ts";
+import { ANY_PREFIX, grantsOf } from "../../../core/grants.ts";
 import { type Key, parseKey } from "../../../core/key.ts";
 import { checkBucket } from "../../../files/names.ts";
 import { type FoundReplicas, findReplicas } from "../../blobs/blobs.ts";
@@ -34,9 +35,12 @@ export async function showBuckets(
   const totals = new Map(files.buckets.totals().map((total) => [total.bucket, total]));
   const buckets = [];
   // the bucket of a key may have no files yet
-  for (const bucket of [...new Set([...names, ...(key?.buckets ?? [])])].sort()) {
+  const own = key ? grantsOf(key).flatMap(({ bucket }) => bucket ?? []) : [];
+  for (const bucket of [...new Set([...names, ...own])].sort()) {
     const settings = access.may(key, "inspect", bucket) ? files.buckets.settings(bucket) : null;
-    buckets.push({ bucket, files: 0, bytes: 0, ...totals.get(bucket), settings });
+    const visible = access.visibleNames(key, bucket);
+    const shown = visible.isAll ? totals.get(bucket) : { prefixes: visible.prefixes };
+    buckets.push({ bucket, files: 0, bytes: 0, ...shown, settings });
     await turn();
   }
   sendFilesPage(context, res, "Files", bucketsPage({ buckets, mayCreate: access.may(key, "configure", null) }));
@@ -68,8 +72,13 @@ export async function showFiles(
     last && `?${new URLSearchParams({ ...Object.fromEntries(query), after: last.name, rank: `${last.rank}` })}`;
   const { maxUploadBytes, access } = context;
   const key = access.keyFor(req);
-  const rights = { mayWrite: access.may(key, "write", bucket), mayInspect: access.may(key, "inspect", bucket) };
-  const settings = context.files.buckets.settings(bucket);
+  const folder = prefix.slice(0, prefix.lastIndexOf("/") + 1);
+  const rights = {
+    mayAdd: access.may(key, "add", bucket, folder),
+    mayWrite: access.may(key, "write", bucket, folder),
+    mayInspect: access.may(key, "inspect", bucket, ANY_PREFIX),
+  };
+  const settings = access.may(key, "read", bucket) ? context.files.buckets.settings(bucket) : null;
   const page = { bucket, prefix, entries, order, next, isDeleted: query.has("deleted"), maxUploadBytes, ...rights };
   const body = await filesPage({ ...page, settings });
   await turn(); // joining 3 MB and sending them take about 10 ms each
@@ -84,8 +93,13 @@ async function search({ context, req, res }: FileExchange, prefix: string, bucke
   if (blob) return sendFilesPage(context, res, "Blob", blobPage(blob));
   const found: FileTable[] = [];
   for (const bucket of buckets) {
-    const { files } = await context.files.list(bucket, { prefix, limit: FOUND_MAX_COUNT });
-    const mayWrite = context.access.may(context.access.keyFor(req), "write", bucket);
+    const visible = context.access.visibleNames(context.access.keyFor(req), bucket);
+    if (!visible.overlaps(prefix)) continue;
+    const { files } = await visible.list((asked) => context.files.list(bucket, asked), {
+      prefix,
+      limit: FOUND_MAX_COUNT,
+    });
+    const mayWrite = context.access.may(context.access.keyFor(req), "write", bucket, prefix);
     if (files.length > 0) found.push({ bucket, entries: files.map(entryOf), mayWrite });
   }
   sendFilesPage(context, res, "Search", await searchPage(prefix, found));

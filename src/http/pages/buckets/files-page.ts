@@ -12,14 +12,18 @@ export interface FilesPage extends Pick<FileTable, "bucket" | "entries" | "mayWr
   readonly next: string | null;
   readonly isDeleted: boolean;
   readonly maxUploadBytes: number;
-  readonly settings: BucketSettings;
-  /** Whether the request may see deleted files and settings. */
+  /** Null for a key that is for a part of the bucket. */
+  readonly settings: BucketSettings | null;
+  readonly mayAdd: boolean;
+  /** Whether the request may see deleted files. */
   readonly mayInspect: boolean;
 }
 
 export interface BucketsPage {
-  /** `settings`: null if the request may not see them. */
-  readonly buckets: ReadonlyArray<BucketTotals & { readonly settings: BucketSettings | null }>;
+  /** `settings`: null if the request may not see them. `prefixes`: it may see only these, and no totals. */
+  readonly buckets: ReadonlyArray<
+    BucketTotals & { readonly settings: BucketSettings | null; readonly prefixes?: readonly string[] }
+  >;
   readonly mayCreate: boolean;
 }
 
@@ -33,9 +37,10 @@ export function bucketsPage({ buckets, mayCreate }: BucketsPage): Html {
       files,
       bytes,
       settings,
+      prefixes,
     }) => html`<tr><th scope="row"><a href="${pathTo("bucket", bucket)}">${bucket}</a></th>
-<td class="wide">${settings && remarksOn(settings)}</td>
-<td class="number" data-label="Files">${formatNumber(files)}</td><td class="number" data-label="Size">${formatBytes(bytes)}</td>
+<td class="wide">${settings && remarksOn(settings)}${prefixes?.map((prefix) => html`<a class="tag" href="${pathTo("bucket", bucket)}${query({ prefix })}">${prefix}</a> `)}</td>
+<td class="number" data-label="Files">${!prefixes && formatNumber(files)}</td><td class="number" data-label="Size">${!prefixes && formatBytes(bytes)}</td>
 <td class="actions">${settings && html`<a href="${pathTo("bucket", bucket)}?settings" aria-label="Settings of ${bucket}">Settings</a>`}</td></tr>`,
   );
   const table = html`<table class="cards buckets"><thead><tr><th>Bucket</th><th>Rules</th><th class="number">Files</th><th class="number">Size</th><th><span class="hidden">Actions</span></th></tr></thead>
@@ -89,7 +94,7 @@ export function blobPage({ key, wanted, copies }: FoundReplicas): Html {
 }
 
 export async function filesPage(page: FilesPage): Promise<Html> {
-  const { bucket, prefix, entries, order, next, isDeleted, mayWrite, mayInspect } = page;
+  const { bucket, prefix, entries, order, next, isDeleted, mayAdd, mayWrite, mayInspect, settings } = page;
   const folder = prefix.slice(0, prefix.lastIndexOf("/") + 1);
   const linkTo = (sort: Order) => query({ prefix, sort, ...(isDeleted ? { deleted: "" } : {}) });
   const canSelect = mayWrite || !isDeleted;
@@ -97,8 +102,8 @@ export async function filesPage(page: FilesPage): Promise<Html> {
   const empty = isDeleted ? "There are no deleted files that can be restored." : "There are no files here.";
   return html`
 ${heading(html`<a href="${pathTo("buckets")}">Files</a> / ${crumbs(bucket, folder)}`, pathTo("bucket", bucket), prefix)}
-${mayInspect && bucketTabs(bucket, folder, isDeleted ? "Deleted files" : "Files")}
-${mayWrite && !isDeleted && uploadSection(page)}
+${mayInspect && bucketTabs(bucket, folder, isDeleted ? "Deleted files" : "Files", settings !== null)}
+${mayAdd && !isDeleted && uploadSection(page)}
 <section id="files" data-bucket="${bucket}" data-folder="${encodeURIComponent(folder)}">
 ${entries.length === 0 ? html`<p class="empty">${empty}</p>` : [toolbar(page), table]}
 ${next !== null && html`<p><a href="${next}">Next page</a></p>`}
@@ -106,8 +111,17 @@ ${next !== null && html`<p><a href="${next}">Next page</a></p>`}
 ${MESSAGE}`;
 }
 
-export function bucketTabs(bucket: string, prefix: string, current: "Files" | "Deleted files" | "Settings"): Html {
-  const tabs = { Files: query({ prefix }), "Deleted files": query({ prefix, deleted: "" }), Settings: "?settings" };
+export function bucketTabs(
+  bucket: string,
+  prefix: string,
+  current: "Files" | "Deleted files" | "Settings",
+  hasSettings = true,
+): Html {
+  const tabs = {
+    Files: query({ prefix }),
+    "Deleted files": query({ prefix, deleted: "" }),
+    ...(hasSettings && { Settings: "?settings" }),
+  };
   const links = Object.entries(tabs).map(
     ([text, to]) =>
       html`<a href="${pathTo("bucket", bucket)}${to}" ${text === current && html`aria-current="page"`}>${text}</a>`,
@@ -121,7 +135,7 @@ function uploadSection({ maxUploadBytes, settings }: FilesPage): Html {
 <label class="button primary">Upload files<input type="file" class="hidden" multiple></label>
 <label class="button">Upload a folder<input type="file" class="hidden" webkitdirectory></label>
 <small>or drop files and folders on this page</small>
-<span class="rules">${remarksOn(settings)}</span>
+<span class="rules">${settings && remarksOn(settings)}</span>
 <div id="uploads"></div>
 </section>`;
 }

@@ -1,5 +1,6 @@
 import { createHash } from "node:crypto";
 import { CaskError } from "../../../core/errors.ts";
+import { ANY_PREFIX } from "../../../core/grants.ts";
 import type { BucketSettings } from "../../../files/buckets.ts";
 import { isoDate } from "../../transfer/dates.ts";
 import { readBytes } from "../../transfer/read-body.ts";
@@ -32,7 +33,8 @@ export const listBuckets: Answer = async (exchange) => {
   }
   const [prefix, after] = [query.get("prefix") ?? "", query.get("continuation-token") ?? ""];
   const { files } = context;
-  const isShown = (name: string) => name.startsWith(prefix) && name > after && context.access.may(key, "read", name);
+  const isShown = (name: string) =>
+    name.startsWith(prefix) && name > after && context.access.may(key, "read", name, ANY_PREFIX);
   const names = (await files.bucketRequests.list()).filter(isShown);
   const page = names.slice(0, limit);
   const buckets = page.map((Name) => ({
@@ -51,6 +53,11 @@ export const listBuckets: Answer = async (exchange) => {
 export const createBucket: Answer = async (exchange) => {
   const { context, request, response } = exchange;
   const { bucket, http, headers } = request;
+  if (!context.access.may(exchange.key, "write", bucket)) {
+    // Programs such as rclone create the bucket before each upload, and accept that it exists.
+    if (await exists(exchange)) throw new S3Error(409, "BucketAlreadyOwnedByYou");
+    throw new CaskError("FORBIDDEN", `creating ${bucket} needs the right to write in all of it`);
+  }
   if (String(headers["x-amz-bucket-object-lock-enabled"]).toLowerCase() === "true") {
     throw notImplemented("object lock");
   }

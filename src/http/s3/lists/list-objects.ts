@@ -75,7 +75,8 @@ async function list(exchange: S3Exchange, from: string) {
   const { prefix, delimiter, maxKeys, encode, isEncoded } = asked;
   const none = { files: [], folders: [], next: null, last: "" };
   const part = { prefix, delimiter, from, limit: maxKeys };
-  const listing = maxKeys === 0 ? none : await context.files.list(request.bucket, part);
+  const visible = context.access.visibleNames(exchange.key, request.bucket);
+  const listing = maxKeys === 0 ? none : await visible.list((some) => context.files.list(request.bucket, some), part);
   const common = {
     Name: request.bucket,
     Prefix: encode(prefix),

@@ -41,7 +41,8 @@ export const listUploads: Answer = async (exchange) => {
   const limit = Math.min(countIn(query, "max-uploads") ?? PAGE_COUNT, PAGE_COUNT);
   const [prefix = "", delimiter = ""] = [query.get("prefix"), query.get("delimiter")];
   await mustExist(exchange);
-  const entries = combineFolders(uploadsAfter(await context.multipart.list(request.bucket), query), prefix, delimiter);
+  const uploads = (await context.multipart.list(request.bucket)).filter((upload) => isVisible(exchange, upload));
+  const entries = combineFolders(uploadsAfter(uploads, query), prefix, delimiter);
   const page = entries.slice(0, limit);
   const last = entries.length > limit ? page.at(-1) : undefined;
   const encode = isUrlEncoded(query) ? encodeURIComponent : (name: string) => name;
@@ -64,6 +65,12 @@ export const listUploads: Answer = async (exchange) => {
     CommonPrefixes: page.flatMap(({ folder }) => (folder === undefined ? [] : [{ Prefix: encode(folder) }])),
   });
 };
+
+/** With the id, a key that only adds could swap the parts of an upload that replaces a file. */
+function isVisible({ context: { access }, key }: S3Exchange, { bucket, name }: FileVersion): boolean {
+  const may = (need: "read" | "add" | "write") => access.may(key, need, bucket, name);
+  return may("add") ? may("write") : may("read");
+}
 
 function shown(exchange: S3Exchange, upload: FileVersion) {
   const owner = ownerOf(exchange);

@@ -1,6 +1,7 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { etagOf, type FileVersion } from "../../../files/file-version.ts";
 import type { ChosenPart } from "../../../files/multipart-uploads.ts";
+import { completeAs, onlyAdds } from "../../server/add-only.ts";
 import { bodyXml } from "../buckets/buckets.ts";
 import {
   CHECKSUM_PREFIX,
@@ -16,7 +17,7 @@ import {
 } from "../content/checksums.ts";
 import { type Answer, type S3Exchange, sendXml } from "../context.ts";
 import { S3Error } from "../errors.ts";
-import { confirmStored, expectedOf, noSuchKey } from "../objects.ts";
+import { confirmStored, expectedOf, noSuchKey, uploaderOf } from "../objects.ts";
 import { locationOf } from "../request.ts";
 import { listOf, malformed } from "../xml.ts";
 import { findUpload, noSuchUpload, uploadIdIn } from "./multipart.ts";
@@ -48,13 +49,14 @@ async function complete(exchange: S3Exchange): Promise<void> {
 
 async function finishedBefore(exchange: S3Exchange): Promise<FileVersion | null> {
   const { context, request } = exchange;
-  const isConditional = ["if-match", "if-none-match"].some((name) => request.headers[name] !== undefined);
+  const isConditional =
+    ["if-match", "if-none-match"].some((name) => request.headers[name] !== undefined) ||
+    onlyAdds(exchange, { bucket: request.bucket, name: request.key });
   const version = await context.multipart.finished(uploadIdIn(exchange), isConditional);
   return version?.bucket === request.bucket && version.name === request.key ? version : null;
 }
 
 async function completeNow(exchange: S3Exchange): Promise<FileVersion> {
-  const { context } = exchange;
   const parts = await partsIn(await bodyXml(exchange, "CompleteMultipartUpload", { isOfObject: true, item: "Part" }));
   const upload = await findUpload(exchange);
   const mode = modeOf(upload);
@@ -67,13 +69,16 @@ async function completeNow(exchange: S3Exchange): Promise<FileVersion> {
     checkFinal(exchange, mode, checksums);
     return checksums;
   };
-  return context.multipart
-    .complete({ id: upload.id, parts, expected: await expectedOf(exchange), check })
-    .catch((error: Error & { code?: string }) => {
-      if (error.code === "BAD_REQUEST") throw new S3Error(400, "InvalidPart", error.message);
-      if (error.code === "NOT_FOUND") throw noSuchUpload();
-      return noSuchKey(exchange, error);
-    });
+  return completeAs(uploaderOf(exchange), upload, {
+    id: upload.id,
+    parts,
+    expected: await expectedOf(exchange),
+    check,
+  }).catch((error: Error & { code?: string }) => {
+    if (error.code === "BAD_REQUEST") throw new S3Error(400, "InvalidPart", error.message);
+    if (error.code === "NOT_FOUND") throw noSuchUpload();
+    return noSuchKey(exchange, error);
+  });
 }
 
 async function partsIn(body: Readonly<Record<string, unknown>>): Promise<ListedPart[]> {

@@ -1,0 +1,81 @@
+import { CaskError } from "./errors.ts";
+
+/** Each includes those before it. `add` reads and creates files, but never replaces or deletes one. */
+export const GRANTED_RIGHTS = ["read", "add", "write", "admin"] as const;
+export type GrantedRight = (typeof GRANTED_RIGHTS)[number];
+
+/** A right for the files whose names begin with a prefix. */
+export interface Grant {
+  /** Null: all buckets. */
+  readonly bucket: string | null;
+  /** A folder with its last slash, or "" for the whole bucket. */
+  readonly prefix: string;
+  readonly right: GrantedRight;
+}
+
+/** What an access key may do. */
+export interface Rights {
+  readonly right: Exclude<GrantedRight, "add">;
+  /** Null: all buckets. */
+  readonly buckets: readonly string[] | null;
+  /** Rights that the two fields above can't express. `buckets` is empty then. Only stored keys have them. */
+  readonly grants?: readonly Grant[] | undefined;
+}
+
+/** In place of a name: a right for any prefix is enough, because the handler checks each name. */
+export const ANY_PREFIX = Symbol("any prefix");
+
+/** A file, or ANY_PREFIX. Undefined: the whole bucket. */
+export type Scope = string | typeof ANY_PREFIX | undefined;
+
+export function grantsOf({ right, buckets, grants }: Rights): readonly Grant[] {
+  return grants ?? (buckets ?? [null]).map((bucket) => ({ bucket, prefix: "", right }));
+}
+
+/** `bucket`: null for what belongs to none. */
+export function hasRight(key: Rights, needed: GrantedRight, bucket: string | null, scope?: Scope): boolean {
+  return grantsOf(key).some(
+    (grant) =>
+      (grant.bucket === null || grant.bucket === bucket) &&
+      GRANTED_RIGHTS.indexOf(grant.right) >= GRANTED_RIGHTS.indexOf(needed) &&
+      (grant.prefix === "" || scope === ANY_PREFIX || (scope !== undefined && isBelow(grant.prefix, scope))),
+  );
+}
+
+/** A program that copies the bucket into a folder would write `uploads/../x` outside of `uploads/`. */
+function isBelow(prefix: string, name: string): boolean {
+  return name.startsWith(prefix) && !/(^|[/\\])\.\.([/\\]|$)/.test(name);
+}
+
+/** Parses `*`, `BUCKET` or `BUCKET/PREFIX/`, each with an optional `:RIGHT`. Throws BAD_REQUEST. */
+export function readGrant(text: string, usual: GrantedRight): Grant {
+  const [, bucket, prefix = "", named = usual] = /^([^/:]+)(?:\/(.*\/)?)?(?::(\w+))?$/s.exec(text) ?? [];
+  const right = GRANTED_RIGHTS.find((each) => each === named);
+  if (bucket !== undefined && right && isBelow("", prefix) && (bucket !== "*" || prefix === "")) {
+    return { bucket: bucket === "*" ? null : bucket, prefix, right };
+  }
+  throw new CaskError(
+    "BAD_REQUEST",
+    `buckets: expected *, BUCKET or BUCKET/PREFIX/ with the last slash, and then perhaps :${GRANTED_RIGHTS.join(", :")}; got ${text.slice(0, 100)}`,
+  );
+}
+
+/** The reverse of `readGrant`, without the right. */
+export function placeOf({ bucket, prefix }: Grant): string {
+  return (bucket ?? "*") + (prefix && `/${prefix}`);
+}
+
+/** Uses `grants` only if it must, because older versions of cask refuse such a key. */
+export function rightsFrom(grants: readonly Grant[]): Rights {
+  const right = grants[0]?.right ?? "read";
+  if (right === "add" || grants.some((grant) => grant.prefix !== "" || grant.right !== right)) {
+    return { right: "read", buckets: [], grants };
+  }
+  const isForAll = grants.length === 1 && grants[0]?.bucket === null;
+  return { right, buckets: isForAll ? null : grants.map(({ bucket }) => bucket ?? "*") };
+}
+
+/** For lists of keys: each right, and where it applies. */
+export function placesByRight(key: Rights): [right: GrantedRight, places: string[]][] {
+  return [...Map.groupBy(grantsOf(key), ({ right }) => right)].map(([right, grants]) => [right, grants.map(placeOf)]);
+}
