@@ -3,7 +3,7 @@ import { LRUCache } from "lru-cache";
 import type { Key } from "../core/key.ts";
 import { KIB, MIB, READ_CHUNK_BYTES, READ_LARGE_CHUNK_BYTES, WHOLE_BLOB_MAX_BYTES } from "../core/limits.ts";
 import { releaseBuffer } from "../core/memory/buffer-pool.ts";
-import { SystemRandom } from "../core/random.ts";
+import type { ByteBudget } from "../core/memory/byte-budget.ts";
 import type { ByteRange } from "../peer/peer.ts";
 import type { Generation } from "../storage/backend.ts";
 
@@ -19,7 +19,7 @@ interface Entry {
 }
 
 /**
- * Fingerprints of local replicas, taken when they were last hashed and matched. Later reads compare
+ * Fingerprints of local replicas in memory, taken from bytes that matched their key. Reads compare
  * each block with its fingerprint, which takes less time than SHA-1 and also verifies ranges. The
  * least recently read are dropped first. Scrub, confirmations and trimming always use SHA-1, and a
  * comparison with fingerprints does not count as verification.
@@ -38,7 +38,7 @@ export class Fingerprints {
     return entry?.generation === generation ? entry.blocks : null;
   }
 
-  /** Must be called only after the bytes were hashed and matched the key. */
+  /** `blocks` must be of bytes that were hashed and matched the key. */
   set(key: Key, generation: Generation, blocks: Buffer): void {
     this.replicas.set(key, { generation, blocks }, { size: blocks.length + FINGERPRINTS_ENTRY_BYTES });
   }
@@ -59,7 +59,14 @@ function blockAt(at: number, sizeBytes: number): Block {
   return { index: before + 1, start, end: Math.min(start + READ_LARGE_CHUNK_BYTES, sizeBytes) };
 }
 
-/** Computes the fingerprints of a blob while it is read, beginning at the start of a block. */
+export function blockCount(sizeBytes: number): number {
+  return blockAt(sizeBytes - 1, sizeBytes).index + 1;
+}
+
+/**
+ * Computes the fingerprints of a blob while it is read, beginning at the start of a block. The size may be Infinity
+ * for a blob that turns out to be larger than WHOLE_BLOB_MAX_BYTES.
+ */
 export class BlockFingerprints {
   readonly done: Buffer[] = [];
   /** The end of the last complete block. */
@@ -95,6 +102,17 @@ export class BlockFingerprints {
       this.completeBytes = end;
     }
   }
+
+  /** Ends the last block, and returns all fingerprints. Must be called at most once. */
+  end(): Buffer {
+    return Buffer.concat(this.under ? [...this.done, this.under.digest()] : this.done);
+  }
+}
+
+interface Held {
+  readonly part: Uint8Array;
+  /** The position after the chunk that contains the part. */
+  readonly end: number;
 }
 
 export interface MatchingOptions {
@@ -104,16 +122,23 @@ export interface MatchingOptions {
   /** Reads the bytes from `start` to `end`, inclusive. */
   readonly read: (start: number, end: number) => AsyncIterable<Uint8Array>;
   readonly onCorrupt: () => Promise<never>;
+  /** Memory for readers that collect a block from small chunks. */
+  readonly budget: ByteBudget;
 }
 
-/** Only the last chunk waits until all blocks match: more would take a MiB for each reader. */
+/**
+ * Yields no byte before its block has matched, because another node may send the rest. If chunks are small, a reader
+ * collects each block. When the budget is used up, it reads each block twice instead, and holds one chunk.
+ */
 export async function* matchingChunks(options: MatchingOptions): AsyncGenerator<Uint8Array> {
-  const { sizeBytes, known, range, read, onCorrupt } = options;
+  const { sizeBytes, known, range, read, onCorrupt, budget } = options;
   const first = blockAt(range.start, sizeBytes);
   let at = first.start;
   let compared = first.index * FINGERPRINT_BYTES;
+  let matchedBytes = 0;
+  let isCollecting = false;
   const blocks = new BlockFingerprints(sizeBytes, at);
-  const held: { readonly part: Uint8Array; readonly end: number }[] = [];
+  const held: Held[] = [];
   try {
     for await (const chunk of read(at, blockAt(range.end, sizeBytes).end - 1)) {
       blocks.add(chunk);
@@ -124,25 +149,38 @@ export async function* matchingChunks(options: MatchingOptions): AsyncGenerator<
       const found = Buffer.concat(blocks.done.splice(0));
       if (!found.equals(known.subarray(compared, compared + found.length))) await onCorrupt();
       compared += found.length;
-      for (let next = held[0]; next && (held.length > 1 || next.end <= blocks.completeBytes); next = held[0]) {
-        held.shift();
-        yield next.part;
+      matchedBytes = Math.max(matchedBytes, blocks.completeBytes);
+      if (held.filter(({ end }) => end > matchedBytes).length > 1) {
+        isCollecting ||= budget.tryTake(READ_LARGE_CHUNK_BYTES);
+        if (!isCollecting) matchedBytes = await checkAhead(blockAt(matchedBytes, sizeBytes), options);
       }
+      while (held[0] && held[0].end <= matchedBytes) yield (held.shift() as Held).part;
     }
     if (blocks.completeBytes <= range.end) await onCorrupt(); // the replica became shorter
   } finally {
+    if (isCollecting) budget.give(READ_LARGE_CHUNK_BYTES);
     for (const { part } of held) releaseBuffer(part);
   }
 }
 
+/** Returns the end of the block. */
+async function checkAhead({ index, start, end }: Block, { known, read, onCorrupt }: MatchingOptions): Promise<number> {
+  const fingerprinter = new Fingerprinter();
+  for await (const chunk of read(start, end - 1)) {
+    fingerprinter.update(chunk);
+    releaseBuffer(chunk);
+  }
+  const expected = known.subarray(index * FINGERPRINT_BYTES, (index + 1) * FINGERPRINT_BYTES);
+  return fingerprinter.digest().equals(expected) ? end : onCorrupt();
+}
+
 export const FINGERPRINT_BYTES = 16;
 
-/** A secret of this process, so that nobody can find other bytes with the same fingerprint. */
-const KEY = createSecretKey(new SystemRandom().hex(16), "hex");
-/** Constant, which is safe because fingerprints never leave the process. */
+/** Part of the stored format. No secret is needed: fingerprints reveal damage, not attacks. */
+const KEY = createSecretKey("cask fingerprint", "ascii");
 const NONCE = Buffer.alloc(12);
 
-/** GMAC (NIST SP 800-38D): 128 bits, keyed, and eight times as fast as SHA-1. */
+/** GMAC (NIST SP 800-38D): 128 bits, and eight times as fast as SHA-1. */
 export class Fingerprinter {
   private readonly cipher: CipherGCM = createCipheriv("aes-128-gcm", KEY, NONCE);
 

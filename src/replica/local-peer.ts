@@ -18,12 +18,13 @@ import {
   type StoredBlob,
 } from "../storage/backend.ts";
 import type { Inventory } from "../storage/inventory.ts";
-import { BlockFingerprints, FINGERPRINTED_BLOB_MIN_BYTES, Fingerprints, matchingChunks } from "./fingerprints.ts";
+import { Fingerprints } from "./fingerprints.ts";
 import { FooterCheck } from "./footer.ts";
 import { LostReplica, statusOfError } from "./lost-replica.ts";
+import { ReplicaReader } from "./replica-reader.ts";
 import { isStage, stageInTime } from "./staged-upload.ts";
 import { TrimMarks } from "./trim-marks.ts";
-import { isSmall, verify } from "./verify.ts";
+import { isSmall } from "./verify.ts";
 import type { WriteState } from "./write-state.ts";
 
 const VERIFIED_TIMES_MAX_COUNT = 100_000;
@@ -54,11 +55,10 @@ export class LocalPeer implements Peer {
   readonly uuid: string;
   readonly isGo = false;
   private readonly options: LocalPeerOptions;
-  private readonly verifying = new Map<string, Promise<Buffer | null>>();
   /** Serializes marking, storing, deleting and quarantining of one key. */
   private readonly mutex = new KeyedMutex();
   readonly marks = new TrimMarks();
-  private readonly fingerprints: Fingerprints;
+  private readonly reader: ReplicaReader;
   private readonly footers = new FooterCheck();
   /** When each replica last matched its key. With `max` all entries would be allocated at once. */
   private readonly verifiedTimes = new LRUCache<Key, number>({
@@ -71,7 +71,15 @@ export class LocalPeer implements Peer {
   constructor(options: LocalPeerOptions) {
     this.options = options;
     this.uuid = options.uuid;
-    this.fingerprints = options.fingerprints ?? new Fingerprints();
+    this.reader = new ReplicaReader({
+      uuid: options.uuid,
+      fingerprints: options.fingerprints ?? new Fingerprints(),
+      open: (key) => this.open(key),
+      inTime: (work, ms) => this.withTimeout(work, ms),
+      inTimeChunks: (chunks) => this.inTimeChunks(chunks),
+      onHashed: (key, generation, result) => this.hashed(key, generation, result),
+      log: options.log,
+    });
   }
 
   get store(): string {
@@ -90,17 +98,10 @@ export class LocalPeer implements Peer {
     signal?.throwIfAborted();
     const blob = await this.open(key);
     if (!blob) return this.absent(key);
-    const body = range ? await this.rangeOf(key, blob, range) : this.wholeOf(key, blob);
+    const body = await (range ? this.reader.range(key, blob, range) : this.reader.whole(key, blob));
     if (isSmall(blob.sizeBytes)) return body;
     const read = (start: number) => this.inTimeChunks(blob.chunks(start));
     return { ...body, isOfFile: () => this.footers.has(key, blob.sizeBytes, read) };
-  }
-
-  private wholeOf(key: Key, blob: StoredBlob): BlobBody {
-    const known = this.fingerprints.get(key, blob.generation);
-    if (known) return this.matchingBody(key, blob, { start: 0, end: blob.sizeBytes - 1 }, known);
-    const isLarge = blob.sizeBytes >= FINGERPRINTED_BLOB_MIN_BYTES;
-    return this.bodyOf(key, blob, isLarge ? new BlockFingerprints(blob.sizeBytes) : undefined);
   }
 
   /**
@@ -229,7 +230,7 @@ export class LocalPeer implements Peer {
 
   async openReplica(key: Key): Promise<{ body: BlobBody; generation: Generation } | null> {
     const blob = await this.open(key);
-    return blob && { body: this.bodyOf(key, blob), generation: blob.generation };
+    return blob && { body: this.reader.unverified(key, blob), generation: blob.generation };
   }
 
   /** Serialised with writes, deletes and quarantining of the key. */
@@ -292,62 +293,6 @@ export class LocalPeer implements Peer {
     }
   }
 
-  /** `blocks` receives the fingerprints. The caller keeps them if the hash matches. */
-  private bodyOf(key: Key, blob: StoredBlob, blocks?: BlockFingerprints): BlobBody {
-    const chunks = this.inTimeChunks(blob.chunks());
-    return {
-      sizeBytes: blob.sizeBytes,
-      chunks: blocks?.readFrom(chunks) ?? chunks,
-      close: () => this.closeBlob(blob),
-      hashed: async (result) => {
-        if (blocks && result === "verified") this.fingerprints.set(key, blob.generation, Buffer.concat(blocks.done));
-        await this.hashed(key, blob.generation, result);
-      },
-    };
-  }
-
-  private matchingBody(key: Key, blob: StoredBlob, range: ByteRange, known: Buffer): BlobBody {
-    const onCorrupt = async () => {
-      await this.isolate(key, blob.generation);
-      throw new CaskError("CORRUPT", `the replica of ${key} on node ${this.uuid} has changed since it was verified`);
-    };
-    const read = (start: number, end: number) => this.inTimeChunks(blob.chunks(start, end));
-    return {
-      sizeBytes: blob.sizeBytes,
-      isVerified: true,
-      chunks: matchingChunks({ sizeBytes: blob.sizeBytes, known, range, read, onCorrupt }),
-      close: () => this.closeBlob(blob),
-      hashed: async () => undefined,
-    };
-  }
-
-  private async rangeOf(key: Key, blob: StoredBlob, range: ByteRange): Promise<BlobBody> {
-    try {
-      if (range.end >= blob.sizeBytes || range.start > range.end) {
-        throw new CaskError("BAD_RANGE", `${key} has ${blob.sizeBytes} bytes`);
-      }
-      const known = this.fingerprints.get(key, blob.generation) ?? (await this.verifyOnce(key, blob));
-      if (!known) throw new CaskError("CORRUPT", `the replica of ${key} on node ${this.uuid} is corrupt`);
-      return this.matchingBody(key, blob, range, known);
-    } catch (error) {
-      this.closeBlob(blob);
-      throw error;
-    }
-  }
-
-  /** Returns the fingerprints, or null if the replica is corrupt. Concurrent calls share this. */
-  private verifyOnce(key: Key, blob: StoredBlob): Promise<Buffer | null> {
-    const replica = `${key} ${blob.generation}`;
-    const active = this.verifying.get(replica);
-    if (active) return active;
-    const blocks = new BlockFingerprints(blob.sizeBytes);
-    const result = verify({ ...this.bodyOf(key, blob, blocks), close: () => undefined }, key)
-      .then((matches) => (matches ? Buffer.concat(blocks.done) : null))
-      .finally(() => this.verifying.delete(replica));
-    this.verifying.set(replica, result);
-    return result;
-  }
-
   private async hashed(key: Key, generation: Generation, result: "verified" | "corrupt"): Promise<void> {
     if (result === "corrupt") await this.isolate(key, generation);
     else this.verifiedTimes.set(key, this.options.clock.wallMs());
@@ -368,10 +313,6 @@ export class LocalPeer implements Peer {
       log.error({ key, err: error }, `the replica of ${key} is corrupt and could not be moved to quarantine`);
       return false;
     }
-  }
-
-  private closeBlob(blob: StoredBlob): void {
-    blob.close().catch((error: unknown) => this.options.log.warn({ err: error }, "could not close a replica"));
   }
 
   private inTimeChunks(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {

@@ -6,7 +6,10 @@ import { LOCAL_READ_TIMEOUT_MS } from "../core/limits.ts";
 import { releaseBuffer } from "../core/memory/buffer-pool.ts";
 import type { BlobSource } from "../peer/peer.ts";
 import type { Backend, Stage } from "../storage/backend.ts";
+import { BlockFingerprints } from "./fingerprints.ts";
 import { endsWithFooter, tailOf } from "./footer.ts";
+import { encodeFingerprints } from "./stored-fingerprints.ts";
+import { isSmall } from "./verify.ts";
 
 /** A complete, hashed upload, which is sent to all owners from the stage of the local backend. */
 export interface StagedUpload {
@@ -70,8 +73,13 @@ async function stageChunks(chunks: AsyncIterable<Uint8Array>, options: BesidesBo
   const { backend, sizeBytes, expected } = options;
   const stage = await backend.stage(sizeBytes);
   try {
-    const staged = await fill(stage, chunks, options);
+    const mayBeLarge = sizeBytes === undefined || !isSmall(sizeBytes);
+    const blocks = mayBeLarge && stage.setFingerprints ? new BlockFingerprints(Number.POSITIVE_INFINITY) : null;
+    const staged = await fill(stage, chunks, blocks, options);
     assertKey(expected, staged.key);
+    if (blocks && !isSmall(stage.sizeBytes)) {
+      stage.setFingerprints?.(encodeFingerprints(staged.key, stage.sizeBytes, blocks.end()));
+    }
     return { ...staged, stage };
   } catch (error) {
     await stage.abort();
@@ -103,6 +111,7 @@ function assertKey(expected: Key | undefined, key: Key): void {
 async function fill(
   stage: Stage,
   chunks: AsyncIterable<Uint8Array>,
+  blocks: BlockFingerprints | null,
   { maxBytes, complete, footer }: BesidesBody,
 ): Promise<Omit<StagedUpload, "stage">> {
   const hasher = new KeyHasher();
@@ -119,12 +128,14 @@ async function fill(
       writing = writeAndRecycle(stage, chunk);
       writing.catch(() => undefined); // the next await of it rejects
       hasher.update(chunk);
+      blocks?.add(chunk);
     }
     await complete();
     await writing;
     if (!footer) return { key: hasher.digest(), hasFooter: endsWithFooter(tail) };
     const bytes = footer({ sha1: hexOf(hasher.digestSoFar()), sizeBytes: receivedBytes });
     hasher.update(bytes);
+    blocks?.add(bytes);
     await stage.write(bytes);
     return { key: hasher.digest(), hasFooter: true };
   } catch (error) {

@@ -9,10 +9,20 @@ export interface Stat {
   readonly generation: Generation;
 }
 
+/** Bytes that a volume keeps beside a large replica. They may be lost or damaged. No method rejects. */
+export interface StoredFingerprints {
+  /** Returns null if there are none. */
+  read(maxBytes: number): Promise<Buffer | null>;
+  /** Does nothing if the replica was deleted or replaced. */
+  write(bytes: Uint8Array): Promise<void>;
+}
+
 /** Must be closed, which releases the file descriptor. */
 export interface StoredBlob extends Stat {
   /** `end` is inclusive; default the last byte. Rejects if bytes are missing. */
   chunks(start?: number, end?: number): AsyncIterable<Uint8Array>;
+  /** Only if the volume keeps them for this replica. */
+  readonly fingerprints?: StoredFingerprints;
   close(): Promise<void>;
 }
 
@@ -36,6 +46,8 @@ export interface Stage {
   read(): AsyncIterable<Uint8Array>;
   /** Returns all bytes if they are still in memory. Must not be modified; valid until `abort`. */
   inMemory?(): Uint8Array | undefined;
+  /** `commit` then keeps these bytes as the `StoredFingerprints` of a new replica. */
+  setFingerprints?(bytes: Uint8Array): void;
   /**
    * Makes the bytes available under `key`, which the caller has computed from them. When the
    * promise resolves, the blob is complete, visible and durable. If it rejects or the process dies,

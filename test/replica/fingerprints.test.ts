@@ -1,6 +1,7 @@
 import { keyOfBytes } from "../../src/core/key.ts";
 import { READ_CHUNK_BYTES, READ_LARGE_CHUNK_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../src/core/limits.ts";
 import { BufferPool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
+import { ByteBudget } from "../../src/core/memory/byte-budget.ts";
 import type { ByteRange } from "../../src/peer/peer.ts";
 import {
   BlockFingerprints,
@@ -78,7 +79,12 @@ describe("Fingerprints", () => {
   });
 });
 
-describe("matchingChunks", () => {
+describe.each([
+  ["that collects blocks", READ_LARGE_CHUNK_BYTES],
+  ["without memory for a block", 0],
+])("matchingChunks for a reader %s", (_how, budgetBytes) => {
+  const budget = new ByteBudget(budgetBytes);
+  afterEach(() => expect(budget.freeBytes).toBe(budgetBytes));
   const known = fingerprintsOf(LARGE, PIECE_SIZES);
   const WHOLE = { start: 0, end: LARGE.length - 1 };
 
@@ -87,7 +93,7 @@ describe("matchingChunks", () => {
       yield* cut(bytes.subarray(start, end + 1), sizes);
     }
     const onCorrupt = () => Promise.reject(new Error("corrupt"));
-    yield* matchingChunks({ sizeBytes: bytes.length, known: of, range, read, onCorrupt });
+    yield* matchingChunks({ sizeBytes: bytes.length, known: of, range, read, onCorrupt, budget });
   }
 
   function flipped(at: number): Buffer {
@@ -134,10 +140,13 @@ describe("matchingChunks", () => {
       expect(await yieldedBytes(matching(flipped(before + 100), range, sizes))).toBeLessThanOrEqual(before);
   });
 
-  test("never yields the last small chunk if anything changed", async () => {
-    expect(await yieldedBytes(matching(flipped(LARGE.length - 1), WHOLE, [5_000]))).toBeLessThan(LARGE.length);
+  test("yields no small chunk of a block that changed, because another node may send the rest", async () => {
+    expect(await yieldedBytes(matching(flipped(LARGE.length - 1), WHOLE, [5_000]))).toBeLessThanOrEqual(
+      LARGE.length - 12_345,
+    );
+    expect(await yieldedBytes(matching(flipped(READ_CHUNK_BYTES), WHOLE, [READ_CHUNK_BYTES]))).toBe(READ_CHUNK_BYTES);
     const range = { start: 1_500_000, end: 1_600_000 };
-    expect(await yieldedBytes(matching(flipped(1_400_000), range, [5_000]))).toBeLessThan(100_001);
+    expect(await yieldedBytes(matching(flipped(1_400_000), range, [5_000]))).toBe(0);
     expect(await yieldedBytes(matching(flipped(1_500_000), { start: 1_500_000, end: 1_500_000 }, [5_000]))).toBe(0);
   });
 
@@ -153,7 +162,14 @@ describe("matchingChunks", () => {
       yield LARGE.subarray(0, 1_000);
     }
     const onCorrupt = () => Promise.reject(new Error("corrupt"));
-    const chunks = matchingChunks({ sizeBytes: LARGE.length, known, range: { start: 0, end: 9 }, read, onCorrupt });
+    const chunks = matchingChunks({
+      sizeBytes: LARGE.length,
+      known,
+      range: { start: 0, end: 9 },
+      read,
+      onCorrupt,
+      budget,
+    });
     await expect(collect(chunks)).rejects.toThrow("corrupt");
   });
 });
@@ -169,7 +185,7 @@ test("4 MiB hold the fingerprints, with 240 bytes more for each replica", () => 
 
 test.each([
   ["abcd", "b c"],
-  ["abcx", "b corrupt"],
+  ["abcx", "corrupt"],
   ["ab", "corrupt"],
 ])("a range of the replica %s yields %s, and releases all other buffers", async (text, expected) => {
   const [pool, seen] = [new BufferPool(1, 4), [] as string[]];
@@ -179,6 +195,7 @@ test.each([
     range: { start: 1, end: 2 },
     read: () => streamOf(...[...text].map((each) => pool.take()!.fill(each))),
     onCorrupt: () => Promise.reject("corrupt"),
+    budget: new ByteBudget(READ_LARGE_CHUNK_BYTES),
   });
   try {
     for await (const chunk of chunks) {

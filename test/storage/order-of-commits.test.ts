@@ -174,6 +174,7 @@ describe("a disk", () => {
       layout: {},
       staging,
       keys: () => streamOf(KEY),
+      fingerprints: { keys: () => streamOf() },
       ...steps.slow({ delete: true, probe: settle }),
       ...steps.instant("release"),
     };

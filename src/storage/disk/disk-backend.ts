@@ -4,6 +4,7 @@ import type { RateLimit } from "../../core/async/rate-limit.ts";
 import { CaskError } from "../../core/errors.ts";
 import { type Key, keyOfBytes } from "../../core/key.ts";
 import { type KeyRange, WHOLE_RANGE } from "../../core/key-range.ts";
+import { WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
 import type { Backend, CommitOutcome, Generation, Space, Stage, Stat, StoredBlob, WholeReplica } from "../backend.ts";
 import { commitOver, compare } from "../fs/commit-rule.ts";
 import { SEGMENTS_FORMAT } from "../fs/layout.ts";
@@ -105,7 +106,7 @@ export class DiskBackend implements Backend {
 
   async get(key: Key): Promise<StoredBlob | null> {
     const place = this.segments.find(key);
-    return this.track(() => (place ? this.open(key, place) : this.disk.get(key)));
+    return this.track(() => (place ? this.open(key, place) : this.openFile(key)));
   }
 
   tryReadSmall(key: Key, maxBytes = Number.POSITIVE_INFINITY): Promise<WholeReplica> | null {
@@ -199,7 +200,28 @@ export class DiskBackend implements Backend {
   private async commitFile(key: Key, staged: StagedBytes, isAbsent = false): Promise<CommitOutcome> {
     const outcome = await this.disk.commit(key, staged, isAbsent);
     this.index.noteFile(key);
+    if (staged.fingerprints && outcome !== "known") await this.disk.fingerprints.write(key, staged.fingerprints);
     return outcome;
+  }
+
+  private async openFile(key: Key): Promise<StoredBlob | null> {
+    const blob = await this.disk.get(key);
+    if (!blob || blob.sizeBytes <= WHOLE_BLOB_MAX_BYTES) return blob;
+    const { fingerprints } = this.disk;
+    const write = (bytes: Uint8Array) =>
+      this.change(key, async () => {
+        if ((await this.disk.stat(key))?.generation === blob.generation) await fingerprints.write(key, bytes);
+      }).catch(() => undefined); // the next read reports a failing disk
+    return { ...blob, fingerprints: { read: (maxBytes) => fingerprints.read(key, maxBytes), write } };
+  }
+
+  /** A power cut may leave fingerprints without a replica, and so do earlier versions when they delete one. */
+  private async removeUnusedFingerprints(): Promise<void> {
+    const { fingerprints } = this.disk;
+    for await (const key of fingerprints.keys()) {
+      if (!this.isNoFile(key)) continue;
+      await this.change(key, async () => (this.isNoFile(key) ? fingerprints.remove(key) : undefined));
+    }
   }
 
   private async replace(
@@ -304,6 +326,7 @@ export class DiskBackend implements Backend {
     await this.segments.restoreHeaders();
     yield* this.fileKeys(undefined, undefined);
     this.allFilesListed = true;
+    await this.removeUnusedFingerprints();
   }
 
   private async *fileKeys(from: Key | undefined, to: Key | undefined): AsyncGenerator<Key> {

@@ -1,7 +1,7 @@
 import { constants } from "node:fs";
 import { dirname } from "node:path";
 import { type Key, keyOfBytes } from "../../core/key.ts";
-import { READ_LARGE_CHUNKS_MAX_BYTES, STAGED_IN_MEMORY_MAX_BYTES } from "../../core/limits.ts";
+import { READ_LARGE_CHUNKS_MAX_BYTES, STAGED_IN_MEMORY_MAX_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
 import { ByteBudget } from "../../core/memory/byte-budget.ts";
 import type { Random } from "../../core/random.ts";
 import type { CommitOutcome, Generation, Stat, StoredBlob } from "../backend.ts";
@@ -14,6 +14,7 @@ import type { StagedBytes } from "../fs/staged-file.ts";
 import { Staging } from "../fs/staging.ts";
 import { isUnreadable, storageFailure } from "../fs/storage-error.ts";
 import { type BlobFile, openBlobFile, statBlobFile, UnreadableFile } from "./blob-file.ts";
+import { FingerprintFiles } from "./fingerprint-files.ts";
 import { DiskListing } from "./listing.ts";
 import { type OpenRoot, openRoot } from "./open-folder.ts";
 import { Quarantine } from "./quarantine.ts";
@@ -38,6 +39,7 @@ export class FileStore {
   readonly root: OpenRoot;
   readonly quarantined: Quarantine;
   readonly staging: Staging;
+  readonly fingerprints: FingerprintFiles;
   readonly readBudget = new ByteBudget(READ_LARGE_CHUNKS_MAX_BYTES);
   /**
    * After a failed sync the kernel may have dropped bytes, and reports the next sync as a success.
@@ -51,6 +53,7 @@ export class FileStore {
     this.quarantined = quarantined;
     const { files, directIo, random, onNotice, stageBudget: budget } = options;
     const { layout } = root;
+    this.fingerprints = new FingerprintFiles(files, layout, onNotice);
     const direct = directIo ? new DirectFiles(files) : null;
     this.staging = new Staging({ files, direct, layout, random, budget, readBudget: this.readBudget, onNotice });
   }
@@ -233,6 +236,7 @@ export class FileStore {
     const { files, layout } = this;
     const copy = await statBlobFile(files, layout, key);
     if (copy?.generation !== generation) return false;
+    if (copy.sizeBytes > WHOLE_BLOB_MAX_BYTES) await this.fingerprints.remove(key);
     try {
       await take(copy.path);
       if (copy.isLegacy) await removeEmptyParents(files, copy.path, layout.folder(key));

@@ -24,6 +24,7 @@ export class Layout {
   readonly stage: string;
   readonly quarantine: string;
   readonly blobs: string;
+  readonly fingerprints: string;
 
   constructor(root: string) {
     this.root = root;
@@ -32,6 +33,7 @@ export class Layout {
     this.stage = join(root, "stage");
     this.quarantine = join(root, "quarantine");
     this.blobs = join(root, "sha1");
+    this.fingerprints = join(root, "fingerprints");
   }
 
   staged(name: string): string {
@@ -50,6 +52,10 @@ export class Layout {
   /** Path of a new blob: `sha1/ab/<38 digits>`. */
   blob(key: Key): string {
     return `${this.folder(key)}${sep}${hexOf(key).slice(2)}`;
+  }
+
+  fingerprintsOf(key: Key): string {
+    return `${this.fingerprints}${sep}${hexOf(key).slice(0, 2)}${sep}${hexOf(key).slice(2)}`;
   }
 
   /** Path of a blob that Go Cask stored: `sha1/ab/cd/…/data`. */

@@ -27,6 +27,7 @@ const NOTHING = new Uint8Array(0);
 /** What a commit needs from a staged upload. */
 export interface StagedBytes {
   readonly sizeBytes: number;
+  readonly fingerprints?: Uint8Array | undefined;
   read(): AsyncIterable<Uint8Array>;
   /** Returns all bytes if they are still in memory. Valid until the stage ends. */
   inMemory(): Uint8Array | undefined;
@@ -57,6 +58,7 @@ export interface DiskStageOptions {
 
 /** Small uploads stay in memory while they fit into the budget. Others go to a file in `stage/`. */
 export class DiskStage implements Stage, StagedBytes {
+  fingerprints: Uint8Array | undefined;
   private readonly options: DiskStageOptions;
   private state: "open" | "failed" | "committed" | "aborted" = "open";
   private size = 0;
@@ -104,6 +106,10 @@ export class DiskStage implements Stage, StagedBytes {
         readBudget,
       });
     }
+  }
+
+  setFingerprints(bytes: Uint8Array): void {
+    this.fingerprints = bytes;
   }
 
   async commit(key: Key): Promise<CommitOutcome> {
