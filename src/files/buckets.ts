@@ -21,9 +21,47 @@ export interface BucketSettings {
   readonly acl: Acl;
   /** Everybody may read files whose names begin with one of these texts. */
   readonly publicPrefixes: readonly string[];
-  /** The text of S3 from which `publicPrefixes` was made. */
+  /** Everybody may list names that begin with one of these texts. Every change of `policy` replaces it. */
+  readonly publicLists?: readonly string[] | undefined;
+  /** The text of S3 from which `publicPrefixes` and `publicLists` were made. */
   readonly policy: string | null;
   readonly tags: Readonly<Record<string, string>> | null;
+  /** The following are missing unless they are set, so that older versions of cask can restore other buckets. */
+  readonly publicAccessBlock?: PublicAccessBlock | undefined;
+  /** `BucketOwnerEnforced`: no ACL makes anything public. The others change nothing. */
+  readonly ownership?: (typeof OWNERSHIPS)[number] | undefined;
+  /** Changes nothing. */
+  readonly versioning?: "Suspended" | undefined;
+}
+
+/** As in S3: `Block…` refuses new ACLs or policies, and the other two switch off those that exist. */
+export const BLOCKS = ["BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets"] as const;
+export type PublicAccessBlock = Readonly<Record<(typeof BLOCKS)[number], boolean>>;
+
+export const OWNERSHIPS = ["BucketOwnerEnforced", "BucketOwnerPreferred", "ObjectWriter"] as const;
+
+export function ignoresPublicAcls({ publicAccessBlock, ownership }: BucketSettings): boolean {
+  return publicAccessBlock?.IgnorePublicAcls === true || ownership === "BucketOwnerEnforced";
+}
+
+/** Returns why the bucket refuses the ACL `public-read`, or null. */
+export function blocksPublicAcls({ publicAccessBlock, ownership }: BucketSettings): string | null {
+  if (ownership === "BucketOwnerEnforced") return "the bucket allows no public ACLs (BucketOwnerEnforced)";
+  return publicAccessBlock?.BlockPublicAcls ? "the bucket allows no public ACLs (BlockPublicAcls)" : null;
+}
+
+/** Returns why the bucket refuses a policy, or null. All policies that cask supports are public. */
+export function blocksPolicies({ publicAccessBlock }: BucketSettings): string | null {
+  return publicAccessBlock?.BlockPublicPolicy ? "the bucket allows no public policies (BlockPublicPolicy)" : null;
+}
+
+/** The prefixes of the files that everybody may read, unless they have an ACL, and of those that everybody may list. */
+export function publicParts(settings: BucketSettings): Record<"files" | "lists", readonly string[]> {
+  const { acl, publicPrefixes, publicLists = [], publicAccessBlock } = settings;
+  const byPolicy = publicAccessBlock?.RestrictPublicBuckets
+    ? { files: [], lists: [] }
+    : { files: publicPrefixes, lists: publicLists };
+  return acl === "public-read" && !ignoresPublicAcls(settings) ? { ...byPolicy, files: [""] } : byPolicy;
 }
 
 /** Applies to pages from any of the origins, and requests with any of the methods. */
@@ -62,7 +100,10 @@ type SettingsRow = readonly [prefix: string, names: readonly (keyof BucketSettin
 /** Settings have rows of their own, so that changes through two nodes at the same moment both count. */
 const OWN_ROWS: readonly SettingsRow[] = [
   ["bucket-acl/", ["acl"]],
-  ["bucket-policy/", ["policy", "publicPrefixes"]],
+  ["bucket-policy/", ["policy", "publicPrefixes", "publicLists"]],
+  ["bucket-public-block/", ["publicAccessBlock"]],
+  ["bucket-ownership/", ["ownership"]],
+  ["bucket-versioning/", ["versioning"]],
   ["bucket-tags/", ["tags"]],
   [QUOTA, ["quotaBytes"]],
 ];
@@ -167,9 +208,10 @@ export class Buckets {
 
   /** Whether everybody may read the file by its name. */
   isPublic({ bucket, name, acl: own }: Pick<FileVersion, "bucket" | "name"> & Pick<FileFacts, "acl">): boolean {
-    if (own !== undefined) return own === "public-read";
-    const { acl, publicPrefixes } = this.stored(bucket);
-    return acl === "public-read" || publicPrefixes.some((prefix) => name.startsWith(prefix));
+    if (own === "private") return false;
+    const settings = this.stored(bucket);
+    if (own === "public-read" && !ignoresPublicAcls(settings)) return true;
+    return publicParts(settings).files.some((prefix) => name.startsWith(prefix));
   }
 
   /**
@@ -258,7 +300,7 @@ export class Buckets {
         `the disk has damaged the settings of ${bucket}: use another node, or set ttl and max_bytes in one request`,
       );
     }
-    const all = { ...this.read(bucket), ...changes };
+    const all = { ...this.read(bucket), ...("policy" in changes && { publicLists: undefined }), ...changes };
     const add = async ([prefix, names]: SettingsRow, more = {}) => {
       if (!names.some((name) => name in changes)) return;
       const settings = JSON.stringify(Object.fromEntries(names.map((name) => [name, all[name]])));

@@ -1,9 +1,12 @@
 import type { IncomingMessage } from "node:http";
+import type { AccessKey } from "../core/access-key.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
+import { publicParts } from "../files/buckets.ts";
 import { type FileVersion, SYSTEM_BUCKET } from "../files/file-version.ts";
 import { HEADER } from "../peer/protocol.ts";
 import type { HttpContext } from "./context.ts";
 import { pathOf } from "./routes.ts";
+import { VisibleNames } from "./server/visible-names.ts";
 
 type Authorizing = Pick<HttpContext, "access" | "log">;
 
@@ -30,8 +33,7 @@ export async function publicFile(
   { bucket, name }: { readonly bucket: string; readonly name: string },
   refusal: unknown,
 ): Promise<FileVersion> {
-  const isRefused = hasCode(refusal, "UNAUTHORIZED") || hasCode(refusal, "FORBIDDEN");
-  if (!isRefused || bucket === SYSTEM_BUCKET || name === "") throw refusal;
+  if (!lacksRight(refusal) || bucket === SYSTEM_BUCKET || name === "") throw refusal;
   const file = await files.find(bucket, name).catch((error: unknown) => {
     throw hasCode(error, "DONT_KNOW") ? error : refusal;
   });
@@ -42,6 +44,30 @@ export async function publicFile(
   }
   if (!files.buckets.isPublic({ bucket, name, acl })) throw refusal;
   return file;
+}
+
+function lacksRight(refusal: unknown): boolean {
+  return hasCode(refusal, "UNAUTHORIZED") || hasCode(refusal, "FORBIDDEN");
+}
+
+/** Throws `refusal` unless everybody may list a part of the bucket, or DONT_KNOW while that is uncertain. */
+export function admitToPublicList({ files }: Pick<HttpContext, "files">, bucket: string, refusal: unknown): void {
+  if (!lacksRight(refusal) || bucket === SYSTEM_BUCKET) throw refusal;
+  if (publicParts(files.buckets.settings(bucket)).lists.length === 0) throw refusal;
+  if (!files.listStatus.isCurrent) {
+    throw new CaskError("DONT_KNOW", "this node does not know yet whether the bucket is public");
+  }
+}
+
+/** What the key may list, and what everybody may. */
+export function listableNames(
+  { access, files }: Pick<HttpContext, "access" | "files">,
+  key: AccessKey | null,
+  bucket: string,
+): VisibleNames {
+  const own = access.visibleNames(key, bucket);
+  if (own.isAll || !files.listStatus.isCurrent) return own;
+  return new VisibleNames([...own.prefixes, ...publicParts(files.buckets.settings(bucket)).lists]);
 }
 
 /** For routes that nodes use, too. Go nodes send the secret as a field. */

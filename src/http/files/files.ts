@@ -17,7 +17,7 @@ import { checkNow, expectedBy } from "../transfer/preconditions.ts";
 import { assertKnown, sendJson } from "../transfer/responses.ts";
 import { closeSignal, type Headers, serveContent } from "../transfer/serve-content.ts";
 import { rawUpload } from "../transfer/upload.ts";
-import { answerBucket } from "./list-files.ts";
+import { answerBucket, answerPublicList } from "./list-files.ts";
 import { answerUpload, restoreInParts } from "./parts.ts";
 import { checkLink } from "./share.ts";
 
@@ -68,6 +68,7 @@ export async function answerPublic(
   const [exchange, place, query] = [{ context, req, res }, placeIn(req), queryIn(req)];
   const isLink =
     query.has("by") && query.has("until") && (hasCode(refusal, "UNAUTHORIZED") || hasCode(refusal, "FORBIDDEN"));
+  if (!isLink && place.name === "") return answerPublicList(exchange, place.bucket, query, refusal);
   if (!isLink) return sendFile(exchange, await publicFile(context, place, refusal));
   checkLink(context, place, query);
   // No cache may serve it after the link has expired, and a page must not pass the link on.

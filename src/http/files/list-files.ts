@@ -5,7 +5,7 @@ import { type FileVersion, SYSTEM_BUCKET } from "../../files/file-version.ts";
 import type { ListQuery } from "../../files/lookup.ts";
 import { checkBucket, nameAfter } from "../../files/names.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
-import { authorize } from "../authorize.ts";
+import { admitToPublicList, authorize, listableNames } from "../authorize.ts";
 import type { FileExchange } from "../context.ts";
 import { readBody } from "../transfer/read-body.ts";
 import { assertKnown, sendJson, wantsPage } from "../transfer/responses.ts";
@@ -18,6 +18,7 @@ import { answerShare } from "./share.ts";
 
 const LIMIT_MAX_COUNT = 1_000;
 const PAGE_MAX_COUNT = 5_000;
+const LIST_PARAMETERS = ["prefix", "delimiter", "after", "limit"];
 
 /** `/files/` and `/files/<bucket>/`: lists, and settings of a bucket. */
 export async function answerBucket(exchange: FileExchange, bucket: string, query: URLSearchParams): Promise<void> {
@@ -31,6 +32,18 @@ export async function answerBucket(exchange: FileExchange, bucket: string, query
   }
   await changeSettings(exchange, bucket, parseJsonObject(await readBody(req, context)));
   sendJson(res, 200, settingsJson(context, bucket));
+}
+
+/** Answers a refused GET if everybody may list the bucket. A browser gets the refusal, and asks for a key. */
+export function answerPublicList(
+  exchange: FileExchange,
+  bucket: string,
+  query: URLSearchParams,
+  refusal: unknown,
+): Promise<void> {
+  if (wantsPage(exchange.req) || [...query.keys()].some((name) => !LIST_PARAMETERS.includes(name))) throw refusal;
+  admitToPublicList(exchange.context, bucket, refusal);
+  return listFiles(exchange, bucket, query);
 }
 
 function answerGet(exchange: FileExchange, bucket: string, query: URLSearchParams): Promise<void> {
@@ -79,7 +92,7 @@ async function listBuckets(exchange: FileExchange, query: URLSearchParams): Prom
 async function listFiles(exchange: FileExchange, bucket: string, query: URLSearchParams): Promise<void> {
   const { context, req, res } = exchange;
   const isPage = wantsPage(req);
-  if (!isPage) assertKnown("parameter", query.keys(), ["prefix", "delimiter", "after", "limit", "deleted"]);
+  if (!isPage) assertKnown("parameter", query.keys(), [...LIST_PARAMETERS, "deleted"]);
   const [prefix, after] = [query.get("prefix") ?? "", query.get("after") ?? ""];
   const isDeleted = query.has("deleted");
   // that everybody may read the files does not include those that were withdrawn
@@ -89,14 +102,17 @@ async function listFiles(exchange: FileExchange, bucket: string, query: URLSearc
     from: nameAfter(after, prefix, delimiter),
     limit: limitIn(query.get("limit"), isPage ? PAGE_MAX_COUNT : LIMIT_MAX_COUNT),
   };
-  const visible = context.access.visibleNames(context.access.keyFor(req), bucket, isDeleted ? "inspect" : "read");
+  const { access } = context;
+  const key = access.keyFor(req);
+  const visible = isDeleted ? access.visibleNames(key, bucket, "inspect") : listableNames(context, key, bucket);
   const all = (asked: ListQuery) => context.files[isDeleted ? "listDeleted" : "list"](bucket, asked);
   const list: List = (some) => visible.list(all, { prefix, delimiter: isDeleted ? "" : delimiter, ...some });
   if (isPage) return showFiles(exchange, { bucket, list, ...part }, query);
   const { files, folders, next, last } = await list(part);
   const nextAfter = next === null ? null : last;
   // A node that is out of date gets the files from another one, but not the settings.
-  const settings = context.files.listStatus.mayBeNewer() || !visible.isAll ? { bucket } : settingsJson(context, bucket);
+  const isHidden = context.files.listStatus.mayBeNewer() || !access.may(key, "read", bucket);
+  const settings = isHidden ? { bucket } : settingsJson(context, bucket);
   sendJson(res, 200, { ...settings, files: files.map(shown), folders, next: nextAfter });
 }
 

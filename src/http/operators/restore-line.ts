@@ -2,7 +2,7 @@ import { validateHeaderName, validateHeaderValue } from "node:http";
 import { RIGHTS } from "../../core/access-key.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { GRANTED_RIGHTS, type Grant } from "../../core/grants.ts";
-import { type BucketSettings, type CorsRule, EXPIRY_MAX_MS } from "../../files/buckets.ts";
+import { BLOCKS, type BucketSettings, type CorsRule, EXPIRY_MAX_MS, OWNERSHIPS } from "../../files/buckets.ts";
 import type { RestoredFile } from "../../files/restored-files.ts";
 import type { SealedKey } from "../../files/system/key-rows.ts";
 
@@ -37,6 +37,8 @@ const RULE: Record<keyof CorsRule, Check> = {
   maxAgeSeconds: optional(orNull(Number.isFinite)), // older versions of cask accepted any value
 };
 
+const BLOCK = Object.fromEntries(BLOCKS.map((name): [string, Check] => [name, (value) => typeof value === "boolean"]));
+
 const SETTINGS: Record<keyof BucketSettings, Check> = {
   ttlSeconds: orNull(isNumber),
   maxBytes: orNull(isNumber),
@@ -45,8 +47,12 @@ const SETTINGS: Record<keyof BucketSettings, Check> = {
   cors: listOf((rule) => isObject(rule) && problemIn(rule, RULE) === null),
   acl: isAcl,
   publicPrefixes: listOf(isText),
+  publicLists: optional(listOf(isText)),
   policy: orNull(isText),
   tags: orNull(mapOf(isText)),
+  publicAccessBlock: optional((block) => isObject(block) && problemIn(block, BLOCK) === null),
+  ownership: optional((value) => OWNERSHIPS.some((each) => each === value)),
+  versioning: optional((value) => value === "Suspended"),
 };
 
 const FILE: Record<keyof RestoredFile, Check> = {
@@ -114,7 +120,8 @@ function parse<T>(what: string, given: unknown, checks: Readonly<Record<string, 
 
 /** Throws BAD_REQUEST. */
 export function settingsIn(given: unknown): BucketSettings {
-  return parse("settings", given, SETTINGS);
+  const unset = { publicAccessBlock: undefined, ownership: undefined, versioning: undefined };
+  return { ...unset, ...parse<BucketSettings>("settings", given, SETTINGS) };
 }
 
 /** Throws BAD_REQUEST. */

@@ -29,6 +29,26 @@ export interface S3Exchange {
 
 export type Answer = (exchange: S3Exchange) => Promise<void>;
 
+/** An operation of S3, and all that it reads in a request. Other operations are refused by name. */
+export interface Operation {
+  /** As in Amazon's documentation and SDKs. */
+  readonly name: string;
+  /** The method, the kind of path, and the parameter that names the operation, if there is one. */
+  readonly request: `${string} /${"" | "bucket" | "bucket/key"}${string}`;
+  readonly need: S3Need;
+  /** Of an operation on a bucket: the right for any prefix is enough, because `answer` keeps to it. */
+  readonly isForPrefixes?: boolean;
+  /** Everybody may do it if this is public. */
+  readonly publicIf?: "file" | "list" | "location";
+  readonly answer: Answer;
+  /** It stores `bytes`, or is another `step` of an upload in parts. Metrics count the failures of both. */
+  readonly upload?: "bytes" | "step";
+  /** More parameters of the URL. */
+  readonly parameters?: readonly string[];
+  /** Headers with a meaning of their own, see `dispatch.ts`. A `*` at the end stands for any text. */
+  readonly headers?: readonly string[];
+}
+
 export function sendXml(
   { response, request }: Pick<S3Exchange, "response" | "request">,
   root: string,

@@ -1,7 +1,8 @@
 import { ENCRYPTION } from "./attributes/encryption.ts";
+import type { Operation } from "./context.ts";
 import { notImplemented, S3Error } from "./errors.ts";
 import { COPY_SOURCE, namesOf } from "./headers.ts";
-import { OPERATIONS, type Operation } from "./operations.ts";
+import { OPERATIONS } from "./operations.ts";
 import type { S3Request } from "./request.ts";
 import { UNSUPPORTED_HEADERS, UNSUPPORTED_PARAMETERS } from "./unsupported.ts";
 

@@ -64,6 +64,7 @@ export function notImplemented(what: string): S3Error {
 
 /** How S3 explains its codes: programs and people search for these texts. */
 const TEXTS: Readonly<Record<string, string>> = {
+  AccessControlListNotSupported: "The bucket does not allow ACLs",
   AccessDenied: "Access Denied",
   BadDigest: "The Content-MD5 or checksum value that you specified did not match what the server received",
   BucketAlreadyOwnedByYou: "Your previous request to create the named bucket succeeded and you already own it",
@@ -71,6 +72,7 @@ const TEXTS: Readonly<Record<string, string>> = {
   EntityTooLarge: "Your proposed upload exceeds the maximum allowed size",
   EntityTooSmall: "Your proposed upload is smaller than the minimum allowed size",
   InvalidAccessKeyId: "The AWS Access Key Id you provided does not exist in our records",
+  InvalidBucketAclWithObjectOwnership: "Bucket cannot have ACLs set with ObjectOwnership's BucketOwnerEnforced setting",
   InvalidBucketName: "The specified bucket is not valid",
   InvalidDigest: "The Content-MD5 you specified is not valid",
   InvalidPart:
@@ -89,12 +91,14 @@ const TEXTS: Readonly<Record<string, string>> = {
   NoSuchCORSConfiguration: "The CORS configuration does not exist",
   NoSuchKey: "The specified key does not exist",
   NoSuchLifecycleConfiguration: "The lifecycle configuration does not exist",
+  NoSuchPublicAccessBlockConfiguration: "The public access block configuration was not found",
   NoSuchTagSet: "The TagSet does not exist",
   NoSuchUpload:
     "The specified upload does not exist. The upload ID may be invalid, or the upload may have been aborted or completed",
   NoSuchVersion: "The specified version does not exist",
   NotImplemented: "A header you provided implies functionality that is not implemented",
   ObjectLockConfigurationNotFoundError: "Object Lock configuration does not exist for this bucket",
+  OwnershipControlsNotFoundError: "The bucket ownership controls were not found",
   PreconditionFailed: "At least one of the pre-conditions you specified did not hold",
   RequestTimeTooSkewed: "The difference between the request time and the current time is too large",
   RequestTimeout: "Your socket connection to the server was not read from or written to within the timeout period",

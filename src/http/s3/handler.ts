@@ -1,7 +1,7 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import { ANY_PREFIX } from "../../core/grants.ts";
 import type { FileVersion } from "../../files/file-version.ts";
-import { publicFile } from "../authorize.ts";
+import { admitToPublicList, publicFile } from "../authorize.ts";
 import type { HttpContext } from "../context.ts";
 import { countUpload, measure } from "../measure.ts";
 import { pathOf } from "../routes.ts";
@@ -10,10 +10,11 @@ import { checkEncryption, ENCRYPTION } from "./attributes/encryption.ts";
 import { checkAccess } from "./auth/check-access.ts";
 import { secretFor, verifySignature } from "./auth/signature.ts";
 import { allowPage, answerPreflight, ruleFor } from "./buckets/cors.ts";
-import type { S3Exchange } from "./context.ts";
+import { admitToLocation } from "./buckets/policy.ts";
+import { checkAclHeaders } from "./buckets/public-access.ts";
+import type { Operation, S3Exchange } from "./context.ts";
 import { operationOf } from "./dispatch.ts";
 import { asS3Error, S3Error } from "./errors.ts";
-import type { Operation } from "./operations.ts";
 import { isForm, postObject } from "./post-object.ts";
 import { answerProbe } from "./probes.ts";
 import { checkLength, parseRequest, type S3Request } from "./request.ts";
@@ -78,21 +79,25 @@ async function carryOut(exchange: S3Exchange, operation: Operation): Promise<voi
   const file = await admit(exchange, operation);
   if (key) checkOwner(request, key.name);
   if (operation.upload) checkEncryption(request.headers[ENCRYPTION], context);
+  if (operation.headers?.includes("x-amz-acl")) await checkAclHeaders(exchange);
   await operation.answer({ ...exchange, publicFile: file });
 }
 
 /** Resolves with a file only if the request may read nothing else. */
 async function admit(
   exchange: S3Exchange,
-  { need, isPublic, isForPrefixes }: Operation,
+  { need, publicIf, isForPrefixes }: Operation,
 ): Promise<FileVersion | undefined> {
   const { bucket, key } = exchange.request;
   try {
     checkAccess(exchange, { need, bucket, scope: key || (isForPrefixes ? ANY_PREFIX : undefined) });
     return undefined;
   } catch (refusal) {
-    if (!isPublic) throw refusal;
-    return publicFile(exchange.context, { bucket, name: key }, refusal);
+    if (publicIf === "file") return publicFile(exchange.context, { bucket, name: key }, refusal);
+    if (publicIf === "list") admitToPublicList(exchange.context, bucket, refusal);
+    else if (publicIf === "location") admitToLocation(exchange, refusal);
+    else throw refusal;
+    return undefined;
   }
 }
 

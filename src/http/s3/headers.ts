@@ -4,12 +4,15 @@ import { S3Error } from "./errors.ts";
 /** The header that makes an upload a copy. */
 export const COPY_SOURCE = "x-amz-copy-source";
 
+/** Headers that several operations read. */
+export const ACL = ["x-amz-acl", "x-amz-grant-*"];
+export const CHECKSUMS = ["x-amz-checksum-*", "x-amz-trailer", "x-amz-decoded-content-length"];
+
 /** S3 defines these, and cask ignores them: it has nothing that they could change. docs/s3.md lists them. */
 export const HINTS: readonly string[] = [
   "x-amz-bypass-governance-retention",
   "x-amz-mfa",
   "x-amz-object-annotation-directive",
-  "x-amz-object-ownership",
   "x-amz-optional-object-attributes",
   "x-amz-request-payer",
   "x-amz-storage-class",

@@ -9,6 +9,7 @@ import { tagsInXml } from "./attributes/tags.ts";
 import { checkAccess } from "./auth/check-access.ts";
 import { checkPolicy, type Fields, type SizeRange, verifyForm } from "./auth/post-policy.ts";
 import { secretFor } from "./auth/signature.ts";
+import { checkAclHeaders } from "./buckets/public-access.ts";
 import { type S3Exchange, sendEmpty, sendXml } from "./context.ts";
 import { operationOf } from "./dispatch.ts";
 import { S3Error } from "./errors.ts";
@@ -69,6 +70,7 @@ async function storeForm(
   const exchange = { context, request: put, response, signature, key: accessKey, body: limited(form.upload, range) };
   checkAccess(exchange, { need: "add", bucket: request.bucket, scope: key, method: "POST" });
   checkEncryption(put.headers[ENCRYPTION], context);
+  await checkAclHeaders(exchange);
   answerForm(exchange, fields, await storeObject(exchange));
 }
 

@@ -1,4 +1,5 @@
 import { CaskError } from "../../../core/errors.ts";
+import { type BucketSettings, blocksPolicies, blocksPublicAcls } from "../../../files/buckets.ts";
 import { checkBucket } from "../../../files/names.ts";
 import type { FileExchange } from "../../context.ts";
 import { changesIn, TOPICS } from "../../pages/buckets/settings-fields.ts";
@@ -60,6 +61,7 @@ export async function saveSettings(exchange: FileExchange, bucket: string, named
   const fields = new URLSearchParams(await readBody(req, context));
   try {
     const changes = changesIn(topic, fields, bucket);
+    checkUnblocked(changes, await files.bucketRequests.settings(bucket));
     const created = (await files.bucketRequests.list()).includes(bucket) ? {} : { createdMs: clock.wallMs() };
     await files.bucketRequests.set(bucket, { ...created, ...changes });
     redirect(res, `${pathTo("bucket", bucket)}?settings&saved=${topic}#${topic}`);
@@ -68,4 +70,9 @@ export async function saveSettings(exchange: FileExchange, bucket: string, named
     res.statusCode = STATUS_OF_CODE[error.code];
     await showSettings(exchange, bucket, { refused: { topic, fields, problem: error.message } });
   }
+}
+
+function checkUnblocked({ acl, policy }: Partial<BucketSettings>, now: BucketSettings): void {
+  const why = (acl === "public-read" && blocksPublicAcls(now)) || (policy && blocksPolicies(now));
+  if (why) throw new CaskError("BAD_REQUEST", `${why}; a client of S3 can change that`);
 }

@@ -1,4 +1,4 @@
-import type { BucketSettings } from "../../../files/buckets.ts";
+import { type BucketSettings, publicParts } from "../../../files/buckets.ts";
 import type { BucketTotals } from "../../../files/directory/shown-names.ts";
 import type { FoundReplicas } from "../../blobs/blobs.ts";
 import { formatBytes, formatCount, formatNumber, formatSeconds, type Html, html } from "../../html.ts";
@@ -60,9 +60,12 @@ ${mayCreate ? create : null}
 ${mayCreate ? blobs : null}`;
 }
 
-function remarksOn({ acl, publicPrefixes, ttlSeconds, quotaBytes, maxBytes, cors }: BucketSettings): Html[] {
+function remarksOn(settings: BucketSettings): Html[] {
+  const { ttlSeconds, quotaBytes, maxBytes, cors } = settings;
+  const { files, lists } = publicParts(settings);
   return [
-    acl === "public-read" || publicPrefixes.includes("") ? "public" : publicPrefixes.length > 0 && "partly public",
+    files.includes("") ? "public" : files.length > 0 && "partly public",
+    lists.length > 0 && "public list",
     ttlSeconds !== null && `files expire after ${formatSeconds(ttlSeconds)}`,
     quotaBytes !== null && `quota of ${formatBytes(quotaBytes)}`,
     maxBytes !== null && `keeps ${formatBytes(maxBytes)}`,

@@ -1,4 +1,4 @@
-import type { BucketSettings } from "../../../files/buckets.ts";
+import { type BucketSettings, ignoresPublicAcls, publicParts } from "../../../files/buckets.ts";
 import type { BucketTotals } from "../../../files/directory/shown-names.ts";
 import { formatBytes, formatCount, type Html, html } from "../../html.ts";
 import { pathTo } from "../../routes.ts";
@@ -58,12 +58,19 @@ ${form(refused?.fields ?? fieldsOf(page.settings))}
 function accessState({ settings, isOpen }: SettingsPage): Html | string {
   if (isOpen)
     return html`Everybody who reaches a node may read and list these files. This setting has no effect until <code>CASK_ACCESS_KEYS</code> closes the bucket.`;
-  const choice = fieldsOf(settings).get("public");
-  if (choice === "none")
-    return "Reading needs an access key or a shared link, unless a file was made public on its own.";
-  const which =
-    choice === "all" ? "a file by its name" : `files whose names begin with ${settings.publicPrefixes.join(" or ")}`;
-  return `Everybody may read ${which}, except files that were made private. Lists need an access key.`;
+  const { files, lists } = publicParts(settings);
+  const some = (prefixes: readonly string[]) => `files whose names begin with ${prefixes.join(" or ")}`;
+  const unless = ignoresPublicAcls(settings) ? "" : ", unless a file was made public on its own";
+  const sentences = [
+    files.length === 0
+      ? `Reading needs an access key or a shared link${unless}.`
+      : `Everybody may read ${files.includes("") ? "a file by its name" : some(files)}, except files that were made private.`,
+    lists.length > 0
+      ? `Everybody may list ${lists.includes("") ? "all files" : some(lists)}. Saving this form ends that.`
+      : files.length > 0 && "Lists need an access key.",
+    Object.values(settings.publicAccessBlock ?? {}).includes(true) && "A client of S3 has blocked public access.",
+  ];
+  return sentences.filter(Boolean).join(" ");
 }
 
 function accessForm(fields: URLSearchParams): Html {

@@ -35,6 +35,12 @@ export function aclIn({ headers }: Pick<S3Request, "headers">): Acl | undefined 
   throw notImplemented(`the ACL ${name}: use private or public-read, and access keys (docs/access.md)`);
 }
 
+/** Whether the headers may give rights to others than single users. */
+export function asksForGroups({ headers }: Pick<S3Request, "headers">): boolean {
+  const isOfGroup = ["public-read", ...OTHERS].includes(String(headers["x-amz-acl"]));
+  return isOfGroup || GRANTS.some((header) => String(headers[header]).includes("uri="));
+}
+
 function permissionOf(header: string): string {
   return header.slice("x-amz-grant-".length).replace("-", "_").toUpperCase();
 }

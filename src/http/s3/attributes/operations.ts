@@ -1,5 +1,6 @@
 import { type Acl, etagOf, type FileFacts, type FileVersion } from "../../../files/file-version.ts";
 import { bodyXml, currentSettings, mustExist, ownerOf } from "../buckets/buckets.ts";
+import { checkPublicAcl } from "../buckets/public-access.ts";
 import { checksumElements, checksumsOfPart } from "../content/checksums.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { S3Error } from "../errors.ts";
@@ -17,7 +18,9 @@ async function givenAcl(exchange: S3Exchange): Promise<Acl> {
   const bodyBytes = Number(headers["content-length"]);
   if (named === undefined) {
     if (bodyBytes === 0) throw new S3Error(400, "MissingSecurityHeader", "send x-amz-acl, or an ACL in the body");
-    return aclInXml(await bodyXml(exchange, "AccessControlPolicy"));
+    const acl = aclInXml(await bodyXml(exchange, "AccessControlPolicy"));
+    if (acl === "public-read") await checkPublicAcl(exchange);
+    return acl;
   }
   if (bodyBytes > 0) throw new S3Error(400, "UnexpectedContent", "send the ACL in headers or in the body, not both");
   http.resume();

@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { CaskError } from "../../../core/errors.ts";
 import { ANY_PREFIX } from "../../../core/grants.ts";
-import type { BucketSettings } from "../../../files/buckets.ts";
+import { type BucketSettings, OWNERSHIPS } from "../../../files/buckets.ts";
 import { isoDate } from "../../transfer/dates.ts";
 import { readBytes } from "../../transfer/read-body.ts";
 import { aclIn } from "../attributes/acl.ts";
@@ -62,12 +62,18 @@ export const createBucket: Answer = async (exchange) => {
     throw notImplemented("object lock");
   }
   const acl = aclIn(request) ?? "private";
+  const named = headers["x-amz-object-ownership"];
+  const ownership = OWNERSHIPS.find((each) => each === named);
+  if (named !== undefined && !ownership) {
+    throw new S3Error(400, "InvalidArgument", `x-amz-object-ownership: expected one of ${OWNERSHIPS.join(", ")}`);
+  }
+  checkOwnership(ownership, acl);
   const hasBody = Number(http.headers["content-length"] ?? 0) > 0; // names a region, which may be any
   const body = hasBody ? await bodyXml(exchange, "CreateBucketConfiguration") : {};
   checkElements(body, ["LocationConstraint", "Tags"]);
   const tags = body["Tags"] === undefined ? null : tagsInXml({ TagSet: body["Tags"] });
   try {
-    const isNew = await context.files.bucketRequests.create(bucket, { acl, tags });
+    const isNew = await context.files.bucketRequests.create(bucket, { acl, tags, ...(ownership && { ownership }) });
     if (!isNew) throw new S3Error(409, "BucketAlreadyOwnedByYou");
   } catch (error) {
     if (!(error instanceof CaskError) || error.code !== "BAD_REQUEST") throw error;
@@ -77,6 +83,11 @@ export const createBucket: Answer = async (exchange) => {
   response.setHeader("x-amz-bucket-arn", `arn:aws:s3:::${bucket}`);
   sendEmpty(exchange, 200);
 };
+
+export function checkOwnership(ownership: BucketSettings["ownership"], acl: BucketSettings["acl"]): void {
+  if (ownership !== "BucketOwnerEnforced" || acl === "private") return;
+  throw new S3Error(400, "InvalidBucketAclWithObjectOwnership", "use the ACL private, and a policy for public files");
+}
 
 export const headBucket: Answer = async (exchange) => {
   await mustExist(exchange);

@@ -1,5 +1,6 @@
 import { etagOf, type FileVersion } from "../../../files/file-version.ts";
 import { nameAfter } from "../../../files/names.ts";
+import { listableNames } from "../../authorize.ts";
 import { mustExist, ownerOf } from "../buckets/buckets.ts";
 import { algorithmElements } from "../content/checksums.ts";
 import { type Answer, type S3Exchange, sendXml, shownDate } from "../context.ts";
@@ -75,7 +76,7 @@ async function list(exchange: S3Exchange, from: string) {
   const { prefix, delimiter, maxKeys, encode, isEncoded } = asked;
   const none = { files: [], folders: [], next: null, last: "" };
   const part = { prefix, delimiter, from, limit: maxKeys };
-  const visible = context.access.visibleNames(exchange.key, request.bucket);
+  const visible = listableNames(context, exchange.key, request.bucket);
   const listing = maxKeys === 0 ? none : await visible.list((some) => context.files.list(request.bucket, some), part);
   const common = {
     Name: request.bucket,
