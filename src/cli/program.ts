@@ -7,12 +7,13 @@ import { BUILD } from "../core/version.ts";
 import { HEADER } from "../peer/protocol.ts";
 import { checkConfig } from "./check-config.ts";
 import { completion } from "./completion.ts";
+import { getFolder, makeBuckets, put, removeFolder, undeleteFolder } from "./folders.ts";
 import { addKeyCommands } from "./keys.ts";
 import { drain, purge, removeNode, showStatus } from "./operations.ts";
 import { share } from "./share.ts";
 import { start } from "./start.ts";
 import { Terminal } from "./terminal.ts";
-import { get, list, putBlobs, putFiles, remove, undelete } from "./transfers.ts";
+import { get, list, putBlobs, remove, undelete } from "./transfers.ts";
 
 interface GlobalOptions {
   readonly node: string;
@@ -80,12 +81,12 @@ interface Parts {
 function addTransfers(cask: Command, { terminal, client, admin }: Parts): void {
   cask
     .command("put <files...>")
-    .description("store files: cask put a.jpg b.jpg photos/")
+    .description("store files and folders: cask put a.jpg b.jpg photos/")
     .option("--by-hash", "store them under their hashes, without names, and print the keys")
     .action((files: string[], { byHash }) => {
       if (byHash) return putBlobs(client(), terminal(), files);
       const to = files.at(-1) as string;
-      if (files.length > 1 && to.includes("/")) return putFiles(client(), terminal(), files.slice(0, -1), to);
+      if (files.length > 1 && to.includes("/")) return put(client(), terminal(), files.slice(0, -1), to);
       const example = `cask put ${files.join(" ")}`;
       throw new CaskError(
         "BAD_REQUEST",
@@ -94,8 +95,8 @@ function addTransfers(cask: Command, { terminal, client, admin }: Parts): void {
     });
   cask
     .command("get <file> [to]")
-    .description("fetch <bucket>/<name> or a key; - writes to the standard output")
-    .action((file, to) => get(client(), terminal(), file, to));
+    .description("fetch <bucket>/<name>, <bucket>/<folder>/ or a key; - writes to the standard output")
+    .action((file, to) => (file.endsWith("/") ? getFolder : get)(client(), terminal(), file, to));
   cask
     .command("ls [place]")
     .description("list buckets, or the files of <bucket>/<beginning of the name>")
@@ -103,11 +104,20 @@ function addTransfers(cask: Command, { terminal, client, admin }: Parts): void {
   cask
     .command("rm <files...>")
     .description("delete files; a key is deleted for ever, and needs CASK_CLUSTER_SECRET or the right to administer")
-    .action((files) => remove(admin(), terminal(), files));
+    .option("-r, --recursive", "delete all files in these folders or buckets, after a question")
+    .option("-y, --yes", "do not ask")
+    .action(async (files, { recursive, yes = false }) => {
+      if (!recursive) return remove(admin(), terminal(), files);
+      for (const folder of files) await removeFolder(client(), terminal(), folder, yes);
+    });
   cask
     .command("undelete <file>")
-    .description("restore a deleted file")
-    .action((file) => undelete(client(), terminal(), file));
+    .description("restore a deleted file, or all in <bucket>/<folder>/")
+    .action((file) => (file.endsWith("/") ? undeleteFolder : undelete)(client(), terminal(), file));
+  cask
+    .command("mb <buckets...>")
+    .description("make buckets; clients of S3 need one before their first upload")
+    .action((buckets) => makeBuckets(client(), terminal(), buckets));
   cask
     .command("share <file>")
     .description("print a link with which everybody can read <bucket>/<name> for some time")

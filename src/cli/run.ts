@@ -1,3 +1,4 @@
+import { environment } from "../config/config.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { program } from "./program.ts";
 
@@ -7,11 +8,23 @@ export async function run(argv: readonly string[]): Promise<void> {
     process.stderr.write(`cask: cannot write the output: ${error.message}\n`);
     process.exit(1);
   });
+  const cask = program();
   try {
-    await program().parseAsync(argv);
+    await cask.parseAsync(argv);
   } catch (error) {
-    const text = error instanceof CaskError ? error.message : error instanceof Error ? error.stack : messageOf(error);
+    const hasToken = Boolean(cask.opts()["token"] ?? environment()["CASK_TOKEN"]);
+    const text =
+      error instanceof CaskError ? explained(error, hasToken) : error instanceof Error ? error.stack : messageOf(error);
     process.stderr.write(`cask: ${text}\n`);
     process.exitCode = 1;
   }
+}
+
+/** Nodes don't know how this command gets its credentials. */
+function explained({ code, message }: CaskError, hasToken: boolean): string {
+  if (code === "UNAUTHORIZED" && hasToken)
+    return "the node knows no access key with the secret in CASK_TOKEN or --token";
+  if (code === "UNAUTHORIZED")
+    return `CASK_TOKEN is not set: ${message.replace(/^send (.*), as a bearer .*/, "set it to the secret of $1")}`;
+  return code === "FORBIDDEN" && !hasToken ? `${message}; CASK_TOKEN is not set` : message;
 }

@@ -1,5 +1,7 @@
 import { once } from "node:events";
+import { createInterface } from "node:readline";
 import { Presets, SingleBar } from "cli-progress";
+import { CaskError } from "../core/errors.ts";
 
 /** Results go to the standard output, everything else that commands print to standard error. */
 export class Terminal {
@@ -18,6 +20,16 @@ export class Terminal {
 
   note(text: string): void {
     process.stderr.write(`${text}\n`);
+  }
+
+  /** Rejects with BAD_REQUEST if no person can answer. */
+  async confirm(question: string): Promise<boolean> {
+    if (!process.stdin.isTTY) throw new CaskError("BAD_REQUEST", `${question} Without a terminal, agree with --yes`);
+    process.stderr.write(`${question} [y/N] `);
+    const lines = createInterface({ input: process.stdin });
+    const { value = "" } = await lines[Symbol.asyncIterator]().next();
+    lines.close();
+    return /^y(es)?$/i.test(value.trim());
   }
 
   /** Shows a bar while `work` runs, if a person is watching. `total`: null if it is unknown. */

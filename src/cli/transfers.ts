@@ -17,7 +17,7 @@ interface Place {
   readonly name: string;
 }
 
-function placeIn(text: string): Place {
+export function placeIn(text: string): Place {
   const [bucket = "", ...name] = text.split("/");
   return { bucket, name: name.join("/") };
 }
@@ -29,13 +29,13 @@ interface Source {
 }
 
 /** `-` is the standard input. Pipes, devices and files of the kernel have no known size. */
-async function sourceOf(path: string): Promise<Source> {
+export async function sourceOf(path: string): Promise<Source> {
   if (path === "-") return { name: "-", content: process.stdin, sizeBytes: null };
   const stats = await stat(path).catch((error: unknown) => {
     throw new CaskError("BAD_REQUEST", `cannot read ${path}: ${messageOf(error)}`, error);
   });
   if (stats.isDirectory())
-    throw new CaskError("BAD_REQUEST", `${path} is a folder: copy folders with rclone (docs/s3.md)`);
+    throw new CaskError("BAD_REQUEST", `${path} is a folder: store it with names, such as cask put ${path} <bucket>/`);
   const name = basename(path);
   if (!stats.isFile() || stats.size === 0) return { name, content: createReadStream(path), sizeBytes: null };
   const blob = await openAsBlob(path); // fails if the file changes, but has its size only modulo 4 GiB
@@ -95,7 +95,7 @@ export async function get(cask: Cask, terminal: Terminal, from: string, to = "./
 }
 
 /** A listener for `data` would start the stream, and lose what arrives before the file is open. */
-async function* counted(chunks: AsyncIterable<Uint8Array>, advance: (done: number) => void) {
+export async function* counted(chunks: AsyncIterable<Uint8Array>, advance: (done: number) => void) {
   let done = 0;
   for await (const chunk of chunks) {
     yield chunk;
@@ -112,7 +112,7 @@ async function targetOf(to: string, name: string): Promise<{ readonly path: stri
 }
 
 /** The file appears under its name when its hash was verified. */
-async function writeWhole(content: AsyncIterable<Uint8Array>, to: string): Promise<void> {
+export async function writeWhole(content: AsyncIterable<Uint8Array>, to: string): Promise<void> {
   const path = await realpath(to).catch(() => to); // a link stays one
   const unfinished = `${path}.${process.pid}.part`;
   await mkdir(dirname(path), { recursive: true });
@@ -154,7 +154,8 @@ export async function remove(cask: Cask, terminal: Terminal, files: readonly str
       await terminal.result({ deleted: file, nodes }, `deleted ${file} on all nodes, for ever`);
     } else if (await cask.bucket(bucket).delete(name)) {
       await terminal.result({ deleted: file }, `deleted ${file} (cask undelete ${file} restores it)`);
-    } else throw notFound(file);
+    } else if (name.endsWith("/")) throw new CaskError("NOT_FOUND", `there is no file ${file}: -r deletes a folder`);
+    else throw notFound(file);
   }
 }
 

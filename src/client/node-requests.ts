@@ -172,6 +172,12 @@ async function errorOf(response: Response, node: string): Promise<CaskError> {
   // A response to HEAD has no body.
   const { code = response.headers.get(ERROR_HEADER) ?? "", message = "" } = errorIn(text);
   if (Object.hasOwn(ERROR_CODES, code)) return new CaskError(code as ErrorCode, message);
+  if (response.headers.has("x-amz-request-id") && response.status < 500) {
+    return new CaskError(
+      "BAD_REQUEST",
+      `${node} is the port of an S3 API: use the main port of the node (CASK_PORT), by default 8080`,
+    );
+  }
   const isTemporary = response.status >= 500 || response.status === 429;
   return new CaskError(isTemporary ? "PEER_FAILED" : "BAD_REQUEST", `${node} responded with status ${response.status}`);
 }

@@ -38,7 +38,7 @@ test("stores, lists, fetches, deletes and restores files", async () => {
   expect(await cask(["put", "a.txt", "b.txt", "docs/"])).toEqual({
     code: 0,
     out: "docs/a.txt  5 bytes\ndocs/b.txt  6 bytes\n",
-    error: "",
+    error: "made the new bucket docs\n",
   });
   expect((await cask(["put", "-", "docs/in"], { input: "from a pipe" })).out).toBe("docs/in  11 bytes\n");
   expect((await cask(["ls"])).out).toBe("docs/\n");
@@ -60,6 +60,13 @@ test("prints a link that reads a file without an access key, and says when it ex
     const { out, error } = await cask(["share", "docs/a.txt", "--for", "2d"], { env });
     expect(await (await fetch(out.trim())).text()).toBe("hello");
     expect((Date.parse(error.trim().replace("valid until ", "")) - Date.now()) / 86_400_000).toBeCloseTo(2, 1);
+    const errorOf = async (CASK_TOKEN: string, ...args: string[]) =>
+      (await cask(args, { env: { ...env, CASK_TOKEN } })).error;
+    expect(await Promise.all([errorOf("", "ls", "docs"), errorOf("wrong", "ls"), errorOf("", "purge")])).toEqual([
+      "cask: CASK_TOKEN is not set: set it to the secret of an access key with the right to read in docs\n",
+      expect.stringContaining("knows no access key with the secret in CASK_TOKEN"),
+      expect.stringMatching(/CASK_CLUSTER_SECRET.*CASK_TOKEN is not set/),
+    ]);
     expect(await cask(["share", "docs/none"], { env })).toMatchObject({
       code: 1,
       error: "cask: there is no docs/none\n",
@@ -105,7 +112,7 @@ test("says what to do after a mistake, without a stack trace", async () => {
     [["put", "a.txt"], "cask put a.txt <bucket>/"],
     [["put", "a.txt", "b.txt"], "cask put a.txt b.txt <bucket>/"],
     [["put", "a.txt", "../a.txt", "docs/"], "cannot read"],
-    [["put", ".", "docs/"], "is a folder"],
+    [["put", "--by-hash", "."], "is a folder"],
     [["get", "docs"], "cask get docs/<name>"],
     [["--node", "a,b", "drain"], "name one node"],
     [["put", "none.txt", "docs/"], "cannot read none.txt"],

@@ -124,7 +124,7 @@ test("no route outside its files lets such a key in", async () => {
 
 test.each(["part", "adder"] as const)("%s can't use the forms that change a bucket", async (who) => {
   const topics = ["access", "expiry", "quota", "cache", "cors"].map((topic) => `settings=${topic}`);
-  for (const query of [...topics, "delete"]) {
+  for (const query of [...topics, "delete", "create"]) {
     expect(await statusOf(http(who, `POST /files/docs/?${query}`, "", FORM))).toBe(403);
   }
   expect(await statusOf(http(who, "POST /files/", "bucket=docs", FORM))).toBe(403);

@@ -11,7 +11,7 @@ import { readBody } from "../transfer/read-body.ts";
 import { assertKnown, sendJson, wantsPage } from "../transfer/responses.ts";
 import { changeSettings, settingsJson } from "./bucket-settings.ts";
 import { answerArchive } from "./console/archive.ts";
-import { createBucket, deleteBucket, saveSettings, showSettings } from "./console/bucket-forms.ts";
+import { createBucket, deleteBucket, makeBucket, saveSettings, showSettings } from "./console/bucket-forms.ts";
 import { showBuckets, showFiles } from "./console/list-pages.ts";
 import type { List } from "./console/long-lists.ts";
 import { answerShare } from "./share.ts";
@@ -59,6 +59,7 @@ function answerGet(exchange: FileExchange, bucket: string, query: URLSearchParam
 function answerForm(exchange: FileExchange, bucket: string, query: URLSearchParams): Promise<void> {
   if (bucket === SYSTEM_BUCKET) return createBucket(exchange);
   if (query.has("archive")) return answerArchive(exchange, bucket, query);
+  if (query.has("create")) return makeBucket(exchange, bucket, query);
   assertKnown("parameter", query.keys(), [query.has("delete") ? "delete" : "settings"]);
   if (query.has("delete")) return deleteBucket(exchange, bucket);
   if (query.has("settings")) return saveSettings(exchange, bucket, query.get("settings"));

@@ -7,7 +7,9 @@ import { type SettingsPage, settingsPage } from "../../pages/buckets/settings-pa
 import { redirect, sendPage } from "../../pages/routes.ts";
 import { pathTo } from "../../routes.ts";
 import { readBody } from "../../transfer/read-body.ts";
-import { assertKnown, STATUS_OF_CODE } from "../../transfer/responses.ts";
+import { assertKnown, STATUS_OF_CODE, sendJson } from "../../transfer/responses.ts";
+
+const PRIVATE = { acl: "private", policy: null, publicPrefixes: [] } as const;
 
 /** `POST /files/`. A bucket that exists is only opened. */
 export async function createBucket({ context, req, res }: FileExchange): Promise<void> {
@@ -15,8 +17,16 @@ export async function createBucket({ context, req, res }: FileExchange): Promise
   assertKnown("field", fields.keys(), ["bucket"]);
   const bucket = fields.get("bucket") ?? "";
   checkBucket(bucket);
-  await context.files.bucketRequests.create(bucket, { acl: "private", policy: null, publicPrefixes: [] });
+  await context.files.bucketRequests.create(bucket, PRIVATE);
   redirect(res, pathTo("bucket", bucket));
+}
+
+/** `POST /files/<bucket>/?create`, for programs. Like CreateBucket of S3, it needs only a key for this bucket. */
+export async function makeBucket({ context, req, res }: FileExchange, bucket: string, query: URLSearchParams) {
+  context.access.check(req, { need: "write", bucket });
+  assertKnown("parameter", query.keys(), ["create"]);
+  const created = await context.files.bucketRequests.create(bucket, PRIVATE);
+  sendJson(res, created ? 201 : 200, { bucket, created });
 }
 
 /** `POST /files/<bucket>/?delete` */

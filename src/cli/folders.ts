@@ -1,0 +1,203 @@
+import { mkdir, readdir, stat } from "node:fs/promises";
+import { basename, join } from "node:path";
+import { Readable } from "node:stream";
+import type { Cask, FileEntry } from "../client/cask-on-node.ts";
+import { CaskError, hasCode, messageOf } from "../core/errors.ts";
+import { formatBytes, formatCount } from "../http/html.ts";
+import { pathTo } from "../http/routes.ts";
+import type { Terminal } from "./terminal.ts";
+import { counted, placeIn, putFiles, sourceOf, writeWhole } from "./transfers.ts";
+
+const FILES_CONCURRENCY = 4;
+
+type Item = Pick<FileEntry, "name" | "size">;
+
+export async function makeBuckets(cask: Cask, terminal: Terminal, names: readonly string[]): Promise<void> {
+  for (const bucket of names.map((name) => name.replace(/\/$/, ""))) {
+    const path = `${pathTo("bucket", encodeURIComponent(bucket))}?create`;
+    const result = await cask.requests.json<{ created: boolean }>(path, { method: "POST" });
+    await terminal.result(result, result.created ? `made the bucket ${bucket}` : `the bucket ${bucket} exists already`);
+  }
+}
+
+/** Stores files, and folders with all that is in them. Says so if that made a bucket: its name may be mistyped. */
+export async function put(cask: Cask, terminal: Terminal, paths: readonly string[], to: string): Promise<void> {
+  const { bucket, name } = placeIn(to);
+  const kinds = await Promise.all(paths.map((path) => stat(path).catch(() => null)));
+  const folders = paths.filter((path, i) => path !== "-" && kinds[i]?.isDirectory());
+  if (folders.length > 0 && !to.endsWith("/")) {
+    throw new CaskError("BAD_REQUEST", `${folders[0]} is a folder: add a slash to store it in ${to}/`);
+  }
+  const files = paths.filter((path) => !folders.includes(path));
+  const names = paths.map((path) => basename(path));
+  const twice = folders.find((path) => names.filter((each) => each === basename(path)).length > 1);
+  if (twice) throw new CaskError("BAD_REQUEST", `two paths are named ${basename(twice)}: store them one by one`);
+  const known = cask.requests.json<{ buckets: string[] }>(pathTo("buckets"), { isRepeatable: false });
+  const isNew = await known.then(({ buckets }) => !buckets.includes(bucket)).catch(() => false); // not all may ask
+  await putFiles(cask, terminal, files, to);
+  let count = files.length;
+  for (const folder of folders) {
+    const own = /^\.{0,2}$/.test(basename(folder)) ? "" : `${basename(folder)}/`;
+    count += await putFolder(cask, terminal, folder, `${bucket}/${name}${own}`);
+  }
+  if (isNew && count > 0) terminal.note(`made the new bucket ${bucket}`);
+}
+
+function putFolder(cask: Cask, terminal: Terminal, folder: string, to: string): Promise<number> {
+  const { bucket, name: prefix } = placeIn(to);
+  return forAll(terminal, { done: "stored", place: to, items: filesIn(terminal, folder) }, async (item, onProgress) => {
+    const { content } = await sourceOf(join(folder, item.name));
+    return cask.bucket(bucket).put(prefix + item.name, content, { onProgress });
+  });
+}
+
+/** Follows links to files, but not to folders, which may contain themselves. */
+async function* filesIn(terminal: Terminal, root: string, below = ""): AsyncGenerator<Item> {
+  const entries = await readdir(join(root, below), { withFileTypes: true }).catch((error: unknown) => {
+    throw new CaskError("BAD_REQUEST", `cannot read ${join(root, below)}: ${messageOf(error)}`, error);
+  });
+  for (const entry of entries) {
+    const name = below + entry.name;
+    const stats = await stat(join(root, name)).catch(() => null);
+    if (entry.isDirectory()) yield* filesIn(terminal, root, `${name}/`);
+    else if (stats?.isFile()) yield { name, size: stats.size };
+    else leaveOut(terminal, join(root, name), "it is neither a file nor a link to one");
+  }
+}
+
+/** Fetches `bucket/folder/` into a folder of this name in `to`. */
+export async function getFolder(cask: Cask, terminal: Terminal, from: string, to = "."): Promise<void> {
+  const { bucket, name: prefix } = placeIn(from);
+  if (to === "-") throw new CaskError("BAD_REQUEST", `${from} is a folder: name a folder to store it in, not -`);
+  const own = from.split("/").at(-2) as string;
+  const batch = { done: "fetched", place: from, items: some(cask.bucket(bucket).list({ prefix }), from) };
+  await forAll(terminal, batch, async ({ name, size }, advance) => {
+    const isFolder = name.endsWith("/") && size === 0; // clients of S3 store an empty folder that way
+    const relative = `${own}/${name.slice(prefix.length)}`.slice(0, isFolder ? -1 : undefined);
+    if (relative.split("/").some((part) => /^\.{0,2}$/.test(part))) {
+      return leaveOut(terminal, `${bucket}/${name}`, "its name is not a safe path; fetch it on its own");
+    }
+    const file = join(to, relative);
+    const response = await cask.bucket(bucket).get(name);
+    if (!response?.body) return leaveOut(terminal, `${bucket}/${name}`, "it was deleted meanwhile");
+    const { body } = response;
+    try {
+      await (isFolder ? mkdir(file, { recursive: true }) : writeWhole(counted(Readable.fromWeb(body), advance), file));
+      return { file, size };
+    } catch (error) {
+      if (error instanceof CaskError) throw error;
+      if (!body.locked) await body.cancel();
+      throw new CaskError("BAD_REQUEST", `cannot write ${file}: ${messageOf(error)}`, error);
+    }
+  });
+}
+
+/** Deletes the files that it has counted for the question, and no later ones. */
+export async function removeFolder(cask: Cask, terminal: Terminal, given: string, isSure: boolean): Promise<void> {
+  const place = given.endsWith("/") ? given : `${given}/`;
+  const { bucket, name: prefix } = placeIn(place);
+  const items = await allOf(some(cask.bucket(bucket).list({ prefix }), place));
+  if (!isSure && !(await terminal.confirm(`delete ${amountOf(items)} in ${place}?`))) {
+    throw new CaskError("BAD_REQUEST", "nothing was deleted");
+  }
+  await forAll(terminal, { done: "deleted", place, items }, async ({ name }) => {
+    await cask.bucket(bucket).delete(name);
+    return { deleted: `${bucket}/${name}` };
+  });
+  terminal.note(`cask undelete ${place} restores them`);
+}
+
+export async function undeleteFolder(cask: Cask, terminal: Terminal, place: string): Promise<void> {
+  const { bucket, name: prefix } = placeIn(place);
+  const items = some(deletedFiles(cask, bucket, prefix), place, "deleted files that can be restored");
+  await forAll(terminal, { done: "restored", place, items }, async ({ name }) => {
+    try {
+      const restored = await cask.bucket(bucket).undelete(name);
+      return restored ?? leaveOut(terminal, `${bucket}/${name}`, "its bytes are gone (CASK_FILES_KEEP)");
+    } catch (error) {
+      if (!hasCode(error, "PRECONDITION_FAILED")) throw error;
+      return leaveOut(terminal, `${bucket}/${name}`, "the name has a file again");
+    }
+  });
+}
+
+async function* deletedFiles({ requests }: Cask, bucket: string, prefix: string): AsyncGenerator<Item> {
+  for (let after: string | null = ""; after !== null; ) {
+    const query: URLSearchParams = new URLSearchParams({ deleted: "", prefix, after });
+    const path = `${pathTo("bucket", encodeURIComponent(bucket))}?${query}`;
+    const page = await requests.json<{ files: Item[]; next: string | null }>(path);
+    yield* page.files;
+    after = page.next;
+  }
+}
+
+/** Rejects with NOT_FOUND if there are no items. */
+async function* some(items: AsyncIterable<Item>, place: string, what = "files"): AsyncGenerator<Item> {
+  if (place.startsWith("/")) throw new CaskError("BAD_REQUEST", `${place} names no bucket: use <bucket>/<folder>/`);
+  let hasAny = false;
+  for await (const { name, size } of items) {
+    hasAny = true;
+    yield { name, size };
+  }
+  if (!hasAny) throw new CaskError("NOT_FOUND", `${place} has no ${what}`);
+}
+
+interface Batch {
+  /** The verb for the result. */
+  readonly done: string;
+  readonly place: string;
+  readonly items: AsyncIterable<Item> | Iterable<Item>;
+}
+
+/**
+ * Works on a few items at a time, with one bar for all, and returns how many were done. After a failure
+ * it begins no more. `work` returns what `--json` prints, or null for an item that it left out.
+ */
+async function forAll(
+  terminal: Terminal,
+  { done: verb, place, items }: Batch,
+  work: (item: Item, advance: (bytes: number) => void) => Promise<object | null>,
+): Promise<number> {
+  const all = await allOf(items);
+  const [waiting, done, errors] = [all.values(), [] as Item[], [] as unknown[]];
+  let doneBytes = 0;
+  await terminal.progress(place, sizeOf(all), (advanceAll) => {
+    const one = async (item: Item) => {
+      let ownBytes = 0;
+      const advance = (bytes: number) => {
+        doneBytes += bytes - ownBytes;
+        ownBytes = bytes;
+        advanceAll(doneBytes);
+      };
+      const result = await work(item, advance);
+      advance(item.size);
+      if (result) done.push(item);
+      if (result && terminal.isJson) await terminal.result(result, "");
+    };
+    const run = async () => {
+      for (const item of waiting) if (errors.length === 0) await one(item).catch((error) => errors.push(error));
+    };
+    return Promise.all(Array.from({ length: FILES_CONCURRENCY }, run));
+  });
+  if (!terminal.isJson) await terminal.result({}, `${place}  ${verb} ${amountOf(done)}`);
+  if (errors.length > 0) throw errors[0];
+  return done.length;
+}
+
+function allOf(items: Batch["items"]): Promise<Item[]> {
+  return Readable.from(items).toArray();
+}
+
+function leaveOut(terminal: Terminal, name: string, why: string): null {
+  terminal.note(`left out ${name}: ${why}`);
+  process.exitCode = 1;
+  return null;
+}
+
+function sizeOf(items: readonly Item[]): number {
+  return items.reduce((sum, { size }) => sum + size, 0);
+}
+
+function amountOf(items: readonly Item[]): string {
+  return `${formatCount(items.length, "file")} with ${formatBytes(sizeOf(items))}`;
+}

@@ -1,0 +1,116 @@
+import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { Readable } from "node:stream";
+import { program } from "../../src/cli/program.ts";
+import { Terminal } from "../../src/cli/terminal.ts";
+import { type StartedNode, startNode } from "../../src/node/start-node.ts";
+import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
+
+const folders = new TemporaryFolders();
+let node: StartedNode;
+let root: string;
+beforeAll(async () => {
+  node = await startNode({ CASK_S3_API_PORT: "0" });
+  root = await folders.make();
+  mkdirSync(`${root}/trip/day`, { recursive: true });
+  for (const [name, text] of Object.entries({ map: "map", "day/ü#?": "first", empty: "" })) {
+    writeFileSync(`${root}/trip/${name}`, text);
+  }
+});
+afterAll(() => Promise.all([node.stop(), folders.removeAll()]));
+afterEach(() => jest.restoreAllMocks());
+
+/** Returns what the command prints, and its exit code unless that is 0. */
+async function cask(line: string): Promise<string[]> {
+  const lines: string[] = [];
+  jest.spyOn(Terminal.prototype, "note").mockImplementation((text) => void lines.push(text));
+  jest
+    .spyOn(Terminal.prototype, "result")
+    .mockImplementation(async (json, text) => void lines.push(text || JSON.stringify(json)));
+  await program({ CASK_URL: node.url }).parseAsync(line.replaceAll("ROOT", root).split(" "), { from: "user" });
+  if (process.exitCode) lines.push(`exit ${process.exitCode}`);
+  process.exitCode = undefined;
+  return lines.map((text) => text.replaceAll(root, "ROOT"));
+}
+const namesIn = async (place: string) => (await cask(`ls ${place}`)).map((line) => line.split(" ").at(-1));
+const store = (path: string, body = "") => fetch(`${node.url}/files/${path}`, { method: "PUT", body });
+
+test("makes a bucket that clients of S3 find", async () => {
+  expect(await cask("mb one one/")).toEqual(["made the bucket one", "the bucket one exists already"]);
+  expect((await fetch(`${node.s3Url}/one`)).status).toBe(200);
+});
+
+test("stores and fetches a folder with one bar, and names a new bucket once", async () => {
+  const advance = jest.fn();
+  const bar = jest.spyOn(Terminal.prototype, "progress").mockImplementation((_name, _total, work) => work(advance));
+  expect(await cask("put ROOT/trip/ photos/a/")).toEqual([
+    "photos/a/trip/  stored 3 files with 8 bytes",
+    "made the new bucket photos",
+  ]);
+  expect([bar.mock.calls, advance.mock.lastCall]).toEqual([[["photos/a/trip/", 8, expect.any(Function)]], [8]]);
+  expect(await cask("put ROOT/trip/day/. ROOT/trip/map photos/b/")).toHaveLength(2);
+  expect(await namesIn("photos/b/")).toEqual(["b/map", "b/ü#?"]);
+  expect(await cask("get photos/a/trip/ ROOT/copy")).toEqual(["photos/a/trip/  fetched 3 files with 8 bytes"]);
+  expect(readFileSync(`${root}/copy/trip/day/ü#?`, "utf8")).toBe("first");
+  expect(await cask("--json get photos/a/trip/day/ ROOT/copy")).toEqual(['{"file":"ROOT/copy/day/ü#?","size":5}']);
+});
+
+test("follows a link to a file, but not to a folder", async () => {
+  mkdirSync(`${root}/links`);
+  symlinkSync(`${root}/trip/map`, `${root}/links/file`);
+  symlinkSync(`${root}/links`, `${root}/links/circle`);
+  const lines = await cask("put ROOT/links links/");
+  expect([lines[0], lines.at(-1)]).toEqual([expect.stringContaining("left out ROOT/links/circle"), "exit 1"]);
+  expect(await namesIn("links")).toEqual(["links/file"]);
+});
+
+test("fetches nothing to a place outside of the folder", async () => {
+  for (const name of ["a/b/../../x", "a/b//y", "a/b/c/", "a/b/"]) await store(`unsafe/${encodeURIComponent(name)}`);
+  expect((await cask("get unsafe/a/b/ ROOT/safe/in")).filter((line) => /^(left out|exit 1)/.test(line))).toHaveLength(
+    3,
+  );
+  expect(readdirSync(`${root}/safe`, { recursive: true })).toEqual(["in", "in/b", "in/b/c"]);
+});
+
+test("deletes a folder only after a yes, and restores it", async () => {
+  for (const name of ["a/1", "a/b/2", "ab"]) await store(`old/${name}`, "x");
+  const asked = jest.spyOn(process.stderr, "write").mockReturnValue(true);
+  const answer = (text: string, isTTY = true) =>
+    jest.spyOn(process, "stdin", "get").mockReturnValue(Object.assign(Readable.from([text]), { isTTY }) as never);
+  answer("y\n", false);
+  await expect(cask("rm -r old/a")).rejects.toThrow("--yes");
+  for (const text of ["", "\n", "no way\n"]) {
+    answer(text);
+    await expect(cask("rm -r old/a")).rejects.toThrow("nothing was deleted");
+  }
+  expect(asked).toHaveBeenCalledWith("delete 2 files with 2 bytes in old/a/? [y/N] ");
+  answer("y\n");
+  expect(await cask("rm -r old/a")).toEqual([
+    "old/a/  deleted 2 files with 2 bytes",
+    "cask undelete old/a/ restores them",
+  ]);
+  expect(await namesIn("old")).toEqual(["ab"]);
+  await cask("rm -r --yes old");
+  expect(await cask("undelete old/a/")).toEqual(["old/a/  restored 2 files with 2 bytes"]);
+  expect(await namesIn("old")).toEqual(["a/1", "a/b/2"]);
+});
+
+test.each([
+  ["put ROOT/trip photos/trip", "add a slash"],
+  ["put ROOT/trip ROOT/trip/ photos/", "two paths are named trip"],
+  ["put ROOT/trip UPPER/", "the bucket needs a name"],
+  ["get photos/none/", "photos/none/ has no files"],
+  ["get photos/ -", "is a folder"],
+  ["rm photos/a/", "-r deletes a folder"],
+  ["rm -r photos/none", "has no files"],
+  ["undelete photos/none/", "has no deleted files"],
+  ["rm -r --yes /", "names no bucket"],
+  ["mb UPPER", "the bucket needs a name"],
+])("refuses cask %s", async (line, message) => {
+  await expect(cask(line)).rejects.toThrow(message);
+});
+
+test("says what it can't write, and that a port is that of S3", async () => {
+  await store("blocked/a", "a");
+  await expect(cask("get blocked/ ROOT/trip/map")).rejects.toThrow("cannot write");
+  await expect(cask(`--node ${node.s3Url} ls`)).rejects.toThrow("is the port of an S3 API");
+});
