@@ -77,6 +77,7 @@ const TABLE = {
   config: { at: ["/config/"], methods: { GET: "inspect" }, name: "page" },
   log: { at: ["/log/"], methods: { GET: "inspect" }, name: "page" },
   events: { at: ["/events/"], methods: { GET: "inspect" } },
+  logout: { at: ["/logout/"], methods: { GET: "nothing", POST: "nothing" }, name: "page" },
   assets: { at: ["/assets/<name>"], methods: { GET: "nothing" } },
   placement: { at: ["/placement/"], methods: { GET: "inspect", POST: "operate" } },
   status: { at: ["/status/"], methods: { GET: "inspect" } },

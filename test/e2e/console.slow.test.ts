@@ -56,7 +56,13 @@ async function hold(url: RegExp) {
 (CHROMIUM ? describe : describe.skip)("the console", () => {
   beforeAll(async () => {
     const CASK_ACCESS_KEYS = "boss:secret-of-boss:admin,reader:secret-of-reader:read";
-    node = await startNode({ CASK_ACCESS_KEYS, CASK_MAX_UPLOAD_SIZE: `${PART_BYTES}`, CASK_S3_API_PORT: "0" });
+    const secret = { CASK_CLUSTER_SECRET: "a-cluster-secret", CASK_GOSSIP_PORT: "0" };
+    node = await startNode({
+      ...secret,
+      CASK_ACCESS_KEYS,
+      CASK_MAX_UPLOAD_SIZE: `${PART_BYTES}`,
+      CASK_S3_API_PORT: "0",
+    });
     browser = await launchBrowser();
     trip = join(await folders.make(), "trip");
     mkdirSync(join(trip, "day 1"), { recursive: true });
@@ -185,6 +191,62 @@ async function hold(url: RegExp) {
       await press(button("Undo"));
       await see("Restored 4 files.");
       expect(await storedNames()).toHaveLength(6);
+    });
+
+    test("finds a file by a part of its name, makes it public, renames it, and copies it", async () => {
+      await openWith(["f/my-Cat", "dog"]);
+      await type(field("Search in this folder"), "cat");
+      await follow(button("Search"));
+      expect(await page.getByRole("rowheader").allTextContents()).toEqual(["f/my-Cat"]);
+      await follow(link("Details of f/my-Cat"));
+      await follow(button("Make public"));
+      await expectAccessible();
+      await type(page.getByLabel("New name"), "s");
+      await follow(button("Rename or move"));
+      await type(page.getByLabel("New name"), "2");
+      await follow(button("Copy"));
+      expect(await storedNames()).toEqual(["dog", "f/my-Cats", "f/my-Cats2"]);
+      await follow(link("f"));
+      expect(await page.getByRole("rowheader").allTextContents()).toEqual(["my-Cats public", "my-Cats2"]);
+      await follow(link("Details of my-Cats"));
+      await follow(button("Make private"));
+      expect((await ask("f/my-Cats", { headers: {} })).status).toBe(401);
+    });
+
+    test("asks before a setting deletes files", async () => {
+      await openWith(["a", "b"], "?settings");
+      const maxBytes = async () => ((await (await ask("")).json()) as { max_bytes: number | null }).max_bytes;
+      for (const [answer, saved] of [
+        [link("Cancel"), null],
+        [button("Save and delete files"), 3],
+      ] as const) {
+        await type(field("Delete old files above"), "0.000000003");
+        await follow(button("Save Size as a cache"));
+        await see("deletes 1 file with 3 bytes");
+        await follow(answer);
+        expect(await maxBytes()).toBe(saved);
+      }
+    });
+
+    test("copies the secret of a new key, logs in with it, and logs out", async () => {
+      await page.goto(`${node.url}/keys/`);
+      await type(field("Name"), bucket);
+      await type(page.getByLabel("Buckets or folders"), `${bucket}/f/:add`);
+      await follow(button("Add key"));
+      await press(button("Copy the secret"));
+      const secret = await page.evaluate<string>("navigator.clipboard.readText()");
+      await page.context().close();
+      ({ page, problems } = await openPage(browser));
+      await page.goto(`${node.url.replace("//", `//${bucket}:${secret}@`)}/`);
+      await page.goto(`${node.url}/files/`);
+      await see(`Logged in as ${bucket}`);
+      await follow(link("f/"));
+      await choose("new", Buffer.from("new"));
+      await see("Uploaded new.");
+      await follow(link("Log out"));
+      await see("You are logged out.");
+      const status = await page.goto(`${node.url}/files/`).then((response) => response?.status(), String);
+      expect(String(status)).toMatch(/^401|INVALID_AUTH_CREDENTIALS/);
     });
 
     test("creates a bucket, changes all its settings, and deletes it", async () => {

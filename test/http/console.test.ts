@@ -324,7 +324,8 @@ it("a page has at most 5,000 files, read in steps of 500, and a search 100 of ea
   await page("many/?limit=1000");
   expect(limits()).toEqual([500, 500]);
   expect(await page("many/?limit=5001")).toContain("a number from 1 to 5000");
-  expect(await page("?prefix=a")).toContain("Nothing was found");
+  const [, first = ""] = (await page("?prefix=a")).split("<h2>");
+  expect(first.match(/<tr data-name/g)).toHaveLength(100);
   expect(new Set(limits())).toEqual(new Set([100]));
 });
 

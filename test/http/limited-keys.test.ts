@@ -40,7 +40,7 @@ beforeAll(async () => {
     CASK_ACCESS_KEYS: "boss:secret-of-boss:admin",
     buckets: ["docs", "other"],
   });
-  const more = { cached: "cache:add", small: "small:add" };
+  const more = { cached: "cache:add", small: "small:add", all: "*:add" };
   for (const [name, buckets] of Object.entries({ ...PLACES, ...more })) {
     const fields = { name, buckets, right: "write", key_secret: `secret-of-${name}` };
     expect(await statusOf(http("boss", "POST /keys/", JSON.stringify(fields)))).toBe(201);
@@ -119,6 +119,9 @@ test("no route outside its files lets such a key in", async () => {
       }
     }
   }
+  for (const line of ["POST /files//", "POST /files/", "POST /", "DELETE /files/docs/hidden"]) {
+    expect(await statusOf(http("all" as Who, line, "bucket=new", FORM))).toBe(403);
+  }
   expect(await statusOf(http("cached" as Who, "PUT /cache/a", "a"))).toBe(403);
 });
 
@@ -177,9 +180,17 @@ describe("a key for prefixes", () => {
     const answers = [
       ...["", "?versions", "?uploads"].map((query) => s3("part", `GET /docs${query}`)),
       ...["", "?deleted", "?archive"].map((query) => http("part", `GET /files/docs/${query}`)),
-      ...["", "?prefix=h", "?prefix=u", "docs/", "docs/?prefix=deep/&sort=size", "docs/?deleted"].map((rest) =>
-        http("part", `GET /files/${rest}`, "", PAGE),
-      ),
+      ...[
+        "",
+        "?prefix=h",
+        "?prefix=u",
+        "docs/",
+        "docs/?prefix=deep/&sort=size",
+        "docs/?deleted",
+        "?search=d",
+        "docs/?search=d",
+        "docs/?details=public/a",
+      ].map((rest) => http("part", `GET /files/${rest}`, "", PAGE)),
       http("part", "POST /files/docs/?archive", selection({ folders: ["up", "deep/"] }), FORM),
     ];
     for (const { status, body } of await Promise.all(answers)) {
@@ -198,6 +209,32 @@ describe("a key for prefixes", () => {
       ),
     ];
     expect(await Promise.all(refused.map(statusOf))).toEqual(refused.map(() => 403));
+  });
+
+  test("sees, changes, moves and copies in the console only within its rights", async () => {
+    const post = (who: Who, name: string, fields: Record<string, string>) =>
+      statusOf(
+        http(
+          who,
+          `POST /files/docs/?details=${encoded(name)}`,
+          `${new URLSearchParams({ bucket: "docs", ...fields })}`,
+          FORM,
+        ),
+      );
+    for (const name of [...OUTSIDE, "absent"]) {
+      expect(await statusOf(http("part", `GET /files/docs/?details=${encoded(name)}`))).toBe(403);
+      expect(await post("part", name, { action: "copy", name: "uploads/new" })).toBe(403);
+      for (const action of ["copy", "move"]) expect(await post("part", "uploads/a", { action, name })).toBe(403);
+    }
+    for (const action of ["public", "private", "move"]) {
+      for (const who of ["part", "adder"] as const)
+        expect(await post(who, "public/a", { action, name: "uploads/new" })).toBe(403);
+    }
+    expect(await post("part", "uploads/a", { action: "copy", bucket: "other", name: "uploads/a" })).toBe(403);
+    expect(await post("adder", "public/a", { action: "copy", name: "hidden" })).toBe(412);
+    expect(await post("adder", "public/a", { action: "copy", name: "new" })).toBe(303);
+    expect(await post("part", "uploads/a", { action: "move", name: "uploads/new" })).toBe(303);
+    expect((await http("part", "GET /files/docs/?details=public/a")).body).not.toContain("Replicas");
   });
 
   test("copies only what it may read", async () => {

@@ -67,7 +67,7 @@ test.each([
 });
 
 test.each([
-  ["POST /keys/", { name: "a", right: "all" }, "read, write, admin"],
+  ["POST /keys/", { name: "a", right: "all" }, "read, add, write, admin"],
   ["POST /keys/", { other: 1 }, "other"],
   ["POST /keys/remove/", { name: 1 }, "name: expected a text"],
   ["POST /keys/remove/", { name: "a", other: 1 }, "other"],

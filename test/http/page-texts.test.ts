@@ -172,7 +172,13 @@ test.each<[string, () => Html | Promise<Html>]>([
       }),
   ],
   ["no buckets", () => bucketsPage({ mayCreate: false, buckets: [] })],
-  ["a search", () => searchPage("a", [{ bucket: "docs", entries: [FILE], mayWrite: false }])],
+  [
+    "a search",
+    () =>
+      searchPage({ text: "a", isAnywhere: false, isComplete: true }, [
+        { bucket: "docs", entries: [FILE], mayWrite: false },
+      ]),
+  ],
   [
     "replicas",
     () =>

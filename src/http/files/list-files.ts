@@ -12,7 +12,8 @@ import { assertKnown, sendJson, wantsPage } from "../transfer/responses.ts";
 import { changeSettings, settingsJson } from "./bucket-settings.ts";
 import { answerArchive } from "./console/archive.ts";
 import { createBucket, deleteBucket, makeBucket, saveSettings, showSettings } from "./console/bucket-forms.ts";
-import { showBuckets, showFiles } from "./console/list-pages.ts";
+import { answerDetails } from "./console/file-details.ts";
+import { showBuckets, showFiles, showSearch } from "./console/list-pages.ts";
 import type { List } from "./console/long-lists.ts";
 import { answerShare } from "./share.ts";
 
@@ -49,6 +50,8 @@ export function answerPublicList(
 function answerGet(exchange: FileExchange, bucket: string, query: URLSearchParams): Promise<void> {
   if (bucket === SYSTEM_BUCKET) return listBuckets(exchange, query);
   if (query.has("archive")) return answerArchive(exchange, bucket, query);
+  if (query.has("details")) return answerDetails(exchange, bucket, query);
+  if (query.has("search") && wantsPage(exchange.req)) return showSearch(exchange, bucket, query);
   if (query.has("share")) return answerShare(exchange, bucket, query);
   if (query.has("settings") && wantsPage(exchange.req))
     return showSettings(exchange, bucket, { saved: query.get("saved") });
@@ -59,6 +62,7 @@ function answerGet(exchange: FileExchange, bucket: string, query: URLSearchParam
 function answerForm(exchange: FileExchange, bucket: string, query: URLSearchParams): Promise<void> {
   if (bucket === SYSTEM_BUCKET) return createBucket(exchange);
   if (query.has("archive")) return answerArchive(exchange, bucket, query);
+  if (query.has("details")) return answerDetails(exchange, bucket, query);
   if (query.has("create")) return makeBucket(exchange, bucket, query);
   assertKnown("parameter", query.keys(), [query.has("delete") ? "delete" : "settings"]);
   if (query.has("delete")) return deleteBucket(exchange, bucket);

@@ -65,7 +65,7 @@ function partsIn(body: Buffer): ChosenPart[] {
   throw new CaskError("BAD_REQUEST", `parts: expected the SHA-1 of each of 1 to ${PARTS_MAX_COUNT} parts, in order`);
 }
 
-/** Restores a deleted file that is too large for one upload. */
+/** Restores or copies a file that is too large for one upload. `source` has the bucket and the name to use. */
 export async function restoreInParts(
   { multipart, maxUploadBytes }: HttpContext,
   source: FileVersion,

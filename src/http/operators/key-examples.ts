@@ -1,6 +1,7 @@
 import type { AccessKey } from "../../core/access-key.ts";
 import { grantsOf } from "../../core/grants.ts";
 import type { HttpContext } from "../context.ts";
+import { s3AddressOf } from "../pages/routes.ts";
 
 /** Returns lines to paste, by the name of the program. Those for S3 need CASK_S3_API_PORT. */
 export function examplesFor(
@@ -11,10 +12,8 @@ export function examplesFor(
   const bucket = first?.bucket ? `${first.bucket}/` : "";
   const place = bucket + (first?.prefix ?? "");
   const curl = `curl -H ${quoted(`Authorization: Bearer ${secret}`)} ${cluster.baseUrl}/files/${bucket}`;
-  const port = Number(settings.find((setting) => setting.name === "CASK_S3_API_PORT")?.value);
-  if (!port) return { curl };
-  const { protocol, hostname } = new URL(cluster.baseUrl);
-  const endpoint = `${protocol}//${hostname}:${port}`;
+  const endpoint = s3AddressOf({ cluster, settings });
+  if (endpoint === null) return { curl };
   return {
     "aws-cli": `export AWS_ACCESS_KEY_ID=${name} AWS_SECRET_ACCESS_KEY=${quoted(secret)} AWS_DEFAULT_REGION=us-east-1
 aws --endpoint-url ${endpoint} s3 ls ${quoted(`s3://${place}`)}`,

@@ -92,5 +92,5 @@ function textIn(given: Record<string, unknown>, field: string): string {
 }
 
 function sendKeysPage(context: HttpContext, res: Response, body: Html): void {
-  sendPage(context, res, { path: pathTo("keys"), title: "Access keys", body });
+  sendPage(context, res, { path: pathTo("keys"), title: "Access keys", body, scripts: ["account.js"] });
 }

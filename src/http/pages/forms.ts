@@ -64,6 +64,13 @@ ${hidden}
 <p><a href="${back}">Back</a></p>`;
 }
 
+export function logoutPage(isDone: boolean): Html {
+  const advice = "The browser may still know your key. Close all its windows to log out.";
+  if (!isDone) return html`<p class="notice" data-level="warn">${advice}</p>`;
+  return html`<p class="notice" data-level="good">You are logged out.</p>
+<p><a href="/">Log in again</a></p>`;
+}
+
 export function errorPage(code: string, message: string, back: string): Html {
   return html`
 <p class="notice" data-level="bad">${message}</p>

@@ -67,7 +67,7 @@ function row(key: KeyList["keys"][number]): Html {
   const remove = html`<details><summary>Remove</summary><form action="${pathTo("remove-key")}" method="post">
 <button class="small danger" name="name" value="${name}">Remove ${name} for ever</button></form></details>`;
   return html`<tr><th scope="row">${name}${problem && html`<small class="bad">${problem}</small>`}</th>
-<td data-label="Right">${rights.map(([right]) => right).join(", ")}</td><td data-label="Buckets">${places}</td>
+<td data-label="Right">${rights.map(([right]) => right).join(", ")}</td><td class="wide" data-label="Buckets">${places}</td>
 <td data-label="Added">${created?.slice(0, 10) ?? html`in <code>CASK_ACCESS_KEYS</code>`}</td><td data-label="Ends">${ends?.slice(0, 10) ?? "never"}</td><td>${created && remove}</td></tr>`;
 }
 
@@ -75,7 +75,7 @@ export function addedKeyPage({ name, secret, examples, missing_buckets: missing 
   return html`
 <p class="notice" data-level="good">Added the key ${name}. Copy its secret now: it is shown only once.</p>
 ${missing.map((bucket) => html`<p class="notice" data-level="warn">${missingBucketAdvice(bucket)}</p>`)}
-<section><h2>Secret</h2><pre>${secret}</pre></section>
+<section><h2>Secret</h2><pre id="secret">${secret}</pre><p><button id="copy-secret" class="primary script">Copy the secret</button></p></section>
 ${Object.entries(examples).map(([program, lines]) => html`<section><h2>${program}</h2><pre>${lines}</pre></section>`)}
 <p><a href="${pathTo("keys")}">Show all keys</a></p>`;
 }

@@ -26,6 +26,8 @@ export interface Page {
   /** Whether the request may see the state of the cluster. */
   readonly mayInspect: boolean;
   readonly isAdministrator: boolean;
+  /** The name of the access key, unless that is `anonymous`. */
+  readonly user?: string | undefined;
   readonly name: string;
   readonly version: string;
   readonly body: Html;
@@ -38,6 +40,7 @@ export function layout({
   hasHeading = false,
   mayInspect,
   isAdministrator,
+  user,
   name,
   version,
   body,
@@ -46,6 +49,8 @@ export function layout({
   const links = pages.map(([href, text]) =>
     href === path ? html`<a href="${href}" aria-current="page">${text}</a>` : html`<a href="${href}">${text}</a>`,
   );
+  const account = html`<span class="account"><span class="hidden">Logged in as</span> <b>${user}</b> <a id="log-out" href="${pathTo("logout")}">Log out</a></span>`;
+  const all = user === undefined ? scripts : [...new Set([...scripts, "account.js"])];
   const page = html`<!doctype html>
 <html lang="en">
 <head>
@@ -55,9 +60,9 @@ export function layout({
 <title>${title} · cask</title>
 <link rel="icon" href="${pathTo("assets", "icon.svg")}">
 <link rel="stylesheet" href="${pathTo("assets", "style.css")}">
-${scripts.map((file) => html`<script type="module" src="${pathTo("assets", file)}"></script>\n`)}</head>
+${all.map((file) => html`<script type="module" src="${pathTo("assets", file)}"></script>\n`)}</head>
 <body>
-<header><a class="brand" href="/">cask</a><nav aria-label="Pages">${links}</nav><span id="connection" role="status"></span></header>
+<header><a class="brand" href="/">cask</a><nav aria-label="Pages">${links}</nav><span id="connection" role="status"></span>${user !== undefined && account}</header>
 <main>
 ${hasHeading ? null : html`<h1>${title}</h1>`}
 ${body}

@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type Request, type Response, Router } from "express";
-import { administersAll } from "../../core/access-key.ts";
-import type { CaskError } from "../../core/errors.ts";
+import { ANONYMOUS, administersAll } from "../../core/access-key.ts";
+import { CaskError } from "../../core/errors.ts";
 import { store } from "../blobs/blobs.ts";
 import type { HttpContext } from "../context.ts";
 import { formatBytes, type Html } from "../html.ts";
@@ -14,6 +14,7 @@ import {
   errorPage,
   type FormFields,
   joinPage,
+  logoutPage,
   type RefusedForm,
   secretPage,
   uploadedPage,
@@ -36,6 +37,11 @@ export function pageRoutes(context: HttpContext): Router {
   page("upload", "Store a blob by its hash", () => uploadPage(formatBytes(context.maxUploadBytes)));
   page("join", "Join a node", joinPage);
   page("log", "Log", () => logPage(context.logRing.lines));
+  router.get(expressPath("logout"), (req, res) => {
+    const isDone = "done" in req.query && userOf(context, req) === undefined;
+    sendPage(context, res, { path: pathTo("logout"), title: "Log out", body: logoutPage(isDone) });
+  });
+  router.post(expressPath("logout"), (req, res) => logOut(context, req, res));
   router.get(expressPath("config"), (req, res) => config(context, req, res));
   router.post(expressPath("upload"), (req, res) => upload(context, req, res));
   return router;
@@ -44,6 +50,28 @@ export function pageRoutes(context: HttpContext): Router {
 async function cluster(context: HttpContext, res: Response): Promise<void> {
   const body = await context.dashboard.page();
   sendPage(context, res, { path: "/", title: "Cluster", body, hasHeading: true, scripts: ["dashboard.js"] });
+}
+
+/** With `?replace`, accepts only the credentials of `assets/account.js`, so that the browser keeps these instead of a key. */
+function logOut(context: HttpContext, req: Request, res: Response): void {
+  res.setHeader("set-cookie", context.sessions.forget());
+  if ("replace" in req.query && req.headers.authorization !== `Basic ${btoa("logged-out:-")}`) {
+    throw new CaskError("UNAUTHORIZED", "to log out, send other credentials");
+  }
+  res.writeHead(204).end();
+}
+
+function userOf({ access }: HttpContext, req: IncomingMessage): string | undefined {
+  const name = access.keyFor(req)?.name;
+  return name === ANONYMOUS ? undefined : name;
+}
+
+/** Null without CASK_S3_API_PORT. */
+export function s3AddressOf({ cluster, settings }: Pick<HttpContext, "cluster" | "settings">): string | null {
+  const port = Number(settings.find((setting) => setting.name === "CASK_S3_API_PORT")?.value);
+  if (!port) return null;
+  const { protocol, hostname } = new URL(cluster.baseUrl);
+  return `${protocol}//${hostname}:${port}`;
 }
 
 /** JSON by default, as in Go Cask; a page for browsers. */
@@ -108,7 +136,7 @@ export function redirect(res: ServerResponse, location: string): void {
   res.writeHead(303, { location, "content-length": 0 }).end();
 }
 
-type Content = Omit<Page, "name" | "version" | "mayInspect" | "isAdministrator">;
+type Content = Omit<Page, "name" | "version" | "mayInspect" | "isAdministrator" | "user">;
 
 export function sendPage(context: HttpContext, res: ServerResponse, content: Content): void {
   setPageHeaders(res);
@@ -116,10 +144,11 @@ export function sendPage(context: HttpContext, res: ServerResponse, content: Con
   res.end(pageText(context, res.req, content));
 }
 
-function pageText({ access, cluster, version }: HttpContext, req: IncomingMessage, content: Content): string {
+function pageText(context: HttpContext, req: IncomingMessage, content: Content): string {
+  const { access, cluster, version } = context;
   const key = access.keyFor(req);
   const rights = { mayInspect: access.may(key, "inspect", null), isAdministrator: key !== null && administersAll(key) };
-  return layout({ ...content, ...rights, name: nameOf(cluster.uuid), version });
+  return layout({ ...content, ...rights, user: userOf(context, req), name: nameOf(cluster.uuid), version });
 }
 
 function setPageHeaders(res: ServerResponse): void {

@@ -41,6 +41,11 @@ export class AdminSessions {
     return `${this.name}=${ends}.${this.sign(ends)}; Path=/; HttpOnly; SameSite=Strict${secure}`;
   }
 
+  /** Returns the value of `Set-Cookie` with which a browser forgets its session. */
+  forget(): string {
+    return `${this.name}=; Path=/; Max-Age=0; HttpOnly; SameSite=Strict`;
+  }
+
   accepts({ headers }: Pick<IncomingMessage, "headers">): boolean {
     if (!isOwnPage(headers)) return false;
     const cookies = (headers.cookie ?? "").split(/; */).filter((cookie) => cookie.startsWith(`${this.name}=`));

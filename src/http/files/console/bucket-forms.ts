@@ -3,16 +3,18 @@ import { type BucketSettings, blocksPolicies, blocksPublicAcls } from "../../../
 import { checkBucket } from "../../../files/names.ts";
 import type { FileExchange } from "../../context.ts";
 import { changesIn, TOPICS } from "../../pages/buckets/settings-fields.ts";
-import { type SettingsPage, settingsPage } from "../../pages/buckets/settings-page.ts";
+import { lossPage, type SettingsPage, settingsPage } from "../../pages/buckets/settings-page.ts";
 import { redirect, sendPage } from "../../pages/routes.ts";
 import { pathTo } from "../../routes.ts";
 import { readBody } from "../../transfer/read-body.ts";
 import { assertKnown, STATUS_OF_CODE, sendJson } from "../../transfer/responses.ts";
+import { lossBy } from "./losses.ts";
 
 const PRIVATE = { acl: "private", policy: null, publicPrefixes: [] } as const;
 
 /** `POST /files/`. A bucket that exists is only opened. */
 export async function createBucket({ context, req, res }: FileExchange): Promise<void> {
+  context.access.check(req, { need: "configure", bucket: null }); // `/files//` has the route of a file
   const fields = new URLSearchParams(await readBody(req, context));
   assertKnown("field", fields.keys(), ["bucket"]);
   const bucket = fields.get("bucket") ?? "";
@@ -69,9 +71,17 @@ export async function saveSettings(exchange: FileExchange, bucket: string, named
   const topic = TOPICS.find((each) => each === named);
   if (!topic) throw new CaskError("BAD_REQUEST", `settings: expected one of ${TOPICS.join(", ")}`);
   const fields = new URLSearchParams(await readBody(req, context));
+  const isConfirmed = fields.has("confirmed", "yes");
+  fields.delete("confirmed");
   try {
     const changes = changesIn(topic, fields, bucket);
     checkUnblocked(changes, await files.bucketRequests.settings(bucket));
+    const loss = isConfirmed ? null : await lossBy(context, bucket, changes);
+    if (loss) {
+      res.statusCode = 409;
+      const body = lossPage(bucket, topic, fields, loss);
+      return sendPage(context, res, { path: pathTo("buckets"), title: "Delete files?", body });
+    }
     const created = (await files.bucketRequests.list()).includes(bucket) ? {} : { createdMs: clock.wallMs() };
     await files.bucketRequests.set(bucket, { ...created, ...changes });
     redirect(res, `${pathTo("bucket", bucket)}?settings&saved=${topic}#${topic}`);

@@ -1,5 +1,6 @@
 import type { ServerResponse } from "node:http";
 import { setImmediate as turn } from "node:timers/promises";
+import type { AccessKey } from "../../../core/access-key.ts";
 import { CaskError, hasCode } from "../../../core/errors.ts";
 import { ANY_PREFIX, grantsOf } from "../../../core/grants.ts";
 import { type Key, parseKey } from "../../../core/key.ts";
@@ -7,12 +8,12 @@ import { checkBucket } from "../../../files/names.ts";
 import { type FoundReplicas, findReplicas } from "../../blobs/blobs.ts";
 import type { FileExchange, HttpContext } from "../../context.ts";
 import type { Html } from "../../html.ts";
-import { entryOf, type FileTable, ORDERS } from "../../pages/buckets/file-table.ts";
-import { blobPage, bucketsPage, filesPage, searchPage } from "../../pages/buckets/files-page.ts";
-import { redirect, sendPage } from "../../pages/routes.ts";
+import { type Entry, entryOf, type FileTable, ORDERS } from "../../pages/buckets/file-table.ts";
+import { blobPage, bucketsPage, filesPage, type Search, searchPage } from "../../pages/buckets/files-page.ts";
+import { redirect, s3AddressOf, sendPage } from "../../pages/routes.ts";
 import { pathTo } from "../../routes.ts";
 import { closeSignal } from "../../transfer/serve-content.ts";
-import { type List, pageByName, sortedPage } from "./long-lists.ts";
+import { type List, pageByName, SCANNED_MAX_COUNT, sortedPage, stepsOf } from "./long-lists.ts";
 
 /** Files of each bucket that a search in all buckets shows. */
 const FOUND_MAX_COUNT = 100;
@@ -25,12 +26,13 @@ export async function showBuckets(
 ): Promise<void> {
   const { context, req, res } = exchange;
   const { access, files } = context;
-  const [opened, prefix] = [query.get("bucket"), query.get("prefix") ?? ""];
+  const [opened, text] = [query.get("bucket"), query.get("search") ?? query.get("prefix") ?? ""];
   if (opened !== null) {
     checkBucket(opened);
     return redirect(res, pathTo("bucket", opened));
   }
-  if (prefix !== "") return search(exchange, prefix, names);
+  const isAnywhere = query.has("search") && query.get("match") !== "start";
+  if (text !== "") return search(exchange, { text, isAnywhere }, names);
   const key = access.keyFor(req);
   const totals = new Map(files.buckets.totals().map((total) => [total.bucket, total]));
   const buckets = [];
@@ -43,7 +45,8 @@ export async function showBuckets(
     buckets.push({ bucket, files: 0, bytes: 0, ...shown, settings });
     await turn();
   }
-  sendFilesPage(context, res, "Files", bucketsPage({ buckets, mayCreate: access.may(key, "configure", null) }));
+  const page = { buckets, mayCreate: access.may(key, "configure", null), s3Address: s3AddressOf(context) };
+  sendFilesPage(context, res, "Files", bucketsPage(page));
 }
 
 /** `sort` chooses the order. In other orders than `name`, `after` and `rank` say where the page begins. */
@@ -73,11 +76,7 @@ export async function showFiles(
   const { maxUploadBytes, access } = context;
   const key = access.keyFor(req);
   const folder = prefix.slice(0, prefix.lastIndexOf("/") + 1);
-  const rights = {
-    mayAdd: access.may(key, "add", bucket, folder),
-    mayWrite: access.may(key, "write", bucket, folder),
-    mayInspect: access.may(key, "inspect", bucket, ANY_PREFIX),
-  };
+  const rights = { ...rightsIn(context, key, bucket, folder), mayAdd: access.may(key, "add", bucket, folder) };
   const settings = access.may(key, "read", bucket) ? context.files.buckets.settings(bucket) : null;
   const page = { bucket, prefix, entries, order, next, isDeleted: query.has("deleted"), maxUploadBytes, ...rights };
   const body = await filesPage({ ...page, settings });
@@ -85,24 +84,55 @@ export async function showFiles(
   sendFilesPage(context, res, `${bucket}/${prefix}`, body);
 }
 
-/** Shows the first files of each bucket that begin with `prefix`, or the blob with this key. */
-async function search({ context, req, res }: FileExchange, prefix: string, buckets: readonly string[]): Promise<void> {
-  const key = keyIn(prefix);
-  if (key) context.access.check(req, { need: "inspect", bucket: null }); // the page names nodes
-  const blob = key && (await findBlob(context, key, closeSignal(res)));
-  if (blob) return sendFilesPage(context, res, "Blob", blobPage(blob));
-  const found: FileTable[] = [];
-  for (const bucket of buckets) {
-    const visible = context.access.visibleNames(context.access.keyFor(req), bucket);
-    if (!visible.overlaps(prefix)) continue;
-    const { files } = await visible.list((asked) => context.files.list(bucket, asked), {
-      prefix,
-      limit: FOUND_MAX_COUNT,
-    });
-    const mayWrite = context.access.may(context.access.keyFor(req), "write", bucket, prefix);
-    if (files.length > 0) found.push({ bucket, entries: files.map(entryOf), mayWrite });
+/** `GET /files/<bucket>/?search=<text>&prefix=<folder>` */
+export async function showSearch(exchange: FileExchange, bucket: string, query: URLSearchParams): Promise<void> {
+  const [text, folder] = [query.get("search") ?? "", query.get("prefix") ?? ""];
+  if (text !== "" && !keyIn(text) && query.get("match") !== "start") {
+    return search(exchange, { text, isAnywhere: true, within: { bucket, folder } }, [bucket]);
   }
-  sendFilesPage(context, res, "Search", await searchPage(prefix, found));
+  const prefix = keyIn(text) ? text : folder + text;
+  redirect(exchange.res, `${pathTo("bucket", bucket)}?${new URLSearchParams({ prefix })}`);
+}
+
+/** Shows the first files of each bucket that match, or the blob with this key. */
+async function search({ context, req, res }: FileExchange, asked: Search, buckets: readonly string[]): Promise<void> {
+  const { access, files } = context;
+  const [key, hash, signal] = [access.keyFor(req), keyIn(asked.text), closeSignal(res)];
+  if (hash) access.check(req, { need: "inspect", bucket: null }); // the page names nodes
+  const blob = hash && (await findBlob(context, hash, signal));
+  if (blob) return sendFilesPage(context, res, "Blob", blobPage(blob));
+  const prefix = asked.isAnywhere ? (asked.within?.folder ?? "") : asked.text;
+  const plain = (text: string) => text.normalize().toLowerCase();
+  const wanted = asked.isAnywhere ? plain(asked.text) : "";
+  const found: FileTable[] = [];
+  let [left, isComplete] = [SCANNED_MAX_COUNT, true];
+  for (const bucket of buckets) {
+    const visible = access.visibleNames(key, bucket);
+    if (!visible.overlaps(prefix)) continue;
+    const list: List = (part) => visible.list((some) => files.list(bucket, some), { ...part, prefix });
+    const entries: Entry[] = [];
+    let hasEnded = false;
+    for await (const step of stepsOf(list, asked.isAnywhere ? left : FOUND_MAX_COUNT)) {
+      entries.push(...step.files.filter(({ name }) => plain(name.slice(prefix.length)).includes(wanted)).map(entryOf));
+      left -= step.files.length;
+      hasEnded = step.next === null && entries.length <= FOUND_MAX_COUNT;
+      if (entries.length >= FOUND_MAX_COUNT) break;
+      signal.throwIfAborted();
+    }
+    isComplete &&= hasEnded;
+    const shown = { bucket, entries: entries.slice(0, FOUND_MAX_COUNT), ...rightsIn(context, key, bucket, prefix) };
+    if (entries.length > 0) found.push(shown);
+  }
+  sendFilesPage(context, res, "Search", await searchPage({ ...asked, isComplete }, found));
+}
+
+/** What a table of files shows and offers. */
+function rightsIn({ access, files }: HttpContext, key: AccessKey | null, bucket: string, folder: string) {
+  return {
+    mayWrite: access.may(key, "write", bucket, folder),
+    mayInspect: access.may(key, "inspect", bucket, ANY_PREFIX),
+    isPublic: ({ name, file }: Entry) => files.buckets.isPublic({ bucket, name, acl: file?.acl }),
+  };
 }
 
 async function findBlob(context: HttpContext, key: Key, signal: AbortSignal): Promise<FoundReplicas | null> {

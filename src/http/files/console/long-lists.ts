@@ -8,8 +8,8 @@ import { type Entry, entryOf, type Order } from "../../pages/buckets/file-table.
 /** Entries that are read at once. Other requests go on after that. */
 const STEP_COUNT = 500;
 
-/** Names have no index for other orders, so each page reads the whole folder. */
-const SORTED_MAX_COUNT = 200_000;
+/** Names have no index for other orders or for their parts, so each such page reads the whole folder. */
+export const SCANNED_MAX_COUNT = 200_000;
 
 /** Reads a part of one list. */
 export type List = (part: Pick<ListQuery, "from" | "limit">) => Promise<Listing>;
@@ -61,7 +61,7 @@ export async function sortedPage(
     a.rank - b.rank || direction * (Number(a.name > b.name) - Number(a.name < b.name));
   let first: (Entry & Position)[] = [];
   let isComplete = false;
-  for await (const step of stepsOf(list, SORTED_MAX_COUNT)) {
+  for await (const step of stepsOf(list, SCANNED_MAX_COUNT)) {
     const ranked = entriesIn(step).map((entry) => ({ ...entry, rank: rankOf(entry, order) }));
     const later = ranked.filter((entry) => after === null || compare(entry, after) > 0);
     first = first
@@ -72,7 +72,7 @@ export async function sortedPage(
   }
   if (isComplete)
     return { entries: first.slice(0, limit), last: first.length > limit ? (first[limit - 1] ?? null) : null };
-  const count = formatNumber(SORTED_MAX_COUNT);
+  const count = formatNumber(SCANNED_MAX_COUNT);
   throw new CaskError(
     "TOO_LARGE",
     `more than ${count} entries can't be sorted: search for the beginning of a name first`,

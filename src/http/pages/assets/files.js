@@ -1,8 +1,7 @@
 import { leaveList, remove, restore } from "./deletions.js";
+import { preview, share } from "./dialogs.js";
 import { bucket, entryAt, folder, selected } from "./list.js";
-import { preview } from "./preview.js";
 import { filesBelow } from "./requests.js";
-import { share } from "./share.js";
 import { formatBytes, formatFiles, messageOf } from "./words.js";
 
 /** The browser saves the response to a form while it arrives. @param {import("./list.js").Entry[]} entries */

@@ -1,6 +1,6 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { lookup } from "mime-types";
-import type { FileVersion } from "../../../files/file-version.ts";
+import type { FileDetails, FileVersion } from "../../../files/file-version.ts";
 import { formatBytes, type Html, html } from "../../html.ts";
 import { pathTo } from "../../routes.ts";
 
@@ -14,17 +14,20 @@ export type Order = (typeof ORDERS)[number];
 export interface Entry {
   readonly name: string;
   /** Null for a folder. */
-  readonly file: { readonly sizeBytes: number; readonly modifiedMs: number; readonly type: string | null } | null;
+  readonly file: (Pick<FileVersion, "sizeBytes"> & Pick<FileDetails, "modifiedMs" | "type" | "acl">) | null;
 }
 
-export function entryOf({ name, sizeBytes, details: { modifiedMs, type } }: FileVersion): Entry {
-  return { name, file: { sizeBytes, modifiedMs, type } };
+export function entryOf({ name, sizeBytes, details: { modifiedMs, type, acl } }: FileVersion): Entry {
+  return { name, file: { sizeBytes, modifiedMs, type, acl } };
 }
 
 export interface FileTable {
   readonly bucket: string;
   readonly entries: readonly Entry[];
   readonly mayWrite: boolean;
+  /** Whether the request may see the details of files, and deleted ones. */
+  readonly mayInspect?: boolean;
+  readonly isPublic?: (entry: Entry) => boolean;
   /** Names are shown without it. */
   readonly folder?: string;
   /** True for files that were deleted and can be restored. */
@@ -56,7 +59,8 @@ function column(title: string, first: Order, { sorting }: FileTable): Html {
   return html`<th scope="col" aria-sort="${order.startsWith("-") ? "descending" : "ascending"}">${link}</th>`;
 }
 
-function row({ name, file }: Entry, { bucket, folder = "", mayWrite, isDeleted, canSelect }: FileTable): Html {
+function row({ name, file }: Entry, table: FileTable): Html {
+  const { bucket, folder = "", mayWrite, mayInspect, isPublic, isDeleted, canSelect } = table;
   // HTML changes line ends, and browsers change a path if a part of it is "." or "..".
   const encoded = encodeURIComponent(name);
   const shown = name.slice(folder.length) || "(this folder)";
@@ -69,7 +73,8 @@ function row({ name, file }: Entry, { bucket, folder = "", mayWrite, isDeleted, 
   }
   const path = `${pathTo("bucket", bucket)}${encoded}`;
   const modified = new Date(file.modifiedMs).toISOString().slice(0, 16).replace("T", " ");
-  const link = html`<a href="${path}" data-preview="${file.type ?? lookup(name)}">${shown}</a>`;
-  const reading = html`${button("share", "Share")}<a href="${path}" download="${name.slice(name.lastIndexOf("/") + 1)}" aria-label="Download ${shown}">Download</a>`;
+  const link = html`<a href="${path}" data-preview="${file.type ?? lookup(name)}">${shown}</a>${isPublic?.({ name, file }) && html` <span class="tag warn">public</span>`}`;
+  const details = html`<a href="${pathTo("bucket", bucket)}?details=${encoded}" aria-label="Details of ${shown}">Details</a>`;
+  const reading = html`${mayInspect && details}${button("share", "Share")}<a href="${path}" download="${name.slice(name.lastIndexOf("/") + 1)}" aria-label="Download ${shown}">Download</a>`;
   return html`<tr data-name="${encoded}">${box}<th scope="row">${isDeleted ? shown : link}</th><td>${formatBytes(file.sizeBytes)}</td><td><time>${modified}</time></td><td>${!isDeleted && reading}${change}</td></tr>`;
 }

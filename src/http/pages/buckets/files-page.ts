@@ -5,7 +5,7 @@ import { formatBytes, formatCount, formatNumber, formatSeconds, type Html, html 
 import { pathTo } from "../../routes.ts";
 import { type FileTable, fileTable, type Order } from "./file-table.ts";
 
-export interface FilesPage extends Pick<FileTable, "bucket" | "entries" | "mayWrite"> {
+export interface FilesPage extends Pick<FileTable, "bucket" | "entries" | "mayWrite" | "isPublic"> {
   readonly prefix: string;
   readonly order: Order;
   /** The query of the next page, or null. */
@@ -25,12 +25,21 @@ export interface BucketsPage {
     BucketTotals & { readonly settings: BucketSettings | null; readonly prefixes?: readonly string[] }
   >;
   readonly mayCreate: boolean;
+  readonly s3Address?: string | null;
+}
+
+export interface Search {
+  readonly text: string;
+  /** False: names begin with the text. */
+  readonly isAnywhere: boolean;
+  /** By default, all buckets. */
+  readonly within?: { readonly bucket: string; readonly folder: string };
 }
 
 /** For scripts, which also move the focus here. */
 const MESSAGE = html`<p id="message" role="status" tabindex="-1"></p>`;
 
-export function bucketsPage({ buckets, mayCreate }: BucketsPage): Html {
+export function bucketsPage({ buckets, mayCreate, s3Address }: BucketsPage): Html {
   const rows = buckets.map(
     ({
       bucket,
@@ -52,11 +61,12 @@ export function bucketsPage({ buckets, mayCreate }: BucketsPage): Html {
   const empty = html`<p class="empty">There are no files yet.${mayCreate ? " Create a bucket, and upload the first ones." : null}</p>`;
   const blobs = html`<p><small>To store bytes under their hash instead of a name, <a href="${pathTo("upload")}">upload a blob</a>.</small></p>`;
   return html`
-${heading(html`Files`, pathTo("buckets"))}
+${heading(html`Files`, { text: "", isAnywhere: true })}
 <section>
 ${rows.length > 0 ? table : empty}
 ${mayCreate ? create : null}
 </section>
+${s3Address && html`<p>Clients of S3 use the address <code>${s3Address}</code>, with any region.</p>`}
 ${mayCreate ? blobs : null}`;
 }
 
@@ -73,38 +83,56 @@ function remarksOn(settings: BucketSettings): Html[] {
   ].flatMap((text) => (text ? html`<span class="tag">${text}</span> ` : []));
 }
 
-export async function searchPage(prefix: string, found: readonly FileTable[]): Promise<Html> {
+export async function searchPage(
+  search: Search & { readonly isComplete: boolean },
+  found: readonly FileTable[],
+): Promise<Html> {
+  const { text, isAnywhere, within, isComplete } = search;
   const tables: Html[] = [];
-  for (const each of found) tables.push(html`<h2>${each.bucket}</h2>${await fileTable(each)}`);
+  for (const each of found) tables.push(html`${!within && html`<h2>${each.bucket}</h2>`}${await fileTable(each)}`);
+  const place = html`<a href="${pathTo("buckets")}">Files</a>${within && html` in ${crumbs(within.bucket, within.folder)}`}`;
+  const more = "There may be more: the search has stopped early. Search in a folder, or for a longer text.";
   return html`
-${heading(html`<a href="${pathTo("buckets")}">Files</a> that begin with “${prefix}”`, pathTo("buckets"), prefix)}
+${heading(html`${place} that ${isAnywhere ? "contain" : "begin with"} “${text}”`, search)}
+${!isComplete && html`<p class="notice" data-level="warn">${more}</p>`}
 <section id="files">${tables.length === 0 ? html`<p class="empty">Nothing was found.</p>` : tables}</section>
 ${MESSAGE}`;
 }
 
 export function blobPage({ key, wanted, copies }: FoundReplicas): Html {
-  const rows = copies.map(
-    ({ uuid, state, size, verified }) => html`<tr><th scope="row">${uuid}</th><td>${state}</td>
-<td class="number">${size === null ? "" : formatBytes(size)}</td><td data-label="Verified">${verified?.slice(0, 19).replace("T", " ") ?? "not since the node started"}</td></tr>`,
-  );
   return html`
 <h1><a href="${pathTo("buckets")}">Files</a> / Blob</h1>
 <section>
 <p class="mono">${key}</p>
 <p><a href="${pathTo("file", key)}" download="${key}">Download</a>, or see its replicas. There should be ${formatNumber(wanted)}.</p>
-<table class="cards"><thead><tr><th>Node</th><th>Replica</th><th class="number">Size</th><th>Verified (UTC)</th></tr></thead><tbody>${rows}</tbody></table>
+${replicaTable(copies)}
 </section>`;
+}
+
+export function replicaTable(copies: FoundReplicas["copies"]): Html {
+  const rows = copies.map(
+    ({
+      uuid,
+      base_url: url,
+      state,
+      size,
+      verified,
+    }) => html`<tr><th scope="row" class="wide">${uuid}<small>${url}</small></th><td data-label="Replica">${state}</td>
+<td class="number" data-label="Size">${size === null ? "" : formatBytes(size)}</td><td data-label="Verified (UTC)">${verified?.slice(0, 19).replace("T", " ") ?? "not since the node started"}</td></tr>`,
+  );
+  return html`<table class="cards"><thead><tr><th>Node</th><th>Replica</th><th class="number">Size</th><th>Verified (UTC)</th></tr></thead><tbody>${rows}</tbody></table>`;
 }
 
 export async function filesPage(page: FilesPage): Promise<Html> {
   const { bucket, prefix, entries, order, next, isDeleted, mayAdd, mayWrite, mayInspect, settings } = page;
   const folder = prefix.slice(0, prefix.lastIndexOf("/") + 1);
+  const text = prefix.slice(folder.length);
   const linkTo = (sort: Order) => query({ prefix, sort, ...(isDeleted ? { deleted: "" } : {}) });
   const canSelect = mayWrite || !isDeleted;
   const table = await fileTable({ ...page, folder, canSelect, sorting: { order, linkTo } });
   const empty = isDeleted ? "There are no deleted files that can be restored." : "There are no files here.";
   return html`
-${heading(html`<a href="${pathTo("buckets")}">Files</a> / ${crumbs(bucket, folder)}`, pathTo("bucket", bucket), prefix)}
+${heading(html`<a href="${pathTo("buckets")}">Files</a> / ${crumbs(bucket, folder)}`, { text, isAnywhere: text === "", within: { bucket, folder } })}
 ${mayInspect && bucketTabs(bucket, folder, isDeleted ? "Deleted files" : "Files", settings !== null)}
 ${mayAdd && !isDeleted && uploadSection(page)}
 <section id="files" data-bucket="${bucket}" data-folder="${encodeURIComponent(folder)}">
@@ -156,17 +184,20 @@ function toolbar({ entries, next, isDeleted, mayWrite }: FilesPage): Html {
 ${!isDeleted && button("archive", "Download")}${mayWrite && (isDeleted ? button("restore", "Restore") : button("delete", "Delete"))}</div>`;
 }
 
-/** With a search for files whose names begin with `prefix`, or for a key. */
-function heading(title: Html, action: string, prefix = ""): Html {
+/** With a search for names, or for the key of a blob. */
+function heading(title: Html, { text, isAnywhere, within }: Search): Html {
+  const label = within ? "Search in this folder" : "Name, or key of a blob";
   return html`
 <div class="heading"><h1>${title}</h1>
-<form role="search" action="${action}" class="line">
-<label><span class="hidden">Beginning of the name, or key</span><input type="search" name="prefix" value="${prefix}" placeholder="Beginning of the name, or key"></label>
+<form role="search" action="${within ? pathTo("bucket", within.bucket) : pathTo("buckets")}" class="line">
+${within && html`<input type="hidden" name="prefix" value="${within.folder}">`}
+<label><span class="hidden">${label}</span><input type="search" name="search" value="${text}" placeholder="${within ? "Name" : "Name or key"}"></label>
+<select name="match" aria-label="Where in the name"><option value="any">Any part</option><option value="start" ${!isAnywhere && "selected"}>Beginning</option></select>
 <button>Search</button>
 </form></div>`;
 }
 
-function crumbs(bucket: string, folder: string): Html {
+export function crumbs(bucket: string, folder: string): Html {
   const folders = folder.split("/").slice(0, -1);
   const links = folders.map((name, i) => {
     return html` / <a href="${query({ prefix: `${folders.slice(0, i + 1).join("/")}/` })}">${name}</a>`;

@@ -19,8 +19,20 @@ export interface SettingsPage extends BucketTotals {
   readonly refused?: { readonly topic: Topic; readonly fields: URLSearchParams; readonly problem: string };
 }
 
+/** The files that a setting would delete at once. */
+export interface Loss {
+  readonly files: number;
+  readonly bytes: number;
+  /** False if the bucket has too many files to look at all. */
+  readonly isComplete: boolean;
+}
+
+const DELETES = html`<span class="tag bad">deletes files</span>`;
+
 interface TopicView {
   readonly title: string;
+  /** What happens at the limit. */
+  readonly effect?: Html;
   /** What holds now. */
   readonly state: (page: SettingsPage) => Html | string;
   readonly form: (fields: URLSearchParams) => Html;
@@ -28,9 +40,9 @@ interface TopicView {
 
 const VIEWS: Readonly<Record<Topic, TopicView>> = {
   access: { title: "Public access", state: accessState, form: accessForm },
-  expiry: { title: "Expiry", state: expiryState, form: expiryForm },
-  quota: { title: "Quota", state: quotaState, form: quotaForm },
-  cache: { title: "Size as a cache", state: cacheState, form: cacheForm },
+  expiry: { title: "Expiry", effect: DELETES, state: expiryState, form: expiryForm },
+  quota: { title: "Quota", effect: html`<span class="tag">refuses uploads</span>`, state: quotaState, form: quotaForm },
+  cache: { title: "Size as a cache", effect: DELETES, state: cacheState, form: cacheForm },
   cors: { title: "Other web sites (CORS)", state: corsState, form: corsForm },
 };
 
@@ -43,8 +55,26 @@ ${TOPICS.map((topic) => topicSection(topic, page))}
 ${mayConfigure ? deleteSection(page) : html`<p><small>Your access key can't change these settings.</small></p>`}`;
 }
 
+/** Asks before a form is saved, and sends it again. */
+export function lossPage(
+  bucket: string,
+  topic: Topic,
+  fields: URLSearchParams,
+  { files, bytes, isComplete }: Loss,
+): Html {
+  const amount = `${formatCount(files, "file")} with ${formatBytes(bytes)}`;
+  const which = topic === "expiry" ? "They are older than the new limit." : "They were not used for longest.";
+  const hidden = [...fields].map(([name, value]) => html`<input type="hidden" name="${name}" value="${value}">`);
+  return html`
+<form method="post" action="${pathTo("bucket", bucket)}?settings=${topic}">${hidden}
+<p class="notice" data-level="bad" role="alert">This setting deletes ${amount} from ${bucket} now. ${which}
+${!isComplete && "The bucket has too many files to count all, so there may be many more."}</p>
+<p><a class="button" href="${pathTo("bucket", bucket)}?settings#${topic}">Cancel</a> <button class="danger" name="confirmed" value="yes">Save and delete files</button></p>
+</form>`;
+}
+
 function topicSection(topic: Topic, page: SettingsPage): Html {
-  const { title, state, form } = VIEWS[topic];
+  const { title, effect, state, form } = VIEWS[topic];
   const refused = page.refused?.topic === topic ? page.refused : null;
   const editor = html`<form method="post" action="?settings=${topic}#${topic}">
 ${refused && html`<p class="notice" data-level="bad" role="alert">Saving failed: ${refused.problem}.</p>`}
@@ -52,7 +82,7 @@ ${form(refused?.fields ?? fieldsOf(page.settings))}
 <p><button class="primary" aria-label="Save ${title}">Save</button> ${page.saved === topic && html`<span class="good" role="status">Saved.</span>`}</p>
 </form>`;
   const change = topic !== "quota" || page.maySetQuota ? editor : html`<p>Only an administrator can change it.</p>`;
-  return html`<section id="${topic}" class="topic"><div><h2>${title}</h2><p>${state(page)}</p></div>${page.mayConfigure && change}</section>`;
+  return html`<section id="${topic}" class="topic"><div><h2>${title} ${effect}</h2><p>${state(page)}</p></div>${page.mayConfigure && change}</section>`;
 }
 
 function accessState({ settings, isOpen }: SettingsPage): Html | string {
@@ -90,7 +120,7 @@ function expiryState({ settings }: SettingsPage): string {
 }
 
 function expiryForm(fields: URLSearchParams): Html {
-  const hint = "Saving deletes the files that are older than this.";
+  const hint = "If files are older already, cask says how many, and asks first.";
   return amount(fields, { name: "ttl", label: "Delete files after", empty: "never", hint }, TIME_UNITS);
 }
 
@@ -116,7 +146,7 @@ function cacheState({ settings: { maxBytes } }: SettingsPage): string {
 }
 
 function cacheForm(fields: URLSearchParams): Html {
-  const hint = "If the bucket is larger already, files are deleted when you save.";
+  const hint = "If the bucket is larger already, cask says how many files go, and asks first.";
   return amount(fields, { name: "max", label: "Delete old files above", empty: "no limit", hint }, BYTE_UNITS);
 }
 
