@@ -8,6 +8,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { request } from "undici";
+import { times } from "../support/backup/filled-cluster.ts";
 import { freePorts } from "../support/processes/free-ports.ts";
 import { until } from "../support/processes/processes.ts";
 import { librarySigner } from "../support/s3/library-signer.ts";
@@ -18,21 +19,46 @@ import { cpuSeconds, type Head, type Round, runWrk } from "./wrk.ts";
 
 const MIB = 2 ** 20;
 const PART_BYTES = 10 * MIB;
+const RANGE_BYTES = 65_536;
+/** Four times the cache of a node. */
+const UNCACHED_BYTES = 256 * MIB;
+const BUSY_UPLOADS_COUNT = 4;
 const BUCKET = "bench";
 /** Garage accepts only keys of this form. */
 const KEY = { name: `GK${randomBytes(12).toString("hex")}`, secret: randomBytes(32).toString("hex") };
 const signer = librarySigner(KEY);
 
-/** `count`: of different names. */
-type Work = Row & { readonly kind: "get" | "list" | "put" | "large"; readonly bytes: number; readonly count: number };
+/** `count`: of different names. `range`: parts of the files. `busy`: GETs during large uploads. */
+interface Work extends Row {
+  readonly kind: "get" | "range" | "busy" | "list" | "put" | "large";
+  readonly bytes: number;
+  readonly count: number;
+}
+
+function uncached(name: string, size: string, bytes: number): Work {
+  return {
+    name,
+    what: `GET ${size} out of 256 MiB`,
+    kind: "get",
+    bytes,
+    count: UNCACHED_BYTES / bytes,
+    connections: 16,
+  };
+}
 
 const WORKS: readonly Work[] = [
   { name: "s3get4k", what: "GET 4 KiB", kind: "get", bytes: 4_096, count: 300, connections: 64 },
   { name: "s3get64k", what: "GET 64 KiB", kind: "get", bytes: 65_536, count: 200, connections: 64 },
   { name: "s3get1m", what: "GET 1 MiB", kind: "get", bytes: MIB, count: 20, connections: 16 },
   { name: "s3get100m", what: "GET 100 MiB", kind: "get", bytes: 100 * MIB, count: 1, connections: 1 },
+  uncached("s3disk16k", "16 KiB", 16_384),
+  uncached("s3disk128k", "128 KiB", 131_072),
+  uncached("s3disk1m", "1 MiB", MIB),
+  { name: "s3range", what: "64 KiB of a file of 64 MiB", kind: "range", bytes: 64 * MIB, count: 4, connections: 16 },
+  { name: "s3busy", what: "GET 4 KiB during 4 uploads", kind: "busy", bytes: 4_096, count: 300, connections: 1 },
   { name: "s3list", what: "list 300 names", kind: "list", bytes: 100, count: 300, connections: 16 },
   { name: "s3put4k", what: "PUT 4 KiB", kind: "put", bytes: 4_096, count: 2_000, connections: 64 },
+  { name: "s3put4kalone", what: "PUT 4 KiB", kind: "put", bytes: 4_096, count: 2_000, connections: 1 },
   { name: "s3put64k", what: "PUT 64 KiB", kind: "put", bytes: 65_536, count: 2_000, connections: 32 },
   { name: "s3put1m", what: "PUT 1 MiB", kind: "put", bytes: MIB, count: 500, connections: 8 },
   { name: "s3put100m", what: "PUT 100 MiB in parts", kind: "large", bytes: 100 * MIB, count: 1, connections: 10 },
@@ -71,19 +97,44 @@ async function send({ url, name }: Api, { method, path, headers }: Head, body: B
 /** Stores the files of a row. Returns the requests that read them, whose answers it has checked. */
 async function store(api: Api, { name: row, kind, bytes, count }: Work): Promise<Head[]> {
   const heads: Head[] = [];
-  for (let i = 0; i < count; i++) {
+  await times(count, async (i) => {
     const [name, body] = [`${row}/${i}`, randomBytes(bytes)];
     const stored = await send(api, await headOf(api, "PUT", name), body);
     const head = await headOf(api, "GET", api.kind === "blobs" ? JSON.parse(String(stored.bytes)).key : name);
     if (!(await send(api, head)).bytes.equals(body)) throw new Error(`${api.name}: ${name} has wrong bytes`);
     heads.push(head);
-  }
-  if (kind === "get") return heads;
+  });
+  if (kind === "range") return rangesOf(heads, bytes);
+  if (kind !== "list") return heads;
   const query = api.kind === "s3" ? { "list-type": "2" } : { limit: String(count) };
   const list = await headOf(api, "GET", "", { ...query, prefix: `${row}/` });
   const listed = String((await send(api, list)).bytes).match(new RegExp(`${row}/\\d+`, "g"));
   if (new Set(listed).size !== count) throw new Error(`${api.name}: the list is not complete`);
   return [list];
+}
+
+/** Returns requests for all parts of the files, of which no two in a row are neighbours. */
+function rangesOf(heads: readonly Head[], bytes: number): Head[] {
+  const count = bytes / RANGE_BYTES;
+  return Array.from({ length: count }, (_, i) => ((i * 7_919) % count) * RANGE_BYTES).flatMap((start) =>
+    heads.map((head) => ({
+      ...head,
+      headers: { ...head.headers, range: `bytes=${start}-${start + RANGE_BYTES - 1}` },
+    })),
+  );
+}
+
+async function duringUploads(api: Api, newName: () => string, measure: () => Promise<Round>): Promise<Round> {
+  const body = randomBytes(32 * MIB);
+  let isDone = false;
+  const upload = async () => {
+    while (!isDone) await send(api, await headOf(api, "PUT", newName()), body);
+  };
+  const measured = measure().finally(() => {
+    isDone = true;
+  });
+  await Promise.all([measured, ...Array.from({ length: BUSY_UPLOADS_COUNT }, upload)]);
+  return measured;
 }
 
 async function putInParts(api: Api, name: string, bytes: Buffer): Promise<Round> {
@@ -103,13 +154,18 @@ async function putInParts(api: Api, name: string, bytes: Buffer): Promise<Round>
 
 async function laneOf(api: Api, work: Work): Promise<Turn> {
   const { kind, bytes, count, connections } = work;
-  const stored = kind === "get" || kind === "list" ? await store(api, work) : undefined;
+  const stored = kind === "put" || kind === "large" ? undefined : await store(api, work);
   let uploads = 0;
   const newName = () => `${work.name}/${uploads++}`;
   const turn = async (seconds: number) => {
     if (kind === "large") return putInParts(api, newName(), randomBytes(bytes));
     const heads = stored ?? (await Promise.all(Array.from({ length: count }, () => headOf(api, "PUT", newName()))));
-    return runWrk({ ...api, load: { kind: "heads", heads, bytes: stored ? 0 : bytes }, connections, seconds, folder });
+    const load = { kind: "heads", heads, bytes: stored ? 0 : bytes } as const;
+    const measure = () => runWrk({ ...api, load, connections, seconds, folder });
+    const round = await (kind === "busy" ? duringUploads(api, newName, measure) : measure());
+    // The next round continues here, or it would read what a cache still has.
+    stored?.push(...stored.splice(0, Math.round(round.perSecond * seconds) % stored.length));
+    return round;
   };
   return { name: api.name, turn };
 }
@@ -144,7 +200,7 @@ try {
   for (const work of WORKS.filter(isChosen)) {
     if (apis.length === 0) await startAll();
     const isAble = ({ kind }: Api) =>
-      work.kind === "large" ? kind === "s3" : work.kind !== "list" || kind !== "blobs";
+      work.kind === "large" || work.kind === "busy" ? kind === "s3" : work.kind !== "list" || kind !== "blobs";
     await takeTurns(work, await Promise.all(apis.filter(isAble).map((api) => laneOf(api, work))));
   }
 } finally {
