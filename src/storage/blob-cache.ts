@@ -41,10 +41,14 @@ export class BlobCache {
     return sizeBytes <= WHOLE_BLOB_MAX_BYTES && costOf(sizeBytes) * LARGEST_PART <= this.maxBytes;
   }
 
-  /** `bytes` must match `key`. A pooled buffer is copied, and only at a blob's second request. */
+  /**
+   * `bytes` must match `key`. A blob is added only at its second request if it displaces others, or is in a pooled
+   * buffer. Otherwise one pass over many files would empty the cache, and keep the garbage collector busy.
+   */
   put(key: Key, bytes: Buffer): void {
     if (!this.takes(bytes.length) || this.entries.has(key)) return;
-    if (isPooled(bytes) && !this.wasSeen(key, bytes.length)) return;
+    const isFull = this.entries.calculatedSize + costOf(bytes.length) > this.maxBytes;
+    if ((isFull || isPooled(bytes)) && !this.wasSeen(key, bytes.length)) return;
     this.entries.set(key, alone(bytes), { size: costOf(bytes.length) });
   }
 

@@ -17,11 +17,18 @@ test("keeps the most recently used blobs within its size limit, including its ow
   const [first, second, third] = blobs as [(typeof blobs)[0], (typeof blobs)[0], (typeof blobs)[0]];
   expect(cache.get(first.key)).toEqual(first.bytes);
   const last = blobs[10] as typeof first;
-  cache.put(last.key, last.bytes);
+  for (let i = 0; i < 2; i++) cache.put(last.key, last.bytes);
   expect(cache.figures()).toMatchObject({ blobs: 10, bytes: 10 * ENTRY });
   expect(cache.get(second.key)).toBeUndefined();
   for (const { key, bytes } of [first, third, last]) expect(cache.get(key)).toEqual(bytes);
   expect(cache.figures()).toMatchObject({ hits: 4, misses: 1 });
+});
+
+test("keeps its blobs while many others are requested once", () => {
+  const cache = new BlobCache(10 * ENTRY);
+  const blobs = Array.from({ length: 50 }, (_, i) => blob(i));
+  for (const { key, bytes } of blobs) cache.put(key, bytes);
+  expect(blobs.filter(({ key }) => cache.get(key))).toEqual(blobs.slice(0, 10));
 });
 
 test("does not let one blob evict all others, and keeps nothing if its size limit is 0", () => {
@@ -72,7 +79,7 @@ test("copies a blob from a pooled buffer only when it is requested again soon", 
   expect(cache.figures()).toMatchObject({ blobs: 1 }); // evicted meanwhile
   put(11);
   expect(cache.figures()).toMatchObject({ blobs: 2 });
-  for (let i = 20; i < 30; i++) cache.put(blob(i).key, blob(i).bytes);
+  for (let i = 20; i < 30; i++) for (const { key, bytes } of [blob(i), blob(i)]) cache.put(key, bytes);
   put(11);
   expect(cache.get(blob(11).key)).toBeUndefined(); // was evicted, and then requested once
 });
