@@ -72,18 +72,12 @@ test("requests use the list of names only through read, write and decide", () =>
   const others = sourceFiles("src").filter(({ path }) => !/^src\/(files\/agreement|node)\//.test(path));
   const insiders = others.filter(({ text }) => /from "[^"]*agreement\/(?!agreement\.ts)/.test(text));
   expect(insiders.map(({ path }) => path).sort()).toEqual([
-    // Workers and operators, which ask all members.
-    "src/files/found-files.ts",
-    "src/files/removal.ts",
-    // Stored access keys have a lease of their own (decision 098).
-    "src/files/system/key-lease.ts",
-    "src/files/system/stored-keys.ts",
     // The types of what answers other nodes.
     "src/http/context.ts",
   ]);
   const handlers = others.filter(
     ({ path }) => path.startsWith("src/http/") && !/^src\/http\/(context|nodes\/)/.test(path),
   );
-  const choosing = handlers.filter(({ text }) => /agreement\/|context\.(replication|conditional)\b/.test(text));
+  const choosing = handlers.filter(({ text }) => /agreement\/|context\.(exchange|decider)\b/.test(text));
   expect(choosing.map(({ path }) => path)).toEqual([]);
 });

@@ -56,8 +56,6 @@ export interface ClusterOptions extends Services {
 export class Cluster {
   onViewChange: () => void = () => undefined;
   onMeeting: () => void = () => undefined;
-  /** Returns on how many nodes each name is that this node knows. */
-  nameReplicas: () => number = () => Number.POSITIVE_INFINITY;
   private readonly options: ClusterOptions;
   private readonly membership: Membership;
   private readonly peers = new Map<string, RemotePeer>();
@@ -161,7 +159,7 @@ export class Cluster {
   async noteFullyReplicated(): Promise<void> {
     const owners = this.view().nodes.filter((node) => node.writeable).length;
     const quorums = this.membership.all().map(({ nodeInfo }) => nodeInfo.write_quorum);
-    const leastReplicas = Math.max(1, Math.min(this.writeQuorum, owners, this.nameReplicas(), ...quorums));
+    const leastReplicas = Math.max(1, Math.min(this.writeQuorum, owners, ...quorums));
     if (leastReplicas <= this.leastReplicas) return;
     this.leastReplicas = leastReplicas;
     await this.save(this.membership.known());

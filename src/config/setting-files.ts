@@ -6,10 +6,10 @@ import type { Setting } from "./validators.ts";
 type Variables = Readonly<Record<string, string | undefined>>;
 
 /** Settings that a running node can change. */
-const RATES = ["CASK_REPAIR_RATE", "CASK_SCRUB_RATE"];
+const CHANGEABLE = ["CASK_REPAIR_RATE", "CASK_SCRUB_RATE", "CASK_STALE_READS"];
 const SECRETS = Object.entries<Setting>(SETTINGS).flatMap(([name, { secret }]) => (secret ? [name] : []));
 
-const IN_FILES = [...SECRETS, ...RATES];
+const IN_FILES = [...SECRETS, ...CHANGEABLE];
 
 /** The names of all variables that a node reads. */
 export const VARIABLES = [...Object.keys(SETTINGS), ...IN_FILES.map((name) => `${name}_FILE`)];

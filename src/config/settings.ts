@@ -273,6 +273,15 @@ export const SETTINGS = {
     example: "24h",
     desc: "The bytes of deleted and replaced files are kept for this time",
   }),
+  CASK_STALE_READS: v.choice(
+    "auto",
+    "always",
+    "never",
+  )({
+    default: "auto",
+    example: "never",
+    desc: "Whether a node that can't be certain serves the files that it knows (see docs/consistency.md)",
+  }),
   CASK_COCKATIEL_PORT: v.port(1)({ example: "8081", desc: "Port for clients of Cockatiel (see docs/cockatiel.md)" }),
   CASK_CACHE_BYTES: v.bytes(0)({
     default: "64MiB",

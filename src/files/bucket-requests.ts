@@ -1,7 +1,7 @@
 import type { ClusterView } from "../cluster/cluster-view.ts";
 import { type Agreement, NO_CHANGE } from "./agreement/agreement.ts";
 import type { BucketSettings } from "./buckets.ts";
-import type { BucketTotals } from "./directory/shown-names.ts";
+import type { BucketTotals } from "./directory/lists.ts";
 import { type EndingParts, endExpired } from "./expiry.ts";
 import { assertUpgraded } from "./system/older-nodes.ts";
 
@@ -20,19 +20,17 @@ export class BucketRequests {
 
   async exists(bucket: string): Promise<boolean> {
     const { agreement, buckets } = this.options;
-    return (
-      (await agreement.read(() => buckets.exists(bucket) || null, { stale: "if-found", what: "the bucket" })) ?? false
-    );
+    return buckets.exists(bucket) || agreement.read(() => buckets.exists(bucket), { what: "the bucket" });
   }
 
   list(): Promise<string[]> {
     return this.options.agreement.read(() => this.options.buckets.list());
   }
 
-  /** Asks other nodes only if the list of this one is incomplete or out of date. */
+  /** For the S3 API. */
   settings(bucket: string): Promise<BucketSettings> {
     const { agreement, buckets } = this.options;
-    return agreement.read(() => buckets.settings(bucket), agreement.status.isCurrent ? { stale: "always" } : {});
+    return agreement.read(() => buckets.settings(bucket), { what: "the bucket", stale: { api: "s3" } });
   }
 
   describe(bucket: string): Promise<BucketTotals & { readonly settings: BucketSettings }> {
@@ -46,9 +44,11 @@ export class BucketRequests {
   /** Returns false if the bucket exists already. It keeps its settings then. */
   async create(bucket: string, settings: Partial<BucketSettings>): Promise<boolean> {
     // This node may have missed that the bucket was deleted.
-    const isNew = !(await this.options.agreement.read(() => this.exists(bucket), { stale: "if-silent" }));
+    const { agreement, buckets } = this.options;
+    const exists = () => buckets.exists(bucket) || null;
+    const isNew = !(await agreement.read(exists, { what: "the bucket", stale: { api: "s3" } }));
     if (isNew) await this.set(bucket, { createdMs: this.options.clock.wallMs(), ...settings });
-    else await this.options.agreement.write(NO_CHANGE);
+    else await agreement.write(NO_CHANGE);
     return isNew;
   }
 

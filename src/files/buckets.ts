@@ -2,7 +2,7 @@ import { KeyedMutex } from "../core/async/keyed-mutex.ts";
 import { CaskError } from "../core/errors.ts";
 import { type Logger, silentLogger } from "../core/log.ts";
 import type { Directory } from "./directory/directory.ts";
-import type { BucketTotals } from "./directory/shown-names.ts";
+import type { BucketTotals } from "./directory/lists.ts";
 import { type Acl, type FileFacts, type FileVersion, SYSTEM_BUCKET } from "./file-version.ts";
 import { checkBucket } from "./names.ts";
 

@@ -19,7 +19,7 @@ const HURRY_MS = 10_000;
 
 export interface CacheFilesOptions extends UsesOptions {
   readonly files: Pick<Files, "find" | "current" | "store">;
-  readonly agreement: Pick<Agreement, "write" | "decide">;
+  readonly agreement: Pick<Agreement, "write" | "decide" | "read" | "staleReads">;
   readonly view: () => ClusterView;
 }
 
@@ -39,12 +39,9 @@ export class CacheFiles {
 
   /** Returns null also if it is uncertain whether the file exists. */
   async find(bucket: string, name: string): Promise<FileVersion | null> {
-    const { files } = this.options;
-    try {
-      return await this.inTime(() => files.find(bucket, name));
-    } catch (error) {
-      return hasCode(error, "NOT_FOUND") ? null : files.current(bucket, name);
-    }
+    const { files, agreement } = this.options;
+    const known = () => (agreement.staleReads === "never" ? null : files.current(bucket, name));
+    return known() ?? this.inTime(() => files.find(bucket, name)).catch(known);
   }
 
   /** Whether nodes that respond have the bytes of all these files. */
@@ -68,9 +65,10 @@ export class CacheFiles {
    * are silent, two uploads at the same time can both succeed; the later one counts.
    */
   async put(file: NewFile & { readonly name: string }, isOnce: boolean, body: Upload, signal: AbortSignal) {
-    const { files, directory } = this.options;
+    const { files, directory, agreement } = this.options;
     const { bucket, name } = file;
     checkName(name);
+    if (agreement.staleReads === "never") await agreement.read(() => undefined);
     if (isOnce && (await this.find(bucket, name))) throw exists();
     const upload = new FileUpload(file, {
       id: directory.newId(),
@@ -87,7 +85,7 @@ export class CacheFiles {
     const { bucket, name, id } = upload;
     const change = async () => ({ bucket, name, expected: "absent", id });
     try {
-      await this.inTime(() => agreement.decide({ needs: "nothing", change }));
+      await this.inTime(() => agreement.decide({ change }));
     } catch (error) {
       const found = files.current(bucket, name);
       if (!hasCode(error, "PRECONDITION_FAILED") && (found === null || found.id === id)) return this.publish(upload);

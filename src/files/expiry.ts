@@ -1,11 +1,13 @@
 import type { Clock } from "../core/async/clock.ts";
 import { withinLimit } from "../core/async/request-limit.ts";
 import { CaskError } from "../core/errors.ts";
+import type { ConditionalChange } from "../peer/directory-protocol.ts";
 import type { Agreement } from "./agreement/agreement.ts";
 import type { Buckets } from "./buckets.ts";
 import type { ClusterClock } from "./directory/cluster-clock.ts";
+import type { Condition } from "./directory/decisions.ts";
 import type { Directory } from "./directory/directory.ts";
-import type { FileVersion } from "./file-version.ts";
+import { expiryOf, type FileVersion } from "./file-version.ts";
 
 const ENDED_BATCH_COUNT = 200;
 
@@ -27,12 +29,8 @@ export class Expiry {
   }
 
   /** Returns null for a file that stays. */
-  of({ bucket, expiresMs, details }: Pick<FileVersion, "bucket" | "expiresMs" | "details">): number | null {
-    if (expiresMs !== null) return expiresMs;
-    const { ttlSeconds, isForAll } = this.buckets.rule(bucket);
-    // Older versions of cask wrote the expiry into the row, and their rules applied to new files only.
-    const applies = ttlSeconds !== null && (isForAll || details.shownMs !== undefined);
-    return applies ? details.modifiedMs + 1_000 * ttlSeconds : null;
+  of(file: Pick<FileVersion, "bucket" | "expiresMs" | "details">): number | null {
+    return expiryOf(file, this.buckets.rule(file.bucket));
   }
 
   /** False as long as the time is uncertain. */
@@ -69,4 +67,14 @@ export async function endExpired(
     await agreement.write({ needs: "nothing", quorum: 1 }); // so that no node falls behind
   } while ((directory.clock.certainMs() ?? nowMs) < nowMs + ENDING_MAX_MS);
   throw new CaskError("DONT_KNOW", `${bucket} keeps its ttl until its expired files are deleted: try again later`);
+}
+
+/** Adds to a change what its evaluation needs. */
+export function conditionOf(
+  { bucket, name, expected, id }: ConditionalChange,
+  { directory, buckets }: Pick<EndingParts, "directory" | "buckets">,
+): Condition {
+  const { ttlSeconds, isForAll } = buckets.rule(bucket);
+  const [rule, expiredMs] = [{ ttlSeconds, isForAll }, directory.clock.certainMs() ?? 0];
+  return { bucket, name, expected, id: id ?? directory.newId(), isDeletion: id === null, rule, expiredMs };
 }

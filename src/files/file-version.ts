@@ -41,6 +41,8 @@ export interface FileDetails extends FileFacts {
   readonly metadata: Readonly<Record<string, string>>;
   /** When the name began to show the version. Missing for those that older versions of cask stored. */
   readonly shownMs?: number;
+  /** Only of a change with a condition: time and id of the last plain change before it, and the steps since. */
+  readonly order?: readonly [ms: number, id: string, step: number];
   /** When the entry of a build cache was last used, about. Missing if that was never noted. */
   readonly usedMs?: number;
   /** When each of the `FileFacts` was last changed after the upload. */
@@ -54,6 +56,35 @@ export interface FileVersion extends Omit<VersionRecord, "details" | "series" | 
   /** When this node learned of the state. Other nodes may have wrong clocks. */
   readonly changedMs: number;
   readonly details: FileDetails;
+  /** The node could not make sure that the name still shows it. */
+  readonly isStale?: true;
+}
+
+/** CASK_STALE_READS. */
+export type StaleReads = "auto" | "always" | "never";
+
+/** S3 promises current answers. The other APIs prefer any answer to none. */
+export type Api = "s3" | "other";
+
+/** When the files of a bucket expire. */
+export interface Rule {
+  readonly ttlSeconds: number | null;
+  /** It applies to all files, not only to those that were stored after it was set. */
+  readonly isForAll: boolean;
+}
+
+type Expiring = Pick<FileVersion, "expiresMs" | "details">;
+
+/** Returns when a file expires, as its upload said or by the rule. Null: never. */
+export function expiryOf({ expiresMs, details }: Expiring, { ttlSeconds, isForAll }: Rule): number | null {
+  if (expiresMs !== null) return expiresMs;
+  // Older versions of cask wrote the expiry into the row, and their rules applied to new files only.
+  const applies = ttlSeconds !== null && (isForAll || details.shownMs !== undefined);
+  return applies ? details.modifiedMs + 1_000 * ttlSeconds : null;
+}
+
+export function isExpired(file: Expiring, rule: Rule, nowMs: number): boolean {
+  return (expiryOf(file, rule) ?? Number.POSITIVE_INFINITY) <= nowMs;
 }
 
 /** The bucket of Cockatiel's clients. */

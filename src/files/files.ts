@@ -7,16 +7,16 @@ import type { Key } from "../core/key.ts";
 import type { NamesAnswer, NamesQuery } from "../peer/names-protocol.ts";
 import type { BlobSource } from "../peer/peer.ts";
 import { closeOpened, type Opened } from "../replica/opened.ts";
-import { type Agreement, type Known, type ListStatus, NO_CHANGE, type Preparation } from "./agreement/agreement.ts";
+import { type Agreement, type Known, NO_CHANGE, type Preparation } from "./agreement/agreement.ts";
 import { BucketRequests } from "./bucket-requests.ts";
 import type { Buckets } from "./buckets.ts";
 import type { Directory } from "./directory/directory.ts";
+import type { Listing } from "./directory/lists.ts";
 import { PURGED_FILES } from "./directory/schema.ts";
-import type { Listing } from "./directory/shown-names.ts";
 import { Expiry } from "./expiry.ts";
 import { FileContent } from "./file-content.ts";
 import { type ContentObserver, copyOf, FileUpload, type NewFile } from "./file-upload.ts";
-import { type Acl, etagOf, type FileFacts, type FileVersion, SYSTEM_BUCKET } from "./file-version.ts";
+import { type Acl, type Api, etagOf, type FileFacts, type FileVersion, SYSTEM_BUCKET } from "./file-version.ts";
 import { type ListQuery, Lookup } from "./lookup.ts";
 import { checkBucket, checkName } from "./names.ts";
 import { Backups } from "./system/backups.ts";
@@ -43,6 +43,9 @@ export interface Publication extends Preparation {
   readonly upload: (known: Known) => Promise<Pick<FileVersion, "bucket" | "name" | "id">>;
 }
 
+/** What this node knows about its list. None of it sends a request. */
+export type ListStatus = Pick<Agreement, "isComplete" | "isReady" | "mayBeNewer" | "isLate" | "missingChanges">;
+
 export interface StoredFile {
   readonly version: FileVersion;
   /** False if the name showed another version before. */
@@ -68,7 +71,7 @@ export class Files {
 
   constructor(options: FilesOptions) {
     this.options = options;
-    this.listStatus = options.agreement.status;
+    this.listStatus = options.agreement;
     this.buckets = options.buckets;
     this.bucketRequests = new BucketRequests(options);
     this.deletedBlobs = new DeletedBlobs(options);
@@ -95,7 +98,7 @@ export class Files {
     let upload: FileUpload | undefined;
     let [isNew, replicas, wanted] = [false, 0, 0];
     const copies = await this.publish({
-      needs: typeof file.name === "string" ? "asked" : "ready",
+      needs: typeof file.name === "string" ? "order" : "nothing",
       expected: file.expected,
       meanwhile: async () => {
         upload = this.uploadOf(file, body);
@@ -112,8 +115,9 @@ export class Files {
       if (upload && isRefused) await directory.write("abandon", upload.id).catch(() => undefined);
       throw error;
     });
-    const version = this.lookup.shown(directory.table.version((upload as FileUpload).id) as FileVersion);
-    return { version, isNew, copies, replicas, wanted };
+    const version = directory.table.version((upload as FileUpload).id);
+    if (!version) throw new CaskError("DONT_KNOW", "the file was replaced and forgotten while this node was suspended");
+    return { version: this.lookup.shown(version), isNew, copies, replicas, wanted };
   }
 
   /** Throws before the body is read if the file can't be stored. */
@@ -163,26 +167,18 @@ export class Files {
     if (expected !== undefined) {
       return agreement.decide({ ...preparation, change: async (known) => ({ ...(await upload(known)), expected }) });
     }
-    let publishedId = "";
     const store = async (known: Known) => {
       const { bucket, name, id } = await upload(known);
-      publishedId = id;
       if (await directory.write("publish", id)) return;
       if (!directory.table.isHidden(bucket, name)) throw new CaskError("INTERNAL", "the upload has ended");
       throw new CaskError("NAME_DELETED", "a file with this name was deleted meanwhile; upload it under another name");
     };
-    const review = async (isCertain: boolean) => {
-      if (!isCertain || directory.table.version(publishedId)?.state !== "gone") return false;
-      const why = "another change of this name won, which this node did not know: upload the file again";
-      throw new CaskError("DONT_KNOW", why);
-    };
-    return agreement.write({ ...preparation, store, review });
+    return agreement.write({ ...preparation, store });
   }
 
   /** For operators. */
   status() {
-    const { table, clock } = this.options.directory;
-    return { complete: table.isComplete(), clock_wrong: clock.isOwnWrong };
+    return this.options.agreement.status();
   }
 
   /** The time for files that expire. Throws DONT_KNOW if too few members respond to know it. */
@@ -205,14 +201,14 @@ export class Files {
     return this.lookup.shown(file);
   }
 
-  /** Returns what a name shows. Rejects with NOT_FOUND, or with DONT_KNOW if that is uncertain. */
-  find(bucket: string, name: string): Promise<FileVersion> {
-    return this.lookup.find(bucket, name);
+  /** See `Lookup`. CASK_STALE_READS says for each API whether an uncertain answer is better than none. */
+  find(bucket: string, name: string, api: Api = "other"): Promise<FileVersion> {
+    return this.lookup.find(bucket, name, api);
   }
 
-  /** Like `find`, but asks the others first, for a file from which a change is made. */
+  /** Like `find`, but never stale: for a file on which a condition rests. */
   findLatest(bucket: string, name: string): Promise<FileVersion> {
-    return this.options.agreement.read(() => this.find(bucket, name), { stale: "if-silent" });
+    return this.lookup.find(bucket, name);
   }
 
   /**
@@ -225,7 +221,6 @@ export class Files {
       throw error;
     });
     if (isMet(file)) return file === null ? "absent" : etagOf(file);
-    await this.options.agreement.write(NO_CHANGE);
     throw new CaskError("PRECONDITION_FAILED", "nothing was changed, because the file does not fulfil the conditions");
   }
 
@@ -309,7 +304,6 @@ export class Files {
    */
   async setFacts(find: () => Promise<FileVersion>, facts: FileFacts): Promise<void> {
     const { directory, agreement, view } = this.options;
-    const isQuorumLow = 2 * view().writeQuorum <= view().nodes.length;
     const store = async ({ silent }: Known) => {
       const { id, details } = await find();
       const isSame = Object.entries(facts).every(([name, value]) => details[name as keyof FileFacts] === value);
@@ -321,14 +315,14 @@ export class Files {
         "the file was replaced or deleted meanwhile, or its entry is damaged: try again",
       );
     };
-    await agreement.write({ needs: isQuorumLow && facts.acl !== "private" ? "fetched" : "current", store });
+    await agreement.write({ needs: facts.acl === "private" ? "current" : "order", store });
   }
 
   /** Lets all nodes remove the bytes of the files that are deleted now. Resolves with how many know it. */
   purgeDeleted(): Promise<number> {
     const { directory, agreement, onRemoval } = this.options;
     const store = () => directory.add(SYSTEM_BUCKET, PURGED_FILES).then(onRemoval);
-    return agreement.write({ needs: "fetched", store });
+    return agreement.write({ needs: "order", store });
   }
 
   /** Needs no quorum: a backup matters most while nodes are down. Resolves with how many nodes know it. */
@@ -341,29 +335,22 @@ export class Files {
   }
 
   /**
-   * Returns false if there certainly was no such file. `expected`: see NewFile. A deletion also
-   * applies to earlier changes that only nodes know which are down.
+   * Returns false if there certainly was no such file. `expected`: see NewFile.
    */
   async remove(bucket: string, name: string, expected?: string): Promise<boolean> {
     checkBucket(bucket);
     checkName(name);
     const { directory, agreement } = this.options;
     if (expected !== undefined) {
-      await agreement.decide({ needs: "asked", change: async () => ({ bucket, name, expected, id: null }) });
+      await agreement.decide({ change: async () => ({ bucket, name, expected, id: null }) });
       return true;
     }
-    const isThere = () => directory.table.find(bucket, name) !== null;
-    const hide = () => directory.write("hide", bucket, name, directory.newId());
     let mayHaveBeenThere = true;
-    const store = async (known: Known) => {
-      const wasThere = isThere();
-      mayHaveBeenThere = wasThere || known.silent.length > 0;
-      const isHidden = known.silent.length > 0 || (wasThere && known.isAnyAway);
-      if (isHidden) await hide();
-      else if (wasThere) await directory.write("remove", bucket, name);
+    const store = async ({ silent }: Known) => {
+      mayHaveBeenThere = silent.length > 0 || directory.table.find(bucket, name) !== null;
+      if (mayHaveBeenThere) await directory.write("hide", bucket, name, directory.newId());
     };
-    const review = async () => (await agreement.read(isThere, { stale: "if-silent" })) && hide().then(() => true);
-    await agreement.write({ needs: "asked", store, review });
+    await agreement.write({ needs: "order", store });
     return mayHaveBeenThere;
   }
 }

@@ -8,7 +8,6 @@ import { endsWithFooter, type Footer, readFooter } from "../replica/footer.ts";
 import { copiesOf } from "../replica/opened.ts";
 import type { Inventory } from "../storage/inventory.ts";
 import { type Agreement, NO_CHANGE } from "./agreement/agreement.ts";
-import type { Replication } from "./agreement/replication.ts";
 import type { Directory } from "./directory/directory.ts";
 import type { NewVersion } from "./directory/schema.ts";
 import { type FileDetails, SYSTEM_BUCKET } from "./file-version.ts";
@@ -48,10 +47,8 @@ export interface ScanOptions {
 
 export interface FoundFilesOptions extends Services {
   readonly directory: Directory;
-  readonly agreement: Pick<Agreement, "write">;
-  readonly replication: Pick<Replication, "fetchFromAll">;
+  readonly agreement: Pick<Agreement, "write" | "fetchFromAll">;
   readonly backend: Pick<Inventory, "get" | "keys" | "ready" | "count">;
-  readonly isJoined: () => boolean;
   readonly rate: Pick<RateLimit, "take">;
   readonly foreground: Pick<ForegroundLoad, "yieldTo">;
 }
@@ -85,12 +82,12 @@ export class FoundFiles {
 
   /** Fetches the changes of all members. Rejects with DONT_KNOW if one may know more files. */
   async askAll(signal: AbortSignal): Promise<void> {
-    const { replication, isJoined, clock } = this.options;
+    const { agreement, clock } = this.options;
     for (let asked = 1; ; asked++) {
-      const silent = await replication.fetchFromAll();
-      if (silent.length === 0 && isJoined()) return;
+      const silent = await agreement.fetchFromAll();
+      if (silent.length === 0) return;
       if (asked === ASK_COUNT) {
-        const names = silent.join(", ") || "the neighbors";
+        const names = silent.join(", ");
         throw new CaskError(
           "DONT_KNOW",
           `${names} did not respond, but may have the list of files. Start all nodes, or remove those that are lost with "cask remove"`,

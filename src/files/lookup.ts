@@ -3,15 +3,15 @@ import { CaskError } from "../core/errors.ts";
 import type { NamesAnswer, NamesQuery } from "../peer/names-protocol.ts";
 import type { Agreement } from "./agreement/agreement.ts";
 import type { Directory } from "./directory/directory.ts";
-import type { Listing, ListOptions } from "./directory/shown-names.ts";
+import type { Listing, ListOptions } from "./directory/lists.ts";
 import type { Expiry } from "./expiry.ts";
-import type { FileVersion } from "./file-version.ts";
+import type { Api, FileVersion } from "./file-version.ts";
 import { checkBucket } from "./names.ts";
 
 export interface LookupOptions {
   readonly directory: Pick<Directory, "table" | "find">;
   readonly expiry: Expiry;
-  readonly agreement: Pick<Agreement, "read">;
+  readonly agreement: Pick<Agreement, "read" | "isReady">;
 }
 
 export type ListQuery = Omit<ListOptions, "isExpired" | "inSteps">;
@@ -37,11 +37,14 @@ export class Lookup {
     return expiresMs === file.expiresMs ? file : { ...file, expiresMs };
   }
 
-  /** Rejects with NOT_FOUND, or with DONT_KNOW if that is uncertain. */
-  async find(bucket: string, name: string): Promise<FileVersion> {
-    const elsewhere = { question: questionAbout(bucket, name), resultOf: ({ files }: Listing) => files[0] ?? null };
-    const query = () => this.current(bucket, name);
-    const found = await this.options.agreement.read(query, { stale: "if-found", what: "the file", elsewhere });
+  /** Rejects with NOT_FOUND, or with DONT_KNOW if that is uncertain. `api`: the answer may be stale for it. */
+  async find(bucket: string, name: string, api?: Api): Promise<FileVersion> {
+    const found = await this.options.agreement.read(() => this.current(bucket, name), {
+      names: { bucket, name },
+      what: "the file",
+      elsewhere: { question: questionAbout(bucket, name), resultOf: firstOf },
+      stale: api && { api, mark: markStale },
+    });
     if (found) return found;
     throw noSuchFile(bucket);
   }
@@ -61,7 +64,10 @@ export class Lookup {
     const { prefix = "", delimiter = "", from = "", limit } = query;
     const question = { kind, bucket, prefix, delimiter, from, limit };
     const elsewhere = { question, resultOf: (answer: Listing) => answer };
-    return this.options.agreement.read(() => this.listHere(kind, bucket, query), { elsewhere });
+    return this.options.agreement.read(() => this.listHere(kind, bucket, query), {
+      names: { bucket, prefix },
+      elsewhere,
+    });
   }
 
   private async listHere(kind: "list" | "deleted", bucket: string, query: ListQuery): Promise<Listing> {
@@ -96,15 +102,23 @@ export class Lookup {
   async answer(asker: NamesQuery): Promise<NamesAnswer> {
     const { agreement } = this.options;
     const { kind, bucket, prefix } = asker;
-    if (kind !== "file")
-      return answerOf(await agreement.read(() => this.listHere(kind, bucket, asker), { asker }), asker);
-    const found = await agreement.read(() => this.current(bucket, prefix), {
-      stale: "if-found",
-      what: "the file",
-      asker,
-    });
+    if (!agreement.isReady) throw new CaskError("DONT_KNOW", "the list of names of this node is not complete");
+    if (kind !== "file") {
+      const listing = await agreement.read(() => this.listHere(kind, bucket, asker), { names: { bucket, prefix } });
+      return answerOf(listing, asker);
+    }
+    const names = { bucket, name: prefix };
+    const found = await agreement.read(() => this.current(bucket, prefix), { names, what: "the file" });
     return answerOf({ files: found ? [found] : [], folders: [], next: null, last: "" }, asker);
   }
+}
+
+function firstOf({ files }: Listing): FileVersion | null {
+  return files[0] ?? null;
+}
+
+function markStale(file: FileVersion): FileVersion {
+  return { ...file, isStale: true };
 }
 
 /** Asks another node what a name shows. */

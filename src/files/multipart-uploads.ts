@@ -95,10 +95,8 @@ export class MultipartUploads {
   /** Returns an unfinished upload. Rejects with NOT_FOUND, or DONT_KNOW if uncertain. */
   async find(id: string): Promise<FileVersion> {
     const { directory, agreement } = this.options;
-    const known = directory.table.version(id);
-    const query = () => known ?? directory.table.version(id);
-    // Each part looks for its upload. After a start, `if-found` would wait for silent nodes each time.
-    const found = await agreement.read(query, { stale: known ? "always" : "if-found", what: "the upload" });
+    const query = () => directory.table.version(id);
+    const found = query() ?? (await agreement.read(query, { what: "the upload" }));
     if (!found) throw new CaskError("NOT_FOUND", "there is no such upload, or it has ended");
     return unfinished(found) ?? this.reportEnded();
   }
@@ -131,7 +129,9 @@ export class MultipartUploads {
   async finished(id: string, isConditional = false): Promise<FileVersion | null> {
     const { directory, agreement } = this.options;
     const query = () => directory.table.version(id);
-    const found = await agreement.read(query, { stale: query()?.state === "live" ? "always" : "if-silent" });
+    // With a low quorum, uploads go on although this is uncertain.
+    if (query()?.state !== "live") await agreement.read(query).catch(unlessUncertain);
+    const found = query();
     if (found?.state !== "live" || found.details.parts.length === 0) return null;
     await agreement.write({ ...NO_CHANGE, quorum: isConditional ? "majority" : undefined });
     await this.endParts(id);
@@ -187,7 +187,7 @@ export class MultipartUploads {
       return { id, bucket: found.bucket, name: found.name };
     };
     try {
-      await files.publish({ needs: "asked", expected, upload });
+      await files.publish({ needs: "order", expected, upload });
     } catch (error) {
       const finished = hasCode(error, "NOT_FOUND") && (await this.finished(id, expected !== undefined));
       if (finished) return finished; // through another node
@@ -259,6 +259,10 @@ export class MultipartUploads {
       if (await this.options.directory.write("abandon", id)) await this.endParts(id);
     }
   }
+}
+
+function unlessUncertain(error: unknown): void {
+  if (!hasCode(error, "DONT_KNOW")) throw error;
 }
 
 function partFile(id: string, number: number): NewFile {

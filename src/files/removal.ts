@@ -1,10 +1,10 @@
 import type { ClusterView } from "../cluster/cluster-view.ts";
 import type { StepResult } from "../core/async/worker.ts";
-import { hasCode, messageOf } from "../core/errors.ts";
+import { messageOf } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
 import type { Logger } from "../core/log.ts";
 import type { Vector } from "../peer/directory-protocol.ts";
-import type { Replication } from "./agreement/replication.ts";
+import type { Agreement } from "./agreement/agreement.ts";
 import type { Buckets } from "./buckets.ts";
 import type { Directory } from "./directory/directory.ts";
 import { PURGED_FILES } from "./directory/schema.ts";
@@ -32,16 +32,9 @@ const BATCH_COUNT = 1_000;
 export interface RemovalOptions {
   readonly directory: Directory;
   readonly buckets: Buckets;
-  readonly replication: Pick<
-    Replication,
-    | "isComplete"
-    | "isAnyAway"
-    | "catchUp"
-    | "catchUpWithAll"
-    | "fetchFromMajority"
-    | "seenByAll"
-    | "membersWith"
-    | "spread"
+  readonly agreement: Pick<
+    Agreement,
+    "isComplete" | "isCurrent" | "write" | "fetchFromAll" | "majority" | "finishDecisions" | "stable" | "nodesWith"
   >;
   readonly view: () => ClusterView;
   /** Deletes this node's replica of a blob, if it has one. */
@@ -71,50 +64,42 @@ export class Removal {
   }
 
   async step(signal: AbortSignal): Promise<StepResult> {
-    const { directory, replication, keepMs, purgeAfterMs = PURGE_AFTER_MS } = this.options;
+    const { directory, agreement, keepMs, purgeAfterMs = PURGE_AFTER_MS } = this.options;
     // An older list may name blobs that are allowed again.
-    this.hasCaughtUp ||= replication.isComplete && (await replication.catchUp()).length === 0;
+    this.hasCaughtUp ||= agreement.isComplete && (await agreement.isCurrent());
     if (!this.hasCaughtUp) return { afterMs: CATCH_UP_RETRY_MS };
     await this.removeReplicas(directory.table.deletedByKey(), signal);
-    const knowsMajority = await this.fetchFromMajority();
+    // A majority must say that a rule of a bucket is still in force.
+    const mayEnd = this.isFirst() && (await agreement.majority.fetch());
     this.reportClock();
     const nowMs = directory.clock.certainMs();
     if (nowMs === null) return "idle";
     // After damage to its disk, a node may find replicas again that it had deleted.
     if (!this.isChecked) this.isChecked = await this.removeReplicas(directory.table.deletedBlobs(), signal);
-    const ended = knowsMajority && this.isFirst(nowMs) ? await this.endFiles(nowMs) : 0;
-    const removed = await this.removeBytes(Math.min(nowMs - keepMs, new Backups(directory).heldSinceMs()), signal);
-    const purgeUntilMs = nowMs - keepMs - purgeAfterMs;
-    const purged = await directory.write("purge", purgeUntilMs, replication.seenByAll(), BATCH_COUNT);
+    const ended = mayEnd ? await this.endFiles(nowMs) : 0;
+    const removed = await this.removeBytes(nowMs - keepMs, signal);
+    const purged = await directory.write("purge", nowMs - keepMs - purgeAfterMs, agreement.stable(), BATCH_COUNT);
     return Math.max(ended, removed, purged) >= BATCH_COUNT ? "busy" : "idle";
-  }
-
-  /** Returns false if too few members respond to say that a rule of a bucket is still in force. */
-  private async fetchFromMajority(): Promise<boolean> {
-    try {
-      await this.options.replication.fetchFromMajority();
-      return true;
-    } catch (error) {
-      if (hasCode(error, "DONT_KNOW")) return false;
-      throw error;
-    }
   }
 
   /** Ends expired files, the oldest of full buckets, and abandoned uploads. Returns how many. */
   private async endFiles(nowMs: number): Promise<number> {
-    const { directory, replication, buckets } = this.options;
+    const { directory, agreement, buckets } = this.options;
     // An upload may have completed on a node that does not respond. To end it here would delete the file.
-    const isCurrent = await replication.catchUpWithAll();
+    const hasAll = (await agreement.fetchFromAll()).length === 0;
+    await agreement.finishDecisions();
+    const isCurrent = hasAll && !directory.table.hasOpenProposal();
     const ended = directory.table.ended(nowMs, isCurrent ? nowMs - ABANDONED_AFTER_MS : 0, BATCH_COUNT);
     for (const bucket of buckets.list()) {
       const { ttlSeconds, isForAll } = buckets.rule(bucket);
       if (ttlSeconds === null) continue;
       ended.push(...directory.table.expired(bucket, { untilMs: nowMs - 1_000 * ttlSeconds, isForAll }, BATCH_COUNT));
     }
-    await directory.write("endAll", ended);
-    if (ended.length >= BATCH_COUNT) await replication.spread(1); // uploads would wait for nodes that fall behind
-    const hidden = await directory.write("endHidden", replication.seenByAll());
-    return ended.length + hidden + (await this.shrinkBuckets());
+    if (ended.length > 0) await directory.write("endAll", ended);
+    const count =
+      ended.length + (await directory.write("endHidden", agreement.stable())) + (await this.shrinkBuckets());
+    if (count > 0) await agreement.write({ needs: "nothing", quorum: 1 }); // uploads would wait for nodes that fall behind
+    return count;
   }
 
   private async shrinkBuckets(): Promise<number> {
@@ -136,19 +121,14 @@ export class Removal {
     return purge === null ? 0 : Math.min(purge.changedMs, (purge.details.shownMs ?? 0) + PURGE_SPREADS_MS);
   }
 
-  /** Returns the changes that all members have, if this node also has all that they did before. */
-  private async settledChanges(): Promise<Vector> {
-    const { replication } = this.options;
-    if (replication.isAnyAway || !(await replication.catchUpWithAll())) return {};
-    const seen = replication.seenByAll();
-    // A member may have completed an upload just before it saw its end.
-    return (await replication.catchUpWithAll()) ? seen : {};
-  }
-
-  private async removeBytes(untilMs: number, signal: AbortSignal): Promise<number> {
-    const { directory } = this.options;
-    const settled = await this.settledChanges();
-    const versions = await directory.write("beginRemoval", untilMs, BATCH_COUNT, this.purgedMs(), settled);
+  private async removeBytes(keptMs: number, signal: AbortSignal): Promise<number> {
+    const { directory, agreement } = this.options;
+    const purgedMs = this.purgedMs();
+    // Other nodes may know of a running backup, and may have completed an upload just before they saw its end.
+    if (directory.table.hasEnded(Math.max(keptMs, purgedMs))) await agreement.fetchFromAll();
+    const untilMs = Math.min(keptMs, new Backups(directory).heldSinceMs());
+    const stable = directory.table.hasOpenProposal() ? {} : agreement.stable();
+    const versions = await directory.write("beginRemoval", untilMs, BATCH_COUNT, purgedMs, stable);
     const removed: string[] = [];
     for (const { id, details } of versions) {
       const keys = details.parts.map(({ key }) => key);
@@ -175,12 +155,13 @@ export class Removal {
   }
 
   /** The first node that keeps up with changes ends files for all. If nodes disagree about who that is, several do. */
-  private isFirst(nowMs: number): boolean {
-    const { directory, replication, view } = this.options;
+  private isFirst(): boolean {
+    const { directory, agreement, view } = this.options;
+    const nowMs = directory.clock.wallMs();
     if (Math.abs(nowMs - this.had.atMs) >= STUCK_AFTER_MS) {
       this.had = { atMs: nowMs, seen: directory.table.seen(), earlier: this.had.seen };
     }
-    return replication.membersWith(this.had.earlier).every(({ uuid, live }) => !live || uuid > view().self);
+    return agreement.nodesWith(this.had.earlier).every(({ uuid, live }) => !live || uuid > view().self);
   }
 
   private reportClock(): void {

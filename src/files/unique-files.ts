@@ -2,7 +2,7 @@ import { posix } from "node:path";
 import type { Upload } from "../blobs/put.ts";
 import type { Clock } from "../core/async/clock.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
-import { type Agreement, NO_CHANGE } from "./agreement/agreement.ts";
+import type { Agreement } from "./agreement/agreement.ts";
 import type { Directory } from "./directory/directory.ts";
 import type { FileVersion } from "./file-version.ts";
 import type { Files, StoredFile } from "./files.ts";
@@ -19,7 +19,7 @@ const NOT_PLAIN = /[^A-Za-z0-9._~/-]+/g;
 export interface UniqueFilesOptions {
   readonly bucket: string;
   readonly files: Pick<Files, "put" | "find">;
-  readonly agreement: Pick<Agreement, "write" | "status">;
+  readonly agreement: Pick<Agreement, "write">;
   readonly directory: Directory;
   readonly clock: Clock;
 }
@@ -57,24 +57,10 @@ export class UniqueFiles {
   /** Rejects with NOT_FOUND if no node has the file. */
   async remove(name: string): Promise<void> {
     const { bucket, agreement, directory } = this.options;
-    await this.assertExists(name).catch((error: unknown) => {
+    await this.options.files.find(bucket, name).catch((error: unknown) => {
       if (hashIn(name) === null || !hasCode(error, "DONT_KNOW")) throw error;
     });
     await agreement.write({ needs: "nothing", store: () => directory.write("hide", bucket, name, directory.newId()) });
-  }
-
-  /** A file may be missing because of a deletion that failed, here or on a node that has answered for this one. */
-  private async assertExists(name: string): Promise<void> {
-    const { agreement } = this.options;
-    const wasCurrent = agreement.status.isCurrent;
-    await this.find(name).catch(async (error: unknown) => {
-      if (!hasCode(error, "NOT_FOUND")) throw error;
-      if (!this.isDeleted(name) && !(wasCurrent && agreement.status.isCurrent)) {
-        throw new CaskError("DONT_KNOW", "this node lacks changes of names: use another one, or try again later");
-      }
-      await agreement.write(NO_CHANGE);
-      throw error;
-    });
   }
 
   private nameFor(asked: string, sha1: string): string {

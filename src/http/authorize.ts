@@ -2,7 +2,7 @@ import type { IncomingMessage } from "node:http";
 import type { AccessKey } from "../core/access-key.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import { publicParts } from "../files/buckets.ts";
-import { type FileVersion, SYSTEM_BUCKET } from "../files/file-version.ts";
+import { type Api, type FileVersion, SYSTEM_BUCKET } from "../files/file-version.ts";
 import { HEADER } from "../peer/protocol.ts";
 import type { HttpContext } from "./context.ts";
 import { pathOf } from "./routes.ts";
@@ -32,14 +32,15 @@ export async function publicFile(
   { files }: Pick<HttpContext, "files">,
   { bucket, name }: { readonly bucket: string; readonly name: string },
   refusal: unknown,
+  api: Api = "other",
 ): Promise<FileVersion> {
   if (!lacksRight(refusal) || bucket === SYSTEM_BUCKET || name === "") throw refusal;
-  const file = await files.find(bucket, name).catch((error: unknown) => {
+  const file = await files.find(bucket, name, api).catch((error: unknown) => {
     throw hasCode(error, "DONT_KNOW") ? error : refusal;
   });
   const { acl } = file.details;
   // Another node may have answered, but the settings of the bucket are those that this one knows.
-  if (acl === undefined && !files.listStatus.isCurrent) {
+  if (acl === undefined && !files.listStatus.isReady) {
     throw new CaskError("DONT_KNOW", "this node does not know yet whether the bucket is public");
   }
   if (!files.buckets.isPublic({ bucket, name, acl })) throw refusal;
@@ -54,7 +55,7 @@ function lacksRight(refusal: unknown): boolean {
 export function admitToPublicList({ files }: Pick<HttpContext, "files">, bucket: string, refusal: unknown): void {
   if (!lacksRight(refusal) || bucket === SYSTEM_BUCKET) throw refusal;
   if (publicParts(files.buckets.settings(bucket)).lists.length === 0) throw refusal;
-  if (!files.listStatus.isCurrent) {
+  if (!files.listStatus.isReady) {
     throw new CaskError("DONT_KNOW", "this node does not know yet whether the bucket is public");
   }
 }
@@ -66,7 +67,7 @@ export function listableNames(
   bucket: string,
 ): VisibleNames {
   const own = access.visibleNames(key, bucket);
-  if (own.isAll || !files.listStatus.isCurrent) return own;
+  if (own.isAll || !files.listStatus.isReady) return own;
   return new VisibleNames([...own.prefixes, ...publicParts(files.buckets.settings(bucket)).lists]);
 }
 

@@ -14,8 +14,8 @@ import type { Metrics } from "../core/metrics.ts";
 import type { Random } from "../core/random.ts";
 import type { Traffic } from "../core/traffic.ts";
 import type { Comparison } from "../files/agreement/comparison.ts";
-import type { ConditionalChanges } from "../files/agreement/conditional-changes.ts";
-import type { Replication } from "../files/agreement/replication.ts";
+import type { Decider } from "../files/agreement/decider.ts";
+import type { Exchange } from "../files/agreement/exchange.ts";
 import type { CacheFiles } from "../files/cache-files.ts";
 import type { Files } from "../files/files.ts";
 import type { FoundFiles } from "../files/found-files.ts";
@@ -102,8 +102,8 @@ export interface HttpContext {
   readonly uniqueFiles: UniqueFiles;
   readonly multipart: MultipartUploads;
   /** These three are for the requests of other nodes. */
-  readonly replication: Pick<Replication, "answer" | "fetchFrom">;
-  readonly conditional: Pick<ConditionalChanges, "decide">;
+  readonly exchange: Pick<Exchange, "answerFetch" | "answerAnnouncement">;
+  readonly decider: Pick<Decider, "decide">;
   readonly comparison: Comparison;
   /** Names of this node, before which clients of S3 may put the bucket. */
   readonly hosts: readonly string[];

@@ -1,8 +1,7 @@
 import { Worker } from "../core/async/worker.ts";
-import type { Replication } from "../files/agreement/replication.ts";
+import type { Agreement } from "../files/agreement/agreement.ts";
 import type { Directory } from "../files/directory/directory.ts";
-import { LEASE_MS } from "../files/system/key-lease.ts";
-import { StoredKeys } from "../files/system/stored-keys.ts";
+import { LEASE_MS, StoredKeys } from "../files/system/stored-keys.ts";
 import { Access } from "../http/server/access.ts";
 import { AdminSessions } from "../http/server/admin-sessions.ts";
 import { BrowserCheck } from "../http/server/browser-check.ts";
@@ -15,11 +14,11 @@ interface AccessParts extends Required<NodeDependencies> {
   readonly replicas: Pick<Replicas, "identity">;
   readonly members: Pick<Members, "cluster">;
   readonly directory: Directory;
-  readonly replication: Replication;
+  readonly agreement: Agreement;
 }
 
 /** The parts that decide who may do what. */
-export function buildAccess({ config, replicas, members, directory, replication, clock, random, log }: AccessParts) {
+export function buildAccess({ config, replicas, members, directory, agreement, clock, random, log }: AccessParts) {
   const services = { clock, random, log };
   const secrets = new SecretCheck(secretsOf(config));
   const sessions = new AdminSessions({ uuid: replicas.identity.uuid, random, clock });
@@ -29,11 +28,12 @@ export function buildAccess({ config, replicas, members, directory, replication,
   const stored = new StoredKeys({
     ...services,
     directory,
-    replication,
+    agreement,
     view: () => members.cluster.view(),
     configured: keys,
     secrets: secretsOf(config),
   });
+  agreement.exchange.onSettings = () => stored.renewIfEnded();
   return {
     secrets,
     sessions,

@@ -1,19 +1,17 @@
 import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
-import type { ClusterView } from "../cluster/cluster-view.ts";
 import type { Config } from "../config/config.ts";
 import { Worker } from "../core/async/worker.ts";
 import type { Random } from "../core/random.ts";
 import type { Services } from "../core/services.ts";
 import { Agreement } from "../files/agreement/agreement.ts";
 import { Comparison } from "../files/agreement/comparison.ts";
-import { ConditionalChanges } from "../files/agreement/conditional-changes.ts";
 import { ListToken, type ListTokenOptions } from "../files/agreement/list-token.ts";
-import { NamesElsewhere } from "../files/agreement/names-elsewhere.ts";
-import { Replication } from "../files/agreement/replication.ts";
+import { ROUND_EVERY_MS } from "../files/agreement/rounds.ts";
 import { Buckets } from "../files/buckets.ts";
 import { CacheFiles } from "../files/cache-files.ts";
 import { Directory } from "../files/directory/directory.ts";
+import { conditionOf } from "../files/expiry.ts";
 import { COCKATIEL_BUCKET } from "../files/file-version.ts";
 import { Files } from "../files/files.ts";
 import { MultipartUploads } from "../files/multipart-uploads.ts";
@@ -23,8 +21,6 @@ import type { Blobs } from "./blobs.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import type { Members } from "./members.ts";
 import type { Replicas } from "./replicas.ts";
-
-const COMPARE_EVERY_MS = 1_000;
 
 const COMPARE_ALL_EVERY_MS = 86_400_000;
 
@@ -38,12 +34,12 @@ export async function openDirectory({ config, ...parts }: Required<NodeDependenc
 
 interface NamedFilesOptions extends Services {
   readonly directory: Directory;
-  readonly cluster: Pick<Members["cluster"], "view" | "nameReplicas" | "onMeeting">;
+  readonly cluster: Pick<Members["cluster"], "view" | "hasForgotten" | "onMeeting">;
   readonly heartbeat: Pick<Members["heartbeat"], "assertSameCluster">;
   readonly blobs: Pick<Blobs, "put" | "get" | "cache">;
   readonly localPeer: Pick<Replicas["localPeer"], "remove">;
   readonly backend: Pick<Replicas["backend"], "mayBeHere">;
-  readonly settings: Pick<Config, "CASK_FILES_KEEP"> & Pick<RemovalOptions, "purgeAfterMs">;
+  readonly settings: Pick<Config, "CASK_FILES_KEEP" | "CASK_STALE_READS"> & Pick<RemovalOptions, "purgeAfterMs">;
   readonly identity: ListTokenOptions["identity"];
   readonly random: Random;
 }
@@ -53,16 +49,23 @@ export function buildFiles(options: NamedFilesOptions) {
   const { clock } = parts;
   const view = () => cluster.view();
   const onRemoval = () => removing.wake();
-  const assertSameCluster = (uuid: string) => heartbeat.assertSameCluster(uuid);
-  const replication = new Replication({ directory, view, onRemoval, assertSameCluster, ...parts });
-  cluster.nameReplicas = () => replication.nameReplicas();
   const buckets = new Buckets(directory, parts.log);
-  const { agreement, conditional } = buildAgreement({ directory, replication, view, ...parts }, () => files);
-  const files: Files = new Files({ directory, buckets, agreement, ...blobs, view, clock, onRemoval });
+  const agreement = new Agreement({
+    directory,
+    view,
+    onRemoval,
+    isRemoved: (uuid) => cluster.hasForgotten(uuid),
+    assertSameCluster: (uuid) => heartbeat.assertSameCluster(uuid),
+    conditionOf: (change) => conditionOf(change, { directory, buckets }),
+    staleReads: settings.CASK_STALE_READS,
+    ...parts,
+  });
+  const { exchange, decider, rounds } = agreement;
+  const files = new Files({ directory, buckets, agreement, ...blobs, view, clock, onRemoval });
   const removal = new Removal({
     directory,
     buckets,
-    replication,
+    agreement,
     view,
     removeReplica: async (key) => {
       blobs.cache.delete(key);
@@ -78,15 +81,11 @@ export function buildFiles(options: NamedFilesOptions) {
     step: (signal) => removal.step(signal),
     ...parts,
   });
-  const comparison = new Comparison({ directory, replication, view, ...parts });
-  const fetching = new Worker({
-    name: "names",
-    intervalMs: COMPARE_EVERY_MS,
-    step: () => replication.step(),
-    ...parts,
-  });
+  const comparison = new Comparison({ directory, agreement, view, ...parts });
+  const fetching = new Worker({ name: "names", intervalMs: ROUND_EVERY_MS, step: () => rounds.step(), ...parts });
   // Without delay: if a node fails while all lists are still new, the others can't list files.
-  cluster.onMeeting = () => replication.isComplete || fetching.wake();
+  cluster.onMeeting = () => agreement.isComplete || fetching.wake();
+  exchange.onNews = cluster.onMeeting;
   const workers = [
     fetching,
     removing,
@@ -96,28 +95,5 @@ export function buildFiles(options: NamedFilesOptions) {
   const cacheFiles = new CacheFiles({ files, agreement, directory, buckets, view, ...parts });
   const multipart = new MultipartUploads({ directory, files, agreement, clock });
   const listToken = new ListToken({ directory, identity, ...parts });
-  return {
-    files,
-    cacheFiles,
-    uniqueFiles,
-    multipart,
-    listToken,
-    agreement,
-    replication,
-    conditional,
-    comparison,
-    workers,
-  };
-}
-
-interface AgreementParts extends Services {
-  readonly directory: Directory;
-  readonly replication: Replication;
-  readonly view: () => ClusterView;
-  readonly random: Random;
-}
-
-function buildAgreement(parts: AgreementParts, files: () => Files) {
-  const conditional = new ConditionalChanges({ ...parts, current: (bucket, name) => files().current(bucket, name) });
-  return { conditional, agreement: new Agreement({ ...parts, conditional, elsewhere: new NamesElsewhere(parts) }) };
+  return { files, cacheFiles, uniqueFiles, multipart, listToken, agreement, exchange, decider, comparison, workers };
 }

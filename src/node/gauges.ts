@@ -7,7 +7,7 @@ type Repair = ReturnType<HttpContext["antiEntropy"]["status"]>;
 /** What the metrics show. Those of sources that are null are omitted. */
 export type MetricSources = Pick<
   HttpContext,
-  "cluster" | "writes" | "gossip" | "antiEntropy" | "indexStatus" | "cache" | "s3Figures" | "lostFiles"
+  "cluster" | "writes" | "gossip" | "antiEntropy" | "indexStatus" | "cache" | "s3Figures" | "lostFiles" | "files"
 >;
 
 export function addGauges(metrics: Metrics, sources: MetricSources): void {
@@ -22,16 +22,21 @@ export function addGauges(metrics: Metrics, sources: MetricSources): void {
   metrics.gauge("cask_cache_hits", "Blobs served from the memory cache", () => cache.figures().hits);
   metrics.gauge("cask_cache_misses", "Blobs not found in the memory cache", () => cache.figures().misses);
   metrics.gauge("cask_index_waiting", index, () => indexStatus()?.waiting ?? null);
-  addLostFiles(metrics, sources);
+  addFiles(metrics, sources);
   addS3(metrics, sources);
   addRepair(metrics, sources);
   addGossip(metrics, sources);
 }
 
-function addLostFiles(metrics: Metrics, { lostFiles }: MetricSources): void {
+function addFiles(metrics: Metrics, { lostFiles, files }: MetricSources): void {
   const unavailable = "Files whose bytes only nodes that do not respond may have";
   metrics.gauge("cask_files_lost", "Files whose bytes no node has", () => lostFiles.counts?.lost ?? null);
   metrics.gauge("cask_files_unavailable", unavailable, () => lostFiles.counts?.unavailable ?? null);
+  metrics.gauge(
+    "cask_stale_reads",
+    "Answers about names that may have been out of date",
+    () => files.status().stale_reads,
+  );
 }
 
 function addS3(metrics: Metrics, { s3Figures: s3 }: MetricSources): void {

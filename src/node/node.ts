@@ -64,12 +64,17 @@ interface Parts extends NodeParts {
 }
 
 function withServers(built: NodeParts): CaskNode {
-  const guards = buildAccess({ ...built, replication: built.named.replication });
+  const guards = buildAccess({ ...built, agreement: built.named.agreement });
   const { lostFiles, worker } = buildLostFiles(built);
   const parts: Parts = { ...built, guards, lostFiles, workers: [...built.workers, guards.keysWorker, worker] };
   const servers = buildServers(parts);
   guards.storedKeys.onRemoval = () => servers.dashboard.stop(); // its viewers are checked when they reconnect
-  const renewSettings = settingsRenewal({ ...built, ...guards, onChange: () => servers.dashboard.stop() });
+  const renewSettings = settingsRenewal({
+    ...built,
+    ...built.named,
+    ...guards,
+    onChange: () => servers.dashboard.stop(),
+  });
   return {
     uuid: built.replicas.identity.uuid,
     start: () => start(parts, servers),

@@ -70,6 +70,7 @@ export async function stopParts(
   await bounded("the scrub", antiEntropy.save());
   await members.gossip?.gossip.leave(LEAVE_TIMEOUT_MS);
   await stopListening();
+  await named.exchange.leave();
   await members.gossip?.gossip.stop();
   await members.close();
   await bounded("the token of the directory", named.listToken.stop());
@@ -96,9 +97,7 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
   const foundFiles = new FoundFiles({
     directory,
     agreement: named.agreement,
-    replication: named.replication,
     backend: replicas.backend,
-    isJoined: () => members.cluster.view().joined,
     rate: new RateLimit(config.CASK_SCRUB_RATE, clock),
     foreground,
     clock,

@@ -3,6 +3,7 @@ import type { Config } from "../config/config.ts";
 import type { Worker } from "../core/async/worker.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import type { Logger } from "../core/log.ts";
+import type { Agreement } from "../files/agreement/agreement.ts";
 import type { StoredKeys } from "../files/system/stored-keys.ts";
 import type { Access } from "../http/server/access.ts";
 import type { AdminSessions } from "../http/server/admin-sessions.ts";
@@ -14,6 +15,7 @@ export interface Renewed {
   readonly config: Config;
   readonly antiEntropy: Pick<AntiEntropy, "changeRates">;
   readonly members: Pick<Members, "renewSecrets">;
+  readonly agreement: Pick<Agreement, "staleReads">;
   readonly access: Pick<Access, "renew">;
   readonly storedKeys: Pick<StoredKeys, "renew">;
   readonly keysWorker: Pick<Worker, "wake">;
@@ -25,8 +27,8 @@ export interface Renewed {
 }
 
 /**
- * Returns a function that changes cluster secrets, access keys, and the rates of repair and scrub to
- * those that `read` returns. If `read` throws, it logs that and keeps the former ones.
+ * Returns a function that changes cluster secrets, access keys, CASK_STALE_READS and the rates of repair and
+ * scrub to those that `read` returns. If `read` throws, it logs that and keeps the former ones.
  */
 export function settingsRenewal(parts: Renewed) {
   const { config, antiEntropy, members, access, storedKeys, keysWorker, secrets, sessions, onChange, log } = parts;
@@ -36,6 +38,7 @@ export function settingsRenewal(parts: Renewed) {
       const now = read();
       const { CASK_REPAIR_RATE: repair, CASK_SCRUB_RATE: scrub } = now;
       antiEntropy.changeRates({ repair, scrub });
+      parts.agreement.staleReads = now.CASK_STALE_READS;
       log.info({}, `the limit is ${repair} bytes a second for repair, and ${scrub} for the scrub`);
       if (isDeepStrictEqual(valuesOf(now), inUse)) {
         log.info({}, "the secrets are still the same");

@@ -57,6 +57,48 @@ export type VersionRecord = Parsed<typeof VERSION_RECORD>;
 /** The sender may lack names that others have: its list is new, was lost, or was put back. */
 const lacksNames = (json: Json) => json["lacksNames"] === true;
 
+const isTrue = (json: Json, name: string) => json[name] === true;
+
+/** `candidate`: it has not copied the list yet, and nobody waits for it. `older`: a member that sends no headers. */
+const ROLES = ["member", "candidate", "older"] as const;
+export type Role = (typeof ROLES)[number];
+
+const BALLOT = { number, life: text };
+
+/** Of two nodes that try to decide, only the one with the greater ballot can. */
+export type Ballot = Parsed<typeof BALLOT>;
+
+export function compareBallots(a: Ballot, b: Ballot): number {
+  return a.number - b.number || (a.life < b.life ? -1 : Number(a.life > b.life));
+}
+
+const HEADER = {
+  /** Random, and new at each start of the sender. */
+  life: text,
+  /** The copies that its changes need, and the least number that a change of any member may have. */
+  quorum: number,
+  leastQuorum: number,
+  /** The greatest one that it has heard of. */
+  ballot: (json: Json, name: string) => parseFields(fieldsOf(json[name]), BALLOT),
+  /** All nodes that it knows, by their UUIDs. */
+  roles: (json: Json, name: string) => {
+    const roles = fieldsOf(json[name]);
+    const isValid = Object.values(roles).every((role) => ROLES.includes(role as Role));
+    return isValid ? (roles as Readonly<Record<string, Role>>) : malformed(name);
+  },
+  isComplete: isTrue,
+  /** All of this is on its disk. In an answer, so is what the header of the request said. */
+  isSaved: isTrue,
+};
+
+/** Part of each request and answer. Nodes before version 0.3 send none. */
+export type Header = Parsed<typeof HEADER>;
+
+const header = (json: Json, name: string) =>
+  json[name] === undefined ? undefined : parseFields(fieldsOf(json[name]), HEADER);
+
+const optionalVector = (json: Json, name: string) => (json[name] === undefined ? undefined : vector(json, name));
+
 const CHANGES_REQUEST = {
   /** UUID of the node that asks. */
   member: text,
@@ -64,9 +106,10 @@ const CHANGES_REQUEST = {
   /** Its clock. */
   wallMs: number,
   lacksNames,
+  header,
 };
 
-export type ChangesRequest = Parsed<typeof CHANGES_REQUEST>;
+export type ChangesRequest = Optional<Parsed<typeof CHANGES_REQUEST>, "header">;
 
 const CHANGES_END = {
   seen: vector,
@@ -79,9 +122,43 @@ const CHANGES_END = {
   isComplete: (json: Json) => json["isComplete"] === true,
   wallMs: number,
   lacksNames,
+  header,
+  /** What is settled, where that is less than `seen`. */
+  settled: optionalVector,
+  /** The sender settles no change without the asker, for the time of a lease. */
+  hasLease: isTrue,
 };
 
-export type ChangesEnd = Parsed<typeof CHANGES_END>;
+export type ChangesEnd = Optional<Parsed<typeof CHANGES_END>, "header" | "settled" | "hasLease">;
+
+type Optional<T, K extends keyof T> = Omit<T, K> & Partial<Pick<T, K>>;
+
+const ANNOUNCEMENT = {
+  /** UUID of the sender. */
+  from: text,
+  header,
+  /** What the receiver shall confirm. Without it, the receiver fetches all that the sender has. */
+  seen: optionalVector,
+  /** What is settled, where that is less than `seen`. */
+  settled: optionalVector,
+  /** What the receiver had last, where that is less than `seen`. Only together with `versions`. */
+  since: optionalVector,
+  /** The changes after `since`, unless they are many. */
+  versions: (json: Json, name: string) => (json[name] === undefined ? undefined : versionsIn(json[name])),
+  /** The sender stops, and gives its lease back. */
+  isLeaving: isTrue,
+};
+
+export type Announcement = Pick<Parsed<typeof ANNOUNCEMENT>, "from"> & Partial<Parsed<typeof ANNOUNCEMENT>>;
+
+const CONFIRMATION = {
+  header,
+  /** What the receiver has, where that is more than was announced. */
+  seen: optionalVector,
+};
+
+/** The answer to an announcement: all of it is on the receiver's disk. */
+export type Confirmation = Partial<Parsed<typeof CONFIRMATION>>;
 
 /**
  * What the node that asked lacks. A long list comes in several parts, which are from one moment and
@@ -122,6 +199,18 @@ export function covers(seen: Vector, other: Vector): boolean {
   return Object.entries(other).every(([series, number]) => (seen[series] ?? 0) >= number);
 }
 
+/** Returns the entries of a vector that are less than those of `seen`. Messages abbreviate vectors so. */
+export function below(seen: Vector, other: Vector): Vector {
+  const entries = Object.keys(seen).map((series) => [series, other[series] ?? 0] as const);
+  return Object.fromEntries(entries.filter(([series, number]) => number < (seen[series] as number)));
+}
+
+/** Returns the vector that has the changes of both. */
+export function joinVectors(a: Vector, b: Vector): Vector {
+  const newer = Object.entries(b).filter(([series, number]) => number > (a[series] ?? 0));
+  return newer.length === 0 ? a : { ...a, ...Object.fromEntries(newer) };
+}
+
 export function parseChangesRequest(json: Json): ChangesRequest {
   return parseFields(json, CHANGES_REQUEST);
 }
@@ -130,12 +219,23 @@ export function parseConditionalChange(json: Json): ConditionalChange {
   return parseFields(json, CONDITIONAL_CHANGE);
 }
 
+export function parseAnnouncement(json: Json): Announcement {
+  return parseFields(json, ANNOUNCEMENT);
+}
+
+export function parseConfirmation(json: Json): Confirmation {
+  return parseFields(json, CONFIRMATION);
+}
+
 export function parseChangesPart({ versions, end }: Json): ChangesPart {
-  if (!Array.isArray(versions) || versions.length > CHANGES_PART_COUNT) return malformed("versions");
   return {
-    versions: versions.map(parseVersion),
+    versions: versionsIn(versions),
     ...(end === undefined ? {} : { end: parseFields(fieldsOf(end), CHANGES_END) }),
   };
+}
+
+function versionsIn(value: unknown): readonly VersionRecord[] {
+  return Array.isArray(value) && value.length <= CHANGES_PART_COUNT ? value.map(parseVersion) : malformed("versions");
 }
 
 export function parseVersion(value: unknown): VersionRecord {

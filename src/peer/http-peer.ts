@@ -22,11 +22,14 @@ import {
 } from "./batch-protocol.ts";
 import { Batches } from "./batches.ts";
 import {
+  type Announcement,
   CHANGES_LINE_MAX_BYTES,
   type ChangesPart,
   type ChangesRequest,
   type ConditionalChange,
+  type Confirmation,
   parseChangesPart,
+  parseConfirmation,
   type VersionRecord,
 } from "./directory-protocol.ts";
 import { linesOf } from "./lines.ts";
@@ -246,8 +249,10 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
     }
   }
 
-  async announceChanges(from: string, signal?: AbortSignal): Promise<void> {
-    await this.post(PATH.announce, { from }, { signal });
+  async announceChanges(announcement: Announcement, signal?: AbortSignal): Promise<Confirmation> {
+    return parseConfirmation(
+      await this.post(PATH.announce, announcement, { maxBytes: CHANGES_LINE_MAX_BYTES, signal }),
+    );
   }
 
   async changeFile(change: ConditionalChange, signal?: AbortSignal): Promise<number> {

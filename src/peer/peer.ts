@@ -1,6 +1,13 @@
 import type { Key } from "../core/key.ts";
 import type { KeyDigest, KeyRange } from "../core/key-range.ts";
-import type { ChangesPart, ChangesRequest, ConditionalChange, VersionRecord } from "./directory-protocol.ts";
+import type {
+  Announcement,
+  ChangesPart,
+  ChangesRequest,
+  ConditionalChange,
+  Confirmation,
+  VersionRecord,
+} from "./directory-protocol.ts";
 import type { NamesAnswer, NamesComparison, NamesQuery } from "./names-protocol.ts";
 import type { NodeOverview } from "./overview-protocol.ts";
 
@@ -132,8 +139,8 @@ export interface MemberRequests {
     use: (parts: AsyncIterable<ChangesPart>) => Promise<T>,
     signal?: AbortSignal,
   ): Promise<T>;
-  /** Lets the peer fetch the changes of node `from`. Resolves when it has them on disk. */
-  announceChanges(from: string, signal?: AbortSignal): Promise<void>;
+  /** Resolves when the peer has the announced changes on disk. It fetches those that are not included. */
+  announceChanges(announcement: Announcement, signal?: AbortSignal): Promise<Confirmation>;
   /**
    * Lets the peer decide about a change. Resolves with the number of nodes that have it. Rejects
    * with PRECONDITION_FAILED, or if that is uncertain.

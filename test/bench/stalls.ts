@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { partPrefix } from "../../src/files/directory/schema.ts";
-import { DirectoryTable } from "../../src/files/directory/table.ts";
+import { openTable } from "../../src/files/directory/table.ts";
 import { startNode } from "../../src/node/start-node.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "cask-stalls-"));
@@ -18,7 +18,7 @@ const node = await startNode({
   CASK_DISK_BACKEND_ROOT: folder,
   CASK_STATE_DIR: folder,
 });
-const table = new DirectoryTable(join(folder, "files.sqlite"), "feedfeedfeed");
+const table = openTable(join(folder, "files.sqlite"), "feedfeedfeed");
 const ETAG = "0".repeat(32);
 const PART = { key: `sha1:${"0".repeat(40)}`, sizeBytes: 5 * 2 ** 20, blobBytes: 5 * 2 ** 20 + 300 };
 const numbers = (count: number) => Array.from({ length: count }, (_, i) => String(i + 1).padStart(5, "0"));

@@ -6,7 +6,7 @@ import { parseArgs } from "node:util";
 import { MUTANTS, type Mutant, mutated } from "../support/mutants.ts";
 
 /**
- * `npm run mutants [-- --seeds 300] [--only NAME]`: puts each known defect back into a copy of the
+ * `npm run mutants [-- --seeds 300] [--only NAME|protocol]`: puts each known defect back into a copy of the
  * code and expects the simulator to find it. Exits with code 1 if one is not found.
  */
 
@@ -14,7 +14,7 @@ const { values } = parseArgs({ options: { seeds: { type: "string", default: "300
 const ROOT = path.resolve(import.meta.dirname, "../..");
 const write = (line: string) => process.stdout.write(`${line}\n`);
 
-const chosen = MUTANTS.filter(({ name }) => values.only === undefined || name === values.only);
+const chosen = MUTANTS.filter(({ name, hunter }) => values.only === undefined || [name, hunter].includes(values.only));
 const missed: string[] = [];
 for (const mutant of chosen) {
   const begun = performance.now();
@@ -50,7 +50,11 @@ function hunt(mutant: Mutant): string | null {
             values.seeds as string,
             "--until-breach",
           ]
-        : [`test/campaigns/${mutant.hunter}.ts`, "20000", "--until-breach"];
+        : [
+            `test/campaigns/${mutant.hunter}.ts`,
+            ...(mutant.hunter === "protocol" ? ["--seeds", values.seeds as string] : ["20000"]),
+            "--until-breach",
+          ];
     const { stdout, stderr } = spawnSync(process.execPath, args, { cwd: folder, encoding: "utf8" });
     const line = /^found after .*$/m.exec(stdout)?.[0];
     if (line === undefined && stderr !== "")

@@ -157,13 +157,6 @@ describe("the number of replicas that every acknowledged blob has", () => {
     expect([least(cluster), disk.leastReplicas]).toEqual([3, 3]);
   });
 
-  test("does not rise while names have fewer replicas", async () => {
-    const { cluster } = setUp({ settings, known: { ...noMembers, leastReplicas: 1 } });
-    cluster.nameReplicas = () => 1;
-    await cluster.noteFullyReplicated();
-    expect(least(cluster)).toBe(1);
-  });
-
   test("is what the members of an older version had, which did not record it", () => {
     expect(least(setUp({ settings, members: [known({ leastReplicas: 2 })] }).cluster)).toBe(2);
   });

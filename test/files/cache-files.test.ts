@@ -61,11 +61,12 @@ test("blobs that only a silent node may have count as missing after half a secon
 test("a silent node delays one request in ten seconds", async () => {
   const { cacheFiles, clock, files } = setUp();
   files.find.mockImplementation(never);
-  files.current.mockReturnValue(version("here"));
   const first = cacheFiles.find("cache", "a");
   await clock.advance(500);
-  expect((await first)?.id).toBe("here");
+  expect(await first).toBeNull();
   await clock.advance(9_999);
+  expect(await cacheFiles.find("cache", "a")).toBeNull();
+  files.current.mockReturnValueOnce(version("here"));
   expect((await cacheFiles.find("cache", "a"))?.id).toBe("here");
   await clock.advance(1);
   files.find.mockResolvedValue(version("elsewhere"));
@@ -81,6 +82,7 @@ test.each<[string, ErrorCode, string | null, string[] | null]>([
   const { files, agreement, put, written } = setUp();
   files.find.mockRejectedValue(new CaskError("NOT_FOUND", "why"));
   agreement.decide.mockRejectedValue(new CaskError(code, "why"));
+  files.current.mockReturnValueOnce(null).mockReturnValueOnce(null);
   files.current.mockReturnValue(shown === null ? null : version(shown));
   if (expected === null) await expect(put()).rejects.toMatchObject({ code: "PRECONDITION_FAILED" });
   else await put();

@@ -17,7 +17,7 @@ async function setUp(names: readonly string[]) {
   const asked: number[] = [];
   const comparisonOf = (directory: Directory, nodes: unknown[]) => {
     const view = () => ({ self: "own", nodes }) as unknown as ClusterView;
-    return new Comparison({ directory, replication: { isCurrent: true }, view, random: new SeededRandom(1), log });
+    return new Comparison({ directory, agreement: { isReady: true }, view, random: new SeededRandom(1), log });
   };
   const answering = comparisonOf(other, []);
   const failures: Error[] = [];
@@ -97,8 +97,8 @@ test("a long list is compared page by page", async () => {
 
 test("a node whose list is out of date neither asks nor answers", async () => {
   const { own, comparison, asked } = await setUp([]);
-  const options = (comparison as unknown as { options: { replication: { isCurrent: boolean } } }).options;
-  options.replication.isCurrent = false;
+  const options = (comparison as unknown as { options: { agreement: { isReady: boolean } } }).options;
+  options.agreement.isReady = false;
   expect([await comparison.step(), asked]).toEqual([{ afterMs: expect.any(Number) }, []]);
   const start = { bucket: "", name: "" };
   expect(() => comparison.answer({ after: start, until: null, digest: "" })).toThrow("not complete");
@@ -133,7 +133,7 @@ test("continues 50 ms later behind the last name of an answer that may lack the 
   const comparison = new Comparison(
     stub({
       directory: await openDirectory(":memory:"),
-      replication: { isCurrent: true },
+      agreement: { isReady: true },
       view: () => ({ self: "own", nodes }),
       random: { next: () => 0.9 },
     }),

@@ -3,7 +3,7 @@ import { silentLogger } from "../../src/core/log.ts";
 import { Comparison } from "../../src/files/agreement/comparison.ts";
 import { Directory } from "../../src/files/directory/directory.ts";
 import { idAt } from "../../src/files/directory/stamp.ts";
-import { DirectoryTable } from "../../src/files/directory/table.ts";
+import { type DirectoryTable, openTable } from "../../src/files/directory/table.ts";
 import type { ChangesEnd, VersionRecord } from "../../src/peer/directory-protocol.ts";
 import { stub } from "../support/fakes/stub.ts";
 
@@ -14,7 +14,7 @@ const shown = (table: DirectoryTable) => table.list("docs", { limit: 9 }).files.
 
 /** Has the files "a" and "b", of 10 bytes each. */
 function filled(): DirectoryTable {
-  const table = new DirectoryTable(":memory:", "first");
+  const table = openTable(":memory:", "first");
   table.nowMs = 55;
   for (const [name, id] of Object.entries({ a: A, b: B })) {
     const details = `{"parts":[{"key":"key-${name}","sizeBytes":10}]}`;
@@ -28,11 +28,11 @@ function filled(): DirectoryTable {
 function damaged(table: DirectoryTable, from: string, to: string): DirectoryTable {
   const image = Buffer.from(table.serialize()).toString("latin1");
   expect(image).toContain(from);
-  return new DirectoryTable(":memory:", "restarted", Buffer.from(image.replaceAll(from, to), "latin1"));
+  return openTable(":memory:", "restarted", Buffer.from(image.replaceAll(from, to), "latin1"));
 }
 
 /** `damage` changes the record of "a". */
-function fetch(from: DirectoryTable, to = new DirectoryTable(":memory:", "new"), damage: Partial<VersionRecord> = {}) {
+function fetch(from: DirectoryTable, to = openTable(":memory:", "new"), damage: Partial<VersionRecord> = {}) {
   for (const { versions, end } of from.answer(to.seen(), 0)) {
     const sent = versions.map((version) => (version.id === A ? { ...version, ...damage } : version));
     to.transaction(() => to.apply(1, sent, end as ChangesEnd));
@@ -102,8 +102,8 @@ describe("damaged totals", () => {
   test("are not assumed after an upgrade or a change", () => {
     const old = filled();
     exec(old, "DROP TABLE totals_copy; DROP TRIGGER copy_new; DROP TRIGGER copy_before; DROP TRIGGER copy_after");
-    const table = new DirectoryTable(":memory:", "upgraded", old.serialize());
-    const recount = jest.spyOn(table as unknown as { recount(): void }, "recount");
+    const table = openTable(":memory:", "upgraded", old.serialize());
+    const recount = jest.spyOn(table, "exec");
     expect([table.shrink("docs", 10), table.shrink("docs", 10), recount.mock.calls]).toEqual([1, 0, []]);
   });
 });
@@ -163,7 +163,7 @@ describe("a row with a wrong checksum", () => {
         });
         const directory = new Directory(stub({ path: ":memory:", clock: { wallMs: () => 0, nowMs: () => 0 } }), table);
         const [view, random] = [() => ({ self: "own", nodes }), { next: () => 0 }];
-        return new Comparison(stub({ directory, replication: { isCurrent: true }, view, random, log: silentLogger() }));
+        return new Comparison(stub({ directory, agreement: { isReady: true }, view, random, log: silentLogger() }));
       };
       const second = damaged(filled(), '"key":"key-a"', to);
       const table = fetch(second);

@@ -2,7 +2,8 @@ import { existsSync, writeFileSync } from "node:fs";
 import { CaskError } from "../../src/core/errors.ts";
 import { SeededRandom } from "../../src/core/random.ts";
 import { Directory } from "../../src/files/directory/directory.ts";
-import { DirectoryTable } from "../../src/files/directory/table.ts";
+import { SqliteFile } from "../../src/files/directory/sqlite-file.ts";
+import { type DirectoryTable, openTable } from "../../src/files/directory/table.ts";
 import { DirectoryThread, type TableWriter } from "../../src/files/directory/thread.ts";
 import { Steps } from "../conformance/steps.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
@@ -18,7 +19,7 @@ describe("a directory", () => {
 
   function withWriter(call: TableWriter["call"], path = ":memory:") {
     const [options, close] = [optionsFor(path), jest.fn()];
-    return { ...options, close, directory: new Directory(options, new DirectoryTable(path, "own"), { call, close }) };
+    return { ...options, close, directory: new Directory(options, openTable(path, "own"), { call, close }) };
   }
 
   test("opens on a full disk only if its file is complete", async () => {
@@ -26,7 +27,7 @@ describe("a directory", () => {
     jest.spyOn(DirectoryThread, "start").mockRejectedValue(new CaskError("NO_SPACE", "full"));
     writeFileSync(path, "");
     await expect(Directory.open(optionsFor(path))).rejects.toThrow("full");
-    new DirectoryTable(path, "own").close();
+    openTable(path, "own").close();
     const directory = await Directory.open(optionsFor(path));
     await expect(directory.write("end", "a")).rejects.toThrow("full");
     await directory.close();
@@ -67,7 +68,7 @@ describe("a directory", () => {
 
   test("keeps four connections for the next answers", async () => {
     const { directory } = withWriter(jest.fn(), `${await folders.make()}/files.sqlite`);
-    const close = jest.spyOn(DirectoryTable.prototype, "close");
+    const close = jest.spyOn(SqliteFile.prototype, "close");
     const answers = Array.from({ length: 5 }, () => directory.changes({}));
     for (const answer of [...answers, ...answers]) answer.next();
     expect(close).toHaveBeenCalledTimes(1);
@@ -81,7 +82,7 @@ describe("a directory", () => {
     jest
       .spyOn(DirectoryThread, "start")
       .mockImplementationOnce(async () => {
-        new DirectoryTable(path, "new").close();
+        openTable(path, "new").close();
         return stub({ call, close });
       })
       .mockRejectedValue(new Error("full"));

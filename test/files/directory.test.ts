@@ -1,7 +1,7 @@
 import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
-import { DirectoryTable } from "../../src/files/directory/table.ts";
+import { openTable } from "../../src/files/directory/table.ts";
 import { CHANGES_PART_CHARS } from "../../src/peer/directory-protocol.ts";
 import { directoryConformance, openDirectory } from "../conformance/directory.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
@@ -61,7 +61,7 @@ describe("in a file", () => {
   });
 
   it("lets macOS write changes to the disk itself", async () => {
-    const table = new DirectoryTable(await newPath(), "a series");
+    const table = openTable(await newPath(), "a series");
     expect(table["db"].prepare("PRAGMA fullfsync").get()).toEqual({ fullfsync: 1 });
     table.close();
   });
@@ -108,7 +108,7 @@ describe("in a file", () => {
     for (let i = 0; i < 200; i++) await directory.add("docs", `file ${i}`);
     await directory.write("markComplete");
     await directory.close();
-    new DirectoryTable(path, "checkpoint").close(); // moves all pages from the log into the file
+    openTable(path, "checkpoint").close(); // moves all pages from the log into the file
     const bytes = readFileSync(path);
     const pageOfRows = Math.floor(bytes.lastIndexOf('"sum":') / 4_096) * 4_096;
     writeFileSync(path, bytes.fill(0, pageOfRows, pageOfRows + 4_096));

@@ -4,7 +4,7 @@ import { SystemRandom } from "../../src/core/random.ts";
 import { Buckets } from "../../src/files/buckets.ts";
 import { Directory } from "../../src/files/directory/directory.ts";
 import { partPrefix, UNFINISHED } from "../../src/files/directory/schema.ts";
-import { DirectoryTable } from "../../src/files/directory/table.ts";
+import { openTable } from "../../src/files/directory/table.ts";
 import { Expiry, endExpired } from "../../src/files/expiry.ts";
 import { SYSTEM_BUCKET } from "../../src/files/file-version.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
@@ -115,7 +115,7 @@ test.each([
   ["removes", "in parts", 0, 0],
   ["removes", "in one piece", 0, -1],
 ])("%s the bytes of a deleted upload %s after %i ms, if all have %i more changes", async (does, how, ageMs, more) => {
-  const table = new DirectoryTable(":memory:", "own");
+  const table = openTable(":memory:", "own");
   const details = JSON.stringify({ parts: [], sha1: how === "in parts" ? "" : "a".repeat(40) });
   table.nowMs = 1_000;
   table.begin({ id: "01", bucket: "docs", name: "a", expiresMs: null, sizeBytes: 1, details });
@@ -127,7 +127,7 @@ test.each([
 });
 
 test("keeps the parts of an aborted upload until no member can have completed it", () => {
-  const table = new DirectoryTable(":memory:", "own");
+  const table = openTable(":memory:", "own");
   const [id, key] = ["1".repeat(32), `sha1:${"a".repeat(40)}`];
   table.begin({
     id,

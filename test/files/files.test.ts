@@ -1,31 +1,11 @@
-import type { ClusterView } from "../../src/cluster/cluster-view.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
-import { silentLogger } from "../../src/core/log.ts";
-import { SystemRandom } from "../../src/core/random.ts";
-import { Replication } from "../../src/files/agreement/replication.ts";
-import { Buckets } from "../../src/files/buckets.ts";
-import { Directory } from "../../src/files/directory/directory.ts";
 import type { FileVersion } from "../../src/files/file-version.ts";
 import { Files } from "../../src/files/files.ts";
 import { Steps } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { streamOf, stub } from "../support/fakes/stub.ts";
-import { withAgreement } from "../support/files/agreement.ts";
-
-it("does not acknowledge the deletion of a file that only silent nodes may know", async () => {
-  const parts = { clock: new ManualClock(), random: new SystemRandom(), log: silentLogger() };
-  const directory = await Directory.open({ path: ":memory:", ...parts });
-  // A node with a new disk that has not met the others yet.
-  const nodes = [{ uuid: "a", baseUrl: "a", live: true }];
-  const view = () => ({ self: "a", nodes, joined: false, leastReplicas: 2, writeQuorum: 2 }) as unknown as ClusterView;
-  const unused = { put: {} as never, elsewhere: {} as never, get: {} as never, onRemoval: () => undefined };
-  const replication = new Replication({ directory, view, ...unused, ...parts });
-  const files = new Files(
-    withAgreement({ directory, buckets: new Buckets(directory), replication, view, ...unused, ...parts }),
-  );
-  await expect(files.remove("docs", "a")).rejects.toMatchObject({ code: "TOO_FEW_COPIES" });
-});
+import { agreementOf } from "../support/files/agreement.ts";
 
 describe("the steps of a change", () => {
   const KEY = keyOfBytes(Buffer.from("a"));
@@ -56,34 +36,23 @@ describe("the steps of a change", () => {
       clock,
     };
     const nodes = ["b", "c"].map((baseUrl) => ({ baseUrl, version: "0.2.0" }));
-    const conditional = { make: jest.fn() };
     const files = new Files(
-      stub(
-        withAgreement({
-          clock: new ManualClock(),
-          conditional,
-          directory,
-          ...steps.instant("onRemoval"),
-          buckets: {
-            ...steps.slow({ set: null, remove: null }),
-            ...steps.instant("checkQuota"),
-            rule: () => ({ ttlSeconds: 1 }),
-            isPublic: () => false,
-          },
-          replication: {
-            ...steps.slow({
-              readyForChanges: null,
-              catchUp: [],
-              fetchInTime: null,
-              spread: { copies: 2, needed: 2, confirmed: ["b"] },
-            }),
-          },
-          put: steps.slow({ put: { success: true, copies: [] } }),
-          view: () => ({ nodes, writeQuorum: 2 }),
-        }),
-      ),
+      stub({
+        clock: new ManualClock(),
+        agreement: agreementOf(steps),
+        directory,
+        ...steps.instant("onRemoval"),
+        buckets: {
+          ...steps.slow({ set: null, remove: null }),
+          ...steps.instant("checkQuota"),
+          rule: () => ({ ttlSeconds: 1 }),
+          isPublic: () => false,
+        },
+        put: steps.slow({ put: { success: true, copies: [] } }),
+        view: () => ({ nodes }),
+      }),
     );
-    return { steps, files, directory, nodes, conditional };
+    return { steps, files, directory, nodes };
   }
 
   it.each<[string, (files: Files) => Promise<unknown>, string]>([
@@ -93,7 +62,7 @@ describe("the steps of a change", () => {
     ["setFacts", (files) => setFacts(files), "catchUp setFacts spread"],
     ["setBucket", (files) => files.bucketRequests.set("docs", { ttlSeconds: null }), "catchUp endAll set spread"],
     ["removeBucket", (files) => files.bucketRequests.remove("docs"), "catchUp endAll remove spread"],
-    ["remove", (files) => files.remove("docs", "a"), "readyForChanges catchUp remove spread"],
+    ["remove", (files) => files.remove("docs", "a"), "catchUp hide spread"],
     ["findDeleted of an expired file", (files) => files.findDeleted("docs", "a"), "catchUp end"],
   ])("wait for each other in %s", async (_name, change, expected) => {
     const { steps, files } = setUp();
@@ -116,34 +85,22 @@ describe("the steps of a change", () => {
   it("check the quota and the time before the body is read", async () => {
     const { steps, files, directory } = setUp();
     const put = () => steps.of(() => files.put(FILE, stub({}), signal));
-    expect(await put()).toBe("readyForChanges catchUp+checkQuota+put publish spread");
+    expect(await put()).toBe("catchUp+checkQuota+put publish spread");
     expect([steps.args["checkQuota"], steps.args["put"]?.[1]]).toEqual([[{ bucket: "docs", name: "a" }, 0], signal]);
     directory.clock.newMs.mockReturnValue(null);
-    expect(await put()).toBe("readyForChanges catchUp !DONT_KNOW (unfinished)");
-  });
-
-  it("ask the nodes that confirm it for 10 s, if one was silent before", async () => {
-    const { steps, files } = setUp();
-    steps.answer("catchUp", ["b"]);
-    expect(await steps.of(() => files.put(FILE, stub({})))).toMatch(/ publish spread fetchInTime$/);
-    expect(await steps.of(() => files.remove("docs", "a"))).toBe(
-      "readyForChanges catchUp hide spread fetchInTime catchUp hide spread",
-    );
-    expect([steps.result, steps.args["fetchInTime"]]).toEqual([true, ["b", 10_000]]);
-    steps.answer("fetchInTime", new Error("silent"));
-    await expect(files.remove("docs", "a")).rejects.toMatchObject({ code: "DONT_KNOW", cause: { message: "silent" } });
+    expect(await put()).toBe("catchUp !DONT_KNOW (unfinished)");
   });
 
   it("abandon an upload whose bytes or condition fail, and close the source of a copy", async () => {
-    const [{ steps, files, conditional }, close] = [setUp(), jest.fn()];
-    conditional.make.mockRejectedValue(new CaskError("PRECONDITION_FAILED", ""));
+    const [{ steps, files }, close] = [setUp(), jest.fn()];
+    steps.answer("decide", new CaskError("PRECONDITION_FAILED", ""));
     const copy = () =>
       steps.of(() =>
         files.writeOpened({ ...FILE, expected: "absent" }, stub({ kind: "stream", chunks: streamOf(), close }), {
           signal,
         }),
       );
-    expect(await copy()).toMatch(/put abandon !PRECONDITION_FAILED$/);
+    expect(await copy()).toMatch(/put decide abandon !PRECONDITION_FAILED$/);
     steps.answer("put", new Error("full"));
     expect(await copy()).toContain("put abandon !full");
     expect([close.mock.calls.length, steps.args["put"]?.[1]]).toEqual([2, signal]);
@@ -158,10 +115,6 @@ describe("the steps of a change", () => {
     await expect(setFacts(files)).rejects.toThrow("replaced or deleted meanwhile");
     directory.find.mockReturnValue(VERSION);
     expect(await steps.of(() => files.findDeleted("docs", "a"))).toBe("catchUp spread !PRECONDITION_FAILED");
-    steps.answer("spread", { copies: 1, needed: 3, failures: ["b", "c"] });
-    await expect(files.purgeDeleted()).rejects.toThrow(
-      "1 nodes noted the change, 3 are needed (CASK_WRITE_QUORUM): b; c",
-    );
     for (const node of nodes) node.version = "";
     await expect(setFacts(files)).rejects.toThrow("undo the change: upgrade them first: b, c");
     await expect(files.bucketRequests.set("docs", { quotaBytes: 1 })).rejects.toThrow("ignore the quota");

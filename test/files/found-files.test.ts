@@ -8,17 +8,15 @@ import { spyLog, streamOf, stub } from "../support/fakes/stub.ts";
 const { signal } = new AbortController();
 
 /** `silent`: the members that do not respond, for each time that all are asked. */
-function setUp(silent: string[][], { isJoined = true, keyCount = 0 } = {}) {
+function setUp(silent: string[][], { keyCount = 0 } = {}) {
   const clock = new ManualClock();
   const fetchFromAll = jest.fn(async () => silent.shift() ?? []);
   const keys = async function* () {
     for (let i = 0; i < keyCount; i++) yield `key ${i}`;
   };
   const found = new FoundFiles({
-    replication: { fetchFromAll },
-    agreement: { write: async () => undefined },
+    agreement: { fetchFromAll, write: async () => undefined },
     backend: { keys, get: async () => null, ready: true, count: keyCount },
-    isJoined: () => isJoined,
     rate: { take: async () => undefined },
     foreground: { yieldTo: async () => undefined },
     clock,
@@ -37,15 +35,11 @@ test("members that do not respond are asked again every second", async () => {
   expect(fetchFromAll).toHaveBeenCalledTimes(3);
 });
 
-test.each([
-  ["a member does not respond", true, "b, c did not respond"],
-  ["this node has not met its neighbors", false, "the neighbors did not respond"],
-])("no file is without a name while %s", async (_when, isJoined, message) => {
-  const silent = isJoined ? Array.from({ length: 9 }, () => ["b", "c"]) : [];
-  const { clock, fetchFromAll, found } = setUp(silent, { isJoined });
+test("no file is without a name while a member does not respond", async () => {
+  const { clock, fetchFromAll, found } = setUp(Array.from({ length: 9 }, () => ["b", "c"]));
   const asked = expect(found.askAll(signal)).rejects.toMatchObject({
     code: "DONT_KNOW",
-    message: expect.stringContaining(message),
+    message: expect.stringContaining("b, c did not respond"),
   });
   await clock.advance(4_000);
   await asked;
@@ -89,13 +83,11 @@ describe("the footers of replicas", () => {
     const found = new FoundFiles(
       stub({
         log,
-        isJoined: () => true,
         clock: steps.slow({ sleep: null }),
         rate: steps.slow({ take: null }),
         foreground: steps.slow({ yieldTo: null }),
         directory: { ...steps.slow({ write: true }), table: { version: () => null }, isDeleted: () => false },
-        agreement: { write: () => steps.take("acknowledged", []) },
-        replication: steps.slow({ fetchFromAll: [] }),
+        agreement: { write: () => steps.take("acknowledged", []), ...steps.slow({ fetchFromAll: [] }) },
         backend: { keys: () => streamOf(...blobs.keys()), get, ready: true, count: blobs.length },
       }),
     );

@@ -7,7 +7,7 @@ import { streamOf, stub } from "../support/fakes/stub.ts";
 /** A node that could not store a change of `docs/a`, which member b has. */
 async function withFullDisk() {
   const clock = new ManualClock();
-  const apply = async (parts: AsyncIterable<unknown>) => {
+  const apply = async (parts: AsyncIterable<unknown> | Iterable<unknown>) => {
     for await (const _part of parts);
     throw new CaskError("NO_SPACE", "the disk is full");
   };

@@ -2,7 +2,7 @@ import { silentLogger } from "../../src/core/log.ts";
 import { SystemRandom } from "../../src/core/random.ts";
 import { ListToken } from "../../src/files/agreement/list-token.ts";
 import { Directory } from "../../src/files/directory/directory.ts";
-import { DirectoryTable } from "../../src/files/directory/table.ts";
+import { openTable } from "../../src/files/directory/table.ts";
 import { Steps } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { spyLog, stub } from "../support/fakes/stub.ts";
@@ -11,7 +11,7 @@ const parts = { clock: new ManualClock(), random: new SystemRandom(), log: silen
 
 /** Starts a node on an image of its list. `identity` is what it keeps outside of the list. */
 async function start(identity: { namesToken: string | null }, image?: Uint8Array) {
-  const table = new DirectoryTable(":memory:", parts.random.hex(6), image);
+  const table = openTable(":memory:", parts.random.hex(6), image);
   const directory = new Directory({ path: ":memory:", ...parts }, table);
   const setNamesToken = async (token: string) => {
     identity.namesToken = token;

@@ -6,7 +6,7 @@ import { restoreFile } from "../../src/files/restored-files.ts";
 import { Steps } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { stub } from "../support/fakes/stub.ts";
-import { withAgreement } from "../support/files/agreement.ts";
+import { agreementOf } from "../support/files/agreement.ts";
 
 const UPLOAD = {
   bucket: "docs",
@@ -30,20 +30,15 @@ function setUp(partsCount = 1) {
     files: parts.filter(({ name }) => name >= from).slice(0, limit),
   }));
   const version = jest.fn().mockReturnValue(UPLOAD);
-  const spread = async (quorum?: number) => {
-    await steps.take(quorum === undefined ? "acknowledged" : "majority", []);
-    return { copies: 1, needed: 1 };
-  };
-  const own = withAgreement({
+  const own = {
     directory: {
       write: (name: string, ...args: unknown[]) => steps.take(name, args, true),
       newId: () => "1",
       clock: { wallMs: () => 0 },
       table: { version, list, uploads: () => [], knownDeletion: jest.fn() },
     },
-    replication: { ready: jest.fn(), spread, ...steps.slow({ catchUp: [], readyForChanges: null }) },
-    view: () => ({ writeQuorum: 1, nodes: ["a", "b", "c"] }),
-  });
+    agreement: agreementOf(steps),
+  };
   const files = {
     ...steps.slow({ write: {}, writeOpened: {} }),
     publish: (publication: Publication) => Files.prototype.publish.call({ options: own }, publication),
@@ -59,11 +54,11 @@ function setUp(partsCount = 1) {
 }
 
 test.each<[string, (uploads: MultipartUploads) => Promise<unknown>, string]>([
-  ["begin", (uploads) => uploads.begin(stub(UPLOAD)), "begin acknowledged"],
+  ["begin", (uploads) => uploads.begin(stub(UPLOAD)), "begin spread"],
   ["begin in an invalid bucket", (uploads) => uploads.begin(stub({ ...UPLOAD, bucket: "A" })), "!BAD_REQUEST"],
   ["begin without a name", (uploads) => uploads.begin(stub({ ...UPLOAD, name: "" })), "!BAD_REQUEST"],
   ["list", (uploads) => uploads.list("docs"), "catchUp"],
-  ["abort", (uploads) => uploads.abort("1"), "abandon endParts endParts acknowledged"],
+  ["abort", (uploads) => uploads.abort("1"), "abandon endParts endParts spread"],
   ["part 10,001", (uploads) => uploads.putPart({ id: "1", number: 10_001 }, stub({})), "!BAD_REQUEST"],
   ["part 1.5", (uploads) => uploads.putPart({ id: "1", number: 1.5 }, stub({})), "!BAD_REQUEST"],
   ["a restored part", (uploads) => uploads.putPart({ id: "1", number: 1, isRestored: true }, stub({})), "write"],
@@ -87,9 +82,7 @@ test("a part needs room in the quota, and a copied one has the size of its range
 test("the parts are read in steps of 500, and end after the file is shown", async () => {
   const { steps, complete, list } = setUp(501);
   steps.answer("catchUp", ["b"]);
-  expect(await steps.of(() => complete(501))).toBe(
-    "readyForChanges catchUp checkQuota finish publish acknowledged endParts",
-  );
+  expect(await steps.of(() => complete(501))).toBe("catchUp checkQuota finish publish spread endParts");
   expect(list.mock.calls.map(([, { from }]) => from)).toEqual(["parts/1/00001", "parts/1/00501"]);
   expect(steps.args).toMatchObject({
     finish: ["1", { sizeBytes: 1, details: expect.stringContaining(`${hash("md5", Buffer.of(0xab))}-1`) }],
@@ -105,30 +98,27 @@ test("an upload whose name could not be changed is unfinished again, unlike one 
   expect(await uploads.find("1")).toMatchObject(UPLOAD);
   version.mockReturnValue({ ...UPLOAD, sizeBytes: 1, details: { sha1: "ab" } });
   for (const work of [() => uploads.abort("1"), () => uploads.copyPart(stub({ id: "1" }), signal)])
-    expect(await steps.of(work)).toBe("acknowledged !NOT_FOUND");
+    expect(await steps.of(work)).toBe("spread !NOT_FOUND");
 });
 
 test("an upload or part that silent nodes may know is not called missing", async () => {
   const { steps, uploads, complete, version } = setUp();
   steps.answer("catchUp", ["b", "c"]);
   await expect(complete(2)).rejects.toThrow("may know part 2: b, c");
-  version.mockReturnValueOnce(null);
-  expect(await uploads.find("1")).toBe(UPLOAD);
   version.mockReturnValue(null);
-  await expect(uploads.find("1")).rejects.toThrow(/the upload.*: b, c/);
+  await expect(uploads.find("1")).rejects.toThrow(": b, c");
 });
 
 test.each([
-  [FINISHED, undefined, "acknowledged endParts"],
-  [FINISHED, "absent", "majority endParts"],
-  [{ ...FINISHED, details: { parts: [] } }, undefined, "acknowledged !NOT_FOUND"],
-  [{ ...FINISHED, state: "gone" }, undefined, "catchUp acknowledged !NOT_FOUND"],
+  [FINISHED, undefined, "spread endParts"],
+  [FINISHED, "absent", "spread endParts"],
+  [{ ...FINISHED, details: { parts: [] } }, undefined, "spread !NOT_FOUND"],
+  [{ ...FINISHED, state: "gone" }, undefined, "catchUp spread !NOT_FOUND"],
 ])("an upload that another node has ended succeeds only if it became a file (%#)", async (later, expected, rest) => {
   const { steps, complete, version } = setUp();
   version.mockReturnValueOnce(UPLOAD).mockReturnValue(later);
-  expect(await steps.answer("finish", false).of(() => complete(1, expected))).toBe(
-    `readyForChanges catchUp checkQuota finish ${rest}`,
-  );
+  expect(await steps.answer("finish", false).of(() => complete(1, expected))).toBe(`catchUp checkQuota finish ${rest}`);
+  expect(steps.args["spread"]).toEqual([expected && "majority"]);
 });
 
 test("a completion that has waited too long for an earlier one is not made, and the next one is", async () => {

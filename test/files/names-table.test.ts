@@ -1,5 +1,5 @@
-import { NamesTable } from "../../src/files/directory/names-table.ts";
 import { idAt } from "../../src/files/directory/stamp.ts";
+import { type DirectoryTable, openTable } from "../../src/files/directory/table.ts";
 
 const idOf = (ms: number) => idAt(ms).padEnd(32, "0");
 const version = (ms: number, name = "a") => ({
@@ -10,9 +10,9 @@ const version = (ms: number, name = "a") => ({
   sizeBytes: 1,
   details: '{"parts":[]}',
 });
-let table: NamesTable;
+let table: DirectoryTable;
 beforeEach(() => {
-  table = new NamesTable(":memory:", "own");
+  table = openTable(":memory:", "own");
 });
 afterEach(() => table.close());
 

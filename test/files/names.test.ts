@@ -4,7 +4,7 @@ import { UniqueFiles } from "../../src/files/unique-files.ts";
 import { Steps } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { outcomeOf, stub } from "../support/fakes/stub.ts";
-import { withAgreement } from "../support/files/agreement.ts";
+import { agreementOf } from "../support/files/agreement.ts";
 
 const END = "\u{10ffff}";
 
@@ -31,20 +31,18 @@ describe("a name that is used once", () => {
   const UNIQUE = `a_${"0".repeat(40)}`;
   const filesWith = (steps: Steps, isHidden = false) =>
     new UniqueFiles(
-      stub(
-        withAgreement({
-          clock: new ManualClock(),
-          files: steps.slow({ put: null, find: new CaskError("DONT_KNOW", "") }),
-          replication: { isCurrent: true, ...steps.slow({ spread: { copies: 1, needed: 1 } }) },
-          directory: { ...steps.slow({ write: null }), newId: () => "1", table: { isHidden: () => isHidden } },
-        }),
-      ),
+      stub({
+        clock: new ManualClock(),
+        files: steps.slow({ put: null, find: new CaskError("DONT_KNOW", "") }),
+        agreement: agreementOf(steps),
+        directory: { ...steps.slow({ write: null }), newId: () => "1", table: { isHidden: () => isHidden } },
+      }),
     );
 
   test.each([
     [UNIQUE, false, "find write spread"],
     ["a", false, "find !DONT_KNOW"],
-    [UNIQUE, true, "spread !NOT_FOUND"],
+    [UNIQUE, true, "find write spread"],
   ])("can be deleted while nodes are silent: %s, deleted before: %s", async (name, isHidden, expected) => {
     const steps = new Steps();
     expect(await steps.of(() => filesWith(steps, isHidden).remove(name))).toBe(expected);

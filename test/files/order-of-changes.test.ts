@@ -14,7 +14,6 @@ import { MultipartUploads } from "../../src/files/multipart-uploads.ts";
 import { Removal } from "../../src/files/removal.ts";
 import { restoreFile } from "../../src/files/restored-files.ts";
 import { Backups } from "../../src/files/system/backups.ts";
-import { KeyLease } from "../../src/files/system/key-lease.ts";
 import { KeyRows, type SealedKey } from "../../src/files/system/key-rows.ts";
 import { StoredKeys } from "../../src/files/system/stored-keys.ts";
 import { UniqueFiles } from "../../src/files/unique-files.ts";
@@ -22,12 +21,11 @@ import type { NamesQuery } from "../../src/peer/names-protocol.ts";
 import { Steps } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { spyLog, streamOf, stub } from "../support/fakes/stub.ts";
-import { withAgreement } from "../support/files/agreement.ts";
+import { agreementOf } from "../support/files/agreement.ts";
 
 const KEY = keyOfBytes(Buffer.from("a"));
 const { signal } = new AbortController();
 const [NOW_MS, DAY_MS] = [1e12, 86_400_000];
-const SPREAD = { copies: 2, needed: 2, failures: [], confirmed: [{}] };
 const NAME = { bucket: "docs", name: "a" };
 const DETAILS = { parts: [{ key: KEY, sizeBytes: 1, blobBytes: 1 }], sha1: "ab", modifiedMs: 5, metadata: {} };
 const FILE = stub<FileVersion>({ ...NAME, id: "id", state: "live", expiresMs: null, sizeBytes: 1, details: DETAILS });
@@ -48,6 +46,8 @@ function setUp() {
     list: returning(NOTHING),
     uploads: returning([]),
     seen: returning({}),
+    hasEnded: returning(true),
+    hasOpenProposal: returning(false),
     deletedByKey: returning([]),
     deletedBlobs: returning([]),
   };
@@ -60,25 +60,6 @@ function setUp() {
     clock: { wallMs: () => NOW_MS, certainMs: () => NOW_MS, newMs: returning(NOW_MS), isOwnWrong: false },
     write: (name: string, ...args: unknown[]) => steps.take(name, args, true),
     ...steps.slow({ add: null }),
-  };
-  const replication = {
-    isCurrent: true,
-    isComplete: true,
-    withinLimit: (work: unknown) => work,
-    isAnyAway: false,
-    mayBeNewer: returning(false),
-    seenByAll: () => ({ a: 1 }),
-    membersWith: () => [],
-    ...steps.slow({
-      ready: null,
-      readyForChanges: null,
-      catchUp: [],
-      spread: SPREAD,
-      fetchInTime: null,
-      afterLongAnswers: null,
-      fetchFromMajority: null,
-      catchUpWithAll: true,
-    }),
   };
   const buckets = {
     rule: returning({ ttlSeconds: null }),
@@ -97,18 +78,17 @@ function setUp() {
     return { success: true, copies: [{}, {}], wanted: 3 };
   };
   const opened = { kind: "stream", sizeBytes: 1, chunks: streamOf(), ...steps.instant("close") };
-  const parts = withAgreement({
+  const parts = {
     directory,
-    replication,
+    agreement: agreementOf(steps),
     buckets,
     view,
     log: spyLog(),
     clock: new ManualClock(),
     put: steps.slow({ put }),
     get: steps.slow({ open: opened, openRange: opened }),
-    elsewhere: steps.slow({ ask: null }),
     ...steps.instant("onRemoval"),
-  });
+  };
   return { ...parts, steps, table, files: new Files(stub(parts)) };
 }
 
@@ -125,20 +105,14 @@ describe("files", () => {
     ],
     ["another setting", (files) => files.bucketRequests.set("docs", { maxBytes: 1 }), "catchUp set spread"],
     ["deleting a bucket", (files) => files.bucketRequests.remove("docs"), "catchUp endAll remove spread"],
-    ["deleting no file", (files) => files.remove("docs", "a"), "readyForChanges catchUp spread"],
-    [
-      "a conditional deletion",
-      (files) => files.remove("docs", "a", "absent"),
-      "readyForChanges catchUp fetchFromMajority remove spread",
-    ],
+    ["deleting no file", (files) => files.remove("docs", "a"), "catchUp spread"],
   ])("%s is acknowledged only when enough nodes have it", async (_name, change, expected) => {
     const { steps, files, buckets, table } = setUp();
     buckets.rule.mockReturnValue({ ttlSeconds: 1 });
     table.expired.mockReturnValue(["old"]);
     expect(await steps.of(() => change(files))).toBe(expected);
-    steps.answer("spread", { ...SPREAD, copies: 1, failures: ["b is full", "c is slow"] });
+    steps.answer("spread", failure("TOO_FEW_COPIES"));
     expect(await steps.of(() => change(files))).toBe(`${expected} !TOO_FEW_COPIES`);
-    expect(String(steps.result)).toContain("b is full; c is slow");
   });
 
   test("invalid names are refused before any work", async () => {
@@ -156,11 +130,11 @@ describe("files", () => {
     expect(await steps.of(() => files.list("X", { limit: 1 }))).toBe("!BAD_REQUEST");
   });
 
-  test("an upload is noted before its replicas are made, and checked against changes of silent nodes", async () => {
+  test("an upload is noted before its replicas are made, and abandoned if its condition fails", async () => {
     const { steps, files, buckets } = setUp();
     const put = (more = {}) =>
       steps.of(() => files.put(stub({ ...NAME, ...more }), stub(steps.slow({ onStaged: null })), signal));
-    const stored = "readyForChanges catchUp+put onStaged note";
+    const stored = "catchUp+put onStaged note";
     expect(await put()).toBe(`${stored} publish spread`);
     expect(steps.result).toEqual({ version: FILE, isNew: true, copies: 2, replicas: 2, wanted: 3 });
     expect(steps.args["put"]?.[1]).toBe(signal);
@@ -168,9 +142,8 @@ describe("files", () => {
       [NAME, 0],
       [NAME, 1],
     ]);
-    expect(await put({ expected: "present" })).toBe(`${stored} fetchFromMajority spread abandon !PRECONDITION_FAILED`);
-    steps.answer("catchUp", ["b"]);
-    expect(await put()).toBe(`${stored} publish spread fetchInTime`);
+    steps.answer("decide", failure("PRECONDITION_FAILED"));
+    expect(await put({ expected: "present" })).toBe(`${stored} decide abandon !PRECONDITION_FAILED`);
     steps.answer("publish", false);
     expect(await put()).toBe(`${stored} publish !INTERNAL`);
     steps.answer("note", failure("NO_SPACE"));
@@ -181,39 +154,34 @@ describe("files", () => {
     const { steps, files, buckets, directory } = setUp();
     buckets.rule.mockReturnValue({ ttlSeconds: 1 });
     directory.clock.newMs.mockReturnValue(null);
-    expect(await steps.of(() => files.put(stub(NAME), stub({})))).toBe(
-      "readyForChanges catchUp !DONT_KNOW (unfinished)",
-    );
+    expect(await steps.of(() => files.put(stub(NAME), stub({})))).toBe("catchUp !DONT_KNOW (unfinished)");
   });
 
-  test("a deletion leaves a marker while nodes are away, and repeats it for a version that arrives late", async () => {
-    const { steps, files, table, replication } = setUp();
-    const remove = () => steps.of(() => files.remove("docs", "a"));
-    table.find.mockReturnValue(FILE);
-    expect(await remove()).toBe("readyForChanges catchUp remove spread");
-    replication.isAnyAway = true;
-    expect(await remove()).toBe("readyForChanges catchUp hide spread");
+  test("a deletion leaves a marker if there is a file, or silent nodes may know one", async () => {
+    const { steps, files, table } = setUp();
+    const remove = async () => [await steps.of(() => files.remove("docs", "a")), steps.result];
+    expect(await remove()).toEqual(["catchUp spread", false]);
+    table.find.mockReturnValueOnce(FILE);
+    expect(await remove()).toEqual(["catchUp hide spread", true]);
     steps.answer("catchUp", ["b"]);
-    expect(await remove()).toBe("readyForChanges catchUp hide spread fetchInTime catchUp hide spread");
-    table.find.mockReturnValue(null);
-    expect([await remove(), steps.result]).toEqual(["readyForChanges catchUp hide spread fetchInTime catchUp", true]);
+    expect(await remove()).toEqual(["catchUp hide spread", true]);
   });
 
   test("restoring ends an expired version, closes its source, and keeps a newer file", async () => {
     const { steps, files, table } = setUp();
     const restore = () => steps.of(() => files.undelete("docs", "a", signal));
     table.find.mockReturnValue({ ...FILE, expiresMs: NOW_MS });
-    expect(await restore()).toBe("catchUp end open readyForChanges catchUp+put note publish spread close");
+    expect(await restore()).toBe("catchUp end open catchUp+put note publish spread close");
     expect([steps.args["open"]?.[1], steps.args["put"]?.[1]]).toEqual([signal, signal]);
     table.find.mockReturnValue({ ...FILE, expiresMs: NOW_MS + 1 });
     expect(await restore()).toBe("catchUp spread !PRECONDITION_FAILED");
   });
 
   test("a node that is out of date asks another one whether a blob was deleted", async () => {
-    const { steps, files, replication } = setUp();
+    const { steps, files, agreement } = setUp();
     const check = () => steps.of(() => files.deletedBlobs.assertAllowed(KEY));
     expect([files.deletedBlobs.mayHave(KEY), await check()]).toEqual([false, ""]);
-    replication.mayBeNewer.mockImplementation((_bucket, name) => name === `blobs/${KEY}`);
+    agreement.mayBeNewer.mockImplementation((_bucket, name) => name === `blobs/${KEY}`);
     steps.answer("ask", { files: [FILE] }, NOTHING, null);
     expect([files.deletedBlobs.mayHave(KEY), await check(), await check(), await check()]).toEqual([
       true,
@@ -224,31 +192,14 @@ describe("files", () => {
     expect(steps.args["ask"]).toMatchObject([{ kind: "file", prefix: `blobs/${KEY}`, limit: 1 }]);
   });
 
-  test("a node that is out of date answers for names only if no other can", async () => {
-    const { steps, files, replication } = setUp();
-    const find = () => steps.of(() => files.find("docs", "a"));
-    replication.isCurrent = false;
-    replication.mayBeNewer.mockImplementation((_bucket, name) => name !== "a");
-    steps.answer("ask", { files: [FILE] }, NOTHING, null);
-    expect([await find(), steps.result]).toEqual(["ready ask", FILE]);
-    expect(await find()).toBe("ready ask !NOT_FOUND");
-    expect(await find()).toBe("ready ask afterLongAnswers catchUp !NOT_FOUND");
-    expect(await steps.of(() => files.find("docs", "b"))).toBe("ready ask afterLongAnswers !DONT_KNOW");
-    expect(await steps.of(() => files.list("docs", { limit: 1 }))).toBe("ready ask afterLongAnswers catchUp");
-    expect(await steps.of(() => files.answer(stub({})))).toBe("ready !DONT_KNOW");
+  test.each(["file", "list"])("the node that asks for a %s learns who is silent", async (kind) => {
+    const { steps, files } = setUp();
+    const query = stub<NamesQuery>({ kind, bucket: "docs", prefix: "a", limit: 1 });
+    expect(await files.answer(query)).toEqual(NOTHING);
+    steps.answer("catchUp", ["b", "c"]);
+    await expect(files.answer(query)).rejects.toThrow(": b, c");
+    await expect(files.listAll()).rejects.toThrow(": b, c");
   });
-
-  test.each(["file", "list"])(
-    "the node that asks for a %s counts as a witness, and learns who is silent",
-    async (kind) => {
-      const { steps, files } = setUp();
-      const query = stub<NamesQuery>({ kind, bucket: "docs", prefix: "a", limit: 1 });
-      expect([await files.answer(query), steps.args["catchUp"]]).toEqual([NOTHING, [query]]);
-      steps.answer("catchUp", ["b", "c"]);
-      await expect(files.answer(query)).rejects.toThrow(": b, c");
-      await expect(files.listAll()).rejects.toThrow(": b, c");
-    },
-  );
 
   test("expired files are ended in batches, which need no quorum", async () => {
     const parts = setUp();
@@ -281,12 +232,12 @@ describe("an upload in parts", () => {
   test("is unknown only if all nodes say so", async () => {
     const { steps, uploads, table } = begun();
     expect(await steps.of(() => uploads.find("id"))).toBe("");
-    table.version.mockReturnValueOnce(null).mockReturnValueOnce(null);
-    expect(await steps.of(() => uploads.find("id"))).toBe("ready catchUp");
+    table.version.mockReturnValueOnce(null);
+    expect(await steps.of(() => uploads.find("id"))).toBe("catchUp");
     table.version.mockReturnValue(null);
-    expect(await steps.of(() => uploads.abort("id"))).toBe("ready catchUp !NOT_FOUND");
+    expect(await steps.of(() => uploads.abort("id"))).toBe("catchUp !NOT_FOUND");
     expect(await steps.answer("catchUp", ["b", "c"]).of(() => uploads.copyPart(stub({}), signal))).toBe(
-      "ready catchUp !DONT_KNOW",
+      "catchUp !DONT_KNOW",
     );
     expect(String(steps.result)).toContain("b, c");
   });
@@ -295,8 +246,7 @@ describe("an upload in parts", () => {
     const { steps, uploads, buckets } = begun();
     const put = (number: number) => steps.of(() => uploads.putPart({ id: "id", number }, stub({}), signal));
     for (const number of [0, 1.5, 10_001]) expect(await put(number)).toBe("!BAD_REQUEST");
-    for (const number of [1, 10_000])
-      expect(await put(number)).toBe("readyForChanges catchUp+put begin publish spread");
+    for (const number of [1, 10_000]) expect(await put(number)).toBe("catchUp+put begin publish spread");
     expect(steps.args["put"]?.[1]).toBe(signal);
     expect(buckets.checkQuota).toHaveBeenCalledWith(OPENED, 0);
   });
@@ -307,15 +257,15 @@ describe("an upload in parts", () => {
       steps.of(() =>
         uploads.complete(stub({ id: "id", parts: [{ number: 1, etag }], ...steps.slow({ check: undefined }) })),
       );
-    expect(await complete()).toBe("readyForChanges catchUp check finish publish spread endParts");
-    expect(await complete("other")).toBe("readyForChanges catchUp !BAD_REQUEST");
+    expect(await complete()).toBe("catchUp check finish publish spread endParts");
+    expect(await complete("other")).toBe("catchUp !BAD_REQUEST");
     steps.answer("catchUp", ["b"]);
-    expect(await complete("other")).toBe("readyForChanges catchUp !DONT_KNOW");
-    expect(await complete()).toContain("publish spread fetchInTime endParts");
+    expect(await complete("other")).toBe("catchUp !DONT_KNOW");
+    expect(await complete()).toContain("publish spread endParts");
     steps.answer("finish", false);
-    expect(await complete()).toBe("readyForChanges catchUp check finish catchUp spread !NOT_FOUND");
+    expect(await complete()).toBe("catchUp check finish catchUp spread !NOT_FOUND");
     table.version.mockReturnValue(FILE).mockReturnValueOnce(OPENED);
-    expect([await complete(), steps.result]).toEqual(["readyForChanges catchUp check finish spread endParts", FILE]);
+    expect([await complete(), steps.result]).toEqual(["catchUp check finish spread endParts", FILE]);
   });
 
   test("from a backup is aborted if it fails, and checks the end of the body after the last part", async () => {
@@ -344,19 +294,13 @@ describe("an upload in parts", () => {
 });
 
 test.each([
-  [1, "public-read", "catchUp setFacts spread"],
-  [1, "private", "catchUp !DONT_KNOW"],
-  [2, "public-read", "catchUp !DONT_KNOW"],
-] as const)(
-  "with a quorum of %i of 3 and silent nodes, the ACL %s is set by: %s",
-  async (writeQuorum, acl, expected) => {
-    const parts = setUp();
-    const nodes = Array(3).fill({ version: "0.2.0" });
-    const files = new Files(stub({ ...parts, view: () => ({ writeQuorum, nodes }) }));
-    const set = () => files.setFacts(async () => stub({ details: { acl } }), { acl }); // silent nodes may have another one
-    expect(await parts.steps.answer("catchUp", ["b", "c"]).of(set)).toBe(expected);
-  },
-);
+  ["public-read", "catchUp setFacts spread"],
+  ["private", "catchUp !DONT_KNOW"],
+] as const)("with a low quorum and silent nodes, the ACL %s is set by: %s", async (acl, expected) => {
+  const { steps, files } = setUp();
+  const set = () => files.setFacts(async () => stub({ details: { acl } }), { acl }); // silent nodes may have another one
+  expect(await steps.answer("catchUp", ["b", "c"]).of(set)).toBe(expected);
+});
 
 test("an entry of a cache needs one node, and is abandoned if another upload was first", async () => {
   const parts = setUp();
@@ -366,9 +310,9 @@ test("an entry of a cache needs one node, and is abandoned if another upload was
   expect(await put(false, "..")).toBe("!BAD_REQUEST");
   expect(await put(false)).toBe("put note publish spread");
   expect([steps.args["put"], steps.args["spread"]]).toMatchObject([[{ quorum: 1 }, signal], [1]]);
-  steps.answer("fetchFromMajority", failure("DONT_KNOW"), failure("PRECONDITION_FAILED"));
-  expect(await put(true)).toBe("ready catchUp put note fetchFromMajority publish spread");
-  expect(await put(true)).toBe("ready catchUp put note fetchFromMajority abandon !PRECONDITION_FAILED");
+  steps.answer("decide", failure("DONT_KNOW"), failure("PRECONDITION_FAILED"));
+  expect(await put(true)).toBe("catchUp put note catchUp decide publish spread");
+  expect(await put(true)).toBe("catchUp put note catchUp decide abandon !PRECONDITION_FAILED");
   steps.answer("publish", false);
   expect(await put(false)).toBe("put note publish spread");
   table.version.mockReturnValue(null);
@@ -380,32 +324,14 @@ test("a name with a hash is deleted also if it is uncertain whether it exists", 
   const { steps, table } = parts;
   const unique = new UniqueFiles(stub({ ...parts, bucket: "docs" }));
   const remove = (name = `a_${"0".repeat(40)}.txt`) => steps.of(() => unique.remove(name));
-  expect(await remove()).toBe("ready catchUp spread !NOT_FOUND"); // another API may have failed to delete it
+  expect(await remove()).toBe("catchUp !NOT_FOUND");
   steps.answer("catchUp", ["b"]);
-  expect([await remove(), await remove("a.txt")]).toEqual(["ready catchUp hide spread", "ready catchUp !DONT_KNOW"]);
-  table.isHidden.mockReturnValue(true);
-  expect(await remove()).toBe("spread !NOT_FOUND");
+  expect([await remove(), await remove("a.txt")]).toEqual(["catchUp hide spread", "catchUp !DONT_KNOW"]);
   for (const path of [".", "a/", "a".repeat(973)])
     expect(await steps.of(() => unique.put(path, undefined, stub({}), signal))).toBe("!BAD_REQUEST");
   table.isHidden.mockReturnValue(false);
   await unique.put("a".repeat(972), undefined, stub({}), signal);
   expect(steps.args["put"]?.[1]).toBe(signal);
-});
-
-test("a unique name is called missing only if its deletion is on enough nodes", async () => {
-  const parts = setUp();
-  const { steps, table, replication } = parts;
-  const remove = (name = "a.txt") => steps.of(() => new UniqueFiles(stub({ ...parts, bucket: "docs" })).remove(name));
-  table.isHidden.mockReturnValue(true).mockReturnValueOnce(false); // it is fetched meanwhile
-  expect(await remove()).toBe("ready catchUp spread !NOT_FOUND");
-  table.isHidden.mockReturnValue(false);
-  replication.isCurrent = false;
-  steps.answer("ask", NOTHING);
-  expect(await remove()).toBe("ready ask !DONT_KNOW");
-  expect(await remove(`a_${"0".repeat(40)}.txt`)).toBe("ready ask hide spread");
-  const removing = remove();
-  replication.isCurrent = true;
-  expect(await removing).toMatch(/!DONT_KNOW$/);
 });
 
 describe("removal", () => {
@@ -420,10 +346,9 @@ describe("removal", () => {
     const { steps, step, table } = removing();
     table.deletedByKey.mockReturnValue([KEY]);
     table.deletedBlobs.mockReturnValue([KEY]);
-    const rest =
-      "catchUpWithAll endAll endHidden catchUpWithAll catchUpWithAll beginRemoval removeReplica endRemoval purge";
-    expect(await step()).toBe(`catchUp removeReplica fetchFromMajority removeReplica ${rest}`);
-    expect(await step()).toBe(`removeReplica fetchFromMajority ${rest}`);
+    const rest = "fetchFromAll endHidden fetchFromAll beginRemoval removeReplica endRemoval purge";
+    expect(await step()).toBe(`catchUp removeReplica majority removeReplica ${rest}`);
+    expect(await step()).toBe(`removeReplica majority ${rest}`);
     expect(steps.args).toMatchObject({
       beginRemoval: [NOW_MS - 7, 1_000, 0, { a: 1 }],
       endRemoval: [["id"]],
@@ -433,16 +358,15 @@ describe("removal", () => {
   });
 
   test.each([
-    [998, "idle", undefined],
-    [999, "busy", undefined],
-    [1_000, "busy", [1]],
-  ])("after %i expired files and one of a full bucket is %s", async (count, result, spread) => {
+    [998, "idle"],
+    [999, "busy"],
+  ])("after %i expired files and one of a full bucket is %s", async (count, result) => {
     const { steps, step, table, buckets } = removing();
     buckets.rule.mockReturnValue({ ttlSeconds: 2 });
     buckets.settings.mockReturnValue({ maxBytes: 5 });
     table.expired.mockReturnValue(Array(count).fill("id"));
     expect(await step()).not.toContain("+");
-    expect([steps.result, steps.args["spread"]]).toEqual([result, spread]);
+    expect([steps.result, steps.args["spread"]]).toEqual([result, [1]]);
     expect(table.expired.mock.lastCall?.[1]).toEqual({ untilMs: NOW_MS - 2_000 });
   });
 
@@ -498,18 +422,6 @@ test("an access key exists only while its secrets do", async () => {
   ]);
 });
 
-test("stored keys are trusted for ten seconds from the time when enough nodes were asked", async () => {
-  const [clock, steps] = [new ManualClock(), new Steps()];
-  const view = () => ({ nodes: [1, 2, 3], joined: true, leastReplicas: 1 });
-  const lease = new KeyLease(
-    stub({ clock, view, replication: { isComplete: true, ...steps.slow({ fetchFromAll: [] }) } }),
-  );
-  steps.answer("fetchFromAll", ["b", "c"], () => clock.advance(9_999).then(() => ["b"]));
-  expect([await lease.renew(), lease.isValid, await lease.renew(), lease.isValid]).toEqual([false, false, true, true]);
-  await clock.advance(1);
-  expect(lease.isValid).toBe(false);
-});
-
 test("settings of a bucket are written row by row, and have limits", async () => {
   const { directory, steps, table } = setUp();
   const buckets = new Buckets(stub(directory));
@@ -530,7 +442,6 @@ test("a stored key has limits, and is taken back if too few nodes note it", asyn
       ...parts,
       random: new SeededRandom(1),
       view: () => ({ ...parts.view(), joined: true }),
-      replication: { ...parts.replication, fetchFromAll: async () => [] },
       configured: [{ name: "root", right: "admin", buckets: null }],
       secrets: ["secret"],
     }),
@@ -543,11 +454,11 @@ test("a stored key has limits, and is taken back if too few nodes note it", asyn
   expect([await add("root"), await add("a", 100), steps.args["spread"]]).toEqual([
     "!PRECONDITION_FAILED",
     "add add spread",
-    [2],
+    ["majority"],
   ]);
-  steps.answer("spread", { ...SPREAD, copies: 1, failures: ["b is full"] });
-  expect(await add("a")).toBe("add add spread remove remove !TOO_FEW_COPIES");
-  expect(String(steps.result)).toContain("needed; b is full");
+  steps.answer("spread", new CaskError("TOO_FEW_COPIES", "b is full"), 1);
+  expect(await add("a")).toBe("add add spread spread remove remove !TOO_FEW_COPIES");
+  expect(String(steps.result)).toContain("b is full. The key was not added");
 });
 
 test("a long answer is stored ten parts at a time, and discarded if it ends early", async () => {

@@ -1,90 +1,50 @@
-import { Readable } from "node:stream";
-import type { ClusterView } from "../../src/cluster/cluster-view.ts";
-import { CaskError } from "../../src/core/errors.ts";
 import type { Key } from "../../src/core/key.ts";
-import { silentLogger } from "../../src/core/log.ts";
-import { SystemRandom } from "../../src/core/random.ts";
-import { Replication } from "../../src/files/agreement/replication.ts";
 import { Buckets } from "../../src/files/buckets.ts";
-import { Directory } from "../../src/files/directory/directory.ts";
 import { Removal } from "../../src/files/removal.ts";
 import { Backups, HOLD_MS } from "../../src/files/system/backups.ts";
-import type { MemberRequests } from "../../src/peer/peer.ts";
 import { Steps } from "../conformance/steps.ts";
-import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { spyLog, stub } from "../support/fakes/stub.ts";
+import { agreementOf } from "../support/files/agreement.ts";
+import { LinkedNodes } from "../support/files/linked-nodes.ts";
 
 const TWO_DAYS_MS = 2 * 86_400_000;
 
-/** Two nodes that know each other, until `isDivided`. */
-async function openPair(
-  clock: ManualClock,
-  onRemoval: () => void = () => undefined,
-  removeReplica: (key: Key) => Promise<void> = async () => undefined,
-) {
-  const network = { isDivided: false };
-  const parts = { clock, random: new SystemRandom(), log: silentLogger() };
-  const directories = {
-    a: await Directory.open({ path: ":memory:", ...parts }),
-    b: await Directory.open({ path: ":memory:", ...parts }),
-  };
-  for (const directory of Object.values(directories)) await directory.write("markComplete");
-  const replications = { a: replicationOf("a"), b: replicationOf("b") };
-
-  function replicationOf(self: "a" | "b"): Replication {
-    const view = () => viewOf(self);
-    return new Replication({ directory: directories[self], view, onRemoval, ...parts });
-  }
-  function viewOf(self: "a" | "b"): ClusterView {
-    const nodes = (["a", "b"] as const).map((uuid) => {
-      const member: Pick<MemberRequests, "fetchChanges"> = {
-        async fetchChanges(request, use) {
-          if (network.isDivided) throw new CaskError("PEER_FAILED", "the network is divided");
-          const answer = [...replications[uuid].answer(request)];
-          return use(Readable.from(answer));
-        },
-      };
-      return { uuid, baseUrl: uuid, live: uuid === self || !network.isDivided, peer: { member } };
-    });
-    const node = (uuid: string) => nodes.find((each) => each.uuid === uuid);
-    return { self, nodes, node, joined: true, writeQuorum: 1, leastReplicas: 1 } as unknown as ClusterView;
-  }
+/** Two nodes with a quorum of one. The removal runs on the first. */
+async function openPair(removeReplica: (key: Key) => Promise<void> = async () => undefined) {
+  const network = await LinkedNodes.open(["a", "b"], 1);
+  const { clock, parts, directories, agreements } = network;
+  const own = { directory: directories.a, agreement: agreements.a, view: () => network.viewOf("a") };
   const removal = new Removal({
-    directory: directories.a,
+    ...parts,
+    ...own,
     buckets: new Buckets(directories.a),
-    replication: replications.a,
-    view: () => viewOf("a"),
     removeReplica,
     keepMs: 7 * 86_400_000,
-    ...parts,
   });
-  for (const replication of Object.values(replications)) await replication.ready(); // they compare their clocks
-  return { network, directories, replications, removal };
+  return { clock, network, directories, agreements, removal };
 }
 
 const { signal } = new AbortController();
 const upload = { bucket: "docs", name: "a", expiresMs: null, sizeBytes: 0, details: '{"parts":[]}' };
 
 it("keeps a file whose upload looks abandoned to a node that missed its end", async () => {
-  const clock = new ManualClock();
-  const { network, directories, replications, removal } = await openPair(clock);
+  const { clock, network, directories, agreements, removal } = await openPair();
   const id = directories.b.newId();
   await directories.b.write("begin", { id, ...upload });
-  await replications.a.step();
-  network.isDivided = true;
+  await agreements.a.fetchFromAll();
+  network.apart = "b";
   await directories.b.write("publish", id);
   await clock.advance(TWO_DAYS_MS);
   await removal.step(signal);
-  network.isDivided = false;
-  await replications.a.step();
-  await replications.b.step();
+  network.apart = "";
+  await agreements.a.fetchFromAll();
+  await agreements.b.fetchFromAll();
   expect(directories.b.table.find("docs", "a")?.id).toBe(id);
   expect(directories.a.table.find("docs", "a")?.id).toBe(id);
 });
 
 it("ends an abandoned upload when all members respond", async () => {
-  const clock = new ManualClock();
-  const { directories, removal } = await openPair(clock);
+  const { clock, directories, removal } = await openPair();
   const id = directories.b.newId();
   await directories.b.write("begin", { id, ...upload });
   await removal.step(signal);
@@ -97,9 +57,10 @@ it("reports a blob that was deleted on another node when this node knows that", 
   const key = `sha1:${"0".repeat(40)}`;
   const known: string[][] = [];
   const onRemoval = () => void known.push([...pair.directories.a.table.deletedByKey()]);
-  const pair = await openPair(new ManualClock(), onRemoval);
+  const pair = await openPair();
+  pair.network.onRemoval = onRemoval;
   await pair.directories.b.add("", `blobs/${key}`);
-  await pair.replications.a.step();
+  await pair.agreements.a.fetchFromAll();
   expect(known).toEqual([[key]]);
 });
 
@@ -108,7 +69,7 @@ it("removes the other deleted blobs if the disk can't delete one, and tries it a
   const [first] = keys;
   const broken = new Set([first]);
   const removed: Key[] = [];
-  const { directories, removal } = await openPair(new ManualClock(), undefined, async (key) => {
+  const { directories, removal } = await openPair(async (key) => {
     if (broken.has(key)) throw new Error("EIO");
     removed.push(key);
   });
@@ -122,9 +83,8 @@ it("removes the other deleted blobs if the disk can't delete one, and tries it a
 });
 
 it("removes the bytes of deleted files when an operator purges them, but not those of later ones", async () => {
-  const clock = new ManualClock();
   const removed: Key[] = [];
-  const { network, directories, replications, removal } = await openPair(clock, undefined, async (key) => {
+  const { clock, network, directories, agreements, removal } = await openPair(async (key) => {
     removed.push(key);
   });
   const keys = [1, 2, 3].map((digit) => `sha1:${String(digit).repeat(40)}` as Key);
@@ -136,7 +96,7 @@ it("removes the bytes of deleted files when an operator purges them, but not tho
     await directories.b.write("remove", "docs", "a");
   };
   const step = async () => {
-    await replications.a.step();
+    await agreements.a.fetchFromAll();
     await removal.step(signal);
     return removed;
   };
@@ -144,19 +104,19 @@ it("removes the bytes of deleted files when an operator purges them, but not tho
   expect(await step()).toEqual([]);
   await directories.b.add("", "purged-files");
   expect(await step()).toEqual(keys.slice(0, 1));
-  network.isDivided = true;
+  network.apart = "b";
   await deleteFile(keys[1]);
   await directories.b.add("", "purged-files");
   await clock.advance(3_600_000);
   await deleteFile(keys[2]);
-  network.isDivided = false;
+  network.apart = "";
   expect(await step()).toEqual(keys.slice(0, 1)); // when each was deleted is unknown here
   await directories.b.add("", "purged-files");
   expect(new Set(await step())).toEqual(new Set(keys));
 });
 
 it("knows after a purge which names were deleted, so that late uploads do not bring them back", async () => {
-  const { directories, removal } = await openPair(new ManualClock());
+  const { directories, removal } = await openPair();
   const id = directories.a.newId();
   await directories.a.write("hide", "docs", "b", id);
   await directories.a.write("end", id);
@@ -166,8 +126,7 @@ it("knows after a purge which names were deleted, so that late uploads do not br
 });
 
 it("ends parts that a crash left after their upload was complete", async () => {
-  const clock = new ManualClock();
-  const { directories, removal } = await openPair(clock);
+  const { clock, directories, removal } = await openPair();
   const { a } = directories;
   const [complete, open] = [a.newId(), a.newId()];
   await a.write("begin", { id: complete, ...upload });
@@ -189,76 +148,52 @@ it("ends parts that a crash left after their upload was complete", async () => {
   expect(a.table.version(complete)?.state).toBe("live");
 });
 
-it("asks the others before each answer while a node has just started, because they do not notify it yet", async () => {
-  const clock = new ManualClock();
-  const { directories, replications } = await openPair(clock);
-  const { a, b } = directories;
-  await replications.a.ready();
-  await b.add("docs", "first");
-  await replications.a.ready();
-  expect(a.table.find("docs", "first")).not.toBeNull();
-  await clock.advance(10_000);
-  await b.add("docs", "second");
-  await replications.a.ready();
-  expect(a.table.find("docs", "second")).toBeNull(); // b would have announced it
-});
-
 it("removes nothing after its start before it has heard what the others have changed", async () => {
   const removed: string[] = [];
-  const clock = new ManualClock();
-  const { network, directories, replications, removal } = await openPair(
-    clock,
-    undefined,
-    async (key) => void removed.push(key),
-  );
+  const { clock, network, directories, agreements, removal } = await openPair(async (key) => void removed.push(key));
   const key = `sha1:${"1".repeat(40)}`;
   await directories.a.add("", `blobs/${key}`);
-  await replications.b.step();
-  network.isDivided = true;
+  await agreements.b.fetchFromAll();
+  network.apart = "b";
   await directories.b.write("remove", "", `blobs/${key}`); // it is allowed again
+  await clock.advance(5_000);
   expect(await removal.step(signal)).toMatchObject({ afterMs: expect.any(Number) });
-  network.isDivided = false;
+  network.apart = "";
   await removal.step(signal);
   expect(removed).toEqual([]);
 });
 
 it("ends expired files by the clocks of most nodes, and none while these are unknown", async () => {
-  const clock = new ManualClock();
-  const { network, directories, removal } = await openPair(clock);
+  const { clock, network, directories, removal } = await openPair();
   const { a } = directories;
   const id = a.newId();
   await a.write("begin", { id, ...upload, expiresMs: clock.wallMs() + 1_000 });
   await a.write("publish", id);
-  network.isDivided = true;
+  network.apart = "b";
   await clock.advance(120_000);
   await removal.step(signal);
   expect(a.table.version(id)?.state).toBe("live");
-  network.isDivided = false;
+  network.apart = "";
   await removal.step(signal);
   expect(a.table.version(id)?.state).toBe("gone");
 });
 
 it("ends no file while too few nodes respond to say which rules are in force", async () => {
-  const clock = new ManualClock();
-  const { directories, replications, removal } = await openPair(clock);
+  const { clock, directories, agreements, removal } = await openPair();
   const { a } = directories;
   const id = a.newId();
   await a.write("begin", { id, ...upload, expiresMs: clock.wallMs() - 1_000 });
   await a.write("publish", id);
-  const asked = jest.spyOn(replications.a, "fetchFromMajority");
-  asked.mockRejectedValueOnce(new CaskError("DONT_KNOW", "too few"));
+  jest.spyOn(agreements.a.majority, "fetch").mockResolvedValueOnce(false);
   await removal.step(signal);
   expect(a.table.version(id)?.state).toBe("live");
-  asked.mockRejectedValueOnce(new Error("a bug"));
-  await expect(removal.step(signal)).rejects.toThrow("a bug");
   await removal.step(signal);
   expect(a.table.version(id)?.state).toBe("gone");
 });
 
 it.each(["ends", "is killed"])("keeps deleted bytes for a running backup until it %s", async (end) => {
-  const clock = new ManualClock();
   const removed: Key[] = [];
-  const { directories, removal } = await openPair(clock, undefined, async (key) => void removed.push(key));
+  const { clock, directories, removal } = await openPair(async (key) => void removed.push(key));
   const [backups, id, key] = [new Backups(directories.a), directories.a.newId(), `sha1:${"1".repeat(40)}`];
   await backups.hold("one");
   const details = JSON.stringify({ parts: [{ key, sizeBytes: 1, blobBytes: 2 }] });
@@ -282,6 +217,8 @@ describe("a step of the removal", () => {
     const [steps, log] = [new Steps().answer("beginRemoval", []), spyLog()];
     const table = {
       seen: jest.fn(() => ({ a: 1 })),
+      hasEnded: () => true,
+      hasOpenProposal: jest.fn(() => false),
       deletedByKey: () => ["k"],
       deletedBlobs: () => ["k"],
       ended: jest.fn((): string[] => []),
@@ -289,7 +226,7 @@ describe("a step of the removal", () => {
       list: () => ({ files: [] }),
       find: () => ({ changedMs: NOW_MS, details: { shownMs: 5 } }),
     };
-    const clock = { certainMs: () => NOW_MS, isOwnWrong: false };
+    const clock = { certainMs: () => NOW_MS, wallMs: () => NOW_MS, isOwnWrong: false };
     const others = [..."abc"].filter((uuid) => uuid !== self).map((uuid) => ({ uuid, live: uuid !== "a" }));
     const removal = new Removal(
       stub({
@@ -302,12 +239,7 @@ describe("a step of the removal", () => {
           rule: () => ({ ttlSeconds: 2, isForAll: true }),
           settings: () => ({ maxBytes: 9 }),
         },
-        replication: {
-          ...steps.slow({ catchUp: [], fetchFromMajority: null, catchUpWithAll: true, spread: null }),
-          isComplete: true,
-          seenByAll: () => ({ a: 1 }),
-          membersWith: ({ a = 0 }) => (a > 1 ? [] : others),
-        },
+        agreement: { ...agreementOf(steps), nodesWith: ({ a = 0 }) => (a > 1 ? [] : others) },
         view: () => ({ self }),
       }),
     );
@@ -317,7 +249,7 @@ describe("a step of the removal", () => {
   it("abandons uploads after a day, and forgets versions a day after their bytes", async () => {
     const { steps, table, step } = setUp();
     expect(await step()).toBe(
-      "catchUp removeReplica fetchFromMajority removeReplica catchUpWithAll endAll endHidden shrink catchUpWithAll catchUpWithAll beginRemoval endRemoval purge",
+      "catchUp removeReplica majority removeReplica fetchFromAll endAll endHidden shrink spread fetchFromAll beginRemoval endRemoval purge",
     );
     expect([table.ended.mock.lastCall, table.expired.mock.lastCall]).toEqual([
       [NOW_MS, NOW_MS - DAY_MS, 1_000],
@@ -327,15 +259,15 @@ describe("a step of the removal", () => {
       endAll: [["old"]],
       shrink: ["docs", 9],
       beginRemoval: [NOW_MS - 7, 1_000, 60_005, { a: 1 }],
-      purge: [NOW_MS - 7 - DAY_MS, {}, 1_000],
+      purge: [NOW_MS - 7 - DAY_MS, { a: 1 }, 1_000],
     });
   });
 
-  it("counts no change as settled while a member does not respond", async () => {
-    const { steps, step } = setUp();
-    steps.answer("catchUpWithAll", false);
+  it("abandons no upload and removes no parts while a proposal may still publish them", async () => {
+    const { steps, table, step } = setUp();
+    table.hasOpenProposal.mockReturnValue(true);
     await step();
-    expect(steps.args["beginRemoval"]?.at(-1)).toEqual({});
+    expect([table.ended.mock.lastCall, steps.args["beginRemoval"]?.at(-1)]).toEqual([[NOW_MS, 0, 1_000], {}]);
   });
 
   it("goes on at once after it has ended many marks of deletions", async () => {
@@ -350,7 +282,7 @@ describe("a step of the removal", () => {
     table.seen.mockReturnValue({ a: 2 });
     const ends = [];
     for (const ms of [0, 29_999, 30_000]) {
-      clock.certainMs = () => NOW_MS + ms;
+      clock.wallMs = () => NOW_MS + ms;
       ends.push((await step()).includes("endAll"));
     }
     expect(ends).toEqual([false, false, true]);
@@ -361,9 +293,7 @@ describe("a step of the removal", () => {
     steps.answer("catchUp", ["b"], []);
     expect([await step(), steps.result]).toEqual(["catchUp", { afterMs: 1_000 }]);
     await step();
-    expect(await step()).toBe(
-      "removeReplica fetchFromMajority catchUpWithAll catchUpWithAll beginRemoval endRemoval purge",
-    );
+    expect(await step()).toBe("removeReplica fetchFromAll beginRemoval endRemoval purge");
   });
 
   it.each([
@@ -375,12 +305,6 @@ describe("a step of the removal", () => {
     steps.answer(name, count);
     await step();
     expect(steps.result).toBe(result);
-  });
-
-  it("lets other nodes catch up after 1,000 ended files", async () => {
-    const { steps, table, step } = setUp();
-    table.ended.mockReturnValue(Array(999).fill("a"));
-    expect([await step(), steps.args["spread"]]).toEqual([expect.stringContaining("endAll spread endHidden"), [1]]);
   });
 
   it("notes only the versions whose replicas are gone", async () => {

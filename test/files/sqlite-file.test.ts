@@ -12,7 +12,7 @@ class Table extends SqliteFile {
 }
 
 test("a failed transaction changes nothing, and later ones are synced again", () => {
-  const table = new Table(":memory:", { readOnly: false });
+  const table = new Table(":memory:", { series: "own" });
   const fails = () => {
     expect(table.ask("PRAGMA synchronous")).toBe(1);
     table.ask("CREATE TABLE a (b)");
@@ -26,7 +26,7 @@ test("a failed transaction changes nothing, and later ones are synced again", ()
 
 test("notices that its file was deleted, replaced or damaged", async () => {
   const path = join(await folders.make(), "a.sqlite");
-  const table = new Table(path, { readOnly: false });
+  const table = new Table(path, { series: "own" });
   expect([table.isInPlace(), table.isMissing()]).toEqual([true, false]);
   rmSync(path);
   expect([table.isInPlace(), table.isMissing()]).toEqual([false, true]);

@@ -1,4 +1,4 @@
-import { idAt, isIntact, joined, restamped, shownMsOf, stamped } from "../../src/files/directory/stamp.ts";
+import { idAt, isIntact, joined, publishedIn, restamped, shownMsOf, stamped } from "../../src/files/directory/stamp.ts";
 import type { FileDetails } from "../../src/files/file-version.ts";
 
 const ROW = { id: `${idAt(255)}ffff`, bucket: "docs", name: "a", expires_ms: null, size: 1, details: "{}" };
@@ -6,14 +6,14 @@ const rowWith = (facts: Partial<FileDetails>) => ({ ...ROW, details: restamped(R
 
 test("the checksum of a row covers each column", () => {
   const row = { ...ROW, details: stamped(ROW, 7) };
-  expect([isIntact(row), shownMsOf(row)]).toEqual([true, 7]);
+  expect([isIntact(row), shownMsOf(publishedIn(row))]).toEqual([true, 7]);
   for (const column of ["id", "bucket", "name", "expires_ms", "size"])
     expect(isIntact({ ...row, [column]: 2 })).toBe(false);
   expect(isIntact({ ...row, details: row.details.replace("7", "8") })).toBe(false);
 });
 
 test("a row of an older version is intact, and has the time of its id", () => {
-  expect([isIntact(ROW), shownMsOf(ROW), idAt(-1)]).toEqual([true, 255, "000000000000"]);
+  expect([isIntact(ROW), shownMsOf(publishedIn(ROW)), idAt(-1)]).toEqual([true, 255, "000000000000"]);
 });
 
 test.each<[Partial<FileDetails>, Partial<FileDetails>, object]>([

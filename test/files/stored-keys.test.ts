@@ -1,20 +1,15 @@
-import { Readable } from "node:stream";
-import type { ClusterView } from "../../src/cluster/cluster-view.ts";
 import { readAccessKeys } from "../../src/core/access-key.ts";
 import { CaskError } from "../../src/core/errors.ts";
-import { silentLogger } from "../../src/core/log.ts";
 import { SystemRandom } from "../../src/core/random.ts";
-import { Replication } from "../../src/files/agreement/replication.ts";
-import { Directory } from "../../src/files/directory/directory.ts";
-import { KeyLease, LEASE_MS } from "../../src/files/system/key-lease.ts";
 import type { SealedKey } from "../../src/files/system/key-rows.ts";
 import { KeyRows } from "../../src/files/system/key-rows.ts";
 import { Seal } from "../../src/files/system/seal.ts";
-import { StoredKeys } from "../../src/files/system/stored-keys.ts";
-import type { MemberRequests } from "../../src/peer/peer.ts";
+import { LEASE_MS, StoredKeys } from "../../src/files/system/stored-keys.ts";
 import { Steps } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { spyLog, stub } from "../support/fakes/stub.ts";
+import { agreementOf } from "../support/files/agreement.ts";
+import { LinkedNodes } from "../support/files/linked-nodes.ts";
 
 const configured = readAccessKeys("boss:secret-of-boss:admin");
 const APP = { name: "app", right: "read", buckets: ["docs"] } as const;
@@ -23,36 +18,21 @@ type Name = (typeof NAMES)[number];
 
 /** Three nodes with the key `app`. `network.apart` reaches no other one. */
 async function openCluster(writeQuorum: number) {
-  const clock = new ManualClock();
-  const parts = { clock, random: new SystemRandom(), log: silentLogger() };
-  const network = { apart: "", version: "0.2.0" };
-  const nodes = { a: await open("a"), b: await open("b"), c: await open("c") };
-
-  async function open(self: Name): Promise<{ replication: Replication; keys: StoredKeys }> {
-    const own = { ...parts, directory: await Directory.open({ path: ":memory:", ...parts }), view: () => viewOf(self) };
-    const replication = new Replication({ ...own, onRemoval: () => undefined });
-    return { replication, keys: new StoredKeys({ ...own, replication, configured, secrets: ["old"] }) };
-  }
-  function viewOf(self: Name): ClusterView {
-    const all = NAMES.map((uuid) => {
-      const reach = () => {
-        if (network.apart === self || network.apart === uuid) throw new CaskError("PEER_FAILED", "divided");
-        return nodes[uuid].replication;
-      };
-      const member: Pick<MemberRequests, "fetchChanges" | "announceChanges"> = {
-        fetchChanges: async (request, use) => use(Readable.from([...reach().answer(request)])),
-        announceChanges: async (from) => reach().fetchFrom(from),
-      };
-      return { uuid, baseUrl: uuid, live: true, version: network.version, peer: { member } };
-    });
-    const node = (uuid: string) => all.find((each) => each.uuid === uuid);
-    return { self, nodes: all, node, joined: true, writeQuorum, leastReplicas: writeQuorum } as unknown as ClusterView;
-  }
+  const network = await LinkedNodes.open(NAMES, writeQuorum);
+  const { clock, parts, directories, agreements } = network;
+  const keysOf = (self: Name) => {
+    const own = { directory: directories[self], agreement: agreements[self], view: () => network.viewOf(self) };
+    const keys = new StoredKeys({ ...parts, ...own, configured, secrets: ["old"] });
+    own.agreement.exchange.onSettings = () => keys.renewIfEnded();
+    return { keys };
+  };
+  const nodes = { a: keysOf("a"), b: keysOf("b"), c: keysOf("c") };
+  const open = (self: Name) => network.replaceDisk(self).then(() => keysOf(self));
   const step = async () => {
-    for (const name of NAMES) await nodes[name].replication.step();
+    await network.round();
     for (const name of NAMES) await nodes[name].keys.step();
   };
-  await step();
+  await clock.advance(2 * LEASE_MS); // the leases for names have ended, and there is none for keys
   const key = await nodes.a.keys.add(APP);
   const answers = () =>
     Object.values(nodes).map(({ keys }) => {
@@ -61,8 +41,8 @@ async function openCluster(writeQuorum: number) {
     });
   /** The clock advances only while the removal waits. */
   const remove = async () => {
-    jest.spyOn(clock, "sleep").mockImplementationOnce((ms) => clock.advance(ms));
-    await nodes.a.keys.remove("app");
+    const sleep = jest.spyOn(clock, "sleep").mockImplementation((ms) => clock.advance(ms));
+    await nodes.a.keys.remove("app").finally(() => sleep.mockRestore());
   };
   const setSecrets = (...secrets: string[]) => {
     for (const name of NAMES) nodes[name].keys.renew({ configured, secrets });
@@ -194,18 +174,25 @@ test("the format of sealed secrets stays the same, because backups have them", (
 });
 
 test("a lease lasts 10 s from the beginning of its renewal", async () => {
-  const clock = new ManualClock();
-  const replication = { isComplete: true, fetchFromAll: () => clock.advance(1_000).then(() => []) };
-  const lease = new KeyLease({
-    replication,
-    clock,
-    view: () => stub({ joined: true, nodes: NAMES, leastReplicas: 1 }),
-  });
-  expect([lease.isValid, await lease.renew()]).toEqual([false, true]);
-  await clock.advance(8_999);
-  expect(lease.isValid).toBe(true);
+  const { clock, network, nodes } = await openCluster(2);
+  network.send = async function* (parts) {
+    await clock.sleep(1_000);
+    yield* parts;
+  };
+  await Promise.all([nodes.a.keys.step(), clock.advance(LEASE_MS - 1)]);
+  expect(nodes.a.keys.isCertain).toBe(true);
   await clock.advance(1);
-  expect(lease.isValid).toBe(false);
+  expect(nodes.a.keys.isCertain).toBe(false);
+});
+
+test("nodes without stored keys ask nobody, and refuse unknown ones unless they are cut off", async () => {
+  const { clock, network, nodes, answers, remove } = await openCluster(2);
+  await remove();
+  await clock.advance(2 * LEASE_MS);
+  const send = jest.spyOn(network, "send");
+  for (const name of NAMES) await nodes[name].keys.step();
+  network.apart = "c";
+  expect([send.mock.calls, answers()]).toEqual([[], ["absent", "absent", "unknown"]]);
 });
 
 describe("the keys of a single node", () => {
@@ -223,6 +210,7 @@ describe("the keys of a single node", () => {
     jest.spyOn(Seal.prototype, "decrypt").mockReturnValue("secret");
     const all = jest.spyOn(KeyRows.prototype, "all").mockReturnValue(rows);
     const clock = new ManualClock();
+    const agreement = agreementOf(steps);
     const keys = new StoredKeys(
       stub({
         configured,
@@ -232,14 +220,10 @@ describe("the keys of a single node", () => {
         random: new SystemRandom(),
         view: () => view,
         directory: { ...steps.slow({ add: null, write: null }), clock, settingsChanges: 0 },
-        replication: {
-          ...steps.slow({ spread: { copies: 1, needed: 1 } }),
-          fetchFromAll: async () => [],
-          isComplete: true,
-        },
+        agreement,
       }),
     );
-    return { steps, log, view, all, keys };
+    return { steps, log, agreement, all, keys };
   }
 
   test.each([
@@ -256,16 +240,18 @@ describe("the keys of a single node", () => {
   test("are removed before that is spread, or when too few nodes have noted them", async () => {
     const { steps, keys } = setUp([ROW]);
     expect(await steps.of(() => keys.remove("app"))).toBe("write spread");
-    steps.answer("spread", { copies: 1, needed: 2, failures: [] });
-    expect(await steps.of(() => keys.add({ ...APP, name: "new" }))).toBe("add add spread write write !TOO_FEW_COPIES");
+    steps.answer("spread", new CaskError("TOO_FEW_COPIES", "too few"), 1);
+    expect(await steps.of(() => keys.add({ ...APP, name: "new" }))).toBe(
+      "add add spread spread write write !TOO_FEW_COPIES",
+    );
   });
 
   test("are sealed for a new secret, and a failure of that does not end the lease", async () => {
-    const { steps, log, view, keys } = setUp([ROW]);
+    const { steps, log, agreement, keys } = setUp([ROW]);
     expect(await steps.of(() => keys.step())).toBe("add spread");
     steps.answer("add", new Error("full"));
     expect([await keys.step(), log.warn.mock.calls.length]).toEqual(["idle", 1]);
-    view.joined = false;
+    agreement.majority.hear = async () => false;
     expect(await keys.step()).toEqual({ afterMs: 250 });
   });
 

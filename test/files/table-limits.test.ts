@@ -1,14 +1,14 @@
 import { keyOfBytes } from "../../src/core/key.ts";
+import { after } from "../../src/files/directory/lists.ts";
 import { type NewVersion, UNFINISHED } from "../../src/files/directory/schema.ts";
-import { after } from "../../src/files/directory/shown-names.ts";
-import { DirectoryTable } from "../../src/files/directory/table.ts";
+import { type DirectoryTable, openTable } from "../../src/files/directory/table.ts";
 import type { VersionRecord } from "../../src/peer/directory-protocol.ts";
 import { stub } from "../support/fakes/stub.ts";
 
 const KEY = keyOfBytes(Buffer.from("a"));
 let table: DirectoryTable;
 beforeEach(() => {
-  table = new DirectoryTable(":memory:", "own");
+  table = openTable(":memory:", "own");
   table.nowMs = 100;
 });
 afterEach(() => table.close());
@@ -164,7 +164,7 @@ test("a step of a list reads about 750,000 characters, and no parts", () => {
 test("keeps two tokens, and forgets unfinished answers at a start", () => {
   for (const [token, former] of ["a-", "ba", "cb"]) table.renewToken(token!, former!);
   table.stage(1, [{ ...versionFor("a"), state: "live", series: "other", number: 1 }]);
-  const restarted = new DirectoryTable(":memory:", "next", table.serialize());
+  const restarted = openTable(":memory:", "next", table.serialize());
   const apply = (at: DirectoryTable) => at.apply(1, [], stub({ seen: {}, purged: {} }));
   expect([table.tokens(), apply(restarted), apply(table)]).toEqual([["b", "c"], 0, 1]);
   expect(table["db"].prepare("SELECT * FROM incoming").all()).toEqual([]);

@@ -1,6 +1,6 @@
 import { CaskError } from "../../src/core/errors.ts";
 import { answerEach } from "../../src/core/threads/thread.ts";
-import { DirectoryTable } from "../../src/files/directory/table.ts";
+import { SqliteFile } from "../../src/files/directory/sqlite-file.ts";
 import type { TableQuestion, TableResult } from "../../src/files/directory/thread.ts";
 
 jest.mock("../../src/core/threads/thread.ts", () => ({ answerEach: jest.fn() }));
@@ -21,7 +21,7 @@ beforeEach(() => void ask("open"));
 afterEach(() => jest.restoreAllMocks());
 
 test.each([true, false])("the thread syncs a change if it is asked to: %s", (isSynced) => {
-  const withoutSync = jest.spyOn(DirectoryTable.prototype, "withoutSync");
+  const withoutSync = jest.spyOn(SqliteFile.prototype, "withoutSync");
   expect([write(isSynced), withoutSync.mock.calls.length]).toEqual([[{ value: false }], isSynced ? 0 : 1]);
 });
 
@@ -30,7 +30,7 @@ test.each([
   ["STORAGE_FAILED", { errcode: 10, message: "why" }],
   ["CORRUPT", new CaskError("CORRUPT", "why")],
 ])("the thread reports %s", (code, error) => {
-  jest.spyOn(DirectoryTable.prototype, "end").mockImplementation(() => {
+  jest.spyOn(SqliteFile.prototype, "run").mockImplementation(() => {
     throw error;
   });
   expect(write()).toEqual([{ error: { code, message: "why" } }]);

@@ -90,8 +90,8 @@ test.each([
 });
 
 test("a file is public only if the node is certain of it", async () => {
-  const read = (find: () => Promise<object>, isCurrent: boolean, bucket = "docs") => {
-    const files = { find, listStatus: { isCurrent }, buckets: { isPublic: () => true } };
+  const read = (find: () => Promise<object>, isReady: boolean, bucket = "docs") => {
+    const files = { find, listStatus: { isReady }, buckets: { isPublic: () => true } };
     return publicFile(stub({ files }), { bucket, name: "a" }, new CaskError("FORBIDDEN", "")).then(
       () => "public",
       ({ code }) => code,

@@ -424,7 +424,7 @@ test.each<[keyof typeof STEPS, "url" | "s3Url", Request]>([
   ["remove", "url", "DELETE /cache/a"],
   ["write", "s3Url", "PUT /docs"],
   ["write", "url", ["POST /files/", "bucket=docs"]],
-  ["write", "url", ["PUT /files/docs/source", "", { "if-unmodified-since": EARLIER }]],
+  ["read", "url", ["PUT /files/docs/source", "", { "if-unmodified-since": EARLIER }]],
   ["read", "s3Url", "GET /"],
   ["read", "url", ["POST /files/", "bucket=other"]],
 ])("if %s fails, the client at %s and the log learn why: %j", async (step, api, request) => {

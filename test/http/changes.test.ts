@@ -2,7 +2,8 @@ import { connect } from "node:net";
 import { Heartbeat } from "../../src/cluster/heartbeat.ts";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { CaskError } from "../../src/core/errors.ts";
-import { Replication } from "../../src/files/agreement/replication.ts";
+import { Exchange } from "../../src/files/agreement/exchange.ts";
+import { IncomingChanges } from "../../src/files/agreement/incoming-changes.ts";
 import { startNode } from "../../src/node/start-node.ts";
 import { stub } from "../support/fakes/stub.ts";
 import { freePorts } from "../support/processes/free-ports.ts";
@@ -42,7 +43,7 @@ it.each([
   [false, 0],
 ])("a node whose lacksNames is %s gets three parts of the list with %i pauses", async (lacksNames, pauses) => {
   const node = await startNode({ CASK_CLUSTER_SECRET: SECRET, CASK_GOSSIP_PORT: "0" });
-  jest.spyOn(Replication.prototype, "answer").mockReturnValue(stub([{}, {}, { end: {} }]));
+  jest.spyOn(Exchange.prototype, "answerFetch").mockResolvedValue(stub([{}, {}, { end: {} }]));
   const sleep = jest.spyOn(SystemClock.prototype, "sleep");
   const body = JSON.stringify({ member: "other", seen: {}, wallMs: 0, lacksNames });
   const headers = { "x-cask-cluster-secret": SECRET };
@@ -66,6 +67,7 @@ it("stores no names of a member that responds from another cluster", async () =>
   const [first, second] = [await start(a, gossipA, b), await start(b, gossipB, a)];
   const put = async () => (await fetch(`${first.url}/files/docs/a`, { method: "PUT", body: "a" })).ok;
   await until("both nodes store names", put);
+  jest.spyOn(IncomingChanges.prototype, "storeCarried").mockResolvedValue(); // as from a start that has not answered yet
   jest.spyOn(Heartbeat.prototype, "assertSameCluster").mockRejectedValue(new CaskError("OTHER_CLUSTER", "another"));
   const isStored = await put();
   await Promise.all([first.stop(), second.stop()]);

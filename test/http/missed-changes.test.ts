@@ -1,16 +1,19 @@
 import { CaskError } from "../../src/core/errors.ts";
-import { Replication, type ReplicationOptions } from "../../src/files/agreement/replication.ts";
+import { Exchange, type ExchangeOptions } from "../../src/files/agreement/exchange.ts";
 import { Directory } from "../../src/files/directory/directory.ts";
 import type { StartedNode } from "../../src/node/start-node.ts";
 import { SECRET, startNodes } from "../support/processes/local-nodes.ts";
 import { until } from "../support/processes/processes.ts";
 
-type Fetching = { options: ReplicationOptions; isNew: boolean; fetch(uuid: string): Promise<void> };
+type Asking = Pick<Exchange, "all"> & {
+  options: ExchangeOptions;
+  ask(uuid: string, request: unknown): Promise<unknown>;
+};
 
 let nodes: StartedNode[];
 /** The node that exchanges no names with the others. */
 let cutOff: string | null = null;
-const replications = new Set<Replication>();
+const exchanges = new Set<Asking>();
 
 async function send(url: string, method = "GET", body?: string, headers: Record<string, string> = {}) {
   const response = await fetch(url, { method, headers, ...(body !== undefined && { body }) });
@@ -28,8 +31,8 @@ async function without<T>(node: number, work: () => Promise<T>): Promise<T> {
 
 /** Resolves when all nodes have all changes. */
 async function settle(): Promise<void> {
-  await until("all nodes have met", async () => replications.size === 3);
-  for (const each of replications) await until("it has all changes", () => each.catchUpWithAll());
+  await until("all nodes have met", async () => exchanges.size === 3);
+  for (const each of exchanges) await Promise.all(each.all.map((link) => link.fetch.run()));
 }
 
 async function beginUpload(path: string) {
@@ -41,17 +44,16 @@ async function beginUpload(path: string) {
 }
 
 beforeAll(async () => {
-  const prototype = Replication.prototype as unknown as Fetching;
-  const { fetch: original } = prototype;
-  jest.spyOn(prototype, "fetch").mockImplementation(async function (this: Fetching, uuid) {
-    replications.add(this as unknown as Replication);
-    if (cutOff === uuid || cutOff === this.options.view().self) throw new CaskError("PEER_FAILED", "it is cut off");
-    return original.call(this, uuid);
+  const prototype = Exchange.prototype as unknown as Asking;
+  const { ask } = prototype;
+  const refuse = () => Promise.reject(new CaskError("PEER_FAILED", "it is cut off"));
+  jest.spyOn(prototype, "ask").mockImplementation(function (this: Asking, uuid, request) {
+    exchanges.add(this);
+    return ask.call(this, uuid, cutOff === uuid || cutOff === this.options.view().self ? refuse : request);
   });
   nodes = await startNodes(3, { CASK_WRITE_QUORUM: "2", CASK_S3_API_PORT: "0" });
   for (const node of [0, 1, 2]) await until("it lists", async () => (await send(http(node, "/files/"))).status === 200);
   await send(s3(0, "/docs"), "PUT");
-  jest.spyOn(prototype, "isNew", "get").mockReturnValue(false); // a new node asks the others for each request
 });
 beforeEach(settle);
 afterAll(() => Promise.all(nodes.map((node) => node.stop())));
@@ -87,7 +89,14 @@ describe("a change that failed, and that only one node knows,", () => {
 
   it("is not reported as done when the abort of an upload is repeated", async () => {
     const { abort } = await beginUpload("/docs/aborted");
-    const answers = [...(await without(0, async () => [await abort(), await abort()])), await abort()];
+    const { write } = Directory.prototype;
+    const spy = jest.spyOn(Directory.prototype, "write").mockImplementation(function (this: Directory, ...call) {
+      if (call[0] === "abandon") cutOff = "node0";
+      return write.apply(this, call);
+    });
+    const failed = await abort();
+    spy.mockRestore();
+    const answers = [failed, await without(0, abort), await abort()];
     expect(answers.map(({ status }) => status)).toEqual([503, 503, 404]);
   });
 });

@@ -7,6 +7,15 @@ import { repairSection } from "../../src/http/pages/dashboard/repair-section.ts"
 import type { MemberStatus, Status } from "../../src/http/status/status.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 
+const NAMES: Status["names"] = {
+  complete: true,
+  clock_wrong: false,
+  cut_off: false,
+  stale_reads: 0,
+  serves_stale: false,
+  older_nodes: [],
+};
+
 type Repair = Status["repair"];
 
 const TRAFFIC = new Traffic(new ManualClock());
@@ -92,7 +101,7 @@ function statusOf({
   failed_uploads = null,
   files_without_names = { found: 0, of: 9 },
   files_without_bytes = null,
-  names = { complete: true, clock_wrong: false },
+  names = NAMES,
 }: Said = {}): Status {
   const merged = Object.fromEntries(
     Object.entries(REPAIR).map(([name, value]) => {
@@ -221,8 +230,11 @@ describe("notices", () => {
     ["lost files", { files_without_bytes: { lost: 2, unavailable: 0 } }, "bad", /^Lost files: .* of 2 files/],
     ["unavailable files", { files_without_bytes: { lost: 0, unavailable: 1 } }, "bad", /^Unavailable .* of 1 file/],
     ["another cluster", { refused: ["http://x belongs to another cluster"] }, "bad", /^http:..x belongs to another/],
-    ["a wrong clock", { names: { complete: true, clock_wrong: true } }, "warn", /^The clock of this node differs/],
-    ["missing names", { names: { complete: false, clock_wrong: false } }, "warn", /fetches the names of files/],
+    ["a wrong clock", { names: { ...NAMES, clock_wrong: true } }, "warn", /^The clock of this node differs/],
+    ["too few nodes", { names: { ...NAMES, cut_off: true } }, "warn", /can't confirm that its names are current/],
+    ["stale answers", { names: { ...NAMES, serves_stale: true } }, "warn", /files that may be out of date/],
+    ["an older node", { names: { ...NAMES, older_nodes: ["http://b"] } }, "warn", /not consistent until.*http:\/\/b/],
+    ["missing names", { names: { ...NAMES, complete: false } }, "warn", /fetches the names of files/],
     ["rebuilding", { node: { incomplete: true } }, "warn", /until it is rebuilt/],
     ["lost blobs without any replica", { node: { incomplete: true }, members: [] }, "bad", /Restore the data/],
     ["draining", { repair: { drain: { state: "draining", text: "3 of 9" } } }, "warn", /draining: 3 of 9/],
@@ -326,7 +338,7 @@ test.each<[string, Said, number]>([
   ["a zone for each of too few nodes", { node: { zone: "a" }, members: [] }, 1],
   [
     "a single node without all names",
-    { members: [], replication: { wanted: 1, needed: 1, max: 1 }, names: { complete: false, clock_wrong: false } },
+    { members: [], replication: { wanted: 1, needed: 1, max: 1 }, names: { ...NAMES, complete: false } },
     0,
   ],
   [

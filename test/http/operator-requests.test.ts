@@ -5,7 +5,8 @@ import { Join } from "../../src/cluster/join.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { BufferPool } from "../../src/core/memory/buffer-pool.ts";
-import { Replication } from "../../src/files/agreement/replication.ts";
+import { Currency } from "../../src/files/agreement/currency.ts";
+import { Exchange } from "../../src/files/agreement/exchange.ts";
 import { BucketRequests } from "../../src/files/bucket-requests.ts";
 import { DEFAULTS } from "../../src/files/buckets.ts";
 import { Directory } from "../../src/files/directory/directory.ts";
@@ -106,7 +107,8 @@ test.each([
   "POST /files/docs/?settings=expiry",
   "POST /files/docs/b?undelete",
 ])("%s fails while silent nodes may know other names", async (request) => {
-  jest.spyOn(Replication.prototype, "catchUp").mockResolvedValue(["x", "y"]);
+  jest.spyOn(Currency.prototype, "isGiven", "get").mockReturnValue(false);
+  jest.spyOn(Currency.prototype, "become").mockResolvedValue(["x", "y"]);
   expect(await send(request, null, PAGE)).toMatchObject({ status: 503, text: expect.stringContaining("x, y") });
 });
 
@@ -236,7 +238,7 @@ test.each<[string, string, object, object | null, boolean]>([
   ["POST /backup/", "set", BucketRequests.prototype, { bucket: "docs", settings: DEFAULTS }, false],
   ["POST /backup/", "restore", StoredKeys.prototype, { accessKey: SEALED }, false],
   ["POST /backup-state/", "noteSaved", Backups.prototype, { id: "a", state: "saved" }, false],
-  ["POST /local/announce/", "fetchFrom", Replication.prototype, { from: "b" }, false],
+  ["POST /local/announce/", "answerAnnouncement", Exchange.prototype, { from: "b" }, false],
 ])(
   "%s fails if %s does, and a client that leaves cancels long work",
   async (request, method, part, body, isCanceled) => {

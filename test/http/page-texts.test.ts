@@ -248,7 +248,7 @@ const STATUS = {
   node: { zone: null, writeable: true, joined: true },
   members: [],
   replication: { wanted: 1 },
-  names: { complete: true },
+  names: { complete: true, older_nodes: [] },
   disagreements: [],
   access_keys: [],
   refused: [],

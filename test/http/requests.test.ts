@@ -6,7 +6,6 @@ import { expectedBy, isWanted } from "../../src/http/transfer/preconditions.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { PATH } from "../../src/peer/protocol.ts";
 import { stub } from "../support/fakes/stub.ts";
-import { withAgreement } from "../support/files/agreement.ts";
 import { sendRaw, signedHeaders } from "../support/s3/signed-request.ts";
 
 const KEY = { name: "writer", secret: "secret-of-writer" };
@@ -160,13 +159,9 @@ describe("the conditions of a request", () => {
     expect(await expectedBy(stub({}), NAME, conditions)).toBe(expected);
   });
 
-  test.each(["catchUp", "find"])("are not decided if %s fails", async (step) => {
-    const steps = {
-      catchUp: async () => [],
-      find: async () => null,
-      [step]: () => Promise.reject(new CaskError("DONT_KNOW", "why")),
-    };
-    const files = Object.assign(new Files(stub(withAgreement({ replication: steps, directory: {} }))), steps);
+  test("are not decided while the file is uncertain", async () => {
+    const agreement = { read: () => Promise.reject(new CaskError("DONT_KNOW", "why")) };
+    const files = new Files(stub({ agreement, directory: {} }));
     await expect(expectedBy(files, NAME, { "if-none-match": "a" })).rejects.toThrow("why");
   });
 

@@ -1,5 +1,6 @@
+import { CaskError } from "../../src/core/errors.ts";
 import { Agreement } from "../../src/files/agreement/agreement.ts";
-import { Replication } from "../../src/files/agreement/replication.ts";
+import { Settling } from "../../src/files/agreement/settling.ts";
 import { Directory } from "../../src/files/directory/directory.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { sendRaw } from "../support/s3/signed-request.ts";
@@ -14,7 +15,7 @@ beforeAll(async () => {
   for (const name of ["a", "gone"]) await sendRaw(node.s3Url, { method: "PUT", path: `/docs/${name}`, body: name });
   await sendRaw(node.s3Url, { method: "DELETE", path: "/docs/gone" });
   key = ((await (await fetch(node.url, { method: "POST", body: "a blob" })).json()) as { key: string }).key;
-  jest.spyOn(Replication.prototype, "spread").mockResolvedValue({ copies: 1, needed: 2, failures: [], confirmed: [] });
+  jest.spyOn(Settling.prototype, "settle").mockRejectedValue(new CaskError("TOO_FEW_COPIES", "too few"));
 });
 afterAll(async () => {
   jest.restoreAllMocks();
@@ -31,7 +32,7 @@ test("tags are deleted also where a file has none, if silent nodes may know some
   await remove();
   expect(changes()).toEqual([]);
   jest.spyOn(Agreement.prototype, "write").mockImplementationOnce(async ({ store }) => {
-    await store?.({ silent: ["b"], isAnyAway: true });
+    await store?.({ silent: ["b"] });
     return 1;
   });
   await remove();

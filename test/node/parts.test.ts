@@ -44,7 +44,7 @@ function setUp(hanging = "") {
     workers: [part("workers")],
     index: part("index"),
     antiEntropy: part("scrub"),
-    named: { listToken: part("token") },
+    named: { listToken: part("token"), exchange: { leave: step("leases") } },
     directory: part("names"),
     replicas: { backend: part("storage") },
   });
@@ -67,13 +67,14 @@ test("a node stops each part before those that it uses", async () => {
     scrub: 2,
     leave: 3,
     servers: 4,
-    gossip: 5,
-    members: 6,
-    token: 7,
-    names: 8,
-    storage: 9,
+    leases: 5,
+    gossip: 6,
+    members: 7,
+    token: 8,
+    names: 9,
+    storage: 10,
   });
-  expect(await stopped).toBe(10);
+  expect(await stopped).toBe(11);
   expect(log.info).toHaveBeenCalledWith({}, "stopped");
 });
 
@@ -81,7 +82,7 @@ test.each(["workers", "index", "scrub", "token", "names", "storage"])(
   "a node stops although the part %j hangs",
   async (name) => {
     const { clock, log, parts, servers } = setUp(name);
-    await Promise.all([stopParts(parts, servers), clock.advance(STOP_TIMEOUT_MS + 10)]);
+    await Promise.all([stopParts(parts, servers), clock.advance(STOP_TIMEOUT_MS + 11)]);
     expect(log.warn).toHaveBeenCalledTimes(1);
   },
 );
@@ -179,6 +180,7 @@ test("the metrics show the figures of all parts", async () => {
       writes: { isWriteable: true, freeBytes: 2 },
       cache: { figures: () => ({ blobs: 3, bytes: 4, hits: 5, misses: 6 }) },
       indexStatus: () => ({ waiting: 7 }),
+      files: { status: () => ({ stale_reads: 103 }) },
       lostFiles: { counts: { lost: 101, unavailable: 102 } },
       s3Figures: () => ({ requests: { get: 8 }, bytes_out: 9, bytes_in: 10, retries: 11, failures: 12 }),
       antiEntropy: {

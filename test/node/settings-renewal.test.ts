@@ -18,6 +18,7 @@ test.each([
     const renew = settingsRenewal(
       stub({
         config: configOf({ CASK_GOSSIP_ENCRYPTION }),
+        agreement: {},
         antiEntropy: { changeRates: jest.fn() },
         members: { renewSecrets: note("members") },
         secrets: { renew: note("secrets") },

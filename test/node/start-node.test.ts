@@ -99,7 +99,7 @@ describe("the life of a node", () => {
       space: 5,
       "lost names": 86_400,
       "lost files": 1,
-      names: 1,
+      names: 0.6,
       "compare names": 86_400,
       removal: 60,
       index: 1,

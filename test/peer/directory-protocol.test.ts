@@ -19,7 +19,7 @@ const VERSION = {
   number: 1,
 };
 const PROGRESS = { done: 0, of: 1, secondsLeft: null };
-const END = { seen: {}, purged: { a: 1 }, isComplete: true, wallMs: 1, lacksNames: false };
+const END = { seen: {}, purged: { a: 1 }, isComplete: true, wallMs: 1, lacksNames: false, hasLease: true };
 
 test.each<[string, (given: Record<string, unknown>) => unknown, object, Record<string, unknown[]>]>([
   ["a version", parseVersion, VERSION, { id: ["a"], name: [1], state: ["lost"], expiresMs: [0.5, undefined] }],

@@ -41,7 +41,14 @@ test.each<[string, (peer: HttpPeer) => Promise<unknown>, string, object, object,
     { keys: [KEY], more: false },
     { keys: [KEY], more: false },
   ],
-  ["announceChanges", (peer) => peer.announceChanges("a"), "announce", { from: "a" }, {}, undefined],
+  [
+    "announceChanges",
+    (peer) => peer.announceChanges({ from: "a" }),
+    "announce",
+    { from: "a" },
+    { seen: { s: 1 } },
+    { seen: { s: 1 } },
+  ],
   ["changeFile", (peer) => peer.changeFile(CHANGE), "change-file", CHANGE, { copies: 2 }, 2],
   ["askNames", (peer) => peer.askNames(QUERY), "names", QUERY, NAMES, NAMES],
   ["compareNames", (peer) => peer.compareNames(COMPARED), "compare-names", COMPARED, { versions: null }, null],
@@ -76,7 +83,7 @@ test.each<[string, (peer: HttpPeer, signal: AbortSignal) => Promise<unknown>]>([
   ["put from memory", (peer, signal) => peer.put(KEY, sourceOfBytes(Buffer.of(1)), signal)],
   ["get", (peer, signal) => peer.get(KEY, undefined, signal)],
   ["overview", (peer, signal) => peer.overview(signal)],
-  ["announceChanges", (peer, signal) => peer.announceChanges("a", signal)],
+  ["announceChanges", (peer, signal) => peer.announceChanges({ from: "a" }, signal)],
 ])("%s rejects with the reason of its signal", async (_name, call) => {
   other.handler = (_req, res) => answer(res, 200, {}, "{}");
   await expect(call(other.peer(), AbortSignal.abort(new Error("enough")))).rejects.toThrow("enough");

@@ -1,3 +1,5 @@
+import { PROTOCOL_MUTANTS } from "./sim/protocol/mutants.ts";
+
 /** Replaces `from`, which must occur exactly once in `file`. */
 export interface Edit {
   readonly file: string;
@@ -14,7 +16,7 @@ export interface Mutant {
   /** Only seeds of this kind can find it. */
   readonly seeds?: "names";
   /** The script that must find the defect. Default: the simulator of whole clusters. */
-  readonly hunter?: "trim-interleavings";
+  readonly hunter?: "trim-interleavings" | "protocol";
 }
 
 /**
@@ -305,9 +307,9 @@ export const MUTANTS: readonly Mutant[] = [
     what: "a node applies a part of the changes of another one, and remembers them all as seen",
     edits: [
       {
-        file: "src/files/directory/table.ts",
-        from: "} else versions.forEach(merge);",
-        to: "} else versions.slice(0, 1).forEach(merge);",
+        file: "src/files/directory/merging.ts",
+        from: "} else versions.forEach(take);",
+        to: "} else versions.slice(0, 1).forEach(take);",
       },
     ],
   },
@@ -317,60 +319,9 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: "names",
     edits: [
       {
-        file: "src/files/directory/table.ts",
+        file: "src/files/directory/ending.ts",
         from: "const isSeen = (seenByAll[name as string] ?? 0) >= (number as number);",
         to: "const isSeen = true;",
-      },
-    ],
-  },
-  {
-    name: "stale names served",
-    what: "a node that was down shows files before it has asked the others for their changes",
-    edits: [
-      {
-        file: "src/files/agreement/reads.ts",
-        from: 'if (stale === "if-found" || asker) await',
-        to: "if (asker) await",
-      },
-    ],
-  },
-  {
-    name: "name absent without asking",
-    what: "a node answers 404 for a name that it does not know, without asking the others",
-    edits: [
-      {
-        file: "src/files/agreement/reads.ts",
-        from: "const silent = await this.options.replication.catchUp(asker);",
-        to: 'const silent = what === "the file" ? [] : await this.options.replication.catchUp(asker);',
-      },
-    ],
-  },
-  {
-    name: "unknown file not deleted",
-    what: "a deletion is forgotten if only silent nodes know the file",
-    edits: [
-      {
-        file: "src/files/files.ts",
-        from: "const isHidden = known.silent.length > 0 || (wasThere && known.isAnyAway);",
-        to: "const isHidden = known.silent.length < 0;",
-      },
-    ],
-  },
-  {
-    name: "half is a majority",
-    what: "half of the nodes count as a majority, so both sides of a divided network decide about a name",
-    seeds: "names",
-    edits: [
-      {
-        file: "src/files/agreement/members.ts",
-        from: "return Math.floor(members.length / 2) + 1;",
-        to: "return Math.ceil(members.length / 2);",
-      },
-      // With a quorum of two, this second rule alone prevents it.
-      {
-        file: "src/files/agreement/conditional-changes.ts",
-        from: "Majority(view().leastReplicas - 1)",
-        to: "Majority()",
       },
     ],
   },
@@ -423,18 +374,6 @@ export const MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: "lost list as a witness",
-    what: "a node that has lost its list of names counts as a witness for a 404",
-    seeds: "names",
-    edits: [
-      {
-        file: "src/files/agreement/replication.ts",
-        from: "if (!this.memberOf(node).lacksNames) unsure.delete(node);",
-        to: "unsure.delete(node);",
-      },
-    ],
-  },
-  {
     name: "old list not noticed",
     what: "a node does not notice that an older copy of its list of names was put back",
     seeds: "names",
@@ -447,38 +386,14 @@ export const MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: "names of a failed disk served",
-    what: "a node that can't write its list of names serves files that were replaced or deleted",
-    seeds: "names",
-    edits: [
-      {
-        file: "src/files/agreement/reads.ts",
-        from: "!mayBeNewer() : replication.isCurrent) return here();",
-        to: "!mayBeNewer() : true) return here();",
-      },
-    ],
-  },
-  {
-    name: "lists without asking",
-    what: "a node lists the files that it knows, without asking the others for their changes",
-    seeds: "names",
-    edits: [
-      {
-        file: "src/files/lookup.ts",
-        from: "this.listHere(kind, bucket, query), { elsewhere });",
-        to: 'this.listHere(kind, bucket, query), { stale: "if-found", elsewhere });',
-      },
-    ],
-  },
-  {
     name: "order by the begin of uploads",
     what: "a change that failed during a long upload hides the file after its completion",
     seeds: "names",
     edits: [
       {
         file: "src/files/directory/stamp.ts",
-        from: "return shownMs ?? Number",
-        to: "return shownMs === -1 ? 0 : Number",
+        from: "return details.shownMs ?? Number",
+        to: "return details.shownMs === -1 ? 0 : Number",
       },
     ],
   },
@@ -489,8 +404,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "src/files/multipart-uploads.ts",
-        from: 'files.publish({ needs: "asked", expected, upload })',
-        to: 'files.publish({ needs: "asked", expected, upload }).finally(() => directory.write("endParts", id))',
+        from: 'files.publish({ needs: "order", expected, upload })',
+        to: 'files.publish({ needs: "order", expected, upload }).finally(() => directory.write("endParts", id))',
       },
     ],
   },
@@ -500,7 +415,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: "names",
     edits: [
       {
-        file: "src/files/directory/names-table.ts",
+        file: "src/files/directory/changes.ts",
         from: "return known === undefined ||",
         to: 'return known !== "" ||',
       },
@@ -511,6 +426,7 @@ export const MUTANTS: readonly Mutant[] = [
     what: "of two placement tables with the same version, each node keeps its own",
     edits: [{ file: "src/placement/table.ts", from: "  return digest > otherDigest;", to: "  return false;" }],
   },
+  ...PROTOCOL_MUTANTS,
 ];
 
 /** Returns the file with the defect. Throws if the code to be replaced has changed. */

@@ -28,6 +28,33 @@ export function withTimeout<T>(
   });
 }
 
+/**
+ * Waits until `isDone`, which is asked at once and after each event, or until all events have ended, with success
+ * or not, or for `ms`. Resolves with `isDone`.
+ */
+export function untilAny(
+  clock: Clock,
+  ms: number,
+  events: readonly Promise<unknown>[],
+  isDone: () => boolean,
+): Promise<boolean> {
+  return new Promise((resolve) => {
+    let open = events.length;
+    let cancel: (() => void) | undefined = clock.timer(ms, () => check(true));
+    const check = (isLast: boolean) => {
+      if (!cancel) return;
+      const result = isDone();
+      if (!result && !isLast) return;
+      cancel();
+      cancel = undefined;
+      resolve(result);
+    };
+    const ended = () => check(--open === 0);
+    for (const event of events) event.then(ended, ended);
+    check(open === 0);
+  });
+}
+
 /** Yields the items, each with a timeout. A hanging iterator is abandoned, not closed. */
 export async function* eachWithTimeout<T>(
   items: AsyncIterable<T>,

@@ -1,32 +1,40 @@
-import type { ClusterView } from "../../cluster/cluster-view.ts";
+import type { ClusterView, ViewNode } from "../../cluster/cluster-view.ts";
 import { CaskError } from "../../core/errors.ts";
-import type { ConditionalChange } from "../../peer/directory-protocol.ts";
-import type { ConditionalChanges } from "./conditional-changes.ts";
-import { majorityOf } from "./members.ts";
-import { fetchEarlierChanges } from "./overtaken.ts";
-import { type Query, type ReadOptions, Reads, type ReadsOptions } from "./reads.ts";
-import type { Replication } from "./replication.ts";
+import { type ConditionalChange, covers, type Vector } from "../../peer/directory-protocol.ts";
+import type { Directory } from "../directory/directory.ts";
+import type { Listing } from "../directory/lists.ts";
+import type { StaleReads } from "../file-version.ts";
+import { Currency, PATIENCE_MS } from "./currency.ts";
+import { Decider, type DeciderOptions } from "./decider.ts";
+import { Exchange } from "./exchange.ts";
+import type { IncomingOptions } from "./incoming-changes.ts";
+import { Majority } from "./majority.ts";
+import { Members, type MembersOptions } from "./members.ts";
+import { NamesElsewhere, type Question } from "./names-elsewhere.ts";
+import { type Query, type ReadOptions, Reads } from "./reads.ts";
+import { Rounds } from "./rounds.ts";
+import { Settled } from "./settled.ts";
+import { Settling } from "./settling.ts";
 
-export interface AgreementOptions extends ReadsOptions {
-  readonly replication: Replication;
-  readonly conditional: Pick<ConditionalChanges, "make">;
+/** The dashboard and `/readyz` mention stale answers for this time. */
+const STALE_SHOWN_MS = 60_000;
+
+export interface AgreementOptions extends MembersOptions, IncomingOptions, Pick<DeciderOptions, "conditionOf"> {
+  readonly directory: Directory;
   readonly view: () => ClusterView;
+  readonly staleReads: StaleReads;
 }
-
-/** What this node knows about its list. None of it sends a request. */
-export type ListStatus = Pick<Replication, "isComplete" | "isCurrent" | "mayBeNewer" | "isLate" | "missingChanges">;
 
 /** What must happen before a change is stored. */
 export interface Preparation {
   /**
-   * - `current`: the list has every acknowledged change. Otherwise the change is refused with DONT_KNOW.
-   * - `fetched`: the list has the changes of the nodes that respond. The change is never refused for that.
-   * - `ready`: the node is not fetching many names, and knows the time if its quorum is a majority. Enough for
-   *   a name that no earlier change can have. Usually needs no request.
-   * - `asked`: both `ready` and `fetched`.
-   * - `nothing`: for changes that must not wait for other nodes.
+   * - `current`: this node has every acknowledged change. Otherwise the change is refused with DONT_KNOW.
+   * - `order`: the same, except with a low quorum. There the change goes on, and clocks order it.
+   * - `nothing`: no earlier change can matter, as for a new name.
+   *
+   * With CASK_STALE_READS=never, all three mean `current`.
    */
-  readonly needs: "current" | "fetched" | "ready" | "asked" | "nothing";
+  readonly needs: "current" | "order" | "nothing";
   /** Runs while other nodes are asked, such as storing the bytes of an upload. */
   readonly meanwhile?: () => Promise<void>;
 }
@@ -35,24 +43,16 @@ export interface Preparation {
 export interface Known {
   /** Nodes that may have acknowledged changes which this one lacks. */
   readonly silent: readonly string[];
-  /** A member is away, and may be the only one that has a change which failed. */
-  readonly isAnyAway: boolean;
 }
 
 export interface Write extends Preparation {
   /** Stores the rows on this node. */
   readonly store?: (known: Known) => Promise<unknown>;
-  /**
-   * Called if nodes were silent before `store`, when this node has the changes of those that confirmed it. One
-   * of these may have won, because a clock was wrong. Resolves with true if it has stored more rows.
-   * `isCertain`: false with a low quorum, where two changes may have no node in common.
-   */
-  readonly review?: (isCertain: boolean) => Promise<boolean>;
-  /** Default: CASK_WRITE_QUORUM. `majority`: also more than half of the members. */
+  /** Default: CASK_WRITE_QUORUM. `majority`: also more than half of the members. 1: the change is not settled. */
   readonly quorum?: 1 | "majority" | undefined;
 }
 
-export interface Decision extends Preparation {
+export interface Decision extends Pick<Preparation, "meanwhile"> {
   /** Returns the change, whose upload must be stored on this node by then. */
   readonly change: (known: Known) => Promise<Omit<ConditionalChange, "from">>;
 }
@@ -65,62 +65,180 @@ export const NO_CHANGE: Write = { needs: "nothing" };
 
 /** The three verbs by which requests use the list of names. Only they decide which nodes are asked. */
 export class Agreement {
-  readonly status: ListStatus;
+  /** CASK_STALE_READS, which may change. */
+  staleReads: StaleReads;
+  readonly majority: Majority;
+  /** These three are for the node's routes and workers. */
+  readonly exchange: Exchange;
+  readonly decider: Decider;
+  readonly rounds: Rounds;
   private readonly options: AgreementOptions;
+  private readonly members: Members;
+  private readonly currency: Currency;
+  private readonly settling: Settling;
+  private readonly elsewhere: NamesElsewhere;
   private readonly reads: Reads;
+  private started: Promise<unknown> | undefined;
 
   constructor(options: AgreementOptions) {
     this.options = options;
-    this.status = options.replication;
-    this.reads = new Reads(options);
+    this.staleReads = options.staleReads;
+    options.directory.clock.view = options.view;
+    const members = new Members(options);
+    const settled = new Settled(options.directory, members);
+    const exchange = new Exchange({ ...options, members, settled });
+    const below = { ...options, members, settled, exchange };
+    const currency = new Currency(below);
+    const settling = new Settling({ ...below, isStrict: () => this.staleReads === "never" });
+    const rounds = new Rounds({ ...below, settling });
+    const elsewhere = new NamesElsewhere(options);
+    this.decider = new Decider({ ...below, currency, settling });
+    this.reads = new Reads({ ...below, currency, settling, rounds, elsewhere, staleReads: () => this.staleReads });
+    this.majority = new Majority({ ...below, currency });
+    this.members = members;
+    this.exchange = exchange;
+    this.currency = currency;
+    this.settling = settling;
+    this.rounds = rounds;
+    this.elsewhere = elsewhere;
   }
 
   /** Runs a query on a list that has every acknowledged change. Rejects with DONT_KNOW. */
   read<T>(query: Query<T>, options: ReadOptions<T> = {}): Promise<T> {
+    this.rounds.noteUse();
     return this.reads.read(query, options);
   }
 
   /**
-   * Resolves with the number of nodes that have the change, when these are enough. Rejects with
-   * TOO_FEW_COPIES or DONT_KNOW; the change may then take effect later.
+   * Resolves with the number of nodes that have the change, when it is settled. Rejects with TOO_FEW_COPIES or
+   * DONT_KNOW; the change may then take effect later.
    */
-  async write({ store, review, quorum, ...preparation }: Write): Promise<number> {
-    const known = await this.prepare(preparation);
+  async write({ store, quorum, ...preparation }: Write): Promise<number> {
+    const { members, settling } = this;
+    if (quorum === 1) {
+      await store?.({ silent: [] });
+      return settling.spread();
+    }
+    const copies = quorum ?? "quorum";
+    const known = store ? await this.prepare(preparation) : { silent: [] };
+    // An upload has just reached as many nodes with its bytes.
+    await settling.assertReachable(copies, store && !preparation.meanwhile && members.leastQuorum >= members.count);
+    this.assertOrdered(known, preparation);
+    await members.saveOwnQuorum();
     await store?.(known);
-    const { copies, confirmed } = await this.replicate(quorum);
-    if (known.silent.length === 0 || !review) return copies;
-    const isCertain = await fetchEarlierChanges(this.options, confirmed);
-    return (await review(isCertain)) ? (await this.replicate(quorum)).copies : copies;
+    return settling.settle(copies);
   }
 
   /** Like `write`, but only if the name shows what is expected. Rejects with PRECONDITION_FAILED otherwise. */
   async decide({ change, ...preparation }: Decision): Promise<number> {
-    return this.options.conditional.make(await change(await this.prepare(preparation)));
+    return this.decider.make(await change(await this.prepare({ ...preparation, needs: "order" })));
   }
 
   private async prepare({ needs, meanwhile }: Preparation): Promise<Known> {
-    const { replication } = this.options;
-    if (needs === "current") await this.read(() => undefined);
-    if (needs === "ready" || needs === "asked") await replication.readyForChanges();
-    const asking = needs === "fetched" || needs === "asked" ? replication.catchUp() : [];
-    const [silent] = await Promise.all([asking, meanwhile?.()]);
-    return {
-      silent,
-      get isAnyAway() {
-        return replication.isAnyAway;
-      },
-    };
+    const { exchange, rounds, currency } = this;
+    const { directory, clock } = this.options;
+    rounds.noteUse();
+    // A change needs the settings of its bucket, and the time.
+    this.started ??= currency.become();
+    await this.started;
+    await exchange.incoming.afterLongAnswers(() => rounds.fetchFromAll());
+    const knowsTime = () => directory.clock.newMs() !== null;
+    if (!knowsTime() && !this.isQuorumLow) await exchange.fetchUntil(knowsTime, currency.patienceMs);
+    const ask = async () => (needs === "nothing" && this.staleReads !== "never" ? [] : currency.become());
+    const begunMs = clock.nowMs();
+    const [silent] = await Promise.all([ask(), meanwhile?.()]);
+    const isLong = meanwhile && clock.nowMs() > begunMs + PATIENCE_MS;
+    if (silent.length === 0 && !isLong) return { silent };
+    await exchange.incoming.afterLongAnswers(() => rounds.fetchFromAll());
+    return { silent: await ask() };
   }
 
-  private async replicate(quorum: Write["quorum"]) {
-    const { replication, view } = this.options;
-    const count = quorum === "majority" ? Math.max(view().writeQuorum, majorityOf(view().nodes)) : quorum;
-    const spread = await replication.spread(count);
-    const { copies, needed, failures } = spread;
-    if (copies >= needed) return spread;
-    throw new CaskError(
-      "TOO_FEW_COPIES",
-      `${copies} nodes noted the change, ${needed} are needed (CASK_WRITE_QUORUM): ${failures.join("; ") || "the others are down"}`,
-    );
+  private assertOrdered({ silent }: Known, { needs }: Preparation): void {
+    const isStrict = this.staleReads === "never";
+    if (isStrict && !this.members.isComplete)
+      throw new CaskError("DONT_KNOW", "this node lacks names: use another one");
+    if (silent.length === 0 || (needs === "order" && this.isQuorumLow && !isStrict)) return;
+    const why = "nothing was changed, because these nodes did not respond, and may know of other changes";
+    throw new CaskError("DONT_KNOW", `${why}: ${silent.join(", ")}`);
+  }
+
+  /** Two changes may then have no node in common. */
+  private get isQuorumLow(): boolean {
+    const { members } = this;
+    return !members.areKnown || 2 * members.leastQuorum <= Math.max(members.count, members.nodes.length + 1);
+  }
+
+  /** For workers and operators: fetches the changes of all nodes. Resolves with those that did not answer. */
+  fetchFromAll(): Promise<readonly string[]> {
+    return this.rounds.fetchFromAll();
+  }
+
+  /** For workers. Like `read`, but the node does not begin to renew leases. */
+  async isCurrent(): Promise<boolean> {
+    return (await this.currency.become()).length === 0;
+  }
+
+  /** Finishes what a decider that failed has left. Until then, no delete marker ends. */
+  finishDecisions(): Promise<void> {
+    return this.decider.finishProposal();
+  }
+
+  // The rest is what this node knows about its list. None of it waits for a quorum.
+
+  /** False while the list is new, was lost, or was put back. */
+  get isComplete(): boolean {
+    return this.members.isComplete;
+  }
+
+  /** False also while this node knows of changes that it has not stored. */
+  get isReady(): boolean {
+    return this.reads.isReady;
+  }
+
+  /** Whether this node knows of a change of this name that it has not stored. Default: of any name. */
+  mayBeNewer(bucket?: string, name?: string): boolean {
+    return this.exchange.incoming.mayBeNewer(bucket, name);
+  }
+
+  /** Returns null if no other node can answer. */
+  askOthers(question: Question): Promise<Listing | null> {
+    return this.elsewhere.ask(question);
+  }
+
+  /** Whether a node is fetching many names, or did not store the last changes in time. */
+  readonly isLate = (node: ViewNode): boolean => this.exchange.link(node.uuid).isLate;
+
+  /** See `Rounds`. */
+  stable(): Vector {
+    return this.rounds.stable();
+  }
+
+  /** Returns the other nodes that had these changes when they last said so. */
+  nodesWith(changes: Vector): ViewNode[] {
+    return this.members.nodes.filter(({ uuid }) => covers(this.exchange.link(uuid).seen, changes));
+  }
+
+  /**
+   * Returns how many changed files of a bucket each other node lacks. After a start of this node that is all of
+   * them, until the other one responds.
+   */
+  missingChanges(bucket: string): ReadonlyArray<{ readonly baseUrl: string; readonly count: number }> {
+    return this.members.nodes.map(({ uuid, baseUrl }) => {
+      return { baseUrl, count: this.options.directory.table.countChanges(bucket, this.exchange.link(uuid).seen) };
+    });
+  }
+
+  /** For operators. */
+  status() {
+    const { members, currency, reads } = this;
+    const { directory, view, clock } = this.options;
+    return {
+      complete: members.isComplete,
+      clock_wrong: directory.clock.isOwnWrong,
+      cut_off: currency.isCutOff,
+      stale_reads: reads.stale.count,
+      serves_stale: clock.nowMs() < reads.stale.lastMs + STALE_SHOWN_MS,
+      older_nodes: members.older.map((uuid) => view().node(uuid)?.baseUrl ?? uuid),
+    };
   }
 }

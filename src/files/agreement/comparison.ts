@@ -9,7 +9,7 @@ import type { VersionRecord } from "../../peer/directory-protocol.ts";
 import { COMPARED_MAX_COUNT, type NamesComparison, type Place } from "../../peer/names-protocol.ts";
 import type { Directory } from "../directory/directory.ts";
 import { isIntactRecord } from "../directory/stamp.ts";
-import type { Replication } from "./replication.ts";
+import type { Agreement } from "./agreement.ts";
 
 const PAGE_COUNT = 200;
 
@@ -22,7 +22,7 @@ const START: Place = { bucket: "", name: "" };
 
 export interface ComparisonOptions {
   readonly directory: Directory;
-  readonly replication: Pick<Replication, "isCurrent">;
+  readonly agreement: Pick<Agreement, "isReady">;
   readonly view: () => ClusterView;
   readonly random: Random;
   readonly log: Logger;
@@ -41,11 +41,11 @@ export class Comparison {
   }
 
   async step(): Promise<StepResult> {
-    const { directory, replication, view, random } = this.options;
+    const { directory, agreement, view, random } = this.options;
     const { nodes, self } = view();
     const others = nodes.filter(({ uuid, live, peer }) => uuid !== self && live && peer.member);
     const peer = others[Math.floor(random.next() * others.length)]?.peer;
-    if (!replication.isCurrent || !peer?.member) return { afterMs: RETRY_MS };
+    if (!agreement.isReady || !peer?.member) return { afterMs: RETRY_MS };
     const page = directory.table.page(this.after, PAGE_COUNT);
     const last = page.length === PAGE_COUNT ? (page.at(-1) as VersionRecord) : null;
     const until = last && { bucket: last.bucket, name: last.name };
@@ -66,8 +66,8 @@ export class Comparison {
 
   /** Answers another node: null if both have the same names, or those of this node. */
   answer({ after, until, digest }: NamesComparison): readonly VersionRecord[] | null {
-    const { directory, replication } = this.options;
-    if (!replication.isCurrent) throw new CaskError("DONT_KNOW", "the list of names of this node is not complete");
+    const { directory, agreement } = this.options;
+    if (!agreement.isReady) throw new CaskError("DONT_KNOW", "the list of names of this node is not complete");
     const own = directory.table.page(after, COMPARED_MAX_COUNT, until);
     return digestOf(own) === digest ? null : own;
   }

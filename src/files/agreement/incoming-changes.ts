@@ -1,8 +1,8 @@
 import type { Clock } from "../../core/async/clock.ts";
-import { withTimeout } from "../../core/async/deadlines.ts";
+import { untilAny, withTimeout } from "../../core/async/deadlines.ts";
 import { WAIT_MAX_MS } from "../../core/async/request-limit.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
-import type { ChangesEnd, ChangesPart } from "../../peer/directory-protocol.ts";
+import type { ChangesEnd, ChangesPart, VersionRecord } from "../../peer/directory-protocol.ts";
 import type { Directory } from "../directory/directory.ts";
 import { DELETED_BLOBS, PURGED_FILES } from "../directory/schema.ts";
 import { SYSTEM_BUCKET } from "../file-version.ts";
@@ -105,6 +105,13 @@ export class IncomingChanges {
     if (received.hasRemovals) this.options.onRemoval(); // the directory names them only now
   }
 
+  /** Stores the rows of an announcement. If the disk fails or is slow, the caller fetches them, which notes that. */
+  async storeCarried(part: ChangesPart): Promise<void> {
+    const { directory, clock, onRemoval } = this.options;
+    const storing = directory.apply([part]).then(() => part.versions.some(isRemoval) && onRemoval());
+    await untilAny(clock, APPLY_SLOW_MS, [storing], () => false);
+  }
+
   private async receive(uuid: string, received: ReceivedNames, ask: (use: Use) => Promise<unknown>): Promise<void> {
     const { directory, clock } = this.options;
     this.withNews.delete(uuid);
@@ -154,6 +161,10 @@ function stillFetching(): CaskError {
   return new CaskError("DONT_KNOW", "this node is fetching many names: use another one, or try again later");
 }
 
+function isRemoval({ bucket, name }: VersionRecord): boolean {
+  return bucket === SYSTEM_BUCKET && (name.startsWith(DELETED_BLOBS) || name === PURGED_FILES);
+}
+
 function isOfDisk(error: unknown): boolean {
   return hasCode(error, "STORAGE_FAILED") || hasCode(error, "NO_SPACE");
 }
@@ -180,11 +191,8 @@ class ReceivedNames {
 
   add({ versions, end }: ChangesPart): void {
     if (end) this.earlier = new Set();
-    for (const { bucket, name } of versions) {
-      const isRemoval = bucket === SYSTEM_BUCKET && (name.startsWith(DELETED_BLOBS) || name === PURGED_FILES);
-      this.hasRemovals ||= isRemoval;
-      this.names?.add(`${bucket}/${name}`);
-    }
+    this.hasRemovals ||= versions.some(isRemoval);
+    for (const { bucket, name } of versions) this.names?.add(`${bucket}/${name}`);
     if ((this.names?.size ?? 0) > UNSTORED_MAX_COUNT) this.names = null;
   }
 }

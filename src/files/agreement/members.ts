@@ -1,26 +1,235 @@
-import type { ClusterView } from "../../cluster/cluster-view.ts";
-import type { SharedRun } from "../../core/async/shared-run.ts";
-import type { Vector } from "../../peer/directory-protocol.ts";
+import type { ClusterView, ViewNode } from "../../cluster/cluster-view.ts";
+import type { Clock } from "../../core/async/clock.ts";
+import { withTimeout } from "../../core/async/deadlines.ts";
+import { SharedRun } from "../../core/async/shared-run.ts";
+import type { Random } from "../../core/random.ts";
+import { type Ballot, compareBallots, type Header, type Role } from "../../peer/directory-protocol.ts";
+import type { Directory } from "../directory/directory.ts";
 
-/** What this node knows about another one. */
-export interface Member {
-  /** Changes that it had when it last responded. */
-  seen: Vector;
-  /** It is no witness for the absence of a name. */
-  lacksNames: boolean;
-  /** It did not fetch the last changes in time, so the next ones don't wait for it. */
-  isLate: boolean;
-  /** Lets it fetch the changes of this node. */
-  readonly announce: SharedRun<void>;
-  readonly fetch: SharedRun<void>;
+/** An answer waits so long for the disk. After that, it says that the header is not saved. */
+const SAVE_WAIT_MS = 500;
+
+const LIFE_BYTES = 6;
+
+export interface MembersOptions {
+  readonly directory: Directory;
+  readonly view: () => ClusterView;
+  /** Whether an operator has removed the node. */
+  readonly isRemoved: (uuid: string) => boolean;
+  readonly clock: Clock;
+  readonly random: Random;
 }
 
-/** An acknowledged change is on `leastReplicas` nodes. If fewer are known, members are missing. */
-export function hasMetOthers({ joined, nodes, leastReplicas }: ClusterView): boolean {
-  return joined && nodes.length >= leastReplicas;
+/** What survives a restart. */
+interface Saved {
+  /** The nodes that may have confirmed changes. Only a full round takes a removed one off this list. */
+  readonly members: readonly string[];
+  /** The members that were not seen with version 0.3 yet. */
+  readonly older: readonly string[];
+  /** Each acknowledged change is on so many members. */
+  readonly leastQuorum: number;
+  /** The quorum of this node that all members have stored. */
+  readonly toldQuorum: number;
+  readonly ballot: Ballot;
 }
 
-/** More than half of the members. */
-export function majorityOf(members: readonly unknown[]): number {
-  return Math.floor(members.length / 2) + 1;
+/** How a full round began. */
+export interface RoundStart {
+  readonly removed: readonly string[];
+  readonly quorum: number;
+  readonly isListed: boolean;
+}
+
+/** Who the members are, their quorums, and the greatest ballot. These travel in the header of each message. */
+export class Members {
+  /** Distinguishes this start of the node from all others. */
+  readonly life: string;
+  private readonly options: MembersOptions;
+  private readonly saving = new SharedRun(() => this.saveNow());
+  private state: Saved;
+  private onDisk: Saved;
+  private unsavedSinceMs = 0;
+  /** The least quorum in any header since the full round began. */
+  private heardQuorum = Number.POSITIVE_INFINITY;
+
+  constructor(options: MembersOptions) {
+    this.options = options;
+    this.life = options.random.hex(LIFE_BYTES);
+    this.state = options.directory.table.recall<Saved>("members") ?? this.firstState();
+    this.onDisk = this.state;
+  }
+
+  /** A list that is complete by now was written by an older version, whose members were all known nodes. */
+  private firstState(): Saved {
+    const { writeQuorum, leastReplicas, self } = this.options.view();
+    const fresh = { leastQuorum: writeQuorum, toldQuorum: writeQuorum, ballot: { number: 0, life: "" } };
+    if (!this.isComplete) return { ...fresh, members: [], older: [] };
+    const older = this.nodes.map(({ uuid }) => uuid);
+    return { ...fresh, members: [self, ...older], older, leastQuorum: leastReplicas };
+  }
+
+  /** False while the list of this node may lack what it has confirmed: it is new, was lost, or was put back. */
+  get isComplete(): boolean {
+    return this.options.directory.isComplete;
+  }
+
+  /** The other nodes that have names: members and candidates. Go nodes have none. */
+  get nodes(): ViewNode[] {
+    return this.options.view().nodes.filter(({ peer }) => peer.member);
+  }
+
+  /** The other members, also removed ones that still count. All nodes, as long as no member is known. */
+  get others(): string[] {
+    const view = this.options.view();
+    if (this.state.members.length === 0) return this.nodes.map(({ uuid }) => uuid);
+    return this.state.members.filter((uuid) => uuid !== view.self && !view.node(uuid)?.peer.isGo);
+  }
+
+  /** Whether this node is a member, and no candidate. */
+  get isListed(): boolean {
+    return this.state.members.includes(this.options.view().self);
+  }
+
+  get count(): number {
+    return this.others.length + Number(this.isListed || this.state.members.length === 0);
+  }
+
+  get majority(): number {
+    return Math.floor(this.count / 2) + 1;
+  }
+
+  /** False while a new node has met too few others to know the members. */
+  get areKnown(): boolean {
+    const { joined, nodes, leastReplicas } = this.options.view();
+    return this.isComplete ? joined || this.others.length > 0 : joined && nodes.length >= leastReplicas;
+  }
+
+  /** Members that may run a version before 0.3. They know neither leases nor ballots. */
+  get older(): string[] {
+    const { older } = this.state;
+    return older.length === 0 ? [] : this.others.filter((uuid) => older.includes(uuid));
+  }
+
+  /** CASK_WRITE_QUORUM. */
+  get quorum(): number {
+    return this.options.view().writeQuorum;
+  }
+
+  /** Like `quorum`, but a lower one counts only when all members know of it. */
+  get toldQuorum(): number {
+    return Math.max(this.quorum, this.state.toldQuorum);
+  }
+
+  get leastQuorum(): number {
+    const { writeQuorum, leastReplicas } = this.options.view();
+    return Math.min(this.state.leastQuorum, writeQuorum, this.older.length > 0 ? leastReplicas : writeQuorum);
+  }
+
+  get ballot(): Ballot {
+    return this.state.ballot;
+  }
+
+  header(): Header {
+    const { life, quorum, leastQuorum, ballot, isComplete, state } = this;
+    const roleOf = (uuid: string): Role =>
+      state.older.includes(uuid) ? "older" : state.members.includes(uuid) ? "member" : "candidate";
+    const roles = [this.options.view().ownNode, ...this.nodes].map(({ uuid }) => [uuid, roleOf(uuid)]);
+    const isSaved = state === this.onDisk;
+    return { life, quorum, leastQuorum, ballot, roles: Object.fromEntries(roles), isComplete, isSaved };
+  }
+
+  /** Takes what a message says. `saved` tells when that is on disk. */
+  note(from: string, header: Header | undefined): void {
+    const { members, older, leastQuorum, ballot } = this.state;
+    if (!header) {
+      this.change({ members: union(members, [from]), older: union(older, [from]) });
+      return;
+    }
+    const { self } = this.options.view();
+    const withRole = (role: Role) =>
+      Object.keys(header.roles).filter((uuid) => header.roles[uuid] === role && !this.options.isRemoved(uuid));
+    const [upgraded, unknown] = [withRole("member"), withRole("older").filter((uuid) => !members.includes(uuid))];
+    const stillOlder = union(older, unknown).filter((uuid) => ![self, from, ...upgraded].includes(uuid));
+    this.heardQuorum = Math.min(this.heardQuorum, header.quorum);
+    this.change({
+      members: union(members, [...upgraded, ...unknown]),
+      older: stillOlder,
+      leastQuorum: Math.min(leastQuorum, header.quorum, this.isComplete ? leastQuorum : header.leastQuorum),
+      ballot: compareBallots(header.ballot, ballot) > 0 ? header.ballot : ballot,
+    });
+  }
+
+  /** Whether the sender knows this node, and no node that this one has never heard of. */
+  knowsSameAs({ roles }: Header): boolean {
+    const view = this.options.view();
+    return view.self in roles && Object.keys(roles).every((uuid) => view.node(uuid) || this.options.isRemoved(uuid));
+  }
+
+  /** Resolves when what was noted is on disk, or if the disk fails or is slow. */
+  async saved(): Promise<void> {
+    if (this.state === this.onDisk) return;
+    const { clock } = this.options;
+    const waitMs = this.unsavedSinceMs + SAVE_WAIT_MS - clock.nowMs();
+    const saving = this.saving.run().catch(() => undefined);
+    if (waitMs > 0) await withTimeout(clock, waitMs, saving, () => new Error("late")).catch(() => undefined);
+  }
+
+  /** Must resolve before a change is stored. A later start may have a higher quorum, and must know of this one. */
+  async saveOwnQuorum(): Promise<void> {
+    if (this.onDisk.leastQuorum <= this.quorum) return;
+    this.change({ leastQuorum: this.leastQuorum });
+    await this.saving.run();
+  }
+
+  /** Returns a ballot of this start that is greater than all that it has heard of, when that is on disk. */
+  async takeBallot(): Promise<Ballot> {
+    const { life } = this;
+    if (this.ballot.life !== life) this.change({ ballot: { number: this.ballot.number + 1, life } });
+    const { ballot } = this;
+    if (this.onDisk.ballot !== ballot) await this.saving.run();
+    return ballot;
+  }
+
+  /** Whether something waits for a full round. */
+  get needsRound(): boolean {
+    const { leastQuorum, toldQuorum } = this.state;
+    const hasQuorumChanged = toldQuorum !== this.quorum || leastQuorum < Math.min(this.quorum, this.heardQuorum);
+    return !this.isComplete || this.removed.length > 0 || hasQuorumChanged;
+  }
+
+  private get removed(): string[] {
+    return this.others.filter((uuid) => !this.options.view().node(uuid));
+  }
+
+  beginRound(): RoundStart {
+    this.heardQuorum = this.quorum;
+    return { removed: this.removed, quorum: this.quorum, isListed: this.isListed };
+  }
+
+  /** All nodes have answered since the round began. Only here does a node become less careful. */
+  async endRound({ removed, quorum, isListed }: RoundStart): Promise<void> {
+    const members = union(this.others, [this.options.view().self]).filter((uuid) => !removed.includes(uuid));
+    const older = this.state.older.filter((uuid) => members.includes(uuid));
+    const leastQuorum = Math.min(this.heardQuorum, this.older.length > 0 ? this.leastQuorum : this.quorum);
+    this.change({ members: members.sort(), older, leastQuorum, toldQuorum: quorum });
+    if (!isListed || !this.isComplete || this.state !== this.onDisk) await this.saving.run();
+  }
+
+  private change(changes: Partial<Saved>): void {
+    const state = { ...this.state, ...changes };
+    if (JSON.stringify(state) === JSON.stringify(this.state)) return;
+    if (this.state === this.onDisk) this.unsavedSinceMs = this.options.clock.nowMs();
+    this.state = state;
+    this.saving.run().catch(() => undefined); // `saved` tries again
+  }
+
+  private async saveNow(): Promise<void> {
+    const { state } = this;
+    await this.options.directory.write("remember", "members", state);
+    this.onDisk = state;
+  }
+}
+
+function union(a: readonly string[], b: readonly string[]): string[] {
+  return [...new Set([...a, ...b])];
 }

@@ -5,7 +5,7 @@ import { CaskError } from "../../core/errors.ts";
 import type { Random } from "../../core/random.ts";
 import type { NamesAnswer, NamesQuery } from "../../peer/names-protocol.ts";
 import type { Directory } from "../directory/directory.ts";
-import type { Listing } from "../directory/shown-names.ts";
+import type { Listing } from "../directory/lists.ts";
 import type { FileVersion } from "../file-version.ts";
 
 const ANSWER_TIMEOUT_MS = 2_000;

@@ -1,93 +1,113 @@
-import { CaskError } from "../../core/errors.ts";
-import type { Listing } from "../directory/shown-names.ts";
+import type { Clock } from "../../core/async/clock.ts";
+import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
+import type { Listing } from "../directory/lists.ts";
+import type { Names } from "../directory/vectors.ts";
+import type { Api, StaleReads } from "../file-version.ts";
+import type { Currency } from "./currency.ts";
+import type { Exchange } from "./exchange.ts";
+import type { Members } from "./members.ts";
 import type { NamesElsewhere, Question } from "./names-elsewhere.ts";
-import type { Asker, Replication } from "./replication.ts";
+import type { Rounds } from "./rounds.ts";
+import type { Settled } from "./settled.ts";
+import type { Settling } from "./settling.ts";
 
 export interface ReadsOptions {
-  readonly replication: Pick<Replication, "ready" | "afterLongAnswers" | "catchUp" | "isCurrent" | "mayBeNewer">;
+  readonly exchange: Exchange;
+  readonly members: Members;
+  readonly currency: Currency;
+  readonly settling: Settling;
+  readonly settled: Settled;
+  readonly rounds: Pick<Rounds, "fetchFromAll">;
   readonly elsewhere: Pick<NamesElsewhere, "ask">;
+  readonly staleReads: () => StaleReads;
+  readonly clock: Clock;
 }
 
-/** Reads the list of this node. May be called twice. */
+/** Reads the list of this node. */
 export type Query<T> = () => T | Promise<T>;
 
 export interface ReadOptions<T> {
-  /**
-   * When a result may lack acknowledged changes. By default, never.
-   *
-   * - `if-found`: a result other than null counts at once. Null needs all acknowledged changes.
-   * - `if-silent`: the result has the changes of those that respond.
-   * - `always`: this node asks only if it knows that it lacks a change. For blobs, which don't wait for names.
-   */
-  readonly stale?: "if-found" | "if-silent" | "always";
+  /** The result rests on the rows of these names, so they are settled before it counts. */
+  readonly names?: Names;
   /** What is read, for the message of DONT_KNOW: "the file". */
   readonly what?: string;
-  /** Lets another node answer while the list of this one is incomplete or out of date. */
-  readonly elsewhere?: { readonly question: Question; readonly resultOf: (answer: Listing) => T };
-  /** The node for which this one answers. */
-  readonly asker?: Asker;
+  /** Lets another node answer while the list of this one is not ready. */
+  readonly elsewhere?: { readonly question: Question; readonly resultOf: (answer: Listing) => T } | undefined;
+  /** If CASK_STALE_READS allows it for this API, an uncertain result other than null counts, after `mark`. */
+  readonly stale?: { readonly api: Api; readonly mark?: (result: NonNullable<T>) => T } | undefined;
 }
 
 /** `Agreement.read`. */
 export class Reads {
+  /** Answers that may have been out of date, and when the last one was given. */
+  readonly stale = { count: 0, lastMs: Number.NEGATIVE_INFINITY };
   private readonly options: ReadsOptions;
 
   constructor(options: ReadsOptions) {
     this.options = options;
   }
 
+  /** False while the list is incomplete, or this node knows of changes that it has not stored. */
+  get isReady(): boolean {
+    return this.options.members.isComplete && !this.options.exchange.incoming.mayBeNewer();
+  }
+
   async read<T>(query: Query<T>, options: ReadOptions<T>): Promise<T> {
-    const { replication } = this.options;
-    const { stale, elsewhere, asker } = options;
-    const here = () => this.readHere(query, options);
-    if (stale === "if-found" || asker) await replication.ready();
-    if (asker && !replication.isCurrent) {
-      throw new CaskError("DONT_KNOW", "the list of names of this node is not complete");
+    const { currency } = this.options;
+    const { elsewhere, what } = options;
+    const wasReady = this.isReady;
+    let silent = !wasReady && elsewhere ? undefined : currency.isGiven ? [] : await currency.become();
+    // It may have just learned that it lacks many changes, or can't store them.
+    if (elsewhere && silent?.length !== 0 && (!wasReady || !this.isReady)) {
+      const answer = await this.askOrWait(elsewhere.question);
+      if (answer) return elsewhere.resultOf(answer);
+      silent = undefined;
     }
-    if (!elsewhere || asker) return here();
-    const { question, resultOf } = elsewhere;
-    if (question.kind !== "file") return this.readList(here, elsewhere);
-    const mayBeNewer = () => replication.mayBeNewer(question.bucket, question.prefix);
-    if (stale === "always" ? !mayBeNewer() : replication.isCurrent) return here();
-    const answer = await (stale === "always" ? this.options.elsewhere.ask(question) : this.askOrWait(question));
-    if (answer) return resultOf(answer);
-    if (stale === "always" || !mayBeNewer()) return here();
-    throw new CaskError("DONT_KNOW", "this node knows of a newer version, but can't write its list of names");
+    silent ??= await currency.become();
+    const result = await query();
+    if (silent.length > 0) {
+      const why =
+        what === undefined
+          ? "the list may lack files that only these nodes know"
+          : `nodes that did not respond may know more about ${what}`;
+      return this.uncertain(result, options, `${why}: ${silent.join(", ")}`);
+    }
+    const problem = await this.settle(options.names);
+    return problem === null ? result : this.uncertain(result, options, problem);
   }
 
-  private async readList<T>(here: () => Promise<T>, { question, resultOf }: Elsewhere<T>): Promise<T> {
-    const { replication } = this.options;
-    try {
-      const result = replication.isCurrent ? await here() : undefined;
-      if (result !== undefined && replication.isCurrent) return result;
-    } catch (error) {
-      if (replication.isCurrent) throw error; // otherwise it has just learned that it lacks many changes
-    }
-    await replication.ready(); // a new node learns here who can answer, and that it lacks many names
-    const answer = await this.askOrWait(question);
-    return answer ? resultOf(answer) : here();
-  }
-
-  /** Nodes of version 0.1 can't answer for this one, and right after its start it knows no live ones. */
+  /** Right after its start, a node knows no live ones that could answer for it. */
   private async askOrWait(question: Question): Promise<Listing | null> {
-    const ask = () => this.options.elsewhere.ask(question);
-    return (await ask()) ?? this.options.replication.afterLongAnswers(ask);
+    const { elsewhere, exchange, rounds } = this.options;
+    const ask = () => elsewhere.ask(question);
+    return (await ask()) ?? exchange.incoming.afterLongAnswers(() => rounds.fetchFromAll(), ask);
   }
 
-  private async readHere<T>(query: Query<T>, { stale, what, asker }: ReadOptions<T>): Promise<T> {
-    if (stale === "always") return query();
-    const early = stale === "if-found" ? await query() : null;
-    if (early !== null) return early;
-    const silent = await this.options.replication.catchUp(asker);
-    if (silent.length === 0 || stale === "if-silent") return query();
-    const found = stale === "if-found" ? await query() : null;
-    if (found !== null) return found;
-    const why =
-      what === undefined
-        ? "the list may lack files that only these nodes know"
-        : `this node does not know ${what}, but nodes that did not respond may`;
-    throw new CaskError("DONT_KNOW", `${why}: ${silent.join(", ")}`);
+  /** Otherwise a later read through another node could show what was there before. Returns why that fails, or null. */
+  private async settle(names: Names | undefined): Promise<string | null> {
+    const { settled, settling, members, staleReads } = this.options;
+    if (!members.isComplete && staleReads() === "never") return "this node has not compared its names with all others";
+    if (!names || settled.has(names)) return null;
+    try {
+      await settling.assertReachable("read");
+      await settling.settle("read");
+      return null;
+    } catch (error) {
+      if (!hasCode(error, "TOO_FEW_COPIES")) throw error;
+      return `a change of this name is on too few nodes: ${messageOf(error)}`;
+    }
+  }
+
+  private uncertain<T>(result: T, { stale, names }: ReadOptions<T>, why: string): T {
+    const { staleReads, settling, exchange, clock } = this.options;
+    if (names && "name" in names && exchange.incoming.mayBeNewer(names.bucket, names.name)) {
+      throw new CaskError("DONT_KNOW", "this node knows of a newer version, but can't write its list of names");
+    }
+    const mode = staleReads();
+    const isAllowed = mode === "always" || (mode === "auto" && (stale?.api === "other" || settling.isReachable()));
+    if (!stale || !isAllowed || result === null || result === undefined) throw new CaskError("DONT_KNOW", why);
+    this.stale.count++;
+    this.stale.lastMs = clock.nowMs();
+    return stale.mark ? stale.mark(result) : result;
   }
 }
-
-type Elsewhere<T> = NonNullable<ReadOptions<T>["elsewhere"]>;

@@ -8,11 +8,12 @@ import type { Random } from "../../core/random.ts";
 import { type ChangesEnd, type ChangesPart, covers, type Vector } from "../../peer/directory-protocol.ts";
 import { type FileDetails, type FileVersion, SYSTEM_BUCKET } from "../file-version.ts";
 import { ClusterClock } from "./cluster-clock.ts";
+import { PROPOSAL_ID } from "./decisions.ts";
 import { RecentNames } from "./recent-names.ts";
 import { PARTS } from "./schema.ts";
 import { ID_TIME_CHARS, idAt } from "./stamp.ts";
-import { DirectoryTable } from "./table.ts";
-import { callTable, DirectoryThread, LateWriter, type TableWriter, type WriteName } from "./thread.ts";
+import { type DirectoryTable, openTable, type WriteName } from "./table.ts";
+import { callTable, DirectoryThread, LateWriter, type TableWriter } from "./thread.ts";
 
 const ID_RANDOM_BYTES = 10;
 
@@ -33,7 +34,10 @@ const IS_LONG = /^(apply|stage|discard|purge|endAll|endHidden|shrink|beginRemova
 const NOT_A_DATABASE = /malformed|not a database/;
 
 /** Changes of each upload. */
-const DELETES_NOTHING: ReadonlySet<WriteName> = new Set(["note", "publish"]);
+const DELETES_NOTHING: ReadonlySet<WriteName> = new Set(["note", "publish", "noteSettled"]);
+
+/** Calls that make no change of which other nodes must learn. */
+const IS_LOCAL = /^(apply|stage|discard|purge|(begin|end)Removal|mark.*|renewToken|remember|note.*)$/;
 
 /** Changes whose first argument is the bucket. */
 const ENDS_NAME: ReadonlySet<WriteName> = new Set(["remove", "hide"]);
@@ -59,6 +63,8 @@ export class Directory {
   onChange: () => void = () => undefined;
   /** Counts the changes that may concern settings of buckets. */
   settingsChanges = 0;
+  /** Counts the calls that may have made a change which other nodes lack. */
+  ownCount = 0;
   /** For all times in the directory. */
   readonly clock: ClusterClock;
   private readonly options: DirectoryOptions;
@@ -85,7 +91,7 @@ export class Directory {
   static async open(options: DirectoryOptions): Promise<Directory> {
     const { path, random, log } = options;
     const series = random.hex(SERIES_BYTES);
-    if (path === ":memory:") return new Directory(options, new DirectoryTable(path, series));
+    if (path === ":memory:") return new Directory(options, openTable(path, series));
     const writer: TableWriter = await DirectoryThread.start(path, series).catch(async (error: unknown) => {
       if (hasCode(error, "NO_SPACE") && hasTables(path))
         return new LateWriter(() => DirectoryThread.start(path, series));
@@ -94,7 +100,7 @@ export class Directory {
       log.error({}, `the list of names is damaged: ${path} was renamed, and is restored from the other nodes`);
       return DirectoryThread.start(path, series);
     });
-    return new Directory(options, new DirectoryTable(path), writer);
+    return new Directory(options, openTable(path), writer);
   }
 
   private guarded(writer: TableWriter): TableWriter {
@@ -106,6 +112,11 @@ export class Directory {
           )
         : new CaskError("STORAGE_FAILED", `the list of names: not written in ${WRITE_TIMEOUT_MS} ms`),
     );
+  }
+
+  /** See `RecentNames`. */
+  get revision(): number | undefined {
+    return this.recent.revision;
   }
 
   /** A faster `table.find`, for downloads. */
@@ -129,7 +140,7 @@ export class Directory {
       if (isDeleted) await table.copyTo(path);
       else await setAside(path);
       this.writer = this.guarded(await DirectoryThread.start(path, random.hex(SERIES_BYTES)));
-      this.table = new DirectoryTable(path);
+      this.table = openTable(path);
       this.table.onDamaged = table.onDamaged;
       this.idle = [];
       this.recent.clear();
@@ -177,7 +188,8 @@ export class Directory {
       const call = { name, args, nowMs: this.clock.wallMs(), isCertain: this.clock.newMs() !== null };
       const result = await this.writer.call(call);
       this.table.noteChange();
-      if (name !== "renewToken") this.onChange();
+      if (name !== "renewToken" && name !== "noteSettled") this.onChange();
+      if (!IS_LOCAL.test(name)) this.ownCount++;
       if (name === "markIncomplete") this.hasAllNames = false;
       if (name === "restoreDamaged" || (ENDS_NAME.has(name) && args[0] === SYSTEM_BUCKET)) this.settingsChanges++;
       return result as ReturnType<DirectoryTable[K]>;
@@ -219,7 +231,7 @@ export class Directory {
     const { path } = this.options;
     if (path === ":memory:") return yield* [...read(this.table)];
     const { idle } = this;
-    const table = idle.pop() ?? new DirectoryTable(path); // holds the moment while the answer is sent
+    const table = idle.pop() ?? openTable(path); // holds the moment while the answer is sent
     try {
       yield* read(table);
     } finally {
@@ -232,14 +244,16 @@ export class Directory {
    * Applies an answer of another node's `changes`, or nothing if it is interrupted. Returns how
    * many versions changed.
    */
-  async apply(parts: AsyncIterable<ChangesPart>): Promise<number> {
+  async apply(parts: AsyncIterable<ChangesPart> | Iterable<ChangesPart>): Promise<number> {
     const answer = ++this.answers;
     let hasSettings = false;
     let hasParts = false;
     const staging: Array<Promise<void>> = [];
     try {
       for await (const { versions, end } of parts) {
-        hasSettings ||= versions.some(({ bucket, name }) => bucket === SYSTEM_BUCKET && !name.startsWith(PARTS));
+        hasSettings ||= versions.some(
+          ({ id, bucket, name }) => bucket === SYSTEM_BUCKET && !name.startsWith(PARTS) && id !== PROPOSAL_ID,
+        );
         if (end) {
           if (versions.length === 0 && !hasParts && this.knows(end)) return 0;
           await Promise.all(staging);
@@ -264,7 +278,7 @@ export class Directory {
     }
   }
 
-  /** Idle nodes compare every second, and should write nothing then. */
+  /** Most answers have nothing new, and should cause no write. */
   private knows({ isComplete, seen, purged }: ChangesEnd): boolean {
     return !isComplete && covers(this.table.seen(), seen) && covers(this.table.purged(), purged);
   }
@@ -301,7 +315,7 @@ function writerInPlace(table: DirectoryTable): TableWriter {
 /** Returns false if the file was never completely created. */
 function hasTables(path: string): boolean {
   try {
-    const table = new DirectoryTable(path);
+    const table = openTable(path);
     try {
       table.isComplete();
       return true;

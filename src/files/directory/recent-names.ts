@@ -25,9 +25,14 @@ export class RecentNames {
     };
   }
 
+  /** Equal only while the list is unchanged. Undefined while a change is being made. */
+  get revision(): number | undefined {
+    return this.begunCount > this.endedCount ? undefined : this.begunCount;
+  }
+
   find(table: { find(bucket: string, name: string): FileVersion | null }, bucket: string, name: string) {
-    const writes = this.begunCount;
-    if (writes > this.endedCount) return table.find(bucket, name);
+    const writes = this.revision;
+    if (writes === undefined) return table.find(bucket, name);
     const id = `${bucket.length}/${bucket}/${name}`;
     const known = this.files.get(id);
     if (known?.writes === writes) return known.file;

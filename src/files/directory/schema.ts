@@ -17,9 +17,6 @@ export const NEVER_SHOWN = -3;
 /** The size of an upload in parts that is not finished. */
 export const UNFINISHED = -2;
 
-/** The time of a change while the clock may be wrong: later than all others. */
-export const UNCERTAIN_MS = Date.UTC(10_000, 0);
-
 /** The parts of an upload are files in the system bucket, so they spread like all others. */
 export const PARTS = "parts/";
 
@@ -132,6 +129,7 @@ export const SCHEMA = `
   CREATE INDEX IF NOT EXISTS deleted_since ON deleted_blobs (since_ms);
   CREATE TABLE IF NOT EXISTS state (is_complete INTEGER NOT NULL) STRICT;
   CREATE TABLE IF NOT EXISTS tokens (value TEXT PRIMARY KEY) STRICT, WITHOUT ROWID;
+  CREATE TABLE IF NOT EXISTS agreement (name TEXT PRIMARY KEY, value TEXT NOT NULL, sum INTEGER NOT NULL) STRICT, WITHOUT ROWID;
   DROP TRIGGER IF EXISTS count_deleted;
   ${totals("totals", "count")}
   ${totals("totals_copy", "copy")}

@@ -9,6 +9,9 @@ const BUSY_TIMEOUT_MS = 10_000;
 
 const CACHE_KIB = 32 * 1_024;
 
+/** The time of a change while the clock may be wrong: later than all others. */
+export const UNCERTAIN_MS = Date.UTC(10_000, 0);
+
 /** SQLite found a damaged page, or another file than a database. */
 const DAMAGED = [11, 26];
 
@@ -16,21 +19,38 @@ const DAMAGED = [11, 26];
 export class SqliteFile {
   /** Called when the file turns out to be damaged. */
   onDamaged: () => void = () => undefined;
-  protected readonly db: DatabaseSync;
+  /** The time of the running change. */
+  nowMs = 0;
+  /** False if it may be wrong. */
+  isCertain = true;
+  /** Numbers the changes of this process. */
+  readonly series: string;
+  private readonly db: DatabaseSync;
   private readonly statements = new Map<string, StatementSync>();
   private readonly path: string;
   private readonly opened: Stats | undefined;
 
-  /** `image`: the content of a database in memory, as `serialize` returned it. */
-  constructor(
-    path: string,
-    { readOnly, image }: { readonly readOnly: boolean; readonly image?: Uint8Array | undefined },
-  ) {
-    this.db = new DatabaseSync(path, { readOnly, timeout: BUSY_TIMEOUT_MS });
+  /** Without `series`, it is read only. `image`: the content of a database in memory, as `serialize` returned it. */
+  constructor(path: string, { series, image }: { series?: string | undefined; image?: Uint8Array | undefined }) {
+    this.db = new DatabaseSync(path, { readOnly: series === undefined, timeout: BUSY_TIMEOUT_MS });
+    this.series = series ?? "";
     if (image) this.db.deserialize(image);
     this.db.exec(`PRAGMA cache_size = -${CACHE_KIB}`);
     this.path = path;
     this.opened = statSync(path, { throwIfNoEntry: false });
+  }
+
+  /** For `changed_ms`. `beginRemoval` replaces a time that was uncertain before it counts. */
+  get changedMs(): number {
+    return this.isCertain ? this.nowMs : UNCERTAIN_MS;
+  }
+
+  get isTransaction(): boolean {
+    return this.db.isTransaction;
+  }
+
+  exec(sql: string): void {
+    this.db.exec(sql);
   }
 
   close(): void {
@@ -96,7 +116,7 @@ export class SqliteFile {
     return statement;
   }
 
-  protected get(sql: string, ...values: SQLInputValue[]): Row | undefined {
+  get(sql: string, ...values: SQLInputValue[]): Row | undefined {
     try {
       return this.statement(sql).get(...values);
     } catch (error) {
@@ -105,7 +125,7 @@ export class SqliteFile {
   }
 
   /** A faster `get`, for each download. Use no other method with the same statement. */
-  protected getColumns(sql: string, ...values: SQLInputValue[]): SQLOutputValue[] | undefined {
+  getColumns(sql: string, ...values: SQLInputValue[]): SQLOutputValue[] | undefined {
     try {
       const statement = this.statement(sql);
       statement.setReturnArrays(true);
@@ -116,13 +136,13 @@ export class SqliteFile {
   }
 
   /** A faster `iterate`, for lists. Use no other method with the same statement. */
-  protected iterateColumns(sql: string, ...values: SQLInputValue[]): Iterable<SQLOutputValue[]> {
+  iterateColumns(sql: string, ...values: SQLInputValue[]): Iterable<SQLOutputValue[]> {
     const statement = this.statement(sql);
     statement.setReturnArrays(true);
     return statement.iterate(...values) as unknown as Iterable<SQLOutputValue[]>;
   }
 
-  protected all(sql: string, ...values: SQLInputValue[]): Row[] {
+  all(sql: string, ...values: SQLInputValue[]): Row[] {
     try {
       return this.statement(sql).all(...values);
     } catch (error) {
@@ -131,11 +151,11 @@ export class SqliteFile {
   }
 
   /** Reads rows one by one, as far as the caller needs them. Callers convert errors with `problem`. */
-  protected iterate(sql: string, ...values: SQLInputValue[]): Iterable<Row> {
+  iterate(sql: string, ...values: SQLInputValue[]): Iterable<Row> {
     return this.statement(sql).iterate(...values) as Iterable<Row>;
   }
 
-  protected run(sql: string, ...values: SQLInputValue[]) {
+  run(sql: string, ...values: SQLInputValue[]) {
     try {
       return this.statement(sql).run(...values);
     } catch (error) {
@@ -147,7 +167,7 @@ export class SqliteFile {
    * Returns CORRUPT if the file is damaged, and any other error as it is. Malformed JSON counts, because
    * SQLite can neither change nor delete its row. So callers must check the JSON of other nodes first.
    */
-  protected problem(error: unknown): unknown {
+  problem(error: unknown): unknown {
     const { errcode = 0, name, message } = error as Error & { errcode?: number };
     const isMalformed = name === "SyntaxError" || message === "malformed JSON";
     if (!isMalformed && !DAMAGED.includes(errcode & 0xff)) return error;

@@ -1,7 +1,7 @@
 import { crc32 } from "node:zlib";
 import type { VersionRecord } from "../../peer/directory-protocol.ts";
 import type { FileDetails, FileFacts } from "../file-version.ts";
-import { NEVER_SHOWN } from "./schema.ts";
+import { NEVER_SHOWN, type NewVersion } from "./schema.ts";
 import type { Row } from "./sqlite-file.ts";
 
 /** `,"sum":"` and eight hexadecimal digits and `"}`. */
@@ -12,9 +12,10 @@ const SUM_CHARS = 18;
  * Returns the details of a row, with the time when its name begins to show it, and a checksum of the
  * row. Older nodes pass both on unchanged.
  */
-export function stamped(row: Row, shownMs: number): string {
+export function stamped(row: Row, shownMs: number, order?: Order): string {
   const details = row["details"] as string;
-  const text = `${details === "{}" ? "{" : `${details.slice(0, -1)},`}"shownMs":${shownMs}`;
+  const more = JSON.stringify({ shownMs, order }).slice(1, -1);
+  const text = `${details === "{}" ? "{" : `${details.slice(0, -1)},`}${more}`;
   return `${text},"sum":"${sumOf(row, text)}"}`;
 }
 
@@ -62,7 +63,7 @@ export function isIntactRecord(record: VersionRecord): boolean {
 }
 
 /** Returns the columns that the checksum covers. */
-export function columnsOf({ id, bucket, name, details, expiresMs, sizeBytes }: VersionRecord): Row {
+export function columnsOf({ id, bucket, name, details, expiresMs, sizeBytes }: NewVersion): Row {
   return { id, bucket, name, details, expires_ms: expiresMs, size: sizeBytes };
 }
 
@@ -81,10 +82,31 @@ function detailsIn(text: string): Partial<FileDetails> | null {
   }
 }
 
-/** Of two versions that did not know of each other, the one with the later time wins. */
-export function shownMsOf(row: Row): number {
-  const { shownMs } = JSON.parse(row["details"] as string) as Partial<FileDetails>;
-  return shownMs ?? Number.parseInt((row["id"] as string).slice(0, ID_TIME_CHARS), 16);
+interface Published {
+  readonly id: string;
+  readonly details: Pick<FileDetails, "shownMs" | "order">;
+}
+
+export function publishedIn(row: Row): Published {
+  return { id: row["id"] as string, details: JSON.parse(row["details"] as string) };
+}
+
+/** When the name began to show a version. */
+export function shownMsOf({ id, details }: Published): number {
+  return details.shownMs ?? Number.parseInt(id.slice(0, ID_TIME_CHARS), 16);
+}
+
+export type Order = NonNullable<FileDetails["order"]>;
+
+/** A name shows the version with the greatest order. That of a plain change is its time. */
+export function orderOf(version: Published): Order {
+  return version.details.order ?? [shownMsOf(version), version.id, 0];
+}
+
+export function compareOrders(a: Published, b: Published): number {
+  const [[aMs, aTie, aStep], [bMs, bTie, bStep]] = [orderOf(a), orderOf(b)];
+  const byText = (x: string, y: string) => (x < y ? -1 : Number(x > y));
+  return aMs - bMs || byText(aTie, bTie) || aStep - bStep || byText(a.id, b.id);
 }
 
 /** Characters of an id that are its time, in milliseconds. */

@@ -2,7 +2,7 @@
 import { workerData } from "node:worker_threads";
 import { hasCode, messageOf } from "../../core/errors.ts";
 import { answerEach } from "../../core/threads/thread.ts";
-import { DirectoryTable } from "./table.ts";
+import { type DirectoryTable, openTable } from "./table.ts";
 import { callTable, type TableCall, type TableCalls, type TableQuestion, type TableResult } from "./thread.ts";
 
 const SQLITE_FULL = 13;
@@ -18,7 +18,7 @@ answerEach((question: TableQuestion): TableResult[] => {
 
 function open({ path, series }: { readonly path: string; readonly series: string }): TableResult {
   try {
-    opened = new DirectoryTable(path, series);
+    opened = openTable(path, series);
     return { value: undefined };
   } catch (error) {
     return failure(error);

@@ -1,35 +1,7 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { programBeside, Thread } from "../../core/threads/thread.ts";
-import type { DirectoryTable } from "./table.ts";
-
-/** The methods of a table that write. */
-export type WriteName =
-  | "begin"
-  | "note"
-  | "publish"
-  | "restore"
-  | "remove"
-  | "hide"
-  | "endHidden"
-  | "end"
-  | "endAll"
-  | "shrink"
-  | "use"
-  | "setFacts"
-  | "finish"
-  | "endParts"
-  | "abandon"
-  | "stage"
-  | "discard"
-  | "apply"
-  | "beginRemoval"
-  | "endRemoval"
-  | "purge"
-  | "markComplete"
-  | "markIncomplete"
-  | "renewToken"
-  | "restoreDamaged";
+import type { DirectoryTable, WriteName } from "./table.ts";
 
 export interface TableCall {
   readonly name: WriteName;
@@ -111,7 +83,9 @@ export class DirectoryThread implements TableWriter {
     for (await turn(); this.waiting.length > 0; await turn()) {
       const batch = this.waiting.splice(0, CALLS_MAX_COUNT);
       // Uploads do not wait for the sync of others.
-      const { notes, changes } = Object.groupBy(batch, ({ call }) => (call.name === "note" ? "notes" : "changes"));
+      const { notes, changes } = Object.groupBy(batch, ({ call }) =>
+        call.name.startsWith("note") ? "notes" : "changes",
+      );
       await Promise.all([notes && this.send(notes, false), changes && this.send(changes, true)]);
     }
     this.sending = undefined;

@@ -3,7 +3,6 @@ import type { Key } from "../../core/key.ts";
 import type { Agreement } from "../agreement/agreement.ts";
 import type { Directory } from "../directory/directory.ts";
 import { deletedBlobName } from "../directory/schema.ts";
-import type { Listing } from "../directory/shown-names.ts";
 import { SYSTEM_BUCKET } from "../file-version.ts";
 import { questionAbout } from "../lookup.ts";
 
@@ -26,7 +25,7 @@ export class DeletedBlobs {
   add(key: Key): Promise<number> {
     const { directory, agreement, onRemoval } = this.options;
     const store = () => directory.add(SYSTEM_BUCKET, deletedBlobName(key)).then(onRemoval);
-    return agreement.write({ needs: "fetched", store });
+    return agreement.write({ needs: "order", store });
   }
 
   /** Allows uploads of a blob again, also if only a node that is away knows of its deletion. */
@@ -44,14 +43,16 @@ export class DeletedBlobs {
 
   /** False if `assertAllowed` would resolve without asking another node. */
   mayHave(key: Key): boolean {
-    return this.has(key) || this.options.agreement.status.mayBeNewer(SYSTEM_BUCKET, deletedBlobName(key));
+    return this.has(key) || this.options.agreement.mayBeNewer(SYSTEM_BUCKET, deletedBlobName(key));
   }
 
   /** Rejects with DELETED. A node that is out of date asks another one, and uses its own list if none responds. */
   async assertAllowed(key: Key): Promise<void> {
-    const question = questionAbout(SYSTEM_BUCKET, deletedBlobName(key));
-    const elsewhere = { question, resultOf: ({ files }: Listing) => files.length > 0 };
-    const isDeleted = await this.options.agreement.read(() => this.has(key), { stale: "always", elsewhere });
+    const { agreement } = this.options;
+    const name = deletedBlobName(key);
+    const isOutdated = agreement.mayBeNewer(SYSTEM_BUCKET, name);
+    const answer = isOutdated ? await agreement.askOthers(questionAbout(SYSTEM_BUCKET, name)) : null;
+    const isDeleted = answer ? answer.files.length > 0 : this.has(key);
     if (isDeleted) throw new CaskError("DELETED", `${key} was deleted`);
   }
 }

@@ -7,10 +7,9 @@ import { CaskError, messageOf } from "../../core/errors.ts";
 import { grantsOf } from "../../core/grants.ts";
 import type { Random } from "../../core/random.ts";
 import type { Services } from "../../core/services.ts";
-import type { Replication } from "../agreement/replication.ts";
+import { type Agreement, NO_CHANGE } from "../agreement/agreement.ts";
 import type { Directory } from "../directory/directory.ts";
 import { checkBucket, checkName } from "../names.ts";
-import { KeyLease, LEASE_MS } from "./key-lease.ts";
 import { KeyRows, type SealedKey } from "./key-rows.ts";
 import { assertUpgraded } from "./older-nodes.ts";
 import { Seal } from "./seal.ts";
@@ -19,6 +18,12 @@ const [SECRET_BYTES, ID_BYTES] = [20, 8];
 const KEYS_MAX_COUNT = 1_000;
 const BUCKETS_MAX_COUNT = 100;
 const RENEW_RETRY_MS = 250;
+
+/**
+ * A node trusts its stored keys for this time after it has asked enough others. A removal needs a majority and the
+ * quorum, and a renewal reaches one of these nodes. A removal that misses a node waits for this time.
+ */
+export const LEASE_MS = 10_000;
 
 const SECRET_MAX_CHARS = 128;
 
@@ -34,7 +39,7 @@ export interface KeySettings {
 
 export interface StoredKeysOptions extends Services, KeySettings {
   readonly directory: Directory;
-  readonly replication: Pick<Replication, "isComplete" | "fetchFromAll" | "spread">;
+  readonly agreement: Pick<Agreement, "isReady" | "majority" | "write">;
   readonly view: () => ClusterView;
   readonly random: Random;
 }
@@ -65,7 +70,6 @@ export class StoredKeys {
   onRemoval: () => void = () => undefined;
   private readonly options: StoredKeysOptions;
   private readonly rows: KeyRows;
-  private readonly lease: KeyLease;
   private readonly mutex = new KeyedMutex();
   private configured: readonly AccessKey[] = [];
   private secrets: readonly string[] = [];
@@ -75,7 +79,6 @@ export class StoredKeys {
   constructor(options: StoredKeysOptions) {
     this.options = options;
     this.rows = new KeyRows(options.directory);
-    this.lease = new KeyLease(options);
     this.renew(options);
   }
 
@@ -98,13 +101,17 @@ export class StoredKeys {
     return this.known.rows.length > 0;
   }
 
-  private get isInUse(): boolean {
-    return this.hasAny || this.missingSetting === null;
-  }
-
   /** False while this node may have missed a change. It finds no key then. */
   get isCertain(): boolean {
-    return (this.refresh() && this.lease.isValid) || !this.isInUse;
+    const { majority, isReady } = this.options.agreement;
+    if (!this.hasAny && this.missingSetting !== null) return true;
+    // Without keys, the lease is not renewed. Others announce the first one, and a node that returns fetches it.
+    return this.refresh() && (majority.wasHeardWithin(LEASE_MS) || (!this.hasAny && isReady && majority.isLive));
+  }
+
+  /** Must resolve before this node confirms new keys, so that they work at once. */
+  async renewIfEnded(): Promise<void> {
+    if (this.hasAny && !this.isCertain) await this.options.agreement.majority.hear();
   }
 
   named(name: string): AccessKey | null {
@@ -122,8 +129,8 @@ export class StoredKeys {
 
   /** Renews the lease, and encrypts secrets for a new cluster secret. */
   async step(): Promise<StepResult> {
-    if (!this.isInUse) return "idle";
-    const isRenewed = await this.lease.renew();
+    if (!this.hasAny) return "idle";
+    const isRenewed = await this.options.agreement.majority.hear();
     await this.sealAll().catch((error: unknown) => {
       // The worker must not back off, or the lease would end.
       const text = `could not encrypt the access keys for both cluster secrets, keep both: ${messageOf(error)}`;
@@ -170,7 +177,7 @@ export class StoredKeys {
   /** Resolves when no node accepts the key, also none that is cut off. Returns false if there was none. */
   async remove(name: string): Promise<boolean> {
     const { view, clock } = this.options;
-    const isCurrent = await this.lease.renew();
+    const isCurrent = await this.options.agreement.majority.hear();
     const row = this.rows.all().find((each) => each.name === name);
     if (row)
       await this.rows.remove(row); // also if too few respond: the key may be stolen
@@ -216,14 +223,17 @@ export class StoredKeys {
 
   /** Returns how many nodes have all changes of this one. */
   private async acknowledged(otherwise: string): Promise<number> {
-    const { copies, needed, failures } = await this.options.replication.spread(this.lease.quorum);
-    if (copies >= needed) return copies;
-    const reasons = [`${copies} nodes noted the change, ${needed} are needed`, ...failures];
-    throw new CaskError("TOO_FEW_COPIES", `${reasons.join("; ")}. ${otherwise}`);
+    const { agreement } = this.options;
+    try {
+      return await agreement.write({ ...NO_CHANGE, quorum: "majority" });
+    } catch (error) {
+      await agreement.write({ ...NO_CHANGE, quorum: 1 });
+      throw new CaskError("TOO_FEW_COPIES", `${messageOf(error)}. ${otherwise}`);
+    }
   }
 
   private async current(): Promise<SealedKey[]> {
-    if (await this.lease.renew()) return this.rows.all();
+    if (await this.options.agreement.majority.hear()) return this.rows.all();
     throw uncertainKeys();
   }
 
@@ -237,7 +247,7 @@ export class StoredKeys {
       return missing.map((seal) => this.rows.addSecret(row.id, seal.id, encrypt(seal)));
     });
     await Promise.all(writes);
-    if (writes.length > 0) await this.options.replication.spread();
+    if (writes.length > 0) await this.options.agreement.write({ ...NO_CHANGE, quorum: 1 });
   }
 
   /** Reads the rows if they may have changed. Returns false if that fails: configured keys must still work. */

@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import { EXPIRY_MAX_MS } from "../../files/buckets.ts";
-import { etagOf, type FileVersion } from "../../files/file-version.ts";
+import { COCKATIEL_BUCKET, etagOf, type FileVersion } from "../../files/file-version.ts";
 import type { StoredFile } from "../../files/files.ts";
 import { noSuchFile } from "../../files/lookup.ts";
 import { HEADER } from "../../peer/protocol.ts";
@@ -15,7 +15,7 @@ import { typeOf } from "../transfer/content-type.ts";
 import { httpDate, parseDate } from "../transfer/dates.ts";
 import { checkNow, expectedBy } from "../transfer/preconditions.ts";
 import { assertKnown, sendJson } from "../transfer/responses.ts";
-import { closeSignal, type Headers, serveContent } from "../transfer/serve-content.ts";
+import { closeSignal, type Headers, STALE, serveContent } from "../transfer/serve-content.ts";
 import { rawUpload } from "../transfer/upload.ts";
 import { answerBucket, answerPublicList } from "./list-files.ts";
 import { answerUpload, restoreInParts } from "./parts.ts";
@@ -163,6 +163,7 @@ async function deleteFile({ context, req, res }: FileExchange, { bucket, name }:
 
 function headersOf(version: FileVersion, more: Headers): Headers {
   const { name, expiresMs, details } = version;
+  const isImmutable = version.bucket === COCKATIEL_BUCKET; // so its files may be cached, also if they are stale
   const headers: Record<string, string> = {
     "content-type": details.type ?? typeOf(name) ?? "application/octet-stream",
     "cache-control": "no-cache", // the name may show another version a moment later
@@ -176,7 +177,7 @@ function headersOf(version: FileVersion, more: Headers): Headers {
   if (details.sha1 !== "") headers["x-content-sha1"] = details.sha1; // unknown after an upload in parts
   for (const key in details.metadata) headers[METADATA_PREFIX + key] = details.metadata[key] as string;
   if (expiresMs !== null) headers["x-cask-expires"] = httpDate(expiresMs);
-  return Object.assign(headers, details.headers, more);
+  return Object.assign(headers, details.headers, more, version.isStale && STALE, isImmutable && more);
 }
 
 function metadataIn({ headers }: IncomingMessage): Record<string, string> {

@@ -3,11 +3,17 @@ import { type Request, type Response, Router } from "express";
 import type { Clock } from "../../core/async/clock.ts";
 import { CaskError } from "../../core/errors.ts";
 import { type Key, parseKey } from "../../core/key.ts";
-import { LOCAL_READ_TIMEOUT_MS } from "../../core/limits.ts";
-import { type ChangesPart, parseChangesRequest, parseConditionalChange } from "../../peer/directory-protocol.ts";
+import { LOCAL_READ_TIMEOUT_MS, SMALL_BODY_MAX_BYTES } from "../../core/limits.ts";
+import {
+  CHANGES_LINE_MAX_BYTES,
+  type ChangesPart,
+  parseAnnouncement,
+  parseChangesRequest,
+  parseConditionalChange,
+} from "../../peer/directory-protocol.ts";
 import { parseNamesComparison, parseNamesQuery } from "../../peer/names-protocol.ts";
 import { type ByteRange, withMembers } from "../../peer/peer.ts";
-import { HEADER, type Json, PATH, parseJsonObject, parseNodeId } from "../../peer/protocol.ts";
+import { HEADER, type Json, PATH, parseJsonObject } from "../../peer/protocol.ts";
 import {
   digestsJson,
   parseHasRequest,
@@ -20,7 +26,7 @@ import { type StagedUpload, stageUpload } from "../../replica/staged-upload.ts";
 import { isSmall, readVerified, verifiedChunks } from "../../replica/verify.ts";
 import type { HttpContext } from "../context.ts";
 import { expressPath } from "../routes.ts";
-import { readBody } from "../transfer/read-body.ts";
+import { readBytes } from "../transfer/read-body.ts";
 import { sendJson, sendLines } from "../transfer/responses.ts";
 import { type Content, closeSignal, serveBlob } from "../transfer/serve-content.ts";
 import { uploadOf } from "../transfer/upload.ts";
@@ -45,19 +51,18 @@ export function localRoutes(context: HttpContext): Router {
   router.post(PATH.batch, (req, res) => putBatch(context, req, res));
   router.post(PATH.fetch, (req, res) => fetchBatch(context, req, res));
   router.post(PATH.changes, async (req, res) => {
-    const request = parseChangesRequest(parseJsonObject(await readBody(req, context)));
+    const request = parseChangesRequest(await readJson(req, context));
     // A node that stops reading would keep a transaction open, and the log of SQLite would grow.
     res.setTimeout(context.writeTimeoutMs, () => res.destroy());
-    const parts = context.replication.answer(request);
+    const parts = await context.exchange.answerFetch(request);
     // Other members get no pauses: while many files change, they might never catch up.
     await sendLines(res, request.lacksNames ? withPauses(parts, context.clock) : parts);
   });
   const { cluster, localPeer, vouchServer, files, placements, dashboard } = context;
-  /** The request and the response are JSON. An empty body counts as an empty object. */
+  /** The request and the response are JSON. */
   const post = (path: string, answer: (json: Json, signal: AbortSignal) => unknown) => {
     router.post(path, async (req, res) => {
-      const json = parseJsonObject((await readBody(req, context)) || "{}");
-      sendJson(res, 200, await answer(json, closeSignal(res)));
+      sendJson(res, 200, await answer(await readJson(req, context), closeSignal(res)));
     });
   };
   post(PATH.has, async (json, signal) => {
@@ -70,11 +75,8 @@ export function localRoutes(context: HttpContext): Router {
   });
   post(PATH.digests, async (json) => digestsJson(await localPeer.digests(parseRanges(json))));
   post(PATH.keys, (json) => localPeer.keysIn(parseRangeRequest(json)));
-  post(PATH.announce, async ({ from }) => {
-    await context.replication.fetchFrom(parseNodeId(from));
-    return {};
-  });
-  post(PATH.changeFile, async (json) => ({ copies: await context.conditional.decide(parseConditionalChange(json)) }));
+  post(PATH.announce, (json) => context.exchange.answerAnnouncement(parseAnnouncement(json)));
+  post(PATH.changeFile, async (json) => ({ copies: await context.decider.decide(parseConditionalChange(json)) }));
   post(PATH.names, (json) => files.answer(parseNamesQuery(json)));
   post(PATH.compareNames, (json) => ({ versions: context.comparison.answer(parseNamesComparison(json)) }));
   post(PATH.table, () => ({ table: placements.table }));
@@ -83,6 +85,13 @@ export function localRoutes(context: HttpContext): Router {
   router.put(expressPath("replica"), (req, res) => putLocal(context, req, res, parseKey(String(req.params["key"]))));
   router.get(expressPath("replica"), (req, res) => getLocal(context, req, res, parseKey(String(req.params["key"]))));
   return router;
+}
+
+/** An empty body counts as an empty object. A version vector may be longer than other requests. */
+async function readJson(req: Request, context: HttpContext): Promise<Json> {
+  const hasVector = [PATH.changes, PATH.announce, PATH.names].some((path) => path === req.path);
+  const bytes = await readBytes(req, hasVector ? CHANGES_LINE_MAX_BYTES : SMALL_BODY_MAX_BYTES, context);
+  return parseJsonObject(bytes.toString("utf8") || "{}");
 }
 
 /** For callers that have passed `guard`. Also answers HEAD. */

@@ -14,7 +14,7 @@ import { placementPage } from "../pages/placement-page.ts";
 import { sendPage } from "../pages/routes.ts";
 import { expressPath, pathTo } from "../routes.ts";
 import { placementJson } from "../status/placement.ts";
-import { notReadyBecause } from "../status/readiness.ts";
+import { doubtAboutNames, notReadyBecause } from "../status/readiness.ts";
 import { statusJson } from "../status/status.ts";
 import { sendJson, wantsPage } from "../transfer/responses.ts";
 import { closeSignal } from "../transfer/serve-content.ts";
@@ -59,11 +59,11 @@ export function adminRoutes(context: HttpContext): Router {
 }
 
 function readyz(context: HttpContext, res: Response): void {
-  const reason = notReadyBecause(context);
+  const [reason, doubt] = [notReadyBecause(context), doubtAboutNames(context.files.status())];
   res
     .status(reason === null ? 200 : 503)
     .type("text/plain")
-    .send(`${reason ?? "ready"}\n`);
+    .send(`${reason ?? "ready"}\n${doubt === null ? "" : `${doubt}\n`}`);
 }
 
 async function heartbeat(context: HttpContext, req: Request, res: Response): Promise<void> {

@@ -33,15 +33,14 @@ export async function copySource(exchange: S3Exchange): Promise<FileVersion> {
   const { headers } = request;
   const { bucket, name } = sourceIn(String(headers[SOURCE]));
   checkAccess(exchange, { need: "read", bucket, scope: name, method: "GET" });
-  // A copy of an outdated version would outlive the newer one.
-  const version = await context.files.findLatest(bucket, name).catch(async (error: unknown) => {
+  const version = await context.files.find(bucket, name, "s3").catch(async (error: unknown) => {
     if (!hasCode(error, "NOT_FOUND")) throw error;
     await mustExist(exchange, bucket);
     // S3 reads "+" as a space, so some clients send one for it, and others never encode it.
     const spaced = sourceIn(String(headers[SOURCE]).replaceAll("+", " ")).name;
     if (spaced === name) throw error;
     checkAccess(exchange, { need: "read", bucket, scope: spaced, method: "GET" });
-    return context.files.find(bucket, spaced);
+    return context.files.find(bucket, spaced, "s3");
   });
   const conditions = ["if-match", "if-none-match", "if-modified-since", "if-unmodified-since"].map((condition) => [
     condition,

@@ -93,7 +93,7 @@ async function admit(
     checkAccess(exchange, { need, bucket, scope: key || (isForPrefixes ? ANY_PREFIX : undefined) });
     return undefined;
   } catch (refusal) {
-    if (publicIf === "file") return publicFile(exchange.context, { bucket, name: key }, refusal);
+    if (publicIf === "file") return publicFile(exchange.context, { bucket, name: key }, refusal, "s3");
     if (publicIf === "list") admitToPublicList(exchange.context, bucket, refusal);
     else if (publicIf === "location") admitToLocation(exchange, refusal);
     else throw refusal;

@@ -5,7 +5,7 @@ import { parseRange } from "../transfer/byte-range.ts";
 import { typeOf } from "../transfer/content-type.ts";
 import { httpDate } from "../transfer/dates.ts";
 import { isWanted, shownBy } from "../transfer/preconditions.ts";
-import { type Headers, rangeApplies, serveContent } from "../transfer/serve-content.ts";
+import { type Headers, rangeApplies, STALE, serveContent } from "../transfer/serve-content.ts";
 import { ALGORITHM, ENCRYPTION } from "./attributes/encryption.ts";
 import { mustExist } from "./buckets/buckets.ts";
 import { EXPIRATION, expirationOf } from "./buckets/lifecycle.ts";
@@ -29,6 +29,7 @@ export const getObject: Answer = async (exchange) => {
   const part = partNumberIn(request.query);
   const version = exchange.publicFile ?? (await findObject(exchange));
   const headers = headersOf(exchange, version);
+  if (version.isStale) Object.assign(headers, STALE);
   if (!isWanted(request.headers, shownBy(version), context.clock.wallMs()))
     return void response.writeHead(304, headers).end();
   const isSame = rangeApplies(request, headers); // if not, the client needs the whole object
@@ -47,7 +48,7 @@ export async function findObject(exchange: S3Exchange): Promise<FileVersion> {
   const { context, request } = exchange;
   checkVersionId(request.query.get("versionId"));
   try {
-    return await context.files.find(request.bucket, request.key);
+    return await context.files.find(request.bucket, request.key, "s3");
   } catch (error) {
     if (error instanceof CaskError && error.code === "NOT_FOUND") await mustExist(exchange);
     throw error;

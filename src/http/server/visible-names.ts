@@ -1,5 +1,5 @@
 import { CaskError } from "../../core/errors.ts";
-import type { Listing } from "../../files/directory/shown-names.ts";
+import type { Listing } from "../../files/directory/lists.ts";
 import type { ListQuery } from "../../files/lookup.ts";
 import { nameAfter } from "../../files/names.ts";
 

@@ -11,3 +11,9 @@ export function notReadyBecause({
   if (writes.inConflict) return "another node with this UUID is alive";
   return put.outcomes.areFailing ? `uploads fail: ${put.outcomes.status()?.last_error}` : null;
 }
+
+/** Says how downloads of named files suffer. Null if they don't. */
+export function doubtAboutNames({ serves_stale, cut_off }: ReturnType<HttpContext["files"]["status"]>): string | null {
+  if (serves_stale) return "has served files that may be out of date, because too few nodes respond";
+  return cut_off ? "can't confirm that its names are current, because too few nodes respond" : null;
+}

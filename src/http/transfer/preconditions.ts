@@ -25,9 +25,9 @@ export async function expectedBy(
   const { "if-match": match, "if-none-match": noneMatch, "if-unmodified-since": since } = conditions;
   // A client that waits before it sends the body gets a refusal now.
   const isAsking = conditions.expect !== undefined && (match ?? noneMatch ?? since) !== undefined;
-  const simple = more || isAsking ? null : simpleCondition(conditions);
-  if (simple !== null) return simple;
-  return files.expectation(bucket, name, (version) => {
+  const simple = more ? null : simpleCondition(conditions);
+  if (simple !== null && !isAsking) return simple;
+  const shownNow = await files.expectation(bucket, name, (version) => {
     const shown = version && shownBy(version);
     return (
       isMeant(conditions, shown) &&
@@ -35,6 +35,7 @@ export async function expectedBy(
       (version === null || !more || more(version))
     );
   });
+  return simple ?? shownNow;
 }
 
 /** For requests that change the name later or never. Rejects as `expectedBy` does. */

@@ -166,3 +166,6 @@ export function rangeApplies(req: RequestHead, { etag, "last-modified": modified
   const ifRange = req.headers["if-range"];
   return ifRange === undefined || ifRange === etag || ifRange === modified;
 }
+
+/** For a file that may have been replaced or deleted (CASK_STALE_READS). No cache may pass it on. */
+export const STALE = { "x-cask-stale": "true", "cache-control": "no-store" } as const;

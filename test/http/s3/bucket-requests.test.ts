@@ -1,6 +1,7 @@
 import { hash } from "node:crypto";
 import { CaskError } from "../../../src/core/errors.ts";
-import { Replication } from "../../../src/files/agreement/replication.ts";
+import { Currency } from "../../../src/files/agreement/currency.ts";
+import { Settling } from "../../../src/files/agreement/settling.ts";
 import { BucketRequests } from "../../../src/files/bucket-requests.ts";
 import { Files } from "../../../src/files/files.ts";
 import { MultipartUploads } from "../../../src/files/multipart-uploads.ts";
@@ -80,7 +81,8 @@ test.each([
   ...["PUT /none/a", "DELETE /none/a", "POST /none/a?uploads", "GET /none/a?uploadId=1"],
 ])("%s needs the bucket, and does not call it missing while nodes are silent", async (request) => {
   expect(await send(request)).toMatchObject({ status: 404, code: "NoSuchBucket" });
-  jest.spyOn(Replication.prototype, "catchUp").mockResolvedValue(["x", "y"]);
+  jest.spyOn(Currency.prototype, "isGiven", "get").mockReturnValue(false);
+  jest.spyOn(Currency.prototype, "become").mockResolvedValue(["x", "y"]);
   expect(await send(request)).toMatchObject({ status: 503, body: expect.stringContaining("x, y") });
 });
 
@@ -240,7 +242,7 @@ test("a repeated change of an object succeeds only when enough nodes have the fi
   const PRIVATE = { "x-amz-acl": "private" };
   await send("PUT /docs/same", "a");
   await send("PUT /docs/same?acl", "", PRIVATE);
-  jest.spyOn(Replication.prototype, "spread").mockResolvedValue({ copies: 1, needed: 2, failures: [], confirmed: [] });
+  jest.spyOn(Settling.prototype, "settle").mockRejectedValue(new CaskError("TOO_FEW_COPIES", "too few"));
   expect([
     (await send("PUT /docs/same?acl", "", PRIVATE)).status,
     (await send("DELETE /docs/same?tagging")).status,

@@ -1,11 +1,43 @@
-import { Agreement } from "../../../src/files/agreement/agreement.ts";
-import { ConditionalChanges } from "../../../src/files/agreement/conditional-changes.ts";
-import { stub } from "../fakes/stub.ts";
+import { CaskError } from "../../../src/core/errors.ts";
+import type { Decision, Preparation, Write } from "../../../src/files/agreement/agreement.ts";
+import type { Steps } from "../../conformance/steps.ts";
 
-/** Adds the real verbs to parts that a test has made, which may be stubs: `replication`, `elsewhere`, `view`. */
-export function withAgreement<T extends object>(parts: T) {
-  const { directory } = parts as { directory?: { find(bucket: string, name: string): unknown } };
-  const current = (bucket: string, name: string) => directory?.find(bucket, name);
-  const conditional = new ConditionalChanges(stub({ current, ...parts }));
-  return { ...parts, agreement: new Agreement(stub({ conditional, ...parts })) };
+/**
+ * Stands for the three verbs in tests of what is above them. The step `catchUp` answers with the silent nodes, and
+ * `spread` and `decide` with the number of copies. `test/sim/protocol.test.ts` tests the real ones.
+ */
+export function agreementOf(steps: Steps) {
+  const catchUp = () => steps.take("catchUp", [], []) as Promise<string[]>;
+  const assertCurrent = (silent: readonly string[]) => {
+    if (silent.length > 0) throw new CaskError("DONT_KNOW", `silent: ${silent.join(", ")}`);
+  };
+  const prepare = async ({ needs, meanwhile }: Preparation) => {
+    const [silent] = await Promise.all([needs === "nothing" ? [] : catchUp(), meanwhile?.()]);
+    if (needs === "current") assertCurrent(silent);
+    return { silent };
+  };
+  return {
+    isReady: true,
+    isComplete: true,
+    staleReads: "auto",
+    mayBeNewer: jest.fn((_bucket?: string, _name?: string) => false),
+    askOthers: (question: unknown) => steps.take("ask", [question], null),
+    isCurrent: async () => (await catchUp()).length === 0,
+    fetchFromAll: () => steps.take("fetchFromAll", [], []),
+    finishDecisions: async () => undefined,
+    majority: { fetch: () => steps.take("majority", [], true), hear: async () => true, wasHeardWithin: () => true },
+    stable: () => ({ a: 1 }),
+    nodesWith: (_changes: Record<string, number>): object[] => [],
+    async read(query: () => unknown) {
+      assertCurrent(await catchUp());
+      return query();
+    },
+    async write({ store, quorum, ...preparation }: Write) {
+      await store?.(await prepare(preparation));
+      return steps.take("spread", [quorum], 2);
+    },
+    async decide({ change, ...preparation }: Decision) {
+      return steps.take("decide", [await change(await prepare({ ...preparation, needs: "order" }))], 2);
+    },
+  };
 }

@@ -1,5 +1,5 @@
 import { SeededRandom } from "../../../src/core/random.ts";
-import { DirectoryTable } from "../../../src/files/directory/table.ts";
+import { type DirectoryTable, openTable } from "../../../src/files/directory/table.ts";
 import { type ChangesEnd, covers, type Vector, type VersionRecord } from "../../../src/peer/directory-protocol.ts";
 
 /** A defect that `randomSchedule` must find. */
@@ -18,7 +18,7 @@ class Node {
 
   constructor(index: number) {
     this.index = index;
-    this.table = new DirectoryTable(":memory:", this.series());
+    this.table = openTable(":memory:", this.series());
   }
 
   image(): Uint8Array {
@@ -27,7 +27,7 @@ class Node {
 
   restore(image: Uint8Array, keepsSeries: boolean): void {
     this.table.close();
-    this.table = new DirectoryTable(":memory:", keepsSeries ? `${this.index} 0` : this.series(), image);
+    this.table = openTable(":memory:", keepsSeries ? `${this.index} 0` : this.series(), image);
     this.told.clear();
   }
 

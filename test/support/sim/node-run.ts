@@ -11,9 +11,9 @@ import { LogRing, silentLogger } from "../../../src/core/log.ts";
 import type { Random } from "../../../src/core/random.ts";
 import type { Comparison } from "../../../src/files/agreement/comparison.ts";
 import { Directory } from "../../../src/files/directory/directory.ts";
-import { DirectoryTable } from "../../../src/files/directory/table.ts";
+import { type DirectoryTable, openTable } from "../../../src/files/directory/table.ts";
 import { callTable } from "../../../src/files/directory/thread.ts";
-import type { FileVersion } from "../../../src/files/file-version.ts";
+import type { FileVersion, StaleReads } from "../../../src/files/file-version.ts";
 import type { Files } from "../../../src/files/files.ts";
 import type { MultipartUploads } from "../../../src/files/multipart-uploads.ts";
 import type { UniqueFiles } from "../../../src/files/unique-files.ts";
@@ -56,6 +56,8 @@ export interface SimSettings {
   readonly filesKeepMs: number;
   /** The zone of a node, like CASK_ZONE. */
   readonly zoneOf?: (uuid: string) => string;
+  /** Default: auto. */
+  readonly staleReads?: StaleReads;
   /** CASK_PLACEMENT=table. */
   readonly usesTable: boolean;
   readonly segments: {
@@ -119,8 +121,8 @@ export class NodeRun implements ServingNode {
   antiEntropy!: AntiEntropy;
   localPeer!: LocalPeer;
   identity!: Identity;
-  replication!: ServingNode["replication"];
-  conditional!: ServingNode["conditional"];
+  namesExchange!: ServingNode["namesExchange"];
+  decider!: ServingNode["decider"];
   comparison!: Comparison;
   files!: Files;
   multipart!: MultipartUploads;
@@ -242,8 +244,8 @@ export class NodeRun implements ServingNode {
     this.clusterClock = directory.clock;
     const parts = await buildParts(dependencies, disk, directory);
     const { cluster, placements, heartbeat } = parts.members;
-    const { files, replication, conditional, comparison, multipart, uniqueFiles } = parts.named;
-    Object.assign(this, { replication, conditional });
+    const { files, exchange, decider, comparison, multipart, uniqueFiles } = parts.named;
+    Object.assign(this, { namesExchange: exchange, decider });
     const { localPeer, identity } = parts.replicas;
     Object.assign(this, { parts, cluster, placements, heartbeat, files, comparison, multipart, uniqueFiles });
     Object.assign(this, { localPeer, identity, blobs: parts.blobs, antiEntropy: parts.antiEntropy });
@@ -349,7 +351,7 @@ export class NodeRun implements ServingNode {
 
   private openDirectory(): Directory {
     const { clock, random, directory } = this.options;
-    const table = new DirectoryTable(":memory:", random.hex(6), directory.load());
+    const table = openTable(":memory:", random.hex(6), directory.load());
     this.table = table;
     table.close = () => undefined; // `die` saves it
     let earlier: Promise<unknown> = Promise.resolve();
@@ -415,6 +417,7 @@ function configOf({ uuid, url, neighbors, settings }: NodeOptions) {
     CASK_WRITE_QUORUM: Math.min(settings.writeQuorum, settings.replication),
     CASK_PLACEMENT: settings.usesTable ? "table" : "ring",
     CASK_ZONE: settings.zoneOf?.(uuid) ?? "",
+    CASK_STALE_READS: settings.staleReads ?? "auto",
     CASK_VNODES: 16,
     CASK_KEEP_FREE: 100_000,
     CASK_CACHE_BYTES: 0,

@@ -5,13 +5,15 @@ import type { Key } from "../../../src/core/key.ts";
 import type { KeyDigest, KeyRange } from "../../../src/core/key-range.ts";
 import { BATCHED_BLOB_MAX_BYTES, GET_HEDGE_MS, VOUCH_TIMEOUT_MS } from "../../../src/core/limits.ts";
 import type { Comparison } from "../../../src/files/agreement/comparison.ts";
-import type { ConditionalChanges } from "../../../src/files/agreement/conditional-changes.ts";
-import type { Replication } from "../../../src/files/agreement/replication.ts";
+import type { Decider } from "../../../src/files/agreement/decider.ts";
+import type { Exchange } from "../../../src/files/agreement/exchange.ts";
 import type { Files } from "../../../src/files/files.ts";
 import type {
+  Announcement,
   ChangesPart,
   ChangesRequest,
   ConditionalChange,
+  Confirmation,
   VersionRecord,
 } from "../../../src/peer/directory-protocol.ts";
 import type { NamesAnswer, NamesComparison, NamesQuery } from "../../../src/peer/names-protocol.ts";
@@ -41,8 +43,8 @@ export interface ServingNode extends Reached {
   readonly cluster: Cluster;
   readonly isWriteable: boolean;
   readonly files: Files;
-  readonly replication: Replication;
-  readonly conditional: ConditionalChanges;
+  readonly namesExchange: Exchange;
+  readonly decider: Decider;
   readonly comparison: Comparison;
   readonly placements: Placements;
 }
@@ -138,7 +140,7 @@ export class SimPeer implements RemotePeer, MemberRequests {
     use: (parts: AsyncIterable<ChangesPart>) => Promise<T>,
     signal?: AbortSignal,
   ): Promise<T> {
-    const parts = await this.call(async (node) => [...node.replication.answer(request)], signal);
+    const parts = await this.call(async (node) => [...(await node.namesExchange.answerFetch(request))], signal);
     const { network, caller } = this.options;
     const cutAt = network.cuts() ? parts.length - 1 : null;
     const ms = network.faults.versionMs * parts.reduce((sum, { versions }) => sum + versions.length, 0);
@@ -146,12 +148,12 @@ export class SimPeer implements RemotePeer, MemberRequests {
     return use(cutOff(parts, cutAt));
   }
 
-  announceChanges(from: string, signal?: AbortSignal): Promise<void> {
-    return this.call((node) => node.replication.fetchFrom(from), signal);
+  announceChanges(announcement: Announcement, signal?: AbortSignal): Promise<Confirmation> {
+    return this.call((node) => node.namesExchange.answerAnnouncement(announcement), signal);
   }
 
   changeFile(change: ConditionalChange, signal?: AbortSignal): Promise<number> {
-    return this.call((node) => node.conditional.decide(change), signal);
+    return this.call((node) => node.decider.decide(change), signal);
   }
 
   askNames(query: NamesQuery, signal?: AbortSignal): Promise<NamesAnswer> {

@@ -1,6 +1,6 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { CaskError } from "../../../core/errors.ts";
-import type { Listing } from "../../../files/directory/shown-names.ts";
+import type { Listing } from "../../../files/directory/lists.ts";
 import type { ListQuery } from "../../../files/lookup.ts";
 import { formatNumber } from "../../html.ts";
 import { type Entry, entryOf, type Order } from "../../pages/buckets/file-table.ts";

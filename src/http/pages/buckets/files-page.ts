@@ -1,5 +1,5 @@
 import { type BucketSettings, publicParts } from "../../../files/buckets.ts";
-import type { BucketTotals } from "../../../files/directory/shown-names.ts";
+import type { BucketTotals } from "../../../files/directory/lists.ts";
 import type { FoundReplicas } from "../../blobs/blobs.ts";
 import { formatBytes, formatCount, formatNumber, formatSeconds, type Html, html } from "../../html.ts";
 import { pathTo } from "../../routes.ts";

@@ -1,5 +1,5 @@
 import { type BucketSettings, ignoresPublicAcls, publicParts } from "../../../files/buckets.ts";
-import type { BucketTotals } from "../../../files/directory/shown-names.ts";
+import type { BucketTotals } from "../../../files/directory/lists.ts";
 import { formatBytes, formatCount, type Html, html } from "../../html.ts";
 import { pathTo } from "../../routes.ts";
 import { CORS_METHODS } from "../../transfer/cors-rules.ts";

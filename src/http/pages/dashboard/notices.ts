@@ -1,6 +1,7 @@
 import { UPLOADS_FAILING_COUNT } from "../../../core/limits.ts";
 import type { Notice } from "../../../peer/overview-protocol.ts";
 import { formatCount, formatSeconds } from "../../html.ts";
+import { doubtAboutNames } from "../../status/readiness.ts";
 import type { MemberStatus, Status } from "../../status/status.ts";
 
 const FAILED_UPLOADS_SHOWN_SECONDS = 3_600;
@@ -120,7 +121,13 @@ function aboutNames(status: Status): Notice[] {
   }
   if (isFetchingNames(status)) {
     const text =
-      "This node fetches the names of files from the others. Until then, it answers 503 for lists and unknown names.";
+      "This node fetches the names of files from the others. It needs an answer from each: start those that are down, or remove them.";
+    notices.push({ level: "warn", text });
+  }
+  const doubt = doubtAboutNames(status.names);
+  if (doubt !== null) notices.push({ level: "warn", text: `This node ${doubt}. Start the nodes that are down.` });
+  if (status.names.older_nodes.length > 0) {
+    const text = `Reads and conditions are not consistent until these nodes run version 0.3, or are removed: ${status.names.older_nodes.join(", ")}.`;
     notices.push({ level: "warn", text });
   }
   if (found === 0) return notices;

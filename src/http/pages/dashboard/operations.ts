@@ -16,7 +16,7 @@ const WORK: Readonly<Record<string, string>> = {
   scrub: "reads and verifies every replica",
   trim: "deletes surplus replicas",
   compaction: "reclaims the space of deleted blobs",
-  names: "compares the names of files with another node",
+  names: "fetches the names of files from the other nodes",
   "lost names": "looks for files whose names were lost",
   index: "writes changes to the SQL index",
   removal: "removes the bytes of deleted files",

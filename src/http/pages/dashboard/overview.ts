@@ -1,7 +1,7 @@
 import { withTimeout } from "../../../core/async/deadlines.ts";
 import { CaskError } from "../../../core/errors.ts";
 import type { Traffic } from "../../../core/traffic.ts";
-import type { BucketTotals } from "../../../files/directory/shown-names.ts";
+import type { BucketTotals } from "../../../files/directory/lists.ts";
 import type { NodeOverview } from "../../../peer/overview-protocol.ts";
 import { type Status, type StatusContext, statusJson } from "../../status/status.ts";
 import { hasName, ownNotices } from "./notices.ts";

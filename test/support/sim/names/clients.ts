@@ -22,6 +22,9 @@ const EXPIRIES_MS = [15_000, 3_600_000, 86_400_000, 30 * 86_400_000];
 /** Nodes that reach each other know an acknowledged change after this time. */
 const HEARD_MAX_MS = 3_000;
 
+/** No change is acknowledged without a node for this time after it last asked the others. */
+const LEASE_MS = 2_000;
+
 /** Expired files are gone after this time, if all clocks are right. */
 const EXPIRED_MAX_MS = 60_000;
 
@@ -40,7 +43,7 @@ export interface ClientHabits {
  * - A success is kept, also if the client repeated the request before.
  * - 404 is certain. A list shows everything that was acknowledged, or is refused.
  * - A condition is decided on what was acknowledged before.
- * - A node may show an older version only while it can't reach those that know a newer one.
+ * - A node may show an older version only while it can't reach those that know a newer one, and says so.
  */
 export class NameClients {
   readonly histories = new Map<string, NameHistory>();
@@ -50,6 +53,7 @@ export class NameClients {
   private readonly random: Random;
   private readonly habits: ClientHabits;
   private readonly names: string[] = [];
+  private readonly alone = new Map<NodeRun, { readonly how: string | null; readonly sinceMs: number }>();
   private made = 0;
 
   constructor(cluster: SimCluster, random: Random, habits: ClientHabits) {
@@ -59,8 +63,16 @@ export class NameClients {
     this.sdk = new RepeatingClients(cluster, random, habits.repeats);
   }
 
+  /** Like `SimCluster.aloneSince`, but null while the node may still have leases. */
+  private aloneWithoutLease(run: NodeRun): string | null {
+    const [alone, nowMs] = [this.cluster.aloneSince(run), this.cluster.time.nowMs];
+    if (this.alone.get(run)?.how !== alone) this.alone.set(run, { how: alone, sinceMs: nowMs });
+    return nowMs >= (this.alone.get(run)?.sinceMs as number) + LEASE_MS ? alone : null;
+  }
+
   /** One random request to a random node. */
   act(): void {
+    for (const each of this.cluster.running()) this.aloneWithoutLease(each);
     const run = this.sdk.anyNode();
     const name = this.anyName();
     const what = this.random.next();
@@ -156,7 +168,7 @@ export class NameClients {
   /**
    * The node that decides reads the name from more than half of all members, and each acknowledged
    * change is on so many. So it knows all that was acknowledged before the request, also if another
-   * node decided then. Two requests at the same time can both succeed while the decider changes.
+   * node decided then.
    */
   judgeCondition(
     name: string,
@@ -187,16 +199,21 @@ export class NameClients {
     if (reply.kind === "unknown") return false;
     const span = { begunMs, endedMs: this.cluster.time.nowMs };
     if (reply.kind === "done") {
-      const { etag, bytes } = reply.value;
+      const { etag, bytes, isStale } = reply.value;
       const expected = this.contents.get(etag);
       if (!expected?.equals(bytes)) this.cluster.oracle.breach(`${run.uuid} returned wrong bytes for ${name}`);
-      this.judgeShown(run, name, etag, span);
+      this.judgeShown(run, name, { etag, isStale: isStale || !knewAll }, span);
     } else if (reply.code !== "NOT_FOUND") this.cluster.oracle.breach(`${run.uuid} answered ${reply.code} for ${name}`);
     else if (knewAll) this.judgeAbsent(run, name, span);
     return true;
   }
 
-  private judgeShown(run: NodeRun, name: string, etag: string, span: Span): void {
+  private judgeShown(
+    run: NodeRun,
+    name: string,
+    { etag, isStale }: { etag: string; isStale: boolean },
+    span: Span,
+  ): void {
     const history = this.historyOf(name);
     const possible = history.possible(span);
     if (history.hasExpired(etag, span.begunMs - EXPIRED_MAX_MS) && this.cluster.hasRightClocks()) {
@@ -204,7 +221,7 @@ export class NameClients {
     }
     if (possible.has(etag)) return;
     const wasShown = history.possible({ ...span, begunMs: span.begunMs - HEARD_MAX_MS }).has(etag);
-    if (wasShown || (history.wasTried(etag) && !this.cluster.isInOrder())) return;
+    if (isStale && (wasShown || (history.wasTried(etag) && !this.cluster.isInOrder()))) return;
     this.cluster.oracle.breach(`${run.uuid} shows ${describe([etag])} for ${name}, not ${describe(possible)}`);
   }
 
@@ -222,7 +239,7 @@ export class NameClients {
     const { cluster } = this;
     const begunMs = cluster.time.nowMs;
     const knewAll = cluster.knowsAll(run);
-    const alone = cluster.aloneSince(run);
+    const alone = this.aloneWithoutLease(run);
     const reply = await this.sdk.once(run, { what: "name list", send: listFiles });
     if (reply.kind !== "done") return false;
     const span = { begunMs, endedMs: cluster.time.nowMs };

@@ -68,9 +68,9 @@ export function bodyOf(bytes: Buffer) {
 }
 
 /** Returns the ETag and the bytes of a file. */
-export async function getFile(run: NodeRun, name: string): Promise<{ etag: string; bytes: Buffer }> {
+export async function getFile(run: NodeRun, name: string): Promise<{ etag: string; bytes: Buffer; isStale: boolean }> {
   const version = await run.files.find(BUCKET, name);
-  return { etag: etagOf(version), bytes: await bytesOf(run, version) };
+  return { etag: etagOf(version), bytes: await bytesOf(run, version), isStale: version.isStale === true };
 }
 
 export async function bytesOf(run: NodeRun, version: Parameters<NodeRun["files"]["content"]>[0]): Promise<Buffer> {
@@ -97,8 +97,8 @@ export async function completeFile(run: NodeRun, { id, name, parts, expected }: 
   const http = Object.assign(Readable.from([body]), { headers, socket: {} });
   const request = { method: "POST", bucket: BUCKET, key: name, query: new Map([["uploadId", id]]), headers, http };
   const { files, multipart, clock } = run;
-  const context = { files, multipart, clock, readTimeoutMs: 60_000, hosts: [] };
-  const response = { writeHead: () => response, end: () => response, setHeader: () => response };
+  const context = { files, multipart, clock, access: { may: () => true }, readTimeoutMs: 60_000, hosts: [] };
+  const response = { writeHead: () => response, end: () => response, setHeader: () => response, once: () => response };
   const exchange = { context, request, response, signature: null, key: null } as unknown as S3Exchange;
   await completeUpload(exchange).catch((error: unknown) => {
     const answer = asS3Error(error); // as the handler of all requests does

@@ -1,0 +1,103 @@
+import type { ClusterView } from "../../cluster/cluster-view.ts";
+import type { Clock } from "../../core/async/clock.ts";
+import { SharedRun } from "../../core/async/shared-run.ts";
+import type { Exchange } from "./exchange.ts";
+import type { Link } from "./link.ts";
+import type { Members } from "./members.ts";
+
+/** Time for a member to send its changes before it counts as silent. */
+export const PATIENCE_MS = 2_000;
+
+/** A node that has just failed to reach enough others waits only this long. */
+const CUT_OFF_PATIENCE_MS = 100;
+
+/** After this time without a request, it waits as long as before. */
+const CUT_OFF_MS = 60_000;
+
+export interface CurrencyOptions {
+  readonly exchange: Exchange;
+  readonly members: Members;
+  readonly view: () => ClusterView;
+  readonly clock: Clock;
+}
+
+/** Whether a node has answered in the way that the caller needs. */
+type HasAnswered = (link: Link) => boolean;
+
+/** Makes this node *current*: it then has every change that was settled before it began. */
+export class Currency {
+  private readonly options: CurrencyOptions;
+  private readonly fetching = new SharedRun(() => this.fetchFromEnough());
+  private failedMs = Number.NEGATIVE_INFINITY;
+
+  constructor(options: CurrencyOptions) {
+    this.options = options;
+  }
+
+  /** True if this node is current without a request: no change is settled without it. */
+  get isGiven(): boolean {
+    const { members, exchange } = this.options;
+    if (!members.isComplete || !members.areKnown) return false;
+    const { others } = members;
+    if (others.length < members.leastQuorum) return true;
+    const isLeased = (uuid: string) => exchange.link(uuid).isLeased;
+    return !exchange.hasLeft && others.every(isLeased) && members.nodes.every(({ uuid }) => isLeased(uuid));
+  }
+
+  /** True if the last attempt failed, and too few members have answered since. */
+  get isCutOff(): boolean {
+    if (this.options.clock.nowMs() > this.failedMs + CUT_OFF_MS) return false;
+    if (this.lacking((link) => link.hasAnsweredLately).length > 0) return true;
+    this.failedMs = Number.NEGATIVE_INFINITY;
+    return false;
+  }
+
+  get patienceMs(): number {
+    return this.isCutOff ? CUT_OFF_PATIENCE_MS : PATIENCE_MS;
+  }
+
+  /** Resolves with the nodes that may know more, which are none if this node is current. */
+  async become(): Promise<readonly string[]> {
+    return this.isGiven ? [] : this.fetching.run();
+  }
+
+  private async fetchFromEnough(): Promise<readonly string[]> {
+    const silent = await this.fetch();
+    this.failedMs = silent.length > 0 ? this.options.clock.nowMs() : Number.NEGATIVE_INFINITY;
+    return silent;
+  }
+
+  /** Like `become`, but no lease counts. `isMajority`: more than half of the members must answer, too. */
+  async fetch(isMajority = false, counts: HasAnswered = () => true): Promise<readonly string[]> {
+    const { exchange, clock, members } = this.options;
+    const { patienceMs } = this;
+    let silent: readonly string[] = [];
+    const isDone = (turn: number) => {
+      const quorum = Math.min(members.leastQuorum, isMajority ? members.count - members.majority + 1 : Infinity);
+      silent = this.lacking((link) => (link.answer?.turn ?? 0) >= turn && counts(link), quorum);
+      return silent.length === 0;
+    };
+    const [begunMs, nodesCount] = [clock.nowMs(), members.nodes.length];
+    if (await exchange.fetchUntil(isDone, patienceMs)) return [];
+    // After a suspension of this node, time is up before it reads what the others have sent.
+    const wasSuspended = clock.nowMs() > begunMs + patienceMs + PATIENCE_MS / 2;
+    if (wasSuspended || members.nodes.length > nodesCount) await exchange.fetchUntil(isDone, patienceMs);
+    return silent;
+  }
+
+  /**
+   * Returns the members that are silent, unless they are too few to have settled a change among themselves. An
+   * incomplete member counts as silent, also this one. If all nodes have answered, nobody knows more.
+   */
+  lacking(hasAnswered: HasAnswered, quorum = this.options.members.leastQuorum): string[] {
+    const { members, exchange, view } = this.options;
+    if (!members.areKnown) return ["the other members, which this node has not met yet"];
+    const links = members.others.map((uuid) => exchange.link(uuid));
+    const silent = links.filter((link) => !hasAnswered(link) || !link.answer?.isComplete);
+    const ownCount = Number(!members.isComplete && members.isListed);
+    const knowsMembers = members.isComplete || silent.length < links.length;
+    if (knowsMembers && silent.length + ownCount < quorum) return [];
+    const unanswered = [...new Set([...links, ...exchange.all])].filter((link) => !hasAnswered(link));
+    return unanswered.map(({ uuid }) => view().node(uuid)?.baseUrl ?? `the removed node ${uuid}`);
+  }
+}

@@ -1,0 +1,200 @@
+import type { ClusterView, ViewNode } from "../../cluster/cluster-view.ts";
+import type { Clock } from "../../core/async/clock.ts";
+import { untilAny } from "../../core/async/deadlines.ts";
+import { WAIT_MAX_MS, withinLimit } from "../../core/async/request-limit.ts";
+import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
+import { keyOfBytes } from "../../core/key.ts";
+import type { Random } from "../../core/random.ts";
+import type { Ballot, ConditionalChange } from "../../peer/directory-protocol.ts";
+import type { Condition, Verdict } from "../directory/decisions.ts";
+import type { Directory } from "../directory/directory.ts";
+import { type Currency, PATIENCE_MS } from "./currency.ts";
+import type { Exchange } from "./exchange.ts";
+import type { Members } from "./members.ts";
+import type { Settled } from "./settled.ts";
+import type { Settling } from "./settling.ts";
+
+/** Changes that share one proposal, and those that may wait for the next ones. */
+const [BATCH_MAX_COUNT, WAITING_MAX_COUNT] = [200, 10_000];
+
+/** The longest pause after another node has taken a greater ballot. */
+const PAUSE_MAX_MS = 100;
+
+/** While a node waits for a decision, it checks at this interval that the decider still answers. */
+const PROBE_EVERY_MS = 400;
+
+export interface DeciderOptions {
+  readonly directory: Directory;
+  readonly exchange: Exchange;
+  readonly members: Members;
+  readonly currency: Currency;
+  readonly settling: Settling;
+  readonly settled: Settled;
+  /** Adds what the thread that writes can't know. */
+  readonly conditionOf: (change: ConditionalChange) => Condition;
+  readonly view: () => ClusterView;
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+interface Waiting extends PromiseWithResolvers<number> {
+  readonly change: ConditionalChange;
+  readonly endMs: number;
+}
+
+/**
+ * Decides about changes with a condition, by Paxos. Any node can do that, but all send their changes to the same
+ * one, which is faster than competing for ballots.
+ */
+export class Decider {
+  private readonly options: DeciderOptions;
+  private readonly waiting: Waiting[] = [];
+  private running: Promise<void> | undefined;
+
+  constructor(options: DeciderOptions) {
+    this.options = options;
+  }
+
+  /**
+   * Resolves with the number of nodes that have the change. Rejects with PRECONDITION_FAILED. After any other
+   * error the change may take effect later, so it is never sent a second time.
+   */
+  async make(asked: Omit<ConditionalChange, "from">): Promise<number> {
+    const { view } = this.options;
+    await this.assertReachable();
+    const [change, node] = [{ ...asked, from: view().self }, this.deciderOf(asked)];
+    return node.uuid === view().self ? this.decide(change) : this.forward(change, node);
+  }
+
+  /** The nodes of a new cluster need a moment until their lists are complete. */
+  private async assertReachable(): Promise<void> {
+    const { settling, exchange, members, clock } = this.options;
+    for (const endMs = clock.nowMs() + PATIENCE_MS; ; await clock.sleep(PAUSE_MAX_MS)) {
+      try {
+        return await settling.assertReachable("ballot");
+      } catch (error) {
+        const isBeginning = exchange.all.every((link) => link.hasAnsweredLately) && members.count >= members.quorum;
+        if (!isBeginning || clock.nowMs() > endMs) throw error;
+      }
+    }
+  }
+
+  private deciderOf({ bucket, name }: Pick<ConditionalChange, "bucket" | "name">): ViewNode {
+    const { members, exchange } = this.options;
+    const view = this.options.view();
+    // Older nodes know no ballots, and let this node decide.
+    if (members.older.length > 0) return view.order(keyOfBytes(Buffer.from(`${bucket}/${name}`)))[0] ?? view.ownNode;
+    const able = exchange.all.filter((link) => link.hasAnsweredLately && link.isComplete && !link.isLate);
+    const isAble = members.isComplete && !exchange.incoming.mayBeNewer();
+    const [first] = [...able.map(({ uuid }) => uuid), ...(isAble ? [view.self] : [])].sort();
+    return view.node(first ?? view.self) as ViewNode;
+  }
+
+  private async forward(change: ConditionalChange, { uuid, baseUrl, peer }: ViewNode): Promise<number> {
+    const { exchange, clock } = this.options;
+    if (!peer.member) throw new CaskError("NOT_BUILT", `${baseUrl} has no named files: upgrade that node`);
+    const [link, begunMs] = [exchange.link(uuid), clock.nowMs()];
+    let hasEnded = false;
+    const asking = peer.member.changeFile(change).finally(() => {
+      hasEnded = true;
+    });
+    const unknown = (why: string) => new CaskError("DONT_KNOW", `${baseUrl} decides about conditions, but ${why}`);
+    while (!(await untilAny(clock, PROBE_EVERY_MS, [asking], () => hasEnded))) {
+      if (clock.nowMs() > Math.max(begunMs, link.answeredMs) + PATIENCE_MS) throw unknown("does not respond");
+      link.fetch.run().catch(() => undefined);
+    }
+    return asking.catch((error: unknown) => {
+      throw hasCode(error, "PRECONDITION_FAILED") ? error : unknown(`has failed: ${messageOf(error)}`);
+    });
+  }
+
+  /** Decides on this node. Resolves as `make` does. */
+  async decide(change: ConditionalChange): Promise<number> {
+    const { exchange, view, clock } = this.options;
+    if (change.id !== null && change.from !== view().self) await exchange.fetchFrom(change.from); // the upload
+    if (this.waiting.length >= WAITING_MAX_COUNT) throw new CaskError("OVERLOADED", "too many conditions are waiting");
+    const waiting = { change, endMs: clock.nowMs() + WAIT_MAX_MS / 2, ...Promise.withResolvers<number>() };
+    this.waiting.push(waiting);
+    this.running ??= this.decideAll();
+    return withinLimit(clock, waiting.promise);
+  }
+
+  /** Finishes the proposal of a decider that has failed. */
+  async finishProposal(): Promise<void> {
+    if (!this.options.directory.table.hasOpenProposal()) return;
+    this.running ??= this.decideAll();
+    await this.running;
+  }
+
+  private async decideAll(): Promise<void> {
+    const { clock, random } = this.options;
+    do {
+      const batch = this.waiting.splice(0, BATCH_MAX_COUNT);
+      const untouched = await this.decideBatch(batch).catch((error: unknown) => {
+        for (const { reject } of batch) reject(error);
+        return [];
+      });
+      const isLate = ({ endMs }: Waiting) => clock.nowMs() > endMs;
+      for (const { reject } of untouched.filter(isLate)) reject(overtaken());
+      this.waiting.unshift(...untouched.filter((each) => !isLate(each)));
+      if (untouched.length > 0) await clock.sleep(random.next() * PAUSE_MAX_MS);
+    } while (this.waiting.length > 0);
+    this.running = undefined;
+  }
+
+  /** Answers the requests. Returns those that were not evaluated. */
+  private async decideBatch(batch: readonly Waiting[]): Promise<readonly Waiting[]> {
+    const { directory, members, settling, settled, conditionOf } = this.options;
+    const ballot = await this.prepare();
+    if (ballot === "overtaken") return batch;
+    const conditions = batch.map(({ change }) => conditionOf(change));
+    const verdicts = await directory.write("propose", conditions, ballot);
+    if (verdicts.includes("done") && ballot && !(await this.choose(ballot))) throw overtaken();
+    // A refusal rests on rows, too. One that can't be settled may never be seen again.
+    const isSettled = verdicts.every((verdict, i) => verdict !== "done" && settled.has(conditions[i] as Condition));
+    const copies = isSettled ? members.quorum : await settling.settle("majority");
+    for (const [i, verdict] of verdicts.entries()) answer(batch[i] as Waiting, verdict, copies);
+    return batch.slice(verdicts.length);
+  }
+
+  /**
+   * Lets a majority promise to confirm no proposal with a lower ballot, and finishes an open one. Returns null if
+   * no ballot is of use, because there is no other node, or there are older ones.
+   */
+  private async prepare(): Promise<Ballot | null | "overtaken"> {
+    const { directory, members, currency, settling } = this.options;
+    const isPlain = members.nodes.length === 0 || members.older.length > 0;
+    if (!isPlain && !members.isComplete) throw new CaskError("DONT_KNOW", "this node lacks names: use another one");
+    await settling.assertReachable(isPlain ? "majority" : "ballot");
+    const ballot = isPlain ? null : await members.takeBallot();
+    const silent = await currency.fetch(true, ({ answer }) => isPlain || answer?.header?.isSaved === true);
+    if (silent.length > 0) {
+      throw new CaskError("DONT_KNOW", `too few nodes respond to decide; these do not: ${silent.join(", ")}`);
+    }
+    if (ballot && ballot !== members.ballot) return "overtaken";
+    if (!directory.table.hasOpenProposal()) return ballot;
+    if (ballot) await directory.write("proposeAgain", ballot);
+    else await directory.write("choose", null);
+    return !ballot || (await this.choose(ballot)) ? ballot : "overtaken";
+  }
+
+  /** The proposal is chosen if a majority has stored it, and none of them knew a greater ballot by then. */
+  private async choose(ballot: Ballot): Promise<boolean> {
+    const { directory, members, settling } = this.options;
+    await settling.settle("ballot");
+    return ballot === members.ballot && directory.write("choose", ballot);
+  }
+}
+
+function answer({ resolve, reject }: Waiting, verdict: Verdict, copies: number): void {
+  if (verdict === "done" || verdict === "repeated") resolve(copies);
+  else if (verdict === "ended") reject(new CaskError("DONT_KNOW", "the upload is not known any more"));
+  else {
+    const shown = verdict.etag === null ? "there is no such file" : `the file has the ETag "${verdict.etag}"`;
+    reject(new CaskError("PRECONDITION_FAILED", `nothing was changed, because ${shown}`));
+  }
+}
+
+function overtaken(): CaskError {
+  return new CaskError("DONT_KNOW", "another node began to decide about conditions at the same time: try again");
+}

@@ -1,0 +1,227 @@
+import type { ClusterView } from "../../cluster/cluster-view.ts";
+import { untilAny } from "../../core/async/deadlines.ts";
+import { withinLimit } from "../../core/async/request-limit.ts";
+import { SharedRun } from "../../core/async/shared-run.ts";
+import { CaskError, messageOf } from "../../core/errors.ts";
+import {
+  type Announcement,
+  below,
+  type ChangesEnd,
+  type ChangesPart,
+  type ChangesRequest,
+  type Confirmation,
+  covers,
+  type Header,
+  type Vector,
+} from "../../peer/directory-protocol.ts";
+import type { MemberRequests } from "../../peer/peer.ts";
+import type { Directory } from "../directory/directory.ts";
+import { IncomingChanges, type IncomingOptions, LONG_ANSWER_PARTS_COUNT } from "./incoming-changes.ts";
+import { Link } from "./link.ts";
+import type { Members } from "./members.ts";
+import type { Settled } from "./settled.ts";
+
+/** An announcement carries rows with at most so many characters. Other nodes limit the size of requests. */
+const CARRIED_MAX_CHARS = 40_000;
+
+/** A node that stops waits so long for the others to take its leases back. */
+const LEAVE_WAIT_MS = 300;
+
+export interface ExchangeOptions extends IncomingOptions {
+  readonly directory: Directory;
+  readonly members: Members;
+  readonly settled: Settled;
+  readonly view: () => ClusterView;
+}
+
+/** The two messages between nodes, from both sides: a node fetches the rows that it lacks, or announces its own. */
+export class Exchange {
+  readonly incoming: IncomingChanges;
+  /** Grows with each `fetchUntil`. An answer counts for those that began before it was asked for. */
+  turn = 0;
+  /** True once this node has given its leases back. */
+  hasLeft = false;
+  /** Called when another node asks whose last answer did not count for a full round, but whose next one will. */
+  onNews: () => void = () => undefined;
+  /** Called when an announcement has changed settings. The confirmation waits for it. */
+  onSettings: () => Promise<void> = async () => undefined;
+  private readonly options: ExchangeOptions;
+  private readonly links = new Map<string, Link>();
+
+  constructor(options: ExchangeOptions) {
+    this.options = options;
+    this.incoming = new IncomingChanges(options);
+  }
+
+  link(uuid: string): Link {
+    let link = this.links.get(uuid);
+    if (!link) {
+      const fetch = new SharedRun(() => this.ask(uuid, (peer) => this.fetch(uuid, peer)));
+      const announce = new SharedRun(() => this.ask(uuid, (peer) => this.announce(uuid, peer)));
+      link = new Link(uuid, this.options.clock, { fetch, announce });
+      this.links.set(uuid, link);
+    }
+    return link;
+  }
+
+  /** The links to all nodes that have names. */
+  get all(): Link[] {
+    return this.options.members.nodes.map(({ uuid }) => this.link(uuid));
+  }
+
+  /** Fetches from all nodes until `isDone`, or all have answered or failed, or the time is up. Returns `isDone`. */
+  async fetchUntil(isDone: (turn: number) => boolean, patienceMs: number): Promise<boolean> {
+    const turn = ++this.turn;
+    const fetches = this.all.map((link) => link.fetch.run());
+    return untilAny(this.options.clock, patienceMs, fetches, () => isDone(turn));
+  }
+
+  /** Fetches the changes of a node that has asked for that. Rejects with DONT_KNOW if it takes too long. */
+  async fetchFrom(uuid: string): Promise<void> {
+    this.assertKnown(uuid);
+    this.incoming.noteAnnouncement(uuid);
+    await withinLimit(this.options.clock, this.link(uuid).fetch.run());
+  }
+
+  /** Afterwards, changes don't wait for the leases of this node. */
+  async leave(): Promise<void> {
+    const { members, view, clock } = this.options;
+    this.hasLeft = true;
+    const announcement = { from: view().self, header: members.header(), isLeaving: true };
+    const leasing = members.nodes.filter(({ uuid }) => this.link(uuid).answer?.hasLease);
+    const told = leasing.map(async ({ peer }) => peer.member?.announceChanges(announcement));
+    await untilAny(clock, LEAVE_WAIT_MS, told, () => false);
+  }
+
+  private async ask<T>(uuid: string, request: (peer: MemberRequests) => Promise<T>): Promise<T> {
+    try {
+      const peer = this.options.view().node(uuid)?.peer.member;
+      if (!peer || this.hasLeft) throw new CaskError("PEER_FAILED", `node ${uuid} was removed, or this one stops`);
+      return await request(peer);
+    } catch (error) {
+      this.link(uuid).failure = messageOf(error);
+      throw error;
+    }
+  }
+
+  private async fetch(uuid: string, peer: MemberRequests): Promise<void> {
+    const { directory, members, settled, clock, view } = this.options;
+    await this.incoming.store(uuid, async (use) => {
+      const asked = { turn: this.turn, askedMs: clock.nowMs(), askedWallMs: clock.wallMs() };
+      const [seen, lacksNames] = [directory.table.seen(), !members.isComplete];
+      const request = { member: view().self, seen, wallMs: asked.askedWallMs, lacksNames, header: members.header() };
+      let end!: ChangesEnd;
+      const onEnd = (given: ChangesEnd) => {
+        end = given;
+        this.noteAnswer(uuid, end.header, end.seen).isComplete = !end.lacksNames;
+        directory.clock.compare(uuid, end.wallMs, asked.askedMs);
+      };
+      await peer.fetchChanges(request, (parts) => use(parts, onEnd));
+      const { header, hasLease = false } = end;
+      const knowsSame = header === undefined || members.knowsSameAs(header);
+      this.link(uuid).answer = { ...asked, seen: end.seen, isComplete: !end.lacksNames, hasLease, header, knowsSame };
+      if (end.settled) void settled.add({ ...end.seen, ...end.settled });
+    });
+  }
+
+  private async announce(uuid: string, peer: MemberRequests): Promise<Header | undefined> {
+    const { directory, members, settled, view } = this.options;
+    const link = this.link(uuid);
+    const { seen = directory.table.seen(), ...carried } = this.rowsFor(link);
+    const announcement = { from: view().self, header: members.header(), seen, settled: settled.below(seen) };
+    try {
+      const confirmation = await peer.announceChanges({ ...announcement, ...carried });
+      this.noteAnswer(uuid, confirmation.header, { ...seen, ...confirmation.seen }).isLate = false;
+      return confirmation.header;
+    } catch (error) {
+      link.isLate = true;
+      throw error;
+    }
+  }
+
+  /** What a fetch of that node would get, if that is little. */
+  private rowsFor(link: Link): Pick<Announcement, "seen" | "since" | "versions"> {
+    if (link.life === undefined || link.isLate) return {};
+    const [first] = this.options.directory.changes(link.seen);
+    const { versions, end } = first as ChangesPart;
+    const chars = versions.reduce((sum, { name, details }) => sum + name.length + details.length, 0);
+    if (!end || end.isComplete || chars > CARRIED_MAX_CHARS) return {};
+    return { seen: end.seen, since: below(end.seen, link.seen), versions };
+  }
+
+  private noteAnswer(uuid: string, header: Header | undefined, seen: Vector): Link {
+    this.assertKnown(uuid); // it may have been removed meanwhile
+    const link = this.note(uuid, header);
+    return Object.assign(link, { seen, answeredMs: this.options.clock.nowMs(), failure: undefined });
+  }
+
+  private note(uuid: string, header: Header | undefined): Link {
+    const link = this.link(uuid);
+    this.options.members.note(uuid, header);
+    link.life = header?.life;
+    if (header) link.isComplete = header.isComplete;
+    return link;
+  }
+
+  private assertKnown(uuid: string): void {
+    if (this.options.view().node(uuid)?.peer.member) return;
+    throw new CaskError("DONT_KNOW", `node ${uuid} is not a member that this node knows`);
+  }
+
+  /** Answers another node's `fetchChanges`. One that this node does not know gets rows, but no promise. */
+  async answerFetch({ member, seen, header }: ChangesRequest): Promise<Generator<ChangesPart>> {
+    const { directory, members, view } = this.options;
+    if (!view().node(member)?.peer.member) return this.changesFor(undefined, seen);
+    const { answer } = this.link(member);
+    const link = Object.assign(this.note(member, header), { seen });
+    if (header && members.knowsSameAs(header) && !(answer?.knowsSame && answer.header?.life === header.life))
+      this.onNews();
+    // It has caught up. It gets leases again if it can also be reached.
+    if (link.isLate && covers(seen, directory.table.seen())) link.announce.run().catch(() => undefined);
+    await members.saved();
+    return this.changesFor(link, seen);
+  }
+
+  private *changesFor(link: Link | undefined, seen: Vector): Generator<ChangesPart> {
+    const { directory, members, settled } = this.options;
+    const header = members.header(); // before the table is read: the ballot is a promise about later rows
+    const hasLease = link?.life !== undefined && link.giveLease();
+    let count = 0;
+    for (const { versions, end } of directory.changes(seen)) {
+      // It lets others answer for names meanwhile, so changes need not wait for it.
+      if (link && !end && (++count === LONG_ANSWER_PARTS_COUNT || !link.isComplete)) link.isLate = true;
+      yield end ? { versions, end: { ...end, header, hasLease, settled: settled.below(end.seen) } } : { versions };
+    }
+  }
+
+  /** Resolves when all that was announced is on the disk of this node. */
+  async answerAnnouncement(announcement: Announcement): Promise<Confirmation> {
+    const { directory, members, settled } = this.options;
+    const { from, header, seen } = announcement;
+    this.assertKnown(from);
+    const link = this.link(from);
+    // A message of an earlier start may arrive after its rows were deleted and forgotten.
+    const isProven = header !== undefined && header.life === link.life && header.life === link.answer?.header?.life;
+    if (announcement.isLeaving) {
+      if (header?.life === link.life) link.takeLeaseBack();
+      return {};
+    }
+    this.note(from, header);
+    const { settingsChanges } = directory;
+    if (seen && isProven) await this.storeCarried(announcement, seen);
+    if (!seen || !covers(directory.table.seen(), seen)) await this.fetchFrom(from);
+    const own = directory.table.seen();
+    if (seen && !covers(own, seen)) throw new CaskError("DONT_KNOW", `${from} no longer has what it announced`);
+    if (settingsChanges !== directory.settingsChanges) await this.onSettings();
+    await Promise.all([seen && settled.add({ ...seen, ...announcement.settled }), members.saved()]);
+    const more = Object.entries(own).filter(([series, number]) => number > (seen?.[series] ?? 0));
+    return { header: members.header(), seen: Object.fromEntries(more) }; // with the ballot as it is after storing
+  }
+
+  private async storeCarried({ from, since, versions }: Announcement, seen: Vector): Promise<void> {
+    this.link(from).seen = seen;
+    if (!versions || !covers(this.options.directory.table.seen(), { ...seen, ...since })) return;
+    const end = { seen, purged: {}, isComplete: false, wallMs: 0, lacksNames: false };
+    await this.incoming.storeCarried({ versions, end });
+  }
+}

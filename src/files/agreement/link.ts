@@ -1,0 +1,91 @@
+import type { Clock } from "../../core/async/clock.ts";
+import type { SharedRun } from "../../core/async/shared-run.ts";
+import type { Header, Vector } from "../../peer/directory-protocol.ts";
+
+/** A node reads its own list without asking others for this time after each answer. 0 switches leases off. */
+const LEASE_MS = 2_000;
+
+/** The giver of a lease waits longer than its holder, because monotonic clocks differ in rate. */
+const LEASE_MARGIN = 1.1;
+
+/** A node that answered within this time probably will again. */
+const LATELY_MS = 1_200;
+
+/** An answer to a fetch, whose rows this node has stored. */
+export interface Answer {
+  /** `Exchange.turn` when it was asked for. */
+  readonly turn: number;
+  readonly askedMs: number;
+  readonly askedWallMs: number;
+  readonly seen: Vector;
+  readonly isComplete: boolean;
+  readonly hasLease: boolean;
+  /** Undefined from an older node. */
+  readonly header: Header | undefined;
+  /** See `Members.knowsSameAs`. */
+  readonly knowsSame: boolean;
+}
+
+/** The requests to a node. Callers that arrive during one share the next. */
+interface Requests {
+  readonly fetch: SharedRun<void>;
+  /** Resolves with the header of the confirmation. */
+  readonly announce: SharedRun<Header | undefined>;
+}
+
+/** What this node knows about another one since its start, and the leases between the two. */
+export class Link {
+  readonly uuid: string;
+  readonly fetch: Requests["fetch"];
+  readonly announce: Requests["announce"];
+  /** The changes that it showed last. */
+  seen: Vector = {};
+  isComplete = false;
+  answer: Answer | undefined;
+  /** It did not confirm an announcement in time. It gets no lease until it does, and changes don't wait for it. */
+  isLate = false;
+  /** Why the last request failed. */
+  failure: string | undefined;
+  /** When it last answered any request. */
+  answeredMs = Number.NEGATIVE_INFINITY;
+  /** The start of that node from which the last message came. */
+  life: string | undefined;
+  private readonly clock: Clock;
+  /** An earlier start of this node may have just given a lease. */
+  private givenMs: number;
+
+  constructor(uuid: string, clock: Clock, { fetch, announce }: Requests) {
+    this.uuid = uuid;
+    this.clock = clock;
+    this.fetch = fetch;
+    this.announce = announce;
+    this.givenMs = clock.nowMs();
+  }
+
+  get hasAnsweredLately(): boolean {
+    return this.failure === undefined && this.clock.nowMs() < this.answeredMs + LATELY_MS;
+  }
+
+  /** Must be called before the table is read for the answer. Returns false if the node gets none. */
+  giveLease(): boolean {
+    if (this.isLate || LEASE_MS <= 0) return false;
+    this.givenMs = this.clock.nowMs();
+    return true;
+  }
+
+  takeLeaseBack(): void {
+    this.givenMs = Number.NEGATIVE_INFINITY;
+  }
+
+  /** Until then, that node may read its list without asking this one. */
+  get givenUntilMs(): number {
+    return this.givenMs + LEASE_MS * LEASE_MARGIN;
+  }
+
+  /** Whether this node has a lease from that one. The wall clock also counts the time in which the machine slept. */
+  get isLeased(): boolean {
+    const { answer, clock } = this;
+    if (!answer?.hasLease || !answer.isComplete || !answer.knowsSame) return false;
+    return clock.nowMs() < answer.askedMs + LEASE_MS && clock.wallMs() < answer.askedWallMs + LEASE_MS;
+  }
+}

@@ -1,0 +1,156 @@
+import type { ClusterView } from "../../cluster/cluster-view.ts";
+import type { Clock } from "../../core/async/clock.ts";
+import type { StepResult } from "../../core/async/worker.ts";
+import type { Vector } from "../../peer/directory-protocol.ts";
+import type { Directory } from "../directory/directory.ts";
+import { PATIENCE_MS } from "./currency.ts";
+import type { Exchange } from "./exchange.ts";
+import type { Link } from "./link.ts";
+import type { Members, RoundStart } from "./members.ts";
+import type { Settled } from "./settled.ts";
+import type { Settling } from "./settling.ts";
+
+/** Rounds renew the leases. */
+export const ROUND_EVERY_MS = 600;
+
+/** A node makes rounds for this time after its start and after each request of a client. */
+const BUSY_MS = 10_000;
+
+/** An idle node fetches from one other node at this interval, so that names reach all disks without any client. */
+const IDLE_FETCH_EVERY_MS = 60_000;
+
+/** While the time of the cluster is unknown, or the list is behind, an idle node asks all others at this interval. */
+const RETRY_EVERY_MS = 5_000;
+
+/**
+ * The full rounds after which the list of a member is complete. With fewer, a row could move from a node that was
+ * not asked yet to one that was.
+ */
+const COMPLETING_ROUNDS_COUNT = 3;
+
+export interface RoundsOptions {
+  readonly directory: Directory;
+  readonly exchange: Exchange;
+  readonly members: Members;
+  readonly settled: Settled;
+  readonly settling: Pick<Settling, "spread" | "count">;
+  readonly view: () => ClusterView;
+  readonly clock: Clock;
+}
+
+/** Fetches from all nodes while there is a reason. A round is *full* when all have answered. */
+export class Rounds {
+  private readonly options: RoundsOptions;
+  private usedMs: number;
+  private askedMs = Number.NEGATIVE_INFINITY;
+  private idleCount = 0;
+  private liveNodes = "";
+  /** It lasts until all nodes have answered. */
+  private round: (RoundStart & { readonly turn: number }) | undefined;
+  private completingCount = 0;
+  /** At the last step: the changes that began on this node, and `Settling.count`. */
+  private last = { ownCount: 0, spreadCount: 0, isSpread: true };
+
+  constructor(options: RoundsOptions) {
+    this.options = options;
+    this.usedMs = options.clock.nowMs();
+  }
+
+  /** Called for each request of a client. */
+  noteUse(): void {
+    this.usedMs = this.options.clock.nowMs();
+  }
+
+  async step(): Promise<StepResult> {
+    const { exchange, members, view, clock } = this.options;
+    const begunMs = clock.nowMs();
+    exchange.incoming.keepOnly((uuid) => Boolean(view().node(uuid)));
+    this.spreadOwnRows();
+    if (this.hasReason()) {
+      const isFull = await this.makeRound();
+      if (isFull && !members.isComplete) return "busy";
+    } else if (begunMs >= this.askedMs + IDLE_FETCH_EVERY_MS) {
+      const live = members.nodes.filter((node) => node.live);
+      const node = live[this.idleCount++ % live.length];
+      this.askedMs = begunMs;
+      if (node) exchange.link(node.uuid).fetch.run().catch(ignore);
+    }
+    return { afterMs: Math.max(0, begunMs + ROUND_EVERY_MS - clock.nowMs()) };
+  }
+
+  private hasReason(): boolean {
+    const { directory, exchange, members, clock } = this.options;
+    const liveNodes = members.nodes.flatMap(({ uuid, live }) => (live ? uuid : [])).join();
+    if (liveNodes !== this.liveNodes) this.noteUse(); // a node that is back may know more
+    this.liveNodes = liveNodes;
+    if (clock.nowMs() < this.usedMs + BUSY_MS || !members.isComplete) return true;
+    const isWaiting = members.needsRound || directory.clock.newMs() === null || exchange.incoming.mayBeNewer();
+    return isWaiting && clock.nowMs() >= this.askedMs + RETRY_EVERY_MS;
+  }
+
+  /** Workers write rows, too. Those that no request has announced by the next step are announced here. */
+  private spreadOwnRows(): void {
+    const { directory, settling } = this.options;
+    const { last } = this;
+    if (!last.isSpread && settling.count === last.spreadCount) void settling.spread();
+    const { ownCount } = directory;
+    this.last = { ownCount, spreadCount: settling.count, isSpread: ownCount === last.ownCount };
+  }
+
+  private async makeRound(): Promise<boolean> {
+    const { directory, exchange, members, settled, clock } = this.options;
+    this.askedMs = clock.nowMs();
+    this.round ??= { ...members.beginRound(), turn: exchange.turn + 1 };
+    const { round } = this;
+    const turn = exchange.turn + 1;
+    const hasAnswered = () => exchange.all.every(({ answer }) => (answer?.turn ?? 0) >= turn);
+    await exchange.fetchUntil(hasAnswered, ROUND_EVERY_MS);
+    if (!this.isFull(round.turn)) return false;
+    this.round = undefined;
+    const seen = directory.table.seen();
+    await members.endRound(round);
+    await settled.add(this.stable());
+    if (members.isComplete || !round.isListed) return true;
+    if (++this.completingCount < COMPLETING_ROUNDS_COUNT && Object.keys(seen).length > 0) return true;
+    await directory.write("markComplete");
+    this.completingCount = 0;
+    return true;
+  }
+
+  private isFull(turn: number): boolean {
+    const { exchange, members } = this.options;
+    const counts = ({ answer }: Link) => answer?.knowsSame && answer.turn >= turn && (answer.header?.isSaved ?? true);
+    return members.areKnown && exchange.all.every(counts);
+  }
+
+  /** Fetches from all nodes. Resolves with those that did not answer. */
+  async fetchFromAll(): Promise<readonly string[]> {
+    const { exchange, members, view } = this.options;
+    let silent: string[] = [];
+    await exchange.fetchUntil((turn) => {
+      const links = exchange.all.filter(({ answer }) => (answer?.turn ?? 0) < turn);
+      silent = links.map(({ uuid }) => view().node(uuid)?.baseUrl as string);
+      return silent.length === 0;
+    }, PATIENCE_MS);
+    return members.areKnown ? silent : [...silent, "the neighbors"];
+  }
+
+  /**
+   * Returns the changes that all nodes had when they last answered. This node has stored those answers, so it also
+   * has all that any node did without knowing these changes.
+   */
+  stable(): Vector {
+    const { directory, exchange, members } = this.options;
+    const answers = exchange.all.map(({ answer }) => (answer?.isComplete && answer.knowsSame ? answer.seen : {}));
+    if (!members.isComplete || members.others.some((uuid) => !this.options.view().node(uuid))) return {};
+    const own = Object.entries(directory.table.seen());
+    return Object.fromEntries(
+      own.map(([series, number]) => [series, Math.min(number, ...answers.map((seen) => seen[series] ?? 0))]),
+    );
+  }
+}
+
+/** Gossip finds out about dead nodes. */
+function ignore(): void {
+  return;
+}

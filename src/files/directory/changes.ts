@@ -1,0 +1,228 @@
+/** Changes that begin on this node. */
+import { type FileDetails, type FileFacts, SYSTEM_BUCKET } from "../file-version.ts";
+import { after, knownDeletion, version } from "./lists.ts";
+import {
+  COUNTED,
+  GONE,
+  HIDDEN,
+  LAST_USE,
+  LIVE,
+  MERGE,
+  NAMED,
+  NEVER_SHOWN,
+  type NewVersion,
+  OPEN,
+  partPrefix,
+  recordOf,
+  UNFINISHED,
+} from "./schema.ts";
+import type { Row, SqliteFile } from "./sqlite-file.ts";
+import { columnsOf, compareOrders, isIntact, publishedIn, restamped, shownMsOf, stamped } from "./stamp.ts";
+import { nextChange } from "./vectors.ts";
+
+/** Changes that share one transaction. */
+const BATCH_COUNT = 1_000;
+
+/** Like `begin`, but a power cut may undo it. `publish` makes it durable. */
+export function note(db: SqliteFile, version: NewVersion): void {
+  begin(db, version);
+}
+
+/** Notes an upload, so that its bytes are removed if it does not complete. */
+export function begin(db: SqliteFile, { id, bucket, name, expiresMs, sizeBytes, details }: NewVersion): void {
+  db.run(MERGE, id, bucket, name, OPEN, db.changedMs, expiresMs, sizeBytes, details, ...nextChange(db));
+}
+
+/**
+ * Makes an upload what its name shows. All other versions that this node knows are gone. Returns
+ * false if the upload is unknown or has ended.
+ */
+export function publish(db: SqliteFile, id: string): boolean {
+  const upload = publishable(db, id);
+  if (!upload) return false;
+  const { bucket, name } = upload;
+  const shownMs = Math.max(db.nowMs, lastShownMs(db, bucket, name) + 1); // clocks may be wrong
+  remove(db, bucket, name);
+  const set = "state = ?, changed_ms = ?, details = ?, series = ?, number = ?";
+  const values = [LIVE, db.changedMs, stamped(columnsOf(upload), shownMs), ...nextChange(db)];
+  db.run(`UPDATE versions SET ${set} WHERE id = ?`, ...values, id);
+  return true;
+}
+
+/** Returns an upload that is complete and has not ended, or null. */
+export function publishable(db: SqliteFile, id: string): NewVersion | null {
+  const row = db.get("SELECT * FROM versions WHERE id = ?", id);
+  if (row?.["state"] !== OPEN || row["size"] === UNFINISHED) return null;
+  const { bucket, name, expiresMs, sizeBytes, details } = recordOf(row);
+  const isAllowed = sizeBytes === HIDDEN || mayShow(db, bucket, name, row);
+  return isAllowed ? { id, bucket, name, expiresMs, sizeBytes, details } : null;
+}
+
+/** Publishes a row that has its order already. */
+export function show(db: SqliteFile, { id, bucket, name, expiresMs, sizeBytes, details }: NewVersion): void {
+  db.run(MERGE, id, bucket, name, LIVE, db.changedMs, expiresMs, sizeBytes, details, ...nextChange(db));
+  keepLatest(db, bucket, name);
+}
+
+/** Where names are used once, an upload that did not know of a deletion is never shown. */
+function mayShow(db: SqliteFile, bucket: string, name: string, row: Row): boolean {
+  const known = knownDeletion(db, bucket, name);
+  return known === undefined || known === (JSON.parse(row["details"] as string) as Partial<FileDetails>).deletion;
+}
+
+/** Returns when the name began to show its latest version, which may have ended. */
+export function lastShownMs(db: SqliteFile, bucket: string, name: string): number {
+  const ended = `state = ${GONE} AND removed = 0 AND size >= ${HIDDEN} AND bucket = ? AND name = ? ORDER BY id DESC LIMIT 1`;
+  const rows = [NAMED, ended].flatMap((which) =>
+    db.all(`SELECT id, details FROM versions WHERE ${which}`, bucket, name),
+  );
+  return Math.max(0, ...rows.map((row) => shownMsOf(publishedIn(row))));
+}
+
+/**
+ * Adds a version that was found without its row. Its name shows it, unless a later version exists
+ * or was deleted. Returns whether it does.
+ */
+export function restore(db: SqliteFile, found: NewVersion): boolean {
+  const { id, bucket, name } = found;
+  if (version(db, id)) return false;
+  begin(db, found);
+  if ((latestId(db, bucket, name) ?? "") > id) return !advance(db, id, { from: OPEN, to: GONE });
+  remove(db, bucket, name);
+  return advance(db, id, { from: OPEN, to: LIVE }); // without a stamp, it stays older than unknown versions
+}
+
+/** Returns the greatest id that the name has shown, as far as the bytes are still kept. */
+function latestId(db: SqliteFile, bucket: string, name: string): string | null {
+  const states = [`state = ${LIVE}`, `state = ${GONE} AND removed = 0 AND size >= ${HIDDEN}`];
+  const select = states.map((state) => `SELECT id FROM versions WHERE ${state} AND bucket = ? AND name = ?`);
+  const row = db.get(`SELECT max(id) AS id FROM (${select.join(" UNION ALL ")})`, bucket, name, bucket, name);
+  return (row?.["id"] ?? null) as string | null;
+}
+
+/** Returns how many versions of the name were live. */
+export function remove(db: SqliteFile, bucket: string, name: string): number {
+  const ids = db.all(`SELECT id FROM versions WHERE ${NAMED}`, bucket, name);
+  for (const { id } of ids) end(db, id as string);
+  return ids.length;
+}
+
+/**
+ * Like `remove`, but leaves a delete marker. It hides the versions before it that this node does not know,
+ * until all members have seen it.
+ */
+export function hide(db: SqliteFile, bucket: string, name: string, id: string): number {
+  const count = remove(db, bucket, name);
+  begin(db, { id, bucket, name, expiresMs: null, sizeBytes: HIDDEN, details: '{"parts":[]}' });
+  publish(db, id);
+  return count;
+}
+
+/**
+ * Leaves one live version of a name. Changes that did not know of each other make several. A damaged
+ * row neither wins nor ends, because it may belong to another name.
+ */
+export function keepLatest(db: SqliteFile, bucket: string, name: string): void {
+  const live = db.all(`SELECT id, expires_ms, size, details FROM versions WHERE ${NAMED}`, bucket, name);
+  const rows = live.length > 1 ? live.filter((row) => isIntact({ ...row, bucket, name })) : live;
+  const latest = rows
+    .filter((row) => row["size"] === HIDDEN || mayShow(db, bucket, name, row))
+    .toSorted((a, b) => compareOrders(publishedIn(a), publishedIn(b)))
+    .at(-1);
+  for (const row of rows) if (row !== latest) end(db, row["id"] as string);
+}
+
+/** Notes when files were used, by their ids. */
+export function use(db: SqliteFile, uses: ReadonlyMap<string, number>): void {
+  for (const [id, usedMs] of uses) describe(db, id, () => ({ usedMs }));
+}
+
+/** Changes facts about a file. Returns false if its name does not show it any more, or its row is damaged. */
+export function setFacts(db: SqliteFile, id: string, facts: FileFacts): boolean {
+  return describe(db, id, ({ setMs }) => {
+    const names = Object.keys(facts) as (keyof FileFacts)[];
+    const times = names.map((name) => [name, Math.max(db.nowMs, (setMs?.[name] ?? 0) + 1)]);
+    return { ...facts, setMs: { ...setMs, ...Object.fromEntries(times) } };
+  });
+}
+
+function describe(db: SqliteFile, id: string, factsOf: (details: FileDetails) => Partial<FileDetails>): boolean {
+  const row = db.get("SELECT * FROM versions WHERE id = ?", id);
+  if (row?.["state"] !== LIVE || !isIntact(row)) return false; // a new checksum would hide the damage
+  const details = restamped(row, factsOf(JSON.parse(row["details"] as string)));
+  const set = "details = ?, series = ?, number = ?";
+  db.run(`UPDATE versions SET ${set} WHERE id = ?`, details, ...nextChange(db), id);
+  return true;
+}
+
+/**
+ * Ends the files of a bucket that were not used for longest until the others fit. Of files that
+ * were used together, the blobs of Bazel's cache stay longest. Returns how many ended.
+ */
+export function shrink(db: SqliteFile, bucket: string, maxBytes: number): number {
+  correctTotals(db);
+  let excess = ((db.get("SELECT bytes FROM totals WHERE bucket = ?", bucket)?.["bytes"] ?? 0) as number) - maxBytes;
+  const oldest = `SELECT id, size FROM versions INDEXED BY least_used
+    WHERE ${COUNTED} AND bucket = ? ORDER BY ${LAST_USE}, name GLOB 'cas/*', id LIMIT ${BATCH_COUNT}`;
+  const ended: string[] = [];
+  for (const { id, size } of excess > 0 ? db.all(oldest, bucket) : []) {
+    if (excess <= 0) break;
+    excess -= size as number;
+    ended.push(id as string);
+  }
+  for (const id of ended) end(db, id);
+  return ended.length;
+}
+
+/** Reads all names only if the totals differ from their copy. */
+export function correctTotals(db: SqliteFile): void {
+  const onlyIn = (a: string, b: string) => `EXISTS (SELECT * FROM ${a} EXCEPT SELECT * FROM ${b})`;
+  if (db.get(`SELECT 1 WHERE ${onlyIn("totals", "totals_copy")} OR ${onlyIn("totals_copy", "totals")}`)) recount(db);
+}
+
+export function recount(db: SqliteFile): void {
+  db.exec(`DELETE FROM totals; DELETE FROM totals_copy;
+    INSERT INTO totals SELECT bucket, count(*), sum(size) FROM versions WHERE ${COUNTED} GROUP BY bucket;
+    INSERT INTO totals_copy SELECT * FROM totals`);
+}
+
+/** Notes the content of an upload in parts. It can then be published, or get another content. */
+export function finish(
+  db: SqliteFile,
+  id: string,
+  { sizeBytes, expiresMs, details }: Pick<NewVersion, "sizeBytes" | "expiresMs" | "details">,
+): boolean {
+  const set = "size = ?, expires_ms = ?, details = ?, changed_ms = ?, series = ?, number = ?";
+  const sql = `UPDATE versions SET ${set} WHERE id = ? AND state = ${OPEN}`;
+  return db.run(sql, sizeBytes, expiresMs, details, db.changedMs, ...nextChange(db), id).changes === 1;
+}
+
+/**
+ * Ends the first parts of an upload. Returns false if there are more. `beginRemoval` keeps the bytes
+ * that the upload uses.
+ */
+export function endParts(db: SqliteFile, uploadId: string): boolean {
+  const prefix = partPrefix(uploadId);
+  const select = `SELECT id FROM versions WHERE state = ${LIVE} AND bucket = ? AND name >= ? AND name < ?
+    LIMIT ${BATCH_COUNT}`;
+  const parts = db.all(select, SYSTEM_BUCKET, prefix, after(prefix));
+  for (const { id } of parts) end(db, id as string);
+  return parts.length < BATCH_COUNT;
+}
+
+/** Returns false if the version does not exist or is gone already. */
+export function end(db: SqliteFile, id: string): boolean {
+  return advance(db, id, { from: LIVE, to: GONE }) || abandon(db, id);
+}
+
+/** Marks an upload as gone that was not published. */
+export function abandon(db: SqliteFile, id: string): boolean {
+  if (!advance(db, id, { from: OPEN, to: GONE })) return false;
+  db.run(`UPDATE versions SET size = ${NEVER_SHOWN} WHERE id = ?`, id);
+  return true;
+}
+
+function advance(db: SqliteFile, id: string, { from, to }: { from: number; to: number }): boolean {
+  const sql = "UPDATE versions SET state = ?, changed_ms = ?, series = ?, number = ? WHERE id = ? AND state = ?";
+  return db.run(sql, to, db.changedMs, ...nextChange(db), id, from).changes === 1;
+}

@@ -1,0 +1,161 @@
+/** Evaluates conditions and keeps the proposal, in the transaction that stores the result. */
+import { type Ballot, compareBallots, type VersionRecord } from "../../peer/directory-protocol.ts";
+import { etagOf, type FileVersion, isExpired, type Rule, SYSTEM_BUCKET } from "../file-version.ts";
+import { lastShownMs, publishable, show } from "./changes.ts";
+import { top, version } from "./lists.ts";
+import { HIDDEN, LIVE, type NewVersion } from "./schema.ts";
+import type { SqliteFile } from "./sqlite-file.ts";
+import { columnsOf, type Order, orderOf, shownMsOf, stamped } from "./stamp.ts";
+import { nextChange } from "./vectors.ts";
+
+/** The one row that holds the proposal. Nodes keep the greatest of its contents. */
+export const PROPOSAL_ID = "00000000000070726f706f73616c0000";
+
+/** A proposal takes no further changes when their details have so many characters. */
+const PROPOSAL_MAX_CHARS = 2 ** 20;
+
+/** A change that is made only if its name shows what is expected. */
+export interface Condition {
+  readonly bucket: string;
+  readonly name: string;
+  /** `absent`, `present`, or the ETag of the file. */
+  readonly expected: string;
+  /** The upload that the name shall show, or a new id for a delete marker. */
+  readonly id: string;
+  readonly isDeletion: boolean;
+  /** The rule of the bucket, and the time until which files have certainly expired. */
+  readonly rule: Rule;
+  readonly expiredMs: number;
+}
+
+/** `repeated`: the name shows this upload already. `ended`: it can't any more. An object: the condition fails. */
+export type Verdict = "done" | "repeated" | "ended" | { readonly etag: string | null };
+
+/** Rows that no name shows until they are chosen. */
+interface Proposal {
+  /** Counts the proposals that were chosen before this one. */
+  readonly slot: number;
+  readonly isChosen: boolean;
+  readonly ballot: Ballot;
+  readonly rows: readonly NewVersion[];
+}
+
+/** What a name shows, with the changes of the proposal that is being made. */
+interface Shown {
+  readonly file: FileVersion | null;
+  readonly order: Order;
+  readonly shownMs: number;
+}
+
+export function hasOpenProposal(db: SqliteFile): boolean {
+  return proposalIn(db)?.isChosen === false;
+}
+
+function proposalIn(db: SqliteFile): Proposal | undefined {
+  const row = version(db, PROPOSAL_ID);
+  return row ? JSON.parse(row.details.metadata["proposal"] as string) : undefined;
+}
+
+/**
+ * Evaluates the first conditions in turn, and proposes the changes of those that hold. Evaluates none while
+ * another proposal is open. Without a ballot, the changes are made at once.
+ */
+export function propose(db: SqliteFile, conditions: readonly Condition[], ballot: Ballot | null): Verdict[] {
+  const last = proposalIn(db);
+  if (last?.isChosen === false) return [];
+  const shown = new Map<string, Shown>();
+  const [verdicts, rows]: [Verdict[], NewVersion[]] = [[], []];
+  let chars = 0;
+  for (const condition of conditions) {
+    if (chars > PROPOSAL_MAX_CHARS) break;
+    const place = `${condition.bucket}/${condition.name}`;
+    const examined = shown.get(place) ?? shownBy(top(db, condition.bucket, condition.name));
+    const isTaken = rows.some(({ id }) => id === condition.id);
+    const result = refusalOf(condition, examined) ?? (isTaken ? "ended" : rowFor(db, condition, examined, ballot));
+    verdicts.push(isRow(result) ? "done" : result);
+    if (!isRow(result)) continue;
+    rows.push(result);
+    chars += result.details.length;
+    shown.set(place, shownBy({ ...result, state: "live", changedMs: 0, details: JSON.parse(result.details) }));
+  }
+  if (!ballot) for (const row of rows) show(db, row);
+  else if (rows.length > 0) storeProposal(db, { slot: (last?.slot ?? -1) + 1, isChosen: false, ballot, rows });
+  return verdicts;
+}
+
+/** The row lies directly behind the examined one, so it hides no change that this node has not seen. */
+function rowFor(db: SqliteFile, condition: Condition, examined: Shown, ballot: Ballot | null): NewVersion | "ended" {
+  const { id, bucket, name, isDeletion } = condition;
+  const marker = { id, bucket, name, expiresMs: null, sizeBytes: HIDDEN, details: '{"parts":[]}' };
+  const row = isDeletion ? marker : publishable(db, id);
+  if (!row || row.bucket !== bucket || row.name !== name) return "ended";
+  const [ms, tie, step] = examined.order;
+  const order = ballot ? ([ms, tie, step + 1] as const) : undefined;
+  const shownMs = Math.max(db.nowMs, examined.shownMs + 1, lastShownMs(db, bucket, name) + 1);
+  return { ...row, details: stamped(columnsOf(row), shownMs, order) };
+}
+
+/** Proposes the rows of the open proposal with another ballot. They may have been chosen already. */
+export function proposeAgain(db: SqliteFile, ballot: Ballot): void {
+  const proposal = proposalIn(db);
+  if (proposal?.isChosen === false) storeProposal(db, { ...proposal, ballot });
+}
+
+/**
+ * Lets names show the rows of the proposal that a majority has confirmed. Returns false if another one has
+ * replaced it. Without a ballot, any open proposal counts.
+ */
+export function choose(db: SqliteFile, ballot: Ballot | null): boolean {
+  const proposal = proposalIn(db);
+  if (!proposal || proposal.isChosen || (ballot && compareBallots(ballot, proposal.ballot) !== 0)) return false;
+  for (const row of proposal.rows) show(db, row);
+  storeProposal(db, { ...proposal, isChosen: true, rows: [] });
+  return true;
+}
+
+/** Whether the proposal of another node replaces that of this one. */
+export function isProposalReplacedBy(db: SqliteFile, { details }: Pick<VersionRecord, "details">): boolean {
+  return isGreater(JSON.parse(JSON.parse(details).metadata.proposal), proposalIn(db));
+}
+
+function storeProposal(db: SqliteFile, proposal: Proposal): void {
+  if (!isGreater(proposal, proposalIn(db))) return;
+  const details = JSON.stringify({ parts: [], modifiedMs: 0, metadata: { proposal: JSON.stringify(proposal) } });
+  const row = { id: PROPOSAL_ID, bucket: SYSTEM_BUCKET, name: "proposal", expiresMs: null, sizeBytes: 0, details };
+  replace(db, { ...row, details: stamped(columnsOf(row), db.nowMs) });
+}
+
+/** Gives a live row another content. */
+export function replace(
+  db: SqliteFile,
+  { id, bucket, name, expiresMs, sizeBytes, details }: NewVersion,
+  change = nextChange(db),
+): void {
+  const sql = `INSERT INTO versions (id, bucket, name, state, changed_ms, expires_ms, size, details, series, number)
+    VALUES (?, ?, ?, ${LIVE}, ?, ?, ?, ?, ?, ?)
+    ON CONFLICT DO UPDATE SET details = excluded.details, series = excluded.series, number = excluded.number`;
+  db.run(sql, id, bucket, name, db.changedMs, expiresMs, sizeBytes, details, ...change);
+}
+
+function isGreater(a: Proposal, b: Proposal | undefined): boolean {
+  return !b || (a.slot - b.slot || Number(a.isChosen) - Number(b.isChosen) || compareBallots(a.ballot, b.ballot)) > 0;
+}
+
+function isRow(result: Verdict | NewVersion): result is NewVersion {
+  return typeof result === "object" && "id" in result;
+}
+
+/** A name without a row is behind all that was deleted and forgotten, and before all that may still arrive. */
+function shownBy(top: FileVersion | null): Shown {
+  if (!top) return { file: null, order: [0, "", 0], shownMs: 0 };
+  return { file: top.sizeBytes === HIDDEN ? null : top, order: orderOf(top), shownMs: shownMsOf(top) };
+}
+
+/** Returns undefined if the condition holds. */
+function refusalOf({ id, expected, rule, expiredMs }: Condition, shown: Shown): Verdict | undefined {
+  const file = shown.file && !isExpired(shown.file, rule, expiredMs) ? shown.file : null;
+  if (file?.id === id) return "repeated"; // the client repeats a request whose result it did not get
+  const etag = file && etagOf(file);
+  const holds = expected === "absent" ? etag === null : etag !== null && [etag, "present"].includes(expected);
+  return holds ? undefined : { etag };
+}

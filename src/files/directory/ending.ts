@@ -1,0 +1,242 @@
+/** Ends files, knows whose bytes must be removed, and forgets rows. */
+import type { Key } from "../../core/key.ts";
+import type { Vector } from "../../peer/directory-protocol.ts";
+import { type FileVersion, SYSTEM_BUCKET } from "../file-version.ts";
+import { correctTotals, end, endParts, keepLatest } from "./changes.ts";
+import { hasOpenProposal } from "./decisions.ts";
+import { after, find, list, version } from "./lists.ts";
+import {
+  DELETED_BLOBS,
+  deletedBlobName,
+  FOLLOWS_RULE,
+  GONE,
+  HIDDEN,
+  LIVE,
+  MODIFIED,
+  NEVER_SHOWN,
+  OPEN,
+  PARTS,
+  partPrefix,
+  recordOf,
+  uploadOf,
+  versionOf,
+} from "./schema.ts";
+import type { Row, SqliteFile } from "./sqlite-file.ts";
+import { idAt, isIntact, isIntactRecord } from "./stamp.ts";
+import { joinVector } from "./vectors.ts";
+
+/** After damage to a disk, deleted replicas may appear again. Until this time they are removed. */
+const DELETED_BLOBS_KEEP_MS = 90 * 86_400_000;
+
+/** We assume that no client repeats the completion of an upload in parts later than this. */
+const COMPLETION_RETRY_MAX_MS = 86_400_000;
+
+/**
+ * An upload in parts that has ended, but may need its bytes again. A node that does not know of its end may have
+ * completed it before it was aborted, or may complete it a second time. Takes two values: since when a completion
+ * may be repeated, and the changes that no member can undo.
+ */
+const mayReturn = (row: string) => `(${row}.state = ${GONE} AND ${row}.details ->> '$.sha1' IS ''
+  AND (${row}.size = ${NEVER_SHOWN} OR (${row}.size > 0 AND ifnull(${row}.details ->> '$.shownMs', 0) > ?))
+  AND NOT EXISTS (SELECT 1 FROM json_each(?) JOIN series ON series.name = key
+    WHERE series.id = ${row}.series AND value >= ${row}.number))`;
+
+/** A part of an upload that may still become a file. Takes the values of `mayReturn`. */
+const IS_NEEDED_PART = `(bucket = '${SYSTEM_BUCKET}' AND name GLOB '${PARTS}*' AND EXISTS (SELECT 1 FROM versions AS upload
+  WHERE upload.id = substr(versions.name, ${PARTS.length + 1}, 32)
+    AND (upload.state = ${OPEN} OR (upload.size = ${NEVER_SHOWN} AND ${mayReturn("upload")}))))`;
+
+/** A damaged row may name other blobs, or none. Its own stay on the disk. */
+function withIntactParts(row: Row): FileVersion {
+  return isIntactRecord(recordOf(row)) ? versionOf(row) : versionOf(row, '{"parts":[]}');
+}
+
+/** Markers that end in one transaction. */
+const BATCH_COUNT = 1_000;
+
+/**
+ * Returns live versions that have expired, uploads without progress since `abandonedMs`, and
+ * parts that a crash left when their upload ended.
+ */
+export function ended(db: SqliteFile, nowMs: number, abandonedMs: number, limit: number): string[] {
+  const expired = `SELECT * FROM versions WHERE state = ${LIVE} AND expires_ms <= ?`;
+  const abandoned = `SELECT id FROM versions WHERE state = ${OPEN} AND changed_ms <= ? LIMIT ?`;
+  const ids = (rows: Row[]) => rows.map(({ id }) => id as string);
+  const isIdle = (id: string) => !partsOf(db, id, LIVE).some(({ changedMs }) => changedMs > abandonedMs);
+  const left = `SELECT id FROM versions AS part WHERE state = ${LIVE} AND bucket = ? AND name >= ? AND name < ?
+    AND changed_ms <= ? AND EXISTS (SELECT 1 FROM versions WHERE id = substr(part.name, ${PARTS.length + 1}, 32) AND state <> ${OPEN}) LIMIT ?`;
+  return [
+    ...idsOf(db, expired, [nowMs], limit, isIntact), // a damaged time would end the file on all nodes
+    ...ids(db.all(abandoned, abandonedMs, limit)).filter(isIdle),
+    ...ids(db.all(left, SYSTEM_BUCKET, PARTS, after(PARTS), abandonedMs, limit)),
+  ];
+}
+
+/** Returns files without an expiry of their own that are older than `untilMs`. `isForAll`: see Buckets. */
+export function expired(
+  db: SqliteFile,
+  bucket: string,
+  { untilMs, isForAll }: { readonly untilMs: number; readonly isForAll: boolean },
+  limit: number,
+): string[] {
+  const isIncluded = isForAll ? "TRUE" : "details ->> '$.shownMs' IS NOT NULL";
+  const sql = `SELECT * FROM versions WHERE ${FOLLOWS_RULE} AND bucket = ? AND ${MODIFIED} <= ? AND ${isIncluded}
+    ORDER BY ${MODIFIED}`;
+  // The time in the id confirms the age, except after a restore or a wrong clock.
+  const firstNewer = idAt(untilMs + 1);
+  return idsOf(db, sql, [bucket, untilMs], limit, (row) => (row["id"] as string) < firstNewer || isIntact(row));
+}
+
+/** Reads one row at a time, because each may have 10,000 parts. */
+function idsOf(
+  db: SqliteFile,
+  sql: string,
+  values: readonly (string | number)[],
+  limit: number,
+  isWanted: (row: Row) => boolean,
+): string[] {
+  const ids: string[] = [];
+  try {
+    for (const row of db.iterate(sql, ...values)) {
+      if (ids.length === limit) break;
+      if (isWanted(row)) ids.push(row["id"] as string);
+    }
+  } catch (error) {
+    throw db.problem(error);
+  }
+  return ids;
+}
+
+/** Ends files, and uploads with their parts. */
+export function endAll(db: SqliteFile, ids: readonly string[]): void {
+  for (const id of ids) {
+    end(db, id);
+    while (!endParts(db, id));
+  }
+}
+
+function partsOf(db: SqliteFile, uploadId: string, state: number): FileVersion[] {
+  const prefix = partPrefix(uploadId);
+  const select = `SELECT * FROM versions WHERE state = ${state} AND removed = 0 AND bucket = ? AND name >= ? AND name < ?`;
+  return db.all(select, SYSTEM_BUCKET, prefix, after(prefix)).map((row) => versionOf(row));
+}
+
+/**
+ * Returns versions that were gone by `untilMs` and whose bytes this node must remove. From then
+ * on, `isDeleted` is true for their blobs. `purgedMs`: an operator purged what was gone by then. That
+ * spares the marks of deletions, which keep late uploads hidden. `settled`: changes that no member can undo.
+ */
+export function beginRemoval(
+  db: SqliteFile,
+  untilMs: number,
+  limit: number,
+  purgedMs = 0,
+  settled: Vector = {},
+): FileVersion[] {
+  const { nowMs } = db;
+  const unremoved = `state = ${GONE} AND removed = 0`;
+  const isPart = `state = ${LIVE} AND bucket = '${SYSTEM_BUCKET}' AND name >= '${PARTS}' AND name < '${after(PARTS)}'`;
+  for (const which of [unremoved, `state = ${OPEN}`, isPart]) {
+    db.run(`UPDATE versions SET changed_ms = ? WHERE ${which} AND changed_ms > ?`, nowMs, nowMs);
+  }
+  const isDue = `changed_ms <= ? AND (changed_ms <= ? OR size <> ${HIDDEN})`;
+  const limits = [nowMs - COMPLETION_RETRY_MAX_MS, JSON.stringify(settled)];
+  const rows = db.all(
+    `SELECT * FROM versions WHERE ${unremoved} AND ${isDue} AND NOT ${IS_NEEDED_PART} AND NOT ${mayReturn("versions")} LIMIT ?`,
+    Math.max(untilMs, purgedMs),
+    untilMs,
+    ...limits,
+    ...limits,
+    limit,
+  );
+  const versions = rows.flatMap((row) => withRemovable(db, withIntactParts(row)));
+  for (const { key } of versions.flatMap(({ details }) => details.parts)) {
+    db.run("INSERT OR IGNORE INTO deleted_blobs VALUES (?, ?)", key, nowMs);
+  }
+  db.run("DELETE FROM deleted_blobs WHERE since_ms < ?", nowMs - DELETED_BLOBS_KEEP_MS);
+  return versions;
+}
+
+/** The blobs of a finished upload in parts belong to the file, and are removed with it. */
+function withRemovable(db: SqliteFile, ended: FileVersion): FileVersion[] {
+  const uploadId = ended.bucket === SYSTEM_BUCKET ? uploadOf(ended.name) : null;
+  if (uploadId === null) return [ended];
+  const upload = version(db, uploadId);
+  if (!upload || upload.state === "open") return [];
+  const used = new Set(upload.details.parts.map(({ key }) => key));
+  const parts = ended.details.parts.filter(({ key }) => !used.has(key));
+  return [{ ...ended, details: { ...ended.details, parts } }];
+}
+
+export function endRemoval(db: SqliteFile, ids: readonly string[]): void {
+  for (const id of ids) db.run("UPDATE versions SET removed = 1 WHERE id = ?", id);
+}
+
+export function* deletedBlobs(db: SqliteFile): Generator<Key> {
+  const next = "SELECT key FROM deleted_blobs WHERE key > ? ORDER BY key LIMIT 1000";
+  for (let keys = [""]; keys.length > 0; ) {
+    keys = db.all(next, keys.at(-1) as string).map(({ key }) => key as string);
+    yield* keys as Key[];
+  }
+  yield* deletedByKey(db);
+}
+
+/** Blobs that an operator deleted. */
+export function* deletedByKey(db: SqliteFile): Generator<Key> {
+  for (let next: string | null = ""; next !== null; ) {
+    const page = list(db, SYSTEM_BUCKET, { prefix: DELETED_BLOBS, from: next, limit: 1_000 });
+    for (const { name } of page.files) yield name.slice(DELETED_BLOBS.length) as Key;
+    next = page.next;
+  }
+}
+
+export function isDeleted(db: SqliteFile, key: Key): boolean {
+  const isRemoved = db.getColumns("SELECT 1 FROM deleted_blobs WHERE key = ?", key) !== undefined;
+  return isRemoved || find(db, SYSTEM_BUCKET, deletedBlobName(key)) !== null;
+}
+
+/** Ends what `hide` made and all members have seen. Returns how many. */
+export function endHidden(db: SqliteFile, seenByAll: Vector): number {
+  if (hasOpenProposal(db)) return 0; // it may still put a row behind one that a marker has replaced
+  const hidden = db.all(
+    `SELECT versions.id, bucket, versions.name, number, series.name AS series_name
+     FROM versions JOIN series ON series.id = series WHERE state = ${LIVE} AND size < 0 LIMIT ${BATCH_COUNT}`,
+  ) as { id: string; bucket: string; name: string; number: number; series_name: string }[];
+  const seen = hidden.filter(({ series_name, number }) => (seenByAll[series_name] ?? 0) >= number);
+  for (const { id, bucket, name } of seen) {
+    keepLatest(db, bucket, name);
+    end(db, id);
+  }
+  return seen.length;
+}
+
+/** Whether there are rows that were gone by this time and are not forgotten yet. */
+export function hasEnded(db: SqliteFile, untilMs: number): boolean {
+  const gone = `SELECT 1 FROM versions WHERE state = ${GONE} AND removed IN (0, 1) AND changed_ms <= ? LIMIT 1`;
+  return db.get(gone, untilMs) !== undefined;
+}
+
+/**
+ * Deletes versions that were gone by `untilMs`, whose bytes this node has removed, and which
+ * every member has seen. `seenByAll`: the changes that all members have. Returns their number.
+ */
+export function purge(db: SqliteFile, untilMs: number, seenByAll: Vector, limit: number): number {
+  correctTotals(db); // for quotas: each node purges regularly, but only one shrinks buckets
+  const rows = db.all(
+    `SELECT versions.id, series.name, number FROM versions JOIN series ON series.id = series
+     WHERE state = ${GONE} AND removed = 1 AND changed_ms <= ? LIMIT ?`,
+    untilMs,
+    limit,
+  );
+  const known = rows.filter(({ id, name, number }) => {
+    const isSeen = (seenByAll[name as string] ?? 0) >= (number as number);
+    return isSeen && partsOf(db, id as string, GONE).length === 0; // they need it to know what to remove
+  });
+  const purged: Record<string, number> = {};
+  for (const { id, name, number } of known as { id: string; name: string; number: number }[]) {
+    db.run("DELETE FROM versions WHERE id = ?", id);
+    purged[name] = Math.max(number, purged[name] ?? 0);
+  }
+  joinVector(db, "purged", purged);
+  return known.length;
+}

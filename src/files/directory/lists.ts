@@ -1,0 +1,306 @@
+/** Finds and lists what names show. */
+import { CaskError } from "../../core/errors.ts";
+import type { Key } from "../../core/key.ts";
+import { COCKATIEL_BUCKET, type FileVersion, SYSTEM_BUCKET } from "../file-version.ts";
+import { COUNTED, GONE, HIDDEN, LAST_USE, LIVE, NAMED, OPEN, versionOf } from "./schema.ts";
+import type { Row, SqliteFile } from "./sqlite-file.ts";
+
+export interface ListOptions {
+  readonly prefix?: string;
+  /** Names that contain it after the prefix are combined to one folder. */
+  readonly delimiter?: string;
+  /** The first name that may be in the list. */
+  readonly from?: string;
+  /** Without it, `details.parts` is empty, because a file may have 10,000. */
+  readonly withParts?: boolean;
+  /** Such files are left out. It is only called for files with an expiry, unless `hasRule` is true. */
+  readonly isExpired?: (file: FileVersion) => boolean;
+  /** The bucket says when its files expire. */
+  readonly hasRule?: boolean;
+  /** The list ends early after some milliseconds of work, such as for expired files or many parts. */
+  readonly inSteps?: boolean;
+  readonly limit: number;
+}
+
+export interface Listing {
+  readonly files: readonly FileVersion[];
+  /** Common prefixes, up to and including the delimiter. */
+  readonly folders: readonly string[];
+  /** `from` for the rest of the list, or null at its end. */
+  readonly next: string | null;
+  /** The last file or folder in the list, or "". */
+  readonly last: string;
+}
+
+interface Listed {
+  readonly files: FileVersion[];
+  readonly folders: string[];
+  last: string;
+  charsLeft: number;
+}
+
+export interface BucketTotals {
+  readonly bucket: string;
+  readonly files: number;
+  readonly bytes: number;
+}
+
+export function find(db: SqliteFile, bucket: string, name: string): FileVersion | null {
+  const found = top(db, bucket, name);
+  return found?.sizeBytes === HIDDEN ? null : found;
+}
+
+/** Like `find`, but it may be a delete marker. */
+export function top(db: SqliteFile, bucket: string, name: string): FileVersion | null {
+  const columns = db.getColumns(FIND, bucket, name);
+  if (!columns) return null;
+  const [id, changed_ms, expires_ms, size, details] = columns;
+  return parsed(db, { id, bucket, name, state: LIVE, changed_ms, expires_ms, size, details } as Row);
+}
+
+export function version(db: SqliteFile, id: string): FileVersion | null {
+  const row = db.get("SELECT * FROM versions WHERE id = ?", id);
+  return row ? parsed(db, row) : null;
+}
+
+function parsed(db: SqliteFile, row: Row): FileVersion {
+  try {
+    return versionOf(row);
+  } catch (error) {
+    throw db.problem(error);
+  }
+}
+
+/** Returns when the file was used that was not used for longest, or null. */
+export function leastUsedMs(db: SqliteFile, bucket: string): number | null {
+  const sql = `SELECT ${LAST_USE} AS ms FROM versions WHERE ${COUNTED} AND bucket = ? ORDER BY ${LAST_USE} LIMIT 1`;
+  return (db.get(sql, bucket)?.["ms"] ?? null) as number | null;
+}
+
+/** Returns the first ids after `after` of versions that names show. */
+export function liveIds(db: SqliteFile, after: string, limit: number): string[] {
+  const sql = `SELECT id FROM versions WHERE ${SHOWN} AND id > ? ORDER BY id LIMIT ?`;
+  return db.all(sql, after, limit).map(({ id }) => id as string);
+}
+
+/** The time to list a folder does not depend on the number of files elsewhere. */
+export function list(db: SqliteFile, bucket: string, options: ListOptions): Listing {
+  const { prefix = "", from = "", inSteps = false, limit } = options;
+  const listed: Listed = {
+    files: [],
+    folders: [],
+    last: "",
+    charsLeft: inSteps ? STEP_CHARS : Number.POSITIVE_INFINITY,
+  };
+  const { files, folders } = listed;
+  let next: string | null = Buffer.compare(Buffer.from(from), Buffer.from(prefix)) > 0 ? from : prefix;
+  try {
+    while (next !== null && files.length + folders.length < limit && listed.charsLeft > 0) {
+      next = listSome(db, bucket, next, options, listed);
+    }
+  } catch (error) {
+    throw db.problem(error);
+  }
+  // After a folder at the end of the page, it is not known yet whether more follows.
+  return {
+    files,
+    folders,
+    next: next !== null && hasMore(db, bucket, prefix, next) ? next : null,
+    last: listed.last,
+  };
+}
+
+function hasMore(db: SqliteFile, bucket: string, prefix: string, from: string): boolean {
+  const sql = `SELECT 1 FROM versions WHERE state = ${LIVE} AND bucket = ? AND name >= ? AND name < ? AND size != ${HIDDEN} LIMIT 1`;
+  return db.all(sql, bucket, from, after(prefix) ?? new Uint8Array()).length > 0;
+}
+
+/** Returns where to continue: after a folder, or at the first name that is left. */
+function listSome(db: SqliteFile, bucket: string, from: string, options: ListOptions, into: Listed): string | null {
+  const { prefix = "", delimiter = "", isExpired = never, hasRule = false, withParts = false, limit } = options;
+  const end = after(prefix) ?? new Uint8Array(); // greater than any text
+  const rows = db.iterateColumns(LIST, bucket, from, end) as Iterable<[string, string, ...unknown[]]>;
+  let last: string | undefined;
+  for (const [id, name, changed_ms, expires_ms, size, details] of rows) {
+    if (name === last) continue; // an older version, which a concurrent change did not know
+    last = name;
+    if (into.charsLeft <= 0) return name;
+    into.charsLeft -= (details as string).length + ROW_CHARS;
+    if (size === HIDDEN) continue;
+    const file = () => {
+      const row = { id, bucket, name, state: LIVE, changed_ms, expires_ms, size } as Row;
+      return versionOf(row, withParts ? (details as string) : withoutParts(details as string));
+    };
+    if ((hasRule || expires_ms !== null) && isExpired(file())) continue;
+    if (into.files.length + into.folders.length === limit) return name;
+    const at = delimiter === "" ? -1 : name.indexOf(delimiter, prefix.length);
+    if (at >= 0) {
+      const folder = name.slice(0, at + delimiter.length);
+      into.folders.push(folder);
+      into.last = folder;
+      return after(folder);
+    }
+    into.files.push(file());
+    into.last = name;
+  }
+  return null;
+}
+
+/** Returns what a name showed last before it was deleted, if the bytes are still kept. */
+export function deletedVersion(db: SqliteFile, bucket: string, name: string): FileVersion | null {
+  const deleted = `state = ${GONE} AND removed = 0 AND size >= 0`;
+  const sql = `SELECT * FROM versions WHERE ${deleted} AND bucket = ? AND name = ? ORDER BY ${SHOWN_AT} DESC LIMIT 1`;
+  const row = db.get(sql, bucket, name);
+  return row ? parsed(db, row) : null;
+}
+
+/** Lists what the names showed last that show nothing now, if the bytes are still kept. */
+export function listDeleted(
+  db: SqliteFile,
+  bucket: string,
+  { prefix = "", from = "", inSteps = false, limit }: ListOptions,
+): Listing {
+  const files: FileVersion[] = [];
+  let [chars, last] = [0, ""];
+  try {
+    for (const row of db.iterate(DELETED, bucket, from > prefix ? from : prefix, after(prefix) ?? new Uint8Array())) {
+      if (files.length === limit || (inSteps && chars > STEP_CHARS))
+        return { files, folders: [], next: `${last}\0`, last };
+      chars += (row["details"] as string).length + ROW_CHARS;
+      files.push(versionOf(row, withoutParts(row["details"] as string)));
+      last = row["name"] as string;
+    }
+  } catch (error) {
+    throw db.problem(error);
+  }
+  return { files, folders: [], next: null, last };
+}
+
+/** Returns the keys of the blobs that are still kept for ended versions, in steps. */
+export function* endedBlobs(db: SqliteFile): Generator<Key[]> {
+  const sql = `SELECT * FROM versions INDEXED BY deleted_names WHERE state = ${GONE} AND removed = 0
+    AND (bucket, name, id) > (?, ?, ?) ORDER BY bucket, name, id LIMIT 20`;
+  for (let last: Pick<FileVersion, "bucket" | "name" | "id"> | undefined = { bucket: "", name: "", id: "" }; last; ) {
+    const versions: FileVersion[] = db.all(sql, last.bucket, last.name, last.id).map((row) => parsed(db, row));
+    for (const { details } of versions) yield details.parts.map(({ key }) => key);
+    last = versions.at(-1);
+  }
+}
+
+/** Returns whether `hide` ended what a name showed last, and its bytes are still kept. */
+export function isHidden(db: SqliteFile, bucket: string, name: string): boolean {
+  return find(db, bucket, name) === null && deletionOf(db, bucket, name) !== undefined;
+}
+
+/** What an upload notes as `deletion`: see FileDetails. */
+export function knownDeletion(db: SqliteFile, bucket: string, name: string): string | undefined {
+  return bucket === COCKATIEL_BUCKET ? deletionOf(db, bucket, name) : undefined;
+}
+
+/** Returns the id of the latest deletion by `hide`, as far as bytes from that time are still kept. */
+function deletionOf(db: SqliteFile, bucket: string, name: string): string | undefined {
+  const states = [`state = ${LIVE}`, `state = ${GONE} AND removed = 0`];
+  const ids = states.flatMap((state) => {
+    const select = `SELECT max(id) AS id FROM versions WHERE ${state} AND size = ${HIDDEN} AND bucket = ? AND name = ?`;
+    return (db.get(select, bucket, name)?.["id"] ?? []) as string | [];
+  });
+  return ids.sort().at(-1);
+}
+
+/** Uploads in parts that have no file yet, in the order of their begin. */
+export function uploads(db: SqliteFile, bucket: string): FileVersion[] {
+  const sql = `SELECT * FROM versions WHERE state = ${OPEN} AND bucket = ? ORDER BY id`;
+  return db.all(sql, bucket).map((row) => parsed(db, row));
+}
+
+/** Returns the greatest id, which begins with the latest time that any node has used. */
+export function greatestId(db: SqliteFile): string | null {
+  return (db.getColumns("SELECT max(id) FROM versions")?.[0] ?? null) as string | null;
+}
+
+/** Returns the names of all buckets with files. */
+export function buckets(db: SqliteFile): string[] {
+  const names: string[] = [];
+  const next = `SELECT bucket FROM versions INDEXED BY live WHERE ${COUNTED} AND bucket > ? ORDER BY bucket LIMIT 1`;
+  for (let row = db.get(next, ""); row; row = db.get(next, names.at(-1) as string)) {
+    names.push(row["bucket"] as string);
+  }
+  return names;
+}
+
+/**
+ * Returns what all names show, in their order, as it is at the first call of `next`. The table must
+ * not be used for anything else until the end. Throws CORRUPT if names are missing.
+ */
+export function* allShown(db: SqliteFile): Generator<FileVersion> {
+  db.exec("BEGIN");
+  try {
+    let count = 0;
+    let last: Row = {};
+    for (const row of db.iterate(ALL)) {
+      if ((row["size"] as number) >= 0) count++;
+      const isOlder = row["bucket"] === last["bucket"] && row["name"] === last["name"];
+      last = row;
+      if (!isOlder && row["bucket"] !== SYSTEM_BUCKET && row["size"] !== HIDDEN) yield versionOf(row);
+    }
+    if (count !== countFiles(db)) throw new CaskError("CORRUPT", "the list of names is damaged");
+  } catch (error) {
+    throw db.problem(error);
+  } finally {
+    if (db.isTransaction) db.exec("ROLLBACK"); // it has only read
+  }
+}
+
+/** As the triggers count them, also in the system bucket. */
+export function countFiles(db: SqliteFile): number {
+  return (db.get("SELECT ifnull(sum(files), 0) AS files FROM totals") as Row)["files"] as number;
+}
+
+/** Returns the number and size of the files in each bucket. */
+export function totals(db: SqliteFile): BucketTotals[] {
+  const rows = db.all("SELECT * FROM totals WHERE files > 0 AND bucket != ? ORDER BY bucket", SYSTEM_BUCKET);
+  return rows.map(({ bucket, files, bytes }) => ({ bucket, files, bytes }) as BucketTotals);
+}
+
+/** Deletions and settings of the cluster are rows, too. */
+const SHOWN = `state = ${LIVE} AND size >= 0 AND bucket != '${SYSTEM_BUCKET}'`;
+const FIND = `SELECT id, changed_ms, expires_ms, size, details FROM versions WHERE ${NAMED} ORDER BY id DESC LIMIT 1`;
+
+/** Orders ended versions of a name by the time when it began to show them. */
+const SHOWN_AT = "printf('%015d', ifnull(details ->> '$.shownMs', 0)) || id";
+
+const DELETED = `SELECT *, max(${SHOWN_AT}) FROM versions AS ended INDEXED BY deleted_names
+  WHERE state = ${GONE} AND removed = 0 AND size >= 0 AND bucket = ? AND name >= ? AND name < ?
+  AND NOT EXISTS (SELECT 1 FROM versions INDEXED BY live WHERE ${COUNTED} AND bucket = ended.bucket AND name = ended.name)
+  GROUP BY name ORDER BY name`;
+
+const ALL = `SELECT * FROM versions INDEXED BY live WHERE state = ${LIVE} ORDER BY bucket, name, id DESC`;
+
+const LIST = `SELECT id, name, changed_ms, expires_ms, size, details FROM versions
+  WHERE state = ${LIVE} AND bucket = ? AND name >= ? AND name < ? ORDER BY name, id DESC`;
+
+/** One step of a list reads so much. Each row counts as `ROW_CHARS` more than it has. */
+const STEP_CHARS = 750_000;
+const ROW_CHARS = 1_000;
+
+const never = () => false;
+
+/** Parts contain no brackets, and no other array has this name. */
+function withoutParts(details: string): string {
+  const begin = details.indexOf(PARTS_BEGIN) + PARTS_BEGIN.length;
+  if (begin < PARTS_BEGIN.length) return details;
+  return details.slice(0, begin) + details.slice(details.indexOf("]", begin));
+}
+
+const PARTS_BEGIN = '"parts":[';
+
+/** Returns the first text that does not begin with `prefix`, in the order of the database. */
+export function after(prefix: string): string | null {
+  const points = [...prefix];
+  while (points.length > 0) {
+    const last = (points.pop() as string).codePointAt(0) as number;
+    if (last === 0x10ffff) continue;
+    return points.join("") + String.fromCodePoint(last === 0xd7ff ? 0xe000 : last + 1);
+  }
+  return null;
+}

@@ -1,0 +1,203 @@
+/** Sends rows to other nodes, and merges theirs. */
+import {
+  CHANGES_PART_CHARS,
+  CHANGES_PART_COUNT,
+  type ChangesEnd,
+  type ChangesPart,
+  covers,
+  type Vector,
+  type VersionRecord,
+} from "../../peer/directory-protocol.ts";
+import type { Place } from "../../peer/names-protocol.ts";
+import { keepLatest, recount } from "./changes.ts";
+import { isProposalReplacedBy, PROPOSAL_ID, replace } from "./decisions.ts";
+import { countFiles } from "./lists.ts";
+import { isComplete } from "./own-state.ts";
+import { GONE, LIVE, MERGE, NAMED, NEVER_SHOWN, OPEN, recordOf, STATES } from "./schema.ts";
+import type { SqliteFile } from "./sqlite-file.ts";
+import { columnsOf, hasSum, isIntact, isIntactRecord, isPlausible, joined, publishedIn, shownMsOf } from "./stamp.ts";
+import { joinVector, nextChange, purged, seen, seriesId } from "./vectors.ts";
+
+/**
+ * Returns what a node that has seen these changes lacks, as it is at the first call of `next`.
+ * The table must not be used for anything else meanwhile. A damaged list has no part with `end`.
+ */
+export function* answer(db: SqliteFile, since: Vector, wallMs: number): Generator<ChangesPart> {
+  db.exec("BEGIN");
+  try {
+    const own = { seen: seen(db), purged: purged(db) };
+    const isWhole = !covers(since, own.purged);
+    let versions: VersionRecord[] = [];
+    let chars = 0;
+    let files = 0;
+    for (const version of changes(db, isWhole ? {} : since, own.seen)) {
+      if (version.state === "live" && version.sizeBytes >= 0) files++;
+      if (versions.length === CHANGES_PART_COUNT || chars > CHANGES_PART_CHARS) {
+        yield { versions };
+        versions = [];
+        chars = 0;
+      }
+      versions.push(version);
+      chars += version.details.length;
+    }
+    // The other node deletes what is missing here, so nothing may be missing by damage.
+    if (isWhole && files !== countFiles(db)) return;
+    const lacksNames = !isComplete(db);
+    yield { versions, end: { ...own, isComplete: isWhole, wallMs, lacksNames } };
+  } catch (error) {
+    throw db.problem(error);
+  } finally {
+    if (db.isTransaction) db.exec("ROLLBACK"); // it has only read
+  }
+}
+
+/** Returns the versions that changed after `since`. */
+export function* changes(db: SqliteFile, since: Vector, own = seen(db)): Generator<VersionRecord> {
+  const select = `SELECT *, ? AS series_name FROM versions
+    WHERE series = (SELECT id FROM series WHERE name = ?) AND number > ? ORDER BY number`;
+  for (const [name, newest] of Object.entries(own)) {
+    const known = since[name] ?? 0;
+    if (known >= newest) continue;
+    // Other nodes would refuse the whole answer for one damaged state.
+    for (const row of db.iterate(select, name, name, known)) {
+      if (STATES[row["state"] as number]) yield recordOf(row);
+    }
+  }
+}
+
+/** Keeps a part of an answer until `apply`. */
+export function stage(db: SqliteFile, answer: number, versions: readonly VersionRecord[]): void {
+  for (const version of versions) {
+    db.run("INSERT OR REPLACE INTO incoming VALUES (?, ?, ?)", answer, version.id, JSON.stringify(version));
+  }
+}
+
+export function discard(db: SqliteFile, answer: number): void {
+  db.run("DELETE FROM incoming WHERE answer = ?", answer);
+}
+
+/** Applies an answer: the staged parts and the last one. Returns how many versions changed. */
+export function apply(db: SqliteFile, answer: number, versions: readonly VersionRecord[], end: ChangesEnd): number {
+  const had = seen(db);
+  let changed = 0;
+  const shown = new Map<string, Pick<VersionRecord, "bucket" | "name">>();
+  const take = (version: VersionRecord) => {
+    // A late answer must not bring back what was purged. But a new node may have bytes of deleted
+    // files, and needs their rows to remove these.
+    const isLate = version.number <= (had[version.series] ?? 0) && version.state !== "gone";
+    if (isLate || merge(db, version) === 0) return;
+    changed++;
+    const { bucket, name, state } = version;
+    if (state === "live") shown.set(`${bucket}/${name}`, { bucket, name });
+  };
+  if (end.isComplete) {
+    stage(db, answer, versions);
+    changed += dropPurged(db, answer, end.seen);
+  } else versions.forEach(take);
+  const staged = db.iterate("SELECT version FROM incoming WHERE answer = ?", answer);
+  for (const { version } of staged) take(JSON.parse(version as string));
+  discard(db, answer);
+  joinVector(db, "seen", end.seen);
+  joinVector(db, "purged", end.purged);
+  // Only now, because an earlier version may have been ended by the same answer.
+  for (const { bucket, name } of shown.values()) keepLatest(db, bucket, name);
+  return changed;
+}
+
+/**
+ * This node has an older disk than others, or was away while they purged versions. Removes what
+ * the other node has seen and no longer holds, except what says that bytes must be removed here.
+ */
+function dropPurged(db: SqliteFile, answer: number, seen: Vector): number {
+  const isPurged = `series = (SELECT id FROM series WHERE name = ?) AND number <= ?
+    AND id NOT IN (SELECT id FROM incoming WHERE answer = ?) AND NOT (state = ${GONE} AND removed = 0)`;
+  let dropped = 0;
+  for (const [name, number] of Object.entries(seen)) {
+    db.run(`UPDATE versions SET state = ${GONE}, removed = 1 WHERE ${isPurged}`, name, number, answer); // for the totals
+    dropped += Number(db.run(`DELETE FROM versions WHERE ${isPurged}`, name, number, answer).changes);
+  }
+  return dropped;
+}
+
+function merge(db: SqliteFile, version: VersionRecord): number {
+  return isIntactRecord(version) ? storeRecord(db, version) : mergeDamaged(db, version);
+}
+
+/**
+ * A damaged record never replaces a published row, but a deletion still counts. Without such a row, it
+ * is better than "absent" until the comparison restores it.
+ */
+function mergeDamaged(db: SqliteFile, version: VersionRecord): number {
+  const { id, state, sizeBytes, series, number } = version;
+  const isKnown = db.get(`SELECT 1 FROM versions WHERE id = ? AND state <> ${OPEN}`, id) !== undefined;
+  if (!isKnown) return isPlausible(version) ? storeRecord(db, version) : 0;
+  if (state !== "gone" || sizeBytes === NEVER_SHOWN) return 0;
+  const end = `UPDATE versions SET state = ${GONE}, changed_ms = ?, series = ?, number = ? WHERE id = ? AND state = ${LIVE}`;
+  return Number(db.run(end, db.changedMs, seriesId(db, series), number, id).changes);
+}
+
+function storeRecord(db: SqliteFile, version: VersionRecord): number {
+  const { id, bucket, name, state, expiresMs, sizeBytes, details, series, number } = version;
+  if (id === PROPOSAL_ID) {
+    if (!isIntactRecord(version) || !isProposalReplacedBy(db, version)) return 0;
+    replace(db, version, [seriesId(db, series), number]);
+    return 1;
+  }
+  if (state === "live" && details.includes('"setMs":') && joinFacts(db, version)) return 1;
+  const values = [id, bucket, name, STATES.indexOf(state), db.changedMs, expiresMs, sizeBytes, details];
+  return Number(db.run(MERGE, ...values, seriesId(db, series), number).changes);
+}
+
+/** Of each fact about a file, the later change counts. Returns whether that changes the row. */
+function joinFacts(db: SqliteFile, { id, details: theirs, series, number }: VersionRecord): boolean {
+  const row = db.get("SELECT * FROM versions WHERE id = ?", id);
+  if (row?.["state"] !== LIVE || !isIntact(row)) return false; // a new checksum would hide the damage
+  if (shownMsOf(publishedIn(row)) !== shownMsOf(publishedIn({ id, details: theirs }))) return false;
+  const details = joined(row, theirs);
+  if (details === row["details"]) return false;
+  // If both nodes have changed facts, the result is a change of its own.
+  const change = details === theirs ? [seriesId(db, series), number] : nextChange(db);
+  db.run("UPDATE versions SET details = ?, series = ?, number = ? WHERE id = ?", details, ...change, id);
+  return true;
+}
+
+/** Returns live versions in the order of their names, through the index of lookups. */
+export function page(db: SqliteFile, after: Place, limit: number, until: Place | null = null): VersionRecord[] {
+  const select = `SELECT *, (SELECT name FROM series WHERE id = series) AS series_name FROM versions INDEXED BY live
+    WHERE state = ${LIVE} AND (bucket, name) > (?, ?)`;
+  const order = "ORDER BY bucket, name LIMIT ?";
+  if (!until) return db.all(`${select} ${order}`, after.bucket, after.name, limit).map(recordOf);
+  const places = [after.bucket, after.name, until.bucket, until.name];
+  return db.all(`${select} AND (bucket, name) <= (?, ?) ${order}`, ...places, limit).map(recordOf);
+}
+
+export function matchesChecksum(db: SqliteFile, id: string): boolean {
+  return db.all("SELECT * FROM versions WHERE id = ?", id).every(isIntact);
+}
+
+/** Whether a live version of another node is missing or damaged here, or not found by its name. */
+export function isDamaged(db: SqliteFile, theirs: VersionRecord): boolean {
+  const { id, bucket, name, details } = theirs;
+  const other = columnsOf(theirs);
+  const row = db.get("SELECT * FROM versions WHERE id = ?", id);
+  if (row?.["state"] === GONE && row["size"] !== NEVER_SHOWN) return false;
+  // Only a version that was published has a checksum.
+  if (row && row["state"] !== LIVE) return hasSum(details) && isIntact(other);
+  const isSame = Object.entries(other).every(([column, value]) => row?.[column] === value);
+  if (isSame) return db.get(`SELECT 1 FROM versions INDEXED BY live WHERE ${NAMED}`, bucket, name) === undefined;
+  return (!row || !isIntact(row)) && isIntact(other);
+}
+
+/** Replaces damaged versions by those of another node. */
+export function restoreDamaged(db: SqliteFile, versions: readonly VersionRecord[]): void {
+  db.exec("REINDEX versions"); // a row can't be deleted while an index lacks it
+  for (const version of versions) {
+    db.run("DELETE FROM versions WHERE id = ?", version.id);
+    // The same row under a damaged id. If it ended, the bytes of the file would be removed.
+    const { bucket, name, details } = version;
+    if (hasSum(details)) db.run(`DELETE FROM versions WHERE ${NAMED} AND details = ?`, bucket, name, details);
+    merge(db, version);
+    keepLatest(db, bucket, name);
+  }
+  recount(db); // the triggers did not see what the disk changed
+}

@@ -1,0 +1,41 @@
+import { parseArgs } from "node:util";
+import { runSchedule } from "../support/sim/protocol/schedules.ts";
+import { runStaged, STAGED } from "../support/sim/protocol/staged.ts";
+
+/**
+ * `npm run protocol [-- --seeds 3000] [--from 1] [--seed N]`: runs the protocol for names alone, without bytes, in
+ * staged and in random schedules, and checks that each name is linearizable. `--seed N` prints one schedule.
+ */
+
+Error.stackTraceLimit = 0; // thousands of errors are expected
+
+const { values } = parseArgs({
+  options: {
+    seeds: { type: "string", default: "300" },
+    from: { type: "string", default: "1" },
+    seed: { type: "string" },
+    "until-breach": { type: "boolean", default: false },
+  },
+});
+
+function report(where: string, problem: string | null): void {
+  if (problem === null) return;
+  console.log(values["until-breach"] ? `found after ${where}: ${problem.split("\n")[0]}` : `${where}: ${problem}`);
+  process.exitCode = 1;
+  if (values["until-breach"]) process.exit();
+}
+
+if (values.seed === undefined) {
+  for (const name of Object.keys(STAGED) as (keyof typeof STAGED)[]) report(`"${name}"`, await runStaged(name));
+  let [sent, answered] = [0, 0];
+  for (let seed = Number(values.from); seed < Number(values.from) + Number(values.seeds); seed++) {
+    const { problem, sentCount, answeredCount } = await runSchedule(seed);
+    report(`seed ${seed}`, problem);
+    [sent, answered] = [sent + sentCount, answered + answeredCount];
+  }
+  console.log(`${values.seeds} seeds: ${answered} of ${sent} requests were answered under faults`);
+} else {
+  const { problem, log } = await runSchedule(Number(values.seed));
+  console.log(log.join("\n"));
+  report(`seed ${values.seed}`, problem);
+}

@@ -1,0 +1,178 @@
+type Edit = readonly [file: string, from: string, to: string];
+
+/** The rules of the protocol for names, each with what happens without it, and the edits that take it out. */
+const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[]]> = [
+  [
+    "current-before-read",
+    "a read does not become current first",
+    ["agreement/reads.ts", "currency.isGiven ? [] : await currency.become();", "[];"],
+  ],
+  [
+    "current-before-write",
+    "a change does not become current first",
+    ["agreement/agreement.ts", 'needs === "nothing" && this.staleReads !== "never" ? []', 'needs !== "current" ? []'],
+  ],
+  [
+    "settle-before-answer",
+    "a read shows a row that is not settled",
+    ["agreement/reads.ts", "if (!names || settled.has(names)) return null;", "if (settled) return null;"],
+  ],
+  [
+    "settle-before-refusal",
+    "a condition fails because of a row that is not settled",
+    ["agreement/decider.ts", " && settled.has(conditions[i] as Condition)", ""],
+  ],
+  [
+    "wait-for-leases",
+    "a change is settled while a node that lacks it has a lease",
+    ["agreement/settling.ts", "endMs: link.givenUntilMs", "endMs: 0"],
+  ],
+  [
+    "lease-from-all",
+    "a lease from one member is enough",
+    [
+      "agreement/currency.ts",
+      "others.every(isLeased) && members.nodes.every(({ uuid }) => isLeased(uuid))",
+      "others.some(isLeased)",
+    ],
+  ],
+  [
+    "lease-from-asking",
+    "a lease begins when its answer arrives",
+    [
+      "agreement/exchange.ts",
+      "{ ...asked, seen: end.seen,",
+      "{ ...asked, askedMs: clock.nowMs(), askedWallMs: clock.wallMs(), seen: end.seen,",
+    ],
+  ],
+  [
+    "lease-margin",
+    "the giver of a lease waits no longer than its holder",
+    ["agreement/link.ts", "LEASE_MARGIN = 1.1", "LEASE_MARGIN = 1"],
+  ],
+  [
+    "lease-after-start",
+    "a node forgets at its start that it gave leases",
+    ["agreement/link.ts", "    this.givenMs = clock.nowMs();", "    this.givenMs = -1e9;"],
+  ],
+  [
+    "no-lease-if-late",
+    "a node that does not confirm changes still gets leases",
+    ["agreement/link.ts", "this.isLate || LEASE_MS", "LEASE_MS"],
+  ],
+  [
+    "behind-examined",
+    "a change with a condition is ordered by the clock",
+    ["directory/decisions.ts", "const order = ballot ?", "const order = !ballot ?"],
+  ],
+  [
+    "ballot-before",
+    "a decider evaluates without a fetch that makes its ballot known",
+    [
+      "agreement/decider.ts",
+      "const silent = await currency.fetch(",
+      "const silent = currency.isGiven ? [] : await currency.fetch(",
+    ],
+  ],
+  [
+    "ballot-after",
+    "a proposal is chosen although a greater ballot has appeared",
+    ["agreement/decider.ts", "return ballot === members.ballot && directory", "return directory"],
+  ],
+  [
+    "finish-proposal",
+    "an open proposal is replaced by a new one",
+    ["directory/decisions.ts", "  return proposalIn(db)?.isChosen === false;", "  return false;"],
+    ["directory/decisions.ts", "  if (last?.isChosen === false) return [];\n", ""],
+  ],
+  [
+    "purge-after-fetch",
+    "a delete marker ends before all nodes have answered with it",
+    ["agreement/rounds.ts", "Math.min(number, ...answers.map((seen) => seen[series] ?? 0))", "number"],
+  ],
+  [
+    "purge-without-proposal",
+    "a delete marker ends while a proposal is open",
+    ["directory/ending.ts", "if (hasOpenProposal(db)) return 0;", ""],
+  ],
+  [
+    "whole-list",
+    "a node that missed a purge gets only the changes",
+    ["directory/merging.ts", "!covers(since, own.purged)", "false"],
+  ],
+  [
+    "incomplete-is-silent",
+    "a node with a new disk counts as a witness",
+    ["agreement/currency.ts", " || !link.answer?.isComplete", ""],
+  ],
+  [
+    "incomplete-is-no-copy",
+    "a node that is no member yet counts as a copy",
+    ["agreement/settling.ts", "isLenient && !isStrict() ?", "isLenient || isStrict() ?"],
+  ],
+  [
+    "complete-from-all",
+    "a list is complete although a member has not answered",
+    [
+      "agreement/rounds.ts",
+      "exchange.all.every(counts)",
+      "exchange.all.filter((link) => !counts(link)).length < members.quorum - 1 + Number(members.quorum === 1)",
+    ],
+  ],
+  [
+    "removed-is-silent",
+    "a removed member stops counting at once",
+    [
+      "agreement/members.ts",
+      "uuid !== view.self && !view.node(uuid)?.peer.isGo",
+      "uuid !== view.self && view.node(uuid)",
+    ],
+  ],
+  [
+    "lower-quorum-after-round",
+    "a lower quorum counts before all members know of it",
+    ["agreement/members.ts", "return Math.max(this.quorum, this.state.toldQuorum);", "return this.quorum;"],
+  ],
+  [
+    "higher-quorum-after-round",
+    "a higher quorum counts for reads at once",
+    ["agreement/members.ts", "return Math.min(this.state.leastQuorum, writeQuorum,", "return Math.min(writeQuorum,"],
+  ],
+  [
+    "candidate-first",
+    "a new node counts as a member before all members have answered it",
+    ["agreement/members.ts", '? "member" : "candidate"', '? "member" : "member"'],
+  ],
+  [
+    "found-with-others",
+    "a node that has met nobody founds a cluster",
+    ["agreement/members.ts", ": joined && nodes.length >= leastReplicas", ": nodes.length >= leastReplicas"],
+  ],
+  [
+    "rounds-on-need",
+    "idle nodes make rounds",
+    ["agreement/rounds.ts", "if (this.hasReason()) {", "if (this.hasReason() || members) {"],
+  ],
+  [
+    "carry-rows",
+    "an announcement carries no rows",
+    ["agreement/exchange.ts", "link.life === undefined || link.isLate", "link"],
+  ],
+  [
+    "carry-without-gap",
+    "announced rows are stored although earlier ones are missing",
+    ["agreement/exchange.ts", " || !covers(this.options.directory.table.seen(), { ...seen, ...since })", ""],
+  ],
+  [
+    "refuse-early",
+    "a change is stored although too few nodes respond",
+    ["agreement/settling.ts", "if (!isFresh && this.isReachable(copies)) return;", "if (copies) return;"],
+  ],
+];
+
+export const PROTOCOL_MUTANTS = RULES.map(([name, what, ...edits]) => ({
+  name,
+  what,
+  edits: edits.map(([file, from, to]) => ({ file: `src/files/${file}`, from, to })),
+  hunter: "protocol" as const,
+}));

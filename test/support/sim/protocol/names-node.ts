@@ -1,0 +1,126 @@
+import type { ClusterView } from "../../../../src/cluster/cluster-view.ts";
+import type { Clock } from "../../../../src/core/async/clock.ts";
+import { Worker } from "../../../../src/core/async/worker.ts";
+import { CaskError } from "../../../../src/core/errors.ts";
+import { keyOfBytes } from "../../../../src/core/key.ts";
+import { silentLogger } from "../../../../src/core/log.ts";
+import { Agreement } from "../../../../src/files/agreement/agreement.ts";
+import { Buckets } from "../../../../src/files/buckets.ts";
+import { Directory } from "../../../../src/files/directory/directory.ts";
+import { type DirectoryTable, openTable } from "../../../../src/files/directory/table.ts";
+import { callTable } from "../../../../src/files/directory/thread.ts";
+import { conditionOf } from "../../../../src/files/expiry.ts";
+import { Files, type FilesOptions } from "../../../../src/files/files.ts";
+import { Removal } from "../../../../src/files/removal.ts";
+import type { MemberRequests } from "../../../../src/peer/peer.ts";
+import { SimClock } from "../sim-clock.ts";
+import type { Host, World } from "./world.ts";
+
+/** One start of a node that has only names: the production code above a table in memory. It stores no bytes. */
+export class NamesNode {
+  readonly host: Host;
+  readonly process: SimClock;
+  readonly table: DirectoryTable;
+  readonly directory: Directory;
+  readonly agreement: Agreement;
+  readonly files: Files;
+  readonly removal: Removal;
+  private readonly world: World;
+  private readonly peers = new Map<string, { member: MemberRequests; isGo: false }>();
+  private cached: { readonly text: string; readonly view: ClusterView } | undefined;
+
+  constructor(world: World, host: Host) {
+    this.world = world;
+    this.host = host;
+    this.process = new SimClock(world.time, 0);
+    const { process } = this;
+    const clock: Clock = {
+      nowMs: () => process.nowMs() * host.rate,
+      wallMs: () => process.wallMs() + host.wallErrorMs,
+      timer: (ms, then) => process.timer(ms / host.rate, then),
+      sleep: (ms, signal) => process.sleep(ms / host.rate + 0.001, signal),
+    };
+    const parts = { clock, random: world.random, log: silentLogger(), view: () => this.view() };
+    this.table = openTable(":memory:", world.random.hex(6), host.disk);
+    const directory = new Directory({ path: ":memory:", ...parts }, this.table, this.writer());
+    const buckets = new Buckets(directory);
+    const agreement = new Agreement({
+      ...parts,
+      directory,
+      staleReads: world.options.staleReads ?? "never",
+      isRemoved: (uuid) => host.removed.has(uuid),
+      onRemoval: () => undefined,
+      conditionOf: (change) => conditionOf(change, { directory, buckets }),
+    });
+    const above = { ...parts, directory, buckets, agreement, onRemoval: () => undefined };
+    this.directory = directory;
+    this.agreement = agreement;
+    this.files = new Files({ ...above, put: { put: putNowhere }, get: {} } as unknown as FilesOptions);
+    this.removal = new Removal({ ...above, removeReplica: async () => undefined, keepMs: 500, purgeAfterMs: 500 });
+    const fetching = new Worker({ ...parts, name: "names", intervalMs: 0, step: () => agreement.rounds.step() });
+    agreement.exchange.onNews = () => agreement.isComplete || fetching.wake();
+    fetching.start();
+    const { removeEveryMs } = world.options;
+    const step = (signal: AbortSignal) => this.removal.step(signal);
+    if (removeEveryMs) new Worker({ ...parts, name: "removal", intervalMs: removeEveryMs, step }).start();
+  }
+
+  /** Each write takes a moment, in which messages arrive and the node may die. */
+  private writer() {
+    const { world, host, process, table } = this;
+    let earlier: Promise<unknown> = Promise.resolve();
+    const call = (asked: Parameters<typeof callTable>[1]) => {
+      const turn = earlier.then(async () => {
+        await process.sleep(world.between(0.1, 2));
+        if (host.isFull) throw new CaskError("NO_SPACE", "the list of names: a simulated error");
+        const result = table.transaction(() => callTable(table, asked));
+        world.afterWrite(host, asked.name);
+        return result;
+      });
+      earlier = turn.catch(() => undefined);
+      return turn;
+    };
+    return { call, close: async () => undefined };
+  }
+
+  private view(): ClusterView {
+    const { uuid: self, known, dead, quorum, hasJoined } = this.host;
+    const text = `${[...known]} ${[...dead]} ${hasJoined}`;
+    if (this.cached?.text === text) return this.cached.view;
+    const nodes = [self, ...known].map((uuid) => {
+      const peer = uuid === self ? { isGo: false } : this.peerOf(uuid);
+      return { uuid, baseUrl: uuid, version: "0.3.0", live: !dead.has(uuid), peer };
+    });
+    const node = (uuid: string) => nodes.find((each) => each.uuid === uuid);
+    const facts = { self, nodes, node, ownNode: nodes[0], joined: hasJoined, writeQuorum: quorum };
+    this.cached = { text, view: { ...facts, leastReplicas: Math.min(quorum, nodes.length) } as unknown as ClusterView };
+    return this.cached.view;
+  }
+
+  private peerOf(to: string) {
+    const { world } = this;
+    const member: Pick<MemberRequests, "fetchChanges" | "announceChanges" | "changeFile" | "askNames"> = {
+      fetchChanges: async (request, use) => {
+        const answer = async ({ agreement }: NamesNode) => [...(await agreement.exchange.answerFetch(request))];
+        return use((await world.call(this, to, "fetch", answer)) as never);
+      },
+      announceChanges: (told) =>
+        world.call(this, to, "announce", (at) => at.agreement.exchange.answerAnnouncement(told)),
+      changeFile: (change) => world.call(this, to, "decide", (at) => at.agreement.decider.decide(change)),
+      askNames: (query) => world.call(this, to, "ask", (at) => at.files.answer(query)),
+    };
+    if (!this.peers.has(to)) this.peers.set(to, { member: member as MemberRequests, isGo: false });
+    return this.peers.get(to);
+  }
+}
+
+interface Upload {
+  readonly sha1: string;
+  footer(content: { sha1: string; sizeBytes: number }): Uint8Array;
+  onStaged(key: string): Promise<void>;
+}
+
+async function putNowhere({ sha1, footer, onStaged }: Upload) {
+  await onStaged(keyOfBytes(footer({ sha1, sizeBytes: 1 })));
+  return { success: true, copies: [], wanted: 0 };
+}

@@ -1,0 +1,395 @@
+import type { Shown } from "../consistency/linearizable.ts";
+import type { NamesNode } from "./names-node.ts";
+import { type Host, type Request, type Sent, World, type WorldOptions } from "./world.ts";
+
+/** A quiet cluster of the nodes 1 to N, and short words for what a schedule does with it. */
+export class Stage {
+  readonly world: World;
+  problem: string | null = null;
+
+  constructor(world: World) {
+    this.world = world;
+  }
+
+  /** All nodes have just had requests, so they hold leases. */
+  static async open(options: WorldOptions): Promise<Stage> {
+    const stage = new Stage(new World(options));
+    await stage.wait(3_000);
+    return stage;
+  }
+
+  readonly wait = (ms: number) => this.world.pass(ms);
+  readonly host = (id: number): Host => this.world.host(id);
+  readonly node = (id: number) => this.host(id).node as NamesNode;
+  readonly get = (id: number, name: string, ms?: number) => this.ask(id, { name }, ms);
+  readonly list = (id: number, name: string, ms?: number) => this.ask(id, { name, isList: true }, ms);
+  readonly put = (id: number, name: string, value: Shown, ms?: number) => this.ask(id, { name, value }, ms);
+  readonly putIf = (id: number, name: string, [expected, value]: [string, Shown], ms?: number) =>
+    this.ask(id, { name, value, expected }, ms);
+
+  /** Without `ms`, it waits for the answer. */
+  private async ask(id: number, request: Request, ms?: number): Promise<Sent> {
+    const sent = this.world.send(this.host(id), request);
+    if (ms === undefined) await this.until(() => sent.answer !== undefined, 30_000);
+    else await this.wait(ms);
+    return sent;
+  }
+
+  readonly until = async (isReached: () => unknown, maxMs = 5_000) => {
+    for (let ms = 0; ms < maxMs && !isReached(); ms += ms < 100 ? 1 : 10) await this.wait(ms < 100 ? 1 : 10);
+  };
+
+  readonly links = (fateOf: World["fateOf"]) => {
+    this.world.fateOf = fateOf;
+  };
+
+  /** "12 13": only these pairs of nodes can talk. */
+  readonly only = (pairs: string) =>
+    this.links((a, b) => (pairs.includes(a + b) || pairs.includes(b + a) ? undefined : "lost"));
+
+  readonly heal = () => this.links(() => undefined);
+
+  readonly wipe = async (id: number) => {
+    this.world.wipe(this.host(id), 0);
+    await this.wait(1);
+  };
+
+  readonly restart = async (id: number, quorum = this.host(id).quorum) => {
+    this.world.stop(this.host(id), 0);
+    this.host(id).quorum = quorum;
+    await this.wait(1);
+  };
+
+  readonly join = () => this.world.start(this.world.add(this.world.options.quorum));
+
+  /** Lets a node end delete markers and forget rows, as far as it may. */
+  readonly purgeOn = async (id: number, ms = 2_500) => {
+    void this.node(id).removal.step(new AbortController().signal);
+    await this.wait(ms);
+  };
+
+  readonly expect = (isTrue: boolean, problem: string) => {
+    if (!isTrue) this.problem ??= problem;
+  };
+}
+
+type Script = readonly [nodes: number, quorum: number, run: (stage: Stage) => Promise<unknown>];
+
+/** Schedules that go wrong without one rule of the protocol, and that random ones rarely hit. */
+export const STAGED = {
+  "a write is ordered behind what a faster clock has written": [
+    5,
+    2,
+    async ({ host, only, heal, wait, put, get }) => {
+      host(1).wallErrorMs = 60_000;
+      await wait(1_000);
+      only("12 34 35 45");
+      await put(1, "a", "v1");
+      await put(3, "a", "v2");
+      heal();
+      await wait(4_000);
+      await get(1, "a");
+    },
+  ],
+
+  "a new file with a condition hides no upload that is under way": [
+    3,
+    2,
+    async ({ only, heal, wait, put, putIf, get }) => {
+      only("12");
+      await put(3, "a", "v1", 10);
+      await putIf(1, "a", ["absent", "v2"]);
+      await get(1, "a");
+      heal();
+      await wait(4_000);
+      await get(1, "a");
+    },
+  ],
+
+  "a lease ends earlier for a slow clock than for the fast one that gave it": [
+    3,
+    2,
+    async ({ world, host, only, put, get, wait }) => {
+      for (const [id, rate] of [
+        [1, 1.045],
+        [3, 0.955],
+      ] as const)
+        host(id).rate = rate;
+      await wait(3_000);
+      world.later(0, () => Object.assign(host(3), { wallErrorMs: -30_000 }));
+      only("12");
+      await put(1, "a", "v1", 0);
+      for (let i = 0; i < 120; i++) await get(3, "a", 20);
+    },
+  ],
+
+  "a node that starts waits for the leases that it gave before": [
+    3,
+    2,
+    async ({ only, restart, put, get }) => {
+      only("12");
+      await restart(1);
+      await put(1, "a", "v1", 1_200);
+      await get(3, "a");
+    },
+  ],
+
+  "a lease begins when it is asked for": [
+    3,
+    2,
+    async ({ world, links, put, get, wait }) => {
+      const untilMs = world.time.nowMs + 2_400;
+      links((a, b, _method, isAnswer) =>
+        b === "3"
+          ? "lost"
+          : a !== "3"
+            ? undefined
+            : world.time.nowMs > untilMs
+              ? "lost"
+              : isAnswer
+                ? untilMs
+                : undefined,
+      );
+      await wait(700);
+      await put(1, "a", "v1");
+      await get(3, "a");
+    },
+  ],
+
+  "two nodes that both decide have one winner": [
+    3,
+    2,
+    async ({ only, heal, wait, putIf, get }) => {
+      only("13 23");
+      await wait(3_500);
+      for (let i = 0; i < 10; i++) {
+        await putIf(2, `a${i}`, ["absent", "v1"], i);
+        await putIf(1, `a${i}`, ["absent", "v2"], 500);
+      }
+      heal();
+      await get(3, "a0");
+    },
+  ],
+
+  "a proposal is finished by the next decider": [
+    3,
+    2,
+    async ({ node, links, heal, wait, putIf, get }) => {
+      links((a, b) => (node(1).table.find("docs", "a") && (a === "1" || b === "1") ? "lost" : undefined));
+      await putIf(1, "a", ["absent", "v1"], 2_500);
+      await putIf(2, "a", ["absent", "v2"]);
+      await get(2, "a");
+      heal();
+      await wait(4_000);
+      await get(1, "a");
+      await get(2, "a");
+    },
+  ],
+
+  "a delete marker stays while an earlier upload may arrive": [
+    3,
+    2,
+    async ({ only, heal, wait, put, get, purgeOn }) => {
+      await put(1, "a", "v1");
+      only("12");
+      await put(3, "a", "v2", 10);
+      await put(1, "a", null);
+      await purgeOn(1, 5_000);
+      only("23");
+      await wait(10);
+      heal();
+      await wait(4_000);
+      await get(3, "a");
+    },
+  ],
+
+  "a delete marker stays while a proposal is open": [
+    3,
+    2,
+    async ({ node, links, heal, put, putIf, get, wait }) => {
+      await put(1, "a", "v1");
+      links((_a, _b, method, isAnswer) => (method === "announce" && isAnswer ? "lost" : undefined));
+      await putIf(1, "a", ["v1", "v2"]);
+      heal();
+      await get(1, "a");
+      await put(1, "a", null);
+      await wait(1_500);
+      void node(2).directory.write("endHidden", node(2).agreement.stable());
+      await wait(2_000);
+      await putIf(1, "b", ["absent", "v3"]);
+      await get(1, "a");
+    },
+  ],
+
+  "a node with a new disk is no witness": [
+    3,
+    2,
+    async ({ only, wipe, put, get, wait }) => {
+      only("12");
+      await put(1, "a", "v1");
+      only("23");
+      await wipe(2);
+      await wait(4_000);
+      await get(3, "a");
+      await get(2, "a");
+    },
+  ],
+
+  "a node with a new disk needs all members": [
+    5,
+    3,
+    async ({ only, wipe, put, get, wait }) => {
+      only("12");
+      await put(1, "a", "v1", 50);
+      await wipe(2);
+      only("23 24 25 34 35 45");
+      await wait(2_500);
+      only("13 24 25 45");
+      await wait(4_000);
+      await get(4, "a");
+    },
+  ],
+
+  "a removed member counts as silent until all others have answered": [
+    3,
+    2,
+    async ({ world, host, only, put, get, wait }) => {
+      only("13");
+      await put(1, "a", "v1");
+      world.remove(host(3));
+      await wait(2_500);
+      await get(2, "a");
+    },
+  ],
+
+  "a lower quorum counts when all members know of it": [
+    3,
+    3,
+    async ({ only, restart, put, get, wait }) => {
+      only("23");
+      await restart(3, 2);
+      await wait(2_500);
+      await put(3, "a", "v1");
+      await get(1, "a");
+    },
+  ],
+
+  "a higher quorum counts when all members have answered": [
+    3,
+    1,
+    async ({ only, restart, put, get, wait }) => {
+      only("23");
+      await put(1, "a", "v1", 2_500);
+      for (const id of [1, 2, 3]) await restart(id, 2);
+      await wait(2_500);
+      await get(2, "a");
+    },
+  ],
+
+  "a node that can fetch but not be reached holds up one change": [
+    3,
+    2,
+    async ({ links, put, get, wait, expect }) => {
+      links((_a, b) => (b === "3" ? "lost" : undefined));
+      await put(1, "a", "v1");
+      await get(3, "a");
+      await wait(1_000);
+      expect(((await put(1, "a", "v2")).ms as number) < 100, "every write waits for a lease");
+    },
+  ],
+
+  "nodes join beside a dead member without stopping names": [
+    3,
+    2,
+    async ({ world, host, join, put, putIf, get, wait, expect }) => {
+      const serves = async (id: number, value: string) =>
+        (await put(id, "a", value)).answer === "done" &&
+        (await putIf(id, "a", [value, `${value}+`])).answer === "done" &&
+        (await get(id, "a")).answer === `${value}+`;
+      world.stop(host(3));
+      join();
+      join();
+      await wait(3_000);
+      expect((await serves(1, "v1")) && (await serves(2, "v2")), "a join stops all names while a member is dead");
+      world.remove(host(3));
+      await wait(3_000);
+      expect((await serves(4, "v3")) && (await serves(5, "v4")), "the new nodes do not complete after the removal");
+    },
+  ],
+
+  "a node that has met nobody founds no cluster": [
+    3,
+    1,
+    async ({ only, join, put, get, wait }) => {
+      await put(1, "a", "v1");
+      only("12 13 23");
+      join();
+      await wait(1_500);
+      await get(4, "a");
+    },
+  ],
+
+  "idle nodes send one request a minute": [
+    5,
+    3,
+    async ({ world, wait, expect }) => {
+      await wait(10_000);
+      const { requestsCount } = world;
+      await wait(120_000);
+      expect(world.requestsCount - requestsCount <= 2 * 5, "idle nodes send more requests");
+    },
+  ],
+
+  "a write needs one request to each other node": [
+    3,
+    2,
+    async ({ world, put, expect }) => {
+      await put(1, "a", "v1");
+      const { requestsCount } = world;
+      await put(1, "a", "v2");
+      expect(world.requestsCount - requestsCount === 2, "a write needs more requests");
+    },
+  ],
+
+  "announced rows are stored only after those before them": [
+    3,
+    2,
+    async ({ node, links, heal, put, get, wait }) => {
+      await put(1, "a", "v1");
+      links((a, b) => (b === "3" || a === "3" ? "lost" : undefined));
+      await put(1, "b", "v2");
+      heal();
+      // As after an answer of an earlier start of node 3.
+      Object.assign(node(1).agreement.exchange.link("3"), { seen: node(1).table.seen(), isLate: false });
+      links((a, b, method) => (a === "3" && method === "fetch" && b === "2" ? "lost" : undefined));
+      await wait(0);
+      await put(1, "c", "v3");
+      heal();
+      await wait(4_000);
+      await get(3, "b");
+    },
+  ],
+
+  "a change that can't be settled is not stored": [
+    3,
+    3,
+    async ({ world, host, node, put, putIf, get, wait, expect }) => {
+      await put(1, "a", "v1");
+      world.stop(host(3));
+      await put(1, "a", null);
+      await wait(1_500);
+      await put(1, "a", "v2");
+      await putIf(1, "a", ["v1", "v3"]);
+      expect((await get(1, "a")).answer === "v1", "a failed change makes its name unreadable");
+      expect(!node(1).table.hasOpenProposal(), "a failed condition leaves a proposal");
+    },
+  ],
+} as const satisfies Record<string, Script>;
+
+/** Returns what went wrong, or null. */
+export async function runStaged(name: keyof typeof STAGED): Promise<string | null> {
+  const [nodes, quorum, run] = STAGED[name] as Script;
+  const stage = await Stage.open({ nodes, quorum });
+  await run(stage);
+  return stage.problem ?? stage.world.judge();
+}
