@@ -69,6 +69,7 @@ for (const version of new Set([oldest, lowestPin])) {
     test("`cask put` streams a file, and announces the whole size of one above 4 GiB", async () => {
       const sizes: number[] = [];
       const server = createServer(async (req, res) => {
+        if (req.url === "/files/") return void res.end(JSON.stringify({ buckets: ["docs"] }));
         const [size, hash] = [Number(req.headers["content-length"]), createHash("sha1")];
         sizes.push(size);
         if (size > 2 ** 32) return void res.writeHead(403, { connection: "close" }).end();
