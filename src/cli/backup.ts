@@ -9,6 +9,7 @@ import { restore } from "../backup/restore.ts";
 import type { Cask } from "../client/cask-on-node.ts";
 import { SystemClock } from "../core/async/clock.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
+import { growingWithFiles } from "../core/memory/young-generation.ts";
 import { formatBytes, formatCount } from "../http/html.ts";
 import { type Terminal, table } from "./terminal.ts";
 
@@ -66,7 +67,13 @@ async function saveAndRemove(
   const target = openTarget(to, options);
   const chosen = { cask, target, bytesPerSecond: rateIn(options), everySeconds: intervalIn(options) };
   const result = await terminal.progress("backup", null, (onProgress) =>
-    backUp({ ...chosen, signal, acceptsLoss: options.acceptLoss, onProgress, ...notesTo(terminal) }),
+    backUp({
+      ...chosen,
+      signal,
+      acceptsLoss: options.acceptLoss,
+      onProgress: growingWithFiles(onProgress),
+      ...notesTo(terminal),
+    }),
   );
   const { snapshot, files, blobs, sent, sentBytes, problems } = result;
   const what = `${formatCount(files, "file")} and ${formatCount(blobs, "blob")}`;
@@ -135,7 +142,7 @@ export async function runCheck(terminal: Terminal, from: string, options: CheckC
   const target = openTarget(from, options);
   const chosen = { target, bytesPerSecond: rateIn(options), deletesDamaged: options.deleteDamaged };
   const result = await terminal.progress("check", null, (onProgress) =>
-    checkBackup({ ...chosen, onProgress, ...notesTo(terminal) }),
+    checkBackup({ ...chosen, onProgress: growingWithFiles(onProgress), ...notesTo(terminal) }),
   );
   const { snapshots, contents, bytes, problems } = result;
   if (snapshots.length === 0) throw new CaskError("NOT_FOUND", `${target.name} has no snapshots`);
@@ -170,7 +177,7 @@ export async function runRestore(
     : undefined;
   const chosen = { ...options, onPlanned, cask, target, place, bytesPerSecond: rateIn(options) };
   const result = await terminal.progress("restore", null, (onProgress) =>
-    restore({ ...chosen, onProgress, ...notesTo(terminal) }),
+    restore({ ...chosen, onProgress: growingWithFiles(onProgress), ...notesTo(terminal) }),
   );
   const { restored, unchanged, newer, expired, problems } = result;
   if (place !== undefined && restored + unchanged + newer + expired + problems === 0)

@@ -1,9 +1,8 @@
 #!/usr/bin/env node
 import "../core/check-node.ts";
-import { setFlagsFromString } from "node:v8";
+import { keepYoungGenerationSmall } from "../core/memory/young-generation.ts";
 
-// V8 frees the buffers of a transfer when the young generation is full. At its first size, that is early.
-setFlagsFromString("--semi-space-growth-factor=1");
+keepYoungGenerationSmall();
 
 // Imported only now: an old Node.js can't load the modules.
 const { run } = await import("./run.ts");
