@@ -1,7 +1,7 @@
 import { mkdir, readdir, stat } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { Readable } from "node:stream";
-import type { Cask, FileEntry } from "../client/cask-on-node.ts";
+import type { Cask, DownloadOptions, FileEntry } from "../client/cask-on-node.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { formatBytes, formatCount } from "../http/html.ts";
 import { pathTo } from "../http/routes.ts";
@@ -66,11 +66,17 @@ async function* filesIn(terminal: Terminal, root: string, below = ""): AsyncGene
 }
 
 /** Fetches `bucket/folder/` into a folder of this name in `to`. */
-export async function getFolder(cask: Cask, terminal: Terminal, from: string, to = "."): Promise<void> {
+export async function getFolder(
+  cask: Cask,
+  terminal: Terminal,
+  from: string,
+  to = ".",
+  { at }: Pick<DownloadOptions, "at"> = {},
+): Promise<void> {
   const { bucket, name: prefix } = placeIn(from);
   if (to === "-") throw new CaskError("BAD_REQUEST", `${from} is a folder: name a folder to store it in, not -`);
   const own = from.split("/").at(-2) as string;
-  const batch = { done: "fetched", place: from, items: some(cask.bucket(bucket).list({ prefix }), from) };
+  const batch = { done: "fetched", place: from, items: some(cask.bucket(bucket).list({ prefix, at }), from) };
   await forAll(terminal, batch, async ({ name, size }, advance) => {
     const isFolder = name.endsWith("/") && size === 0; // clients of S3 store an empty folder that way
     const relative = `${own}/${name.slice(prefix.length)}`.slice(0, isFolder ? -1 : undefined);
@@ -78,7 +84,7 @@ export async function getFolder(cask: Cask, terminal: Terminal, from: string, to
       return leaveOut(terminal, `${bucket}/${name}`, "its name is not a safe path; fetch it on its own");
     }
     const file = join(to, relative);
-    const response = await cask.bucket(bucket).get(name);
+    const response = await cask.bucket(bucket).get(name, { at });
     if (!response?.body) return leaveOut(terminal, `${bucket}/${name}`, "it was deleted meanwhile");
     const { body } = response;
     try {
@@ -142,27 +148,27 @@ async function* some(items: AsyncIterable<Item>, place: string, what = "files"):
   if (!hasAny) throw new CaskError("NOT_FOUND", `${place} has no ${what}`);
 }
 
-interface Batch {
+interface Batch<Each> {
   /** The verb for the result. */
   readonly done: string;
   readonly place: string;
-  readonly items: AsyncIterable<Item> | Iterable<Item>;
+  readonly items: AsyncIterable<Each> | Iterable<Each>;
 }
 
 /**
  * Works on a few items at a time, with one bar for all, and returns how many were done. After a failure
  * it begins no more. `work` returns what `--json` prints, or null for an item that it left out.
  */
-async function forAll(
+export async function forAll<Each extends Item>(
   terminal: Terminal,
-  { done: verb, place, items }: Batch,
-  work: (item: Item, advance: (bytes: number) => void) => Promise<object | null>,
+  { done: verb, place, items }: Batch<Each>,
+  work: (item: Each, advance: (bytes: number) => void) => Promise<object | null>,
 ): Promise<number> {
   const all = await allOf(items);
   const [waiting, done, errors] = [all.values(), [] as Item[], [] as unknown[]];
   let doneBytes = 0;
   await terminal.progress(place, sizeOf(all), (advanceAll) => {
-    const one = async (item: Item) => {
+    const one = async (item: Each) => {
       let ownBytes = 0;
       const advance = (bytes: number) => {
         doneBytes += bytes - ownBytes;
@@ -184,11 +190,11 @@ async function forAll(
   return done.length;
 }
 
-function allOf(items: Batch["items"]): Promise<Item[]> {
+function allOf<Each>(items: Batch<Each>["items"]): Promise<Each[]> {
   return Readable.from(items).toArray();
 }
 
-function leaveOut(terminal: Terminal, name: string, why: string): null {
+export function leaveOut(terminal: Terminal, name: string, why: string): null {
   terminal.note(`left out ${name}: ${why}`);
   process.exitCode = 1;
   return null;

@@ -3,11 +3,13 @@ import { Cask } from "../client/cask-on-node.ts";
 import { type Environment, environment } from "../config/config.ts";
 import { readSettingFiles } from "../config/setting-files.ts";
 import { CaskError } from "../core/errors.ts";
+import { isKey } from "../core/key.ts";
 import { BUILD } from "../core/version.ts";
 import { HEADER } from "../peer/protocol.ts";
 import { checkConfig } from "./check-config.ts";
 import { completion } from "./completion.ts";
 import { getFolder, makeBuckets, put, removeFolder, undeleteFolder } from "./folders.ts";
+import { listVersions, pastIn, rollBack } from "./history.ts";
 import { addKeyCommands } from "./keys.ts";
 import { drain, purge, removeNode, showStatus } from "./operations.ts";
 import { share } from "./share.ts";
@@ -43,6 +45,7 @@ export function program(env: Environment = environment()): Command {
     return client(secret === undefined ? {} : { [HEADER.secret]: secret });
   };
   addTransfers(cask, { terminal, client, admin });
+  addReading(cask, { terminal, client, admin });
   addOperations(cask, { terminal, client, admin });
   addKeyCommands(cask, admin, terminal);
   addBackup(cask, { terminal, client, admin }, env["AWS_REGION"] || env["AWS_DEFAULT_REGION"] || undefined);
@@ -94,14 +97,6 @@ function addTransfers(cask: Command, { terminal, client, admin }: Parts): void {
       );
     });
   cask
-    .command("get <file> [to]")
-    .description("fetch <bucket>/<name>, <bucket>/<folder>/ or a key; - writes to the standard output")
-    .action((file, to) => (file.endsWith("/") ? getFolder : get)(client(), terminal(), file, to));
-  cask
-    .command("ls [place]")
-    .description("list buckets, or the files of <bucket>/<beginning of the name>")
-    .action((place) => list(client(), terminal(), place));
-  cask
     .command("rm <files...>")
     .description("delete files; a key is deleted for ever, and needs CASK_CLUSTER_SECRET or the right to administer")
     .option("-r, --recursive", "delete all files in these folders or buckets, after a question")
@@ -123,6 +118,41 @@ function addTransfers(cask: Command, { terminal, client, admin }: Parts): void {
     .description("print a link with which everybody can read <bucket>/<name> for some time")
     .option("--for <time>", "such as 30m, 12h or 7d, and at most 365d", "7d")
     .action((file, options) => share(client(), terminal(), file, options.for));
+}
+
+function addReading(cask: Command, { terminal, client }: Parts): void {
+  const when = "such as '2 hours ago' or 2026-12-24T09:00";
+  const timeOf = async (place: string | undefined, text: string | undefined) => {
+    if (text === undefined) return undefined;
+    if (place === undefined || isKey(place)) throw new CaskError("BAD_REQUEST", "--at is for the files of a bucket");
+    return (await pastIn(client(), terminal(), place, text)).at;
+  };
+  cask
+    .command("get <file> [to]")
+    .description("fetch <bucket>/<name>, <bucket>/<folder>/ or a key; - writes to the standard output")
+    .option("--at <time>", `as it was then, ${when}`)
+    .option("--version-id <id>", "a version that `cask versions` lists")
+    .action(async (file, to, { at, versionId: version }) => {
+      const isFolder = file.endsWith("/");
+      if (version && (isFolder || isKey(file))) throw new CaskError("BAD_REQUEST", "--version-id is for one file");
+      await (isFolder ? getFolder : get)(client(), terminal(), file, to, { at: await timeOf(file, at), version });
+    });
+  cask
+    .command("ls [place]")
+    .description("list buckets, or the files of <bucket>/<beginning of the name>")
+    .option("--at <time>", `as they were then, ${when}`)
+    .action(async (place, { at }) => list(client(), terminal(), place, await timeOf(place, at)));
+  cask
+    .command("versions <file>")
+    .description("list what <bucket>/<name> has been, or all files in <bucket>/<folder>/")
+    .action((file) => listVersions(client(), terminal(), file));
+  cask
+    .command("rollback <place>")
+    .description("make <bucket>/<folder>/ or one file what it was at a time, after a question")
+    .requiredOption("--to <time>", when)
+    .option("--dry-run", "only print what would change")
+    .option("-y, --yes", "do not ask")
+    .action((place, options) => rollBack(client(), terminal(), place, options));
 }
 
 function addOperations(cask: Command, { terminal, client, admin }: Parts): void {

@@ -3,7 +3,7 @@ import { mkdir, realpath, rename, rm, stat } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
-import type { Cask } from "../client/cask-on-node.ts";
+import type { Cask, DownloadOptions } from "../client/cask-on-node.ts";
 import type { Content } from "../client/upload.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { isKey } from "../core/key.ts";
@@ -77,12 +77,18 @@ export async function putBlobs(cask: Cask, terminal: Terminal, paths: readonly s
 }
 
 /** Fetches `bucket/name` or a key. `to`: a file, a folder, or `-` for the standard output. */
-export async function get(cask: Cask, terminal: Terminal, from: string, to = "./"): Promise<void> {
+export async function get(
+  cask: Cask,
+  terminal: Terminal,
+  from: string,
+  to = "./",
+  earlier: DownloadOptions = {},
+): Promise<void> {
   const { bucket, name } = placeIn(from);
   if (!isKey(from) && name === "") throw new CaskError("BAD_REQUEST", `name a file: cask get ${bucket}/<name>`);
   const target = to === "-" ? null : await targetOf(to, isKey(from) ? from.slice(5) : basename(name));
-  const response = await (isKey(from) ? cask.fetch(from) : cask.bucket(bucket).get(name));
-  if (!response?.body) throw notFound(from);
+  const response = await (isKey(from) ? cask.fetch(from) : cask.bucket(bucket).get(name, earlier));
+  if (!response?.body) throw notFound((earlier.at ?? earlier.version) ? `such version of ${from}` : from);
   const sizeBytes = Number(response.headers.get("content-length"));
   const body = Readable.fromWeb(response.body);
   if (target === null) return pipeline(body, process.stdout, { end: false });
@@ -133,13 +139,13 @@ export async function writeWhole(content: AsyncIterable<Uint8Array>, to: string)
 }
 
 /** Lists buckets, or the files whose names begin with `place`. */
-export async function list(cask: Cask, terminal: Terminal, place: string | undefined): Promise<void> {
+export async function list(cask: Cask, terminal: Terminal, place: string | undefined, at?: Date): Promise<void> {
   if (place === undefined) {
     for (const bucket of await cask.buckets()) await terminal.result({ bucket }, `${bucket}/`);
     return;
   }
   const { bucket, name } = placeIn(place);
-  for await (const entry of cask.bucket(bucket).list({ prefix: name })) {
+  for await (const entry of cask.bucket(bucket).list({ prefix: name, at })) {
     const { name, size, modified } = entry;
     const line = `${modified.slice(0, 16).replace("T", " ")}  ${formatBytes(size).padStart(9)}  ${name}`;
     await terminal.result({ bucket, ...entry }, line);

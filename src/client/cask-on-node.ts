@@ -59,5 +59,16 @@ class CaskOnNode extends Cask {
 
 // biome-ignore lint/performance/noBarrelFile: applications import only this file
 export { CaskError } from "../core/errors.ts";
-export type { Bucket, DownloadRange, FileEntry, FileOptions, ListOptions, StoredBlob, StoredFile } from "./cask.ts";
+export type {
+  Bucket,
+  ChangeEntry,
+  DownloadOptions,
+  DownloadRange,
+  FileEntry,
+  FileOptions,
+  ListOptions,
+  StoredBlob,
+  StoredFile,
+  VersionEntry,
+} from "./cask.ts";
 export { CaskOnNode as Cask };

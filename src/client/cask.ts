@@ -43,6 +43,8 @@ export interface StoredFile {
   readonly size: number;
   /** Empty if the file was stored in parts. */
   readonly sha1: string;
+  /** Only in a bucket with versioning. */
+  readonly version_id?: string;
 }
 
 export interface FileEntry {
@@ -59,6 +61,44 @@ export interface ListOptions {
   readonly prefix?: string;
   readonly signal?: AbortSignal;
 }
+
+export interface DownloadOptions {
+  readonly signal?: AbortSignal;
+  readonly range?: DownloadRange;
+  /** Fetch the file as it was at this time. */
+  readonly at?: Date | undefined;
+  /** Fetch the version with this `version_id`. */
+  readonly version?: string | undefined;
+}
+
+/** A content that a name has had, or its deletion. */
+export interface VersionEntry extends Partial<FileEntry> {
+  readonly name: string;
+  readonly version_id: string;
+  /** When the name began to show it, in ISO format. */
+  readonly since: string;
+  readonly deleted?: true;
+  /** `old`: versioning keeps it. `ended`: it is kept for `CASK_FILES_KEEP`. */
+  readonly state: "current" | "old" | "ended";
+  readonly retention?: { readonly mode: "GOVERNANCE" | "COMPLIANCE"; readonly until: string };
+  readonly legal_hold?: true;
+}
+
+/** A name that shows something else than at a time. */
+export interface ChangeEntry extends FileEntry {
+  /** `unknown`: the file is newer, and what it may have replaced is not kept any more. */
+  readonly change: "deleted" | "replaced" | "added" | "unknown";
+  /** The version of that time, or the current one if there was none. */
+  readonly version_id: string;
+}
+
+interface Page<Entry> {
+  readonly files: Entry[];
+  readonly next: string | null;
+  readonly next_version?: string;
+}
+
+const ROLLBACK_CONCURRENCY = 8;
 
 /** A cluster of cask. Methods reject with a CaskError, whose `code` docs/errors.md explains. */
 export class Cask {
@@ -158,9 +198,25 @@ export class Bucket {
   }
 
   /** Like `Cask.fetch`. Headers of the response have the type, the ETag and the metadata. */
-  async get(file: string, { signal, range }: { signal?: AbortSignal; range?: DownloadRange } = {}) {
+  async get(file: string, { signal, range, at, version }: DownloadOptions = {}) {
     const path = this.path(file);
-    return download(this.requests, path, { first: this.nodesOf(path), signal, range });
+    const query = new URLSearchParams({
+      ...(at && { as_of: at.toISOString() }),
+      ...(version && { version_id: version }),
+    });
+    if (query.size > 0) await this.assertHistory(file, signal);
+    return download(this.requests, query.size > 0 ? `${path}?${query}` : path, {
+      first: this.nodesOf(path),
+      signal,
+      range,
+    });
+  }
+
+  /** Older nodes ignore the parameters of a download, but refuse those of a list. */
+  private async assertHistory(prefix: string, signal: AbortSignal | undefined): Promise<void> {
+    await this.requests.json(`${this.path("")}?${new URLSearchParams({ versions: "", prefix, limit: "1" })}`, {
+      signal,
+    });
   }
 
   /** Returns false if there was no such file, or if a lost response made it ask twice. */
@@ -180,15 +236,64 @@ export class Bucket {
     return response && ((await response.json()) as StoredFile);
   }
 
-  /** Lists all files in the order of their names. */
-  async *list({ prefix = "", signal }: ListOptions = {}): AsyncGenerator<FileEntry> {
-    for (let after: string | null = ""; after !== null; ) {
-      const query: URLSearchParams = new URLSearchParams({ prefix, after });
-      const page = await this.requests.json<{ files: FileEntry[]; next: string | null }>(`${this.path("")}?${query}`, {
+  /** Lists all files in the order of their names. `at`: as they were at this time. */
+  list({ at, ...options }: ListOptions & { readonly at?: Date | undefined } = {}): AsyncGenerator<FileEntry> {
+    return this.pages(at ? { as_of: at.toISOString() } : {}, options);
+  }
+
+  /** Lists all that names have shown, as far as it is kept: of each name the latest first. */
+  versions(options: ListOptions = {}): AsyncGenerator<VersionEntry> {
+    return this.pages({ versions: "" }, options);
+  }
+
+  /** Lists what `rollback` would undo. */
+  changesSince(time: Date, options: ListOptions = {}): AsyncGenerator<ChangeEntry> {
+    return this.pages({ as_of: time.toISOString(), changes: "" }, options);
+  }
+
+  /** Stores an earlier version again. Returns null if its bytes are not kept any more. */
+  async restore(
+    file: string,
+    version: string,
+    { signal }: { signal?: AbortSignal | undefined } = {},
+  ): Promise<StoredFile | null> {
+    const path = this.path(file);
+    const request = { method: "POST", first: this.nodesOf(path), signal };
+    const response = await this.requests.send(`${path}?${new URLSearchParams({ restore: version })}`, request);
+    return response && ((await response.json()) as StoredFile);
+  }
+
+  /** Undoes one result of `changesSince`. Returns false if it is too old for that. */
+  async undo({ name, change, version_id }: ChangeEntry, options: { signal?: AbortSignal } = {}): Promise<boolean> {
+    if (change === "added") await this.delete(name, options);
+    return change === "added" || (change !== "unknown" && (await this.restore(name, version_id, options)) !== null);
+  }
+
+  /** Makes names show what they showed at a time. It destroys nothing, and can be repeated after a failure. */
+  async rollback(time: Date, options: ListOptions = {}): Promise<{ undone: number; tooOld: string[] }> {
+    const [changes, result] = [this.changesSince(time, options), { undone: 0, tooOld: [] as string[] }];
+    const run = async () => {
+      for await (const change of changes) {
+        if (await this.undo(change, options)) result.undone++;
+        else result.tooOld.push(change.name);
+      }
+    };
+    const outcomes = await Promise.allSettled(Array.from({ length: ROLLBACK_CONCURRENCY }, run));
+    for (const outcome of outcomes) if (outcome.status === "rejected") throw outcome.reason;
+    return result;
+  }
+
+  private async *pages<Entry>(
+    kind: Record<string, string>,
+    { prefix = "", signal }: ListOptions,
+  ): AsyncGenerator<Entry> {
+    for (let place: Record<string, string> | null = { after: "" }; place !== null; ) {
+      const query = new URLSearchParams({ ...kind, prefix, ...place });
+      const { files, next, next_version }: Page<Entry> = await this.requests.json(`${this.path("")}?${query}`, {
         signal,
       });
-      yield* page.files;
-      after = page.next;
+      yield* files;
+      place = next === null ? null : { after: next, ...(next_version && { after_version: next_version }) };
     }
   }
 

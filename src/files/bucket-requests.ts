@@ -1,8 +1,11 @@
 import type { ClusterView } from "../cluster/cluster-view.ts";
+import { CaskError } from "../core/errors.ts";
 import { type Agreement, NO_CHANGE } from "./agreement/agreement.ts";
 import type { BucketSettings } from "./buckets.ts";
 import type { BucketTotals } from "./directory/lists.ts";
 import { type EndingParts, endExpired } from "./expiry.ts";
+import { COCKATIEL_BUCKET } from "./file-version.ts";
+import { shownTtl } from "./history/rules.ts";
 import { assertUpgraded } from "./system/older-nodes.ts";
 
 export interface BucketRequestsOptions extends EndingParts {
@@ -37,7 +40,8 @@ export class BucketRequests {
     const { agreement, buckets } = this.options;
     return agreement.read(() => {
       const totals = buckets.totals().find((each) => each.bucket === bucket) ?? { bucket, files: 0, bytes: 0 };
-      return { ...totals, settings: buckets.settings(bucket) };
+      const settings = buckets.settings(bucket);
+      return { ...totals, settings: { ...settings, ttlSeconds: shownTtl(settings) } };
     });
   }
 
@@ -53,10 +57,13 @@ export class BucketRequests {
   }
 
   /** Changes some settings of a bucket. The others are written again, so they must be current. */
-  async set(bucket: string, changes: Partial<BucketSettings>): Promise<void> {
+  async set(bucket: string, asked: Partial<BucketSettings>): Promise<void> {
     const { agreement, buckets, view } = this.options;
-    if (changes.quotaBytes) assertUpgraded(view(), "ignore the quota");
+    if (asked.quotaBytes) assertUpgraded(view(), "ignore the quota");
     const store = async () => {
+      const changes = withRule(buckets.settings(bucket), asked);
+      checkHistory(bucket, buckets.settings(bucket), changes);
+      if (changes.versioning || changes.objectLock) agreement.assertUpgraded("delete old versions");
       if (changes.ttlSeconds !== undefined) await endExpired(this.options, bucket, changes.ttlSeconds);
       await buckets.set(bucket, changes);
     };
@@ -66,7 +73,41 @@ export class BucketRequests {
   /** Forgets the settings of a bucket. Without files, it does not exist any more. */
   async remove(bucket: string): Promise<void> {
     const { agreement, buckets } = this.options;
-    const store = () => endExpired(this.options, bucket, null).then(() => buckets.remove(bucket));
+    const store = async () => {
+      const { files } = this.options.directory.table.listVersions(bucket, { limit: 1 });
+      if (buckets.hasVersioning(bucket) && files.length > 0) {
+        throw new CaskError("PRECONDITION_FAILED", `${bucket} has old versions or delete markers: delete them first`);
+      }
+      await endExpired(this.options, bucket, null);
+      await buckets.remove(bucket);
+    };
     await agreement.write({ needs: "current", store }); // rows that this node lacks would stay
   }
+}
+
+/** Throws unless a bucket can get these settings. PRECONDITION_FAILED: its present ones forbid that. */
+function checkHistory(bucket: string, former: BucketSettings, changes: Partial<BucketSettings>): void {
+  const { versioning, objectLock, maxBytes } = { ...former, ...changes };
+  const conflict = (why: string) => new CaskError("PRECONDITION_FAILED", why);
+  if ((former.versioning && !versioning) || (former.objectLock && !objectLock)) {
+    throw conflict(`${bucket} has versioning or object lock, which can't be switched off`);
+  }
+  if (objectLock && versioning !== "Enabled")
+    throw conflict("a bucket with object lock needs versioning to be enabled");
+  if (versioning && bucket === COCKATIEL_BUCKET) throw conflict(`${bucket} uses each name once, and has no versions`);
+  if (versioning && maxBytes !== null && (changes.versioning || changes.maxBytes)) {
+    throw conflict(
+      "a bucket can't have both versioning and max_bytes: use a quota, and a lifecycle rule for old versions",
+    );
+  }
+}
+
+/** Where `shownTtl` comes from a lifecycle rule, another time to live replaces that rule's days. */
+function withRule(former: BucketSettings, changes: Partial<BucketSettings>): Partial<BucketSettings> {
+  const [rule] = former.lifecycle?.rules ?? [];
+  const ofRule = former.ttlSeconds === null ? shownTtl(former) : null;
+  if (!rule || ofRule === null || changes.ttlSeconds === undefined || "lifecycle" in changes) return changes;
+  if (changes.ttlSeconds === ofRule) return { ...changes, ttlSeconds: null };
+  const hasMore = rule.oldDays !== undefined || rule.uploadDays !== undefined;
+  return { ...changes, lifecycle: hasMore ? { rules: [{ ...rule, days: undefined }] } : undefined };
 }

@@ -2,11 +2,13 @@ import { KeyedMutex } from "../core/async/keyed-mutex.ts";
 import { CaskError } from "../core/errors.ts";
 import { type Logger, silentLogger } from "../core/log.ts";
 import type { Directory } from "./directory/directory.ts";
+import { isVersioned, LOCK_ROW, VERSIONING_ROW, type Versioning } from "./directory/history/versioning.ts";
 import type { BucketTotals } from "./directory/lists.ts";
 import { type Acl, type FileFacts, type FileVersion, SYSTEM_BUCKET } from "./file-version.ts";
+import type { Lifecycle } from "./history/rules.ts";
 import { checkBucket } from "./names.ts";
 
-export interface BucketSettings {
+export interface BucketSettings extends Versioning {
   /** Files expire after this time unless their upload says otherwise. Null: never. */
   readonly ttlSeconds: number | null;
   /** Above this size, the files that were not used for longest are deleted. Null: no limit. */
@@ -30,8 +32,7 @@ export interface BucketSettings {
   readonly publicAccessBlock?: PublicAccessBlock | undefined;
   /** `BucketOwnerEnforced`: no ACL makes anything public. The others change nothing. */
   readonly ownership?: (typeof OWNERSHIPS)[number] | undefined;
-  /** Changes nothing. */
-  readonly versioning?: "Suspended" | undefined;
+  readonly lifecycle?: Lifecycle | undefined;
 }
 
 /** As in S3: `Block…` refuses new ACLs or policies, and the other two switch off those that exist. */
@@ -103,7 +104,9 @@ const OWN_ROWS: readonly SettingsRow[] = [
   ["bucket-policy/", ["policy", "publicPrefixes", "publicLists"]],
   ["bucket-public-block/", ["publicAccessBlock"]],
   ["bucket-ownership/", ["ownership"]],
-  ["bucket-versioning/", ["versioning"]],
+  [VERSIONING_ROW, ["versioning"]],
+  [LOCK_ROW, ["objectLock"]],
+  ["bucket-lifecycle/", ["lifecycle"]],
   ["bucket-tags/", ["tags"]],
   [QUOTA, ["quotaBytes"]],
 ];
@@ -215,19 +218,31 @@ export class Buckets {
   }
 
   /**
-   * Throws QUOTA_EXCEEDED unless the bucket has room for a file of this size. A file may always be
-   * replaced by one that is not larger.
+   * Throws QUOTA_EXCEEDED unless the bucket has room for a file of this size. Old versions count. Without
+   * versioning, a file may always be replaced by one that is not larger.
    */
   checkQuota({ bucket, name }: Pick<FileVersion, "bucket" | "name">, sizeBytes: number): void {
     const { quotaBytes } = this.stored(bucket);
     if (quotaBytes === null) return;
-    const usedBytes = this.totals().find((each) => each.bucket === bucket)?.bytes ?? 0;
-    const addedBytes = sizeBytes - (this.directory.table.find(bucket, name)?.sizeBytes ?? 0);
+    const used = this.totals().find((each) => each.bucket === bucket);
+    const usedBytes = (used?.bytes ?? 0) + (used?.old?.bytes ?? 0);
+    const replaced = isVersioned(this.stored(bucket)) ? null : this.directory.table.nullVersion(bucket, name);
+    const addedBytes = sizeBytes - Math.max(0, replaced?.sizeBytes ?? 0);
     if (addedBytes <= 0 || usedBytes + addedBytes <= quotaBytes) return;
     throw new CaskError(
       "QUOTA_EXCEEDED",
       `${bucket} uses ${usedBytes} of ${quotaBytes} bytes, and has no room for ${addedBytes} more: delete files, or raise its quota_bytes`,
     );
+  }
+
+  /** Whether versioning is enabled or suspended. */
+  hasVersioning(bucket: string): boolean {
+    return isVersioned(this.stored(bucket)) !== undefined;
+  }
+
+  /** A faster `settings`, for each request. */
+  history(bucket: string): Pick<BucketSettings, "versioning" | "objectLock" | "lifecycle"> {
+    return this.stored(bucket);
   }
 
   /** When the files of a bucket expire. */

@@ -8,6 +8,7 @@ import type { ClusterClock } from "./directory/cluster-clock.ts";
 import type { Condition } from "./directory/decisions.ts";
 import type { Directory } from "./directory/directory.ts";
 import { expiryOf, type FileVersion } from "./file-version.ts";
+import { expiryByRules } from "./history/rules.ts";
 
 const ENDED_BATCH_COUNT = 200;
 
@@ -16,10 +17,10 @@ const ENDING_MAX_MS = 20_000;
 
 /** Says when files expire: as their upload said, or by the rule that their bucket has now. */
 export class Expiry {
-  private readonly buckets: Pick<Buckets, "rule">;
+  private readonly buckets: Pick<Buckets, "rule" | "history">;
   private readonly clock: Pick<ClusterClock, "certainMs">;
 
-  constructor(buckets: Pick<Buckets, "rule">, clock: Pick<ClusterClock, "certainMs">) {
+  constructor(buckets: Pick<Buckets, "rule" | "history">, clock: Pick<ClusterClock, "certainMs">) {
     this.buckets = buckets;
     this.clock = clock;
   }
@@ -31,6 +32,13 @@ export class Expiry {
   /** Returns null for a file that stays. */
   of(file: Pick<FileVersion, "bucket" | "expiresMs" | "details">): number | null {
     return expiryOf(file, this.buckets.rule(file.bucket));
+  }
+
+  /** Like `of`, with the lifecycle rules. Those hide nothing: a worker applies them. */
+  announced(file: FileVersion): number | null {
+    const [exactMs, { lifecycle }] = [this.of(file), this.buckets.history(file.bucket)];
+    const due = lifecycle && expiryByRules(lifecycle.rules, file);
+    return due ? Math.min(due.atMs, exactMs ?? due.atMs) : exactMs;
   }
 
   /** False as long as the time is uncertain. */
@@ -71,10 +79,18 @@ export async function endExpired(
 
 /** Adds to a change what its evaluation needs. */
 export function conditionOf(
-  { bucket, name, expected, id }: ConditionalChange,
+  { bucket, name, expected, id, markerId, ofVersion }: ConditionalChange,
   { directory, buckets }: Pick<EndingParts, "directory" | "buckets">,
 ): Condition {
   const { ttlSeconds, isForAll } = buckets.rule(bucket);
   const [rule, expiredMs] = [{ ttlSeconds, isForAll }, directory.clock.certainMs() ?? 0];
-  return { bucket, name, expected, id: id ?? directory.newId(), isDeletion: id === null, rule, expiredMs };
+  const change = {
+    bucket,
+    name,
+    expected,
+    id: id ?? markerId ?? directory.newId(),
+    isDeletion: id === null,
+    ofVersion,
+  };
+  return { ...change, rule, expiredMs, hasHistory: buckets.hasVersioning(bucket) };
 }

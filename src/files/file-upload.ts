@@ -4,10 +4,10 @@ import type { Key } from "../core/key.ts";
 import { encodeFooter } from "../replica/footer.ts";
 import type { Opened } from "../replica/opened.ts";
 import type { NewVersion } from "./directory/schema.ts";
-import type { FileDetails, FileFacts } from "./file-version.ts";
+import type { FileDetails, FileFacts, Lock } from "./file-version.ts";
 
 /** A file to store. `sha1`: the hash that the client expects, 40 hexadecimal digits. */
-export interface NewFile extends Pick<FileDetails, "type" | "headers" | "metadata">, FileFacts {
+export interface NewFile extends Pick<FileDetails, "type" | "headers" | "metadata" | "copyOf">, FileFacts, Lock {
   readonly bucket: string;
   /**
    * A function receives the hash of the content. Its result must be unique to this content, so
@@ -24,6 +24,17 @@ export interface NewFile extends Pick<FileDetails, "type" | "headers" | "metadat
   readonly expected?: string | undefined;
 }
 
+/** What the bucket adds to a version that is stored at a time. Publishing decides that, but footers have it too. */
+type History = (ms: number) => Pick<FileDetails, "isVersioned" | "retention">;
+
+interface UploadOptions {
+  readonly id: string;
+  readonly modifiedMs: () => number;
+  /** See `FileDetails.deletion`. */
+  readonly deletionOf: (name: string) => string | undefined;
+  readonly history?: History;
+}
+
 /** One upload. Its name and content are known when its footer is made. */
 export class FileUpload {
   readonly id: string;
@@ -33,18 +44,12 @@ export class FileUpload {
   private readonly file: NewFile;
   private readonly modifiedMs: () => number;
   private readonly deletionOf: (name: string) => string | undefined;
+  private readonly history: History;
   private part = { sizeBytes: 0, blobBytes: 0 };
   private details: Omit<FileDetails, "parts"> | undefined;
 
-  /** `deletionOf`: see `FileDetails.deletion`. */
-  constructor(
-    file: NewFile,
-    {
-      id,
-      modifiedMs,
-      deletionOf,
-    }: { id: string; modifiedMs: () => number; deletionOf: (name: string) => string | undefined },
-  ) {
+  constructor(file: NewFile, { id, modifiedMs, deletionOf, history = () => ({}) }: UploadOptions) {
+    this.history = history;
     this.file = file;
     this.bucket = file.bucket;
     this.isRestored = file.modifiedMs !== undefined;
@@ -56,15 +61,17 @@ export class FileUpload {
   footer(content: { readonly sha1: string; readonly sizeBytes: number }): Uint8Array {
     const { id } = this;
     const modifiedMs = this.modifiedMs(); // the body is complete now
-    const { sha1, name, expected: _condition, modifiedMs: _given, more, acl, tags, ...file } = this.file;
+    const { sha1, name, expected: _condition, modifiedMs: _given, more, acl, tags, copyOf, ...file } = this.file;
     if (sha1 !== undefined && sha1 !== content.sha1) {
       throw new CaskError("KEY_MISMATCH", `the hash of the body is ${content.sha1}, not ${sha1}; nothing was stored`);
     }
-    const { type, headers, metadata } = file;
+    const { type, headers, metadata, retention, legalHold } = file;
     this.name = typeof name === "string" ? name : name(content.sha1);
     const deletion = typeof name === "string" ? this.deletionOf(name) : undefined; // other names are new
-    this.details = { sha1: content.sha1, ...more?.(), type, headers, metadata, acl, tags, modifiedMs, deletion };
-    const footer = encodeFooter({ id, part: 1, name: this.name, ...file, ...content, modifiedMs });
+    const facts = { acl, tags, retention, legalHold, copyOf };
+    this.details = { sha1: content.sha1, ...more?.(), type, headers, metadata, ...facts, modifiedMs, deletion };
+    const history = { ...this.history(modifiedMs), ...(retention && { retention }) };
+    const footer = encodeFooter({ id, part: 1, name: this.name, ...file, ...history, ...content, modifiedMs });
     this.part = { sizeBytes: content.sizeBytes, blobBytes: content.sizeBytes + footer.length };
     return footer;
   }

@@ -23,8 +23,21 @@ export interface FileFacts {
   readonly tags?: Readonly<Record<string, string>> | undefined;
 }
 
-/** Stored as JSON, because no query filters by it. */
-export interface FileDetails extends FileFacts {
+export const RETENTION_MODES = ["GOVERNANCE", "COMPLIANCE"] as const;
+
+export interface Retention {
+  readonly mode: (typeof RETENTION_MODES)[number];
+  readonly untilMs: number;
+}
+
+/** Keeps a version from being destroyed. After the upload, only a decision changes it. */
+export interface Lock {
+  readonly retention?: Retention | undefined;
+  readonly legalHold?: boolean | undefined;
+}
+
+/** Stored as JSON, because few queries filter by it. */
+export interface FileDetails extends FileFacts, Lock {
   readonly parts: readonly FilePart[];
   /** Hash of the content, 40 hexadecimal digits. */
   readonly sha1: string;
@@ -45,8 +58,14 @@ export interface FileDetails extends FileFacts {
   readonly order?: readonly [ms: number, id: string, step: number];
   /** When the entry of a build cache was last used, about. Missing if that was never noted. */
   readonly usedMs?: number;
-  /** When each of the `FileFacts` was last changed after the upload. */
-  readonly setMs?: Readonly<Partial<Record<keyof FileFacts, number>>>;
+  /** When each fact was last changed after the upload. */
+  readonly setMs?: Readonly<Partial<Record<keyof FileFacts | keyof Lock, number>>>;
+  /** True: versioning was enabled. Otherwise it is a *null version*. False: versioning was suspended. */
+  readonly isVersioned?: boolean | undefined;
+  /** When it expired, or was deleted by its id. */
+  readonly endedMs?: number;
+  /** The earlier version of the name that it brought back. */
+  readonly copyOf?: string | undefined;
   /** Where names are used once: the deletion that the upload knew and replaces. */
   readonly deletion?: string | undefined;
 }
@@ -97,3 +116,8 @@ export function etagOf({ details }: Pick<FileVersion, "details">): string {
 
 /** A bucket with this name holds settings of the cluster, such as those of the other buckets. */
 export const SYSTEM_BUCKET = "";
+
+/** The id that clients see. A name has at most one version with the id `null`. */
+export function versionIdOf({ id, details }: Pick<FileVersion, "id" | "details">): string {
+  return details.isVersioned ? id : "null";
+}

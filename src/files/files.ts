@@ -7,16 +7,18 @@ import type { Key } from "../core/key.ts";
 import type { NamesAnswer, NamesQuery } from "../peer/names-protocol.ts";
 import type { BlobSource } from "../peer/peer.ts";
 import { closeOpened, type Opened } from "../replica/opened.ts";
-import { type Agreement, type Known, NO_CHANGE, type Preparation } from "./agreement/agreement.ts";
+import { type Agreement, type Decision, type Known, NO_CHANGE, type Preparation } from "./agreement/agreement.ts";
 import { BucketRequests } from "./bucket-requests.ts";
 import type { Buckets } from "./buckets.ts";
 import type { Directory } from "./directory/directory.ts";
+import { defaultRetention, isVersioned } from "./directory/history/versioning.ts";
 import type { Listing } from "./directory/lists.ts";
 import { PURGED_FILES } from "./directory/schema.ts";
 import { Expiry } from "./expiry.ts";
 import { FileContent } from "./file-content.ts";
 import { type ContentObserver, copyOf, FileUpload, type NewFile } from "./file-upload.ts";
 import { type Acl, type Api, etagOf, type FileFacts, type FileVersion, SYSTEM_BUCKET } from "./file-version.ts";
+import { History } from "./history/history.ts";
 import { type ListQuery, Lookup } from "./lookup.ts";
 import { checkBucket, checkName } from "./names.ts";
 import { Backups } from "./system/backups.ts";
@@ -31,6 +33,8 @@ export interface FilesOptions {
   readonly get: Pick<Get, "getCached" | "open" | "openRange">;
   readonly view: () => ClusterView;
   readonly clock: Clock;
+  /** CASK_FILES_KEEP. */
+  readonly keepMs: number;
   /** Called when bytes must be removed now. */
   readonly onRemoval: () => void;
 }
@@ -41,6 +45,10 @@ export interface Publication extends Preparation {
   readonly expected: string | undefined;
   /** Returns the upload, which must be complete by then. */
   readonly upload: (known: Known) => Promise<Pick<FileVersion, "bucket" | "name" | "id">>;
+}
+
+interface Hiding extends Pick<FileVersion, "bucket" | "name">, Pick<NewFile, "expected"> {
+  readonly isAlways: boolean;
 }
 
 /** What this node knows about its list. None of it sends a request. */
@@ -66,6 +74,7 @@ export class Files {
   readonly bucketRequests: BucketRequests;
   readonly deletedBlobs: DeletedBlobs;
   readonly backups: Backups;
+  readonly history: History;
   private readonly options: FilesOptions;
   private readonly lookup: Lookup;
 
@@ -74,7 +83,8 @@ export class Files {
     this.listStatus = options.agreement;
     this.buckets = options.buckets;
     this.bucketRequests = new BucketRequests(options);
-    this.deletedBlobs = new DeletedBlobs(options);
+    this.history = new History(options);
+    this.deletedBlobs = new DeletedBlobs({ ...options, history: this.history });
     this.backups = new Backups(options.directory);
     this.lookup = new Lookup({ ...options, expiry: new Expiry(options.buckets, options.directory.clock) });
   }
@@ -129,6 +139,10 @@ export class Files {
       id: directory.newId(),
       modifiedMs: () => file.modifiedMs ?? this.modifiedMs(bucket),
       deletionOf: (chosen) => directory.table.knownDeletion(bucket, chosen),
+      history: (ms) => {
+        const settings = this.buckets.history(bucket);
+        return { isVersioned: isVersioned(settings), retention: defaultRetention(settings, ms) };
+      },
     });
     this.modifiedMs(bucket);
     if (typeof name === "string" && !upload.isRestored) this.buckets.checkQuota({ bucket, name }, sizeBytes);
@@ -137,7 +151,9 @@ export class Files {
 
   /** The time for a file that is stored now. Throws DONT_KNOW if its bucket needs the exact time. */
   modifiedMs(bucket: string): number {
-    return this.buckets.rule(bucket).ttlSeconds === null ? this.options.directory.clock.wallMs() : this.certainMs();
+    const { objectLock, lifecycle } = this.buckets.history(bucket);
+    const isExact = this.buckets.rule(bucket).ttlSeconds !== null || objectLock?.byDefault || lifecycle;
+    return isExact ? this.certainMs() : this.options.directory.clock.wallMs();
   }
 
   /** Stores the bytes of an upload, which no name shows yet. */
@@ -162,11 +178,10 @@ export class Files {
   }
 
   /** Makes a name show an upload. Returns how many nodes know that. */
-  publish({ expected, upload, ...preparation }: Publication): Promise<number> {
+  async publish({ expected, upload, ...preparation }: Publication): Promise<number> {
     const { directory, agreement } = this.options;
-    if (expected !== undefined) {
-      return agreement.decide({ ...preparation, change: async (known) => ({ ...(await upload(known)), expected }) });
-    }
+    if (expected !== undefined)
+      return this.decide(preparation, async (known) => ({ ...(await upload(known)), expected }));
     const store = async (known: Known) => {
       const { bucket, name, id } = await upload(known);
       if (await directory.write("publish", id)) return;
@@ -174,6 +189,20 @@ export class Files {
       throw new CaskError("NAME_DELETED", "a file with this name was deleted meanwhile; upload it under another name");
     };
     return agreement.write({ ...preparation, store });
+  }
+
+  /** With versioning, clients learn what the row has become, so this node must have it. */
+  private async decide(preparation: Pick<Decision, "meanwhile">, change: Decision["change"]): Promise<number> {
+    const { agreement } = this.options;
+    let bucket = "";
+    const noted: Decision["change"] = async (known) => {
+      const asked = await change(known);
+      bucket = asked.bucket;
+      return asked;
+    };
+    const copies = await agreement.decide({ ...preparation, change: noted });
+    if (this.buckets.hasVersioning(bucket)) await agreement.read(() => undefined, { what: "the version" });
+    return copies;
   }
 
   /** For operators. */
@@ -255,7 +284,7 @@ export class Files {
   /** Stores the content of a version, which may be deleted, under a name. */
   async copy(
     version: FileVersion,
-    to: Pick<NewFile, "bucket" | "name" | "expected">,
+    to: Pick<NewFile, "bucket" | "name" | "expected" | "copyOf">,
     signal: AbortSignal,
   ): Promise<StoredFile> {
     const { expiresMs, details } = version;
@@ -288,12 +317,15 @@ export class Files {
     checkBucket(bucket);
     const { directory, agreement } = this.options;
     const last = await agreement.read(() => directory.table.find(bucket, name));
-    if (last && !this.lookup.current(bucket, name)) await directory.write("end", last.id); // it has expired
+    if (last && !this.lookup.current(bucket, name)) await directory.write("endAll", [last.id]); // it has expired
     const version = directory.table.deletedVersion(bucket, name);
     if (!version) throw new CaskError("NOT_FOUND", `${bucket} has no deleted file with this name`);
     if (this.lookup.current(bucket, name)) {
       await agreement.write(NO_CHANGE);
-      throw new CaskError("PRECONDITION_FAILED", "there is a newer file with this name: delete it first");
+      throw new CaskError(
+        "PRECONDITION_FAILED",
+        "there is a newer file with this name: see `cask versions`, or ?versions",
+      );
     }
     return { ...version, expiresMs: null };
   }
@@ -334,23 +366,29 @@ export class Files {
     return new FileContent(this.options.get, { sizeBytes, parts: details.parts });
   }
 
-  /**
-   * Returns false if there certainly was no such file. `expected`: see NewFile.
-   */
+  /** Returns false if there certainly was no such file. `expected`: see NewFile. */
   async remove(bucket: string, name: string, expected?: string): Promise<boolean> {
+    return (await this.hide({ bucket, name, expected, isAlways: false })) !== null;
+  }
+
+  /** Returns the delete marker, or null if none is needed. `isAlways`: with versioning, it is. */
+  async hide({ bucket, name, expected, isAlways }: Hiding): Promise<Pick<FileVersion, "id" | "details"> | null> {
     checkBucket(bucket);
     checkName(name);
     const { directory, agreement } = this.options;
-    if (expected !== undefined) {
-      await agreement.decide({ change: async () => ({ bucket, name, expected, id: null }) });
-      return true;
-    }
-    let mayHaveBeenThere = true;
+    let markerId: string | null = null;
     const store = async ({ silent }: Known) => {
-      mayHaveBeenThere = silent.length > 0 || directory.table.find(bucket, name) !== null;
-      if (mayHaveBeenThere) await directory.write("hide", bucket, name, directory.newId());
+      const mayBeThere = silent.length > 0 || directory.table.find(bucket, name) !== null;
+      if (!mayBeThere && !(isAlways && this.buckets.hasVersioning(bucket))) return;
+      markerId = directory.newId();
+      await directory.write("hide", bucket, name, markerId);
     };
-    await agreement.write({ needs: "order", store });
-    return mayHaveBeenThere;
+    if (expected === undefined) await agreement.write({ needs: "order", store });
+    else
+      await this.decide({}, async () => {
+        markerId = directory.newId();
+        return { bucket, name, expected, id: null, markerId };
+      });
+    return markerId && (directory.table.version(markerId) ?? { id: markerId, details: {} as FileVersion["details"] });
   }
 }

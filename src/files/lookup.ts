@@ -2,8 +2,10 @@ import { setImmediate as turn } from "node:timers/promises";
 import { CaskError } from "../core/errors.ts";
 import type { NamesAnswer, NamesQuery } from "../peer/names-protocol.ts";
 import type { Agreement } from "./agreement/agreement.ts";
+import type { Buckets } from "./buckets.ts";
 import type { Directory } from "./directory/directory.ts";
 import type { Listing, ListOptions } from "./directory/lists.ts";
+import type { Names } from "./directory/vectors.ts";
 import type { Expiry } from "./expiry.ts";
 import type { Api, FileVersion } from "./file-version.ts";
 import { checkBucket } from "./names.ts";
@@ -11,6 +13,7 @@ import { checkBucket } from "./names.ts";
 export interface LookupOptions {
   readonly directory: Pick<Directory, "table" | "find">;
   readonly expiry: Expiry;
+  readonly buckets: Pick<Buckets, "hasVersioning">;
   readonly agreement: Pick<Agreement, "read" | "isReady">;
 }
 
@@ -33,14 +36,14 @@ export class Lookup {
 
   /** With the time at which the file expires now. */
   shown(file: FileVersion): FileVersion {
-    const expiresMs = this.options.expiry.of(file);
+    const expiresMs = this.options.expiry.announced(file);
     return expiresMs === file.expiresMs ? file : { ...file, expiresMs };
   }
 
   /** Rejects with NOT_FOUND, or with DONT_KNOW if that is uncertain. `api`: the answer may be stale for it. */
   async find(bucket: string, name: string, api?: Api): Promise<FileVersion> {
     const found = await this.options.agreement.read(() => this.current(bucket, name), {
-      names: { bucket, name },
+      names: this.names({ bucket, name }),
       what: "the file",
       elsewhere: { question: questionAbout(bucket, name), resultOf: firstOf },
       stale: api && { api, mark: markStale },
@@ -65,7 +68,7 @@ export class Lookup {
     const question = { kind, bucket, prefix, delimiter, from, limit };
     const elsewhere = { question, resultOf: (answer: Listing) => answer };
     return this.options.agreement.read(() => this.listHere(kind, bucket, query), {
-      names: { bucket, prefix },
+      names: this.names({ bucket, prefix }),
       elsewhere,
     });
   }
@@ -80,22 +83,19 @@ export class Lookup {
         isExpired,
         inSteps: true,
       });
-    let listing = step(query);
-    while (listing.next !== null && countOf(listing) < query.limit) {
-      await turn();
-      const { files, folders, next, last } = step({
-        ...query,
-        from: listing.next,
-        limit: query.limit - countOf(listing),
-      });
-      listing = {
-        files: [...listing.files, ...files],
-        folders: [...listing.folders, ...folders],
-        next,
-        last: last || listing.last,
-      };
-    }
+    const listing = await inSteps(step, query);
     return kind === "deleted" ? listing : { ...listing, files: listing.files.map((file) => this.shown(file)) };
+  }
+
+  /** The settings are read late, when the list is current. */
+  private names(names: Names): Names {
+    const { buckets } = this.options;
+    return {
+      ...names,
+      get hasHistory() {
+        return buckets.hasVersioning(names.bucket);
+      },
+    };
   }
 
   /** Answers another node, without asking a third one. */
@@ -104,13 +104,38 @@ export class Lookup {
     const { kind, bucket, prefix } = asker;
     if (!agreement.isReady) throw new CaskError("DONT_KNOW", "the list of names of this node is not complete");
     if (kind !== "file") {
-      const listing = await agreement.read(() => this.listHere(kind, bucket, asker), { names: { bucket, prefix } });
+      const listing = await agreement.read(() => this.listHere(kind, bucket, asker), {
+        names: this.names({ bucket, prefix }),
+      });
       return answerOf(listing, asker);
     }
-    const names = { bucket, name: prefix };
+    const names = this.names({ bucket, name: prefix });
     const found = await agreement.read(() => this.current(bucket, prefix), { names, what: "the file" });
     return answerOf({ files: found ? [found] : [], folders: [], next: null, last: "" }, asker);
   }
+}
+
+/** Joins the steps of a list until the page is full. Other requests go on between them. */
+export async function inSteps<File>(
+  step: (rest: ListQuery) => Listing<File>,
+  query: ListQuery,
+): Promise<Listing<File>> {
+  let listing = step(query);
+  while (listing.next !== null && countOf(listing) < query.limit) {
+    await turn();
+    const { files, folders, next, last } = step({
+      ...query,
+      from: listing.next,
+      limit: query.limit - countOf(listing),
+    });
+    listing = {
+      files: [...listing.files, ...files],
+      folders: [...listing.folders, ...folders],
+      next,
+      last: last || listing.last,
+    };
+  }
+  return listing;
 }
 
 function firstOf({ files }: Listing): FileVersion | null {
@@ -135,7 +160,7 @@ export function answerOf(listing: Listing, { kind }: NamesQuery): NamesAnswer {
   return { ...listing, files };
 }
 
-function countOf({ files, folders }: Listing): number {
+function countOf({ files, folders }: Listing<unknown>): number {
   return files.length + folders.length;
 }
 

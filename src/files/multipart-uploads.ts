@@ -10,7 +10,7 @@ import { type Agreement, type Known, NO_CHANGE } from "./agreement/agreement.ts"
 import type { Directory } from "./directory/directory.ts";
 import { NEVER_SHOWN, partPrefix, UNFINISHED } from "./directory/schema.ts";
 import type { ContentObserver, NewFile } from "./file-upload.ts";
-import { etagOf, type FileDetails, type FilePart, type FileVersion, SYSTEM_BUCKET } from "./file-version.ts";
+import { etagOf, type FileDetails, type FilePart, type FileVersion, type Lock, SYSTEM_BUCKET } from "./file-version.ts";
 import type { Files } from "./files.ts";
 import { checkBucket, checkName } from "./names.ts";
 
@@ -26,7 +26,8 @@ export interface Part {
 const STEP_COUNT = 500;
 
 export interface NewMultipartFile
-  extends Pick<FileDetails, "type" | "headers" | "metadata" | "checksums" | "acl" | "tags">,
+  extends Pick<FileDetails, "type" | "headers" | "metadata" | "checksums" | "acl" | "tags" | "copyOf">,
+    Lock,
     Pick<FileVersion, "bucket" | "name"> {}
 
 export interface NewPart extends Pick<NewFile, "more"> {

@@ -155,7 +155,7 @@ export class Removal {
   }
 
   /** The first node that keeps up with changes ends files for all. If nodes disagree about who that is, several do. */
-  private isFirst(): boolean {
+  isFirst(): boolean {
     const { directory, agreement, view } = this.options;
     const nowMs = directory.clock.wallMs();
     if (Math.abs(nowMs - this.had.atMs) >= STUCK_AFTER_MS) {

@@ -14,6 +14,7 @@ import { Directory } from "../files/directory/directory.ts";
 import { conditionOf } from "../files/expiry.ts";
 import { COCKATIEL_BUCKET } from "../files/file-version.ts";
 import { Files } from "../files/files.ts";
+import { LifecycleWorker } from "../files/history/lifecycle.ts";
 import { MultipartUploads } from "../files/multipart-uploads.ts";
 import { Removal, type RemovalOptions } from "../files/removal.ts";
 import { UniqueFiles } from "../files/unique-files.ts";
@@ -61,7 +62,16 @@ export function buildFiles(options: NamedFilesOptions) {
     ...parts,
   });
   const { exchange, decider, rounds } = agreement;
-  const files = new Files({ directory, buckets, agreement, ...blobs, view, clock, onRemoval });
+  const files = new Files({
+    directory,
+    buckets,
+    agreement,
+    ...blobs,
+    view,
+    clock,
+    onRemoval,
+    keepMs: settings.CASK_FILES_KEEP,
+  });
   const removal = new Removal({
     directory,
     buckets,
@@ -81,6 +91,8 @@ export function buildFiles(options: NamedFilesOptions) {
     step: (signal) => removal.step(signal),
     ...parts,
   });
+  const isFirst = () => removal.isFirst();
+  const lifecycle = new LifecycleWorker({ directory, buckets, agreement, history: files.history, isFirst });
   const comparison = new Comparison({ directory, agreement, view, ...parts });
   const fetching = new Worker({ name: "names", intervalMs: ROUND_EVERY_MS, step: () => rounds.step(), ...parts });
   // Without delay: if a node fails while all lists are still new, the others can't list files.
@@ -89,6 +101,7 @@ export function buildFiles(options: NamedFilesOptions) {
   const workers = [
     fetching,
     removing,
+    new Worker({ name: "lifecycle", intervalMs: REMOVE_EVERY_MS, step: () => lifecycle.step(), ...parts }),
     new Worker({ name: "compare names", intervalMs: COMPARE_ALL_EVERY_MS, step: () => comparison.step(), ...parts }),
   ];
   const uniqueFiles = new UniqueFiles({ files, agreement, directory, bucket: COCKATIEL_BUCKET, clock });

@@ -22,7 +22,7 @@ export function buildLostFiles({
   const lostFiles = new LostFiles({
     // Builds make entries again, and one copy is enough for them.
     pages: () => pagesOf(files, [CACHE_BUCKET, ...config.CASK_CACHE_SPACES]),
-    isCurrent: ({ bucket, name, id }) => files.current(bucket, name)?.id === id,
+    isCurrent: ({ bucket, name, id }) => files.current(bucket, name)?.id === id || files.history.isOld(id),
     view: () => members.cluster.view(),
     ownLosses: () => replicas.localPeer.quarantinedCount + replicas.backend.vanishedCount,
     foreground,
@@ -40,6 +40,10 @@ async function* pagesOf(files: Files, leftOut: readonly string[]) {
     return files.buckets.list();
   });
   for (const bucket of buckets.filter((each) => !leftOut.includes(each))) {
+    if (files.buckets.hasVersioning(bucket)) {
+      for await (const page of files.history.known(bucket, true)) yield page.filter(({ sizeBytes }) => sizeBytes >= 0);
+      continue;
+    }
     for (let from: string | null = ""; from !== null; ) {
       const page = files.listKnown(bucket, { from, limit: PAGE_COUNT });
       yield page.files;

@@ -170,6 +170,28 @@ export interface ChangesPart {
   readonly end?: ChangesEnd;
 }
 
+/** `mayBypass`: a retention in the mode GOVERNANCE does not count. `onlyIf`: the place among the name's versions. */
+export type VersionChange =
+  | { readonly kind: "destroy"; readonly mayBypass: boolean; readonly onlyIf?: "old" | "alone" }
+  | {
+      readonly kind: "retention";
+      readonly mayBypass: boolean;
+      readonly retention: { readonly mode: "GOVERNANCE" | "COMPLIANCE"; readonly untilMs: number } | null;
+    }
+  | { readonly kind: "hold"; readonly isOn: boolean };
+
+function versionChange(json: Json): VersionChange {
+  const { kind, onlyIf, retention } = json;
+  const mayBypass = json["mayBypass"] === true;
+  if (kind === "hold") return { kind, isOn: json["isOn"] === true };
+  if (kind === "destroy") return { kind, mayBypass, ...((onlyIf === "old" || onlyIf === "alone") && { onlyIf }) };
+  if (kind !== "retention") return malformed("kind");
+  if (retention === null) return { kind, mayBypass, retention };
+  const { mode } = fieldsOf(retention);
+  if (mode !== "GOVERNANCE" && mode !== "COMPLIANCE") return malformed("mode");
+  return { kind, mayBypass, retention: { mode, untilMs: number(fieldsOf(retention), "untilMs") } };
+}
+
 const CONDITIONAL_CHANGE = {
   bucket: text,
   name: text,
@@ -182,7 +204,12 @@ const CONDITIONAL_CHANGE = {
 };
 
 /** A change of a name that is made only if the name shows what is expected. */
-export type ConditionalChange = Parsed<typeof CONDITIONAL_CHANGE>;
+export type ConditionalChange = Parsed<typeof CONDITIONAL_CHANGE> & {
+  /** For a deletion: the id of its marker. */
+  readonly markerId?: string;
+  /** It concerns the version with `id`. `expected` is an ETag that no file has, so older nodes refuse it. */
+  readonly ofVersion?: VersionChange;
+};
 
 /** A part ends at this number of versions, or of characters in their details. */
 export const CHANGES_PART_COUNT = 200;
@@ -216,7 +243,12 @@ export function parseChangesRequest(json: Json): ChangesRequest {
 }
 
 export function parseConditionalChange(json: Json): ConditionalChange {
-  return parseFields(json, CONDITIONAL_CHANGE);
+  const { markerId, ofVersion } = json;
+  return {
+    ...parseFields(json, CONDITIONAL_CHANGE),
+    ...(markerId !== undefined && { markerId: VERSION_RECORD.id({ id: markerId }) }),
+    ...(ofVersion !== undefined && { ofVersion: versionChange(fieldsOf(ofVersion)) }),
+  };
 }
 
 export function parseAnnouncement(json: Json): Announcement {

@@ -32,6 +32,10 @@ export interface Footer {
   readonly expiresMs: number | null;
   readonly sizeBytes: number;
   readonly sha1: string;
+  /** Only in buckets with versioning, as in the row at the time of the upload. */
+  readonly isVersioned?: boolean | undefined;
+  readonly retention?: { readonly mode: "GOVERNANCE" | "COMPLIANCE"; readonly untilMs: number } | undefined;
+  readonly legalHold?: boolean | undefined;
 }
 
 export function encodeFooter(footer: Footer): Buffer {

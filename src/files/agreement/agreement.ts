@@ -200,6 +200,12 @@ export class Agreement {
     return this.exchange.incoming.mayBeNewer(bucket, name);
   }
 
+  /** Throws NOT_BUILT if members are from before versioning. `harm`: what they would do. */
+  assertUpgraded(harm: string): void {
+    const older = this.status().older_nodes.join(", ");
+    if (older !== "") throw new CaskError("NOT_BUILT", `these nodes would ${harm}: upgrade them first: ${older}`);
+  }
+
   /** Returns null if no other node can answer. */
   askOthers(question: Question): Promise<Listing | null> {
     return this.elsewhere.ask(question);

@@ -1,12 +1,19 @@
 /** Changes that begin on this node. */
+import { hash } from "node:crypto";
 import { type FileDetails, type FileFacts, SYSTEM_BUCKET } from "../file-version.ts";
+import { arrange, greatestKept, isOfHistory } from "./history/arranging.ts";
+import { fixedFor, isVersioned, versioningOf } from "./history/versioning.ts";
 import { after, knownDeletion, version } from "./lists.ts";
 import {
   COUNTED,
   GONE,
   HIDDEN,
+  IS_UNPROTECTED,
+  KEPT,
+  KEPT_TOTALS,
   LAST_USE,
   LIVE,
+  LIVE_OR_KEPT,
   MERGE,
   NAMED,
   NEVER_SHOWN,
@@ -17,7 +24,18 @@ import {
   UNFINISHED,
 } from "./schema.ts";
 import type { Row, SqliteFile } from "./sqlite-file.ts";
-import { columnsOf, compareOrders, isIntact, publishedIn, restamped, shownMsOf, stamped } from "./stamp.ts";
+import {
+  columnsOf,
+  compareOrders,
+  idAt,
+  isIntact,
+  orderOf,
+  publishedIn,
+  restamped,
+  shownMsOf,
+  stamped,
+  withTimes,
+} from "./stamp.ts";
 import { nextChange } from "./vectors.ts";
 
 /** Changes that share one transaction. */
@@ -34,18 +52,20 @@ export function begin(db: SqliteFile, { id, bucket, name, expiresMs, sizeBytes, 
 }
 
 /**
- * Makes an upload what its name shows. All other versions that this node knows are gone. Returns
- * false if the upload is unknown or has ended.
+ * Makes an upload what its name shows. Without versioning, all other versions that this node knows are gone.
+ * Returns false if the upload is unknown or has ended.
  */
 export function publish(db: SqliteFile, id: string): boolean {
   const upload = publishable(db, id);
   if (!upload) return false;
   const { bucket, name } = upload;
   const shownMs = Math.max(db.nowMs, lastShownMs(db, bucket, name) + 1); // clocks may be wrong
-  remove(db, bucket, name);
+  const fixed = fixedFor(db, upload);
+  if (!fixed.isVersioned) remove(db, bucket, name);
   const set = "state = ?, changed_ms = ?, details = ?, series = ?, number = ?";
-  const values = [LIVE, db.changedMs, stamped(columnsOf(upload), shownMs), ...nextChange(db)];
+  const values = [LIVE, db.changedMs, stamped(columnsOf(upload), shownMs, fixed), ...nextChange(db)];
   db.run(`UPDATE versions SET ${set} WHERE id = ?`, ...values, id);
+  keepLatest(db, bucket, name);
   return true;
 }
 
@@ -76,17 +96,23 @@ export function lastShownMs(db: SqliteFile, bucket: string, name: string): numbe
   const rows = [NAMED, ended].flatMap((which) =>
     db.all(`SELECT id, details FROM versions WHERE ${which}`, bucket, name),
   );
-  return Math.max(0, ...rows.map((row) => shownMsOf(publishedIn(row))));
+  const kept = greatestKept(db, bucket, name);
+  return Math.max(0, ...rows.concat(kept ?? []).map((row) => shownMsOf(publishedIn(row))));
 }
 
 /**
  * Adds a version that was found without its row. Its name shows it, unless a later version exists
- * or was deleted. Returns whether it does.
+ * or was deleted. Returns whether it does, or keeps it as an old version.
  */
 export function restore(db: SqliteFile, found: NewVersion): boolean {
   const { id, bucket, name } = found;
   if (version(db, id)) return false;
   begin(db, found);
+  if (isOfHistory(found.details) || hasHistory(db, bucket, name)) {
+    advance(db, id, { from: OPEN, to: LIVE });
+    arrange(db, bucket, name);
+    return version(db, id)?.state === "live";
+  }
   if ((latestId(db, bucket, name) ?? "") > id) return !advance(db, id, { from: OPEN, to: GONE });
   remove(db, bucket, name);
   return advance(db, id, { from: OPEN, to: LIVE }); // without a stamp, it stays older than unknown versions
@@ -100,22 +126,60 @@ function latestId(db: SqliteFile, bucket: string, name: string): string | null {
   return (row?.["id"] ?? null) as string | null;
 }
 
-/** Returns how many versions of the name were live. */
+/** Ends the live versions of a name, except protected ones. Returns how many. */
 export function remove(db: SqliteFile, bucket: string, name: string): number {
   const ids = db.all(`SELECT id FROM versions WHERE ${NAMED}`, bucket, name);
-  for (const { id } of ids) end(db, id as string);
-  return ids.length;
+  return ids.filter(({ id }) => end(db, id as string)).length;
 }
 
 /**
- * Like `remove`, but leaves a delete marker. It hides the versions before it that this node does not know,
- * until all members have seen it.
+ * Publishes a delete marker. It hides the versions before it that this node does not know. Without versioning,
+ * it ends when all members have seen it. Returns how many versions of the name were live.
  */
 export function hide(db: SqliteFile, bucket: string, name: string, id: string): number {
-  const count = remove(db, bucket, name);
-  begin(db, { id, bucket, name, expiresMs: null, sizeBytes: HIDDEN, details: '{"parts":[]}' });
+  const count = db.all(`SELECT id FROM versions WHERE ${NAMED}`, bucket, name).length;
+  begin(db, markerOf({ id, bucket, name }));
   publish(db, id);
   return count;
+}
+
+export function markerOf({ id, bucket, name }: Pick<NewVersion, "id" | "bucket" | "name">): NewVersion {
+  return { id, bucket, name, expiresMs: null, sizeBytes: HIDDEN, details: '{"parts":[]}' };
+}
+
+/** Ends an upload, or a file whose time is over. With versioning, a marker directly behind the file hides it. */
+export function expire(db: SqliteFile, id: string): void {
+  const row = db.get(`SELECT * FROM versions WHERE id = ? AND state = ${LIVE}`, id);
+  if (!row || row["bucket"] === SYSTEM_BUCKET || !isIntact(row)) {
+    end(db, id);
+    return;
+  }
+  const { bucket, name, details } = recordOf(row);
+  const versioned = isVersioned(versioningOf(db, bucket)) ?? (isOfHistory(details) || undefined);
+  if (versioned === undefined) {
+    db.run("UPDATE versions SET details = ? WHERE id = ?", restamped(row, { endedMs: db.nowMs }), id);
+    end(db, id);
+    keepLatest(db, bucket, name);
+    return;
+  }
+  // All nodes choose the same id, which is below that of any upload that a condition puts in the same place.
+  const marker = markerOf({ id: (idAt(0) + hash("sha1", id)).slice(0, id.length), bucket, name });
+  const [ms, tie, step] = orderOf(publishedIn(row));
+  const shownMs = Math.max(
+    db.nowMs,
+    lastShownMs(db, bucket, name) + 1,
+    (version(db, marker.id)?.details.shownMs ?? 0) + 1,
+  );
+  const fixed = { order: [ms, tie, step + 1], isVersioned: versioned };
+  show(db, { ...marker, details: stamped(columnsOf(marker), shownMs, fixed) });
+}
+
+function hasHistory(db: SqliteFile, bucket: string, name: string, live = liveRows(db, bucket, name)): boolean {
+  return live.some((row) => isOfHistory(row["details"] as string)) || greatestKept(db, bucket, name) !== undefined;
+}
+
+function liveRows(db: SqliteFile, bucket: string, name: string): Row[] {
+  return db.all(`SELECT id, expires_ms, size, details FROM versions WHERE ${NAMED}`, bucket, name);
 }
 
 /**
@@ -123,7 +187,11 @@ export function hide(db: SqliteFile, bucket: string, name: string, id: string): 
  * row neither wins nor ends, because it may belong to another name.
  */
 export function keepLatest(db: SqliteFile, bucket: string, name: string): void {
-  const live = db.all(`SELECT id, expires_ms, size, details FROM versions WHERE ${NAMED}`, bucket, name);
+  const live = liveRows(db, bucket, name);
+  if (hasHistory(db, bucket, name, live)) {
+    arrange(db, bucket, name);
+    return;
+  }
   const rows = live.length > 1 ? live.filter((row) => isIntact({ ...row, bucket, name })) : live;
   const latest = rows
     .filter((row) => row["size"] === HIDDEN || mayShow(db, bucket, name, row))
@@ -137,18 +205,14 @@ export function use(db: SqliteFile, uses: ReadonlyMap<string, number>): void {
   for (const [id, usedMs] of uses) describe(db, id, () => ({ usedMs }));
 }
 
-/** Changes facts about a file. Returns false if its name does not show it any more, or its row is damaged. */
+/** Changes facts about a file. Returns false if it has ended, or its row is damaged. */
 export function setFacts(db: SqliteFile, id: string, facts: FileFacts): boolean {
-  return describe(db, id, ({ setMs }) => {
-    const names = Object.keys(facts) as (keyof FileFacts)[];
-    const times = names.map((name) => [name, Math.max(db.nowMs, (setMs?.[name] ?? 0) + 1)]);
-    return { ...facts, setMs: { ...setMs, ...Object.fromEntries(times) } };
-  });
+  return describe(db, id, (details) => withTimes(facts, details, db.nowMs));
 }
 
 function describe(db: SqliteFile, id: string, factsOf: (details: FileDetails) => Partial<FileDetails>): boolean {
-  const row = db.get("SELECT * FROM versions WHERE id = ?", id);
-  if (row?.["state"] !== LIVE || !isIntact(row)) return false; // a new checksum would hide the damage
+  const row = db.get(`SELECT * FROM versions WHERE id = ? AND ${LIVE_OR_KEPT}`, id);
+  if (!row || !isIntact(row)) return false; // a new checksum would hide the damage
   const details = restamped(row, factsOf(JSON.parse(row["details"] as string)));
   const set = "details = ?, series = ?, number = ?";
   db.run(`UPDATE versions SET ${set} WHERE id = ?`, details, ...nextChange(db), id);
@@ -170,8 +234,7 @@ export function shrink(db: SqliteFile, bucket: string, maxBytes: number): number
     excess -= size as number;
     ended.push(id as string);
   }
-  for (const id of ended) end(db, id);
-  return ended.length;
+  return ended.filter((id) => end(db, id)).length;
 }
 
 /** Reads all names only if the totals differ from their copy. */
@@ -183,6 +246,8 @@ export function correctTotals(db: SqliteFile): void {
 export function recount(db: SqliteFile): void {
   db.exec(`DELETE FROM totals; DELETE FROM totals_copy;
     INSERT INTO totals SELECT bucket, count(*), sum(size) FROM versions WHERE ${COUNTED} GROUP BY bucket;
+    INSERT INTO totals SELECT '${KEPT_TOTALS}' || bucket, count(*), sum(size) FROM versions
+      WHERE state = ${KEPT} AND size >= 0 GROUP BY bucket;
     INSERT INTO totals_copy SELECT * FROM totals`);
 }
 
@@ -210,7 +275,7 @@ export function endParts(db: SqliteFile, uploadId: string): boolean {
   return parts.length < BATCH_COUNT;
 }
 
-/** Returns false if the version does not exist or is gone already. */
+/** Returns false if the version is not live or open, or if only a decision may end it. */
 export function end(db: SqliteFile, id: string): boolean {
   return advance(db, id, { from: LIVE, to: GONE }) || abandon(db, id);
 }
@@ -223,6 +288,7 @@ export function abandon(db: SqliteFile, id: string): boolean {
 }
 
 function advance(db: SqliteFile, id: string, { from, to }: { from: number; to: number }): boolean {
-  const sql = "UPDATE versions SET state = ?, changed_ms = ?, series = ?, number = ? WHERE id = ? AND state = ?";
+  const isAllowed = from === LIVE ? IS_UNPROTECTED : "TRUE";
+  const sql = `UPDATE versions SET state = ?, changed_ms = ?, series = ?, number = ? WHERE id = ? AND state = ? AND ${isAllowed}`;
   return db.run(sql, to, db.changedMs, ...nextChange(db), id, from).changes === 1;
 }

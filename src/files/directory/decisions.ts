@@ -1,9 +1,12 @@
 /** Evaluates conditions and keeps the proposal, in the transaction that stores the result. */
-import { type Ballot, compareBallots, type VersionRecord } from "../../peer/directory-protocol.ts";
+import { type Ballot, compareBallots, type VersionChange, type VersionRecord } from "../../peer/directory-protocol.ts";
 import { etagOf, type FileVersion, isExpired, type Rule, SYSTEM_BUCKET } from "../file-version.ts";
-import { lastShownMs, publishable, show } from "./changes.ts";
+import { lastShownMs, markerOf, publishable, show } from "./changes.ts";
+import { amend, amended } from "./history/amendments.ts";
+import { greatestKept } from "./history/arranging.ts";
+import { fixedFor } from "./history/versioning.ts";
 import { top, version } from "./lists.ts";
-import { HIDDEN, LIVE, type NewVersion } from "./schema.ts";
+import { HIDDEN, LIVE, type NewVersion, versionOf } from "./schema.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import { columnsOf, type Order, orderOf, shownMsOf, stamped } from "./stamp.ts";
 import { nextChange } from "./vectors.ts";
@@ -23,13 +26,17 @@ export interface Condition {
   /** The upload that the name shall show, or a new id for a delete marker. */
   readonly id: string;
   readonly isDeletion: boolean;
+  /** Instead of all that, the version with `id` is destroyed, or gets another lock. */
+  readonly ofVersion?: VersionChange | undefined;
+  /** See `Names`. */
+  readonly hasHistory?: boolean;
   /** The rule of the bucket, and the time until which files have certainly expired. */
   readonly rule: Rule;
   readonly expiredMs: number;
 }
 
 /** `repeated`: the name shows this upload already. `ended`: it can't any more. An object: the condition fails. */
-export type Verdict = "done" | "repeated" | "ended" | { readonly etag: string | null };
+export type Verdict = "done" | "repeated" | "ended" | { readonly etag: string | null } | { readonly refusal: string };
 
 /** Rows that no name shows until they are chosen. */
 interface Proposal {
@@ -38,6 +45,8 @@ interface Proposal {
   readonly isChosen: boolean;
   readonly ballot: Ballot;
   readonly rows: readonly NewVersion[];
+  /** Versions that exist, as they shall be. */
+  readonly amended?: readonly NewVersion[];
 }
 
 /** What a name shows, with the changes of the proposal that is being made. */
@@ -64,35 +73,72 @@ export function propose(db: SqliteFile, conditions: readonly Condition[], ballot
   const last = proposalIn(db);
   if (last?.isChosen === false) return [];
   const shown = new Map<string, Shown>();
-  const [verdicts, rows]: [Verdict[], NewVersion[]] = [[], []];
+  const [verdicts, rows, changed]: [Verdict[], NewVersion[], NewVersion[]] = [[], [], []];
   let chars = 0;
   for (const condition of conditions) {
-    if (chars > PROPOSAL_MAX_CHARS) break;
-    const place = `${condition.bucket}/${condition.name}`;
-    const examined = shown.get(place) ?? shownBy(top(db, condition.bucket, condition.name));
-    const isTaken = rows.some(({ id }) => id === condition.id);
-    const result = refusalOf(condition, examined) ?? (isTaken ? "ended" : rowFor(db, condition, examined, ballot));
+    const { id, bucket, name, ofVersion, expiredMs } = condition;
+    const place = `${bucket}/${name}`;
+    if (chars > PROPOSAL_MAX_CHARS || mustWait(condition, conditions.slice(0, verdicts.length))) break;
+    const isTaken = rows.some((row) => row.id === id);
+    const result = ofVersion
+      ? amended(db, id, ofVersion, expiredMs)
+      : evaluate(db, condition, { examined: shown.get(place) ?? shownBy(topOf(db, bucket, name)), isTaken, ballot });
     verdicts.push(isRow(result) ? "done" : result);
     if (!isRow(result)) continue;
-    rows.push(result);
+    (ofVersion ? changed : rows).push(result);
     chars += result.details.length;
-    shown.set(place, shownBy({ ...result, state: "live", changedMs: 0, details: JSON.parse(result.details) }));
+    if (!ofVersion)
+      shown.set(place, shownBy({ ...result, state: "live", changedMs: 0, details: JSON.parse(result.details) }));
   }
-  if (!ballot) for (const row of rows) show(db, row);
-  else if (rows.length > 0) storeProposal(db, { slot: (last?.slot ?? -1) + 1, isChosen: false, ballot, rows });
+  const changes = { rows, ...(changed.length > 0 && { amended: changed }) };
+  if (!ballot) carryOut(db, changes);
+  else if (verdicts.includes("done"))
+    storeProposal(db, { slot: (last?.slot ?? -1) + 1, isChosen: false, ballot, ...changes });
   return verdicts;
+}
+
+/**
+ * Whether a change could depend on an earlier one of the same proposal, which the table does not show yet. Destroying
+ * old versions makes no other one current, so lifecycle rules need not wait for each other.
+ */
+function mustWait(condition: Condition, earlier: readonly Condition[]): boolean {
+  const onlyIf = ({ ofVersion }: Condition) => (ofVersion?.kind === "destroy" ? ofVersion.onlyIf : undefined);
+  return earlier.some((other) => {
+    if (other.bucket !== condition.bucket || other.name !== condition.name) return false;
+    if (!other.ofVersion || !condition.ofVersion) return other.ofVersion !== condition.ofVersion;
+    return other.id === condition.id || onlyIf(other) !== onlyIf(condition);
+  });
+}
+
+function evaluate(
+  db: SqliteFile,
+  condition: Condition,
+  { examined, isTaken, ballot }: { examined: Shown; isTaken: boolean; ballot: Ballot | null },
+): Verdict | NewVersion {
+  return refusalOf(condition, examined) ?? (isTaken ? "ended" : rowFor(db, condition, examined, ballot));
+}
+
+/** The greatest row of a name, which may be a delete marker. */
+function topOf(db: SqliteFile, bucket: string, name: string): FileVersion | null {
+  const live = top(db, bucket, name);
+  const kept = live ? undefined : greatestKept(db, bucket, name);
+  return kept ? versionOf(kept) : live;
+}
+
+function carryOut(db: SqliteFile, { rows, amended: changed = [] }: Pick<Proposal, "rows" | "amended">): void {
+  for (const row of rows) show(db, row);
+  for (const row of changed) amend(db, row);
 }
 
 /** The row lies directly behind the examined one, so it hides no change that this node has not seen. */
 function rowFor(db: SqliteFile, condition: Condition, examined: Shown, ballot: Ballot | null): NewVersion | "ended" {
   const { id, bucket, name, isDeletion } = condition;
-  const marker = { id, bucket, name, expiresMs: null, sizeBytes: HIDDEN, details: '{"parts":[]}' };
-  const row = isDeletion ? marker : publishable(db, id);
+  const row = isDeletion ? markerOf({ id, bucket, name }) : publishable(db, id);
   if (!row || row.bucket !== bucket || row.name !== name) return "ended";
   const [ms, tie, step] = examined.order;
   const order = ballot ? ([ms, tie, step + 1] as const) : undefined;
   const shownMs = Math.max(db.nowMs, examined.shownMs + 1, lastShownMs(db, bucket, name) + 1);
-  return { ...row, details: stamped(columnsOf(row), shownMs, order) };
+  return { ...row, details: stamped(columnsOf(row), shownMs, { order, ...fixedFor(db, row) }) };
 }
 
 /** Proposes the rows of the open proposal with another ballot. They may have been chosen already. */
@@ -108,8 +154,8 @@ export function proposeAgain(db: SqliteFile, ballot: Ballot): void {
 export function choose(db: SqliteFile, ballot: Ballot | null): boolean {
   const proposal = proposalIn(db);
   if (!proposal || proposal.isChosen || (ballot && compareBallots(ballot, proposal.ballot) !== 0)) return false;
-  for (const row of proposal.rows) show(db, row);
-  storeProposal(db, { ...proposal, isChosen: true, rows: [] });
+  carryOut(db, proposal);
+  storeProposal(db, { slot: proposal.slot, isChosen: true, ballot: proposal.ballot, rows: [] });
   return true;
 }
 

@@ -2,7 +2,7 @@
 import type { Key } from "../../core/key.ts";
 import type { Vector } from "../../peer/directory-protocol.ts";
 import { type FileVersion, SYSTEM_BUCKET } from "../file-version.ts";
-import { correctTotals, end, endParts, keepLatest } from "./changes.ts";
+import { correctTotals, end, endParts, expire, keepLatest } from "./changes.ts";
 import { hasOpenProposal } from "./decisions.ts";
 import { after, find, list, version } from "./lists.ts";
 import {
@@ -110,7 +110,7 @@ function idsOf(
 /** Ends files, and uploads with their parts. */
 export function endAll(db: SqliteFile, ids: readonly string[]): void {
   for (const id of ids) {
-    end(db, id);
+    expire(db, id);
     while (!endParts(db, id));
   }
 }

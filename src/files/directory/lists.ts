@@ -2,7 +2,7 @@
 import { CaskError } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import { COCKATIEL_BUCKET, type FileVersion, SYSTEM_BUCKET } from "../file-version.ts";
-import { COUNTED, GONE, HIDDEN, LAST_USE, LIVE, NAMED, OPEN, versionOf } from "./schema.ts";
+import { COUNTED, GONE, HIDDEN, KEPT, KEPT_TOTALS, LAST_USE, LIVE, NAMED, OPEN, RANK, versionOf } from "./schema.ts";
 import type { Row, SqliteFile } from "./sqlite-file.ts";
 
 export interface ListOptions {
@@ -22,8 +22,8 @@ export interface ListOptions {
   readonly limit: number;
 }
 
-export interface Listing {
-  readonly files: readonly FileVersion[];
+export interface Listing<File = FileVersion> {
+  readonly files: readonly File[];
   /** Common prefixes, up to and including the delimiter. */
   readonly folders: readonly string[];
   /** `from` for the rest of the list, or null at its end. */
@@ -43,6 +43,8 @@ export interface BucketTotals {
   readonly bucket: string;
   readonly files: number;
   readonly bytes: number;
+  /** Versions that their names do not show. Missing if there are none. */
+  readonly old?: { readonly files: number; readonly bytes: number };
 }
 
 export function find(db: SqliteFile, bucket: string, name: string): FileVersion | null {
@@ -150,7 +152,8 @@ function listSome(db: SqliteFile, bucket: string, from: string, options: ListOpt
 export function deletedVersion(db: SqliteFile, bucket: string, name: string): FileVersion | null {
   const deleted = `state = ${GONE} AND removed = 0 AND size >= 0`;
   const sql = `SELECT * FROM versions WHERE ${deleted} AND bucket = ? AND name = ? ORDER BY ${SHOWN_AT} DESC LIMIT 1`;
-  const row = db.get(sql, bucket, name);
+  const kept = `SELECT * FROM versions WHERE state = ${KEPT} AND bucket = ? AND name = ? AND size >= 0 ORDER BY ${RANK} DESC`;
+  const row = db.get(kept, bucket, name) ?? db.get(sql, bucket, name);
   return row ? parsed(db, row) : null;
 }
 
@@ -163,7 +166,9 @@ export function listDeleted(
   const files: FileVersion[] = [];
   let [chars, last] = [0, ""];
   try {
-    for (const row of db.iterate(DELETED, bucket, from > prefix ? from : prefix, after(prefix) ?? new Uint8Array())) {
+    const range = { bucket, from: from > prefix ? from : prefix, end: after(prefix) ?? new Uint8Array() };
+    for (const row of db.iterateNamed(DELETED, range)) {
+      if (row["name"] === last) continue;
       if (files.length === limit || (inSteps && chars > STEP_CHARS))
         return { files, folders: [], next: `${last}\0`, last };
       chars += (row["details"] as string).length + ROW_CHARS;
@@ -176,14 +181,20 @@ export function listDeleted(
   return { files, folders: [], next: null, last };
 }
 
-/** Returns the keys of the blobs that are still kept for ended versions, in steps. */
+/** Returns the keys of the blobs that are kept for versions which their names do not show, in steps. */
 export function* endedBlobs(db: SqliteFile): Generator<Key[]> {
-  const sql = `SELECT * FROM versions INDEXED BY deleted_names WHERE state = ${GONE} AND removed = 0
-    AND (bucket, name, id) > (?, ?, ?) ORDER BY bucket, name, id LIMIT 20`;
-  for (let last: Pick<FileVersion, "bucket" | "name" | "id"> | undefined = { bucket: "", name: "", id: "" }; last; ) {
-    const versions: FileVersion[] = db.all(sql, last.bucket, last.name, last.id).map((row) => parsed(db, row));
-    for (const { details } of versions) yield details.parts.map(({ key }) => key);
-    last = versions.at(-1);
+  const sets = [
+    ["id", `deleted_names WHERE state = ${GONE} AND removed = 0`],
+    [RANK, `kept WHERE state = ${KEPT}`],
+  ];
+  for (const [order, set] of sets) {
+    const sql = `SELECT *, ${order} AS place FROM versions INDEXED BY ${set}
+      AND (bucket, name, ${order}) > (?, ?, ?) ORDER BY bucket, name, ${order} LIMIT 20`;
+    for (let last: Row | undefined = { bucket: "", name: "", place: "" }; last; ) {
+      const rows: Row[] = db.all(sql, last["bucket"] as string, last["name"] as string, last["place"] as string);
+      for (const row of rows) yield parsed(db, row).details.parts.map(({ key }) => key);
+      last = rows.at(-1);
+    }
   }
 }
 
@@ -218,14 +229,15 @@ export function greatestId(db: SqliteFile): string | null {
   return (db.getColumns("SELECT max(id) FROM versions")?.[0] ?? null) as string | null;
 }
 
-/** Returns the names of all buckets with files. */
+/** Returns the names of all buckets with files or versions. */
 export function buckets(db: SqliteFile): string[] {
-  const names: string[] = [];
-  const next = `SELECT bucket FROM versions INDEXED BY live WHERE ${COUNTED} AND bucket > ? ORDER BY bucket LIMIT 1`;
-  for (let row = db.get(next, ""); row; row = db.get(next, names.at(-1) as string)) {
-    names.push(row["bucket"] as string);
+  const names = new Set<string>();
+  for (const set of [`live WHERE ${COUNTED}`, `kept WHERE state = ${KEPT}`]) {
+    const next = `SELECT bucket FROM versions INDEXED BY ${set} AND bucket > ? ORDER BY bucket LIMIT 1`;
+    for (let row = db.get(next, ""); row; row = db.get(next, row["bucket"] as string))
+      names.add(row["bucket"] as string);
   }
-  return names;
+  return [...names].sort();
 }
 
 /**
@@ -243,6 +255,7 @@ export function* allShown(db: SqliteFile): Generator<FileVersion> {
       last = row;
       if (!isOlder && row["bucket"] !== SYSTEM_BUCKET && row["size"] !== HIDDEN) yield versionOf(row);
     }
+    count += db.get(`SELECT count(*) AS count FROM versions WHERE state = ${KEPT} AND size >= 0`)?.["count"] as number;
     if (count !== countFiles(db)) throw new CaskError("CORRUPT", "the list of names is damaged");
   } catch (error) {
     throw db.problem(error);
@@ -258,8 +271,20 @@ export function countFiles(db: SqliteFile): number {
 
 /** Returns the number and size of the files in each bucket. */
 export function totals(db: SqliteFile): BucketTotals[] {
-  const rows = db.all("SELECT * FROM totals WHERE files > 0 AND bucket != ? ORDER BY bucket", SYSTEM_BUCKET);
-  return rows.map(({ bucket, files, bytes }) => ({ bucket, files, bytes }) as BucketTotals);
+  const rows = db.all("SELECT * FROM totals WHERE files > 0 AND bucket != ?", SYSTEM_BUCKET);
+  const found = new Map<string, BucketTotals>();
+  for (const { bucket: key, files, bytes } of rows as unknown as BucketTotals[]) {
+    const isOld = key.startsWith(KEPT_TOTALS);
+    const bucket = isOld ? key.slice(KEPT_TOTALS.length) : key;
+    found.set(bucket, {
+      bucket,
+      files: 0,
+      bytes: 0,
+      ...found.get(bucket),
+      ...(isOld ? { old: { files, bytes } } : { files, bytes }),
+    });
+  }
+  return [...found.keys()].sort().map((bucket) => found.get(bucket) as BucketTotals);
 }
 
 /** Deletions and settings of the cluster are rows, too. */
@@ -269,10 +294,14 @@ const FIND = `SELECT id, changed_ms, expires_ms, size, details FROM versions WHE
 /** Orders ended versions of a name by the time when it began to show them. */
 const SHOWN_AT = "printf('%015d', ifnull(details ->> '$.shownMs', 0)) || id";
 
-const DELETED = `SELECT *, max(${SHOWN_AT}) FROM versions AS ended INDEXED BY deleted_names
-  WHERE state = ${GONE} AND removed = 0 AND size >= 0 AND bucket = ? AND name >= ? AND name < ?
+/** Of ended versions or of kept ones, the last of each name that shows nothing. */
+const lastOf = (set: string) => `SELECT *, max(${SHOWN_AT}) FROM versions AS ended INDEXED BY ${set}
+  AND size >= 0 AND bucket = :bucket AND name >= :from AND name < :end
   AND NOT EXISTS (SELECT 1 FROM versions INDEXED BY live WHERE ${COUNTED} AND bucket = ended.bucket AND name = ended.name)
-  GROUP BY name ORDER BY name`;
+  GROUP BY name`;
+
+const DELETED = `${lastOf(`kept WHERE state = ${KEPT}`)} UNION ALL
+  ${lastOf(`deleted_names WHERE state = ${GONE} AND removed = 0`)} ORDER BY name`;
 
 const ALL = `SELECT * FROM versions INDEXED BY live WHERE state = ${LIVE} ORDER BY bucket, name, id DESC`;
 
@@ -286,7 +315,7 @@ const ROW_CHARS = 1_000;
 const never = () => false;
 
 /** Parts contain no brackets, and no other array has this name. */
-function withoutParts(details: string): string {
+export function withoutParts(details: string): string {
   const begin = details.indexOf(PARTS_BEGIN) + PARTS_BEGIN.length;
   if (begin < PARTS_BEGIN.length) return details;
   return details.slice(0, begin) + details.slice(details.indexOf("]", begin));

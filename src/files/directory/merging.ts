@@ -13,7 +13,21 @@ import { keepLatest, recount } from "./changes.ts";
 import { isProposalReplacedBy, PROPOSAL_ID, replace } from "./decisions.ts";
 import { countFiles } from "./lists.ts";
 import { isComplete } from "./own-state.ts";
-import { GONE, LIVE, MERGE, NAMED, NEVER_SHOWN, OPEN, recordOf, STATES } from "./schema.ts";
+import {
+  GONE,
+  IS_UNPROTECTED,
+  isProtected,
+  KEPT,
+  LIVE,
+  LIVE_OR_KEPT,
+  MERGE,
+  NAMED,
+  NEVER_SHOWN,
+  OPEN,
+  RANK,
+  recordOf,
+  STATES,
+} from "./schema.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import { columnsOf, hasSum, isIntact, isIntactRecord, isPlausible, joined, publishedIn, shownMsOf } from "./stamp.ts";
 import { joinVector, nextChange, purged, seen, seriesId } from "./vectors.ts";
@@ -88,11 +102,14 @@ export function apply(db: SqliteFile, answer: number, versions: readonly Version
     if (isLate || merge(db, version) === 0) return;
     changed++;
     const { bucket, name, state } = version;
-    if (state === "live") shown.set(`${bucket}/${name}`, { bucket, name });
+    if (state !== "open") shown.set(`${bucket}/${name}`, { bucket, name });
   };
   if (end.isComplete) {
     stage(db, answer, versions);
-    changed += dropPurged(db, answer, end.seen);
+    for (const { bucket, name } of dropPurged(db, answer, end.seen)) {
+      changed++;
+      shown.set(`${bucket}/${name}`, { bucket, name });
+    }
   } else versions.forEach(take);
   const staged = db.iterate("SELECT version FROM incoming WHERE answer = ?", answer);
   for (const { version } of staged) take(JSON.parse(version as string));
@@ -108,15 +125,18 @@ export function apply(db: SqliteFile, answer: number, versions: readonly Version
  * This node has an older disk than others, or was away while they purged versions. Removes what
  * the other node has seen and no longer holds, except what says that bytes must be removed here.
  */
-function dropPurged(db: SqliteFile, answer: number, seen: Vector): number {
+function dropPurged(db: SqliteFile, answer: number, seen: Vector): Place[] {
   const isPurged = `series = (SELECT id FROM series WHERE name = ?) AND number <= ?
     AND id NOT IN (SELECT id FROM incoming WHERE answer = ?) AND NOT (state = ${GONE} AND removed = 0)`;
-  let dropped = 0;
-  for (const [name, number] of Object.entries(seen)) {
+  return Object.entries(seen).flatMap(([name, number]) => {
     db.run(`UPDATE versions SET state = ${GONE}, removed = 1 WHERE ${isPurged}`, name, number, answer); // for the totals
-    dropped += Number(db.run(`DELETE FROM versions WHERE ${isPurged}`, name, number, answer).changes);
-  }
-  return dropped;
+    return db.all(
+      `DELETE FROM versions WHERE ${isPurged} RETURNING bucket, name`,
+      name,
+      number,
+      answer,
+    ) as unknown as Place[];
+  });
 }
 
 function merge(db: SqliteFile, version: VersionRecord): number {
@@ -132,12 +152,14 @@ function mergeDamaged(db: SqliteFile, version: VersionRecord): number {
   const isKnown = db.get(`SELECT 1 FROM versions WHERE id = ? AND state <> ${OPEN}`, id) !== undefined;
   if (!isKnown) return isPlausible(version) ? storeRecord(db, version) : 0;
   if (state !== "gone" || sizeBytes === NEVER_SHOWN) return 0;
-  const end = `UPDATE versions SET state = ${GONE}, changed_ms = ?, series = ?, number = ? WHERE id = ? AND state = ${LIVE}`;
+  const end = `UPDATE versions SET state = ${GONE}, changed_ms = ?, series = ?, number = ? 
+    WHERE id = ? AND ${LIVE_OR_KEPT} AND ${IS_UNPROTECTED}`;
   return Number(db.run(end, db.changedMs, seriesId(db, series), number, id).changes);
 }
 
 function storeRecord(db: SqliteFile, version: VersionRecord): number {
-  const { id, bucket, name, state, expiresMs, sizeBytes, details, series, number } = version;
+  const { id, bucket, name, expiresMs, sizeBytes, details, series, number } = version;
+  const state = isEndedByOlderNode(version) ? "live" : version.state;
   if (id === PROPOSAL_ID) {
     if (!isIntactRecord(version) || !isProposalReplacedBy(db, version)) return 0;
     replace(db, version, [seriesId(db, series), number]);
@@ -148,10 +170,15 @@ function storeRecord(db: SqliteFile, version: VersionRecord): number {
   return Number(db.run(MERGE, ...values, seriesId(db, series), number).changes);
 }
 
+/** A node without versioning that joins the cluster ends all old versions. Nobody believes it. */
+function isEndedByOlderNode({ state, sizeBytes, details }: VersionRecord): boolean {
+  return state === "gone" && sizeBytes !== NEVER_SHOWN && isProtected(details) && !/"endedMs":\d/.test(details);
+}
+
 /** Of each fact about a file, the later change counts. Returns whether that changes the row. */
 function joinFacts(db: SqliteFile, { id, details: theirs, series, number }: VersionRecord): boolean {
-  const row = db.get("SELECT * FROM versions WHERE id = ?", id);
-  if (row?.["state"] !== LIVE || !isIntact(row)) return false; // a new checksum would hide the damage
+  const row = db.get(`SELECT * FROM versions WHERE id = ? AND ${LIVE_OR_KEPT}`, id);
+  if (!row || !isIntact(row)) return false; // a new checksum would hide the damage
   if (shownMsOf(publishedIn(row)) !== shownMsOf(publishedIn({ id, details: theirs }))) return false;
   const details = joined(row, theirs);
   if (details === row["details"]) return false;
@@ -161,14 +188,24 @@ function joinFacts(db: SqliteFile, { id, details: theirs, series, number }: Vers
   return true;
 }
 
-/** Returns live versions in the order of their names, through the index of lookups. */
+/** Returns versions in the order of their names, through the indexes of lookups. */
 export function page(db: SqliteFile, after: Place, limit: number, until: Place | null = null): VersionRecord[] {
-  const select = `SELECT *, (SELECT name FROM series WHERE id = series) AS series_name FROM versions INDEXED BY live
-    WHERE state = ${LIVE} AND (bucket, name) > (?, ?)`;
-  const order = "ORDER BY bucket, name LIMIT ?";
-  if (!until) return db.all(`${select} ${order}`, after.bucket, after.name, limit).map(recordOf);
-  const places = [after.bucket, after.name, until.bucket, until.name];
-  return db.all(`${select} AND (bucket, name) <= (?, ?) ${order}`, ...places, limit).map(recordOf);
+  const range = `(bucket, name) > (:bucket, :name) ${until ? "AND (bucket, name) <= (:lastBucket, :lastName)" : ""}`;
+  const select = (index: string, state: number, rank: string) =>
+    `SELECT *, (SELECT name FROM series WHERE id = series) AS series_name, ${rank} AS rank
+     FROM versions INDEXED BY ${index} WHERE state = ${state} AND ${range}`;
+  const sql = `${select("live", LIVE, "''")} UNION ALL ${select("kept", KEPT, RANK)} ORDER BY bucket, name, rank LIMIT :limit`;
+  const values = {
+    bucket: after.bucket,
+    name: after.name,
+    limit,
+    ...(until && { lastBucket: until.bucket, lastName: until.name }),
+  };
+  try {
+    return [...db.iterateNamed(sql, values)].map(recordOf);
+  } catch (error) {
+    throw db.problem(error);
+  }
 }
 
 export function matchesChecksum(db: SqliteFile, id: string): boolean {
@@ -182,9 +219,11 @@ export function isDamaged(db: SqliteFile, theirs: VersionRecord): boolean {
   const row = db.get("SELECT * FROM versions WHERE id = ?", id);
   if (row?.["state"] === GONE && row["size"] !== NEVER_SHOWN) return false;
   // Only a version that was published has a checksum.
-  if (row && row["state"] !== LIVE) return hasSum(details) && isIntact(other);
+  if (row && STATES[row["state"] as number] !== "live") return hasSum(details) && isIntact(other);
   const isSame = Object.entries(other).every(([column, value]) => row?.[column] === value);
-  if (isSame) return db.get(`SELECT 1 FROM versions INDEXED BY live WHERE ${NAMED}`, bucket, name) === undefined;
+  const index =
+    row?.["state"] === KEPT ? `kept WHERE state = ${KEPT} AND bucket = ? AND name = ?` : `live WHERE ${NAMED}`;
+  if (isSame) return db.get(`SELECT 1 FROM versions INDEXED BY ${index}`, bucket, name) === undefined;
   return (!row || !isIntact(row)) && isIntact(other);
 }
 

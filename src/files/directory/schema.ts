@@ -6,7 +6,37 @@ import type { Row } from "./sqlite-file.ts";
 export const OPEN = 0;
 export const LIVE = 1;
 export const GONE = 2;
-export const STATES: readonly VersionState[] = ["open", "live", "gone"];
+
+/**
+ * A version that its name does not show, or a delete marker that is a version. Other nodes get it as live:
+ * each computes from the orders which version a name shows. No flipped bit turns another state into this one.
+ */
+export const KEPT = 7;
+
+export const STATES: readonly VersionState[] = Object.assign(["open", "live", "gone"] as const, { [KEPT]: "live" });
+
+export const LIVE_OR_KEPT = `state IN (${LIVE}, ${KEPT})`;
+
+/** Texts in the details of a row that only a decision may end. Users' values are strings, so none has them. */
+const PROTECTED = ['"isVersioned":true', '"legalHold":true', '"retention":{'];
+
+export const IS_UNPROTECTED = PROTECTED.map((text) => `NOT instr(details, '${text}')`).join(" AND ");
+
+export function isProtected(details: string): boolean {
+  return PROTECTED.some((text) => details.includes(text));
+}
+
+/** A text that sorts the published rows of a name as `compareOrders` does. */
+export const RANK = `(CASE
+  WHEN details ->> '$.order' IS NOT NULL
+    THEN printf('%012x%-32s%08x', details ->> '$.order[0]', details ->> '$.order[1]', details ->> '$.order[2]')
+  WHEN details ->> '$.shownMs' IS NOT NULL THEN printf('%012x%s00000000', details ->> '$.shownMs', id)
+  ELSE substr(id, 1, 12) || id || '00000000' END || id)`;
+
+export const IS_NULL_VERSION = "details ->> '$.isVersioned' IS NOT 1";
+
+/** `totals` has the kept versions of a bucket under this text and its name. */
+export const KEPT_TOTALS = "/";
 
 /** The size of a version that only hides older ones: the file was deleted. */
 export const HIDDEN = -1;
@@ -61,25 +91,29 @@ export type NewVersion = Pick<VersionRecord, "id" | "bucket" | "name" | "expires
  * ends before its row is deleted, so the count reveals a row that was lost in any other way.
  */
 function totals(table: string, triggers: string): string {
-  const isCounted = (row: string) => `${row}.state = ${LIVE} AND ${row}.size >= 0`;
-  const add = `INSERT INTO ${table} VALUES (new.bucket, 1, new.size)
-    ON CONFLICT DO UPDATE SET files = files + 1, bytes = bytes + excluded.bytes`;
-  const subtract = `UPDATE ${table} SET files = files - 1, bytes = bytes - old.size WHERE bucket = old.bucket`;
-  const trigger = (name: string, event: string, row: string, then: string) =>
-    `CREATE TRIGGER IF NOT EXISTS ${triggers}_${name} AFTER ${event} ON versions WHEN ${isCounted(row)} BEGIN ${then}; END;`;
+  const counting = (state: number, name: string, before: string) => {
+    const add = `INSERT INTO ${table} VALUES (${before}new.bucket, 1, new.size)
+      ON CONFLICT DO UPDATE SET files = files + 1, bytes = bytes + excluded.bytes`;
+    const subtract = `UPDATE ${table} SET files = files - 1, bytes = bytes - old.size WHERE bucket = ${before}old.bucket`;
+    const trigger = (kind: string, event: string, row: string, then: string) =>
+      `CREATE TRIGGER IF NOT EXISTS ${name}_${kind} AFTER ${event} ON versions
+        WHEN ${row}.state = ${state} AND ${row}.size >= 0 BEGIN ${then}; END;`;
+    return `${trigger("new", "INSERT", "new", add)}
+      ${trigger("before", "UPDATE OF state, size", "old", subtract)}
+      ${trigger("after", "UPDATE OF state, size", "new", add)}`;
+  };
   return `
   CREATE TABLE IF NOT EXISTS ${table} (
     bucket TEXT PRIMARY KEY,
     files INTEGER NOT NULL,
     bytes INTEGER NOT NULL
   ) STRICT, WITHOUT ROWID;
-  ${trigger("new", "INSERT", "new", add)}
-  ${trigger("before", "UPDATE OF state, size", "old", subtract)}
-  ${trigger("after", "UPDATE OF state, size", "new", add)}`;
+  ${counting(LIVE, triggers, "")}
+  ${counting(KEPT, `${triggers}_kept`, `'${KEPT_TOTALS}' || `)}`;
 }
 
-/** The version of the format. */
-export const FORMAT = 1;
+/** The version of the format. A file has the first one until it gets a row of a bucket with versioning. */
+export const FORMAT = 2;
 
 /**
  * `series` numbers the changes: each start of a node begins a new one. `versions` is also the queue
@@ -113,6 +147,8 @@ export const SCHEMA = `
   CREATE INDEX IF NOT EXISTS deleted_names ON versions (bucket, name, id) WHERE state = ${GONE} AND removed = 0;
   CREATE INDEX IF NOT EXISTS hidden ON versions (id) WHERE state = ${LIVE} AND size < 0;
   CREATE INDEX IF NOT EXISTS gone ON versions (removed, changed_ms) WHERE state = ${GONE};
+  CREATE INDEX IF NOT EXISTS kept ON versions (bucket, name, ${RANK}) WHERE state = ${KEPT};
+  CREATE INDEX IF NOT EXISTS kept_null ON versions (bucket, name) WHERE state = ${KEPT} AND ${IS_NULL_VERSION};
   DROP INDEX IF EXISTS oldest;
   CREATE INDEX IF NOT EXISTS by_age ON versions (bucket, ${MODIFIED}) WHERE ${FOLLOWS_RULE};
   CREATE INDEX IF NOT EXISTS least_used ON versions (bucket, ${LAST_USE}) WHERE ${COUNTED};
@@ -134,7 +170,6 @@ export const SCHEMA = `
   ${totals("totals", "count")}
   ${totals("totals_copy", "copy")}
   INSERT INTO totals_copy SELECT * FROM totals WHERE NOT EXISTS (SELECT 1 FROM totals_copy);
-  PRAGMA user_version = ${FORMAT};
 `;
 
 /** When the name began to show a version. 0: never. 1: an older version of cask published it. */
@@ -144,6 +179,13 @@ const shownMs = (row: string) =>
 /** When facts about a published version were last changed. */
 const describedMs = (row: string) =>
   ["setMs.acl", "setMs.tags", "usedMs"].map((at) => `ifnull(${row}.details ->> '$.${at}', 0)`).join();
+
+/** When its lock was last changed. Nothing undoes that, not even a second completion of an upload in parts. */
+const lockedMs = (row: string) =>
+  `max(ifnull(${row}.details ->> '$.setMs.retention', 0), ifnull(${row}.details ->> '$.setMs.legalHold', 0))`;
+
+const progress = (row: string) =>
+  `${lockedMs(row)}, ${shownMs(row)}, iif(${row}.state = ${KEPT}, ${LIVE}, ${row}.state), ${describedMs(row)}`;
 
 /** Orders the contents that an open upload got. The clock of the node where it began may be wrong. */
 const content = (row: string) =>
@@ -159,7 +201,7 @@ export const MERGE = `
   VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)
   ON CONFLICT DO UPDATE SET state = excluded.state, changed_ms = excluded.changed_ms, expires_ms = excluded.expires_ms,
     size = excluded.size, details = excluded.details, series = excluded.series, number = excluded.number
-  WHERE (${shownMs("excluded")}, excluded.state, ${describedMs("excluded")}) > (${shownMs("versions")}, versions.state, ${describedMs("versions")})
+  WHERE (${progress("excluded")}) > (${progress("versions")})
     OR (excluded.state = ${OPEN} AND versions.state = ${OPEN}
       AND (${content("excluded")}) > (${content("versions")}))`;
 

@@ -155,6 +155,11 @@ export class SqliteFile {
     return this.statement(sql).iterate(...values) as Iterable<Row>;
   }
 
+  /** Like `iterate`, for a statement that uses its values several times. */
+  iterateNamed(sql: string, values: Record<string, SQLInputValue>): Iterable<Row> {
+    return this.statement(sql).iterate(values) as Iterable<Row>;
+  }
+
   run(sql: string, ...values: SQLInputValue[]) {
     try {
       return this.statement(sql).run(...values);

@@ -1,6 +1,6 @@
 import { crc32 } from "node:zlib";
 import type { VersionRecord } from "../../peer/directory-protocol.ts";
-import type { FileDetails, FileFacts } from "../file-version.ts";
+import type { FileDetails, FileFacts, Lock } from "../file-version.ts";
 import { NEVER_SHOWN, type NewVersion } from "./schema.ts";
 import type { Row } from "./sqlite-file.ts";
 
@@ -8,13 +8,15 @@ import type { Row } from "./sqlite-file.ts";
 const SUM = /,"sum":"([0-9a-f]{8})"\}$/;
 const SUM_CHARS = 18;
 
+const FACTS = ["acl", "tags", "retention", "legalHold"] as const;
+
 /**
  * Returns the details of a row, with the time when its name begins to show it, and a checksum of the
  * row. Older nodes pass both on unchanged.
  */
-export function stamped(row: Row, shownMs: number, order?: Order): string {
+export function stamped(row: Row, shownMs: number, fixed: Readonly<Record<string, unknown>> = {}): string {
   const details = row["details"] as string;
-  const more = JSON.stringify({ shownMs, order }).slice(1, -1);
+  const more = JSON.stringify({ shownMs, ...fixed }).slice(1, -1);
   const text = `${details === "{}" ? "{" : `${details.slice(0, -1)},`}${more}`;
   return `${text},"sum":"${sumOf(row, text)}"}`;
 }
@@ -22,23 +24,31 @@ export function stamped(row: Row, shownMs: number, order?: Order): string {
 /** Returns the details of a published row with other facts. Equal facts give equal texts. */
 export function restamped(row: Row, facts: Partial<FileDetails>): string {
   const { sum: _former, ...former } = JSON.parse(row["details"] as string);
-  const { acl, tags, setMs, usedMs, ...details } = { ...former, ...facts };
-  const times = setMs && { acl: setMs.acl, tags: setMs.tags };
+  const { acl, tags, retention, legalHold, setMs, usedMs, ...details } = { ...former, ...facts };
+  const times = setMs && Object.fromEntries(FACTS.map((fact) => [fact, setMs[fact]]));
   // Version 0.1 expects the time of the last use at the end.
-  const text = JSON.stringify({ ...details, acl, tags, setMs: times, usedMs }).slice(0, -1);
+  const text = JSON.stringify({ ...details, acl, tags, retention, legalHold, setMs: times, usedMs }).slice(0, -1);
   return `${text},"sum":"${sumOf(row, text)}"}`;
 }
 
 /** Joins a published row with the details that another node has: of each fact, the later change counts. */
 export function joined(row: Row, theirs: string): string {
   const [own, other] = [row["details"] as string, theirs].map((text) => JSON.parse(text)) as [FileDetails, FileDetails];
-  const { acl, tags } = { acl: laterOf("acl", own, other), tags: laterOf("tags", own, other) };
-  const setMs = { acl: acl.setMs?.acl, tags: tags.setMs?.tags } as FileDetails["setMs"];
+  const later = FACTS.map((fact) => [fact, laterOf(fact, own, other)] as const);
+  const facts = Object.fromEntries(later.map(([fact, details]) => [fact, details[fact]]));
+  const setMs = Object.fromEntries(later.map(([fact, details]) => [fact, details.setMs?.[fact]]));
   const usedMs = Math.max(own.usedMs ?? 0, other.usedMs ?? 0) || undefined;
-  return restamped(row, { acl: acl.acl, tags: tags.tags, setMs, usedMs } as Partial<FileDetails>);
+  return restamped(row, { ...facts, setMs, usedMs } as Partial<FileDetails>);
 }
 
-function laterOf(fact: keyof FileFacts, a: FileDetails, b: FileDetails): FileDetails {
+/** Returns the change of details that sets facts now. */
+export function withTimes(facts: FileFacts | Lock, { setMs }: FileDetails, nowMs: number): Partial<FileDetails> {
+  const lastMs = Math.max(0, ...FACTS.map((fact) => setMs?.[fact] ?? 0));
+  const times = FACTS.filter((fact) => fact in facts).map((fact) => [fact, Math.max(nowMs, lastMs + 1)]);
+  return { ...facts, setMs: { ...setMs, ...Object.fromEntries(times) } };
+}
+
+function laterOf(fact: (typeof FACTS)[number], a: FileDetails, b: FileDetails): FileDetails {
   const difference = (a.setMs?.[fact] ?? 0) - (b.setMs?.[fact] ?? 0);
   const isSame = difference === 0 && String(JSON.stringify(a[fact])) >= String(JSON.stringify(b[fact]));
   return difference > 0 || isSame ? a : b;

@@ -27,6 +27,7 @@ import {
   isDeleted,
   purge,
 } from "./ending.ts";
+import { listAt, listChanges, listReplaced, listVersions, nullVersion } from "./history/versions.ts";
 import {
   allShown,
   buckets,
@@ -85,6 +86,7 @@ const QUERIES = {
   ...{ answer, changes, page, matchesChecksum, isDamaged },
   ...{ isComplete, tokens, recall },
   ...{ hasOpenProposal },
+  ...{ listVersions, listAt, listChanges, listReplaced, nullVersion },
 };
 
 /** Each must be called within `transaction`. */
@@ -128,5 +130,6 @@ function prepare(db: SqliteFile): void {
   db.exec("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON;");
   db.exec(`PRAGMA journal_size_limit = ${LOG_KEPT_BYTES}`);
   db.exec(SCHEMA);
+  if (format === 0) db.exec("PRAGMA user_version = 1");
   db.exec("DELETE FROM incoming; DELETE FROM series WHERE seen = 0;");
 }

@@ -1,7 +1,7 @@
 /** Version vectors, and the numbers of changes. */
 import { below, type Vector } from "../../peer/directory-protocol.ts";
 import { after } from "./lists.ts";
-import { LIVE, NAMED, OPEN } from "./schema.ts";
+import { HIDDEN, LIVE, NAMED, OPEN } from "./schema.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 
 const VECTORS = {
@@ -9,8 +9,11 @@ const VECTORS = {
   purged: "SELECT json_group_object(name, purged) FROM series WHERE purged > 0",
 };
 
-/** One name, or all that begin with a text. */
-export type Names = { readonly bucket: string } & ({ readonly name: string } | { readonly prefix: string });
+/** One name, or all that begin with a text. `hasHistory`: the answer also rests on old and destroyed versions. */
+export type Names = { readonly bucket: string; readonly hasHistory?: boolean } & (
+  | { readonly name: string }
+  | { readonly prefix: string }
+);
 
 /** The newest change of each series that this node has. */
 export function seen(db: SqliteFile): Vector {
@@ -44,14 +47,15 @@ export function nextChange(db: SqliteFile): [series: number, number: number] {
 
 /** Whether a vector has the last change of each row that these names show, and of their delete markers. */
 export function areCovered(db: SqliteFile, names: Names, vector: Vector): boolean {
-  if ("name" in names) {
+  if ("name" in names && !names.hasHistory) {
     const sql = `SELECT (SELECT name FROM series WHERE id = series) AS series, number FROM versions WHERE ${NAMED}`;
     const rows = db.all(sql, names.bucket, names.name) as { series: string; number: number }[];
     return rows.every(({ series, number }) => number <= (vector[series] ?? 0));
   }
-  const sql = `SELECT 1 FROM versions INDEXED BY changes WHERE series = (SELECT id FROM series WHERE name = ?)
-    AND number > ? AND state = ${LIVE} AND bucket = ? AND name >= ? AND name < ? LIMIT 1`;
-  const range = [names.bucket, names.prefix, after(names.prefix) ?? new Uint8Array()];
+  const sql = `SELECT 1 FROM versions INDEXED BY changes WHERE series = (SELECT id FROM series WHERE name = ?) AND number > ?
+    AND ${names.hasHistory ? `state > ${OPEN} AND size >= ${HIDDEN}` : `state = ${LIVE}`} AND bucket = ? AND name >= ? AND name < ? LIMIT 1`;
+  const [from, end] = "name" in names ? [names.name, `${names.name}\0`] : [names.prefix, after(names.prefix)];
+  const range = [names.bucket, from, end ?? new Uint8Array()];
   return Object.entries(below(seen(db), vector)).every((since) => !db.get(sql, ...since, ...range));
 }
 

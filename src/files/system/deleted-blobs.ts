@@ -4,11 +4,13 @@ import type { Agreement } from "../agreement/agreement.ts";
 import type { Directory } from "../directory/directory.ts";
 import { deletedBlobName } from "../directory/schema.ts";
 import { SYSTEM_BUCKET } from "../file-version.ts";
+import type { History } from "../history/history.ts";
 import { questionAbout } from "../lookup.ts";
 
 export interface DeletedBlobsOptions {
   readonly directory: Directory;
   readonly agreement: Agreement;
+  readonly history: Pick<History, "assertNotLocked">;
   /** Called when bytes must be removed now. */
   readonly onRemoval: () => void;
 }
@@ -24,7 +26,10 @@ export class DeletedBlobs {
   /** Deletes a blob on all nodes and for ever. Resolves with the number of nodes that know it. */
   add(key: Key): Promise<number> {
     const { directory, agreement, onRemoval } = this.options;
-    const store = () => directory.add(SYSTEM_BUCKET, deletedBlobName(key)).then(onRemoval);
+    const store = async () => {
+      await this.options.history.assertNotLocked(key);
+      await directory.add(SYSTEM_BUCKET, deletedBlobName(key)).then(onRemoval);
+    };
     return agreement.write({ needs: "order", store });
   }
 

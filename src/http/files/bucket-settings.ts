@@ -1,10 +1,11 @@
 import type { BucketSettings } from "../../files/buckets.ts";
+import { shownTtl } from "../../files/history/rules.ts";
 import type { FileExchange, HttpContext } from "../context.ts";
 import { assertKnown } from "../transfer/responses.ts";
 
 export function settingsJson({ files }: HttpContext, bucket: string) {
-  const { ttlSeconds, maxBytes, quotaBytes } = files.buckets.settings(bucket);
-  return { bucket, ttl: ttlSeconds, max_bytes: maxBytes, quota_bytes: quotaBytes };
+  const settings = files.buckets.settings(bucket);
+  return { bucket, ttl: shownTtl(settings), max_bytes: settings.maxBytes, quota_bytes: settings.quotaBytes };
 }
 
 /** `ttl` and `max_bytes` are set together. The quota is set apart from them, because it needs another right. */

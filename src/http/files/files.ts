@@ -17,6 +17,7 @@ import { checkNow, expectedBy } from "../transfer/preconditions.ts";
 import { assertKnown, sendJson } from "../transfer/responses.ts";
 import { closeSignal, type Headers, STALE, serveContent } from "../transfer/serve-content.ts";
 import { rawUpload } from "../transfer/upload.ts";
+import { asksForHistory, findEarlier } from "./history.ts";
 import { answerBucket, answerPublicList } from "./list-files.ts";
 import { answerUpload, restoreInParts } from "./parts.ts";
 import { checkLink } from "./share.ts";
@@ -36,10 +37,17 @@ export async function answerFiles(context: HttpContext, req: IncomingMessage, re
       sendErrorPage(context, res, error, pathTo("buckets")),
     );
   }
-  if (req.method === "GET" || req.method === "HEAD") return sendFile(exchange, await context.files.find(bucket, name));
+  if (req.method === "GET" || req.method === "HEAD") {
+    const query = req.url?.includes("?") ? queryIn(req) : null;
+    const isEarlier = query !== null && asksForHistory(query);
+    return sendFile(
+      exchange,
+      await (isEarlier ? findEarlier(exchange, { bucket, name }, query) : context.files.find(bucket, name)),
+    );
+  }
   const changing = answerChange(exchange, { bucket, name });
   if (req.method === "DELETE") return changing;
-  const hasBytes = req.method === "PUT" || queryIn(req).has("undelete");
+  const hasBytes = req.method === "PUT" || ["undelete", "restore"].some((each) => queryIn(req).has(each));
   return countUpload(context, changing, () => (hasBytes ? "success" : null));
 }
 
@@ -50,9 +58,11 @@ async function answerChange(exchange: FileExchange, { bucket, name }: Place): Pr
   const isBeginning = req.method === "POST" && query.has("uploads");
   checkHeaders(req, id !== null || req.method === "POST" ? [] : ["x-cask-expires", HEADER.contentSha1]);
   if (id !== null) return answerUpload(exchange, { bucket, name, id }, query);
-  assertKnown("parameter", query.keys(), req.method === "POST" ? [isBeginning ? "uploads" : "undelete"] : []);
+  const action = ["uploads", "restore"].find((each) => query.has(each)) ?? "undelete";
+  assertKnown("parameter", query.keys(), req.method === "POST" ? [action] : []);
   if (isBeginning) return beginUpload(exchange, { bucket, name });
   if (req.method === "PUT") return putFile(exchange, { bucket, name });
+  if (action === "restore") return restore(exchange, { bucket, name }, query.get("restore") as string);
   if (req.method === "POST") return undelete(exchange, { bucket, name });
   return deleteFile(exchange, { bucket, name });
 }
@@ -66,6 +76,7 @@ export async function answerPublic(
 ): Promise<void> {
   if (req.method !== "GET" && req.method !== "HEAD") throw refusal;
   const [exchange, place, query] = [{ context, req, res }, placeIn(req), queryIn(req)];
+  if (asksForHistory(query)) throw refusal;
   const isLink =
     query.has("by") && query.has("until") && (hasCode(refusal, "UNAUTHORIZED") || hasCode(refusal, "FORBIDDEN"));
   if (!isLink && place.name === "") return answerPublicList(exchange, place.bucket, query, refusal);
@@ -138,7 +149,13 @@ function detailsIn(req: IncomingMessage) {
 function answerStored(res: ServerResponse, { version, isNew }: Pick<StoredFile, "version" | "isNew">): void {
   const { bucket, name, sizeBytes, details } = version;
   res.setHeader("etag", `"${etagOf(version)}"`);
-  sendJson(res, isNew ? 201 : 200, { bucket, name, size: sizeBytes, sha1: details.sha1 });
+  sendJson(res, isNew ? 201 : 200, {
+    bucket,
+    name,
+    size: sizeBytes,
+    sha1: details.sha1,
+    ...(details.isVersioned && { version_id: version.id }),
+  });
 }
 
 /** `POST /files/<bucket>/<name>?undelete` */
@@ -153,6 +170,18 @@ async function undelete({ context, req, res }: FileExchange, { bucket, name }: P
   if (deleted.sizeBytes <= context.maxUploadBytes)
     answerStored(res, await context.files.copy(deleted, { bucket, name, expected: "absent" }, signal));
   else answerStored(res, { version: await restoreInParts(context, deleted, signal), isNew: true });
+}
+
+/** `POST /files/<bucket>/<name>?restore=<version_id>` stores an earlier version again. */
+async function restore({ context, req, res }: FileExchange, place: Place, id: string): Promise<void> {
+  const { access, files, maxUploadBytes } = context;
+  for (const need of ["write", "inspect"] as const)
+    access.check(req, { need, bucket: place.bucket, scope: place.name });
+  const source = { ...(await files.history.findKept({ ...place, id })), expiresMs: null };
+  const to = { ...place, expected: await expectedBy(files, place, req.headers), copyOf: source.details.copyOf ?? id };
+  if (source.sizeBytes <= maxUploadBytes) return answerStored(res, await files.copy(source, to, closeSignal(res)));
+  const isNew = files.current(place.bucket, place.name) === null;
+  answerStored(res, { version: await restoreInParts(context, source, closeSignal(res), to), isNew });
 }
 
 async function deleteFile({ context, req, res }: FileExchange, { bucket, name }: Place): Promise<void> {
@@ -176,6 +205,7 @@ function headersOf(version: FileVersion, more: Headers): Headers {
   };
   if (details.sha1 !== "") headers["x-content-sha1"] = details.sha1; // unknown after an upload in parts
   for (const key in details.metadata) headers[METADATA_PREFIX + key] = details.metadata[key] as string;
+  if (details.isVersioned) headers["x-cask-version-id"] = version.id;
   if (expiresMs !== null) headers["x-cask-expires"] = httpDate(expiresMs);
   return Object.assign(headers, details.headers, more, version.isStale && STALE, isImmutable && more);
 }

@@ -15,6 +15,7 @@ import { createBucket, deleteBucket, makeBucket, saveSettings, showSettings } fr
 import { answerDetails } from "./console/file-details.ts";
 import { showBuckets, showFiles, showSearch } from "./console/list-pages.ts";
 import type { List } from "./console/long-lists.ts";
+import { AS_OF, listHistory, shownVersion } from "./history.ts";
 import { answerShare } from "./share.ts";
 
 const LIMIT_MAX_COUNT = 1_000;
@@ -55,6 +56,9 @@ function answerGet(exchange: FileExchange, bucket: string, query: URLSearchParam
   if (query.has("share")) return answerShare(exchange, bucket, query);
   if (query.has("settings") && wantsPage(exchange.req))
     return showSettings(exchange, bucket, { saved: query.get("saved") });
+  if (query.has("versions") || query.has(AS_OF)) {
+    return listHistory(exchange, bucket, query, limitIn(query.get("limit"), LIMIT_MAX_COUNT));
+  }
   return listFiles(exchange, bucket, query);
 }
 
@@ -92,7 +96,8 @@ async function listBuckets(exchange: FileExchange, query: URLSearchParams): Prom
 
 /**
  * `?prefix=&delimiter=&after=&limit=`. `next` in the response is the value of `after` for the next
- * page. After a folder, its files are left out. `?deleted`: files that can be restored.
+ * page. After a folder, its files are left out. `?deleted`: files that can be restored, and under
+ * `replaced` the former version of those that exist.
  */
 async function listFiles(exchange: FileExchange, bucket: string, query: URLSearchParams): Promise<void> {
   const { context, req, res } = exchange;
@@ -114,11 +119,22 @@ async function listFiles(exchange: FileExchange, bucket: string, query: URLSearc
   const list: List = (some) => visible.list(all, { prefix, delimiter: isDeleted ? "" : delimiter, ...some });
   if (isPage) return showFiles(exchange, { bucket, list, ...part }, query);
   const { files, folders, next, last } = await list(part);
-  const nextAfter = next === null ? null : last;
+  const ofReplaced = (some: ListQuery) => context.files.history.listReplaced(bucket, some);
+  const replaced =
+    isDeleted && context.files.listStatus.isReady ? await visible.list(ofReplaced, { prefix, ...part }) : null;
+  // The page ends where the first of its two lists does.
+  const ends = [next === null ? [] : last, replaced?.next ? replaced.last : []].flat().sort(byName);
+  const nextAfter = ends[0] ?? null;
+  const isOnPage = ({ name }: FileVersion) => ends.length === 0 || !replaced || byName(name, ends[0] as string) <= 0;
+  const more = replaced && replaced.files.length > 0 && { replaced: replaced.files.filter(isOnPage).map(shownVersion) };
   // A node that is out of date gets the files from another one, but not the settings.
   const isHidden = context.files.listStatus.mayBeNewer() || !access.may(key, "read", bucket);
   const settings = isHidden ? { bucket } : settingsJson(context, bucket);
-  sendJson(res, 200, { ...settings, files: files.map(shown), folders, next: nextAfter });
+  sendJson(res, 200, { ...settings, files: files.filter(isOnPage).map(shown), ...more, folders, next: nextAfter });
+}
+
+function byName(a: string, b: string): number {
+  return Buffer.compare(Buffer.from(a), Buffer.from(b));
 }
 
 function isJson({ headers }: IncomingMessage): boolean {

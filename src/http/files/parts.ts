@@ -1,4 +1,5 @@
 import { CaskError } from "../../core/errors.ts";
+import type { NewFile } from "../../files/file-upload.ts";
 import { etagOf, type FileVersion } from "../../files/file-version.ts";
 import { type ChosenPart, PARTS_MAX_COUNT } from "../../files/multipart-uploads.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
@@ -70,10 +71,11 @@ export async function restoreInParts(
   { multipart, maxUploadBytes }: HttpContext,
   source: FileVersion,
   signal: AbortSignal,
+  { expected, copyOf }: Pick<NewFile, "expected" | "copyOf"> = { expected: "absent" },
 ): Promise<FileVersion> {
   const { bucket, name, sizeBytes } = source;
   const { type, headers, metadata, acl, tags } = source.details;
-  const id = await multipart.begin({ bucket, name, type, headers, metadata, acl, tags });
+  const id = await multipart.begin({ bucket, name, type, headers, metadata, acl, tags, copyOf });
   const parts: ChosenPart[] = [];
   try {
     for (let start = 0; start < sizeBytes; start += maxUploadBytes) {
@@ -84,5 +86,5 @@ export async function restoreInParts(
     await multipart.abort(id).catch(() => undefined); // it ends after a day anyway
     throw error;
   }
-  return multipart.complete({ id, parts, expected: "absent", check: async () => undefined });
+  return multipart.complete({ id, parts, expected, check: async () => undefined });
 }

@@ -101,7 +101,11 @@ const flag = (name: string, description: string) => ({ ...inQuery(name, descript
 
 const file: Readonly<Record<string, object>> = {
   parameters: [inPath("bucket"), inPath("name")],
-  get: operation("Fetch a file", { 200: ["The file", bytes], 206: ["A range of it", bytes], 304: "Not modified" }),
+  get: operation(
+    "Fetch a file",
+    { 200: ["The file", bytes], 206: ["A range of it", bytes], 304: "Not modified" },
+    { parameters: [inQuery("version_id", "An earlier version"), inQuery("as_of", "The file as it was at this time")] },
+  ),
   head: operation("Fetch the headers of a file", { 200: "The file exists" }),
   put: operation(
     "Store or replace a file",
@@ -125,6 +129,7 @@ const file: Readonly<Record<string, object>> = {
     {
       parameters: [
         flag("undelete", "Restore the file"),
+        inQuery("restore", "Store the version with this `version_id` again"),
         flag("uploads", "Begin an upload in parts. The response has only its id, `upload`"),
         inQuery("upload", "Complete this upload. The JSON body has the SHA-1 of each part in `parts`"),
       ],
@@ -143,6 +148,10 @@ const bucket: Readonly<Record<string, object>> = {
         inQuery("delimiter", "`/`: list folders as one entry"),
         inQuery("after", "Only names after this one"),
         inQuery("deleted", "List deleted files that can be restored"),
+        flag("versions", "List all that names have shown. `next_version` is the next value of `after_version`"),
+        inQuery("after_version", "With `versions`: of the name `after`, only versions before this one"),
+        inQuery("as_of", "List the files as they were at this time"),
+        flag("changes", "With `as_of`: only names that show something else now"),
         flag("archive", "Instead of a list: the files of the folder `prefix` as ZIP"),
         inQuery("share", "Instead of a list: `path` and `expires` of a link to this file"),
         inQuery("for", "With `share`: how long the link is valid, such as `7d`"),

@@ -3,6 +3,8 @@ import { RIGHTS } from "../../core/access-key.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { GRANTED_RIGHTS, type Grant } from "../../core/grants.ts";
 import { BLOCKS, type BucketSettings, type CorsRule, EXPIRY_MAX_MS, OWNERSHIPS } from "../../files/buckets.ts";
+import { RETENTION_MODES } from "../../files/file-version.ts";
+import type { LifecycleRule } from "../../files/history/rules.ts";
 import type { RestoredFile } from "../../files/restored-files.ts";
 import type { SealedKey } from "../../files/system/key-rows.ts";
 
@@ -39,6 +41,26 @@ const RULE: Record<keyof CorsRule, Check> = {
 
 const BLOCK = Object.fromEntries(BLOCKS.map((name): [string, Check] => [name, (value) => typeof value === "boolean"]));
 
+const isBoolean: Check = (value) => typeof value === "boolean";
+const isMode: Check = (value) => RETENTION_MODES.some((mode) => mode === value);
+const isCount = optional(isNumber);
+const isHeaderValue: Check = (value) => isHeaders({ value });
+
+function fields(checks: Readonly<Record<string, Check>>): Check {
+  return (value) => isObject(value) && problemIn(value, checks) === null;
+}
+
+const LIFECYCLE_RULE: Record<keyof LifecycleRule, Check> = {
+  id: isText,
+  isEnabled: isBoolean,
+  form: (value) => value === "rule" || value === "filter" || value === "and",
+  prefix: optional(isText),
+  tags: optional(listOf(listOf(isText))),
+  endsMarkers: optional(isBoolean),
+  ...{ aboveBytes: isCount, belowBytes: isCount, days: isCount, dateMs: isCount },
+  ...{ oldDays: isCount, oldKeptCount: isCount, uploadDays: isCount },
+};
+
 const SETTINGS: Record<keyof BucketSettings, Check> = {
   ttlSeconds: orNull(isNumber),
   maxBytes: orNull(isNumber),
@@ -52,7 +74,9 @@ const SETTINGS: Record<keyof BucketSettings, Check> = {
   tags: orNull(mapOf(isText)),
   publicAccessBlock: optional((block) => isObject(block) && problemIn(block, BLOCK) === null),
   ownership: optional((value) => OWNERSHIPS.some((each) => each === value)),
-  versioning: optional((value) => value === "Suspended"),
+  versioning: optional((value) => value === "Enabled" || value === "Suspended"),
+  objectLock: optional(fields({ byDefault: optional(fields({ mode: isMode, days: isCount, years: isCount })) })),
+  lifecycle: optional(fields({ rules: listOf(fields(LIFECYCLE_RULE)), minimumSize: optional(isHeaderValue) })),
 };
 
 const FILE: Record<keyof RestoredFile, Check> = {
@@ -120,7 +144,7 @@ function parse<T>(what: string, given: unknown, checks: Readonly<Record<string, 
 
 /** Throws BAD_REQUEST. */
 export function settingsIn(given: unknown): BucketSettings {
-  const unset = { publicAccessBlock: undefined, ownership: undefined, versioning: undefined };
+  const unset = { publicAccessBlock: undefined, ownership: undefined, lifecycle: undefined };
   return { ...unset, ...parse<BucketSettings>("settings", given, SETTINGS) };
 }
 

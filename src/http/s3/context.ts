@@ -10,7 +10,7 @@ import type { S3Request } from "./request.ts";
 import { type XmlElements, xmlOf } from "./xml.ts";
 
 /** What an operation needs in its bucket. */
-export type S3Need = Extract<Need, "list" | "read" | "add" | "write" | "configure">;
+export type S3Need = Extract<Need, "list" | "read" | "inspect" | "add" | "write" | "configure">;
 
 /** One request, and what is needed to answer it. */
 export interface S3Exchange {
@@ -61,7 +61,7 @@ export function sendXml(
 }
 
 export function shownDate({ details }: Pick<FileVersion, "details">): string {
-  return isoDate(details.modifiedMs);
+  return isoDate(details.modifiedMs ?? details.shownMs); // a delete marker has only the second
 }
 
 export function sendEmpty({ response }: S3Exchange, status: number): void {

@@ -20,8 +20,9 @@ import {
 import { type Answer, type S3Exchange, sendXml, shownDate } from "./context.ts";
 import { S3Error } from "./errors.ts";
 import { COPY_SOURCE as SOURCE, textOf } from "./headers.ts";
+import { lockIn } from "./history/object-lock.ts";
+import { findVersion, nameVersion } from "./history/versioning.ts";
 import { confirmStored, expectedOf, newFile, noSuchKey, REDIRECT, uploaderOf } from "./objects.ts";
-import { checkVersionId } from "./read-object.ts";
 
 const COPY_TO_ITSELF =
   "This copy request is illegal because it is trying to copy an object to itself without changing the object's metadata, storage class, website redirect location or encryption attributes.";
@@ -31,17 +32,17 @@ const CHANGES = ["x-amz-storage-class", ENCRYPTION, REDIRECT];
 export async function copySource(exchange: S3Exchange): Promise<FileVersion> {
   const { context, request } = exchange;
   const { headers } = request;
-  const { bucket, name } = sourceIn(String(headers[SOURCE]));
+  const { bucket, name, versionId } = sourceIn(String(headers[SOURCE]));
   checkAccess(exchange, { need: "read", bucket, scope: name, method: "GET" });
-  const version = await context.files.find(bucket, name, "s3").catch(async (error: unknown) => {
-    if (!hasCode(error, "NOT_FOUND")) throw error;
-    await mustExist(exchange, bucket);
+  const version = await findVersion(exchange, { bucket, name }, versionId).catch(async (error: unknown) => {
+    if (!hasCode(error, "NOT_FOUND") && !(error instanceof S3Error && error.code === "NoSuchVersion")) throw error;
     // S3 reads "+" as a space, so some clients send one for it, and others never encode it.
     const spaced = sourceIn(String(headers[SOURCE]).replaceAll("+", " ")).name;
     if (spaced === name) throw error;
     checkAccess(exchange, { need: "read", bucket, scope: spaced, method: "GET" });
-    return context.files.find(bucket, spaced, "s3");
+    return findVersion(exchange, { bucket, name: spaced }, versionId);
   });
+  nameVersion(exchange, version, `${SOURCE}-version-id`);
   const conditions = ["if-match", "if-none-match", "if-modified-since", "if-unmodified-since"].map((condition) => [
     condition,
     headers[`${SOURCE}-${condition}`],
@@ -54,14 +55,12 @@ export async function copySource(exchange: S3Exchange): Promise<FileVersion> {
 function sourceIn(header: string) {
   try {
     const [, path = "", versionId] = /^(.*?)(?:\?versionId=([^?]*))?$/s.exec(textOf(header)) ?? [];
-    checkVersionId(versionId);
     const [bucket = "", ...rest] = decodeURIComponent(path).replace(/^\//, "").split("/");
     const name = rest.join("/");
     checkBucket(bucket);
     checkName(name);
-    return { bucket, name };
-  } catch (error) {
-    if (error instanceof S3Error) throw error;
+    return { bucket, name, versionId };
+  } catch (_malformed) {
     throw new S3Error(400, "InvalidArgument", `${SOURCE} must be BUCKET/KEY, with percent-encoding`);
   }
 }
@@ -92,14 +91,18 @@ export const copyObject: Answer = async (exchange) => {
   const described = newFile(exchange);
   await mustExist(exchange);
   const source = await copySource(exchange);
-  const isSame = source.bucket === request.bucket && source.name === request.key;
+  const lock = await lockIn(exchange);
+  // A copy of a version to its own name brings it back.
+  const isBack =
+    context.files.buckets.hasVersioning(source.bucket) && sourceIn(String(request.headers[SOURCE])).versionId;
+  const isSame = source.bucket === request.bucket && source.name === request.key && !isBack;
   const isChange = replaces || algorithm !== null || CHANGES.some((name) => request.headers[name] !== undefined);
   if (isSame && !isChange) throw new S3Error(400, "InvalidRequest", COPY_TO_ITSELF);
   const { [REDIRECT]: _redirect, ...sourceHeaders } = source.details.headers; // belongs to the name
   const copied = { ...source.details, headers: { ...sourceHeaders, ...redirectIn(described) } };
   const { type, headers, metadata } = replaces ? described : copied;
   const tags = replacesTags ? described.tags : (described.tags ?? source.details.tags);
-  const file = { ...described, type, headers, metadata, tags, expected: await expectedOf(exchange) };
+  const file = { ...described, ...lock, type, headers, metadata, tags, expected: await expectedOf(exchange) };
   const uploader = uploaderOf(exchange);
   const stored = copyAs(uploader, source, file, async (expected) => {
     const { signal } = uploader;

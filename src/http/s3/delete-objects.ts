@@ -1,14 +1,16 @@
 import { setImmediate as turn } from "node:timers/promises";
-import type { FileVersion } from "../../files/file-version.ts";
+import { HIDDEN } from "../../files/directory/schema.ts";
+import { type FileVersion, versionIdOf } from "../../files/file-version.ts";
 import { parseDate } from "../transfer/dates.ts";
-import { type Conditions, expectedBy } from "../transfer/preconditions.ts";
+import { type Conditions, expectedBy, isMeant, shownBy } from "../transfer/preconditions.ts";
 import { checkAccess } from "./auth/check-access.ts";
 import { bodyXml, mustExist } from "./buckets/buckets.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "./context.ts";
-import { asS3Error } from "./errors.ts";
-import { checkVersionId } from "./read-object.ts";
+import { asS3Error, S3Error } from "./errors.ts";
+import { mayBypass } from "./history/object-lock.ts";
+import { DELETE_MARKER, hasVersioning, lookUp, VERSION_ID } from "./history/versioning.ts";
 import { checkLength } from "./request.ts";
-import { checkElements, listOf, malformed } from "./xml.ts";
+import { checkElements, listOf, malformed, textIn } from "./xml.ts";
 
 const DELETIONS_MAX_COUNT = 1_000;
 /** Deleted together. Other requests go on after that. */
@@ -29,21 +31,37 @@ export const deleteObject: Answer = async (exchange) => {
   const { headers, key, query } = exchange.request;
   const size = headers["x-amz-if-match-size"]?.toString();
   const time = headers["x-amz-if-match-last-modified-time"]?.toString();
-  await remove(exchange, { key, versionId: query.get("versionId"), conditions: headers, size, time });
+  const versionId = query.get("versionId");
+  const markerId = await remove(exchange, { key, versionId, conditions: headers, size, time });
+  const id = exchange.context.files.buckets.hasVersioning(exchange.request.bucket) && (markerId ?? versionId);
+  if (markerId) exchange.response.setHeader(DELETE_MARKER, "true");
+  if (id) exchange.response.setHeader(VERSION_ID, id);
   sendEmpty(exchange, 204); // also if there was no such object
 };
 
-async function remove({ context, request }: S3Exchange, deletion: Deletion): Promise<void> {
+/** Returns the id of the delete marker that was added or deleted, if that is a version. */
+async function remove(exchange: S3Exchange, deletion: Deletion): Promise<string | undefined> {
   const { key: name, versionId, conditions, size, time } = deletion;
+  const [{ files }, { bucket }] = [exchange.context, exchange.request];
   checkLength(name);
-  checkVersionId(versionId);
-  const { bucket } = request;
   const seconds = (ms: number) => Math.floor(ms / 1_000);
-  const isMeant = ({ sizeBytes, details }: FileVersion) =>
+  const isDescribed = ({ sizeBytes, details }: FileVersion) =>
     (size === undefined || size === String(sizeBytes)) &&
     (time === undefined || seconds(parseDate(time)) === seconds(details.modifiedMs));
-  const more = size === undefined && time === undefined ? undefined : isMeant;
-  await context.files.remove(bucket, name, await expectedBy(context.files, { bucket, name }, conditions, more));
+  if (versionId !== undefined && (versionId !== "null" || (await hasVersioning(exchange, bucket)))) {
+    const version = await lookUp(exchange, { bucket, name }, versionId);
+    if (!version) return undefined;
+    const isMarker = version.sizeBytes === HIDDEN;
+    if (!isMeant(conditions, isMarker ? null : shownBy(version)) || !isDescribed(version)) {
+      throw new S3Error(412, "PreconditionFailed", "the version does not fulfil the conditions");
+    }
+    await files.history.change(version, { kind: "destroy", mayBypass: mayBypass(exchange, name) });
+    return isMarker ? versionId : undefined;
+  }
+  const more = size === undefined && time === undefined ? undefined : isDescribed;
+  const expected = await expectedBy(files, { bucket, name }, conditions, more);
+  const marker = await files.hide({ bucket, name, expected, isAlways: true });
+  return marker?.details.isVersioned === undefined ? undefined : versionIdOf(marker);
 }
 
 export const deleteObjects: Answer = async (exchange) => {
@@ -68,8 +86,8 @@ async function resultOf(exchange: S3Exchange, deletion: Deletion) {
   const named = { Key: deletion.key, VersionId: deletion.versionId };
   try {
     checkAccess(exchange, { need: "write", bucket: exchange.request.bucket, scope: deletion.key });
-    await remove(exchange, deletion);
-    return { Deleted: named };
+    const markerId = await remove(exchange, deletion);
+    return { Deleted: { ...named, ...(markerId && { DeleteMarker: true, DeleteMarkerVersionId: markerId }) } };
   } catch (error) {
     const { code: Code, message: Message } = asS3Error(error);
     return { Error: { ...named, Code, Message } };
@@ -81,9 +99,4 @@ function deletionIn(element: Readonly<Record<string, unknown>>): Deletion {
   const [key, versionId, match, size, time] = ELEMENTS.map((name) => textIn(element[name]));
   if (key === undefined) throw malformed();
   return { key, versionId: versionId || undefined, conditions: { "if-match": match }, size, time };
-}
-
-function textIn(value: unknown): string | undefined {
-  if (value === undefined || typeof value === "string") return value;
-  throw malformed();
 }

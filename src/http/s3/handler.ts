@@ -1,6 +1,6 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import { ANY_PREFIX } from "../../core/grants.ts";
-import type { FileVersion } from "../../files/file-version.ts";
+import { type FileVersion, versionIdOf } from "../../files/file-version.ts";
 import { admitToPublicList, publicFile } from "../authorize.ts";
 import type { HttpContext } from "../context.ts";
 import { countUpload, measure } from "../measure.ts";
@@ -93,7 +93,11 @@ async function admit(
     checkAccess(exchange, { need, bucket, scope: key || (isForPrefixes ? ANY_PREFIX : undefined) });
     return undefined;
   } catch (refusal) {
-    if (publicIf === "file") return publicFile(exchange.context, { bucket, name: key }, refusal, "s3");
+    if (publicIf === "file") {
+      const file = await publicFile(exchange.context, { bucket, name: key }, refusal, "s3");
+      if ([undefined, versionIdOf(file)].includes(exchange.request.query.get("versionId"))) return file;
+      throw refusal; // old versions are not public
+    }
     if (publicIf === "list") admitToPublicList(exchange.context, bucket, refusal);
     else if (publicIf === "location") admitToLocation(exchange, refusal);
     else throw refusal;

@@ -10,13 +10,11 @@ export const CHECKSUMS = ["x-amz-checksum-*", "x-amz-trailer", "x-amz-decoded-co
 
 /** S3 defines these, and cask ignores them: it has nothing that they could change. docs/s3.md lists them. */
 export const HINTS: readonly string[] = [
-  "x-amz-bypass-governance-retention",
   "x-amz-mfa",
   "x-amz-object-annotation-directive",
   "x-amz-optional-object-attributes",
   "x-amz-request-payer",
   "x-amz-storage-class",
-  "x-amz-transition-default-minimum-object-size",
 ];
 
 /** Returns a test for names of headers, in which `*` stands for any text. */

@@ -8,11 +8,13 @@ import { aclIn } from "./attributes/acl.ts";
 import { confirmEncryption } from "./attributes/encryption.ts";
 import { tagsIn } from "./attributes/tags.ts";
 import { mustExist } from "./buckets/buckets.ts";
-import { EXPIRATION, expirationOf } from "./buckets/lifecycle.ts";
 import { bodyOf } from "./content/body.ts";
 import { type ChecksumMode, FULL_OBJECT } from "./content/checksums.ts";
 import { type Answer, type S3Exchange, sendEmpty } from "./context.ts";
 import { notImplemented, S3Error } from "./errors.ts";
+import { expirationOf } from "./history/lifecycle.ts";
+import { lockIn } from "./history/object-lock.ts";
+import { nameVersion } from "./history/versioning.ts";
 import { findObject, METADATA_PREFIX } from "./read-object.ts";
 import type { S3Request } from "./request.ts";
 
@@ -43,7 +45,7 @@ export async function storeObject(exchange: S3Exchange): Promise<FileVersion> {
     const { etag, checksums } = more();
     return { etag, ...(checksums ? { checksums: { ...checksums, ...FULL_OBJECT } } : {}) };
   };
-  const stored = putAs(uploaderOf(exchange), { ...file, more: details, expected }, upload);
+  const stored = putAs(uploaderOf(exchange), { ...file, ...(await lockIn(exchange)), more: details, expected }, upload);
   const { version } = await stored.catch((error: unknown) => noSuchKey(exchange, error));
   setDetails(exchange, version);
   return version;
@@ -76,9 +78,10 @@ export function bodyOfExchange({ context, request, signature, body }: S3Exchange
 }
 
 /** Adds the headers that say how a new file is kept. */
-export function confirmStored(exchange: S3Exchange, { expiresMs }: FileVersion): void {
+export function confirmStored(exchange: S3Exchange, version: FileVersion): void {
   confirmEncryption(exchange);
-  if (expiresMs !== null) exchange.response.setHeader(EXPIRATION, expirationOf(expiresMs));
+  if (version.details.isVersioned) nameVersion(exchange, version);
+  for (const [name, value] of Object.entries(expirationOf(exchange, version))) exchange.response.setHeader(name, value);
 }
 
 /** The response to an upload has its ETag and checksums. */

@@ -12,6 +12,8 @@ import type { Operation } from "./context.ts";
 import { copyObject } from "./copy-object.ts";
 import { deleteObject, deleteObjects } from "./delete-objects.ts";
 import { ACL, CHECKSUMS, COPY_SOURCE } from "./headers.ts";
+import { BYPASS, LOCK_HEADERS } from "./history/object-lock.ts";
+import { HISTORY_OPERATIONS } from "./history/operations.ts";
 import { listObjects, listObjectsV2, listVersions } from "./lists/list-objects.ts";
 import { listParts, listUploads } from "./lists/list-uploads.ts";
 import { putObject } from "./objects.ts";
@@ -25,12 +27,13 @@ const READ = {
   parameters: ["versionId", "partNumber", "response-expires", "response-cache-control", ...OVERRIDES],
   headers: ["x-amz-checksum-mode", "if-*"],
 };
-const NEW = ["x-amz-meta-*", "x-amz-website-redirect-location", "x-amz-tagging", ENCRYPTION, ...ACL];
+const NEW = ["x-amz-meta-*", "x-amz-website-redirect-location", "x-amz-tagging", ENCRYPTION, ...ACL, ...LOCK_HEADERS];
 const SOURCE = [COPY_SOURCE, `${COPY_SOURCE}-if-*`, "x-amz-source-expected-bucket-owner"];
 const DIRECTIVES = ["x-amz-metadata-directive", "x-amz-tagging-directive"];
 
 export const OPERATIONS: readonly Operation[] = [
   ...BUCKET_OPERATIONS,
+  ...HISTORY_OPERATIONS,
   {
     name: "ListObjects",
     request: "GET /bucket",
@@ -71,7 +74,7 @@ export const OPERATIONS: readonly Operation[] = [
     need: "write",
     isForPrefixes: true,
     answer: deleteObjects,
-    headers: CHECKSUMS,
+    headers: [BYPASS, ...CHECKSUMS],
   },
   { name: "GetObject", request: "GET /bucket/key", need: "read", publicIf: "file", answer: getObject, ...READ },
   { name: "HeadObject", request: "HEAD /bucket/key", need: "read", publicIf: "file", answer: getObject, ...READ },
@@ -97,7 +100,7 @@ export const OPERATIONS: readonly Operation[] = [
     need: "write",
     answer: deleteObject,
     parameters: ["versionId"],
-    headers: ["if-*", "x-amz-if-match-size", "x-amz-if-match-last-modified-time"],
+    headers: ["if-*", "x-amz-if-match-size", "x-amz-if-match-last-modified-time", BYPASS],
   },
   {
     name: "GetObjectAcl",

@@ -1,4 +1,3 @@
-import { CaskError } from "../../core/errors.ts";
 import { etagOf, type FileVersion } from "../../files/file-version.ts";
 import type { ByteRange } from "../../peer/peer.ts";
 import { parseRange } from "../transfer/byte-range.ts";
@@ -7,12 +6,13 @@ import { httpDate } from "../transfer/dates.ts";
 import { isWanted, shownBy } from "../transfer/preconditions.ts";
 import { type Headers, rangeApplies, STALE, serveContent } from "../transfer/serve-content.ts";
 import { ALGORITHM, ENCRYPTION } from "./attributes/encryption.ts";
-import { mustExist } from "./buckets/buckets.ts";
-import { EXPIRATION, expirationOf } from "./buckets/lifecycle.ts";
 import { checksumsOfRange } from "./content/checksums.ts";
 import type { Answer, S3Exchange } from "./context.ts";
 import { S3Error } from "./errors.ts";
 import { latin1Of } from "./headers.ts";
+import { expirationOf } from "./history/lifecycle.ts";
+import { headersOfLock } from "./history/object-lock.ts";
+import { findVersion, nameVersion } from "./history/versioning.ts";
 import { partNumberIn } from "./request.ts";
 
 export const METADATA_PREFIX = "x-amz-meta-";
@@ -27,7 +27,7 @@ const NO_OVERRIDES = "Request specific response headers cannot be used for anony
 export const getObject: Answer = async (exchange) => {
   const { context, request, response } = exchange;
   const part = partNumberIn(request.query);
-  const version = exchange.publicFile ?? (await findObject(exchange));
+  const version = await findObject(exchange);
   const headers = headersOf(exchange, version);
   if (version.isStale) Object.assign(headers, STALE);
   if (!isWanted(request.headers, shownBy(version), context.clock.wallMs()))
@@ -43,22 +43,12 @@ export const getObject: Answer = async (exchange) => {
   await serveContent({ method: "GET", headers: rangeHeader }, response, { content, headers, stallMs });
 };
 
-/** Returns what the name in the path shows. Rejects with NoSuchBucket or NoSuchKey. */
+/** Returns the version that the URL names. Rejects with NoSuchBucket or NoSuchKey, for example. */
 export async function findObject(exchange: S3Exchange): Promise<FileVersion> {
-  const { context, request } = exchange;
-  checkVersionId(request.query.get("versionId"));
-  try {
-    return await context.files.find(request.bucket, request.key, "s3");
-  } catch (error) {
-    if (error instanceof CaskError && error.code === "NOT_FOUND") await mustExist(exchange);
-    throw error;
-  }
-}
-
-/** Each object has one version, with the id "null". */
-export function checkVersionId(id: string | undefined): void {
-  if (id === undefined || id === "null") return;
-  throw new S3Error(404, "NoSuchVersion", 'buckets have no versioning: the only version has the id "null"');
+  const { bucket, key: name, query } = exchange.request;
+  const version = exchange.publicFile ?? (await findVersion(exchange, { bucket, name }, query.get("versionId")));
+  nameVersion(exchange, version);
+  return version;
 }
 
 /** Null: the whole object, also for a malformed header. Throws InvalidRange, for example. */
@@ -84,7 +74,8 @@ function sendHead({ response }: S3Exchange, headers: Headers, range: ByteRange |
 /** Where the API has the same host name as the pages, a script in a file must not run as one of theirs. */
 const SANDBOXED = { "x-content-type-options": "nosniff", "content-security-policy": "sandbox" };
 
-function headersOf({ context, request, publicFile }: S3Exchange, { name, expiresMs, details }: FileVersion) {
+function headersOf(exchange: S3Exchange, version: FileVersion) {
+  const [{ context, request, publicFile }, { name, expiresMs, details }] = [exchange, version];
   const headers: Record<string, string | number> = {
     "content-type": details.type ?? shownType(name),
     "accept-ranges": "bytes",
@@ -95,7 +86,8 @@ function headersOf({ context, request, publicFile }: S3Exchange, { name, expires
   if (context.s3ApiPath !== "") Object.assign(headers, SANDBOXED);
   if (details.tags) headers["x-amz-tagging-count"] = Object.keys(details.tags).length;
   if (context.hasEncryptedDisks) headers[ENCRYPTION] = ALGORITHM;
-  if (expiresMs !== null) headers[EXPIRATION] = expirationOf(expiresMs);
+  if (expiresMs !== null) Object.assign(headers, expirationOf(exchange, version));
+  if (details.retention || details.legalHold !== undefined) Object.assign(headers, headersOfLock(details));
   Object.assign(headers, details.headers);
   for (const key in details.metadata) headers[METADATA_PREFIX + key] = details.metadata[key] as string;
   for (const [key, value] of request.query) {

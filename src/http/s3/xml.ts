@@ -119,6 +119,19 @@ export function checkElements(parent: Readonly<Record<string, unknown>>, known: 
   if (other !== undefined) throw notImplemented(`the element ${other}`);
 }
 
+/** The content of an element that may be missing or empty, but not repeated. */
+export function elementsIn(value: unknown, known: readonly string[]): Readonly<Record<string, unknown>> {
+  const [elements = {}, ...more] = listOf(typeof value === "string" && value.trim() === "" ? undefined : value);
+  if (more.length > 0) throw malformed();
+  checkElements(elements, known);
+  return elements;
+}
+
+export function textIn(value: unknown): string | undefined {
+  if (value === undefined || typeof value === "string") return value;
+  throw malformed();
+}
+
 export function malformed(): S3Error {
   return new S3Error(400, "MalformedXML");
 }

@@ -85,7 +85,7 @@ export function isWanted(
 }
 
 /** `If-Match` decides, or else `If-Unmodified-Since`. */
-function isMeant({ "if-match": match, "if-unmodified-since": since }: Conditions, shown: Shown | null): boolean {
+export function isMeant({ "if-match": match, "if-unmodified-since": since }: Conditions, shown: Shown | null): boolean {
   if (match === undefined) return shown === null || !isNewer(shown, since);
   return shown !== null && hasTag(match, shown);
 }

@@ -34,8 +34,9 @@ export async function makeBucket({ context, req, res }: FileExchange, bucket: st
 /** `POST /files/<bucket>/?delete` */
 export async function deleteBucket({ context, req, res }: FileExchange, bucket: string): Promise<void> {
   context.access.check(req, { need: "configure", bucket });
-  const { files } = await context.files.list(bucket, { limit: 1 });
-  if (files.length > 0) throw new CaskError("PRECONDITION_FAILED", `${bucket} has files: delete them first`);
+  const { files } = await context.files.history.list(bucket, { limit: 1 });
+  if (files.length > 0)
+    throw new CaskError("PRECONDITION_FAILED", `${bucket} has files or versions: delete them first`);
   await context.multipart.abortAll(bucket);
   await context.files.bucketRequests.remove(bucket);
   redirect(res, pathTo("buckets"));

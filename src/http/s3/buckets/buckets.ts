@@ -8,7 +8,7 @@ import { aclIn } from "../attributes/acl.ts";
 import { tagsInXml } from "../attributes/tags.ts";
 import { checkChecksum } from "../content/checksums.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
-import { notImplemented, S3Error } from "../errors.ts";
+import { S3Error } from "../errors.ts";
 import { countIn } from "../request.ts";
 import { checkElements, parseXml, parseXmlList } from "../xml.ts";
 
@@ -58,9 +58,7 @@ export const createBucket: Answer = async (exchange) => {
     if (await exists(exchange)) throw new S3Error(409, "BucketAlreadyOwnedByYou");
     throw new CaskError("FORBIDDEN", `creating ${bucket} needs the right to write in all of it`);
   }
-  if (String(headers["x-amz-bucket-object-lock-enabled"]).toLowerCase() === "true") {
-    throw notImplemented("object lock");
-  }
+  const hasLock = String(headers["x-amz-bucket-object-lock-enabled"]).toLowerCase() === "true";
   const acl = aclIn(request) ?? "private";
   const named = headers["x-amz-object-ownership"];
   const ownership = OWNERSHIPS.find((each) => each === named);
@@ -73,7 +71,11 @@ export const createBucket: Answer = async (exchange) => {
   checkElements(body, ["LocationConstraint", "Tags"]);
   const tags = body["Tags"] === undefined ? null : tagsInXml({ TagSet: body["Tags"] });
   try {
-    const isNew = await context.files.bucketRequests.create(bucket, { acl, tags, ...(ownership && { ownership }) });
+    const more = {
+      ...(ownership && { ownership }),
+      ...(hasLock && ({ versioning: "Enabled", objectLock: {} } as const)),
+    };
+    const isNew = await context.files.bucketRequests.create(bucket, { acl, tags, ...more });
     if (!isNew) throw new S3Error(409, "BucketAlreadyOwnedByYou");
   } catch (error) {
     if (!(error instanceof CaskError) || error.code !== "BAD_REQUEST") throw error;
@@ -99,7 +101,7 @@ export const deleteBucket: Answer = async (exchange) => {
   await mustExist(exchange);
   const { files, multipart } = exchange.context;
   const { bucket } = exchange.request;
-  const { files: some } = await files.list(bucket, { limit: 1 });
+  const { files: some } = await files.history.list(bucket, { limit: 1 });
   if (some.length > 0) throw new S3Error(409, "BucketNotEmpty");
   await multipart.abortAll(bucket);
   await files.bucketRequests.remove(bucket);

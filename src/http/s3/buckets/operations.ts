@@ -8,12 +8,10 @@ import {
   putBucketTagging,
   putEncryption,
 } from "../attributes/operations.ts";
-import { type Answer, type Operation, type S3Exchange, sendXml } from "../context.ts";
-import { S3Error } from "../errors.ts";
+import { type Operation, type S3Exchange, sendXml } from "../context.ts";
 import { ACL, CHECKSUMS } from "../headers.ts";
 import { createBucket, deleteBucket, headBucket, listBuckets, mustExist } from "./buckets.ts";
 import { deleteCors, getCors, putCors } from "./cors.ts";
-import { deleteLifecycle, getLifecycle, putLifecycle } from "./lifecycle.ts";
 import { deletePolicy, getPolicy, putPolicy } from "./policy.ts";
 import {
   deleteOwnership,
@@ -21,10 +19,8 @@ import {
   getOwnership,
   getPolicyStatus,
   getPublicAccessBlock,
-  getVersioning,
   putOwnership,
   putPublicAccessBlock,
-  putVersioning,
 } from "./public-access.ts";
 
 /** The rows of `../operations.ts` for buckets and their settings. */
@@ -60,20 +56,6 @@ export const BUCKET_OPERATIONS: readonly Operation[] = [
     isForPrefixes: true,
     publicIf: "location",
     answer: getLocation,
-  },
-  {
-    name: "GetBucketVersioning",
-    request: "GET /bucket?versioning",
-    need: "read",
-    isForPrefixes: true,
-    answer: getVersioning,
-  },
-  {
-    name: "PutBucketVersioning",
-    request: "PUT /bucket?versioning",
-    need: "configure",
-    answer: putVersioning,
-    headers: CHECKSUMS,
   },
   {
     name: "GetPublicAccessBlock",
@@ -117,15 +99,6 @@ export const BUCKET_OPERATIONS: readonly Operation[] = [
     answer: putBucketAcl,
     headers: [...ACL, ...CHECKSUMS],
   },
-  { name: "GetBucketLifecycleConfiguration", request: "GET /bucket?lifecycle", need: "read", answer: getLifecycle },
-  {
-    name: "PutBucketLifecycleConfiguration",
-    request: "PUT /bucket?lifecycle",
-    need: "configure",
-    answer: putLifecycle,
-    headers: CHECKSUMS,
-  },
-  { name: "DeleteBucketLifecycle", request: "DELETE /bucket?lifecycle", need: "configure", answer: deleteLifecycle },
   { name: "GetBucketCors", request: "GET /bucket?cors", need: "read", answer: getCors },
   { name: "PutBucketCors", request: "PUT /bucket?cors", need: "configure", answer: putCors, headers: CHECKSUMS },
   { name: "DeleteBucketCors", request: "DELETE /bucket?cors", need: "configure", answer: deleteCors },
@@ -147,13 +120,6 @@ export const BUCKET_OPERATIONS: readonly Operation[] = [
     headers: CHECKSUMS,
   },
   { name: "DeleteBucketEncryption", request: "DELETE /bucket?encryption", need: "configure", answer: deleteEncryption },
-  {
-    name: "GetObjectLockConfiguration",
-    request: "GET /bucket?object-lock",
-    need: "read",
-    isForPrefixes: true,
-    answer: absent("ObjectLockConfigurationNotFoundError"),
-  },
   { name: "GetBucketTagging", request: "GET /bucket?tagging", need: "read", answer: getBucketTagging },
   {
     name: "PutBucketTagging",
@@ -168,11 +134,4 @@ export const BUCKET_OPERATIONS: readonly Operation[] = [
 async function getLocation(exchange: S3Exchange): Promise<void> {
   await mustExist(exchange);
   sendXml(exchange, "LocationConstraint", {});
-}
-
-function absent(code: string): Answer {
-  return async (exchange) => {
-    await mustExist(exchange);
-    throw new S3Error(404, code);
-  };
 }

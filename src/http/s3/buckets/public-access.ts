@@ -8,7 +8,7 @@ import {
 } from "../../../files/buckets.ts";
 import { asksForGroups } from "../attributes/acl.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
-import { notImplemented, S3Error } from "../errors.ts";
+import { S3Error } from "../errors.ts";
 import { checkElements, listOf, malformed } from "../xml.ts";
 import { bodyXml, checkOwnership, currentSettings, mustExist } from "./buckets.ts";
 
@@ -58,20 +58,6 @@ export const deleteOwnership: Answer = (exchange) => set(exchange, { ownership: 
 export const getPolicyStatus: Answer = async (exchange) => {
   const { files, lists } = publicParts(await currentSettings(exchange));
   sendXml(exchange, "PolicyStatus", { IsPublic: files.length + lists.length > 0 });
-};
-
-/** Set-up scripts say that a bucket has no versions, and read that back. */
-export const putVersioning: Answer = async (exchange) => {
-  const body = await bodyXml(exchange, "VersioningConfiguration");
-  checkElements(body, ["Status", "MfaDelete"]);
-  if (body["Status"] === "Enabled") throw notImplemented("versioning with the status Enabled");
-  if ((body["MfaDelete"] ?? "Disabled") !== "Disabled") throw notImplemented("MfaDelete");
-  if (body["Status"] !== "Suspended") throw malformed();
-  await set(exchange, { versioning: "Suspended" }, 200);
-};
-
-export const getVersioning: Answer = async (exchange) => {
-  sendXml(exchange, "VersioningConfiguration", { Status: (await currentSettings(exchange)).versioning });
 };
 
 /** Also for ACLs that cask does not support, because the settings come first in S3. */

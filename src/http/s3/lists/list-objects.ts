@@ -1,16 +1,21 @@
-import { etagOf, type FileVersion } from "../../../files/file-version.ts";
+import { ANY_PREFIX } from "../../../core/grants.ts";
+import type { ListedVersion } from "../../../files/directory/history/versions.ts";
+import type { Listing } from "../../../files/directory/lists.ts";
+import { HIDDEN } from "../../../files/directory/schema.ts";
+import { etagOf, type FileVersion, versionIdOf } from "../../../files/file-version.ts";
+import type { ListQuery } from "../../../files/lookup.ts";
 import { nameAfter } from "../../../files/names.ts";
 import { listableNames } from "../../authorize.ts";
+import { checkAccess } from "../auth/check-access.ts";
 import { mustExist, ownerOf } from "../buckets/buckets.ts";
 import { algorithmElements } from "../content/checksums.ts";
 import { type Answer, type S3Exchange, sendXml, shownDate } from "../context.ts";
 import { notImplemented, S3Error } from "../errors.ts";
+import { isVersionId } from "../history/versioning.ts";
 import { countIn, isUrlEncoded, type Query } from "../request.ts";
 import { children, escaped, RenderedXml, type XmlElements } from "../xml.ts";
 
 const KEYS_MAX_COUNT = 1_000;
-/** Buckets have no versioning: each file has one version, with this id. */
-const VERSION = "null";
 
 interface Asked {
   readonly prefix: string;
@@ -52,24 +57,39 @@ export const listObjectsV2: Answer = async (exchange) => {
 };
 
 export const listVersions: Answer = async (exchange) => {
-  const { query } = exchange.request;
-  const [marker = "", version = ""] = [query.get("key-marker"), query.get("version-id-marker")];
-  if (version !== "" && (version !== VERSION || marker === "")) {
-    throw new S3Error(400, "InvalidArgument", `version-id-marker must be "${VERSION}", and needs key-marker`);
+  const { context, request } = exchange;
+  const { query, bucket } = request;
+  const [marker = "", id = ""] = [query.get("key-marker"), query.get("version-id-marker")];
+  if (id !== "" && (!isVersionId(id) || marker === "")) {
+    throw new S3Error(400, "InvalidArgument", "version-id-marker must be the id of a version, and needs key-marker");
   }
-  const from = startAfter(marker, query);
-  const { asked, common, files, next, last } = await list(exchange, from);
+  // A marker in a folder that was listed stands for all of it.
+  const isWithin = id !== "" && startAfter(marker, query) === `${marker}\0`;
+  const below = isWithin ? { name: marker, id } : undefined;
+  const all = (some: ListQuery) => context.files.history.list(bucket, { ...some, below });
+  const { asked, common, files, next, last } = await list(exchange, isWithin ? marker : startAfter(marker, query), all);
+  if (context.files.buckets.hasVersioning(bucket))
+    checkAccess(exchange, { need: "inspect", bucket, scope: ANY_PREFIX });
+  const lastFile = files.at(-1);
+  const entries = (files as readonly ListedVersion[]).map((file) => {
+    const named = { VersionId: versionIdOf(file), IsLatest: file.isLatest, Owner: ownerOf(exchange) };
+    if (file.sizeBytes !== HIDDEN) return rendered("Version", [file], asked, named);
+    return new RenderedXml(
+      children({ DeleteMarker: { Key: asked.encode(file.name), LastModified: shownDate(file), ...named } }),
+    );
+  });
   sendXml(exchange, "ListVersionsResult", {
     ...common,
     KeyMarker: asked.encode(marker),
-    VersionIdMarker: version,
+    VersionIdMarker: id,
     NextKeyMarker: next === null ? undefined : asked.encode(last),
-    NextVersionIdMarker: next === null ? undefined : VERSION,
-    Version: rendered("Version", files, asked, { VersionId: VERSION, IsLatest: true, Owner: ownerOf(exchange) }),
+    NextVersionIdMarker: next !== null && lastFile?.name === last ? versionIdOf(lastFile) : undefined,
+    Version: entries,
   });
 };
 
-async function list(exchange: S3Exchange, from: string) {
+/** `all`: lists without regard to the rights of the request. Default: the current files. */
+async function list(exchange: S3Exchange, from: string, all?: (query: ListQuery) => Promise<Listing>) {
   await mustExist(exchange);
   const { context, request } = exchange;
   const asked = parse(request.query);
@@ -77,7 +97,8 @@ async function list(exchange: S3Exchange, from: string) {
   const none = { files: [], folders: [], next: null, last: "" };
   const part = { prefix, delimiter, from, limit: maxKeys };
   const visible = listableNames(context, exchange.key, request.bucket);
-  const listing = maxKeys === 0 ? none : await visible.list((some) => context.files.list(request.bucket, some), part);
+  const listing =
+    maxKeys === 0 ? none : await visible.list(all ?? ((some) => context.files.list(request.bucket, some)), part);
   const common = {
     Name: request.bucket,
     Prefix: encode(prefix),

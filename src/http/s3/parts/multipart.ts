@@ -10,6 +10,7 @@ import { keptMode, modeIn, modeOf } from "../content/checksums.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { checksumObserver, copyResult, copySource } from "../copy-object.ts";
 import { S3Error } from "../errors.ts";
+import { lockIn } from "../history/object-lock.ts";
 import { bodyOfExchange, newFile, setDetails } from "../objects.ts";
 import { partNumberIn } from "../request.ts";
 
@@ -18,7 +19,7 @@ export const createUpload: Answer = async (exchange) => {
   const mode = keptMode(modeIn(exchange.request.headers));
   await mustExist(exchange);
   await checkNow(exchange.context.files, { bucket, name }, exchange.request.headers);
-  const upload = { bucket, name, type, headers, metadata, acl, tags, checksums: mode };
+  const upload = { bucket, name, type, headers, metadata, acl, tags, checksums: mode, ...(await lockIn(exchange)) };
   const UploadId = await exchange.context.multipart.begin(upload);
   for (const [header, value] of Object.entries(mode)) exchange.response.setHeader(header, value);
   confirmEncryption(exchange);

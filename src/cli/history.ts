@@ -1,0 +1,104 @@
+import type { Cask, ChangeEntry } from "../client/cask-on-node.ts";
+import { CaskError } from "../core/errors.ts";
+import { formatBytes, formatCount } from "../http/html.ts";
+import { pathTo } from "../http/routes.ts";
+import { forAll, leaveOut } from "./folders.ts";
+import type { Terminal } from "./terminal.ts";
+import { placeIn } from "./transfers.ts";
+
+const UNITS_MS = { second: 1_000, minute: 60_000, hour: 3_600_000, day: 86_400_000, week: 604_800_000 };
+
+/** Reads `2 hours ago`, `90m ago`, or a date with or without a time. Without a zone it is local. */
+export function timeIn(text: string, nowMs = Date.now()): Date {
+  const [, count, unit = "?"] = /^(\d+(?:\.\d+)?) ?([a-z]+?)s? ago$/.exec(text.trim()) ?? [];
+  const [, unitMs] = Object.entries(UNITS_MS).find(([name]) => name.startsWith(unit)) ?? [];
+  const [, day, time = "00:00"] = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d.*))?$/.exec(text.trim()) ?? [];
+  const ms = unitMs ? nowMs - Number(count) * unitMs : Date.parse(`${day}T${time.replace(" ", "")}`);
+  const isDay = unitMs !== undefined || (day !== undefined && new Date(day).toJSON()?.startsWith(day));
+  if (!(ms >= 0) || !isDay) {
+    throw new CaskError("BAD_REQUEST", `${text} is no time: use, for example, '2 hours ago' or 2026-12-24T09:00`);
+  }
+  if (ms > nowMs + 60_000) throw new CaskError("BAD_REQUEST", `${localTime(new Date(ms))} is in the future`);
+  return new Date(ms);
+}
+
+/** With its zone, so that `timeIn` reads it again. */
+export function localTime(time: Date): string {
+  const minutes = -time.getTimezoneOffset();
+  const zone = (minutes < 0 ? "-" : "+") + new Date(Math.abs(minutes) * 60_000).toISOString().slice(11, 16);
+  return (
+    new Date(time.getTime() + minutes * 60_000)
+      .toISOString()
+      .slice(0, 23)
+      .replace(/\.000$/, "") + zone
+  );
+}
+
+/** Returns the time of an option. Says which one it is, and whether files of then may be gone. */
+export async function pastIn(cask: Cask, terminal: Terminal, place: string, text: string) {
+  const { bucket, name: prefix } = placeIn(place);
+  const query = new URLSearchParams({ versions: "", prefix, limit: "1" });
+  const path = `${pathTo("bucket", encodeURIComponent(bucket))}?${query}`;
+  const times = await cask.requests.json<{ now: string; kept_since: string }>(path);
+  const [now, keptSince] = [new Date(times.now), new Date(times.kept_since)];
+  const at = timeIn(text, now.getTime());
+  terminal.note(`${place} as it was at ${localTime(at)}`);
+  if (at < keptSince) {
+    terminal.note(`without versioning, what was replaced or deleted before ${localTime(keptSince)} may be missing`);
+  }
+  return { at, now };
+}
+
+/** Lists the history of one file, or of all in a folder. */
+export async function listVersions(cask: Cask, terminal: Terminal, place: string): Promise<void> {
+  const { bucket, name: prefix } = placeIn(place);
+  const isFolder = prefix === "" || prefix.endsWith("/");
+  let count = 0;
+  for await (const entry of cask.bucket(bucket).versions({ prefix })) {
+    if (!isFolder && entry.name !== prefix) break;
+    const { name, since, size = 0, deleted, state, retention, legal_hold } = entry;
+    const locks = [retention && `locked until ${localTime(new Date(retention.until))}`, legal_hold && "legal hold"];
+    const what = (deleted ? "deleted" : formatBytes(size)).padStart(9);
+    const cells = [localTime(new Date(since)).padEnd(29), what, entry.version_id, state.padEnd(7), name, ...locks];
+    await terminal.result({ bucket, ...entry }, cells.filter(Boolean).join("  "));
+    count++;
+  }
+  if (count === 0) throw new CaskError("NOT_FOUND", `${place} has no versions whose bytes are kept`);
+}
+
+export interface RollbackOptions {
+  readonly to: string;
+  readonly dryRun?: boolean;
+  readonly yes?: boolean;
+}
+
+const VERBS = { deleted: "bring back", replaced: "replace", added: "delete", unknown: "too old" };
+
+/** Undoes the changes that it has counted for the question, and no later ones. */
+export async function rollBack(cask: Cask, terminal: Terminal, place: string, options: RollbackOptions): Promise<void> {
+  const { bucket, name: prefix } = placeIn(place);
+  const { at, now } = await pastIn(cask, terminal, place, options.to);
+  const changes: ChangeEntry[] = [];
+  for await (const change of cask.bucket(bucket).changesSince(at, { prefix })) {
+    if (prefix !== "" && !prefix.endsWith("/") && change.name !== prefix) break;
+    changes.push(change);
+  }
+  const { deleted = [], replaced = [], added = [], unknown = [] } = Object.groupBy(changes, ({ change }) => change);
+  const items = [...added, ...replaced, ...deleted]; // deletions first make room in a quota
+  for (const { name } of unknown) leaveOut(terminal, `${bucket}/${name}`, "what it was then is too old to be known");
+  const plan = `bring back ${formatCount(deleted.length, "file")}, replace ${replaced.length} and delete ${added.length}`;
+  if (items.length === 0)
+    return terminal.note(`nothing to do${place.endsWith("/") ? "" : `; a folder ends with a slash`}`);
+  if (options.dryRun) {
+    for (const item of items) await terminal.result(item, `${VERBS[item.change].padEnd(10)}  ${bucket}/${item.name}`);
+    return terminal.note(`would ${plan}`);
+  }
+  if (options.yes) terminal.note(`will ${plan}`);
+  else if (!(await terminal.confirm(`${plan}?`))) throw new CaskError("BAD_REQUEST", "nothing was changed");
+  terminal.note(`to undo it, roll back to ${localTime(now)}`);
+  await forAll(terminal, { done: "rolled back", place, items }, async (item) => {
+    return (await cask.bucket(bucket).undo(item))
+      ? item
+      : leaveOut(terminal, `${bucket}/${item.name}`, "its bytes are gone");
+  });
+}

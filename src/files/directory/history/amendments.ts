@@ -1,0 +1,53 @@
+/** Decisions about a version that exists: they destroy it, or change its lock. */
+import type { VersionChange } from "../../../peer/directory-protocol.ts";
+import type { FileDetails } from "../../file-version.ts";
+import { GONE, KEPT, LIVE, LIVE_OR_KEPT, type NewVersion, recordOf } from "../schema.ts";
+import type { Row, SqliteFile } from "../sqlite-file.ts";
+import { isIntact, joined, restamped, withTimes } from "../stamp.ts";
+import { nextChange } from "../vectors.ts";
+import { arrange, greatestKept } from "./arranging.ts";
+import { refusalByLock } from "./locks.ts";
+
+/** Returns the row as it is after the change. `repeated`: there is nothing to destroy. */
+export function amended(
+  db: SqliteFile,
+  id: string,
+  change: VersionChange,
+  certainMs: number,
+): NewVersion | "repeated" | { readonly refusal: string } {
+  const row = db.get(`SELECT * FROM versions WHERE id = ? AND ${LIVE_OR_KEPT}`, id);
+  if (!row) return change.kind === "destroy" ? "repeated" : { refusal: "the version was deleted" };
+  if (!isIntact(row)) return { refusal: "the entry of the version is damaged, so its lock is unknown" };
+  const former: FileDetails = JSON.parse(row["details"] as string);
+  const refusal = refusalByLock(former, change, certainMs) ?? refusalByPlace(db, row, change);
+  if (refusal !== null) return { refusal };
+  const lock =
+    change.kind === "retention"
+      ? { retention: change.retention ?? undefined }
+      : { legalHold: change.kind === "hold" && change.isOn };
+  const details = restamped(row, change.kind === "destroy" ? { endedMs: db.nowMs } : withTimes(lock, former, db.nowMs));
+  const { bucket, name, expiresMs, sizeBytes } = recordOf(row);
+  return { id, bucket, name, expiresMs, sizeBytes, details };
+}
+
+/** A lifecycle rule chose the version a moment ago. A client may have deleted the later ones since. */
+function refusalByPlace(db: SqliteFile, row: Row, change: VersionChange): string | null {
+  if (change.kind !== "destroy" || change.onlyIf === undefined) return null;
+  const { id, bucket, name } = recordOf(row);
+  const other = (state: number) =>
+    db.get(`SELECT 1 FROM versions WHERE state = ${state} AND bucket = ? AND name = ? AND id <> ?`, bucket, name, id);
+  if (change.onlyIf === "alone") return other(LIVE) || other(KEPT) ? "the name has other versions" : null;
+  const isOld = row["state"] === KEPT && (other(LIVE) || greatestKept(db, bucket, name)?.["id"] !== id);
+  return isOld ? null : "the version is the current one";
+}
+
+/** Stores a result of `amended`. Tags that were set meanwhile stay. */
+export function amend(db: SqliteFile, { id, bucket, name, details }: NewVersion): void {
+  const own = db.get(`SELECT * FROM versions WHERE id = ? AND ${LIVE_OR_KEPT}`, id);
+  if (!own) return;
+  const isGone = (JSON.parse(details) as FileDetails).endedMs !== undefined;
+  const values = isGone ? [GONE, details] : [own["state"] as number, isIntact(own) ? joined(own, details) : details];
+  const sql = "UPDATE versions SET state = ?, details = ?, changed_ms = ?, series = ?, number = ? WHERE id = ?";
+  db.run(sql, ...values, db.changedMs, ...nextChange(db), id);
+  arrange(db, bucket, name);
+}

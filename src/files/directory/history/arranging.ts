@@ -1,0 +1,46 @@
+/** Computes which version a name shows, where names have several. */
+import { FORMAT, GONE, IS_NULL_VERSION, isProtected, KEPT, LIVE, NAMED, RANK } from "../schema.ts";
+import type { Row, SqliteFile } from "../sqlite-file.ts";
+import { isIntact } from "../stamp.ts";
+import { nextChange } from "../vectors.ts";
+
+const RANKED = `SELECT *, ${RANK} AS rank FROM versions`;
+const KEPT_NAMED = `state = ${KEPT} AND bucket = ? AND name = ?`;
+
+/** Returns the greatest of the versions that a name does not show. */
+export function greatestKept(db: SqliteFile, bucket: string, name: string): Row | undefined {
+  return db.get(`${RANKED} INDEXED BY kept WHERE ${KEPT_NAMED} ORDER BY ${RANK} DESC LIMIT 1`, bucket, name);
+}
+
+/** Whether a row was written or locked in a bucket with versioning. */
+export function isOfHistory(details: string): boolean {
+  return isProtected(details) || details.includes('"isVersioned":false');
+}
+
+/**
+ * Ends each null version that a later one supersedes. Of the other rows, the greatest is live unless it is a delete
+ * marker, and the rest is kept. That depends on the rows alone, so all nodes agree without telling each other.
+ */
+export function arrange(db: SqliteFile, bucket: string, name: string): void {
+  // Older versions of cask would end all versions but one.
+  if (db.get("PRAGMA user_version")?.["user_version"] !== FORMAT) db.exec(`PRAGMA user_version = ${FORMAT}`);
+  const live = db.all(`${RANKED} WHERE ${NAMED}`, bucket, name).filter(isIntact);
+  const keptNull = db.all(`${RANKED} INDEXED BY kept_null WHERE ${KEPT_NAMED} AND ${IS_NULL_VERSION}`, bucket, name);
+  const superseded = [...live, ...keptNull.filter(isIntact)]
+    .filter((row) => !(row["details"] as string).includes('"isVersioned":true'))
+    .sort(byRank)
+    .slice(0, -1)
+    .filter((row) => !isProtected(row["details"] as string));
+  const end = `UPDATE versions SET state = ${GONE}, changed_ms = ?, series = ?, number = ? WHERE id = ?`;
+  for (const { id } of superseded) db.run(end, db.changedMs, ...nextChange(db), id as string);
+  const rows = [...live.filter((row) => !superseded.includes(row)), greatestKept(db, bucket, name) ?? []].flat();
+  const latest = rows.sort(byRank).at(-1);
+  for (const row of rows) {
+    const state = row === latest && (row["size"] as number) >= 0 ? LIVE : KEPT;
+    if (state !== row["state"]) db.run("UPDATE versions SET state = ? WHERE id = ?", state, row["id"] as string);
+  }
+}
+
+function byRank(a: Row, b: Row): number {
+  return (a["rank"] as string) < (b["rank"] as string) ? -1 : 1;
+}
