@@ -9,7 +9,7 @@ import { placeIn } from "./transfers.ts";
 const UNITS_MS = { second: 1_000, minute: 60_000, hour: 3_600_000, day: 86_400_000, week: 604_800_000 };
 
 /** Reads `2 hours ago`, `90m ago`, or a date with or without a time. Without a zone it is local. */
-export function timeIn(text: string, nowMs = Date.now()): Date {
+export function timeIn(text: string, nowMs: number): Date {
   const [, count, unit = "?"] = /^(\d+(?:\.\d+)?) ?([a-z]+?)s? ago$/.exec(text.trim()) ?? [];
   const [, unitMs] = Object.entries(UNITS_MS).find(([name]) => name.startsWith(unit)) ?? [];
   const [, day, time = "00:00"] = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d.*))?$/.exec(text.trim()) ?? [];

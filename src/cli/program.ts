@@ -45,7 +45,6 @@ export function program(env: Environment = environment()): Command {
     return client(secret === undefined ? {} : { [HEADER.secret]: secret });
   };
   addTransfers(cask, { terminal, client, admin });
-  addReading(cask, { terminal, client, admin });
   addOperations(cask, { terminal, client, admin });
   addKeyCommands(cask, admin, terminal);
   addBackup(cask, { terminal, client, admin }, env["AWS_REGION"] || env["AWS_DEFAULT_REGION"] || undefined);
@@ -96,6 +95,7 @@ function addTransfers(cask: Command, { terminal, client, admin }: Parts): void {
         `say where to store it: ${example} <bucket>/, or cask put --by-hash ${files.join(" ")}`,
       );
     });
+  addReading(cask, { terminal, client, admin });
   cask
     .command("rm <files...>")
     .description("delete files; a key is deleted for ever, and needs CASK_CLUSTER_SECRET or the right to administer")

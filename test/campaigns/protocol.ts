@@ -1,10 +1,12 @@
 import { parseArgs } from "node:util";
-import { runSchedule } from "../support/sim/protocol/schedules.ts";
+import { HistorySchedule } from "../support/sim/protocol/history.ts";
+import { runSchedule, Schedule } from "../support/sim/protocol/schedules.ts";
 import { runStaged, STAGED } from "../support/sim/protocol/staged.ts";
 
 /**
  * `npm run protocol [-- --seeds 3000] [--from 1] [--seed N]`: runs the protocol for names alone, without bytes, in
  * staged and in random schedules, and checks that each name is linearizable. `--seed N` prints one schedule.
+ * `--history`: the clients use versions, locks and lifecycle rules instead.
  */
 
 Error.stackTraceLimit = 0; // thousands of errors are expected
@@ -14,9 +16,12 @@ const { values } = parseArgs({
     seeds: { type: "string", default: "300" },
     from: { type: "string", default: "1" },
     seed: { type: "string" },
+    history: { type: "boolean", default: false },
     "until-breach": { type: "boolean", default: false },
   },
 });
+
+const Kind = values.history ? HistorySchedule : Schedule;
 
 function report(where: string, problem: string | null): void {
   if (problem === null) return;
@@ -26,16 +31,17 @@ function report(where: string, problem: string | null): void {
 }
 
 if (values.seed === undefined) {
-  for (const name of Object.keys(STAGED) as (keyof typeof STAGED)[]) report(`"${name}"`, await runStaged(name));
+  const staged = values.history ? [] : (Object.keys(STAGED) as (keyof typeof STAGED)[]);
+  for (const name of staged) report(`"${name}"`, await runStaged(name));
   let [sent, answered] = [0, 0];
   for (let seed = Number(values.from); seed < Number(values.from) + Number(values.seeds); seed++) {
-    const { problem, sentCount, answeredCount } = await runSchedule(seed);
+    const { problem, sentCount, answeredCount } = await runSchedule(seed, Kind);
     report(`seed ${seed}`, problem);
     [sent, answered] = [sent + sentCount, answered + answeredCount];
   }
   console.log(`${values.seeds} seeds: ${answered} of ${sent} requests were answered under faults`);
 } else {
-  const { problem, log } = await runSchedule(Number(values.seed));
+  const { problem, log } = await runSchedule(Number(values.seed), Kind);
   console.log(log.join("\n"));
   report(`seed ${values.seed}`, problem);
 }

@@ -1,8 +1,8 @@
 import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { Readable } from "node:stream";
-import { program } from "../../src/cli/program.ts";
 import { Terminal } from "../../src/cli/terminal.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
+import { printedBy } from "../support/processes/printed.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
 const folders = new TemporaryFolders();
@@ -19,17 +19,8 @@ beforeAll(async () => {
 afterAll(() => Promise.all([node.stop(), folders.removeAll()]));
 afterEach(() => jest.restoreAllMocks());
 
-/** Returns what the command prints, and its exit code unless that is 0. */
 async function cask(line: string): Promise<string[]> {
-  const lines: string[] = [];
-  jest.spyOn(Terminal.prototype, "note").mockImplementation((text) => void lines.push(text));
-  jest
-    .spyOn(Terminal.prototype, "result")
-    .mockImplementation(async (json, text) => void lines.push(text || JSON.stringify(json)));
-  await program({ CASK_URL: node.url }).parseAsync(line.replaceAll("ROOT", root).split(" "), { from: "user" });
-  if (process.exitCode) lines.push(`exit ${process.exitCode}`);
-  process.exitCode = undefined;
-  return lines.map((text) => text.replaceAll(root, "ROOT"));
+  return (await printedBy(node.url, line.replaceAll("ROOT", root))).map((text) => text.replaceAll(root, "ROOT"));
 }
 const namesIn = async (place: string) => (await cask(`ls ${place}`)).map((line) => line.split(" ").at(-1));
 const store = (path: string, body = "") => fetch(`${node.url}/files/${path}`, { method: "PUT", body });

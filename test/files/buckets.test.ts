@@ -93,7 +93,8 @@ test("a file in a bucket above its quota may be replaced by one that is not larg
   const table = {
     matchesChecksum: () => true,
     totals: () => [{ bucket: "photos", bytes: 9 }],
-    find: () => ({ sizeBytes: 3, details: { metadata: { settings: '{"quotaBytes":5}' } } }),
+    find: () => ({ details: { metadata: { settings: '{"quotaBytes":5}' } } }),
+    nullVersion: () => ({ sizeBytes: 3 }),
   };
   expect(
     [3, 4].map((size) =>

@@ -25,6 +25,7 @@ describe("the steps of a change", () => {
       deletedVersion: () => VERSION,
       isHidden: jest.fn(),
       expired: () => ["1"],
+      listVersions: () => ({ files: [] }),
     };
     const clock = { newMs: jest.fn().mockReturnValue(1), certainMs: () => 1 };
     const directory = {
@@ -47,6 +48,10 @@ describe("the steps of a change", () => {
           ...steps.instant("checkQuota"),
           rule: () => ({ ttlSeconds: 1 }),
           isPublic: () => false,
+          list: () => [],
+          settings: () => ({}),
+          history: () => ({}),
+          hasVersioning: () => false,
         },
         put: steps.slow({ put: { success: true, copies: [] } }),
         view: () => ({ nodes }),
@@ -63,7 +68,7 @@ describe("the steps of a change", () => {
     ["setBucket", (files) => files.bucketRequests.set("docs", { ttlSeconds: null }), "catchUp endAll set spread"],
     ["removeBucket", (files) => files.bucketRequests.remove("docs"), "catchUp endAll remove spread"],
     ["remove", (files) => files.remove("docs", "a"), "catchUp hide spread"],
-    ["findDeleted of an expired file", (files) => files.findDeleted("docs", "a"), "catchUp end"],
+    ["findDeleted of an expired file", (files) => files.findDeleted("docs", "a"), "catchUp endAll"],
   ])("wait for each other in %s", async (_name, change, expected) => {
     const { steps, files } = setUp();
     expect(await steps.of(() => change(files))).toBe(expected);

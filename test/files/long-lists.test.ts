@@ -17,7 +17,11 @@ test("a list of large and expired entries lets other requests go on, and still h
   const large = { text: "x".repeat(1_100_000) };
   for (const name of ["a", "b/1", "b/2", "c old", "d old", "e old", "f", "g", "h"])
     await directory.add("docs", name, large);
-  const expiry = { hasRule: () => true, of: () => null, isOver: ({ name }: { name: string }) => name.endsWith("old") };
+  const expiry = {
+    hasRule: () => true,
+    announced: () => null,
+    isOver: ({ name }: { name: string }) => name.endsWith("old"),
+  };
   const lookup = new Lookup(stub({ directory, expiry, agreement: agreementOf(new Steps()) }));
   const other = jest.fn();
   setImmediate(other);

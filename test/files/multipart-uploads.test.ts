@@ -41,7 +41,10 @@ function setUp(partsCount = 1) {
   };
   const files = {
     ...steps.slow({ write: {}, writeOpened: {} }),
-    publish: (publication: Publication) => Files.prototype.publish.call({ options: own }, publication),
+    publish: (publication: Publication) =>
+      Object.setPrototypeOf({ options: own, buckets: { hasVersioning: () => false } }, Files.prototype).publish(
+        publication,
+      ),
     buckets: steps.instant("checkQuota"),
     content: () => steps.slow({ openRange: {} }),
     modifiedMs: () => 0,

@@ -44,6 +44,7 @@ function setUp() {
     expired: returning([]),
     ended: returning([]),
     list: returning(NOTHING),
+    listVersions: returning(NOTHING),
     uploads: returning([]),
     seen: returning({}),
     hasEnded: returning(true),
@@ -65,6 +66,8 @@ function setUp() {
     rule: returning({ ttlSeconds: null }),
     settings: returning({ maxBytes: null }),
     list: () => ["docs"],
+    history: () => ({}),
+    hasVersioning: () => false,
     isPublic: () => false,
     checkQuota: jest.fn(),
     ...steps.slow({ set: null, remove: null }),
@@ -171,7 +174,7 @@ describe("files", () => {
     const { steps, files, table } = setUp();
     const restore = () => steps.of(() => files.undelete("docs", "a", signal));
     table.find.mockReturnValue({ ...FILE, expiresMs: NOW_MS });
-    expect(await restore()).toBe("catchUp end open catchUp+put note publish spread close");
+    expect(await restore()).toBe("catchUp endAll open catchUp+put note publish spread close");
     expect([steps.args["open"]?.[1], steps.args["put"]?.[1]]).toEqual([signal, signal]);
     table.find.mockReturnValue({ ...FILE, expiresMs: NOW_MS + 1 });
     expect(await restore()).toBe("catchUp spread !PRECONDITION_FAILED");

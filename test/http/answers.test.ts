@@ -264,7 +264,7 @@ test.each<[string, Request[]]>([
       form({ success_action_status: "200" }),
       form({ success_action_status: "201" }),
       form({ redirect: "http://app.example/" }),
-      form({ "x-amz-object-lock-mode": "1" }),
+      form({ "x-amz-object-lock-event-hold": "1" }),
       form({ policy: sized(3, 3) }),
       form({ policy: sized(0, 2) }),
       form({ policy: sized(4, 5) }),
@@ -403,7 +403,7 @@ test.each<[string, Request[]]>([
 
 const STEPS = {
   setFacts: [Files.prototype, "setFacts"],
-  remove: [Files.prototype, "remove"],
+  remove: [Files.prototype, "hide"],
   setBucket: [BucketRequests.prototype, "set"],
   removeBucket: [BucketRequests.prototype, "remove"],
   write: [Agreement.prototype, "write"],

@@ -15,6 +15,7 @@ export const UNSUPPORTED_HEADERS: readonly string[] = [
   "x-amz-create-session-mode",
   "x-amz-fwd-*",
   "x-amz-object-if-match",
+  "x-amz-object-lock-event-hold*",
   "x-amz-rename-source*",
   "x-amz-request-route",
   "x-amz-request-token",

@@ -103,7 +103,7 @@ test("PeerTube streams public videos to pages, and private ones through itself",
 });
 
 // lib/s3_helper.rb
-test("Discourse installs CORS, tags files and makes tombstones, but gets no rule that expires them", async () => {
+test("Discourse installs CORS, tags files and makes tombstones, which a rule expires", async () => {
   const { s3, Bucket, url, allowPages, names, read } = await application("discourse");
   const Key = "original/1X/a.png";
   await s3.headBucket({ Bucket });
@@ -120,9 +120,8 @@ test("Discourse installs CORS, tags files and makes tombstones, but gets no rule
     digest(SMALL),
   ]);
   const rule = { Status: "Enabled", Expiration: { Days: 30 }, Filter: { Prefix: "tombstone/" } } as const;
-  expect(await codeOf(s3.putBucketLifecycleConfiguration({ Bucket, LifecycleConfiguration: { Rules: [rule] } }))).toBe(
-    "NotImplemented",
-  );
+  await s3.putBucketLifecycleConfiguration({ Bucket, LifecycleConfiguration: { Rules: [rule] } });
+  expect((await s3.headObject({ Bucket, Key: `tombstone/${Key}` })).Expiration).toContain("expiry-date");
 });
 
 // server/storage/files/S3Storage.ts

@@ -87,18 +87,13 @@ test.each([
 });
 
 test.each([
-  ["PUT /docs?lifecycle", 400, [lifecycle(), lifecycle(rule(1, "Perhaps"))]],
+  ["PUT /docs?lifecycle", 400, [lifecycle(), lifecycle(rule(1, "Perhaps")), lifecycle(rule(0)), lifecycle(rule(1.5))]],
   [
     "PUT /docs?lifecycle",
     501,
     [
-      lifecycle(rule(1), rule(2)),
-      lifecycle(rule(0)),
-      lifecycle(rule(1.5)),
       lifecycle(rule(1), "<Other/>"),
-      ...["<Other/>", tag("Prefix", "a"), tag("Filter", tag("Prefix", "a")), tag("Filter", "<Other/>")].map((more) =>
-        lifecycle(rule(1, "Enabled", more)),
-      ),
+      ...["<Other/>", tag("Filter", "<Other/>")].map((more) => lifecycle(rule(1, "Enabled", more))),
     ],
   ],
   [
@@ -144,8 +139,7 @@ test.each([
   for (const body of bodies) expect([body, (await send(request, body)).status]).toEqual([body, status]);
 });
 
-test("a new bucket may have tags, but no object lock", async () => {
-  expect((await send("PUT /new", "", { "x-amz-bucket-object-lock-enabled": "True" })).status).toBe(501);
+test("a new bucket may have tags", async () => {
   const { headers } = await send("PUT /new", tag("CreateBucketConfiguration", tag("Tags", pair("k"))));
   expect(headers).toMatchObject({ location: "/new", "x-amz-bucket-arn": "arn:aws:s3:::new" });
   expect(textsIn(await send("GET /new?tagging"), "Key")).toEqual(["k"]);

@@ -174,10 +174,9 @@ test("BucketOwnerEnforced lets no ACL make a file public", async () => {
   expect((await send("GET", "?ownershipControls")).body).toContain(">ObjectWriter<");
 });
 
-test("versioning can be suspended, but not enabled", async () => {
+test("versioning can be suspended before it was ever enabled", async () => {
   const set = (elements: string) =>
     outcome("PUT", "?versioning", `<VersioningConfiguration>${elements}</VersioningConfiguration>`);
-  expect(await set("<Status>Enabled</Status>")).toBe("NotImplemented");
   expect(await set("<Status>Suspended</Status><MfaDelete>Enabled</MfaDelete>")).toBe("NotImplemented");
   expect([await set(""), (await send("GET", "?versioning")).body.includes("Status")]).toEqual(["MalformedXML", false]);
   expect(await set("<Status>Suspended</Status>")).toBe("ok");

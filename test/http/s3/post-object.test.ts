@@ -144,7 +144,7 @@ it.each<[string, string, Partial<PresignedPostOptions>, Sent]>([
     {},
     { more: { Policy: Buffer.from("{}").toString("base64") } },
   ],
-  ["a field that cask would ignore", "NotImplemented", { Fields: { "x-amz-object-lock-mode": "GOVERNANCE" } }, {}],
+  ["a field that cask would ignore", "NotImplemented", { Fields: { "x-amz-object-lock-event-hold": "ON" } }, {}],
 ])("refuses %s, and stores nothing", async (_what, code, options, sent) => {
   const Key = `refused-${code}`;
   expect((await post({ Key, ...options }, sent)).code).toBe(code);

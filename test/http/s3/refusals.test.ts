@@ -68,11 +68,11 @@ test.each<[string, string, ToSend["headers"]]>([
   ["PUT", "/docs/a?append", {}],
   ["PUT", "/docs/a", { "x-amz-write-offset-bytes": "3" }],
   ["PUT", "/docs/a", { "x-amz-if-match-size": "1" }],
-  ["PUT", "/docs/a", { "x-amz-object-lock-mode": "COMPLIANCE" }],
+  ["PUT", "/docs/a", { "x-amz-object-lock-event-hold": "ON" }],
   ["PUT", "/docs/a", { "x-amz-copy-source-range": "bytes=0-1", "x-amz-copy-source": "/docs/a" }],
   ["GET", "/docs/a", { "x-amz-server-side-encryption-customer-key": "a" }],
   ["PUT", "/docs/a?versionId=1", {}],
-  ["PUT", "/docs/a?retention=1", {}],
+  ["PUT", "/docs/a?restore=1", {}],
   ["DELETE", "/docs/a?acl", {}],
   ["DELETE", "/docs/a?operationOfTomorrow", {}],
   ["PUT", "/docs/a", { "content-range": "bytes 0-1/3" }],
@@ -124,14 +124,9 @@ test("accepts hints, and parameters that get around caches", async () => {
 });
 
 test.each([
-  "<Filter><Tag><Key>a</Key><Value>b</Value></Tag></Filter><Expiration><Days>1</Days></Expiration>",
-  "<Filter><ObjectSizeLessThan>9</ObjectSizeLessThan></Filter><Expiration><Days>1</Days></Expiration>",
-  "<Filter><And><Prefix></Prefix></And></Filter><Expiration><Days>1</Days></Expiration>",
-  "<Filter><Prefix>logs/</Prefix></Filter><Expiration><Days>1</Days></Expiration>",
-  "<Prefix>logs/</Prefix><Expiration><Days>1</Days></Expiration>",
-  "<Prefix></Prefix><Expiration><Date>2030-01-01T00:00:00Z</Date></Expiration>",
+  "<NoncurrentVersionTransition><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionTransition>",
   "<Prefix></Prefix><Expiration><Days>1</Days></Expiration><Transition><Days>1</Days></Transition>",
-])("refuses a lifecycle rule that is not for all files: %s", async (rule) => {
+])("refuses a lifecycle rule with a transition: %s", async (rule) => {
   const body = `<LifecycleConfiguration><Rule><Status>Enabled</Status>${rule}</Rule></LifecycleConfiguration>`;
   expect(await send("PUT", "/docs?lifecycle", { body })).toMatchObject({ code: "NotImplemented" });
   expect(await send("GET", "/docs?lifecycle")).toMatchObject({ code: "NoSuchLifecycleConfiguration" });

@@ -39,13 +39,13 @@ export interface Outcome {
 }
 
 /** Twelve seconds of requests and faults. Then all faults end, and every node must answer again. */
-export async function runSchedule(seed: number): Promise<Outcome> {
+export async function runSchedule(seed: number, Kind = Schedule): Promise<Outcome> {
   const [nodes, quorum] = CONFIGS[seed % CONFIGS.length] as (typeof CONFIGS)[number];
   // With a quorum of more than half and the same members, the default is as strict for clients of S3.
   const isDefault = seed % 4 === 0 && 2 * quorum > nodes;
   const removeEveryMs = [300, 1_500, 5_000][seed % 3] as number;
   const world = new World({ seed, nodes, quorum, staleReads: isDefault ? "auto" : "never", removeEveryMs });
-  const schedule = new Schedule(world, isDefault ? FAULTS : [...FAULTS, ...CHANGES]);
+  const schedule = new Kind(world, isDefault ? FAULTS : [...FAULTS, ...CHANGES]);
   const sent = await schedule.disturb();
   const problem = (await schedule.recover()) ?? world.judge();
   return { problem, log: world.log, sentCount: sent.length, answeredCount: sent.filter(isAnswered).length };
@@ -55,14 +55,14 @@ function isAnswered({ answer }: Sent): boolean {
   return answer !== undefined && !/^[A-Z_]+$/.test(answer ?? "");
 }
 
-class Schedule {
-  private readonly world: World;
+export class Schedule {
+  protected readonly world: World;
   private readonly faults: readonly Fault[];
   private readonly verbs: readonly string[];
   private readonly cuts = new Map<string, { readonly untilMs: number; readonly holds: boolean }>();
   private readonly names = [1, 2].map((count) => ({ name: `n${count}`, sent: [] as Sent[], changes: [] as Sent[] }));
   private readonly used = ["n1", "n2"];
-  private readonly sent: Sent[] = [];
+  protected readonly sent: Sent[] = [];
   private lastValue = 0;
   private lostCount = 0;
   private quorums: { least: number; greatest: number };
@@ -88,11 +88,11 @@ class Schedule {
     };
   }
 
-  private chance(share: number): boolean {
+  protected chance(share: number): boolean {
     return this.world.random.next() < share;
   }
 
-  private pick<T>(list: readonly T[]): T {
+  protected pick<T>(list: readonly T[]): T {
     return list[Math.floor(this.world.random.next() * list.length)] as T;
   }
 
@@ -115,7 +115,7 @@ class Schedule {
     return [...this.sent];
   }
 
-  private act(): void {
+  protected act(): void {
     const [place, host] = [this.pick(this.names), this.pick(this.world.hosts)];
     if (!host.node) return;
     if (place.changes.filter((sent) => !isAnswered(sent)).length >= OPEN_MAX_COUNT) {

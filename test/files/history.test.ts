@@ -1,0 +1,156 @@
+import { openTable } from "../../src/files/directory/table.ts";
+import { LifecycleWorker } from "../../src/files/history/lifecycle.ts";
+import { DAY_MS, type LifecycleRule } from "../../src/files/history/rules.ts";
+import type { NamesNode } from "../support/sim/protocol/names-node.ts";
+import { World } from "../support/sim/protocol/world.ts";
+
+const bucket = "docs";
+
+/** One simulated node, whose clock can skip days. */
+async function start(settings = {}) {
+  const world = new World({ nodes: 1, quorum: 1 });
+  await world.pass(3_000);
+  const host = world.host(1);
+  const node = host.node as NamesNode;
+  const { files, directory, agreement, table } = node;
+  async function run<T>(work: () => Promise<T>): Promise<T> {
+    const running = new Promise<T>((resolve) => node.process.timer(0, () => resolve(work())));
+    let isOver = false;
+    void running.catch(() => undefined).then(() => (isOver = true));
+    while (!isOver) await world.pass(50).then(() => new Promise(setImmediate));
+    return running;
+  }
+  await run(() => files.bucketRequests.set(bucket, { createdMs: 1, ...settings }));
+  const put = (name: string, etag: string, more = {}) => {
+    const file = {
+      bucket,
+      name,
+      type: null,
+      headers: {},
+      metadata: {},
+      expiresMs: null,
+      more: () => ({ etag }),
+      ...more,
+    };
+    return run(async () => (await files.put(file, { sha1: "0".repeat(40) } as never)).version);
+  };
+  const worker = new LifecycleWorker({
+    directory,
+    buckets: files.buckets,
+    agreement,
+    history: files.history,
+    isFirst: () => true,
+  });
+  /** Returns all versions after so many more days. */
+  const after = async (days: number) => {
+    host.wallErrorMs += days * DAY_MS;
+    while ((await run(() => worker.step())) !== "idle");
+    await run(() => node.removal.step(new AbortController().signal));
+    return table.listVersions(bucket, { limit: 1_000 }).files.map(({ name, details }) => details.etag ?? `no ${name}`);
+  };
+  return { files, table, directory, run, put, after };
+}
+
+const rules = (...given: Partial<LifecycleRule>[]) => ({
+  lifecycle: { rules: given.map((rule, i) => ({ id: String(i), isEnabled: true, form: "filter", ...rule })) },
+});
+
+test("a rule ends the files that it names, after the midnight that follows their days", async () => {
+  const { put, after } = await start(
+    rules({ prefix: "logs/", days: 2 }, { tags: [["tmp", "1"]], days: 5 }, { isEnabled: false, days: 1 }),
+  );
+  await put("logs/a", "log");
+  await put("other", "other");
+  await put("tagged", "tagged", { tags: { tmp: "1" } });
+  expect([await after(1.9), await after(1.1), await after(3)]).toEqual([
+    ["log", "other", "tagged"],
+    ["other", "tagged"],
+    ["other"],
+  ]);
+});
+
+test("with versioning, rules add a marker, end old versions and then the marker, but no locked version", async () => {
+  const { put, after, directory } = await start({
+    versioning: "Enabled",
+    objectLock: {},
+    ...rules({ days: 10, oldDays: 2 }),
+  });
+  await put("a", "a1");
+  await put("a", "a2");
+  await put("b", "b1", { retention: { mode: "GOVERNANCE", untilMs: directory.clock.wallMs() + 100 * DAY_MS } });
+  expect(await after(3)).toEqual(["a2", "b1"]);
+  expect(await after(8)).toEqual(["no a", "a2", "no b", "b1"]);
+  expect(await after(3)).toEqual(["no a", "no b", "b1"]);
+  expect(await after(10)).toEqual(["no b", "b1"]);
+  expect([await after(100), await after(1)]).toEqual([["no b"], []]);
+});
+
+test("a rule keeps the newest old versions, also of a name that fills several pages", async () => {
+  const { put, after } = await start({ versioning: "Enabled", ...rules({ oldDays: 1, oldKeptCount: 2 }) });
+  for (let i = 0; i < 230; i++) await put("a", `v${i}`);
+  expect(await after(2)).toEqual(["v229", "v228", "v227"]);
+});
+
+test("a rule ends unfinished uploads", async () => {
+  const { run, after, directory, table } = await start(rules({ prefix: "tmp/", uploadDays: 1 }));
+  for (const name of ["tmp/a", "b"]) {
+    const details = JSON.stringify({ parts: [], sha1: "", modifiedMs: directory.clock.wallMs() - 2 * DAY_MS });
+    await run(() =>
+      directory.write("begin", { id: directory.newId(), bucket, name, expiresMs: null, sizeBytes: -2, details }),
+    );
+  }
+  await after(0);
+  expect(table.uploads(bucket).map(({ name }) => name)).toEqual(["b"]);
+});
+
+test("with versioning, a file whose time is over stays behind a marker", async () => {
+  const { put, after, directory } = await start({ versioning: "Enabled" });
+  await put("a", "old");
+  await put("a", "short", { expiresMs: directory.clock.wallMs() + DAY_MS });
+  expect(await after(2)).toEqual(["no a", "short", "old"]);
+});
+
+test.each([undefined, "Enabled", "Suspended"])(
+  "knows what names showed at each time, with the versioning %s",
+  async (versioning) => {
+    const { files, put, run, directory } = await start({ versioning });
+    const destroyLatest = async () => {
+      const [latest] = (await run(() => files.history.list(bucket, { limit: 1 }))).files;
+      if (latest) await run(() => files.history.change(latest, { kind: "destroy", mayBypass: false }));
+    };
+    const steps = ["1", "2", "delete", "3", "destroy", "destroy", "4", "delete"];
+    const shown = new Map([[directory.clock.wallMs(), undefined as string | undefined]]);
+    for (const step of steps) {
+      await run(async () => undefined);
+      await (step === "delete"
+        ? run(() => files.remove(bucket, "a"))
+        : step === "destroy"
+          ? destroyLatest()
+          : put("a", step));
+      shown.set(directory.clock.wallMs(), files.current(bucket, "a")?.details.etag);
+    }
+    for (const [atMs, etag] of shown) {
+      expect((await run(() => files.history.listAt(bucket, { limit: 9 }, atMs))).files[0]?.details.etag).toBe(etag);
+    }
+  },
+);
+
+test("a list gets the second format with its first version, and does not believe a node that ends old ones", async () => {
+  const { put, table, files, run } = await start();
+  await put("a", "null");
+  const format = () => table.get("PRAGMA user_version")?.["user_version"];
+  expect(format()).toBe(1);
+  await run(() => files.bucketRequests.set(bucket, { versioning: "Enabled" }));
+  const { id } = await put("a", "one");
+  await put("a", "two");
+  expect(format()).toBe(2);
+  const other = openTable(":memory:", "other");
+  const rows = [...table.changes({})].map((row) => (row.id === id ? { ...row, state: "gone" as const } : row));
+  other.transaction(() => other.apply(1, rows, { seen: table.seen(), purged: {}, isComplete: false } as never));
+  expect(other.listVersions(bucket, { limit: 9 }).files.map(({ details }) => details.etag)).toEqual([
+    "two",
+    "one",
+    "null",
+  ]);
+  expect(other.totals()).toEqual([{ bucket, files: 1, bytes: 1, old: { files: 2, bytes: 2 } }]);
+});
