@@ -64,6 +64,7 @@ export class BucketRequests {
       const changes = withRule(buckets.settings(bucket), asked);
       checkHistory(bucket, buckets.settings(bucket), changes);
       if (changes.versioning || changes.objectLock) agreement.assertUpgraded("delete old versions");
+      if (changes.keep) agreement.assertUpgraded("keep files for their own period");
       if (changes.ttlSeconds !== undefined) await endExpired(this.options, bucket, changes.ttlSeconds);
       await buckets.set(bucket, changes);
     };

@@ -33,6 +33,8 @@ export interface BucketSettings extends Versioning {
   /** `BucketOwnerEnforced`: no ACL makes anything public. The others change nothing. */
   readonly ownership?: (typeof OWNERSHIPS)[number] | undefined;
   readonly lifecycle?: Lifecycle | undefined;
+  /** Replaces CASK_FILES_KEEP, unless `seconds` is null. What ended before `sinceMs` may have been removed already. */
+  readonly keep?: { readonly seconds: number | null; readonly sinceMs: number } | undefined;
 }
 
 /** As in S3: `Block…` refuses new ACLs or policies, and the other two switch off those that exist. */
@@ -93,6 +95,7 @@ export const DEFAULTS: BucketSettings = {
 
 const PREFIX = "buckets/";
 const QUOTA = "bucket-quota/";
+const KEEP = "bucket-keep/";
 const TTL = "bucket-ttl/";
 const MAX_BYTES = "bucket-max-bytes/";
 
@@ -109,6 +112,7 @@ const OWN_ROWS: readonly SettingsRow[] = [
   ["bucket-lifecycle/", ["lifecycle"]],
   ["bucket-tags/", ["tags"]],
   [QUOTA, ["quotaBytes"]],
+  [KEEP, ["keep"]],
 ];
 
 /**
@@ -121,6 +125,9 @@ const MIRRORED_ROWS: readonly SettingsRow[] = [
   ["bucket-cors/", ["cors"]],
 ];
 
+/** Those whom these settings limit may delete the bucket, so the settings outlive it. */
+const LASTING = [QUOTA, KEEP];
+
 const COMMON = ["ttlSeconds", "maxBytes", "createdMs", "cors"] as const;
 
 /** The latest time at which a file may expire: the end of the year 9999. */
@@ -130,7 +137,7 @@ export const EXPIRY_MAX_MS = Date.UTC(10_000, 0) - 1;
 const KNOWN_MAX_COUNT = 10_000;
 
 /** A thousand years. */
-const TTL_MAX_SECONDS = 31_557_600_000;
+export const TTL_MAX_SECONDS = 31_557_600_000;
 
 interface StoredSettings extends BucketSettings {
   /** The time to live applies to all files, not only to those that were stored after it was set. */
@@ -160,6 +167,12 @@ export class Buckets {
     return [...new Set([...this.list(), ...this.withRow(QUOTA)])].sort();
   }
 
+  /** Returns the buckets that have their own period for keeping, with that period. */
+  ownKeepMs(): Map<string, number> {
+    const periods = this.withRow(KEEP).map((bucket) => [bucket, this.stored(bucket).keep?.seconds ?? null] as const);
+    return new Map(periods.flatMap(([bucket, seconds]) => (seconds === null ? [] : [[bucket, 1_000 * seconds]])));
+  }
+
   private withRow(prefix: string): string[] {
     const { files } = this.directory.table.list(SYSTEM_BUCKET, { prefix, limit: Number.MAX_SAFE_INTEGER });
     return files.map(({ name }) => name.slice(prefix.length));
@@ -172,7 +185,7 @@ export class Buckets {
 
   /** Whether anybody has set anything except the quota, also if that was the default. */
   hasSettings(bucket: string): boolean {
-    const prefixes = [PREFIX, ...OWN_ROWS.map(([prefix]) => prefix).filter((prefix) => prefix !== QUOTA)];
+    const prefixes = [PREFIX, ...OWN_ROWS.map(([prefix]) => prefix).filter((prefix) => !LASTING.includes(prefix))];
     return prefixes.some((prefix) => this.row(prefix, bucket) !== null);
   }
 
@@ -194,13 +207,11 @@ export class Buckets {
     return Math.min(this.directory.clock.wallMs(), ...times.filter((ms) => ms !== null));
   }
 
-  /**
-   * Forgets the settings of a bucket, also those that only a node knows which is away. The quota stays: those
-   * whom it limits may delete the bucket.
-   */
+  /** Forgets the settings of a bucket, also those that only a node knows which is away. */
   async remove(bucket: string): Promise<void> {
     for (const [prefix] of [...OWN_ROWS, [PREFIX], ...MIRRORED_ROWS]) {
-      if (prefix !== QUOTA) await this.directory.write("hide", SYSTEM_BUCKET, prefix + bucket, this.directory.newId());
+      if (!LASTING.includes(prefix))
+        await this.directory.write("hide", SYSTEM_BUCKET, prefix + bucket, this.directory.newId());
     }
   }
 
@@ -241,7 +252,7 @@ export class Buckets {
   }
 
   /** A faster `settings`, for each request. */
-  history(bucket: string): Pick<BucketSettings, "versioning" | "objectLock" | "lifecycle"> {
+  history(bucket: string): Pick<BucketSettings, "versioning" | "objectLock" | "lifecycle" | "keep"> {
     return this.stored(bucket);
   }
 

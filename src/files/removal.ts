@@ -64,7 +64,7 @@ export class Removal {
   }
 
   async step(signal: AbortSignal): Promise<StepResult> {
-    const { directory, agreement, keepMs, purgeAfterMs = PURGE_AFTER_MS } = this.options;
+    const { directory, agreement, buckets, keepMs, purgeAfterMs = PURGE_AFTER_MS } = this.options;
     // An older list may name blobs that are allowed again.
     this.hasCaughtUp ||= agreement.isComplete && (await agreement.isCurrent());
     if (!this.hasCaughtUp) return { afterMs: CATCH_UP_RETRY_MS };
@@ -77,8 +77,9 @@ export class Removal {
     // After damage to its disk, a node may find replicas again that it had deleted.
     if (!this.isChecked) this.isChecked = await this.removeReplicas(directory.table.deletedBlobs(), signal);
     const ended = mayEnd ? await this.endFiles(nowMs) : 0;
-    const removed = await this.removeBytes(nowMs - keepMs, signal);
-    const purged = await directory.write("purge", nowMs - keepMs - purgeAfterMs, agreement.stable(), BATCH_COUNT);
+    const removed = await this.removeBytes(nowMs, signal);
+    const longestMs = Math.max(keepMs, ...buckets.ownKeepMs().values());
+    const purged = await directory.write("purge", nowMs - longestMs - purgeAfterMs, agreement.stable(), BATCH_COUNT);
     return Math.max(ended, removed, purged) >= BATCH_COUNT ? "busy" : "idle";
   }
 
@@ -121,14 +122,18 @@ export class Removal {
     return purge === null ? 0 : Math.min(purge.changedMs, (purge.details.shownMs ?? 0) + PURGE_SPREADS_MS);
   }
 
-  private async removeBytes(keptMs: number, signal: AbortSignal): Promise<number> {
-    const { directory, agreement } = this.options;
+  private async removeBytes(nowMs: number, signal: AbortSignal): Promise<number> {
+    const { directory, agreement, buckets, keepMs } = this.options;
+    const keptMs = nowMs - Math.min(keepMs, ...buckets.ownKeepMs().values());
     const purgedMs = this.purgedMs();
     // Other nodes may know of a running backup, and may have completed an upload just before they saw its end.
     if (directory.table.hasEnded(Math.max(keptMs, purgedMs))) await agreement.fetchFromAll();
-    const untilMs = Math.min(keptMs, new Backups(directory).heldSinceMs());
+    const heldMs = new Backups(directory).heldSinceMs();
+    const untilMs = (periodMs: number) => Math.min(nowMs - periodMs, heldMs);
+    const byBucket = new Map([...buckets.ownKeepMs()].map(([bucket, periodMs]) => [bucket, untilMs(periodMs)]));
+    const until = byBucket.size === 0 ? untilMs(keepMs) : { ms: untilMs(keepMs), byBucket };
     const stable = directory.table.hasOpenProposal() ? {} : agreement.stable();
-    const versions = await directory.write("beginRemoval", untilMs, BATCH_COUNT, purgedMs, stable);
+    const versions = await directory.write("beginRemoval", until, BATCH_COUNT, purgedMs, stable);
     const removed: string[] = [];
     for (const { id, details } of versions) {
       const keys = details.parts.map(({ key }) => key);

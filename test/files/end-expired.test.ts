@@ -68,7 +68,10 @@ test("does not date a file by the id of an upload that failed", async () => {
 });
 
 test("a file is over at its millisecond, and a rule of an older version spares older files", () => {
-  const expiry = new Expiry({ rule: () => ({ ttlSeconds: 2, isForAll: false }) }, { certainMs: () => 2_005 });
+  const expiry = new Expiry(
+    { rule: () => ({ ttlSeconds: 2, isForAll: false }), history: () => ({}) },
+    { certainMs: () => 2_005 },
+  );
   const files = [{ modifiedMs: 5, shownMs: 5 }, { modifiedMs: 6, shownMs: 6 }, { modifiedMs: 5 }];
   expect(files.map((details) => expiry.isOver(stub({ expiresMs: null, details })))).toEqual([true, false, false]);
 });

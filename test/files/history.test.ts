@@ -154,3 +154,15 @@ test("a list gets the second format with its first version, and does not believe
   ]);
   expect(other.totals()).toEqual([{ bucket, files: 1, bytes: 1, old: { files: 2, bytes: 2 } }]);
 });
+
+test("a bucket keeps replaced files for its own period, also if it is deleted", async () => {
+  const { put, after, table, files, run } = await start({ keep: { seconds: 3 * 86_400, sinceMs: 0 } });
+  const replaced = [await put("a", "1"), await put("a", "1", { bucket: "other" })];
+  await run(() => Promise.all([files.remove(bucket, "a"), files.remove("other", "a")]));
+  await run(() => files.bucketRequests.remove(bucket));
+  const areRemoved = () => replaced.map(({ details }) => details.parts.every(({ key }) => table.isDeleted(key)));
+  expect([await after(2).then(areRemoved), await after(2).then(areRemoved)]).toEqual([
+    [false, true],
+    [true, true],
+  ]);
+});

@@ -67,6 +67,7 @@ function setUp() {
     settings: returning({ maxBytes: null }),
     list: () => ["docs"],
     history: () => ({}),
+    ownKeepMs: () => new Map(),
     hasVersioning: () => false,
     isPublic: () => false,
     checkQuota: jest.fn(),

@@ -236,6 +236,7 @@ describe("a step of the removal", () => {
         directory: { table, clock, write: (name: string, ...args: unknown[]) => steps.take(name, args, 0) },
         buckets: {
           list: () => ["docs"],
+          ownKeepMs: () => new Map(),
           rule: () => ({ ttlSeconds: 2, isForAll: true }),
           settings: () => ({ maxBytes: 9 }),
         },

@@ -122,13 +122,13 @@ function partsOf(db: SqliteFile, uploadId: string, state: number): FileVersion[]
 }
 
 /**
- * Returns versions that were gone by `untilMs` and whose bytes this node must remove. From then
+ * Returns versions that were gone by a time, which some buckets have of their own, and whose bytes this node must remove. From then
  * on, `isDeleted` is true for their blobs. `purgedMs`: an operator purged what was gone by then. That
  * spares the marks of deletions, which keep late uploads hidden. `settled`: changes that no member can undo.
  */
 export function beginRemoval(
   db: SqliteFile,
-  untilMs: number,
+  until: number | { readonly ms: number; readonly byBucket: ReadonlyMap<string, number> },
   limit: number,
   purgedMs = 0,
   settled: Vector = {},
@@ -141,14 +141,19 @@ export function beginRemoval(
   }
   const isDue = `changed_ms <= ? AND (changed_ms <= ? OR size <> ${HIDDEN})`;
   const limits = [nowMs - COMPLETION_RETRY_MAX_MS, JSON.stringify(settled)];
-  const rows = db.all(
-    `SELECT * FROM versions WHERE ${unremoved} AND ${isDue} AND NOT ${IS_NEEDED_PART} AND NOT ${mayReturn("versions")} LIMIT ?`,
-    Math.max(untilMs, purgedMs),
-    untilMs,
-    ...limits,
-    ...limits,
-    limit,
-  );
+  const select = `SELECT * FROM versions INDEXED BY unremoved WHERE ${unremoved} AND bucket = ? AND ${isDue}
+    AND NOT ${IS_NEEDED_PART} AND NOT ${mayReturn("versions")} LIMIT ?`;
+  const next = (after: string) =>
+    `SELECT min(bucket) AS bucket FROM versions INDEXED BY unremoved WHERE ${unremoved} AND ${after}`;
+  const rows: Row[] = [];
+  let bucket = db.get(next("TRUE"))?.["bucket"];
+  while (typeof bucket === "string" && rows.length < limit) {
+    const untilMs = typeof until === "number" ? until : (until.byBucket.get(bucket) ?? until.ms);
+    rows.push(
+      ...db.all(select, bucket, Math.max(untilMs, purgedMs), untilMs, ...limits, ...limits, limit - rows.length),
+    );
+    bucket = db.get(next("bucket > ?"), bucket)?.["bucket"];
+  }
   const versions = rows.flatMap((row) => withRemovable(db, withIntactParts(row)));
   for (const { key } of versions.flatMap(({ details }) => details.parts)) {
     db.run("INSERT OR IGNORE INTO deleted_blobs VALUES (?, ?)", key, nowMs);

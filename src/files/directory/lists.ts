@@ -157,30 +157,6 @@ export function deletedVersion(db: SqliteFile, bucket: string, name: string): Fi
   return row ? parsed(db, row) : null;
 }
 
-/** Lists what the names showed last that show nothing now, if the bytes are still kept. */
-export function listDeleted(
-  db: SqliteFile,
-  bucket: string,
-  { prefix = "", from = "", inSteps = false, limit }: ListOptions,
-): Listing {
-  const files: FileVersion[] = [];
-  let [chars, last] = [0, ""];
-  try {
-    const range = { bucket, from: from > prefix ? from : prefix, end: after(prefix) ?? new Uint8Array() };
-    for (const row of db.iterateNamed(DELETED, range)) {
-      if (row["name"] === last) continue;
-      if (files.length === limit || (inSteps && chars > STEP_CHARS))
-        return { files, folders: [], next: `${last}\0`, last };
-      chars += (row["details"] as string).length + ROW_CHARS;
-      files.push(versionOf(row, withoutParts(row["details"] as string)));
-      last = row["name"] as string;
-    }
-  } catch (error) {
-    throw db.problem(error);
-  }
-  return { files, folders: [], next: null, last };
-}
-
 /** Returns the keys of the blobs that are kept for versions which their names do not show, in steps. */
 export function* endedBlobs(db: SqliteFile): Generator<Key[]> {
   const sets = [
@@ -294,23 +270,14 @@ const FIND = `SELECT id, changed_ms, expires_ms, size, details FROM versions WHE
 /** Orders ended versions of a name by the time when it began to show them. */
 const SHOWN_AT = "printf('%015d', ifnull(details ->> '$.shownMs', 0)) || id";
 
-/** Of ended versions or of kept ones, the last of each name that shows nothing. */
-const lastOf = (set: string) => `SELECT *, max(${SHOWN_AT}) FROM versions AS ended INDEXED BY ${set}
-  AND size >= 0 AND bucket = :bucket AND name >= :from AND name < :end
-  AND NOT EXISTS (SELECT 1 FROM versions INDEXED BY live WHERE ${COUNTED} AND bucket = ended.bucket AND name = ended.name)
-  GROUP BY name`;
-
-const DELETED = `${lastOf(`kept WHERE state = ${KEPT}`)} UNION ALL
-  ${lastOf(`deleted_names WHERE state = ${GONE} AND removed = 0`)} ORDER BY name`;
-
 const ALL = `SELECT * FROM versions INDEXED BY live WHERE state = ${LIVE} ORDER BY bucket, name, id DESC`;
 
 const LIST = `SELECT id, name, changed_ms, expires_ms, size, details FROM versions
   WHERE state = ${LIVE} AND bucket = ? AND name >= ? AND name < ? ORDER BY name, id DESC`;
 
 /** One step of a list reads so much. Each row counts as `ROW_CHARS` more than it has. */
-const STEP_CHARS = 750_000;
-const ROW_CHARS = 1_000;
+export const STEP_CHARS = 750_000;
+export const ROW_CHARS = 1_000;
 
 const never = () => false;
 

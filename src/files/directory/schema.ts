@@ -149,6 +149,7 @@ export const SCHEMA = `
   CREATE INDEX IF NOT EXISTS gone ON versions (removed, changed_ms) WHERE state = ${GONE};
   CREATE INDEX IF NOT EXISTS kept ON versions (bucket, name, ${RANK}) WHERE state = ${KEPT};
   CREATE INDEX IF NOT EXISTS kept_null ON versions (bucket, name) WHERE state = ${KEPT} AND ${IS_NULL_VERSION};
+  CREATE INDEX IF NOT EXISTS unremoved ON versions (bucket, changed_ms) WHERE state = ${GONE} AND removed = 0;
   DROP INDEX IF EXISTS oldest;
   CREATE INDEX IF NOT EXISTS by_age ON versions (bucket, ${MODIFIED}) WHERE ${FOLLOWS_RULE};
   CREATE INDEX IF NOT EXISTS least_used ON versions (bucket, ${LAST_USE}) WHERE ${COUNTED};

@@ -27,7 +27,7 @@ import {
   isDeleted,
   purge,
 } from "./ending.ts";
-import { listAt, listChanges, listReplaced, listVersions, nullVersion } from "./history/versions.ts";
+import { listAt, listChanges, listDeleted, listReplaced, listVersions, nullVersion } from "./history/versions.ts";
 import {
   allShown,
   buckets,
@@ -39,7 +39,6 @@ import {
   knownDeletion,
   leastUsedMs,
   list,
-  listDeleted,
   liveIds,
   totals,
   uploads,

@@ -63,7 +63,7 @@ export class History {
       this.options.directory.table.listAt(bucket, { ...this.at(atMs), prefix: name, limit: 1, withParts: true });
     const [found] = (await this.read({ bucket, name }, step)).files;
     if (found?.name === name) return found;
-    const why = atMs < this.keptSinceMs() ? ", or its bytes are not kept any more" : "";
+    const why = atMs < this.keptSinceMs(bucket) ? ", or its bytes are not kept any more" : "";
     throw new CaskError("NOT_FOUND", `${bucket} had no file with this name at that time${why}`);
   }
 
@@ -98,17 +98,26 @@ export class History {
   /** Lists the names that show something else than at a time. */
   listChanges(bucket: string, query: ListQuery, atMs: number): Promise<Listing<ChangedFile>> {
     const isExpired = (file: FileVersion) => this.expiry.isOver(file);
-    const since = () => ({ ...this.at(atMs), isExpired, isKept: atMs >= this.keptSinceMs() });
+    const since = () => ({ ...this.at(atMs), isExpired, isKept: atMs >= this.keptSinceMs(bucket) });
     return this.page(bucket, query, (rest) =>
       this.options.directory.table.listChanges(bucket, { ...rest, ...since() }),
     );
   }
 
+  /** How long the bytes of replaced and deleted files are kept. `seconds`: the bucket's own period. */
+  keepMs(bucket: string, seconds = this.options.buckets.history(bucket).keep?.seconds ?? null): number {
+    return seconds === null ? this.options.keepMs : 1_000 * seconds;
+  }
+
   /** What was replaced or deleted before this time may be gone. */
-  keptSinceMs(): number {
-    const { directory, keepMs } = this.options;
+  keptSinceMs(bucket: string): number {
+    const { directory, buckets } = this.options;
     const purgedMs = directory.table.find(SYSTEM_BUCKET, PURGED_FILES)?.changedMs ?? 0;
-    return Math.max(directory.clock.wallMs() - keepMs, purgedMs);
+    return Math.max(
+      directory.clock.wallMs() - this.keepMs(bucket),
+      purgedMs,
+      buckets.history(bucket).keep?.sinceMs ?? 0,
+    );
   }
 
   /** Returns all versions of a bucket that this node knows, page by page. */

@@ -52,7 +52,7 @@ export async function listHistory(
     if (query.has("versions")) return history.list(bucket, { ...some, below, withEnded: true });
     return history[query.has("changes") ? "listChanges" : "listAt"](bucket, some, timeIn(query));
   };
-  const times = { now: isoOf(context.files.backups.wallMs()), kept_since: isoOf(history.keptSinceMs()) };
+  const times = { now: isoOf(context.files.backups.wallMs()), kept_since: isoOf(history.keptSinceMs(bucket)) };
   const from = below ? after : nameAfter(after, prefix, delimiter);
   const visible = access.visibleNames(access.keyFor(req), bucket, "inspect");
   const { files, folders, next, last } = await visible.list(all, { prefix, delimiter, from, limit });

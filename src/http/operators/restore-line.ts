@@ -76,6 +76,7 @@ const SETTINGS: Record<keyof BucketSettings, Check> = {
   ownership: optional((value) => OWNERSHIPS.some((each) => each === value)),
   versioning: optional((value) => value === "Enabled" || value === "Suspended"),
   objectLock: optional(fields({ byDefault: optional(fields({ mode: isMode, days: isCount, years: isCount })) })),
+  keep: optional(fields({ seconds: orNull(isNumber), sinceMs: isNumber })),
   lifecycle: optional(fields({ rules: listOf(fields(LIFECYCLE_RULE)), minimumSize: optional(isHeaderValue) })),
 };
 

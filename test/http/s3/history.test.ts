@@ -1,4 +1,4 @@
-import { S3 } from "@aws-sdk/client-s3";
+import { type ListObjectVersionsOutput, S3 } from "@aws-sdk/client-s3";
 import { Upload } from "@aws-sdk/lib-storage";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
 import { codeOf, s3ClientFor } from "../../support/s3/s3-client.ts";
@@ -41,8 +41,8 @@ async function bucket(kind: "versioned" | "locked" | "plain" = "versioned") {
   };
 }
 
-function http(method: string, path: string, body?: object) {
-  const headers = { authorization: "Bearer secret-of-boss", "content-type": "application/json" };
+function http(method: string, path: string, body?: object, key = "boss") {
+  const headers = { authorization: `Bearer secret-of-${key}`, "content-type": "application/json" };
   return fetch(node.url + path, { method, headers, body: body ? JSON.stringify(body) : null });
 }
 
@@ -86,7 +86,12 @@ describe("versions", () => {
     for (const name of ["a", "a", "a", "b/1", "b/2", "c", "c"]) made.push(await put("x", { Key: name }));
     const seen: unknown[] = [];
     for (let markers: object | null = {}; markers; ) {
-      const page = await writer.listObjectVersions({ Bucket, MaxKeys: 2, Delimiter: "/", ...markers });
+      const page: ListObjectVersionsOutput = await writer.listObjectVersions({
+        Bucket,
+        MaxKeys: 2,
+        Delimiter: "/",
+        ...markers,
+      });
       seen.push(
         ...(page.Versions ?? []).map(({ VersionId }) => VersionId),
         ...(page.CommonPrefixes ?? []).map(({ Prefix }) => Prefix),
@@ -139,6 +144,17 @@ describe("versions", () => {
     expect(await codeOf(put("1234"))).toBe("");
     expect((await http("PUT", `/files/${Bucket}/`, { max_bytes: 1 })).status).toBe(412);
   });
+});
+
+test("only an administrator shortens the period for which a bucket keeps its past", async () => {
+  const set = async (keep: unknown, key: string) => (await http("PUT", "/files/period/", { keep }, key)).status;
+  expect([
+    await set(1e6, "writer"),
+    await set(9e5, "writer"),
+    await set(null, "writer"),
+    await set(-1, "boss"),
+  ]).toEqual([200, 403, 403, 400]);
+  expect(await (await http("PUT", "/files/period/", { keep: 60 })).json()).toMatchObject({ keep: 60 });
 });
 
 describe("object lock", () => {

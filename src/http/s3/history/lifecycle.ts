@@ -27,7 +27,7 @@ const CONDITIONS = ["Prefix", "Tag", "ObjectSizeGreaterThan", "ObjectSizeLessTha
 export function expirationOf({ context }: S3Exchange, file: FileVersion): Record<string, string> {
   if (file.expiresMs === null) return {};
   const due = expiryByRules(context.files.buckets.history(file.bucket).lifecycle?.rules ?? [], file);
-  const id = due?.atMs === file.expiresMs ? due.id.replaceAll(/[^ !#$&-~]/gu, encodeURIComponent) : TTL_ID;
+  const id = due && due.atMs === file.expiresMs ? due.id.replaceAll(/[^ !#$&-~]/gu, encodeURIComponent) : TTL_ID;
   return { "x-amz-expiration": `expiry-date="${httpDate(file.expiresMs)}", rule-id="${id}"` };
 }
 
