@@ -133,6 +133,33 @@ test.each(["part", "adder"] as const)("%s can't use the forms that change a buck
   expect(await statusOf(http(who, "POST /files/", "bucket=docs", FORM))).toBe(403);
 });
 
+test("the past needs the same rights as the present", async () => {
+  const now = `as_of=${new Date(Date.now() + 1_000).toISOString()}`;
+  const listed = async (who: Who, query: string): Promise<{ name: string; version_id: string }[]> =>
+    JSON.parse((await http(who, `GET /files/docs/?${query}`)).body).files;
+  for (const query of ["versions", now, "as_of=2020-01-01&changes"]) {
+    const names = (await listed("part", query)).map(({ name }) => name);
+    expect(names).toEqual(expect.arrayContaining(INSIDE));
+    expect(names.filter((name) => OUTSIDE.includes(name))).toEqual([]);
+    expect(await statusOf(http("part", `GET /files/docs/?${query}&prefix=uploads-old/`))).toBe(403);
+  }
+  const ids = new Map((await listed("boss", now)).map(({ name, version_id }) => [name, version_id]));
+  for (const name of OUTSIDE) {
+    const [own, other, id] = ["/files/docs/uploads/a", `/files/docs/${encoded(name)}`, ids.get(name)];
+    const lines = [`GET ${other}?${now}`, `GET ${other}?version_id=${id}`, `POST ${other}?restore=${id}`];
+    const underOwnName = [`GET ${own}?version_id=${id}`, `POST ${own}?restore=${id}`];
+    const statuses = await Promise.all([...lines, ...underOwnName].map((line) => statusOf(http("part", line))));
+    expect(statuses).toEqual([403, 403, 403, 404, 404]);
+    expect(await statusOf(s3("part", `GET /docs/uploads/a?versionId=${id}`))).toBe(404);
+  }
+  const restore = (who: Who, name: string) => statusOf(http(who, `POST /files/docs/${name}?restore=${ids.get(name)}`));
+  expect([
+    await restore("part", "public/a"),
+    await restore("adder", "hidden"),
+    await restore("part", "uploads/a"),
+  ]).toEqual([403, 403, 200]);
+});
+
 describe("a key for prefixes", () => {
   test("changes files through HTTP only where it may write", async () => {
     for (const name of [...OUTSIDE, "public/a"]) {

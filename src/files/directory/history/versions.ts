@@ -76,7 +76,7 @@ function greatestNull(db: SqliteFile, sets: readonly string[], named: { bucket: 
 
 /** Lists what the names showed last that show nothing now, if the bytes are still kept. */
 export function listDeleted(db: SqliteFile, bucket: string, options: ListOptions): Listing {
-  return listFormer(db, bucket, { ...options, delimiter: "" }, false);
+  return listFormer(db, bucket, { inSteps: false, ...options, delimiter: "" }, false);
 }
 
 /** Lists, for each name that shows a file, the last other one whose bytes are kept. */
@@ -157,7 +157,7 @@ function listNames<T extends FileVersion>(
   db: SqliteFile,
   bucket: string,
   sets: readonly string[],
-  { prefix = "", delimiter = "", from = "", limit, withParts = false }: ListOptions,
+  { prefix = "", delimiter = "", from = "", limit, withParts = false, inSteps = true }: ListOptions,
   entriesOf: (name: string, parse: Parse) => Iterable<T>,
 ): Listing<T> {
   const range = "bucket = :bucket AND name >= :from AND name < :end ORDER BY name LIMIT 1";
@@ -184,7 +184,7 @@ function listNames<T extends FileVersion>(
   };
   let next: string | null = Buffer.compare(Buffer.from(from), Buffer.from(prefix)) > 0 ? from : prefix;
   try {
-    for (let count = 0; next !== null && count < STEP_COUNT && chars <= STEP_CHARS; count++) {
+    for (let count = 0; next !== null && (!inSteps || (count < STEP_COUNT && chars <= STEP_CHARS)); count++) {
       const [first]: Iterable<Row> = db.iterateNamed(sql, { bucket, from: next, end });
       const name = (first?.["name"] ?? null) as string | null;
       next = name === null ? null : add(name);
