@@ -140,7 +140,7 @@ test("the past needs the same rights as the present", async () => {
   for (const query of ["versions", now, "as_of=2020-01-01&changes"]) {
     const names = (await listed("part", query)).map(({ name }) => name);
     expect(names).toEqual(expect.arrayContaining(INSIDE));
-    expect(names.filter((name) => OUTSIDE.includes(name))).toEqual([]);
+    expect(names.filter((name) => !/^(uploads|public|deep.er)\//.test(name))).toEqual([]);
     expect(await statusOf(http("part", `GET /files/docs/?${query}&prefix=uploads-old/`))).toBe(403);
   }
   const ids = new Map((await listed("boss", now)).map(({ name, version_id }) => [name, version_id]));
