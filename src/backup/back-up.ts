@@ -4,6 +4,7 @@ import { RateLimit } from "../core/async/rate-limit.ts";
 import { Semaphore } from "../core/async/semaphore.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { hexOf, type Key } from "../core/key.ts";
+import { HIDDEN } from "../files/directory/schema.ts";
 import type { FilePart } from "../files/file-version.ts";
 import { formatCount } from "../http/html.ts";
 import type { BackupLine } from "../http/operators/backup.ts";
@@ -19,8 +20,8 @@ import { FormerParts } from "./history/former-parts.ts";
 import { nextHeader } from "./history/next-header.ts";
 import { inOrder, weightOfSize } from "./in-order.ts";
 import { Lock, STALE_MS } from "./lock.ts";
-import { type ListedFile, savedFormOf } from "./restoring/current-files.ts";
-import { type Saved, type SavedFile, snapshotName, snapshotPath, writeSnapshot } from "./snapshot.ts";
+import { type ListedFile, savedFormOf, savedVersionOf } from "./restoring/current-files.ts";
+import { type Saved, type SavedFile, type SavedOld, snapshotName, snapshotPath, writeSnapshot } from "./snapshot.ts";
 import { plainFetch } from "./streams/plain-fetch.ts";
 import { resumed } from "./streams/resumed.ts";
 import type { Target } from "./target.ts";
@@ -49,6 +50,8 @@ export interface BackupOptions extends Pick<AnnouncementOptions, "everySeconds" 
 export interface BackupResult {
   readonly snapshot: string;
   readonly files: number;
+  /** Old versions and delete markers. Missing if there are none. */
+  readonly old?: number;
   readonly blobs: number;
   /** New contents. */
   readonly sent: number;
@@ -136,6 +139,7 @@ class Backup {
     const { totals, contents, problems } = this;
     return {
       files: totals.files,
+      ...(totals.old > 0 && { old: totals.old }),
       blobs: totals.blobs.count,
       problems,
       sent: contents.sentCount,
@@ -145,12 +149,21 @@ class Backup {
 
   /** Returns the lines of the snapshot. The target has the contents of each. */
   async *saved(names: AsyncIterable<BackupLine>, blobs: KeyTable): AsyncGenerator<Saved> {
+    const versioned = new Set<string>();
     const work = async (line: BackupLine): Promise<Saved | null> => {
       if ("accessKey" in line) return line;
-      if ("settings" in line) return { bucket: line.bucket, settings: line.settings };
-      return "file" in line ? this.saveFile(line.file, blobs) : null;
+      if ("settings" in line) {
+        if (line.settings.versioning) versioned.add(line.bucket);
+        return { bucket: line.bucket, settings: line.settings };
+      }
+      if ("old" in line) return this.saveOld(line.old, blobs);
+      if (!("file" in line)) return null;
+      const saved = await this.saveFile(line.file, blobs);
+      const hasVersion = versioned.has(line.file.bucket) || line.file.details.isVersioned;
+      return saved && hasVersion ? { ...saved, version: savedVersionOf(line.file) } : saved;
     };
-    const weightOf = (line: BackupLine) => weightOfSize("file" in line ? line.file.sizeBytes : 0);
+    const weightOf = (line: BackupLine) =>
+      weightOfSize("file" in line ? line.file.sizeBytes : "old" in line ? Math.max(0, line.old.sizeBytes) : 0);
     for await (const saved of inOrder(names, FILES_CONCURRENCY, work, weightOf)) {
       this.options.signal?.throwIfAborted();
       if (saved) this.totals.add(saved);
@@ -166,8 +179,15 @@ class Backup {
     }
   }
 
+  private async saveOld(listed: ListedFile, blobs: KeyTable): Promise<SavedOld | null> {
+    const [{ id, bucket, name }, version] = [listed, savedVersionOf(listed)];
+    if (listed.sizeBytes === HIDDEN) return { old: { bucket, name }, id, contents: [], version };
+    const saved = await this.saveFile(listed, blobs, ` (version ${id})`);
+    return saved && { old: saved.file, id, contents: saved.contents, version };
+  }
+
   /** Returns null if the bytes can't be read. Removes the blobs of the file from `blobs`. */
-  private async saveFile(file: ListedFile, blobs: KeyTable): Promise<SavedFile | null> {
+  private async saveFile(file: ListedFile, blobs: KeyTable, detail = ""): Promise<SavedFile | null> {
     const { id, bucket, name, details } = file;
     for (const { key } of details.parts) blobs.delete(key);
     try {
@@ -180,7 +200,7 @@ class Backup {
       for await (const content of inOrder(details.parts.entries(), PARTS_CONCURRENCY, save)) contents.push(content);
       return { file: savedFormOf(file), id, contents };
     } catch (error) {
-      this.note(`${bucket}/${name}`, error);
+      this.note(`${bucket}/${name}${detail}`, error);
       return null;
     }
   }

@@ -96,5 +96,6 @@ async function eachLine(target: Target, name: string, use: (saved: Saved) => voi
 }
 
 function shown(saved: Saved): string {
+  if ("old" in saved) return `${saved.old.bucket}/${saved.old.name} (version ${saved.id})`;
   return "file" in saved ? `${saved.file.bucket}/${saved.file.name}` : "a blob";
 }

@@ -14,8 +14,19 @@ import { ClusterLists, type LostVersions } from "./cluster-lists.ts";
 import { readContent } from "./contents.ts";
 import { findSnapshot } from "./history/find-snapshot.ts";
 import { inOrder, weightOfSize } from "./in-order.ts";
-import { CurrentFiles, type ListedFile, savedFormOf } from "./restoring/current-files.ts";
+import { hashesIn } from "./keep.ts";
+import { CurrentFiles, type ListedFile, savedFormOf, savedVersionOf } from "./restoring/current-files.ts";
 import { CurrentSettings } from "./restoring/current-settings.ts";
+import {
+  byName,
+  type ListedName,
+  listedNames,
+  type Outcome,
+  PresentVersions,
+  restoredFormOf,
+  restoreVersions,
+  type SavedName,
+} from "./restoring/versions.ts";
 import { readSnapshot, type Saved, type SavedBucket, type SavedFile, type SavedKey, sizeOf } from "./snapshot.ts";
 import { paced } from "./streams/paced.ts";
 import { plainFetch } from "./streams/plain-fetch.ts";
@@ -52,7 +63,7 @@ export interface RestoreOptions {
 
 export interface RestoreResult {
   readonly snapshot: string;
-  /** Files, blobs and access keys. */
+  /** Files, old versions, delete markers, blobs and access keys. */
   readonly restored: number;
   /** The cluster had them already. */
   readonly unchanged: number;
@@ -63,10 +74,8 @@ export interface RestoreResult {
   readonly problems: number;
 }
 
-type Outcome = Exclude<keyof RestoreResult, "snapshot">;
-
 interface Step {
-  readonly run: () => Promise<Outcome | null>;
+  readonly run: () => Promise<Outcome | readonly Outcome[] | null>;
   readonly sizeBytes?: number;
 }
 
@@ -86,7 +95,13 @@ export async function restore(options: RestoreOptions): Promise<RestoreResult> {
     const { name: snapshot, lines } = await findSnapshot(target, { wanted, volumes, read, onDamaged, onNote });
     const names = await lists.names();
     const [settings, blobs, lost] = [await CurrentSettings.read(names), await lists.blobs(), await lists.lost()];
-    const cluster = { files: new CurrentFiles(names), settings, blobs, lost };
+    const cluster = {
+      files: new CurrentFiles(names),
+      names: new CurrentFiles(listedNames(names)),
+      settings,
+      blobs,
+      lost,
+    };
     const counts = await new Restore({ ...options, clock }, cluster).run(lines);
     return { snapshot, ...counts, problems: counts.problems + damaged };
   });
@@ -95,6 +110,7 @@ export async function restore(options: RestoreOptions): Promise<RestoreResult> {
 /** What the cluster has before the restore. */
 interface Current {
   readonly files: CurrentFiles;
+  readonly names: CurrentFiles<ListedName>;
   readonly settings: CurrentSettings;
   readonly blobs: KeyTable;
   readonly lost: LostVersions;
@@ -103,6 +119,9 @@ interface Current {
 class Restore {
   private readonly options: RestoreOptions;
   private readonly current: CurrentFiles;
+  private readonly names: CurrentFiles<ListedName>;
+  /** Buckets that lack the settings for their versions. */
+  private readonly unfit = new Set<string>();
   private readonly settings: CurrentSettings;
   private readonly blobs: KeyTable;
   private readonly lost: LostVersions;
@@ -120,9 +139,10 @@ class Restore {
   };
   private bytes = 0;
 
-  constructor(options: RestoreOptions, { files, settings, blobs, lost }: Current) {
+  constructor(options: RestoreOptions, { files, names, settings, blobs, lost }: Current) {
     this.options = options;
     this.current = files;
+    this.names = names;
     this.lost = lost;
     this.settings = settings;
     this.blobs = blobs;
@@ -135,7 +155,7 @@ class Restore {
     // Started one after the other, and run at the same time.
     const weightOf = ({ sizeBytes = Number.POSITIVE_INFINITY }: Step) => weightOfSize(sizeBytes);
     for await (const outcome of inOrder(this.steps(snapshot), CONCURRENCY, ({ run }) => run(), weightOf)) {
-      if (outcome) this.counts[outcome]++;
+      for (const each of [outcome ?? []].flat()) this.counts[each]++;
       onProgress?.(this.bytes);
     }
     for (const name of keys ? this.settings.keys.keys() : []) {
@@ -153,18 +173,49 @@ class Restore {
   private async *steps(snapshot: AsyncIterable<Saved>): AsyncGenerator<Step> {
     const { place = "", exact } = this.options;
     const prefix = place === "" || place.includes("/") ? place : `${place}/`;
-    for await (const saved of snapshot) {
+    for await (const saved of byName(snapshot)) {
       if (exact ? placeOf(saved) !== place : !placeOf(saved).startsWith(prefix)) continue;
       if ("settings" in saved)
         await this.restoreSettings(saved); // before its files
       else if ("accessKey" in saved) yield { run: () => this.restoreKey(saved) };
       else if ("blob" in saved) yield { run: () => this.restoreBlob(saved.blob) };
+      else if ("lines" in saved) yield await this.stepOf(saved);
       else {
-        const current = await this.current.find(saved.file);
-        const isShown = current && !this.isExpired({ ...current, modifiedMs: current.details.modifiedMs });
-        yield { run: () => this.restoreFile(saved, isShown ? current : null), sizeBytes: sizeOf(saved) };
+        const current = await this.shown(saved.file);
+        yield { run: () => this.restoreFile(saved, current), sizeBytes: sizeOf(saved) };
       }
     }
+  }
+
+  private async shown(place: Pick<ListedFile, "bucket" | "name">): Promise<ListedFile | null> {
+    const current = await this.current.find(place);
+    return current && !this.isExpired({ ...current, modifiedMs: current.details.modifiedMs }) ? current : null;
+  }
+
+  private async stepOf(saved: SavedName): Promise<Step> {
+    const [current, listed] = [await this.shown(saved), await this.names.find(saved)];
+    const restoring = {
+      present: new PresentVersions(listed?.versions),
+      settings: this.settings.history(saved.bucket),
+      mayHide: current === null || this.options.replace === true,
+      isExpired: (file: SavedFile["file"]) => this.isExpired(file),
+      onUnfit: (setting: string) => this.noteUnfit(saved.bucket, setting),
+      restoreCurrent: (file: SavedFile) => this.restoreFile(file, current),
+      send: (line: RestoreLine, hashes: readonly string[], id: string) =>
+        this.attempt(`${placeOf(saved)} (version ${id})`, () => this.send(line, hashes)),
+      sendAgain: async (line: RestoreLine) => this.options.onPlanned ?? this.send(line),
+    };
+    const sizeBytes = saved.lines.reduce((max, line) => Math.max(max, sizeOf(line)), 0);
+    return { run: () => restoreVersions(saved, restoring), sizeBytes };
+  }
+
+  private noteUnfit(bucket: string, setting: string): void {
+    if (this.unfit.has(bucket)) return;
+    this.unfit.add(bucket);
+    this.counts.problems++;
+    this.options.onProblem(
+      `${bucket} has no ${setting}, so versions or locks are left out: enable it, and repeat this`,
+    );
   }
 
   private async restoreKey(saved: SavedKey): Promise<Outcome | null> {
@@ -197,8 +248,8 @@ class Restore {
     const isLost = current !== null && this.lost.has(current.id);
     if (isLost) this.lostSeen++;
     if (isLost && !replace && hasSameBytes(saved, current)) {
-      // Tags and the ACL may have changed since the backup.
-      return this.sendFile({ ...saved, file: savedFormOf(current) }, etagOf(current));
+      // Tags, the ACL and the lock may have changed since the backup.
+      return this.sendFile({ ...saved, file: savedFormOf(current), version: savedVersionOf(current) }, etagOf(current));
     }
     if (current && !isLost && isSame(saved, current)) return "unchanged";
     if (current && !replace && current.details.modifiedMs >= saved.file.modifiedMs) {
@@ -223,9 +274,7 @@ class Restore {
   }
 
   private sendFile(saved: SavedFile, expected: string | undefined, exists = false): Promise<Outcome> {
-    const { file, contents } = saved;
-    const line = { file: { ...file, partBytes: contents.map(([, sizeBytes]) => sizeBytes) }, expected };
-    const hashes = contents.map(([sha1]) => sha1);
+    const [line, hashes] = [{ file: restoredFormOf(saved), expected }, hashesIn(saved)];
     return this.attempt(placeOf(saved), () => this.send(line, hashes), exists ? ", in place of the current file" : "");
   }
 
@@ -307,7 +356,8 @@ class Restore {
 }
 
 /** Empty for what belongs to no bucket. */
-function placeOf(saved: Saved): string {
+function placeOf(saved: Saved | SavedName): string {
+  if ("lines" in saved) return `${saved.bucket}/${saved.name}`;
   if ("settings" in saved) return `${saved.bucket}/`;
   return "file" in saved ? `${saved.file.bucket}/${saved.file.name}` : "";
 }

@@ -2,14 +2,19 @@ import { Readable } from "node:stream";
 import { createGunzip, createGzip } from "node:zlib";
 import { CaskError, messageOf } from "../core/errors.ts";
 import type { BucketSettings } from "../files/buckets.ts";
-import type { RestoredFile } from "../files/restored-files.ts";
+import type { Placement } from "../files/directory/history/placing.ts";
+import type { Lock } from "../files/file-version.ts";
+import type { RestoredFile, RestoredMarker } from "../files/restored-files.ts";
 import type { SealedKey } from "../files/system/key-rows.ts";
 import { linesOf } from "../peer/lines.ts";
 import { jsonLines } from "./streams/json-lines.ts";
 import type { Target } from "./target.ts";
 
 /** The version of the format, which docs/formats.md describes. */
-export const FORMAT = 2;
+export const FORMAT = 3;
+
+/** Snapshots without versions have it, so that older versions of cask read them. */
+const PLAIN_FORMAT = 2;
 
 export const SNAPSHOTS = "snapshots/";
 const END = ".jsonl.gz";
@@ -23,11 +28,18 @@ export interface SavedBucket {
 }
 
 export interface SavedFile {
-  readonly file: Omit<RestoredFile, "partBytes">;
+  readonly file: Omit<RestoredFile, "partBytes" | keyof Lock>;
   /** Of the version in the cluster that was saved. */
   readonly id: string;
   /** The hash and the size of each part. */
   readonly contents: readonly (readonly [sha1: string, sizeBytes: number])[];
+  /** Only in a bucket with versioning. */
+  readonly version?: Placement & Lock;
+}
+
+/** An old version, or a delete marker. A marker has only its bucket and name, and no contents. */
+export interface SavedOld extends Required<Omit<SavedFile, "file">> {
+  readonly old: SavedFile["file"] | RestoredMarker;
 }
 
 /** Was stored by its hash, without a name. */
@@ -39,7 +51,7 @@ export interface SavedKey {
   readonly accessKey: SealedKey;
 }
 
-export type Saved = SavedKey | SavedBucket | SavedFile | SavedBlob;
+export type Saved = SavedKey | SavedBucket | SavedFile | SavedOld | SavedBlob;
 
 /** The first line of a snapshot. Those of version 0.2 have none of these fields. */
 export interface Header {
@@ -60,6 +72,8 @@ export interface Header {
   readonly files: number;
   readonly bytes: number;
   readonly blobs: number;
+  /** The number of old versions and delete markers. Missing unless it has these, ids of versions, or locks. */
+  readonly old?: number | undefined;
 }
 
 export function sizeOf({ contents }: Pick<SavedFile, "contents">): number {
@@ -100,7 +114,11 @@ export async function writeSnapshot(
 ): Promise<void> {
   async function* lines() {
     let count = 0;
-    yield { format: FORMAT, time: new Date(snapshotMs(name)).toISOString(), ...header };
+    yield {
+      format: header?.old === undefined ? PLAIN_FORMAT : FORMAT,
+      time: new Date(snapshotMs(name)).toISOString(),
+      ...header,
+    };
     for await (const each of saved) {
       count++;
       yield each;
@@ -125,7 +143,7 @@ export async function readBeginning(target: Target, name: string): Promise<Parti
     header = first;
   };
   for await (const saved of readSnapshot(target, name, onHeader)) {
-    if ("file" in saved || "blob" in saved) return { ...header, isEmpty: false };
+    if ("contents" in saved || "blob" in saved) return { ...header, isEmpty: false };
   }
   return { ...header, isEmpty: true };
 }

@@ -10,7 +10,7 @@ import type { Cask } from "../client/cask-on-node.ts";
 import { SystemClock } from "../core/async/clock.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import { growingWithFiles } from "../core/memory/young-generation.ts";
-import { formatBytes, formatCount } from "../http/html.ts";
+import { formatBytes, formatCount, formatNumber } from "../http/html.ts";
 import { type Terminal, table } from "./terminal.ts";
 
 const MB = 1e6;
@@ -75,8 +75,9 @@ async function saveAndRemove(
       ...notesTo(terminal),
     }),
   );
-  const { snapshot, files, blobs, sent, sentBytes, problems } = result;
-  const what = `${formatCount(files, "file")} and ${formatCount(blobs, "blob")}`;
+  const { snapshot, files, old, blobs, sent, sentBytes, problems } = result;
+  const versions = old ? ` (old versions and delete markers: ${formatNumber(old)})` : "";
+  const what = `${formatCount(files, "file")}${versions} and ${formatCount(blobs, "blob")}`;
   const lines = [`${snapshot}: saved ${what}; sent ${formatCount(sent, "new content")}, ${formatBytes(sentBytes)}`];
   if (problems > 0) lines.push(`NOT saved, because their bytes could not be read: ${problems} (see above)`);
   await terminal.result(result, lines.join("\n"));

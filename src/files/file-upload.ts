@@ -7,7 +7,10 @@ import type { NewVersion } from "./directory/schema.ts";
 import type { FileDetails, FileFacts, Lock } from "./file-version.ts";
 
 /** A file to store. `sha1`: the hash that the client expects, 40 hexadecimal digits. */
-export interface NewFile extends Pick<FileDetails, "type" | "headers" | "metadata" | "copyOf">, FileFacts, Lock {
+export interface NewFile
+  extends Pick<FileDetails, "type" | "headers" | "metadata" | "copyOf" | "isFromBackup" | "nonce">,
+    FileFacts,
+    Lock {
   readonly bucket: string;
   /**
    * A function receives the hash of the content. Its result must be unique to this content, so
@@ -40,6 +43,8 @@ export class FileUpload {
   readonly id: string;
   readonly bucket: string;
   readonly isRestored: boolean;
+  /** A failed upload stays open, so that the next attempt can have its id. */
+  readonly isReserved: boolean;
   name = "";
   private readonly file: NewFile;
   private readonly modifiedMs: () => number;
@@ -53,6 +58,7 @@ export class FileUpload {
     this.file = file;
     this.bucket = file.bucket;
     this.isRestored = file.modifiedMs !== undefined;
+    this.isReserved = file.nonce !== undefined;
     this.id = id;
     this.modifiedMs = modifiedMs;
     this.deletionOf = deletionOf;
@@ -65,12 +71,15 @@ export class FileUpload {
     if (sha1 !== undefined && sha1 !== content.sha1) {
       throw new CaskError("KEY_MISMATCH", `the hash of the body is ${content.sha1}, not ${sha1}; nothing was stored`);
     }
-    const { type, headers, metadata, retention, legalHold } = file;
+    const { type, headers, metadata, retention, legalHold, isFromBackup, nonce } = file;
     this.name = typeof name === "string" ? name : name(content.sha1);
     const deletion = typeof name === "string" ? this.deletionOf(name) : undefined; // other names are new
-    const facts = { acl, tags, retention, legalHold, copyOf };
+    const facts = { acl, tags, retention, legalHold, copyOf, isFromBackup, nonce };
     this.details = { sha1: content.sha1, ...more?.(), type, headers, metadata, ...facts, modifiedMs, deletion };
-    const history = { ...this.history(modifiedMs), ...(retention && { retention }) };
+    const history = {
+      ...(isFromBackup ? { isVersioned: true } : this.history(modifiedMs)),
+      ...(retention && { retention }),
+    };
     const footer = encodeFooter({ id, part: 1, name: this.name, ...file, ...history, ...content, modifiedMs });
     this.part = { sizeBytes: content.sizeBytes, blobBytes: content.sizeBytes + footer.length };
     return footer;

@@ -66,6 +66,10 @@ export interface FileDetails extends FileFacts, Lock {
   readonly endedMs?: number;
   /** The earlier version of the name that it brought back. */
   readonly copyOf?: string | undefined;
+  /** A restore added it to a bucket with versioning. It supersedes nothing, and takes no default retention. */
+  readonly isFromBackup?: true | undefined;
+  /** Of a version that got its id back from a backup. It makes the blob differ from the former, deleted one. */
+  readonly nonce?: string | undefined;
   /** Where names are used once: the deletion that the upload knew and replaces. */
   readonly deletion?: string | undefined;
 }

@@ -12,7 +12,7 @@ import { BucketRequests } from "./bucket-requests.ts";
 import type { Buckets } from "./buckets.ts";
 import type { Directory } from "./directory/directory.ts";
 import { defaultRetention, isVersioned } from "./directory/history/versioning.ts";
-import type { Listing } from "./directory/lists.ts";
+import type { Listing, SavedVersion } from "./directory/lists.ts";
 import { PURGED_FILES } from "./directory/schema.ts";
 import { Expiry } from "./expiry.ts";
 import { FileContent } from "./file-content.ts";
@@ -172,7 +172,7 @@ export class Files {
       if (!stored.success) throw tooFewReplicas(stored);
       return stored;
     } catch (error) {
-      directory.write("abandon", upload.id).catch(() => undefined); // it ends after a day anyway
+      if (!upload.isReserved) directory.write("abandon", upload.id).catch(() => undefined); // it ends after a day anyway
       throw error;
     }
   }
@@ -254,8 +254,8 @@ export class Files {
   }
 
   /** Returns what all names show at one moment, in their order. Rejects with DONT_KNOW if some may be missing. */
-  listAll(): Promise<Iterable<FileVersion>> {
-    return this.options.agreement.read(() => this.options.directory.allShown());
+  listAll(withOld = false): Promise<Iterable<SavedVersion>> {
+    return this.options.agreement.read(() => this.options.directory.allShown(withOld));
   }
 
   endedBlobs(): Iterable<Key[]> {

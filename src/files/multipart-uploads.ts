@@ -26,7 +26,7 @@ export interface Part {
 const STEP_COUNT = 500;
 
 export interface NewMultipartFile
-  extends Pick<FileDetails, "type" | "headers" | "metadata" | "checksums" | "acl" | "tags" | "copyOf">,
+  extends Pick<FileDetails, "type" | "headers" | "metadata" | "checksums" | "acl" | "tags" | "copyOf" | "isFromBackup">,
     Lock,
     Pick<FileVersion, "bucket" | "name"> {}
 
@@ -60,6 +60,8 @@ export interface Completion {
   readonly check: (parts: readonly FileVersion[]) => Promise<FileDetails["checksums"]>;
   /** For a file from a backup. Default: computed from the parts, and now. */
   readonly restored?: Pick<FileDetails, "etag" | "modifiedMs">;
+  /** Default: that of `Files`. */
+  readonly publish?: Files["publish"] | undefined;
 }
 
 export interface MultipartUploadsOptions {
@@ -81,12 +83,12 @@ export class MultipartUploads {
     this.options = options;
   }
 
-  /** Returns the id of the upload. */
-  async begin({ bucket, name, ...file }: NewMultipartFile): Promise<string> {
+  /** Returns the id of the upload. Only a restore chooses it. */
+  async begin({ bucket, name, ...file }: NewMultipartFile, reservedId?: string): Promise<string> {
     checkBucket(bucket);
     checkName(name);
     const { directory, agreement } = this.options;
-    const id = directory.newId();
+    const id = reservedId ?? directory.newId();
     const details: FileDetails = { ...file, parts: [], sha1: "", modifiedMs: directory.clock.wallMs() };
     const version = { id, bucket, name, expiresMs: null, sizeBytes: UNFINISHED, details: JSON.stringify(details) };
     await agreement.write({ needs: "nothing", store: () => directory.write("begin", version) });
@@ -179,7 +181,7 @@ export class MultipartUploads {
   /** Makes the file from these parts. Rejects with BAD_REQUEST if one of them does not exist. */
   async complete(completion: Completion): Promise<FileVersion> {
     const { directory, files } = this.options;
-    const { id, expected } = completion;
+    const { id, expected, publish = files.publish.bind(files) } = completion;
     let hasEnded = false;
     const upload = async (known: Known) => {
       const found = await this.find(id);
@@ -188,7 +190,7 @@ export class MultipartUploads {
       return { id, bucket: found.bucket, name: found.name };
     };
     try {
-      await files.publish({ needs: "order", expected, upload });
+      await publish({ needs: "order", expected, upload });
     } catch (error) {
       const finished = hasCode(error, "NOT_FOUND") && (await this.finished(id, expected !== undefined));
       if (finished) return finished; // through another node

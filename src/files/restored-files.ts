@@ -1,12 +1,16 @@
 import { CaskError } from "../core/errors.ts";
-import { type ContentObserver, observed } from "./file-upload.ts";
-import type { FileDetails, FileVersion } from "./file-version.ts";
+import { markerOf } from "./directory/changes.ts";
+import type { Placement } from "./directory/history/placing.ts";
+import { type ContentObserver, FileUpload, observed } from "./file-upload.ts";
+import type { FileDetails, FileVersion, Lock } from "./file-version.ts";
 import type { Files } from "./files.ts";
+import type { Reservation } from "./history/restored-versions.ts";
 import type { MultipartUploads } from "./multipart-uploads.ts";
 
 /** A file of a backup, as it was. */
 export interface RestoredFile
-  extends Pick<FileDetails, "sha1" | "type" | "modifiedMs" | "headers" | "metadata" | "acl" | "tags"> {
+  extends Pick<FileDetails, "sha1" | "type" | "modifiedMs" | "headers" | "metadata" | "acl" | "tags">,
+    Lock {
   readonly etag?: string | undefined;
   readonly checksums?: FileDetails["checksums"] | undefined;
   readonly bucket: string;
@@ -15,6 +19,13 @@ export interface RestoredFile
   /** The sizes of its parts. */
   readonly partBytes: readonly number[];
 }
+
+/** The former id and place of a version in a bucket with versioning. */
+export interface RestoredVersion extends Placement {
+  readonly id: string;
+}
+
+export type RestoredMarker = Pick<FileVersion, "bucket" | "name">;
 
 export interface Restoring {
   readonly files: Files;
@@ -36,22 +47,72 @@ export interface Body {
 
 /** Stores a new version with the times, the ETag and the parts of the file. Rejects as `Files.put` does. */
 export async function restoreFile(file: RestoredFile, body: Body, restoring: Restoring): Promise<void> {
+  const { files, expected, signal } = restoring;
   // The hash is unknown after an upload in parts.
   if (file.sha1 === "") return restoreParts(file, body, restoring);
-  const { partBytes, etag, checksums, ...kept } = file;
-  const { files, expected, signal } = restoring;
+  const { whole, upload } = wholeOf(file, body);
+  await files.put({ ...whole, ...originOf(file, files), expected }, upload, signal);
+}
+
+/** Stores a version with its former id, at its former place. Does nothing if the name has it. */
+export async function restoreVersion(
+  file: RestoredFile,
+  { id, ...placement }: RestoredVersion,
+  body: Body,
+  restoring: Restoring,
+): Promise<void> {
+  const { files, signal } = restoring;
+  const { restored } = files.history;
+  const reserved = await restored.reserve({ bucket: file.bucket, name: file.name, id, ...placement });
+  if (!reserved) {
+    for (const sizeBytes of file.partBytes) for await (const _chunk of body.take(sizeBytes));
+    return body.end();
+  }
+  if (file.sha1 === "") return restoreParts(file, body, restoring, { ...reserved, placement });
+  const { whole, upload: bytes } = wholeOf(file, body);
+  const upload = new FileUpload(
+    { ...whole, nonce: reserved.nonce },
+    {
+      id: reserved.id,
+      modifiedMs: () => file.modifiedMs,
+      deletionOf: () => undefined,
+      history: () => ({ isVersioned: placement.isVersioned ?? false }),
+    },
+  );
+  const { key } = await files.store(upload, bytes, signal);
+  await restored.publish(placement, async () => upload.versionWith(key));
+}
+
+/** Like `restoreVersion`, for a delete marker. */
+export async function restoreMarker(marker: RestoredMarker, { id, ...placement }: RestoredVersion, files: Files) {
+  const { restored } = files.history;
+  const reserved = await restored.reserve({ ...marker, id, ...placement });
+  if (reserved) await restored.publish(placement, async () => markerOf({ ...marker, id: reserved.id }));
+}
+
+function originOf({ bucket }: RestoredFile, { buckets }: Files): Pick<FileDetails, "isFromBackup"> {
+  return buckets.hasVersioning(bucket) ? { isFromBackup: true } : {};
+}
+
+function wholeOf({ partBytes, etag, checksums, ...kept }: RestoredFile, body: Body) {
   const [sizeBytes, ...others] = partBytes;
   if (sizeBytes === undefined || others.length > 0)
     throw new CaskError("BAD_REQUEST", "a file with a hash has one part");
   const more = () => ({ ...(etag === undefined ? {} : { etag }), ...(checksums ? { checksums } : {}) });
   const upload = { sizeBytes, expected: undefined, complete: () => body.end(), chunks: body.take(sizeBytes) };
-  await files.put({ ...kept, expected, more }, upload, signal);
+  return { whole: { ...kept, more }, upload };
 }
 
-async function restoreParts(file: RestoredFile, body: Body, restoring: Restoring): Promise<void> {
+async function restoreParts(
+  file: RestoredFile,
+  body: Body,
+  restoring: Restoring,
+  reserved?: Reservation & { readonly placement: Placement },
+): Promise<void> {
   const { bucket, name, type, headers, metadata, acl, tags, etag, checksums, modifiedMs, partBytes } = file;
-  const { multipart, expected, signal } = restoring;
-  const id = await multipart.begin({ bucket, name, type, headers, metadata, acl, tags });
+  const { files, multipart, expected, signal } = restoring;
+  const more = { retention: file.retention, legalHold: file.legalHold, ...(!reserved && originOf(file, files)) };
+  const id = await multipart.begin({ bucket, name, type, headers, metadata, acl, tags, ...more }, reserved?.id);
   try {
     const parts: FileVersion[] = [];
     for (const [i, sizeBytes] of partBytes.entries()) {
@@ -67,9 +128,20 @@ async function restoreParts(file: RestoredFile, body: Body, restoring: Restoring
     }
     const chosen = parts.map(({ details: { sha1 } }, i) => ({ number: i + 1, etag: sha1 }));
     const restored = { modifiedMs, ...(etag === undefined ? {} : { etag }) };
-    await multipart.complete({ id, parts: chosen, expected, check: async () => checksums, restored });
+    const publish = reserved && publisherAt(reserved.placement, file, files);
+    await multipart.complete({ id, parts: chosen, expected, check: async () => checksums, restored, publish });
   } catch (error) {
-    await multipart.abort(id).catch(() => undefined); // it ends after a day anyway
+    // It ends after a day anyway. Until then, the next attempt can have a reserved id.
+    if (!reserved) await multipart.abort(id).catch(() => undefined);
     throw error;
   }
+}
+
+/** An old version does not inherit the ACL of the current one. */
+function publisherAt(placement: Placement, { acl }: RestoredFile, { history: { restored } }: Files): Files["publish"] {
+  return ({ upload }) =>
+    restored.publish(placement, async (known) => {
+      const { id, bucket, name, expiresMs, sizeBytes, details } = restored.finished((await upload(known)).id);
+      return { id, bucket, name, expiresMs, sizeBytes, details: JSON.stringify({ ...details, acl }) };
+    });
 }

@@ -153,7 +153,11 @@ describe("a file from a backup", () => {
       end: null,
     });
     return steps.of(() =>
-      restoreFile(stub(file), stub({ ...parts, take: jest.fn() }), stub({ files: parts, multipart: parts, signal })),
+      restoreFile(
+        stub(file),
+        stub({ ...parts, take: jest.fn() }),
+        stub({ files: { ...parts, buckets: { hasVersioning: () => false } }, multipart: parts, signal }),
+      ),
     );
   }
 

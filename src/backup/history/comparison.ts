@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { keyOfHex } from "../../core/key.ts";
 import type { BucketSettings } from "../../files/buckets.ts";
+import { expiryByRules } from "../../files/history/rules.ts";
 import { KeyTable } from "../../storage/key-table.ts";
 import { CurrentFiles } from "../restoring/current-files.ts";
 import { type Saved, sizeOf } from "../snapshot.ts";
@@ -20,11 +21,17 @@ interface Amount {
 export class Totals {
   files = 0;
   bytes = 0;
+  /** Old versions and delete markers. */
+  old = 0;
+  hasVersions = false;
   readonly blobs = new KeyTable();
   readonly bucketBytes = new Map<string, number>();
 
   add(saved: Saved): void {
     if ("blob" in saved) this.blobs.insert(keyOfHex(saved.blob));
+    if ("old" in saved) this.old++;
+    const { isVersioned, retention, legalHold } = ("version" in saved && saved.version) || {};
+    if (this.old > 0 || isVersioned || retention || legalHold) this.hasVersions = true;
     if (!("file" in saved)) return;
     this.files++;
     this.bytes += sizeOf(saved);
@@ -45,7 +52,7 @@ export interface Comparison {
   readonly isIncomplete: boolean;
   /** More than half are missing or have other contents. */
   readonly isUnlike: boolean;
-  /** Both have a version with the same id. Ids are random, and a restore makes new ones. */
+  /** Both have a version with the same id. Ids are random, and a restore keeps them only with versioning. */
   readonly isSameCluster: boolean;
 }
 
@@ -62,11 +69,13 @@ export async function compare(before: AsyncIterable<Saved>, now: NewSnapshot): P
     if (!("file" in saved)) continue;
     const { bucket, expiresMs, modifiedMs } = saved.file;
     const found = await current.find(saved.file);
-    if (found?.id === saved.id) isSameCluster = true;
-    const { ttlSeconds, maxBytes } = settings.get(bucket) ?? {};
+    if (found?.id === saved.id && !saved.version) isSameCluster = true;
+    const { ttlSeconds, maxBytes, lifecycle } = settings.get(bucket) ?? {};
     const hasExpired = (expiresMs ?? modifiedMs + 1_000 * (ttlSeconds ?? Number.POSITIVE_INFINITY)) <= now.timeMs;
     const evicts = maxBytes && (now.totals.bucketBytes.get(bucket) ?? 0) > maxBytes / 2;
-    if (hasExpired || evicts) continue;
+    const subject = { name: saved.file.name, sizeBytes: sizeOf(saved), details: { ...saved.file, parts: [] } };
+    const due = lifecycle && expiryByRules(lifecycle.rules, subject as Parameters<typeof expiryByRules>[1]);
+    if (hasExpired || evicts || (due && due.atMs <= now.timeMs)) continue;
     losses.add(bucket, sizeOf(saved), found ? sizeOf(found) : null);
     changes.add(
       bucket,

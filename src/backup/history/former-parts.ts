@@ -31,7 +31,9 @@ export class FormerParts {
     if (last === undefined) return known;
     try {
       for await (const saved of readSnapshot(this.target, last)) {
-        if ("file" in saved && saved.file.sha1 === "")
+        if (!("contents" in saved)) continue;
+        const file = "old" in saved ? saved.old : saved.file;
+        if ("sha1" in file && file.sha1 === "")
           known.set(
             saved.id,
             saved.contents.map(([sha1]) => sha1),

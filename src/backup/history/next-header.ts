@@ -38,6 +38,7 @@ export async function nextHeader(target: Target, catalog: readonly Entry[], next
     files: totals.files,
     bytes: totals.bytes,
     blobs: totals.blobs.count,
+    old: totals.hasVersions ? totals.old : undefined,
   };
 }
 

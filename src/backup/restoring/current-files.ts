@@ -1,5 +1,6 @@
+import { shownMsOf } from "../../files/directory/stamp.ts";
 import type { BackupLine } from "../../http/operators/backup.ts";
-import type { SavedFile } from "../snapshot.ts";
+import type { SavedFile, SavedOld } from "../snapshot.ts";
 
 export type ListedFile = Extract<BackupLine, { readonly file: unknown }>["file"];
 
@@ -7,6 +8,12 @@ export type ListedFile = Extract<BackupLine, { readonly file: unknown }>["file"]
 export function savedFormOf({ bucket, name, expiresMs, details }: ListedFile): SavedFile["file"] {
   const { sha1, etag, checksums, type, modifiedMs, headers, metadata, acl, tags } = details;
   return { bucket, name, expiresMs, sha1, etag, checksums, type, modifiedMs, headers, metadata, acl, tags };
+}
+
+/** Returns what a snapshot also keeps in a bucket with versioning. */
+export function savedVersionOf(file: ListedFile): SavedOld["version"] {
+  const { order, isVersioned, retention, legalHold } = file.details;
+  return { shownMs: shownMsOf(file), order, isVersioned, retention, legalHold };
 }
 
 interface Place {

@@ -8,6 +8,7 @@ interface Bucket {
   settings: BucketSettings;
   readonly hasSettings: boolean;
   bytes: number;
+  hasVersions?: true;
   /** Of the files without an expiry of their own. */
   oldest: { readonly name: string; readonly modifiedMs: number } | null;
 }
@@ -37,10 +38,12 @@ export class CurrentSettings {
       // Older nodes do not say it.
       this.buckets.set(line.bucket, { settings, hasSettings: line.hasSettings ?? true, bytes: 0, oldest: null });
     }
+    if ("old" in line) this.of(line.old.bucket).hasVersions = true;
     if (!("file" in line)) return;
     const { name, sizeBytes, expiresMs, details } = line.file;
     const bucket = this.of(line.file.bucket);
     bucket.bytes += sizeBytes;
+    bucket.hasVersions = true;
     const isOldest = !bucket.oldest || details.modifiedMs < bucket.oldest.modifiedMs;
     if (expiresMs === null && isOldest) bucket.oldest = { name, modifiedMs: details.modifiedMs };
   }
@@ -49,7 +52,7 @@ export class CurrentSettings {
   choose(saved: SavedBucket, { replace, nowMs, onNote }: Choice): BucketSettings | null {
     const bucket = this.of(saved.bucket);
     const { settings: now, oldest } = bucket;
-    const next = { ...DEFAULTS, ...saved.settings };
+    const next = withHistoryOf(now, { ...DEFAULTS, ...saved.settings });
     if (!replace) next.quotaBytes = now.quotaBytes ?? next.quotaBytes;
     if (isDeepStrictEqual(now, next)) return null;
     if (bucket.hasSettings && !replace) {
@@ -67,8 +70,16 @@ export class CurrentSettings {
       onNote(`${saved.bucket}: max_bytes ${maxBytes} would delete files; to confirm that, set it yourself`);
       next.maxBytes = now.maxBytes;
     }
+    if (next.lifecycle && bucket.hasVersions && !isDeepStrictEqual(next.lifecycle, now.lifecycle)) {
+      onNote(`${saved.bucket}: the saved lifecycle rules could delete files; to confirm that, set them yourself`);
+      next.lifecycle = now.lifecycle;
+    }
     bucket.settings = next;
     return next;
+  }
+
+  history(bucket: string): Pick<BucketSettings, "versioning" | "objectLock" | "lifecycle"> {
+    return this.of(bucket).settings;
   }
 
   /** Infinite for a file that stays. */
@@ -81,4 +92,12 @@ export class CurrentSettings {
     this.buckets.set(name, bucket);
     return bucket;
   }
+}
+
+/** Versioning and object lock can't be switched off. Object lock needs the first, which excludes `maxBytes`. */
+function withHistoryOf({ versioning, objectLock }: BucketSettings, saved: BucketSettings) {
+  const next = { ...saved };
+  if (versioning) Object.assign(next, { versioning: saved.versioning ?? versioning, maxBytes: null });
+  if (objectLock) Object.assign(next, { versioning, objectLock: saved.objectLock ?? objectLock });
+  return next;
 }

@@ -9,6 +9,7 @@ import { type ChangesEnd, type ChangesPart, covers, type Vector } from "../../pe
 import { type FileDetails, type FileVersion, SYSTEM_BUCKET } from "../file-version.ts";
 import { ClusterClock } from "./cluster-clock.ts";
 import { PROPOSAL_ID } from "./decisions.ts";
+import type { SavedVersion } from "./lists.ts";
 import { RecentNames } from "./recent-names.ts";
 import { PARTS } from "./schema.ts";
 import { ID_TIME_CHARS, idAt } from "./stamp.ts";
@@ -223,8 +224,8 @@ export class Directory {
   }
 
   /** Returns what all names show at one moment, in their order. */
-  allShown(): Generator<FileVersion> {
-    return this.atOneMoment((table) => table.allShown());
+  allShown(withOld = false): Generator<SavedVersion> {
+    return this.atOneMoment((table) => table.allShown(withOld));
   }
 
   private *atOneMoment<T>(read: (table: Directory["table"]) => Generator<T>): Generator<T> {

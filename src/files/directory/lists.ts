@@ -47,6 +47,10 @@ export interface BucketTotals {
   readonly old?: { readonly files: number; readonly bytes: number };
 }
 
+export interface SavedVersion extends FileVersion {
+  readonly isOld?: true;
+}
+
 export function find(db: SqliteFile, bucket: string, name: string): FileVersion | null {
   const found = top(db, bucket, name);
   return found?.sizeBytes === HIDDEN ? null : found;
@@ -219,19 +223,22 @@ export function buckets(db: SqliteFile): string[] {
 /**
  * Returns what all names show, in their order, as it is at the first call of `next`. The table must
  * not be used for anything else until the end. Throws CORRUPT if names are missing.
+ * `withOld`: the old versions and delete markers of each name follow it, the latest first.
  */
-export function* allShown(db: SqliteFile): Generator<FileVersion> {
+export function* allShown(db: SqliteFile, withOld = false): Generator<SavedVersion> {
   db.exec("BEGIN");
   try {
     let count = 0;
     let last: Row = {};
-    for (const row of db.iterate(ALL)) {
+    for (const row of db.iterate(withOld ? ALL_WITH_OLD : ALL)) {
       if ((row["size"] as number) >= 0) count++;
       const isOlder = row["bucket"] === last["bucket"] && row["name"] === last["name"];
       last = row;
-      if (!isOlder && row["bucket"] !== SYSTEM_BUCKET && row["size"] !== HIDDEN) yield versionOf(row);
+      if (row["state"] === KEPT) yield { ...versionOf(row), isOld: true };
+      else if (!isOlder && row["bucket"] !== SYSTEM_BUCKET && row["size"] !== HIDDEN) yield versionOf(row);
     }
-    count += db.get(`SELECT count(*) AS count FROM versions WHERE state = ${KEPT} AND size >= 0`)?.["count"] as number;
+    const kept = `SELECT count(*) AS count FROM versions WHERE state = ${KEPT} AND size >= 0`;
+    if (!withOld) count += db.get(kept)?.["count"] as number;
     if (count !== countFiles(db)) throw new CaskError("CORRUPT", "the list of names is damaged");
   } catch (error) {
     throw db.problem(error);
@@ -271,6 +278,9 @@ const FIND = `SELECT id, changed_ms, expires_ms, size, details FROM versions WHE
 const SHOWN_AT = "printf('%015d', ifnull(details ->> '$.shownMs', 0)) || id";
 
 const ALL = `SELECT * FROM versions INDEXED BY live WHERE state = ${LIVE} ORDER BY bucket, name, id DESC`;
+
+const ALL_WITH_OLD = `SELECT *, '~' || id AS rank FROM versions INDEXED BY live WHERE state = ${LIVE} UNION ALL
+  SELECT *, ${RANK} AS rank FROM versions INDEXED BY kept WHERE state = ${KEPT} ORDER BY bucket, name, rank DESC`;
 
 const LIST = `SELECT id, name, changed_ms, expires_ms, size, details FROM versions
   WHERE state = ${LIVE} AND bucket = ? AND name >= ? AND name < ? ORDER BY name, id DESC`;

@@ -27,6 +27,7 @@ import {
   isDeleted,
   purge,
 } from "./ending.ts";
+import { hasNullVersion, place } from "./history/placing.ts";
 import { listAt, listChanges, listDeleted, listReplaced, listVersions, nullVersion } from "./history/versions.ts";
 import {
   allShown,
@@ -84,13 +85,13 @@ const QUERIES = {
   ...{ ended, expired, deletedBlobs, deletedByKey, isDeleted, hasEnded },
   ...{ answer, changes, page, matchesChecksum, isDamaged },
   ...{ isComplete, tokens, recall },
-  ...{ hasOpenProposal },
+  ...{ hasOpenProposal, hasNullVersion },
   ...{ listVersions, listAt, listChanges, listReplaced, nullVersion },
 };
 
 /** Each must be called within `transaction`. */
 const WRITES = {
-  ...{ begin, note, publish, restore, remove, hide, end, shrink, use, setFacts, finish, endParts, abandon },
+  ...{ begin, note, publish, restore, remove, hide, end, shrink, use, setFacts, finish, endParts, abandon, place },
   ...{ endAll, endHidden, beginRemoval, endRemoval, purge },
   ...{ stage, discard, apply, restoreDamaged },
   ...{ markComplete, markIncomplete, renewToken, remember, noteSettled },

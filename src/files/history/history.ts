@@ -12,13 +12,14 @@ import { Expiry } from "../expiry.ts";
 import { type FileVersion, SYSTEM_BUCKET } from "../file-version.ts";
 import { inSteps, type ListQuery } from "../lookup.ts";
 import { checkBucket } from "../names.ts";
+import { RestoredVersions } from "./restored-versions.ts";
 
 const PAGE_COUNT = 200;
 
 export interface HistoryOptions {
   readonly directory: Directory;
   readonly buckets: Buckets;
-  readonly agreement: Pick<Agreement, "read" | "decide">;
+  readonly agreement: Pick<Agreement, "read" | "write" | "decide">;
   /** CASK_FILES_KEEP. */
   readonly keepMs: number;
 }
@@ -29,11 +30,13 @@ type Version = Pick<FileVersion, "bucket" | "name" | "id">;
 
 /** The versions of names, and what names showed earlier. No answer is stale: each may reject with DONT_KNOW. */
 export class History {
+  readonly restored: RestoredVersions;
   private readonly options: HistoryOptions;
   private readonly expiry: Expiry;
 
   constructor(options: HistoryOptions) {
     this.options = options;
+    this.restored = new RestoredVersions(options);
     this.expiry = new Expiry(options.buckets, options.directory.clock);
   }
 

@@ -5,7 +5,14 @@ import { parseKey } from "../../core/key.ts";
 import type { BucketSettings } from "../../files/buckets.ts";
 import { FileContent } from "../../files/file-content.ts";
 import type { FileVersion } from "../../files/file-version.ts";
-import { type RestoredFile, restoreFile } from "../../files/restored-files.ts";
+import {
+  type RestoredFile,
+  type RestoredMarker,
+  type RestoredVersion,
+  restoreFile,
+  restoreMarker,
+  restoreVersion,
+} from "../../files/restored-files.ts";
 import type { SealedKey } from "../../files/system/key-rows.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import { readFooter } from "../../replica/footer.ts";
@@ -19,15 +26,19 @@ import { receivedChunks } from "../transfer/read-body.ts";
 import { sendJson, sendLines } from "../transfer/responses.ts";
 import { closeSignal, serveContent } from "../transfer/serve-content.ts";
 import { operation } from "./operation.ts";
-import { fileIn, sealedKeyIn, settingsIn, stateIn } from "./restore-line.ts";
+import { fileIn, markerIn, sealedKeyIn, settingsIn, stateIn, versionIn } from "./restore-line.ts";
 
 const WRITE_MIN_CHARS = 32_768;
+
+type Listed = Pick<FileVersion, "id" | "bucket" | "name" | "expiresMs" | "sizeBytes" | "details">;
 
 /** One line of `GET /backup/`. The last one has `done` or `error`. */
 export type BackupLine =
   | { readonly accessKey: SealedKey }
   | { readonly bucket: string; readonly settings: BucketSettings; readonly hasSettings: boolean }
-  | { readonly file: Pick<FileVersion, "id" | "bucket" | "name" | "expiresMs" | "sizeBytes" | "details"> }
+  | { readonly file: Listed }
+  /** Only with `?versions`: an old version or a delete marker. */
+  | { readonly old: Listed }
   | { readonly keys: readonly string[] }
   /** Keys before this line that belong to replaced or deleted files. */
   | { readonly ended: readonly string[] }
@@ -38,7 +49,9 @@ export type BackupLine =
 export type RestoreLine =
   | { readonly accessKey: SealedKey }
   | { readonly bucket: string; readonly settings: BucketSettings }
-  | { readonly file: RestoredFile; readonly expected?: string | undefined };
+  | { readonly file: RestoredFile; readonly expected?: string | undefined }
+  | { readonly file: RestoredFile; readonly version: RestoredVersion }
+  | { readonly marker: RestoredMarker; readonly version: RestoredVersion };
 
 /** The response of `GET /backup-state/`. */
 export interface ClusterState {
@@ -53,7 +66,8 @@ export function backupRoutes(context: HttpContext): Router {
   router.get(expressPath("backup"), async (req, res) => {
     authorize(context, req, {});
     const signal = closeSignal(res);
-    const lines = req.query["blobs"] === undefined ? await names(context) : blobs(context, signal);
+    const lines =
+      req.query["blobs"] === undefined ? await names(context, "versions" in req.query) : blobs(context, signal);
     await sendLines(res, toTheEnd(context, lines), WRITE_MIN_CHARS);
   });
   router.post(expressPath("backup"), (req, res) => restore(context, req, res));
@@ -81,15 +95,16 @@ async function* toTheEnd({ log }: HttpContext, lines: Iterable<BackupLine> | Asy
   }
 }
 
-async function names({ files, storedKeys }: HttpContext): Promise<Iterable<BackupLine>> {
-  const all = await files.listAll();
+async function names({ files, storedKeys }: HttpContext, withOld: boolean): Promise<Iterable<BackupLine>> {
+  const all = await files.listAll(withOld);
   function* lines(): Generator<BackupLine> {
     for (const accessKey of storedKeys.sealed()) yield { accessKey };
     for (const bucket of files.buckets.listWithQuotas()) {
       yield { bucket, settings: files.buckets.settings(bucket), hasSettings: files.buckets.hasSettings(bucket) };
     }
-    for (const { id, bucket, name, expiresMs, sizeBytes, details } of all) {
-      yield { file: { id, bucket, name, expiresMs, sizeBytes, details } };
+    for (const { id, bucket, name, expiresMs, sizeBytes, details, isOld } of all) {
+      const file = { id, bucket, name, expiresMs, sizeBytes, details };
+      yield isOld ? { old: file } : { file };
     }
   }
   return lines();
@@ -128,7 +143,7 @@ function sizeIn({ query }: Request, name: string): number {
   throw new CaskError("BAD_REQUEST", `${name}: expected a number of bytes`);
 }
 
-/** Restores the settings of a bucket, an access key, or a file whose contents follow the first line. */
+/** Restores the settings of a bucket, an access key, a delete marker, or a file whose contents follow the first line. */
 async function restore(context: HttpContext, req: Request, res: Response): Promise<void> {
   authorize(context, req, {});
   const { files, multipart } = context;
@@ -139,15 +154,14 @@ async function restore(context: HttpContext, req: Request, res: Response): Promi
       await files.bucketRequests.set(String(given["bucket"]), settingsIn(given["settings"]));
     } else if (given["accessKey"] !== undefined) {
       await context.storedKeys.restore(sealedKeyIn(given["accessKey"]));
+    } else if (given["marker"] !== undefined) {
+      await restoreMarker(markerIn(given["marker"]), versionIn(given["version"]), files);
     } else {
       const expected = given["expected"] === undefined ? undefined : String(given["expected"]);
-      await restoreFile(fileIn(given["file"]), body, {
-        files,
-        multipart,
-        expected,
-        observerOf: partObserver,
-        signal: closeSignal(res),
-      });
+      const restoring = { files, multipart, expected, observerOf: partObserver, signal: closeSignal(res) };
+      const file = fileIn(given["file"]);
+      if (given["version"] === undefined) await restoreFile(file, body, restoring);
+      else await restoreVersion(file, versionIn(given["version"]), body, restoring);
     }
     sendJson(res, 200, { restored: true });
   } finally {

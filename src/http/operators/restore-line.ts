@@ -5,7 +5,7 @@ import { GRANTED_RIGHTS, type Grant } from "../../core/grants.ts";
 import { BLOCKS, type BucketSettings, type CorsRule, EXPIRY_MAX_MS, OWNERSHIPS } from "../../files/buckets.ts";
 import { RETENTION_MODES } from "../../files/file-version.ts";
 import type { LifecycleRule } from "../../files/history/rules.ts";
-import type { RestoredFile } from "../../files/restored-files.ts";
+import type { RestoredFile, RestoredMarker, RestoredVersion } from "../../files/restored-files.ts";
 import type { SealedKey } from "../../files/system/key-rows.ts";
 
 type Check = (value: unknown) => boolean;
@@ -94,6 +94,23 @@ const FILE: Record<keyof RestoredFile, Check> = {
   metadata: isHeaders,
   acl: optional(isAcl),
   tags: optional(mapOf(isText)),
+  retention: optional(fields({ mode: isMode, untilMs: isNumber })),
+  legalHold: optional(isBoolean),
+};
+
+/** Ranks have twelve hexadecimal digits for a time, and eight for a step. */
+const isOrder: Check = (value) => {
+  const [ms, id, step, ...rest] = Array.isArray(value) ? value : [];
+  return isTime(ms) && (id === "" || isId(id)) && isNumber(step) && step < 2 ** 32 && rest.length === 0;
+};
+const isId: Check = (value) => isText(value) && /^[0-9a-f]{32}$/.test(value as string);
+const isTime: Check = (value) => isNumber(value) && (value as number) <= EXPIRY_MAX_MS;
+
+const VERSION: Record<keyof RestoredVersion, Check> = {
+  id: isId,
+  shownMs: isTime,
+  order: optional(isOrder),
+  isVersioned: optional(isBoolean),
 };
 
 const GRANT: Record<keyof Grant, Check> = {
@@ -101,8 +118,6 @@ const GRANT: Record<keyof Grant, Check> = {
   prefix: isText,
   right: (value) => GRANTED_RIGHTS.some((right) => right === value),
 };
-
-const isTime: Check = (value) => isNumber(value) && (value as number) <= EXPIRY_MAX_MS;
 
 const SEALED_KEY: Record<keyof SealedKey, Check> = {
   name: isText,
@@ -152,6 +167,16 @@ export function settingsIn(given: unknown): BucketSettings {
 /** Throws BAD_REQUEST. */
 export function fileIn(given: unknown): RestoredFile {
   return parse("file", given, FILE);
+}
+
+/** Throws BAD_REQUEST. */
+export function versionIn(given: unknown): RestoredVersion {
+  return parse("version", given, VERSION);
+}
+
+/** Throws BAD_REQUEST. */
+export function markerIn(given: unknown): RestoredMarker {
+  return parse("marker", given, { bucket: isText, name: isText });
 }
 
 /** Throws BAD_REQUEST. */

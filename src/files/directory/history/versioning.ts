@@ -47,6 +47,7 @@ export function versioningOf(db: SqliteFile, bucket: string): Versioning {
 /** Returns the details that a row gets when it is published now. */
 export function fixedFor(db: SqliteFile, row: NewVersion): Pick<FileDetails, "isVersioned" | "retention"> {
   const settings = versioningOf(db, row.bucket);
+  if (row.details.includes('"isFromBackup":true')) return { isVersioned: true };
   const takesDefault = row.sizeBytes >= 0 && !row.details.includes('"retention":{');
   return {
     isVersioned: isVersioned(settings),

@@ -1,0 +1,149 @@
+import type { BucketSettings } from "../../files/buckets.ts";
+import { compareOrders, shownMsOf } from "../../files/directory/stamp.ts";
+import { stemOf } from "../../files/history/restored-versions.ts";
+import type { RestoredFile } from "../../files/restored-files.ts";
+import type { BackupLine, RestoreLine } from "../../http/operators/backup.ts";
+import { hashesIn } from "../keep.ts";
+import type { Saved, SavedFile, SavedOld } from "../snapshot.ts";
+import type { ListedFile } from "./current-files.ts";
+
+export type Outcome = "restored" | "unchanged" | "newer" | "expired" | "problems";
+
+/** The lines of a name in a bucket with versioning, the latest first. */
+export interface SavedName {
+  readonly bucket: string;
+  readonly name: string;
+  readonly lines: (Required<SavedFile> | SavedOld)[];
+}
+
+/** Joins the lines of each name that has versions. */
+export async function* byName(snapshot: AsyncIterable<Saved>): AsyncGenerator<Exclude<Saved, SavedOld> | SavedName> {
+  let open: SavedName | undefined;
+  for await (const saved of snapshot) {
+    const line = "version" in saved ? (saved as SavedName["lines"][number]) : undefined;
+    const place = line && ("old" in line ? line.old : line.file);
+    if (open && (open.bucket !== place?.bucket || open.name !== place.name)) {
+      yield open;
+      open = undefined;
+    }
+    if (line && place) {
+      open ??= { bucket: place.bucket, name: place.name, lines: [] };
+      open.lines.push(line);
+    } else yield saved as Exclude<Saved, SavedOld>;
+  }
+  if (open) yield open;
+}
+
+/** What the cluster has of a name, the latest first. */
+export interface ListedName {
+  readonly bucket: string;
+  readonly name: string;
+  readonly versions: ListedFile[];
+}
+
+/** Returns the list of the cluster with one line for each name, for `CurrentFiles`. */
+export async function* listedNames(lines: AsyncIterable<BackupLine>): AsyncGenerator<{ file: ListedName }> {
+  let file: ListedName | undefined;
+  for await (const line of lines) {
+    const version = "old" in line ? line.old : "file" in line && line.file;
+    if (!version) continue;
+    if (file?.bucket !== version.bucket || file.name !== version.name) {
+      if (file) yield { file };
+      file = { bucket: version.bucket, name: version.name, versions: [] };
+    }
+    file.versions.push(version);
+  }
+  if (file) yield { file };
+}
+
+/** The versions that a name has in the cluster before the restore. */
+export class PresentVersions {
+  private readonly stems: ReadonlySet<string>;
+  private readonly latest: ListedFile | undefined;
+  private readonly hasNull: boolean;
+
+  constructor(versions: readonly ListedFile[] = []) {
+    this.stems = new Set(versions.map(({ id }) => stemOf(id)));
+    this.latest = versions[0];
+    this.hasNull = versions.some(({ details }) => !details.isVersioned);
+  }
+
+  has({ id }: Pick<SavedOld, "id">): boolean {
+    return this.stems.has(stemOf(id));
+  }
+
+  /** A name has only one version with the id `null`. */
+  supersede({ version }: Pick<SavedOld, "version">): boolean {
+    return this.hasNull && !version.isVersioned;
+  }
+
+  /** Whether the version would become the latest one of the name. */
+  areBelow({ id, version: { shownMs, order } }: Pick<SavedOld, "id" | "version">): boolean {
+    const { latest } = this;
+    if (!latest) return true;
+    return (
+      shownMsOf(latest) <= shownMs && compareOrders({ id, details: { shownMs, ...(order && { order }) } }, latest) > 0
+    );
+  }
+}
+
+export interface VersionsRestore {
+  readonly present: PresentVersions;
+  readonly settings: Pick<BucketSettings, "versioning" | "objectLock" | "lifecycle">;
+  /** Whether a delete marker may become the latest version. */
+  readonly mayHide: boolean;
+  readonly isExpired: (file: SavedFile["file"]) => boolean;
+  /** Called with the setting without which something is left out. */
+  readonly onUnfit: (setting: string) => void;
+  /** Decides as in a bucket without versioning whether the name must show the file, and adds it as a new version. */
+  readonly restoreCurrent: (saved: SavedFile) => Promise<Outcome>;
+  readonly send: (line: RestoreLine, hashes: readonly string[], id: string) => Promise<Outcome>;
+  /** Does nothing in a dry run. */
+  readonly sendAgain: (line: RestoreLine) => Promise<unknown>;
+}
+
+/** Restores the latest version first, so that the name never shows an old or deleted file meanwhile. */
+export async function restoreVersions({ lines }: SavedName, restoring: VersionsRestore): Promise<Outcome[]> {
+  const { present, settings, mayHide, isExpired, onUnfit, restoreCurrent, send } = restoring;
+  const [latest] = lines as [SavedName["lines"][number]];
+  const isLocked = lines.some(({ version }) => version.retention || version.legalHold);
+  if (!settings.versioning || (isLocked && !settings.objectLock)) {
+    if (isLocked || lines.length > 1) onUnfit(isLocked ? "object lock" : "versioning");
+    return "file" in latest
+      ? [await restoreCurrent({ file: latest.file, id: latest.id, contents: latest.contents })]
+      : [];
+  }
+  const outcomes: Outcome[] = [];
+  let isCovered = false;
+  for (const saved of lines) {
+    const line = lineOf(saved);
+    const hidesFile = "marker" in line && !mayHide && !isCovered && present.areBelow(saved);
+    if (present.has(saved)) outcomes.push("unchanged");
+    else if (hidesFile || present.supersede(saved)) outcomes.push("newer");
+    else outcomes.push(await send(line, hashesIn(saved), saved.id));
+    isCovered ||= outcomes.at(-1) === "restored";
+  }
+  const [first] = outcomes;
+  if (!("file" in latest)) {
+    // A lifecycle rule may have ended the marker while it was alone.
+    const mayBeEnded = first === "restored" && settings.lifecycle && lines.length > 1 && !("sha1" in latest.old);
+    if (mayBeEnded) await restoring.sendAgain(lineOf(latest));
+    return outcomes;
+  }
+  const isShown = first === "restored" && present.areBelow(latest) && !isExpired(latest.file);
+  if (isShown || first === "problems") return outcomes;
+  return [await restoreCurrent(latest), ...outcomes.slice(first === "restored" ? 0 : 1)];
+}
+
+export function restoredFormOf({ file, contents, version }: SavedFile): RestoredFile {
+  const { retention, legalHold } = version ?? {};
+  return { ...file, retention, legalHold, partBytes: contents.map(([, sizeBytes]) => sizeBytes) };
+}
+
+function lineOf(saved: SavedName["lines"][number]): RestoreLine {
+  const { shownMs, order, isVersioned } = saved.version;
+  const version = { id: saved.id, shownMs, order, isVersioned };
+  if ("file" in saved) return { file: restoredFormOf(saved), version };
+  const { old } = saved;
+  return "sha1" in old ? { file: restoredFormOf({ ...saved, file: old }), version } : { marker: old, version };
+}

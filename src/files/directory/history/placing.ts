@@ -1,0 +1,39 @@
+/** Puts a version from a backup at its former place among the versions of its name. */
+import type { FileDetails } from "../../file-version.ts";
+import { show } from "../changes.ts";
+import { top } from "../lists.ts";
+import { IS_NULL_VERSION, KEPT, LIVE, type NewVersion, OPEN, versionOf } from "../schema.ts";
+import type { SqliteFile } from "../sqlite-file.ts";
+import { columnsOf, compareOrders, type Order, shownMsOf, stamped } from "../stamp.ts";
+import { greatestKept } from "./arranging.ts";
+
+/** What publishing has fixed in a row. */
+export interface Placement extends Pick<FileDetails, "isVersioned"> {
+  readonly shownMs: number;
+  readonly order?: Order | undefined;
+}
+
+/** Below all rows, also below those that a condition has put on a name without rows. */
+const FIRST: Order = [0, "", 0];
+
+/** Returns false if the id has ended, or if one null version would supersede another. */
+export function place(db: SqliteFile, row: NewVersion, { shownMs, order, isVersioned }: Placement): boolean {
+  const { id, bucket, name } = row;
+  const state = db.get("SELECT state FROM versions WHERE id = ?", id)?.["state"] ?? OPEN;
+  if (state !== OPEN) return state === LIVE || state === KEPT;
+  if (!isVersioned && hasNullVersion(db, bucket, name)) return false;
+  const kept = greatestKept(db, bucket, name);
+  const latest = top(db, bucket, name) ?? (kept && versionOf(kept));
+  const own = { id, details: { shownMs, ...(order && { order }) } };
+  const hidesNewer = latest && shownMsOf(latest) > shownMs && compareOrders(own, latest) > 0;
+  // With `isVersioned`, all nodes arrange the rows of the name, also if this one is a lone delete marker.
+  const fixed = { order: hidesNewer ? FIRST : order, isVersioned: isVersioned ?? false };
+  show(db, { ...row, details: stamped(columnsOf(row), shownMs, fixed) });
+  return true;
+}
+
+export function hasNullVersion(db: SqliteFile, bucket: string, name: string): boolean {
+  return [`live WHERE state = ${LIVE}`, `kept_null WHERE state = ${KEPT}`].some((set) =>
+    db.get(`SELECT 1 FROM versions INDEXED BY ${set} AND bucket = ? AND name = ? AND ${IS_NULL_VERSION}`, bucket, name),
+  );
+}

@@ -1,0 +1,204 @@
+import * as S3 from "@aws-sdk/client-s3";
+import { backUp } from "../../src/backup/back-up.ts";
+import { checkBackup } from "../../src/backup/check.ts";
+import { parseKeep, removeOld } from "../../src/backup/keep.ts";
+import { type RestoreOptions, restore } from "../../src/backup/restore.ts";
+import { readBeginning } from "../../src/backup/snapshot.ts";
+import { Cask } from "../../src/client/cask-on-node.ts";
+import { CaskError } from "../../src/core/errors.ts";
+import { RestoredVersions } from "../../src/files/history/restored-versions.ts";
+import { type StartedNode, startNode } from "../../src/node/start-node.ts";
+import { MemoryTarget } from "../support/backup/memory-target.ts";
+import { codeOf, s3ClientFor } from "../support/s3/s3-client.ts";
+
+const Bucket = "docs";
+const UNTIL = new Date("2099-01-01T00:00:00Z");
+const LOCK = { ObjectLockMode: "COMPLIANCE", ObjectLockRetainUntilDate: UNTIL } as const;
+
+let target: MemoryTarget;
+const nodes: StartedNode[] = [];
+beforeEach(() => {
+  target = new MemoryTarget();
+});
+afterEach(async () => {
+  jest.restoreAllMocks();
+  await Promise.all(nodes.splice(0).map((node) => node.stop()));
+});
+
+/** A new cluster of one node. */
+async function site() {
+  const node = await startNode({ CASK_ACCESS_KEYS: "writer:secret-of-writer:admin", CASK_S3_API_PORT: "0" });
+  nodes.push(node);
+  const [s3, cask] = [s3ClientFor(node.s3Url as string), new Cask({ nodes: node.url, token: "secret-of-writer" })];
+  const notes: string[] = [];
+  const onNote = (text: string) => void notes.push(text);
+  const options = { cask, target, bytesPerSecond: 1e12, onNote, onProblem: onNote };
+  const text = async (Key: string, VersionId?: string) =>
+    (await s3.send(new S3.GetObjectCommand({ Bucket, Key, VersionId }))).Body?.transformToString();
+  const list = () => s3.send(new S3.ListObjectVersionsCommand({ Bucket }));
+  return {
+    ...{ s3, cask, notes, text, list },
+    backUp: () => backUp(options),
+    restore: (more: Partial<RestoreOptions> = {}) => restore({ ...options, ...more }),
+    create: (ObjectLockEnabledForBucket = false) =>
+      s3.send(
+        new S3.CreateBucketCommand({ Bucket, ...(ObjectLockEnabledForBucket && { ObjectLockEnabledForBucket }) }),
+      ),
+    versioning: (Status: "Enabled" | "Suspended") =>
+      s3.send(new S3.PutBucketVersioningCommand({ Bucket, VersioningConfiguration: { Status } })),
+    put: async (Key: string, Body: string, more: Partial<S3.PutObjectCommandInput> = {}) =>
+      (await s3.send(new S3.PutObjectCommand({ Bucket, Key, Body, ...more }))).VersionId,
+    remove: async (Key: string, VersionId?: string) =>
+      (await s3.send(new S3.DeleteObjectCommand({ Bucket, Key, VersionId }))).VersionId,
+    async putParts(Key: string, Body: string, more = {}) {
+      const { UploadId } = await s3.send(new S3.CreateMultipartUploadCommand({ Bucket, Key, ...more }));
+      const { ETag } = await s3.send(new S3.UploadPartCommand({ Bucket, Key, UploadId, PartNumber: 1, Body }));
+      const MultipartUpload = { Parts: [{ ETag, PartNumber: 1 }] };
+      await s3.send(new S3.CompleteMultipartUploadCommand({ Bucket, Key, UploadId, MultipartUpload }));
+    },
+    /** All that a client of S3 sees of the versions. */
+    async all() {
+      const { Versions = [], DeleteMarkers } = await list();
+      const versions = Versions.map(async (version) => {
+        const got = await s3.send(new S3.GetObjectCommand({ Bucket, Key: version.Key, VersionId: version.VersionId }));
+        const lock = [got.ObjectLockMode, got.ObjectLockRetainUntilDate, got.ObjectLockLegalHoldStatus];
+        return { ...version, lock, tags: got.TagCount, text: await got.Body?.transformToString() };
+      });
+      return { versions: await Promise.all(versions), DeleteMarkers };
+    },
+  };
+}
+
+async function versioned() {
+  const made = await site();
+  await made.create();
+  await made.versioning("Enabled");
+  return made;
+}
+
+test("a restore into an empty cluster gives the same versions and markers, and a second one changes nothing", async () => {
+  const [from, to] = [await site(), await site()];
+  await from.create();
+  for (const name of ["a", "plain"]) await from.put(name, "before versioning");
+  await from.versioning("Enabled");
+  await from.put("a", "second", { Tagging: "kind=old" });
+  await from.remove("a");
+  await from.put("a", "third", { IfNoneMatch: "*" });
+  await from.putParts("b", "in parts");
+  await from.remove("b");
+  await from.remove("only a marker");
+  await from.put("c", "with an id");
+  await from.versioning("Suspended");
+  await from.remove("c");
+  const Rules = [
+    { ID: "old", Status: "Enabled" as const, Filter: {}, NoncurrentVersionExpiration: { NoncurrentDays: 9 } },
+  ];
+  await from.s3.send(new S3.PutBucketLifecycleConfigurationCommand({ Bucket, LifecycleConfiguration: { Rules } }));
+  const { snapshot, ...saved } = await from.backUp();
+  expect(saved).toMatchObject({ files: 2, old: 8, blobs: 0, problems: 0 });
+  expect(await readBeginning(target, snapshot)).toMatchObject({ format: 3 });
+  await removeOld(target, parseKeep("1d"));
+  expect(await checkBackup({ target, bytesPerSecond: 1e12, onProblem: jest.fn() })).toMatchObject({
+    contents: 5,
+    problems: 0,
+  });
+  expect(await to.restore({ onPlanned: async () => undefined })).toMatchObject({ restored: 10, problems: 0 });
+  expect(await to.cask.buckets()).toEqual([]);
+  expect(await to.restore()).toMatchObject({ restored: 10, problems: 0 });
+  expect(await to.all()).toEqual(await from.all());
+  expect(await to.restore({ replace: true })).toMatchObject({ restored: 0, unchanged: 10, problems: 0 });
+  expect(await to.all()).toEqual(await from.all());
+  expect(await to.s3.send(new S3.GetBucketLifecycleConfigurationCommand({ Bucket }))).toMatchObject({ Rules });
+});
+
+test("restores locks, and gives no restored version the default retention", async () => {
+  const [from, to] = [await site(), await site()];
+  await from.create(true);
+  const locked = await from.put("a", "locked", LOCK);
+  await from.putParts("a", "held", { ObjectLockLegalHoldStatus: "ON" });
+  await from.put("a", "free");
+  await from.putParts("b", "free");
+  const Rule = { DefaultRetention: { Mode: "COMPLIANCE" as const, Days: 5 } };
+  const ObjectLockConfiguration = { ObjectLockEnabled: "Enabled" as const, Rule };
+  await from.s3.send(new S3.PutObjectLockConfigurationCommand({ Bucket, ObjectLockConfiguration }));
+  await from.backUp();
+  await to.restore();
+  expect(await to.all()).toEqual(await from.all());
+  expect(await codeOf(to.remove("a", locked))).toBe("AccessDenied");
+  for (const name of ["a", "b"]) await to.remove(name);
+  expect(await to.restore()).toMatchObject({ restored: 2, problems: 0 });
+  const current = (await to.all()).versions.filter(({ IsLatest }) => IsLatest);
+  expect(current.map(({ text, lock }) => [text, lock[0]])).toEqual([
+    ["free", undefined],
+    ["free", undefined],
+  ]);
+});
+
+test("adds a new version above later rows, once, and supersedes no null version", async () => {
+  const own = await versioned();
+  for (const name of ["deleted", "replaced"]) await own.put(name, "saved");
+  await own.versioning("Suspended");
+  await own.backUp();
+  await own.remove("deleted");
+  await own.put("replaced", "later");
+  expect(await own.restore()).toMatchObject({ restored: 1, newer: 1 });
+  expect([await own.text("deleted"), await own.text("replaced")]).toEqual(["saved", "later"]);
+  for (const restored of [1, 0]) expect(await own.restore({ replace: true })).toMatchObject({ restored });
+  expect((await own.all()).versions.map(({ text }) => text)).toEqual(["saved", "saved", "saved", "later", "saved"]);
+});
+
+test("puts a destroyed version back in its place, and no marker above a file", async () => {
+  const own = await versioned();
+  const first = await own.put("a", "first");
+  await own.put("a", "second");
+  const marker = await own.remove("a");
+  await own.backUp();
+  for (const id of [first, marker]) await own.remove("a", id);
+  for (const restored of [1, 0]) expect(await own.restore()).toMatchObject({ restored, newer: 1, problems: 0 });
+  expect(await own.all()).toMatchObject({ versions: [{ text: "second", IsLatest: true }, { text: "first" }] });
+});
+
+test("keeps a file current that new nodes got with a condition before the restore", async () => {
+  const [from, to] = [await versioned(), await versioned()];
+  for (const text of ["first", "second"]) await from.put("a", text);
+  await from.backUp();
+  await to.put("a", "newer", { IfNoneMatch: "*" });
+  await to.restore();
+  expect((await to.all()).versions.map(({ text }) => text)).toEqual(["newer", "second", "first"]);
+});
+
+test("a restore that failed after it stored the bytes keeps the ids when it is repeated", async () => {
+  const [from, to] = [await versioned(), await site()];
+  await from.put("a", "whole");
+  await from.putParts("b", "in parts");
+  await from.backUp();
+  const failing = jest
+    .spyOn(RestoredVersions.prototype, "publish")
+    .mockRejectedValue(new CaskError("BAD_REQUEST", "no"));
+  expect(await to.restore()).toMatchObject({ restored: 0, problems: 2 });
+  failing.mockRestore();
+  expect(await to.restore()).toMatchObject({ restored: 2, problems: 0 });
+  expect(await to.all()).toEqual(await from.all());
+  expect(await to.backUp()).toMatchObject({ files: 2, blobs: 0 });
+});
+
+test("names a bucket that has no versioning, and restores its current files", async () => {
+  const [from, to] = [await versioned(), await site()];
+  for (const text of ["first", "second"]) await from.put("a", text);
+  await from.backUp();
+  await to.create();
+  expect(await to.restore()).toMatchObject({ restored: 1, problems: 1 });
+  expect(to.notes).toContainEqual(expect.stringContaining("docs has no versioning"));
+  expect(await to.text("a")).toBe("second");
+});
+
+test("a snapshot without versions has the former format, and leaves object lock on", async () => {
+  const [from, to] = [await site(), await site()];
+  await from.create();
+  await from.put("a", "saved");
+  expect(await readBeginning(target, (await from.backUp()).snapshot)).toMatchObject({ format: 2 });
+  await to.create(true);
+  await to.put("a", "locked", LOCK);
+  expect(await to.restore({ replace: true })).toMatchObject({ restored: 1, problems: 0 });
+  expect(await to.all()).toMatchObject({ versions: [{ text: "saved" }, { lock: ["COMPLIANCE", UNTIL, undefined] }] });
+});
