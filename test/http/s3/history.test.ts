@@ -80,6 +80,15 @@ describe("versions", () => {
     expect([await ids(), await get()]).toEqual([[kept], "kept"]);
   });
 
+  test("a deletion just before versioning leaves no marker", async () => {
+    const { Bucket, put, set, destroy } = await bucket("plain");
+    await put("before");
+    await writer.deleteObject({ Bucket, Key });
+    await set("Enabled");
+    await destroy(await put("after"));
+    expect(await codeOf(writer.deleteBucket({ Bucket }))).toBe("");
+  });
+
   test("pages continue behind a version that was deleted, and behind a folder", async () => {
     const { Bucket, put } = await bucket();
     const made: string[] = [];

@@ -1,5 +1,5 @@
 /** Computes which version a name shows, where names have several. */
-import { FORMAT, GONE, IS_NULL_VERSION, isProtected, KEPT, LIVE, NAMED, RANK } from "../schema.ts";
+import { FORMAT, GONE, HIDDEN, IS_NULL_VERSION, isProtected, KEPT, LIVE, NAMED, RANK } from "../schema.ts";
 import type { Row, SqliteFile } from "../sqlite-file.ts";
 import { isIntact } from "../stamp.ts";
 import { nextChange } from "../vectors.ts";
@@ -36,6 +36,11 @@ export function arrange(db: SqliteFile, bucket: string, name: string): void {
   const rows = [...live.filter((row) => !superseded.includes(row)), greatestKept(db, bucket, name) ?? []].flat();
   const latest = rows.sort(byRank).at(-1);
   for (const row of rows) {
+    // A deletion from before versioning is no version.
+    if (row !== latest && row["size"] === HIDDEN && !isOfHistory(row["details"] as string)) {
+      db.run(end, db.changedMs, ...nextChange(db), row["id"] as string);
+      continue;
+    }
     const state = row === latest && (row["size"] as number) >= 0 ? LIVE : KEPT;
     if (state !== row["state"]) db.run("UPDATE versions SET state = ? WHERE id = ?", state, row["id"] as string);
   }
