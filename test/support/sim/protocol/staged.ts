@@ -171,6 +171,29 @@ export const STAGED = {
     },
   ],
 
+  "a decider with leases still makes its ballot known first": [
+    3,
+    2,
+    async ({ world, links, heal, wait, restart, putIf, get }) => {
+      // Each start draws anew which of two ballots with the same number is greater.
+      for (let i = 0; i < 6; i++) {
+        await restart(1);
+        await restart(2);
+        await wait(4_000);
+        const untilMs = world.time.nowMs + 2_800;
+        // Node 1 is cut off, but its announcement reaches node 3 in the end, which can then fetch from it.
+        links((a, b, method) => {
+          if (a + b === "13" && method === "announce") return untilMs;
+          return !(a + b).includes("1") || (a === "3" && world.time.nowMs >= untilMs) ? undefined : "lost";
+        });
+        await putIf(1, `a${i}`, ["absent", "v1"], 2_300);
+        await putIf(2, `a${i}`, ["absent", "v2"], 4_000);
+        heal();
+        await get(3, `a${i}`);
+      }
+    },
+  ],
+
   "a proposal is finished by the next decider": [
     3,
     2,
