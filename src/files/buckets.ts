@@ -2,6 +2,7 @@ import { KeyedMutex } from "../core/async/keyed-mutex.ts";
 import { CaskError } from "../core/errors.ts";
 import { type Logger, silentLogger } from "../core/log.ts";
 import type { Directory } from "./directory/directory.ts";
+import type { EndedTotals } from "./directory/history/space.ts";
 import { isVersioned, LOCK_ROW, VERSIONING_ROW, type Versioning } from "./directory/history/versioning.ts";
 import type { BucketTotals } from "./directory/lists.ts";
 import { type Acl, type FileFacts, type FileVersion, SYSTEM_BUCKET } from "./file-version.ts";
@@ -244,6 +245,11 @@ export class Buckets {
       "QUOTA_EXCEEDED",
       `${bucket} uses ${usedBytes} of ${quotaBytes} bytes, and has no room for ${addedBytes} more: delete files, or raise its quota_bytes`,
     );
+  }
+
+  /** Of all buckets. It reads an index of all these versions. */
+  endedTotals(): EndedTotals {
+    return this.directory.table.endedTotals();
   }
 
   /** Whether versioning is enabled or suspended. */

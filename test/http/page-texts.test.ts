@@ -69,6 +69,7 @@ test.each<[string, Partial<SettingsPage>]>([
     files: 0,
     bytes: 0,
     settings: DEFAULTS,
+    keepMs: 604_800_000,
     mayConfigure: true,
     maySetQuota: true,
     isOpen: false,

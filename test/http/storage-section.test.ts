@@ -31,6 +31,14 @@ test("shows the largest buckets and nodes first, and sums up the other buckets",
   expect(text).toContain("large about 2 KiB in 1 replica small about 1 KiB in 9 replicas silent unknown");
 });
 
+test("says how much the history takes, and when that is an estimate", () => {
+  const buckets = [{ bucket: "a", files: 0, bytes: 0, old: { files: 2, bytes: 2_048 } }];
+  const text = words(
+    storageSection({ status, nodes: [], buckets, ended: { files: 9_000, bytes: 1_024, isExact: false } }),
+  );
+  expect(text).toMatch(/Old versions take 2 KiB in 2 versions.* take about 1 KiB in 9,000 files.* cask purge/);
+});
+
 test("shows buckets and backups as unknown while the node fetches names", () => {
   const fetching = { ...status, names: { complete: false }, members: [{ state: "left" }] } as Status;
   const snapshot = { status: fetching, nodes: [], buckets: [] };
@@ -106,7 +114,7 @@ test("the dashboard asks the live members, and waits a second for them", async (
         keyComparison: {},
         otherClusters: { shown: none },
       },
-      files: { status: () => status.names, backups: { last: none }, buckets: { totals: none } },
+      files: { status: () => status.names, backups: { last: none }, buckets: { endedTotals: jest.fn(), totals: none } },
       foundFiles: { lastCheck: { found: 0 } },
       lostFiles: { counts: null },
       put: { outcomes: { status: none } },

@@ -28,6 +28,7 @@ import {
   purge,
 } from "./ending.ts";
 import { hasNullVersion, place } from "./history/placing.ts";
+import { endedTotals } from "./history/space.ts";
 import { listAt, listChanges, listDeleted, listReplaced, listVersions, nullVersion } from "./history/versions.ts";
 import {
   allShown,
@@ -85,7 +86,7 @@ const QUERIES = {
   ...{ ended, expired, deletedBlobs, deletedByKey, isDeleted, hasEnded },
   ...{ answer, changes, page, matchesChecksum, isDamaged },
   ...{ isComplete, tokens, recall },
-  ...{ hasOpenProposal, hasNullVersion },
+  ...{ hasOpenProposal, hasNullVersion, endedTotals },
   ...{ listVersions, listAt, listChanges, listReplaced, nullVersion },
 };
 

@@ -17,7 +17,7 @@ import { checkNow, expectedBy } from "../transfer/preconditions.ts";
 import { assertKnown, sendJson } from "../transfer/responses.ts";
 import { closeSignal, type Headers, STALE, serveContent } from "../transfer/serve-content.ts";
 import { rawUpload } from "../transfer/upload.ts";
-import { asksForHistory, findEarlier } from "./history.ts";
+import { asksForHistory, findEarlier, restoreEarlier } from "./history.ts";
 import { answerBucket, answerPublicList } from "./list-files.ts";
 import { answerUpload, restoreInParts } from "./parts.ts";
 import { checkLink } from "./share.ts";
@@ -173,15 +173,8 @@ async function undelete({ context, req, res }: FileExchange, { bucket, name }: P
 }
 
 /** `POST /files/<bucket>/<name>?restore=<version_id>` stores an earlier version again. */
-async function restore({ context, req, res }: FileExchange, place: Place, id: string): Promise<void> {
-  const { access, files, maxUploadBytes } = context;
-  for (const need of ["write", "inspect"] as const)
-    access.check(req, { need, bucket: place.bucket, scope: place.name });
-  const source = { ...(await files.history.findKept({ ...place, id })), expiresMs: null };
-  const to = { ...place, expected: await expectedBy(files, place, req.headers), copyOf: source.details.copyOf ?? id };
-  if (source.sizeBytes <= maxUploadBytes) return answerStored(res, await files.copy(source, to, closeSignal(res)));
-  const isNew = files.current(place.bucket, place.name) === null;
-  answerStored(res, { version: await restoreInParts(context, source, closeSignal(res), to), isNew });
+async function restore(exchange: FileExchange, place: Place, id: string): Promise<void> {
+  answerStored(exchange.res, await restoreEarlier(exchange, place, id));
 }
 
 async function deleteFile({ context, req, res }: FileExchange, { bucket, name }: Place): Promise<void> {

@@ -5,11 +5,15 @@ import type { Listing } from "../../files/directory/lists.ts";
 import { HIDDEN } from "../../files/directory/schema.ts";
 import { shownMsOf } from "../../files/directory/stamp.ts";
 import type { FileVersion } from "../../files/file-version.ts";
+import type { StoredFile } from "../../files/files.ts";
 import type { ListQuery } from "../../files/lookup.ts";
 import { nameAfter } from "../../files/names.ts";
 import type { FileExchange } from "../context.ts";
 import { parseDate } from "../transfer/dates.ts";
+import { expectedBy } from "../transfer/preconditions.ts";
 import { assertKnown, sendJson } from "../transfer/responses.ts";
+import { closeSignal } from "../transfer/serve-content.ts";
+import { restoreInParts } from "./parts.ts";
 
 /** Pages add parameters such as `version` to addresses of files, so these have other names. */
 export const [VERSION_ID, AS_OF] = ["version_id", "as_of"] as const;
@@ -31,6 +35,22 @@ export async function findEarlier(
     ? history.findAt(bucket, name, timeIn(query))
     : history.findKept({ bucket, name, id }));
   return { ...found, expiresMs: null };
+}
+
+/** Stores an earlier version again. */
+export async function restoreEarlier(
+  { context, req, res }: FileExchange,
+  place: Pick<FileVersion, "bucket" | "name">,
+  id: string,
+): Promise<Pick<StoredFile, "version" | "isNew">> {
+  const { access, files, maxUploadBytes } = context;
+  for (const need of ["write", "inspect"] as const)
+    access.check(req, { need, bucket: place.bucket, scope: place.name });
+  const source = { ...(await files.history.findKept({ ...place, id })), expiresMs: null };
+  const to = { ...place, expected: await expectedBy(files, place, req.headers), copyOf: source.details.copyOf ?? id };
+  if (source.sizeBytes <= maxUploadBytes) return files.copy(source, to, closeSignal(res));
+  const isNew = files.current(place.bucket, place.name) === null;
+  return { version: await restoreInParts(context, source, closeSignal(res), to), isNew };
 }
 
 /** `GET /files/<bucket>/?versions`, `?as_of=…`, and `?as_of=…&changes`. */
@@ -79,7 +99,7 @@ export function shownVersion(
   };
 }
 
-function timeIn(query: URLSearchParams): number {
+export function timeIn(query: URLSearchParams): number {
   const text = query.get(AS_OF) ?? "";
   const ms = /^\d{4}-\d\d-\d\d/.test(text) ? parseDate(text) : Number.NaN;
   if (Number.isFinite(ms)) return ms;

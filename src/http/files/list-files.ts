@@ -15,6 +15,7 @@ import { createBucket, deleteBucket, makeBucket, saveSettings, showSettings } fr
 import { answerDetails } from "./console/file-details.ts";
 import { showBuckets, showFiles, showSearch } from "./console/list-pages.ts";
 import type { List } from "./console/long-lists.ts";
+import { showPast } from "./console/past.ts";
 import { AS_OF, listHistory, shownVersion } from "./history.ts";
 import { answerShare } from "./share.ts";
 
@@ -56,6 +57,7 @@ function answerGet(exchange: FileExchange, bucket: string, query: URLSearchParam
   if (query.has("share")) return answerShare(exchange, bucket, query);
   if (query.has("settings") && wantsPage(exchange.req))
     return showSettings(exchange, bucket, { saved: query.get("saved") });
+  if (query.has(AS_OF) && !query.has("changes") && wantsPage(exchange.req)) return showPast(exchange, bucket, query);
   if (query.has("versions") || query.has(AS_OF)) {
     return listHistory(exchange, bucket, query, limitIn(query.get("limit"), LIMIT_MAX_COUNT));
   }

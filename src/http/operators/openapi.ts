@@ -195,7 +195,10 @@ const placementChange = { ...secret, table: { type: "object", description: "`tab
 const backupPaths = {
   [openApiPath("backup")]: {
     get: operation("List all names and settings, or with `blobs` all keys, for `cask backup`", lines, {
-      parameters: [{ ...inQuery("blobs", "Without a value"), allowEmptyValue: true }],
+      parameters: [
+        { ...inQuery("blobs", "Without a value"), allowEmptyValue: true },
+        { ...inQuery("versions", "Without a value: also list old versions and delete markers"), allowEmptyValue: true },
+      ],
     }),
     post: operation("Restore a file or the settings of a bucket, for `cask restore`", state, upload),
   },

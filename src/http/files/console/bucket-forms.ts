@@ -56,6 +56,7 @@ export async function showSettings(
   const maySetQuota = access.may(access.keyFor(req), "limit", bucket);
   const body = settingsPage({
     ...described,
+    keepMs: files.history.keepMs(bucket),
     mayConfigure,
     maySetQuota,
     isOpen,

@@ -5,18 +5,22 @@ import { etagOf, type FileVersion } from "../../../files/file-version.ts";
 import { checkBucket, checkName } from "../../../files/names.ts";
 import { findReplicas } from "../../blobs/blobs.ts";
 import type { FileExchange } from "../../context.ts";
-import { type DetailsPage, detailsPage, detailsPath, FILE_ACTIONS } from "../../pages/buckets/details-page.ts";
+import { type DetailsPage, deletedPage, detailsPage, FILE_ACTIONS } from "../../pages/buckets/details-page.ts";
+import { detailsPath, type FileHistory } from "../../pages/buckets/history-page.ts";
 import { redirect, sendPage } from "../../pages/routes.ts";
 import { pathTo } from "../../routes.ts";
 import { copyAs } from "../../server/add-only.ts";
 import { readBody } from "../../transfer/read-body.ts";
 import { assertKnown, STATUS_OF_CODE } from "../../transfer/responses.ts";
 import { closeSignal } from "../../transfer/serve-content.ts";
+import { restoreEarlier } from "../history.ts";
 import { restoreInParts } from "../parts.ts";
 import { hasOwnExpiry } from "./losses.ts";
 
 /** Each part needs a request to all nodes. */
 const PARTS_MAX_COUNT = 5;
+
+const VERSIONS_MAX_COUNT = 100;
 
 type Place = Pick<FileVersion, "bucket" | "name">;
 
@@ -29,14 +33,16 @@ export async function answerDetails(exchange: FileExchange, bucket: string, quer
   if (req.method !== "POST")
     return show(exchange, place, { done: FILE_ACTIONS.find((each) => each === query.get("done")) });
   const fields = new URLSearchParams(await readBody(req, context));
-  assertKnown("field", fields.keys(), ["action", "bucket", "name"]);
+  assertKnown("field", fields.keys(), ["action", "bucket", "name", "version"]);
   const action = FILE_ACTIONS.find((each) => each === fields.get("action"));
   if (!action) throw new CaskError("BAD_REQUEST", `action: expected one of ${FILE_ACTIONS.join(", ")}`);
   if (action !== "copy") context.access.check(req, { need: "write", bucket, scope: place.name });
   const isCopy = action === "copy" || action === "move";
   const to = isCopy ? { bucket: fields.get("bucket") ?? "", name: fields.get("name") ?? "" } : place;
   try {
-    await (isCopy ? copy(exchange, place, to, action === "move") : setAccess(exchange, place, action === "public"));
+    if (action === "restore") await restoreEarlier(exchange, place, fields.get("version") ?? "");
+    else
+      await (isCopy ? copy(exchange, place, to, action === "move") : setAccess(exchange, place, action === "public"));
     redirect(res, `${detailsPath(to)}&done=${action}`);
   } catch (error) {
     if (!(error instanceof CaskError) || STATUS_OF_CODE[error.code] >= 500) throw error;
@@ -52,19 +58,35 @@ async function show(
 ): Promise<void> {
   const { access, files } = context;
   const [key, signal] = [access.keyFor(req), closeSignal(res)];
-  const file = await files.findLatest(bucket, name);
+  const [history, mayWrite] = [await historyOf(context, { bucket, name }), access.may(key, "write", bucket, name)];
+  const page = { path: pathTo("buckets"), title: `${bucket}/${name}`, hasHeading: true };
+  const file = await files.findLatest(bucket, name).catch((error: unknown) => {
+    if (hasCode(error, "NOT_FOUND") && history.versions.length > 0) return null;
+    throw error;
+  });
+  if (!file) {
+    if (!outcome.refused) res.statusCode = STATUS_OF_CODE.NOT_FOUND;
+    return sendPage(context, res, { ...page, body: deletedPage({ bucket, name }, { history, mayWrite, ...outcome }) });
+  }
   const parts = access.may(key, "inspect", null) ? file.details.parts.slice(0, PARTS_MAX_COUNT) : null;
   const replicas = parts?.map((part) => findReplicas(context, part.key, signal).catch(messageOf));
   const body = detailsPage({
     file,
     isPublic: files.buckets.isPublic({ bucket, name, acl: file.details.acl }),
     isOpen: access.may(access.keyFor({ headers: {} }), "read", bucket),
-    mayWrite: access.may(key, "write", bucket, name),
+    history,
+    mayWrite,
     targets: files.buckets.list().filter((each) => access.may(key, "add", each, ANY_PREFIX)),
     replicas: replicas ? await Promise.all(replicas) : null,
     ...outcome,
   });
-  sendPage(context, res, { path: pathTo("buckets"), title: `${bucket}/${name}`, body, hasHeading: true });
+  sendPage(context, res, { ...page, body });
+}
+
+async function historyOf({ files }: FileExchange["context"], { bucket, name }: Place): Promise<FileHistory> {
+  const page = await files.history.list(bucket, { prefix: name, withEnded: true, limit: VERSIONS_MAX_COUNT + 1 });
+  const versions = page.files.filter((version) => version.name === name);
+  return { versions: versions.slice(0, VERSIONS_MAX_COUNT), hasMore: versions.length > VERSIONS_MAX_COUNT };
 }
 
 async function setAccess({ context: { files } }: FileExchange, { bucket, name }: Place, isPublic: boolean) {

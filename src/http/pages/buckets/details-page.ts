@@ -4,8 +4,9 @@ import { formatBytes, formatCount, formatNumber, type Html, html } from "../../h
 import { pathTo } from "../../routes.ts";
 import { typeOf } from "../../transfer/content-type.ts";
 import { crumbs, replicaTable } from "./files-page.ts";
+import { detailsPath, type FileHistory, formatTime, historySection, lockText } from "./history-page.ts";
 
-export const FILE_ACTIONS = ["public", "private", "copy", "move"] as const;
+export const FILE_ACTIONS = ["public", "private", "copy", "move", "restore"] as const;
 export type FileAction = (typeof FILE_ACTIONS)[number];
 
 const DONE: Readonly<Record<FileAction, string>> = {
@@ -13,10 +14,12 @@ const DONE: Readonly<Record<FileAction, string>> = {
   private: "Made the file private.",
   copy: "This is the new copy.",
   move: "Moved the file here.",
+  restore: "Restored that version. The file that it replaced is in the history.",
 };
 
 export interface DetailsPage {
   readonly file: FileVersion;
+  readonly history: FileHistory;
   readonly isPublic: boolean;
   /** The access keys let everybody read the bucket. */
   readonly isOpen: boolean;
@@ -30,8 +33,17 @@ export interface DetailsPage {
   readonly refused?: { readonly fields: URLSearchParams; readonly problem: string };
 }
 
-export function detailsPath({ bucket, name }: Pick<FileVersion, "bucket" | "name">): string {
-  return `${pathTo("bucket", bucket)}?details=${encodeURIComponent(name)}`;
+/** For a name that shows no file any more. */
+export function deletedPage(
+  place: Pick<FileVersion, "bucket" | "name">,
+  { history, mayWrite, refused }: Pick<DetailsPage, "history" | "mayWrite"> & Partial<Pick<DetailsPage, "refused">>,
+): Html {
+  const folder = place.name.slice(0, place.name.lastIndexOf("/") + 1);
+  return html`
+<div class="heading"><h1><a href="${pathTo("buckets")}">Files</a> / ${crumbs(place.bucket, folder)} / ${place.name.slice(folder.length)}</h1></div>
+<p class="notice" data-level="warn">The file was deleted, or has expired.</p>
+${refused && html`<p class="notice" data-level="bad" role="alert">That failed: ${refused.problem}.</p>`}
+${historySection(place, history, { mayWrite, currentId: undefined })}`;
 }
 
 export function detailsPage(page: DetailsPage): Html {
@@ -47,12 +59,13 @@ ${refused && html`<p class="notice" data-level="bad" role="alert">That failed: $
 <section><table class="facts-table">${facts(file).map(([title, value]) => html`<tr><th scope="row">${title}</th><td>${value}</td></tr>`)}</table></section>
 ${accessSection(page)}
 ${page.targets.length > 0 && copySection(page)}
+${historySection(file, page.history, { mayWrite: page.mayWrite, currentId: file.id })}
 ${replicaSection(page)}`;
 }
 
 function facts(file: FileVersion): [title: string, value: Html | string][] {
   const { name, sizeBytes, expiresMs, details } = file;
-  const time = (ms: number) => `${new Date(ms).toISOString().slice(0, 19).replace("T", " ")} UTC`;
+  const time = (ms: number) => `${formatTime(ms)} UTC`;
   const pairs = (values: Readonly<Record<string, string>> = {}) => {
     const lines = Object.entries(values).map(([key, value]) => html`<div>${key}: ${value}</div>`);
     return lines.length > 0 ? html`${lines}` : "none";
@@ -70,6 +83,7 @@ function facts(file: FileVersion): [title: string, value: Html | string][] {
     ["Type", details.type ?? typeOf(name) ?? "application/octet-stream"],
     ["Modified", time(details.modifiedMs)],
     ["Expires", expiresMs === null ? "never" : time(expiresMs)],
+    ...(lockText(details) === "" ? [] : [["Lock", lockText(details)] satisfies [string, string]]),
     ["ETag", html`<code>${etagOf(file)}</code>`],
     ["Tags", pairs(details.tags)],
     ["Metadata", pairs(decoded(details.metadata))],

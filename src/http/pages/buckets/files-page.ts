@@ -37,7 +37,7 @@ export interface Search {
 }
 
 /** For scripts, which also move the focus here. */
-const MESSAGE = html`<p id="message" role="status" tabindex="-1"></p>`;
+export const MESSAGE = html`<p id="message" role="status" tabindex="-1"></p>`;
 
 export function bucketsPage({ buckets, mayCreate, s3Address }: BucketsPage): Html {
   const rows = buckets.map(
@@ -45,10 +45,11 @@ export function bucketsPage({ buckets, mayCreate, s3Address }: BucketsPage): Htm
       bucket,
       files,
       bytes,
+      old,
       settings,
       prefixes,
     }) => html`<tr><th scope="row"><a href="${pathTo("bucket", bucket)}">${bucket}</a></th>
-<td class="wide">${settings && remarksOn(settings)}${prefixes?.map((prefix) => html`<a class="tag" href="${pathTo("bucket", bucket)}${query({ prefix })}">${prefix}</a> `)}</td>
+<td class="wide">${settings && remarksOn(settings)}${settings && old && html`<span class="tag">${formatBytes(old.bytes)} in old versions</span> `}${prefixes?.map((prefix) => html`<a class="tag" href="${pathTo("bucket", bucket)}${query({ prefix })}">${prefix}</a> `)}</td>
 <td class="number" data-label="Files">${!prefixes && formatNumber(files)}</td><td class="number" data-label="Size">${!prefixes && formatBytes(bytes)}</td>
 <td class="actions">${settings && html`<a href="${pathTo("bucket", bucket)}?settings" aria-label="Settings of ${bucket}">Settings</a>`}</td></tr>`,
   );
@@ -71,7 +72,7 @@ ${mayCreate ? blobs : null}`;
 }
 
 function remarksOn(settings: BucketSettings): Html[] {
-  const { ttlSeconds, quotaBytes, maxBytes, cors } = settings;
+  const { ttlSeconds, quotaBytes, maxBytes, cors, versioning, objectLock, lifecycle } = settings;
   const { files, lists } = publicParts(settings);
   return [
     files.includes("") ? "public" : files.length > 0 && "partly public",
@@ -79,6 +80,8 @@ function remarksOn(settings: BucketSettings): Html[] {
     ttlSeconds !== null && `files expire after ${formatSeconds(ttlSeconds)}`,
     quotaBytes !== null && `quota of ${formatBytes(quotaBytes)}`,
     maxBytes !== null && `keeps ${formatBytes(maxBytes)}`,
+    objectLock ? "object lock" : versioning === "Enabled" && "versioning",
+    lifecycle && formatCount(lifecycle.rules.length, "lifecycle rule"),
     cors.length > 0 && "CORS",
   ].flatMap((text) => (text ? html`<span class="tag">${text}</span> ` : []));
 }
@@ -145,12 +148,13 @@ ${MESSAGE}`;
 export function bucketTabs(
   bucket: string,
   prefix: string,
-  current: "Files" | "Deleted files" | "Settings",
+  current: "Files" | "Deleted files" | "History" | "Settings",
   hasSettings = true,
 ): Html {
   const tabs = {
     Files: query({ prefix }),
     "Deleted files": query({ prefix, deleted: "" }),
+    History: query({ prefix, as_of: "" }),
     ...(hasSettings && { Settings: "?settings" }),
   };
   const links = Object.entries(tabs).map(
@@ -197,12 +201,12 @@ ${within && html`<input type="hidden" name="prefix" value="${within.folder}">`}
 </form></div>`;
 }
 
-export function crumbs(bucket: string, folder: string): Html {
+export function crumbs(bucket: string, folder: string, more?: Readonly<Record<string, string>>): Html {
   const folders = folder.split("/").slice(0, -1);
   const links = folders.map((name, i) => {
-    return html` / <a href="${query({ prefix: `${folders.slice(0, i + 1).join("/")}/` })}">${name}</a>`;
+    return html` / <a href="${query({ prefix: `${folders.slice(0, i + 1).join("/")}/`, ...more })}">${name}</a>`;
   });
-  return html`<a href="${pathTo("bucket", bucket)}">${bucket}</a>${links}`;
+  return html`<a href="${pathTo("bucket", bucket)}${more && query(more)}">${bucket}</a>${links}`;
 }
 
 function query(values: Readonly<Record<string, string>>): string {

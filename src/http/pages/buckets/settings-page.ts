@@ -1,14 +1,14 @@
-import { type BucketSettings, ignoresPublicAcls, publicParts } from "../../../files/buckets.ts";
+import { ignoresPublicAcls, publicParts } from "../../../files/buckets.ts";
 import type { BucketTotals } from "../../../files/directory/lists.ts";
 import { formatBytes, formatCount, type Html, html } from "../../html.ts";
 import { pathTo } from "../../routes.ts";
 import { CORS_METHODS } from "../../transfer/cors-rules.ts";
 import { bar } from "../dashboard/nodes-section.ts";
 import { bucketTabs } from "./files-page.ts";
+import { type HistorySettings, historySettings } from "./history-settings.ts";
 import { BYTE_UNITS, fieldsOf, ruleFields, TIME_UNITS, TOPICS, type Topic, type Units } from "./settings-fields.ts";
 
-export interface SettingsPage extends BucketTotals {
-  readonly settings: BucketSettings;
+export interface SettingsPage extends BucketTotals, HistorySettings {
   readonly mayConfigure: boolean;
   readonly maySetQuota: boolean;
   /** The access keys let everybody read the bucket, whatever its settings say. */
@@ -52,6 +52,7 @@ export function settingsPage(page: SettingsPage): Html {
 <div class="heading"><h1><a href="${pathTo("buckets")}">Files</a> / <a href="${pathTo("bucket", bucket)}">${bucket}</a></h1></div>
 ${bucketTabs(bucket, "", "Settings")}
 ${TOPICS.map((topic) => topicSection(topic, page))}
+${historySettings(page)}
 ${mayConfigure ? deleteSection(page) : html`<p><small>Your access key can't change these settings.</small></p>`}`;
 }
 
@@ -113,6 +114,8 @@ ${choice("none", "No files")}${choice("all", "All files")}${choice("some", "Some
 }
 
 function expiryState({ settings }: SettingsPage): string {
+  if (settings.ttlSeconds === null && settings.lifecycle)
+    return "Only the lifecycle rules below, or a time that an upload set, end files.";
   if (settings.ttlSeconds === null) return "Files are kept until they are deleted, unless their upload set a time.";
   const fields = fieldsOf(settings);
   const time = formatCount(Number(fields.get("ttl")), fields.get("ttl_unit")?.slice(0, -1) ?? "");
@@ -124,12 +127,12 @@ function expiryForm(fields: URLSearchParams): Html {
   return amount(fields, { name: "ttl", label: "Delete files after", empty: "never", hint }, TIME_UNITS);
 }
 
-function quotaState({ settings: { quotaBytes }, files, bytes }: SettingsPage): Html {
+function quotaState({ settings: { quotaBytes }, files, bytes, old }: SettingsPage): Html {
   const limit =
     quotaBytes === null
       ? "It has no quota."
-      : [`Uploads are refused above ${formatBytes(quotaBytes)}.`, bar(bytes / quotaBytes)];
-  return html`The bucket has ${formatBytes(bytes)} in ${formatCount(files, "file")}. ${limit}`;
+      : [`Uploads are refused above ${formatBytes(quotaBytes)}.`, bar((bytes + (old?.bytes ?? 0)) / quotaBytes)];
+  return html`The bucket has ${formatBytes(bytes)} in ${formatCount(files, "file")}${old && `, and ${formatBytes(old.bytes)} in old versions`}. ${limit}`;
 }
 
 function quotaForm(fields: URLSearchParams): Html {

@@ -1,6 +1,7 @@
 import { withTimeout } from "../../../core/async/deadlines.ts";
 import { CaskError } from "../../../core/errors.ts";
 import type { Traffic } from "../../../core/traffic.ts";
+import type { EndedTotals } from "../../../files/directory/history/space.ts";
 import type { BucketTotals } from "../../../files/directory/lists.ts";
 import type { NodeOverview } from "../../../peer/overview-protocol.ts";
 import { type Status, type StatusContext, statusJson } from "../../status/status.ts";
@@ -24,6 +25,7 @@ export interface Snapshot {
   readonly status: Status;
   readonly nodes: readonly ShownNode[];
   readonly buckets: readonly BucketTotals[];
+  readonly ended?: EndedTotals;
 }
 
 /** Asks all live nodes. */
@@ -41,7 +43,8 @@ export async function takeSnapshot(context: StatusContext): Promise<Snapshot> {
   const nodes = [own, ...(await Promise.all(others))].sort((a, b) => (a.name < b.name ? -1 : 1));
   const versions = new Map(nodes.map(({ uuid, overview }) => [uuid, overview?.version]));
   const built = members.map((member) => ({ ...member, version: versions.get(member.uuid) ?? member.version }));
-  return { status: { ...status, members: built }, nodes, buckets: context.files.buckets.totals() };
+  const { buckets } = context.files;
+  return { status: { ...status, members: built }, nodes, buckets: buckets.totals(), ended: buckets.endedTotals() };
 }
 
 /** What this node tells the dashboards of others about itself. */

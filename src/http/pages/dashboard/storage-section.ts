@@ -21,8 +21,19 @@ export function storageSection(snapshot: Snapshot): Html {
 <div class="charts">
 <figure><figcaption><b>Buckets</b> size of their files, without replicas</figcaption>${bucketShares(snapshot)}</figure>
 <figure><figcaption><b>Nodes</b> with blobs and deleted files, estimated from a sample</figcaption>${nodeShares(snapshot)}</figure>
-</div>
+</div>${historySpace(snapshot)}
 </section>`;
+}
+
+function historySpace({ status, buckets, ended }: Snapshot): Html | null {
+  const [files, bytes] = [
+    sum(buckets.map(({ old }) => old?.files ?? 0)),
+    sum(buckets.map(({ old }) => old?.bytes ?? 0)),
+  ];
+  if (isFetchingNames(status) || files + (ended?.files ?? 0) === 0) return null;
+  const old = html`<p><b>Old versions</b> take ${formatBytes(bytes)} in ${formatCount(files, "version")}, without replicas. A lifecycle rule for old versions deletes those that are not locked. <a href="${pathTo("buckets")}">Files</a> shows their buckets.</p>`;
+  if (!ended?.files) return old;
+  return html`${files > 0 && old}<p><b>Replaced and deleted files</b> take ${!ended.isExact && "about "}${formatBytes(ended.bytes)} in ${formatCount(ended.files, "file")}, without replicas. They go after <code>CASK_FILES_KEEP</code>, or the period of their bucket. <code>cask purge</code> frees the space now, and then they can't be restored.</p>`;
 }
 
 function bucketShares({ status, buckets }: Snapshot): Html {

@@ -1,0 +1,30 @@
+import { SYSTEM_BUCKET } from "../../file-version.ts";
+import { GONE } from "../schema.ts";
+import type { Row, SqliteFile } from "../sqlite-file.ts";
+
+/** Rows that are read of all buckets together, and at least of each. */
+const [SAMPLE_COUNT, SAMPLE_MIN_COUNT] = [5_000, 20];
+
+const ENDED = `FROM versions INDEXED BY deleted_names WHERE state = ${GONE} AND removed = 0`;
+
+export interface EndedTotals {
+  readonly files: number;
+  readonly bytes: number;
+  /** False: estimated from the first names of large buckets. */
+  readonly isExact: boolean;
+}
+
+/** Returns how many replaced, deleted and destroyed versions still have their bytes. */
+export function endedTotals(db: SqliteFile): EndedTotals {
+  const buckets = db.all(`SELECT bucket, count(*) AS count ${ENDED} AND bucket > ? GROUP BY bucket`, SYSTEM_BUCKET);
+  const limit = Math.max(SAMPLE_MIN_COUNT, Math.ceil(SAMPLE_COUNT / Math.max(1, buckets.length)));
+  const sql = `SELECT total(size >= 0) AS files, total(max(size, 0)) AS bytes FROM (SELECT size ${ENDED} AND bucket = ? LIMIT ?)`;
+  const totals = { files: 0, bytes: 0, isExact: true };
+  for (const { bucket, count } of buckets) {
+    const [sample, factor] = [db.get(sql, bucket as string, limit) as Row, Math.max(1, (count as number) / limit)];
+    totals.files += Math.round((sample["files"] as number) * factor);
+    totals.bytes += Math.round((sample["bytes"] as number) * factor);
+    totals.isExact &&= factor === 1;
+  }
+  return totals;
+}

@@ -1,0 +1,121 @@
+import { button, message, say } from "./list.js";
+import { forEachOf, pathOf, send, sendPatiently, statusOf } from "./requests.js";
+import { formatFiles, formatNumber, messageOf, namesOf } from "./words.js";
+
+/** @typedef {{ name: string, version_id: string, change: "deleted" | "replaced" | "added" | "unknown" }} Change */
+
+/** The node copies a file to restore it, and sends nothing meanwhile. */
+const RESTORE_MAX_MS = 3_600_000;
+
+const { bucket = "", folder = "", at = "" } = document.getElementById("past")?.dataset ?? {};
+const prefix = decodeURIComponent(folder);
+const begin = /** @type {HTMLButtonElement | null} */ (document.getElementById("roll-back"));
+const field = /** @type {HTMLInputElement} */ (document.querySelector("[name=as_of]"));
+let isRunning = false;
+
+/** @param {string} time */
+async function changesSince(time) {
+  /** @type {Change[]} */
+  const changes = [];
+  let now = "";
+  for (let after = ""; after !== null; ) {
+    const query = new URLSearchParams({ as_of: time, changes: "", prefix, after });
+    const page = JSON.parse(await send(`/files/${bucket}/?${query}`));
+    changes.push(...page.files);
+    [now, after] = [page.now, page.next];
+  }
+  return { changes, now };
+}
+
+/** Counts the changes, and asks. Only these are undone, and no later ones. @param {string} time */
+async function ask(time) {
+  message?.focus();
+  say("Counting…");
+  const { changes, now } = await changesSince(time);
+  const of = (/** @type {Change["change"]} */ kind) => changes.filter(({ change }) => change === kind);
+  const [deleted, replaced, added, unknown] = [of("deleted"), of("replaced"), of("added"), of("unknown")];
+  const old = unknown.length > 0 ? ` Too old to roll back: ${namesOf(unknown)}.` : "";
+  const when = `${time.slice(0, 19).replace("T", " ")} UTC`;
+  if (unknown.length === changes.length) return say(`There is nothing to roll back since ${when}.${old}`);
+  const plan = `bring back ${formatFiles(deleted.length)}, replace ${formatNumber(replaced.length)} and delete ${formatNumber(added.length)}`;
+  // Deletions first make room in a quota.
+  const run = () => rollBack([...added, ...replaced, ...deleted], now, old);
+  const cancel = button("Cancel", () => {
+    say();
+    begin?.focus();
+  });
+  say(`Roll ${bucket}/${prefix} back to ${when}? That will ${plan}.${old} `, cancel, " ", button("Roll back", run));
+}
+
+/**
+ * @param {Change[]} changes
+ * @param {string} now the time before the rollback
+ * @param {string} old what was left out
+ */
+async function rollBack(changes, now, old) {
+  const [stopping, progress] = [
+    new AbortController(),
+    Object.assign(document.createElement("span"), { ariaLive: "off" }),
+  ];
+  const gone = /** @type {Change[]} */ ([]);
+  let count = 0;
+  const onWait = (/** @type {string} */ reason) => {
+    stopping.signal.throwIfAborted();
+    progress.textContent = reason;
+  };
+  message?.focus();
+  say(
+    "Rolling back… ",
+    progress,
+    " ",
+    button("Stop", () => stopping.abort()),
+  );
+  isRunning = true;
+  const problem = await forEachOf(changes, async (change) => {
+    stopping.signal.throwIfAborted();
+    if (await undo(change, onWait)) count++;
+    else gone.push(change);
+    progress.textContent = `${formatNumber(count)} of ${formatFiles(changes.length)}`;
+  }).then(
+    () => "",
+    (error) => (stopping.signal.aborted ? "Stopped. " : `Stopped: ${messageOf(error)}. `),
+  );
+  isRunning = false;
+  const lost = gone.length > 0 ? ` The bytes are not kept any more of ${namesOf(gone)}.` : "";
+  say(
+    `${problem}Rolled back ${formatFiles(count)}.${lost}${old} `,
+    count > 0 ? button("Undo", () => askSafely(now)) : "",
+  );
+}
+
+/**
+ * Returns false if the bytes are gone.
+ *
+ * @param {Change} change
+ * @param {(reason: string) => void} onWait
+ */
+async function undo({ name, change, version_id }, onWait) {
+  const path = pathOf({ bucket, name });
+  try {
+    if (change === "added") await sendPatiently(path, { method: "DELETE" }, onWait);
+    else await sendPatiently(`${path}?restore=${version_id}`, { method: "POST", silenceMs: RESTORE_MAX_MS }, onWait);
+    return true;
+  } catch (error) {
+    if (statusOf(error) !== 404) throw error;
+    return change === "added";
+  }
+}
+
+/** @param {string} time */
+function askSafely(time) {
+  if (!isRunning) ask(time).catch((error) => say(`Nothing was changed: ${messageOf(error)}.`));
+}
+
+begin?.addEventListener("click", () => askSafely(at));
+
+// A rollback goes to the time that the list shows.
+field.addEventListener("input", () => begin?.toggleAttribute("disabled", field.value !== field.defaultValue));
+
+addEventListener("beforeunload", (event) => {
+  if (isRunning) event.preventDefault();
+});
