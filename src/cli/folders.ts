@@ -153,6 +153,7 @@ interface Batch<Each> {
   readonly done: string;
   readonly place: string;
   readonly items: AsyncIterable<Each> | Iterable<Each>;
+  readonly atOnceCount?: number;
 }
 
 /**
@@ -161,7 +162,7 @@ interface Batch<Each> {
  */
 export async function forAll<Each extends Item>(
   terminal: Terminal,
-  { done: verb, place, items }: Batch<Each>,
+  { done: verb, place, items, atOnceCount = FILES_CONCURRENCY }: Batch<Each>,
   work: (item: Each, advance: (bytes: number) => void) => Promise<object | null>,
 ): Promise<number> {
   const all = await allOf(items);
@@ -183,7 +184,7 @@ export async function forAll<Each extends Item>(
     const run = async () => {
       for (const item of waiting) if (errors.length === 0) await one(item).catch((error) => errors.push(error));
     };
-    return Promise.all(Array.from({ length: FILES_CONCURRENCY }, run));
+    return Promise.all(Array.from({ length: atOnceCount }, run));
   });
   if (!terminal.isJson) await terminal.result({}, `${place}  ${verb} ${amountOf(done)}`);
   if (errors.length > 0) throw errors[0];

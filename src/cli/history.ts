@@ -34,19 +34,26 @@ export function localTime(time: Date): string {
   );
 }
 
-/** Returns the time of an option. Says which one it is, and whether files of then may be gone. */
-export async function pastIn(cask: Cask, terminal: Terminal, place: string, text: string) {
+/** By the clocks of the cluster. */
+async function timesOf(cask: Cask, place: string) {
   const { bucket, name: prefix } = placeIn(place);
   const query = new URLSearchParams({ versions: "", prefix, limit: "1" });
   const path = `${pathTo("bucket", encodeURIComponent(bucket))}?${query}`;
   const times = await cask.requests.json<{ now: string; kept_since: string }>(path);
-  const [now, keptSince] = [new Date(times.now), new Date(times.kept_since)];
+  return { now: new Date(times.now), keptSince: new Date(times.kept_since) };
+}
+
+/** Returns the time of an option. Says which one it is, and whether files of then may be gone. */
+export async function pastIn(cask: Cask, terminal: Terminal, place: string, text: string): Promise<Date> {
+  const { now, keptSince } = await timesOf(cask, place);
   const at = timeIn(text, now.getTime());
   terminal.note(`${place} as it was at ${localTime(at)}`);
   if (at < keptSince) {
-    terminal.note(`without versioning, what was replaced or deleted before ${localTime(keptSince)} may be missing`);
+    terminal.note(
+      `versions that ended before ${localTime(keptSince)} may be forgotten: files may be missing, or older`,
+    );
   }
-  return { at, now };
+  return at;
 }
 
 /** Lists the history of one file, or of all in a folder. */
@@ -72,12 +79,15 @@ export interface RollbackOptions {
   readonly yes?: boolean;
 }
 
+/** Conditions that arrive together share one decision. */
+const ROLLBACK_CONCURRENCY = 16;
+
 const VERBS = { deleted: "bring back", replaced: "replace", added: "delete", unknown: "too old" };
 
 /** Undoes the changes that it has counted for the question, and no later ones. */
 export async function rollBack(cask: Cask, terminal: Terminal, place: string, options: RollbackOptions): Promise<void> {
   const { bucket, name: prefix } = placeIn(place);
-  const { at, now } = await pastIn(cask, terminal, place, options.to);
+  const at = await pastIn(cask, terminal, place, options.to);
   const changes: ChangeEntry[] = [];
   for await (const change of cask.bucket(bucket).changesSince(at, { prefix })) {
     if (prefix !== "" && !prefix.endsWith("/") && change.name !== prefix) break;
@@ -86,7 +96,7 @@ export async function rollBack(cask: Cask, terminal: Terminal, place: string, op
   const { deleted = [], replaced = [], added = [], unknown = [] } = Object.groupBy(changes, ({ change }) => change);
   const items = [...added, ...replaced, ...deleted]; // deletions first make room in a quota
   for (const { name } of unknown) leaveOut(terminal, `${bucket}/${name}`, "what it was then is too old to be known");
-  const plan = `bring back ${formatCount(deleted.length, "file")}, replace ${replaced.length} and delete ${added.length}`;
+  const plan = `bring back ${formatCount(deleted.length, "file")}, replace ${formatCount(replaced.length, "file")} and delete ${formatCount(added.length, "file")}`;
   if (items.length === 0)
     return terminal.note(`nothing to do${place.endsWith("/") ? "" : `; a folder ends with a slash`}`);
   if (options.dryRun) {
@@ -95,10 +105,14 @@ export async function rollBack(cask: Cask, terminal: Terminal, place: string, op
   }
   if (options.yes) terminal.note(`will ${plan}`);
   else if (!(await terminal.confirm(`${plan}?`))) throw new CaskError("BAD_REQUEST", "nothing was changed");
-  terminal.note(`to undo it, roll back to ${localTime(now)}`);
-  await forAll(terminal, { done: "rolled back", place, items }, async (item) => {
-    return (await cask.bucket(bucket).undo(item))
-      ? item
-      : leaveOut(terminal, `${bucket}/${item.name}`, "its bytes are gone");
+  terminal.note(`to undo it, roll back to ${localTime((await timesOf(cask, place)).now)}`);
+  await forAll(terminal, { done: "rolled back", place, items, atOnceCount: ROLLBACK_CONCURRENCY }, async (item) => {
+    const outcome = await cask.bucket(bucket).undo(item);
+    if (outcome === "undone") return item;
+    return leaveOut(
+      terminal,
+      `${bucket}/${item.name}`,
+      outcome === "tooOld" ? "its bytes are gone" : "it has changed meanwhile",
+    );
   });
 }

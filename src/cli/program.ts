@@ -125,7 +125,7 @@ function addReading(cask: Command, { terminal, client }: Parts): void {
   const timeOf = async (place: string | undefined, text: string | undefined) => {
     if (text === undefined) return undefined;
     if (place === undefined || isKey(place)) throw new CaskError("BAD_REQUEST", "--at is for the files of a bucket");
-    return (await pastIn(client(), terminal(), place, text)).at;
+    return pastIn(client(), terminal(), place, text);
   };
   cask
     .command("get <file> [to]")

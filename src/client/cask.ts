@@ -90,7 +90,11 @@ export interface ChangeEntry extends FileEntry {
   readonly change: "deleted" | "replaced" | "added" | "unknown";
   /** The version of that time, or the current one if there was none. */
   readonly version_id: string;
+  readonly current_etag: string | null;
 }
+
+/** `tooOld`: what the name showed is not known or not kept. `changedAgain`: since the change was listed. */
+export type Undoing = "undone" | "tooOld" | "changedAgain";
 
 interface Page<Entry> {
   readonly files: Entry[];
@@ -98,7 +102,7 @@ interface Page<Entry> {
   readonly next_version?: string;
 }
 
-const ROLLBACK_CONCURRENCY = 8;
+const ROLLBACK_CONCURRENCY = 16;
 
 /** A cluster of cask. Methods reject with a CaskError, whose `code` docs/errors.md explains. */
 export class Cask {
@@ -263,19 +267,35 @@ export class Bucket {
     return response && ((await response.json()) as StoredFile);
   }
 
-  /** Undoes one result of `changesSince`. Returns false if it is too old for that. */
-  async undo({ name, change, version_id }: ChangeEntry, options: { signal?: AbortSignal } = {}): Promise<boolean> {
-    if (change === "added") await this.delete(name, options);
-    return change === "added" || (change !== "unknown" && (await this.restore(name, version_id, options)) !== null);
+  /** Undoes one result of `changesSince`, unless the name has changed again. */
+  async undo(entry: ChangeEntry, { signal }: { signal?: AbortSignal } = {}): Promise<Undoing> {
+    const { name, change, version_id: restore, current_etag: etag } = entry;
+    if (change === "unknown") return "tooOld";
+    const path = this.path(name);
+    const headers = etag === null ? { "if-none-match": "*" } : { "if-match": `"${etag}"` };
+    const request = { headers, first: this.nodesOf(path), signal };
+    try {
+      if (change === "added") await this.requests.send(path, { ...request, method: "DELETE" });
+      else if (
+        !(await this.requests.send(`${path}?${new URLSearchParams({ restore })}`, { ...request, method: "POST" }))
+      )
+        return "tooOld";
+      return "undone";
+    } catch (error) {
+      if (hasCode(error, "PRECONDITION_FAILED")) return "changedAgain";
+      throw error;
+    }
   }
 
-  /** Makes names show what they showed at a time. It destroys nothing, and can be repeated after a failure. */
-  async rollback(time: Date, options: ListOptions = {}): Promise<{ undone: number; tooOld: string[] }> {
-    const [changes, result] = [this.changesSince(time, options), { undone: 0, tooOld: [] as string[] }];
+  /** Makes names show what they showed at a time. Returns how many, and the names that it left. It can be repeated. */
+  async rollback(time: Date, options: ListOptions = {}) {
+    const changes = this.changesSince(time, options);
+    const result = { undone: 0, tooOld: [] as string[], changedAgain: [] as string[] };
     const run = async () => {
       for await (const change of changes) {
-        if (await this.undo(change, options)) result.undone++;
-        else result.tooOld.push(change.name);
+        const outcome = await this.undo(change, options);
+        if (outcome === "undone") result.undone++;
+        else result[outcome].push(change.name);
       }
     };
     const outcomes = await Promise.allSettled(Array.from({ length: ROLLBACK_CONCURRENCY }, run));

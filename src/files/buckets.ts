@@ -252,6 +252,11 @@ export class Buckets {
     return this.directory.table.endedTotals();
   }
 
+  /** The ACL for a copy of a version. The bucket may have blocked public ones since. */
+  allowedAcl(bucket: string, acl: Acl | undefined): Acl | undefined {
+    return acl === "public-read" && blocksPublicAcls(this.stored(bucket)) !== null ? undefined : acl;
+  }
+
   /** Whether versioning is enabled or suspended. */
   hasVersioning(bucket: string): boolean {
     return isVersioned(this.stored(bucket)) !== undefined;

@@ -288,7 +288,8 @@ export class Files {
     signal: AbortSignal,
   ): Promise<StoredFile> {
     const { expiresMs, details } = version;
-    const { type, headers, metadata, acl, tags } = details;
+    const { type, headers, metadata, tags } = details;
+    const acl = this.buckets.allowedAcl(to.bucket, details.acl);
     const opened = await this.content(version).open(signal);
     return this.writeOpened({ ...to, type, headers, metadata, acl, tags, expiresMs }, opened, { signal });
   }

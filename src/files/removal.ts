@@ -64,7 +64,7 @@ export class Removal {
   }
 
   async step(signal: AbortSignal): Promise<StepResult> {
-    const { directory, agreement, buckets, keepMs, purgeAfterMs = PURGE_AFTER_MS } = this.options;
+    const { directory, agreement, keepMs, purgeAfterMs = PURGE_AFTER_MS } = this.options;
     // An older list may name blobs that are allowed again.
     this.hasCaughtUp ||= agreement.isComplete && (await agreement.isCurrent());
     if (!this.hasCaughtUp) return { afterMs: CATCH_UP_RETRY_MS };
@@ -78,8 +78,7 @@ export class Removal {
     if (!this.isChecked) this.isChecked = await this.removeReplicas(directory.table.deletedBlobs(), signal);
     const ended = mayEnd ? await this.endFiles(nowMs) : 0;
     const removed = await this.removeBytes(nowMs, signal);
-    const longestMs = Math.max(keepMs, ...buckets.ownKeepMs().values());
-    const purged = await directory.write("purge", nowMs - longestMs - purgeAfterMs, agreement.stable(), BATCH_COUNT);
+    const purged = await directory.write("purge", nowMs - keepMs - purgeAfterMs, agreement.stable(), BATCH_COUNT);
     return Math.max(ended, removed, purged) >= BATCH_COUNT ? "busy" : "idle";
   }
 

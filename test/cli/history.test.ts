@@ -1,6 +1,7 @@
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { localTime, timeIn } from "../../src/cli/history.ts";
+import { Terminal } from "../../src/cli/terminal.ts";
 import { Cask } from "../../src/client/cask-on-node.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { HEADER } from "../../src/peer/protocol.ts";
@@ -66,7 +67,7 @@ test("rolls a folder back after a question, a second time without effect, and un
     "delete      rolled/a/added",
     "replace     rolled/a/replaced",
     "bring back  rolled/a/deleted",
-    "would bring back 1 file, replace 1 and delete 1",
+    "would bring back 1 file, replace 1 file and delete 1 file",
   ]);
   await expect(cask(`rollback rolled/a/ --to ${at}`)).rejects.toThrow("--yes");
   expect(await contents()).toEqual(junk);
@@ -82,6 +83,18 @@ test("rolls a folder back after a question, a second time without effect, and un
   expect(await contents()).toEqual(junk);
 });
 
+test("leaves a file that was changed while the question waited", async () => {
+  const { bucket, at, contents } = await damaged("asked");
+  jest.spyOn(Terminal.prototype, "confirm").mockImplementation(async () => {
+    for (const file of ["a/replaced", "a/added", "a/deleted"]) await bucket.put(file, "newer");
+    return true;
+  });
+  expect(
+    (await cask(`rollback asked/a/ --to ${at}`)).filter((line) => line.endsWith("changed meanwhile")),
+  ).toHaveLength(3);
+  expect(await contents()).toMatchObject({ "a/replaced": "newer", "a/added": "newer", "a/deleted": "newer" });
+});
+
 test("the library rolls back a file that is larger than one upload", async () => {
   const bucket = new Cask(node.url).bucket("large");
   const bytes = Buffer.alloc(250_000, "abc");
@@ -89,7 +102,7 @@ test("the library rolls back a file that is larger than one upload", async () =>
   const then = await moment();
   await bucket.put("file", "junk");
   expect([await bucket.rollback(then), await bucket.rollback(then)]).toEqual(
-    [1, 0].map((undone) => ({ undone, tooOld: [] })),
+    [1, 0].map((undone) => ({ undone, tooOld: [], changedAgain: [] })),
   );
   expect(Buffer.from(await ((await bucket.get("file")) as Response).arrayBuffer())).toEqual(bytes);
 });

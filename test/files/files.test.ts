@@ -51,6 +51,7 @@ describe("the steps of a change", () => {
           list: () => [],
           settings: () => ({}),
           history: () => ({}),
+          allowedAcl: () => undefined,
           hasVersioning: () => false,
         },
         put: steps.slow({ put: { success: true, copies: [] } }),

@@ -1,4 +1,7 @@
+import { SeededRandom } from "../../src/core/random.ts";
 import { openTable } from "../../src/files/directory/table.ts";
+import { versionIdOf } from "../../src/files/file-version.ts";
+import { History } from "../../src/files/history/history.ts";
 import { LifecycleWorker } from "../../src/files/history/lifecycle.ts";
 import { DAY_MS, type LifecycleRule } from "../../src/files/history/rules.ts";
 import type { NamesNode } from "../support/sim/protocol/names-node.ts";
@@ -48,7 +51,7 @@ async function start(settings = {}) {
     await run(() => node.removal.step(new AbortController().signal));
     return table.listVersions(bucket, { limit: 1_000 }).files.map(({ name, details }) => details.etag ?? `no ${name}`);
   };
-  return { files, table, directory, run, put, after };
+  return { options: { directory, agreement, buckets: files.buckets }, files, table, directory, run, put, after };
 }
 
 const rules = (...given: Partial<LifecycleRule>[]) => ({
@@ -110,30 +113,54 @@ test("with versioning, a file whose time is over stays behind a marker", async (
   expect(await after(2)).toEqual(["no a", "short", "old"]);
 });
 
-test.each([undefined, "Enabled", "Suspended"])(
-  "knows what names showed at each time, with the versioning %s",
-  async (versioning) => {
-    const { files, put, run, directory } = await start({ versioning });
-    const destroyLatest = async () => {
-      const [latest] = (await run(() => files.history.list(bucket, { limit: 1 }))).files;
-      if (latest) await run(() => files.history.change(latest, { kind: "destroy", mayBypass: false }));
+test.each([1, 2, 3, 4, 5, 6])(
+  "knows what a name showed at each time, and lists each version once, with seed %i",
+  async (seed) => {
+    const { files, put, run, after, directory, table } = await start({ keep: { seconds: 1e6, sinceMs: 0 } });
+    const random = new SeededRandom(seed);
+    const pick = <T>(list: readonly T[]) => list[Math.floor(random.next() * list.length)] as T;
+    const steps = {
+      put: (i: number) => put("a", `v${i}`),
+      putIf: (i: number) => put("a", `v${i}`, { expected: files.current(bucket, "a")?.details.etag ?? "absent" }),
+      delete: () => run(() => files.remove(bucket, "a")),
+      endMarkers: () => after(0),
+      destroy: async () => {
+        const version = pick(table.listVersions(bucket, { limit: 2 }).files);
+        if (version) await run(() => files.history.change(version, { kind: "destroy", mayBypass: false }));
+      },
     };
-    const steps = ["1", "2", "delete", "3", "destroy", "destroy", "4", "delete"];
-    const shown = new Map([[directory.clock.wallMs(), undefined as string | undefined]]);
-    for (const step of steps) {
-      await run(async () => undefined);
-      await (step === "delete"
-        ? run(() => files.remove(bucket, "a"))
-        : step === "destroy"
-          ? destroyLatest()
-          : put("a", step));
+    const shown = new Map<number, string | undefined>();
+    for (let i = 0; i < 60; i++) {
+      if (i >= 30 && i % 10 === 0)
+        await run(() => files.bucketRequests.set(bucket, { versioning: pick(["Enabled", "Suspended"]) }));
+      await pick(Object.values(steps))(i);
       shown.set(directory.clock.wallMs(), files.current(bucket, "a")?.details.etag);
+      await run(async () => undefined);
+      const all = table.listVersions(bucket, { limit: 99 }).files;
+      const behind = all.map(
+        (each) => table.listVersions(bucket, { limit: 1, below: { name: "a", id: versionIdOf(each) } }).files,
+      );
+      expect(behind.flat()).toEqual(all.slice(1));
     }
-    for (const [atMs, etag] of shown) {
-      expect((await run(() => files.history.listAt(bucket, { limit: 9 }, atMs))).files[0]?.details.etag).toBe(etag);
-    }
+    const found = [...shown.keys()].map((atMs) => table.listAt(bucket, { limit: 9, atMs }).files[0]?.details.etag);
+    expect(found).toEqual([...shown.values()]);
   },
 );
+
+test("a longer period for keeping does not make the forgotten past look empty", async () => {
+  const { files, put, run, after, directory, options } = await start();
+  await put("a", "forgotten");
+  const atMs = directory.clock.wallMs();
+  await run(async () => undefined);
+  await put("a", "current");
+  await after(1);
+  const restarted = new History({ ...options, keepMs: 7 * DAY_MS });
+  for (const history of [files.history, restarted]) {
+    expect((await run(() => history.listChanges(bucket, { limit: 9 }, atMs))).files).toMatchObject([
+      { change: "unknown" },
+    ]);
+  }
+});
 
 test("a list gets the second format with its first version, and does not believe a node that ends old ones", async () => {
   const { put, table, files, run } = await start();

@@ -67,6 +67,7 @@ function setUp() {
     settings: returning({ maxBytes: null }),
     list: () => ["docs"],
     history: () => ({}),
+    allowedAcl: () => undefined,
     ownKeepMs: () => new Map(),
     hasVersioning: () => false,
     isPublic: () => false,
@@ -281,7 +282,7 @@ describe("an upload in parts", () => {
         restoreFile(
           stub({ ...NAME, sha1, partBytes }),
           stub({ ...parts, take: () => [] }),
-          stub({ files: parts, multipart: parts, signal }),
+          stub({ files: { ...parts, buckets: { hasVersioning: () => false } }, multipart: parts, signal }),
         ),
       );
     expect(await restore("", [1, 2])).toBe("begin putPart putPart end complete");

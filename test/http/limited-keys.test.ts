@@ -160,6 +160,18 @@ test("the past needs the same rights as the present", async () => {
   ]).toEqual([403, 403, 200]);
 });
 
+test("a public list shows no old versions, and equal bytes don't pass for a lock", async () => {
+  const added = { name: "locker", buckets: "vault/mine/:add", right: "write", key_secret: "secret-of-locker" };
+  await http("boss", "POST /keys/", JSON.stringify(added));
+  await s3("boss", "PUT /vault", "", { "x-amz-bucket-object-lock-enabled": "true" });
+  const Statement = [{ Effect: "Allow", Principal: "*", Action: "s3:ListBucket", Resource: "arn:aws:s3:::vault" }];
+  expect(await statusOf(s3("boss", "PUT /vault?policy", JSON.stringify({ Statement })))).toBe(204);
+  for (const name of ["mine/a", "other"]) await s3("boss", `PUT /vault/${name}`, "a");
+  expect(textsIn((await s3("locker" as Who, "GET /vault?versions")).body, "Key")).toEqual(["mine/a"]);
+  const put = (headers = {}) => statusOf(s3("locker" as Who, "PUT /vault/mine/a", "a", headers));
+  expect([await put(), await put({ "x-amz-object-lock-legal-hold": "ON" })]).toEqual([200, 403]);
+});
+
 describe("a key for prefixes", () => {
   test("changes files through HTTP only where it may write", async () => {
     for (const name of [...OUTSIDE, "public/a"]) {

@@ -5,6 +5,7 @@ import { type FileVersion, SYSTEM_BUCKET } from "../file-version.ts";
 import { correctTotals, end, endParts, expire, keepLatest } from "./changes.ts";
 import { hasOpenProposal } from "./decisions.ts";
 import { after, find, list, version } from "./lists.ts";
+import { recall, remember } from "./own-state.ts";
 import {
   DELETED_BLOBS,
   deletedBlobName,
@@ -50,6 +51,8 @@ const IS_NEEDED_PART = `(bucket = '${SYSTEM_BUCKET}' AND name GLOB '${PARTS}*' A
 function withIntactParts(row: Row): FileVersion {
   return isIntactRecord(recordOf(row)) ? versionOf(row) : versionOf(row, '{"parts":[]}');
 }
+
+const REMOVED = "removed/";
 
 /** Markers that end in one transaction. */
 const BATCH_COUNT = 1_000;
@@ -154,12 +157,21 @@ export function beginRemoval(
     );
     bucket = db.get(next("bucket > ?"), bucket)?.["bucket"];
   }
+  for (const [bucket, own] of Map.groupBy(rows, (row) => row["bucket"] as string)) {
+    const times = own.map((row) => row["changed_ms"] as number);
+    remember(db, REMOVED + bucket, Math.max(removedUntilMs(db, bucket), ...times));
+  }
   const versions = rows.flatMap((row) => withRemovable(db, withIntactParts(row)));
   for (const { key } of versions.flatMap(({ details }) => details.parts)) {
     db.run("INSERT OR IGNORE INTO deleted_blobs VALUES (?, ?)", key, nowMs);
   }
   db.run("DELETE FROM deleted_blobs WHERE since_ms < ?", nowMs - DELETED_BLOBS_KEEP_MS);
   return versions;
+}
+
+/** When the last of the files ended whose bytes this node has removed. The period for keeping may have changed since. */
+export function removedUntilMs(db: SqliteFile, bucket: string): number {
+  return recall<number>(db, REMOVED + bucket) ?? 0;
 }
 
 /** The blobs of a finished upload in parts belong to the file, and are removed with it. */

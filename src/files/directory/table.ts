@@ -26,10 +26,12 @@ import {
   hasEnded,
   isDeleted,
   purge,
+  removedUntilMs,
 } from "./ending.ts";
+import { listAt, listChanges } from "./history/past.ts";
 import { hasNullVersion, place } from "./history/placing.ts";
 import { endedTotals } from "./history/space.ts";
-import { listAt, listChanges, listDeleted, listReplaced, listVersions, nullVersion } from "./history/versions.ts";
+import { listDeleted, listReplaced, listVersions, nullVersion } from "./history/versions.ts";
 import {
   allShown,
   buckets,
@@ -83,7 +85,7 @@ const QUERIES = {
     totals,
   },
   ...{ seen, purged, areCovered, countChanges },
-  ...{ ended, expired, deletedBlobs, deletedByKey, isDeleted, hasEnded },
+  ...{ ended, expired, deletedBlobs, deletedByKey, isDeleted, hasEnded, removedUntilMs },
   ...{ answer, changes, page, matchesChecksum, isDamaged },
   ...{ isComplete, tokens, recall },
   ...{ hasOpenProposal, hasNullVersion, endedTotals },

@@ -5,7 +5,8 @@ import type { VersionChange } from "../../peer/directory-protocol.ts";
 import type { Agreement } from "../agreement/agreement.ts";
 import type { Buckets } from "../buckets.ts";
 import type { Directory } from "../directory/directory.ts";
-import type { ChangedFile, ListedVersion, VersionsOptions } from "../directory/history/versions.ts";
+import type { ChangedFile } from "../directory/history/past.ts";
+import type { ListedVersion, VersionsOptions } from "../directory/history/versions.ts";
 import type { Listing } from "../directory/lists.ts";
 import { HIDDEN, PURGED_FILES } from "../directory/schema.ts";
 import { Expiry } from "../expiry.ts";
@@ -15,6 +16,9 @@ import { checkBucket } from "../names.ts";
 import { RestoredVersions } from "./restored-versions.ts";
 
 const PAGE_COUNT = 200;
+
+/** In a burst of changes of one name, their times run ahead of the clock. */
+const AHEAD_MAX_MS = 1_000;
 
 export interface HistoryOptions {
   readonly directory: Directory;
@@ -107,8 +111,9 @@ export class History {
     );
   }
 
-  /** How long the bytes of replaced and deleted files are kept. `seconds`: the bucket's own period. */
-  keepMs(bucket: string, seconds = this.options.buckets.history(bucket).keep?.seconds ?? null): number {
+  /** How long the bytes of replaced and deleted files are kept. */
+  keepMs(bucket: string): number {
+    const seconds = this.options.buckets.history(bucket).keep?.seconds ?? null;
     return seconds === null ? this.options.keepMs : 1_000 * seconds;
   }
 
@@ -119,6 +124,7 @@ export class History {
     return Math.max(
       directory.clock.wallMs() - this.keepMs(bucket),
       purgedMs,
+      directory.table.removedUntilMs(bucket),
       buckets.history(bucket).keep?.sinceMs ?? 0,
     );
   }
@@ -161,8 +167,9 @@ export class History {
     });
   }
 
+  /** The future is like the present. */
   private at(atMs: number) {
-    return { atMs, wasExpired: ({ expiresMs }: FileVersion) => expiresMs !== null && expiresMs <= atMs };
+    return { atMs: Math.min(atMs, this.options.directory.clock.wallMs() + AHEAD_MAX_MS) };
   }
 
   private page<File>(bucket: string, query: ListQuery, step: (rest: ListQuery) => Listing<File>) {

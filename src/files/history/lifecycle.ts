@@ -52,12 +52,11 @@ export class LifecycleWorker {
     const nowMs = (await agreement.majority.fetch()) ? directory.clock.certainMs() : null;
     if (nowMs === null) return "idle";
     this.passes = new Map(ruled.map((bucket) => [bucket, this.passOf(bucket, nowMs)]));
-    for (const [bucket, pass] of this.passes) {
-      await this.advance(bucket, pass, nowMs).catch((error: unknown) => {
-        this.passes.delete(bucket); // the page is seen again in the next pass
-        throw error;
-      });
-    }
+    // A page that fails is seen again in the next pass, and holds up no other.
+    const errors: unknown[] = [];
+    for (const [bucket, pass] of this.passes)
+      await this.advance(bucket, pass, nowMs).catch((error) => errors.push(error));
+    if (errors.length > 0) throw errors[0];
     return [...this.passes.values()].some(({ pages }) => pages) ? { afterMs: PAUSE_MS } : "idle";
   }
 
@@ -77,6 +76,7 @@ export class LifecycleWorker {
     const { directory, agreement } = this.options;
     if (!pass.pages) return;
     const { done, value: page = [] } = await pass.pages.next();
+    if (done) pass.pages = null;
     const rules = this.rulesOf(bucket);
     const isDue = (due: Due | null) => due !== null && due.atMs <= nowMs;
     const { expired, old, markers } = sorted(page, pass, { rules, isDue });
@@ -87,7 +87,6 @@ export class LifecycleWorker {
     }
     await this.destroy(old, "old", nowMs);
     await this.destroy(markers, "alone", nowMs);
-    if (done) pass.pages = null;
   }
 
   /** An upload may have completed on a node that does not respond. */

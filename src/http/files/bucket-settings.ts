@@ -35,14 +35,14 @@ export async function changeSettings(
   await context.files.bucketRequests.set(bucket, changes as Partial<BucketSettings>); // checks the values
 }
 
-/** Only an administrator shortens the period for which a bucket keeps its past. */
+/** A shorter period erases the past, and a longer one fills the disks past any quota. */
 async function keepIn({ context, req }: Pick<FileExchange, "context" | "req">, bucket: string, given: unknown) {
   const { history, bucketRequests } = context.files;
+  context.access.check(req, { need: "limit", bucket });
   const seconds = given as number | null;
   if (seconds !== null && !(Number.isInteger(seconds) && seconds >= 0 && seconds <= TTL_MAX_SECONDS)) {
     throw new CaskError("BAD_REQUEST", `keep: expected a number of seconds up to ${TTL_MAX_SECONDS}, or null`);
   }
   await bucketRequests.describe(bucket); // the former period must be current
-  if (history.keepMs(bucket, seconds) < history.keepMs(bucket)) context.access.check(req, { need: "limit", bucket });
   return { seconds, sinceMs: history.keptSinceMs(bucket) };
 }

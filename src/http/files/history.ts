@@ -1,6 +1,7 @@
 import { CaskError } from "../../core/errors.ts";
 import { ANY_PREFIX } from "../../core/grants.ts";
-import type { ChangedFile, ListedVersion } from "../../files/directory/history/versions.ts";
+import type { ChangedFile } from "../../files/directory/history/past.ts";
+import type { ListedVersion } from "../../files/directory/history/versions.ts";
 import type { Listing } from "../../files/directory/lists.ts";
 import { HIDDEN } from "../../files/directory/schema.ts";
 import { shownMsOf } from "../../files/directory/stamp.ts";
@@ -82,9 +83,9 @@ export async function listHistory(
 }
 
 export function shownVersion(
-  version: FileVersion & Partial<Pick<ListedVersion, "isLatest"> & Pick<ChangedFile, "change">>,
+  version: FileVersion & Partial<Pick<ListedVersion, "isLatest"> & Pick<ChangedFile, "change" | "etag">>,
 ) {
-  const { name, id, state, sizeBytes, details, isLatest, change } = version;
+  const { name, id, state, sizeBytes, details, isLatest, change, etag } = version;
   const { sha1, modifiedMs, retention, legalHold } = details;
   const isMarker = sizeBytes === HIDDEN;
   return {
@@ -96,6 +97,7 @@ export function shownVersion(
     ...(retention && { retention: { mode: retention.mode, until: isoOf(retention.untilMs) } }),
     ...(legalHold && { legal_hold: true }),
     change,
+    current_etag: etag,
   };
 }
 

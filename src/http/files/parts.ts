@@ -68,13 +68,14 @@ function partsIn(body: Buffer): ChosenPart[] {
 
 /** Restores or copies a file that is too large for one upload. `source` has the bucket and the name to use. */
 export async function restoreInParts(
-  { multipart, maxUploadBytes }: HttpContext,
+  { files, multipart, maxUploadBytes }: HttpContext,
   source: FileVersion,
   signal: AbortSignal,
   { expected, copyOf }: Pick<NewFile, "expected" | "copyOf"> = { expected: "absent" },
 ): Promise<FileVersion> {
   const { bucket, name, sizeBytes } = source;
-  const { type, headers, metadata, acl, tags } = source.details;
+  const { type, headers, metadata, tags } = source.details;
+  const acl = files.buckets.allowedAcl(bucket, source.details.acl);
   const id = await multipart.begin({ bucket, name, type, headers, metadata, acl, tags, copyOf });
   const parts: ChosenPart[] = [];
   try {

@@ -3,7 +3,7 @@ import type { Upload } from "../../blobs/put.ts";
 import type { AccessKey } from "../../core/access-key.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import type { NewFile } from "../../files/file-upload.ts";
-import { etagOf, type FileVersion } from "../../files/file-version.ts";
+import { etagOf, type FileVersion, type Lock } from "../../files/file-version.ts";
 import type { Files, StoredFile } from "../../files/files.ts";
 import type { Completion, MultipartUploads } from "../../files/multipart-uploads.ts";
 import { closeOpened } from "../../replica/opened.ts";
@@ -50,7 +50,11 @@ export async function copyAs(
 }
 
 /** Like `MultipartUploads.complete`, within the right of the key. */
-export async function completeAs(uploader: Uploader, place: Place, completion: Completion): Promise<FileVersion> {
+export async function completeAs(
+  uploader: Uploader,
+  place: Place & { readonly details?: Lock },
+  completion: Completion,
+): Promise<FileVersion> {
   const { multipart } = uploader.context;
   if (!onlyAdds(uploader, place)) return multipart.complete(completion);
   let parts: readonly FileVersion[] = [];
@@ -60,7 +64,7 @@ export async function completeAs(uploader: Uploader, place: Place, completion: C
   };
   const { version } = await add(
     uploader,
-    { ...place, expected: completion.expected },
+    { ...place.details, ...place, expected: completion.expected },
     {
       store: async (expected) => ({
         version: await multipart.complete({ ...completion, check, expected }),
@@ -85,7 +89,7 @@ interface Addition {
 /** Stores a file only if its name is free. Equal bytes succeed and change nothing, because clients repeat requests. */
 async function add(
   { context: { files } }: Uploader,
-  { bucket, name, expected }: Place & Pick<NewFile, "expected">,
+  { bucket, name, expected, ...lock }: Place & Pick<NewFile, "expected"> & Lock,
   { store, isEqual }: Addition,
 ): Promise<Stored> {
   const refusal = (why: string) => new CaskError("FORBIDDEN", `this request may only add files, and ${why}`);
@@ -101,8 +105,15 @@ async function add(
   const existing = await files.findLatest(bucket, name).catch((error: unknown) => {
     throw hasCode(error, "NOT_FOUND") ? new CaskError("DONT_KNOW", "the file changed meanwhile: try again") : error;
   });
-  if (await isEqual(existing)) return { version: existing, isNew: false };
-  throw refusal("this name has other bytes already");
+  if (!(await isEqual(existing))) throw refusal("this name has other bytes already");
+  if (!hasLock(existing.details, lock)) throw refusal("this name has a file without that lock already");
+  return { version: existing, isNew: false };
+}
+
+function hasLock(own: Lock, { retention, legalHold }: Lock): boolean {
+  const isRetained =
+    !retention || (own.retention?.mode === retention.mode && own.retention.untilMs >= retention.untilMs);
+  return isRetained && (!legalHold || own.legalHold === true);
 }
 
 async function hasContent(uploader: Uploader, file: FileVersion, pieces: readonly FileVersion[]): Promise<boolean> {

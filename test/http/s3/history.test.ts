@@ -144,6 +144,14 @@ describe("versions", () => {
     expect(await Promise.all(urls.map(async (url) => (await fetch(url)).status))).toEqual([403, 200, 401]);
   });
 
+  test("a restored version is not public in a bucket that has blocked that since", async () => {
+    const { Bucket, put } = await bucket();
+    const id = await put("old", { ACL: "public-read" });
+    await writer.putPublicAccessBlock({ Bucket, PublicAccessBlockConfiguration: { BlockPublicAcls: true } });
+    expect((await http("POST", `/files/${Bucket}/k?restore=${id}`)).status).toBe(200);
+    expect((await fetch(`${node.s3Url}/${Bucket}/k`)).status).toBe(403);
+  });
+
   test("old versions count for the quota, and exclude max_bytes", async () => {
     const { Bucket, put, destroy } = await bucket();
     await http("PUT", `/files/${Bucket}/`, { quota_bytes: 10 });
@@ -155,14 +163,9 @@ describe("versions", () => {
   });
 });
 
-test("only an administrator shortens the period for which a bucket keeps its past", async () => {
+test("only an administrator changes the period for which a bucket keeps its past", async () => {
   const set = async (keep: unknown, key: string) => (await http("PUT", "/files/period/", { keep }, key)).status;
-  expect([
-    await set(1e6, "writer"),
-    await set(9e5, "writer"),
-    await set(null, "writer"),
-    await set(-1, "boss"),
-  ]).toEqual([200, 403, 403, 400]);
+  expect([await set(1e6, "writer"), await set(null, "writer"), await set(-1, "boss")]).toEqual([403, 403, 400]);
   expect(await (await http("PUT", "/files/period/", { keep: 60 })).json()).toMatchObject({ keep: 60 });
 });
 

@@ -31,7 +31,7 @@ describe("a list of deletions", () => {
     ["an empty ETag", "<ETag></ETag>", "PreconditionFailed"],
     ["another size", "<Size>4</Size>", "PreconditionFailed"],
     ["another time", modified(0), "PreconditionFailed"],
-    ["an unknown version", "<VersionId>3sL4kqtJlcpXroDTDmJ</VersionId>", "NoSuchVersion"],
+    ["an unknown version", "<VersionId>3sL4kqtJlcpXroDTDmJ</VersionId>", "InvalidArgument"],
     ["an unknown element", "<Owner>me</Owner>", "NotImplemented"],
   ])("keeps an object that has %s", async (_what, element, code) => {
     expect(await deleteA(element)).toMatchObject({ code });

@@ -72,7 +72,7 @@ export function pastPage(page: PastPage): Html {
   const { bucket, folder, atMs, keptSinceMs, listing, mayWrite, hasSettings } = page;
   const at = new Date(atMs).toISOString();
   const next = `?${new URLSearchParams({ prefix: folder, as_of: at, after: listing.last })}`;
-  const old = `Without versioning, files that were replaced or deleted before ${formatTime(keptSinceMs)} UTC may be missing.`;
+  const old = `Versions that ended before ${formatTime(keptSinceMs)} UTC may be forgotten: files may be missing, or older.`;
   return html`
 <div class="heading"><h1><a href="${pathTo("buckets")}">Files</a> / ${crumbs(bucket, folder, { as_of: at })}</h1></div>
 ${bucketTabs(bucket, folder, "History", hasSettings)}

@@ -1,7 +1,7 @@
 import { EXPIRY_MAX_MS } from "../../../files/buckets.ts";
 import type { DefaultRetention } from "../../../files/directory/history/versioning.ts";
 import { type FileVersion, type Lock, RETENTION_MODES, type Retention } from "../../../files/file-version.ts";
-import { bodyXml, currentSettings } from "../buckets/buckets.ts";
+import { bodyXml, currentSettings, mustExist } from "../buckets/buckets.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { S3Error } from "../errors.ts";
 import { checkElements, elementsIn, malformed, textIn } from "../xml.ts";
@@ -110,11 +110,12 @@ async function lockable(exchange: S3Exchange): Promise<FileVersion> {
 }
 
 export const putRetention: Answer = async (exchange) => {
+  await mustExist(exchange);
   const body = await bodyXml(exchange, "Retention");
   checkElements(body, ["Mode", "RetainUntilDate"]);
-  const version = await lockable(exchange);
   const [mode, until] = [textIn(body["Mode"]), textIn(body["RetainUntilDate"])];
   const retention = mode || until ? retentionOf(exchange, mode, until ?? "", malformed) : null;
+  const version = await lockable(exchange);
   const change = { kind: "retention", retention, mayBypass: mayBypass(exchange, version.name) } as const;
   await exchange.context.files.history.change(version, change);
   sendEmpty(exchange, 200);
@@ -127,11 +128,14 @@ export const getRetention: Answer = async (exchange) => {
 };
 
 export const putLegalHold: Answer = async (exchange) => {
+  await mustExist(exchange);
   const body = await bodyXml(exchange, "LegalHold");
   checkElements(body, ["Status"]);
-  const version = await lockable(exchange);
   if (body["Status"] !== "ON" && body["Status"] !== "OFF") throw malformed();
-  await exchange.context.files.history.change(version, { kind: "hold", isOn: body["Status"] === "ON" });
+  await exchange.context.files.history.change(await lockable(exchange), {
+    kind: "hold",
+    isOn: body["Status"] === "ON",
+  });
   sendEmpty(exchange, 200);
 };
 

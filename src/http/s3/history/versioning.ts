@@ -47,9 +47,9 @@ export async function lookUp(exchange: S3Exchange, place: Place, id: string): Pr
   const found = await files.history.find({ ...place, id });
   if (found) return found;
   await mustExist(exchange, place.bucket);
-  if (!files.buckets.hasVersioning(place.bucket) && id !== "null") throw noSuchVersion(id);
-  if (isVersionId(id)) return null;
-  throw new S3Error(400, "InvalidArgument", "Invalid version id specified");
+  if (!isVersionId(id)) throw new S3Error(400, "InvalidArgument", "Invalid version id specified");
+  if (files.buckets.hasVersioning(place.bucket) || id === "null") return null;
+  throw noSuchVersion(id);
 }
 
 /** Returns a version with content: by default the current one. Old versions of a public file are not public. */

@@ -66,10 +66,16 @@ export const listVersions: Answer = async (exchange) => {
   // A marker in a folder that was listed stands for all of it.
   const isWithin = id !== "" && startAfter(marker, query) === `${marker}\0`;
   const below = isWithin ? { name: marker, id } : undefined;
-  const all = (some: ListQuery) => context.files.history.list(bucket, { ...some, below });
-  const { asked, common, files, next, last } = await list(exchange, isWithin ? marker : startAfter(marker, query), all);
-  if (context.files.buckets.hasVersioning(bucket))
+  const versions = (some: ListQuery) => context.files.history.list(bucket, { ...some, below });
+  const all = async (some: ListQuery) => {
+    const listing = await versions(some); // the settings are current after that
+    if (!context.files.buckets.hasVersioning(bucket)) return listing;
+    // That everybody may list files does not include their old versions.
     checkAccess(exchange, { need: "inspect", bucket, scope: ANY_PREFIX });
+    const visible = context.access.visibleNames(exchange.key, bucket, "inspect");
+    return visible.has(some.prefix ?? "") ? listing : visible.list(versions, some);
+  };
+  const { asked, common, files, next, last } = await list(exchange, isWithin ? marker : startAfter(marker, query), all);
   const lastFile = files.at(-1);
   const entries = (files as readonly ListedVersion[]).map((file) => {
     const named = { VersionId: versionIdOf(file), IsLatest: file.isLatest, Owner: ownerOf(exchange) };

@@ -55,7 +55,7 @@ export class NamesNode {
     const above = { ...parts, directory, buckets, agreement, onRemoval: () => undefined };
     this.directory = directory;
     this.agreement = agreement;
-    this.files = new Files({ ...above, put: { put: putNowhere }, get: {} } as unknown as FilesOptions);
+    this.files = new Files({ ...above, keepMs: 500, put: { put: putNowhere }, get: {} } as unknown as FilesOptions);
     this.removal = new Removal({ ...above, removeReplica: async () => undefined, keepMs: 500, purgeAfterMs: 500 });
     const fetching = new Worker({ ...parts, name: "names", intervalMs: 0, step: () => agreement.rounds.step() });
     agreement.exchange.onNews = () => agreement.isComplete || fetching.wake();

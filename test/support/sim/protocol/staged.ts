@@ -244,6 +244,21 @@ export const STAGED = {
     },
   ],
 
+  "a node with an old disk learns what the others have forgotten": [
+    3,
+    2,
+    async ({ world, host, node, put, get, wait, purgeOn }) => {
+      await put(1, "a", "v1");
+      const old = node(3).table.serialize();
+      await put(1, "a", null);
+      for (const id of [1, 1, 2, 1, 2, 1, 2]) await purgeOn(id, 1_500);
+      world.stop(host(3), 0);
+      host(3).disk = old;
+      await wait(3_000);
+      await get(3, "a");
+    },
+  ],
+
   "a node with a new disk is no witness": [
     3,
     2,
