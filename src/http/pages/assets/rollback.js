@@ -2,7 +2,7 @@ import { button, message, say } from "./list.js";
 import { forEachOf, pathOf, send, sendPatiently, statusOf } from "./requests.js";
 import { formatFiles, formatNumber, messageOf, namesOf } from "./words.js";
 
-/** @typedef {{ name: string, version_id: string, change: "deleted" | "replaced" | "added" | "unknown" }} Change */
+/** @typedef {{ name: string, version_id: string, current_etag: string | null, change: "deleted" | "replaced" | "added" | "unknown" }} Change */
 
 /** The node copies a file to restore it, and sends nothing meanwhile. */
 const RESTORE_MAX_MS = 3_600_000;
@@ -81,7 +81,7 @@ async function rollBack(changes, now, old) {
     (error) => (stopping.signal.aborted ? "Stopped. " : `Stopped: ${messageOf(error)}. `),
   );
   isRunning = false;
-  const lost = gone.length > 0 ? ` The bytes are not kept any more of ${namesOf(gone)}.` : "";
+  const lost = gone.length > 0 ? ` Changed meanwhile, or not kept any more: ${namesOf(gone)}.` : "";
   say(
     `${problem}Rolled back ${formatFiles(count)}.${lost}${old} `,
     count > 0 ? button("Undo", () => askSafely(now)) : "",
@@ -89,20 +89,26 @@ async function rollBack(changes, now, old) {
 }
 
 /**
- * Returns false if the bytes are gone.
+ * Returns false if the bytes are gone, or the name has changed again.
  *
  * @param {Change} change
  * @param {(reason: string) => void} onWait
  */
-async function undo({ name, change, version_id }, onWait) {
+async function undo({ name, change, version_id, current_etag: etag }, onWait) {
   const path = pathOf({ bucket, name });
+  const headers = etag === null ? { "if-none-match": "*" } : { "if-match": `"${etag}"` };
   try {
-    if (change === "added") await sendPatiently(path, { method: "DELETE" }, onWait);
-    else await sendPatiently(`${path}?restore=${version_id}`, { method: "POST", silenceMs: RESTORE_MAX_MS }, onWait);
+    if (change === "added") await sendPatiently(path, { method: "DELETE", headers }, onWait);
+    else
+      await sendPatiently(
+        `${path}?restore=${version_id}`,
+        { method: "POST", headers, silenceMs: RESTORE_MAX_MS },
+        onWait,
+      );
     return true;
   } catch (error) {
-    if (statusOf(error) !== 404) throw error;
-    return change === "added";
+    if (statusOf(error) !== 404 && statusOf(error) !== 412) throw error;
+    return false;
   }
 }
 
