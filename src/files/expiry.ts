@@ -92,5 +92,5 @@ export function conditionOf(
     isDeletion: id === null,
     ofVersion,
   };
-  return { ...change, rule, expiredMs, hasHistory: buckets.hasVersioning(bucket) };
+  return { ...change, rule, expiredMs, isOfHistory: buckets.hasVersioning(bucket) };
 }

@@ -23,6 +23,8 @@ export type ListQuery = Omit<ListOptions, "isExpired" | "inSteps">;
 export class Lookup {
   private readonly options: LookupOptions;
 
+  private readonly hasHistory = (bucket: string) => this.options.buckets.hasVersioning(bucket);
+
   constructor(options: LookupOptions) {
     this.options = options;
   }
@@ -89,13 +91,7 @@ export class Lookup {
 
   /** The settings are read late, when the list is current. */
   private names(names: Names): Names {
-    const { buckets } = this.options;
-    return {
-      ...names,
-      get hasHistory() {
-        return buckets.hasVersioning(names.bucket);
-      },
-    };
+    return Object.assign(names, { hasHistory: this.hasHistory });
   }
 
   /** Answers another node, without asking a third one. */

@@ -8,6 +8,7 @@ import type { Random } from "../../core/random.ts";
 import type { Ballot, ConditionalChange } from "../../peer/directory-protocol.ts";
 import type { Condition, Verdict } from "../directory/decisions.ts";
 import type { Directory } from "../directory/directory.ts";
+import type { Names } from "../directory/vectors.ts";
 import { type Currency, PATIENCE_MS } from "./currency.ts";
 import type { Exchange } from "./exchange.ts";
 import type { Members } from "./members.ts";
@@ -151,7 +152,9 @@ export class Decider {
     const verdicts = await directory.write("propose", conditions, ballot);
     if (verdicts.includes("done") && ballot && !(await this.choose(ballot))) throw overtaken();
     // A refusal rests on rows, too. One that can't be settled may never be seen again.
-    const isSettled = verdicts.every((verdict, i) => verdict !== "done" && settled.has(conditions[i] as Condition));
+    const isSettled = verdicts.every(
+      (verdict, i) => verdict !== "done" && settled.has(namesOf(conditions[i] as Condition)),
+    );
     const copies = isSettled ? members.quorum : await settling.settle("majority");
     for (const [i, verdict] of verdicts.entries()) answer(batch[i] as Waiting, verdict, copies);
     return batch.slice(verdicts.length);
@@ -194,6 +197,10 @@ function answer({ resolve, reject }: Waiting, verdict: Verdict, copies: number):
     const shown = verdict.etag === null ? "there is no such file" : `the file has the ETag "${verdict.etag}"`;
     reject(new CaskError("PRECONDITION_FAILED", `nothing was changed, because ${shown}`));
   }
+}
+
+function namesOf({ bucket, name, isOfHistory = false }: Condition): Names {
+  return { bucket, name, hasHistory: () => isOfHistory };
 }
 
 function overtaken(): CaskError {

@@ -28,8 +28,8 @@ export interface Condition {
   readonly isDeletion: boolean;
   /** Instead of all that, the version with `id` is destroyed, or gets another lock. */
   readonly ofVersion?: VersionChange | undefined;
-  /** See `Names`. */
-  readonly hasHistory?: boolean;
+  /** Whether the bucket has versioning. */
+  readonly isOfHistory?: boolean;
   /** The rule of the bucket, and the time until which files have certainly expired. */
   readonly rule: Rule;
   readonly expiredMs: number;

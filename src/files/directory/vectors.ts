@@ -10,7 +10,7 @@ const VECTORS = {
 };
 
 /** One name, or all that begin with a text. `hasHistory`: the answer also rests on old and destroyed versions. */
-export type Names = { readonly bucket: string; readonly hasHistory?: boolean } & (
+export type Names = { readonly bucket: string; readonly hasHistory?: (bucket: string) => boolean } & (
   | { readonly name: string }
   | { readonly prefix: string }
 );
@@ -47,13 +47,14 @@ export function nextChange(db: SqliteFile): [series: number, number: number] {
 
 /** Whether a vector has the last change of each row that these names show, and of their delete markers. */
 export function areCovered(db: SqliteFile, names: Names, vector: Vector): boolean {
-  if ("name" in names && !names.hasHistory) {
+  const hasHistory = names.hasHistory?.(names.bucket);
+  if ("name" in names && !hasHistory) {
     const sql = `SELECT (SELECT name FROM series WHERE id = series) AS series, number FROM versions WHERE ${NAMED}`;
     const rows = db.all(sql, names.bucket, names.name) as { series: string; number: number }[];
     return rows.every(({ series, number }) => number <= (vector[series] ?? 0));
   }
   const sql = `SELECT 1 FROM versions INDEXED BY changes WHERE series = (SELECT id FROM series WHERE name = ?) AND number > ?
-    AND ${names.hasHistory ? `state > ${OPEN} AND size >= ${HIDDEN}` : `state = ${LIVE}`} AND bucket = ? AND name >= ? AND name < ? LIMIT 1`;
+    AND ${hasHistory ? `state > ${OPEN} AND size >= ${HIDDEN}` : `state = ${LIVE}`} AND bucket = ? AND name >= ? AND name < ? LIMIT 1`;
   const [from, end] = "name" in names ? [names.name, `${names.name}\0`] : [names.prefix, after(names.prefix)];
   const range = [names.bucket, from, end ?? new Uint8Array()];
   return Object.entries(below(seen(db), vector)).every((since) => !db.get(sql, ...since, ...range));

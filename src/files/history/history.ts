@@ -189,6 +189,6 @@ export class History {
     query: () => T | Promise<T>,
   ) {
     checkBucket(names.bucket);
-    return this.options.agreement.read(query, { names: { ...names, hasHistory: true }, what: "the versions" });
+    return this.options.agreement.read(query, { names: { ...names, hasHistory: () => true }, what: "the versions" });
   }
 }

@@ -54,7 +54,7 @@ export class RestoredVersions {
         return { id, nonce: row?.details.nonce ?? directory.newId() };
       }
     };
-    return agreement.read(query, { names: { bucket, name, hasHistory: true }, what: "the versions" });
+    return agreement.read(query, { names: { bucket, name, hasHistory: () => true }, what: "the versions" });
   }
 
   /** `rowOf` returns a row with a reserved id, whose bytes are stored. Resolves with how many nodes have it. */

@@ -6,9 +6,11 @@ import { nextChange } from "../vectors.ts";
 
 const RANKED = `SELECT *, ${RANK} AS rank FROM versions`;
 const KEPT_NAMED = `state = ${KEPT} AND bucket = ? AND name = ?`;
+const ANY_KEPT = `SELECT 1 FROM versions INDEXED BY kept WHERE ${KEPT_NAMED} LIMIT 1`;
 
 /** Returns the greatest of the versions that a name does not show. */
 export function greatestKept(db: SqliteFile, bucket: string, name: string): Row | undefined {
+  if (!db.getColumns(ANY_KEPT, bucket, name)) return undefined; // faster, and each upload asks
   return db.get(`${RANKED} INDEXED BY kept WHERE ${KEPT_NAMED} ORDER BY ${RANK} DESC LIMIT 1`, bucket, name);
 }
 

@@ -7,6 +7,9 @@ import { isIntact } from "../stamp.ts";
 export const VERSIONING_ROW = "bucket-versioning/";
 export const LOCK_ROW = "bucket-lock/";
 
+const SETTINGS = `FROM versions INDEXED BY live WHERE state = ${LIVE} AND bucket = ? AND name IN (?, ?) AND size >= 0`;
+const ANY_SETTING = `SELECT 1 ${SETTINGS}`;
+
 const DAY_MS = 86_400_000;
 
 export interface DefaultRetention extends Pick<Retention, "mode"> {
@@ -35,8 +38,9 @@ export function defaultRetention({ objectLock }: Versioning, nowMs: number): Ret
 /** With damaged settings, versions are kept. */
 export function versioningOf(db: SqliteFile, bucket: string): Versioning {
   if (bucket === SYSTEM_BUCKET) return {};
-  const sql = `SELECT * FROM versions INDEXED BY live WHERE state = ${LIVE} AND bucket = ? AND name IN (?, ?) AND size >= 0`;
-  const settings = db.all(sql, SYSTEM_BUCKET, VERSIONING_ROW + bucket, LOCK_ROW + bucket).map((row) => {
+  const names = [SYSTEM_BUCKET, VERSIONING_ROW + bucket, LOCK_ROW + bucket];
+  if (!db.getColumns(ANY_SETTING, ...names)) return {}; // faster, and each upload asks
+  const settings = db.all(`SELECT * ${SETTINGS}`, ...names).map((row) => {
     return isIntact(row)
       ? JSON.parse(JSON.parse(row["details"] as string).metadata.settings)
       : { versioning: "Enabled" };

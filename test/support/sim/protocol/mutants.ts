@@ -20,7 +20,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "settle-before-refusal",
     "a condition fails because of a row that is not settled",
-    ["agreement/decider.ts", " && settled.has(conditions[i] as Condition)", ""],
+    ["agreement/decider.ts", " && settled.has(namesOf(conditions[i] as Condition))", ""],
   ],
   [
     "wait-for-leases",
