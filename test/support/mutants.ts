@@ -356,8 +356,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "src/files/files.ts",
-        from: "let mayHaveBeenThere = true;",
-        to: "let mayHaveBeenThere = true; if (directory.table.isHidden(bucket, name)) return true;",
+        from: "let markerId: string | null = null;",
+        to: "let markerId: string | null = null; if (directory.table.isHidden(bucket, name)) return { id: name, details: {} };",
       },
     ],
   },
@@ -404,8 +404,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "src/files/multipart-uploads.ts",
-        from: 'files.publish({ needs: "order", expected, upload })',
-        to: 'files.publish({ needs: "order", expected, upload }).finally(() => directory.write("endParts", id))',
+        from: 'publish({ needs: "order", expected, upload })',
+        to: 'publish({ needs: "order", expected, upload }).finally(() => directory.write("endParts", id))',
       },
     ],
   },

@@ -259,6 +259,67 @@ export const STAGED = {
     },
   ],
 
+  "a node that knows none of the members founds no cluster": [
+    3,
+    2,
+    async ({ node, only, join, expect, wait }) => {
+      only("12 13 23");
+      join();
+      await wait(4_000);
+      expect(!node(4).agreement.isComplete, "a node has founded a cluster of its own");
+    },
+  ],
+
+  "a node that the others don't know is no copy": [
+    3,
+    2,
+    async ({ links, only, join, put, get, wait }) => {
+      // Node 1 can still fetch from the others, but none of its changes reaches them.
+      links((a, b, method) =>
+        ["14", "41", "23", "32"].includes(a + b) || (a === "1" && method === "fetch") ? undefined : "lost",
+      );
+      join();
+      await wait(500);
+      await put(1, "a", "v1");
+      only("14 23");
+      await get(2, "a");
+    },
+  ],
+
+  "two new disks wait for the third node that had a change": [
+    5,
+    3,
+    async ({ only, wipe, put, get, wait }) => {
+      only("12 13 23");
+      await put(1, "a", "v1");
+      only("23 24 25 34 35 45");
+      await wipe(2);
+      await wipe(3);
+      await wait(8_000);
+      await get(4, "a");
+    },
+  ],
+
+  "a node does not store announced rows before earlier ones": [
+    3,
+    2,
+    async ({ node, only, heal, put, get, wait }) => {
+      only("12");
+      await put(1, "a", "v1");
+      const since = node(1).table.seen();
+      await put(1, "b", "v2");
+      // As node 1 would send it if it were wrong about what node 3 has.
+      const { exchange } = node(3).agreement;
+      const rows = { seen: node(1).table.seen(), since, versions: [...node(1).table.changes(since)] };
+      exchange
+        .answerAnnouncement({ from: "1", header: exchange.link("1").answer?.header, ...rows } as never)
+        .catch(() => undefined);
+      await wait(100);
+      heal();
+      await get(3, "a");
+    },
+  ],
+
   "a node with a new disk is no witness": [
     3,
     2,
