@@ -97,6 +97,7 @@ export async function rollBack(cask: Cask, terminal: Terminal, place: string, op
   const items = [...added, ...replaced, ...deleted]; // deletions first make room in a quota
   for (const { name } of unknown) leaveOut(terminal, `${bucket}/${name}`, "what it was then is too old to be known");
   const plan = `bring back ${formatCount(deleted.length, "file")}, replace ${formatCount(replaced.length, "file")} and delete ${formatCount(added.length, "file")}`;
+  if (items.length === 0 && unknown.length > 0) return;
   if (items.length === 0)
     return terminal.note(`nothing to do${place.endsWith("/") ? "" : `; a folder ends with a slash`}`);
   if (options.dryRun) {

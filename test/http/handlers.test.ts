@@ -171,7 +171,9 @@ test.each([7, 8])("a file of %i bytes is restored in parts of 4, and a failure a
     abort: jest.fn().mockRejectedValue(new Error("ignored")),
   };
   const { signal } = new AbortController();
-  const run = () => restoreInParts(stub({ multipart, maxUploadBytes: 4 }), stub({ sizeBytes, details: {} }), signal);
+  const files = { buckets: { allowedAcl: () => undefined } };
+  const run = () =>
+    restoreInParts(stub({ files, multipart, maxUploadBytes: 4 }), stub({ sizeBytes, details: {} }), signal);
   await run();
   expect(multipart.copyPart.mock.calls).toMatchObject([
     [{ range: { start: 0, end: 3 } }, signal],
