@@ -51,15 +51,15 @@ async function textsIn(bucket: string): Promise<Record<string, string | undefine
     await see("There were no files here at that time.");
     await page.goto(`${node.url}/files/docs/?prefix=f/&as_of=${at}`);
     expect(await page.locator("tbody th").allTextContents()).toEqual(["sub/", "deleted", "same"]);
-    await button("Roll back…").click();
+    await button("Roll back…").press("Enter");
     await see("bring back 1 file, replace 1 and delete 1");
     await expectAccessible();
     expect(await textsIn("docs")).toEqual(after);
-    await button("Roll back").click();
+    await button("Roll back").press("Enter");
     await see("Rolled back 3 files.");
     expect(await textsIn("docs")).toEqual({ ...before, outside: "junk" });
-    await button("Undo").click();
-    await button("Roll back").click();
+    await button("Undo").press("Enter");
+    await button("Roll back").press("Enter");
     await see("Rolled back 3 files.");
     expect(await textsIn("docs")).toEqual(after);
   }, 60_000);
@@ -83,7 +83,7 @@ async function textsIn(bucket: string): Promise<Record<string, string | undefine
     await see("The file was deleted");
     await button(/^Restore the version/)
       .last()
-      .click();
+      .press("Enter");
     await see("Restored that version.");
     await see("legal hold");
     await expectAccessible();

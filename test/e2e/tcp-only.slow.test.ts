@@ -72,6 +72,7 @@ withIptables(
       await fourth.kill();
       const deathMs = await seenBy([first, second, third], "node3", "dead", 10_000);
       fourth.start();
+      await until("the node listens", async () => (await fetch(`${fourth.url}/healthz`)).ok);
       await seenBy([first, second, third], "node3", "alive", 5_000);
       await fourth.kill(); // before any node could find out how to reach it
       const earlyDeathMs = await seenBy([first, second, third], "node3", "dead", 10_000);
