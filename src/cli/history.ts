@@ -16,7 +16,10 @@ export function timeIn(text: string, nowMs: number): Date {
   const ms = unitMs ? nowMs - Number(count) * unitMs : Date.parse(`${day}T${time.replace(" ", "")}`);
   const isDay = unitMs !== undefined || (day !== undefined && new Date(day).toJSON()?.startsWith(day));
   if (!(ms >= 0) || !isDay) {
-    throw new CaskError("BAD_REQUEST", `${text} is no time: use, for example, '2 hours ago' or 2026-12-24T09:00`);
+    throw new CaskError(
+      "BAD_REQUEST",
+      `${text} is not a time that cask can read: use, for example, '2 hours ago' or 2026-12-24T09:00`,
+    );
   }
   if (ms > nowMs + 60_000) throw new CaskError("BAD_REQUEST", `${localTime(new Date(ms))} is in the future`);
   return new Date(ms);
@@ -88,6 +91,9 @@ const VERBS = { deleted: "bring back", replaced: "replace", added: "delete", unk
 export async function rollBack(cask: Cask, terminal: Terminal, place: string, options: RollbackOptions): Promise<void> {
   const { bucket, name: prefix } = placeIn(place);
   const at = await pastIn(cask, terminal, place, options.to);
+  if ((await cask.bucket(bucket).versions({ prefix }).next()).done) {
+    throw new CaskError("NOT_FOUND", `${place} has no files, and no earlier ones are kept: check the name`);
+  }
   const changes: ChangeEntry[] = [];
   for await (const change of cask.bucket(bucket).changesSince(at, { prefix })) {
     if (prefix !== "" && !prefix.endsWith("/") && change.name !== prefix) break;

@@ -83,6 +83,10 @@ test("rolls a folder back after a question, a second time without effect, and un
   expect(await contents()).toEqual(junk);
 });
 
+test("does not call a mistyped place unchanged", async () => {
+  await expect(cask("rollback mistyped/ --to 2020-01-01")).rejects.toMatchObject({ code: "NOT_FOUND" });
+});
+
 test("leaves a file that was changed while the question waited", async () => {
   const { bucket, at, contents } = await damaged("asked");
   jest.spyOn(Terminal.prototype, "confirm").mockImplementation(async () => {

@@ -1,4 +1,4 @@
-/** Knows what names showed at a time. */
+/** Finds out which file a name had at an earlier time. */
 import { etagOf, type FileVersion } from "../../file-version.ts";
 import { lastShownMs } from "../changes.ts";
 import { find, type Listing, type ListOptions } from "../lists.ts";
@@ -28,7 +28,7 @@ export interface ChangedFile extends FileVersion {
   readonly etag: string | null;
 }
 
-/** Lists the names that show something else than at a time. `isKept`: all that was shown then still has its row. */
+/** Lists the names that show something else than at a time. `isKept`: no row of that time was forgotten. */
 export function listChanges(db: SqliteFile, bucket: string, options: AtOptions & { readonly isKept: boolean }) {
   const origin = ({ id, details }: FileVersion) => details.copyOf ?? id;
   return listNames(db, bucket, ALL, options, (name, parse): ChangedFile[] => {
@@ -55,7 +55,7 @@ function shownAt(db: SqliteFile, named: Named, atMs: number, parse: Parse): File
   return shown && shown.sizeBytes !== HIDDEN && (shown.expiresMs ?? Number.POSITIVE_INFINITY) > atMs ? shown : null;
 }
 
-/** Returns the row that hid a version at a time, and has ended since. */
+/** Returns the row that was current at that time instead of `lasting`, and has been replaced or deleted since. */
 function endedAbove(lasting: FileVersion | null, ended: Iterable<FileVersion>, wasOver: (row: FileVersion) => boolean) {
   // A null version that lasts has won against all others of its kind.
   let isSuperseded = lasting !== null && !lasting.details.isVersioned;

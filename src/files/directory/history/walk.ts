@@ -4,15 +4,15 @@ import { after, type Listing, type ListOptions, ROW_CHARS, STEP_CHARS, withoutPa
 import { GONE, HIDDEN, KEPT, LIVE, RANK, versionOf } from "../schema.ts";
 import type { Row, SqliteFile } from "../sqlite-file.ts";
 
-/** One step of a list looks at no more names. */
+/** The most names that one step of a list reads. Other requests run between steps. */
 const STEP_COUNT = 200;
 
-/** Makes a version of a row, and counts that for the step. */
+/** Parses a row, and adds its size to the work of the current step. */
 export type Parse = (row: Row) => FileVersion;
 
 export type Named = Pick<FileVersion, "bucket" | "name">;
 
-/** Above all ranks. */
+/** Sorts after every rank. */
 export const TOP = "~";
 
 /** Sets of rows, each with its index. */
@@ -38,7 +38,10 @@ export function rowsOf(db: SqliteFile, sets: readonly string[], { bucket, name }
   return db.iterateNamed(`${selects.join(" UNION ALL ")} ORDER BY rank DESC`, { bucket, name, below });
 }
 
-/** A step that ends early ends between two names. A full page may end within one: `next` is that name then. */
+/**
+ * Lists one step. If it stops because it has read enough, `next` is behind the last name. If the page is full before
+ * all entries of a name are listed, `next` is that name.
+ */
 export function listNames<T extends FileVersion>(
   db: SqliteFile,
   bucket: string,

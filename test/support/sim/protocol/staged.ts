@@ -175,7 +175,7 @@ export const STAGED = {
     3,
     2,
     async ({ world, links, heal, wait, restart, putIf, get }) => {
-      // Each start draws anew which of two ballots with the same number is greater.
+      // Of two ballots with the same number, a random id decides. Each restart changes it.
       for (let i = 0; i < 6; i++) {
         await restart(1);
         await restart(2);
