@@ -1,4 +1,5 @@
 import { SeededRandom } from "../../src/core/random.ts";
+import type { Listing } from "../../src/files/directory/lists.ts";
 import { openTable } from "../../src/files/directory/table.ts";
 import { versionIdOf } from "../../src/files/file-version.ts";
 import { History } from "../../src/files/history/history.ts";
@@ -9,9 +10,9 @@ import { World } from "../support/sim/protocol/world.ts";
 
 const bucket = "docs";
 
-/** One simulated node, whose clock can skip days. */
-async function start(settings = {}) {
-  const world = new World({ nodes: 1, quorum: 1 });
+/** The first of some simulated nodes. If it is alone, its clock can skip days. */
+async function start(settings = {}, nodes = 1) {
+  const world = new World({ nodes, quorum: nodes });
   await world.pass(3_000);
   const host = world.host(1);
   const node = host.node as NamesNode;
@@ -146,6 +147,25 @@ test.each([1, 2, 3, 4, 5, 6])(
     expect(found).toEqual([...shown.values()]);
   },
 );
+
+test("a file that a condition creates after a deletion is the latest in the past of its name", async () => {
+  // A single node orders conditions by its clock.
+  const { files, put, run, after, directory, table } = await start({ keep: { seconds: 1e6, sinceMs: 0 } }, 3);
+  const remove = () => run(() => files.remove(bucket, "a")).then(() => after(0));
+  await put("a", "first");
+  await remove();
+  const { details } = await put("a", "second", { expected: "absent" });
+  expect(details.order?.[0]).toBe(0);
+  const atMs = directory.clock.wallMs();
+  const etags = ({ files: listed }: Listing) => listed.map((each) => each.details.etag);
+  expect(etags(table.listVersions(bucket, { limit: 9, withEnded: true }))).toEqual(["second", undefined, "first"]);
+  expect(etags(table.listVersions(bucket, { limit: 9, below: { name: "a", id: "null" } }))).toEqual([]);
+  expect(etags(table.listChanges(bucket, { limit: 9, atMs, isKept: true }))).toEqual([]);
+  await run(async () => undefined);
+  await remove();
+  expect(etags(table.listAt(bucket, { limit: 9, atMs }))).toEqual(["second"]);
+  expect(etags(table.listDeleted(bucket, { limit: 9 }))).toEqual(["second"]);
+});
 
 test("a longer period for keeping does not make the forgotten past look empty", async () => {
   const { files, put, run, after, directory, options } = await start();
