@@ -1,0 +1,54 @@
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { ProcessCluster, post, until } from "../../support/processes/processes.ts";
+import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
+
+const folders = new TemporaryFolders();
+afterAll(() => folders.removeAll());
+
+const [FIRST, SECOND] = ["the first secret", "the second secret"];
+
+test("the cluster secret can be changed in a running cluster without a failed upload", async () => {
+  const folder = await folders.make();
+  const [file, old] = [join(folder, "secret"), join(folder, "secret-old")];
+  writeFileSync(file, FIRST);
+  const cluster = await ProcessCluster.start(3, {
+    CASK_CLUSTER_SECRET: "",
+    CASK_CLUSTER_SECRET_FILE: file,
+    CASK_CLUSTER_SECRET_OLD_FILE: old,
+  });
+  try {
+    const reloads = () => cluster.nodes.map(({ output }) => output.split("reloaded the secrets").length);
+    const statuses: number[] = [];
+    const upload = async () => {
+      for (const node of cluster.nodes)
+        statuses.push((await post(node, Buffer.from(`blob ${statuses.length}`))).status);
+    };
+    /** One node after the other, as an operator would do it. */
+    const change = async (secret: string, oldSecret: string) => {
+      writeFileSync(file, `${secret}\n`);
+      writeFileSync(old, oldSecret);
+      for (const [i, node] of cluster.nodes.entries()) {
+        const before = reloads()[i] as number;
+        node.signal("SIGHUP");
+        await until("the node has read the secrets", async () => (reloads()[i] as number) > before);
+        await upload();
+      }
+    };
+    await change(FIRST, SECOND);
+    await change(SECOND, FIRST);
+    await change(SECOND, "");
+    expect(statuses).toEqual(Array(27).fill(200));
+    const accepts = async (secret: string) => {
+      const headers = { "x-cask-cluster-secret": secret };
+      return (await fetch(`${cluster.node(1).url}/workers/space/resume/`, { method: "POST", headers })).status;
+    };
+    expect([await accepts(FIRST), await accepts(SECOND)]).toEqual([403, 200]);
+    // Gossip uses the new secret, too: a node that starts now joins with it.
+    await cluster.node(2).stop();
+    cluster.node(2).start();
+    await cluster.untilMet();
+  } finally {
+    await cluster.stop();
+  }
+}, 90_000);

@@ -1,0 +1,207 @@
+import { execFileSync, spawnSync } from "node:child_process";
+import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
+import { request } from "node:https";
+import { join, resolve } from "node:path";
+import { connect } from "node:tls";
+import { parseEnv } from "node:util";
+import { Authority, type CertificateFiles } from "../../support/processes/certificates.ts";
+import { freePorts } from "../../support/processes/free-ports.ts";
+import { NodeProcess, type NodeSettings, ProcessCluster, type Status, until } from "../../support/processes/processes.ts";
+import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
+
+const folders = new TemporaryFolders();
+afterAll(() => folders.removeAll());
+
+const hasOpenssl = spawnSync("openssl", ["version"]).status === 0;
+const testWithOpenssl = hasOpenssl ? test : test.skip;
+if (!hasOpenssl) console.log("tls.test: skipped, openssl is not installed");
+
+const secure = (url: string) => url.replaceAll("http://", "https://");
+
+function tlsSettings(node: NodeProcess, { cert, key }: CertificateFiles, ca: string): NodeSettings {
+  return {
+    CASK_SSL_CERT: cert,
+    CASK_SSL_KEY: key,
+    CASK_SSL_CA: ca,
+    CASK_BASE_URL: secure(node.url),
+    CASK_NEIGHBORS: secure(node.settings["CASK_NEIGHBORS"] ?? ""),
+  };
+}
+
+function ask(node: NodeProcess, path: string, ca: string, body?: Buffer): Promise<{ status: number; bytes: Buffer }> {
+  return new Promise((resolve, reject) => {
+    const options = { ca: readFileSync(ca), method: body ? "POST" : "GET", agent: false as const };
+    const outgoing = request(secure(node.url) + path, options, (incoming) => {
+      const parts: Buffer[] = [];
+      incoming.on("data", (part: Buffer) => parts.push(part)).on("error", reject);
+      incoming.on("end", () => resolve({ status: incoming.statusCode ?? 0, bytes: Buffer.concat(parts) }));
+    });
+    outgoing.on("error", reject).end(body);
+  });
+}
+
+async function hasMet(node: NodeProcess, ca: string, count: number): Promise<boolean> {
+  const { members } = JSON.parse((await ask(node, "/status/", ca)).bytes.toString()) as Status;
+  return members.filter(({ state }) => state === "alive").length === count;
+}
+
+function served(node: NodeProcess, ca: string): Promise<string> {
+  return new Promise((resolve, reject) => {
+    const socket = connect({ host: "127.0.0.1", port: Number(new URL(node.url).port), ca: readFileSync(ca) }, () => {
+      resolve(socket.getPeerCertificate().serialNumber);
+      socket.destroy();
+    });
+    socket.on("error", reject);
+  });
+}
+
+testWithOpenssl(
+  "certificates, and then the certificate authority, can be changed in a running cluster without a failed upload",
+  async () => {
+    const folder = await folders.make();
+    const [first, second] = [new Authority(folder, "first"), new Authority(folder, "second")];
+    const cluster = await ProcessCluster.prepare(3, { CASK_REPLICATION: "3", CASK_MAX_REPLICATION: "3" });
+    const ca = join(folder, "trusted.pem");
+    copyFileSync(first.cert, ca);
+    const pairs = cluster.nodes.map((_, i) => first.issue(`node${i}`));
+    const client = join(folder, "client.pem");
+    writeFileSync(client, readFileSync(first.cert, "utf8") + readFileSync(second.cert, "utf8"));
+    const failures: string[] = [];
+    let stopped = false;
+    try {
+      for (const [i, node] of cluster.nodes.entries()) node.start(tlsSettings(node, pairs[i] as CertificateFiles, ca));
+      for (const node of cluster.nodes) await until("all nodes have joined", () => hasMet(node, client, 2));
+
+      let uploads = 0;
+      const uploading = (async () => {
+        while (!stopped) {
+          const node = cluster.node(uploads % 3);
+          const { status, bytes } = await ask(node, "/", client, Buffer.from(`blob ${uploads++}`));
+          if (status !== 200) failures.push(`${status}: ${bytes}`);
+        }
+      })();
+      const renew = async (change: () => void, message: RegExp) => {
+        const before = cluster.nodes.map((node) => node.output.match(new RegExp(message, "g"))?.length ?? 0);
+        change();
+        for (const node of cluster.nodes) node.signal("SIGHUP");
+        await until("all nodes have loaded the new files", async () =>
+          cluster.nodes.every(
+            (node, i) => (node.output.match(new RegExp(message, "g"))?.length ?? 0) > (before[i] ?? 0),
+          ),
+        );
+        const soFar = uploads;
+        await until("uploads succeed", async () => uploads > soFar + 3);
+      };
+      const again = /reloaded the certificates/;
+      const serials = await Promise.all(cluster.nodes.map((node) => served(node, client)));
+      await renew(() => cluster.nodes.forEach((_, i) => void first.issue(`node${i}`)), again);
+      for (const [i, node] of cluster.nodes.entries()) expect(await served(node, client)).not.toBe(serials[i]);
+
+      await renew(() => copyFileSync(client, ca), again); // both authorities
+      await renew(() => cluster.nodes.forEach((_, i) => void second.issue(`node${i}`)), again);
+      await renew(() => copyFileSync(second.cert, ca), again);
+      await renew(() => writeFileSync(ca, "no certificate"), /could not reload the certificates/);
+      await renew(() => copyFileSync(second.cert, ca), again);
+      const { status, bytes } = await ask(cluster.node(0), "/", second.cert, Buffer.from("after all"));
+      expect(status).toBe(200);
+      const { key } = JSON.parse(bytes.toString()) as { key: string };
+      expect((await ask(cluster.node(2), `/file/${key}/`, second.cert)).bytes.toString()).toBe("after all");
+      stopped = true;
+      await uploading;
+      expect(failures).toEqual([]);
+      expect(uploads).toBeGreaterThan(20);
+    } finally {
+      stopped = true;
+      await cluster.stop();
+    }
+  },
+  90_000,
+);
+
+/** Needs the addresses 127.0.0.2 and 127.0.0.3, which only Linux has. */
+const testThePage = hasOpenssl && process.platform === "linux" ? test : test.skip;
+
+testThePage(
+  "a running cluster changes to TLS with the commands of docs/tls.md",
+  async () => {
+    const folder = await folders.make();
+    const [port, gossipPort] = (await freePorts(2)).map(String) as [string, string];
+    const page = readFileSync("docs/tls.md", "utf8")
+      .replaceAll("10.0.0.", "127.0.0.")
+      .replaceAll("8080", port)
+      .replaceAll("/etc/cask", folder);
+    const blocks = [...page.matchAll(/```(?:sh|ini)\n(.*?)```/gs)].map((match) => match[1] as string);
+    const [authority, certificates, settings, clients, end] = blocks as [string, string, string, string, string];
+    const command = `cask() { ${process.execPath} ${resolve("dist/cli/cask.js")} "$@"; }`;
+    const run = (commands: string) =>
+      execFileSync("bash", ["-ec", `${command}\n${commands}`], { cwd: folder, encoding: "utf8", stdio: "pipe" });
+    run(authority + certificates);
+
+    const nodes = [1, 2, 3].map((i) => {
+      const [url, cert, key, ...shared] = settings.split("\n");
+      const own = [url, cert, key].map((line) =>
+        line?.replace("127.0.0.1", `127.0.0.${i}`).replace("node1", `node${i}`),
+      );
+      const more = { CASK_HOST: `127.0.0.${i}`, CASK_PORT: port, CASK_GOSSIP_PORT: gossipPort, CASK_KEEP_FREE: "1MiB" };
+      const root = { CASK_DISK_BACKEND_ROOT: join(folder, `data${i}`), CASK_GOSSIP_PROFILE: "local" };
+      return new NodeProcess(`node${i}`, { ...parseEnv([...own, ...shared].join("\n")), ...more, ...root });
+    });
+    const ca = join(folder, "ca.pem");
+    try {
+      for (const node of nodes) {
+        const urls = ["CASK_BASE_URL", "CASK_NEIGHBORS"] as const;
+        const plain = urls.map((name) => [name, node.settings[name]?.replaceAll("https:", "http:")]);
+        node.start({ ...Object.fromEntries(plain), CASK_SSL_CERT: "", CASK_SSL_KEY: "" });
+      }
+      const before = `http://127.0.0.1:${port}/files/docs/before`;
+      await until("a file is stored", async () => (await fetch(before, { method: "PUT", body: "before" })).ok);
+      for (const node of nodes) {
+        await node.stop();
+        node.start();
+        await until("the node is ready", async () => (await ask(node, "/readyz", ca)).status === 200);
+      }
+      for (const node of nodes) await until("all nodes have joined", () => hasMet(node, ca, 2));
+      let output = "";
+      await until("all commands succeed", async () => {
+        output = run(clients);
+        return true;
+      });
+      expect(output).toContain(readFileSync(ca, "utf8"));
+      expect(output).toContain(`https://127.0.0.3:${port}`);
+      expect((await ask(nodes[2] as NodeProcess, "/files/docs/before", ca)).bytes.toString()).toBe("before");
+      expect(run(end)).toMatch(/^notAfter=/);
+    } finally {
+      await Promise.all(nodes.map((node) => node.kill()));
+    }
+  },
+  90_000,
+);
+
+testWithOpenssl(
+  "an unknown authority and an expired certificate are reported in clear words",
+  async () => {
+    const folder = await folders.make();
+    const [own, other] = [new Authority(folder, "own"), new Authority(folder, "other")];
+    const cluster = await ProcessCluster.prepare(3);
+    const [good, stranger, expired] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
+    try {
+      good.start(tlsSettings(good, own.issue("good"), own.cert));
+      stranger.start(tlsSettings(stranger, other.issue("stranger"), other.cert));
+      expired.start(tlsSettings(expired, own.issue("expired", { expired: true }), own.cert));
+      await until("the node reports the unknown authority", async () =>
+        /certificate was issued by an unknown authority: set CASK_SSL_CA/.test(good.output),
+      );
+      // The node with the expired certificate can connect to others, and so is a member, but no
+      // node can send it a replica. A node that has blobs would try for a minute to meet it first.
+      await until("the node with the expired certificate is a member", () => hasMet(good, own.cert, 1));
+      await until("an upload reports the expired certificate", async () => {
+        const { bytes } = await ask(good, "/", own.cert, Buffer.from("a blob"));
+        return /certificate has expired; renew the certificate there/.test(bytes.toString());
+      });
+      expect(expired.output).toMatch(/CASK_SSL_CERT: .* has expired \(.*\): other nodes will refuse connections/);
+    } finally {
+      await cluster.stop();
+    }
+  },
+  60_000,
+);

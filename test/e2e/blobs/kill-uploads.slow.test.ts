@@ -1,0 +1,14 @@
+import { SeededRandom, SystemRandom } from "../../../src/core/random.ts";
+import { killDuringUploads } from "../../support/processes/kill-uploads.ts";
+
+const KILLS = 5;
+
+test("nodes that are killed during uploads lose no acknowledged blob, return no wrong byte, and show no partial blob", async () => {
+  const seed = Math.floor(new SystemRandom().next() * 2 ** 32);
+  const result = await killDuringUploads(KILLS, new SeededRandom(seed));
+  console.log(
+    `seed ${seed}: ${KILLS} kills, ${result.acknowledged} uploads acknowledged, ${result.unacknowledged} not`,
+  );
+  expect({ seed, faults: result.faults }).toEqual({ seed, faults: [] });
+  expect(result.acknowledged).toBeGreaterThan(0);
+}, 120_000);

@@ -1,0 +1,79 @@
+import { createHash, randomBytes } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
+import { ProcessCluster, until } from "../../support/processes/processes.ts";
+
+let cluster: ProcessCluster;
+beforeAll(async () => {
+  cluster = await ProcessCluster.start(3);
+}, 60_000);
+afterAll(() => cluster.stop());
+
+it("a build goes on while one node is down and another one is frozen", async () => {
+  const [own, frozen, dead] = cluster.nodes;
+  const timesMs: number[] = [];
+  const send = async (method: string, path: string, body?: Buffer) => {
+    const begunMs = performance.now();
+    const answer = await fetch(`${own?.url}/cache/${path}`, { method, body: body ?? null });
+    await answer.arrayBuffer();
+    timesMs.push(performance.now() - begunMs);
+    return answer.status;
+  };
+  expect(await send("PUT", "v1/cache/before", randomBytes(10_000))).toBe(200);
+  await dead?.kill();
+  frozen?.signal("SIGSTOP");
+  timesMs.length = 0;
+  const answers: Record<string, number[]> = {};
+  for (let i = 0; i < 10; i++) {
+    const blob = randomBytes(10_000);
+    answers[i] = [
+      await send("GET", "v1/cache/before"),
+      await send("GET", `v1/cache/${i}`),
+      await send("PUT", `v1/cache/${i}`, blob),
+      await send("PUT", `v1/cache/${i}`, blob),
+      await send("PUT", `cas/${createHash("sha256").update(blob).digest("hex")}`, blob),
+      await send("GET", `v1/cache/${i}`),
+    ];
+  }
+  expect(answers).toEqual(Object.fromEntries(Object.keys(answers).map((i) => [i, [200, 404, 200, 409, 200, 200]])));
+  expect(Math.max(...timesMs)).toBeLessThan(2_500);
+  expect(timesMs.reduce((sum, ms) => sum + ms, 0)).toBeLessThan(20_000);
+}, 120_000);
+
+it("a full cache keeps what is used, and removes other results with their blobs", async () => {
+  const alone = await ProcessCluster.start(1, { CASK_REPLICATION: "1" });
+  try {
+    const [node] = alone.nodes;
+    const send = async (method: string, path: string, body?: Buffer | string, headers = {}) =>
+      (await fetch(`${node?.url}/${path}`, { method, body: body ?? null, headers })).status;
+    const limitTo = async (max_bytes: number) => {
+      const headers = { "content-type": "application/json" };
+      expect(await send("PUT", "files/cache/", JSON.stringify({ max_bytes }), headers)).toBe(200);
+    };
+    await limitTo(1_000_000);
+    const actions = Array.from({ length: 4 }, (_, i) => {
+      const blob = randomBytes(100_000);
+      const hash = createHash("sha256").update(blob).digest("hex");
+      const digest = Buffer.concat([Buffer.of(10, 64), Buffer.from(hash), Buffer.of(16, 1)]);
+      const result = Buffer.concat([Buffer.of(50, digest.length), digest]); // its standard output
+      return { blob, cas: `cache/cas/${hash}`, ac: `cache/ac/${String(i).repeat(64)}`, result };
+    });
+    for (const { blob, cas, ac, result } of actions) {
+      expect([await send("PUT", cas, blob), await send("PUT", ac, result)]).toEqual([200, 200]);
+    }
+    expect(await send("GET", actions[0]?.ac as string)).toBe(200);
+    await sleep(2_000); // uses are written together
+    await limitTo(250_000);
+    const isGone = async () => (await send("HEAD", actions[1]?.ac as string)) === 404;
+    await until("the first entries are gone", isGone, 90_000);
+    const left = [];
+    for (const { cas, ac } of actions) left.push([await send("HEAD", ac), await send("HEAD", cas)]);
+    expect(left).toEqual([
+      [200, 200],
+      [404, 404],
+      [404, 404],
+      [200, 200],
+    ]);
+  } finally {
+    await alone.stop();
+  }
+}, 120_000);

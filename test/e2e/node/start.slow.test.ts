@@ -1,0 +1,82 @@
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { readFile } from "node:fs/promises";
+import { promisify } from "node:util";
+import { Cask } from "../../../src/client/cask-on-node.ts";
+import { keyOfBytes } from "../../../src/core/key.ts";
+import { freePorts } from "../../support/processes/free-ports.ts";
+import { until } from "../../support/processes/processes.ts";
+import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
+import { PROJECT_ROOT } from "../../support/rules/source-files.ts";
+
+const run = promisify(execFile);
+const folders = new TemporaryFolders();
+afterAll(() => folders.removeAll());
+
+async function start(args: readonly string[]) {
+  const cwd = await folders.make();
+  const [CASK_PORT, CASK_S3_API_PORT, CASK_GOSSIP_PORT] = (await freePorts(3)).map(String);
+  const child = spawn(process.execPath, [`${PROJECT_ROOT}/dist/cli/cask.js`, "--json", "start", ...args], {
+    cwd,
+    env: { PATH: process.env["PATH"], CASK_PORT, CASK_S3_API_PORT, CASK_GOSSIP_PORT, CASK_REPLICATION: "2" },
+  });
+  let notes = "";
+  child.stderr.on("data", (chunk) => {
+    notes += chunk;
+  });
+  const [line] = await Promise.race([once(child.stdout, "data"), once(child, "exit").then(() => [""])]);
+  return { cwd, child, notes: () => notes, ...(JSON.parse(String(line) || "{}") as { nodes: { url: string }[] }) };
+}
+
+test("cask start runs a cluster, stores a sample, and ends all nodes on Ctrl-C", async () => {
+  const { child, notes, nodes } = await start(["--nodes", "3", "--sample"]);
+  const [first, second, third] = nodes.map(({ url }) => new Cask(url)) as [Cask, Cask, Cask];
+  expect(notes()).toContain("Fetched it from");
+  await first.bucket("docs").put("a", "a");
+  expect(await (await third.bucket("docs").get("a"))?.text()).toBe("a");
+
+  // The client asks nodes that have a replica.
+  const { key } = await second.store("b");
+  const { copies } = await first.requests.json<{ copies: { base_url: string; state: string }[] }>(
+    `/file/${key}/copies`,
+  );
+  const holders = copies.filter(({ state }) => state === "present").map(({ base_url: url }) => url);
+  const all = new Probe({ nodes: nodes.map(({ url }) => url) });
+  expect([...(await all.ownersOf(key))].sort()).toEqual(holders.sort());
+  expect(keyOfBytes(Buffer.from("b"))).toBe(key);
+
+  child.kill("SIGINT");
+  expect((await once(child, "exit"))[0]).toBe(0);
+  for (const { url } of nodes) await expect(fetch(`${url}/healthz`)).rejects.toThrow();
+}, 120_000);
+
+test("a file is still there after the node that stored it has stopped, with the commands of the README", async () => {
+  const { cwd, child, notes, nodes } = await start(["--nodes", "3"]);
+  const readme = await readFile(`${PROJECT_ROOT}/README.md`, "utf8");
+  const [, commands = ""] = /```sh\n(curl [^`]*kill [^`]*)```/.exec(readme) ?? [];
+  const here = commands
+    .replace("README.md", `${PROJECT_ROOT}/README.md`)
+    .replaceAll(/http:\/\/127\.0\.0\.1:808(\d)/g, (_url, i: string) => nodes[Number(i)]?.url ?? "");
+  const { stdout } = await run("bash", ["-e", "-c", here], { cwd });
+  expect(stdout.endsWith(readme)).toBe(true);
+  await until("the end of the node is reported", async () => notes().includes("ended"));
+  child.kill("SIGINT");
+  await once(child, "exit");
+}, 60_000);
+
+class Probe extends Cask {
+  override ownersOf(key: string) {
+    return super.ownersOf(key);
+  }
+}
+
+test("cask start reports a node that ends, and the others continue", async () => {
+  const { child, notes, nodes } = await start(["--nodes", "2"]);
+  const children = await readFile(`/proc/${child.pid}/task/${child.pid}/children`, "utf8");
+  process.kill(Number(children.trim().split(" ").at(-1)), "SIGKILL");
+  await until("the end is reported", async () => notes().includes("To start the node again"));
+  expect(notes()).toContain(`The node at ${nodes[1]?.url} ended`);
+  expect((await fetch(`${nodes[0]?.url}/healthz`)).status).toBe(200);
+  child.kill("SIGTERM");
+  expect((await once(child, "exit"))[0]).toBe(0);
+}, 120_000);

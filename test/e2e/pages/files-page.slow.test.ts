@@ -1,0 +1,166 @@
+import type { Browser, Page } from "playwright-core";
+import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
+import { CHROMIUM, launchBrowser, openPage } from "../../support/processes/browser.ts";
+
+if (!CHROMIUM) console.warn("skipped the tests of the files page: chromium is not installed");
+
+/** More than the requests that a browser keeps waiting. */
+const MANY = 2_000;
+
+const KEYS = [
+  "boss:secret-of-boss:admin",
+  "reader:secret-of-reader:read",
+  "painter:secret-of-painter:write:paintings",
+  "visitor:secret-of-visitor:read:paintings",
+  "anonymous::read:public",
+].join();
+
+let node: StartedNode;
+let browser: Browser;
+beforeAll(async () => {
+  if (!CHROMIUM) return;
+  node = await startNode({});
+  browser = await launchBrowser();
+});
+afterAll(async () => {
+  await browser?.close();
+  await node?.stop();
+});
+
+async function store(bucket: string, names: readonly string[], text = "old"): Promise<void> {
+  for (const name of names) await fetch(`${node.url}/files/${bucket}/${name}`, { method: "PUT", body: text });
+}
+
+async function namesIn(bucket: string): Promise<string[]> {
+  const { files } = (await (await fetch(`${node.url}/files/${bucket}/`)).json()) as { files: { name: string }[] };
+  return files.map(({ name }) => name);
+}
+
+/** Logs in as a browser does, and opens a path. */
+async function openAs(at: StartedNode, name: string, path: string): Promise<Page> {
+  const { page } = await openPage(browser, { httpCredentials: { username: name, password: `secret-of-${name}` } });
+  await page.goto(at.url + path);
+  return page;
+}
+
+async function openBucket(bucket: string): Promise<Page> {
+  const { page } = await openPage(browser);
+  await page.goto(`${node.url}/files/${bucket}/`);
+  return page;
+}
+
+/** Drops files as a person does. `count`: their names are numbers. */
+async function dropFiles(page: Page, count: number, text: string): Promise<void> {
+  await page.evaluate(`{
+    const dataTransfer = new DataTransfer();
+    for (let i = 0; i < ${count}; i++) dataTransfer.items.add(new File(["${text}"], i + ".txt"));
+    document.body.dispatchEvent(new DragEvent("drop", { dataTransfer, bubbles: true, cancelable: true }));
+  }`);
+}
+
+(CHROMIUM ? describe : describe.skip)("the files page", () => {
+  test("deletes one file when Enter is pressed again on Delete, and restores all with Undo", async () => {
+    await store("letters", ["a", "b", "c", "d"]);
+    const page = await openBucket("letters");
+    await page.getByRole("button", { name: "Delete a" }).press("Enter");
+    await page.keyboard.press("Enter");
+    await page.getByText("Deleted a.").waitFor();
+    await page.keyboard.press("Enter");
+    await page.getByRole("button", { name: "Delete b" }).dblclick();
+    await page.getByText("Deleted 2 files.").waitFor();
+    expect(await namesIn("letters")).toEqual(["c", "d"]);
+    await page.keyboard.press("Tab");
+    await page.keyboard.press("Enter");
+    await page.getByText("Restored 2 files.").waitFor();
+    expect(await namesIn("letters")).toEqual(["a", "b", "c", "d"]);
+  });
+
+  test("uploads thousands of files with few requests at a time", async () => {
+    const page = await openBucket("many");
+    let [active, most] = [0, 0];
+    page.on("request", () => {
+      most = Math.max(most, ++active);
+    });
+    page.on("requestfinished", () => active--);
+    await dropFiles(page, MANY, "new");
+    await page.getByText(`Uploaded ${MANY.toLocaleString("en")} files.`).waitFor({ timeout: 100_000 });
+    expect(most).toBeLessThanOrEqual(6);
+    expect(await page.locator("#files tbody tr").count()).toBe(MANY);
+    await page.goto(`${node.url}/files/many/?limit=1000`);
+    expect(await page.locator("#files tbody tr").count()).toBe(1_000);
+    await page.getByRole("link", { name: "Next page" }).click();
+    await page.getByRole("link", { name: "Download 999.txt" }).waitFor();
+    expect(await page.locator("#files tbody tr").count()).toBe(MANY - 1_000);
+  }, 120_000);
+
+  test("asks once before it replaces files, and uploads the others", async () => {
+    await store("some", ["0.txt", "2.txt"]);
+    const page = await openBucket("some");
+    const questions: string[] = [];
+    page.on("dialog", (dialog) => {
+      questions.push(dialog.message());
+      void (questions.length === 1 ? dialog.dismiss() : dialog.accept());
+    });
+    const read = (name: string) => fetch(`${node.url}/files/some/${name}`).then((response) => response.text());
+    await dropFiles(page, 3, "new");
+    await page.getByText("Uploaded 1.txt.").waitFor();
+    expect([await read("0.txt"), await read("1.txt")]).toEqual(["old", "new"]);
+    await dropFiles(page, 3, "newer");
+    await page.getByText("Uploaded 3 files.").waitFor();
+    expect([await read("0.txt"), await read("1.txt")]).toEqual(["newer", "newer"]);
+    expect(questions).toEqual(["Replace 2 files?", "Replace 3 files?"]);
+  });
+
+  test("lists files that were not uploaded, and tries them again", async () => {
+    const page = await openBucket("retries");
+    await page.route("**/1.txt", (route) => route.abort());
+    await dropFiles(page, 3, "new");
+    await page.getByText("Uploaded 2 files. Not uploaded: 1.txt.").waitFor();
+    await page.getByText("1.txt: the connection was lost").waitFor();
+    await page.unroute("**/1.txt");
+    await page.getByRole("button", { name: "Try again" }).click();
+    await page.getByText("Uploaded 1.txt.").waitFor();
+    expect(await namesIn("retries")).toEqual(["0.txt", "1.txt", "2.txt"]);
+  });
+
+  test("shows each person the buckets and the buttons that the access key allows", async () => {
+    const closed = await startNode({ CASK_ACCESS_KEYS: KEYS });
+    try {
+      const headers = { authorization: "Bearer secret-of-boss" };
+      for (const path of ["letters/a", "paintings/a", "public/a"]) {
+        await fetch(`${closed.url}/files/${path}`, { method: "PUT", body: "text", headers });
+      }
+      const shown = async (name: string) => {
+        const page = await openAs(closed, name, "/");
+        const menu = await page.getByRole("navigation").getByRole("link").allTextContents();
+        await page.goto(`${closed.url}/files/`);
+        const buckets = await page.locator("tbody th").allTextContents();
+        await page.goto(`${closed.url}/files/paintings/`);
+        const buttons = await page.locator("main button").allTextContents();
+        const mayUpload = (await page.getByLabel("Upload files").count()) === 1;
+        return { menu, buckets, buttons, mayUpload };
+      };
+      const [all, one] = [
+        ["Cluster", "Files", "Node", "Log"],
+        ["Files", "Log in"],
+      ];
+      const every = ["letters", "paintings", "public"];
+      const [read, write] = [
+        ["Search", "Download selected", "Share"],
+        ["Search", "Download selected", "Delete selected", "Share", "Delete"],
+      ];
+      expect([await shown("boss"), await shown("reader"), await shown("painter"), await shown("visitor")]).toEqual([
+        { menu: [...all, "Keys"], buckets: every, buttons: write, mayUpload: true },
+        { menu: all, buckets: every, buttons: read, mayUpload: false },
+        { menu: one, buckets: ["paintings", "public"], buttons: write, mayUpload: true },
+        { menu: one, buckets: ["paintings", "public"], buttons: read, mayUpload: false },
+      ]);
+      const { page } = await openPage(browser);
+      await page.goto(`${closed.url}/files/public/`);
+      expect(await page.locator("main button").allTextContents()).toEqual(read);
+      expect(await page.getByText("Deleted files").count()).toBe(0);
+    } finally {
+      await closed.stop();
+    }
+  });
+});

@@ -1,0 +1,71 @@
+import type { ServerResponse } from "node:http";
+import { PipelinedRequests } from "../../../src/http/server/pipelining.ts";
+import { FastPathServer } from "../../support/fakes/fast-path-server.ts";
+import { stub } from "../../support/fakes/stub.ts";
+import { RawClient } from "../../support/processes/raw-client.ts";
+
+let server: FastPathServer;
+let responses: ServerResponse[];
+let arrived: () => void;
+
+beforeEach(async () => {
+  responses = [];
+  arrived = () => undefined;
+  const handler = (_req: unknown, res: ServerResponse) => {
+    responses.push(res);
+    arrived();
+  };
+  server = await new FastPathServer({ hasFastPath: false, handler }).start();
+});
+afterEach(() => server.stop());
+
+function get(path: string): string {
+  return `GET ${path} HTTP/1.1\r\nhost: x\r\n\r\n`;
+}
+
+async function untilHandled(count: number): Promise<void> {
+  while (responses.length < count) {
+    await new Promise<void>((resolve) => {
+      arrived = resolve;
+    });
+  }
+}
+
+test("handles a pipelined request only after the response to the one before it was sent", async () => {
+  const client = await RawClient.at(server.port);
+  await server.sendPiece(client, get("/1") + get("/2") + get("/3"));
+  for (const number of [1, 2, 3]) {
+    await untilHandled(number);
+    await new Promise((resolve) => setImmediate(resolve));
+    expect(server.handled).toEqual(["GET /1", "GET /2", "GET /3"].slice(0, number));
+    responses[number - 1]?.end(`${number}`);
+    expect((await client.answer())?.status).toBe(200);
+  }
+});
+
+test("does not handle requests whose client has gone", async () => {
+  const client = await RawClient.at(server.port);
+  await server.sendPiece(client, get("/1") + get("/2"));
+  await untilHandled(1);
+  const closed = new Promise((resolve) => responses[0]?.once("close", resolve));
+  client.socket.resetAndDestroy();
+  await closed;
+  await new Promise((resolve) => setImmediate(resolve));
+  expect(server.handled).toEqual(["GET /1"]);
+});
+
+test("disconnects a client that sends over a thousand requests without reading a response", async () => {
+  const client = await RawClient.at(server.port);
+  client.send(get("/").repeat(1_002));
+  await client.closed;
+  expect(server.handled).toHaveLength(1);
+});
+
+test("a thousand requests may wait for the current response", () => {
+  const [requests, socket] = [new PipelinedRequests(() => undefined), { destroy: jest.fn() }];
+  const arrive = () => requests.handle(stub({ socket }), stub({ once: () => undefined }));
+  for (let i = 0; i <= 1_000; i++) arrive();
+  expect(socket.destroy).not.toHaveBeenCalled();
+  arrive();
+  expect(socket.destroy).toHaveBeenCalled();
+});

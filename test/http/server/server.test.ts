@@ -1,0 +1,262 @@
+import { spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
+import * as http from "node:http";
+import * as https from "node:https";
+import { connect, Server } from "node:net";
+import * as tls from "node:tls";
+import { SystemClock } from "../../../src/core/async/clock.ts";
+import { STOP_TIMEOUT_MS } from "../../../src/core/limits.ts";
+import type { ServerOptions } from "../../../src/http/server/server.ts";
+import { HttpServer } from "../../../src/http/server/server.ts";
+import { ManualClock } from "../../support/fakes/manual-clock.ts";
+import { isPending } from "../../support/fakes/stub.ts";
+import { Authority } from "../../support/processes/certificates.ts";
+import { RawClient } from "../../support/processes/raw-client.ts";
+import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
+
+const folders = new TemporaryFolders();
+afterAll(() => folders.removeAll());
+
+const hasOpenssl = spawnSync("openssl", ["version"]).status === 0;
+const AT = { host: "127.0.0.1", rejectUnauthorized: false };
+
+/** Connects without sending a request, over TCP, or over TLS after the handshake. */
+const SILENT = {
+  http: async (port: number) => {
+    const socket = connect(port, AT.host);
+    await once(socket, "connect");
+    return socket;
+  },
+  https: async (port: number) => {
+    const socket = tls.connect({ ...AT, port });
+    await once(socket, "secureConnect");
+    return socket;
+  },
+};
+
+/** The time after which a stop closes all connections never comes. */
+class StopClock extends SystemClock {
+  looks = 0;
+
+  override timer(ms: number, then: () => void): () => void {
+    if (ms === STOP_TIMEOUT_MS) return () => undefined;
+    this.looks++; // for connections that became idle
+    return super.timer(1, then);
+  }
+}
+
+async function until(condition: () => boolean): Promise<void> {
+  while (!condition()) await new Promise((done) => setTimeout(done, 1));
+}
+
+describe.each(["http", "https"] as const)("a server that shuts down (%s)", (protocol) => {
+  if (protocol === "https" && !hasOpenssl) {
+    test.skip("openssl is not installed", () => undefined);
+    return;
+  }
+  let pair: { cert: string; key: string } | undefined;
+  beforeAll(async () => {
+    if (protocol === "http") return;
+    const { cert, key } = new Authority(await folders.make(), "authority").issue("node");
+    pair = { cert: readFileSync(cert, "utf8"), key: readFileSync(key, "utf8") };
+  });
+
+  async function serving(handler: RequestListener) {
+    const clock = new StopClock();
+    const server = new HttpServer({ handler, host: AT.host, port: 0, headTimeoutMs: 30_000, clock, tls: pair });
+    return { server, clock, port: await server.start() };
+  }
+
+  test("completes active requests and closes their connections, even if the client would keep them open", async () => {
+    let finish: () => void = () => undefined;
+    const arrived = Promise.withResolvers<void>();
+    const { server, clock, port } = await serving((_req, res) => {
+      finish = () => void res.end("whole");
+      arrived.resolve();
+    });
+    const client = protocol === "http" ? http : https;
+    const agent = new client.Agent({ keepAlive: true });
+    const answer = once(client.get({ ...AT, port, agent }), "response") as Promise<[IncomingMessage]>;
+    await arrived.promise;
+    const stopped = server.stop();
+    await until(() => clock.looks > 3);
+    finish();
+    const [response] = await answer;
+    expect(Buffer.concat(await response.toArray()).toString()).toBe("whole");
+    await stopped;
+    agent.destroy();
+  });
+
+  test("does not wait for a connection without a request", async () => {
+    const { server, port } = await serving((_req, res) => void res.end());
+    const silent = await SILENT[protocol](port);
+    await until(() => (server as unknown as { sockets: Set<unknown> }).sockets.size > 0); // it is accepted
+    await server.stop();
+    silent.destroy();
+  });
+});
+
+test("a client that closes its side after the request still receives the response", async () => {
+  const handler: RequestListener = (_req, res) => void setImmediate(() => res.end("a response"));
+  const options = { handler, host: AT.host, port: 0, headTimeoutMs: 30_000, clock: new SystemClock(), tls: undefined };
+  const server = new HttpServer(options);
+  const socket = connect(await server.start(), AT.host);
+  socket.end("GET / HTTP/1.1\r\nhost: x\r\n\r\n");
+  expect(Buffer.concat(await socket.toArray()).toString()).toContain("a response");
+  await server.stop();
+});
+
+(hasOpenssl ? test : test.skip)("new connections get a renewed certificate", async () => {
+  const authority = new Authority(await folders.make(), "authority");
+  const pairOf = (name: string) => {
+    const { cert, key } = authority.issue(name);
+    return { cert: readFileSync(cert, "utf8"), key: readFileSync(key, "utf8") };
+  };
+  const options = { handler: () => undefined, host: AT.host, port: 0, headTimeoutMs: 30_000, clock: new StopClock() };
+  const server = new HttpServer({ ...options, tls: pairOf("old") });
+  const port = await server.start();
+  const nameAt = async () => {
+    const socket = await SILENT.https(port);
+    const { subject } = socket.getPeerCertificate();
+    socket.destroy();
+    return subject.CN;
+  };
+  expect(await nameAt()).toBe("old");
+  server.renew(pairOf("new"));
+  expect(await nameAt()).toBe("new");
+  await server.stop();
+});
+
+describe("a server with a manual clock", () => {
+  const GET = "GET / HTTP/1.1\r\nhost: x\r\n\r\n";
+
+  async function started(more: Partial<ServerOptions> = {}) {
+    const [clock, onStop, responses] = [new ManualClock(), jest.fn(), [] as ServerResponse[]];
+    const handler: RequestListener = (_req, res) => void responses.push(res);
+    const server = new HttpServer({
+      handler,
+      host: AT.host,
+      port: 0,
+      headTimeoutMs: 30_000,
+      clock,
+      tls: undefined,
+      onStop,
+      ...more,
+    });
+    const port = await server.start();
+    const arrived = async () => {
+      await until(() => responses.length > 0);
+      return responses.shift() as ServerResponse;
+    };
+    return { server, clock, onStop, port, arrived, client: await RawClient.at(port) };
+  }
+
+  test("cuts a response 10 s after the stop began", async () => {
+    const { server, clock, onStop, arrived, client } = await started();
+    client.send(GET);
+    await arrived();
+    const stopped = server.stop();
+    await clock.advance(9_999);
+    expect([await isPending(stopped), onStop.mock.calls.length]).toEqual([true, 1]);
+    await clock.advance(1);
+    await stopped;
+    expect([await client.answer(), clock.pendingTimers]).toEqual([null, 0]);
+  });
+
+  test("keeps a connection for 130 s, but not for a request that begins during the stop", async () => {
+    const { server, clock, arrived, client } = await started();
+    client.send(GET + GET);
+    const first = await arrived();
+    const stopped = server.stop();
+    await clock.advance(0);
+    first.end();
+    (await arrived()).end();
+    expect((await client.answer())?.head).toContain("Keep-Alive: timeout=130\r\n");
+    expect((await client.answer())?.head).toContain("Connection: close\r\n");
+    await stopped;
+    expect(clock.pendingTimers).toBe(0);
+  });
+
+  test("closes a connection within 50 ms if it becomes idle during the stop", async () => {
+    const { server, clock, arrived, client } = await started();
+    client.send(GET);
+    const response = await arrived();
+    const stopped = server.stop();
+    await clock.advance(0);
+    response.end();
+    await client.answer();
+    await clock.advance(50);
+    expect(response.req.socket.destroyed).toBe(true);
+    await stopped;
+  });
+
+  test.each([
+    [400, "nonsense\r\n\r\n"],
+    [431, `GET / HTTP/1.1\r\na: ${"x".repeat(17_000)}\r\n\r\n`],
+  ])("answers a malformed request with %i, and gives the client a second to read that", async (status, text) => {
+    const { server, clock, arrived, client } = await started();
+    client.socket.allowHalfOpen = true;
+    client.send(GET);
+    const { socket } = (await arrived()).end().req;
+    await client.answer();
+    expect((await client.ask(text))?.status).toBe(status);
+    await clock.advance(999);
+    expect(socket.destroyed).toBe(false);
+    await clock.advance(1);
+    expect(socket.destroyed).toBe(true);
+    client.socket.destroy();
+    await server.stop();
+  });
+
+  test("answers with 408 if the headers never end", async () => {
+    const { server, client } = await started({ headTimeoutMs: 10 });
+    expect((await client.ask("GET / HTTP/1.1\r\n"))?.status).toBe(408);
+    await server.stop();
+  });
+
+  test.each(["data", "readable"])("asks once for the body when the handler listens for %s", async (event) => {
+    const { server, arrived, client } = await started();
+    client.send("PUT / HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: 1\r\nexpect: 100-continue\r\n\r\n");
+    const response = await arrived();
+    response.req.on(event, jest.fn()).on(event, jest.fn());
+    response.end();
+    expect([(await client.answer())?.status, (await client.answer())?.status]).toEqual([100, 200]);
+    await server.stop();
+  });
+
+  test("names the setting of a port that is in use, and frees the port when it stops", async () => {
+    const { server, port } = await started();
+    await expect(started({ port, portSetting: "CASK_S3_API_PORT" })).rejects.toMatchObject({
+      code: "BAD_CONFIG",
+      message: expect.stringContaining("(another process uses this port; set CASK_S3_API_PORT)"),
+      cause: { code: "EADDRINUSE" },
+    });
+    await server.stop();
+    await (await started({ port })).server.stop();
+  });
+});
+
+(process.platform === "linux" ? test : test.skip)(
+  "16 queues share the limit for connections, and a long request has no time limit",
+  async () => {
+    const listen = jest.spyOn(Server.prototype, "listen");
+    const server = new HttpServer({
+      handler: jest.fn(),
+      host: AT.host,
+      port: 0,
+      headTimeoutMs: 30_000,
+      clock: new ManualClock(),
+      tls: undefined,
+    });
+    await server.start();
+    const queues = (listen.mock.contexts as Server[]).filter(({ listening }) => listening);
+    listen.mockRestore();
+    await server.stop();
+    const openFiles = Number(/open files +(\d+)/.exec(readFileSync("/proc/self/limits", "utf8"))?.[1]);
+    const maxConnections = Math.ceil(Math.min(10_000, Math.floor(openFiles / 2)) / 16);
+    expect(queues).toMatchObject(Array(16).fill({ maxConnections, noDelay: true, listening: false }));
+    expect(queues[0]).toMatchObject({ requestTimeout: 0, connectionsCheckingInterval: 5_000 });
+  },
+);
