@@ -1,3 +1,4 @@
+import { execFileSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { SETTINGS } from "../src/config/settings.ts";
 import type { Setting } from "../src/config/validators.ts";
@@ -33,22 +34,37 @@ test("docs/errors.md has one row for each error code, with its status and meanin
   expect(rowsOf(readFileSync("docs/errors.md", "utf8"), /^\| `[A-Z_]+` \|/)).toEqual(expected);
 });
 
-test("every command that a document names exists", () => {
-  const named = documents.flatMap((document) =>
-    [...readFileSync(document, "utf8").matchAll(/npm run (?:--silent )?([a-z0-9-]+)/g)].map((match) => match[1]),
-  );
+/** What `npm run campaign` lists, such as "sim" and "campaign mutants". */
+function campaignCommands(): string[] {
+  const list = execFileSync(process.execPath, ["test/campaigns/run.ts"], { encoding: "utf8" });
+  return commandsIn(rowsOf(list, /^npm run /).join("\n"));
+}
+
+function commandsIn(text: string): string[] {
+  const matches = text.matchAll(/npm\srun\s(?:--silent )?((?:campaign\s(?=[a-z]))?[a-z0-9:-]+)/g);
+  return [...matches].map(([, command = ""]) => command.replace(/\s/, " "));
+}
+
+test("every command that a document or a comment names exists", () => {
+  const code = [...sourceFiles("src"), ...sourceFiles("test")].map(({ text }) => text.replaceAll(/\n \* /g, " "));
+  const named = [...[...documents, ".ci/run"].map((name) => readFileSync(name, "utf8")), ...code].flatMap(commandsIn);
+  const known = [...Object.keys(scripts), ...campaignCommands()];
   expect(named.length).toBeGreaterThan(5);
-  expect(named.filter((name) => !((name as string) in scripts))).toEqual([]);
+  expect(named.filter((name) => !known.includes(name))).toEqual([]);
 });
 
-test("each long check and measurement has a command", () => {
-  const commands = Object.entries(scripts).filter(([, script]) => script.startsWith("node test/campaigns/run.ts "));
-  expect(commands.every(([name, script]) => script.endsWith(` ${name}`))).toBe(true);
+test("each long check and measurement has a command, and only the most used have a script of their own", () => {
   const texts = ["test/campaigns", "test/bench"].flatMap((folder) =>
     readdirSync(folder).map((file) => readFileSync(`${folder}/${file}`, "utf8")),
   );
-  const programs = texts.flatMap((text) => /\/\*\*\s(?: \*)? `npm run ([a-z0-9-]+)/.exec(text)?.[1] ?? []);
-  expect(programs.toSorted()).toEqual(commands.map(([name]) => name).toSorted());
+  const programs = texts.flatMap((text) => commandsIn(/\/\*\*\s(?: \*)? `(npm run [^`]+)/.exec(text)?.[1] ?? ""));
+  expect(campaignCommands().toSorted()).toEqual(programs.toSorted());
+  const aliases = Object.entries(scripts).filter(([, script]) => script.startsWith("node test/campaigns/run.ts "));
+  const short = programs.filter((command) => !command.startsWith("campaign "));
+  expect(Object.fromEntries(aliases)).toEqual(
+    Object.fromEntries(short.map((name) => [name, `node test/campaigns/run.ts ${name}`])),
+  );
+  expect(Object.keys(scripts).length).toBeLessThanOrEqual(13);
 });
 
 test("every test that docs/cockatiel.md names exists", () => {

@@ -1,5 +1,5 @@
 /**
- * `npm run bench-console [-- --files 20000 --nodes 3]`: uploads a folder with Chromium and with
+ * `npm run campaign bench-console [-- --files 20000 --nodes 3]`: uploads a folder with Chromium and with
  * `aws s3 sync`, and measures long lists, archives and large files in the console.
  */
 import { execFile } from "node:child_process";

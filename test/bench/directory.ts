@@ -1,5 +1,5 @@
 /**
- * `npm run bench-directory [-- --files 100000]`: measures the directory of files without HTTP: disk
+ * `npm run campaign bench-directory [-- --files 100000]`: measures the directory of files without HTTP: disk
  * and memory for each file, and the time to write, find, list and delete.
  */
 import { mkdtempSync, rmSync, statSync } from "node:fs";

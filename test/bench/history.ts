@@ -5,7 +5,7 @@ import { parseArgs } from "node:util";
 import { openTable } from "../../src/files/directory/table.ts";
 
 /**
- * `npm run bench-history [-- --versions 100000] [--markers 1000000]`: how much old versions and delete markers
+ * `npm run campaign bench-history [-- --versions 100000] [--markers 1000000]`: how much old versions and delete markers
  * slow down the list of names. Both buckets have the same 1,000 current files.
  */
 

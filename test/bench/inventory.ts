@@ -1,5 +1,5 @@
 /**
- * `npm run bench-inventory [keys on disk]`: measures the key index. Memory and digests with
+ * `npm run campaign bench-inventory [keys on disk]`: measures the key index. Memory and digests with
  * 1,000,000 keys, and the listing of a real data folder with the given number of tiny blobs
  * (default: 200,000). They are written like the disk backend does, but without syncs, because they
  * are only listed.

@@ -1,5 +1,5 @@
 /**
- * `npm run bench-large-uploads [-- --connections 24 --mib 1024]`: uploads different large blobs to
+ * `npm run campaign bench-large-uploads [-- --connections 24 --mib 1024]`: uploads different large blobs to
  * one node over parallel connections. Prints the rate and the maximum memory of the node, then
  * fetches one blob and checks its hash.
  */

@@ -1,5 +1,5 @@
 /**
- * `npm run bench-many-blobs [-- --count 1000000 --bytes 4096]`: compares a data folder of many
+ * `npm run campaign bench-many-blobs [-- --count 1000000 --bytes 4096]`: compares a data folder of many
  * small blobs with one of 1,000. Measures how long a node takes from its start until it serves, and
  * until it knows all its keys (after a stop with a checkpoint, and after a kill without one), how
  * much memory it uses compared with an empty node, and how fast it serves uncached blobs, in turns

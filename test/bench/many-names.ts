@@ -1,5 +1,5 @@
 /**
- * `npm run bench-many-names [-- --files 100000] [--new-disk FOLDER]`: measures three nodes that know many
+ * `npm run campaign bench-many-names [-- --files 100000] [--new-disk FOLDER]`: measures three nodes that know many
  * names. Shows the time to start, to fetch all names after the loss of a disk, and to end them all, and
  * how long clients wait meanwhile. Needs Linux.
  *

@@ -1,5 +1,5 @@
 /**
- * `npm run bench-placement`: measures how evenly the placement table fills nodes, what a join moves,
+ * `npm run campaign bench-placement`: measures how evenly the placement table fills nodes, what a join moves,
  * and how long the event loop is blocked. Times are processor time, so that other programs hardly matter.
  */
 import type { PlacedNode, Placement } from "../../src/placement/placement.ts";

@@ -1,5 +1,5 @@
 /**
- * `npm run bench-profile [-- --bytes 4096 --connections 64 --seconds 4 --post --form --cache
+ * `npm run campaign bench-profile [-- --bytes 4096 --connections 64 --seconds 4 --post --form --cache
  * 64MiB]`: profiles the CPU time of one node while wrk fetches or uploads blobs. Prints the
  * functions with the most CPU time. The profile is kept for viewers of flame graphs.
  */

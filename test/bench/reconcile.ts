@@ -1,5 +1,5 @@
 /**
- * `npm run bench-reconcile [-- KEYS]`: measures a reconcile pass between two nodes with the same
+ * `npm run campaign bench-reconcile [-- KEYS]`: measures a reconcile pass between two nodes with the same
  * keys, and with ten different ones. Both sides run the production code. What would be sent over
  * HTTP is encoded as JSON and counted.
  */

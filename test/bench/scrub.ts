@@ -1,5 +1,5 @@
 /**
- * `npm run bench-scrub [-- COUNT]`: measures how fast the scrub reads and hashes blobs of 1 MiB
+ * `npm run campaign bench-scrub [-- COUNT]`: measures how fast the scrub reads and hashes blobs of 1 MiB
  * without a rate limit, in turns with `cat` and SHA-1 of the same files. Also checks that it
  * continues after a restart.
  */

@@ -1,5 +1,5 @@
 /**
- * `npm run bench-index-latency [-- --rounds 20 --seconds 5 --rate 200]`: compares GET and POST of
+ * `npm run campaign bench-index-latency [-- --rounds 20 --seconds 5 --rate 200]`: compares GET and POST of
  * blobs of 4 KiB on a node with an index in PostgreSQL and on two without. The nodes get the same
  * requests in turns, at a fixed rate. Prints the medians of all rounds. The difference between the
  * two nodes without an index is the error of the measurement. The database is in memory, because

@@ -1,5 +1,5 @@
 /**
- * `npm run bench-index [-- --count 1000000]`: stores many small blobs in a data folder, and lets a
+ * `npm run campaign bench-index [-- --count 1000000]`: stores many small blobs in a data folder, and lets a
  * node index them in PostgreSQL. Then measures the next comparison, and each query in docs/index.md
  * with three replicas of each blob and as many files.
  */

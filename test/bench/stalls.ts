@@ -1,5 +1,5 @@
 /**
- * `npm run bench-stalls`: shows for how long the largest requests of S3 block the event loop. The figure
+ * `npm run campaign bench-stalls`: shows for how long the largest requests of S3 block the event loop. The figure
  * is processor time of the main thread, so other programs do not change it.
  */
 import { execFile } from "node:child_process";

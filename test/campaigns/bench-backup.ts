@@ -1,7 +1,7 @@
 /**
- * `npm run bench-backup [-- --files 20000 --mebibytes 5120 --rounds 3 --rclone PATH --parts]`: backs up one node to a
- * folder and restores it into a new node, in turn with `rclone sync` through S3. Prints seconds and memory. With
- * `--parts`, rclone stores the large file. It then has an MD5, which rclone verifies as cask verifies the SHA-1.
+ * `npm run campaign bench-backup [-- --files 20000 --mebibytes 5120 --rounds 3 --rclone PATH --parts]`: backs up one
+ * node to a folder and restores it into a new node, in turn with `rclone sync` through S3. Prints seconds and memory.
+ * With `--parts`, rclone stores the large file. It then has an MD5, which rclone verifies as cask verifies the SHA-1.
  */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";

@@ -1,5 +1,5 @@
 /**
- * `npm run builds-under-faults`: runs Bazel and Nx with a cache of three nodes that is too small, has a
+ * `npm run campaign builds-under-faults`: runs Bazel and Nx with a cache of three nodes that is too small, has a
  * frozen node, or a dead one. Shows the time of each build, and fails if one does.
  */
 import { mkdtemp, rm } from "node:fs/promises";

@@ -1,5 +1,5 @@
 /**
- * `npm run check-backup [-- --files 100000 --kills 20 --only size|faults]`: backs up three real nodes
+ * `npm run campaign check-backup [-- --files 100000 --kills 20 --only size|faults]`: backs up three real nodes
  * under load, deletes their disks, restores and compares everything. A smaller cluster then meets
  * killed commands, commands at the same time, a damaged target, and newer files.
  */

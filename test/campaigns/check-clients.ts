@@ -1,5 +1,5 @@
 /**
- * `npm run check-clients [-- --sdks | NAME…]`: runs real clients of S3 and of build caches on three real
+ * `npm run campaign check-clients [-- --sdks | NAME…]`: runs real clients of S3 and of build caches on three real
  * nodes with access keys, and compares all bytes. Clients that are not installed are skipped. Exits
  * with code 1 if one fails. `--sdks` runs one client of each family of SDKs, with smaller files.
  */

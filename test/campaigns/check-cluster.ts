@@ -1,5 +1,5 @@
 /**
- * `npm run check-cluster [-- --files=1000]`: stores real files of this machine on three real nodes
+ * `npm run campaign check-cluster [-- --files=1000]`: stores real files of this machine on three real nodes
  * with curl, checks the replicas on all disks, and fetches the files from every node. Then freezes
  * one node, kills one, and transfers 2 GiB in each direction. Exits with code 1 at the first error.
  */

@@ -2,7 +2,7 @@ import { parseArgs } from "node:util";
 import { runScenario, SCENARIOS, type ScenarioName } from "../support/sim/consistency/scenarios.ts";
 
 /**
- * `npm run consistency [-- --seeds 10] [--from 1] [SCENARIO…]`: checks in the simulator whether each name is
+ * `npm run campaign consistency [-- --seeds 10] [--from 1] [SCENARIO…]`: checks in the simulator whether each name is
  * linearizable, as in S3. Prints the first contradiction of each scenario, and exits with code 1 if there is one.
  */
 

@@ -2,7 +2,7 @@ import { parseArgs } from "node:util";
 import { allPoints, type Point, type PointResult, tryPoint, whyNoSweep } from "../support/storage/crash-sweep.ts";
 
 /**
- * `npm run crash-sweep [-- KILL|EIO|ENOSPC …] [--files] [--minutes=n]`: kills a process that
+ * `npm run campaign crash-sweep [-- KILL|EIO|ENOSPC …] [--files] [--minutes=n]`: kills a process that
  * stores, replaces and deletes blobs at each system call of the write path, or makes that call
  * fail. Afterwards the data folder is opened again and compared with what was acknowledged. Small
  * blobs are in segments, unless `--files` is given.

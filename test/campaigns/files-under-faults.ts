@@ -3,7 +3,7 @@ import { SeededRandom, SystemRandom } from "../../src/core/random.ts";
 import { changeFilesUnderFaults } from "../support/processes/files-under-faults.ts";
 
 /**
- * `npm run files-under-faults [-- --seconds=600 --seed=N]`: changes named files on three nodes,
+ * `npm run campaign files-under-faults [-- --seconds=600 --seed=N]`: changes named files on three nodes,
  * while nodes are killed, frozen, and restored from old copies of their disks.
  */
 const { values } = parseArgs({ options: { seconds: { type: "string", default: "600" }, seed: { type: "string" } } });

@@ -1,5 +1,5 @@
 /**
- * `npm run first-steps`: installs the package in an empty folder, as a new user would, and runs the
+ * `npm run campaign first-steps`: installs the package in an empty folder, as a new user would, and runs the
  * commands of three tasks there: a first file, a dead disk, and a web application that stores
  * uploads. Prints all commands with their output. Exits with code 1 if one fails.
  */

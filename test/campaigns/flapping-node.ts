@@ -1,5 +1,5 @@
 /**
- * `npm run flapping-node [-- --minutes=5]`: kills and restarts one of four real nodes every ten
+ * `npm run campaign flapping-node [-- --minutes=5]`: kills and restarts one of four real nodes every ten
  * seconds, with default grace periods. Exits with code 1 if repair sent more than 5 % of the bytes
  * on that node.
  */

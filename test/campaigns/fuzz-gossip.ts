@@ -1,7 +1,7 @@
 import { GossipFuzz } from "../support/gossip/gossip-fuzz.ts";
 
 /**
- * `npm run fuzz-gossip [-- SEED [PACKETS [STREAMS]]]`: decodes mutated gossip packets and
+ * `npm run campaign fuzz-gossip [-- SEED [PACKETS [STREAMS]]]`: decodes mutated gossip packets and
  * streams, by default 1,000,000 and 20,000, and prints the results. Exits with code 1 after an
  * unexpected exception, a message that was decoded without the key or changes when forwarded, or
  * more than 1 MiB of memory for a packet.

@@ -1,5 +1,5 @@
 /**
- * `npm run heal-cluster [-- --blobs=20000]`: replaces a disk in a cluster of four real nodes with
+ * `npm run campaign heal-cluster [-- --blobs=20000]`: replaces a disk in a cluster of four real nodes with
  * three replicas of each blob, and then adds a fifth node. Reports how long repair takes, how much
  * data it sends, and the effect on clients. Exits with code 1 if replicas are missing or left over.
  */

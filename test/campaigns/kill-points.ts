@@ -1,7 +1,7 @@
 import { KILL_POINTS, killAt } from "../support/sim/kill-points.ts";
 
 /**
- * `npm run kill-points [-- TIMES]`: kills simulated nodes TIMES times at each step of repair,
+ * `npm run campaign kill-points [-- TIMES]`: kills simulated nodes TIMES times at each step of repair,
  * reconcile, trim, quarantine, drain, scrub, compaction and checkpoint.
  */
 

@@ -3,7 +3,7 @@ import { SeededRandom, SystemRandom } from "../../src/core/random.ts";
 import { killDuringUploads } from "../support/processes/kill-uploads.ts";
 
 /**
- * `npm run kill-uploads [-- --kills=50 --seed=N]`: kills nodes (-9) at random moments during
+ * `npm run campaign kill-uploads [-- --kills=50 --seed=N]`: kills nodes (-9) at random moments during
  * uploads, and restarts them.
  */
 const { values } = parseArgs({ options: { kills: { type: "string", default: "50" }, seed: { type: "string" } } });

@@ -20,7 +20,7 @@ import { SeededRandom } from "../../src/core/random.ts";
 import type { ReachedLines } from "../support/reached-lines.ts";
 
 /**
- * `npm run mistakes [-- --count 20] [--seed 1] [--folder src/http]`: puts small mistakes into random
+ * `npm run campaign mistakes [-- --count 20] [--seed 1] [--folder src/http]`: puts small mistakes into random
  * places of the code, and reports which ones the tests of `npm test` notice. Leaves out those that the
  * type checker finds.
  *

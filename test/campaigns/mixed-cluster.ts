@@ -1,5 +1,5 @@
 /**
- * `npm run mixed-cluster [-- --minutes=30 --loss=0.1 --profile=local]`: runs three cask nodes and
+ * `npm run campaign mixed-cluster [-- --minutes=30 --loss=0.1 --profile=local]`: runs three cask nodes and
  * two nodes with Go's memberlist, encrypted, while the kernel drops a share of the packets between
  * them (root, iptables, Go). Exits with code 1 if any node is declared dead, because none is
  * stopped.

@@ -1,5 +1,5 @@
 /**
- * `npm run partition-cluster [-- --seconds=30]`: splits five real nodes in network namespaces into
+ * `npm run campaign partition-cluster [-- --seconds=30]`: splits five real nodes in network namespaces into
  * two and three (root, iptables), with uploads on both sides. Exits with code 1 if the replicas are
  * not in place within 60 s after the partition.
  */

@@ -3,7 +3,7 @@ import { whyNoLoopDisk } from "../support/storage/loop-disk.ts";
 import { cutPower, type Defect } from "../support/storage/power-cut.ts";
 
 /**
- * `npm run power-cut [-- --cuts=50] [--files] [--without-fsync | --without-file-fsync |
+ * `npm run campaign power-cut [-- --cuts=50] [--files] [--without-fsync | --without-file-fsync |
  * --without-folder-fsync] [--seed=N]`: cuts the power of a simulated disk during writes. No other
  * check tests fsync, because the page cache survives the end of a process. Small blobs are in
  * segments, unless `--files` is given. With one of the defects the check must find faults, and

@@ -4,9 +4,9 @@ import { runSchedule, Schedule } from "../support/sim/protocol/schedules.ts";
 import { runStaged, STAGED } from "../support/sim/protocol/staged.ts";
 
 /**
- * `npm run protocol [-- --seeds 3000] [--from 1] [--seed N]`: runs the protocol for names alone, without bytes, in
- * staged and in random schedules, and checks that each name is linearizable. `--seed N` prints one schedule.
- * `--history`: the clients use versions, locks and lifecycle rules instead.
+ * `npm run campaign protocol [-- --seeds 3000] [--from 1] [--seed N]`: runs the protocol for names alone, without
+ * bytes, in staged and in random schedules, and checks that each name is linearizable. `--seed N` prints one
+ * schedule. `--history`: the clients use versions, locks and lifecycle rules instead.
  */
 
 Error.stackTraceLimit = 0; // thousands of errors are expected

@@ -3,7 +3,7 @@ import { SECRET } from "../support/processes/processes.ts";
 import { rollingRestart } from "../support/processes/rolling-restart.ts";
 
 /**
- * `npm run rolling-restart [-- --nodes=4 --replication=3 --rate=50 --rotate]`: restarts all nodes
+ * `npm run campaign rolling-restart [-- --nodes=4 --replication=3 --rate=50 --rotate]`: restarts all nodes
  * of a cluster one after the other under load. With `--rotate` it does so three times, which
  * changes the cluster secret.
  */

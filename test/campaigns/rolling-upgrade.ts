@@ -1,5 +1,5 @@
 /**
- * `npm run rolling-upgrade -- --from OTHER/dist/main.js`: replaces three nodes of another build one
+ * `npm run campaign rolling-upgrade -- --from OTHER/dist/main.js`: replaces three nodes of another build one
  * by one with nodes of this build, while clients use the cluster. Meanwhile the data folder of the
  * first new node is deleted, which only old nodes can restore, and then that of the last old node.
  */

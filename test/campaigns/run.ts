@@ -12,32 +12,33 @@ const NODE_OPTIONS: Readonly<Record<string, readonly string[]>> = {
 };
 
 interface Program {
+  readonly name: string;
   readonly file: string;
   readonly usage: string;
   readonly summary: string;
 }
 
 /** Programs begin their comment with the command and one sentence. */
-function programIn(folder: string, name: string): Program[] {
-  const file = path.join(ROOT, folder, name);
+function programIn(folder: string, fileName: string): Program[] {
+  const file = path.join(ROOT, folder, fileName);
   const comment = readFileSync(file, "utf8").replaceAll(/\n \* ?/g, " ");
   const [, usage = "", summary = ""] = /\/\*\* +`npm run ([^`]+)`: (.*?)(?:[.:](?= )|\*\/)/.exec(comment) ?? [];
-  return usage === "" ? [] : [{ file, usage, summary }];
+  const [name = ""] = usage.replace(/^campaign /, "").split(" ");
+  return name === "" ? [] : [{ name, file, usage, summary }];
 }
 
 const folders = ["test/campaigns", "test/bench"];
 const programs = folders.flatMap((folder) => readdirSync(folder).flatMap((name) => programIn(folder, name)));
-const nameOf = ({ usage }: Program) => usage.split(" ", 1)[0] as string;
 
 const [name, ...options] = process.argv.slice(2);
-const chosen = programs.find((program) => nameOf(program) === name);
+const chosen = programs.find((program) => program.name === name);
 if (chosen) {
   const run = (command: string, args: readonly string[]) => spawnSync(command, args, { stdio: "inherit" }).status ?? 1;
   process.exitCode =
     run("npm", ["run", "--silent", "build"]) ||
-    run(process.execPath, [...(NODE_OPTIONS[nameOf(chosen)] ?? []), chosen.file, ...options]);
+    run(process.execPath, [...(NODE_OPTIONS[chosen.name] ?? []), chosen.file, ...options]);
 } else {
-  const sorted = programs.toSorted((a, b) => a.usage.localeCompare(b.usage));
+  const sorted = programs.toSorted((a, b) => a.name.localeCompare(b.name));
   const lines = sorted.map(({ usage, summary }) => `npm run ${usage}\n    ${summary}\n`);
   if (name !== undefined) lines.push(`\nThere is no ${name}.\n`);
   writeSync(process.stdout.fd, lines.join(""));

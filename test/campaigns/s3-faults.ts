@@ -10,7 +10,7 @@ import { VERSITYGW } from "../support/s3/s3-server.ts";
 import { openS3 } from "../support/s3/s3-under-test.ts";
 
 /**
- * `npm run s3-faults [-- --operations=5000 --seed=N --hang=30]`: runs operations of the S3 backend
+ * `npm run campaign s3-faults [-- --operations=5000 --seed=N --hang=30]`: runs operations of the S3 backend
  * on versitygw, behind a proxy that returns errors and cuts, shortens or delays responses, and
  * compares the results with a model. Then transfers a blob of 1 GiB through a node and measures its
  * memory.

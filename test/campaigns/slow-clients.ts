@@ -1,5 +1,5 @@
 /**
- * `npm run slow-clients [-- --clients=500 --burst]`: measures a normal client in turns without and
+ * `npm run campaign slow-clients [-- --clients=500 --burst]`: measures a normal client in turns without and
  * with clients that send and receive 16 KiB per second. The p99 latency of the normal client may at
  * most double, and the node's memory may grow by at most 100 MiB. With `--burst` all slow clients
  * first send 900 kB at once, which exceeds the intended limits and shows where they end.

@@ -1,7 +1,7 @@
 import { runInterleaving } from "../support/trim-interleavings.ts";
 
 /**
- * `npm run trim-interleavings [-- COUNT]`: lets four nodes with different views trim one blob, in
+ * `npm run campaign trim-interleavings [-- COUNT]`: lets four nodes with different views trim one blob, in
  * COUNT random orders of events.
  */
 

@@ -1,6 +1,6 @@
 import { GossipFuzz } from "../support/gossip/gossip-fuzz.ts";
 
-/** `npm run fuzz-gossip -- SEED` does the same with 1,000,000 packets. */
+/** `npm run campaign fuzz-gossip -- SEED` does the same with 1,000,000 packets. */
 test("20,000 mutated packets and 500 mutated streams are rejected or decoded within a memory limit, and never decrypted without the key", () => {
   const seed = Number.parseInt(process.env["CASK_FUZZ_SEED"] ?? "", 10) || Date.now() % 1_000_000;
   const report = new GossipFuzz(seed).run(20_000, 500);

@@ -1,6 +1,6 @@
 import { KILL_POINTS, killAt } from "../support/sim/kill-points.ts";
 
-/** Once for each point. `npm run kill-points` repeats each of them twenty times. */
+/** Once for each point. `npm run campaign kill-points` repeats each of them twenty times. */
 test.each(KILL_POINTS)(
   "repair completes after a node was killed %s",
   async (point) => {

@@ -8,7 +8,7 @@ test.each(Object.keys(STAGED) as (keyof typeof STAGED)[])("%s", async (name) => 
   expect(await runStaged(name)).toBeNull();
 });
 
-// `npm run protocol` runs more.
+// `npm run campaign protocol` runs more.
 test.each([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11])(
   "each name is linearizable under the faults of seed %i",
   async (seed) => {

@@ -2,7 +2,7 @@ import { SeededRandom, SystemRandom } from "../../src/core/random.ts";
 import { allPoints, type Point, tryPoint, whyNoSweep } from "../support/storage/crash-sweep.ts";
 
 /**
- * `SEED=n npx jest test/storage/crash-sweep` replays a run; `npm run crash-sweep` tries every
+ * `SEED=n npx jest test/storage/crash-sweep` replays a run; `npm run campaign crash-sweep` tries every
  * point.
  */
 const seed = Number(process.env["SEED"] ?? Math.floor(new SystemRandom().next() * 2 ** 32));

@@ -3,7 +3,7 @@ import { whyNoLoopDisk } from "../support/storage/loop-disk.ts";
 import { type CutResult, cutPower } from "../support/storage/power-cut.ts";
 
 /**
- * `SEED=n npx jest test/storage/power-cut` repeats the times of the cuts; `npm run power-cut` makes
+ * `SEED=n npx jest test/storage/power-cut` repeats the times of the cuts; `npm run campaign power-cut` makes
  * more of them.
  */
 const seed = Number(process.env["SEED"] ?? Math.floor(new SystemRandom().next() * 2 ** 32));

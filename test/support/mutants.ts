@@ -8,7 +8,7 @@ export interface Edit {
 }
 
 export interface Mutant {
-  /** For `npm run mutants -- --only NAME`. */
+  /** For `npm run campaign mutants -- --only NAME`. */
   readonly name: string;
   /** The defect in one sentence. */
   readonly what: string;
@@ -20,7 +20,7 @@ export interface Mutant {
 }
 
 /**
- * Known defects. `npm run mutants` puts each back into a copy of the code, and the simulators must
+ * Known defects. `npm run campaign mutants` puts each back into a copy of the code, and the simulators must
  * find it.
  */
 export const MUTANTS: readonly Mutant[] = [
