@@ -46,6 +46,8 @@ describe("the rules detect", () => {
       'import { a } from "../s3/a.ts";',
       "higher layer",
     ],
+    ["a page in the command", "src/cli/a.ts", 'import type { A } from "../http/pages/a.ts";', "only for pages"],
+    ["HTML in the backup", "src/backup/b/a.ts", 'import { a } from "../../http/html.ts";', "only for pages"],
     ["a re-export", "src/core/a.ts", 'export { x } from "../http/app.ts";', "higher layer"],
     ["a dynamic import", "src/core/a.ts", 'const a = await import("../http/app.ts");', "higher layer"],
     ["a folder without a layer", "src/utils/a.ts", "", "no layer"],

@@ -9,8 +9,8 @@ import { restore } from "../backup/restore.ts";
 import type { Cask } from "../client/cask-on-node.ts";
 import { SystemClock } from "../core/async/clock.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
+import { formatBytes, formatCount, formatNumber } from "../core/format.ts";
 import { growingWithFiles } from "../core/memory/young-generation.ts";
-import { formatBytes, formatCount, formatNumber } from "../http/html.ts";
 import { type Terminal, table } from "./terminal.ts";
 
 const MB = 1e6;

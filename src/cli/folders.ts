@@ -3,7 +3,7 @@ import { basename, join } from "node:path";
 import { Readable } from "node:stream";
 import type { Cask, DownloadOptions, FileEntry } from "../client/cask-on-node.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
-import { formatBytes, formatCount } from "../http/html.ts";
+import { formatBytes, formatCount } from "../core/format.ts";
 import { pathTo } from "../http/routes.ts";
 import type { Terminal } from "./terminal.ts";
 import { counted, placeIn, putFiles, sourceOf, writeWhole } from "./transfers.ts";

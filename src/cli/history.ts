@@ -1,6 +1,6 @@
 import type { Cask, ChangeEntry } from "../client/cask-on-node.ts";
 import { CaskError } from "../core/errors.ts";
-import { formatBytes, formatCount } from "../http/html.ts";
+import { formatBytes, formatCount } from "../core/format.ts";
 import { pathTo } from "../http/routes.ts";
 import { forAll, leaveOut } from "./folders.ts";
 import type { Terminal } from "./terminal.ts";

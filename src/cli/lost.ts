@@ -1,6 +1,6 @@
 import { lostFiles } from "../backup/cluster-lists.ts";
 import type { Cask } from "../client/cask-on-node.ts";
-import { formatCount } from "../http/html.ts";
+import { formatCount } from "../core/format.ts";
 import type { Terminal } from "./terminal.ts";
 
 /** Prints the files whose bytes no node has. The exit code is 1 if there are any. */

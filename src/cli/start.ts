@@ -1,7 +1,7 @@
 import { Cask } from "../client/cask-on-node.ts";
 import type { Environment } from "../config/config.ts";
 import { CaskError } from "../core/errors.ts";
-import { formatCount } from "../http/html.ts";
+import { formatCount } from "../core/format.ts";
 import { LocalCluster, type LocalNode, lastLines, settingsOf } from "./local-cluster.ts";
 import type { Terminal } from "./terminal.ts";
 

@@ -6,8 +6,8 @@ import { pipeline } from "node:stream/promises";
 import type { Cask, DownloadOptions } from "../client/cask-on-node.ts";
 import type { Content } from "../client/upload.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
+import { formatBytes } from "../core/format.ts";
 import { isKey } from "../core/key.ts";
-import { formatBytes } from "../http/html.ts";
 import { pathTo } from "../http/routes.ts";
 import type { Terminal } from "./terminal.ts";
 

@@ -2,7 +2,7 @@ import { gunzipSync, gzipSync } from "node:zlib";
 import { compare, Totals } from "../../src/backup/history/comparison.ts";
 import { listSnapshots, type Saved, snapshotName, snapshotPath, writeSnapshot } from "../../src/backup/snapshot.ts";
 import { CaskError } from "../../src/core/errors.ts";
-import type { StatusOfAll } from "../../src/http/pages/dashboard/health-section.ts";
+import type { StatusOfAll } from "../../src/http/status/status.ts";
 import { MemoryTarget } from "../support/backup/memory-target.ts";
 import { Calendar, DAY_MS, HOUR_MS, Site } from "../support/backup/site.ts";
 import { streamOf, stub } from "../support/fakes/stub.ts";

@@ -1,5 +1,5 @@
 import { CaskError, hasCode } from "../../core/errors.ts";
-import { formatBytes, formatCount } from "../../http/html.ts";
+import { formatBytes, formatCount } from "../../core/format.ts";
 import type { Target } from "../target.ts";
 import { clusterWith, type Entry, hasOwnName, readCatalog, sinceAccepted } from "./catalog.ts";
 

@@ -1,5 +1,6 @@
+import { formatBytes } from "../../core/format.ts";
 import type { HttpContext } from "../context.ts";
-import { formatBytes, type Html, html, withCode } from "../html.ts";
+import { type Html, html, withCode } from "../html.ts";
 import type { Status } from "../status/status.ts";
 
 /** The settings of this node, and what else only engineers need. */

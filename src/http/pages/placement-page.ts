@@ -1,4 +1,5 @@
-import { formatBytes, formatNumber, type Html, html } from "../html.ts";
+import { formatBytes, formatNumber } from "../../core/format.ts";
+import { type Html, html } from "../html.ts";
 import { pathTo } from "../routes.ts";
 import type { ShownPlacement } from "../status/placement.ts";
 

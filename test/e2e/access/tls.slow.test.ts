@@ -6,7 +6,13 @@ import { connect } from "node:tls";
 import { parseEnv } from "node:util";
 import { Authority, type CertificateFiles } from "../../support/processes/certificates.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
-import { NodeProcess, type NodeSettings, ProcessCluster, type Status, until } from "../../support/processes/processes.ts";
+import {
+  NodeProcess,
+  type NodeSettings,
+  ProcessCluster,
+  type Status,
+  until,
+} from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
 const folders = new TemporaryFolders();

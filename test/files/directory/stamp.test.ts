@@ -1,4 +1,12 @@
-import { idAt, isIntact, joined, publishedIn, restamped, shownMsOf, stamped } from "../../../src/files/directory/stamp.ts";
+import {
+  idAt,
+  isIntact,
+  joined,
+  publishedIn,
+  restamped,
+  shownMsOf,
+  stamped,
+} from "../../../src/files/directory/stamp.ts";
 import type { FileDetails } from "../../../src/files/file-version.ts";
 
 const ROW = { id: `${idAt(255)}ffff`, bucket: "docs", name: "a", expires_ms: null, size: 1, details: "{}" };

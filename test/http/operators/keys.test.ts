@@ -1,4 +1,4 @@
-import type { AddedKey } from "../../../src/http/pages/keys-page.ts";
+import type { AddedKey } from "../../../src/http/status/keys.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
 import { sendSigned } from "../../support/s3/signed-request.ts";
 

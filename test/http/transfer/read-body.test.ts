@@ -2,7 +2,13 @@ import { once } from "node:events";
 import { createServer, type IncomingMessage, type Server } from "node:http";
 import { type AddressInfo, connect, type Socket } from "node:net";
 import { PassThrough, Readable } from "node:stream";
-import { type ReadTiming, readBytes, readChunks, readInto, receivedChunks } from "../../../src/http/transfer/read-body.ts";
+import {
+  type ReadTiming,
+  readBytes,
+  readChunks,
+  readInto,
+  receivedChunks,
+} from "../../../src/http/transfer/read-body.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { isPending, stub } from "../../support/fakes/stub.ts";
 import { until } from "../../support/processes/processes.ts";

@@ -64,6 +64,9 @@ function layerOf(file: string, parent: string): number {
 }
 
 function violation({ from, to }: Import): string[] {
+  if (/^src\/(cli|backup)\//.test(from) && /^src\/http\/(pages\/|html\.ts)/.test(to)) {
+    return [`${from} imports ${to}, which is only for pages. Move what both need to core/ or http/status/`];
+  }
   const parent = Object.keys(LAYERS).findLast((each) => from.startsWith(`${each}/`) && to.startsWith(`${each}/`));
   if (parent === undefined || entryOf(from, parent) === entryOf(to, parent)) return [];
   const [own, other] = [layerOf(from, parent), layerOf(to, parent)];

@@ -1,11 +1,11 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { Semaphore } from "../../../core/async/semaphore.ts";
 import { CaskError } from "../../../core/errors.ts";
+import { formatNumber } from "../../../core/format.ts";
 import type { Files } from "../../../files/files.ts";
 import { parseJsonObject } from "../../../peer/protocol.ts";
 import { closeOpened, copiesOf } from "../../../replica/opened.ts";
 import type { FileExchange } from "../../context.ts";
-import { formatNumber } from "../../html.ts";
 import { readBytes } from "../../transfer/read-body.ts";
 import { assertKnown, drainedOrClosed } from "../../transfer/responses.ts";
 import { closeSignal } from "../../transfer/serve-content.ts";

@@ -1,6 +1,7 @@
+import { formatBytes, formatCount, formatNumber } from "../../../core/format.ts";
 import { etagOf, type FileVersion } from "../../../files/file-version.ts";
 import type { FoundReplicas } from "../../blobs/blobs.ts";
-import { formatBytes, formatCount, formatNumber, type Html, html } from "../../html.ts";
+import { type Html, html } from "../../html.ts";
 import { pathTo } from "../../routes.ts";
 import { typeOf } from "../../transfer/content-type.ts";
 import { crumbs, replicaTable } from "./files-page.ts";

@@ -1,7 +1,8 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { lookup } from "mime-types";
+import { formatBytes } from "../../../core/format.ts";
 import type { FileDetails, FileVersion } from "../../../files/file-version.ts";
-import { formatBytes, type Html, html } from "../../html.ts";
+import { type Html, html } from "../../html.ts";
 import { pathTo } from "../../routes.ts";
 
 /** Browsers lay out only the groups that are visible. style.css has their height. */

@@ -1,7 +1,8 @@
+import { formatBytes, formatCount, formatNumber, formatSeconds } from "../../../core/format.ts";
 import { type BucketSettings, publicParts } from "../../../files/buckets.ts";
 import type { BucketTotals } from "../../../files/directory/lists.ts";
 import type { FoundReplicas } from "../../blobs/blobs.ts";
-import { formatBytes, formatCount, formatNumber, formatSeconds, type Html, html } from "../../html.ts";
+import { type Html, html } from "../../html.ts";
 import { pathTo } from "../../routes.ts";
 import { type FileTable, fileTable, type Order } from "./file-table.ts";
 

@@ -1,9 +1,10 @@
+import { formatBytes } from "../../../core/format.ts";
 import type { ListedVersion } from "../../../files/directory/history/versions.ts";
 import type { Listing } from "../../../files/directory/lists.ts";
 import { HIDDEN } from "../../../files/directory/schema.ts";
 import { shownMsOf } from "../../../files/directory/stamp.ts";
 import type { FileVersion, Lock } from "../../../files/file-version.ts";
-import { formatBytes, type Html, html } from "../../html.ts";
+import { type Html, html } from "../../html.ts";
 import { pathTo } from "../../routes.ts";
 import { bucketTabs, crumbs, MESSAGE } from "./files-page.ts";
 

@@ -1,7 +1,8 @@
+import { formatBytes, formatCount, formatSeconds } from "../../../core/format.ts";
 import type { BucketSettings } from "../../../files/buckets.ts";
 import type { BucketTotals } from "../../../files/directory/lists.ts";
 import type { LifecycleRule } from "../../../files/history/rules.ts";
-import { formatBytes, formatCount, formatSeconds, type Html, html } from "../../html.ts";
+import { type Html, html } from "../../html.ts";
 
 export interface HistorySettings extends Pick<BucketTotals, "old"> {
   readonly settings: BucketSettings;

@@ -1,6 +1,7 @@
+import { formatBytes, formatCount } from "../../../core/format.ts";
 import { ignoresPublicAcls, publicParts } from "../../../files/buckets.ts";
 import type { BucketTotals } from "../../../files/directory/lists.ts";
-import { formatBytes, formatCount, type Html, html } from "../../html.ts";
+import { type Html, html } from "../../html.ts";
 import { pathTo } from "../../routes.ts";
 import { CORS_METHODS } from "../../transfer/cors-rules.ts";
 import { bar } from "../dashboard/nodes-section.ts";

@@ -1,6 +1,7 @@
+import { formatBytes, formatCount, formatNumber, formatSeconds } from "../../../core/format.ts";
 import type { Notice } from "../../../peer/overview-protocol.ts";
-import { formatBytes, formatCount, formatNumber, formatSeconds, type Html, html } from "../../html.ts";
-import type { Status } from "../../status/status.ts";
+import { type Html, html } from "../../html.ts";
+import type { Status, StatusOfAll } from "../../status/status.ts";
 import { allIsWell, bySeverity, clusterNotices, isFetchingNames } from "./notices.ts";
 import type { ShownNode, Snapshot } from "./overview.ts";
 
@@ -28,9 +29,6 @@ export function healthSection(snapshot: Snapshot): Html {
 ${facts(snapshot)}
 </section>`;
 }
-
-/** The response of `GET /status/?notices`. `nodes`: names of the nodes that report it. */
-export type StatusOfAll = Status & { readonly notices: ReadonlyArray<Notice & { readonly nodes: readonly string[] }> };
 
 export function statusOfAll(snapshot: Snapshot): StatusOfAll {
   const notices = allNotices(snapshot).map(({ level, text, from }) => ({

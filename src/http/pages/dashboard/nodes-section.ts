@@ -1,6 +1,7 @@
+import { formatBytes, formatMs, formatNumber, formatSeconds } from "../../../core/format.ts";
 import { added, countIn, percentileMs, STEP_SECONDS } from "../../../core/traffic.ts";
 import type { NodeOverview, Progress } from "../../../peer/overview-protocol.ts";
-import { formatBytes, formatMs, formatNumber, formatSeconds, type Html, html } from "../../html.ts";
+import { type Html, html } from "../../html.ts";
 import type { MemberStatus } from "../../status/status.ts";
 import type { ShownNode, Snapshot } from "./overview.ts";
 

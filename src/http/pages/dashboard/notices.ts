@@ -1,6 +1,6 @@
+import { formatCount, formatSeconds } from "../../../core/format.ts";
 import { UPLOADS_FAILING_COUNT } from "../../../core/limits.ts";
 import type { Notice } from "../../../peer/overview-protocol.ts";
-import { formatCount, formatSeconds } from "../../html.ts";
 import { doubtAboutNames } from "../../status/readiness.ts";
 import type { MemberStatus, Status } from "../../status/status.ts";
 

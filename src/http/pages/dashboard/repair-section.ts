@@ -1,4 +1,5 @@
-import { formatBytes, formatCount, formatSeconds, type Html, html } from "../../html.ts";
+import { formatBytes, formatCount, formatSeconds } from "../../../core/format.ts";
+import { type Html, html } from "../../html.ts";
 import type { Status } from "../../status/status.ts";
 
 type Repair = Status["repair"];

@@ -1,4 +1,5 @@
-import { formatBytes, formatCount, type Html, html } from "../../html.ts";
+import { formatBytes, formatCount } from "../../../core/format.ts";
+import { type Html, html } from "../../html.ts";
 import { pathTo } from "../../routes.ts";
 import { bar } from "./nodes-section.ts";
 import { isFetchingNames } from "./notices.ts";

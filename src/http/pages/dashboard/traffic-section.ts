@@ -1,5 +1,6 @@
+import { formatMs, formatNumber, formatRate } from "../../../core/format.ts";
 import { added, countIn, percentileMs, STEP_SECONDS, sumOf } from "../../../core/traffic.ts";
-import { formatMs, formatNumber, formatRate, type Html, html } from "../../html.ts";
+import { type Html, html } from "../../html.ts";
 import type { Snapshot } from "./overview.ts";
 
 interface Line {
