@@ -1,6 +1,6 @@
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
-import { DOCUMENTS, documentedQueries, untilIndexed } from "../../support/processes/index-queries.ts";
+import { answersForExample, EXAMPLE_ANSWERS, untilIndexed } from "../../support/processes/index-queries.ts";
 import { type NodeProcess, ProcessCluster, post, until } from "../../support/processes/processes.ts";
 import { storeSome } from "../../support/processes/stored-files.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
@@ -45,9 +45,6 @@ test("the nodes of one machine write what they hold to a SQLite file, also after
   ]);
 }, 90_000);
 
-test("the queries in docs/index.md work in SQLite", async () => {
-  await query(DOCUMENTS);
-  const queries = documentedQueries();
-  expect(queries).toHaveLength(10);
-  for (const { sql } of queries) await query(sql);
+test("the queries in docs/index.md give the right answers in SQLite", async () => {
+  expect(await answersForExample(cluster, query)).toEqual(EXAMPLE_ANSWERS);
 });

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { DOCUMENTS, documentedQueries, untilIndexed } from "../../support/processes/index-queries.ts";
+import { answersForExample, EXAMPLE_ANSWERS, untilIndexed } from "../../support/processes/index-queries.ts";
 import { PASSWORD, PostgresServer, whyNoPostgres } from "../../support/processes/postgres.ts";
 import { fetchFile, type NodeProcess, ProcessCluster, post, until } from "../../support/processes/processes.ts";
 
@@ -90,11 +90,6 @@ const REQUEST_LIMIT_MS = 2_000;
     await untilIndexed(cluster, query);
   }, 240_000);
 
-  test("answers the queries in docs/index.md", async () => {
-    await query(DOCUMENTS);
-    for (const { sql } of documentedQueries()) await query(sql);
-  });
-
   test("does not reveal its password, also if that is wrong", async () => {
     const node = cluster.node(0);
     await node.stop();
@@ -104,4 +99,8 @@ const REQUEST_LIMIT_MS = 2_000;
     const shown = cluster.nodes.map(({ output }) => output).join("") + (await Promise.all(pages)).join("");
     expect(shown).not.toMatch(new RegExp(`${PASSWORD}|a-wrong-password`));
   }, 60_000);
+
+  test("gives the right answers to the queries in docs/index.md", async () => {
+    expect(await answersForExample(cluster, query)).toEqual(EXAMPLE_ANSWERS);
+  });
 });
