@@ -22,7 +22,7 @@ import { inOrder, weightOfSize } from "./in-order.ts";
 import { Lock, STALE_MS } from "./lock.ts";
 import { type ListedFile, savedFormOf, savedVersionOf } from "./restoring/current-files.ts";
 import { type Saved, type SavedFile, type SavedOld, snapshotName, snapshotPath, writeSnapshot } from "./snapshot.ts";
-import { plainFetch } from "./streams/plain-fetch.ts";
+import { POOLED_MIN_BYTES, plainFetch, pooledFetch } from "./streams/plain-fetch.ts";
 import { resumed } from "./streams/resumed.ts";
 import type { Target } from "./target.ts";
 
@@ -219,9 +219,10 @@ class Backup {
   }
 
   private async readPart(part: FilePart): Promise<AsyncIterable<Uint8Array>> {
+    const fetch = part.sizeBytes >= POOLED_MIN_BYTES ? pooledFetch : plainFetch;
     const open = async (offset: number) => {
       const request = offset === 0 ? {} : { headers: { range: `bytes=${offset}-` } };
-      const response = await this.options.cask.requests.send(pathOf(part), { ...request, fetch: plainFetch });
+      const response = await this.options.cask.requests.send(pathOf(part), { ...request, fetch });
       if (!response) throw new CaskError("NOT_FOUND", `no node has ${part.key}`);
       return bodyOf(response);
     };

@@ -4,6 +4,7 @@ import { SystemClock } from "../core/async/clock.ts";
 import { CaskError, messageOf, systemCode } from "../core/errors.ts";
 import { MIB } from "../core/limits.ts";
 import { SystemRandom } from "../core/random.ts";
+import { Appender } from "../storage/fs/appender.ts";
 import { CONTENTS } from "./contents.ts";
 import { untilAborted } from "./streams/until-aborted.ts";
 import type { Target, TargetOptions } from "./target.ts";
@@ -52,7 +53,7 @@ export class FolderTarget implements Target {
     });
     const handle = await this.attempt(() => open(part, "wx"));
     try {
-      await this.write(handle, untilAborted(chunks, this.signal));
+      await this.write(handle, new Appender(part, handle), untilAborted(chunks, this.signal));
       await this.attempt(async () => {
         await handle.sync();
         await handle.close();
@@ -70,24 +71,29 @@ export class FolderTarget implements Target {
   }
 
   /** One write and one sync run while the next bytes arrive. */
-  private async write(handle: FileHandle, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+  private async write(handle: FileHandle, file: Appender, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     const begin = (work: () => Promise<void>) => {
       const running = this.attempt(work);
       running.catch(() => undefined); // it is awaited later
       return running;
     };
     let [writing, syncing, unsyncedBytes] = [Promise.resolve(), Promise.resolve(), 0];
-    for await (const batch of batchesOf(chunks)) {
-      await writing;
-      if (unsyncedBytes >= SYNC_BYTES) {
-        await syncing;
-        [syncing, unsyncedBytes] = [begin(() => handle.datasync()), 0];
+    try {
+      for await (const batch of batchesOf(chunks)) {
+        await writing;
+        if (unsyncedBytes >= SYNC_BYTES) {
+          await syncing;
+          [syncing, unsyncedBytes] = [begin(() => handle.datasync()), 0];
+        }
+        writing = begin(() => file.append(batch));
+        unsyncedBytes += sizeOf(batch);
       }
-      writing = begin(() => writeAll(handle, batch));
-      unsyncedBytes += sizeOf(batch);
+      await writing;
+      await syncing;
+    } finally {
+      await writing.catch(() => undefined); // it may still open the file
+      await this.attempt(() => file.close());
     }
-    await writing;
-    await syncing;
   }
 
   /** Many contents share the sync of a folder. After a failure, all later calls fail: names may be lost. */
@@ -200,12 +206,6 @@ async function* batchesOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uin
 
 function sizeOf(batch: readonly Uint8Array[]): number {
   return batch.reduce((sum, { length }) => sum + length, 0);
-}
-
-/** After a short write, `writeFile` writes the rest, or says why it can't. */
-async function writeAll(handle: FileHandle, batch: Uint8Array[]): Promise<void> {
-  const { bytesWritten } = await handle.writev(batch);
-  if (bytesWritten < sizeOf(batch)) await handle.writeFile(Buffer.concat(batch).subarray(bytesWritten));
 }
 
 async function syncFolder(folder: string): Promise<void> {

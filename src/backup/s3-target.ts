@@ -14,6 +14,7 @@ import { Upload } from "@aws-sdk/lib-storage";
 import { loadConfig, NODE_REGION_CONFIG_FILE_OPTIONS, NODE_REGION_CONFIG_OPTIONS } from "@smithy/core/config";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { MIB } from "../core/limits.ts";
+import { copiesOf } from "../replica/opened.ts";
 import { resumed } from "./streams/resumed.ts";
 import { untilAborted } from "./streams/until-aborted.ts";
 import type { Target, TargetOptions } from "./target.ts";
@@ -67,7 +68,7 @@ export class S3Target implements Target {
     let cause: unknown;
     async function* read() {
       try {
-        yield* untilAborted(chunks, signal);
+        yield* copiesOf(untilAborted(chunks, signal)); // `Upload` keeps them
       } catch (error) {
         cause = error;
         throw error;

@@ -6,6 +6,7 @@ export interface Target {
    * Stores a file, or replaces it. It is visible only when it is complete. A power cut may lose a
    * content, but no other file, and none that was stored before such a one. If `chunks`
    * throws, nothing is stored, and the error is passed on. `sizeBytes`: about, if it is known.
+   * Chunks may be pooled buffers, which the target releases.
    */
   put(path: string, chunks: AsyncIterable<Uint8Array>, sizeBytes?: number): Promise<void>;
   /** Resolves with null if there is no such file. The caller must read the result. */

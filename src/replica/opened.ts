@@ -84,6 +84,15 @@ export async function* copiesOf(chunks: Iterable<Uint8Array> | AsyncIterable<Uin
   }
 }
 
+/** Divides a chunk. Each piece is released on its own. */
+export function* piecesOf(chunk: Uint8Array, maxBytes: number): Generator<Uint8Array> {
+  try {
+    for (let at = 0; at < chunk.length; at += maxBytes) yield retainBuffer(chunk.subarray(at, at + maxBytes));
+  } finally {
+    releaseBuffer(chunk);
+  }
+}
+
 /** Cuts off what follows the first bytes. All bytes are still verified. */
 export function firstBytes(opened: Opened, sizeBytes: number): Opened {
   if (opened.kind === "whole") return { ...opened, sizeBytes, bytes: opened.bytes.subarray(0, sizeBytes) };

@@ -1,4 +1,5 @@
 import type { RateLimit } from "../../core/async/rate-limit.ts";
+import { piecesOf } from "../../replica/opened.ts";
 
 /** More transfers than this never share a rate. */
 const TRANSFERS_MAX_COUNT = 128;
@@ -9,8 +10,7 @@ export type Rate = Pick<RateLimit, "take"> & Partial<Pick<RateLimit, "bytesPerSe
 export async function* paced(chunks: AsyncIterable<Uint8Array>, rate: Rate): AsyncGenerator<Uint8Array> {
   const maxBytes = Math.ceil((rate.bytesPerSecond ?? Number.POSITIVE_INFINITY) / TRANSFERS_MAX_COUNT);
   for await (const chunk of chunks) {
-    for (let at = 0; at < chunk.length; at += maxBytes) {
-      const piece = chunk.subarray(at, at + maxBytes);
+    for (const piece of piecesOf(chunk, maxBytes)) {
       await rate.take(piece.length);
       yield piece;
     }

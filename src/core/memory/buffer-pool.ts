@@ -86,7 +86,7 @@ export class BufferPool {
 }
 
 /** The same bytes for another user, who must release them too. Other memory stays as it is. */
-export function retainBuffer(bytes: Buffer): Buffer {
+export function retainBuffer<T extends Uint8Array>(bytes: T): T | Buffer {
   const loan = loans.get(bytes.buffer);
   return loan ? Buffer.from(addUser(loan), bytes.byteOffset, bytes.length) : bytes;
 }

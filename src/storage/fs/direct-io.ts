@@ -4,7 +4,7 @@ import { isPageAligned } from "../../core/memory/buffer-pool.ts";
 import { type FileSystem, removeIfThere, writeAll } from "./file-system.ts";
 
 /** A multiple of every disk's block size. */
-const BLOCK_BYTES = 4096;
+export const DIRECT_BLOCK_BYTES = 4096;
 
 /** Writes past the page cache, because filling it can dominate the time of a large upload. */
 export class DirectFiles {
@@ -41,6 +41,6 @@ export class DirectFiles {
 }
 
 function inBlocks({ buffer, byteOffset, length }: Uint8Array): Buffer {
-  const blocks = Buffer.from(buffer, byteOffset, Math.ceil(length / BLOCK_BYTES) * BLOCK_BYTES);
+  const blocks = Buffer.from(buffer, byteOffset, Math.ceil(length / DIRECT_BLOCK_BYTES) * DIRECT_BLOCK_BYTES);
   return blocks.fill(0, length);
 }
