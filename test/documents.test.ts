@@ -1,5 +1,6 @@
 import { execFileSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { SETTINGS } from "../src/config/settings.ts";
 import type { Setting } from "../src/config/validators.ts";
 import { ERROR_CODES } from "../src/core/errors.ts";
@@ -10,6 +11,7 @@ import { sourceFiles } from "./support/rules/source-files.ts";
 const pages = ["src/storage", "src/gossip", "src/files", "src/repair", "test/support/sim"];
 const documents = [
   ...["README.md", "CONTRIBUTING.md", "CHANGELOG.md", "deploy/README.md"],
+  ...["src/gossip/protocol.md", "test/http/files/cockatiel.md", "test/http/s3/public-suites.md"],
   ...pages.map((folder) => `${folder}/README.md`),
   ...readdirSync("docs", { recursive: true }).map((name) => `docs/${name}`),
 ].filter((name) => name.endsWith(".md"));
@@ -26,12 +28,12 @@ test("docs/settings.md has one row for each setting, with its default, example a
   expect(rowsOf(readFileSync("docs/settings.md", "utf8"), /^\| `CASK_/)).toEqual(expected);
 });
 
-test("docs/errors.md has one row for each error code, with its status and meaning", () => {
+test("docs/http.md has one row for each error code, with its status and meaning", () => {
   const expected = Object.entries(ERROR_CODES).map(([code, { retry, meaning }]) => {
     const status = STATUS_OF_CODE[code as keyof typeof ERROR_CODES];
     return `| \`${code}\` | ${status} | ${retry ? "may help" : "no"} | ${meaning} |`;
   });
-  expect(rowsOf(readFileSync("docs/errors.md", "utf8"), /^\| `[A-Z_]+` \|/)).toEqual(expected);
+  expect(rowsOf(readFileSync("docs/http.md", "utf8"), /^\| `[A-Z_]+` \|/)).toEqual(expected);
 });
 
 /** What `npm run campaign` lists, such as "sim" and "campaign mutants". */
@@ -67,8 +69,8 @@ test("each long check and measurement has a command, and only the most used have
   expect(Object.keys(scripts).length).toBeLessThanOrEqual(13);
 });
 
-test("every test that docs/cockatiel.md names exists", () => {
-  const text = readFileSync("docs/cockatiel.md", "utf8");
+test("every test that the list of Cockatiel's behaviours names exists", () => {
+  const text = readFileSync("test/http/files/cockatiel.md", "utf8");
   const files = [...text.matchAll(/`(test\/\S+\.test\.ts)`/g)].map((match) => readFileSync(match[1] as string, "utf8"));
   const names = rowsOf(text.slice(text.indexOf("| Test |")), /^\| [^-T]/).map((row) => row.split("|")[2]?.trim() ?? "");
   expect(names.length).toBeGreaterThan(10);
@@ -84,13 +86,36 @@ test("every link in the documents leads to an existing file", () => {
   expect(broken).toEqual([]);
 });
 
+test("every link to a section leads to an existing heading", () => {
+  const anchorsOf = (name: string) =>
+    rowsOf(readFileSync(name, "utf8"), /^#+ /).map((heading) =>
+      heading
+        .toLowerCase()
+        .replace(/^#+ /, "")
+        .replaceAll(/[^\w -]/g, "")
+        .replaceAll(" ", "-"),
+    );
+  const broken = documents.flatMap((name) =>
+    [...readFileSync(name, "utf8").matchAll(/\]\((?!https?:)([^)#]*)#([^)]+)\)/g)]
+      .filter(([, file = "", anchor = ""]) => !anchorsOf(file ? join(dirname(name), file) : name).includes(anchor))
+      .map(([link]) => `${name}: ${link}`),
+  );
+  expect(broken).toEqual([]);
+});
+
+test("every page that the source names exists, and so does every page that version 0.2 printed", () => {
+  const named = sourceFiles("src").flatMap(({ text }) => text.match(/(?<!\/)docs\/[\w-]+\.md/g) ?? []);
+  const former = ["access", "build-cache", "cockatiel", "files", "index", "nginx", "placement", "s3"];
+  expect([...named, ...former.map((name) => `docs/${name}.md`)].filter((page) => !existsSync(page))).toEqual([]);
+});
+
 /** With quotes. */
 function metricNames(): ReadonlySet<string> {
   const source = ["src/core/metrics.ts", "src/node/gauges.ts"].map((file) => readFileSync(file, "utf8")).join("");
   return new Set(source.match(/"cask_[a-z0-9_]+"/g));
 }
 
-const aboutMetrics = ["deploy/monitoring/alerts.yaml", "deploy/monitoring/grafana.json", "docs/slow.md"];
+const aboutMetrics = ["deploy/monitoring/alerts.yaml", "deploy/monitoring/grafana.json", "docs/troubleshooting.md"];
 
 test.each(aboutMetrics)("%s uses only metrics that exist", (file) => {
   const names = readFileSync(file, "utf8").match(/cask_[a-z0-9_]+/g) ?? [];
@@ -101,7 +126,8 @@ test.each(aboutMetrics)("%s uses only metrics that exist", (file) => {
 
 test("docs/operations.md has one row for each metric, and no others", () => {
   const names = metricNames();
-  const rows = rowsOf(readFileSync("docs/operations.md", "utf8"), /^\| `cask_/).map((row) => row.split("`")[1]);
+  const [, section = ""] = /^## Metrics\n(.*?)^## /ms.exec(readFileSync("docs/operations.md", "utf8")) ?? [];
+  const rows = rowsOf(section, /^\| `cask_/).map((row) => row.split("`")[1]);
   expect(rows.sort()).toEqual([...names].map((name) => name.slice(1, -1)).sort());
 });
 
@@ -113,11 +139,11 @@ test.each(pages)("the page in %s names only files that exist, and has at most 60
   expect(text.split("\n").length).toBeLessThanOrEqual(61);
 });
 
-test("docs/repair.md lists every worker", () => {
+test("docs/troubleshooting.md lists every worker", () => {
   const source = sourceFiles("src")
     .map(({ text }) => text)
     .join("\n");
   const made = [...source.matchAll(/(?:new Worker\(\{[^}]*?name: |\bworker\(\s*)"([\w ]+)"/g)].map(([, name]) => name);
-  const [, table = ""] = /^## Workers\n(.*?)\nTrimming/ms.exec(readFileSync("docs/repair.md", "utf8")) ?? [];
+  const [, table = ""] = /^## Workers\n(.*?)\nTrimming/ms.exec(readFileSync("docs/troubleshooting.md", "utf8")) ?? [];
   expect([...table.matchAll(/^\| `([\w ]+)`/gm)].map(([, name]) => name).sort()).toEqual(made.sort());
 });

@@ -104,7 +104,7 @@ interface Page<Entry> {
 
 const ROLLBACK_CONCURRENCY = 16;
 
-/** A cluster of cask. Methods reject with a CaskError, whose `code` docs/errors.md explains. */
+/** A cluster of cask. Methods reject with a CaskError, whose `code` docs/http.md explains. */
 export class Cask {
   readonly requests: NodeRequests;
 

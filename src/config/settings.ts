@@ -137,7 +137,7 @@ export const SETTINGS = {
   )({
     default: "ring",
     example: "table",
-    desc: "How blobs are placed: `ring`, or `table`, which fills nodes evenly (see docs/placement.md)",
+    desc: "How blobs are placed: `ring`, or `table`, which fills nodes evenly (see docs/clusters.md)",
   }),
   CASK_LOG_LEVEL: v.choice(
     "trace",
@@ -239,7 +239,7 @@ export const SETTINGS = {
   }),
   CASK_INDEX: v.database({
     example: "postgres://cask:SECRET@db/cask",
-    desc: "SQL database, or SQLite file, to which this node writes what it holds (see docs/index.md)",
+    desc: "SQL database, or SQLite file, to which this node writes what it holds (see docs/operations.md)",
     secret: true,
   }),
   CASK_S3_API_PORT: v.port(0)({
@@ -250,7 +250,7 @@ export const SETTINGS = {
   CASK_S3_API_PATH: v.path({
     default: "/",
     example: "/storage",
-    desc: "Path below which a proxy shows the S3 API (see docs/nginx.md)",
+    desc: "Path below which a proxy shows the S3 API (see docs/tls.md)",
   }),
   CASK_ENCRYPTED_DISKS: v.flag({
     default: "false",
@@ -282,7 +282,7 @@ export const SETTINGS = {
     example: "never",
     desc: "Whether a node that can't be certain serves the files that it knows (see docs/consistency.md)",
   }),
-  CASK_COCKATIEL_PORT: v.port(1)({ example: "8081", desc: "Port for clients of Cockatiel (see docs/cockatiel.md)" }),
+  CASK_COCKATIEL_PORT: v.port(1)({ example: "8081", desc: "Port for clients of Cockatiel (see docs/moving.md)" }),
   CASK_CACHE_BYTES: v.bytes(0)({
     default: "64MiB",
     example: "1GiB",

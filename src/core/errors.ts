@@ -76,7 +76,7 @@ export const ERROR_CODES = {
 
 export type ErrorCode = keyof typeof ERROR_CODES;
 
-/** An error with a code from docs/errors.md. */
+/** An error with a code from docs/http.md. */
 export class CaskError extends Error {
   readonly code: ErrorCode;
 

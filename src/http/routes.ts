@@ -3,7 +3,7 @@ import { CaskError } from "../core/errors.ts";
 import { PATH } from "../peer/protocol.ts";
 
 /**
- * What a request needs; docs/access.md explains it. `operate`: the handler calls `authorize`, because
+ * What a request needs; docs/http.md explains it. `operate`: the handler calls `authorize`, because
  * the secret may be in the body. `node`: it calls `guard`. `add`: it stores through `server/add-only.ts`.
  */
 export type Need = "nothing" | "list" | "read" | "inspect" | "add" | "write" | "configure" | "operate" | "node";
@@ -26,7 +26,7 @@ type Row = Pick<Route, "at" | "methods"> & Partial<Route>;
 
 /**
  * Every route, with what it needs: for express, metrics, access rights, OpenAPI and `Allow`. The first
- * row that matches counts. Tests compare docs/access.md with this table.
+ * row that matches counts. Tests compare docs/http.md with this table.
  */
 const TABLE = {
   root: { at: ["/"], methods: { GET: "inspect", POST: "write" }, path: /^\/$/ },

@@ -7,12 +7,12 @@ import { ProcessCluster, until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
 const hasNginx = spawnSync("nginx", ["-v"]).status === 0;
-if (!hasNginx) console.warn("skipped the tests of docs/nginx.md: nginx is not installed");
+if (!hasNginx) console.warn("skipped the tests of docs/tls.md: nginx is not installed");
 
 /** Longer than `proxy_cache_valid` of replaceable files. */
 const RECHECKED_MS = 2_100;
 
-(hasNginx ? describe : describe.skip)("nginx with the configuration in docs/nginx.md", () => {
+(hasNginx ? describe : describe.skip)("nginx with the configuration in docs/tls.md", () => {
   const folders = new TemporaryFolders();
   let cluster: ProcessCluster;
   let cockatielUrl: string;
@@ -92,7 +92,7 @@ const RECHECKED_MS = 2_100;
 
 /** Replaces the addresses and folders of the documented configuration. */
 function configuration(folder: string, port: number, ports: readonly string[]): string {
-  const [, documented = ""] = /```nginx\n(.*?)```/s.exec(readFileSync("docs/nginx.md", "utf8")) ?? [];
+  const [, documented = ""] = /```nginx\n(proxy_cache_path .*?)```/s.exec(readFileSync("docs/tls.md", "utf8")) ?? [];
   mkdirSync(join(folder, "cache"));
   const left = [...ports];
   const adapted = documented

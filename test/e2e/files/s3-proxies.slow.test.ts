@@ -15,9 +15,9 @@ interface Proxy {
   readonly configure: (folder: string, at: string, node: string) => string[];
 }
 
-/** The block of docs/nginx.md that matches. */
+/** The block of docs/tls.md that matches. */
 function documented(pattern: RegExp, node: string): string {
-  const found = pattern.exec(readFileSync("docs/nginx.md", "utf8"))?.[1] ?? "";
+  const found = pattern.exec(readFileSync("docs/tls.md", "utf8"))?.[1] ?? "";
   return found.replaceAll(/10\.0\.0\.\d:9000/g, node);
 }
 
@@ -42,7 +42,7 @@ const CADDY: Proxy = {
   },
 };
 
-describe.each([NGINX, CADDY])("S3 clients behind $name, as docs/nginx.md configures it", ({ name, configure }) => {
+describe.each([NGINX, CADDY])("S3 clients behind $name, as docs/tls.md configures it", ({ name, configure }) => {
   if (spawnSync(name, ["-v"]).error) {
     test.skip(`${name} is not installed`, () => undefined);
     return;

@@ -100,7 +100,7 @@ const REQUEST_LIMIT_MS = 2_000;
     expect(shown).not.toMatch(new RegExp(`${PASSWORD}|a-wrong-password`));
   }, 60_000);
 
-  test("gives the right answers to the queries in docs/index.md", async () => {
+  test("gives the right answers to the queries in docs/operations.md", async () => {
     expect(await answersForExample(cluster, query)).toEqual(EXAMPLE_ANSWERS);
   });
 });

@@ -205,7 +205,7 @@ if (!hasCurl) console.warn("skipped the test of an import: curl is not installed
   const names = [`a_${SHA1}.txt`, `b_1467000000_${SHA1}`, `dir/sub/50% #1 (ü?)_${SHA1}.txt`];
   mkdirSync(join(folder, "dir/sub"), { recursive: true });
   for (const name of names) writeFileSync(join(folder, name), HELLO);
-  const documented = /^## Import.*?```sh\n(.*?)```/ms.exec(readFileSync("docs/cockatiel.md", "utf8"))?.[1] as string;
+  const documented = /^### Import.*?```sh\n(.*?)```/ms.exec(readFileSync("docs/moving.md", "utf8"))?.[1] as string;
   const command = documented.replace("/path/to/storage", folder).replace("localhost:8081", `127.0.0.1:${port}`);
   const { stdout } = await promisify(execFile)("bash", ["-c", `${command.trimEnd()}; true`]);
   expect(stdout).toBe("");

@@ -83,13 +83,13 @@ test("everybody may use files, but not see or operate the cluster, with a public
   await expectRights(open, (need) => ["nothing", "list", "read", "add", "write", "configure"].includes(need));
 });
 
-test("docs/access.md has one row for each route", () => {
+test("docs/http.md has one row for each route", () => {
   const row = (route: Route) => {
     const names = route.at.map((path) => `\`${path}\``);
     const cells = METHODS.map((method) => route.methods[method]).map((need) => (need ? ` ${need} ` : " "));
     return `| ${names.join(", ")} |${cells.join("|")}|`;
   };
-  expect(readFileSync("docs/access.md", "utf8").match(/^\| `\/.*$/gm)).toEqual(ROUTES.map(row));
+  expect(readFileSync("docs/http.md", "utf8").match(/^\| `\/.*$/gm)).toEqual(ROUTES.map(row));
 });
 
 test("each route is found at the path that is shown", () => {

@@ -40,7 +40,8 @@ async function move(run: ClientRun, minioUrl: string): Promise<void> {
   }
   const keys = { MINIO_KEY: key, MINIO_SECRET: secret, CASK_KEY: key, CASK_SECRET: secret };
   const env = { MINIO_S3: minioUrl, CASK_S3: run.s3[0], ...keys };
-  for (const [, lines = ""] of (await readFile("docs/moving.md", "utf8")).matchAll(/```sh\n(.*?)```/gs)) {
+  const [, section = ""] = /^## From MinIO(.*?)^## /ms.exec(await readFile("docs/moving.md", "utf8")) ?? [];
+  for (const [, lines = ""] of section.matchAll(/```sh\n(.*?)```/gs)) {
     await command(run, ["sh", "-ec", lines], { env });
   }
   const listed = async (place: string) =>

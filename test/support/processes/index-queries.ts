@@ -11,10 +11,10 @@ export interface DocumentedQuery {
 /** The table of an application that one of the queries uses. */
 export const DOCUMENTS = "CREATE TABLE documents (blob TEXT PRIMARY KEY)";
 
-/** Returns the queries in docs/index.md. */
+/** Returns the queries in docs/operations.md. */
 export function documentedQueries(): DocumentedQuery[] {
-  const text = readFileSync("docs/index.md", "utf8");
-  const pattern = /\*\*([^*]+\?)\*\*[^`]*(?:`[^`]+`[^`]*)*```sql\n(.*?)```/gs;
+  const text = readFileSync("docs/operations.md", "utf8");
+  const pattern = /^-- ([^\n?]+\?)[^\n]*\n(?:--[^\n]*\n)*(SELECT .*?;)$/gms;
   return [...text.matchAll(pattern)].map(([, question = "", sql = ""]) => ({ question, sql }));
 }
 
@@ -42,7 +42,7 @@ export const EXAMPLE_ANSWERS = {
   "How large is each bucket?": ["docs 1 0", "videos 1 4020"],
   "Which nodes are not well, and who says so?": ["d dead 2026-01-02 a"],
   "Which nodes hold the only replica of a blob?": ["c 1 300"],
-  "Which blobs would be away if one zone lost its power?": ["sha1:1 east", "sha1:2 east", "sha1:3 west"],
+  "Which blobs would be unavailable if one zone lost its power?": ["sha1:1 east", "sha1:2 east", "sha1:3 west"],
   "Where is this blob, and which files use it?": ["a docs empty", "c docs empty"],
   "Which files are the largest?": ["docs empty 0 2026-01-01", "videos parts 4020 2026-01-01"],
   "Which blobs does nothing refer to any more?": ["sha1:3 300"],

@@ -133,7 +133,7 @@ function aboutNames(status: Status): Notice[] {
   if (found === 0) return notices;
   const text =
     `Lost names: ${found} of ${formatCount(of, "replica")} that were checked belong to files that no node lists. ` +
-    "They are kept. POST /files-found/ restores their names; docs/files.md describes it.";
+    "They are kept. POST /files-found/ restores their names; docs/troubleshooting.md describes it.";
   return [...notices, { level: "bad", text }];
 }
 

@@ -72,7 +72,7 @@ export function isEqualSignature(one: string, other: string): boolean {
 /** `more`: what this node has signed. Only the client can find the difference. */
 function wrongSignature({ accessKey, signature }: Pick<Signed, "accessKey" | "signature">, more: object): S3Error {
   const advice =
-    "if the secret is right, compare this answer with what the client signed. A proxy may have changed the path, Host or another header (docs/nginx.md)";
+    "if the secret is right, compare this answer with what the client signed. A proxy may have changed the path, Host or another header (docs/tls.md)";
   const elements = { AWSAccessKeyId: accessKey, SignatureProvided: signature, ...more };
   return new S3Error(403, "SignatureDoesNotMatch", advice, elements);
 }
