@@ -100,7 +100,11 @@ export const SETTINGS = {
     example: "20GB",
     desc: "Below this free space the node accepts no uploads",
   }),
-  CASK_MAX_UPLOAD_SIZE: v.bytes(1)({ default: "2GiB", example: "100GB", desc: "Largest upload or part of one" }),
+  CASK_MAX_UPLOAD_SIZE: v.bytes(1)({
+    default: "2GiB",
+    example: "100GB",
+    desc: "Largest upload in one request, and largest part of an upload in parts",
+  }),
   CASK_MAX_PROCS: v.whole(1, 1024)({ shown: "4", example: "16", desc: "Threads that read and write files" }),
   CASK_READ_TIMEOUT: v.seconds(0.1)({ default: "30s", example: "2m", desc: "Timeout for clients that send nothing" }),
   CASK_WRITE_TIMEOUT: v.seconds(0.1)({
@@ -129,7 +133,7 @@ export const SETTINGS = {
   )({ default: "128", example: "256", desc: "Virtual nodes on the ring: the weight of this node" }),
   CASK_ZONE: v.nodeId({
     example: "rack-1",
-    desc: "Rack, room or site: replicas go to different ones, once all nodes have a zone",
+    desc: "Rack, room or site: replicas go to different zones, once all nodes have a zone",
   }),
   CASK_PLACEMENT: v.choice(
     "ring",
@@ -191,7 +195,7 @@ export const SETTINGS = {
   )({
     default: "true",
     example: "accept",
-    desc: "Encrypt gossip; `accept` also reads plain text; `false` (for Go nodes) exposes the secret",
+    desc: "Encrypt gossip; `accept` also reads plain text; `false` (for nodes of Go Cask) exposes the secret",
   }),
   CASK_GOSSIP_PROFILE: v.choice(
     "lan",
@@ -200,7 +204,7 @@ export const SETTINGS = {
   )({
     default: "lan",
     example: "wan",
-    desc: "Timing of gossip: `lan`, `local` or `wan`; Go nodes use `local`",
+    desc: "Timing of gossip: `lan`, `local` or `wan`; nodes of Go Cask use `local`",
   }),
   CASK_GOSSIP_ADVERTISE: v.hostPort({
     shown: "from the base URL",
@@ -210,7 +214,7 @@ export const SETTINGS = {
   CASK_RECONCILE_INTERVAL: v.seconds(0.1)({
     default: "60s",
     example: "5m",
-    desc: "How often this node compares its blobs with other owners",
+    desc: "How often this node compares its blobs with other nodes",
   }),
   CASK_REPAIR_GRACE: v.period({
     default: "10m",
@@ -220,12 +224,12 @@ export const SETTINGS = {
   CASK_REPAIR_RATE: v.rate({
     default: "20MB",
     example: "100MB",
-    desc: "Limit for sending by repair, for each second",
+    desc: "Bytes per second that repair may send",
   }),
   CASK_SCRUB_RATE: v.rate({
     default: "20MB",
     example: "5MB",
-    desc: "Limit for reading by the scrub, for each second",
+    desc: "Bytes per second that the scrub may read to check replicas",
   }),
   CASK_TRIM_GRACE: v.period({
     default: "5m",
@@ -260,7 +264,7 @@ export const SETTINGS = {
   CASK_ACCESS_KEYS: v.accessKeys({
     default: "",
     example: "ci:A-SECRET:write:cache",
-    desc: "Who may do what, see docs/access.md: `NAME:SECRET:RIGHT,…`; without keys, everybody may",
+    desc: "Access keys: `NAME:SECRET:RIGHT,…`; without keys, everybody may read and write (see docs/access.md)",
     secret: true,
   }),
   CASK_CACHE_SPACES: v.buckets({
@@ -280,7 +284,7 @@ export const SETTINGS = {
   )({
     default: "auto",
     example: "never",
-    desc: "Whether a node that can't be certain serves the files that it knows (see docs/consistency.md)",
+    desc: "Whether a node that is cut off serves files that may be out of date (see docs/consistency.md)",
   }),
   CASK_COCKATIEL_PORT: v.port(1)({ example: "8081", desc: "Port for clients of Cockatiel (see docs/moving.md)" }),
   CASK_CACHE_BYTES: v.bytes(0)({
