@@ -12,6 +12,12 @@ test("a node that was started without the access keys of the others serves nobod
     await until("all are ready", async () =>
       (await Promise.all(cluster.nodes.map(({ url }) => isReady(url)))).every(Boolean),
     );
+    // A node is ready when it has met one other, but the upload needs all three.
+    await until("the first node has met both others", async () => {
+      const response = await fetch(`${first.url}/status/`, { headers: BOSS });
+      const { members } = (await response.json()) as { members: Array<{ state: string }> };
+      return members.filter(({ state }) => state === "alive").length === 2;
+    });
     const file = "/files/docs/secret";
     expect((await fetch(first.url + file, { method: "PUT", headers: BOSS, body: "secret" })).status).toBe(201);
 
