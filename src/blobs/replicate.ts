@@ -35,6 +35,9 @@ const SPARE_REPLICAS_WAIT_MS = 250;
 /** The same for nodes that are known to be busy. */
 const BUSY_NODES_WAIT_MS = 20;
 
+/** If too few nodes are alive, a dead one that has answered within this time gets a replica, too. */
+const HEARD_LATELY_MS = 2_000;
+
 export interface ReplicateOptions {
   readonly upload: StagedUpload;
   readonly view: ClusterView;
@@ -76,11 +79,16 @@ class Copying {
 
   constructor(options: ReplicateOptions) {
     this.options = options;
-    this.queue = options.view.writeOrder(options.upload.key);
     this.wanted = options.view.replication;
     this.quorum = options.quorum ?? options.view.writeQuorum;
     this.begunMs = options.clock.nowMs();
+    this.queue = options.view.writeOrder(options.upload.key);
+    if (this.queue.length < this.quorum) this.queue.push(...options.view.nodes.filter(this.isAliveAfterAll));
   }
+
+  /** Only the gossip port may be blocked. */
+  private readonly isAliveAfterAll = ({ live, draining, peer }: ViewNode) =>
+    !live && !draining && this.begunMs - (peer.lastHeardMs ?? Number.NEGATIVE_INFINITY) < HEARD_LATELY_MS;
 
   async run(): Promise<Replicated> {
     const { signal } = this.options;

@@ -57,6 +57,17 @@ describe("CASK_REPLICATION", () => {
   });
 });
 
+test.each([
+  ["goes to dead nodes that have just answered, if too few are alive", ["n1", "n2", "n3", "n4"], ["n0", "n1"]],
+  ["does not go to them if enough are alive", ["n1", "n2", "n3"], ["n0", "n4"]],
+])("an upload %s", async (_what, dead, expected) => {
+  const { peers, clock, run, holders } = await setUp(5, { writeQuorum: 2, dead, draining: ["n3"] });
+  for (const [i, agoMs] of [0, 1_999, 2_000, 0].entries()) {
+    Object.assign(peers[i] as FakePeer, { lastHeardMs: clock.nowMs() - agoMs });
+  }
+  expect([(await run()).success, holders()]).toEqual([true, expected]);
+});
+
 test("an upload that can be made again needs fewer replicas, and waits briefly for the others", async () => {
   const { peers, clock, run } = await setUp(3);
   for (const peer of peers.slice(1)) peer.onPut = "hanging";
