@@ -34,7 +34,11 @@ export async function startNode(options: NodeOptions): Promise<Server> {
 }
 
 /** Starts nodes that know each other. */
-export async function startNodes(options: NodeOptions, count: number): Promise<Server[]> {
+export async function startNodes(
+  options: NodeOptions,
+  count: number,
+  settingsOf: (index: number) => NodeOptions["settings"] = () => ({}),
+): Promise<Server[]> {
   const ports = await freePorts(2 * count);
   const urls = ports.slice(0, count).map((port) => `http://127.0.0.1:${port}`);
   const servers = urls.map((url, i) => {
@@ -54,6 +58,7 @@ export async function startNodes(options: NodeOptions, count: number): Promise<S
       CASK_AAE_INTERVAL: "60",
       ...(others === "" ? {} : { CASK_NEIGHBORS: others, CASK_CLUSTER_SECRET: "a secret of the bench" }),
       ...options.settings,
+      ...settingsOf(i),
     };
     const args = [...(options.nodeArguments ?? []), resolve(options.main)];
     const child = spawn(process.execPath, args, { env, stdio: ["ignore", "ignore", "inherit"], cwd: options.folder });
