@@ -4,7 +4,7 @@ import type { Config } from "../config/config.ts";
 import { Worker } from "../core/async/worker.ts";
 import type { Random } from "../core/random.ts";
 import type { Services } from "../core/services.ts";
-import { Agreement } from "../files/agreement/agreement.ts";
+import { Agreement, type AgreementOptions } from "../files/agreement/agreement.ts";
 import { Comparison } from "../files/agreement/comparison.ts";
 import { ListToken, type ListTokenOptions } from "../files/agreement/list-token.ts";
 import { ROUND_EVERY_MS } from "../files/agreement/rounds.ts";
@@ -40,7 +40,9 @@ interface NamedFilesOptions extends Services {
   readonly blobs: Pick<Blobs, "put" | "get" | "cache">;
   readonly localPeer: Pick<Replicas["localPeer"], "remove">;
   readonly backend: Pick<Replicas["backend"], "mayBeHere">;
-  readonly settings: Pick<Config, "CASK_FILES_KEEP" | "CASK_STALE_READS"> & Pick<RemovalOptions, "purgeAfterMs">;
+  readonly settings: Pick<Config, "CASK_FILES_KEEP" | "CASK_STALE_READS"> &
+    Pick<RemovalOptions, "purgeAfterMs"> &
+    Pick<AgreementOptions, "spareSeriesCount">;
   readonly identity: ListTokenOptions["identity"];
   readonly random: Random;
 }
@@ -59,6 +61,7 @@ export function buildFiles(options: NamedFilesOptions) {
     assertSameCluster: (uuid) => heartbeat.assertSameCluster(uuid),
     conditionOf: (change) => conditionOf(change, { directory, buckets }),
     staleReads: settings.CASK_STALE_READS,
+    spareSeriesCount: settings.spareSeriesCount,
     ...parts,
   });
   const { exchange, decider, rounds } = agreement;

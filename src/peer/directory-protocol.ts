@@ -89,12 +89,18 @@ const HEADER = {
   isComplete: isTrue,
   /** All of this is on its disk. In an answer, so is what the header of the request said. */
   isSaved: isTrue,
+  /** The nodes that don't answer it. A sender without this field can't read retired series either. */
+  silent: (json: Json, name: string) => {
+    const { [name]: uuids } = json;
+    if (uuids === undefined) return undefined;
+    return Array.isArray(uuids) && uuids.every((uuid) => typeof uuid === "string") ? uuids : malformed(name);
+  },
 };
 
 /** Part of each request and answer. Nodes before version 0.3 send none. */
-export type Header = Parsed<typeof HEADER>;
+export type Header = Optional<Parsed<typeof HEADER>, "silent">;
 
-const header = (json: Json, name: string) =>
+const header = (json: Json, name: string): Header | undefined =>
   json[name] === undefined ? undefined : parseFields(fieldsOf(json[name]), HEADER);
 
 const optionalVector = (json: Json, name: string) => (json[name] === undefined ? undefined : vector(json, name));
@@ -125,11 +131,17 @@ const CHANGES_END = {
   header,
   /** What is settled, where that is less than `seen`. */
   settled: optionalVector,
+  /** For each mark that the asker lacks, the series for which it stands. */
+  retired: (json: Json, name: string) => {
+    if (json[name] === undefined) return undefined;
+    const marks = fieldsOf(json[name]);
+    return Object.fromEntries(Object.keys(marks).map((mark) => [mark, vector(marks, mark)]));
+  },
   /** The sender settles no change without the asker, for the time of a lease. */
   hasLease: isTrue,
 };
 
-export type ChangesEnd = Optional<Parsed<typeof CHANGES_END>, "header" | "settled" | "hasLease">;
+export type ChangesEnd = Optional<Parsed<typeof CHANGES_END>, "header" | "settled" | "retired" | "hasLease">;
 
 type Optional<T, K extends keyof T> = Omit<T, K> & Partial<Pick<T, K>>;
 

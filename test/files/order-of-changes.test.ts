@@ -470,9 +470,8 @@ test("a long answer is stored ten parts at a time, and discarded if it ends earl
   const steps = new Steps();
   const call = ({ name, args }: TableCall) => steps.take(name, [...args], 1);
   const table = {
-    noteChange: jest.fn(),
     greatestId: () => null,
-    seen: () => ({}),
+    has: () => true,
     purged: () => ({}),
     ...steps.instant("close"),
   };

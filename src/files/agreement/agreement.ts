@@ -12,14 +12,18 @@ import { Majority } from "./majority.ts";
 import { Members, type MembersOptions } from "./members.ts";
 import { NamesElsewhere, type Question } from "./names-elsewhere.ts";
 import { type Query, type ReadOptions, Reads } from "./reads.ts";
-import { Rounds } from "./rounds.ts";
+import { Rounds, type RoundsOptions } from "./rounds.ts";
 import { Settled } from "./settled.ts";
 import { Settling } from "./settling.ts";
 
 /** The dashboard and `/readyz` mention stale answers for this time. */
 const STALE_SHOWN_MS = 60_000;
 
-export interface AgreementOptions extends MembersOptions, IncomingOptions, Pick<DeciderOptions, "conditionOf"> {
+export interface AgreementOptions
+  extends MembersOptions,
+    IncomingOptions,
+    Pick<DeciderOptions, "conditionOf">,
+    Pick<RoundsOptions, "spareSeriesCount"> {
   readonly directory: Directory;
   readonly view: () => ClusterView;
   readonly staleReads: StaleReads;
@@ -212,7 +216,10 @@ export class Agreement {
   }
 
   /** Whether a node is fetching many names, or did not store the last changes in time. */
-  readonly isLate = (node: ViewNode): boolean => this.exchange.link(node.uuid).isLate;
+  readonly isLate = ({ uuid }: ViewNode): boolean => {
+    const link = this.exchange.link(uuid);
+    return link.isLate || link.isSilent;
+  };
 
   /** See `Rounds`. */
   stable(): Vector {

@@ -75,7 +75,7 @@ export class Comparison {
   /** Changes that are on their way are no damage: this node has not seen their numbers. */
   private async repair(theirs: readonly VersionRecord[]): Promise<void> {
     const { directory, log } = this.options;
-    const seen = directory.table.seen();
+    const seen = directory.table.expanded(directory.table.seen());
     const expected = theirs.filter(({ series, number }) => number <= (seen[series] ?? 0));
     const damaged = expected.filter((version) => directory.table.isDamaged(version));
     if (damaged.length === 0) return;

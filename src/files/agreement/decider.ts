@@ -11,6 +11,7 @@ import type { Directory } from "../directory/directory.ts";
 import type { Names } from "../directory/vectors.ts";
 import { type Currency, PATIENCE_MS } from "./currency.ts";
 import type { Exchange } from "./exchange.ts";
+import { DOUBT_MS, type Link } from "./link.ts";
 import type { Members } from "./members.ts";
 import type { Settled } from "./settled.ts";
 import type { Settling } from "./settling.ts";
@@ -18,11 +19,8 @@ import type { Settling } from "./settling.ts";
 /** Changes that share one proposal, and those that may wait for the next ones. */
 const [BATCH_MAX_COUNT, WAITING_MAX_COUNT] = [200, 10_000];
 
-/** The longest pause after another node has taken a greater ballot. */
-const PAUSE_MAX_MS = 100;
-
-/** While a node waits for a decision, it checks at this interval that the decider still answers. */
-const PROBE_EVERY_MS = 400;
+/** The longest pause after another node has taken a greater ballot. It doubles each time, up to the second value. */
+const [PAUSE_MS, PAUSE_MAX_MS] = [100, 800];
 
 export interface DeciderOptions {
   readonly directory: Directory;
@@ -38,6 +36,8 @@ export interface DeciderOptions {
   readonly random: Random;
 }
 
+type Place = Pick<ConditionalChange, "bucket" | "name">;
+
 interface Waiting extends PromiseWithResolvers<number> {
   readonly change: ConditionalChange;
   readonly endMs: number;
@@ -51,6 +51,7 @@ export class Decider {
   private readonly options: DeciderOptions;
   private readonly waiting: Waiting[] = [];
   private running: Promise<void> | undefined;
+  private pauseMs = PAUSE_MS;
 
   constructor(options: DeciderOptions) {
     this.options = options;
@@ -63,14 +64,14 @@ export class Decider {
   async make(asked: Omit<ConditionalChange, "from">): Promise<number> {
     const { view } = this.options;
     await this.assertReachable();
-    const [change, node] = [{ ...asked, from: view().self }, this.deciderOf(asked)];
+    const [change, node] = [{ ...asked, from: view().self }, await this.respondingDecider(asked)];
     return node.uuid === view().self ? this.decide(change) : this.forward(change, node);
   }
 
   /** The nodes of a new cluster need a moment until their lists are complete. */
   private async assertReachable(): Promise<void> {
     const { settling, exchange, members, clock } = this.options;
-    for (const endMs = clock.nowMs() + PATIENCE_MS; ; await clock.sleep(PAUSE_MAX_MS)) {
+    for (const endMs = clock.nowMs() + PATIENCE_MS; ; await clock.sleep(PAUSE_MS)) {
       try {
         return await settling.assertReachable("ballot");
       } catch (error) {
@@ -80,27 +81,49 @@ export class Decider {
     }
   }
 
-  private deciderOf({ bucket, name }: Pick<ConditionalChange, "bucket" | "name">): ViewNode {
+  /** A request that was sent to a failed node can't be sent to another one, so the node must have just answered. */
+  private async respondingDecider(place: Place): Promise<ViewNode> {
+    const { exchange, view, clock } = this.options;
+    for (const endMs = clock.nowMs() + PATIENCE_MS; ; ) {
+      const node = this.deciderOf(place);
+      if (node.uuid === view().self || clock.nowMs() > endMs) return node;
+      const link = exchange.link(node.uuid);
+      const hasAnswered = () => clock.nowMs() < link.answeredMs + DOUBT_MS;
+      if (hasAnswered()) return node;
+      const probe = link.fetch.run().catch(() => clock.sleep(PAUSE_MS));
+      await untilAny(clock, PAUSE_MS, [probe], hasAnswered);
+    }
+  }
+
+  /** The first node by UUID among those that have the fewest broken connections. */
+  private deciderOf({ bucket, name }: Place): ViewNode {
     const { members, exchange } = this.options;
     const view = this.options.view();
     // Older nodes know no ballots, and let this node decide.
     if (members.older.length > 0) return view.order(keyOfBytes(Buffer.from(`${bucket}/${name}`)))[0] ?? view.ownNode;
-    const able = exchange.all.filter((link) => link.hasAnsweredLately && link.isComplete && !link.isLate);
+    const answering = exchange.all.filter((link) => link.hasAnsweredLately);
+    const own = { uuid: view.self, silent: exchange.silent };
+    const brokenCount = (node: Pick<Link, "uuid" | "silent">) => {
+      const unable = [own, ...answering].filter(({ silent }) => silent.includes(node.uuid));
+      return new Set([...node.silent, ...unable.map(({ uuid }) => uuid)]).size;
+    };
     const isAble = members.isComplete && !exchange.incoming.mayBeNewer();
-    const [first] = [...able.map(({ uuid }) => uuid), ...(isAble ? [view.self] : [])].sort();
-    return view.node(first ?? view.self) as ViewNode;
+    const able = [...answering.filter((link) => link.isComplete && !link.isLate), ...(isAble ? [own] : [])];
+    const [first = own] = able.sort((a, b) => brokenCount(a) - brokenCount(b) || (a.uuid < b.uuid ? -1 : 1));
+    return view.node(first.uuid) as ViewNode;
   }
 
   private async forward(change: ConditionalChange, { uuid, baseUrl, peer }: ViewNode): Promise<number> {
-    const { exchange, clock } = this.options;
+    const { exchange, view, clock } = this.options;
     if (!peer.member) throw new CaskError("NOT_BUILT", `${baseUrl} has no named files: upgrade that node`);
     const [link, begunMs] = [exchange.link(uuid), clock.nowMs()];
+    const unknown = (why: string) => new CaskError("DONT_KNOW", `${baseUrl} decides about conditions, but ${why}`);
+    if (link.silent.includes(view().self)) throw unknown("can't reach this node: use another one");
     let hasEnded = false;
     const asking = peer.member.changeFile(change).finally(() => {
       hasEnded = true;
     });
-    const unknown = (why: string) => new CaskError("DONT_KNOW", `${baseUrl} decides about conditions, but ${why}`);
-    while (!(await untilAny(clock, PROBE_EVERY_MS, [asking], () => hasEnded))) {
+    while (!(await untilAny(clock, DOUBT_MS, [asking], () => hasEnded))) {
       if (clock.nowMs() > Math.max(begunMs, link.answeredMs) + PATIENCE_MS) throw unknown("does not respond");
       link.fetch.run().catch(() => undefined);
     }
@@ -128,7 +151,7 @@ export class Decider {
   }
 
   private async decideAll(): Promise<void> {
-    const { clock, random } = this.options;
+    const { clock } = this.options;
     do {
       const batch = this.waiting.splice(0, BATCH_MAX_COUNT);
       const untouched = await this.decideBatch(batch).catch((error: unknown) => {
@@ -138,19 +161,28 @@ export class Decider {
       const isLate = ({ endMs }: Waiting) => clock.nowMs() > endMs;
       for (const { reject } of untouched.filter(isLate)) reject(overtaken());
       this.waiting.unshift(...untouched.filter((each) => !isLate(each)));
-      if (untouched.length > 0) await clock.sleep(random.next() * PAUSE_MAX_MS);
+      if (untouched.length < batch.length) this.pauseMs = PAUSE_MS;
+      else if (batch.length > 0) await this.pause();
     } while (this.waiting.length > 0);
     this.running = undefined;
   }
 
-  /** Answers the requests. Returns those that were not evaluated. */
+  /** Lets another decider finish. */
+  private async pause(): Promise<void> {
+    const { clock, random } = this.options;
+    await clock.sleep(random.next() * this.pauseMs);
+    this.pauseMs = Math.min(2 * this.pauseMs, PAUSE_MAX_MS);
+  }
+
+  /** Answers the requests. Returns those that must be evaluated later. */
   private async decideBatch(batch: readonly Waiting[]): Promise<readonly Waiting[]> {
     const { directory, members, settling, settled, conditionOf } = this.options;
     const ballot = await this.prepare();
     if (ballot === "overtaken") return batch;
     const conditions = batch.map(({ change }) => conditionOf(change));
-    const verdicts = await directory.write("propose", conditions, ballot);
-    if (verdicts.includes("done") && ballot && !(await this.choose(ballot))) throw overtaken();
+    const { verdicts, slot } = await directory.write("propose", conditions, ballot);
+    const isOvertaken = verdicts.includes("done") && ballot && !(await this.choose(ballot));
+    if (isOvertaken && !(await this.wasChosen(slot, (batch[0] as Waiting).endMs))) return batch;
     // A refusal rests on rows, too. One that can't be settled may never be seen again.
     const isSettled = verdicts.every(
       (verdict, i) => verdict !== "done" && settled.has(namesOf(conditions[i] as Condition)),
@@ -158,6 +190,19 @@ export class Decider {
     const copies = isSettled ? members.quorum : await settling.settle("majority");
     for (const [i, verdict] of verdicts.entries()) answer(batch[i] as Waiting, verdict, copies);
     return batch.slice(verdicts.length);
+  }
+
+  /** Another decider may have finished the proposal of this node, or replaced it for good. Rejects if that is unknown. */
+  private async wasChosen(slot: number, endMs: number): Promise<boolean> {
+    const { directory, members, clock } = this.options;
+    while (clock.nowMs() < endMs) {
+      await this.pause();
+      const isFinished = directory.table.proposerOf(slot) !== undefined || (await this.prepare()) !== "overtaken";
+      const proposer = directory.table.proposerOf(slot);
+      if (proposer !== undefined) return proposer === members.life;
+      if (isFinished) break;
+    }
+    throw overtaken();
   }
 
   /**

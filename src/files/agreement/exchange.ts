@@ -16,6 +16,7 @@ import {
 } from "../../peer/directory-protocol.ts";
 import type { MemberRequests } from "../../peer/peer.ts";
 import type { Directory } from "../directory/directory.ts";
+import { marksIn } from "../directory/vectors.ts";
 import { IncomingChanges, type IncomingOptions, LONG_ANSWER_PARTS_COUNT } from "./incoming-changes.ts";
 import { Link } from "./link.ts";
 import type { Members } from "./members.ts";
@@ -69,6 +70,15 @@ export class Exchange {
     return this.options.members.nodes.map(({ uuid }) => this.link(uuid));
   }
 
+  /** The nodes that don't answer this one. */
+  get silent(): string[] {
+    return this.all.filter((link) => link.isSilent).map(({ uuid }) => uuid);
+  }
+
+  private header(): Header {
+    return { ...this.options.members.header(), silent: this.silent };
+  }
+
   /** Fetches from all nodes until `isDone`, or all have answered or failed, or the time is up. Returns `isDone`. */
   async fetchUntil(isDone: (turn: number) => boolean, patienceMs: number): Promise<boolean> {
     const turn = ++this.turn;
@@ -87,13 +97,14 @@ export class Exchange {
   async leave(): Promise<void> {
     const { members, view, clock } = this.options;
     this.hasLeft = true;
-    const announcement = { from: view().self, header: members.header(), isLeaving: true };
+    const announcement = { from: view().self, header: this.header(), isLeaving: true };
     const leasing = members.nodes.filter(({ uuid }) => this.link(uuid).answer?.hasLease);
     const told = leasing.map(async ({ peer }) => peer.member?.announceChanges(announcement));
     await untilAny(clock, LEAVE_WAIT_MS, told, () => false);
   }
 
   private async ask<T>(uuid: string, request: (peer: MemberRequests) => Promise<T>): Promise<T> {
+    this.link(uuid).askedMs ??= this.options.clock.nowMs();
     try {
       const peer = this.options.view().node(uuid)?.peer.member;
       if (!peer || this.hasLeft) throw new CaskError("PEER_FAILED", `node ${uuid} was removed, or this one stops`);
@@ -108,8 +119,8 @@ export class Exchange {
     const { directory, members, settled, clock, view } = this.options;
     await this.incoming.store(uuid, async (use) => {
       const asked = { turn: this.turn, askedMs: clock.nowMs(), askedWallMs: clock.wallMs() };
-      const [seen, lacksNames] = [directory.table.seen(), !members.isComplete];
-      const request = { member: view().self, seen, wallMs: asked.askedWallMs, lacksNames, header: members.header() };
+      const [seen, lacksNames] = [this.seenFor(this.link(uuid)), !members.isComplete];
+      const request = { member: view().self, seen, wallMs: asked.askedWallMs, lacksNames, header: this.header() };
       let end!: ChangesEnd;
       const onEnd = (given: ChangesEnd) => {
         end = given;
@@ -124,11 +135,19 @@ export class Exchange {
     });
   }
 
+  /** A node that does not know a mark would send all rows for which it stands. */
+  private seenFor(link: Link): Vector {
+    const { table } = this.options.directory;
+    const seen = table.seen();
+    const isKnown = (mark: string) => link.life !== undefined && mark in link.seen;
+    return marksIn(seen).every(isKnown) ? seen : table.expanded(seen);
+  }
+
   private async announce(uuid: string, peer: MemberRequests): Promise<Header | undefined> {
-    const { directory, members, settled, view } = this.options;
+    const { directory, settled, view } = this.options;
     const link = this.link(uuid);
     const { seen = directory.table.seen(), ...carried } = this.rowsFor(link);
-    const announcement = { from: view().self, header: members.header(), seen, settled: settled.below(seen) };
+    const announcement = { from: view().self, header: this.header(), seen, settled: settled.below(seen) };
     try {
       const confirmation = await peer.announceChanges({ ...announcement, ...carried });
       this.noteAnswer(uuid, confirmation.header, { ...seen, ...confirmation.seen }).isLate = false;
@@ -142,24 +161,29 @@ export class Exchange {
   /** What a fetch of that node would get, if that is little. */
   private rowsFor(link: Link): Pick<Announcement, "seen" | "since" | "versions"> {
     if (link.life === undefined || link.isLate) return {};
-    const [first] = this.options.directory.changes(link.seen);
-    const { versions, end } = first as ChangesPart;
+    const [first] = this.options.directory.table.answer(link.seen, 0);
+    const { versions = [], end } = first ?? {};
     const chars = versions.reduce((sum, { name, details }) => sum + name.length + details.length, 0);
-    if (!end || end.isComplete || chars > CARRIED_MAX_CHARS) return {};
+    if (!end || end.isComplete || end.retired || chars > CARRIED_MAX_CHARS) return {};
     return { seen: end.seen, since: below(end.seen, link.seen), versions };
   }
 
   private noteAnswer(uuid: string, header: Header | undefined, seen: Vector): Link {
     this.assertKnown(uuid); // it may have been removed meanwhile
     const link = this.note(uuid, header);
-    return Object.assign(link, { seen, answeredMs: this.options.clock.nowMs(), failure: undefined });
+    return Object.assign(link, {
+      seen,
+      answeredMs: this.options.clock.nowMs(),
+      askedMs: undefined,
+      failure: undefined,
+    });
   }
 
   private note(uuid: string, header: Header | undefined): Link {
     const link = this.link(uuid);
     this.options.members.note(uuid, header);
     link.life = header?.life;
-    if (header) link.isComplete = header.isComplete;
+    if (header) Object.assign(link, { isComplete: header.isComplete, silent: header.silent ?? [] });
     return link;
   }
 
@@ -183,8 +207,8 @@ export class Exchange {
   }
 
   private *changesFor(link: Link | undefined, seen: Vector): Generator<ChangesPart> {
-    const { directory, members, settled } = this.options;
-    const header = members.header(); // before the table is read: the ballot is a promise about later rows
+    const { directory, settled } = this.options;
+    const header = this.header(); // before the table is read: the ballot is a promise about later rows
     const hasLease = link?.life !== undefined && link.giveLease();
     let count = 0;
     for (const { versions, end } of directory.changes(seen)) {
@@ -209,18 +233,19 @@ export class Exchange {
     this.note(from, header);
     const { settingsChanges } = directory;
     if (seen && isProven) await this.storeCarried(announcement, seen);
-    if (!seen || !covers(directory.table.seen(), seen)) await this.fetchFrom(from);
+    if (!seen || !directory.table.has(seen)) await this.fetchFrom(from);
     const own = directory.table.seen();
-    if (seen && !covers(own, seen)) throw new CaskError("DONT_KNOW", `${from} no longer has what it announced`);
+    if (seen && !covers(own, seen) && !directory.table.has(seen))
+      throw new CaskError("DONT_KNOW", `${from} no longer has what it announced`);
     if (settingsChanges !== directory.settingsChanges) await this.onSettings();
     await Promise.all([seen && settled.add({ ...seen, ...announcement.settled }), members.saved()]);
     const more = Object.entries(own).filter(([series, number]) => number > (seen?.[series] ?? 0));
-    return { header: members.header(), seen: Object.fromEntries(more) }; // with the ballot as it is after storing
+    return { header: this.header(), seen: Object.fromEntries(more) }; // with the ballot as it is after storing
   }
 
   private async storeCarried({ from, since, versions }: Announcement, seen: Vector): Promise<void> {
     this.link(from).seen = seen;
-    if (!versions || !covers(this.options.directory.table.seen(), { ...seen, ...since })) return;
+    if (!versions || !this.options.directory.table.has({ ...seen, ...since })) return;
     const end = { seen, purged: {}, isComplete: false, wallMs: 0, lacksNames: false };
     await this.incoming.storeCarried({ versions, end });
   }

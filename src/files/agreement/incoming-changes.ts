@@ -119,9 +119,12 @@ export class IncomingChanges {
       if (this.withNews.has(uuid)) received.names = null;
       this.unstored.set(uuid, received);
     };
-    const cancel = clock.timer(APPLY_SLOW_MS, noteUnstored);
+    let cancel: (() => void) | undefined;
     try {
-      await ask((parts, onEnd) => directory.apply(this.noted(uuid, received, parts, onEnd)));
+      await ask((parts, onEnd) => {
+        cancel = clock.timer(APPLY_SLOW_MS, noteUnstored); // only now: a node that can't be reached is merely silent
+        return directory.apply(this.noted(uuid, received, parts, onEnd));
+      });
       // Changes that were announced while the disk was slow need another run, which has begun.
       if (this.unstored.has(uuid) && this.withNews.has(uuid)) noteUnstored();
       else this.unstored.delete(uuid);
@@ -129,7 +132,7 @@ export class IncomingChanges {
       if (isOfDisk(error)) noteUnstored();
       throw error;
     } finally {
-      cancel();
+      cancel?.();
       if (this.long?.uuid === uuid) {
         this.long.resolve();
         this.long = undefined;

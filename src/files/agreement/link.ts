@@ -11,6 +11,9 @@ const LEASE_MARGIN = 1.1;
 /** A node that answered within this time probably will again. */
 const LATELY_MS = 1_200;
 
+/** A node that has left a request unanswered for this time may have failed, so it gets no lease and no condition. */
+export const DOUBT_MS = 400;
+
 /** An answer to a fetch, whose rows this node has stored. */
 export interface Answer {
   /** `Exchange.turn` when it was asked for. */
@@ -48,6 +51,10 @@ export class Link {
   failure: string | undefined;
   /** When it last answered any request. */
   answeredMs = Number.NEGATIVE_INFINITY;
+  /** When it got the first request after its last answer. */
+  askedMs: number | undefined;
+  /** The nodes that did not answer it, as it said last. */
+  silent: readonly string[] = [];
   /** The start of that node from which the last message came. */
   life: string | undefined;
   private readonly clock: Clock;
@@ -66,9 +73,17 @@ export class Link {
     return this.failure === undefined && this.clock.nowMs() < this.answeredMs + LATELY_MS;
   }
 
+  get isDoubtful(): boolean {
+    return this.askedMs !== undefined && this.clock.nowMs() > this.askedMs + DOUBT_MS;
+  }
+
+  get isSilent(): boolean {
+    return this.askedMs !== undefined && this.clock.nowMs() > this.askedMs + LATELY_MS;
+  }
+
   /** Must be called before the table is read for the answer. Returns false if the node gets none. */
   giveLease(): boolean {
-    if (this.isLate || LEASE_MS <= 0) return false;
+    if (this.isLate || this.isDoubtful || LEASE_MS <= 0) return false;
     this.givenMs = this.clock.nowMs();
     return true;
   }

@@ -3,6 +3,7 @@ import type { Clock } from "../../core/async/clock.ts";
 import type { StepResult } from "../../core/async/worker.ts";
 import type { Vector } from "../../peer/directory-protocol.ts";
 import type { Directory } from "../directory/directory.ts";
+import { MARK } from "../directory/vectors.ts";
 import { PATIENCE_MS } from "./currency.ts";
 import type { Exchange } from "./exchange.ts";
 import type { Link } from "./link.ts";
@@ -28,7 +29,12 @@ const RETRY_EVERY_MS = 5_000;
  */
 const COMPLETING_ROUNDS_COUNT = 3;
 
+/** Series are retired when the version vector has so many more entries than there are nodes. */
+const SPARE_SERIES_COUNT = 20;
+
 export interface RoundsOptions {
+  /** Default: SPARE_SERIES_COUNT. */
+  readonly spareSeriesCount?: number | undefined;
   readonly directory: Directory;
   readonly exchange: Exchange;
   readonly members: Members;
@@ -48,6 +54,7 @@ export class Rounds {
   /** It lasts until all nodes have answered. */
   private round: (RoundStart & { readonly turn: number }) | undefined;
   private completingCount = 0;
+  private retiredCount = 0;
   /** At the last step: the changes that began on this node, and `Settling.count`. */
   private last = { ownCount: 0, spreadCount: 0, isSpread: true };
 
@@ -109,12 +116,25 @@ export class Rounds {
     this.round = undefined;
     const seen = directory.table.seen();
     await members.endRound(round);
-    await settled.add(this.stable());
+    const stable = this.stable();
+    await settled.add(stable);
+    await this.retireSeries(seen, stable);
     if (members.isComplete || !round.isListed) return true;
     if (++this.completingCount < COMPLETING_ROUNDS_COUNT && Object.keys(seen).length > 0) return true;
     await directory.write("markComplete");
     this.completingCount = 0;
     return true;
+  }
+
+  /** The first node does it for all. */
+  private async retireSeries(seen: Vector, stable: Vector): Promise<void> {
+    const { directory, exchange, members, settled, view, spareSeriesCount = SPARE_SERIES_COUNT } = this.options;
+    settled.shorten();
+    const ended = Object.entries(stable).filter(([series, number]) => number === seen[series]);
+    if (ended.length <= exchange.all.length + 1 + spareSeriesCount) return;
+    if (!exchange.all.every(({ uuid, answer }) => uuid > view().self && answer?.header?.silent)) return;
+    const mark = `${MARK}${members.life}-${++this.retiredCount}`;
+    await directory.write("retire", mark, Object.fromEntries(ended)).catch(() => undefined); // the disk may be full
   }
 
   private isFull(turn: number): boolean {

@@ -48,6 +48,13 @@ export class Settled {
     this.onDisk = adding;
   }
 
+  /** Forgets retired series. */
+  shorten(): void {
+    const seen = this.directory.table.seen();
+    const entries = Object.entries(this.vector).filter(([series]) => series in seen);
+    if (entries.length < Object.keys(this.vector).length) this.vector = Object.fromEntries(entries);
+  }
+
   /** Whether all rows are settled on which an answer about these names rests. */
   has(names: Names): boolean {
     const { revision, table } = this.directory;

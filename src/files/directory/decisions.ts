@@ -17,6 +17,9 @@ export const PROPOSAL_ID = "00000000000070726f706f73616c0000";
 /** A proposal takes no further changes when their details have so many characters. */
 const PROPOSAL_MAX_CHARS = 2 ** 20;
 
+/** A decider that was overtaken can learn what became of its proposal until so many later ones are made. */
+const PROPOSERS_MAX_COUNT = 16;
+
 /** A change that is made only if its name shows what is expected. */
 export interface Condition {
   readonly bucket: string;
@@ -44,9 +47,16 @@ interface Proposal {
   readonly slot: number;
   readonly isChosen: boolean;
   readonly ballot: Ballot;
+  /** `Ballot.life` of the deciders that made this proposal and the last ones before it, the latest first. */
+  readonly proposers?: readonly string[] | undefined;
   readonly rows: readonly NewVersion[];
   /** Versions that exist, as they shall be. */
   readonly amended?: readonly NewVersion[];
+}
+
+interface Proposed {
+  readonly verdicts: readonly Verdict[];
+  readonly slot: number;
 }
 
 /** What a name shows, with the changes of the proposal that is being made. */
@@ -60,6 +70,12 @@ export function hasOpenProposal(db: SqliteFile): boolean {
   return proposalIn(db)?.isChosen === false;
 }
 
+/** Returns whose proposal was chosen in a slot, or undefined if this node does not know. */
+export function proposerOf(db: SqliteFile, slot: number): string | undefined {
+  const last = proposalIn(db);
+  return last && (last.slot > slot || last.isChosen) ? last.proposers?.[last.slot - slot] : undefined;
+}
+
 function proposalIn(db: SqliteFile): Proposal | undefined {
   const row = version(db, PROPOSAL_ID);
   return row ? JSON.parse(row.details.metadata["proposal"] as string) : undefined;
@@ -69,9 +85,10 @@ function proposalIn(db: SqliteFile): Proposal | undefined {
  * Evaluates the first conditions in turn, and proposes the changes of those that hold. Evaluates none while
  * another proposal is open. Without a ballot, the changes are made at once.
  */
-export function propose(db: SqliteFile, conditions: readonly Condition[], ballot: Ballot | null): Verdict[] {
+export function propose(db: SqliteFile, conditions: readonly Condition[], ballot: Ballot | null): Proposed {
   const last = proposalIn(db);
-  if (last?.isChosen === false) return [];
+  const slot = (last?.slot ?? -1) + 1;
+  if (last?.isChosen === false) return { verdicts: [], slot };
   const shown = new Map<string, Shown>();
   const [verdicts, rows, changed]: [Verdict[], NewVersion[], NewVersion[]] = [[], [], []];
   let chars = 0;
@@ -92,9 +109,11 @@ export function propose(db: SqliteFile, conditions: readonly Condition[], ballot
   }
   const changes = { rows, ...(changed.length > 0 && { amended: changed }) };
   if (!ballot) carryOut(db, changes);
-  else if (verdicts.includes("done"))
-    storeProposal(db, { slot: (last?.slot ?? -1) + 1, isChosen: false, ballot, ...changes });
-  return verdicts;
+  else if (verdicts.includes("done")) {
+    const proposers = [ballot.life, ...(last?.proposers ?? [])].slice(0, PROPOSERS_MAX_COUNT);
+    storeProposal(db, { slot, isChosen: false, ballot, proposers, ...changes });
+  }
+  return { verdicts, slot };
 }
 
 /**
@@ -155,7 +174,8 @@ export function choose(db: SqliteFile, ballot: Ballot | null): boolean {
   const proposal = proposalIn(db);
   if (!proposal || proposal.isChosen || (ballot && compareBallots(ballot, proposal.ballot) !== 0)) return false;
   carryOut(db, proposal);
-  storeProposal(db, { slot: proposal.slot, isChosen: true, ballot: proposal.ballot, rows: [] });
+  const { slot, proposers } = proposal;
+  storeProposal(db, { slot, isChosen: true, ballot: proposal.ballot, proposers, rows: [] });
   return true;
 }
 

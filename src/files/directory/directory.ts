@@ -23,9 +23,6 @@ const STAGE_CONCURRENCY = 10;
 
 const SERIES_BYTES = 6;
 
-/** Connections kept for the next answers. */
-const IDLE_CONNECTIONS = 4;
-
 /** A client gets an error after this time. */
 const WRITE_TIMEOUT_MS = 10_000;
 
@@ -71,7 +68,6 @@ export class Directory {
   private readonly options: DirectoryOptions;
   private readonly recent = new RecentNames();
   private writer: TableWriter;
-  private idle: DirectoryTable[] = [];
   private repairing: Promise<void> | undefined;
   private hasAllNames = false;
   private answers = 0;
@@ -136,18 +132,17 @@ export class Directory {
     if (this.repairing || path === ":memory:" || !(isDeleted || hasOthers)) return;
     const repair = async () => {
       log.error({}, `recreates the list of names, because ${why}: ${path}`);
-      const { table, idle } = this;
+      const { table } = this;
       await this.writer.close();
       if (isDeleted) await table.copyTo(path);
       else await setAside(path);
       this.writer = this.guarded(await DirectoryThread.start(path, random.hex(SERIES_BYTES)));
       this.table = openTable(path);
       this.table.onDamaged = table.onDamaged;
-      this.idle = [];
       this.recent.clear();
       this.hasAllNames = false;
       this.settingsChanges++;
-      for (const each of [table, ...idle]) each.close();
+      table.close();
     };
     this.repairing = repair()
       .catch((error: unknown) => log.error({ err: error }, `could not recreate the list of names: ${messageOf(error)}`))
@@ -160,7 +155,7 @@ export class Directory {
     // The last one to close is read only, so SQLite keeps its extra files. A start on a full disk
     // needs them.
     await this.writer.close();
-    for (const table of [this.table, ...this.idle]) table.close();
+    this.table.close();
   }
 
   /** False until this list was compared with those of other nodes: it is new, or was lost or put back. */
@@ -188,7 +183,6 @@ export class Directory {
     try {
       const call = { name, args, nowMs: this.clock.wallMs(), isCertain: this.clock.newMs() !== null };
       const result = await this.writer.call(call);
-      this.table.noteChange();
       if (name !== "renewToken" && name !== "noteSettled") this.onChange();
       if (!IS_LOCAL.test(name)) this.ownCount++;
       if (name === "markIncomplete") this.hasAllNames = false;
@@ -216,7 +210,10 @@ export class Directory {
 
   /** Returns what a node that has seen these changes lacks, from one moment. Throws CORRUPT. */
   *changes(seen: Vector): Generator<ChangesPart> {
-    for (const part of this.atOneMoment((table) => table.answer(seen, this.options.clock.wallMs()))) {
+    const answer = (table: Directory["table"]) => table.answer(seen, this.options.clock.wallMs());
+    // Opening a connection blocks this thread while the disk hangs, so only a long answer gets one.
+    const [first] = answer(this.table);
+    for (const part of first?.end ? [first] : this.atOneMoment(answer)) {
       yield part;
       if (part.end) return;
     }
@@ -231,13 +228,11 @@ export class Directory {
   private *atOneMoment<T>(read: (table: Directory["table"]) => Generator<T>): Generator<T> {
     const { path } = this.options;
     if (path === ":memory:") return yield* [...read(this.table)];
-    const { idle } = this;
-    const table = idle.pop() ?? openTable(path); // holds the moment while the answer is sent
+    const table = openTable(path); // holds the moment while the answer is sent
     try {
       yield* read(table);
     } finally {
-      if (idle === this.idle && idle.length < IDLE_CONNECTIONS) idle.push(table);
-      else table.close();
+      table.close();
     }
   }
 
@@ -281,7 +276,7 @@ export class Directory {
 
   /** Most answers have nothing new, and should cause no write. */
   private knows({ isComplete, seen, purged }: ChangesEnd): boolean {
-    return !isComplete && covers(this.table.seen(), seen) && covers(this.table.purged(), purged);
+    return !isComplete && this.table.has(seen) && covers(this.table.purged(), purged);
   }
 
   isDeleted(key: Key): boolean {

@@ -24,7 +24,7 @@ import {
 } from "./schema.ts";
 import type { Row, SqliteFile } from "./sqlite-file.ts";
 import { idAt, isIntact, isIntactRecord } from "./stamp.ts";
-import { joinVector } from "./vectors.ts";
+import { expanded, joinVector } from "./vectors.ts";
 
 /** After damage to a disk, deleted replicas may appear again. Until this time they are removed. */
 const DELETED_BLOBS_KEEP_MS = 90 * 86_400_000;
@@ -54,7 +54,7 @@ function withIntactParts(row: Row): FileVersion {
 
 const REMOVED = "removed/";
 
-/** Markers that end in one transaction. */
+/** Markers that end in one transaction, and rows that one statement changes. */
 const BATCH_COUNT = 1_000;
 
 /**
@@ -140,10 +140,11 @@ export function beginRemoval(
   const unremoved = `state = ${GONE} AND removed = 0`;
   const isPart = `state = ${LIVE} AND bucket = '${SYSTEM_BUCKET}' AND name >= '${PARTS}' AND name < '${after(PARTS)}'`;
   for (const which of [unremoved, `state = ${OPEN}`, isPart]) {
-    db.run(`UPDATE versions SET changed_ms = ? WHERE ${which} AND changed_ms > ?`, nowMs, nowMs);
+    const later = `SELECT id FROM versions WHERE ${which} AND changed_ms > ? LIMIT ${BATCH_COUNT}`;
+    while (db.run(`UPDATE versions SET changed_ms = ? WHERE id IN (${later})`, nowMs, nowMs).changes === BATCH_COUNT);
   }
   const isDue = `changed_ms <= ? AND (changed_ms <= ? OR size <> ${HIDDEN})`;
-  const limits = [nowMs - COMPLETION_RETRY_MAX_MS, JSON.stringify(settled)];
+  const limits = [nowMs - COMPLETION_RETRY_MAX_MS, JSON.stringify(expanded(db, settled))];
   const select = `SELECT * FROM versions INDEXED BY unremoved WHERE ${unremoved} AND bucket = ? AND ${isDue}
     AND NOT ${IS_NEEDED_PART} AND NOT ${mayReturn("versions")} LIMIT ?`;
   const next = (after: string) =>
@@ -213,7 +214,8 @@ export function isDeleted(db: SqliteFile, key: Key): boolean {
 }
 
 /** Ends what `hide` made and all members have seen. Returns how many. */
-export function endHidden(db: SqliteFile, seenByAll: Vector): number {
+export function endHidden(db: SqliteFile, stable: Vector): number {
+  const seenByAll = expanded(db, stable);
   if (hasOpenProposal(db)) return 0; // it may still put a row behind one that a marker has replaced
   const hidden = db.all(
     `SELECT versions.id, bucket, versions.name, number, series.name AS series_name
@@ -235,9 +237,10 @@ export function hasEnded(db: SqliteFile, untilMs: number): boolean {
 
 /**
  * Deletes versions that were gone by `untilMs`, whose bytes this node has removed, and which
- * every member has seen. `seenByAll`: the changes that all members have. Returns their number.
+ * every member has seen. `stable`: the changes that all members have. Returns their number.
  */
-export function purge(db: SqliteFile, untilMs: number, seenByAll: Vector, limit: number): number {
+export function purge(db: SqliteFile, untilMs: number, stable: Vector, limit: number): number {
+  const seenByAll = expanded(db, stable);
   correctTotals(db); // for quotas: each node purges regularly, but only one shrinks buckets
   const rows = db.all(
     `SELECT versions.id, series.name, number FROM versions JOIN series ON series.id = series

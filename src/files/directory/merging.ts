@@ -11,6 +11,7 @@ import {
 import type { Place } from "../../peer/names-protocol.ts";
 import { keepLatest, recount } from "./changes.ts";
 import { isProposalReplacedBy, PROPOSAL_ID, replace } from "./decisions.ts";
+import { isOfHistory } from "./history/arranging.ts";
 import { countFiles } from "./lists.ts";
 import { isComplete } from "./own-state.ts";
 import {
@@ -30,16 +31,16 @@ import {
 } from "./schema.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import { columnsOf, hasSum, isIntact, isIntactRecord, isPlausible, joined, publishedIn, shownMsOf } from "./stamp.ts";
-import { joinVector, nextChange, purged, seen, seriesId } from "./vectors.ts";
+import { joinVector, nextChange, retire, seen, seenOf, seriesId, vectorsFor } from "./vectors.ts";
 
 /**
  * Returns what a node that has seen these changes lacks, as it is at the first call of `next`.
  * The table must not be used for anything else meanwhile. A damaged list has no part with `end`.
  */
-export function* answer(db: SqliteFile, since: Vector, wallMs: number): Generator<ChangesPart> {
+export function* answer(db: SqliteFile, asked: Vector, wallMs: number): Generator<ChangesPart> {
   db.exec("BEGIN");
   try {
-    const own = { seen: seen(db), purged: purged(db) };
+    const { since, ...own } = vectorsFor(db, asked);
     const isWhole = !covers(since, own.purged);
     let versions: VersionRecord[] = [];
     let chars = 0;
@@ -81,9 +82,8 @@ export function* changes(db: SqliteFile, since: Vector, own = seen(db)): Generat
 
 /** Keeps a part of an answer until `apply`. */
 export function stage(db: SqliteFile, answer: number, versions: readonly VersionRecord[]): void {
-  for (const version of versions) {
-    db.run("INSERT OR REPLACE INTO incoming VALUES (?, ?, ?)", answer, version.id, JSON.stringify(version));
-  }
+  const [first] = versions;
+  if (first) db.run("INSERT OR REPLACE INTO incoming VALUES (?, ?, ?)", answer, first.id, JSON.stringify(versions));
 }
 
 export function discard(db: SqliteFile, answer: number): void {
@@ -92,17 +92,20 @@ export function discard(db: SqliteFile, answer: number): void {
 
 /** Applies an answer: the staged parts and the last one. Returns how many versions changed. */
 export function apply(db: SqliteFile, answer: number, versions: readonly VersionRecord[], end: ChangesEnd): number {
-  const had = seen(db);
+  const had: Record<string, number> = { ...seen(db) };
+  // An empty list takes the other one as it is. Only which versions are old does not travel.
+  const wasEmpty = !db.get(`SELECT 1 FROM versions WHERE state <> ${OPEN} LIMIT 1`);
   let changed = 0;
   const shown = new Map<string, Pick<VersionRecord, "bucket" | "name">>();
   const take = (version: VersionRecord) => {
     // A late answer must not bring back what was purged. But a new node may have bytes of deleted
     // files, and needs their rows to remove these.
-    const isLate = version.number <= (had[version.series] ?? 0) && version.state !== "gone";
+    had[version.series] ??= seenOf(db, version.series);
+    const isLate = version.number <= (had[version.series] as number) && version.state !== "gone";
     if (isLate || merge(db, version) === 0) return;
     changed++;
-    const { bucket, name, state } = version;
-    if (state !== "open") shown.set(`${bucket}/${name}`, { bucket, name });
+    const { bucket, name, state, details } = version;
+    if (state !== "open" && (!wasEmpty || isOfHistory(details))) shown.set(`${bucket}/${name}`, { bucket, name });
   };
   if (end.isComplete) {
     stage(db, answer, versions);
@@ -112,10 +115,11 @@ export function apply(db: SqliteFile, answer: number, versions: readonly Version
     }
   } else versions.forEach(take);
   const staged = db.iterate("SELECT version FROM incoming WHERE answer = ?", answer);
-  for (const { version } of staged) take(JSON.parse(version as string));
+  for (const { version } of staged) JSON.parse(version as string).forEach(take);
   discard(db, answer);
   joinVector(db, "seen", end.seen);
   joinVector(db, "purged", end.purged);
+  for (const [mark, vector] of Object.entries(end.retired ?? {})) retire(db, mark, vector);
   // Only now, because an earlier version may have been ended by the same answer.
   for (const { bucket, name } of shown.values()) keepLatest(db, bucket, name);
   return changed;
@@ -126,17 +130,20 @@ export function apply(db: SqliteFile, answer: number, versions: readonly Version
  * the other node has seen and no longer holds, except what says that bytes must be removed here.
  */
 function dropPurged(db: SqliteFile, answer: number, seen: Vector): Place[] {
-  const isPurged = `series = (SELECT id FROM series WHERE name = ?) AND number <= ?
-    AND id NOT IN (SELECT id FROM incoming WHERE answer = ?) AND NOT (state = ${GONE} AND removed = 0)`;
-  return Object.entries(seen).flatMap(([name, number]) => {
-    db.run(`UPDATE versions SET state = ${GONE}, removed = 1 WHERE ${isPurged}`, name, number, answer); // for the totals
-    return db.all(
-      `DELETE FROM versions WHERE ${isPurged} RETURNING bucket, name`,
-      name,
-      number,
-      answer,
-    ) as unknown as Place[];
-  });
+  const rows = db.all(
+    `SELECT versions.id, bucket, versions.name FROM json_each(?) AS theirs
+     CROSS JOIN series ON series.name = theirs.key
+     CROSS JOIN versions INDEXED BY changes ON versions.series = series.id AND number <= theirs.value
+     WHERE NOT (state = ${GONE} AND removed = 0)
+       AND versions.id NOT IN (SELECT value ->> 'id' FROM incoming, json_each(version) WHERE answer = ?)`,
+    JSON.stringify(seen),
+    answer,
+  );
+  for (const { id } of rows) {
+    db.run(`UPDATE versions SET state = ${GONE}, removed = 1 WHERE id = ?`, id as string); // for the totals
+    db.run("DELETE FROM versions WHERE id = ?", id as string);
+  }
+  return rows as unknown as Place[];
 }
 
 function merge(db: SqliteFile, version: VersionRecord): number {

@@ -39,9 +39,9 @@ export function noteSettled(db: SqliteFile, vector: Vector): void {
   remember(db, "settled", vector);
 }
 
-/** Returns undefined if nothing was remembered, or it is damaged. A full disk may have left no room for its table. */
+/** Returns undefined if nothing was remembered, or it is damaged. */
 export function recall<T>(db: SqliteFile, name: string): T | undefined {
-  if (!db.get("SELECT 1 FROM sqlite_schema WHERE name = 'agreement'")) return undefined;
+  if (!db.defines("agreement")) return undefined;
   const { value, sum } = db.get("SELECT * FROM agreement WHERE name = ?", name) ?? {};
   return typeof value === "string" && crc32(value) === sum ? JSON.parse(value) : undefined;
 }

@@ -27,6 +27,7 @@ export class SqliteFile {
   readonly series: string;
   private readonly db: DatabaseSync;
   private readonly statements = new Map<string, StatementSync>();
+  private readonly defined = new Set<string>();
   private readonly path: string;
   private readonly opened: Stats | undefined;
 
@@ -74,11 +75,23 @@ export class SqliteFile {
   }
 
   /**
-   * The first read after a change of another connection writes to the `-shm` file, and would block
-   * this thread if the disk hangs. Later ones only read.
+   * The first read after a change writes to the `-shm` file, and would block its
+   * thread if the disk hangs. Later ones only read, also on other connections.
    */
-  noteChange(): void {
-    this.getColumns("SELECT 1 FROM sqlite_schema LIMIT 1");
+  private noteChange(): void {
+    try {
+      this.getColumns("SELECT 1 FROM sqlite_schema LIMIT 1");
+    } catch (_reportedByTheNextRead) {
+      // the change is stored, and must not look failed
+    }
+  }
+
+  /** Whether a table or an index exists. A full disk may have left no room for one that is new in this version. */
+  defines(name: string): boolean {
+    if (this.defined.has(name)) return true;
+    const exists = this.get("SELECT 1 FROM sqlite_schema WHERE name = ?", name) !== undefined;
+    if (exists && !this.isTransaction) this.defined.add(name);
+    return exists;
   }
 
   serialize(): Uint8Array {
@@ -90,6 +103,7 @@ export class SqliteFile {
     try {
       const result = work();
       this.db.exec("COMMIT");
+      this.noteChange();
       return result;
     } catch (error) {
       if (this.db.isTransaction) this.db.exec("ROLLBACK");

@@ -13,7 +13,7 @@ import {
   shrink,
   use,
 } from "./changes.ts";
-import { choose, hasOpenProposal, propose, proposeAgain } from "./decisions.ts";
+import { choose, hasOpenProposal, propose, proposeAgain, proposerOf } from "./decisions.ts";
 import {
   beginRemoval,
   deletedBlobs,
@@ -61,7 +61,7 @@ import {
 } from "./own-state.ts";
 import { FORMAT, SCHEMA } from "./schema.ts";
 import { SqliteFile } from "./sqlite-file.ts";
-import { areCovered, countChanges, purged, seen } from "./vectors.ts";
+import { areCovered, countChanges, expanded, has, purged, retire, seen } from "./vectors.ts";
 
 /** After a node has fetched all names, the log of SQLite would stay as large as the list. */
 const LOG_KEPT_BYTES = 128 * 2 ** 20;
@@ -84,18 +84,18 @@ const QUERIES = {
     allShown,
     totals,
   },
-  ...{ seen, purged, areCovered, countChanges },
+  ...{ seen, purged, has, expanded, areCovered, countChanges },
   ...{ ended, expired, deletedBlobs, deletedByKey, isDeleted, hasEnded, removedUntilMs },
   ...{ answer, changes, page, matchesChecksum, isDamaged },
   ...{ isComplete, tokens, recall },
-  ...{ hasOpenProposal, hasNullVersion, endedTotals },
+  ...{ hasOpenProposal, proposerOf, hasNullVersion, endedTotals },
   ...{ listVersions, listAt, listChanges, listReplaced, nullVersion },
 };
 
 /** Each must be called within `transaction`. */
 const WRITES = {
   ...{ begin, note, publish, restore, remove, hide, end, shrink, use, setFacts, finish, endParts, abandon, place },
-  ...{ endAll, endHidden, beginRemoval, endRemoval, purge },
+  ...{ endAll, endHidden, beginRemoval, endRemoval, purge, retire },
   ...{ stage, discard, apply, restoreDamaged },
   ...{ markComplete, markIncomplete, renewToken, remember, noteSettled },
   ...{ propose, proposeAgain, choose },
@@ -133,6 +133,8 @@ function prepare(db: SqliteFile): void {
   db.exec("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON;");
   db.exec(`PRAGMA journal_size_limit = ${LOG_KEPT_BYTES}`);
   db.exec(SCHEMA);
+  // Each statement notes how to undo itself. In a file, that doubles its time. So none may change very many rows.
+  db.exec("PRAGMA temp_store = MEMORY");
   if (format === 0) db.exec("PRAGMA user_version = 1");
   db.exec("DELETE FROM incoming; DELETE FROM series WHERE seen = 0;");
 }

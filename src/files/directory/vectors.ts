@@ -1,13 +1,23 @@
-/** Version vectors, and the numbers of changes. */
-import { below, type Vector } from "../../peer/directory-protocol.ts";
+/**
+ * Version vectors, and the numbers of changes.
+ *
+ * Each start of a node adds a series. So that vectors stay short, series that all members have are *retired*: they
+ * leave the vector, and a *mark* stands for them. A mark is an entry like any other, so it can be retired, too.
+ */
+import { below, type ChangesEnd, covers, type Vector } from "../../peer/directory-protocol.ts";
 import { after } from "./lists.ts";
+import { recall, remember } from "./own-state.ts";
 import { HIDDEN, LIVE, NAMED, OPEN } from "./schema.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 
-const VECTORS = {
-  seen: "SELECT json_group_object(name, seen) FROM series WHERE seen > 0",
-  purged: "SELECT json_group_object(name, purged) FROM series WHERE purged > 0",
-};
+/** The name of a mark begins with this text. */
+export const MARK = "retired-";
+
+/** The file gets these with its first mark. A series that goes on after it was retired is in the vector again. */
+const RETIRED = `ALTER TABLE series ADD COLUMN retired INTEGER NOT NULL DEFAULT 0;
+  CREATE INDEX unretired ON series (name) WHERE seen <> retired`;
+
+type Column = "seen" | "purged";
 
 /** One name, or all that begin with a text. `hasHistory`: the answer also rests on old and destroyed versions. */
 export type Names = { readonly bucket: string; readonly hasHistory?: (bucket: string) => boolean } & (
@@ -24,14 +34,68 @@ export function purged(db: SqliteFile): Vector {
   return vectorOf(db, "purged");
 }
 
-function vectorOf(db: SqliteFile, column: "seen" | "purged"): Vector {
-  return JSON.parse(db.getColumns(VECTORS[column])?.[0] as string);
+function vectorOf(db: SqliteFile, column: Column, isShort = db.defines("unretired")): Vector {
+  const series = isShort ? "series INDEXED BY unretired WHERE seen <> retired AND" : "series WHERE";
+  const sql = `SELECT json_group_object(name, ${column}) FROM ${series} ${column} > 0`;
+  return JSON.parse(db.getColumns(sql)?.[0] as string);
 }
 
-export function joinVector(db: SqliteFile, column: "seen" | "purged", vector: Vector): void {
-  const sql = `INSERT INTO series (name, ${column}) VALUES (?, ?) ON CONFLICT DO UPDATE SET ${column} = excluded.${column}`;
+/** The newest change of one series, which may be retired. */
+export function seenOf(db: SqliteFile, name: string): number {
+  return (db.getColumns("SELECT seen FROM series WHERE name = ?", name)?.[0] ?? 0) as number;
+}
+
+/** Whether this node has all changes of a vector, which may name retired series. */
+export function has(db: SqliteFile, vector: Vector): boolean {
+  const own = seen(db);
+  return Object.entries(vector).every(([name, number]) => number <= (own[name] ?? seenOf(db, name)));
+}
+
+export function joinVector(db: SqliteFile, column: Column, vector: Vector): void {
+  const sql = `INSERT INTO series (name, ${column}) VALUES (?, ?)
+    ON CONFLICT DO UPDATE SET ${column} = excluded.${column} WHERE excluded.${column} > ${column}`;
   const own = vectorOf(db, column);
   for (const [name, number] of Object.entries(vector)) if (number > (own[name] ?? 0)) db.run(sql, name, number);
+}
+
+/** Lets a mark stand for changes that this node has. */
+export function retire(db: SqliteFile, mark: string, vector: Vector): void {
+  if (!db.defines("unretired")) db.exec(RETIRED);
+  remember(db, mark, vector);
+  joinVector(db, "seen", { [mark]: 1 });
+  for (const [name, number] of Object.entries(vector)) {
+    db.run("UPDATE series SET retired = max(retired, ?) WHERE name = ?", number, name);
+  }
+}
+
+export function marksIn(vector: Vector): string[] {
+  return Object.keys(vector).filter((name) => name.startsWith(MARK) && vector[name] !== 0);
+}
+
+/** Returns a vector with the series for which its marks stand. */
+export function expanded(db: SqliteFile, vector: Vector): Vector {
+  const [all, marks] = [{ ...vector }, new Set(marksIn(vector))];
+  for (const mark of marks) {
+    const retired = recall<Vector>(db, mark) ?? {};
+    for (const earlier of marksIn(retired)) marks.add(earlier);
+    for (const [name, number] of Object.entries(retired)) all[name] = Math.max(number, all[name] ?? 0);
+  }
+  return all;
+}
+
+/**
+ * Returns the vectors for an answer, and `since`: what the asker has. They name retired series only if it lacks a
+ * mark, or gets the whole list.
+ */
+export function vectorsFor(db: SqliteFile, asked: Vector): Pick<ChangesEnd, Column | "retired"> & { since: Vector } {
+  const short = { seen: seen(db), purged: purged(db) };
+  const isNear = Object.keys(short.seen).every((name) => name in asked) && covers(asked, short.purged);
+  if (isNear || !db.defines("unretired")) return { ...short, since: asked };
+  const since = expanded(db, asked);
+  const long = { seen: vectorOf(db, "seen", false), purged: vectorOf(db, "purged", false) };
+  const lacking = marksIn(long.seen).filter((mark) => !since[mark]);
+  if (lacking.length === 0 && covers(since, long.purged)) return { ...short, since };
+  return { ...long, since, retired: Object.fromEntries(lacking.map((mark) => [mark, recall<Vector>(db, mark) ?? {}])) };
 }
 
 export function seriesId(db: SqliteFile, name: string): number {
@@ -45,13 +109,13 @@ export function nextChange(db: SqliteFile): [series: number, number: number] {
   return db.getColumns("SELECT id, seen FROM series WHERE name = ?", db.series) as [number, number];
 }
 
-/** Whether a vector has the last change of each row that these names show, and of their delete markers. */
+/** Whether a vector has the last change of each row that these names show, and of their delete markers. Retired ones count. */
 export function areCovered(db: SqliteFile, names: Names, vector: Vector): boolean {
   const hasHistory = names.hasHistory?.(names.bucket);
   if ("name" in names && !hasHistory) {
     const sql = `SELECT (SELECT name FROM series WHERE id = series) AS series, number FROM versions WHERE ${NAMED}`;
     const rows = db.all(sql, names.bucket, names.name) as { series: string; number: number }[];
-    return rows.every(({ series, number }) => number <= (vector[series] ?? 0));
+    return rows.every(({ series, number }) => number <= (vector[series] ?? 0) || !(series in seen(db)));
   }
   const sql = `SELECT 1 FROM versions INDEXED BY changes WHERE series = (SELECT id FROM series WHERE name = ?) AND number > ?
     AND ${hasHistory ? `state > ${OPEN} AND size >= ${HIDDEN}` : `state = ${LIVE}`} AND bucket = ? AND name >= ? AND name < ? LIMIT 1`;
@@ -61,7 +125,8 @@ export function areCovered(db: SqliteFile, names: Names, vector: Vector): boolea
 }
 
 /** Returns how many files of a bucket changed after `seen`. */
-export function countChanges(db: SqliteFile, bucket: string, seen: Vector): number {
+export function countChanges(db: SqliteFile, bucket: string, vector: Vector): number {
+  const seen = expanded(db, vector);
   const count = `SELECT count(*) AS count FROM versions WHERE series = ? AND number > ? AND bucket = ? AND state > ${OPEN} AND size >= 0`;
   return db.all("SELECT id, name FROM series").reduce((sum, { id, name }) => {
     const row = db.get(count, id as number, seen[name as string] ?? 0, bucket);

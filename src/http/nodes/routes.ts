@@ -39,7 +39,7 @@ export const PEER_PROCESSING_MAX_COUNT = 1_200;
 export const PEER_PROCESSING_MS = 750;
 
 /** The pause between two parts of the list of names, for a node that has lost its list. */
-const PART_PAUSE_MS = 5;
+const PART_PAUSE_MS = 1;
 
 /** Routes for other nodes. They never call another node, and require the cluster secret. */
 export function localRoutes(context: HttpContext): Router {

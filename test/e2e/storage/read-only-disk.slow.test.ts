@@ -1,7 +1,7 @@
 import { execFileSync } from "node:child_process";
 import { chmod } from "node:fs/promises";
 import { join } from "node:path";
-import { ProcessCluster, post, until } from "../../support/processes/processes.ts";
+import { ProcessCluster, post, SECRET, until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 import { makeImage, whileMounted, whyNoLoopDisk } from "../../support/storage/loop-disk.ts";
 
@@ -19,7 +19,11 @@ afterAll(() => folders.removeAll());
     await makeImage(image, 200 * 2 ** 20);
     await whileMounted(image, mounted, async () => {
       await chmod(mounted, 0o755);
-      const settings = { CASK_DISK_BACKEND_ROOT: join(mounted, "root"), CASK_KEEP_FREE: "10MiB" };
+      const settings = {
+        CASK_CLUSTER_SECRET: SECRET,
+        CASK_DISK_BACKEND_ROOT: join(mounted, "root"),
+        CASK_KEEP_FREE: "10MiB",
+      };
       const cluster = await ProcessCluster.prepare(1, settings);
       const node = cluster.node(0);
       const readiness = async () => (await fetch(`${node.url}/readyz`)).status;
@@ -30,6 +34,15 @@ afterAll(() => folders.removeAll());
         execFileSync("fsfreeze", ["-f", mounted]);
         try {
           expect((await post(node, Buffer.from("while writes hang"))).status).toBe(503);
+          // as other nodes ask for names
+          const asked = { member: "other", seen: {}, wallMs: Date.now() };
+          const changes = await fetch(`${node.url}/local/changes/`, {
+            method: "POST",
+            headers: { "x-cask-cluster-secret": SECRET },
+            body: JSON.stringify(asked),
+            signal: AbortSignal.timeout(10_000),
+          });
+          expect([changes.status, await changes.json()]).toMatchObject([200, { versions: [] }]);
           await until("the node is read-only", async () => !(await isWriteable()));
         } finally {
           execFileSync("fsfreeze", ["-u", mounted]);

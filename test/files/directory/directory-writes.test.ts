@@ -66,14 +66,20 @@ describe("a directory", () => {
     expect(directory.settingsChanges).toBe(end?.isComplete ? 1 : 0);
   });
 
-  test("keeps four connections for the next answers", async () => {
+  test("opens a connection only for a long answer, and closes it", async () => {
     const { directory } = withWriter(jest.fn(), `${await folders.make()}/files.sqlite`);
     const close = jest.spyOn(SqliteFile.prototype, "close");
-    const answers = Array.from({ length: 5 }, () => directory.changes({}));
-    for (const answer of [...answers, ...answers]) answer.next();
-    expect(close).toHaveBeenCalledTimes(1);
+    const table = directory.table as DirectoryTable;
+    const grow = (from: number) =>
+      table.transaction(() => {
+        for (let i = from; i < from + 150; i++) table.hide("docs", `${i}`, `${i}`.padStart(32, "0"));
+      });
+    grow(0);
+    expect([[...directory.changes({})].length, close.mock.calls.length]).toEqual([1, 0]);
+    grow(150);
+    const parts = [...directory.changes({})];
+    expect([parts.map(({ versions }) => versions.length), close.mock.calls.length]).toEqual([[200, 100], 1]);
     await directory.close();
-    expect(close).toHaveBeenCalledTimes(6);
   });
 
   test("replaces a file that a write finds damaged, each time, but only if other nodes have the names", async () => {

@@ -50,7 +50,7 @@ it.each([
   const text = await (await fetch(`${node.url}/local/changes/`, { method: "POST", headers, body })).text();
   await node.stop();
   expect(text).toBe('{}\n{}\n{"end":{}}\n');
-  expect(sleep.mock.calls.filter(([ms, signal]) => ms === 5 && !signal)).toHaveLength(pauses);
+  expect(sleep.mock.calls.filter(([ms, signal]) => ms === 1 && !signal)).toHaveLength(pauses);
 });
 
 it("stores no names of a member that responds from another cluster", async () => {

@@ -429,7 +429,7 @@ function configOf({ uuid, url, neighbors, settings }: NodeOptions) {
     CASK_FILES_KEEP: settings.filesKeepMs / 1_000,
   };
   const { config } = loadConfig(Object.fromEntries(Object.entries(variables).map(([name, is]) => [name, String(is)])));
-  return { ...config, purgeAfterMs: 60_000 };
+  return { ...config, purgeAfterMs: 60_000, spareSeriesCount: 0 };
 }
 
 export function isExpected(error: unknown): boolean {

@@ -58,7 +58,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "no-lease-if-late",
     "a node that does not confirm changes still gets leases",
-    ["agreement/link.ts", "this.isLate || LEASE_MS", "LEASE_MS"],
+    ["agreement/link.ts", "this.isLate || this.isDoubtful || LEASE_MS", "LEASE_MS"],
   ],
   [
     "behind-examined",
@@ -83,7 +83,17 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     "finish-proposal",
     "an open proposal is replaced by a new one",
     ["directory/decisions.ts", "  return proposalIn(db)?.isChosen === false;", "  return false;"],
-    ["directory/decisions.ts", "  if (last?.isChosen === false) return [];\n", ""],
+    ["directory/decisions.ts", "  if (last?.isChosen === false) return { verdicts: [], slot };\n", ""],
+  ],
+  [
+    "never-repeat",
+    "a decider that was overtaken evaluates its conditions again, although they were chosen",
+    ["agreement/decider.ts", "return proposer === members.life;", "return false;"],
+  ],
+  [
+    "answer-only-chosen",
+    "a decider that was overtaken acknowledges a proposal that was replaced",
+    ["agreement/decider.ts", "return proposer === members.life;", "return true;"],
   ],
   [
     "purge-after-fetch",
@@ -99,6 +109,16 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     "whole-list",
     "a node that missed a purge gets only the changes",
     ["directory/merging.ts", "!covers(since, own.purged)", "false"],
+  ],
+  [
+    "retire-series",
+    "the version vector grows with each start",
+    ["agreement/rounds.ts", "await this.retireSeries(seen, stable);", ""],
+  ],
+  [
+    "retired-for-new-lists",
+    "a node that lacks a mark does not get the rows for which it stands",
+    ["directory/vectors.ts", "if (isNear || !db.defines", "if (asked || !db.defines"],
   ],
   [
     "incomplete-is-silent",
@@ -161,7 +181,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "carry-without-gap",
     "announced rows are stored although earlier ones are missing",
-    ["agreement/exchange.ts", " || !covers(this.options.directory.table.seen(), { ...seen, ...since })", ""],
+    ["agreement/exchange.ts", " || !this.options.directory.table.has({ ...seen, ...since })", ""],
   ],
   [
     "refuse-early",

@@ -48,6 +48,7 @@ export class NamesNode {
       ...parts,
       directory,
       staleReads: world.options.staleReads ?? "never",
+      spareSeriesCount: world.options.spareSeriesCount,
       isRemoved: (uuid) => host.removed.has(uuid),
       onRemoval: () => undefined,
       conditionOf: (change) => conditionOf(change, { directory, buckets }),

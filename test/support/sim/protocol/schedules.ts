@@ -44,7 +44,10 @@ export async function runSchedule(seed: number, Kind = Schedule): Promise<Outcom
   // With a quorum of more than half and the same members, the default is as strict for clients of S3.
   const isDefault = seed % 4 === 0 && 2 * quorum > nodes;
   const removeEveryMs = [300, 1_500, 5_000][seed % 3] as number;
-  const world = new World({ seed, nodes, quorum, staleReads: isDefault ? "auto" : "never", removeEveryMs });
+  // Half of the schedules retire series all the time, also those that go on.
+  const spareSeriesCount = Math.floor(seed / 12) % 2 === 0 ? -nodes + 1 : undefined;
+  const staleReads = isDefault ? "auto" : "never";
+  const world = new World({ seed, nodes, quorum, staleReads, removeEveryMs, spareSeriesCount });
   const schedule = new Kind(world, isDefault ? FAULTS : [...FAULTS, ...CHANGES]);
   const sent = await schedule.disturb();
   const problem = (await schedule.recover()) ?? world.judge();

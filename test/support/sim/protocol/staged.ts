@@ -134,6 +134,71 @@ export const STAGED = {
     },
   ],
 
+  "the version vector stays short after many starts, and a new disk gets the rows of retired series": [
+    3,
+    2,
+    async ({ node, restart, wipe, wait, put, get, expect, purgeOn, only, heal }) => {
+      for (let i = 0; i < 70; i++) {
+        await restart(1 + (i % 3));
+        await put(1 + (i % 3), `n${i}`, `v${i}`);
+      }
+      await wait(3_000);
+      const lengths = [1, 2, 3].map((id) => Object.keys(node(id).table.seen()).length);
+      expect(Math.max(...lengths) < 30, `the vectors have ${lengths} entries`);
+      const [first] = node(1).table.answer(node(2).table.seen(), 0);
+      expect(first?.versions.length === 0 && !first.end?.retired, "a current node gets rows of retired series");
+      await wipe(3);
+      await wait(5_000);
+      only("23");
+      for (const i of [0, 35, 69]) expect((await get(3, `n${i}`)).answer === `v${i}`, `node 3 lacks n${i}`);
+      expect(Object.keys(node(3).table.seen()).length < 30, "the new disk has a long vector");
+      heal();
+      await put(1, "n0", null);
+      for (const id of [1, 1, 2, 3, 1, 2, 3]) await purgeOn(id);
+      const [whole] = node(1).table.answer({}, 0);
+      expect(whole?.versions.every(({ name }) => name !== "n0") === true, "a deleted file is never forgotten");
+    },
+  ],
+
+  "a list that is put back from before a retirement loses what was deleted since": [
+    3,
+    2,
+    async ({ world, host, node, restart, wait, put, get, purgeOn }) => {
+      await put(1, "a", "v1");
+      const older = node(3).table.serialize();
+      await put(1, "a", null);
+      for (const id of [1, 1, 2, 3, 1, 2, 3]) await purgeOn(id);
+      for (let i = 0; i < 30; i++) {
+        await restart(1);
+        await put(1, "b", `v${i}`);
+      }
+      await wait(3_000);
+      world.stop(host(3), 0);
+      host(3).disk = older;
+      await wait(5_000);
+      for (const id of [1, 2, 3]) for (const name of ["a", "b"]) await get(id, name);
+    },
+  ],
+
+  "two nodes that can't reach each other send their conditions to the third": [
+    3,
+    2,
+    async ({ only, wait, get, putIf, expect }) => {
+      only("13 23");
+      for (const id of [1, 2, 3]) await get(id, "a", 0);
+      await wait(3_000);
+      for (let i = 0; i < 10; i++) {
+        const sent = [];
+        for (const id of [1, 2, 3]) sent.push(await putIf(id, `n${i}-${id}`, ["absent", "v1"], 0));
+        await wait(150);
+        expect(
+          sent.every(({ answer }) => answer === "done"),
+          `conditions wait or fail: ${JSON.stringify(sent)}`,
+        );
+      }
+    },
+  ],
+
   "a lease begins when it is asked for": [
     3,
     2,

@@ -39,6 +39,7 @@ export interface WorldOptions {
   readonly staleReads?: StaleReads;
   /** Default: the removal runs only when it is called. */
   readonly removeEveryMs?: number;
+  readonly spareSeriesCount?: number | undefined;
 }
 
 export interface Request {
