@@ -7,6 +7,7 @@ import { type Key, keyOfBytes } from "../core/key.ts";
 import type { KeyDigest, KeyRange } from "../core/key-range.ts";
 import { KEYS_PAGE_MAX_COUNT, LOCAL_READ_TIMEOUT_MS, PEER_STALL_TIMEOUT_MS } from "../core/limits.ts";
 import type { Logger } from "../core/log.ts";
+import { releaseBuffer } from "../core/memory/buffer-pool.ts";
 import type { BlobBody, BlobSource, ByteRange, KeysPage, Peer, PutReceipt, ReplicaStatus } from "../peer/peer.ts";
 import {
   type Backend,
@@ -106,7 +107,7 @@ export class LocalPeer implements Peer {
 
   /**
    * Returns the verified bytes of a small replica if the backend can read it at once. Null: call
-   * `get`. `ms`: the limit for the disk. Never rejects.
+   * `get`. `ms`: the limit for the disk. The bytes may be pooled. Never rejects.
    */
   async tryReadSmall(key: Key, ms: number, maxBytes?: number): Promise<Buffer | null> {
     const { backend, clock } = this.options;
@@ -117,6 +118,7 @@ export class LocalPeer implements Peer {
       const { bytes, generation } = await withTimeout(clock, ms, reading, slow);
       const isRight = keyOfBytes(bytes) === key;
       await this.hashed(key, generation, isRight ? "verified" : "corrupt");
+      if (!isRight) releaseBuffer(bytes);
       return isRight ? bytes : null;
     } catch (_told) {
       return null; // `get` tries again and reports the error

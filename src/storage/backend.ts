@@ -64,6 +64,7 @@ export interface Stage {
 }
 
 export interface WholeReplica {
+  /** May be a pooled buffer. */
   readonly bytes: Buffer;
   readonly generation: Generation;
 }

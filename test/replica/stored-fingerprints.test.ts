@@ -1,10 +1,19 @@
-import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { hexOf, type Key, keyOfBytes } from "../../src/core/key.ts";
 import { KIB, MIB } from "../../src/core/limits.ts";
-import { releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
+import { isPooled, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import type { BlobBody, ByteRange } from "../../src/peer/peer.ts";
 import { BlockFingerprints } from "../../src/replica/fingerprints.ts";
 import { LocalPeer, type LocalPeerOptions } from "../../src/replica/local-peer.ts";
@@ -197,6 +206,18 @@ test("fingerprints go with their replica, also if an earlier version has deleted
   await restart(() => rmSync(disk.layout.blob(keyOfBytes(OTHER))));
   await inventory.load();
   expect([OTHER, third].map((bytes) => existsSync(fileOf(keyOfBytes(bytes))))).toEqual([false, true]);
+});
+
+test("a medium replica is read into a pooled buffer without fingerprints, and not returned if a bit flipped", async () => {
+  const bytes = bytesOf(128 * KIB);
+  const key = keyOfBytes(bytes);
+  await put(bytes);
+  const read = (await peer.tryReadSmall(key, 5_000)) as Buffer;
+  expect([isPooled(read), read.equals(bytes), existsSync(fileOf(key))]).toEqual([true, true, false]);
+  releaseBuffer(read);
+  const segment = join(root, "segments", readdirSync(join(root, "segments")).find((name) => name.endsWith(".seg"))!);
+  writeFileSync(segment, flipped(readFileSync(segment), 100_000));
+  expect([await peer.tryReadSmall(key, 5_000), await inventory.isQuarantined(key)]).toEqual([null, true]);
 });
 
 test("no fingerprints are written for a replica that was deleted during its first read", async () => {

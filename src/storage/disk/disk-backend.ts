@@ -8,6 +8,7 @@ import { WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
 import type { Backend, CommitOutcome, Generation, Space, Stage, Stat, StoredBlob, WholeReplica } from "../backend.ts";
 import { commitOver, compare } from "../fs/commit-rule.ts";
 import { SEGMENTS_FORMAT } from "../fs/layout.ts";
+import { readPooled } from "../fs/read-range.ts";
 import type { StagedBytes } from "../fs/staged-file.ts";
 import { isUnreadable, storageFailure } from "../fs/storage-error.ts";
 import type { KnownKeys } from "../inventory.ts";
@@ -112,7 +113,7 @@ export class DiskBackend implements Backend {
   tryReadSmall(key: Key, maxBytes = Number.POSITIVE_INFINITY): Promise<WholeReplica> | null {
     const place = this.segments.find(key);
     if (!place || place.sizeBytes > maxBytes) return null;
-    return this.track(() => this.read(key, place));
+    return this.track(() => this.read(key, place, readPooled));
   }
 
   async stat(key: Key): Promise<Stat | null> {
@@ -266,18 +267,23 @@ export class DiskBackend implements Backend {
   }
 
   /** The blob may be moved during the read. */
-  private async read(key: Key, place: RecordPlace, attempts = READ_ATTEMPTS_MAX_COUNT): Promise<WholeReplica> {
+  private async read(
+    key: Key,
+    place: RecordPlace,
+    how?: typeof readPooled,
+    attempts = READ_ATTEMPTS_MAX_COUNT,
+  ): Promise<WholeReplica> {
     const movedTo = () => {
       const now = this.segments.find(key);
       return now && attempts > 1 && seenAt(now) !== seenAt(place) ? now : null;
     };
     try {
-      const { bytes, isIntact } = await this.segments.read(key, place);
+      const { bytes, isIntact } = await this.segments.read(key, place, how);
       const isLost = !isIntact && keyOfBytes(bytes) === key && !(await this.rewrite(key, place));
       return { bytes, generation: isLost ? LOST_AT_RESTART : seenAt(place) };
     } catch (error) {
       const now = movedTo();
-      if (now) return this.read(key, now, attempts - 1);
+      if (now) return this.read(key, now, how, attempts - 1);
       throw error;
     }
   }

@@ -3,7 +3,7 @@ import { CaskError } from "../../core/errors.ts";
 import { READ_CHUNK_BYTES, READ_LARGE_CHUNK_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
 import { BufferPool, releaseBuffer } from "../../core/memory/buffer-pool.ts";
 import type { ByteBudget } from "../../core/memory/byte-budget.ts";
-import { readFully } from "../../core/threads/read-thread.ts";
+import { READ_BATCH_BLOB_MAX_BYTES, readBytes, readFully } from "../../core/threads/read-thread.ts";
 import { storageFailure } from "./storage-error.ts";
 
 /** Reusable buffers for blobs that are read whole. Further readers allocate their own. */
@@ -56,6 +56,18 @@ export async function* readRange(options: ReadRangeOptions): AsyncGenerator<Uint
     }
   } finally {
     if (ahead) giveUp(ahead);
+  }
+}
+
+/** Like `readBytes`, but the caller must release the result. New memory for each read causes full collections. */
+export async function readPooled(handle: FileHandle, length: number, position: number): Promise<Buffer> {
+  const buffer = length > READ_BATCH_BLOB_MAX_BYTES && length <= WHOLE_BLOB_MAX_BYTES ? WHOLE_BUFFERS.take() : null;
+  if (!buffer) return readBytes(handle, length, position);
+  try {
+    return await readFully(handle, buffer.subarray(0, length), position);
+  } catch (error) {
+    releaseBuffer(buffer);
+    throw error;
   }
 }
 

@@ -144,12 +144,13 @@ export class Segments {
   }
 
   /** Not verified, and shorter if the file is truncated. `isIntact`: recovery would find it. */
-  async read(key: Key, { segment, offset, sizeBytes }: RecordPlace): Promise<{ bytes: Buffer; isIntact: boolean }> {
+  async read(key: Key, place: RecordPlace, read = readBytes): Promise<{ bytes: Buffer; isIntact: boolean }> {
+    const { segment, offset, sizeBytes } = place;
     const file = this.set.get(segment);
     if (!file) throw new CaskError("STORAGE_FAILED", `the segment of ${key} is missing`);
     const length = RECORD_HEADER_BYTES + sizeBytes;
     const record = await this.readers
-      .use(file.path, (handle) => readBytes(handle, length, offset))
+      .use(file.path, (handle) => read(handle, length, offset))
       .catch((error: unknown) => Promise.reject(storageFailure(error, `reading ${file.path}`)));
     const header = decodeRecord(file.salt, record, offset);
     const isIntact = header?.kind === "blob" && header.key === key && header.sizeBytes === sizeBytes;
