@@ -1,7 +1,7 @@
 import type { Readable } from "node:stream";
 import type { Clock } from "../../core/async/clock.ts";
 import { CaskError } from "../../core/errors.ts";
-import type { Generation, StoredBlob } from "../backend.ts";
+import type { Generation, StoredBlob, StoredFingerprints } from "../backend.ts";
 import type { S3Timing } from "./client.ts";
 import { BadAnswer, isRefusal, s3Failure, saysChanged } from "./errors.ts";
 import type { OpenedObject, S3Objects, S3Stat } from "./objects.ts";
@@ -24,6 +24,7 @@ export class S3Replica implements StoredBlob {
   readonly sizeBytes: number;
   readonly generation: Generation;
   readonly stat: S3Stat;
+  fingerprints?: StoredFingerprints;
   private readonly options: S3ReplicaOptions;
   private first: Readable | undefined;
   private readonly bodies = new Set<Readable>();

@@ -16,11 +16,14 @@ import {
   type Stat,
   type StoredBlob,
 } from "../backend.ts";
+import { FingerprintFiles } from "../disk/fingerprint-files.ts";
 import { type FileSystem, syncFoldersAbove, systemFiles } from "../fs/file-system.ts";
 import { type HeldLock, lockFolder, type TakeLock } from "../fs/folder-lock.ts";
 import { Layout } from "../fs/layout.ts";
+import type { StagedBytes } from "../fs/staged-file.ts";
 import { Staging } from "../fs/staging.ts";
 import { StateFile } from "../fs/state-file.ts";
+import { KeyTable } from "../key-table.ts";
 import { S3Replica } from "./blob-object.ts";
 import { S3_TIMING, S3Connection, type S3Place, type S3Timing } from "./client.ts";
 import { S3Commit } from "./commit.ts";
@@ -37,7 +40,7 @@ export interface S3BackendOptions {
   readonly place: S3Place;
   /** The node that owns the prefix. */
   readonly uuid: string;
-  /** For staged uploads, running deletions and the lease. */
+  /** For staged uploads, running deletions, fingerprints and the lease. */
   readonly stateDir: string;
   readonly clock: Clock;
   readonly random: Random;
@@ -105,7 +108,17 @@ export class S3Backend implements Backend {
   }
 
   async get(key: Key): Promise<StoredBlob | null> {
-    return this.track(`reading ${key}`, () => this.parts.open(this.parts.layout.blob(key)));
+    const { open, layout, fingerprints } = this.parts;
+    const replica = await this.track(`reading ${key}`, () => open(layout.blob(key)));
+    if (replica && replica.sizeBytes > WHOLE_BLOB_MAX_BYTES) {
+      const write = (bytes: Uint8Array) =>
+        this.track(`noting ${key}`, () => this.mutex.run(key, () => fingerprints.write(key, bytes)));
+      replica.fingerprints = {
+        read: (maxBytes) => fingerprints.read(key, maxBytes),
+        write: (bytes) => write(bytes).catch(() => undefined), // the backend is closed
+      };
+    }
+    return replica;
   }
 
   async stat(key: Key): Promise<Stat | null> {
@@ -133,8 +146,12 @@ export class S3Backend implements Backend {
 
   async *keys(from?: Key, to?: Key): AsyncGenerator<Key> {
     this.assertOpen();
-    const { objects, layout, traffic } = this.parts;
+    const { objects, layout, traffic, fingerprints } = this.parts;
+    const isWhole = from === undefined && to === undefined;
     let [count, bytes, foreign] = [0, 0, 0];
+    // Fingerprints without a replica: it was deleted during a read, or by another program.
+    const unused = new KeyTable();
+    if (isWhole) for await (const key of fingerprints.keys()) unused.insert(key);
     try {
       for await (const { name, sizeBytes } of objects.listAll(layout.blobs, from && layout.before(from))) {
         const key = layout.keyOf(name);
@@ -143,13 +160,15 @@ export class S3Backend implements Backend {
         else if (from === undefined || key >= from) {
           count++;
           bytes += sizeBytes;
+          unused.delete(key);
           yield key;
         }
       }
     } catch (error) {
       throw s3Failure(error, "listing the blobs");
     }
-    if (from !== undefined || to !== undefined) return;
+    if (!isWhole) return;
+    for (const key of unused.keys()) await this.mutex.run(key, () => fingerprints.remove(key));
     traffic.foreign_objects = foreign;
     const pages = Math.max(1, Math.ceil((count + foreign) / S3_PAGE_MAX_COUNT));
     // at its end, a pass compares the listing with the index
@@ -176,11 +195,13 @@ export class S3Backend implements Backend {
     this.lock.release();
   }
 
-  private commit(key: Key, staged: UploadSource): Promise<CommitOutcome> {
+  private commit(key: Key, staged: UploadSource & Pick<StagedBytes, "fingerprints">): Promise<CommitOutcome> {
     return this.track(`storing ${key}`, () =>
       this.mutex.run(key, async () => {
         await this.parts.owner.assertOurs();
-        return this.committing.commit(key, staged);
+        const outcome = await this.committing.commit(key, staged);
+        if (staged.fingerprints && outcome !== "known") await this.parts.fingerprints.write(key, staged.fingerprints);
+        return outcome;
       }),
     );
   }
@@ -197,7 +218,9 @@ export class S3Backend implements Backend {
         await this.parts.owner.assertOurs();
         const name = this.parts.layout.blob(key);
         const stat = await this.parts.objects.look(name);
-        return stat?.generation === generation && act(name, stat);
+        if (stat?.generation !== generation) return false;
+        if (stat.sizeBytes > WHOLE_BLOB_MAX_BYTES) await this.parts.fingerprints.remove(key);
+        return act(name, stat);
       }),
     );
   }
@@ -261,6 +284,7 @@ function assemble(given: S3BackendOptions) {
     files,
     state,
     staging,
+    fingerprints: new FingerprintFiles(files, state, onNotice),
     layout,
     traffic,
     connection,
