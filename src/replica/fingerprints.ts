@@ -1,7 +1,7 @@
 import { type CipherGCM, createCipheriv, createSecretKey } from "node:crypto";
 import { LRUCache } from "lru-cache";
 import type { Key } from "../core/key.ts";
-import { KIB, MIB, READ_CHUNK_BYTES, READ_LARGE_CHUNK_BYTES, WHOLE_BLOB_MAX_BYTES } from "../core/limits.ts";
+import { KIB, MIB, READ_CHUNK_BYTES, WHOLE_BLOB_MAX_BYTES } from "../core/limits.ts";
 import { releaseBuffer } from "../core/memory/buffer-pool.ts";
 import type { ByteBudget } from "../core/memory/byte-budget.ts";
 import type { ByteRange } from "../peer/peer.ts";
@@ -9,7 +9,7 @@ import type { Generation } from "../storage/backend.ts";
 
 /** Hashing a smaller blob takes no longer than comparing fingerprints. */
 export const FINGERPRINTED_BLOB_MIN_BYTES = 256 * KIB;
-/** Memory for all fingerprints (16 bytes per MiB), and the overhead of each replica in it. */
+/** Memory for all fingerprints (64 bytes per MiB), and the overhead of each replica in it. */
 export const FINGERPRINTS_MAX_BYTES = 4 * MIB;
 export const FINGERPRINTS_ENTRY_BYTES = 240;
 
@@ -50,18 +50,30 @@ interface Block {
   readonly end: number;
 }
 
-/** Blocks have the size in which large files are read, so that each is complete in one buffer. */
-function blockAt(at: number, sizeBytes: number): Block {
+/** Smaller blocks make a range cheaper, and a whole file dearer. Stored fingerprints may have the former size. */
+export const [BLOCK_BYTES, FORMER_BLOCK_BYTES] = [256 * KIB, MIB];
+
+/** Blocks end where the reads of a large file end, so that each is complete in one buffer. */
+function blockAt(at: number, sizeBytes: number, blockBytes: number): Block {
   if (sizeBytes <= WHOLE_BLOB_MAX_BYTES) return { index: 0, start: 0, end: sizeBytes };
   if (at < READ_CHUNK_BYTES) return { index: 0, start: 0, end: READ_CHUNK_BYTES };
-  const before = Math.floor((at - READ_CHUNK_BYTES) / READ_LARGE_CHUNK_BYTES);
-  const start = READ_CHUNK_BYTES + before * READ_LARGE_CHUNK_BYTES;
-  return { index: before + 1, start, end: Math.min(start + READ_LARGE_CHUNK_BYTES, sizeBytes) };
+  const before = Math.floor((at - READ_CHUNK_BYTES) / blockBytes);
+  const start = READ_CHUNK_BYTES + before * blockBytes;
+  return { index: before + 1, start, end: Math.min(start + blockBytes, sizeBytes) };
 }
 
-export function blockCount(sizeBytes: number): number {
-  return blockAt(sizeBytes - 1, sizeBytes).index + 1;
+/** Returns the length of all fingerprints of a blob. */
+export function fingerprintsLength(sizeBytes: number, blockBytes = BLOCK_BYTES): number {
+  return (blockAt(sizeBytes - 1, sizeBytes, blockBytes).index + 1) * FINGERPRINT_BYTES;
 }
+
+/** The number of fingerprints shows the size of their blocks. */
+export function blockBytesOf(sizeBytes: number, known: Uint8Array): number {
+  return known.length === fingerprintsLength(sizeBytes, FORMER_BLOCK_BYTES) ? FORMER_BLOCK_BYTES : BLOCK_BYTES;
+}
+
+/** A buffer for each fingerprint would take many times its size. */
+const JOINED_COUNT = 64;
 
 /**
  * Computes the fingerprints of a blob while it is read, beginning at the start of a block. The size may be Infinity
@@ -72,10 +84,12 @@ export class BlockFingerprints {
   /** The end of the last complete block. */
   completeBytes: number;
   private readonly sizeBytes: number;
+  private readonly blockBytes: number;
   private under: Fingerprinter | null = null;
   private at: number;
 
-  constructor(sizeBytes: number, start = 0) {
+  constructor(sizeBytes: number, start = 0, blockBytes = BLOCK_BYTES) {
+    this.blockBytes = blockBytes;
     this.sizeBytes = sizeBytes;
     this.at = start;
     this.completeBytes = start;
@@ -90,7 +104,7 @@ export class BlockFingerprints {
 
   add(bytes: Uint8Array): void {
     for (let taken = 0; taken < bytes.length && this.at < this.sizeBytes; ) {
-      const { end } = blockAt(this.at, this.sizeBytes);
+      const { index, end } = blockAt(this.at, this.sizeBytes, this.blockBytes);
       const part = bytes.subarray(taken, taken + end - this.at);
       this.under ??= new Fingerprinter();
       this.under.update(part);
@@ -98,6 +112,7 @@ export class BlockFingerprints {
       this.at += part.length;
       if (this.at < end) return;
       this.done.push(this.under.digest());
+      if (index % JOINED_COUNT === JOINED_COUNT - 1) this.done.push(Buffer.concat(this.done.splice(-JOINED_COUNT)));
       this.under = null;
       this.completeBytes = end;
     }
@@ -132,15 +147,16 @@ export interface MatchingOptions {
  */
 export async function* matchingChunks(options: MatchingOptions): AsyncGenerator<Uint8Array> {
   const { sizeBytes, known, range, read, onCorrupt, budget } = options;
-  const first = blockAt(range.start, sizeBytes);
+  const blockBytes = blockBytesOf(sizeBytes, known);
+  const first = blockAt(range.start, sizeBytes, blockBytes);
   let at = first.start;
   let compared = first.index * FINGERPRINT_BYTES;
   let matchedBytes = 0;
   let isCollecting = false;
-  const blocks = new BlockFingerprints(sizeBytes, at);
+  const blocks = new BlockFingerprints(sizeBytes, at, blockBytes);
   const held: Held[] = [];
   try {
-    for await (const chunk of read(at, blockAt(range.end, sizeBytes).end - 1)) {
+    for await (const chunk of read(at, blockAt(range.end, sizeBytes, blockBytes).end - 1)) {
       blocks.add(chunk);
       const part = chunk.subarray(Math.max(range.start - at, 0), Math.max(range.end + 1 - at, 0));
       at += chunk.length;
@@ -151,14 +167,14 @@ export async function* matchingChunks(options: MatchingOptions): AsyncGenerator<
       compared += found.length;
       matchedBytes = Math.max(matchedBytes, blocks.completeBytes);
       if (held.filter(({ end }) => end > matchedBytes).length > 1) {
-        isCollecting ||= budget.tryTake(READ_LARGE_CHUNK_BYTES);
-        if (!isCollecting) matchedBytes = await checkAhead(blockAt(matchedBytes, sizeBytes), options);
+        isCollecting ||= budget.tryTake(blockBytes);
+        if (!isCollecting) matchedBytes = await checkAhead(blockAt(matchedBytes, sizeBytes, blockBytes), options);
       }
       while (held[0] && held[0].end <= matchedBytes) yield (held.shift() as Held).part;
     }
     if (blocks.completeBytes <= range.end) await onCorrupt(); // the replica became shorter
   } finally {
-    if (isCollecting) budget.give(READ_LARGE_CHUNK_BYTES);
+    if (isCollecting) budget.give(blockBytes);
     for (const { part } of held) releaseBuffer(part);
   }
 }

@@ -1,6 +1,6 @@
 /**
- * `npm run campaign bench-large-uploads [-- --connections 24 --mib 1024]`: uploads different large blobs to
- * one node over parallel connections. Prints the rate and the maximum memory of the node, then
+ * `npm run campaign bench-large-uploads [-- --connections 24 --mib 1024 --main OTHER/dist/main.js]`:
+ * uploads different large blobs to one node over parallel connections. Prints the rate and the maximum memory of the node, then
  * fetches one blob and checks its hash.
  */
 import { createHash } from "node:crypto";
@@ -13,13 +13,17 @@ import { parseArgs } from "node:util";
 import { startNode } from "./servers.ts";
 
 const { values: options } = parseArgs({
-  options: { connections: { type: "string", default: "24" }, mib: { type: "string", default: "1024" } },
+  options: {
+    connections: { type: "string", default: "24" },
+    mib: { type: "string", default: "1024" },
+    main: { type: "string", default: "dist/main.js" },
+  },
 });
 const [connections, mib] = [Number(options.connections), Number(options.mib)];
 const PIECE_BYTES = 2 ** 20;
 
 const folder = mkdtempSync(join(tmpdir(), "cask-uploads-"));
-const server = await startNode({ name: "cask", main: "dist/main.js", folder });
+const server = await startNode({ name: "cask", main: options.main, folder });
 let peakBytes = 0;
 const watch = setInterval(() => {
   peakBytes = Math.max(peakBytes, residentBytes());

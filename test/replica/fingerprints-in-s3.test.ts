@@ -3,6 +3,7 @@ import { SystemClock } from "../../src/core/async/clock.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { MIB } from "../../src/core/limits.ts";
 import type { BlobBody } from "../../src/peer/peer.ts";
+import { BLOCK_BYTES } from "../../src/replica/fingerprints.ts";
 import { LocalPeer, type LocalPeerOptions } from "../../src/replica/local-peer.ts";
 import { Layout } from "../../src/storage/fs/layout.ts";
 import type { S3Backend } from "../../src/storage/s3/s3.ts";
@@ -54,7 +55,7 @@ afterEach(async () => {
 });
 
 test("the first range after a restart fetches one block", async () => {
-  expect(await bytesForFirstRange()).toBe(MIB);
+  expect(await bytesForFirstRange()).toBe(BLOCK_BYTES);
 });
 
 test.each([
@@ -62,7 +63,7 @@ test.each([
   ["damaged", () => writeFileSync(file, readFileSync(file).fill(0, 50, 60))],
 ])("%s fingerprints cost one download", async (_what, damage) => {
   damage();
-  expect([await bytesForFirstRange(), await bytesForFirstRange()]).toEqual([4 * MIB, MIB]);
+  expect([await bytesForFirstRange(), await bytesForFirstRange()]).toEqual([BYTES.length + BLOCK_BYTES, BLOCK_BYTES]);
 });
 
 test("fingerprints go with their replica, or with the next whole listing", async () => {

@@ -4,11 +4,13 @@ import { BufferPool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts"
 import { ByteBudget } from "../../src/core/memory/byte-budget.ts";
 import type { ByteRange } from "../../src/peer/peer.ts";
 import {
+  BLOCK_BYTES,
   BlockFingerprints,
   FINGERPRINT_BYTES,
   FINGERPRINTS_ENTRY_BYTES,
   FINGERPRINTS_MAX_BYTES,
   Fingerprints,
+  FORMER_BLOCK_BYTES,
   matchingChunks,
 } from "../../src/replica/fingerprints.ts";
 import type { Generation } from "../../src/storage/backend.ts";
@@ -21,8 +23,8 @@ const PIECE_SIZES = [READ_CHUNK_BYTES, READ_LARGE_CHUNK_BYTES, READ_LARGE_CHUNK_
 const KEY = keyOfBytes(LARGE);
 const OTHER_KEY = keyOfBytes(Buffer.from("other"));
 
-function fingerprintsOf(bytes: Uint8Array, chunkSizes: readonly number[]): Buffer {
-  const pieces = new BlockFingerprints(bytes.length);
+function fingerprintsOf(bytes: Uint8Array, chunkSizes: readonly number[], blockBytes = BLOCK_BYTES): Buffer {
+  const pieces = new BlockFingerprints(bytes.length, 0, blockBytes);
   for (const chunk of cut(bytes, chunkSizes)) pieces.add(chunk);
   return Buffer.concat(pieces.done);
 }
@@ -38,13 +40,22 @@ function* cut(bytes: Uint8Array, sizes: readonly number[]): Generator<Uint8Array
 describe("BlockFingerprints", () => {
   test("has one fingerprint for each section of a blob, however the blob is split into chunks", () => {
     const whole = fingerprintsOf(LARGE, [LARGE.length]);
-    expect(whole).toHaveLength(PIECE_SIZES.length * FINGERPRINT_BYTES);
+    const blockSizes = [READ_CHUNK_BYTES, ...Array(8).fill(BLOCK_BYTES), 12_345];
+    expect(whole).toHaveLength(blockSizes.length * FINGERPRINT_BYTES);
     for (const sizes of [PIECE_SIZES, [READ_CHUNK_BYTES], [100_003], [READ_CHUNK_BYTES, READ_LARGE_CHUNK_BYTES, 7]])
       expect(fingerprintsOf(LARGE, sizes).equals(whole)).toBe(true);
-    [...cut(LARGE, PIECE_SIZES)].forEach((piece, i) => {
+    [...cut(LARGE, blockSizes)].forEach((piece, i) => {
       const of = whole.subarray(i * FINGERPRINT_BYTES, (i + 1) * FINGERPRINT_BYTES);
       expect(fingerprintsOf(piece, [piece.length]).equals(of)).toBe(true);
     });
+  });
+
+  test("keeps the fingerprints of many blocks in few buffers, in their order", () => {
+    const bytes = LARGE.subarray(0, READ_CHUNK_BYTES + 130 * 100);
+    const pieces = new BlockFingerprints(Number.POSITIVE_INFINITY, 0, 100);
+    pieces.add(bytes);
+    const each = [...cut(bytes, [READ_CHUNK_BYTES, ...Array(130).fill(100)])].map((b) => fingerprintsOf(b, [b.length]));
+    expect([pieces.done.length, pieces.end()]).toEqual([5, Buffer.concat(each)]);
   });
 
   test("has one fingerprint for a blob that is read as a whole, and none for an empty one", () => {
@@ -80,12 +91,14 @@ describe("Fingerprints", () => {
 });
 
 describe.each([
-  ["that collects blocks", READ_LARGE_CHUNK_BYTES],
-  ["without memory for a block", 0],
-])("matchingChunks for a reader %s", (_how, budgetBytes) => {
+  ["that collects blocks", BLOCK_BYTES, BLOCK_BYTES],
+  ["without memory for a block", 0, BLOCK_BYTES],
+  ["that collects blocks of the former size", FORMER_BLOCK_BYTES, FORMER_BLOCK_BYTES],
+  ["without memory for a block of the former size", 0, FORMER_BLOCK_BYTES],
+])("matchingChunks for a reader %s", (_how, budgetBytes, blockBytes) => {
   const budget = new ByteBudget(budgetBytes);
   afterEach(() => expect(budget.freeBytes).toBe(budgetBytes));
-  const known = fingerprintsOf(LARGE, PIECE_SIZES);
+  const known = fingerprintsOf(LARGE, PIECE_SIZES, blockBytes);
   const WHOLE = { start: 0, end: LARGE.length - 1 };
 
   async function* matching(bytes: Buffer, range: ByteRange, sizes = PIECE_SIZES, of = known) {

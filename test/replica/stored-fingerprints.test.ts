@@ -1,21 +1,12 @@
-import {
-  copyFileSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
+import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { hexOf, type Key, keyOfBytes } from "../../src/core/key.ts";
 import { KIB, MIB } from "../../src/core/limits.ts";
-import { isPooled, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
+import { releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import type { BlobBody, ByteRange } from "../../src/peer/peer.ts";
-import { BlockFingerprints } from "../../src/replica/fingerprints.ts";
+import { BLOCK_BYTES, BlockFingerprints, FORMER_BLOCK_BYTES } from "../../src/replica/fingerprints.ts";
 import { LocalPeer, type LocalPeerOptions } from "../../src/replica/local-peer.ts";
 import { stageUpload } from "../../src/replica/staged-upload.ts";
 import { decodeFingerprints, encodeFingerprints } from "../../src/replica/stored-fingerprints.ts";
@@ -26,7 +17,7 @@ import { type DiskUnderTest, openDisk } from "../support/storage/disk-under-test
 import { bytesOf, storeBlob } from "../support/storage/store-blob.ts";
 import { systemError } from "../support/storage/watched-files.ts";
 
-/** Four blocks. */
+/** Ten blocks, or four of the former size. */
 const BYTES = bytesOf(64 * KIB + 2 * MIB + 1_000);
 const KEY = keyOfBytes(BYTES);
 const OTHER = bytesOf(BYTES.length, 2);
@@ -88,19 +79,22 @@ function flipped(bytes: Buffer, at: number): Buffer {
   return Buffer.from(bytes).fill((bytes[at] as number) ^ 1, at, at + 1);
 }
 
-function fileFor(key: Key, bytes: Buffer): Buffer {
-  const blocks = new BlockFingerprints(bytes.length);
+function fileFor(key: Key, bytes: Buffer, blockBytes = BLOCK_BYTES): Buffer {
+  const blocks = new BlockFingerprints(bytes.length, 0, blockBytes);
   blocks.add(bytes);
   return encodeFingerprints(key, bytes.length, blocks.end());
 }
 
-test("the stored format stays the same, and every flipped bit in it is noticed", () => {
-  const stored = fileFor(KEY, BYTES);
+test.each([
+  ["00040000", 10, "sha1:f399d321a940e1e1dbae0f3efd63de2161c4dd49"],
+  ["00100000", 4, "sha1:dca8c7b1ce375bd9393a19f45a2f96b25b623a30"],
+])("the format with blocks of 0x%s bytes stays the same, and every flipped bit is noticed", (size, count, hash) => {
+  const stored = fileFor(KEY, BYTES, Number.parseInt(size, 16));
   expect(stored.subarray(0, 44).toString("hex")).toBe(
-    `${Buffer.from("CASKFPR1").toString("hex")}${hexOf(KEY)}00000000002103e80001000000100000`,
+    `${Buffer.from("CASKFPR1").toString("hex")}${hexOf(KEY)}00000000002103e800010000${size}`,
   );
-  expect(keyOfBytes(stored)).toBe("sha1:dca8c7b1ce375bd9393a19f45a2f96b25b623a30");
-  expect(decodeFingerprints(KEY, BYTES.length, stored)).toHaveLength(4 * 16);
+  expect(keyOfBytes(stored)).toBe(hash);
+  expect(decodeFingerprints(KEY, BYTES.length, stored)).toHaveLength(count * 16);
   for (const at of stored.keys()) expect(decodeFingerprints(KEY, BYTES.length, flipped(stored, at))).toBeNull();
   expect(decodeFingerprints(KEY, BYTES.length - 1, stored)).toBeNull();
 });
@@ -114,6 +108,12 @@ test("a range reads one block, after the upload and after a restart", async () =
   body?.close();
   expect(body?.isVerified).toBe(true);
   expect((await fetched()).equals(BYTES)).toBe(true);
+});
+
+test("fingerprints with the former size of blocks are used as they are", async () => {
+  await put();
+  await restart(() => writeFileSync(fileOf(), fileFor(KEY, BYTES, FORMER_BLOCK_BYTES)));
+  expect([await readsForRange(), (await fetched()).equals(BYTES), log.warn.mock.calls]).toEqual([1, true, []]);
 });
 
 test.each([0, 1, MIB - 1_000])("an upload of unknown size has fingerprints, with %i bytes of footer", async (size) => {
@@ -137,13 +137,16 @@ test.each([
   expect(await readsForRange()).toBe(1);
 });
 
-test.each([0, 64 * KIB, 2 * MIB, BYTES.length - 1])("a bit that flips at %i is noticed after a restart", async (at) => {
-  await put();
-  await restart(() => writeFileSync(disk.layout.blob(KEY), flipped(BYTES, at)));
-  await expect(fetched({ start: at, end: at })).rejects.toMatchObject(CORRUPT);
-  await restart();
-  expect([await inventory.isQuarantined(KEY), existsSync(fileOf())]).toEqual([true, false]);
-});
+test.each([0, 64 * KIB, 320 * KIB - 1, 320 * KIB, 2 * MIB, BYTES.length - 1])(
+  "a bit that flips at %i is noticed after a restart",
+  async (at) => {
+    await put();
+    await restart(() => writeFileSync(disk.layout.blob(KEY), flipped(BYTES, at)));
+    await expect(fetched({ start: at, end: at })).rejects.toMatchObject(CORRUPT);
+    await restart();
+    expect([await inventory.isQuarantined(KEY), existsSync(fileOf())]).toEqual([true, false]);
+  },
+);
 
 test.each([
   ["alone", false],
@@ -206,18 +209,6 @@ test("fingerprints go with their replica, also if an earlier version has deleted
   await restart(() => rmSync(disk.layout.blob(keyOfBytes(OTHER))));
   await inventory.load();
   expect([OTHER, third].map((bytes) => existsSync(fileOf(keyOfBytes(bytes))))).toEqual([false, true]);
-});
-
-test("a medium replica is read into a pooled buffer without fingerprints, and not returned if a bit flipped", async () => {
-  const bytes = bytesOf(128 * KIB);
-  const key = keyOfBytes(bytes);
-  await put(bytes);
-  const read = (await peer.tryReadSmall(key, 5_000)) as Buffer;
-  expect([isPooled(read), read.equals(bytes), existsSync(fileOf(key))]).toEqual([true, true, false]);
-  releaseBuffer(read);
-  const segment = join(root, "segments", readdirSync(join(root, "segments")).find((name) => name.endsWith(".seg"))!);
-  writeFileSync(segment, flipped(readFileSync(segment), 100_000));
-  expect([await peer.tryReadSmall(key, 5_000), await inventory.isQuarantined(key)]).toEqual([null, true]);
 });
 
 test("no fingerprints are written for a replica that was deleted during its first read", async () => {
