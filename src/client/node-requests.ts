@@ -11,6 +11,13 @@ const RESPONSE_TIMEOUT_MS = 30_000;
 /** Time in which a node must accept more of an upload, or respond after its end. */
 const UPLOAD_TIMEOUT_MS = 120_000;
 const PROBE_TIMEOUT_MS = 2_000;
+/** Errors of Node.js for a certificate whose authority it does not trust. */
+const UNKNOWN_AUTHORITY_CODES: readonly unknown[] = [
+  "UNABLE_TO_VERIFY_LEAF_SIGNATURE",
+  "UNABLE_TO_GET_ISSUER_CERT_LOCALLY",
+  "SELF_SIGNED_CERT_IN_CHAIN",
+  "DEPTH_ZERO_SELF_SIGNED_CERT",
+];
 /** A 404 without it comes from another program. */
 const ERROR_HEADER = "x-cask-error";
 /**
@@ -115,12 +122,17 @@ export class NodeRequests {
       const own = error instanceof CaskError ? error : request.readError?.();
       if (own) throw own;
       this.failedMs.set(node, this.clock.nowMs());
-      const reason = messageOf((error as Error).cause ?? error);
+      const reason = reasonOf((error as Error).cause ?? error);
       throw new CaskError("PEER_FAILED", `${node} did not respond: ${reason}${await corsAdvice(node, signal)}`, error);
     } finally {
       idle.stop(); // the body of the response may take longer
     }
   }
+}
+
+function reasonOf(cause: unknown): string {
+  if (!UNKNOWN_AUTHORITY_CODES.includes((cause as { code?: unknown } | null)?.code)) return messageOf(cause);
+  return "its certificate is from an unknown authority. Put the path of the authority's certificate into NODE_EXTRA_CA_CERTS";
 }
 
 /** Browsers report a refusal by CORS like a broken connection. A request whose answer nobody reads shows which it was. */

@@ -59,6 +59,14 @@ test.each([
   expect([asked.length, clock.sleptMs]).toEqual([8, [500, 1_000, 2_000]]);
 });
 
+test("the error for a certificate of an unknown authority names the setting that trusts it", async () => {
+  const cause = Object.assign(new Error("unable to verify"), { code: "UNABLE_TO_VERIFY_LEAF_SIGNATURE" });
+  answers["a"] = () => {
+    throw new TypeError("fetch failed", { cause });
+  };
+  await expect(nodes().send("/x", { isRepeatable: false })).rejects.toThrow(/unknown authority.*NODE_EXTRA_CA_CERTS/);
+});
+
 test("a request that must not be repeated is sent once", async () => {
   answers = { a: failed(503, "DONT_KNOW") };
   await expect(nodes().send("/x", { isRepeatable: false })).rejects.toMatchObject({ code: "DONT_KNOW" });
