@@ -185,7 +185,7 @@ function replacedMember({ uuid, base_url }: MemberStatus): Notice {
 function deadMember({ uuid, base_url, state_since_seconds }: MemberStatus): Notice {
   const text =
     `${hasName(uuid) ? `${uuid} at ` : ""}${base_url} has not responded for ${formatSeconds(state_since_seconds)}. Start it again; ` +
-    `after CASK_REPAIR_GRACE its replicas are rebuilt on other nodes. If it will never return, remove it: "cask remove ${uuid}". Until then, unknown keys are answered with 503 instead of 404.`;
+    `after CASK_REPAIR_GRACE its replicas are rebuilt on other nodes. If it will never return, remove it: "cask remove ${uuid}". Until then, unknown keys may be answered with 503 instead of 404.`;
   return { level: "bad", text };
 }
 

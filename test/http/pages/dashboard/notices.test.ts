@@ -181,7 +181,7 @@ describe("notices", () => {
       "a dead member",
       { members: [member(), member({ uuid: "c", base_url: "http://c", state: "dead" })] },
       "bad",
-      /has not responded for 60 s/,
+      /has not responded for 60 s.*may be answered with 503/,
     ],
     [
       "a node that got a new UUID with its new disk",
