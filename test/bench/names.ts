@@ -14,12 +14,12 @@ import { type NodeOptions, type Server, startNodes } from "./servers.ts";
 import { buildsIn, isChosen, type Turn, takeTurns } from "./turns.ts";
 import { type Head, runWrk } from "./wrk.ts";
 
-const KEY = { name: "bench", secret: "a secret of the bench" };
+const KEY = { name: "bench", secret: "a-secret-of-the-bench" };
 const signer = librarySigner(KEY);
 const [FILES_COUNT, FILE_BYTES] = [300, 4_096];
 
 /** More than any turn uses. */
-const NEW_NAMES_PER_SECOND = 3_000;
+const NEW_NAMES_PER_SECOND = 8_000;
 
 const KINDS = { get: "GET 4 KiB", list: "list 300 names", put: "PUT 4 KiB", create: "PUT 4 KiB with If-None-Match" };
 type Kind = keyof typeof KINDS;
@@ -45,7 +45,7 @@ async function put(url: string, path: string, body: Buffer | null): Promise<bool
 
 async function start(build: NodeOptions, count: number): Promise<Cluster> {
   const ports = await freePorts(count);
-  const settings = { CASK_ACCESS_KEYS: `${KEY.name}:${KEY.secret}:write`, CASK_WRITE_QUORUM: `${Math.min(count, 2)}` };
+  const settings = { CASK_ACCESS_KEYS: `${KEY.name}:${KEY.secret}:admin`, CASK_WRITE_QUORUM: `${Math.min(count, 2)}` };
   const nodes = await startNodes({ ...build, settings }, count, (i) => ({ CASK_S3_API_PORT: String(ports[i]) }));
   const url = `http://127.0.0.1:${ports.at(-1)}`;
   await until("the bucket exists", () => put(url, "/bench", null));

@@ -64,10 +64,12 @@ export async function startNodes(
     const child = spawn(process.execPath, args, { env, stdio: ["ignore", "ignore", "inherit"], cwd: options.folder });
     return serverOf(count === 1 ? options.name : `${options.name}, node ${i} of ${count}`, url, child);
   });
+  const secret = options.settings?.["CASK_ACCESS_KEYS"]?.split(":")[1];
+  const headers = secret === undefined ? {} : { authorization: `Bearer ${secret}` };
   for (const { url } of servers) {
     await until(`${url} has joined the others`, async () => {
       if (count === 1) return (await fetch(`${url}/readyz`)).ok;
-      const status = (await (await fetch(`${url}/status/`)).json()) as { members: { state: string }[] };
+      const status = (await (await fetch(`${url}/status/`, { headers })).json()) as { members: { state: string }[] };
       return status.members.filter(({ state }) => state === "alive").length === count - 1;
     });
   }

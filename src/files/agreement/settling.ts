@@ -83,8 +83,8 @@ export class Settling {
   /** Returns how many nodes have the rows. Rejects with TOO_FEW_COPIES; they may then be settled later. */
   async settle(copies: Copies): Promise<number> {
     const { directory, exchange, settled, clock } = this.options;
-    const seen = directory.table.seen();
     const leases = exchange.all.map((link) => ({ link, endMs: link.givenUntilMs }));
+    const seen = leases.length > 0 ? directory.table.seen() : {}; // all rows of a single node count as settled
     const { confirmed, until, untilPolite } = this.announce();
     const isEnough = () => this.areEnough([...confirmed.keys()], copies, confirmed);
     if (copies === "quorum" || copies === "majority") await untilPolite();

@@ -32,7 +32,7 @@ const IS_LONG = /^(apply|stage|discard|purge|endAll|endHidden|shrink|beginRemova
 const NOT_A_DATABASE = /malformed|not a database/;
 
 /** Changes of each upload. */
-const DELETES_NOTHING: ReadonlySet<WriteName> = new Set(["note", "publish", "noteSettled"]);
+const OF_UPLOADS: ReadonlySet<WriteName> = new Set(["note", "publish", "noteSettled"]);
 
 /** Calls that make no change of which other nodes must learn. */
 const IS_LOCAL = /^(apply|stage|discard|purge|(begin|end)Removal|mark.*|renewToken|remember|note.*)$/;
@@ -74,8 +74,8 @@ export class Directory {
   /** Answers of several parts that are being stored. Each is one transaction, for which other changes wait. */
   private longAnswers = 0;
   private lastMs = 0;
-  /** Unknown after most changes. Most nodes have deleted nothing, and each upload asks. */
-  private hasDeletedBlobs: boolean | undefined;
+  /** What each upload asks. Any change except those of an upload makes it unknown. */
+  private known: { hasDeletedBlobs?: boolean; greatestId?: string } = {};
 
   constructor(options: DirectoryOptions, table: DirectoryTable, writer?: TableWriter) {
     this.options = options;
@@ -166,8 +166,8 @@ export class Directory {
 
   /** Returns an id for a new version, greater than all that this node has seen. */
   newId(): string {
-    const greatest = this.table.greatestId();
-    const seenMs = greatest === null ? 0 : Number.parseInt(greatest.slice(0, ID_TIME_CHARS), 16);
+    this.known.greatestId ??= this.table.greatestId() ?? idAt(0);
+    const seenMs = Number.parseInt(this.known.greatestId.slice(0, ID_TIME_CHARS), 16);
     this.lastMs = Math.max(this.clock.wallMs(), seenMs + 1, this.lastMs + 1);
     return idAt(this.lastMs) + this.options.random.hex(ID_RANDOM_BYTES);
   }
@@ -193,7 +193,7 @@ export class Directory {
       else if (hasCode(error, "STORAGE_FAILED") && this.table.isMissing()) this.repairFile("it was deleted");
       throw error;
     } finally {
-      if (!DELETES_NOTHING.has(name)) this.hasDeletedBlobs = undefined;
+      if (!OF_UPLOADS.has(name)) this.known = {};
     }
   }
 
@@ -205,7 +205,7 @@ export class Directory {
     await this.write("publish", id);
     if (bucket !== SYSTEM_BUCKET) return;
     this.settingsChanges++;
-    this.hasDeletedBlobs = undefined;
+    this.known = {};
   }
 
   /** Returns what a node that has seen these changes lacks, from one moment. Throws CORRUPT. */
@@ -280,8 +280,8 @@ export class Directory {
   }
 
   isDeleted(key: Key): boolean {
-    this.hasDeletedBlobs ??= !this.table.deletedBlobs().next().done;
-    return this.hasDeletedBlobs && this.table.isDeleted(key);
+    this.known.hasDeletedBlobs ??= !this.table.deletedBlobs().next().done;
+    return this.known.hasDeletedBlobs && this.table.isDeleted(key);
   }
 }
 
