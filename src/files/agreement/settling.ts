@@ -147,8 +147,11 @@ export class Settling {
   }
 
   private reasonsOf(links: readonly Link[]): string[] {
-    const urlOf = (link: Link) => this.options.view().node(link.uuid)?.baseUrl;
-    return links.map((link) => `${urlOf(link)}${link.failure ? `: ${link.failure}` : " did not respond in time"}`);
+    return links.map(({ uuid, failure }) => {
+      const url = `${this.options.view().node(uuid)?.baseUrl}`;
+      if (failure === undefined) return `${url} did not respond in time`;
+      return failure.startsWith(url) ? failure : `${url}: ${failure}`;
+    });
   }
 }
 
