@@ -1,5 +1,5 @@
 import { UPLOAD_BUFFER_BYTES, UPLOAD_BUFFERS_MAX_COUNT } from "../core/limits.ts";
-import { BufferPool, copyInto, freeAlone, releaseBuffer } from "../core/memory/buffer-pool.ts";
+import { BufferPool, copyInto, freeAlone, releaseBuffer, retainBuffer } from "../core/memory/buffer-pool.ts";
 
 /** Reused, because each byte is overwritten before it is read. Aligned for direct writes. */
 export const UPLOAD_BUFFERS = new BufferPool(UPLOAD_BUFFER_BYTES, UPLOAD_BUFFERS_MAX_COUNT, { aligned: true });
@@ -18,6 +18,22 @@ export async function* inOneBuffer(
     if (bytes?.buffer !== buffer.buffer) releaseBuffer(buffer);
   }
   yield bytes;
+}
+
+/** Lets `read` work on each chunk while the receiver does. Waits for it before the next chunk, and at the end. */
+export async function* alsoReadBy(
+  read: (chunk: Uint8Array) => Promise<unknown>,
+  chunks: AsyncIterable<Uint8Array>,
+): AsyncGenerator<Uint8Array> {
+  let reading: Promise<unknown> | undefined;
+  for await (const chunk of chunks) {
+    await reading;
+    const own = retainBuffer(chunk);
+    reading = read(own).finally(() => releaseBuffer(own));
+    reading.catch(() => undefined); // it is awaited later, unless the receiver leaves
+    yield chunk;
+  }
+  await reading;
 }
 
 export interface InBuffersOptions {

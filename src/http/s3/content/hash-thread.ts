@@ -1,6 +1,7 @@
 import { types } from "node:util";
 import { programBeside, Thread } from "../../../core/threads/thread.ts";
 import type { UploadBody } from "../../../replica/staged-upload.ts";
+import { alsoReadBy } from "../../../replica/upload-buffers.ts";
 import { observed } from "../../transfer/upload.ts";
 import { BodyHashes, type Digests, type WantedHashes } from "./body-hashes.ts";
 
@@ -43,11 +44,11 @@ export class HashThread {
     let ended: Promise<Digests | null> | undefined;
     async function* each(): AsyncGenerator<Uint8Array> {
       try {
-        for await (const chunk of chunks) {
-          // The receiver may release the buffer. A message would copy all memory around a chunk that is not shared.
-          await ask(types.isSharedArrayBuffer(chunk.buffer) ? chunk : new Uint8Array(chunk));
-          yield chunk;
-        }
+        // A message would copy all memory around a chunk that is not shared.
+        yield* alsoReadBy(
+          (chunk) => ask(types.isSharedArrayBuffer(chunk.buffer) ? chunk : new Uint8Array(chunk)),
+          chunks,
+        );
       } finally {
         ended = ask(null); // also for a body that broke off, so that the thread forgets it
         ended.catch(() => undefined);

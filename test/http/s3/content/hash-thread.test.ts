@@ -5,6 +5,7 @@ import { programBeside, Thread } from "../../../../src/core/threads/thread.ts";
 import type { Digests } from "../../../../src/http/s3/content/body-hashes.ts";
 import { type HashQuestion, HashThread } from "../../../../src/http/s3/content/hash-thread.ts";
 import { inBuffers } from "../../../../src/replica/upload-buffers.ts";
+import { settle } from "../../../support/fakes/manual-clock.ts";
 import { streamOf } from "../../../support/fakes/stub.ts";
 import { until } from "../../../support/processes/processes.ts";
 
@@ -41,6 +42,20 @@ test.each([true, false])("hashes several bodies at the same time, with a thread:
   });
   expect(await Promise.all(found)).toEqual(bodies.map(digestsOf));
   expect(ask.mock.calls.length > 0).toBe(isReady);
+});
+
+test("passes a chunk on while the thread hashes it, and the next one only afterwards", async () => {
+  const [hashed, seen] = [Promise.withResolvers<null>(), [] as string[]];
+  const hashes = new HashThread({ ask: () => hashed.promise, isReady: () => true });
+  const { body } = hashes.hashed({ chunks: streamOf(Buffer.from("a"), Buffer.from("b")), sizeBytes: 2 ** 20 }, WANTED);
+  const reading = (async () => {
+    for await (const chunk of (body as { chunks: AsyncIterable<Uint8Array> }).chunks) seen.push(String(chunk));
+  })();
+  await settle();
+  expect(seen).toEqual(["a"]);
+  hashed.resolve(null);
+  await reading;
+  expect(seen).toEqual(["a", "b"]);
 });
 
 test("hashes a small body in place", async () => {
