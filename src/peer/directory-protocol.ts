@@ -89,16 +89,20 @@ const HEADER = {
   isComplete: isTrue,
   /** All of this is on its disk. In an answer, so is what the header of the request said. */
   isSaved: isTrue,
-  /** The nodes that don't answer it. A sender without this field can't read retired series either. */
-  silent: (json: Json, name: string) => {
-    const { [name]: uuids } = json;
-    if (uuids === undefined) return undefined;
-    return Array.isArray(uuids) && uuids.every((uuid) => typeof uuid === "string") ? uuids : malformed(name);
+  /** The nodes that answer it, and those that don't. A sender without this field can't read retired series either. */
+  answers: (json: Json, name: string) => {
+    if (json[name] === undefined) return undefined;
+    const answers = fieldsOf(json[name]);
+    const isValid = Object.values(answers).every((each) => typeof each === "boolean");
+    return isValid ? (answers as Answers) : malformed(name);
   },
 };
 
+/** By UUID. Nodes for which that is not known yet are missing. */
+export type Answers = Readonly<Record<string, boolean>>;
+
 /** Part of each request and answer. Nodes before version 0.3 send none. */
-export type Header = Optional<Parsed<typeof HEADER>, "silent">;
+export type Header = Optional<Parsed<typeof HEADER>, "answers">;
 
 const header = (json: Json, name: string): Header | undefined =>
   json[name] === undefined ? undefined : parseFields(fieldsOf(json[name]), HEADER);
@@ -221,6 +225,8 @@ export type ConditionalChange = Parsed<typeof CONDITIONAL_CHANGE> & {
   readonly markerId?: string;
   /** It concerns the version with `id`. `expected` is an ETag that no file has, so older nodes refuse it. */
   readonly ofVersion?: VersionChange;
+  /** Another decider got it first, and has not evaluated it. */
+  readonly isPassedOn?: true;
 };
 
 /** A part ends at this number of versions, or of characters in their details. */
@@ -259,6 +265,7 @@ export function parseConditionalChange(json: Json): ConditionalChange {
   return {
     ...parseFields(json, CONDITIONAL_CHANGE),
     ...(markerId !== undefined && { markerId: VERSION_RECORD.id({ id: markerId }) }),
+    ...(json["isPassedOn"] === true && { isPassedOn: true }),
     ...(ofVersion !== undefined && { ofVersion: versionChange(fieldsOf(ofVersion)) }),
   };
 }

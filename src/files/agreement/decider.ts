@@ -102,11 +102,13 @@ export class Decider {
     // Older nodes know no ballots, and let this node decide.
     if (members.older.length > 0) return view.order(keyOfBytes(Buffer.from(`${bucket}/${name}`)))[0] ?? view.ownNode;
     const answering = exchange.all.filter((link) => link.hasAnsweredLately);
-    const own = { uuid: view.self, silent: exchange.silent };
-    const brokenCount = (node: Pick<Link, "uuid" | "silent">) => {
-      const unable = [own, ...answering].filter(({ silent }) => silent.includes(node.uuid));
-      return new Set([...node.silent, ...unable.map(({ uuid }) => uuid)]).size;
-    };
+    const own = { uuid: view.self, answers: exchange.answers };
+    const reports = [own, ...answering];
+    // Nodes notice a failed one at different times. If that counted, they would choose different deciders meanwhile.
+    const running = [view.self, ...members.others].filter((uuid) => reports.some(({ answers }) => answers[uuid]));
+    const brokenCount = ({ uuid, answers }: Pick<Link, "uuid" | "answers">) =>
+      running.filter((other) => answers[other] === false).length +
+      reports.filter((report) => report.answers[uuid] === false).length;
     const isAble = members.isComplete && !exchange.incoming.mayBeNewer();
     const able = [...answering.filter((link) => link.isComplete && !link.isLate), ...(isAble ? [own] : [])];
     const [first = own] = able.sort((a, b) => brokenCount(a) - brokenCount(b) || (a.uuid < b.uuid ? -1 : 1));
@@ -114,11 +116,10 @@ export class Decider {
   }
 
   private async forward(change: ConditionalChange, { uuid, baseUrl, peer }: ViewNode): Promise<number> {
-    const { exchange, view, clock } = this.options;
+    const { exchange, clock } = this.options;
     if (!peer.member) throw new CaskError("NOT_BUILT", `${baseUrl} has no named files: upgrade that node`);
     const [link, begunMs] = [exchange.link(uuid), clock.nowMs()];
     const unknown = (why: string) => new CaskError("DONT_KNOW", `${baseUrl} decides about conditions, but ${why}`);
-    if (link.silent.includes(view().self)) throw unknown("can't reach this node: use another one");
     let hasEnded = false;
     const asking = peer.member.changeFile(change).finally(() => {
       hasEnded = true;
@@ -162,9 +163,21 @@ export class Decider {
       for (const { reject } of untouched.filter(isLate)) reject(overtaken());
       this.waiting.unshift(...untouched.filter((each) => !isLate(each)));
       if (untouched.length < batch.length) this.pauseMs = PAUSE_MS;
-      else if (batch.length > 0) await this.pause();
+      else if (batch.length > 0) await this.giveWay();
     } while (this.waiting.length > 0);
     this.running = undefined;
+  }
+
+  /** Another node decides, too. If this one would choose another decider by now, that gets the waiting changes. */
+  private async giveWay(): Promise<void> {
+    const { self } = this.options.view();
+    const [first] = this.waiting;
+    const node = first && this.deciderOf(first.change);
+    for (const each of node && node.uuid !== self ? this.waiting.splice(0) : []) {
+      if (each.change.isPassedOn) this.waiting.push(each);
+      else each.resolve(this.forward({ ...each.change, from: self, isPassedOn: true }, node as ViewNode));
+    }
+    if (this.waiting.length > 0) await this.pause();
   }
 
   /** Lets another decider finish. */

@@ -5,6 +5,7 @@ import { SharedRun } from "../../core/async/shared-run.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import {
   type Announcement,
+  type Answers,
   below,
   type ChangesEnd,
   type ChangesPart,
@@ -70,13 +71,14 @@ export class Exchange {
     return this.options.members.nodes.map(({ uuid }) => this.link(uuid));
   }
 
-  /** The nodes that don't answer this one. */
-  get silent(): string[] {
-    return this.all.filter((link) => link.isSilent).map(({ uuid }) => uuid);
+  /** Which nodes answer this one. */
+  get answers(): Answers {
+    const known = this.all.filter((link) => (link.hasAnsweredLately && !link.isDoubtful) || link.isSilent);
+    return Object.fromEntries(known.map((link) => [link.uuid, !link.isSilent]));
   }
 
   private header(): Header {
-    return { ...this.options.members.header(), silent: this.silent };
+    return { ...this.options.members.header(), answers: this.answers };
   }
 
   /** Fetches from all nodes until `isDone`, or all have answered or failed, or the time is up. Returns `isDone`. */
@@ -183,7 +185,7 @@ export class Exchange {
     const link = this.link(uuid);
     this.options.members.note(uuid, header);
     link.life = header?.life;
-    if (header) Object.assign(link, { isComplete: header.isComplete, silent: header.silent ?? [] });
+    if (header) Object.assign(link, { isComplete: header.isComplete, answers: header.answers ?? {} });
     return link;
   }
 
@@ -200,6 +202,8 @@ export class Exchange {
     const link = Object.assign(this.note(member, header), { seen });
     if (header && members.knowsSameAs(header) && !(answer?.knowsSame && answer.header?.life === header.life))
       this.onNews();
+    // The connection may work again, which an idle node would not find out.
+    if (link.isSilent) link.fetch.run().catch(() => undefined);
     // It has caught up. It gets leases again if it can also be reached.
     if (link.isLate && covers(seen, directory.table.seen())) link.announce.run().catch(() => undefined);
     await members.saved();

@@ -19,7 +19,7 @@ export const LONG_ANSWER_PARTS_COUNT = 5;
 const ASK_RETRY_MS = 1_000;
 
 export interface IncomingOptions {
-  readonly directory: Pick<Directory, "apply">;
+  readonly directory: Pick<Directory, "apply" | "table">;
   /** Called when another node reports that an operator deleted a blob, or purged deleted files. */
   readonly onRemoval: () => void;
   /** Called before an answer is stored. Rejects if the member's address leads to another cluster. */
@@ -51,11 +51,6 @@ export class IncomingChanges {
     const has = (names: Names) =>
       names === null || (name === undefined ? names.size > 0 : names.has(`${bucket}/${name}`));
     return [...this.unstored.values()].some(({ names, earlier }) => has(names) || has(earlier));
-  }
-
-  /** Resolves when the long answer that is being stored has ended. Undefined if there is none. */
-  get longAnswer(): Promise<void> | undefined {
-    return this.long?.promise;
   }
 
   /**
@@ -114,6 +109,7 @@ export class IncomingChanges {
 
   private async receive(uuid: string, received: ReceivedNames, ask: (use: Use) => Promise<unknown>): Promise<void> {
     const { directory, clock } = this.options;
+    const { table } = directory;
     this.withNews.delete(uuid);
     const noteUnstored = () => {
       if (this.withNews.has(uuid)) received.names = null;
@@ -123,7 +119,7 @@ export class IncomingChanges {
     try {
       await ask((parts, onEnd) => {
         cancel = clock.timer(APPLY_SLOW_MS, noteUnstored); // only now: a node that can't be reached is merely silent
-        return directory.apply(this.noted(uuid, received, parts, onEnd));
+        return directory.apply(this.noted(uuid, received, parts, onEnd), table);
       });
       // Changes that were announced while the disk was slow need another run, which has begun.
       if (this.unstored.has(uuid) && this.withNews.has(uuid)) noteUnstored();

@@ -1,6 +1,6 @@
 import type { Clock } from "../../core/async/clock.ts";
 import type { SharedRun } from "../../core/async/shared-run.ts";
-import type { Header, Vector } from "../../peer/directory-protocol.ts";
+import type { Answers, Header, Vector } from "../../peer/directory-protocol.ts";
 
 /** A node reads its own list without asking others for this time after each answer. 0 switches leases off. */
 const LEASE_MS = 2_000;
@@ -53,8 +53,8 @@ export class Link {
   answeredMs = Number.NEGATIVE_INFINITY;
   /** When it got the first request after its last answer. */
   askedMs: number | undefined;
-  /** The nodes that did not answer it, as it said last. */
-  silent: readonly string[] = [];
+  /** Which nodes answer it, as it said last. */
+  answers: Answers = {};
   /** The start of that node from which the last message came. */
   life: string | undefined;
   private readonly clock: Clock;

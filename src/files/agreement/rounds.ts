@@ -132,7 +132,7 @@ export class Rounds {
     settled.shorten();
     const ended = Object.entries(stable).filter(([series, number]) => number === seen[series]);
     if (ended.length <= exchange.all.length + 1 + spareSeriesCount) return;
-    if (!exchange.all.every(({ uuid, answer }) => uuid > view().self && answer?.header?.silent)) return;
+    if (!exchange.all.every(({ uuid, answer }) => uuid > view().self && answer?.header?.answers)) return;
     const mark = `${MARK}${members.life}-${++this.retiredCount}`;
     await directory.write("retire", mark, Object.fromEntries(ended)).catch(() => undefined); // the disk may be full
   }

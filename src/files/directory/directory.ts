@@ -238,9 +238,9 @@ export class Directory {
 
   /**
    * Applies an answer of another node's `changes`, or nothing if it is interrupted. Returns how
-   * many versions changed.
+   * many versions changed. `askedFor`: the table whose vector that node got.
    */
-  async apply(parts: AsyncIterable<ChangesPart> | Iterable<ChangesPart>): Promise<number> {
+  async apply(parts: AsyncIterable<ChangesPart> | Iterable<ChangesPart>, askedFor = this.table): Promise<number> {
     const answer = ++this.answers;
     let hasSettings = false;
     let hasParts = false;
@@ -253,6 +253,8 @@ export class Directory {
         if (end) {
           if (versions.length === 0 && !hasParts && this.knows(end)) return 0;
           await Promise.all(staging);
+          // The new file would claim all changes of the former one, without their rows.
+          if (askedFor !== this.table) throw new CaskError("DONT_KNOW", "the list of names was replaced meanwhile");
           const changed = await this.write("apply", answer, versions, end);
           if (hasSettings || end.isComplete) this.settingsChanges++;
           return changed;

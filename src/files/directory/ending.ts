@@ -54,7 +54,7 @@ function withIntactParts(row: Row): FileVersion {
 
 const REMOVED = "removed/";
 
-/** Markers that end in one transaction, and rows that one statement changes. */
+/** Markers that end in one transaction. */
 const BATCH_COUNT = 1_000;
 
 /**
@@ -140,8 +140,7 @@ export function beginRemoval(
   const unremoved = `state = ${GONE} AND removed = 0`;
   const isPart = `state = ${LIVE} AND bucket = '${SYSTEM_BUCKET}' AND name >= '${PARTS}' AND name < '${after(PARTS)}'`;
   for (const which of [unremoved, `state = ${OPEN}`, isPart]) {
-    const later = `SELECT id FROM versions WHERE ${which} AND changed_ms > ? LIMIT ${BATCH_COUNT}`;
-    while (db.run(`UPDATE versions SET changed_ms = ? WHERE id IN (${later})`, nowMs, nowMs).changes === BATCH_COUNT);
+    db.run(`UPDATE versions SET changed_ms = ? WHERE ${which} AND changed_ms > ?`, nowMs, nowMs);
   }
   const isDue = `changed_ms <= ? AND (changed_ms <= ? OR size <> ${HIDDEN})`;
   const limits = [nowMs - COMPLETION_RETRY_MAX_MS, JSON.stringify(expanded(db, settled))];

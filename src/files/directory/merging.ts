@@ -31,7 +31,17 @@ import {
 } from "./schema.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import { columnsOf, hasSum, isIntact, isIntactRecord, isPlausible, joined, publishedIn, shownMsOf } from "./stamp.ts";
-import { joinVector, nextChange, retire, seen, seenOf, seriesId, vectorsFor } from "./vectors.ts";
+import {
+  dropBareMarks,
+  joinVector,
+  marksIn,
+  nextChange,
+  retire,
+  seen,
+  seenOf,
+  seriesId,
+  vectorsFor,
+} from "./vectors.ts";
 
 /**
  * Returns what a node that has seen these changes lacks, as it is at the first call of `next`.
@@ -120,6 +130,10 @@ export function apply(db: SqliteFile, answer: number, versions: readonly Version
   joinVector(db, "seen", end.seen);
   joinVector(db, "purged", end.purged);
   for (const [mark, vector] of Object.entries(end.retired ?? {})) retire(db, mark, vector);
+  dropBareMarks(
+    db,
+    marksIn(end.seen).filter((mark) => !(mark in had)),
+  );
   // Only now, because an earlier version may have been ended by the same answer.
   for (const { bucket, name } of shown.values()) keepLatest(db, bucket, name);
   return changed;

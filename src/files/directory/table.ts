@@ -61,7 +61,7 @@ import {
 } from "./own-state.ts";
 import { FORMAT, SCHEMA } from "./schema.ts";
 import { SqliteFile } from "./sqlite-file.ts";
-import { areCovered, countChanges, expanded, has, purged, retire, seen } from "./vectors.ts";
+import { areCovered, countChanges, dropBareMarks, expanded, has, purged, retire, seen } from "./vectors.ts";
 
 /** After a node has fetched all names, the log of SQLite would stay as large as the list. */
 const LOG_KEPT_BYTES = 128 * 2 ** 20;
@@ -133,8 +133,7 @@ function prepare(db: SqliteFile): void {
   db.exec("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON;");
   db.exec(`PRAGMA journal_size_limit = ${LOG_KEPT_BYTES}`);
   db.exec(SCHEMA);
-  // Each statement notes how to undo itself. In a file, that doubles its time. So none may change very many rows.
-  db.exec("PRAGMA temp_store = MEMORY");
   if (format === 0) db.exec("PRAGMA user_version = 1");
   db.exec("DELETE FROM incoming; DELETE FROM series WHERE seen = 0;");
+  dropBareMarks(db);
 }

@@ -26,7 +26,11 @@ function open({ path, series }: { readonly path: string; readonly series: string
 }
 
 function runInPlace(table: DirectoryTable, { calls, isSynced }: TableCalls): TableResult[] {
+  // Each statement notes how to undo itself. In a file, that doubles the time to store a long answer.
+  const isInMemory = calls.some(({ name }) => name === "apply");
+  if (isInMemory) table.exec("PRAGMA temp_store = MEMORY");
   const results = isSynced ? runAll(table, calls) : table.withoutSync(() => runAll(table, calls));
+  if (isInMemory) table.exec("PRAGMA temp_store = DEFAULT");
   if (table.isInPlace()) return results;
   return results.fill(
     failure(new Error("its file was deleted or replaced while the node was running: restart the node")),

@@ -45,6 +45,12 @@ export function seenOf(db: SqliteFile, name: string): number {
   return (db.getColumns("SELECT seen FROM series WHERE name = ?", name)?.[0] ?? 0) as number;
 }
 
+/** All members have the changes of a series up to this number. */
+function retiredOf(db: SqliteFile, name: string): number {
+  if (!db.defines("unretired")) return 0;
+  return (db.getColumns("SELECT retired FROM series WHERE name = ?", name)?.[0] ?? 0) as number;
+}
+
 /** Whether this node has all changes of a vector, which may name retired series. */
 export function has(db: SqliteFile, vector: Vector): boolean {
   const own = seen(db);
@@ -66,6 +72,14 @@ export function retire(db: SqliteFile, mark: string, vector: Vector): void {
   for (const [name, number] of Object.entries(vector)) {
     db.run("UPDATE series SET retired = max(retired, ?) WHERE name = ?", number, name);
   }
+}
+
+/**
+ * Version 0.2 stores and passes on a mark without what it stands for. This node then counts as lacking it, so that it
+ * gets both.
+ */
+export function dropBareMarks(db: SqliteFile, marks = marksIn(seen(db))): void {
+  for (const mark of marks) if (!recall(db, mark)) db.run("DELETE FROM series WHERE name = ?", mark);
 }
 
 export function marksIn(vector: Vector): string[] {
@@ -95,7 +109,8 @@ export function vectorsFor(db: SqliteFile, asked: Vector): Pick<ChangesEnd, Colu
   const long = { seen: vectorOf(db, "seen", false), purged: vectorOf(db, "purged", false) };
   const lacking = marksIn(long.seen).filter((mark) => !since[mark]);
   if (lacking.length === 0 && covers(since, long.purged)) return { ...short, since };
-  return { ...long, since, retired: Object.fromEntries(lacking.map((mark) => [mark, recall<Vector>(db, mark) ?? {}])) };
+  const retired = lacking.map((mark) => [mark, recall<Vector>(db, mark)]).filter(([, vector]) => vector);
+  return { ...long, since, retired: Object.fromEntries(retired) };
 }
 
 export function seriesId(db: SqliteFile, name: string): number {
@@ -115,13 +130,14 @@ export function areCovered(db: SqliteFile, names: Names, vector: Vector): boolea
   if ("name" in names && !hasHistory) {
     const sql = `SELECT (SELECT name FROM series WHERE id = series) AS series, number FROM versions WHERE ${NAMED}`;
     const rows = db.all(sql, names.bucket, names.name) as { series: string; number: number }[];
-    return rows.every(({ series, number }) => number <= (vector[series] ?? 0) || !(series in seen(db)));
+    return rows.every(({ series, number }) => number <= (vector[series] ?? 0) || number <= retiredOf(db, series));
   }
   const sql = `SELECT 1 FROM versions INDEXED BY changes WHERE series = (SELECT id FROM series WHERE name = ?) AND number > ?
     AND ${hasHistory ? `state > ${OPEN} AND size >= ${HIDDEN}` : `state = ${LIVE}`} AND bucket = ? AND name >= ? AND name < ? LIMIT 1`;
   const [from, end] = "name" in names ? [names.name, `${names.name}\0`] : [names.prefix, after(names.prefix)];
   const range = [names.bucket, from, end ?? new Uint8Array()];
-  return Object.entries(below(seen(db), vector)).every((since) => !db.get(sql, ...since, ...range));
+  const lacking = Object.entries(below(seen(db), vector));
+  return lacking.every(([series, number]) => !db.get(sql, series, Math.max(number, retiredOf(db, series)), ...range));
 }
 
 /** Returns how many files of a bucket changed after `seen`. */

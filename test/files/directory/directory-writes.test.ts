@@ -5,6 +5,7 @@ import { Directory } from "../../../src/files/directory/directory.ts";
 import { SqliteFile } from "../../../src/files/directory/sqlite-file.ts";
 import { type DirectoryTable, openTable } from "../../../src/files/directory/table.ts";
 import { DirectoryThread, type TableWriter } from "../../../src/files/directory/thread.ts";
+import type { ChangesPart } from "../../../src/peer/directory-protocol.ts";
 import { Steps } from "../../conformance/steps.ts";
 import { ManualClock, settle } from "../../support/fakes/manual-clock.ts";
 import { isPending, spyLog, streamOf, stub } from "../../support/fakes/stub.ts";
@@ -82,6 +83,16 @@ describe("a directory", () => {
     await directory.close();
   });
 
+  test("stores no answer that was asked for with the vector of a former file", async () => {
+    const call = jest.fn().mockResolvedValue(0);
+    const { directory } = withWriter(call);
+    const former = directory.table;
+    directory.table = openTable(":memory:", "new");
+    const parts = stub<ChangesPart[]>([{ versions: [], end: { ...END, seen: { a: 9 } } }]);
+    await expect(directory.apply(parts, former)).rejects.toThrow("was replaced meanwhile");
+    expect(call.mock.calls.map(([{ name }]) => name)).toEqual(["discard"]);
+  });
+
   test("replaces a file that a write finds damaged, each time, but only if other nodes have the names", async () => {
     const call = () => Promise.reject(new CaskError("CORRUPT", "damaged"));
     const { directory, path, log, close } = withWriter(call, `${await folders.make()}/files.sqlite`);
@@ -106,7 +117,7 @@ describe("a directory", () => {
       close.mock.calls.length,
       existsSync(`${path}.damaged`),
     ]).toEqual([false, 1, 1, true]);
-    expect(() => former.seen()).toThrow("not open");
+    expect(() => former.seen()).toThrow(/not open|finalized/);
     directory.table.onDamaged();
     expect(log.error).toHaveBeenCalledTimes(2);
     while (log.error.mock.calls.length < 3) await settle();

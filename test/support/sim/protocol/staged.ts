@@ -1,3 +1,5 @@
+import { openTable } from "../../../../src/files/directory/table.ts";
+import type { ChangesPart } from "../../../../src/peer/directory-protocol.ts";
 import type { Shown } from "../consistency/linearizable.ts";
 import type { NamesNode } from "./names-node.ts";
 import { type Host, type Request, type Sent, World, type WorldOptions } from "./world.ts";
@@ -196,6 +198,83 @@ export const STAGED = {
           `conditions wait or fail: ${JSON.stringify(sent)}`,
         );
       }
+    },
+  ],
+
+  "retired rows stay readable when their series goes on with a change that can't be settled": [
+    3,
+    3,
+    async ({ world, host, node, restart, wait, put, get, list, expect }) => {
+      await put(2, "old", "v1");
+      for (let i = 0; i < 40 && Object.keys(node(1).table.seen()).length > i; i++) {
+        await restart(3);
+        await put(3, `n${i}`, "v1");
+        await wait(700);
+      }
+      await get(2, "old");
+      await wait(3_000);
+      world.stop(host(3));
+      await wait(5_000);
+      await put(2, "other", "v1");
+      await wait(3_000);
+      for (const id of [1, 2]) {
+        const answers = [await get(id, "old"), await list(id, "old")].map(({ answer }) => answer);
+        expect(answers.join() === "v1,v1", `node ${id} answers ${answers}`);
+      }
+    },
+  ],
+
+  "a node that has a mark from version 0.2 learns what it stands for": [
+    3,
+    2,
+    async ({ world, host, node, restart, wait, put, expect }) => {
+      for (let i = 0; i < 30; i++) {
+        await restart(2);
+        await put(2, `n${i}`, "v1");
+      }
+      await wait(3_000);
+      const [{ versions, end }] = [...node(1).table.answer({}, 0)] as [Required<ChangesPart>];
+      const older = openTable(":memory:", "older");
+      older.apply(1, versions, { ...end, retired: undefined });
+      const [mark] = Object.keys(end.retired ?? {}) as [string];
+      older.run("INSERT INTO series (name, seen) VALUES (?, 1)", mark);
+      older.markComplete();
+      world.stop(host(3), 0);
+      host(3).disk = older.serialize();
+      await wait(5_000);
+      const [first] = node(3).table.answer(node(1).table.seen(), 0);
+      expect(first?.versions.length === 0, "each answer has all rows of the retired series");
+    },
+  ],
+
+  "a short outage of idle nodes leaves no trace": [
+    3,
+    2,
+    async ({ node, only, heal, wait, get, putIf, expect }) => {
+      await wait(6_500);
+      only("12");
+      await wait(3_500);
+      heal();
+      await wait(4_000);
+      expect((await putIf(3, "a", ["absent", "v1"])).answer === "done", "a condition fails");
+      await get(3, "a", 1_500);
+      expect(
+        [1, 2].every((id) => node(id).agreement.exchange.answers["3"] !== false),
+        "a node still counts as silent",
+      );
+    },
+  ],
+
+  "a node that fails does not change who decides": [
+    5,
+    3,
+    async ({ world, host, wait, putIf, expect }) => {
+      const deciders = new Set<string>();
+      world.afterWrite = ({ uuid }, call) => void (call === "propose" && deciders.add(uuid));
+      host(4).node?.process.freeze(5_000);
+      for (let i = 0; i < 200; i++) await putIf([1, 2, 3, 5][i % 4] as number, `n${i}`, ["absent", "v1"], 20);
+      await wait(500);
+      expect([...deciders].join() === "1", `the deciders are ${[...deciders]}`);
     },
   ],
 
