@@ -197,7 +197,9 @@ export class Exchange {
   /** Answers another node's `fetchChanges`. One that this node does not know gets rows, but no promise. */
   async answerFetch({ member, seen, header }: ChangesRequest): Promise<Generator<ChangesPart>> {
     const { directory, members, view } = this.options;
-    if (!view().node(member)?.peer.member) return this.changesFor(undefined, seen);
+    // An older node does not know what its marks stand for, so it gets the long vector.
+    const since = header ? seen : { ...seen, ...Object.fromEntries(marksIn(seen).map((mark) => [mark, 0])) };
+    if (!view().node(member)?.peer.member) return this.changesFor(undefined, since);
     const { answer } = this.link(member);
     const link = Object.assign(this.note(member, header), { seen });
     if (header && members.knowsSameAs(header) && !(answer?.knowsSame && answer.header?.life === header.life))
@@ -207,7 +209,7 @@ export class Exchange {
     // It has caught up. It gets leases again if it can also be reached.
     if (link.isLate && covers(seen, directory.table.seen())) link.announce.run().catch(() => undefined);
     await members.saved();
-    return this.changesFor(link, seen);
+    return this.changesFor(link, since);
   }
 
   private *changesFor(link: Link | undefined, seen: Vector): Generator<ChangesPart> {

@@ -103,7 +103,7 @@ export function expanded(db: SqliteFile, vector: Vector): Vector {
  */
 export function vectorsFor(db: SqliteFile, asked: Vector): Pick<ChangesEnd, Column | "retired"> & { since: Vector } {
   const short = { seen: seen(db), purged: purged(db) };
-  const isNear = Object.keys(short.seen).every((name) => name in asked) && covers(asked, short.purged);
+  const isNear = Object.keys(short.seen).every((name) => asked[name]) && covers(asked, short.purged);
   if (isNear || !db.defines("unretired")) return { ...short, since: asked };
   const since = expanded(db, asked);
   const long = { seen: vectorOf(db, "seen", false), purged: vectorOf(db, "purged", false) };
