@@ -156,7 +156,7 @@ async function laneOf(api: Api, work: Work): Promise<Turn> {
   const { kind, bytes, count, connections } = work;
   const stored = kind === "put" || kind === "large" ? undefined : await store(api, work);
   let uploads = 0;
-  const newName = () => `${work.name}/${uploads++}`;
+  const newName = () => `${work.name}/new-${uploads++}`; // not one of the files that are read
   const turn = async (seconds: number) => {
     if (kind === "large") return putInParts(api, newName(), randomBytes(bytes));
     const heads = stored ?? (await Promise.all(Array.from({ length: count }, () => headOf(api, "PUT", newName()))));
