@@ -51,7 +51,7 @@ export const SETTINGS = {
   CASK_STATE_DIR: v.text({
     shown: "the data folder",
     example: "/var/lib/cask-state",
-    desc: "State of the node: its UUID and the other members",
+    desc: "State of the node: its UUID, the other members, the names of files, and with S3 some checksums",
   }),
   CASK_NEIGHBORS: v.neighbors({
     default: "",

@@ -1,5 +1,5 @@
 import type { Api, StaleReads } from "../../../src/files/file-version.ts";
-import { Stage } from "../../support/sim/protocol/staged.ts";
+import { Stage } from "../../support/sim/protocol/stage.ts";
 import { BUCKET } from "../../support/sim/protocol/world.ts";
 
 /** A cluster with the file "a". */

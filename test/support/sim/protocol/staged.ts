@@ -1,84 +1,10 @@
-import { openTable } from "../../../../src/files/directory/table.ts";
-import type { ChangesPart } from "../../../../src/peer/directory-protocol.ts";
-import type { Shown } from "../consistency/linearizable.ts";
-import type { NamesNode } from "./names-node.ts";
-import { type Host, type Request, type Sent, World, type WorldOptions } from "./world.ts";
-
-/** A quiet cluster of the nodes 1 to N, and short words for what a schedule does with it. */
-export class Stage {
-  readonly world: World;
-  problem: string | null = null;
-
-  constructor(world: World) {
-    this.world = world;
-  }
-
-  /** All nodes have just had requests, so they hold leases. */
-  static async open(options: WorldOptions): Promise<Stage> {
-    const stage = new Stage(new World(options));
-    await stage.wait(3_000);
-    return stage;
-  }
-
-  readonly wait = (ms: number) => this.world.pass(ms);
-  readonly host = (id: number): Host => this.world.host(id);
-  readonly node = (id: number) => this.host(id).node as NamesNode;
-  readonly get = (id: number, name: string, ms?: number) => this.ask(id, { name }, ms);
-  readonly list = (id: number, name: string, ms?: number) => this.ask(id, { name, isList: true }, ms);
-  readonly put = (id: number, name: string, value: Shown, ms?: number) => this.ask(id, { name, value }, ms);
-  readonly putIf = (id: number, name: string, [expected, value]: [string, Shown], ms?: number) =>
-    this.ask(id, { name, value, expected }, ms);
-
-  /** Without `ms`, it waits for the answer. */
-  private async ask(id: number, request: Request, ms?: number): Promise<Sent> {
-    const sent = this.world.send(this.host(id), request);
-    if (ms === undefined) await this.until(() => sent.answer !== undefined, 30_000);
-    else await this.wait(ms);
-    return sent;
-  }
-
-  readonly until = async (isReached: () => unknown, maxMs = 5_000) => {
-    for (let ms = 0; ms < maxMs && !isReached(); ms += ms < 100 ? 1 : 10) await this.wait(ms < 100 ? 1 : 10);
-  };
-
-  readonly links = (fateOf: World["fateOf"]) => {
-    this.world.fateOf = fateOf;
-  };
-
-  /** "12 13": only these pairs of nodes can talk. */
-  readonly only = (pairs: string) =>
-    this.links((a, b) => (pairs.includes(a + b) || pairs.includes(b + a) ? undefined : "lost"));
-
-  readonly heal = () => this.links(() => undefined);
-
-  readonly wipe = async (id: number) => {
-    this.world.wipe(this.host(id), 0);
-    await this.wait(1);
-  };
-
-  readonly restart = async (id: number, quorum = this.host(id).quorum) => {
-    this.world.stop(this.host(id), 0);
-    this.host(id).quorum = quorum;
-    await this.wait(1);
-  };
-
-  readonly join = () => this.world.start(this.world.add(this.world.options.quorum));
-
-  /** Lets a node end delete markers and forget rows, as far as it may. */
-  readonly purgeOn = async (id: number, ms = 2_500) => {
-    void this.node(id).removal.step(new AbortController().signal);
-    await this.wait(ms);
-  };
-
-  readonly expect = (isTrue: boolean, problem: string) => {
-    if (!isTrue) this.problem ??= problem;
-  };
-}
-
-type Script = readonly [nodes: number, quorum: number, run: (stage: Stage) => Promise<unknown>];
+import { type Script, Stage } from "./stage.ts";
+import { WITH_RETIRED_SERIES } from "./staged-series.ts";
 
 /** Schedules that go wrong without one rule of the protocol, and that random ones rarely hit. */
 export const STAGED = {
+  ...WITH_RETIRED_SERIES,
+
   "a write is ordered behind what a faster clock has written": [
     5,
     2,
@@ -136,61 +62,6 @@ export const STAGED = {
     },
   ],
 
-  "the version vector stays short after many starts, and a new disk gets the rows of retired series": [
-    3,
-    2,
-    async ({ node, restart, wipe, wait, put, get, expect, purgeOn, only, heal }) => {
-      for (let i = 0; i < 70; i++) {
-        await restart(1 + (i % 3));
-        await put(1 + (i % 3), `n${i}`, `v${i}`);
-      }
-      await wait(3_000);
-      const lengths = [1, 2, 3].map((id) => Object.keys(node(id).table.seen()).length);
-      expect(Math.max(...lengths) < 30, `the vectors have ${lengths} entries`);
-      const [first] = node(1).table.answer(node(2).table.seen(), 0);
-      expect(first?.versions.length === 0 && !first.end?.retired, "a current node gets rows of retired series");
-      const ofOlder = {
-        member: "old",
-        seen: node(1).table.expanded(node(1).table.seen()),
-        wallMs: 0,
-        lacksNames: false,
-      };
-      const [long] = await node(1).agreement.exchange.answerFetch(ofOlder);
-      const longCount = Object.keys(long?.end?.seen ?? {}).length;
-      expect(long?.versions.length === 0 && longCount > 70, "version 0.2 gets rows, or a short vector");
-      await wipe(3);
-      await wait(5_000);
-      only("23");
-      for (const i of [0, 35, 69]) expect((await get(3, `n${i}`)).answer === `v${i}`, `node 3 lacks n${i}`);
-      expect(Object.keys(node(3).table.seen()).length < 30, "the new disk has a long vector");
-      heal();
-      await put(1, "n0", null);
-      for (const id of [1, 1, 2, 3, 1, 2, 3]) await purgeOn(id);
-      const [whole] = node(1).table.answer({}, 0);
-      expect(whole?.versions.every(({ name }) => name !== "n0") === true, "a deleted file is never forgotten");
-    },
-  ],
-
-  "a list that is put back from before a retirement loses what was deleted since": [
-    3,
-    2,
-    async ({ world, host, node, restart, wait, put, get, purgeOn }) => {
-      await put(1, "a", "v1");
-      const older = node(3).table.serialize();
-      await put(1, "a", null);
-      for (const id of [1, 1, 2, 3, 1, 2, 3]) await purgeOn(id);
-      for (let i = 0; i < 30; i++) {
-        await restart(1);
-        await put(1, "b", `v${i}`);
-      }
-      await wait(3_000);
-      world.stop(host(3), 0);
-      host(3).disk = older;
-      await wait(5_000);
-      for (const id of [1, 2, 3]) for (const name of ["a", "b"]) await get(id, name);
-    },
-  ],
-
   "two nodes that can't reach each other send their conditions to the third": [
     3,
     2,
@@ -207,52 +78,6 @@ export const STAGED = {
           `conditions wait or fail: ${JSON.stringify(sent)}`,
         );
       }
-    },
-  ],
-
-  "retired rows stay readable when their series goes on with a change that can't be settled": [
-    3,
-    3,
-    async ({ world, host, node, restart, wait, put, get, list, expect }) => {
-      await put(2, "old", "v1");
-      for (let i = 0; i < 40 && Object.keys(node(1).table.seen()).length > i; i++) {
-        await restart(3);
-        await put(3, `n${i}`, "v1");
-        await wait(700);
-      }
-      await get(2, "old");
-      await wait(3_000);
-      world.stop(host(3));
-      await wait(5_000);
-      await put(2, "other", "v1");
-      await wait(3_000);
-      for (const id of [1, 2]) {
-        const answers = [await get(id, "old"), await list(id, "old")].map(({ answer }) => answer);
-        expect(answers.join() === "v1,v1", `node ${id} answers ${answers}`);
-      }
-    },
-  ],
-
-  "a node that has a mark from version 0.2 learns what it stands for": [
-    3,
-    2,
-    async ({ world, host, node, restart, wait, put, expect }) => {
-      for (let i = 0; i < 30; i++) {
-        await restart(2);
-        await put(2, `n${i}`, "v1");
-      }
-      await wait(3_000);
-      const [{ versions, end }] = [...node(1).table.answer({}, 0)] as [Required<ChangesPart>];
-      const older = openTable(":memory:", "older");
-      older.apply(1, versions, { ...end, retired: undefined });
-      const [mark] = Object.keys(end.retired ?? {}) as [string];
-      older.run("INSERT INTO series (name, seen) VALUES (?, 1)", mark);
-      older.markComplete();
-      world.stop(host(3), 0);
-      host(3).disk = older.serialize();
-      await wait(5_000);
-      const [first] = node(3).table.answer(node(1).table.seen(), 0);
-      expect(first?.versions.length === 0, "each answer has all rows of the retired series");
     },
   ],
 
