@@ -29,7 +29,7 @@ export async function plainFetch(
   return {
     ok: response.statusCode < 300,
     status: response.statusCode,
-    headers: { get: (name: string) => response.headers[name] ?? null },
+    headers: { get: (name: string) => response.headers[name] ?? null, has: (name: string) => name in response.headers },
     body: response.body,
     text: () => response.body.text(),
     arrayBuffer: () => response.body.arrayBuffer(),

@@ -1,6 +1,5 @@
 import { constants } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
-import { systemCode } from "../../core/errors.ts";
 import { isPageAligned, releaseBuffer } from "../../core/memory/buffer-pool.ts";
 import { DIRECT_BLOCK_BYTES } from "./direct-io.ts";
 import { writeAll } from "./file-system.ts";
@@ -12,8 +11,8 @@ import { writeAll } from "./file-system.ts";
 export class Appender {
   private readonly path: string;
   private readonly handle: FileHandle;
-  /** Null if the file system refuses direct writes. */
-  private direct: FileHandle | null | undefined;
+  /** Null if the system has no direct writes, or one has failed. File systems refuse them with various errors. */
+  private direct: FileHandle | null | undefined = constants.O_DIRECT === undefined ? null : undefined;
   private position = 0;
 
   constructor(path: string, handle: FileHandle) {
@@ -43,10 +42,9 @@ export class Appender {
     const fits = (chunk: Uint8Array) => isPageAligned(chunk) && chunk.length % DIRECT_BLOCK_BYTES === 0;
     if (this.direct === null || this.position % DIRECT_BLOCK_BYTES !== 0 || !batch.every(fits)) return null;
     try {
-      this.direct ??= await open(this.path, constants.O_WRONLY | (constants.O_DIRECT ?? 0));
+      this.direct ??= await open(this.path, constants.O_WRONLY | constants.O_DIRECT);
       return await this.direct.writev(batch, this.position);
-    } catch (error) {
-      if (systemCode(error) !== "EINVAL") throw error;
+    } catch (_reportedByThePlainWrite) {
       await this.close();
       this.direct = null;
       return null;

@@ -112,6 +112,29 @@ export const STAGED = {
     },
   ],
 
+  "a proposal that arrives after a greater ballot is not chosen": [
+    3,
+    2,
+    async ({ world, links, heal, wait, until, putIf, get }) => {
+      let arrivesMs = 0;
+      world.afterWrite = (_host, call) => {
+        if (call !== "propose" || arrivesMs > 0) return;
+        arrivesMs = world.time.nowMs + 2_800;
+        links((from, to, method) => {
+          if (from === "1" && method === "announce") return arrivesMs;
+          return from === "1" || to === "1" ? "lost" : undefined;
+        });
+      };
+      await putIf(1, "a", ["absent", "v1"], 0);
+      await until(() => arrivesMs > 0);
+      await wait(1_300);
+      await putIf(2, "a", ["absent", "v2"], 2_000);
+      heal();
+      await wait(5_000);
+      await get(3, "a");
+    },
+  ],
+
   "a lease begins when it is asked for": [
     3,
     2,
