@@ -30,7 +30,7 @@ export const ERROR_CODES = {
   },
   NOT_FOUND: { retry: false, meaning: "There is no such blob, file, upload or route." },
   DELETED: { retry: false, meaning: "The blob or file was deleted." },
-  NAME_DELETED: { retry: false, meaning: "A file with this name was deleted. The name can't be used again." },
+  NAME_DELETED: { retry: false, meaning: "A file of Cockatiel's clients was deleted. Its name can't be used again." },
   NOT_CACHED: {
     retry: true,
     meaning: "A build cache could not store the entry. With this status, tools do not repeat the upload.",
