@@ -97,7 +97,8 @@ export class Agreement {
     const rounds = new Rounds({ ...below, settling });
     const elsewhere = new NamesElsewhere(options);
     this.decider = new Decider({ ...below, currency, settling });
-    this.reads = new Reads({ ...below, currency, settling, rounds, elsewhere, staleReads: () => this.staleReads });
+    const modes = { staleReads: () => this.staleReads, isQuorumLow: () => this.isQuorumLow };
+    this.reads = new Reads({ ...below, ...modes, currency, settling, rounds, elsewhere });
     this.majority = new Majority({ ...below, currency });
     this.members = members;
     this.exchange = exchange;

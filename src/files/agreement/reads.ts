@@ -20,6 +20,7 @@ export interface ReadsOptions {
   readonly rounds: Pick<Rounds, "fetchFromAll">;
   readonly elsewhere: Pick<NamesElsewhere, "ask">;
   readonly staleReads: () => StaleReads;
+  readonly isQuorumLow: () => boolean;
   readonly clock: Clock;
 }
 
@@ -99,12 +100,14 @@ export class Reads {
   }
 
   private uncertain<T>(result: T, { stale, names }: ReadOptions<T>, why: string): T {
-    const { staleReads, settling, exchange, clock } = this.options;
+    const { staleReads, isQuorumLow, settling, exchange, clock } = this.options;
     if (names && "name" in names && exchange.incoming.mayBeNewer(names.bucket, names.name)) {
       throw new CaskError("DONT_KNOW", "this node knows of a newer version, but can't write its list of names");
     }
     const mode = staleReads();
-    const isAllowed = mode === "always" || (mode === "auto" && (stale?.api === "other" || settling.isReachable()));
+    // With a higher quorum, a node that reaches enough others again is about to become current.
+    const takesUploads = isQuorumLow() && settling.isReachable();
+    const isAllowed = mode === "always" || (mode === "auto" && (stale?.api === "other" || takesUploads));
     if (!stale || !isAllowed || result === null || result === undefined) throw new CaskError("DONT_KNOW", why);
     this.stale.count++;
     this.stale.lastMs = clock.nowMs();

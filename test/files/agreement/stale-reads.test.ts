@@ -151,3 +151,17 @@ test("another node answers for one whose disk is full, which never serves what i
   await stop(1, 2);
   expect((await get(3, "a")).answer).toBe("DONT_KNOW");
 });
+
+test("with a quorum of 2 of 3, S3 gets no stale answer at the moment at which a node is reached again", async () => {
+  const { node, only, put, get, wait } = await Stage.open({ nodes: 3, quorum: 2, staleReads: "auto" });
+  await put(1, "a", "v1");
+  only("12");
+  await put(1, "a", "v2");
+  await get(3, "a");
+  // as after an answer that came too late for the fetch of this read
+  const link = node(3).agreement.exchange.link("1");
+  const sent = await get(3, "a", 50);
+  Object.assign(link, { answeredMs: node(3).process.nowMs(), failure: undefined });
+  await wait(100);
+  expect(sent).toMatchObject({ answer: "DONT_KNOW" });
+});
