@@ -35,7 +35,7 @@ const SPARE_REPLICAS_WAIT_MS = 250;
 /** The same for nodes that are known to be busy. */
 const BUSY_NODES_WAIT_MS = 20;
 
-/** If too few nodes are alive, a dead one that has answered within this time gets a replica, too. */
+/** If gossip reports too few live nodes, other nodes that have answered within this time get replicas, too. */
 const HEARD_LATELY_MS = 2_000;
 
 export interface ReplicateOptions {
@@ -86,7 +86,7 @@ class Copying {
     if (this.queue.length < this.quorum) this.queue.push(...options.view.nodes.filter(this.isAliveAfterAll));
   }
 
-  /** Only the gossip port may be blocked. */
+  /** Gossip reports a node as dead if its gossip port is blocked, although it still answers HTTP requests. */
   private readonly isAliveAfterAll = ({ live, draining, peer }: ViewNode) =>
     !live && !draining && this.begunMs - (peer.lastHeardMs ?? Number.NEGATIVE_INFINITY) < HEARD_LATELY_MS;
 

@@ -104,7 +104,7 @@ export class Decider {
     const answering = exchange.all.filter((link) => link.hasAnsweredLately);
     const own = { uuid: view.self, answers: exchange.answers };
     const reports = [own, ...answering];
-    // Nodes notice a failed one at different times. If that counted, they would choose different deciders meanwhile.
+    // Connections to a failed node don't count. Nodes notice a failure at different times, and would disagree meanwhile.
     const running = [view.self, ...members.others].filter((uuid) => reports.some(({ answers }) => answers[uuid]));
     const brokenCount = ({ uuid, answers }: Pick<Link, "uuid" | "answers">) =>
       running.filter((other) => answers[other] === false).length +
@@ -168,7 +168,7 @@ export class Decider {
     this.running = undefined;
   }
 
-  /** Another node decides, too. If this one would choose another decider by now, that gets the waiting changes. */
+  /** Called after another node took a greater ballot. Forwards waiting changes if this node should no longer decide. */
   private async giveWay(): Promise<void> {
     const { self } = this.options.view();
     const [first] = this.waiting;

@@ -137,7 +137,7 @@ export class Exchange {
     });
   }
 
-  /** A node that does not know a mark would send all rows for which it stands. */
+  /** Names the retired series too, unless that node knows they are retired. It would send all their rows otherwise. */
   private seenFor(link: Link): Vector {
     const { table } = this.options.directory;
     const seen = table.seen();
@@ -204,7 +204,7 @@ export class Exchange {
     const link = Object.assign(this.note(member, header), { seen });
     if (header && members.knowsSameAs(header) && !(answer?.knowsSame && answer.header?.life === header.life))
       this.onNews();
-    // The connection may work again, which an idle node would not find out.
+    // It reaches this node, so try the other direction again. An idle node would send no request by itself.
     if (link.isSilent) link.fetch.run().catch(() => undefined);
     // It has caught up. It gets leases again if it can also be reached.
     if (link.isLate && covers(seen, directory.table.seen())) link.announce.run().catch(() => undefined);
@@ -241,8 +241,7 @@ export class Exchange {
     if (seen && isProven) await this.storeCarried(announcement, seen);
     if (!seen || !directory.table.has(seen)) await this.fetchFrom(from);
     const own = directory.table.seen();
-    if (seen && !covers(own, seen) && !directory.table.has(seen))
-      throw new CaskError("DONT_KNOW", `${from} no longer has what it announced`);
+    if (seen && !directory.table.has(seen)) throw new CaskError("DONT_KNOW", `${from} no longer has what it announced`);
     if (settingsChanges !== directory.settingsChanges) await this.onSettings();
     await Promise.all([seen && settled.add({ ...seen, ...announcement.settled }), members.saved()]);
     const more = Object.entries(own).filter(([series, number]) => number > (seen?.[series] ?? 0));

@@ -11,7 +11,7 @@ const LEASE_MARGIN = 1.1;
 /** A node that answered within this time probably will again. */
 const LATELY_MS = 1_200;
 
-/** A node that has left a request unanswered for this time may have failed, so it gets no lease and no condition. */
+/** A node that has left a request unanswered for this time may have failed, so it gets no new lease. */
 export const DOUBT_MS = 400;
 
 /** An answer to a fetch, whose rows this node has stored. */
@@ -51,7 +51,7 @@ export class Link {
   failure: string | undefined;
   /** When it last answered any request. */
   answeredMs = Number.NEGATIVE_INFINITY;
-  /** When it got the first request after its last answer. */
+  /** When this node sent it the oldest request that no answer has followed. */
   askedMs: number | undefined;
   /** Which nodes answer it, as it said last. */
   answers: Answers = {};

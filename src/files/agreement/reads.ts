@@ -105,7 +105,7 @@ export class Reads {
       throw new CaskError("DONT_KNOW", "this node knows of a newer version, but can't write its list of names");
     }
     const mode = staleReads();
-    // With a higher quorum, a node that reaches enough others again is about to become current.
+    // With a majority quorum, S3 never gets a stale answer, not even just after the others became reachable again.
     const takesUploads = isQuorumLow() && settling.isReachable();
     const isAllowed = mode === "always" || (mode === "auto" && (stale?.api === "other" || takesUploads));
     if (!stale || !isAllowed || result === null || result === undefined) throw new CaskError("DONT_KNOW", why);

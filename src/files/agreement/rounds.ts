@@ -126,15 +126,15 @@ export class Rounds {
     return true;
   }
 
-  /** The first node does it for all. */
+  /** Only the node with the lowest UUID retires series, and only if all nodes run a version that understands it. */
   private async retireSeries(seen: Vector, stable: Vector): Promise<void> {
     const { directory, exchange, members, settled, view, spareSeriesCount = SPARE_SERIES_COUNT } = this.options;
     settled.shorten();
-    const ended = Object.entries(stable).filter(([series, number]) => number === seen[series]);
-    if (ended.length <= exchange.all.length + 1 + spareSeriesCount) return;
+    const seenByAll = Object.entries(stable).filter(([series, number]) => number === seen[series]);
+    if (seenByAll.length <= exchange.all.length + 1 + spareSeriesCount) return;
     if (!exchange.all.every(({ uuid, answer }) => uuid > view().self && answer?.header?.answers)) return;
     const mark = `${MARK}${members.life}-${++this.retiredCount}`;
-    await directory.write("retire", mark, Object.fromEntries(ended)).catch(() => undefined); // the disk may be full
+    await directory.write("retire", mark, Object.fromEntries(seenByAll)).catch(() => undefined); // the disk may be full
   }
 
   private isFull(turn: number): boolean {

@@ -153,7 +153,7 @@ test("another node answers for one whose disk is full, which never serves what i
 });
 
 test("with a quorum of 2 of 3, S3 gets no stale answer at the moment at which a node is reached again", async () => {
-  const { node, only, put, get, wait } = await Stage.open({ nodes: 3, quorum: 2, staleReads: "auto" });
+  const { world, node, only, put, get, wait } = await Stage.open({ nodes: 3, quorum: 2, staleReads: "auto" });
   await put(1, "a", "v1");
   only("12");
   await put(1, "a", "v2");
@@ -163,5 +163,5 @@ test("with a quorum of 2 of 3, S3 gets no stale answer at the moment at which a 
   const sent = await get(3, "a", 50);
   Object.assign(link, { answeredMs: node(3).process.nowMs(), failure: undefined });
   await wait(100);
-  expect(sent).toMatchObject({ answer: "DONT_KNOW" });
+  expect([world.judge(), sent.answer]).toEqual([null, "DONT_KNOW"]);
 });

@@ -193,7 +193,7 @@ export class World {
     });
   }
 
-  /** Sends the request of a client of S3. A stale answer says so, and is not judged. */
+  /** Sends the request of a client of S3. An answer that says it is stale is judged like any other, unless it is allowed. */
   send({ node, uuid }: Host, request: Request): Sent {
     const sent: Sent = {};
     if (!node) return { answer: "PEER_FAILED" };
@@ -207,7 +207,7 @@ export class World {
     const note = (answer: Shown, isAnswered: boolean) => {
       Object.assign(sent, { answer, ms: this.time.nowMs - begunMs });
       this.say(`${text} -> ${answer}`);
-      if (!isAnswered || sent.isStale) return;
+      if (!isAnswered || (sent.isStale && this.allowsStale)) return;
       const ended = { text: `${text} -> ${answer} until ${this.time.nowMs.toFixed(0)}`, end: ++this.moment };
       if (at < 0) history.push({ kind: "read", value: answer, outcome: "done", begin, ...ended });
       else if (answer === null) history[at] = { ...change, expected: "absent", outcome: "done", ...ended };
@@ -225,6 +225,12 @@ export class World {
       ),
     );
     return sent;
+  }
+
+  /** See docs/consistency.md. */
+  private get allowsStale(): boolean {
+    const hasLowQuorum = this.hosts.some(({ quorum }) => 2 * quorum <= this.hosts.length);
+    return this.options.staleReads === "always" || (this.options.staleReads === "auto" && hasLowQuorum);
   }
 
   /** Returns what is wrong with the answers, or null. */
