@@ -1,6 +1,6 @@
 import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
 import type { Clock } from "../core/async/clock.ts";
-import { type CaskError, hasCode, messageOf } from "../core/errors.ts";
+import { type CaskError, hasCode, messageOf, withAddress } from "../core/errors.ts";
 import type { PutReceipt } from "../peer/peer.ts";
 import type { StagedUpload } from "../replica/staged-upload.ts";
 
@@ -192,7 +192,7 @@ class Copying {
       needed,
       success: copies.length >= needed,
       isNew: copies.every((copy) => copy.outcome === "stored"),
-      failures: this.failures.map(({ node, error }) => `${node.baseUrl}: ${messageOf(error)}`),
+      failures: this.failures.map(({ node, error }) => withAddress(node.baseUrl, messageOf(error))),
       noSpace: this.failures.length > 0 && this.failures.every(({ error }) => hasCode(error, "NO_SPACE")),
     };
   }

@@ -118,3 +118,8 @@ export function systemCode(error: unknown): string | undefined {
 function fieldsOf(error: unknown): { readonly message?: unknown; readonly name?: unknown; readonly code?: unknown } {
   return typeof error === "object" && error !== null ? error : {};
 }
+
+/** Begins a message with the address of a node, unless it does already. */
+export function withAddress(baseUrl: string, message: string): string {
+  return message.startsWith(`${baseUrl}:`) ? message : `${baseUrl}: ${message}`;
+}

@@ -2,7 +2,7 @@ import type { ClusterView } from "../../cluster/cluster-view.ts";
 import type { Clock } from "../../core/async/clock.ts";
 import { untilAny } from "../../core/async/deadlines.ts";
 import { WAIT_MAX_MS } from "../../core/async/request-limit.ts";
-import { CaskError } from "../../core/errors.ts";
+import { CaskError, withAddress } from "../../core/errors.ts";
 import type { Header } from "../../peer/directory-protocol.ts";
 import type { Directory } from "../directory/directory.ts";
 import { PATIENCE_MS } from "./currency.ts";
@@ -149,8 +149,7 @@ export class Settling {
   private reasonsOf(links: readonly Link[]): string[] {
     return links.map(({ uuid, failure }) => {
       const url = `${this.options.view().node(uuid)?.baseUrl}`;
-      if (failure === undefined) return `${url} did not respond in time`;
-      return failure.startsWith(url) ? failure : `${url}: ${failure}`;
+      return failure === undefined ? `${url} did not respond in time` : withAddress(url, failure);
     });
   }
 }
