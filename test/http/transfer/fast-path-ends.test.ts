@@ -54,19 +54,19 @@ async function stalledClient(fastPath: FastPathServer) {
  * Returns a client that reads nothing of a large response, from the fast path or not, and then
  * sends another request.
  */
-async function stalledAndAsking(hasFastPath: boolean, text: string) {
+async function stalledAndAsking(hasFastPath: boolean, requestFor: (server: FastPathServer) => string) {
   const fastPath = await serving({
     hasFastPath,
     stallMs: STALL_MS,
     handler: (req, res) => (req.url === "/small" ? void res.end("small") : fastPath.answer(req, res)),
   });
-  const { key } = pooled(fastPath);
+  const [{ key }, text] = [pooled(fastPath), requestFor(fastPath)];
   const client = await fastPath.activeClient();
   client.socket.pause();
   await fastPath.sendPiece(client, fetchOf(key));
   await until("the response is being sent", async () => fastPath.endOf(client).writableLength > 0);
   await fastPath.sendPiece(client, text);
-  return { fastPath, client, key };
+  return { fastPath, client };
 }
 
 /** Reads one MiB at a time. The operating system reports much less to the server. */
@@ -137,7 +137,7 @@ describe("a client that does not read its response", () => {
     ["with node:http alone", false],
     ["with the fast path", true],
   ])("is disconnected even if it continues to send requests: %s", async (_name, hasFastPath) => {
-    const { client, fastPath } = await stalledAndAsking(hasFastPath, "GET /small HTTP/1.1\r\nhost: x\r\n\r\n");
+    const { client, fastPath } = await stalledAndAsking(hasFastPath, () => "GET /small HTTP/1.1\r\nhost: x\r\n\r\n");
     await until("the client is disconnected", async () => fastPath.endOf(client).destroyed, PATIENCE_MS);
     client.socket.destroy();
   });
@@ -148,8 +148,10 @@ describe("a client that does not read its response", () => {
   ])(
     "is disconnected even if it reads the first of two responses, but not the second: %s",
     async (_name, hasFastPath) => {
-      const { client, fastPath, key } = await stalledAndAsking(hasFastPath, "");
-      await fastPath.sendPiece(client, fetchOf(key));
+      // Linux gives a client that has read fast a receive buffer of up to 32 MiB.
+      const { client, fastPath } = await stalledAndAsking(hasFastPath, (server) => {
+        return fetchOf(pooled(server, 3 * LARGE_BYTES).key);
+      });
       // Reads until the first response is complete, and a little more, which proves it.
       const onData = () => void (client.socket.bytesRead > LARGE_BYTES + 2 ** 20 && client.socket.pause());
       client.socket.on("data", onData).resume();
