@@ -20,6 +20,13 @@ test("only storage, replicas and transfers know pooled buffers", () => {
   ).toEqual([]);
 });
 
+test("only the directory knows how a delete marker is stored", () => {
+  const knowing = sourceFiles("src").filter(({ text }) => /\bHIDDEN\b/.test(text));
+  expect(knowing.map(({ path }) => path).filter((path) => !path.startsWith("src/files/directory/"))).toEqual([
+    "src/files/file-version.ts",
+  ]);
+});
+
 describe("the rules detect", () => {
   const check = (path: string, text: string, ...more: Array<{ path: string; text: string }>) =>
     architectureViolations([{ path, text }, ...more]);
@@ -46,6 +53,14 @@ describe("the rules detect", () => {
       'import { a } from "../s3/a.ts";',
       "higher layer",
     ],
+    [
+      "the network in the directory",
+      "src/files/directory/a.ts",
+      'import { a } from "../agreement/agreement.ts";',
+      "floors",
+    ],
+    ["buckets in the agreement", "src/files/agreement/a.ts", 'import { a } from "../buckets.ts";', "floors"],
+    ["a way around the verbs", "src/files/a.ts", 'import { a } from "./agreement/currency.ts";', "floors"],
     ["a page in the command", "src/cli/a.ts", 'import type { A } from "../http/pages/a.ts";', "only for pages"],
     ["HTML in the backup", "src/backup/b/a.ts", 'import { a } from "../../http/html.ts";', "only for pages"],
     ["a re-export", "src/core/a.ts", 'export { x } from "../http/app.ts";', "higher layer"],

@@ -5,8 +5,8 @@ import { Semaphore } from "../core/async/semaphore.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { formatCount } from "../core/format.ts";
 import { hexOf, type Key } from "../core/key.ts";
-import { HIDDEN } from "../files/directory/schema.ts";
 import type { FilePart } from "../files/file-version.ts";
+import { isMarker } from "../files/file-version.ts";
 import type { BackupLine } from "../http/operators/backup.ts";
 import { pathTo } from "../http/routes.ts";
 import type { KeyTable } from "../storage/key-table.ts";
@@ -181,7 +181,7 @@ class Backup {
 
   private async saveOld(listed: ListedFile, blobs: KeyTable): Promise<SavedOld | null> {
     const [{ id, bucket, name }, version] = [listed, savedVersionOf(listed)];
-    if (listed.sizeBytes === HIDDEN) return { old: { bucket, name }, id, contents: [], version };
+    if (isMarker(listed)) return { old: { bucket, name }, id, contents: [], version };
     const saved = await this.saveFile(listed, blobs, ` (version ${id})`);
     return saved && { old: saved.file, id, contents: saved.contents, version };
   }

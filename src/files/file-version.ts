@@ -83,6 +83,13 @@ export interface FileVersion extends Omit<VersionRecord, "details" | "series" | 
   readonly isStale?: true;
 }
 
+/** Rows have no column for their kind. A delete marker has this size. */
+export const HIDDEN = -1;
+
+export function isMarker({ sizeBytes }: Pick<FileVersion, "sizeBytes">): boolean {
+  return sizeBytes === HIDDEN;
+}
+
 /** CASK_STALE_READS. */
 export type StaleReads = "auto" | "always" | "never";
 

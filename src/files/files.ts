@@ -10,10 +10,11 @@ import { closeOpened, type Opened } from "../replica/opened.ts";
 import { type Agreement, type Decision, type Known, NO_CHANGE, type Preparation } from "./agreement/agreement.ts";
 import { BucketRequests } from "./bucket-requests.ts";
 import type { Buckets } from "./buckets.ts";
+import type { Published } from "./directory/changes.ts";
 import type { Directory } from "./directory/directory.ts";
 import { defaultRetention, isVersioned } from "./directory/history/versioning.ts";
 import type { Listing, SavedVersion } from "./directory/lists.ts";
-import { PURGED_FILES } from "./directory/schema.ts";
+import { liveVersionOf } from "./directory/schema.ts";
 import { Expiry } from "./expiry.ts";
 import { FileContent } from "./file-content.ts";
 import { type ContentObserver, copyOf, FileUpload, type NewFile } from "./file-upload.ts";
@@ -76,6 +77,7 @@ export class Files {
   readonly backups: Backups;
   readonly history: History;
   private readonly options: FilesOptions;
+  private readonly expiry: Expiry;
   private readonly lookup: Lookup;
 
   constructor(options: FilesOptions) {
@@ -86,7 +88,8 @@ export class Files {
     this.history = new History(options);
     this.deletedBlobs = new DeletedBlobs({ ...options, history: this.history });
     this.backups = new Backups(options.directory);
-    this.lookup = new Lookup({ ...options, expiry: new Expiry(options.buckets, options.directory.clock) });
+    this.expiry = new Expiry(options.buckets, options.directory.clock);
+    this.lookup = new Lookup({ ...options, expiry: this.expiry });
   }
 
   /** Rejects as `Put.put` does, and with TOO_FEW_COPIES or PRECONDITION_FAILED. */
@@ -106,8 +109,8 @@ export class Files {
   async write(file: NewFile, body: Upload, signal?: AbortSignal): Promise<StoredFile> {
     const { directory } = this.options;
     let upload: FileUpload | undefined;
-    let [isNew, replicas, wanted] = [false, 0, 0];
-    const copies = await this.publish({
+    let [replicas, wanted] = [0, 0];
+    const { copies, published } = await this.publish({
       needs: typeof file.name === "string" ? "order" : "nothing",
       expected: file.expected,
       meanwhile: async () => {
@@ -115,18 +118,19 @@ export class Files {
         const stored = await this.store(upload, body, signal);
         [replicas, wanted] = [stored.copies.length, stored.wanted];
       },
-      upload: async () => {
-        const { bucket, name, id } = upload as FileUpload;
-        isNew = this.lookup.current(bucket, name) === null;
-        return { bucket, name, id };
-      },
+      upload: async () => upload as FileUpload,
     }).catch(async (error: unknown) => {
       const isRefused = hasCode(error, "PRECONDITION_FAILED");
       if (upload && isRefused) await directory.write("abandon", upload.id).catch(() => undefined);
       throw error;
     });
-    const version = directory.table.version((upload as FileUpload).id);
+    const version = published
+      ? liveVersionOf(published.row, published.changedMs)
+      : directory.table.version((upload as FileUpload).id);
     if (!version) throw new CaskError("DONT_KNOW", "the file was replaced and forgotten while this node was suspended");
+    const isNew = published
+      ? !published.replaced || this.expiry.isOver(published.replaced)
+      : file.expected === "absent";
     return { version: this.lookup.shown(version), isNew, copies, replicas, wanted };
   }
 
@@ -177,18 +181,24 @@ export class Files {
     }
   }
 
-  /** Makes a name show an upload. Returns how many nodes know that. */
-  async publish({ expected, upload, ...preparation }: Publication): Promise<number> {
+  /** Makes a name show an upload. `copies`: the nodes that know it. `published` is null if a decider did it. */
+  async publish({ expected, upload, ...preparation }: Publication) {
     const { directory, agreement } = this.options;
-    if (expected !== undefined)
-      return this.decide(preparation, async (known) => ({ ...(await upload(known)), expected }));
+    let published = null as Published | null;
     const store = async (known: Known) => {
       const { bucket, name, id } = await upload(known);
-      if (await directory.write("publish", id)) return;
+      published = await directory.write("publish", id);
+      if (published) return;
       if (!directory.table.isHidden(bucket, name)) throw new CaskError("INTERNAL", "the upload has ended");
       throw new CaskError("NAME_DELETED", "a file with this name was deleted meanwhile; upload it under another name");
     };
-    return agreement.write({ ...preparation, store });
+    const copies = await (expected === undefined
+      ? agreement.write({ ...preparation, store })
+      : this.decide(preparation, async (known) => {
+          const { bucket, name, id } = await upload(known);
+          return { bucket, name, id, expected };
+        }));
+    return { copies, published };
   }
 
   /** With versioning, clients learn what the row has become, so this node must have it. */
@@ -256,10 +266,6 @@ export class Files {
   /** Returns what all names show at one moment, in their order. Rejects with DONT_KNOW if some may be missing. */
   listAll(withOld = false): Promise<Iterable<SavedVersion>> {
     return this.options.agreement.read(() => this.options.directory.allShown(withOld));
-  }
-
-  endedBlobs(): Iterable<Key[]> {
-    return this.options.directory.table.endedBlobs();
   }
 
   /** See `Lookup`. */
@@ -349,13 +355,6 @@ export class Files {
       );
     };
     await agreement.write({ needs: facts.acl === "private" ? "current" : "order", store });
-  }
-
-  /** Lets all nodes remove the bytes of the files that are deleted now. Resolves with how many know it. */
-  purgeDeleted(): Promise<number> {
-    const { directory, agreement, onRemoval } = this.options;
-    const store = () => directory.add(SYSTEM_BUCKET, PURGED_FILES).then(onRemoval);
-    return agreement.write({ needs: "order", store });
   }
 
   /** Needs no quorum: a backup matters most while nodes are down. Resolves with how many nodes know it. */

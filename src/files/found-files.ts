@@ -47,7 +47,7 @@ export interface ScanOptions {
 
 export interface FoundFilesOptions extends Services {
   readonly directory: Directory;
-  readonly agreement: Pick<Agreement, "write" | "fetchFromAll">;
+  readonly agreement: Pick<Agreement, "write" | "hear">;
   readonly backend: Pick<Inventory, "get" | "keys" | "ready" | "count">;
   readonly rate: Pick<RateLimit, "take">;
   readonly foreground: Pick<ForegroundLoad, "yieldTo">;
@@ -84,7 +84,7 @@ export class FoundFiles {
   async askAll(signal: AbortSignal): Promise<void> {
     const { agreement, clock } = this.options;
     for (let asked = 1; ; asked++) {
-      const silent = await agreement.fetchFromAll();
+      const silent = await agreement.hear("all");
       if (silent.length === 0) return;
       if (asked === ASK_COUNT) {
         const names = silent.join(", ");

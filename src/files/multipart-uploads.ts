@@ -11,7 +11,7 @@ import type { Directory } from "./directory/directory.ts";
 import { NEVER_SHOWN, partPrefix, UNFINISHED } from "./directory/schema.ts";
 import type { ContentObserver, NewFile } from "./file-upload.ts";
 import { etagOf, type FileDetails, type FilePart, type FileVersion, type Lock, SYSTEM_BUCKET } from "./file-version.ts";
-import type { Files } from "./files.ts";
+import type { Files, Publication } from "./files.ts";
 import { checkBucket, checkName } from "./names.ts";
 
 export const PARTS_MAX_COUNT = 10_000;
@@ -61,7 +61,7 @@ export interface Completion {
   /** For a file from a backup. Default: computed from the parts, and now. */
   readonly restored?: Pick<FileDetails, "etag" | "modifiedMs">;
   /** Default: that of `Files`. */
-  readonly publish?: Files["publish"] | undefined;
+  readonly publish?: ((publication: Publication) => Promise<unknown>) | undefined;
 }
 
 export interface MultipartUploadsOptions {

@@ -32,10 +32,7 @@ const BATCH_COUNT = 1_000;
 export interface RemovalOptions {
   readonly directory: Directory;
   readonly buckets: Buckets;
-  readonly agreement: Pick<
-    Agreement,
-    "isComplete" | "isCurrent" | "write" | "fetchFromAll" | "majority" | "finishDecisions" | "stable" | "nodesWith"
-  >;
+  readonly agreement: Pick<Agreement, "isComplete" | "hear" | "write" | "finishDecisions" | "stable" | "nodesWith">;
   readonly view: () => ClusterView;
   /** Deletes this node's replica of a blob, if it has one. */
   readonly removeReplica: (key: Key) => Promise<void>;
@@ -66,11 +63,11 @@ export class Removal {
   async step(signal: AbortSignal): Promise<StepResult> {
     const { directory, agreement, keepMs, purgeAfterMs = PURGE_AFTER_MS } = this.options;
     // An older list may name blobs that are allowed again.
-    this.hasCaughtUp ||= agreement.isComplete && (await agreement.isCurrent());
+    this.hasCaughtUp ||= agreement.isComplete && (await agreement.hear("quorum")).length === 0;
     if (!this.hasCaughtUp) return { afterMs: CATCH_UP_RETRY_MS };
     await this.removeReplicas(directory.table.deletedByKey(), signal);
     // A majority must say that a rule of a bucket is still in force.
-    const mayEnd = this.isFirst() && (await agreement.majority.fetch());
+    const mayEnd = this.isFirst() && (await agreement.hear("majority")).length === 0;
     this.reportClock();
     const nowMs = directory.clock.certainMs();
     if (nowMs === null) return "idle";
@@ -86,7 +83,7 @@ export class Removal {
   private async endFiles(nowMs: number): Promise<number> {
     const { directory, agreement, buckets } = this.options;
     // An upload may have completed on a node that does not respond. To end it here would delete the file.
-    const hasAll = (await agreement.fetchFromAll()).length === 0;
+    const hasAll = (await agreement.hear("all")).length === 0;
     await agreement.finishDecisions();
     const isCurrent = hasAll && !directory.table.hasOpenProposal();
     const ended = directory.table.ended(nowMs, isCurrent ? nowMs - ABANDONED_AFTER_MS : 0, BATCH_COUNT);
@@ -126,7 +123,7 @@ export class Removal {
     const keptMs = nowMs - Math.min(keepMs, ...buckets.ownKeepMs().values());
     const purgedMs = this.purgedMs();
     // Other nodes may know of a running backup, and may have completed an upload just before they saw its end.
-    if (directory.table.hasEnded(Math.max(keptMs, purgedMs))) await agreement.fetchFromAll();
+    if (directory.table.hasEnded(Math.max(keptMs, purgedMs))) await agreement.hear("all");
     const heldMs = new Backups(directory).heldSinceMs();
     const untilMs = (periodMs: number) => Math.min(nowMs - periodMs, heldMs);
     const byBucket = new Map([...buckets.ownKeepMs()].map(([bucket, periodMs]) => [bucket, untilMs(periodMs)]));

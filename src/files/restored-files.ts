@@ -3,7 +3,7 @@ import { markerOf } from "./directory/changes.ts";
 import type { Placement } from "./directory/history/placing.ts";
 import { type ContentObserver, FileUpload, observed } from "./file-upload.ts";
 import type { FileDetails, FileVersion, Lock } from "./file-version.ts";
-import type { Files } from "./files.ts";
+import type { Files, Publication } from "./files.ts";
 import type { Reservation } from "./history/restored-versions.ts";
 import type { MultipartUploads } from "./multipart-uploads.ts";
 
@@ -138,8 +138,8 @@ async function restoreParts(
 }
 
 /** An old version does not inherit the ACL of the current one. */
-function publisherAt(placement: Placement, { acl }: RestoredFile, { history: { restored } }: Files): Files["publish"] {
-  return ({ upload }) =>
+function publisherAt(placement: Placement, { acl }: RestoredFile, { history: { restored } }: Files) {
+  return ({ upload }: Publication) =>
     restored.publish(placement, async (known) => {
       const { id, bucket, name, expiresMs, sizeBytes, details } = restored.finished((await upload(known)).id);
       return { id, bucket, name, expiresMs, sizeBytes, details: JSON.stringify({ ...details, acl }) };

@@ -44,7 +44,7 @@ export function directoryConformance(open: () => Promise<Directory>): void {
     const version = newVersion(directory.newId(), "docs", "a");
     await directory.write("begin", version);
     expect(await directory.write("abandon", version.id)).toBe(true);
-    expect(await directory.write("publish", version.id)).toBe(false);
+    expect(await directory.write("publish", version.id)).toBeNull();
     expect(directory.table.find("docs", "a")).toBeNull();
   });
 
@@ -74,7 +74,7 @@ export function directoryConformance(open: () => Promise<Directory>): void {
     await directory.write("begin", version);
     await directory.write("publish", version.id);
     await new Promise((resolve) => setTimeout(resolve, 2)); // of two changes, the later one wins
-    expect(await other.write("hide", "docs", "a", other.newId())).toBe(0);
+    await other.write("hide", "docs", "a", other.newId());
     await other.apply(later(directory.changes(other.table.seen())));
     expect(other.table.find("docs", "a")).toBeNull();
     expect(other.table.list("docs", { delimiter: "/", limit: 9 })).toMatchObject({ files: [], folders: [] });
@@ -122,10 +122,10 @@ export function directoryConformance(open: () => Promise<Directory>): void {
     const version = newVersion(directory.newId(), "docs", "a", { sizeBytes: -2, details: details(9_000) });
     await directory.write("begin", version);
     await other.apply(later(directory.changes(other.table.seen())));
-    expect(await other.write("publish", version.id)).toBe(false);
+    expect(await other.write("publish", version.id)).toBeNull();
     await directory.write("finish", version.id, { sizeBytes: 7, expiresMs: null, details: details(1_000) });
     await other.apply(later(directory.changes(other.table.seen())));
-    expect(await other.write("publish", version.id)).toBe(true);
+    expect(await other.write("publish", version.id)).toMatchObject({ row: { id: version.id } });
     expect(other.table.find("docs", "a")?.sizeBytes).toBe(7);
     await other.close();
   });

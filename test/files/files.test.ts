@@ -30,7 +30,8 @@ describe("the steps of a change", () => {
     const clock = { newMs: jest.fn().mockReturnValue(1), certainMs: () => 1 };
     const directory = {
       ...steps.slow({ add: null }),
-      write: (name: string, ...args: unknown[]) => steps.take(name, args, true),
+      write: (name: string, ...args: unknown[]) =>
+        steps.take(name, args, name === "publish" ? { row: { ...VERSION, details: "{}" } } : true),
       newId: () => "1",
       find: jest.fn().mockReturnValue(null),
       table,
@@ -64,7 +65,7 @@ describe("the steps of a change", () => {
   it.each<[string, (files: Files) => Promise<unknown>, string]>([
     ["deleteBlob", (files) => files.deletedBlobs.add(KEY), "catchUp add onRemoval spread"],
     ["allowBlob", (files) => files.deletedBlobs.allow(KEY), "catchUp hide spread"],
-    ["purgeDeleted", (files) => files.purgeDeleted(), "catchUp add onRemoval spread"],
+    ["purgeDeleted", (files) => files.history.purgeDeleted(), "catchUp add onRemoval spread"],
     ["setFacts", (files) => setFacts(files), "catchUp setFacts spread"],
     ["setBucket", (files) => files.bucketRequests.set("docs", { ttlSeconds: null }), "catchUp endAll set spread"],
     ["removeBucket", (files) => files.bucketRequests.remove("docs"), "catchUp endAll remove spread"],

@@ -10,40 +10,40 @@ const { signal } = new AbortController();
 /** `silent`: the members that do not respond, for each time that all are asked. */
 function setUp(silent: string[][], { keyCount = 0 } = {}) {
   const clock = new ManualClock();
-  const fetchFromAll = jest.fn(async () => silent.shift() ?? []);
+  const hear = jest.fn(async () => silent.shift() ?? []);
   const keys = async function* () {
     for (let i = 0; i < keyCount; i++) yield `key ${i}`;
   };
   const found = new FoundFiles({
-    agreement: { fetchFromAll, write: async () => undefined },
+    agreement: { hear, write: async () => undefined },
     backend: { keys, get: async () => null, ready: true, count: keyCount },
     rate: { take: async () => undefined },
     foreground: { yieldTo: async () => undefined },
     clock,
     log: silentLogger(),
   } as never);
-  return { clock, fetchFromAll, found };
+  return { clock, hear, found };
 }
 
 test("members that do not respond are asked again every second", async () => {
-  const { clock, fetchFromAll, found } = setUp([["b"], ["b"]]);
+  const { clock, hear, found } = setUp([["b"], ["b"]]);
   const asked = found.askAll(signal);
   await clock.advance(1_999);
-  expect(fetchFromAll).toHaveBeenCalledTimes(2);
+  expect(hear).toHaveBeenCalledTimes(2);
   await clock.advance(1);
   await asked;
-  expect(fetchFromAll).toHaveBeenCalledTimes(3);
+  expect(hear).toHaveBeenCalledTimes(3);
 });
 
 test("no file is without a name while a member does not respond", async () => {
-  const { clock, fetchFromAll, found } = setUp(Array.from({ length: 9 }, () => ["b", "c"]));
+  const { clock, hear, found } = setUp(Array.from({ length: 9 }, () => ["b", "c"]));
   const asked = expect(found.askAll(signal)).rejects.toMatchObject({
     code: "DONT_KNOW",
     message: expect.stringContaining("b, c did not respond"),
   });
   await clock.advance(4_000);
   await asked;
-  expect(fetchFromAll).toHaveBeenCalledTimes(5);
+  expect(hear).toHaveBeenCalledTimes(5);
 });
 
 test("all replicas are read, and the progress is reported", async () => {
@@ -87,7 +87,7 @@ describe("the footers of replicas", () => {
         rate: steps.slow({ take: null }),
         foreground: steps.slow({ yieldTo: null }),
         directory: { ...steps.slow({ write: true }), table: { version: () => null }, isDeleted: () => false },
-        agreement: { write: () => steps.take("acknowledged", []), ...steps.slow({ fetchFromAll: [] }) },
+        agreement: { write: () => steps.take("acknowledged", []), ...steps.slow({ hear: [] }) },
         backend: { keys: () => streamOf(...blobs.keys()), get, ready: true, count: blobs.length },
       }),
     );
@@ -97,7 +97,7 @@ describe("the footers of replicas", () => {
   test("are read at a limited rate, a long one twice, and restored after all members were asked", async () => {
     const { steps, log, close, found } = withBlobs(footer("a", { metadata: { a: "x".repeat(4_096) } }));
     expect(await steps.of(() => listOf(found.scan({ restore: true, bucket: null }, signal)))).toBe(
-      "yieldTo take take fetchFromAll write acknowledged",
+      "yieldTo take take hear write acknowledged",
     );
     expect([steps.args["yieldTo"], steps.args["take"], close.mock.calls.length]).toEqual([
       [signal],
@@ -124,13 +124,13 @@ describe("the footers of replicas", () => {
 
   test("are checked again after a minute if a name is lost, or may be", async () => {
     const { steps, found } = withBlobs(footer("a"));
-    steps.answer("fetchFromAll", ["b"]);
+    steps.answer("hear", ["b"]);
     expect([await found.check(signal), found.lastCheck, steps.args["sleep"]]).toEqual([
       { afterMs: 60_000 },
       { found: 0, of: 0 },
       [1_000, signal],
     ]);
-    steps.answer("fetchFromAll", []);
+    steps.answer("hear", []);
     expect([await found.check(signal), found.lastCheck, steps.args["write"]]).toEqual([
       { afterMs: 60_000 },
       { found: 1, of: 1 },

@@ -6,7 +6,7 @@ import { type BucketSettings, Buckets } from "../../src/files/buckets.ts";
 import { CacheFiles } from "../../src/files/cache-files.ts";
 import { Directory } from "../../src/files/directory/directory.ts";
 import { UNFINISHED } from "../../src/files/directory/schema.ts";
-import type { TableCall } from "../../src/files/directory/thread.ts";
+import type { TableCall } from "../../src/files/directory/writer/thread.ts";
 import { endExpired } from "../../src/files/expiry.ts";
 import type { FileVersion } from "../../src/files/file-version.ts";
 import { Files } from "../../src/files/files.ts";
@@ -29,6 +29,7 @@ const [NOW_MS, DAY_MS] = [1e12, 86_400_000];
 const NAME = { bucket: "docs", name: "a" };
 const DETAILS = { parts: [{ key: KEY, sizeBytes: 1, blobBytes: 1 }], sha1: "ab", modifiedMs: 5, metadata: {} };
 const FILE = stub<FileVersion>({ ...NAME, id: "id", state: "live", expiresMs: null, sizeBytes: 1, details: DETAILS });
+const PUBLISHED = { row: { ...FILE, details: JSON.stringify(DETAILS) } };
 const NOTHING = { files: [], folders: [], next: null, last: "" };
 const failure = (code: ErrorCode) => new CaskError(code, "as the test wants");
 const returning = (value: unknown) => jest.fn((..._args: unknown[]) => value);
@@ -59,7 +60,7 @@ function setUp() {
     allShown: () => [],
     isDeleted: returning(false),
     clock: { wallMs: () => NOW_MS, certainMs: () => NOW_MS, newMs: returning(NOW_MS), isOwnWrong: false },
-    write: (name: string, ...args: unknown[]) => steps.take(name, args, true),
+    write: (name: string, ...args: unknown[]) => steps.take(name, args, name === "publish" ? PUBLISHED : true),
     ...steps.slow({ add: null }),
   };
   const buckets = {
@@ -101,7 +102,7 @@ describe("files", () => {
   test.each<[string, (files: Files) => Promise<unknown>, string]>([
     ["deleting a blob", (files) => files.deletedBlobs.add(KEY), "catchUp add onRemoval spread"],
     ["allowing a blob", (files) => files.deletedBlobs.allow(KEY), "catchUp hide spread"],
-    ["a purge", (files) => files.purgeDeleted(), "catchUp add onRemoval spread"],
+    ["a purge", (files) => files.history.purgeDeleted(), "catchUp add onRemoval spread"],
     ["new facts", (files) => files.setFacts(async () => FILE, { acl: "private" }), "catchUp setFacts spread"],
     [
       "the end of a ttl",
@@ -351,7 +352,7 @@ describe("removal", () => {
     const { steps, step, table } = removing();
     table.deletedByKey.mockReturnValue([KEY]);
     table.deletedBlobs.mockReturnValue([KEY]);
-    const rest = "fetchFromAll endHidden fetchFromAll beginRemoval removeReplica endRemoval purge";
+    const rest = "all endHidden all beginRemoval removeReplica endRemoval purge";
     expect(await step()).toBe(`catchUp removeReplica majority removeReplica ${rest}`);
     expect(await step()).toBe(`removeReplica majority ${rest}`);
     expect(steps.args).toMatchObject({

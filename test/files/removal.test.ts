@@ -31,14 +31,14 @@ it("keeps a file whose upload looks abandoned to a node that missed its end", as
   const { clock, network, directories, agreements, removal } = await openPair();
   const id = directories.b.newId();
   await directories.b.write("begin", { id, ...upload });
-  await agreements.a.fetchFromAll();
+  await agreements.a.hear("all");
   network.apart = "b";
   await directories.b.write("publish", id);
   await clock.advance(TWO_DAYS_MS);
   await removal.step(signal);
   network.apart = "";
-  await agreements.a.fetchFromAll();
-  await agreements.b.fetchFromAll();
+  await agreements.a.hear("all");
+  await agreements.b.hear("all");
   expect(directories.b.table.find("docs", "a")?.id).toBe(id);
   expect(directories.a.table.find("docs", "a")?.id).toBe(id);
 });
@@ -60,7 +60,7 @@ it("reports a blob that was deleted on another node when this node knows that", 
   const pair = await openPair();
   pair.network.onRemoval = onRemoval;
   await pair.directories.b.add("", `blobs/${key}`);
-  await pair.agreements.a.fetchFromAll();
+  await pair.agreements.a.hear("all");
   expect(known).toEqual([[key]]);
 });
 
@@ -96,7 +96,7 @@ it("removes the bytes of deleted files when an operator purges them, but not tho
     await directories.b.write("remove", "docs", "a");
   };
   const step = async () => {
-    await agreements.a.fetchFromAll();
+    await agreements.a.hear("all");
     await removal.step(signal);
     return removed;
   };
@@ -153,7 +153,7 @@ it("removes nothing after its start before it has heard what the others have cha
   const { clock, network, directories, agreements, removal } = await openPair(async (key) => void removed.push(key));
   const key = `sha1:${"1".repeat(40)}`;
   await directories.a.add("", `blobs/${key}`);
-  await agreements.b.fetchFromAll();
+  await agreements.b.hear("all");
   network.apart = "b";
   await directories.b.write("remove", "", `blobs/${key}`); // it is allowed again
   await clock.advance(5_000);
@@ -184,7 +184,7 @@ it("ends no file while too few nodes respond to say which rules are in force", a
   const id = a.newId();
   await a.write("begin", { id, ...upload, expiresMs: clock.wallMs() - 1_000 });
   await a.write("publish", id);
-  jest.spyOn(agreements.a.majority, "fetch").mockResolvedValueOnce(false);
+  jest.spyOn(agreements.a, "hear").mockResolvedValueOnce([]).mockResolvedValueOnce(["b"]); // the quorum, then a majority
   await removal.step(signal);
   expect(a.table.version(id)?.state).toBe("live");
   await removal.step(signal);
@@ -250,7 +250,7 @@ describe("a step of the removal", () => {
   it("abandons uploads after a day, and forgets versions a day after their bytes", async () => {
     const { steps, table, step } = setUp();
     expect(await step()).toBe(
-      "catchUp removeReplica majority removeReplica fetchFromAll endAll endHidden shrink spread fetchFromAll beginRemoval endRemoval purge",
+      "catchUp removeReplica majority removeReplica all endAll endHidden shrink spread all beginRemoval endRemoval purge",
     );
     expect([table.ended.mock.lastCall, table.expired.mock.lastCall]).toEqual([
       [NOW_MS, NOW_MS - DAY_MS, 1_000],
@@ -294,7 +294,7 @@ describe("a step of the removal", () => {
     steps.answer("catchUp", ["b"], []);
     expect([await step(), steps.result]).toEqual(["catchUp", { afterMs: 1_000 }]);
     await step();
-    expect(await step()).toBe("removeReplica fetchFromAll beginRemoval endRemoval purge");
+    expect(await step()).toBe("removeReplica all beginRemoval endRemoval purge");
   });
 
   it.each([

@@ -38,6 +38,7 @@ export function untilAny(
   events: readonly Promise<unknown>[],
   isDone: () => boolean,
 ): Promise<boolean> {
+  if (events.length === 0) return Promise.resolve(isDone());
   return new Promise((resolve) => {
     let open = events.length;
     let cancel: (() => void) | undefined = clock.timer(ms, () => check(true));
@@ -51,7 +52,7 @@ export function untilAny(
     };
     const ended = () => check(--open === 0);
     for (const event of events) event.then(ended, ended);
-    check(open === 0);
+    check(false);
   });
 }
 

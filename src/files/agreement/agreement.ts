@@ -1,14 +1,13 @@
-import type { ClusterView, ViewNode } from "../../cluster/cluster-view.ts";
+import type { ViewNode } from "../../cluster/cluster-view.ts";
 import { CaskError } from "../../core/errors.ts";
 import { type ConditionalChange, covers, type Vector } from "../../peer/directory-protocol.ts";
 import type { Directory } from "../directory/directory.ts";
 import type { Listing } from "../directory/lists.ts";
 import type { StaleReads } from "../file-version.ts";
-import { Currency, PATIENCE_MS } from "./currency.ts";
+import { Currency, type Heard, PATIENCE_MS } from "./currency.ts";
 import { Decider, type DeciderOptions } from "./decider.ts";
 import { Exchange } from "./exchange.ts";
 import type { IncomingOptions } from "./incoming-changes.ts";
-import { Majority } from "./majority.ts";
 import { Members, type MembersOptions } from "./members.ts";
 import { NamesElsewhere, type Question } from "./names-elsewhere.ts";
 import { type Query, type ReadOptions, Reads } from "./reads.ts";
@@ -25,7 +24,6 @@ export interface AgreementOptions
     Pick<DeciderOptions, "conditionOf">,
     Pick<RoundsOptions, "spareSeriesCount"> {
   readonly directory: Directory;
-  readonly view: () => ClusterView;
   readonly staleReads: StaleReads;
 }
 
@@ -67,11 +65,10 @@ export interface Decision extends Pick<Preparation, "meanwhile"> {
  */
 export const NO_CHANGE: Write = { needs: "nothing" };
 
-/** The three verbs by which requests use the list of names. Only they decide which nodes are asked. */
+/** The three verbs by which requests use the list of names, and `hear`. They decide which nodes are asked. */
 export class Agreement {
   /** CASK_STALE_READS, which may change. */
   staleReads: StaleReads;
-  readonly majority: Majority;
   /** These three are for the node's routes and workers. */
   readonly exchange: Exchange;
   readonly decider: Decider;
@@ -97,9 +94,7 @@ export class Agreement {
     const rounds = new Rounds({ ...below, settling });
     const elsewhere = new NamesElsewhere(options);
     this.decider = new Decider({ ...below, currency, settling });
-    const modes = { staleReads: () => this.staleReads, isQuorumLow: () => this.isQuorumLow };
-    this.reads = new Reads({ ...below, ...modes, currency, settling, rounds, elsewhere });
-    this.majority = new Majority({ ...below, currency });
+    this.reads = new Reads({ ...below, currency, settling, elsewhere, staleReads: () => this.staleReads });
     this.members = members;
     this.exchange = exchange;
     this.currency = currency;
@@ -146,15 +141,15 @@ export class Agreement {
     // A change needs the settings of its bucket, and the time.
     this.started ??= currency.become();
     await this.started;
-    await exchange.incoming.afterLongAnswers(() => rounds.fetchFromAll());
+    await exchange.incoming.afterLongAnswers(() => currency.hear("all"));
     const knowsTime = () => directory.clock.newMs() !== null;
-    if (!knowsTime() && !this.isQuorumLow) await exchange.fetchUntil(knowsTime, currency.patienceMs);
+    if (!knowsTime() && !this.members.isQuorumLow) await exchange.fetchUntil(knowsTime, currency.patienceMs);
     const ask = async () => (needs === "nothing" && this.staleReads !== "never" ? [] : currency.become());
     const begunMs = clock.nowMs();
     const [silent] = await Promise.all([ask(), meanwhile?.()]);
     const isLong = meanwhile && clock.nowMs() > begunMs + PATIENCE_MS;
     if (silent.length === 0 && !isLong) return { silent };
-    await exchange.incoming.afterLongAnswers(() => rounds.fetchFromAll());
+    await exchange.incoming.afterLongAnswers(() => currency.hear("all"));
     return { silent: await ask() };
   }
 
@@ -162,25 +157,17 @@ export class Agreement {
     const isStrict = this.staleReads === "never";
     if (isStrict && !this.members.isComplete)
       throw new CaskError("DONT_KNOW", "this node lacks names: use another one");
-    if (silent.length === 0 || (needs === "order" && this.isQuorumLow && !isStrict)) return;
+    if (silent.length === 0 || (needs === "order" && this.members.isQuorumLow && !isStrict)) return;
     const why = "nothing was changed, because these nodes did not respond, and may know of other changes";
     throw new CaskError("DONT_KNOW", `${why}: ${silent.join(", ")}`);
   }
 
-  /** Two changes may then have no node in common. */
-  private get isQuorumLow(): boolean {
-    const { members } = this;
-    return !members.areKnown || 2 * members.leastQuorum <= Math.max(members.count, members.nodes.length + 1);
-  }
-
-  /** For workers and operators: fetches the changes of all nodes. Resolves with those that did not answer. */
-  fetchFromAll(): Promise<readonly string[]> {
-    return this.rounds.fetchFromAll();
-  }
-
-  /** For workers. Like `read`, but the node does not begin to renew leases. */
-  async isCurrent(): Promise<boolean> {
-    return (await this.currency.become()).length === 0;
+  /**
+   * For workers and access keys: fetches until enough nodes have answered, and resolves with none. Otherwise it
+   * resolves with the silent ones. Unlike the verbs, it does not make the node renew leases.
+   */
+  hear(whom: Exclude<Heard, "deciding">): Promise<readonly string[]> {
+    return whom === "quorum" ? this.currency.become() : this.currency.hear(whom);
   }
 
   /** Finishes what a decider that failed has left. Until then, no delete marker ends. */
@@ -198,6 +185,17 @@ export class Agreement {
   /** False also while this node knows of changes that it has not stored. */
   get isReady(): boolean {
     return this.reads.isReady;
+  }
+
+  /** Whether `hear("keys")` would have succeeded within this time. */
+  hasHeardKeysWithin(ms: number): boolean {
+    const sinceMs = this.options.clock.nowMs() - ms;
+    return this.currency.lacking("keys", ({ answer }) => answer !== undefined && answer.askedMs > sinceMs).length === 0;
+  }
+
+  /** Whether gossip says that more than half of the nodes run. */
+  get areMostLive(): boolean {
+    return this.members.areMostLive;
   }
 
   /** Whether this node knows of a change of this name that it has not stored. Default: of any name. */

@@ -1,9 +1,6 @@
-import type { ClusterView } from "../../cluster/cluster-view.ts";
-import type { Clock } from "../../core/async/clock.ts";
 import { SharedRun } from "../../core/async/shared-run.ts";
-import type { Exchange } from "./exchange.ts";
+import type { Exchange, ExchangeOptions } from "./exchange.ts";
 import type { Link } from "./link.ts";
-import type { Members } from "./members.ts";
 
 /** Time for a member to send its changes before it counts as silent. */
 export const PATIENCE_MS = 2_000;
@@ -14,12 +11,20 @@ const CUT_OFF_PATIENCE_MS = 100;
 /** After this time without a request, it waits as long as before. */
 const CUT_OFF_MS = 60_000;
 
-export interface CurrencyOptions {
+export interface CurrencyOptions extends ExchangeOptions {
   readonly exchange: Exchange;
-  readonly members: Members;
-  readonly view: () => ClusterView;
-  readonly clock: Clock;
 }
+
+/**
+ * Who must answer a fetch.
+ *
+ * - `quorum`: so many that one of them has each settled change.
+ * - `majority`: more than half of the members.
+ * - `deciding`: both of these.
+ * - `keys`: so many that one of them has each change that was written with the quorum `majority` (decision 098).
+ * - `all`: all nodes, also candidates.
+ */
+export type Heard = "quorum" | "majority" | "deciding" | "keys" | "all";
 
 /** Whether a node has answered in the way that the caller needs. */
 type HasAnswered = (link: Link) => boolean;
@@ -47,7 +52,7 @@ export class Currency {
   /** True if the last attempt failed, and too few members have answered since. */
   get isCutOff(): boolean {
     if (this.options.clock.nowMs() > this.failedMs + CUT_OFF_MS) return false;
-    if (this.lacking((link) => link.hasAnsweredLately).length > 0) return true;
+    if (this.lacking("quorum", (link) => link.hasAnsweredLately).length > 0) return true;
     this.failedMs = Number.NEGATIVE_INFINITY;
     return false;
   }
@@ -62,21 +67,21 @@ export class Currency {
   }
 
   private async fetchFromEnough(): Promise<readonly string[]> {
-    const silent = await this.fetch();
+    const silent = await this.hear("quorum");
     this.failedMs = silent.length > 0 ? this.options.clock.nowMs() : Number.NEGATIVE_INFINITY;
     return silent;
   }
 
-  /** Like `become`, but no lease counts. `isMajority`: more than half of the members must answer, too. */
-  async fetch(isMajority = false, counts: HasAnswered = () => true): Promise<readonly string[]> {
+  /** Fetches from all nodes until enough have answered. No lease counts. Resolves as `lacking` does. */
+  async hear(whom: Heard, counts: HasAnswered = () => true): Promise<readonly string[]> {
     const { exchange, clock, members } = this.options;
-    const { patienceMs } = this;
-    let silent: readonly string[] = [];
+    let silent = this.lacking(whom, () => false);
+    if (silent.length === 0) return silent;
     const isDone = (turn: number) => {
-      const quorum = Math.min(members.leastQuorum, isMajority ? members.count - members.majority + 1 : Infinity);
-      silent = this.lacking((link) => (link.answer?.turn ?? 0) >= turn && counts(link), quorum);
+      silent = this.lacking(whom, (link) => (link.answer?.turn ?? 0) >= turn && counts(link));
       return silent.length === 0;
     };
+    const patienceMs = whom === "quorum" || whom === "deciding" ? this.patienceMs : PATIENCE_MS;
     const [begunMs, nodesCount] = [clock.nowMs(), members.nodes.length];
     if (await exchange.fetchUntil(isDone, patienceMs)) return [];
     // After a suspension of this node, time is up before it reads what the others have sent.
@@ -86,18 +91,24 @@ export class Currency {
   }
 
   /**
-   * Returns the members that are silent, unless they are too few to have settled a change among themselves. An
-   * incomplete member counts as silent, also this one. If all nodes have answered, nobody knows more.
+   * Returns the nodes that are silent, or none if enough have answered. An incomplete member counts as silent, also
+   * this one. But if all nodes have answered, nobody knows more.
    */
-  lacking(hasAnswered: HasAnswered, quorum = this.options.members.leastQuorum): string[] {
+  lacking(whom: Heard, hasAnswered: HasAnswered): string[] {
     const { members, exchange, view } = this.options;
     if (!members.areKnown) return ["the other members, which this node has not met yet"];
-    const links = members.others.map((uuid) => exchange.link(uuid));
+    const links = whom === "all" ? [] : members.others.map((uuid) => exchange.link(uuid));
     const silent = links.filter((link) => !hasAnswered(link) || !link.answer?.isComplete);
     const ownCount = Number(!members.isComplete && members.isListed);
     const knowsMembers = members.isComplete || silent.length < links.length;
-    if (knowsMembers && silent.length + ownCount < quorum) return [];
+    if (knowsMembers && silent.length + ownCount < this.tooManySilent(whom)) return [];
     const unanswered = [...new Set([...links, ...exchange.all])].filter((link) => !hasAnswered(link));
     return unanswered.map(({ uuid }) => view().node(uuid)?.baseUrl ?? `the removed node ${uuid}`);
+  }
+
+  private tooManySilent(whom: Heard): number {
+    const { count, majority, leastQuorum: quorum } = this.options.members;
+    const half = count - majority + 1;
+    return { quorum, majority: half, deciding: Math.min(quorum, half), keys: Math.max(quorum, majority), all: 0 }[whom];
   }
 }

@@ -1,19 +1,13 @@
-import type { ClusterView, ViewNode } from "../../cluster/cluster-view.ts";
-import type { Clock } from "../../core/async/clock.ts";
+import type { ViewNode } from "../../cluster/cluster-view.ts";
 import { untilAny } from "../../core/async/deadlines.ts";
 import { WAIT_MAX_MS, withinLimit } from "../../core/async/request-limit.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import { keyOfBytes } from "../../core/key.ts";
-import type { Random } from "../../core/random.ts";
 import type { Ballot, ConditionalChange } from "../../peer/directory-protocol.ts";
 import type { Condition, Verdict } from "../directory/decisions.ts";
-import type { Directory } from "../directory/directory.ts";
 import type { Names } from "../directory/vectors.ts";
-import { type Currency, PATIENCE_MS } from "./currency.ts";
-import type { Exchange } from "./exchange.ts";
+import { type Currency, type CurrencyOptions, PATIENCE_MS } from "./currency.ts";
 import { DOUBT_MS, type Link } from "./link.ts";
-import type { Members } from "./members.ts";
-import type { Settled } from "./settled.ts";
 import type { Settling } from "./settling.ts";
 
 /** Changes that share one proposal, and those that may wait for the next ones. */
@@ -22,18 +16,11 @@ const [BATCH_MAX_COUNT, WAITING_MAX_COUNT] = [200, 10_000];
 /** The longest pause after another node has taken a greater ballot. It doubles each time, up to the second value. */
 const [PAUSE_MS, PAUSE_MAX_MS] = [100, 800];
 
-export interface DeciderOptions {
-  readonly directory: Directory;
-  readonly exchange: Exchange;
-  readonly members: Members;
+export interface DeciderOptions extends CurrencyOptions {
   readonly currency: Currency;
   readonly settling: Settling;
-  readonly settled: Settled;
   /** Adds what the thread that writes can't know. */
   readonly conditionOf: (change: ConditionalChange) => Condition;
-  readonly view: () => ClusterView;
-  readonly clock: Clock;
-  readonly random: Random;
 }
 
 type Place = Pick<ConditionalChange, "bucket" | "name">;
@@ -228,7 +215,7 @@ export class Decider {
     if (!isPlain && !members.isComplete) throw new CaskError("DONT_KNOW", "this node lacks names: use another one");
     await settling.assertReachable(isPlain ? "majority" : "ballot");
     const ballot = isPlain ? null : await members.takeBallot();
-    const silent = await currency.fetch(true, ({ answer }) => isPlain || answer?.header?.isSaved === true);
+    const silent = await currency.hear("deciding", ({ answer }) => isPlain || answer?.header?.isSaved === true);
     if (silent.length > 0) {
       throw new CaskError("DONT_KNOW", `too few nodes respond to decide; these do not: ${silent.join(", ")}`);
     }

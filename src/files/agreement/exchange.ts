@@ -1,4 +1,3 @@
-import type { ClusterView } from "../../cluster/cluster-view.ts";
 import { untilAny } from "../../core/async/deadlines.ts";
 import { withinLimit } from "../../core/async/request-limit.ts";
 import { SharedRun } from "../../core/async/shared-run.ts";
@@ -20,7 +19,7 @@ import type { Directory } from "../directory/directory.ts";
 import { marksIn } from "../directory/vectors.ts";
 import { IncomingChanges, type IncomingOptions, LONG_ANSWER_PARTS_COUNT } from "./incoming-changes.ts";
 import { Link } from "./link.ts";
-import type { Members } from "./members.ts";
+import type { Members, MembersOptions } from "./members.ts";
 import type { Settled } from "./settled.ts";
 
 /** An announcement carries rows with at most so many characters. Other nodes limit the size of requests. */
@@ -29,11 +28,10 @@ const CARRIED_MAX_CHARS = 40_000;
 /** A node that stops waits so long for the others to take its leases back. */
 const LEAVE_WAIT_MS = 300;
 
-export interface ExchangeOptions extends IncomingOptions {
+export interface ExchangeOptions extends IncomingOptions, MembersOptions {
   readonly directory: Directory;
   readonly members: Members;
   readonly settled: Settled;
-  readonly view: () => ClusterView;
 }
 
 /** The two messages between nodes, from both sides: a node fetches the rows that it lacks, or announces its own. */

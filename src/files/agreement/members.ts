@@ -104,6 +104,16 @@ export class Members {
     return this.isComplete ? joined || this.others.length > 0 : joined && nodes.length >= leastReplicas;
   }
 
+  /** Whether gossip says that more than half of the nodes run. */
+  get areMostLive(): boolean {
+    return this.areKnown && 2 * (this.nodes.filter(({ live }) => live).length + 1) > this.nodes.length + 1;
+  }
+
+  /** Two changes may then have no node in common. */
+  get isQuorumLow(): boolean {
+    return !this.areKnown || 2 * this.leastQuorum <= Math.max(this.count, this.nodes.length + 1);
+  }
+
   /** Members that may run a version before 0.3. They know neither leases nor ballots. */
   get older(): string[] {
     const { older } = this.state;

@@ -1,27 +1,16 @@
-import type { Clock } from "../../core/async/clock.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Listing } from "../directory/lists.ts";
 import type { Names } from "../directory/vectors.ts";
 import type { Api, StaleReads } from "../file-version.ts";
-import type { Currency } from "./currency.ts";
-import type { Exchange } from "./exchange.ts";
-import type { Members } from "./members.ts";
+import type { Currency, CurrencyOptions } from "./currency.ts";
 import type { NamesElsewhere, Question } from "./names-elsewhere.ts";
-import type { Rounds } from "./rounds.ts";
-import type { Settled } from "./settled.ts";
 import type { Settling } from "./settling.ts";
 
-export interface ReadsOptions {
-  readonly exchange: Exchange;
-  readonly members: Members;
+export interface ReadsOptions extends CurrencyOptions {
   readonly currency: Currency;
   readonly settling: Settling;
-  readonly settled: Settled;
-  readonly rounds: Pick<Rounds, "fetchFromAll">;
   readonly elsewhere: Pick<NamesElsewhere, "ask">;
   readonly staleReads: () => StaleReads;
-  readonly isQuorumLow: () => boolean;
-  readonly clock: Clock;
 }
 
 /** Reads the list of this node. */
@@ -79,9 +68,9 @@ export class Reads {
 
   /** Right after its start, a node knows no live ones that could answer for it. */
   private async askOrWait(question: Question): Promise<Listing | null> {
-    const { elsewhere, exchange, rounds } = this.options;
+    const { elsewhere, exchange, currency } = this.options;
     const ask = () => elsewhere.ask(question);
-    return (await ask()) ?? exchange.incoming.afterLongAnswers(() => rounds.fetchFromAll(), ask);
+    return (await ask()) ?? exchange.incoming.afterLongAnswers(() => currency.hear("all"), ask);
   }
 
   /** Otherwise a later read through another node could show what was there before. Returns why that fails, or null. */
@@ -100,13 +89,13 @@ export class Reads {
   }
 
   private uncertain<T>(result: T, { stale, names }: ReadOptions<T>, why: string): T {
-    const { staleReads, isQuorumLow, settling, exchange, clock } = this.options;
+    const { staleReads, members, settling, exchange, clock } = this.options;
     if (names && "name" in names && exchange.incoming.mayBeNewer(names.bucket, names.name)) {
       throw new CaskError("DONT_KNOW", "this node knows of a newer version, but can't write its list of names");
     }
     const mode = staleReads();
     // With a majority quorum, S3 never gets a stale answer, not even just after the others became reachable again.
-    const takesUploads = isQuorumLow() && settling.isReachable();
+    const takesUploads = members.isQuorumLow && settling.isReachable();
     const isAllowed = mode === "always" || (mode === "auto" && (stale?.api === "other" || takesUploads));
     if (!stale || !isAllowed || result === null || result === undefined) throw new CaskError("DONT_KNOW", why);
     this.stale.count++;

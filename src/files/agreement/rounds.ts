@@ -1,14 +1,9 @@
-import type { ClusterView } from "../../cluster/cluster-view.ts";
-import type { Clock } from "../../core/async/clock.ts";
 import type { StepResult } from "../../core/async/worker.ts";
 import type { Vector } from "../../peer/directory-protocol.ts";
-import type { Directory } from "../directory/directory.ts";
 import { MARK } from "../directory/vectors.ts";
-import { PATIENCE_MS } from "./currency.ts";
-import type { Exchange } from "./exchange.ts";
+import type { CurrencyOptions } from "./currency.ts";
 import type { Link } from "./link.ts";
-import type { Members, RoundStart } from "./members.ts";
-import type { Settled } from "./settled.ts";
+import type { RoundStart } from "./members.ts";
 import type { Settling } from "./settling.ts";
 
 /** Rounds renew the leases. */
@@ -32,16 +27,10 @@ const COMPLETING_ROUNDS_COUNT = 3;
 /** Series are retired when the version vector has so many more entries than there are nodes. */
 const SPARE_SERIES_COUNT = 20;
 
-export interface RoundsOptions {
+export interface RoundsOptions extends CurrencyOptions {
   /** Default: SPARE_SERIES_COUNT. */
   readonly spareSeriesCount?: number | undefined;
-  readonly directory: Directory;
-  readonly exchange: Exchange;
-  readonly members: Members;
-  readonly settled: Settled;
   readonly settling: Pick<Settling, "spread" | "count">;
-  readonly view: () => ClusterView;
-  readonly clock: Clock;
 }
 
 /** Fetches from all nodes while there is a reason. A round is *full* when all have answered. */
@@ -80,7 +69,11 @@ export class Rounds {
       const live = members.nodes.filter((node) => node.live);
       const node = live[this.idleCount++ % live.length];
       this.askedMs = begunMs;
-      if (node) exchange.link(node.uuid).fetch.run().catch(ignore);
+      if (node)
+        exchange
+          .link(node.uuid)
+          .fetch.run()
+          .catch(() => undefined); // gossip finds out about dead nodes
     }
     return { afterMs: Math.max(0, begunMs + ROUND_EVERY_MS - clock.nowMs()) };
   }
@@ -143,18 +136,6 @@ export class Rounds {
     return members.areKnown && exchange.all.every(counts);
   }
 
-  /** Fetches from all nodes. Resolves with those that did not answer. */
-  async fetchFromAll(): Promise<readonly string[]> {
-    const { exchange, members, view } = this.options;
-    let silent: string[] = [];
-    await exchange.fetchUntil((turn) => {
-      const links = exchange.all.filter(({ answer }) => (answer?.turn ?? 0) < turn);
-      silent = links.map(({ uuid }) => view().node(uuid)?.baseUrl as string);
-      return silent.length === 0;
-    }, PATIENCE_MS);
-    return members.areKnown ? silent : [...silent, "the neighbors"];
-  }
-
   /**
    * Returns the changes that all nodes had when they last answered. This node has stored those answers, so it also
    * has all that any node did without knowing these changes.
@@ -168,9 +149,4 @@ export class Rounds {
       own.map(([series, number]) => [series, Math.min(number, ...answers.map((seen) => seen[series] ?? 0))]),
     );
   }
-}
-
-/** Gossip finds out about dead nodes. */
-function ignore(): void {
-  return;
 }

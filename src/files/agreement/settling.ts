@@ -1,28 +1,16 @@
-import type { ClusterView } from "../../cluster/cluster-view.ts";
-import type { Clock } from "../../core/async/clock.ts";
 import { untilAny } from "../../core/async/deadlines.ts";
 import { WAIT_MAX_MS } from "../../core/async/request-limit.ts";
 import { CaskError, withAddress } from "../../core/errors.ts";
 import type { Header } from "../../peer/directory-protocol.ts";
-import type { Directory } from "../directory/directory.ts";
-import { PATIENCE_MS } from "./currency.ts";
-import type { Exchange } from "./exchange.ts";
+import { type CurrencyOptions, PATIENCE_MS } from "./currency.ts";
 import type { Link } from "./link.ts";
-import type { Members } from "./members.ts";
-import type { Settled } from "./settled.ts";
 
 /** A change is acknowledged when it is settled, and the other nodes had this time. */
 const OTHERS_WAIT_MS = 1_000;
 
-export interface SettlingOptions {
-  readonly directory: Directory;
-  readonly exchange: Exchange;
-  readonly members: Members;
-  readonly settled: Settled;
+export interface SettlingOptions extends CurrencyOptions {
   /** CASK_STALE_READS=never. */
   readonly isStrict: () => boolean;
-  readonly view: () => ClusterView;
-  readonly clock: Clock;
 }
 
 /**
@@ -83,8 +71,9 @@ export class Settling {
   /** Returns how many nodes have the rows. Rejects with TOO_FEW_COPIES; they may then be settled later. */
   async settle(copies: Copies): Promise<number> {
     const { directory, exchange, settled, clock } = this.options;
+    if (exchange.all.length === 0 && this.areEnough([], copies)) return 1;
     const leases = exchange.all.map((link) => ({ link, endMs: link.givenUntilMs }));
-    const seen = leases.length > 0 ? directory.table.seen() : {}; // all rows of a single node count as settled
+    const seen = directory.table.seen();
     const { confirmed, until, untilPolite } = this.announce();
     const isEnough = () => this.areEnough([...confirmed.keys()], copies, confirmed);
     if (copies === "quorum" || copies === "majority") await untilPolite();

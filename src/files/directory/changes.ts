@@ -1,20 +1,26 @@
 /** Changes that begin on this node. */
 import { hash } from "node:crypto";
-import { type FileDetails, type FileFacts, SYSTEM_BUCKET } from "../file-version.ts";
+import {
+  type FileDetails,
+  type FileFacts,
+  type FileVersion,
+  HIDDEN,
+  isMarker,
+  SYSTEM_BUCKET,
+} from "../file-version.ts";
 import { arrange, greatestKept, isOfHistory } from "./history/arranging.ts";
 import { fixedFor, isVersioned, versioningOf } from "./history/versioning.ts";
-import { after, knownDeletion, version } from "./lists.ts";
+import { after, knownDeletion, lastVersions, version } from "./lists.ts";
+import { put, update } from "./rows.ts";
 import {
   COUNTED,
   GONE,
-  HIDDEN,
   IS_UNPROTECTED,
   KEPT,
   KEPT_TOTALS,
   LAST_USE,
   LIVE,
   LIVE_OR_KEPT,
-  MERGE,
   NAMED,
   NEVER_SHOWN,
   type NewVersion,
@@ -25,7 +31,6 @@ import {
 } from "./schema.ts";
 import type { Row, SqliteFile } from "./sqlite-file.ts";
 import {
-  columnsOf,
   compareOrders,
   idAt,
   isIntact,
@@ -36,7 +41,6 @@ import {
   stamped,
   withTimes,
 } from "./stamp.ts";
-import { nextChange } from "./vectors.ts";
 
 /** Changes that share one transaction. */
 const BATCH_COUNT = 1_000;
@@ -47,26 +51,32 @@ export function note(db: SqliteFile, version: NewVersion): void {
 }
 
 /** Notes an upload, so that its bytes are removed if it does not complete. */
-export function begin(db: SqliteFile, { id, bucket, name, expiresMs, sizeBytes, details }: NewVersion): void {
-  db.run(MERGE, id, bucket, name, OPEN, db.changedMs, expiresMs, sizeBytes, details, ...nextChange(db));
+export function begin(db: SqliteFile, version: NewVersion): void {
+  put(db, version, OPEN);
+}
+
+export interface Published {
+  readonly row: NewVersion;
+  readonly changedMs: number;
+  /** The file that the name showed before, without its parts. */
+  readonly replaced: FileVersion | undefined;
 }
 
 /**
  * Makes an upload what its name shows. Without versioning, all other versions that this node knows are gone.
- * Returns false if the upload is unknown or has ended.
+ * Returns null if the upload is unknown or has ended.
  */
-export function publish(db: SqliteFile, id: string): boolean {
+export function publish(db: SqliteFile, id: string): Published | null {
   const upload = publishable(db, id);
-  if (!upload) return false;
+  if (!upload) return null;
   const { bucket, name } = upload;
-  const shownMs = Math.max(db.nowMs, lastShownMs(db, bucket, name) + 1); // clocks may be wrong
-  const fixed = fixedFor(db, upload);
-  if (!fixed.isVersioned) remove(db, bucket, name);
-  const set = "state = ?, changed_ms = ?, details = ?, series = ?, number = ?";
-  const values = [LIVE, db.changedMs, stamped(columnsOf(upload), shownMs, fixed), ...nextChange(db)];
-  db.run(`UPDATE versions SET ${set} WHERE id = ?`, ...values, id);
-  keepLatest(db, bucket, name);
-  return true;
+  const [earlier, fixed] = [lastVersions(db, bucket, name), fixedFor(db, upload)];
+  const details = stamped(upload, Math.max(db.nowMs, latestMs(earlier) + 1), fixed); // clocks may be wrong
+  if (earlier.length > 0 && !fixed.isVersioned) remove(db, bucket, name);
+  update(db, id, { state: LIVE, details });
+  if (earlier.length > 0 || isOfHistory(details)) keepLatest(db, bucket, name);
+  const replaced = earlier.find((each) => each.isShown && !isMarker(each));
+  return { row: { ...upload, details }, changedMs: db.changedMs, replaced };
 }
 
 /** Returns an upload that is complete and has not ended, or null. */
@@ -79,9 +89,9 @@ export function publishable(db: SqliteFile, id: string): NewVersion | null {
 }
 
 /** Publishes a row that has its order already. */
-export function show(db: SqliteFile, { id, bucket, name, expiresMs, sizeBytes, details }: NewVersion): void {
-  db.run(MERGE, id, bucket, name, LIVE, db.changedMs, expiresMs, sizeBytes, details, ...nextChange(db));
-  keepLatest(db, bucket, name);
+export function show(db: SqliteFile, row: NewVersion): void {
+  put(db, row, LIVE);
+  keepLatest(db, row.bucket, row.name);
 }
 
 /** Where names are used once, an upload that did not know of a deletion is never shown. */
@@ -92,12 +102,11 @@ function mayShow(db: SqliteFile, bucket: string, name: string, row: Row): boolea
 
 /** Returns when the name began to show its latest version, which may have ended. */
 export function lastShownMs(db: SqliteFile, bucket: string, name: string): number {
-  const ended = `state = ${GONE} AND removed = 0 AND size >= ${HIDDEN} AND bucket = ? AND name = ? ORDER BY id DESC LIMIT 1`;
-  const rows = [NAMED, ended].flatMap((which) =>
-    db.all(`SELECT id, details FROM versions WHERE ${which}`, bucket, name),
-  );
-  const kept = greatestKept(db, bucket, name);
-  return Math.max(0, ...rows.concat(kept ?? []).map((row) => shownMsOf(publishedIn(row))));
+  return latestMs(lastVersions(db, bucket, name));
+}
+
+function latestMs(versions: readonly FileVersion[]): number {
+  return Math.max(0, ...versions.map(shownMsOf));
 }
 
 /**
@@ -109,21 +118,14 @@ export function restore(db: SqliteFile, found: NewVersion): boolean {
   if (version(db, id)) return false;
   begin(db, found);
   if (isOfHistory(found.details) || hasHistory(db, bucket, name)) {
-    advance(db, id, { from: OPEN, to: LIVE });
+    update(db, id, { state: LIVE });
     arrange(db, bucket, name);
     return version(db, id)?.state === "live";
   }
-  if ((latestId(db, bucket, name) ?? "") > id) return !advance(db, id, { from: OPEN, to: GONE });
-  remove(db, bucket, name);
-  return advance(db, id, { from: OPEN, to: LIVE }); // without a stamp, it stays older than unknown versions
-}
-
-/** Returns the greatest id that the name has shown, as far as the bytes are still kept. */
-function latestId(db: SqliteFile, bucket: string, name: string): string | null {
-  const states = [`state = ${LIVE}`, `state = ${GONE} AND removed = 0 AND size >= ${HIDDEN}`];
-  const select = states.map((state) => `SELECT id FROM versions WHERE ${state} AND bucket = ? AND name = ?`);
-  const row = db.get(`SELECT max(id) AS id FROM (${select.join(" UNION ALL ")})`, bucket, name, bucket, name);
-  return (row?.["id"] ?? null) as string | null;
+  const isLatest = lastVersions(db, bucket, name).every((other) => other.id < id);
+  if (isLatest) remove(db, bucket, name);
+  update(db, id, { state: isLatest ? LIVE : GONE }); // without a stamp, it stays older than unknown versions
+  return isLatest;
 }
 
 /** Ends the live versions of a name, except protected ones. Returns how many. */
@@ -134,13 +136,11 @@ export function remove(db: SqliteFile, bucket: string, name: string): number {
 
 /**
  * Publishes a delete marker. It hides the versions before it that this node does not know. Without versioning,
- * it ends when all members have seen it. Returns how many versions of the name were live.
+ * it ends when all members have seen it.
  */
-export function hide(db: SqliteFile, bucket: string, name: string, id: string): number {
-  const count = db.all(`SELECT id FROM versions WHERE ${NAMED}`, bucket, name).length;
+export function hide(db: SqliteFile, bucket: string, name: string, id: string): void {
   begin(db, markerOf({ id, bucket, name }));
   publish(db, id);
-  return count;
 }
 
 export function markerOf({ id, bucket, name }: Pick<NewVersion, "id" | "bucket" | "name">): NewVersion {
@@ -171,7 +171,7 @@ export function expire(db: SqliteFile, id: string): void {
     (version(db, marker.id)?.details.shownMs ?? 0) + 1,
   );
   const fixed = { order: [ms, tie, step + 1], isVersioned: versioned };
-  show(db, { ...marker, details: stamped(columnsOf(marker), shownMs, fixed) });
+  show(db, { ...marker, details: stamped(marker, shownMs, fixed) });
 }
 
 function hasHistory(db: SqliteFile, bucket: string, name: string, live = liveRows(db, bucket, name)): boolean {
@@ -213,10 +213,7 @@ export function setFacts(db: SqliteFile, id: string, facts: FileFacts): boolean 
 function describe(db: SqliteFile, id: string, factsOf: (details: FileDetails) => Partial<FileDetails>): boolean {
   const row = db.get(`SELECT * FROM versions WHERE id = ? AND ${LIVE_OR_KEPT}`, id);
   if (!row || !isIntact(row)) return false; // a new checksum would hide the damage
-  const details = restamped(row, factsOf(JSON.parse(row["details"] as string)));
-  const set = "details = ?, series = ?, number = ?";
-  db.run(`UPDATE versions SET ${set} WHERE id = ?`, details, ...nextChange(db), id);
-  return true;
+  return update(db, id, { details: restamped(row, factsOf(JSON.parse(row["details"] as string))) });
 }
 
 /**
@@ -257,9 +254,7 @@ export function finish(
   id: string,
   { sizeBytes, expiresMs, details }: Pick<NewVersion, "sizeBytes" | "expiresMs" | "details">,
 ): boolean {
-  const set = "size = ?, expires_ms = ?, details = ?, changed_ms = ?, series = ?, number = ?";
-  const sql = `UPDATE versions SET ${set} WHERE id = ? AND state = ${OPEN}`;
-  return db.run(sql, sizeBytes, expiresMs, details, db.changedMs, ...nextChange(db), id).changes === 1;
+  return update(db, id, { state: OPEN, size: sizeBytes, expires_ms: expiresMs, details }, `state = ${OPEN}`);
 }
 
 /**
@@ -277,18 +272,10 @@ export function endParts(db: SqliteFile, uploadId: string): boolean {
 
 /** Returns false if the version is not live or open, or if only a decision may end it. */
 export function end(db: SqliteFile, id: string): boolean {
-  return advance(db, id, { from: LIVE, to: GONE }) || abandon(db, id);
+  return update(db, id, { state: GONE }, `state = ${LIVE} AND ${IS_UNPROTECTED}`) || abandon(db, id);
 }
 
 /** Marks an upload as gone that was not published. */
 export function abandon(db: SqliteFile, id: string): boolean {
-  if (!advance(db, id, { from: OPEN, to: GONE })) return false;
-  db.run(`UPDATE versions SET size = ${NEVER_SHOWN} WHERE id = ?`, id);
-  return true;
-}
-
-function advance(db: SqliteFile, id: string, { from, to }: { from: number; to: number }): boolean {
-  const isAllowed = from === LIVE ? IS_UNPROTECTED : "TRUE";
-  const sql = `UPDATE versions SET state = ?, changed_ms = ?, series = ?, number = ? WHERE id = ? AND state = ? AND ${isAllowed}`;
-  return db.run(sql, to, db.changedMs, ...nextChange(db), id, from).changes === 1;
+  return update(db, id, { state: GONE, size: NEVER_SHOWN }, `state = ${OPEN}`);
 }

@@ -1,15 +1,16 @@
 /** Evaluates conditions and keeps the proposal, in the transaction that stores the result. */
-import { type Ballot, compareBallots, type VersionChange, type VersionRecord } from "../../peer/directory-protocol.ts";
-import { etagOf, type FileVersion, isExpired, type Rule, SYSTEM_BUCKET } from "../file-version.ts";
+import { type Ballot, compareBallots, type VersionChange } from "../../peer/directory-protocol.ts";
+import { etagOf, type FileVersion, isExpired, isMarker, type Rule, SYSTEM_BUCKET } from "../file-version.ts";
 import { lastShownMs, markerOf, publishable, show } from "./changes.ts";
 import { amend, amended } from "./history/amendments.ts";
-import { greatestKept } from "./history/arranging.ts";
+import { topOf } from "./history/arranging.ts";
 import { fixedFor } from "./history/versioning.ts";
-import { top, version } from "./lists.ts";
-import { HIDDEN, LIVE, type NewVersion, versionOf } from "./schema.ts";
+import { version } from "./lists.ts";
+import { put, update } from "./rows.ts";
+import { LIVE, liveVersionOf, type NewVersion } from "./schema.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
-import { columnsOf, type Order, orderOf, shownMsOf, stamped } from "./stamp.ts";
-import { nextChange } from "./vectors.ts";
+import { type Order, orderOf, shownMsOf, stamped } from "./stamp.ts";
+import type { Change } from "./vectors.ts";
 
 /** The one row that holds the proposal. Nodes keep the greatest of its contents. */
 export const PROPOSAL_ID = "00000000000070726f706f73616c0000";
@@ -96,16 +97,16 @@ export function propose(db: SqliteFile, conditions: readonly Condition[], ballot
     const { id, bucket, name, ofVersion, expiredMs } = condition;
     const place = `${bucket}/${name}`;
     if (chars > PROPOSAL_MAX_CHARS || mustWait(condition, conditions.slice(0, verdicts.length))) break;
+    const examined = () => shown.get(place) ?? shownBy(topOf(db, bucket, name));
     const isTaken = rows.some((row) => row.id === id);
     const result = ofVersion
       ? amended(db, id, ofVersion, expiredMs)
-      : evaluate(db, condition, { examined: shown.get(place) ?? shownBy(topOf(db, bucket, name)), isTaken, ballot });
+      : (refusalOf(condition, examined()) ?? (isTaken ? "ended" : rowFor(db, condition, examined(), ballot)));
     verdicts.push(isRow(result) ? "done" : result);
     if (!isRow(result)) continue;
     (ofVersion ? changed : rows).push(result);
     chars += result.details.length;
-    if (!ofVersion)
-      shown.set(place, shownBy({ ...result, state: "live", changedMs: 0, details: JSON.parse(result.details) }));
+    if (!ofVersion) shown.set(place, shownBy(liveVersionOf(result, db.nowMs)));
   }
   const changes = { rows, ...(changed.length > 0 && { amended: changed }) };
   if (!ballot) carryOut(db, changes);
@@ -129,21 +130,6 @@ function mustWait(condition: Condition, earlier: readonly Condition[]): boolean 
   });
 }
 
-function evaluate(
-  db: SqliteFile,
-  condition: Condition,
-  { examined, isTaken, ballot }: { examined: Shown; isTaken: boolean; ballot: Ballot | null },
-): Verdict | NewVersion {
-  return refusalOf(condition, examined) ?? (isTaken ? "ended" : rowFor(db, condition, examined, ballot));
-}
-
-/** The greatest row of a name, which may be a delete marker. */
-function topOf(db: SqliteFile, bucket: string, name: string): FileVersion | null {
-  const live = top(db, bucket, name);
-  const kept = live ? undefined : greatestKept(db, bucket, name);
-  return kept ? versionOf(kept) : live;
-}
-
 function carryOut(db: SqliteFile, { rows, amended: changed = [] }: Pick<Proposal, "rows" | "amended">): void {
   for (const row of rows) show(db, row);
   for (const row of changed) amend(db, row);
@@ -157,7 +143,7 @@ function rowFor(db: SqliteFile, condition: Condition, examined: Shown, ballot: B
   const [ms, tie, step] = examined.order;
   const order = ballot ? ([ms, tie, step + 1] as const) : undefined;
   const shownMs = Math.max(db.nowMs, examined.shownMs + 1, lastShownMs(db, bucket, name) + 1);
-  return { ...row, details: stamped(columnsOf(row), shownMs, { order, ...fixedFor(db, row) }) };
+  return { ...row, details: stamped(row, shownMs, { order, ...fixedFor(db, row) }) };
 }
 
 /** Proposes the rows of the open proposal with another ballot. They may have been chosen already. */
@@ -179,28 +165,17 @@ export function choose(db: SqliteFile, ballot: Ballot | null): boolean {
   return true;
 }
 
-/** Whether the proposal of another node replaces that of this one. */
-export function isProposalReplacedBy(db: SqliteFile, { details }: Pick<VersionRecord, "details">): boolean {
-  return isGreater(JSON.parse(JSON.parse(details).metadata.proposal), proposalIn(db));
+/** Stores the row of a proposal, if that is greater than the one that this node has. Returns whether it is. */
+export function mergeProposal(db: SqliteFile, row: NewVersion, change?: Change): boolean {
+  const [own, { details }] = [proposalIn(db), row];
+  if (!isGreater(JSON.parse(JSON.parse(details).metadata.proposal), own)) return false;
+  return own ? update(db, row.id, { details }, "TRUE", change) : put(db, row, LIVE, change);
 }
 
 function storeProposal(db: SqliteFile, proposal: Proposal): void {
-  if (!isGreater(proposal, proposalIn(db))) return;
   const details = JSON.stringify({ parts: [], modifiedMs: 0, metadata: { proposal: JSON.stringify(proposal) } });
   const row = { id: PROPOSAL_ID, bucket: SYSTEM_BUCKET, name: "proposal", expiresMs: null, sizeBytes: 0, details };
-  replace(db, { ...row, details: stamped(columnsOf(row), db.nowMs) });
-}
-
-/** Gives a live row another content. */
-export function replace(
-  db: SqliteFile,
-  { id, bucket, name, expiresMs, sizeBytes, details }: NewVersion,
-  change = nextChange(db),
-): void {
-  const sql = `INSERT INTO versions (id, bucket, name, state, changed_ms, expires_ms, size, details, series, number)
-    VALUES (?, ?, ?, ${LIVE}, ?, ?, ?, ?, ?, ?)
-    ON CONFLICT DO UPDATE SET details = excluded.details, series = excluded.series, number = excluded.number`;
-  db.run(sql, id, bucket, name, db.changedMs, expiresMs, sizeBytes, details, ...change);
+  mergeProposal(db, { ...row, details: stamped(row, db.nowMs) });
 }
 
 function isGreater(a: Proposal, b: Proposal | undefined): boolean {
@@ -214,7 +189,7 @@ function isRow(result: Verdict | NewVersion): result is NewVersion {
 /** A name without a row is behind all that was deleted and forgotten, and before all that may still arrive. */
 function shownBy(top: FileVersion | null): Shown {
   if (!top) return { file: null, order: [0, "", 0], shownMs: 0 };
-  return { file: top.sizeBytes === HIDDEN ? null : top, order: orderOf(top), shownMs: shownMsOf(top) };
+  return { file: isMarker(top) ? null : top, order: orderOf(top), shownMs: shownMsOf(top) };
 }
 
 /** Returns undefined if the condition holds. */

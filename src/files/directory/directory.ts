@@ -10,11 +10,11 @@ import { type FileDetails, type FileVersion, SYSTEM_BUCKET } from "../file-versi
 import { ClusterClock } from "./cluster-clock.ts";
 import { PROPOSAL_ID } from "./decisions.ts";
 import type { SavedVersion } from "./lists.ts";
-import { RecentNames } from "./recent-names.ts";
 import { PARTS } from "./schema.ts";
 import { ID_TIME_CHARS, idAt } from "./stamp.ts";
 import { type DirectoryTable, openTable, type WriteName } from "./table.ts";
-import { callTable, DirectoryThread, LateWriter, type TableWriter } from "./thread.ts";
+import { RecentNames } from "./writer/recent-names.ts";
+import { callTable, DirectoryThread, LateWriter, type TableWriter } from "./writer/thread.ts";
 
 const ID_RANDOM_BYTES = 10;
 
@@ -26,19 +26,26 @@ const SERIES_BYTES = 6;
 /** A client gets an error after this time. */
 const WRITE_TIMEOUT_MS = 10_000;
 
-/** Changes that many files may need. No client waits for them. */
-const IS_LONG = /^(apply|stage|discard|purge|endAll|endHidden|shrink|beginRemoval|endRemoval|restoreDamaged)$/;
-
 const NOT_A_DATABASE = /malformed|not a database/;
 
-/** Changes of each upload. */
-const OF_UPLOADS: ReadonlySet<WriteName> = new Set(["note", "publish", "noteSettled"]);
+const setOf = (...names: WriteName[]): ReadonlySet<WriteName> => new Set(names);
+
+const CATCHING_UP = setOf("stage", "discard", "apply");
+const CLEANING = setOf("beginRemoval", "endRemoval", "purge");
+
+/** Changes that many files may need. No client waits for them. */
+const LONG = setOf(...CATCHING_UP, ...CLEANING, "endAll", "endHidden", "shrink", "restoreDamaged");
+
+const OWN_STATE = setOf("markComplete", "markIncomplete", "renewToken", "remember", "noteSettled");
 
 /** Calls that make no change of which other nodes must learn. */
-const IS_LOCAL = /^(apply|stage|discard|purge|(begin|end)Removal|mark.*|renewToken|remember|note.*)$/;
+const LOCAL = setOf(...CATCHING_UP, ...CLEANING, ...OWN_STATE, "note");
+
+/** Changes of each upload. */
+const OF_UPLOADS = setOf("note", "publish", "noteSettled");
 
 /** Changes whose first argument is the bucket. */
-const ENDS_NAME: ReadonlySet<WriteName> = new Set(["remove", "hide"]);
+const ENDS_NAME = setOf("remove", "hide");
 
 export interface DirectoryOptions {
   /** The file, or ":memory:". */
@@ -181,10 +188,11 @@ export class Directory {
     ...args: Parameters<DirectoryTable[K]>
   ): Promise<ReturnType<DirectoryTable[K]>> {
     try {
-      const call = { name, args, nowMs: this.clock.wallMs(), isCertain: this.clock.newMs() !== null };
+      const certainMs = this.clock.newMs();
+      const call = { name, args, nowMs: certainMs ?? this.clock.wallMs(), isCertain: certainMs !== null };
       const result = await this.writer.call(call);
       if (name !== "renewToken" && name !== "noteSettled") this.onChange();
-      if (!IS_LOCAL.test(name)) this.ownCount++;
+      if (!LOCAL.has(name)) this.ownCount++;
       if (name === "markIncomplete") this.hasAllNames = false;
       if (name === "restoreDamaged" || (ENDS_NAME.has(name) && args[0] === SYSTEM_BUCKET)) this.settingsChanges++;
       return result as ReturnType<DirectoryTable[K]>;
@@ -213,7 +221,7 @@ export class Directory {
     const answer = (table: Directory["table"]) => table.answer(seen, this.options.clock.wallMs());
     // Opening a connection blocks this thread while the disk hangs, so only a long answer gets one.
     const [first] = answer(this.table);
-    for (const part of first?.end ? [first] : this.atOneMoment(answer)) {
+    for (const part of first?.end ? [first] : this.onOwnConnection(answer)) {
       yield part;
       if (part.end) return;
     }
@@ -222,10 +230,10 @@ export class Directory {
 
   /** Returns what all names show at one moment, in their order. */
   allShown(withOld = false): Generator<SavedVersion> {
-    return this.atOneMoment((table) => table.allShown(withOld));
+    return this.onOwnConnection((table) => table.allShown(withOld));
   }
 
-  private *atOneMoment<T>(read: (table: Directory["table"]) => Generator<T>): Generator<T> {
+  private *onOwnConnection<T>(read: (table: Directory["table"]) => Generator<T>): Generator<T> {
     const { path } = this.options;
     if (path === ":memory:") return yield* [...read(this.table)];
     const table = openTable(path); // holds the moment while the answer is sent
@@ -296,7 +304,7 @@ function withLimit(writer: TableWriter, clock: Clock, late: () => Error): TableW
   return {
     call: (call) => {
       const writing = writer.call(call);
-      return IS_LONG.test(call.name) ? writing : withTimeout(clock, WRITE_TIMEOUT_MS, writing, late);
+      return LONG.has(call.name) ? writing : withTimeout(clock, WRITE_TIMEOUT_MS, writing, late);
     },
     close: () => writer.close(),
   };

@@ -1,7 +1,7 @@
 /** Ends files, knows whose bytes must be removed, and forgets rows. */
 import type { Key } from "../../core/key.ts";
 import type { Vector } from "../../peer/directory-protocol.ts";
-import { type FileVersion, SYSTEM_BUCKET } from "../file-version.ts";
+import { type FileVersion, HIDDEN, SYSTEM_BUCKET } from "../file-version.ts";
 import { correctTotals, end, endParts, expire, keepLatest } from "./changes.ts";
 import { hasOpenProposal } from "./decisions.ts";
 import { after, find, list, version } from "./lists.ts";
@@ -11,7 +11,6 @@ import {
   deletedBlobName,
   FOLLOWS_RULE,
   GONE,
-  HIDDEN,
   LIVE,
   MODIFIED,
   NEVER_SHOWN,
@@ -99,14 +98,12 @@ function idsOf(
   isWanted: (row: Row) => boolean,
 ): string[] {
   const ids: string[] = [];
-  try {
+  db.checked(() => {
     for (const row of db.iterate(sql, ...values)) {
       if (ids.length === limit) break;
       if (isWanted(row)) ids.push(row["id"] as string);
     }
-  } catch (error) {
-    throw db.problem(error);
-  }
+  });
   return ids;
 }
 

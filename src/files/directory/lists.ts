@@ -1,8 +1,8 @@
 /** Finds and lists what names show. */
 import { CaskError } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
-import { COCKATIEL_BUCKET, type FileVersion, SYSTEM_BUCKET } from "../file-version.ts";
-import { COUNTED, GONE, HIDDEN, KEPT, KEPT_TOTALS, LAST_USE, LIVE, NAMED, OPEN, RANK, versionOf } from "./schema.ts";
+import { COCKATIEL_BUCKET, type FileVersion, HIDDEN, SYSTEM_BUCKET } from "../file-version.ts";
+import { COUNTED, GONE, HAS_ENDED, KEPT, KEPT_TOTALS, LAST_USE, LIVE, NAMED, OPEN, RANK, versionOf } from "./schema.ts";
 import type { Row, SqliteFile } from "./sqlite-file.ts";
 
 export interface ListOptions {
@@ -69,12 +69,15 @@ export function version(db: SqliteFile, id: string): FileVersion | null {
   return row ? parsed(db, row) : null;
 }
 
-function parsed(db: SqliteFile, row: Row): FileVersion {
-  try {
-    return versionOf(row);
-  } catch (error) {
-    throw db.problem(error);
-  }
+/** Returns the live rows of a name, the last one that has ended, and the greatest old one, all without their parts. */
+export function lastVersions(db: SqliteFile, bucket: string, name: string): (FileVersion & { isShown: boolean })[] {
+  return db.all(LAST_VERSIONS, bucket, name, bucket, name, bucket, name).map((row) => {
+    return { ...parsed(db, row, withoutParts(row["details"] as string)), isShown: row["state"] === LIVE };
+  });
+}
+
+function parsed(db: SqliteFile, row: Row, details?: string): FileVersion {
+  return db.checked(() => versionOf(row, details));
 }
 
 /** Returns when the file was used that was not used for longest, or null. */
@@ -100,13 +103,11 @@ export function list(db: SqliteFile, bucket: string, options: ListOptions): List
   };
   const { files, folders } = listed;
   let next: string | null = Buffer.compare(Buffer.from(from), Buffer.from(prefix)) > 0 ? from : prefix;
-  try {
+  db.checked(() => {
     while (next !== null && files.length + folders.length < limit && listed.charsLeft > 0) {
       next = listSome(db, bucket, next, options, listed);
     }
-  } catch (error) {
-    throw db.problem(error);
-  }
+  });
   // After a folder at the end of the page, it is not known yet whether more follows.
   return {
     files,
@@ -225,26 +226,23 @@ export function buckets(db: SqliteFile): string[] {
  * not be used for anything else until the end. Throws CORRUPT if names are missing.
  * `withOld`: the old versions and delete markers of each name follow it, the latest first.
  */
-export function* allShown(db: SqliteFile, withOld = false): Generator<SavedVersion> {
-  db.exec("BEGIN");
-  try {
-    let count = 0;
-    let last: Row = {};
-    for (const row of db.iterate(withOld ? ALL_WITH_OLD : ALL)) {
-      if ((row["size"] as number) >= 0) count++;
-      const isOlder = row["bucket"] === last["bucket"] && row["name"] === last["name"];
-      last = row;
-      if (row["state"] === KEPT) yield { ...versionOf(row), isOld: true };
-      else if (!isOlder && row["bucket"] !== SYSTEM_BUCKET && row["size"] !== HIDDEN) yield versionOf(row);
-    }
-    const kept = `SELECT count(*) AS count FROM versions WHERE state = ${KEPT} AND size >= 0`;
-    if (!withOld) count += db.get(kept)?.["count"] as number;
-    if (count !== countFiles(db)) throw new CaskError("CORRUPT", "the list of names is damaged");
-  } catch (error) {
-    throw db.problem(error);
-  } finally {
-    if (db.isTransaction) db.exec("ROLLBACK"); // it has only read
+export function allShown(db: SqliteFile, withOld = false): Generator<SavedVersion> {
+  return db.atOneMoment(shownVersions(db, withOld));
+}
+
+function* shownVersions(db: SqliteFile, withOld: boolean): Generator<SavedVersion> {
+  let count = 0;
+  let last: Row = {};
+  for (const row of db.iterate(withOld ? ALL_WITH_OLD : ALL)) {
+    if ((row["size"] as number) >= 0) count++;
+    const isOlder = row["bucket"] === last["bucket"] && row["name"] === last["name"];
+    last = row;
+    if (row["state"] === KEPT) yield { ...versionOf(row), isOld: true };
+    else if (!isOlder && row["bucket"] !== SYSTEM_BUCKET && row["size"] !== HIDDEN) yield versionOf(row);
   }
+  const kept = `SELECT count(*) AS count FROM versions WHERE state = ${KEPT} AND size >= 0`;
+  if (!withOld) count += db.get(kept)?.["count"] as number;
+  if (count !== countFiles(db)) throw new CaskError("CORRUPT", "the list of names is damaged");
 }
 
 /** As the triggers count them, also in the system bucket. */
@@ -273,6 +271,14 @@ export function totals(db: SqliteFile): BucketTotals[] {
 /** Deletions and settings of the cluster are rows, too. */
 const SHOWN = `state = ${LIVE} AND size >= 0 AND bucket != '${SYSTEM_BUCKET}'`;
 const FIND = `SELECT id, changed_ms, expires_ms, size, details FROM versions WHERE ${NAMED} ORDER BY id DESC LIMIT 1`;
+
+const LAST_VERSIONS = [
+  `live WHERE ${NAMED}`,
+  `deleted_names WHERE ${HAS_ENDED} AND bucket = ? AND name = ? ORDER BY id DESC LIMIT 1`,
+  `kept WHERE state = ${KEPT} AND bucket = ? AND name = ? ORDER BY ${RANK} DESC LIMIT 1`,
+]
+  .map((rows) => `SELECT * FROM (SELECT * FROM versions INDEXED BY ${rows})`)
+  .join(" UNION ALL ");
 
 /** Orders ended versions of a name by the time when it began to show them. */
 const SHOWN_AT = "printf('%015d', ifnull(details ->> '$.shownMs', 0)) || id";

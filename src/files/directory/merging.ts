@@ -10,10 +10,11 @@ import {
 } from "../../peer/directory-protocol.ts";
 import type { Place } from "../../peer/names-protocol.ts";
 import { keepLatest, recount } from "./changes.ts";
-import { isProposalReplacedBy, PROPOSAL_ID, replace } from "./decisions.ts";
+import { mergeProposal, PROPOSAL_ID } from "./decisions.ts";
 import { isOfHistory } from "./history/arranging.ts";
 import { countFiles } from "./lists.ts";
 import { isComplete } from "./own-state.ts";
+import { put, update } from "./rows.ts";
 import {
   GONE,
   IS_UNPROTECTED,
@@ -21,7 +22,6 @@ import {
   KEPT,
   LIVE,
   LIVE_OR_KEPT,
-  MERGE,
   NAMED,
   NEVER_SHOWN,
   OPEN,
@@ -31,49 +31,33 @@ import {
 } from "./schema.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import { columnsOf, hasSum, isIntact, isIntactRecord, isPlausible, joined, publishedIn, shownMsOf } from "./stamp.ts";
-import {
-  dropBareMarks,
-  joinVector,
-  marksIn,
-  nextChange,
-  retire,
-  seen,
-  seenOf,
-  seriesId,
-  vectorsFor,
-} from "./vectors.ts";
+import { changeOf, dropBareMarks, joinVector, marksIn, retire, seen, seenOf, vectorsFor } from "./vectors.ts";
 
 /**
  * Returns what a node that has seen these changes lacks, as it is at the first call of `next`.
  * The table must not be used for anything else meanwhile. A damaged list has no part with `end`.
  */
-export function* answer(db: SqliteFile, asked: Vector, wallMs: number): Generator<ChangesPart> {
-  db.exec("BEGIN");
-  try {
-    const { since, ...own } = vectorsFor(db, asked);
-    const isWhole = !covers(since, own.purged);
-    let versions: VersionRecord[] = [];
-    let chars = 0;
-    let files = 0;
-    for (const version of changes(db, isWhole ? {} : since, own.seen)) {
-      if (version.state === "live" && version.sizeBytes >= 0) files++;
-      if (versions.length === CHANGES_PART_COUNT || chars > CHANGES_PART_CHARS) {
-        yield { versions };
-        versions = [];
-        chars = 0;
-      }
-      versions.push(version);
-      chars += version.details.length;
+export function answer(db: SqliteFile, asked: Vector, wallMs: number): Generator<ChangesPart> {
+  return db.atOneMoment(partsFor(db, asked, wallMs));
+}
+
+function* partsFor(db: SqliteFile, asked: Vector, wallMs: number): Generator<ChangesPart> {
+  const { since, ...own } = vectorsFor(db, asked);
+  const isWhole = !covers(since, own.purged);
+  let versions: VersionRecord[] = [];
+  let [chars, files] = [0, 0];
+  for (const version of changes(db, isWhole ? {} : since, own.seen)) {
+    if (version.state === "live" && version.sizeBytes >= 0) files++;
+    if (versions.length === CHANGES_PART_COUNT || chars > CHANGES_PART_CHARS) {
+      yield { versions };
+      [versions, chars] = [[], 0];
     }
-    // The other node deletes what is missing here, so nothing may be missing by damage.
-    if (isWhole && files !== countFiles(db)) return;
-    const lacksNames = !isComplete(db);
-    yield { versions, end: { ...own, isComplete: isWhole, wallMs, lacksNames } };
-  } catch (error) {
-    throw db.problem(error);
-  } finally {
-    if (db.isTransaction) db.exec("ROLLBACK"); // it has only read
+    versions.push(version);
+    chars += version.details.length;
   }
+  // The other node deletes what is missing here, so nothing may be missing by damage.
+  if (isWhole && files !== countFiles(db)) return;
+  yield { versions, end: { ...own, isComplete: isWhole, wallMs, lacksNames: !isComplete(db) } };
 }
 
 /** Returns the versions that changed after `since`. */
@@ -112,7 +96,7 @@ export function apply(db: SqliteFile, answer: number, versions: readonly Version
     // files, and needs their rows to remove these.
     had[version.series] ??= seenOf(db, version.series);
     const isLate = version.number <= (had[version.series] as number) && version.state !== "gone";
-    if (isLate || merge(db, version) === 0) return;
+    if (isLate || !merge(db, version)) return;
     changed++;
     const { bucket, name, state, details } = version;
     if (state !== "open" && (!wasEmpty || isOfHistory(details))) shown.set(`${bucket}/${name}`, { bucket, name });
@@ -160,35 +144,23 @@ function dropPurged(db: SqliteFile, answer: number, seen: Vector): Place[] {
   return rows as unknown as Place[];
 }
 
-function merge(db: SqliteFile, version: VersionRecord): number {
-  return isIntactRecord(version) ? storeRecord(db, version) : mergeDamaged(db, version);
-}
-
-/**
- * A damaged record never replaces a published row, but a deletion still counts. Without such a row, it
- * is better than "absent" until the comparison restores it.
- */
-function mergeDamaged(db: SqliteFile, version: VersionRecord): number {
-  const { id, state, sizeBytes, series, number } = version;
-  const isKnown = db.get(`SELECT 1 FROM versions WHERE id = ? AND state <> ${OPEN}`, id) !== undefined;
-  if (!isKnown) return isPlausible(version) ? storeRecord(db, version) : 0;
-  if (state !== "gone" || sizeBytes === NEVER_SHOWN) return 0;
-  const end = `UPDATE versions SET state = ${GONE}, changed_ms = ?, series = ?, number = ? 
-    WHERE id = ? AND ${LIVE_OR_KEPT} AND ${IS_UNPROTECTED}`;
-  return Number(db.run(end, db.changedMs, seriesId(db, series), number, id).changes);
-}
-
-function storeRecord(db: SqliteFile, version: VersionRecord): number {
-  const { id, bucket, name, expiresMs, sizeBytes, details, series, number } = version;
-  const state = isEndedByOlderNode(version) ? "live" : version.state;
-  if (id === PROPOSAL_ID) {
-    if (!isIntactRecord(version) || !isProposalReplacedBy(db, version)) return 0;
-    replace(db, version, [seriesId(db, series), number]);
-    return 1;
+/** Returns whether the record has changed the table. */
+function merge(db: SqliteFile, version: VersionRecord): boolean {
+  const { id, state, sizeBytes, details } = version;
+  const change = changeOf(db, version);
+  if (id === PROPOSAL_ID) return isIntactRecord(version) && mergeProposal(db, version, change);
+  if (!isIntactRecord(version)) {
+    // A damaged record never replaces a published row, but a deletion still counts. Without such a row, it is better
+    // than "absent" until the comparison restores it.
+    if (db.get(`SELECT 1 FROM versions WHERE id = ? AND state <> ${OPEN}`, id)) {
+      const isDeletion = state === "gone" && sizeBytes !== NEVER_SHOWN;
+      return isDeletion && update(db, id, { state: GONE }, `${LIVE_OR_KEPT} AND ${IS_UNPROTECTED}`, change);
+    }
+    if (!isPlausible(version)) return false;
   }
-  if (state === "live" && details.includes('"setMs":') && joinFacts(db, version)) return 1;
-  const values = [id, bucket, name, STATES.indexOf(state), db.changedMs, expiresMs, sizeBytes, details];
-  return Number(db.run(MERGE, ...values, seriesId(db, series), number).changes);
+  const believed = isEndedByOlderNode(version) ? "live" : state;
+  if (believed === "live" && details.includes('"setMs":') && joinFacts(db, version)) return true;
+  return put(db, version, STATES.indexOf(believed), change);
 }
 
 /** A node without versioning that joins the cluster ends all old versions. Nobody believes it. */
@@ -197,16 +169,15 @@ function isEndedByOlderNode({ state, sizeBytes, details }: VersionRecord): boole
 }
 
 /** Of each fact about a file, the later change counts. Returns whether that changes the row. */
-function joinFacts(db: SqliteFile, { id, details: theirs, series, number }: VersionRecord): boolean {
+function joinFacts(db: SqliteFile, version: VersionRecord): boolean {
+  const { id, details: theirs } = version;
   const row = db.get(`SELECT * FROM versions WHERE id = ? AND ${LIVE_OR_KEPT}`, id);
   if (!row || !isIntact(row)) return false; // a new checksum would hide the damage
   if (shownMsOf(publishedIn(row)) !== shownMsOf(publishedIn({ id, details: theirs }))) return false;
   const details = joined(row, theirs);
   if (details === row["details"]) return false;
   // If both nodes have changed facts, the result is a change of its own.
-  const change = details === theirs ? [seriesId(db, series), number] : nextChange(db);
-  db.run("UPDATE versions SET details = ?, series = ?, number = ? WHERE id = ?", details, ...change, id);
-  return true;
+  return update(db, id, { details }, "TRUE", details === theirs ? changeOf(db, version) : undefined);
 }
 
 /** Returns versions in the order of their names, through the indexes of lookups. */
@@ -222,11 +193,7 @@ export function page(db: SqliteFile, after: Place, limit: number, until: Place |
     limit,
     ...(until && { lastBucket: until.bucket, lastName: until.name }),
   };
-  try {
-    return [...db.iterateNamed(sql, values)].map(recordOf);
-  } catch (error) {
-    throw db.problem(error);
-  }
+  return db.checked(() => [...db.iterate(sql, values)].map(recordOf));
 }
 
 export function matchesChecksum(db: SqliteFile, id: string): boolean {

@@ -1,6 +1,6 @@
 import type { Key } from "../../core/key.ts";
 import type { VersionRecord, VersionState } from "../../peer/directory-protocol.ts";
-import type { FileVersion } from "../file-version.ts";
+import { type FileVersion, HIDDEN } from "../file-version.ts";
 import type { Row } from "./sqlite-file.ts";
 
 export const OPEN = 0;
@@ -38,9 +38,6 @@ export const IS_NULL_VERSION = "details ->> '$.isVersioned' IS NOT 1";
 /** `totals` has the kept versions of a bucket under this text and its name. */
 export const KEPT_TOTALS = "/";
 
-/** The size of a version that only hides older ones: the file was deleted. */
-export const HIDDEN = -1;
-
 /** The size of an upload that ended before its name showed it, so it can't be restored. */
 export const NEVER_SHOWN = -3;
 
@@ -75,6 +72,9 @@ export const NAMED = `state = ${LIVE} AND bucket = ? AND name = ?`;
 /** A file that its name shows, not a deletion. */
 export const COUNTED = `state = ${LIVE} AND size >= 0`;
 
+/** A file or delete marker that was replaced, deleted or destroyed, as long as its bytes are kept. */
+export const HAS_ENDED = `state = ${GONE} AND removed = 0 AND size >= ${HIDDEN}`;
+
 /** A file that expires by the rule of its bucket. */
 export const FOLLOWS_RULE = `${COUNTED} AND expires_ms IS NULL`;
 
@@ -90,30 +90,28 @@ export type NewVersion = Pick<VersionRecord, "id" | "bucket" | "name" | "expires
  * Triggers count the files and bytes of each bucket, because counting them would take seconds. A file
  * ends before its row is deleted, so the count reveals a row that was lost in any other way.
  */
-function totals(table: string, triggers: string): string {
-  const counting = (state: number, name: string, before: string) => {
-    const add = `INSERT INTO ${table} VALUES (${before}new.bucket, 1, new.size)
+function counting(state: number, suffix: string, prefix: string): string {
+  const triggers = Object.entries({ count: "totals", copy: "totals_copy" }).map(([name, table]) => {
+    const add = `INSERT INTO ${table} VALUES (${prefix}new.bucket, 1, new.size)
       ON CONFLICT DO UPDATE SET files = files + 1, bytes = bytes + excluded.bytes`;
-    const subtract = `UPDATE ${table} SET files = files - 1, bytes = bytes - old.size WHERE bucket = ${before}old.bucket`;
+    const subtract = `UPDATE ${table} SET files = files - 1, bytes = bytes - old.size WHERE bucket = ${prefix}old.bucket`;
     const trigger = (kind: string, event: string, row: string, then: string) =>
-      `CREATE TRIGGER IF NOT EXISTS ${name}_${kind} AFTER ${event} ON versions
+      `CREATE TRIGGER IF NOT EXISTS ${name}${suffix}_${kind} AFTER ${event} ON versions
         WHEN ${row}.state = ${state} AND ${row}.size >= 0 BEGIN ${then}; END;`;
     return `${trigger("new", "INSERT", "new", add)}
       ${trigger("before", "UPDATE OF state, size", "old", subtract)}
       ${trigger("after", "UPDATE OF state, size", "new", add)}`;
-  };
-  return `
-  CREATE TABLE IF NOT EXISTS ${table} (
-    bucket TEXT PRIMARY KEY,
-    files INTEGER NOT NULL,
-    bytes INTEGER NOT NULL
-  ) STRICT, WITHOUT ROWID;
-  ${counting(LIVE, triggers, "")}
-  ${counting(KEPT, `${triggers}_kept`, `'${KEPT_TOTALS}' || `)}`;
+  });
+  return triggers.join("\n");
 }
+
+const TOTALS = "(bucket TEXT PRIMARY KEY, files INTEGER NOT NULL, bytes INTEGER NOT NULL) STRICT, WITHOUT ROWID";
 
 /** The version of the format. A file has the first one until it gets a row of a bucket with versioning. */
 export const FORMAT = 2;
+
+/** Gives a file the second format. Until then, no change pays for these triggers. */
+export const WITH_HISTORY = `${counting(KEPT, "_kept", `'${KEPT_TOTALS}' || `)} PRAGMA user_version = ${FORMAT}`;
 
 /**
  * `series` numbers the changes: each start of a node begins a new one. `versions` is also the queue
@@ -168,8 +166,9 @@ export const SCHEMA = `
   CREATE TABLE IF NOT EXISTS tokens (value TEXT PRIMARY KEY) STRICT, WITHOUT ROWID;
   CREATE TABLE IF NOT EXISTS agreement (name TEXT PRIMARY KEY, value TEXT NOT NULL, sum INTEGER NOT NULL) STRICT, WITHOUT ROWID;
   DROP TRIGGER IF EXISTS count_deleted;
-  ${totals("totals", "count")}
-  ${totals("totals_copy", "copy")}
+  CREATE TABLE IF NOT EXISTS totals ${TOTALS};
+  CREATE TABLE IF NOT EXISTS totals_copy ${TOTALS};
+  ${counting(LIVE, "", "")}
   INSERT INTO totals_copy SELECT * FROM totals WHERE NOT EXISTS (SELECT 1 FROM totals_copy);
 `;
 
@@ -231,4 +230,8 @@ export function recordOf(row: Row): VersionRecord {
     series: row["series_name"] as string,
     number: row["number"] as number,
   };
+}
+
+export function liveVersionOf(row: NewVersion, changedMs: number): FileVersion {
+  return { ...row, state: "live", changedMs, details: JSON.parse(row.details) };
 }

@@ -46,10 +46,6 @@ export class SqliteFile {
     return this.isCertain ? this.nowMs : UNCERTAIN_MS;
   }
 
-  get isTransaction(): boolean {
-    return this.db.isTransaction;
-  }
-
   exec(sql: string): void {
     this.db.exec(sql);
   }
@@ -90,7 +86,7 @@ export class SqliteFile {
   defines(name: string): boolean {
     if (this.defined.has(name)) return true;
     const exists = this.get("SELECT 1 FROM sqlite_schema WHERE name = ?", name) !== undefined;
-    if (exists && !this.isTransaction) this.defined.add(name);
+    if (exists && !this.db.isTransaction) this.defined.add(name);
     return exists;
   }
 
@@ -99,10 +95,10 @@ export class SqliteFile {
   }
 
   transaction<T>(work: () => T): T {
-    this.db.exec("BEGIN IMMEDIATE");
+    this.statement("BEGIN IMMEDIATE").run();
     try {
       const result = work();
-      this.db.exec("COMMIT");
+      this.statement("COMMIT").run();
       this.noteChange();
       return result;
     } catch (error) {
@@ -121,64 +117,61 @@ export class SqliteFile {
     }
   }
 
-  private statement(sql: string): StatementSync {
+  private statement(sql: string, hasColumns = false): StatementSync {
     let statement = this.statements.get(sql);
     if (!statement) {
       statement = this.db.prepare(sql);
+      statement.setReturnArrays(hasColumns);
       this.statements.set(sql, statement);
     }
     return statement;
   }
 
   get(sql: string, ...values: SQLInputValue[]): Row | undefined {
-    try {
-      return this.statement(sql).get(...values);
-    } catch (error) {
-      throw this.problem(error);
-    }
+    return this.checked(() => this.statement(sql).get(...values));
   }
 
   /** A faster `get`, for each download. Use no other method with the same statement. */
   getColumns(sql: string, ...values: SQLInputValue[]): SQLOutputValue[] | undefined {
-    try {
-      const statement = this.statement(sql);
-      statement.setReturnArrays(true);
-      return statement.get(...values) as unknown as SQLOutputValue[] | undefined;
-    } catch (error) {
-      throw this.problem(error);
-    }
+    return this.checked(() => this.statement(sql, true).get(...values) as SQLOutputValue[] | undefined);
+  }
+
+  all(sql: string, ...values: SQLInputValue[]): Row[] {
+    return this.checked(() => this.statement(sql).all(...values));
+  }
+
+  run(sql: string, ...values: SQLInputValue[]) {
+    return this.checked(() => this.statement(sql).run(...values));
+  }
+
+  /** Reads rows one by one. Must be used within `checked`. The values may be one object, for a statement with names. */
+  iterate(sql: string, ...values: SQLInputValue[] | [Record<string, SQLInputValue>]): Iterable<Row> {
+    return this.statement(sql).iterate(...(values as SQLInputValue[]));
   }
 
   /** A faster `iterate`, for lists. Use no other method with the same statement. */
   iterateColumns(sql: string, ...values: SQLInputValue[]): Iterable<SQLOutputValue[]> {
-    const statement = this.statement(sql);
-    statement.setReturnArrays(true);
-    return statement.iterate(...values) as unknown as Iterable<SQLOutputValue[]>;
+    return this.statement(sql, true).iterate(...values) as unknown as Iterable<SQLOutputValue[]>;
   }
 
-  all(sql: string, ...values: SQLInputValue[]): Row[] {
+  /** Reports damage that `work` meets as CORRUPT. */
+  checked<T>(work: () => T): T {
     try {
-      return this.statement(sql).all(...values);
+      return work();
     } catch (error) {
       throw this.problem(error);
     }
   }
 
-  /** Reads rows one by one, as far as the caller needs them. Callers convert errors with `problem`. */
-  iterate(sql: string, ...values: SQLInputValue[]): Iterable<Row> {
-    return this.statement(sql).iterate(...values) as Iterable<Row>;
-  }
-
-  /** Like `iterate`, for a statement that uses its values several times. */
-  iterateNamed(sql: string, values: Record<string, SQLInputValue>): Iterable<Row> {
-    return this.statement(sql).iterate(values) as Iterable<Row>;
-  }
-
-  run(sql: string, ...values: SQLInputValue[]) {
+  /** Like `checked`, and all is read as it is at the first call of `next`. Nothing else may use the file meanwhile. */
+  *atOneMoment<T>(read: Iterable<T>): Generator<T> {
+    this.db.exec("BEGIN");
     try {
-      return this.statement(sql).run(...values);
+      yield* read;
     } catch (error) {
       throw this.problem(error);
+    } finally {
+      if (this.db.isTransaction) this.db.exec("ROLLBACK"); // it has only read
     }
   }
 
@@ -186,7 +179,7 @@ export class SqliteFile {
    * Returns CORRUPT if the file is damaged, and any other error as it is. Malformed JSON counts, because
    * SQLite can neither change nor delete its row. So callers must check the JSON of other nodes first.
    */
-  problem(error: unknown): unknown {
+  private problem(error: unknown): unknown {
     const { errcode = 0, name, message } = error as Error & { errcode?: number };
     const isMalformed = name === "SyntaxError" || message === "malformed JSON";
     if (!isMalformed && !DAMAGED.includes(errcode & 0xff)) return error;

@@ -14,11 +14,11 @@ const FACTS = ["acl", "tags", "retention", "legalHold"] as const;
  * Returns the details of a row, with the time when its name begins to show it, and a checksum of the
  * row. Older nodes pass both on unchanged.
  */
-export function stamped(row: Row, shownMs: number, fixed: Readonly<Record<string, unknown>> = {}): string {
-  const details = row["details"] as string;
+export function stamped(version: NewVersion, shownMs: number, fixed: Readonly<Record<string, unknown>> = {}): string {
+  const { details } = version;
   const more = JSON.stringify({ shownMs, ...fixed }).slice(1, -1);
   const text = `${details === "{}" ? "{" : `${details.slice(0, -1)},`}${more}`;
-  return `${text},"sum":"${sumOf(row, text)}"}`;
+  return `${text},"sum":"${sumOf(columnsOf(version), text)}"}`;
 }
 
 /** Returns the details of a published row with other facts. Equal facts give equal texts. */

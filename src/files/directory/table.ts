@@ -1,105 +1,49 @@
-import {
-  abandon,
-  begin,
-  end,
-  endParts,
-  finish,
-  hide,
-  note,
-  publish,
-  remove,
-  restore,
-  setFacts,
-  shrink,
-  use,
-} from "./changes.ts";
-import { choose, hasOpenProposal, propose, proposeAgain, proposerOf } from "./decisions.ts";
-import {
-  beginRemoval,
-  deletedBlobs,
-  deletedByKey,
-  endAll,
-  ended,
-  endHidden,
-  endRemoval,
-  expired,
-  hasEnded,
-  isDeleted,
-  purge,
-  removedUntilMs,
-} from "./ending.ts";
-import { listAt, listChanges } from "./history/past.ts";
-import { hasNullVersion, place } from "./history/placing.ts";
-import { endedTotals } from "./history/space.ts";
-import { listDeleted, listReplaced, listVersions, nullVersion } from "./history/versions.ts";
-import {
-  allShown,
-  buckets,
-  deletedVersion,
-  endedBlobs,
-  find,
-  greatestId,
-  isHidden,
-  knownDeletion,
-  leastUsedMs,
-  list,
-  liveIds,
-  totals,
-  uploads,
-  version,
-} from "./lists.ts";
-import { answer, apply, changes, discard, isDamaged, matchesChecksum, page, restoreDamaged, stage } from "./merging.ts";
-import {
-  isComplete,
-  markComplete,
-  markIncomplete,
-  noteSettled,
-  recall,
-  remember,
-  renewToken,
-  tokens,
-} from "./own-state.ts";
+import * as changes from "./changes.ts";
+import * as decisions from "./decisions.ts";
+import * as ending from "./ending.ts";
+import * as past from "./history/past.ts";
+import * as placing from "./history/placing.ts";
+import * as space from "./history/space.ts";
+import * as versions from "./history/versions.ts";
+import * as lists from "./lists.ts";
+import * as merging from "./merging.ts";
+import * as ownState from "./own-state.ts";
 import { FORMAT, SCHEMA } from "./schema.ts";
 import { SqliteFile } from "./sqlite-file.ts";
-import { areCovered, countChanges, dropBareMarks, expanded, has, purged, retire, seen } from "./vectors.ts";
+import * as vectors from "./vectors.ts";
 
 /** After a node has fetched all names, the log of SQLite would stay as large as the list. */
 const LOG_KEPT_BYTES = 128 * 2 ** 20;
 
 const QUERIES = {
-  ...{
-    find,
-    version,
-    leastUsedMs,
-    liveIds,
-    list,
-    deletedVersion,
-    listDeleted,
-    endedBlobs,
-    isHidden,
-    knownDeletion,
-    uploads,
-    greatestId,
-    buckets,
-    allShown,
-    totals,
-  },
-  ...{ seen, purged, has, expanded, areCovered, countChanges },
-  ...{ ended, expired, deletedBlobs, deletedByKey, isDeleted, hasEnded, removedUntilMs },
-  ...{ answer, changes, page, matchesChecksum, isDamaged },
-  ...{ isComplete, tokens, recall },
-  ...{ hasOpenProposal, proposerOf, hasNullVersion, endedTotals },
-  ...{ listVersions, listAt, listChanges, listReplaced, nullVersion },
+  ...pick(lists, "find", "version", "list", "liveIds", "allShown", "uploads", "buckets", "totals", "greatestId"),
+  ...pick(lists, "leastUsedMs", "deletedVersion", "endedBlobs", "isHidden", "knownDeletion"),
+  ...pick(vectors, "seen", "purged", "has", "expanded", "areCovered", "countChanges"),
+  ...pick(ending, "ended", "expired", "deletedBlobs", "deletedByKey", "isDeleted", "hasEnded", "removedUntilMs"),
+  ...pick(merging, "answer", "changes", "page", "matchesChecksum", "isDamaged"),
+  ...pick(ownState, "isComplete", "tokens", "recall"),
+  ...pick(decisions, "hasOpenProposal", "proposerOf"),
+  ...pick(versions, "listVersions", "listDeleted", "listReplaced", "nullVersion"),
+  ...pick(past, "listAt", "listChanges"),
+  ...pick(placing, "hasNullVersion"),
+  ...pick(space, "endedTotals"),
 };
 
 /** Each must be called within `transaction`. */
 const WRITES = {
-  ...{ begin, note, publish, restore, remove, hide, end, shrink, use, setFacts, finish, endParts, abandon, place },
-  ...{ endAll, endHidden, beginRemoval, endRemoval, purge, retire },
-  ...{ stage, discard, apply, restoreDamaged },
-  ...{ markComplete, markIncomplete, renewToken, remember, noteSettled },
-  ...{ propose, proposeAgain, choose },
+  ...pick(changes, "begin", "note", "finish", "publish", "restore", "use", "setFacts"),
+  ...pick(changes, "hide", "remove", "end", "endParts", "abandon", "shrink"),
+  ...pick(ending, "endAll", "endHidden", "beginRemoval", "endRemoval", "purge"),
+  ...pick(vectors, "retire"),
+  ...pick(merging, "stage", "discard", "apply", "restoreDamaged"),
+  ...pick(ownState, "markComplete", "markIncomplete", "renewToken", "remember", "noteSettled"),
+  ...pick(decisions, "propose", "proposeAgain", "choose"),
+  ...pick(placing, "place"),
 };
+
+function pick<Module, Name extends keyof Module>(module: Module, ...names: Name[]): Pick<Module, Name> {
+  return Object.fromEntries(names.map((name) => [name, module[name]])) as Pick<Module, Name>;
+}
 
 export type WriteName = keyof typeof WRITES;
 
@@ -135,5 +79,5 @@ function prepare(db: SqliteFile): void {
   db.exec(SCHEMA);
   if (format === 0) db.exec("PRAGMA user_version = 1");
   db.exec("DELETE FROM incoming; DELETE FROM series WHERE seen = 0;");
-  dropBareMarks(db);
+  vectors.dropBareMarks(db);
 }

@@ -4,10 +4,11 @@
  * Each start of a node adds a series. So that vectors stay short, series that all members have are *retired*: they
  * leave the vector, and a *mark* stands for them. A mark is an entry like any other, so it can be retired, too.
  */
-import { below, type ChangesEnd, covers, type Vector } from "../../peer/directory-protocol.ts";
+import { below, type ChangesEnd, covers, type Vector, type VersionRecord } from "../../peer/directory-protocol.ts";
+import { HIDDEN } from "../file-version.ts";
 import { after } from "./lists.ts";
 import { recall, remember } from "./own-state.ts";
-import { HIDDEN, LIVE, NAMED, OPEN } from "./schema.ts";
+import { LIVE, NAMED, OPEN } from "./schema.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 
 /** The name of a mark begins with this text. */
@@ -113,15 +114,19 @@ export function vectorsFor(db: SqliteFile, asked: Vector): Pick<ChangesEnd, Colu
   return { ...long, since, retired: Object.fromEntries(retired) };
 }
 
-export function seriesId(db: SqliteFile, name: string): number {
-  const known = db.get("SELECT id FROM series WHERE name = ?", name);
-  return (known ?? db.get("INSERT INTO series (name) VALUES (?) RETURNING id", name))?.["id"] as number;
+/** The number of a change, as rows have it. */
+export type Change = [series: number, number: number];
+
+export function changeOf(db: SqliteFile, { series, number }: VersionRecord): Change {
+  const known = db.get("SELECT id FROM series WHERE name = ?", series);
+  return [(known ?? db.get("INSERT INTO series (name) VALUES (?) RETURNING id", series))?.["id"] as number, number];
 }
 
-export function nextChange(db: SqliteFile): [series: number, number: number] {
+/** Numbers a change that begins on this node. */
+export function nextChange(db: SqliteFile): Change {
   // Faster than one statement with RETURNING, which needs a temporary table.
   db.run("INSERT INTO series (name, seen) VALUES (?, 1) ON CONFLICT DO UPDATE SET seen = seen + 1", db.series);
-  return db.getColumns("SELECT id, seen FROM series WHERE name = ?", db.series) as [number, number];
+  return db.getColumns("SELECT id, seen FROM series WHERE name = ?", db.series) as Change;
 }
 
 /** Whether a vector has the last change of each row that these names show, and of their delete markers. Retired ones count. */

@@ -8,9 +8,9 @@ import type { Directory } from "../directory/directory.ts";
 import type { ChangedFile } from "../directory/history/past.ts";
 import type { ListedVersion, VersionsOptions } from "../directory/history/versions.ts";
 import type { Listing } from "../directory/lists.ts";
-import { HIDDEN, PURGED_FILES } from "../directory/schema.ts";
+import { PURGED_FILES } from "../directory/schema.ts";
 import { Expiry } from "../expiry.ts";
-import { type FileVersion, SYSTEM_BUCKET } from "../file-version.ts";
+import { type FileVersion, isMarker, SYSTEM_BUCKET } from "../file-version.ts";
 import { inSteps, type ListQuery } from "../lookup.ts";
 import { checkBucket } from "../names.ts";
 import { RestoredVersions } from "./restored-versions.ts";
@@ -26,6 +26,8 @@ export interface HistoryOptions {
   readonly agreement: Pick<Agreement, "read" | "write" | "decide">;
   /** CASK_FILES_KEEP. */
   readonly keepMs: number;
+  /** Called when bytes must be removed now. */
+  readonly onRemoval: () => void;
 }
 
 export type VersionsQuery = ListQuery & Pick<VersionsOptions, "below" | "withEnded">;
@@ -77,7 +79,7 @@ export class History {
   /** Returns the delete marker that is the latest version of a name, as far as this node knows. */
   markerOn(bucket: string, name: string): FileVersion | null {
     const [latest] = this.options.directory.table.listVersions(bucket, { prefix: name, limit: 1 }).files;
-    return latest?.name === name && latest.sizeBytes === HIDDEN ? latest : null;
+    return latest?.name === name && isMarker(latest) ? latest : null;
   }
 
   /** Whether a version is kept in a bucket with versioning, as far as this node knows. */
@@ -127,6 +129,18 @@ export class History {
       directory.table.removedUntilMs(bucket),
       buckets.history(bucket).keep?.sinceMs ?? 0,
     );
+  }
+
+  /** Lets all nodes remove the bytes of the files that are deleted now. Resolves with how many know it. */
+  purgeDeleted(): Promise<number> {
+    const { directory, agreement, onRemoval } = this.options;
+    const store = () => directory.add(SYSTEM_BUCKET, PURGED_FILES).then(onRemoval);
+    return agreement.write({ needs: "order", store });
+  }
+
+  /** Returns the keys of the blobs that are kept for versions which their names do not show, in steps. */
+  endedBlobs(): Iterable<Key[]> {
+    return this.options.directory.table.endedBlobs();
   }
 
   /** Returns all versions of a bucket that this node knows, page by page. */

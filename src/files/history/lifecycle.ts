@@ -5,8 +5,8 @@ import type { Buckets } from "../buckets.ts";
 import type { Directory } from "../directory/directory.ts";
 import { refusalByLock } from "../directory/history/locks.ts";
 import type { ListedVersion } from "../directory/history/versions.ts";
-import { HIDDEN } from "../directory/schema.ts";
 import { shownMsOf } from "../directory/stamp.ts";
+import { isMarker } from "../file-version.ts";
 import type { History } from "./history.ts";
 import { DAY_MS, type Due, endOfMarker, endOfOld, endOfUpload, expiryByRules, type LifecycleRule } from "./rules.ts";
 
@@ -20,7 +20,7 @@ export interface LifecycleOptions {
   readonly directory: Directory;
   readonly buckets: Buckets;
   readonly history: Pick<History, "known" | "change">;
-  readonly agreement: Pick<Agreement, "write" | "fetchFromAll" | "majority" | "isComplete">;
+  readonly agreement: Pick<Agreement, "write" | "hear" | "isComplete">;
   /** Whether this node ends files for all. */
   readonly isFirst: () => boolean;
 }
@@ -49,7 +49,7 @@ export class LifecycleWorker {
     const ruled = buckets.list().filter((bucket) => buckets.history(bucket).lifecycle);
     if (ruled.length === 0 || !agreement.isComplete || !isFirst()) return "idle";
     // A majority must say that the rules are still in force.
-    const nowMs = (await agreement.majority.fetch()) ? directory.clock.certainMs() : null;
+    const nowMs = (await agreement.hear("majority")).length === 0 ? directory.clock.certainMs() : null;
     if (nowMs === null) return "idle";
     this.passes = new Map(ruled.map((bucket) => [bucket, this.passOf(bucket, nowMs)]));
     // A page that fails is seen again in the next pass, and holds up no other.
@@ -93,7 +93,7 @@ export class LifecycleWorker {
   private async uploadsOf(bucket: string, isOver: (upload: Parameters<typeof endOfUpload>[1]) => boolean) {
     const { directory, agreement } = this.options;
     const over = () => directory.table.uploads(bucket).filter(isOver);
-    if (over().length === 0 || (await agreement.fetchFromAll()).length > 0) return [];
+    if (over().length === 0 || (await agreement.hear("all")).length > 0) return [];
     return directory.table.hasOpenProposal() ? [] : over().map(({ id }) => id);
   }
 
@@ -118,8 +118,8 @@ function sorted(
     pass.previous = version;
     if (isOld && isDue(endOfOld(rules, version, shownMsOf(previous), pass.oldCount - 1))) found.old.push(version);
     if (!version.isLatest) continue;
-    if (version.sizeBytes !== HIDDEN && isDue(expiryByRules(rules, version))) found.expired.push(version.id);
-    const mayBeAlone = version.sizeBytes === HIDDEN && page[i + 1]?.name !== version.name;
+    if (!isMarker(version) && isDue(expiryByRules(rules, version))) found.expired.push(version.id);
+    const mayBeAlone = isMarker(version) && page[i + 1]?.name !== version.name;
     if (mayBeAlone && isDue(endOfMarker(rules, version))) found.markers.push(version);
   }
   return found;

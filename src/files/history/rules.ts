@@ -1,6 +1,7 @@
 /** Lifecycle rules, and the pure functions that evaluate them. */
-import { HIDDEN } from "../directory/schema.ts";
+
 import type { FileVersion } from "../file-version.ts";
+import { isMarker } from "../file-version.ts";
 
 export const DAY_MS = 86_400_000;
 
@@ -90,7 +91,7 @@ function matches(
   { prefix = "", tags = [], aboveBytes, belowBytes }: RuleFilter,
   { name, sizeBytes, details }: Subject,
 ) {
-  const size = sizeBytes === HIDDEN ? 0 : sizeBytes;
+  const size = isMarker({ sizeBytes }) ? 0 : sizeBytes;
   const isInRange = (aboveBytes === undefined || size > aboveBytes) && (belowBytes === undefined || size < belowBytes);
   return name.startsWith(prefix) && isInRange && tags.every(([key, value]) => details.tags?.[key] === value);
 }

@@ -39,7 +39,7 @@ export interface KeySettings {
 
 export interface StoredKeysOptions extends Services, KeySettings {
   readonly directory: Directory;
-  readonly agreement: Pick<Agreement, "isReady" | "majority" | "write">;
+  readonly agreement: Pick<Agreement, "isReady" | "hear" | "hasHeardKeysWithin" | "areMostLive" | "write">;
   readonly view: () => ClusterView;
   readonly random: Random;
 }
@@ -103,15 +103,16 @@ export class StoredKeys {
 
   /** False while this node may have missed a change. It finds no key then. */
   get isCertain(): boolean {
-    const { majority, isReady } = this.options.agreement;
+    const { agreement } = this.options;
     if (!this.hasAny && this.missingSetting !== null) return true;
+    if (!this.refresh()) return false;
     // Without keys, the lease is not renewed. Others announce the first one, and a node that returns fetches it.
-    return this.refresh() && (majority.wasHeardWithin(LEASE_MS) || (!this.hasAny && isReady && majority.isLive));
+    return agreement.hasHeardKeysWithin(LEASE_MS) || (!this.hasAny && agreement.isReady && agreement.areMostLive);
   }
 
   /** Must resolve before this node confirms new keys, so that they work at once. */
   async renewIfEnded(): Promise<void> {
-    if (this.hasAny && !this.isCertain) await this.options.agreement.majority.hear();
+    if (this.hasAny && !this.isCertain) await this.renewLease();
   }
 
   named(name: string): AccessKey | null {
@@ -130,7 +131,7 @@ export class StoredKeys {
   /** Renews the lease, and encrypts secrets for a new cluster secret. */
   async step(): Promise<StepResult> {
     if (!this.hasAny) return "idle";
-    const isRenewed = await this.options.agreement.majority.hear();
+    const isRenewed = await this.renewLease();
     await this.sealAll().catch((error: unknown) => {
       // The worker must not back off, or the lease would end.
       const text = `could not encrypt the access keys for both cluster secrets, keep both: ${messageOf(error)}`;
@@ -177,7 +178,7 @@ export class StoredKeys {
   /** Resolves when no node accepts the key, also none that is cut off. Returns false if there was none. */
   async remove(name: string): Promise<boolean> {
     const { view, clock } = this.options;
-    const isCurrent = await this.options.agreement.majority.hear();
+    const isCurrent = await this.renewLease();
     const row = this.rows.all().find((each) => each.name === name);
     if (row)
       await this.rows.remove(row); // also if too few respond: the key may be stolen
@@ -232,8 +233,12 @@ export class StoredKeys {
     }
   }
 
+  private async renewLease(): Promise<boolean> {
+    return (await this.options.agreement.hear("keys")).length === 0;
+  }
+
   private async current(): Promise<SealedKey[]> {
-    if (await this.options.agreement.majority.hear()) return this.rows.all();
+    if (await this.renewLease()) return this.rows.all();
     throw uncertainKeys();
   }
 

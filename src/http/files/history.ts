@@ -3,9 +3,9 @@ import { ANY_PREFIX } from "../../core/grants.ts";
 import type { ChangedFile } from "../../files/directory/history/past.ts";
 import type { ListedVersion } from "../../files/directory/history/versions.ts";
 import type { Listing } from "../../files/directory/lists.ts";
-import { HIDDEN } from "../../files/directory/schema.ts";
 import { shownMsOf } from "../../files/directory/stamp.ts";
 import type { FileVersion } from "../../files/file-version.ts";
+import { isMarker } from "../../files/file-version.ts";
 import type { StoredFile } from "../../files/files.ts";
 import type { ListQuery } from "../../files/lookup.ts";
 import { nameAfter } from "../../files/names.ts";
@@ -87,12 +87,11 @@ export function shownVersion(
 ) {
   const { name, id, state, sizeBytes, details, isLatest, change, etag } = version;
   const { sha1, modifiedMs, retention, legalHold } = details;
-  const isMarker = sizeBytes === HIDDEN;
   return {
     name,
     version_id: id,
     since: isoOf(shownMsOf(version)),
-    ...(isMarker ? { deleted: true } : { size: sizeBytes, sha1, modified: isoOf(modifiedMs) }),
+    ...(isMarker(version) ? { deleted: true } : { size: sizeBytes, sha1, modified: isoOf(modifiedMs) }),
     ...(isLatest !== undefined && { state: state === "gone" ? "ended" : isLatest ? "current" : "old" }),
     ...(retention && { retention: { mode: retention.mode, until: isoOf(retention.untilMs) } }),
     ...(legalHold && { legal_hold: true }),

@@ -82,7 +82,7 @@ async function purgeDeleted({ context, req, res }: FileExchange): Promise<void> 
   if (!/\?deleted$/.test(req.url as string)) {
     throw new CaskError("BAD_REQUEST", "DELETE /files/ supports only ?deleted, which purges deleted files");
   }
-  const copies = await context.files.purgeDeleted();
+  const copies = await context.files.history.purgeDeleted();
   context.log.warn({}, "an operator purged the deleted files");
   sendJson(res, 200, { nodes: copies });
 }

@@ -112,7 +112,7 @@ async function names({ files, storedKeys }: HttpContext, withOld: boolean): Prom
 
 async function* blobs({ cluster, files }: HttpContext, signal: AbortSignal): AsyncGenerator<BackupLine> {
   for await (const keys of allKeys(cluster.view(), signal)) yield { keys };
-  for (const ended of files.endedBlobs()) yield { ended };
+  for (const ended of files.history.endedBlobs()) yield { ended };
 }
 
 /**

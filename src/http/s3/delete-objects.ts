@@ -1,6 +1,5 @@
 import { setImmediate as turn } from "node:timers/promises";
-import { HIDDEN } from "../../files/directory/schema.ts";
-import { type FileVersion, versionIdOf } from "../../files/file-version.ts";
+import { type FileVersion, isMarker, versionIdOf } from "../../files/file-version.ts";
 import { parseDate } from "../transfer/dates.ts";
 import { type Conditions, expectedBy, isMeant, shownBy } from "../transfer/preconditions.ts";
 import { checkAccess } from "./auth/check-access.ts";
@@ -51,12 +50,11 @@ async function remove(exchange: S3Exchange, deletion: Deletion): Promise<string 
   if (versionId !== undefined && (versionId !== "null" || (await hasVersioning(exchange, bucket)))) {
     const version = await lookUp(exchange, { bucket, name }, versionId);
     if (!version) return undefined;
-    const isMarker = version.sizeBytes === HIDDEN;
-    if (!isMeant(conditions, isMarker ? null : shownBy(version)) || !isDescribed(version)) {
+    if (!isMeant(conditions, isMarker(version) ? null : shownBy(version)) || !isDescribed(version)) {
       throw new S3Error(412, "PreconditionFailed", "the version does not fulfil the conditions");
     }
     await files.history.change(version, { kind: "destroy", mayBypass: mayBypass(exchange, name) });
-    return isMarker ? versionId : undefined;
+    return isMarker(version) ? versionId : undefined;
   }
   const more = size === undefined && time === undefined ? undefined : isDescribed;
   const expected = await expectedBy(files, { bucket, name }, conditions, more);

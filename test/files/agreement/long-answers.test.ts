@@ -14,7 +14,7 @@ async function setUp() {
   const network = await LinkedNodes.open(["a", "b", "c"], 2);
   const { clock, directories, agreements } = network;
   for (let i = 0; i < FILES_COUNT; i++) await directories.b.add("docs", `file ${i}`);
-  await agreements.c.fetchFromAll();
+  await agreements.c.hear("all");
   await clock.advance(5_000);
   const [directory, agreement] = [directories.a, agreements.a];
   const files = new Files(stub({ directory, agreement, buckets: new Buckets(directory), clock }));
@@ -43,7 +43,7 @@ test.each([
       yield part;
     }
   };
-  expect(await agreement.fetchFromAll()).toEqual(silent);
+  expect(await agreement.hear("all")).toEqual(silent);
   expect(sent).toEqual(expected);
   expect(directory.table.totals()).toMatchObject([{ files: FILES_COUNT }]);
   expect(agreement.mayBeNewer()).toBe(false);
@@ -52,7 +52,7 @@ test.each([
 test("changes wait only for the lease of a member that is fetching many names", async () => {
   const { clock, agreement, agreements, holdBack } = await setUp();
   const release = holdBack();
-  void agreement.fetchFromAll();
+  void agreement.hear("all");
   await clock.advance(2_200);
   expect(agreements.b.isLate(stub({ uuid: "a" }))).toBe(true);
   const written = agreements.b.write({ needs: "nothing" });

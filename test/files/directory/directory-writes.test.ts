@@ -4,7 +4,7 @@ import { SeededRandom } from "../../../src/core/random.ts";
 import { Directory } from "../../../src/files/directory/directory.ts";
 import { SqliteFile } from "../../../src/files/directory/sqlite-file.ts";
 import { type DirectoryTable, openTable } from "../../../src/files/directory/table.ts";
-import { DirectoryThread, type TableWriter } from "../../../src/files/directory/thread.ts";
+import { DirectoryThread, type TableWriter } from "../../../src/files/directory/writer/thread.ts";
 import type { ChangesPart } from "../../../src/peer/directory-protocol.ts";
 import { Steps } from "../../conformance/steps.ts";
 import { ManualClock, settle } from "../../support/fakes/manual-clock.ts";

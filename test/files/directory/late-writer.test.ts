@@ -1,4 +1,4 @@
-import { LateWriter, type TableCall, type TableWriter } from "../../../src/files/directory/thread.ts";
+import { LateWriter, type TableCall, type TableWriter } from "../../../src/files/directory/writer/thread.ts";
 
 const CALL: TableCall = { name: "end", args: [], nowMs: 0, isCertain: true };
 

@@ -18,7 +18,7 @@ afterEach(() => table.close());
 
 function store(ms: number, name = "a"): void {
   table.begin(version(ms, name));
-  expect([table.publish(idOf(ms)), table.publish(idOf(ms))]).toEqual([true, false]);
+  expect([table.publish(idOf(ms))?.row.id, table.publish(idOf(ms))]).toEqual([idOf(ms), null]);
 }
 
 test("a found version is shown once, unless a later one exists or was deleted", () => {

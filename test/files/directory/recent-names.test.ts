@@ -1,5 +1,5 @@
-import { RecentNames } from "../../../src/files/directory/recent-names.ts";
-import type { TableCall } from "../../../src/files/directory/thread.ts";
+import { RecentNames } from "../../../src/files/directory/writer/recent-names.ts";
+import type { TableCall } from "../../../src/files/directory/writer/thread.ts";
 import type { FileVersion } from "../../../src/files/file-version.ts";
 import { stub } from "../../support/fakes/stub.ts";
 

@@ -13,7 +13,7 @@ const ROW = { id: `${idAt(255)}ffff`, bucket: "docs", name: "a", expires_ms: nul
 const rowWith = (facts: Partial<FileDetails>) => ({ ...ROW, details: restamped(ROW, facts) });
 
 test("the checksum of a row covers each column", () => {
-  const row = { ...ROW, details: stamped(ROW, 7) };
+  const row = { ...ROW, details: stamped({ ...ROW, expiresMs: null, sizeBytes: 1 }, 7) };
   expect([isIntact(row), shownMsOf(publishedIn(row))]).toEqual([true, 7]);
   for (const column of ["id", "bucket", "name", "expires_ms", "size"])
     expect(isIntact({ ...row, [column]: 2 })).toBe(false);

@@ -1,6 +1,6 @@
 import { Thread } from "../../../src/core/threads/thread.ts";
-import type { TableCall } from "../../../src/files/directory/thread.ts";
-import { DirectoryThread, type TableCalls } from "../../../src/files/directory/thread.ts";
+import type { TableCall } from "../../../src/files/directory/writer/thread.ts";
+import { DirectoryThread, type TableCalls } from "../../../src/files/directory/writer/thread.ts";
 
 afterEach(() => jest.restoreAllMocks());
 

@@ -35,7 +35,7 @@ test("an upload is abandoned only if its last part is old too, and ends with its
   table.begin(versionFor(id, { sizeBytes: UNFINISHED }));
   table.nowMs = 200;
   put("b", { bucket: "", name: `parts/${id}/00001` });
-  expect([table.publish(id), table.ended(0, 199, 9), table.ended(0, 200, 9)]).toEqual([false, [], [id]]);
+  expect([table.publish(id), table.ended(0, 199, 9), table.ended(0, 200, 9)]).toEqual([null, [], [id]]);
   table.endAll([id]);
   expect([table.version("b")?.state, table.end(id), table.finish(id, versionFor(id))]).toEqual(["gone", false, false]);
 });

@@ -1,7 +1,7 @@
 import { CaskError } from "../../../src/core/errors.ts";
 import { answerEach } from "../../../src/core/threads/thread.ts";
 import { SqliteFile } from "../../../src/files/directory/sqlite-file.ts";
-import type { TableQuestion, TableResult } from "../../../src/files/directory/thread.ts";
+import type { TableQuestion, TableResult } from "../../../src/files/directory/writer/thread.ts";
 
 jest.mock("../../../src/core/threads/thread.ts", () => ({ answerEach: jest.fn() }));
 jest.mock("node:worker_threads", () => ({
@@ -14,7 +14,7 @@ let ask: (question: TableQuestion) => TableResult[];
 const write = (isSynced = true) => ask({ calls: [{ name: "end", args: ["a"], nowMs: 1, isCertain: true }], isSynced });
 
 beforeAll(async () => {
-  await import("../../../src/files/directory/thread-entry.ts");
+  await import("../../../src/files/directory/writer/thread-entry.ts");
   ask = jest.mocked(answerEach).mock.lastCall![0] as typeof ask;
 });
 beforeEach(() => void ask("open"));

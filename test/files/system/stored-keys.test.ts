@@ -251,7 +251,7 @@ describe("the keys of a single node", () => {
     expect(await steps.of(() => keys.step())).toBe("add spread");
     steps.answer("add", new Error("full"));
     expect([await keys.step(), log.warn.mock.calls.length]).toEqual(["idle", 1]);
-    agreement.majority.hear = async () => false;
+    agreement.hear = async () => ["b"];
     expect(await keys.step()).toEqual({ afterMs: 250 });
   });
 

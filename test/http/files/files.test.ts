@@ -115,6 +115,15 @@ it("changes a file only if the condition holds", async () => {
   expect((await remove("*")).status).toBe(412);
 });
 
+it("says 201 to one of many simultaneous uploads of a new name, and after a deletion or an expiry", async () => {
+  const all = await Promise.all(Array.from({ length: 20 }, (_, i) => put("new", `${i}`)));
+  expect(all.map(({ status }) => status).sort()).toEqual([...Array(19).fill(200), 201]);
+  await fetch(urlOf("new"), { method: "DELETE" });
+  expect((await put("new", "brief", { "x-cask-expires": "1" })).status).toBe(201);
+  clock.set(clock.wallMs() + 2_000);
+  expect((await put("new", "again")).status).toBe(201);
+});
+
 it("lets one of many simultaneous creations win", async () => {
   const all = await Promise.all(Array.from({ length: 20 }, (_, i) => put("race", `${i}`, { "if-none-match": "*" })));
   expect(all.map(({ status }) => status).sort()).toEqual([201, ...Array(19).fill(412)]);

@@ -22,10 +22,9 @@ export function agreementOf(steps: Steps) {
     staleReads: "auto",
     mayBeNewer: jest.fn((_bucket?: string, _name?: string) => false),
     askOthers: (question: unknown) => steps.take("ask", [question], null),
-    isCurrent: async () => (await catchUp()).length === 0,
-    fetchFromAll: () => steps.take("fetchFromAll", [], []),
+    hear: async (whom: string) => (whom === "quorum" ? catchUp() : whom === "keys" ? [] : steps.take(whom, [], [])),
+    hasHeardKeysWithin: () => true,
     finishDecisions: async () => undefined,
-    majority: { fetch: () => steps.take("majority", [], true), hear: async () => true, wasHeardWithin: () => true },
     stable: () => ({ a: 1 }),
     nodesWith: (_changes: Record<string, number>): object[] => [],
     async read(query: () => unknown) {

@@ -67,11 +67,20 @@ function violation({ from, to }: Import): string[] {
   if (/^src\/(cli|backup)\//.test(from) && /^src\/http\/(pages\/|html\.ts)/.test(to)) {
     return [`${from} imports ${to}, which is only for pages. Move what both need to core/ or http/status/`];
   }
+  if (skipsFloorOfNames({ from, to })) return [`${from} imports ${to}, against the floors in src/files/README.md`];
   const parent = Object.keys(LAYERS).findLast((each) => from.startsWith(`${each}/`) && to.startsWith(`${each}/`));
   if (parent === undefined || entryOf(from, parent) === entryOf(to, parent)) return [];
   const [own, other] = [layerOf(from, parent), layerOf(to, parent)];
   if (own < other) return [];
   return [`${from} imports ${to}, which is in ${own === other ? "the same" : "a higher"} layer`];
+}
+
+/** The directory knows no agreement, neither knows what is built on them, and that knows only the agreement's verbs. */
+function skipsFloorOfNames({ from, to }: Import): boolean {
+  if (!from.startsWith("src/files/") || !to.startsWith("src/files/") || to.endsWith("/file-version.ts")) return false;
+  const floorOf = (file: string) => ["agreement", "directory"].indexOf(entryOf(file, "src/files"));
+  const isPrivate = floorOf(to) === 0 && !to.endsWith("/agreement.ts");
+  return floorOf(to) < floorOf(from) || (isPrivate && floorOf(from) !== 0);
 }
 
 function hasLayer(file: string): boolean {

@@ -12,7 +12,7 @@ import type { Random } from "../../../src/core/random.ts";
 import type { Comparison } from "../../../src/files/agreement/comparison.ts";
 import { Directory } from "../../../src/files/directory/directory.ts";
 import { type DirectoryTable, openTable } from "../../../src/files/directory/table.ts";
-import { callTable } from "../../../src/files/directory/thread.ts";
+import { callTable } from "../../../src/files/directory/writer/thread.ts";
 import type { FileVersion, StaleReads } from "../../../src/files/file-version.ts";
 import type { Files } from "../../../src/files/files.ts";
 import type { MultipartUploads } from "../../../src/files/multipart-uploads.ts";

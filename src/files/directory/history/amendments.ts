@@ -1,10 +1,10 @@
 /** Decisions about a version that exists: they destroy it, or change its lock. */
 import type { VersionChange } from "../../../peer/directory-protocol.ts";
 import type { FileDetails } from "../../file-version.ts";
+import { update } from "../rows.ts";
 import { GONE, KEPT, LIVE, LIVE_OR_KEPT, type NewVersion, recordOf } from "../schema.ts";
 import type { Row, SqliteFile } from "../sqlite-file.ts";
 import { isIntact, joined, restamped, withTimes } from "../stamp.ts";
-import { nextChange } from "../vectors.ts";
 import { arrange, greatestKept } from "./arranging.ts";
 import { refusalByLock } from "./locks.ts";
 
@@ -46,8 +46,7 @@ export function amend(db: SqliteFile, { id, bucket, name, details }: NewVersion)
   const own = db.get(`SELECT * FROM versions WHERE id = ? AND ${LIVE_OR_KEPT}`, id);
   if (!own) return;
   const isGone = (JSON.parse(details) as FileDetails).endedMs !== undefined;
-  const values = isGone ? [GONE, details] : [own["state"] as number, isIntact(own) ? joined(own, details) : details];
-  const sql = "UPDATE versions SET state = ?, details = ?, changed_ms = ?, series = ?, number = ? WHERE id = ?";
-  db.run(sql, ...values, db.changedMs, ...nextChange(db), id);
+  if (isGone) update(db, id, { state: GONE, details });
+  else update(db, id, { state: own["state"] as number, details: isIntact(own) ? joined(own, details) : details });
   arrange(db, bucket, name);
 }

@@ -1,8 +1,22 @@
 /** Computes which version a name shows, where names have several. */
-import { FORMAT, GONE, HIDDEN, IS_NULL_VERSION, isProtected, KEPT, LIVE, NAMED, RANK } from "../schema.ts";
+import type { FileVersion } from "../../file-version.ts";
+import { HIDDEN } from "../../file-version.ts";
+import { top } from "../lists.ts";
+import { update } from "../rows.ts";
+import {
+  FORMAT,
+  GONE,
+  IS_NULL_VERSION,
+  isProtected,
+  KEPT,
+  LIVE,
+  NAMED,
+  RANK,
+  versionOf,
+  WITH_HISTORY,
+} from "../schema.ts";
 import type { Row, SqliteFile } from "../sqlite-file.ts";
 import { isIntact } from "../stamp.ts";
-import { nextChange } from "../vectors.ts";
 
 const RANKED = `SELECT *, ${RANK} AS rank FROM versions`;
 const KEPT_NAMED = `state = ${KEPT} AND bucket = ? AND name = ?`;
@@ -10,8 +24,15 @@ const ANY_KEPT = `SELECT 1 FROM versions INDEXED BY kept WHERE ${KEPT_NAMED} LIM
 
 /** Returns the greatest of the versions that a name does not show. */
 export function greatestKept(db: SqliteFile, bucket: string, name: string): Row | undefined {
-  if (!db.getColumns(ANY_KEPT, bucket, name)) return undefined; // faster, and each upload asks
+  if (!db.getColumns(ANY_KEPT, bucket, name)) return undefined; // faster, and most names have none
   return db.get(`${RANKED} INDEXED BY kept WHERE ${KEPT_NAMED} ORDER BY ${RANK} DESC LIMIT 1`, bucket, name);
+}
+
+/** The greatest row of a name, which may be a delete marker. */
+export function topOf(db: SqliteFile, bucket: string, name: string): FileVersion | null {
+  const live = top(db, bucket, name);
+  const kept = live ? undefined : greatestKept(db, bucket, name);
+  return kept ? versionOf(kept) : live;
 }
 
 /** Whether a row was written or locked in a bucket with versioning. */
@@ -25,7 +46,7 @@ export function isOfHistory(details: string): boolean {
  */
 export function arrange(db: SqliteFile, bucket: string, name: string): void {
   // Older versions of cask would end all versions but one.
-  if (db.get("PRAGMA user_version")?.["user_version"] !== FORMAT) db.exec(`PRAGMA user_version = ${FORMAT}`);
+  if (db.get("PRAGMA user_version")?.["user_version"] !== FORMAT) db.exec(WITH_HISTORY);
   const live = db.all(`${RANKED} WHERE ${NAMED}`, bucket, name).filter(isIntact);
   const keptNull = db.all(`${RANKED} INDEXED BY kept_null WHERE ${KEPT_NAMED} AND ${IS_NULL_VERSION}`, bucket, name);
   const superseded = [...live, ...keptNull.filter(isIntact)]
@@ -33,14 +54,13 @@ export function arrange(db: SqliteFile, bucket: string, name: string): void {
     .sort(byRank)
     .slice(0, -1)
     .filter((row) => !isProtected(row["details"] as string));
-  const end = `UPDATE versions SET state = ${GONE}, changed_ms = ?, series = ?, number = ? WHERE id = ?`;
-  for (const { id } of superseded) db.run(end, db.changedMs, ...nextChange(db), id as string);
+  for (const { id } of superseded) update(db, id as string, { state: GONE });
   const rows = [...live.filter((row) => !superseded.includes(row)), greatestKept(db, bucket, name) ?? []].flat();
   const latest = rows.sort(byRank).at(-1);
   for (const row of rows) {
     // A deletion from before versioning is no version.
     if (row !== latest && row["size"] === HIDDEN && !isOfHistory(row["details"] as string)) {
-      db.run(end, db.changedMs, ...nextChange(db), row["id"] as string);
+      update(db, row["id"] as string, { state: GONE });
       continue;
     }
     const state = row === latest && (row["size"] as number) >= 0 ? LIVE : KEPT;

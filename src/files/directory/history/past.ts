@@ -1,8 +1,7 @@
 /** Finds out which file a name had at an earlier time. */
-import { etagOf, type FileVersion } from "../../file-version.ts";
+import { etagOf, type FileVersion, HIDDEN, isMarker } from "../../file-version.ts";
 import { lastShownMs } from "../changes.ts";
 import { find, type Listing, type ListOptions } from "../lists.ts";
-import { HIDDEN } from "../schema.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { idAt, shownMsOf } from "../stamp.ts";
 import { ENDED, listNames, type Named, OLD, type Parse, rowsOf, SHOWN } from "./walk.ts";
@@ -52,7 +51,7 @@ function shownAt(db: SqliteFile, named: Named, atMs: number, parse: Parse): File
   }
   const [lasting = null] = until([SHOWN, OLD]);
   const shown = endedAbove(lasting, until([ENDED]), (version) => endOf(db, version) <= atMs) ?? lasting;
-  return shown && shown.sizeBytes !== HIDDEN && (shown.expiresMs ?? Number.POSITIVE_INFINITY) > atMs ? shown : null;
+  return shown && !isMarker(shown) && (shown.expiresMs ?? Number.POSITIVE_INFINITY) > atMs ? shown : null;
 }
 
 /** Returns the row that was current at that time instead of `lasting`, and has been replaced or deleted since. */

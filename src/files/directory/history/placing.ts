@@ -1,11 +1,10 @@
 /** Puts a version from a backup at its former place among the versions of its name. */
 import type { FileDetails } from "../../file-version.ts";
 import { show } from "../changes.ts";
-import { top } from "../lists.ts";
-import { IS_NULL_VERSION, KEPT, LIVE, type NewVersion, OPEN, versionOf } from "../schema.ts";
+import { IS_NULL_VERSION, KEPT, LIVE, type NewVersion, OPEN } from "../schema.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
-import { columnsOf, compareOrders, type Order, shownMsOf, stamped } from "../stamp.ts";
-import { greatestKept } from "./arranging.ts";
+import { compareOrders, type Order, shownMsOf, stamped } from "../stamp.ts";
+import { topOf } from "./arranging.ts";
 
 /** What publishing has fixed in a row. */
 export interface Placement extends Pick<FileDetails, "isVersioned"> {
@@ -22,13 +21,12 @@ export function place(db: SqliteFile, row: NewVersion, { shownMs, order, isVersi
   const state = db.get("SELECT state FROM versions WHERE id = ?", id)?.["state"] ?? OPEN;
   if (state !== OPEN) return state === LIVE || state === KEPT;
   if (!isVersioned && hasNullVersion(db, bucket, name)) return false;
-  const kept = greatestKept(db, bucket, name);
-  const latest = top(db, bucket, name) ?? (kept && versionOf(kept));
+  const latest = topOf(db, bucket, name);
   const own = { id, details: { shownMs, ...(order && { order }) } };
   const hidesNewer = latest && shownMsOf(latest) > shownMs && compareOrders(own, latest) > 0;
   // With `isVersioned`, all nodes arrange the rows of the name, also if this one is a lone delete marker.
   const fixed = { order: hidesNewer ? FIRST : order, isVersioned: isVersioned ?? false };
-  show(db, { ...row, details: stamped(columnsOf(row), shownMs, fixed) });
+  show(db, { ...row, details: stamped(row, shownMs, fixed) });
   return true;
 }
 

@@ -1,14 +1,13 @@
 /** What the settings of its bucket mean for a row. They are read in the transaction that publishes it. */
 import { type FileDetails, type Retention, SYSTEM_BUCKET } from "../../file-version.ts";
-import { LIVE, type NewVersion } from "../schema.ts";
+import { NAMED, type NewVersion } from "../schema.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { isIntact } from "../stamp.ts";
 
 export const VERSIONING_ROW = "bucket-versioning/";
 export const LOCK_ROW = "bucket-lock/";
 
-const SETTINGS = `FROM versions INDEXED BY live WHERE state = ${LIVE} AND bucket = ? AND name IN (?, ?) AND size >= 0`;
-const ANY_SETTING = `SELECT 1 ${SETTINGS}`;
+const SETTING = `SELECT * FROM versions INDEXED BY live WHERE ${NAMED} AND size >= 0`;
 
 const DAY_MS = 86_400_000;
 
@@ -38,9 +37,8 @@ export function defaultRetention({ objectLock }: Versioning, nowMs: number): Ret
 /** With damaged settings, versions are kept. */
 export function versioningOf(db: SqliteFile, bucket: string): Versioning {
   if (bucket === SYSTEM_BUCKET) return {};
-  const names = [SYSTEM_BUCKET, VERSIONING_ROW + bucket, LOCK_ROW + bucket];
-  if (!db.getColumns(ANY_SETTING, ...names)) return {}; // faster, and each upload asks
-  const settings = db.all(`SELECT * ${SETTINGS}`, ...names).map((row) => {
+  const names = [SYSTEM_BUCKET, LOCK_ROW + bucket, SYSTEM_BUCKET, VERSIONING_ROW + bucket];
+  const settings = db.all(`${SETTING} UNION ALL ${SETTING}`, ...names).map((row) => {
     return isIntact(row)
       ? JSON.parse(JSON.parse(row["details"] as string).metadata.settings)
       : { versioning: "Enabled" };

@@ -1,7 +1,8 @@
 /** Lists the versions of names. */
 import type { FileVersion } from "../../file-version.ts";
+import { HIDDEN, isMarker } from "../../file-version.ts";
 import { find, type Listing, type ListOptions } from "../lists.ts";
-import { HIDDEN, IS_NULL_VERSION, LIVE, RANK, versionOf } from "../schema.ts";
+import { IS_NULL_VERSION, LIVE, RANK, versionOf } from "../schema.ts";
 import type { Row, SqliteFile } from "../sqlite-file.ts";
 import { ENDED, listNames, type Named, OLD, PAST_RANK, rowsOf, SHOWN, TOP } from "./walk.ts";
 
@@ -27,7 +28,7 @@ export function listVersions(db: SqliteFile, bucket: string, options: VersionsOp
     for (const row of rowsOf(db, sets, named, rank)) {
       const version = parse(row);
       if (version.state === "live") latest ??= version.id;
-      const isOver = row["state"] === LIVE && (version.sizeBytes === HIDDEN || isExpired?.(version));
+      const isOver = row["state"] === LIVE && (isMarker(version) || isExpired?.(version));
       if (withEnded || !isOver) yield { ...version, isLatest: version.id === latest };
     }
   });

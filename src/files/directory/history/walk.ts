@@ -1,7 +1,7 @@
 /** Walks through names and their rows, for the lists of versions and of the past. */
 import type { FileVersion } from "../../file-version.ts";
 import { after, type Listing, type ListOptions, ROW_CHARS, STEP_CHARS, withoutParts } from "../lists.ts";
-import { GONE, HIDDEN, KEPT, LIVE, RANK, versionOf } from "../schema.ts";
+import { HAS_ENDED, KEPT, LIVE, RANK, versionOf } from "../schema.ts";
 import type { Row, SqliteFile } from "../sqlite-file.ts";
 
 /** The most names that one step of a list reads. Other requests run between steps. */
@@ -17,9 +17,7 @@ export const TOP = "~";
 
 /** Sets of rows, each with its index. */
 export const [SHOWN, OLD] = [`INDEXED BY live WHERE state = ${LIVE}`, `INDEXED BY kept WHERE state = ${KEPT}`];
-
-/** What was replaced, deleted or destroyed, as long as its bytes are kept. */
-export const ENDED = `INDEXED BY deleted_names WHERE state = ${GONE} AND removed = 0 AND size >= ${HIDDEN}`;
+export const ENDED = `INDEXED BY deleted_names WHERE ${HAS_ENDED}`;
 
 /**
  * Sorts rows that have ended among the others. A condition on a free name gives the lowest of all orders, so there
@@ -35,7 +33,7 @@ export function rowsOf(db: SqliteFile, sets: readonly string[], { bucket, name }
     const rank = hasEnded && !set.startsWith(OLD) ? PAST_RANK : RANK;
     return `SELECT *, ${rank} AS rank FROM versions ${set} AND bucket = :bucket AND name = :name AND ${rank} < :below`;
   });
-  return db.iterateNamed(`${selects.join(" UNION ALL ")} ORDER BY rank DESC`, { bucket, name, below });
+  return db.iterate(`${selects.join(" UNION ALL ")} ORDER BY rank DESC`, { bucket, name, below });
 }
 
 /**
@@ -72,15 +70,13 @@ export function listNames<T extends FileVersion>(
     return `${name}\0`;
   };
   let next: string | null = Buffer.compare(Buffer.from(from), Buffer.from(prefix)) > 0 ? from : prefix;
-  try {
+  db.checked(() => {
     for (let count = 0; next !== null && (!inSteps || (count < STEP_COUNT && chars <= STEP_CHARS)); count++) {
-      const [first]: Iterable<Row> = db.iterateNamed(sql, { bucket, from: next, end });
+      const [first]: Iterable<Row> = db.iterate(sql, { bucket, from: next, end });
       const name = (first?.["name"] ?? null) as string | null;
       next = name === null ? null : add(name);
       if (next === name) break;
     }
-  } catch (error) {
-    throw db.problem(error);
-  }
+  });
   return { ...page, next };
 }

@@ -1,9 +1,9 @@
 import { formatBytes } from "../../../core/format.ts";
 import type { ListedVersion } from "../../../files/directory/history/versions.ts";
 import type { Listing } from "../../../files/directory/lists.ts";
-import { HIDDEN } from "../../../files/directory/schema.ts";
 import { shownMsOf } from "../../../files/directory/stamp.ts";
 import type { FileVersion, Lock } from "../../../files/file-version.ts";
+import { isMarker } from "../../../files/file-version.ts";
 import { type Html, html } from "../../html.ts";
 import { pathTo } from "../../routes.ts";
 import { bucketTabs, crumbs, MESSAGE } from "./files-page.ts";
@@ -48,7 +48,7 @@ export function historySection(
 ): Html {
   const rows = versions.map((version) => {
     const { id, state, sizeBytes, details } = version;
-    const [since, isFile, lock] = [formatTime(shownMsOf(version)), sizeBytes !== HIDDEN, lockText(details)];
+    const [since, isFile, lock] = [formatTime(shownMsOf(version)), !isMarker(version), lockText(details)];
     const what = id === currentId ? "current" : state === "gone" ? "kept for a limited time" : "old version";
     const restore = html`<button class="small" name="version" value="${id}" aria-label="Restore the version of ${since}">Restore</button>`;
     return html`<tr><th scope="row">${since}</th>

@@ -1,7 +1,6 @@
 import { hasCode, messageOf } from "../../../core/errors.ts";
 import type { BucketSettings } from "../../../files/buckets.ts";
-import { HIDDEN } from "../../../files/directory/schema.ts";
-import { type FileVersion, versionIdOf } from "../../../files/file-version.ts";
+import { type FileVersion, isMarker, versionIdOf } from "../../../files/file-version.ts";
 import { httpDate } from "../../transfer/dates.ts";
 import { checkAccess } from "../auth/check-access.ts";
 import { bodyXml, currentSettings, mustExist } from "../buckets/buckets.ts";
@@ -71,7 +70,7 @@ export async function findVersion(exchange: S3Exchange, place: Place, id: string
   if (current && current.id === found?.id) return current;
   checkAccess(exchange, { need: "inspect", bucket, scope: name, method: "GET" });
   if (!found) throw noSuchVersion(id);
-  if (found.sizeBytes !== HIDDEN) return { ...found, expiresMs: null };
+  if (!isMarker(found)) return { ...found, expiresMs: null };
   if (!isOfRequest(exchange, place))
     throw new S3Error(400, "InvalidRequest", "the source of a copy is a delete marker");
   describeMarker(exchange, found);

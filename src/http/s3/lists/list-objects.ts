@@ -1,8 +1,7 @@
 import { ANY_PREFIX } from "../../../core/grants.ts";
 import type { ListedVersion } from "../../../files/directory/history/versions.ts";
 import type { Listing } from "../../../files/directory/lists.ts";
-import { HIDDEN } from "../../../files/directory/schema.ts";
-import { etagOf, type FileVersion, versionIdOf } from "../../../files/file-version.ts";
+import { etagOf, type FileVersion, isMarker, versionIdOf } from "../../../files/file-version.ts";
 import type { ListQuery } from "../../../files/lookup.ts";
 import { nameAfter } from "../../../files/names.ts";
 import { listableNames } from "../../authorize.ts";
@@ -79,7 +78,7 @@ export const listVersions: Answer = async (exchange) => {
   const lastFile = files.at(-1);
   const entries = (files as readonly ListedVersion[]).map((file) => {
     const named = { VersionId: versionIdOf(file), IsLatest: file.isLatest, Owner: ownerOf(exchange) };
-    if (file.sizeBytes !== HIDDEN) return rendered("Version", [file], asked, named);
+    if (!isMarker(file)) return rendered("Version", [file], asked, named);
     return new RenderedXml(
       children({ DeleteMarker: { Key: asked.encode(file.name), LastModified: shownDate(file), ...named } }),
     );

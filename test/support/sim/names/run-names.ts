@@ -109,7 +109,7 @@ async function disturb(
     if (random.next() < 0.2) uploads.act();
     if (random.next() < 0.2) unique.act();
     const purging = purges.next() < 0.05 ? clients.sdk.anyNode() : undefined;
-    if (purging) void clients.sdk.request(purging, { what: "purge", send: (to) => to.files.purgeDeleted() });
+    if (purging) void clients.sdk.request(purging, { what: "purge", send: (to) => to.files.history.purgeDeleted() });
     if (cluster.time.nowMs >= strikeAt) {
       faults.strike();
       strikeAt += STRIKE_EVERY_MS * (0.3 + random.next());

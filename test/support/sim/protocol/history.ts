@@ -94,8 +94,11 @@ export class HistorySchedule extends Schedule {
     if (problem !== null) return problem;
     const { world } = this;
     // The second round spreads what the first one finished.
-    for (const step of ["fetchFromAll", "finishDecisions", "fetchFromAll", "fetchFromAll"] as const) {
-      for (const { node } of world.hosts) node?.process.timer(0, () => node.agreement[step]().catch(() => undefined));
+    for (const isFinishing of [false, true, false, false]) {
+      for (const { node } of world.hosts) {
+        const step = async () => (isFinishing ? node?.agreement.finishDecisions() : node?.agreement.hear("all"));
+        node?.process.timer(0, () => step().catch(() => undefined));
+      }
       await world.pass(1_500);
     }
     const lists = world.hosts.map(listOf);

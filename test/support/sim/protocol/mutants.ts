@@ -70,8 +70,8 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     "a decider evaluates without a fetch that makes its ballot known",
     [
       "agreement/decider.ts",
-      "const silent = await currency.fetch(",
-      "const silent = currency.isGiven ? [] : await currency.fetch(",
+      "const silent = await currency.hear(",
+      "const silent = currency.isGiven ? [] : await currency.hear(",
     ],
   ],
   [

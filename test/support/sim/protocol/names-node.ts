@@ -8,7 +8,7 @@ import { Agreement } from "../../../../src/files/agreement/agreement.ts";
 import { Buckets } from "../../../../src/files/buckets.ts";
 import { Directory } from "../../../../src/files/directory/directory.ts";
 import { type DirectoryTable, openTable } from "../../../../src/files/directory/table.ts";
-import { callTable } from "../../../../src/files/directory/thread.ts";
+import { callTable } from "../../../../src/files/directory/writer/thread.ts";
 import { conditionOf } from "../../../../src/files/expiry.ts";
 import { Files, type FilesOptions } from "../../../../src/files/files.ts";
 import { Removal } from "../../../../src/files/removal.ts";

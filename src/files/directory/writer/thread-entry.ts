@@ -1,8 +1,8 @@
 /** The program of `DirectoryThread`. */
 import { workerData } from "node:worker_threads";
-import { hasCode, messageOf } from "../../core/errors.ts";
-import { answerEach } from "../../core/threads/thread.ts";
-import { type DirectoryTable, openTable } from "./table.ts";
+import { hasCode, messageOf } from "../../../core/errors.ts";
+import { answerEach } from "../../../core/threads/thread.ts";
+import { type DirectoryTable, openTable } from "../table.ts";
 import { callTable, type TableCall, type TableCalls, type TableQuestion, type TableResult } from "./thread.ts";
 
 const SQLITE_FULL = 13;

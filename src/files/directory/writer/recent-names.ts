@@ -1,5 +1,5 @@
 import { LRUCache } from "lru-cache";
-import type { FileVersion } from "../file-version.ts";
+import type { FileVersion } from "../../file-version.ts";
 import type { TableWriter } from "./thread.ts";
 
 /** A file counts once, and once more for each hundred parts. */

@@ -1,7 +1,7 @@
 import { setImmediate as turn } from "node:timers/promises";
-import { CaskError, messageOf } from "../../core/errors.ts";
-import { programBeside, Thread } from "../../core/threads/thread.ts";
-import type { DirectoryTable, WriteName } from "./table.ts";
+import { CaskError, messageOf } from "../../../core/errors.ts";
+import { programBeside, Thread } from "../../../core/threads/thread.ts";
+import type { DirectoryTable, WriteName } from "../table.ts";
 
 export interface TableCall {
   readonly name: WriteName;
