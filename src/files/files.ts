@@ -110,7 +110,7 @@ export class Files {
     const { directory } = this.options;
     let upload: FileUpload | undefined;
     let [replicas, wanted] = [0, 0];
-    const { copies, published } = await this.publish({
+    const { copies, published, isNew } = await this.publish({
       needs: typeof file.name === "string" ? "order" : "nothing",
       expected: file.expected,
       meanwhile: async () => {
@@ -128,9 +128,6 @@ export class Files {
       ? liveVersionOf(published.row, published.changedMs)
       : directory.table.version((upload as FileUpload).id);
     if (!version) throw new CaskError("DONT_KNOW", "the file was replaced and forgotten while this node was suspended");
-    const isNew = published
-      ? !published.replaced || this.expiry.isOver(published.replaced)
-      : file.expected === "absent";
     return { version: this.lookup.shown(version), isNew, copies, replicas, wanted };
   }
 
@@ -184,10 +181,11 @@ export class Files {
   /** Makes a name show an upload. `copies`: the nodes that know it. `published` is null if a decider did it. */
   async publish({ expected, upload, ...preparation }: Publication) {
     const { directory, agreement } = this.options;
-    let published = null as Published | null;
+    let [published, isNew] = [null as Published | null, expected === "absent"];
     const store = async (known: Known) => {
       const { bucket, name, id } = await upload(known);
       published = await directory.write("publish", id);
+      isNew = !published?.replaced || this.expiry.isOver(published.replaced);
       if (published) return;
       if (!directory.table.isHidden(bucket, name)) throw new CaskError("INTERNAL", "the upload has ended");
       throw new CaskError("NAME_DELETED", "a file with this name was deleted meanwhile; upload it under another name");
@@ -198,7 +196,7 @@ export class Files {
           const { bucket, name, id } = await upload(known);
           return { bucket, name, id, expected };
         }));
-    return { copies, published };
+    return { copies, published, isNew };
   }
 
   /** With versioning, clients learn what the row has become, so this node must have it. */

@@ -96,7 +96,7 @@ export class Currency {
    */
   lacking(whom: Heard, hasAnswered: HasAnswered): string[] {
     const { members, exchange, view } = this.options;
-    if (!members.areKnown) return ["the other members, which this node has not met yet"];
+    if (!members.areKnown) return ["the members that this node has not met yet"];
     const links = whom === "all" ? [] : members.others.map((uuid) => exchange.link(uuid));
     const silent = links.filter((link) => !hasAnswered(link) || !link.answer?.isComplete);
     const ownCount = Number(!members.isComplete && members.isListed);

@@ -1,16 +1,9 @@
 /** Changes that begin on this node. */
 import { hash } from "node:crypto";
-import {
-  type FileDetails,
-  type FileFacts,
-  type FileVersion,
-  HIDDEN,
-  isMarker,
-  SYSTEM_BUCKET,
-} from "../file-version.ts";
+import { type FileDetails, type FileFacts, type FileVersion, HIDDEN, SYSTEM_BUCKET } from "../file-version.ts";
 import { arrange, greatestKept, isOfHistory } from "./history/arranging.ts";
 import { fixedFor, isVersioned, versioningOf } from "./history/versioning.ts";
-import { after, knownDeletion, lastVersions, version } from "./lists.ts";
+import { after, knownDeletion, lastRows, version, withoutParts } from "./lists.ts";
 import { put, update } from "./rows.ts";
 import {
   COUNTED,
@@ -28,6 +21,7 @@ import {
   partPrefix,
   recordOf,
   UNFINISHED,
+  versionOf,
 } from "./schema.ts";
 import type { Row, SqliteFile } from "./sqlite-file.ts";
 import {
@@ -59,7 +53,7 @@ export interface Published {
   readonly row: NewVersion;
   readonly changedMs: number;
   /** The file that the name showed before, without its parts. */
-  readonly replaced: FileVersion | undefined;
+  readonly replaced: FileVersion | null;
 }
 
 /**
@@ -70,12 +64,14 @@ export function publish(db: SqliteFile, id: string): Published | null {
   const upload = publishable(db, id);
   if (!upload) return null;
   const { bucket, name } = upload;
-  const [earlier, fixed] = [lastVersions(db, bucket, name), fixedFor(db, upload)];
+  const [earlier, fixed] = [lastRows(db, bucket, name), fixedFor(db, upload)];
   const details = stamped(upload, Math.max(db.nowMs, latestMs(earlier) + 1), fixed); // clocks may be wrong
   if (earlier.length > 0 && !fixed.isVersioned) remove(db, bucket, name);
   update(db, id, { state: LIVE, details });
   if (earlier.length > 0 || isOfHistory(details)) keepLatest(db, bucket, name);
-  const replaced = earlier.find((each) => each.isShown && !isMarker(each));
+  const shown = earlier.find(({ state }) => state === LIVE);
+  const replaced =
+    shown && shown["size"] !== HIDDEN ? versionOf(shown, withoutParts(shown["details"] as string)) : null;
   return { row: { ...upload, details }, changedMs: db.changedMs, replaced };
 }
 
@@ -102,11 +98,11 @@ function mayShow(db: SqliteFile, bucket: string, name: string, row: Row): boolea
 
 /** Returns when the name began to show its latest version, which may have ended. */
 export function lastShownMs(db: SqliteFile, bucket: string, name: string): number {
-  return latestMs(lastVersions(db, bucket, name));
+  return latestMs(lastRows(db, bucket, name));
 }
 
-function latestMs(versions: readonly FileVersion[]): number {
-  return Math.max(0, ...versions.map(shownMsOf));
+function latestMs(rows: readonly Row[]): number {
+  return Math.max(0, ...rows.map((row) => shownMsOf(publishedIn(row))));
 }
 
 /**
@@ -122,7 +118,7 @@ export function restore(db: SqliteFile, found: NewVersion): boolean {
     arrange(db, bucket, name);
     return version(db, id)?.state === "live";
   }
-  const isLatest = lastVersions(db, bucket, name).every((other) => other.id < id);
+  const isLatest = lastRows(db, bucket, name).every((other) => (other["id"] as string) < id);
   if (isLatest) remove(db, bucket, name);
   update(db, id, { state: isLatest ? LIVE : GONE }); // without a stamp, it stays older than unknown versions
   return isLatest;

@@ -69,15 +69,13 @@ export function version(db: SqliteFile, id: string): FileVersion | null {
   return row ? parsed(db, row) : null;
 }
 
-/** Returns the live rows of a name, the last one that has ended, and the greatest old one, all without their parts. */
-export function lastVersions(db: SqliteFile, bucket: string, name: string): (FileVersion & { isShown: boolean })[] {
-  return db.all(LAST_VERSIONS, bucket, name, bucket, name, bucket, name).map((row) => {
-    return { ...parsed(db, row, withoutParts(row["details"] as string)), isShown: row["state"] === LIVE };
-  });
+/** Returns the live rows of a name as `find` orders them, the last one that has ended, and the greatest old one. */
+export function lastRows(db: SqliteFile, bucket: string, name: string): Row[] {
+  return db.all(LAST_ROWS, bucket, name, bucket, name, bucket, name);
 }
 
-function parsed(db: SqliteFile, row: Row, details?: string): FileVersion {
-  return db.checked(() => versionOf(row, details));
+function parsed(db: SqliteFile, row: Row): FileVersion {
+  return db.checked(() => versionOf(row));
 }
 
 /** Returns when the file was used that was not used for longest, or null. */
@@ -272,8 +270,8 @@ export function totals(db: SqliteFile): BucketTotals[] {
 const SHOWN = `state = ${LIVE} AND size >= 0 AND bucket != '${SYSTEM_BUCKET}'`;
 const FIND = `SELECT id, changed_ms, expires_ms, size, details FROM versions WHERE ${NAMED} ORDER BY id DESC LIMIT 1`;
 
-const LAST_VERSIONS = [
-  `live WHERE ${NAMED}`,
+const LAST_ROWS = [
+  `live WHERE ${NAMED} ORDER BY id DESC`,
   `deleted_names WHERE ${HAS_ENDED} AND bucket = ? AND name = ? ORDER BY id DESC LIMIT 1`,
   `kept WHERE state = ${KEPT} AND bucket = ? AND name = ? ORDER BY ${RANK} DESC LIMIT 1`,
 ]

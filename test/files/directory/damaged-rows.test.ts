@@ -1,6 +1,7 @@
 import type { DatabaseSync } from "node:sqlite";
 import { silentLogger } from "../../../src/core/log.ts";
 import { Comparison } from "../../../src/files/agreement/comparison.ts";
+import { markerOf } from "../../../src/files/directory/changes.ts";
 import { Directory } from "../../../src/files/directory/directory.ts";
 import { idAt } from "../../../src/files/directory/stamp.ts";
 import { type DirectoryTable, openTable } from "../../../src/files/directory/table.ts";
@@ -171,4 +172,23 @@ describe("a row with a wrong checksum", () => {
       expect(table.find("docs", "a")?.details.parts).toMatchObject([{ key: "key-a" }]);
     },
   );
+});
+
+describe("the name of a damaged row", () => {
+  const NEW = { id: idOf(9), bucket: "docs", name: "a", expiresMs: null, sizeBytes: 0, details: '{"parts":[]}' };
+
+  test("can be restored from a footer, although the row that has ended is no JSON", () => {
+    const ended = filled();
+    ended.end(A);
+    const table = damaged(ended, '"key":"key-a"', '"key";"key-a"');
+    expect([table.transaction(() => table.restore(NEW)), shown(table)]).toEqual([true, [NEW.id, B]]);
+  });
+
+  test("has no file to replace while a delete marker hides the row", () => {
+    const table = filled();
+    table.begin(markerOf({ ...NEW, id: idOf(5) }));
+    exec(table, `UPDATE versions SET state = 1 WHERE id = '${idOf(5)}'`);
+    table.begin(NEW);
+    expect([table.find("docs", "a"), table.publish(NEW.id)?.replaced]).toEqual([null, null]);
+  });
 });
