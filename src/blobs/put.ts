@@ -14,7 +14,7 @@ import { UploadOutcomes } from "./upload-outcomes.ts";
 export type Upload = ReceivedUpload & {
   /** Called before replicas are made. The upload fails if it rejects. `blob`: the body with its footer. */
   readonly onStaged?: (key: Key, blob: BlobSource) => Promise<void>;
-} & Pick<ReplicateOptions, "quorum" | "isBusy">;
+} & Pick<ReplicateOptions, "quorum" | "isBusy" | "isSilent">;
 
 export interface PutResult extends Replicated {
   readonly key: Key;
@@ -67,8 +67,8 @@ export class Put {
     try {
       if (staged.hasFooter && !upload.footer) throw belongsToFile();
       await upload.onStaged?.(staged.key, staged.stage);
-      const { quorum, isBusy } = upload;
-      const replicated = await replicate({ upload: staged, view: this.options.view(), quorum, isBusy, clock, signal });
+      const [{ quorum, isBusy, isSilent }, view] = [upload, this.options.view()];
+      const replicated = await replicate({ upload: staged, view, quorum, isBusy, isSilent, clock, signal });
       const { success, copies, wanted } = replicated;
       if (success && copies.length < wanted) this.options.onUnderReplicated(staged.key, copies.length);
       if (success) await this.remember(staged).catch(() => undefined); // the blob is stored; the cache is optional

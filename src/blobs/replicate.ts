@@ -45,6 +45,8 @@ export interface ReplicateOptions {
   readonly quorum?: number | undefined;
   /** Whether the disk of a node is known to have much other work. */
   readonly isBusy?: ((node: ViewNode) => boolean) | undefined;
+  /** Whether a node has stopped answering. Gossip takes some seconds longer to suspect it. */
+  readonly isSilent?: ((node: ViewNode) => boolean) | undefined;
   readonly clock: Clock;
   readonly signal?: AbortSignal | undefined;
 }
@@ -82,7 +84,9 @@ class Copying {
     this.wanted = options.view.replication;
     this.quorum = options.quorum ?? options.view.writeQuorum;
     this.begunMs = options.clock.nowMs();
-    this.queue = options.view.writeOrder(options.upload.key);
+    const order = options.view.writeOrder(options.upload.key);
+    const silent = order.filter((node) => options.isSilent?.(node));
+    this.queue = [...order.filter((node) => !silent.includes(node)), ...silent];
     if (this.queue.length < this.quorum) this.queue.push(...options.view.nodes.filter(this.isAliveAfterAll));
   }
 

@@ -53,7 +53,7 @@ interface Hiding extends Pick<FileVersion, "bucket" | "name">, Pick<NewFile, "ex
 }
 
 /** What this node knows about its list. None of it sends a request. */
-export type ListStatus = Pick<Agreement, "isComplete" | "isReady" | "mayBeNewer" | "isLate" | "missingChanges">;
+export type ListStatus = Pick<Agreement, "isComplete" | "isReady" | "mayBeNewer" | "missingChanges">;
 
 export interface StoredFile {
   readonly version: FileVersion;
@@ -159,7 +159,7 @@ export class Files {
 
   /** Stores the bytes of an upload, which no name shows yet. */
   async store(upload: FileUpload, body: Upload, signal: AbortSignal | undefined): Promise<PutResult> {
-    const { directory, put } = this.options;
+    const { directory, agreement, put } = this.options;
     try {
       const footer = upload.footer.bind(upload);
       const onStaged = async (key: Key, blob: BlobSource) => {
@@ -169,7 +169,8 @@ export class Files {
         // A part has no footer from which it could be found after a power cut.
         await directory.write(upload.bucket === SYSTEM_BUCKET ? "begin" : "note", version);
       };
-      const stored = await put.put({ ...body, footer, onStaged, isBusy: this.listStatus.isLate }, signal);
+      const { isLate: isBusy, isSilent } = agreement;
+      const stored = await put.put({ ...body, footer, onStaged, isBusy, isSilent }, signal);
       if (!stored.success) throw tooFewReplicas(stored);
       return stored;
     } catch (error) {

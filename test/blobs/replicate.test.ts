@@ -18,8 +18,10 @@ async function setUp(count = 5, options: Partial<ViewOptions> = {}) {
   await stage.write(BYTES);
   const upload = { key: KEY, hasFooter: false, stage };
   const view = viewOf({ peers, replication: 3, ...options });
-  const run = (signal?: AbortSignal, quorum?: number, busy?: string) =>
-    replicate({ upload, view, clock, signal, quorum, isBusy: ({ uuid }) => uuid === busy });
+  const run = (signal?: AbortSignal, quorum?: number, busy?: string, silent: string[] = []) => {
+    const isSilent = ({ uuid }: { uuid: string }) => silent.includes(uuid);
+    return replicate({ upload, view, clock, signal, quorum, isBusy: ({ uuid }) => uuid === busy, isSilent });
+  };
   const holders = () => peers.filter((peer) => peer.blobs.get(KEY)?.equals(BYTES)).map((peer) => peer.uuid);
   return { peers, clock, run, holders };
 }
@@ -32,6 +34,17 @@ describe("CASK_REPLICATION", () => {
     expect(result.copies).toHaveLength(3);
     expect(holders()).toEqual(["n0", "n1", "n2"]);
     expect(peers.map((peer) => peer.puts)).toEqual([1, 1, 1, 0, 0]);
+  });
+
+  test.each([
+    [["n1"], ["n0", "n2", "n3"]],
+    [
+      ["n0", "n1", "n2"],
+      ["n0", "n3", "n4"],
+    ],
+  ])("is reached without waiting for silent nodes, which come last: %j", async (silent, expected) => {
+    const { run, holders } = await setUp();
+    expect([(await run(undefined, undefined, undefined, silent)).success, holders()]).toEqual([true, expected]);
   });
 
   test("cannot be reached with fewer nodes: the upload fails and reports the number of replicas", async () => {

@@ -215,10 +215,9 @@ export class Agreement {
   }
 
   /** Whether a node is fetching many names, or did not store the last changes in time. */
-  readonly isLate = ({ uuid }: ViewNode): boolean => {
-    const link = this.exchange.link(uuid);
-    return link.isLate || link.isSilent;
-  };
+  readonly isLate = (node: ViewNode): boolean => this.exchange.link(node.uuid).isLate || this.isSilent(node);
+
+  readonly isSilent = ({ uuid }: ViewNode): boolean => this.exchange.link(uuid).isSilent;
 
   /** See `Rounds`. */
   stable(): Vector {

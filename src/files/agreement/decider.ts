@@ -16,6 +16,9 @@ const [BATCH_MAX_COUNT, WAITING_MAX_COUNT] = [200, 10_000];
 /** The longest pause after another node has taken a greater ballot. It doubles each time, up to the second value. */
 const [PAUSE_MS, PAUSE_MAX_MS] = [100, 800];
 
+/** While a node waits for the decider, it checks at this interval that the decider still answers. */
+const PROBE_EVERY_MS = 200;
+
 export interface DeciderOptions extends CurrencyOptions {
   readonly currency: Currency;
   readonly settling: Settling;
@@ -111,7 +114,7 @@ export class Decider {
     const asking = peer.member.changeFile(change).finally(() => {
       hasEnded = true;
     });
-    while (!(await untilAny(clock, DOUBT_MS, [asking], () => hasEnded))) {
+    while (!(await untilAny(clock, PROBE_EVERY_MS, [asking], () => hasEnded))) {
       if (clock.nowMs() > Math.max(begunMs, link.answeredMs) + PATIENCE_MS) throw unknown("does not respond");
       link.fetch.run().catch(() => undefined);
     }

@@ -11,8 +11,11 @@ const LEASE_MARGIN = 1.1;
 /** A node that answered within this time probably will again. */
 const LATELY_MS = 1_200;
 
-/** A node that has left a request unanswered for this time may have failed, so it gets no new lease. */
+/** A node that has left a request unanswered for this time may have failed. */
 export const DOUBT_MS = 400;
+
+/** It gets no new lease even sooner: if it can only ask, and not be asked, each one prolongs the pause of changes. */
+const NO_LEASE_AFTER_MS = 200;
 
 /** An answer to a fetch, whose rows this node has stored. */
 export interface Answer {
@@ -74,16 +77,20 @@ export class Link {
   }
 
   get isDoubtful(): boolean {
-    return this.askedMs !== undefined && this.clock.nowMs() > this.askedMs + DOUBT_MS;
+    return this.unansweredMs > DOUBT_MS;
   }
 
   get isSilent(): boolean {
-    return this.askedMs !== undefined && this.clock.nowMs() > this.askedMs + LATELY_MS;
+    return this.unansweredMs > LATELY_MS;
+  }
+
+  private get unansweredMs(): number {
+    return this.askedMs === undefined ? 0 : this.clock.nowMs() - this.askedMs;
   }
 
   /** Must be called before the table is read for the answer. Returns false if the node gets none. */
   giveLease(): boolean {
-    if (this.isLate || this.isDoubtful || LEASE_MS <= 0) return false;
+    if (this.isLate || this.unansweredMs > NO_LEASE_AFTER_MS || LEASE_MS <= 0) return false;
     this.givenMs = this.clock.nowMs();
     return true;
   }

@@ -110,7 +110,7 @@ export class Settling {
     );
     const until = (isDone: () => boolean, ms: number) => untilAny(clock, ms, events, isDone);
     const untilPolite = async () => {
-      await until(() => [...open].every((link) => link.isLate), OTHERS_WAIT_MS);
+      await until(() => [...open].every((link) => link.isLate || link.isSilent), OTHERS_WAIT_MS);
       for (const link of open) link.isLate = true;
     };
     return { confirmed, until, untilPolite };

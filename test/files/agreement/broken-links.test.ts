@@ -20,6 +20,24 @@ test("a node that can't be reached loses its leases before a change has to wait 
   expect([answer, (ms as number) < 1_100]).toEqual(["done", true]);
 });
 
+test.each<[string, (stage: Stage) => void]>([
+  ["is frozen", ({ node }) => node(1).process.freeze(10_000)],
+  ["is cut off", ({ only }) => only("23")],
+  ["can ask, but not be asked", ({ links }) => links((_from, to) => (to === "1" ? "lost" : undefined))],
+])("when the decider %s, conditions succeed again within 2.7 s, whenever that begins", async (_name, fail) => {
+  const pausesMs: number[] = [];
+  for (let phaseMs = 0; phaseMs < 600; phaseMs += 50) {
+    const stage = await open();
+    await stage.putIf(2, "a", ["absent", "v1"]);
+    await stage.wait(phaseMs);
+    fail(stage);
+    const begunMs = stage.world.time.nowMs;
+    for (let i = 0; i < 9 && (await stage.putIf(2, `b${i}`, ["absent", "v1"])).answer !== "done"; i++);
+    pausesMs.push(stage.world.time.nowMs - begunMs);
+  }
+  expect(Math.max(...pausesMs)).toBeLessThan(2_700);
+});
+
 test("a node that should not decide, and meets a greater ballot, forwards its conditions", async () => {
   const { world, node, links, wait } = await open();
   const forwarded: string[] = [];

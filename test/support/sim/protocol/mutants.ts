@@ -58,7 +58,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "no-lease-if-late",
     "a node that does not confirm changes still gets leases",
-    ["agreement/link.ts", "this.isLate || this.isDoubtful || LEASE_MS", "LEASE_MS"],
+    ["agreement/link.ts", "this.isLate || this.unansweredMs > NO_LEASE_AFTER_MS || LEASE_MS", "LEASE_MS"],
   ],
   [
     "behind-examined",
