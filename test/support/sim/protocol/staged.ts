@@ -140,18 +140,10 @@ export const STAGED = {
     2,
     async ({ world, links, put, get, wait }) => {
       const untilMs = world.time.nowMs + 2_400;
-      links((a, b, _method, isAnswer) =>
-        b === "3"
-          ? "lost"
-          : a !== "3"
-            ? undefined
-            : world.time.nowMs > untilMs
-              ? "lost"
-              : isAnswer
-                ? untilMs
-                : undefined,
-      );
+      const late = (a: string, isAnswer: boolean) => (a === "3" && isAnswer ? untilMs : undefined);
+      links((a, _b, _method, isAnswer) => late(a, isAnswer));
       await wait(700);
+      links((a, b, _method, isAnswer) => (b === "3" || (a === "3" && !isAnswer) ? "lost" : late(a, isAnswer)));
       await put(1, "a", "v1");
       await get(3, "a");
     },
