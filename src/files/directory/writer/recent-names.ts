@@ -36,8 +36,11 @@ export class RecentNames {
     const id = `${bucket.length}/${bucket}/${name}`;
     const known = this.files.get(id);
     if (known?.writes === writes) return known.file;
-    const file = table.find(bucket, name);
-    if (file) this.files.set(id, { file, writes });
+    const found = table.find(bucket, name);
+    if (!found) return null;
+    // A copy. If the original lived long, V8 would allocate all versions in its old generation, also those of lists.
+    const file = { ...found };
+    this.files.set(id, { file, writes });
     return file;
   }
 
