@@ -8,7 +8,7 @@ afterAll(() => folders.removeAll());
 
 class Table extends SqliteFile {
   readonly ask = (sql: string) => this.getColumns(sql)?.[0];
-  readonly explain = (errcode: number) => this.problem({ errcode });
+  readonly explain = (errcode: number) => this["problem"]({ errcode });
 }
 
 test("a failed transaction changes nothing, and later ones are synced again", () => {

@@ -174,7 +174,7 @@ test("a longer period for keeping does not make the forgotten past look empty", 
   await run(async () => undefined);
   await put("a", "current");
   await after(1);
-  const restarted = new History({ ...options, keepMs: 7 * DAY_MS });
+  const restarted = new History({ ...options, onRemoval: jest.fn(), keepMs: 7 * DAY_MS });
   for (const history of [files.history, restarted]) {
     expect((await run(() => history.listChanges(bucket, { limit: 9 }, atMs))).files).toMatchObject([
       { change: "unknown" },
