@@ -163,8 +163,8 @@ export class Agreement {
   }
 
   /**
-   * For workers and access keys: fetches until enough nodes have answered, and resolves with none. Otherwise it
-   * resolves with the silent ones. Unlike the verbs, it does not make the node renew leases.
+   * For workers and access keys: fetches changes from other nodes. Resolves with an empty list if enough of them
+   * answered, and otherwise with those that did not. Unlike the verbs, it does not make the node renew leases.
    */
   hear(whom: Exclude<Heard, "deciding">): Promise<readonly string[]> {
     return whom === "quorum" ? this.currency.become() : this.currency.hear(whom);

@@ -14,7 +14,7 @@ const LATELY_MS = 1_200;
 /** A node that has left a request unanswered for this time may have failed. */
 export const DOUBT_MS = 400;
 
-/** It gets no new lease even sooner: if it can only ask, and not be asked, each one prolongs the pause of changes. */
+/** A node gets no new lease after a request to it is unanswered for this time. Changes would have to wait for it. */
 const NO_LEASE_AFTER_MS = 200;
 
 /** An answer to a fetch, whose rows this node has stored. */

@@ -109,7 +109,7 @@ export class Members {
     return this.areKnown && 2 * (this.nodes.filter(({ live }) => live).length + 1) > this.nodes.length + 1;
   }
 
-  /** Two changes may then have no node in common. */
+  /** Whether two changes can be acknowledged by groups of nodes that have no node in common. */
   get isQuorumLow(): boolean {
     return !this.areKnown || 2 * this.leastQuorum <= Math.max(this.count, this.nodes.length + 1);
   }
