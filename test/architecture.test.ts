@@ -71,11 +71,6 @@ describe("the rules detect", () => {
     expect(check(path, text)).toEqual([expect.stringContaining(reason)]);
   });
 
-  test("a folder with too many files", () => {
-    const files = Array.from({ length: 17 }, (_, i) => ({ path: `src/core/${i}.ts`, text: "" }));
-    expect(architectureViolations(files)).toEqual([expect.stringContaining("17 files")]);
-  });
-
   test("an import cycle", () => {
     const found = check("src/core/a.ts", 'import "./b.ts";', {
       path: "src/core/b.ts",

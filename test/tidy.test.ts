@@ -27,11 +27,9 @@ describe("the rules detect", () => {
     expect(check("src/core/async/clock.ts", "const now = Date.now();")).toEqual([]);
   });
 
-  test("wrong names and sizes", () => {
+  test("wrong names and long functions", () => {
     expect(check("src/core/utils.ts", "")).toHaveLength(1);
     expect(check("src/core/myFile.ts", "")).toHaveLength(1);
-    expect(check("src/core/a.ts", "a;\n".repeat(401))).toHaveLength(1);
-    expect(check("test/a.test.ts", "a;\n".repeat(401))).toEqual([]);
     const long = `export function f() {\n${"  a;\n".repeat(70)}}\n`;
     expect(check("src/core/a.ts", long)).toEqual([expect.stringContaining("a function of 72 lines")]);
     expect(

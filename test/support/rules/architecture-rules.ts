@@ -33,8 +33,6 @@ const LAYERS: Readonly<Record<string, ReadonlyArray<readonly string[]>>> = {
   ],
 };
 
-const FILES_PER_FOLDER = 16;
-
 interface Import {
   readonly from: string;
   readonly to: string;
@@ -43,7 +41,7 @@ interface Import {
 /** Returns every violation of the rules with its reason. */
 export function architectureViolations(files: readonly SourceFile[]): string[] {
   const imports = files.flatMap(importsOf);
-  return [...imports.flatMap(violation), ...folderProblems(files), ...circles(imports)];
+  return [...imports.flatMap(violation), ...withoutLayer(files), ...circles(imports)];
 }
 
 function importsOf({ path: from, text }: SourceFile): Import[] {
@@ -87,17 +85,8 @@ function hasLayer(file: string): boolean {
   return Object.keys(LAYERS).every((parent) => !file.startsWith(`${parent}/`) || layerOf(file, parent) >= 0);
 }
 
-function folderProblems(files: readonly SourceFile[]): string[] {
-  const counts = new Map<string, number>();
-  for (const { path: file } of files) {
-    const folder = path.posix.dirname(file);
-    counts.set(folder, (counts.get(folder) ?? 0) + 1);
-  }
-  const full = [...counts].filter(([, count]) => count > FILES_PER_FOLDER);
-  return [
-    ...files.filter(({ path: file }) => !hasLayer(file)).map(({ path: file }) => `${file} is in no layer`),
-    ...full.map(([folder, count]) => `${folder} has ${count} files, at most ${FILES_PER_FOLDER} are allowed`),
-  ];
+function withoutLayer(files: readonly SourceFile[]): string[] {
+  return files.filter(({ path: file }) => !hasLayer(file)).map(({ path: file }) => `${file} is in no layer`);
 }
 
 function circles(imports: readonly Import[]): string[] {

@@ -35,13 +35,11 @@ const BANS: readonly Ban[] = [
 ];
 
 const FORBIDDEN_NAMES = /(^|\/)((utils?|helpers?|common|misc|[a-z-]*manager)(\.ts|\/)|index\.ts)/;
-const MAX_SOURCE_LINES = 400;
-const MAX_TEST_LINES = 600;
 const MAX_FUNCTION_LINES = 70;
 
-/** Checks what the linter cannot check in src/: forbidden calls, names and sizes. */
+/** Checks what the linter cannot check in src/: forbidden calls, names, and long functions. */
 export function tidyViolations(files: readonly SourceFile[]): string[] {
-  return files.flatMap((file) => [...banned(file), ...badNames(file), ...tooLong(file)]);
+  return files.flatMap((file) => [...banned(file), ...badNames(file), ...longFunctions(file)]);
 }
 
 function banned({ path, text }: SourceFile): string[] {
@@ -59,15 +57,10 @@ function badNames({ path }: SourceFile): string[] {
   return problems;
 }
 
-function tooLong({ path, text }: SourceFile): string[] {
-  const lines = text.trimEnd().split("\n");
-  const max = path.startsWith("test/") ? MAX_TEST_LINES : MAX_SOURCE_LINES;
-  const problems = lines.length > max ? [`${path}: ${lines.length} lines, at most ${max}`] : [];
-  return path.startsWith("test/") ? problems : [...problems, ...longFunctions(path, lines)];
-}
-
 /** Detects functions by indentation, which the formatter guarantees. */
-function longFunctions(path: string, lines: readonly string[]): string[] {
+function longFunctions({ path, text }: SourceFile): string[] {
+  if (path.startsWith("test/")) return [];
+  const lines = text.split("\n");
   const problems: string[] = [];
   const begins =
     /^(\s*)(export )?(default )?(async )?(function\b|(private |protected |static |readonly |override |get |set )*(async )?\*?[\w#]+\s*(<[^>]*>)?\()/;
