@@ -129,6 +129,9 @@ const MIRRORED_ROWS: readonly SettingsRow[] = [
 /** Those whom these settings limit may delete the bucket, so the settings outlive it. */
 const LASTING = [QUOTA, KEEP];
 
+/** A bucket exists as long as it has one of these rows. Otherwise the next bucket of its name would inherit them. */
+const OF_EXISTING = [PREFIX, ...OWN_ROWS.map(([prefix]) => prefix).filter((prefix) => !LASTING.includes(prefix))];
+
 const COMMON = ["ttlSeconds", "maxBytes", "createdMs", "cors"] as const;
 
 /** The latest time at which a file may expire: the end of the year 9999. */
@@ -158,9 +161,10 @@ export class Buckets {
     this.log = log;
   }
 
-  /** Returns the names of all buckets that have files or settings. */
+  /** Returns the names of all buckets that have files, versions or settings. */
   list(): string[] {
-    return [...new Set([...this.directory.table.buckets(), ...this.withRow(PREFIX)])].sort();
+    const withSettings = OF_EXISTING.flatMap((prefix) => this.withRow(prefix));
+    return [...new Set([...this.directory.table.buckets(), ...withSettings])].sort();
   }
 
   /** Like `list`, with the buckets that do not exist but have a quota. */
@@ -186,23 +190,24 @@ export class Buckets {
 
   /** Whether anybody has set anything except the quota, also if that was the default. */
   hasSettings(bucket: string): boolean {
-    const prefixes = [PREFIX, ...OWN_ROWS.map(([prefix]) => prefix).filter((prefix) => !LASTING.includes(prefix))];
-    return prefixes.some((prefix) => this.row(prefix, bucket) !== null);
+    return OF_EXISTING.some((prefix) => this.row(prefix, bucket) !== null);
   }
 
+  /** Whether `list` has the bucket. */
   exists(bucket: string): boolean {
     if (this.stored(bucket).createdMs !== null) return true; // known for most uploads through S3
-    const hasSettings = this.row(PREFIX, bucket) !== null;
-    return hasSettings || this.directory.table.list(bucket, { limit: 1 }).files.length > 0;
+    const { table } = this.directory;
+    if (this.row(PREFIX, bucket) !== null || table.list(bucket, { limit: 1 }).files.length > 0) return true;
+    return this.hasSettings(bucket) || table.listVersions(bucket, { limit: 1, inSteps: false }).files.length > 0;
   }
 
   /** A bucket that an upload made has no time of its own: it is as old as its settings or its oldest file. */
   createdMs(bucket: string): number {
     const { createdMs } = this.stored(bucket);
     if (createdMs !== null) return createdMs;
-    const settings = this.row(PREFIX, bucket);
+    const rows = OF_EXISTING.map((prefix) => this.row(prefix, bucket));
     const times = [
-      settings && (settings.details.shownMs ?? settings.changedMs),
+      ...rows.map((row) => row && (row.details.shownMs ?? row.changedMs)),
       this.directory.table.leastUsedMs(bucket),
     ];
     return Math.min(this.directory.clock.wallMs(), ...times.filter((ms) => ms !== null));
@@ -265,6 +270,11 @@ export class Buckets {
   /** A faster `settings`, for each request. */
   history(bucket: string): Pick<BucketSettings, "versioning" | "objectLock" | "lifecycle" | "keep"> {
     return this.stored(bucket);
+  }
+
+  /** Whether the bucket has `max_bytes`. Each download asks. */
+  evicts(bucket: string): boolean {
+    return this.stored(bucket).maxBytes !== null;
   }
 
   /** When the files of a bucket expire. */

@@ -1,15 +1,16 @@
 import type { Upload } from "../blobs/put.ts";
 import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
+import type { Clock } from "../core/async/clock.ts";
 import { withTimeout } from "../core/async/deadlines.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
 import { HAS_KEYS_MAX_COUNT } from "../core/limits.ts";
 import type { Agreement } from "./agreement/agreement.ts";
+import type { Directory } from "./directory/directory.ts";
 import { FileUpload, type NewFile } from "./file-upload.ts";
 import type { FileVersion } from "./file-version.ts";
 import type { Files } from "./files.ts";
 import { checkName } from "./names.ts";
-import { Uses, type UsesOptions } from "./uses.ts";
 
 /** Time for other nodes to say what they know. */
 const OTHERS_WAIT_MS = 500;
@@ -17,7 +18,9 @@ const OTHERS_WAIT_MS = 500;
 /** After a node was silent, requests don't wait for others for this time: a build sends thousands. */
 const HURRY_MS = 10_000;
 
-export interface CacheFilesOptions extends UsesOptions {
+export interface CacheFilesOptions {
+  readonly directory: Directory;
+  readonly clock: Clock;
   readonly files: Pick<Files, "find" | "current" | "store">;
   readonly agreement: Pick<Agreement, "write" | "decide" | "read" | "staleReads">;
   readonly view: () => ClusterView;
@@ -28,13 +31,11 @@ export interface CacheFilesOptions extends UsesOptions {
  * is uncertain counts as missing, so that silent nodes delay nobody for long.
  */
 export class CacheFiles {
-  readonly uses: Uses;
   private readonly options: CacheFilesOptions;
   private hurryUntilMs = 0;
 
   constructor(options: CacheFilesOptions) {
     this.options = options;
-    this.uses = new Uses(options);
   }
 
   /** Returns null also if it is uncertain whether the file exists. */

@@ -239,6 +239,15 @@ export class Files {
     return this.lookup.shown(file);
   }
 
+  /** Returns the expiry that the upload of a file asked for, or null. Lists and `find` mix it with those of the bucket. */
+  ownExpiryMs({ id, bucket, expiresMs }: FileVersion): number | null {
+    const row = expiresMs === null ? null : this.options.directory.table.version(id);
+    if (!row) return null;
+    // Older versions of cask wrote the expiry by the `ttl` into the row.
+    const byTtlMs = row.details.modifiedMs + 1_000 * (this.buckets.rule(bucket).ttlSeconds ?? Number.NaN);
+    return row.details.shownMs === undefined && row.expiresMs === byTtlMs ? null : row.expiresMs;
+  }
+
   /** See `Lookup`. CASK_STALE_READS says for each API whether an uncertain answer is better than none. */
   find(bucket: string, name: string, api: Api = "other"): Promise<FileVersion> {
     return this.lookup.find(bucket, name, api);

@@ -13,7 +13,7 @@ const MAX_COUNT = 10_000;
 
 export interface UsesOptions {
   readonly directory: Directory;
-  readonly buckets: Pick<Buckets, "settings">;
+  readonly buckets: Pick<Buckets, "evicts">;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -32,8 +32,9 @@ export class Uses {
     this.options = options;
   }
 
-  /** For files that are of use only together. */
+  /** Every download calls it. Several files are of use only together. */
   note(files: readonly FileVersion[]): void {
+    if (!files.some(({ bucket }) => this.hasLimit(bucket))) return;
     const nowMs = this.options.directory.clock.wallMs();
     if (files.some((file) => this.isInOlderHalf(file, nowMs))) for (const { id } of files) this.add(id, nowMs);
   }
@@ -46,7 +47,7 @@ export class Uses {
 
   /** Without a limit, no use is written. */
   hasLimit(bucket: string): boolean {
-    return this.options.buckets.settings(bucket).maxBytes !== null;
+    return this.options.buckets.evicts(bucket);
   }
 
   private isInOlderHalf(file: FileVersion, nowMs: number): boolean {

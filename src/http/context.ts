@@ -22,6 +22,7 @@ import type { FoundFiles } from "../files/found-files.ts";
 import type { MultipartUploads } from "../files/multipart-uploads.ts";
 import type { StoredKeys } from "../files/system/stored-keys.ts";
 import type { UniqueFiles } from "../files/unique-files.ts";
+import type { Uses } from "../files/uses.ts";
 import type { GossipStatus } from "../gossip/gossip.ts";
 import type { NodeOverview } from "../peer/overview-protocol.ts";
 import type { AntiEntropy } from "../repair/anti-entropy.ts";
@@ -98,6 +99,7 @@ export interface HttpContext {
   readonly cache: BlobCache;
   readonly s3Figures: () => S3Figures | null;
   readonly browsers: BrowserCheck;
+  readonly uses: Uses;
   readonly cacheFiles: CacheFiles;
   readonly uniqueFiles: UniqueFiles;
   readonly multipart: MultipartUploads;

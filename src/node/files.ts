@@ -18,6 +18,7 @@ import { LifecycleWorker } from "../files/history/lifecycle.ts";
 import { MultipartUploads } from "../files/multipart-uploads.ts";
 import { Removal, type RemovalOptions } from "../files/removal.ts";
 import { UniqueFiles } from "../files/unique-files.ts";
+import { Uses } from "../files/uses.ts";
 import type { Blobs } from "./blobs.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import type { Members } from "./members.ts";
@@ -108,8 +109,10 @@ export function buildFiles(options: NamedFilesOptions) {
     new Worker({ name: "compare names", intervalMs: COMPARE_ALL_EVERY_MS, step: () => comparison.step(), ...parts }),
   ];
   const uniqueFiles = new UniqueFiles({ files, agreement, directory, bucket: COCKATIEL_BUCKET, clock });
-  const cacheFiles = new CacheFiles({ files, agreement, directory, buckets, view, ...parts });
+  const cacheFiles = new CacheFiles({ files, agreement, directory, view, clock });
   const multipart = new MultipartUploads({ directory, files, agreement, clock });
   const listToken = new ListToken({ directory, identity, ...parts });
-  return { files, cacheFiles, uniqueFiles, multipart, listToken, agreement, exchange, decider, comparison, workers };
+  const uses = new Uses({ directory, buckets, ...parts });
+  const forClients = { files, uses, cacheFiles, uniqueFiles, multipart };
+  return { ...forClients, listToken, agreement, exchange, decider, comparison, workers };
 }

@@ -12,7 +12,7 @@ async function setUp(maxBytes: number | null = 1_000) {
   const clock = new ManualClock();
   const parts = { clock, random: new SystemRandom(), log: silentLogger() };
   const directory = await Directory.open({ path: ":memory:", ...parts });
-  const uses = new Uses({ directory, buckets: { settings: () => ({ maxBytes }) as never }, ...parts });
+  const uses = new Uses({ directory, buckets: { evicts: () => maxBytes !== null }, ...parts });
   const written = jest.spyOn(directory, "write");
   const put = async (name: string) => {
     const id = directory.newId();
@@ -79,7 +79,7 @@ describe("in a bucket that covers 10 s", () => {
     const uses = new Uses(
       stub({
         directory: { clock, write, table: { leastUsedMs } },
-        buckets: { settings: () => ({ maxBytes: 1 }) },
+        buckets: { evicts: () => true },
         clock,
         log,
       }),

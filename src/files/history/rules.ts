@@ -69,9 +69,12 @@ export function endOfUpload(rules: readonly LifecycleRule[], upload: Subject): D
 /** The time to live that clients of `/files/` see. It may come from the only rule, if that lets all files expire. */
 export function shownTtl({ ttlSeconds, lifecycle }: { ttlSeconds: number | null; lifecycle?: Lifecycle | undefined }) {
   const [rule, ...others] = lifecycle?.rules ?? [];
-  const isForAll =
-    rule?.isEnabled && !rule.prefix && !rule.tags?.length && (rule.aboveBytes ?? rule.belowBytes) === undefined;
+  const isForAll = rule !== undefined && isForAllFiles(rule);
   return ttlSeconds ?? (isForAll && others.length === 0 && rule.days ? (rule.days * DAY_MS) / 1_000 : null);
+}
+
+export function isForAllFiles({ isEnabled, prefix, tags, aboveBytes, belowBytes }: LifecycleRule): boolean {
+  return isEnabled && !prefix && !tags?.length && (aboveBytes ?? belowBytes) === undefined;
 }
 
 function earliest(

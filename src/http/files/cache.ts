@@ -12,7 +12,7 @@ import { STATUS_OF_CODE, sendJson } from "../transfer/responses.ts";
 import { closeSignal } from "../transfer/serve-content.ts";
 import { rawUpload } from "../transfer/upload.ts";
 import { checkedBlob, hashOfBlob } from "./cas-hash.ts";
-import { sendFile } from "./files.ts";
+import { sendFileWith } from "./files.ts";
 import { neededBlobs } from "./result-check.ts";
 import { artifactHeaders, artifactMetadata, queryArtifacts, turboName } from "./turbo.ts";
 import { answerProperties } from "./webdav.ts";
@@ -80,8 +80,7 @@ async function getEntry(exchange: FileExchange, bucket: string, { name }: Entry)
   if (!blobs) {
     throw new CaskError("NOT_FOUND", "the result counts as missing, because it names blobs that are missing");
   }
-  if (exchange.req.method === "GET") context.cacheFiles.uses.note([version, ...blobs]);
-  await sendFile(exchange, version, artifactHeaders(version));
+  await sendFileWith(exchange, version, blobs, artifactHeaders(version));
 }
 
 function blobsFor({ context, res }: FileExchange, bucket: string, entry: FileVersion) {
@@ -122,10 +121,10 @@ async function putEntry(exchange: FileExchange, bucket: string, entry: Entry): P
 
 /** Without its blobs, a result would only take space. */
 async function noteBlobs(exchange: FileExchange, bucket: string, name: string): Promise<void> {
-  const { files, cacheFiles } = exchange.context;
-  const entry = cacheFiles.uses.hasLimit(bucket) ? files.current(bucket, name) : null;
+  const { files, uses } = exchange.context;
+  const entry = uses.hasLimit(bucket) ? files.current(bucket, name) : null;
   const blobs = entry && (await blobsFor(exchange, bucket, entry));
-  if (blobs) cacheFiles.uses.noteNeeded(entry, blobs);
+  if (blobs) uses.noteNeeded(entry, blobs);
 }
 
 /**

@@ -112,7 +112,18 @@ function placeIn(req: IncomingMessage): Place {
 }
 
 /** Answers GET and HEAD. `more`: headers in addition to those of all files. */
-export function sendFile({ context, req, res }: FileExchange, version: FileVersion, more: Headers = {}): Promise<void> {
+export function sendFile(exchange: FileExchange, version: FileVersion, more: Headers = {}): Promise<void> {
+  return sendFileWith(exchange, version, [], more);
+}
+
+/** Like `sendFile`. `needed`: files without which this one is of no use. A download is a use of them too. */
+export function sendFileWith(
+  { context, req, res }: FileExchange,
+  version: FileVersion,
+  needed: readonly FileVersion[],
+  more: Headers,
+): Promise<void> {
+  if (req.method === "GET") context.uses.note([version, ...needed]);
   const [content, headers] = [context.files.content(version), headersOf(version, more)];
   const [stallMs, nowMs] = [context.writeTimeoutMs, context.clock.wallMs()];
   return serveContent(req, res, { content, headers, stallMs, nowMs });

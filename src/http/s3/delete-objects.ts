@@ -9,7 +9,7 @@ import { asS3Error, S3Error } from "./errors.ts";
 import { mayBypass } from "./history/object-lock.ts";
 import { DELETE_MARKER, hasVersioning, lookUp, VERSION_ID } from "./history/versioning.ts";
 import { checkLength } from "./request.ts";
-import { checkElements, listOf, malformed, textIn } from "./xml.ts";
+import { checkCount, checkElements, listOf, malformed, textIn } from "./xml.ts";
 
 const DELETIONS_MAX_COUNT = 1_000;
 /** Deleted together. Other requests go on after that. */
@@ -67,7 +67,7 @@ export const deleteObjects: Answer = async (exchange) => {
   const body = await bodyXml(exchange, "Delete", { item: "Object" });
   checkElements(body, ["Object", "Quiet"]);
   const deletions = listOf(body["Object"]).map(deletionIn);
-  if (deletions.length > DELETIONS_MAX_COUNT) throw malformed();
+  checkCount(deletions, DELETIONS_MAX_COUNT, "objects");
   const isQuiet = body["Quiet"] === "true";
   const results: Awaited<ReturnType<typeof resultOf>>[] = [];
   for (let at = 0; at < deletions.length; at += STEP_COUNT) {

@@ -29,6 +29,7 @@ export const getObject: Answer = async (exchange) => {
   const part = partNumberIn(request.query);
   const version = await findObject(exchange);
   const headers = headersOf(exchange, version);
+  if (request.method === "GET") context.uses.note([version]);
   if (version.isStale) Object.assign(headers, STALE);
   if (!isWanted(request.headers, shownBy(version), context.clock.wallMs()))
     return void response.writeHead(304, headers).end();

@@ -122,7 +122,7 @@ export function checkElements(parent: Readonly<Record<string, unknown>>, known: 
 /** The content of an element that may be missing or empty, but not repeated. */
 export function elementsIn(value: unknown, known: readonly string[]): Readonly<Record<string, unknown>> {
   const [elements = {}, ...more] = listOf(typeof value === "string" && value.trim() === "" ? undefined : value);
-  if (more.length > 0) throw malformed();
+  if (more.length > 0 || String(elements["#text"] ?? "").trim() !== "") throw malformed();
   checkElements(elements, known);
   return elements;
 }
@@ -134,4 +134,10 @@ export function textIn(value: unknown): string | undefined {
 
 export function malformed(): S3Error {
   return new S3Error(400, "MalformedXML");
+}
+
+/** S3 has no code of its own for a list that is too long. `what`: its items, such as "rules". */
+export function checkCount({ length }: readonly unknown[], maxCount: number, what: string): void {
+  if (length <= maxCount) return;
+  throw new S3Error(400, "MalformedXML", `at most ${maxCount} ${what} are possible, not ${length}`);
 }

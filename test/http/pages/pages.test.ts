@@ -83,7 +83,7 @@ test("an archive waits for a slow client, and closes its file when the client ha
   };
   const access = { keyFor: () => null, may: () => true, visibleNames: () => new VisibleNames([""]) };
   const sent = answerArchive(
-    stub({ context: { access, files, writeTimeoutMs: 700 }, req: { method: "GET" }, res }),
+    stub({ context: { uses: { note: jest.fn() }, access, files, writeTimeoutMs: 700 }, req: { method: "GET" }, res }),
     "docs",
     new URLSearchParams(),
   );

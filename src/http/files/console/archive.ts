@@ -2,10 +2,9 @@ import { setImmediate as turn } from "node:timers/promises";
 import { Semaphore } from "../../../core/async/semaphore.ts";
 import { CaskError } from "../../../core/errors.ts";
 import { formatNumber } from "../../../core/format.ts";
-import type { Files } from "../../../files/files.ts";
 import { parseJsonObject } from "../../../peer/protocol.ts";
 import { closeOpened, copiesOf } from "../../../replica/opened.ts";
-import type { FileExchange } from "../../context.ts";
+import type { FileExchange, HttpContext } from "../../context.ts";
 import { readBytes } from "../../transfer/read-body.ts";
 import { assertKnown, drainedOrClosed } from "../../transfer/responses.ts";
 import { closeSignal } from "../../transfer/serve-content.ts";
@@ -46,7 +45,7 @@ export async function answerArchive(exchange: FileExchange, bucket: string, quer
       "cache-control": "no-store",
     });
     if (req.method === "HEAD") return void res.end();
-    const entries = entriesOf(context.files, selection, names, signal);
+    const entries = entriesOf(context, selection, names, signal);
     await send(exchange, makeZip(entries)).finally(() => entries.return());
   });
 }
@@ -98,7 +97,7 @@ async function namesIn(
 
 /** Rejects if a file can't be read: an archive that ends is complete. */
 async function* entriesOf(
-  files: Files,
+  { files, uses }: HttpContext,
   { bucket, prefix }: Selection,
   names: ReadonlySet<string>,
   signal: AbortSignal,
@@ -115,6 +114,7 @@ async function* entriesOf(
       continue;
     }
     const path = paths.ofFile(wanted);
+    uses.note([version]);
     const opened = await files.content(version).open(signal);
     try {
       yield { name: path, lastModified, input: copiesOf(opened.kind === "whole" ? [opened.bytes] : opened.chunks) };

@@ -15,7 +15,6 @@ import { assertKnown, STATUS_OF_CODE } from "../../transfer/responses.ts";
 import { closeSignal } from "../../transfer/serve-content.ts";
 import { restoreEarlier } from "../history.ts";
 import { restoreInParts } from "../parts.ts";
-import { hasOwnExpiry } from "./losses.ts";
 
 /** Each part needs a request to all nodes. */
 const PARTS_MAX_COUNT = 5;
@@ -111,7 +110,7 @@ async function copy({ context, req, res }: FileExchange, from: Place, to: Place,
   const settings = await files.bucketRequests.settings(from.bucket);
   const staysPublic = isMove && to.bucket === from.bucket && blocksPublicAcls(settings) === null;
   const acl = source.details.acl === "private" || staysPublic ? source.details.acl : undefined;
-  const expiresMs = hasOwnExpiry(source, settings) ? source.expiresMs : null;
+  const expiresMs = files.ownExpiryMs(source);
   const version = { ...source, ...to, expiresMs, details: { ...source.details, acl } };
   const store = async () =>
     source.sizeBytes <= maxUploadBytes

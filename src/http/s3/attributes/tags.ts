@@ -7,8 +7,8 @@ export type Tags = Readonly<Record<string, string>>;
 /** As in S3. */
 export const OBJECT_TAGS_MAX_COUNT = 10;
 const BUCKET_TAGS_MAX_COUNT = 50;
-const KEY_MAX_CHARS = 128;
-const VALUE_MAX_CHARS = 256;
+export const KEY_MAX_CHARS = 128;
+export const VALUE_MAX_CHARS = 256;
 
 /** Returns the tags in the header of an upload, or undefined. */
 export function tagsIn({ headers }: Pick<S3Request, "headers">): Tags | undefined {

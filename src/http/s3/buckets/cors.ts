@@ -4,7 +4,7 @@ import type { HttpContext } from "../../context.ts";
 import { CORS_METHODS, HEADER_NAME, problemOfRules, RULES_MAX_COUNT } from "../../transfer/cors-rules.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { S3Error } from "../errors.ts";
-import { checkElements, listOf, malformed } from "../xml.ts";
+import { checkCount, checkElements, listOf, malformed } from "../xml.ts";
 import { bodyXml, currentSettings, exists, mustExist, noSuchBucket } from "./buckets.ts";
 
 export const getCors: Answer = async (exchange) => {
@@ -26,7 +26,8 @@ export const putCors: Answer = async (exchange) => {
   await mustExist(exchange);
   const { context, request } = exchange;
   const cors = listOf((await bodyXml(exchange, "CORSConfiguration"))["CORSRule"]).map(ruleIn);
-  if (cors.length === 0 || cors.length > RULES_MAX_COUNT) throw malformed();
+  if (cors.length === 0) throw malformed();
+  checkCount(cors, RULES_MAX_COUNT, "rules");
   const problem = problemOfRules(cors);
   if (problem !== null) throw invalid(problem);
   await context.files.bucketRequests.set(request.bucket, { cors });

@@ -4,6 +4,7 @@ import { mustExist, ownerOf } from "../buckets/buckets.ts";
 import { checksumElements, modeOf } from "../content/checksums.ts";
 import { type Answer, type S3Exchange, sendXml, shownDate } from "../context.ts";
 import { S3Error } from "../errors.ts";
+import { announceAbort } from "../history/lifecycle.ts";
 import { findUpload } from "../parts/multipart.ts";
 import { countIn, isUrlEncoded, type Query } from "../request.ts";
 
@@ -16,6 +17,7 @@ export const listParts: Answer = async (exchange) => {
   const parts = await context.multipart.listParts(request.query.get("uploadId") ?? "", marker, limit + 1);
   const upload = await findUpload(exchange);
   const page = parts.slice(0, limit);
+  announceAbort(exchange, upload);
   sendXml(exchange, "ListPartsResult", {
     Bucket: request.bucket,
     Key: request.key,

@@ -10,6 +10,7 @@ import { keptMode, modeIn, modeOf } from "../content/checksums.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { checksumObserver, copyResult, copySource } from "../copy-object.ts";
 import { S3Error } from "../errors.ts";
+import { announceAbort } from "../history/lifecycle.ts";
 import { lockIn } from "../history/object-lock.ts";
 import { bodyOfExchange, newFile, setDetails } from "../objects.ts";
 import { partNumberIn } from "../request.ts";
@@ -23,16 +24,23 @@ export const createUpload: Answer = async (exchange) => {
   const UploadId = await exchange.context.multipart.begin(upload);
   for (const [header, value] of Object.entries(mode)) exchange.response.setHeader(header, value);
   confirmEncryption(exchange);
+  const { files, multipart } = exchange.context;
+  if (files.buckets.history(bucket).lifecycle) announceAbort(exchange, await multipart.find(UploadId));
   sendXml(exchange, "InitiateMultipartUploadResult", { Bucket: bucket, Key: name, UploadId });
 };
 
 /** Rejects with NoSuchUpload unless the upload is for the key in the path. */
 export async function findUpload(exchange: S3Exchange): Promise<FileVersion> {
   const { context, request } = exchange;
-  await mustExist(exchange);
-  const upload = await context.multipart.find(uploadIdIn(exchange)).catch(asNoSuchUpload);
-  if (upload.bucket !== request.bucket || upload.name !== request.key) throw noSuchUpload();
-  return upload;
+  try {
+    const upload = await context.multipart.find(uploadIdIn(exchange)).catch(asNoSuchUpload);
+    if (upload.bucket === request.bucket && upload.name === request.key) return upload;
+    throw noSuchUpload();
+  } catch (error) {
+    // Not earlier: a bucket without settings ends with its last file, but its uploads go on.
+    if (error instanceof S3Error) await mustExist(exchange);
+    throw error;
+  }
 }
 
 export function uploadIdIn({ request }: S3Exchange): string {
