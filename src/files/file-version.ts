@@ -70,6 +70,8 @@ export interface FileDetails extends FileFacts, Lock {
   readonly isFromBackup?: true | undefined;
   /** Of a version that got its id back from a backup. It makes the blob differ from the former, deleted one. */
   readonly nonce?: string | undefined;
+  /** Of an upload in parts: the name of the access key that began it. */
+  readonly uploader?: string | undefined;
   /** Where names are used once: the deletion that the upload knew and replaces. */
   readonly deletion?: string | undefined;
 }

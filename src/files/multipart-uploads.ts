@@ -26,7 +26,10 @@ export interface Part {
 const STEP_COUNT = 500;
 
 export interface NewMultipartFile
-  extends Pick<FileDetails, "type" | "headers" | "metadata" | "checksums" | "acl" | "tags" | "copyOf" | "isFromBackup">,
+  extends Pick<
+      FileDetails,
+      "type" | "headers" | "metadata" | "checksums" | "acl" | "tags" | "copyOf" | "isFromBackup" | "uploader"
+    >,
     Lock,
     Pick<FileVersion, "bucket" | "name"> {}
 
@@ -157,7 +160,8 @@ export class MultipartUploads {
     }
     const upload = await this.find(id);
     if (!isRestored) this.options.files.buckets.checkQuota(upload, body.sizeBytes ?? 0);
-    return (await this.options.files.write({ ...partFile(id, number), more }, body, signal)).version;
+    const modifiedMs = isRestored ? this.options.directory.clock.wallMs() : undefined; // so no quota refuses it
+    return (await this.options.files.write({ ...partFile(id, number), more, modifiedMs }, body, signal)).version;
   }
 
   /** Copies a file, or a range of it, into a part. */

@@ -2,7 +2,20 @@
 import { CaskError } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import { COCKATIEL_BUCKET, type FileVersion, HIDDEN, SYSTEM_BUCKET } from "../file-version.ts";
-import { COUNTED, GONE, HAS_ENDED, KEPT, KEPT_TOTALS, LAST_USE, LIVE, NAMED, OPEN, RANK, versionOf } from "./schema.ts";
+import {
+  COUNTED,
+  GONE,
+  HAS_ENDED,
+  KEPT,
+  KEPT_TOTALS,
+  LAST_USE,
+  LIVE,
+  NAMED,
+  OPEN,
+  PARTS,
+  RANK,
+  versionOf,
+} from "./schema.ts";
 import type { Row, SqliteFile } from "./sqlite-file.ts";
 
 export interface ListOptions {
@@ -313,4 +326,14 @@ export function after(prefix: string): string | null {
     return points.join("") + String.fromCodePoint(last === 0xd7ff ? 0xe000 : last + 1);
   }
   return null;
+}
+
+/** Returns the size of the parts of a bucket's unfinished uploads, by the names of their files. `except`: a part. */
+export function unfinishedBytes(db: SqliteFile, bucket: string, except: string): Map<string, number> {
+  const sql = `SELECT upload.name AS name, total(part.size) AS bytes
+    FROM versions AS upload INDEXED BY open CROSS JOIN versions AS part INDEXED BY live
+    WHERE upload.state = ${OPEN} AND upload.bucket = ? AND part.state = ${LIVE} AND part.bucket = '${SYSTEM_BUCKET}'
+      AND part.name > '${PARTS}' || upload.id || '/' AND part.name < '${PARTS}' || upload.id || '0' AND part.name <> ?
+    GROUP BY upload.name`;
+  return new Map(db.all(sql, bucket, except).map(({ name, bytes }) => [name as string, bytes as number]));
 }
