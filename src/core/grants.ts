@@ -43,7 +43,7 @@ export function hasRight(key: Rights, needed: GrantedRight, bucket: string | nul
 }
 
 /** A program that copies the bucket into a folder would write `uploads/../x` outside of `uploads/`. */
-function isBelow(prefix: string, name: string): boolean {
+export function isBelow(prefix: string, name: string): boolean {
   return name.startsWith(prefix) && !/(^|[/\\])\.\.([/\\]|$)/.test(name);
 }
 

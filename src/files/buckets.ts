@@ -5,6 +5,7 @@ import type { Directory } from "./directory/directory.ts";
 import type { EndedTotals } from "./directory/history/space.ts";
 import { isVersioned, LOCK_ROW, VERSIONING_ROW, type Versioning } from "./directory/history/versioning.ts";
 import type { BucketTotals } from "./directory/lists.ts";
+import { uploadOf } from "./directory/schema.ts";
 import { type Acl, type FileFacts, type FileVersion, SYSTEM_BUCKET } from "./file-version.ts";
 import type { Lifecycle } from "./history/rules.ts";
 import { checkBucket } from "./names.ts";
@@ -236,19 +237,41 @@ export class Buckets {
 
   /**
    * Throws QUOTA_EXCEEDED unless the bucket has room for a file of this size. Old versions count. Without
-   * versioning, a file may always be replaced by one that is not larger.
+   * versioning, a file may always be replaced by one that is not larger. A part counts together with all other parts in its bucket.
    */
   checkQuota({ bucket, name }: Pick<FileVersion, "bucket" | "name">, sizeBytes: number): void {
+    const { table } = this.directory;
+    const uploadId = bucket === SYSTEM_BUCKET ? uploadOf(name) : null;
+    const upload = uploadId === null ? null : table.version(uploadId);
+    if (!upload || this.stored(upload.bucket).quotaBytes === null) {
+      this.checkRoom({ bucket, name }, sizeBytes, 0);
+      return;
+    }
+    const unfinished = table.unfinishedBytes(upload.bucket, name);
+    const ownBytes = unfinished.get(upload.name) ?? 0;
+    this.checkRoom(
+      upload,
+      ownBytes + sizeBytes,
+      [...unfinished.values()].reduce((sum, bytes) => sum + bytes, -ownBytes),
+    );
+  }
+
+  /** `reservedBytes`: of unfinished uploads to other names. */
+  private checkRoom(
+    { bucket, name }: Pick<FileVersion, "bucket" | "name">,
+    sizeBytes: number,
+    reservedBytes: number,
+  ): void {
     const { quotaBytes } = this.stored(bucket);
     if (quotaBytes === null) return;
     const used = this.totals().find((each) => each.bucket === bucket);
-    const usedBytes = (used?.bytes ?? 0) + (used?.old?.bytes ?? 0);
+    const usedBytes = (used?.bytes ?? 0) + (used?.old?.bytes ?? 0) + reservedBytes;
     const replaced = isVersioned(this.stored(bucket)) ? null : this.directory.table.nullVersion(bucket, name);
     const addedBytes = sizeBytes - Math.max(0, replaced?.sizeBytes ?? 0);
     if (addedBytes <= 0 || usedBytes + addedBytes <= quotaBytes) return;
     throw new CaskError(
       "QUOTA_EXCEEDED",
-      `${bucket} uses ${usedBytes} of ${quotaBytes} bytes, and has no room for ${addedBytes} more: delete files, or raise its quota_bytes`,
+      `${bucket} uses ${usedBytes} of ${quotaBytes} bytes, and has no room for ${addedBytes} more: delete files, abort unfinished uploads, or raise its quota_bytes`,
     );
   }
 

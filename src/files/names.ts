@@ -1,6 +1,10 @@
 import { CaskError } from "../core/errors.ts";
+import { after } from "./directory/lists.ts";
 
 export const NAME_MAX_BYTES = 1_024;
+
+/** Longer than any name, and made of the last character. */
+const BEHIND_ALL = "\u{10ffff}".repeat(NAME_MAX_BYTES / 4 + 1);
 
 /** As in S3, so that every client can use every bucket. */
 const BUCKET_PATTERN = /^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/;
@@ -50,5 +54,5 @@ function isInBucket(name: string): boolean {
 export function nameAfter(last: string, prefix: string, delimiter: string): string {
   if (last === "") return "";
   const at = delimiter === "" || !last.startsWith(prefix) ? -1 : last.indexOf(delimiter, prefix.length);
-  return at < 0 ? `${last}\0` : `${last.slice(0, at + delimiter.length)}\u{10ffff}`;
+  return at < 0 ? `${last}\0` : (after(last.slice(0, at + delimiter.length)) ?? BEHIND_ALL);
 }

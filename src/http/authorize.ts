@@ -68,7 +68,7 @@ export function listableNames(
 ): VisibleNames {
   const own = access.visibleNames(key, bucket);
   if (own.isAll || !files.listStatus.isReady) return own;
-  return new VisibleNames([...own.prefixes, ...publicParts(files.buckets.settings(bucket)).lists]);
+  return new VisibleNames(own.prefixes, publicParts(files.buckets.settings(bucket)).lists);
 }
 
 /** For routes that nodes use, too. Go nodes send the secret as a field. */

@@ -12,10 +12,11 @@ test.each([
   ["", "", "/", ""],
   ["a", "", "/", "a\0"],
   ["a/b", "", "", "a/b\0"],
-  ["a/b", "", "/", `a/${END}`],
-  ["/a", "", "/", `/${END}`],
+  ["a/b", "", "/", "a0"],
+  ["/a", "", "/", "0"],
   ["a/b", "a/", "/", "a/b\0"],
-  ["a/b/c", "a/", "/", `a/b/${END}`],
+  ["a/b/c", "a/", "/", "a/b0"],
+  [END, "", END, END.repeat(257)],
   ["b/c", "a/", "/", "b/c\0"],
 ])("after %j, a list of %j with the delimiter %j continues at %j", (last, prefix, delimiter, from) => {
   expect(nameAfter(last, prefix, delimiter)).toBe(from);

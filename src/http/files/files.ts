@@ -145,7 +145,9 @@ async function putFile({ context, req, res }: FileExchange, place: Place): Promi
 /** `POST /files/<bucket>/<name>?uploads` */
 async function beginUpload({ context, req, res }: FileExchange, place: Place): Promise<void> {
   await checkNow(context.files, place, req.headers);
-  sendJson(res, 200, { upload: await context.multipart.begin({ ...place, ...detailsIn(req) }) });
+  sendJson(res, 200, {
+    upload: await context.multipart.begin({ ...place, ...detailsIn(req), uploader: context.access.keyFor(req)?.name }),
+  });
 }
 
 function detailsIn(req: IncomingMessage) {
@@ -174,7 +176,7 @@ async function undelete({ context, req, res }: FileExchange, { bucket, name }: P
   if (!/\?undelete$/.test(req.url as string)) {
     throw new CaskError("BAD_REQUEST", "store a file with PUT; POST supports only ?undelete and uploads in parts");
   }
-  context.access.check(req, { need: "write", bucket, scope: name });
+  for (const need of ["write", "inspect"] as const) context.access.check(req, { need, bucket, scope: name });
   const signal = closeSignal(res);
   await checkNow(context.files, { bucket, name }, req.headers);
   const deleted = await context.files.findDeleted(bucket, name);

@@ -4,7 +4,7 @@ import { etagOf, type FileVersion } from "../../files/file-version.ts";
 import { type ChosenPart, PARTS_MAX_COUNT } from "../../files/multipart-uploads.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import type { FileExchange, HttpContext } from "../context.ts";
-import { completeAs, onlyAdds } from "../server/add-only.ts";
+import { checkUploader, completeAs, onlyAdds } from "../server/add-only.ts";
 import { expectedBy } from "../transfer/preconditions.ts";
 import { readBytes } from "../transfer/read-body.ts";
 import { assertKnown, sendJson } from "../transfer/responses.ts";
@@ -30,7 +30,9 @@ export async function answerUpload(exchange: FileExchange, upload: Named, query:
     res.setHeader("etag", `"${etagOf(version)}"`);
     return sendJson(res, 200, { bucket: version.bucket, name: version.name, size: version.sizeBytes, sha1: "" });
   }
-  assertSameFile(await multipart.find(upload.id), upload);
+  const found = await multipart.find(upload.id);
+  assertSameFile(found, upload);
+  checkUploader({ context, key: context.access.keyFor(req) }, found);
   if (req.method === "PUT") {
     const part = { id: upload.id, number: Number(query.get("part")) };
     const stored = await multipart.putPart(part, rawUpload(req, context), closeSignal(res));
@@ -46,10 +48,11 @@ async function complete({ context, req, res }: FileExchange, upload: Named, part
   const uploader = { context, key: context.access.keyFor(req), signal: closeSignal(res) };
   const isConditional = CONDITIONS.some((name) => name in req.headers) || onlyAdds(uploader, upload);
   const finished = await multipart.finished(upload.id, isConditional);
-  assertSameFile(finished ?? (await multipart.find(upload.id)), upload);
+  const found = finished ?? (await multipart.find(upload.id));
+  assertSameFile(found, upload);
   if (finished) return finished;
   const expected = await expectedBy(files, upload, req.headers);
-  return completeAs(uploader, upload, { id: upload.id, parts, expected, check: async () => undefined });
+  return completeAs(uploader, found, { id: upload.id, parts, expected, check: async () => undefined });
 }
 
 /** The right to write was checked for the file in the path. */

@@ -1,4 +1,5 @@
 import { setImmediate as turn } from "node:timers/promises";
+import { hasCode } from "../../core/errors.ts";
 import { type FileVersion, isMarker, versionIdOf } from "../../files/file-version.ts";
 import { parseDate } from "../transfer/dates.ts";
 import { type Conditions, expectedBy, isMeant, shownBy } from "../transfer/preconditions.ts";
@@ -48,6 +49,8 @@ async function remove(exchange: S3Exchange, deletion: Deletion): Promise<string 
     (size === undefined || size === String(sizeBytes)) &&
     (time === undefined || seconds(parseDate(time)) === seconds(details.modifiedMs));
   if (versionId !== undefined && (versionId !== "null" || (await hasVersioning(exchange, bucket)))) {
+    // That can bring back a deleted file or an earlier version.
+    if (await hasVersioning(exchange, bucket)) checkAccess(exchange, { need: "inspect", bucket, scope: name });
     const version = await lookUp(exchange, { bucket, name }, versionId);
     if (!version) return undefined;
     if (!isMeant(conditions, isMarker(version) ? null : shownBy(version)) || !isDescribed(version)) {
@@ -57,8 +60,14 @@ async function remove(exchange: S3Exchange, deletion: Deletion): Promise<string 
     return isMarker(version) ? versionId : undefined;
   }
   const more = size === undefined && time === undefined ? undefined : isDescribed;
-  const expected = await expectedBy(files, { bucket, name }, conditions, more);
-  const marker = await files.hide({ bucket, name, expected, isAlways: true });
+  const marker = await expectedBy(files, { bucket, name }, conditions, more)
+    .then((expected) => files.hide({ bucket, name, expected, isAlways: true }))
+    .catch(async (error: unknown) => {
+      // As for uploads, If-Match for a name that shows nothing is NoSuchKey.
+      if (hasCode(error, "PRECONDITION_FAILED") && conditions["if-match"] !== undefined)
+        await files.findLatest(bucket, name);
+      throw error;
+    });
   return marker?.details.isVersioned === undefined ? undefined : versionIdOf(marker);
 }
 

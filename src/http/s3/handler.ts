@@ -9,6 +9,7 @@ import { closeAfter, logUnavailable, RETRY_AFTER_SECONDS } from "../transfer/res
 import { checkEncryption, ENCRYPTION } from "./attributes/encryption.ts";
 import { checkAccess } from "./auth/check-access.ts";
 import { secretFor, verifySignature } from "./auth/signature.ts";
+import { REGION } from "./buckets/buckets.ts";
 import { allowPage, answerPreflight, ruleFor } from "./buckets/cors.ts";
 import { admitToLocation } from "./buckets/policy.ts";
 import { checkAclHeaders } from "./buckets/public-access.ts";
@@ -60,6 +61,9 @@ async function answer(context: HttpContext, http: IncomingMessage, response: Ser
   const rule = ruleFor(context, request.bucket, request.method, http.headers.origin);
   if (rule) allowPage(response, rule, http.headers.origin as string);
   checkLength(request.key);
+  // Also for errors: clients read the region from the refusal of an unsigned request.
+  const isRead = request.method === "HEAD" || request.method === "GET";
+  if (isRead && request.bucket !== "" && request.key === "") response.setHeader("x-amz-bucket-region", REGION);
   if (request.method === "OPTIONS") {
     return answerPreflight({ context, request, response, signature: null, key: null });
   }

@@ -49,7 +49,8 @@ export function headersIn(http: IncomingMessage, query: ReadonlyMap<string, stri
     found[name] = isRepeated ? http.headersDistinct[name]?.join(",") : value; // S3 adds no space
   }
   for (const [name, value] of query.size === 0 ? [] : headersInUrl(query)) {
-    if (!WITHOUT_BODY.test(name)) found[name] = checkedHeader(name, value);
+    checkedHeader(name, value); // with a line end, it could hide other signed headers
+    if (!WITHOUT_BODY.test(name)) found[name] = value;
   }
   return found;
 }

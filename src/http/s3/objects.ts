@@ -127,5 +127,8 @@ function metadataIn(headers: S3Request["headers"]): Record<string, string> {
   );
   const size = entries.reduce((sum, [name, value]) => sum + name.length + value.length, 0);
   if (size <= METADATA_MAX_BYTES) return Object.fromEntries(entries);
-  throw new S3Error(400, "MetadataTooLarge", `the metadata has more than ${METADATA_MAX_BYTES} bytes`);
+  throw new S3Error(400, "MetadataTooLarge", `the metadata has more than ${METADATA_MAX_BYTES} bytes`, {
+    Size: `${size}`,
+    MaxSizeAllowed: `${METADATA_MAX_BYTES}`,
+  });
 }

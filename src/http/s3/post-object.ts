@@ -102,11 +102,19 @@ function limited(upload: Upload, { minBytes, maxBytes }: SizeRange): Upload {
   let sizeBytes = 0;
   const count = (bytes: Uint8Array) => {
     sizeBytes += bytes.length;
-    if (sizeBytes > maxBytes) throw new S3Error(400, "EntityTooLarge", `the policy allows at most ${maxBytes} bytes`);
+    if (sizeBytes > maxBytes)
+      throw new S3Error(400, "EntityTooLarge", `the policy allows at most ${maxBytes} bytes`, {
+        ProposedSize: `${sizeBytes}`,
+        MaxSizeAllowed: `${maxBytes}`,
+      });
   };
   const complete = async () => {
     await upload.complete();
-    if (sizeBytes < minBytes) throw new S3Error(400, "EntityTooSmall", `the policy needs at least ${minBytes} bytes`);
+    if (sizeBytes < minBytes)
+      throw new S3Error(400, "EntityTooSmall", `the policy needs at least ${minBytes} bytes`, {
+        ProposedSize: `${sizeBytes}`,
+        MinSizeAllowed: `${minBytes}`,
+      });
   };
   return { ...observed(upload, count), sizeBytes: undefined, expected: undefined, complete };
 }

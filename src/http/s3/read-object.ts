@@ -1,3 +1,4 @@
+import { messageOf } from "../../core/errors.ts";
 import { etagOf, type FileVersion } from "../../files/file-version.ts";
 import type { ByteRange } from "../../peer/peer.ts";
 import { parseRange } from "../transfer/byte-range.ts";
@@ -56,11 +57,22 @@ export async function findObject(exchange: S3Exchange): Promise<FileVersion> {
 function rangeOf(header: string | undefined, part: number | null, { sizeBytes, details }: FileVersion) {
   if (part === null) {
     const isAll = sizeBytes === 0 && /^bytes=-0*[1-9]\d*$/.test(header ?? ""); // the last bytes of none
-    return isAll ? null : parseRange(header, sizeBytes);
+    try {
+      return isAll ? null : parseRange(header, sizeBytes);
+    } catch (error) {
+      throw new S3Error(416, "InvalidRange", messageOf(error), {
+        RangeRequested: header,
+        ActualObjectSize: `${sizeBytes}`,
+      });
+    }
   }
   if (header !== undefined) throw new S3Error(400, "InvalidRequest", "send Range or partNumber, not both");
   const found = details.parts[part - 1];
-  if (!found) throw new S3Error(416, "InvalidPartNumber", `the object has ${details.parts.length} parts`);
+  if (!found)
+    throw new S3Error(416, "InvalidPartNumber", `the object has ${details.parts.length} parts`, {
+      PartNumberRequested: `${part}`,
+      ActualPartCount: `${details.parts.length}`,
+    });
   const start = details.parts.slice(0, part - 1).reduce((sum, { sizeBytes: size }) => sum + size, 0);
   return found.sizeBytes === 0 ? null : { start, end: start + found.sizeBytes - 1 };
 }

@@ -63,7 +63,10 @@ export function parseRequest(
 /** Throws KeyTooLongError, by which clients recognise the cause. */
 export function checkLength(key: string): void {
   if (Buffer.byteLength(key) <= NAME_MAX_BYTES) return;
-  throw new S3Error(400, "KeyTooLongError", `at most ${NAME_MAX_BYTES} bytes are possible`);
+  throw new S3Error(400, "KeyTooLongError", `at most ${NAME_MAX_BYTES} bytes are possible`, {
+    Size: `${Buffer.byteLength(key)}`,
+    MaxSizeAllowed: `${NAME_MAX_BYTES}`,
+  });
 }
 
 /** The URL of the object, as the client reaches it. */
@@ -71,6 +74,13 @@ export function locationOf(request: S3Request, { hosts }: Pick<HttpContext, "hos
   const { http, basePath, isInHost, bucket, key } = request;
   const path = key.split("/").map(encodeURIComponent).join("/");
   return `${protocolOf(http)}://${http.headers.host ?? hosts[0]}${basePath}${isInHost ? "" : `/${bucket}`}/${path}`;
+}
+
+/** Returns `Host` without the default port of its protocol, or with it. Clients may sign one and send the other. */
+export function hostSpellings({ http }: S3Request): string[] {
+  const [host, port] = [http.headers.host ?? "", protocolOf(http) === "https" ? ":443" : ":80"];
+  if (host.endsWith(port)) return [host.slice(0, -port.length)];
+  return /:\d+$/.test(host) ? [] : [host + port];
 }
 
 /** A proxy that ends TLS says so in a header. Of several proxies, the first one talks to the client. */

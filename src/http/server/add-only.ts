@@ -3,7 +3,7 @@ import type { Upload } from "../../blobs/put.ts";
 import type { AccessKey } from "../../core/access-key.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import type { NewFile } from "../../files/file-upload.ts";
-import { etagOf, type FileVersion, type Lock } from "../../files/file-version.ts";
+import { etagOf, type FileVersion, isMarker, type Lock } from "../../files/file-version.ts";
 import type { Files, StoredFile } from "../../files/files.ts";
 import type { Completion, MultipartUploads } from "../../files/multipart-uploads.ts";
 import { closeOpened } from "../../replica/opened.ts";
@@ -11,7 +11,11 @@ import { observed } from "../transfer/upload.ts";
 import type { Access } from "./access.ts";
 
 type Place = Pick<FileVersion, "bucket" | "name">;
+type Asked = Place & Lock & Partial<Pick<NewFile, "expected" | "expiresMs" | "tags">>;
 type Stored = Pick<StoredFile, "version" | "isNew">;
+
+/** Clients repeat an upload within this time. */
+const RETRY_MAX_MS = 3_600_000;
 
 /** Who stores a file. The key has at least the right `add` for its name. */
 export interface Uploader {
@@ -29,7 +33,11 @@ export async function putAs(uploader: Uploader, file: NewFile & Place, body: Upl
   const { context, signal } = uploader;
   if (!onlyAdds(uploader, file)) return context.files.put(file, body, signal);
   const hash = createHash("sha1");
-  const hashed = { ...body, ...observed(body, (bytes) => hash.update(bytes)) };
+  const complete = async () => {
+    await body.complete();
+    await checkHarmless(context.files, file); // the settings may have changed during a slow upload
+  };
+  const hashed = { ...body, ...observed(body, (bytes) => hash.update(bytes)), complete };
   const { version, isNew } = await add(uploader, file, {
     store: (expected) => context.files.put({ ...file, expected }, hashed, signal),
     isEqual: async (existing) => hash.digest("hex") === (await sha1Of(uploader, [existing])),
@@ -42,7 +50,7 @@ export async function putAs(uploader: Uploader, file: NewFile & Place, body: Upl
 export async function copyAs(
   uploader: Uploader,
   source: FileVersion,
-  to: Place & Pick<NewFile, "expected">,
+  to: Asked,
   store: (expected: string | undefined) => Promise<Stored>,
 ): Promise<Stored> {
   if (!onlyAdds(uploader, to)) return store(to.expected);
@@ -50,19 +58,16 @@ export async function copyAs(
 }
 
 /** Like `MultipartUploads.complete`, within the right of the key. */
-export async function completeAs(
-  uploader: Uploader,
-  place: Place & { readonly details?: Lock },
-  completion: Completion,
-): Promise<FileVersion> {
+export async function completeAs(uploader: Uploader, place: FileVersion, completion: Completion): Promise<FileVersion> {
   const { multipart } = uploader.context;
   if (!onlyAdds(uploader, place)) return multipart.complete(completion);
+  checkUploader(uploader, place);
   let parts: readonly FileVersion[] = [];
   const check: Completion["check"] = (stored) => {
     parts = stored;
     return completion.check(stored);
   };
-  const { version } = await add(
+  const { version, isNew } = await add(
     uploader,
     { ...place.details, ...place, expected: completion.expected },
     {
@@ -70,14 +75,44 @@ export async function completeAs(
         version: await multipart.complete({ ...completion, check, expected }),
         isNew: true,
       }),
-      isEqual: async (existing) => {
-        const isEqual = parts.length > 0 && (await hasContent(uploader, existing, parts));
-        await multipart.abort(completion.id).catch(() => undefined); // it ends after a day anyway
-        return isEqual;
-      },
+      isEqual: async (existing) => parts.length > 0 && hasContent(uploader, existing, parts),
     },
   );
+  const isOwn = place.details.uploader !== undefined;
+  if (!isNew && isOwn) await multipart.abort(completion.id).catch(() => undefined); // it ends later anyway
   return version;
+}
+
+/** Throws FORBIDDEN if a key that only adds did not begin this upload. Older versions of cask noted no key. */
+export function checkUploader(uploader: Omit<Uploader, "signal">, upload: FileVersion): void {
+  const { uploader: name } = upload.details;
+  if (name !== undefined && name !== uploader.key?.name && onlyAdds(uploader, upload))
+    throw refusal("another key began this upload");
+}
+
+function refusal(why: string): CaskError {
+  return new CaskError("FORBIDDEN", `this request may only add files, and ${why}`);
+}
+
+/** Rejects with FORBIDDEN if a new file with this name would destroy others. */
+async function checkHarmless(files: Files, { bucket, name }: Place): Promise<void> {
+  const { maxBytes, versioning } = await files.bucketRequests.settings(bucket);
+  if (maxBytes !== null) throw refusal(`${bucket} deletes old files to make room for new ones (max_bytes)`);
+  const replaced = versioning === "Suspended" && (await files.history.find({ bucket, name, id: "null" }));
+  if (!replaced || isMarker(replaced) || files.current(bucket, name)) return;
+  throw refusal("while versioning is suspended, it would replace the old version with the id null");
+}
+
+/** Whether a file stays as long as the asked one would. A repeated request asks for a slightly later end. */
+function lasts(files: Files, existing: FileVersion, { expiresMs = null, tags }: Asked): boolean {
+  if (existing.expiresMs === null) return true;
+  const slackMs = expiresMs === null ? 0 : Math.min(RETRY_MAX_MS, (expiresMs - existing.details.modifiedMs) / 10);
+  const asked = files.withExpiry({
+    ...existing,
+    expiresMs: expiresMs && expiresMs - slackMs,
+    details: { ...existing.details, tags },
+  });
+  return asked.expiresMs !== null && asked.expiresMs <= existing.expiresMs;
 }
 
 interface Addition {
@@ -87,16 +122,10 @@ interface Addition {
 }
 
 /** Stores a file only if its name is free. Equal bytes succeed and change nothing, because clients repeat requests. */
-async function add(
-  { context: { files } }: Uploader,
-  { bucket, name, expected, ...lock }: Place & Pick<NewFile, "expected"> & Lock,
-  { store, isEqual }: Addition,
-): Promise<Stored> {
-  const refusal = (why: string) => new CaskError("FORBIDDEN", `this request may only add files, and ${why}`);
+async function add({ context: { files } }: Uploader, asked: Asked, { store, isEqual }: Addition): Promise<Stored> {
+  const { bucket, name, expected } = asked;
   if (expected !== undefined && expected !== "absent") throw refusal("its condition asks to replace one");
-  if ((await files.bucketRequests.settings(bucket)).maxBytes !== null) {
-    throw refusal(`${bucket} deletes old files to make room for new ones (max_bytes)`);
-  }
+  await checkHarmless(files, asked);
   try {
     return await store("absent");
   } catch (error) {
@@ -106,7 +135,8 @@ async function add(
     throw hasCode(error, "NOT_FOUND") ? new CaskError("DONT_KNOW", "the file changed meanwhile: try again") : error;
   });
   if (!(await isEqual(existing))) throw refusal("this name has other bytes already");
-  if (!hasLock(existing.details, lock)) throw refusal("this name has a file without that lock already");
+  if (!hasLock(existing.details, asked)) throw refusal("this name has a file without that lock already");
+  if (!lasts(files, existing, asked)) throw refusal("this name has a file that expires earlier already");
   return { version: existing, isNew: false };
 }
 

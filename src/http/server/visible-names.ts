@@ -1,4 +1,5 @@
 import { CaskError } from "../../core/errors.ts";
+import { isBelow } from "../../core/grants.ts";
 import type { Listing } from "../../files/directory/lists.ts";
 import type { ListQuery } from "../../files/lookup.ts";
 import { nameAfter } from "../../files/names.ts";
@@ -7,9 +8,12 @@ import { nameAfter } from "../../files/names.ts";
 export class VisibleNames {
   /** In the order of lists. None begins with another. */
   readonly prefixes: readonly string[];
+  private readonly ofEverybody: readonly string[];
 
-  constructor(prefixes: readonly string[]) {
-    const unique = [...new Set(prefixes)];
+  /** Names with a part `..` belong to no prefix of a key, but to those of a public list. */
+  constructor(ofKey: readonly string[], ofEverybody: readonly string[] = []) {
+    this.ofEverybody = ofEverybody;
+    const unique = [...new Set([...ofKey, ...ofEverybody])];
     this.prefixes = unique
       .filter((prefix) => !unique.some((other) => other !== prefix && prefix.startsWith(other)))
       .sort((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b)));
@@ -33,6 +37,22 @@ export class VisibleNames {
    * visible, because programs delete their copies of what an empty list lacks.
    */
   async list(all: (query: ListQuery) => Promise<Listing>, query: ListQuery): Promise<Listing> {
+    if (this.isAll) return all(query);
+    const { prefix = "", delimiter = "" } = query;
+    const isShown = (name: string) => isBelow("", name) || this.ofEverybody.some((each) => name.startsWith(each));
+    for (let rest = query; ; ) {
+      const page = await this.listBelowPrefixes(all, rest);
+      const [files, folders] = [page.files.filter(({ name }) => isShown(name)), page.folders.filter(isShown)];
+      const ends = [files.at(-1)?.name ?? "", folders.at(-1) ?? ""];
+      const last = ends.sort((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b)))[1] as string;
+      if (page.next === null || page.next === last) return { ...page, files, folders, last };
+      // The position of the next page must not reveal a name either.
+      if (last !== "") return { files, folders, last, next: nameAfter(last, prefix, delimiter) };
+      rest = { ...query, from: nameAfter(page.last, prefix, delimiter) || page.next };
+    }
+  }
+
+  private async listBelowPrefixes(all: (query: ListQuery) => Promise<Listing>, query: ListQuery): Promise<Listing> {
     const { prefix = "", delimiter = "", limit } = query;
     if (this.has(prefix)) return all(query);
     if (!this.overlaps(prefix)) {

@@ -1,3 +1,4 @@
+import { ignoresPublicAcls } from "../../../files/buckets.ts";
 import { type Acl, etagOf, type FileFacts, type FileVersion } from "../../../files/file-version.ts";
 import { bodyXml, currentSettings, mustExist, ownerOf } from "../buckets/buckets.ts";
 import { checkPublicAcl } from "../buckets/public-access.ts";
@@ -51,8 +52,9 @@ export const putBucketAcl: Answer = async (exchange) => {
 };
 
 export const getBucketAcl: Answer = async (exchange) => {
-  const { acl } = await currentSettings(exchange);
-  sendXml(exchange, "AccessControlPolicy", grantsOf(ownerOf(exchange), acl === "public-read"));
+  const settings = await currentSettings(exchange);
+  const isPublic = settings.acl === "public-read" && !ignoresPublicAcls(settings);
+  sendXml(exchange, "AccessControlPolicy", grantsOf(ownerOf(exchange), isPublic));
 };
 
 function sendTags(exchange: S3Exchange, tags: Tags): void {

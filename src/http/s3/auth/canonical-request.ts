@@ -7,18 +7,20 @@ const UNSIGNED = "UNSIGNED-PAYLOAD";
 const EMPTY_HASH = createHash("sha256").digest("hex");
 
 /**
- * Returns the text whose hash a client signs with version 4, in Latin-1. `path`: as the client
- * spells it when it signs.
+ * Returns the text whose hash a client signs with version 4, in Latin-1. `path`, `host`: as the client
+ * spells them when it signs.
  */
 export function canonicalRequest(
   { method, query, parameters, headers, http }: S3Request,
   { headers: names, expiresSeconds }: Signed,
   path: string,
+  host?: string,
 ): string {
   // Node.js drops repeated headers, or joins them with a space that the client did not sign.
   const sent = http.rawHeaders.length === 2 * Object.keys(http.headers).length ? http.headers : http.headersDistinct;
   let lines = "";
-  for (const name of names) lines += `${name}:${String(sent[name] ?? "").replace(/[ \t]+/g, " ")}\n`;
+  for (const name of names)
+    lines += `${name}:${String((name === "host" ? host : undefined) ?? sent[name] ?? "").replace(/[ \t]+/g, " ")}\n`;
   const isInUrl = query.has("X-Amz-Content-Sha256") || names.includes(CONTENT_HASH);
   const hash = expiresSeconds === null || isInUrl ? (headers[CONTENT_HASH] ?? EMPTY_HASH) : UNSIGNED;
   return `${method}\n${path}\n${canonicalQuery(parameters)}\n${lines}\n${names.join(";")}\n${hash}`;

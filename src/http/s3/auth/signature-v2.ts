@@ -3,9 +3,12 @@ import { expired } from "../errors.ts";
 import { headersInUrl, latin1Of } from "../headers.ts";
 import type { S3Request } from "../request.ts";
 
-/** Parameters that are signed with the path. */
-const SIGNED_PARAMETERS =
-  /^(acl|cors|delete|lifecycle|location|object-lock|partNumber|policy|response-.+|tagging|uploadId|uploads|versionId|versioning|versions)$/;
+/**
+ * Parameters that are signed with the path. They include all that name an operation, or the holder of a link for an
+ * upload could append `legal-hold`. `list-type` only chooses the form of a list, and clients don't sign it.
+ */
+export const SIGNED_PARAMETERS =
+  /^(acl|attributes|cors|delete|encryption|legal-hold|lifecycle|location|object-lock|ownershipControls|partNumber|policy|policyStatus|publicAccessBlock|response-.+|retention|tagging|uploadId|uploads|versionId|versioning|versions)$/;
 
 /**
  * Returns the signature that a URL of version 2 must have, or null if the URL is not signed that

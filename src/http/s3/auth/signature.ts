@@ -1,10 +1,11 @@
 import { hash, timingSafeEqual } from "node:crypto";
 import type { Access } from "../../server/access.ts";
+import { isoDate } from "../../transfer/dates.ts";
 import type { ChunkSigner } from "../content/aws-chunked.ts";
 import { hashIn } from "../content/body.ts";
 import { denied, expired, S3Error } from "../errors.ts";
 import { HINTS, headersInUrl, namesOf, textOf } from "../headers.ts";
-import type { S3Request } from "../request.ts";
+import { hostSpellings, type S3Request } from "../request.ts";
 import { CONTENT_HASH, canonicalPath, canonicalRequest } from "./canonical-request.ts";
 import { malformedUrl, type Signed, signedInHeader, signedInUrl } from "./credentials.ts";
 import { signUrlV2 } from "./signature-v2.ts";
@@ -27,7 +28,9 @@ export function secretFor(access: Pick<Access, "keyOf">): (accessKey: string) =>
   return (accessKey) => {
     const key = access.keyOf(accessKey);
     if (key) return key.secret;
-    throw new S3Error(403, "InvalidAccessKeyId", "neither CASK_ACCESS_KEYS nor `cask key list` has this name");
+    throw new S3Error(403, "InvalidAccessKeyId", "neither CASK_ACCESS_KEYS nor `cask key list` has this name", {
+      AWSAccessKeyId: accessKey,
+    });
   };
 }
 
@@ -53,13 +56,16 @@ export function verifySignature(
   checkHeaders(request, signed);
   checkBodyIsSigned(request, signed);
   const scope = `${date}\n${day}/${region}/s3/aws4_request`;
-  const attempt = (path: string) => {
-    const canonical = canonicalRequest(request, signed, path);
+  const attempt = (path: string, host?: string) => {
+    const canonical = canonicalRequest(request, signed, path, host);
     const text = `AWS4-HMAC-SHA256\n${scope}\n${hash("sha256", Buffer.from(canonical, "latin1"))}`;
     return { canonical, text, isRight: isEqualSignature(sign(text), signature) };
   };
   const { canonical, text, isRight } = attempt(canonicalPath(request));
-  if (isRight || attempt(request.rawPath).isRight) return { accessKey, chunks: { signature, scope, sign } };
+  const paths = () => [canonicalPath(request), request.rawPath];
+  const isRespelled = () => hostSpellings(request).some((host) => paths().some((path) => attempt(path, host).isRight));
+  if (isRight || attempt(request.rawPath).isRight || isRespelled())
+    return { accessKey, chunks: { signature, scope, sign } };
   throw wrongSignature(signed, { StringToSign: text, CanonicalRequest: textOf(canonical) });
 }
 
@@ -114,14 +120,19 @@ function checkBodyIsSigned({ http, headers }: S3Request, { expiresSeconds }: Sig
   throw new S3Error(400, "InvalidRequest", `Missing required header for this request: ${CONTENT_HASH}: ${advice}`);
 }
 
-function checkTime({ expiresSeconds }: Signed, signedMs: number, nowMs: number): void {
+function checkTime({ expiresSeconds, date }: Signed, signedMs: number, nowMs: number): void {
   if (expiresSeconds === null) {
     if (Math.abs(nowMs - signedMs) <= CLOCK_DIFFERENCE_MAX_MS) return;
-    throw new S3Error(403, "RequestTimeTooSkewed", "the clocks of client and node differ by more than 15 minutes");
+    throw new S3Error(403, "RequestTimeTooSkewed", "the clocks of client and node differ by more than 15 minutes", {
+      RequestTime: date,
+      ServerTime: isoDate(nowMs),
+      MaxAllowedSkewMilliseconds: `${CLOCK_DIFFERENCE_MAX_MS}`,
+    });
   }
   if (!(expiresSeconds > 0 && expiresSeconds <= PRESIGNED_MAX_SECONDS)) {
     throw malformedUrl(`X-Amz-Expires must be from 1 to ${PRESIGNED_MAX_SECONDS} seconds`);
   }
-  if (nowMs < signedMs - CLOCK_DIFFERENCE_MAX_MS) throw denied("Request is not valid yet");
+  if (nowMs < signedMs - CLOCK_DIFFERENCE_MAX_MS)
+    throw denied("Request is not valid yet", { ServerTime: isoDate(nowMs) });
   if (nowMs > signedMs + 1_000 * expiresSeconds) throw expired(signedMs + 1_000 * expiresSeconds, nowMs);
 }

@@ -16,7 +16,7 @@ const XML_MAX_BYTES = 2 * 2 ** 20;
 const PAGE_MAX_COUNT = 10_000;
 
 /** Clients may use any region. They learn this one if they ask. */
-const REGION = "us-east-1";
+export const REGION = "us-east-1";
 
 /** Objects have no owners of their own: each client sees itself as the owner. */
 export function ownerOf({ key }: S3Exchange) {
@@ -70,6 +70,10 @@ export const createBucket: Answer = async (exchange) => {
   const body = hasBody ? await bodyXml(exchange, "CreateBucketConfiguration") : {};
   checkElements(body, ["LocationConstraint", "Tags"]);
   const tags = body["Tags"] === undefined ? null : tagsInXml({ TagSet: body["Tags"] });
+  const hasSettings = hasLock || acl !== "private" || ownership !== undefined || tags !== null;
+  if (hasSettings && !context.access.may(exchange.key, "configure", bucket) && !(await exists(exchange))) {
+    throw new CaskError("FORBIDDEN", `this key can't change the settings of ${bucket}: create it without any`);
+  }
   try {
     const more = {
       ...(ownership && { ownership }),
@@ -93,7 +97,6 @@ export function checkOwnership(ownership: BucketSettings["ownership"], acl: Buck
 
 export const headBucket: Answer = async (exchange) => {
   await mustExist(exchange);
-  exchange.response.setHeader("x-amz-bucket-region", REGION);
   sendEmpty(exchange, 200);
 };
 

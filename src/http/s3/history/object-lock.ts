@@ -1,6 +1,7 @@
 import { EXPIRY_MAX_MS } from "../../../files/buckets.ts";
 import type { DefaultRetention } from "../../../files/directory/history/versioning.ts";
 import { type FileVersion, type Lock, RETENTION_MODES, type Retention } from "../../../files/file-version.ts";
+import { parseDate } from "../../transfer/dates.ts";
 import { bodyXml, currentSettings, mustExist } from "../buckets/buckets.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { S3Error } from "../errors.ts";
@@ -80,7 +81,7 @@ function retentionOf(
 ): Retention {
   const mode = RETENTION_MODES.find((each) => each === given);
   if (!mode) throw wrong("Unknown wormMode directive");
-  const untilMs = /^\d{4}-\d\d-\d\dT.*(Z|[+-]\d\d:?\d\d)$/.test(until) ? Date.parse(until) : Number.NaN;
+  const untilMs = /^\d{4}-\d\d-\d\dT.+$/.test(until) ? parseDate(until) : Number.NaN;
   if (!(untilMs <= EXPIRY_MAX_MS)) throw wrong("The retain until date must be provided in ISO 8601 format");
   if (untilMs > context.files.certainMs()) return { mode, untilMs };
   throw new S3Error(400, "InvalidArgument", "The retain until date must be in the future!");

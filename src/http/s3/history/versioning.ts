@@ -61,7 +61,8 @@ export async function findVersion(exchange: S3Exchange, place: Place, id: string
       if (!hasCode(error, "NOT_FOUND")) throw error;
       await mustExist(exchange, bucket);
       const marker = files.buckets.hasVersioning(bucket) && files.history.markerOn(bucket, name);
-      if (marker && isOfRequest(exchange, place)) describeMarker(exchange, marker);
+      if (marker && isOfRequest(exchange, place) && context.access.may(exchange.key, "inspect", bucket, name))
+        describeMarker(exchange, marker);
       throw error;
     });
   }

@@ -72,7 +72,7 @@ export const listVersions: Answer = async (exchange) => {
     // That everybody may list files does not include their old versions.
     checkAccess(exchange, { need: "inspect", bucket, scope: ANY_PREFIX });
     const visible = context.access.visibleNames(exchange.key, bucket, "inspect");
-    return visible.has(some.prefix ?? "") ? listing : visible.list(versions, some);
+    return visible.isAll ? listing : visible.list(versions, some);
   };
   const { asked, common, files, next, last } = await list(exchange, isWithin ? marker : startAfter(marker, query), all);
   const lastFile = files.at(-1);

@@ -50,7 +50,7 @@ export const listUploads: Answer = async (exchange) => {
   const encode = isUrlEncoded(query) ? encodeURIComponent : (name: string) => name;
   sendXml(exchange, "ListMultipartUploadsResult", {
     Bucket: request.bucket,
-    KeyMarker: query.get("key-marker") ?? "",
+    KeyMarker: encode(query.get("key-marker") ?? ""),
     UploadIdMarker: query.get("upload-id-marker") ?? "",
     NextKeyMarker: last && encode(last.folder ?? last.upload.name),
     NextUploadIdMarker: last?.upload.id,

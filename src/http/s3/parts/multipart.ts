@@ -1,5 +1,6 @@
 import type { FileVersion } from "../../../files/file-version.ts";
 import { PARTS_MAX_COUNT } from "../../../files/multipart-uploads.ts";
+import { checkUploader } from "../../server/add-only.ts";
 import { parseRange } from "../../transfer/byte-range.ts";
 import { parseDate } from "../../transfer/dates.ts";
 import { checkNow } from "../../transfer/preconditions.ts";
@@ -21,7 +22,7 @@ export const createUpload: Answer = async (exchange) => {
   await mustExist(exchange);
   await checkNow(exchange.context.files, { bucket, name }, exchange.request.headers);
   const upload = { bucket, name, type, headers, metadata, acl, tags, checksums: mode, ...(await lockIn(exchange)) };
-  const UploadId = await exchange.context.multipart.begin(upload);
+  const UploadId = await exchange.context.multipart.begin({ ...upload, uploader: exchange.key?.name });
   for (const [header, value] of Object.entries(mode)) exchange.response.setHeader(header, value);
   confirmEncryption(exchange);
   const { files, multipart } = exchange.context;
@@ -61,6 +62,7 @@ export const uploadPart: Answer = async (exchange) => {
   const { context, response } = exchange;
   const number = numberIn(exchange);
   const found = await findUpload(exchange);
+  checkUploader(exchange, found);
   const { upload, more } = bodyOfExchange(exchange, modeOf(found));
   const part = await context.multipart.putPart({ id: found.id, number, more }, upload, closeSignal(response));
   setDetails(exchange, part);
@@ -72,6 +74,7 @@ export const copyPart: Answer = async (exchange) => {
   const number = numberIn(exchange);
   const source = await copySource(exchange);
   const upload = await findUpload(exchange);
+  checkUploader(exchange, upload);
   const range = copyRange(request.headers["x-amz-copy-source-range"]?.toString(), source);
   const mode = modeOf(upload);
   const copy = { id: upload.id, number, source, range };
