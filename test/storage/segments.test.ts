@@ -190,6 +190,52 @@ test("a version without segments rejects the folder, because it would report the
   await expect(open(disk)).rejects.toMatchObject({ code: "BAD_ROOT" });
 });
 
+describe("the last segment", () => {
+  const LARGE = [1, 2, 3, 4, 5].map((seed) => bytesOf(100_000, seed));
+
+  async function mostlyDeleted(disk: SimDisk): Promise<DiskBackend> {
+    const backend = await open(disk);
+    for (const blob of LARGE) await storeBlob(backend, blob);
+    for (const blob of LARGE.slice(1)) await remove(backend, blob);
+    return backend;
+  }
+
+  test("is compacted if most of it is unused, also while a blob arrives", async () => {
+    const [disk, late] = [new SimDisk(), bytesOf(500, 9)];
+    const backend = await mostlyDeleted(disk);
+    const [{ segment }] = await Promise.all([compact(backend), storeBlob(backend, late)]);
+    expect([segment, segmentsIn(disk), (await compact(backend)).segment]).toEqual([1, ["00000002.seg"], null]);
+    expect(await listKeys(await killed(disk))).toEqual([LARGE[0] as Buffer, late].map(keyOfBytes).sort());
+  });
+
+  test("stays if little is unused", async () => {
+    const backend = await open(new SimDisk());
+    await storeBlob(backend, LARGE[0] as Buffer);
+    await remove(backend, LARGE[0] as Buffer);
+    expect((await compact(backend)).segment).toBeNull();
+  });
+
+  test("takes deletions if the disk has no room for the next one", async () => {
+    const disk = new SimDisk();
+    const backend = await mostlyDeleted(disk);
+    disk.freeBytes = SEGMENT_HEADER_BYTES - 1;
+    await expect(compact(backend)).rejects.toMatchObject({ code: "NO_SPACE" });
+    await remove(backend, LARGE[0] as Buffer);
+    expect(segmentsIn(disk)).toHaveLength(1);
+  });
+
+  test("ends early only ten times in a row, because ids are limited", async () => {
+    const backend = await open(new SimDisk());
+    let count = 0;
+    for (let i = 0; i < 12; i++) {
+      for (const blob of LARGE) await storeBlob(backend, blob);
+      for (const blob of LARGE) await remove(backend, blob);
+      if ((await compact(backend)).segment !== null) count++;
+    }
+    expect(count).toBe(10);
+  });
+});
+
 describe("group commit", () => {
   test("uses a few syncs for many concurrent uploads", async () => {
     const disk = new SimDisk();

@@ -3,12 +3,15 @@ import type { RateLimit } from "../../core/async/rate-limit.ts";
 import { groupsOf } from "../../core/groups.ts";
 import type { Key } from "../../core/key.ts";
 import { MIB } from "../../core/limits.ts";
-import { type RecordOf, type RecordPlace, recordBytes } from "./record-format.ts";
+import { type RecordOf, type RecordPlace, recordBytes, SEGMENT_HEADER_BYTES } from "./record-format.ts";
 import type { SegmentFile } from "./segment-set.ts";
 import type { Segments } from "./segments.ts";
 
 /** The replicas that compaction moves together. */
 const MOVED_TOGETHER = { maxBytes: 4 * MIB, maxCount: 64 };
+
+/** A segment is compacted if less of it is used. */
+const USED_MIN_SHARE = 0.5;
 
 export interface CompactionOptions {
   readonly segments: Segments;
@@ -38,7 +41,7 @@ export class Compaction {
   /** Compacts the emptiest segment if at least half of it is unused. */
   async step(signal: AbortSignal): Promise<Compacted> {
     const { segments } = this.options;
-    const segment = segments.hasUnread ? undefined : this.emptiest();
+    const segment = segments.hasUnread ? undefined : (this.emptiest() ?? (await this.sealedLast()));
     if (!segment) return { segment: null, corrupt: [] };
     const live: Moved[] = [];
     const deletions: RecordOf[] = [];
@@ -59,14 +62,26 @@ export class Compaction {
 
   private emptiest(): SegmentFile | undefined {
     const { segments } = this.options;
-    const share = (segment: SegmentFile) => this.needed(segment) / segment.endBytes;
     // The last segment may still be written to.
     return segments.set
       .all()
       .slice(0, -1)
-      .filter((segment) => share(segment) < 0.5)
+      .filter((segment) => this.share(segment) < USED_MIN_SHARE)
       .filter((segment) => this.stuck.get(segment.id) !== this.needed(segment))
-      .sort((a, b) => share(a) - share(b))[0];
+      .sort((a, b) => this.share(a) - this.share(b))[0];
+  }
+
+  /** On a small disk, the last segment may be the only one. */
+  private async sealedLast(): Promise<SegmentFile | undefined> {
+    const { segments } = this.options;
+    const last = segments.set.all().at(-1);
+    if (!last || this.share(last) >= USED_MIN_SHARE) return undefined;
+    const unusedBytes = last.endBytes - SEGMENT_HEADER_BYTES - this.needed(last);
+    return unusedBytes > 0 && (await segments.sealLast(unusedBytes)) ? last : undefined;
+  }
+
+  private share(segment: SegmentFile): number {
+    return this.needed(segment) / segment.endBytes;
   }
 
   private needed(segment: SegmentFile): number {

@@ -27,6 +27,12 @@ const SEGMENT_FILES_OPEN_MAX_COUNT = 256;
 /** Maximum size of a segment. A batch that would exceed it starts the next one. */
 const SEGMENT_MAX_BYTES = 256 * MIB;
 
+/** The last segment may end early if this share of the maximum size is unused: 256 KiB. */
+const SEAL_MIN_SHARE = 1 / 1_024;
+
+/** So many segments may end early at once, and then one in each interval. At that rate, the ids last 30 years. */
+const [SEALS_BURST_COUNT, SEAL_EVERY_MS] = [10, 60_000];
+
 export interface SegmentsOptions {
   readonly root: string;
   readonly files: FileSystem;
@@ -62,6 +68,7 @@ export class Segments {
   private checkpointing: Promise<void> | undefined;
   private uncheckpointedBytes: number;
   private checkpointBytes = 0;
+  private seals = { leftCount: SEALS_BURST_COUNT, atMs: 0 };
 
   private constructor(
     options: Required<SegmentsOptions>,
@@ -175,6 +182,18 @@ export class Segments {
     const { bytes } = await this.read(key, from);
     if (keyOfBytes(bytes) !== key) return false;
     await this.store(key, bytes, from);
+    return true;
+  }
+
+  /** Begins a new segment, so that the last one can be compacted. Returns false if that frees too little for now. */
+  async sealLast(unusedBytes: number): Promise<boolean> {
+    const { clock, maxSegmentBytes } = this.options;
+    const atMs = clock.wallMs();
+    const earnedCount = Math.abs(atMs - this.seals.atMs) / SEAL_EVERY_MS;
+    const leftCount = Math.min(SEALS_BURST_COUNT, this.seals.leftCount + earnedCount);
+    if (unusedBytes < SEAL_MIN_SHARE * maxSegmentBytes || leftCount < 1) return false;
+    this.seals = { leftCount: leftCount - 1, atMs };
+    await this.writer.beginSegment();
     return true;
   }
 

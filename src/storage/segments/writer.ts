@@ -50,6 +50,7 @@ export interface SegmentWriterOptions {
 interface Waiting {
   readonly records: readonly NewRecord[];
   readonly bytes: number;
+  readonly needsNewSegment: boolean;
   readonly resolve: () => void;
   readonly reject: (error: unknown) => void;
 }
@@ -75,9 +76,18 @@ export class SegmentWriter {
    * after a restart absent or complete.
    */
   append(records: readonly NewRecord[]): Promise<void> {
+    return this.enqueue(records, false);
+  }
+
+  /** Once it resolves, no record goes to the segments that existed before. If it rejects, the last one stays in use. */
+  beginSegment(): Promise<void> {
+    return this.enqueue([], true);
+  }
+
+  private enqueue(records: readonly NewRecord[], needsNewSegment: boolean): Promise<void> {
     return new Promise((resolve, reject) => {
       const bytes = records.reduce((sum, record) => sum + sizeOf(record), 0);
-      this.waiting.push({ records, bytes, resolve, reject });
+      this.waiting.push({ records, bytes, needsNewSegment, resolve, reject });
       this.running ??= this.run();
     });
   }
@@ -104,15 +114,17 @@ export class SegmentWriter {
   private takeBatch(): Waiting[] {
     let [count, bytes] = [0, 0];
     for (const each of this.waiting) {
-      if (count > 0 && bytes + each.bytes > SEGMENT_BATCH_MAX_BYTES) break;
+      if (count > 0 && (each.needsNewSegment || bytes + each.bytes > SEGMENT_BATCH_MAX_BYTES)) break;
       bytes += each.bytes;
       count++;
+      if (each.needsNewSegment) break;
     }
     return this.waiting.splice(0, count);
   }
 
   private async write(batch: readonly Waiting[]): Promise<void> {
     if (this.misplaced) throw this.misplaced;
+    if (batch[0]?.needsNewSegment) return this.replaceSegment().then(batch[0].resolve);
     const bytes = batch.reduce((sum, each) => sum + each.bytes, 0);
     const active = await this.segmentFor(bytes);
     const { segment, handle } = active;
@@ -160,6 +172,14 @@ export class SegmentWriter {
         return { record, segment, place: { segment: segment.id, offset: stamp.offset, sizeBytes: bytes.length } };
       }),
     );
+  }
+
+  /** The new segment comes first: on a full disk, deletions may still fit into the former one. */
+  private async replaceSegment(): Promise<void> {
+    const former = this.active;
+    if (former) await this.assertInPlace(former);
+    this.active = await this.options.create();
+    await former?.handle.close();
   }
 
   private async segmentFor(bytes: number): Promise<ActiveSegment> {
