@@ -3,5 +3,6 @@ import { runHistory } from "../support/backup/random-history.ts";
 const SEEDS = Array.from({ length: Number(process.env["HISTORY_SEEDS"] ?? 8) }, (_, i) => i + 1);
 
 test.each(SEEDS)("the last snapshot before each loss is restored a week later: seed %i", async (seed) => {
-  await expect(runHistory(seed)).resolves.toEqual(expect.any(Number));
+  const { ofDisks, ofFiles } = await runHistory(seed);
+  expect(Math.min(ofDisks, ofFiles)).toBeGreaterThan(0);
 });

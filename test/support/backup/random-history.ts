@@ -9,10 +9,17 @@ const RULES = ["1h", "1d", "2d", "7d,4w,12m"];
 const CLOCK_ERRORS_MS = [-400 * DAY_MS, -3 * DAY_MS, -HOUR_MS, HOUR_MS, 3 * DAY_MS, 400 * DAY_MS];
 const EVENTFUL_DAYS = 10;
 const WEEK = 7;
+const DAYS_MAX_COUNT = 100;
 
 interface Saved {
   readonly snapshot: string;
   readonly files: Record<string, string>;
+}
+
+/** Counts the losses after which files of the last backup were missing. */
+export interface Losses {
+  ofDisks: number;
+  ofFiles: number;
 }
 
 interface Cluster {
@@ -26,9 +33,9 @@ interface Cluster {
 /**
  * Two clusters share a target. They change files, lose most of them or all disks, are restored, and have wrong
  * clocks. Nobody accepts a loss. After a further week, new nodes restore the last snapshot from before each loss.
- * Returns the number of losses.
+ * Each run has both kinds of loss.
  */
-export async function runHistory(seed: number): Promise<number> {
+export async function runHistory(seed: number): Promise<Losses> {
   const history = new History(seed);
   try {
     return await history.run();
@@ -44,6 +51,7 @@ class History {
   private readonly clusters: Cluster[];
   private readonly spare = new Site(this.target, this.calendar);
   private readonly beforeLosses: Saved[] = [];
+  private readonly losses: Losses = { ofDisks: 0, ofFiles: 0 };
   private count = 0;
 
   constructor(seed: number) {
@@ -52,13 +60,16 @@ class History {
     this.clusters = ["a", "b"].map((name) => ({ site: site(), name, keep: this.pick(RULES) }));
   }
 
-  async run(): Promise<number> {
+  async run(): Promise<Losses> {
     for (const cluster of this.clusters) {
       await cluster.site.renew();
       await this.add(cluster, 4);
     }
-    for (let day = 0; day < EVENTFUL_DAYS + WEEK; day++) {
-      for (const cluster of this.clusters) await this.live(cluster, day < EVENTFUL_DAYS);
+    const isEventful = (day: number) => day < EVENTFUL_DAYS || this.lacking().length > 0;
+    for (let [day, calmDays] = [0, 0]; calmDays < WEEK; day++) {
+      assert(day < DAYS_MAX_COUNT, `no loss ${this.lacking().join(" or ")} in ${day} days`);
+      calmDays = isEventful(day) ? 0 : calmDays + 1;
+      for (const cluster of this.clusters) await this.live(cluster, calmDays === 0);
       this.calendar.nowMs += DAY_MS;
     }
     const lasts = this.clusters.map(({ last }) => last as Saved);
@@ -68,7 +79,12 @@ class History {
       assert.equal((await this.spare.restore({ snapshot })).problems, 0, this.spare.notes.join("\n"));
       assert.deepEqual(await this.spare.files(), files);
     }
-    return this.beforeLosses.length;
+    return this.losses;
+  }
+
+  /** The kinds of loss that have not happened yet. */
+  private lacking(): string[] {
+    return Object.entries(this.losses).flatMap(([kind, count]) => (count === 0 ? kind : []));
   }
 
   async stop(): Promise<void> {
@@ -92,8 +108,11 @@ class History {
   private async lose({ site, last }: Cluster): Promise<void> {
     const places = Object.keys(await site.files());
     if (places.length > 0) this.beforeLosses.push(last as Saved);
-    if (this.random.next() < 0.5) await site.renew();
+    const kind = this.random.next() < 0.5 ? "ofDisks" : "ofFiles";
+    if (kind === "ofDisks") await site.renew();
     else for (const place of places.slice(0, Math.ceil(this.pick([0.7, 1]) * places.length))) await site.delete(place);
+    const left = await site.files();
+    if (Object.keys((last as Saved).files).some((place) => !(place in left))) this.losses[kind]++;
   }
 
   /** A restore may ask which snapshot is meant. It never brings files of the other cluster without a word. */
