@@ -14,6 +14,8 @@ import { UploadOutcomes } from "./upload-outcomes.ts";
 export type Upload = ReceivedUpload & {
   /** Called before replicas are made. The upload fails if it rejects. `blob`: the body with its footer. */
   readonly onStaged?: (key: Key, blob: BlobSource) => Promise<void>;
+  /** Bytes that the cluster has accepted before, as those of a copy or a backup: CASK_MAX_UPLOAD_SIZE does not apply. */
+  readonly isOfAnySize?: boolean;
 } & Pick<ReplicateOptions, "quorum" | "isBusy" | "isSilent">;
 
 export interface PutResult extends Replicated {
@@ -61,9 +63,10 @@ export class Put {
 
   private async store(upload: Upload, signal?: AbortSignal): Promise<PutResult> {
     const { backend, maxUploadBytes, clock, writes } = this.options;
-    await this.refuseEarly(upload.sizeBytes);
+    const maxBytes = Math.max(maxUploadBytes, (upload.isOfAnySize && upload.sizeBytes) || 0);
+    await this.refuseEarly(upload.sizeBytes, maxBytes);
     await writes.admit(upload.sizeBytes);
-    const staged = await stageUpload({ ...upload, backend, maxBytes: maxUploadBytes });
+    const staged = await stageUpload({ ...upload, backend, maxBytes });
     try {
       if (staged.hasFooter && !upload.footer) throw belongsToFile();
       await upload.onStaged?.(staged.key, staged.stage);
@@ -94,9 +97,9 @@ export class Put {
   }
 
   /** Refuses an upload before its body is read if it is too large or no node could store it. */
-  private async refuseEarly(sizeBytes: number | undefined): Promise<void> {
-    const { maxUploadBytes, view, writes } = this.options;
-    if (sizeBytes !== undefined && sizeBytes > maxUploadBytes) throw tooLarge(maxUploadBytes);
+  private async refuseEarly(sizeBytes: number | undefined, maxBytes: number): Promise<void> {
+    const { view, writes } = this.options;
+    if (sizeBytes !== undefined && sizeBytes > maxBytes) throw tooLarge(maxBytes);
     if (view().nodes.some((node) => node.writeable)) return;
     if (writes.isLow)
       throw new CaskError(

@@ -101,9 +101,9 @@ export const SETTINGS = {
     desc: "Below this free space the node accepts no uploads",
   }),
   CASK_MAX_UPLOAD_SIZE: v.bytes(1)({
-    default: "2GiB",
+    default: "5GiB",
     example: "100GB",
-    desc: "Largest upload in one request, and largest part of an upload in parts",
+    desc: "Largest upload in one request, and largest part. Copies through S3 may always have 5 GiB",
   }),
   CASK_MAX_PROCS: v.whole(1, 1024)({ shown: "4", example: "16", desc: "Threads that read and write files" }),
   CASK_READ_TIMEOUT: v.seconds(0.1)({ default: "30s", example: "2m", desc: "Timeout for clients that send nothing" }),

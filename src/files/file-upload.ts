@@ -25,6 +25,8 @@ export interface NewFile
   readonly more?: (() => Pick<FileDetails, "etag" | "checksums">) | undefined;
   /** What the name must show: `absent`, `present`, or an ETag. */
   readonly expected?: string | undefined;
+  /** Called with the id of the version before the body is read. */
+  readonly onBegin?: (id: string) => void;
 }
 
 /** What the bucket adds to a version that is stored at a time. Publishing decides that, but footers have it too. */
@@ -62,6 +64,7 @@ export class FileUpload {
     this.id = id;
     this.modifiedMs = modifiedMs;
     this.deletionOf = deletionOf;
+    file.onBegin?.(id);
   }
 
   footer(content: { readonly sha1: string; readonly sizeBytes: number }): Uint8Array {
@@ -107,7 +110,8 @@ export function copyOf(opened: Opened, observer: ContentObserver | undefined) {
   const complete = async () => {
     seen = { etag: md5.digest("hex"), ...(await observer?.end()) };
   };
-  return { body: { sizeBytes: opened.sizeBytes, expected: undefined, complete, chunks }, more: () => seen };
+  const body = { sizeBytes: opened.sizeBytes, expected: undefined, complete, chunks, isOfAnySize: true };
+  return { body, more: () => seen };
 }
 
 export async function* observed(

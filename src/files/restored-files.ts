@@ -1,3 +1,4 @@
+import type { Upload } from "../blobs/put.ts";
 import { CaskError } from "../core/errors.ts";
 import { markerOf } from "./directory/changes.ts";
 import type { Placement } from "./directory/history/placing.ts";
@@ -99,8 +100,11 @@ function wholeOf({ partBytes, etag, checksums, ...kept }: RestoredFile, body: Bo
   if (sizeBytes === undefined || others.length > 0)
     throw new CaskError("BAD_REQUEST", "a file with a hash has one part");
   const more = () => ({ ...(etag === undefined ? {} : { etag }), ...(checksums ? { checksums } : {}) });
-  const upload = { sizeBytes, expected: undefined, complete: () => body.end(), chunks: body.take(sizeBytes) };
-  return { whole: { ...kept, more }, upload };
+  return { whole: { ...kept, more }, upload: uploadOf(body.take(sizeBytes), sizeBytes, () => body.end()) };
+}
+
+function uploadOf(chunks: AsyncIterable<Uint8Array>, sizeBytes: number, complete: () => Promise<void>): Upload {
+  return { sizeBytes, expected: undefined, complete, chunks, isOfAnySize: true };
 }
 
 async function restoreParts(
@@ -124,7 +128,7 @@ async function restoreParts(
       };
       const chunks = observed(body.take(sizeBytes), observer ? [observer] : []);
       const part = { id, number: i + 1, isRestored: true, more: () => seen };
-      parts.push(await multipart.putPart(part, { sizeBytes, expected: undefined, complete, chunks }, signal));
+      parts.push(await multipart.putPart(part, uploadOf(chunks, sizeBytes, complete), signal));
     }
     const chosen = parts.map(({ details: { sha1 } }, i) => ({ number: i + 1, etag: sha1 }));
     const restored = { modifiedMs, ...(etag === undefined ? {} : { etag }) };

@@ -1,10 +1,11 @@
 import { hasCode } from "../../core/errors.ts";
+import { isVersioned } from "../../files/directory/history/versioning.ts";
 import type { ContentObserver } from "../../files/file-upload.ts";
 import type { FileVersion } from "../../files/file-version.ts";
 import { checkBucket, checkName } from "../../files/names.ts";
-import { copyAs } from "../server/add-only.ts";
+import { copyAs, onlyAdds } from "../server/add-only.ts";
 import { isWanted, shownBy } from "../transfer/preconditions.ts";
-import { ENCRYPTION } from "./attributes/encryption.ts";
+import { confirmEncryption, ENCRYPTION } from "./attributes/encryption.ts";
 import { checkAccess } from "./auth/check-access.ts";
 import { mustExist } from "./buckets/buckets.ts";
 import {
@@ -17,17 +18,28 @@ import {
   hasherOf,
   modeOfFile,
 } from "./content/checksums.ts";
-import { type Answer, type S3Exchange, sendXml, shownDate } from "./context.ts";
+import { type Answer, type S3Exchange, shownDate } from "./context.ts";
 import { S3Error } from "./errors.ts";
 import { COPY_SOURCE as SOURCE, textOf } from "./headers.ts";
 import { lockIn } from "./history/object-lock.ts";
 import { findVersion, nameVersion } from "./history/versioning.ts";
 import { confirmStored, expectedOf, newFile, noSuchKey, REDIRECT, uploaderOf } from "./objects.ts";
+import { keepAlive, sendSlowResult } from "./slow-answer.ts";
 
 const COPY_TO_ITSELF =
   "This copy request is illegal because it is trying to copy an object to itself without changing the object's metadata, storage class, website redirect location or encryption attributes.";
 /** Headers that ask for a change of the object, also if it changes nothing in cask. */
 const CHANGES = ["x-amz-storage-class", ENCRYPTION, REDIRECT];
+
+/** As in S3. */
+const COPY_MAX_BYTES = 5 * 2 ** 30;
+
+/** A copy uploads nothing, so a low CASK_MAX_UPLOAD_SIZE does not limit it. */
+export function checkCopySize({ context }: S3Exchange, sizeBytes: number): void {
+  const maxBytes = Math.max(COPY_MAX_BYTES, context.maxUploadBytes);
+  if (sizeBytes <= maxBytes) return;
+  throw new S3Error(400, "EntityTooLarge", `one request copies at most ${maxBytes} bytes: copy the file in parts`);
+}
 
 export async function copySource(exchange: S3Exchange): Promise<FileVersion> {
   const { context, request } = exchange;
@@ -91,6 +103,7 @@ export const copyObject: Answer = async (exchange) => {
   const described = newFile(exchange);
   await mustExist(exchange);
   const source = await copySource(exchange);
+  checkCopySize(exchange, source.sizeBytes);
   const lock = await lockIn(exchange);
   // A copy of a version to its own name brings it back.
   const isBack =
@@ -104,18 +117,29 @@ export const copyObject: Answer = async (exchange) => {
   const tags = replacesTags ? described.tags : (described.tags ?? source.details.tags);
   const file = { ...described, ...lock, type, headers, metadata, tags, expected: await expectedOf(exchange) };
   const uploader = uploaderOf(exchange);
+  // A key that only adds may get an existing file with equal bytes instead.
+  const confirm = (id: string) =>
+    onlyAdds(exchange, file) ? confirmEncryption(exchange) : confirmAhead(exchange, { ...source, ...file, id }, tags);
+  const onBegin = (id: string) => keepAlive(exchange, () => confirm(id));
   const stored = copyAs(uploader, source, file, async (expected) => {
     const { signal } = uploader;
     const opened = await context.files.content(source).open(signal);
-    return context.files.writeOpened({ ...file, expected }, opened, {
+    return context.files.writeOpened({ ...file, expected, onBegin }, opened, {
       signal,
       observer: observerOf(algorithm, source),
     });
   });
   const { version } = await stored.catch((error: unknown) => noSuchKey(exchange, error));
-  confirmStored(exchange, version);
-  sendXml(exchange, "CopyObjectResult", copyResult(version));
+  sendSlowResult(exchange, "CopyObjectResult", copyResult(version), () => confirmStored(exchange, version));
 };
+
+/** Sets the headers for a copy that is not stored yet. `copy` has the details of its source. */
+function confirmAhead(exchange: S3Exchange, copy: FileVersion, tags: FileVersion["details"]["tags"]): void {
+  const { files, clock } = exchange.context;
+  const nowMs = clock.wallMs();
+  const own = { tags, modifiedMs: nowMs, shownMs: nowMs, isVersioned: isVersioned(files.buckets.history(copy.bucket)) };
+  confirmStored(exchange, files.withExpiry({ ...copy, details: { ...copy.details, ...own } }));
+}
 
 function redirectIn({ headers }: Pick<FileVersion["details"], "headers">): Readonly<Record<string, string>> {
   return headers[REDIRECT] === undefined ? {} : { [REDIRECT]: headers[REDIRECT] };

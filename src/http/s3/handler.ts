@@ -19,6 +19,7 @@ import { asS3Error, S3Error } from "./errors.ts";
 import { isForm, postObject } from "./post-object.ts";
 import { answerProbe } from "./probes.ts";
 import { checkLength, parseRequest, type S3Request } from "./request.ts";
+import { endKeptAlive, isKeptAlive } from "./slow-answer.ts";
 import { xmlOf } from "./xml.ts";
 
 /** As in S3, so that programs tested with cask also work there. */
@@ -128,14 +129,15 @@ function sendS3Error(context: HttpContext, req: IncomingMessage, res: ServerResp
     context.log.error({ err: thrown }, `S3 API: ${req.method} ${pathOf(req).slice(0, 200)}: ${message}`);
   else if (status === 503) logUnavailable(context.log, message);
   else context.log.debug({ err: thrown }, `S3 API: ${code}: ${message}`);
-  if (res.headersSent || res.destroyed) return void res.destroy();
-  if (status === 503) res.setHeader("retry-after", RETRY_AFTER_SECONDS);
-  if (status === 405) res.setHeader("allow", pathOf(req) === "/" ? "GET, HEAD" : "GET, HEAD, PUT, POST, DELETE");
-  if (!req.complete) closeAfter(req, res, context.clock);
   const resource = pathOf(req);
   const requestId = String(res.getHeader("x-amz-request-id") ?? "");
   const elements = { Code: code, Message: message, Resource: resource, RequestId: requestId, ...more };
   const body = xmlOf("Error", elements).replace(/ xmlns="[^"]*"/, "");
+  if (isKeptAlive(res)) return void endKeptAlive(res, body);
+  if (res.headersSent || res.destroyed) return void res.destroy();
+  if (status === 503) res.setHeader("retry-after", RETRY_AFTER_SECONDS);
+  if (status === 405) res.setHeader("allow", pathOf(req) === "/" ? "GET, HEAD" : "GET, HEAD, PUT, POST, DELETE");
+  if (!req.complete) closeAfter(req, res, context.clock);
   res.writeHead(status, { "content-type": "application/xml", "content-length": Buffer.byteLength(body) });
   res.end(req.method === "HEAD" ? undefined : body);
 }

@@ -119,7 +119,7 @@ export const SETTING_ROWS: readonly SettingRow[] = [
   { name: "CASK_KEEP_FREE", unset: 2 ** 30, good: "0", value: 0, bad: ["-1", "much"] },
   {
     name: "CASK_MAX_UPLOAD_SIZE",
-    unset: 2 * 2 ** 30,
+    unset: 5 * 2 ** 30,
     good: "5GB",
     value: 5e9,
     bad: ["0", "5 GX"],

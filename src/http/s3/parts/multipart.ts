@@ -9,12 +9,13 @@ import { confirmEncryption } from "../attributes/encryption.ts";
 import { mustExist } from "../buckets/buckets.ts";
 import { keptMode, modeIn, modeOf } from "../content/checksums.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
-import { checksumObserver, copyResult, copySource } from "../copy-object.ts";
+import { checkCopySize, checksumObserver, copyResult, copySource } from "../copy-object.ts";
 import { S3Error } from "../errors.ts";
 import { announceAbort } from "../history/lifecycle.ts";
 import { lockIn } from "../history/object-lock.ts";
 import { bodyOfExchange, newFile, setDetails } from "../objects.ts";
 import { partNumberIn } from "../request.ts";
+import { keepAlive, sendSlowResult } from "../slow-answer.ts";
 
 export const createUpload: Answer = async (exchange) => {
   const { bucket, name, type, headers, metadata, acl, tags } = newFile(exchange);
@@ -76,12 +77,14 @@ export const copyPart: Answer = async (exchange) => {
   const upload = await findUpload(exchange);
   checkUploader(exchange, upload);
   const range = copyRange(request.headers["x-amz-copy-source-range"]?.toString(), source);
+  checkCopySize(exchange, range ? range.end - range.start + 1 : source.sizeBytes);
   const mode = modeOf(upload);
   const copy = { id: upload.id, number, source, range };
   const observer = mode ? { observer: checksumObserver(mode.algorithm) } : {};
+  const setHeaders = () => confirmEncryption(exchange);
+  keepAlive(exchange, setHeaders);
   const part = await context.multipart.copyPart({ ...copy, ...observer }, closeSignal(response));
-  confirmEncryption(exchange);
-  sendXml(exchange, "CopyPartResult", copyResult(part));
+  sendSlowResult(exchange, "CopyPartResult", copyResult(part), setHeaders);
 };
 
 function copyRange(header: string | undefined, { sizeBytes }: FileVersion) {
