@@ -1,4 +1,5 @@
 import type { ViewNode } from "../../cluster/cluster-view.ts";
+import { untilAny } from "../../core/async/deadlines.ts";
 import { CaskError } from "../../core/errors.ts";
 import { type ConditionalChange, covers, type Vector } from "../../peer/directory-protocol.ts";
 import type { Directory } from "../directory/directory.ts";
@@ -170,12 +171,40 @@ export class Agreement {
     return whom === "quorum" ? this.currency.become() : this.currency.hear(whom);
   }
 
+  /**
+   * Lets a node store the changes of this one, and then fetches its changes. If it was removed or has lost its list,
+   * any node may have these, so all are heard. Resolves with the nodes that did not answer.
+   */
+  async exchangeWith(uuid: string): Promise<readonly string[]> {
+    if (uuid === this.self) return this.isComplete ? [] : this.hear("all");
+    const node = this.members.nodes.find((each) => each.uuid === uuid);
+    if (!node) return this.hear("all");
+    const link = this.exchange.link(uuid);
+    let hasAnswered = false;
+    const exchanging = link.announce.run().then(async () => {
+      await link.fetch.run();
+      hasAnswered = true;
+    });
+    if (!(await untilAny(this.options.clock, PATIENCE_MS, [exchanging], () => hasAnswered))) return [node.baseUrl];
+    return link.answer?.isComplete ? [] : this.hear("all");
+  }
+
   /** Finishes what a decider that failed has left. Until then, no delete marker ends. */
   finishDecisions(): Promise<void> {
     return this.decider.finishProposal();
   }
 
   // The rest is what this node knows about its list. None of it waits for a quorum.
+
+  /** The UUID of this node. */
+  get self(): string {
+    return this.options.view().self;
+  }
+
+  /** Whether no other node has names. */
+  get isAlone(): boolean {
+    return this.members.isComplete && this.members.nodes.length === 0 && this.members.others.length === 0;
+  }
 
   /** False while the list is new, was lost, or was put back. */
   get isComplete(): boolean {
