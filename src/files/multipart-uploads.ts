@@ -13,6 +13,7 @@ import type { ContentObserver, NewFile } from "./file-upload.ts";
 import { etagOf, type FileDetails, type FilePart, type FileVersion, type Lock, SYSTEM_BUCKET } from "./file-version.ts";
 import type { Files, Publication } from "./files.ts";
 import { checkBucket, checkName } from "./names.ts";
+import { UploadClaims } from "./upload-claims.ts";
 
 export const PARTS_MAX_COUNT = 10_000;
 const NUMBER_DIGITS = 5;
@@ -28,7 +29,7 @@ const STEP_COUNT = 500;
 export interface NewMultipartFile
   extends Pick<
       FileDetails,
-      "type" | "headers" | "metadata" | "checksums" | "acl" | "tags" | "copyOf" | "isFromBackup" | "uploader"
+      "type" | "headers" | "metadata" | "checksums" | "acl" | "tags" | "copyOf" | "isFromBackup" | "uploader" | "nonce"
     >,
     Lock,
     Pick<FileVersion, "bucket" | "name"> {}
@@ -81,9 +82,11 @@ export interface MultipartUploadsOptions {
 export class MultipartUploads {
   private readonly completing = new KeyedMutex();
   private readonly options: MultipartUploadsOptions;
+  private readonly claims: UploadClaims;
 
   constructor(options: MultipartUploadsOptions) {
     this.options = options;
+    this.claims = new UploadClaims(options);
   }
 
   /** Returns the id of the upload. Only a restore chooses it. */
@@ -104,12 +107,23 @@ export class MultipartUploads {
     const query = () => directory.table.version(id);
     const found = query() ?? (await agreement.read(query, { what: "the upload" }));
     if (!found) throw new CaskError("NOT_FOUND", "there is no such upload, or it has ended");
-    return unfinished(found) ?? this.reportEnded();
+    return unfinished(found) ?? this.reportEnded(id);
+  }
+
+  /** Like `find`, but also returns an upload that was aborted: clients repeat an abort. */
+  async findAbortable(id: string): Promise<FileVersion> {
+    const aborted = () => this.aborted(id);
+    return aborted() ?? this.find(id).catch((error: unknown) => aborted() ?? Promise.reject(error));
+  }
+
+  private aborted(id: string): FileVersion | null {
+    const row = this.options.directory.table.version(id);
+    return row?.sizeBytes === NEVER_SHOWN && row.bucket !== SYSTEM_BUCKET && row.details.sha1 === "" ? row : null;
   }
 
   /** The request that ended an upload may have failed, and its client takes NOT_FOUND for success. */
-  private async reportEnded(): Promise<never> {
-    await this.options.agreement.write(NO_CHANGE);
+  private async reportEnded(id: string): Promise<never> {
+    await (this.aborted(id) ? this.end([id]) : this.options.agreement.write(NO_CHANGE));
     throw new CaskError("NOT_FOUND", "the upload has ended");
   }
 
@@ -146,7 +160,12 @@ export class MultipartUploads {
 
   list(bucket: string): Promise<FileVersion[]> {
     const { directory, agreement } = this.options;
-    return agreement.read(() => directory.table.uploads(bucket).flatMap((version) => unfinished(version) ?? []));
+    // An upload whose abort is not final yet may still become a file.
+    const undecided = () => [...this.claims.claimed()].flatMap((id) => this.aborted(id) ?? []);
+    return agreement.read(() => [
+      ...directory.table.uploads(bucket).flatMap((version) => unfinished(version) ?? []),
+      ...undecided().filter((upload) => upload.bucket === bucket),
+    ]);
   }
 
   /** Like `parts`, but rejects with DONT_KNOW if some may be missing: clients complete an upload with them. */
@@ -198,7 +217,7 @@ export class MultipartUploads {
     } catch (error) {
       const finished = hasCode(error, "NOT_FOUND") && (await this.finished(id, expected !== undefined));
       if (finished) return finished; // through another node
-      if (hasEnded || directory.table.version(id)?.sizeBytes === NEVER_SHOWN) return this.reportEnded();
+      if (hasEnded || directory.table.version(id)?.sizeBytes === NEVER_SHOWN) return this.reportEnded(id);
       throw error; // the client may try again
     }
     await this.endParts(id);
@@ -208,7 +227,7 @@ export class MultipartUploads {
   /** Gives an upload the content of the chosen parts. Returns false if it has ended. */
   private async finish(
     upload: FileVersion,
-    { id, parts: chosen, check, restored }: Completion,
+    { id, parts: chosen, check, restored, expected }: Completion,
     { silent }: Known,
   ): Promise<boolean> {
     const { directory, files } = this.options;
@@ -230,6 +249,7 @@ export class MultipartUploads {
     const { checksums: uploadChecksums, ...kept } = upload.details;
     const checksums = await check(parts);
     if (parts.length > STEP_COUNT) await turn();
+    await this.claims.claim(id, expected !== undefined);
     const { bucket, name } = upload;
     const details: UploadDetails = {
       ...kept,
@@ -250,21 +270,34 @@ export class MultipartUploads {
     while (!(await this.options.directory.write("endParts", id)));
   }
 
+  /**
+   * Resolves if the upload never becomes a file, also if it was aborted before. Rejects with NOT_FOUND if it has become
+   * one, and with DONT_KNOW or TOO_FEW_COPIES if that is uncertain.
+   */
   async abort(id: string): Promise<void> {
-    const { directory, agreement } = this.options;
-    await this.find(id);
-    const store = async () => {
-      if (!(await directory.write("abandon", id))) await this.reportEnded(); // it may have become a file meanwhile
-      await this.endParts(id);
-    };
-    await agreement.write({ needs: "nothing", store });
+    await this.findAbortable(id);
+    if (!(await this.end([id]))) throw new CaskError("NOT_FOUND", "the upload has ended");
   }
 
   /** Ends the unfinished uploads of a bucket that is deleted. */
   async abortAll(bucket: string): Promise<void> {
-    for (const { id } of await this.list(bucket)) {
-      if (await this.options.directory.write("abandon", id)) await this.endParts(id);
-    }
+    const ids = (await this.list(bucket)).map(({ id }) => id);
+    if (ids.length === 0 || (await this.end(ids))) return;
+    throw new CaskError("DONT_KNOW", `an upload to ${bucket} was completed meanwhile: try again`);
+  }
+
+  /** Returns false if one of the uploads has become a file. Either result is final and settled. */
+  private async end(ids: readonly string[]): Promise<boolean> {
+    const { directory, agreement } = this.options;
+    const abandon = async () => {
+      for (const id of ids) await directory.write("abandon", id);
+    };
+    await agreement.write({ needs: "nothing", store: abandon });
+    await this.claims.outlast(ids);
+    for (const id of ids) await this.endParts(id); // and the claims, so not earlier
+    const areAborted = ids.every((id) => this.aborted(id));
+    await agreement.write(NO_CHANGE);
+    return areAborted;
   }
 }
 

@@ -115,7 +115,11 @@ async function restoreParts(
 ): Promise<void> {
   const { bucket, name, type, headers, metadata, acl, tags, etag, checksums, modifiedMs, partBytes } = file;
   const { files, multipart, expected, signal } = restoring;
-  const more = { retention: file.retention, legalHold: file.legalHold, ...(!reserved && originOf(file, files)) };
+  const more = {
+    retention: file.retention,
+    legalHold: file.legalHold,
+    ...(reserved ? { nonce: reserved.nonce } : originOf(file, files)),
+  };
   const id = await multipart.begin({ bucket, name, type, headers, metadata, acl, tags, ...more }, reserved?.id);
   try {
     const parts: FileVersion[] = [];

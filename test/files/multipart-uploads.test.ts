@@ -1,5 +1,5 @@
 import { hash } from "node:crypto";
-import { UNFINISHED } from "../../src/files/directory/schema.ts";
+import { NEVER_SHOWN, UNFINISHED } from "../../src/files/directory/schema.ts";
 import { Files, type Publication } from "../../src/files/files.ts";
 import { MultipartUploads } from "../../src/files/multipart-uploads.ts";
 import { restoreFile } from "../../src/files/restored-files.ts";
@@ -28,6 +28,7 @@ function setUp(partsCount = 1) {
   }));
   const list = jest.fn((_bucket, { from, limit }) => ({
     files: parts.filter(({ name }) => name >= from).slice(0, limit),
+    folders: [],
   }));
   const version = jest.fn().mockReturnValue(UPLOAD);
   const own = {
@@ -61,13 +62,20 @@ test.each<[string, (uploads: MultipartUploads) => Promise<unknown>, string]>([
   ["begin in an invalid bucket", (uploads) => uploads.begin(stub({ ...UPLOAD, bucket: "A" })), "!BAD_REQUEST"],
   ["begin without a name", (uploads) => uploads.begin(stub({ ...UPLOAD, name: "" })), "!BAD_REQUEST"],
   ["list", (uploads) => uploads.list("docs"), "catchUp"],
-  ["abort", (uploads) => uploads.abort("1"), "abandon endParts endParts spread"],
   ["part 10,001", (uploads) => uploads.putPart({ id: "1", number: 10_001 }, stub({})), "!BAD_REQUEST"],
   ["part 1.5", (uploads) => uploads.putPart({ id: "1", number: 1.5 }, stub({})), "!BAD_REQUEST"],
   ["a restored part", (uploads) => uploads.putPart({ id: "1", number: 1, isRestored: true }, stub({})), "write"],
 ])("%s waits for each of its steps", async (_what, work, expected) => {
   const { steps, uploads } = setUp();
   expect(await steps.answer("endParts", false, true).of(() => work(uploads))).toBe(expected);
+});
+
+test("an abort looks for completions when its change is settled, and then ends the parts", async () => {
+  const { steps, uploads, version } = setUp(0);
+  version.mockReturnValue({ ...UPLOAD, sizeBytes: NEVER_SHOWN });
+  expect(await steps.answer("endParts", false, true).of(() => uploads.abort("1"))).toBe(
+    "abandon spread catchUp spread endParts endParts spread",
+  );
 });
 
 test("a part needs room in the quota, and a copied one has the size of its range", async () => {

@@ -30,7 +30,7 @@ export async function answerUpload(exchange: FileExchange, upload: Named, query:
     res.setHeader("etag", `"${etagOf(version)}"`);
     return sendJson(res, 200, { bucket: version.bucket, name: version.name, size: version.sizeBytes, sha1: "" });
   }
-  const found = await multipart.find(upload.id);
+  const found = await (req.method === "PUT" ? multipart.find(upload.id) : multipart.findAbortable(upload.id));
   assertSameFile(found, upload);
   checkUploader({ context, key: context.access.keyFor(req) }, found);
   if (req.method === "PUT") {

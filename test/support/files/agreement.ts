@@ -18,6 +18,7 @@ export function agreementOf(steps: Steps) {
   };
   return {
     isReady: true,
+    isAlone: true,
     isComplete: true,
     staleReads: "auto",
     mayBeNewer: jest.fn((_bucket?: string, _name?: string) => false),

@@ -32,10 +32,10 @@ export const createUpload: Answer = async (exchange) => {
 };
 
 /** Rejects with NoSuchUpload unless the upload is for the key in the path. */
-export async function findUpload(exchange: S3Exchange): Promise<FileVersion> {
+export async function findUpload(exchange: S3Exchange, how: "find" | "findAbortable" = "find"): Promise<FileVersion> {
   const { context, request } = exchange;
   try {
-    const upload = await context.multipart.find(uploadIdIn(exchange)).catch(asNoSuchUpload);
+    const upload = await context.multipart[how](uploadIdIn(exchange)).catch(asNoSuchUpload);
     if (upload.bucket === request.bucket && upload.name === request.key) return upload;
     throw noSuchUpload();
   } catch (error) {
@@ -107,7 +107,7 @@ function numberIn({ request }: S3Exchange): number {
 }
 
 export const abortUpload: Answer = async (exchange) => {
-  const { id, details } = await findUpload(exchange);
+  const { id, details } = await findUpload(exchange, "findAbortable");
   const time = parseDate(exchange.request.headers["x-amz-if-match-initiated-time"]?.toString() ?? "");
   if (time < Math.floor(details.modifiedMs / 1_000) * 1_000) {
     throw new S3Error(412, "PreconditionFailed", "the upload began at another time");
