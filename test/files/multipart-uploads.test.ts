@@ -29,6 +29,7 @@ function setUp(partsCount = 1) {
   const list = jest.fn((_bucket, { from, limit }) => ({
     files: parts.filter(({ name }) => name >= from).slice(0, limit),
     folders: [],
+    next: null,
   }));
   const version = jest.fn().mockReturnValue(UPLOAD);
   const own = {
