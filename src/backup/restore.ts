@@ -198,9 +198,9 @@ class Restore {
       present: new PresentVersions(listed?.versions),
       settings: this.settings.history(saved.bucket),
       mayHide: current === null || this.options.replace === true,
-      isExpired: (file: SavedFile["file"]) => this.isExpired(file),
+      isExpired: (file: SavedFile) => this.isDue(file),
       onUnfit: (setting: string) => this.noteUnfit(saved.bucket, setting),
-      restoreCurrent: (file: SavedFile) => this.restoreFile(file, current),
+      restoreCurrent: (file: SavedFile, isPlaced = false) => this.restoreFile(file, current, isPlaced),
       send: (line: RestoreLine, hashes: readonly string[], id: string) =>
         this.attempt(`${placeOf(saved)} (version ${id})`, () => this.send(line, hashes)),
       sendAgain: async (line: RestoreLine) => this.options.onPlanned ?? this.send(line),
@@ -243,7 +243,8 @@ class Restore {
     await (onPlanned ? onPlanned(`the settings of ${saved.bucket}`) : this.send({ bucket: saved.bucket, settings }));
   }
 
-  private async restoreFile(saved: SavedFile, current: ListedFile | null): Promise<Outcome> {
+  /** `isPlaced`: the saved version has just become the latest one, with its former time. */
+  private async restoreFile(saved: SavedFile, current: ListedFile | null, isPlaced = false): Promise<Outcome> {
     const { replace, expired, onNote, onProblem } = this.options;
     const isLost = current !== null && this.lost.has(current.id);
     if (isLost) this.lostSeen++;
@@ -251,20 +252,29 @@ class Restore {
       // Tags, the ACL and the lock may have changed since the backup.
       return this.sendFile({ ...saved, file: savedFormOf(current), version: savedVersionOf(current) }, etagOf(current));
     }
-    if (current && !isLost && isSame(saved, current)) return "unchanged";
-    if (current && !replace && current.details.modifiedMs >= saved.file.modifiedMs) {
+    const [isThere, isExpired] = [current !== null && !isLost && isSame(saved, current), this.isDue(saved)];
+    if (isThere && !(isExpired && expired)) return "unchanged";
+    if (current && !isThere && !replace && current.details.modifiedMs >= saved.file.modifiedMs) {
       if (!isLost) return "newer";
       onProblem(
         `${placeOf(saved)}: it is lost or unavailable, and the snapshot has an older version; --replace restores that`,
       );
       return "problems";
     }
-    const isExpired = this.isExpired(saved.file);
     if (isExpired && !expired) {
       onNote?.(`would expire at once: ${placeOf(saved)}`);
       return "expired";
     }
     const file = isExpired ? { ...saved.file, expiresMs: null, modifiedMs: this.clock.wallMs() } : saved.file;
+    if (isExpired && this.isDue({ ...saved, file })) {
+      onProblem(
+        `${placeOf(saved)}: a lifecycle rule with a date would delete it again; remove the rule, and repeat this`,
+      );
+      return "problems";
+    }
+    // Until a worker applies the lifecycle rule, the name shows the placed version.
+    const placed = isPlaced && !replace ? await this.sendFile({ ...saved, file }, file.etag ?? file.sha1) : "newer";
+    if (placed !== "newer") return placed;
     // A file that was stored meanwhile is newer, too.
     return this.sendFile(
       { ...saved, file },
@@ -280,6 +290,11 @@ class Restore {
 
   private isExpired(file: Parameters<CurrentSettings["expiryOf"]>[0]): boolean {
     return this.settings.expiryOf(file) <= this.clock.wallMs();
+  }
+
+  /** Whether its own expiry, a `ttl` or a lifecycle rule would delete the file at once. */
+  private isDue(saved: SavedFile): boolean {
+    return this.settings.endOf(saved) <= this.clock.wallMs();
   }
 
   private async restoreBlob(sha1: string): Promise<Outcome> {

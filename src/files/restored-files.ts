@@ -34,6 +34,8 @@ export interface Restoring {
   /** See NewFile. */
   readonly expected: string | undefined;
   readonly signal: AbortSignal;
+  /** The delete marker that hides an old version. A lifecycle rule may have ended it while the bytes arrived. */
+  readonly cover?: RestoredVersion | undefined;
   /** Computes the checksum of a part again, if the file has one. A backup does not keep those. */
   readonly observerOf?: (file: RestoredFile) => ContentObserver | undefined;
 }
@@ -81,7 +83,14 @@ export async function restoreVersion(
     },
   );
   const { key } = await files.store(upload, bytes, signal);
-  await restored.publish(placement, async () => upload.versionWith(key));
+  await covered(file, restoring, () => restored.publish(placement, async () => upload.versionWith(key)));
+}
+
+/** The marker comes first, so that the name never shows the file. It is alone until then, so it is checked again. */
+async function covered({ bucket, name }: RestoredFile, { cover, files }: Restoring, publish: () => Promise<unknown>) {
+  if (cover) await restoreMarker({ bucket, name }, cover, files);
+  await publish();
+  if (cover) await restoreMarker({ bucket, name }, cover, files);
 }
 
 /** Like `restoreVersion`, for a delete marker. */
@@ -136,7 +145,8 @@ async function restoreParts(
     }
     const chosen = parts.map(({ details: { sha1 } }, i) => ({ number: i + 1, etag: sha1 }));
     const restored = { modifiedMs, ...(etag === undefined ? {} : { etag }) };
-    const publish = reserved && publisherAt(reserved.placement, file, files);
+    const place = reserved && publisherAt(reserved.placement, file, files);
+    const publish = place && ((publication: Publication) => covered(file, restoring, () => place(publication)));
     await multipart.complete({ id, parts: chosen, expected, check: async () => checksums, restored, publish });
   } catch (error) {
     // It ends after a day anyway. Until then, the next attempt can have a reserved id.

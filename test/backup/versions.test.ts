@@ -202,3 +202,46 @@ test("a snapshot without versions has the former format, and leaves object lock 
   expect(await to.restore({ replace: true })).toMatchObject({ restored: 1, problems: 0 });
   expect(await to.all()).toMatchObject({ versions: [{ text: "saved" }, { lock: ["COMPLIANCE", UNTIL, undefined] }] });
 });
+
+function setRule({ s3 }: { s3: S3.S3Client }, Expiration: S3.LifecycleExpiration) {
+  const Rules = [{ ID: "rule", Status: "Enabled" as const, Filter: {}, Expiration }];
+  return s3.send(new S3.PutBucketLifecycleConfigurationCommand({ Bucket, LifecycleConfiguration: { Rules } }));
+}
+
+test.each(["put", "putParts"] as const)("an old version never appears without its delete marker: %s", async (put) => {
+  const [from, to] = [await versioned(), await site()];
+  await from[put]("a", "deleted");
+  const marker = await from.remove("a");
+  await setRule(from, { ExpiredObjectDeleteMarker: true });
+  await from.backUp();
+  // The rule ends the lone marker, and the command is interrupted when the file has arrived.
+  const send = to.cask.requests.send.bind(to.cask.requests);
+  jest.spyOn(to.cask.requests, "send").mockImplementation(async (path, request) => {
+    const response = await send(path, request);
+    if (request?.method !== "POST") return response;
+    const { Versions = [], DeleteMarkers = [] } = await to.list();
+    if (Versions.length > 0) throw new Error("interrupted");
+    if (DeleteMarkers.length > 0) await to.remove("a", marker);
+    return response;
+  });
+  await expect(to.restore()).rejects.toThrow("interrupted");
+  jest.restoreAllMocks();
+  expect(await to.restore()).toMatchObject({ problems: 0 });
+  expect(await to.list()).toMatchObject({ Versions: [{ IsLatest: false }], DeleteMarkers: [{ IsLatest: true }] });
+});
+
+test.each([false, true])("--expired renews a file that a rule would delete (versioning: %s)", async (hasVersioning) => {
+  const realMs = Date.now();
+  jest.spyOn(Date, "now").mockImplementation(() => realMs - 40 * 86_400_000);
+  const from = await site();
+  await from.cask.bucket(Bucket).put("a", "text");
+  jest.restoreAllMocks();
+  if (hasVersioning) await from.versioning("Enabled");
+  await setRule(from, { Days: 30 });
+  await from.backUp();
+  const to = await site();
+  expect(await to.restore({ expired: true })).toMatchObject({ newer: 0, problems: 0 });
+  const { LastModified } = await to.s3.send(new S3.HeadObjectCommand({ Bucket, Key: "a" }));
+  expect(LastModified?.getTime()).toBeGreaterThan(realMs - 2_000);
+  expect(await (await site()).restore()).toMatchObject({ expired: 1 });
+});

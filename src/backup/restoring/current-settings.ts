@@ -1,8 +1,10 @@
 import { isDeepStrictEqual } from "node:util";
 import { type BucketSettings, DEFAULTS } from "../../files/buckets.ts";
+import type { FileDetails } from "../../files/file-version.ts";
+import { expiryByRules } from "../../files/history/rules.ts";
 import type { SealedKey } from "../../files/system/key-rows.ts";
 import type { BackupLine } from "../../http/operators/backup.ts";
-import type { SavedBucket, SavedFile } from "../snapshot.ts";
+import { type SavedBucket, type SavedFile, sizeOf } from "../snapshot.ts";
 
 interface Bucket {
   settings: BucketSettings;
@@ -85,6 +87,16 @@ export class CurrentSettings {
   /** Infinite for a file that stays. */
   expiryOf({ bucket, expiresMs, modifiedMs }: Pick<SavedFile["file"], "bucket" | "expiresMs" | "modifiedMs">): number {
     return expiresMs ?? modifiedMs + 1_000 * (this.of(bucket).settings.ttlSeconds ?? Number.POSITIVE_INFINITY);
+  }
+
+  /** Like `expiryOf`, with the lifecycle rules. Those hide no file: a worker deletes it soon after this time. */
+  endOf(saved: SavedFile): number {
+    const { file } = saved;
+    const { etag: _etag, checksums: _checksums, ...kept } = file;
+    const details: FileDetails = { ...kept, parts: [] };
+    const subject = { name: file.name, sizeBytes: sizeOf(saved), expiresMs: file.expiresMs, details };
+    const due = expiryByRules(this.of(file.bucket).settings.lifecycle?.rules ?? [], subject);
+    return Math.min(this.expiryOf(file), due?.atMs ?? Number.POSITIVE_INFINITY);
   }
 
   private of(name: string): Bucket {

@@ -1,7 +1,7 @@
 import type { BucketSettings } from "../../files/buckets.ts";
 import { compareOrders, shownMsOf } from "../../files/directory/stamp.ts";
 import { stemOf } from "../../files/history/restored-versions.ts";
-import type { RestoredFile } from "../../files/restored-files.ts";
+import type { RestoredFile, RestoredVersion } from "../../files/restored-files.ts";
 import type { BackupLine, RestoreLine } from "../../http/operators/backup.ts";
 import { hashesIn } from "../keep.ts";
 import type { Saved, SavedFile, SavedOld } from "../snapshot.ts";
@@ -92,11 +92,11 @@ export interface VersionsRestore {
   readonly settings: Pick<BucketSettings, "versioning" | "objectLock" | "lifecycle">;
   /** Whether a delete marker may become the latest version. */
   readonly mayHide: boolean;
-  readonly isExpired: (file: SavedFile["file"]) => boolean;
+  readonly isExpired: (file: SavedFile) => boolean;
   /** Called with the setting without which something is left out. */
   readonly onUnfit: (setting: string) => void;
   /** Decides as in a bucket without versioning whether the name must show the file, and adds it as a new version. */
-  readonly restoreCurrent: (saved: SavedFile) => Promise<Outcome>;
+  readonly restoreCurrent: (saved: SavedFile, isPlaced?: boolean) => Promise<Outcome>;
   readonly send: (line: RestoreLine, hashes: readonly string[], id: string) => Promise<Outcome>;
   /** Does nothing in a dry run. */
   readonly sendAgain: (line: RestoreLine) => Promise<unknown>;
@@ -115,12 +115,15 @@ export async function restoreVersions({ lines }: SavedName, restoring: VersionsR
   }
   const outcomes: Outcome[] = [];
   let isCovered = false;
+  /** A lifecycle rule ends a marker that is alone. So each older file brings the latest marker along. */
+  let cover: RestoredVersion | undefined;
   for (const saved of lines) {
     const line = lineOf(saved);
     const hidesFile = "marker" in line && !mayHide && !isCovered && present.areBelow(saved);
     if (present.has(saved)) outcomes.push("unchanged");
     else if (hidesFile || present.supersede(saved)) outcomes.push("newer");
-    else outcomes.push(await send(line, hashesIn(saved), saved.id));
+    else outcomes.push(await send(cover && "file" in line ? { ...line, cover } : line, hashesIn(saved), saved.id));
+    if (saved === latest && "marker" in line && settings.lifecycle && outcomes[0] !== "newer") cover = line.version;
     isCovered ||= outcomes.at(-1) === "restored";
   }
   const [first] = outcomes;
@@ -130,9 +133,9 @@ export async function restoreVersions({ lines }: SavedName, restoring: VersionsR
     if (mayBeEnded) await restoring.sendAgain(lineOf(latest));
     return outcomes;
   }
-  const isShown = first === "restored" && present.areBelow(latest) && !isExpired(latest.file);
-  if (isShown || first === "problems") return outcomes;
-  return [await restoreCurrent(latest), ...outcomes.slice(first === "restored" ? 0 : 1)];
+  const isPlaced = first === "restored" && present.areBelow(latest);
+  if ((isPlaced && !isExpired(latest)) || first === "problems") return outcomes;
+  return [await restoreCurrent(latest, isPlaced), ...outcomes.slice(first === "restored" ? 0 : 1)];
 }
 
 export function restoredFormOf({ file, contents, version }: SavedFile): RestoredFile {
@@ -140,7 +143,7 @@ export function restoredFormOf({ file, contents, version }: SavedFile): Restored
   return { ...file, retention, legalHold, partBytes: contents.map(([, sizeBytes]) => sizeBytes) };
 }
 
-function lineOf(saved: SavedName["lines"][number]): RestoreLine {
+function lineOf(saved: SavedName["lines"][number]): Extract<RestoreLine, { readonly version: unknown }> {
   const { shownMs, order, isVersioned } = saved.version;
   const version = { id: saved.id, shownMs, order, isVersioned };
   if ("file" in saved) return { file: restoredFormOf(saved), version };

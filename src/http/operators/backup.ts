@@ -50,7 +50,8 @@ export type RestoreLine =
   | { readonly accessKey: SealedKey }
   | { readonly bucket: string; readonly settings: BucketSettings }
   | { readonly file: RestoredFile; readonly expected?: string | undefined }
-  | { readonly file: RestoredFile; readonly version: RestoredVersion }
+  /** `cover`: see `Restoring`. */
+  | { readonly file: RestoredFile; readonly version: RestoredVersion; readonly cover?: RestoredVersion }
   | { readonly marker: RestoredMarker; readonly version: RestoredVersion };
 
 /** The response of `GET /backup-state/`. */
@@ -158,7 +159,8 @@ async function restore(context: HttpContext, req: Request, res: Response): Promi
       await restoreMarker(markerIn(given["marker"]), versionIn(given["version"]), files);
     } else {
       const expected = given["expected"] === undefined ? undefined : String(given["expected"]);
-      const restoring = { files, multipart, expected, observerOf: partObserver, signal: closeSignal(res) };
+      const cover = given["cover"] === undefined ? undefined : versionIn(given["cover"]);
+      const restoring = { files, multipart, expected, cover, observerOf: partObserver, signal: closeSignal(res) };
       const file = fileIn(given["file"]);
       if (given["version"] === undefined) await restoreFile(file, body, restoring);
       else await restoreVersion(file, versionIn(given["version"]), body, restoring);
