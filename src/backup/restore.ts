@@ -126,7 +126,7 @@ class Restore {
   private readonly blobs: KeyTable;
   private readonly lost: LostVersions;
   /** Lost files that the snapshot has a name for. */
-  private lostSeen = 0;
+  private readonly lostSeen = new Set<string>();
   private readonly savedKeys = new Set<string>();
   private readonly clock: Clock;
   private readonly rate: RateLimit;
@@ -162,8 +162,8 @@ class Restore {
       if (!this.savedKeys.has(name))
         onNote?.(`the access key ${name} is not in the snapshot, and stays; "cask key remove" removes it`);
     }
-    if (place === undefined && this.lost.count > this.lostSeen) {
-      const count = this.lost.count - this.lostSeen;
+    if (place === undefined && this.lost.count > this.lostSeen.size) {
+      const count = this.lost.count - this.lostSeen.size;
       this.counts.problems += count;
       onProblem(`the snapshot lacks ${formatCount(count, "lost or unavailable file")}; "cask lost" lists them`);
     }
@@ -199,6 +199,7 @@ class Restore {
       settings: this.settings.history(saved.bucket),
       mayHide: current === null || this.options.replace === true,
       isExpired: (file: SavedFile) => this.isDue(file),
+      isLost: (id: string) => this.meetsLost(id),
       onUnfit: (setting: string) => this.noteUnfit(saved.bucket, setting),
       restoreCurrent: (file: SavedFile, isPlaced = false) => this.restoreFile(file, current, isPlaced),
       send: (line: RestoreLine, hashes: readonly string[], id: string) =>
@@ -246,8 +247,7 @@ class Restore {
   /** `isPlaced`: the saved version has just become the latest one, with its former time. */
   private async restoreFile(saved: SavedFile, current: ListedFile | null, isPlaced = false): Promise<Outcome> {
     const { replace, expired, onNote, onProblem } = this.options;
-    const isLost = current !== null && this.lost.has(current.id);
-    if (isLost) this.lostSeen++;
+    const isLost = current !== null && this.meetsLost(current.id);
     if (isLost && !replace && hasSameBytes(saved, current)) {
       // Tags, the ACL and the lock may have changed since the backup.
       return this.sendFile({ ...saved, file: savedFormOf(current), version: savedVersionOf(current) }, etagOf(current));
@@ -281,6 +281,12 @@ class Restore {
       replace ? undefined : current ? etagOf(current) : "absent",
       current !== null,
     );
+  }
+
+  /** Returns whether the bytes of a version are lost, and counts it. */
+  private meetsLost(id: string): boolean {
+    if (this.lost.has(id)) this.lostSeen.add(id);
+    return this.lostSeen.has(id);
   }
 
   private sendFile(saved: SavedFile, expected: string | undefined, exists = false): Promise<Outcome> {

@@ -20,6 +20,7 @@ import { FileContent } from "./file-content.ts";
 import { type ContentObserver, copyOf, FileUpload, type NewFile } from "./file-upload.ts";
 import { type Acl, type Api, etagOf, type FileFacts, type FileVersion, SYSTEM_BUCKET } from "./file-version.ts";
 import { History } from "./history/history.ts";
+import { LostBytes } from "./history/lost-bytes.ts";
 import { type ListQuery, Lookup } from "./lookup.ts";
 import { checkBucket, checkName } from "./names.ts";
 import { Backups } from "./system/backups.ts";
@@ -76,6 +77,7 @@ export class Files {
   readonly deletedBlobs: DeletedBlobs;
   readonly backups: Backups;
   readonly history: History;
+  readonly lostBytes: LostBytes;
   private readonly options: FilesOptions;
   private readonly expiry: Expiry;
   private readonly lookup: Lookup;
@@ -86,6 +88,7 @@ export class Files {
     this.buckets = options.buckets;
     this.bucketRequests = new BucketRequests(options);
     this.history = new History(options);
+    this.lostBytes = new LostBytes(options);
     this.deletedBlobs = new DeletedBlobs({ ...options, history: this.history });
     this.backups = new Backups(options.directory);
     this.expiry = new Expiry(options.buckets, options.directory.clock);

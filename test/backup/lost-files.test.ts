@@ -20,7 +20,12 @@ let target: string;
 beforeEach(async () => {
   [root, target] = [await folders.make(), await folders.make()];
   const disk = { CASK_BACKEND: "disk", CASK_DISK_BACKEND_ROOT: root, CASK_STATE_DIR: root, CASK_KEEP_FREE: "1MiB" };
-  node = await startNode({ ...disk, CASK_ACCESS_KEYS: `boss:${TOKEN}:admin`, CASK_CACHE_BYTES: "0" });
+  node = await startNode({
+    ...disk,
+    CASK_ACCESS_KEYS: `boss:${TOKEN}:admin`,
+    CASK_CACHE_BYTES: "0",
+    CASK_S3_API_PORT: "0",
+  });
   client = new Cask({ nodes: node.url, token: TOKEN });
 });
 afterEach(async () => {
@@ -139,4 +144,23 @@ test("the list of snapshots needs no contents", async () => {
   expect(await cask("backup list TARGET")).toMatch(
     /^SNAPSHOT +CLUSTER +FILES +SIZE +BLOBS\n(\S+) +(\w{8}) +1 +3 bytes +0\n\S+ +\2 +0 +0 bytes +0 +lacks many files of \1$/,
   );
+});
+
+test("lost versions keep their ids and places, also old ones and those in parts", async () => {
+  const headers = { authorization: `Bearer ${TOKEN}` };
+  const docs = client.bucket("docs");
+  const s3 = (path: string, more = {}) =>
+    fetch(`${node.s3Url}${path}`, { method: "PUT", headers: { ...headers, ...more } });
+  expect((await s3("/docs", { "x-amz-bucket-object-lock-enabled": "true" })).status).toBe(200);
+  const texts = [large("c"), "b".repeat(17 * 2 ** 20), large("a")];
+  for (const text of texts.toReversed()) await docs.put("a", text, { inParts: true });
+  const versions = async () => (await listOf(docs.versions())).map(({ since: _since, ...rest }) => rest);
+  const before = await versions();
+  await cask("backup TARGET");
+  await loseLargeBlobs();
+  expect(await cask("restore TARGET")).toMatch(/: restored 3, 0 were there already$/);
+  expect(await versions()).toEqual(before);
+  for (const [i, { version_id: version }] of before.entries())
+    expect((await (await docs.get("a", { version }))?.text()) === texts[i]).toBe(true);
+  expect(await cask("lost")).toBe("no file is lost");
 });

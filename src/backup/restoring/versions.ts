@@ -58,18 +58,23 @@ export async function* listedNames(lines: AsyncIterable<BackupLine>): AsyncGener
 
 /** The versions that a name has in the cluster before the restore. */
 export class PresentVersions {
-  private readonly stems: ReadonlySet<string>;
+  private readonly ids: ReadonlyMap<string, string>;
   private readonly latest: ListedFile | undefined;
   private readonly hasNull: boolean;
 
   constructor(versions: readonly ListedFile[] = []) {
-    this.stems = new Set(versions.map(({ id }) => stemOf(id)));
+    this.ids = new Map(versions.map(({ id }) => [stemOf(id), id]));
     this.latest = versions[0];
     this.hasNull = versions.some(({ details }) => !details.isVersioned);
   }
 
-  has({ id }: Pick<SavedOld, "id">): boolean {
-    return this.stems.has(stemOf(id));
+  /** Returns the id that a saved version has in the cluster, if it is there. */
+  idOf({ id }: Pick<SavedOld, "id">): string | undefined {
+    return this.ids.get(stemOf(id));
+  }
+
+  isLatest(saved: Pick<SavedOld, "id">): boolean {
+    return this.latest !== undefined && this.latest.id === this.idOf(saved);
   }
 
   /** A name has only one version with the id `null`. */
@@ -93,6 +98,8 @@ export interface VersionsRestore {
   /** Whether a delete marker may become the latest version. */
   readonly mayHide: boolean;
   readonly isExpired: (file: SavedFile) => boolean;
+  /** Whether the bytes of a version are lost. */
+  readonly isLost: (id: string) => boolean;
   /** Called with the setting without which something is left out. */
   readonly onUnfit: (setting: string) => void;
   /** Decides as in a bucket without versioning whether the name must show the file, and adds it as a new version. */
@@ -114,13 +121,19 @@ export async function restoreVersions({ lines }: SavedName, restoring: VersionsR
       : [];
   }
   const outcomes: Outcome[] = [];
-  let isCovered = false;
+  let [isCovered, isRepaired] = [false, false];
   /** A lifecycle rule ends a marker that is alone. So each older file brings the latest marker along. */
   let cover: RestoredVersion | undefined;
   for (const saved of lines) {
     const line = lineOf(saved);
     const hidesFile = "marker" in line && !mayHide && !isCovered && present.areBelow(saved);
-    if (present.has(saved)) outcomes.push("unchanged");
+    const id = present.idOf(saved);
+    if (id !== undefined && restoring.isLost(id)) {
+      outcomes.push(await send({ lost: id }, hashesIn(saved), saved.id));
+      isRepaired ||= saved === latest;
+      continue;
+    }
+    if (id !== undefined) outcomes.push("unchanged");
     else if (hidesFile || present.supersede(saved)) outcomes.push("newer");
     else outcomes.push(await send(cover && "file" in line ? { ...line, cover } : line, hashesIn(saved), saved.id));
     if (saved === latest && "marker" in line && settings.lifecycle && outcomes[0] !== "newer") cover = line.version;
@@ -133,6 +146,7 @@ export async function restoreVersions({ lines }: SavedName, restoring: VersionsR
     if (mayBeEnded) await restoring.sendAgain(lineOf(latest));
     return outcomes;
   }
+  if (isRepaired && present.isLatest(latest)) return outcomes;
   const isPlaced = first === "restored" && present.areBelow(latest);
   if ((isPlaced && !isExpired(latest)) || first === "problems") return outcomes;
   return [await restoreCurrent(latest, isPlaced), ...outcomes.slice(first === "restored" ? 0 : 1)];

@@ -3,6 +3,7 @@ import * as decisions from "./decisions.ts";
 import * as ending from "./ending.ts";
 import * as past from "./history/past.ts";
 import * as placing from "./history/placing.ts";
+import * as replacing from "./history/replacing.ts";
 import * as space from "./history/space.ts";
 import * as versions from "./history/versions.ts";
 import * as lists from "./lists.ts";
@@ -39,6 +40,7 @@ const WRITES = {
   ...pick(ownState, "markComplete", "markIncomplete", "renewToken", "remember", "noteSettled"),
   ...pick(decisions, "propose", "proposeAgain", "choose"),
   ...pick(placing, "place"),
+  ...pick(replacing, "replaceParts"),
 };
 
 function pick<Module, Name extends keyof Module>(module: Module, ...names: Name[]): Pick<Module, Name> {

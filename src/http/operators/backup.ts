@@ -52,6 +52,8 @@ export type RestoreLine =
   | { readonly file: RestoredFile; readonly expected?: string | undefined }
   /** `cover`: see `Restoring`. */
   | { readonly file: RestoredFile; readonly version: RestoredVersion; readonly cover?: RestoredVersion }
+  /** The id of a version whose bytes are lost. Only these follow. */
+  | { readonly lost: string }
   | { readonly marker: RestoredMarker; readonly version: RestoredVersion };
 
 /** The response of `GET /backup-state/`. */
@@ -155,6 +157,9 @@ async function restore(context: HttpContext, req: Request, res: Response): Promi
       await files.bucketRequests.set(String(given["bucket"]), settingsIn(given["settings"]));
     } else if (given["accessKey"] !== undefined) {
       await context.storedKeys.restore(sealedKeyIn(given["accessKey"]));
+    } else if (given["lost"] !== undefined) {
+      await files.lostBytes.restore(String(given["lost"]), (bytes) => body.take(bytes), closeSignal(res));
+      await body.end();
     } else if (given["marker"] !== undefined) {
       await restoreMarker(markerIn(given["marker"]), versionIn(given["version"]), files);
     } else {
