@@ -78,6 +78,7 @@ export async function listVersions(cask: Cask, terminal: Terminal, place: string
 
 export interface RollbackOptions {
   readonly to: string;
+  readonly until?: string;
   readonly dryRun?: boolean;
   readonly yes?: boolean;
 }
@@ -94,16 +95,23 @@ export async function rollBack(cask: Cask, terminal: Terminal, place: string, op
   if ((await cask.bucket(bucket).versions({ prefix }).next()).done) {
     throw new CaskError("NOT_FOUND", `${place} has no files, and no earlier ones are kept: check the name`);
   }
+  const { now } = await timesOf(cask, place);
+  const until = options.until === undefined ? undefined : timeIn(options.until, now.getTime());
   const changes: ChangeEntry[] = [];
-  for await (const change of cask.bucket(bucket).changesSince(at, { prefix })) {
+  let sparedCount = 0;
+  for await (const change of cask.bucket(bucket).changesSince(at, { prefix, until })) {
     if (prefix !== "" && !prefix.endsWith("/") && change.name !== prefix) break;
-    changes.push(change);
+    if (!change.spared) changes.push(change);
+    else {
+      sparedCount++;
+      leaveOut(terminal, `${bucket}/${change.name}`, "it has changed meanwhile");
+    }
   }
   const { deleted = [], replaced = [], added = [], unknown = [] } = Object.groupBy(changes, ({ change }) => change);
   const items = [...added, ...replaced, ...deleted]; // deletions first make room in a quota
   for (const { name } of unknown) leaveOut(terminal, `${bucket}/${name}`, "what it was then is too old to be known");
   const plan = `bring back ${formatCount(deleted.length, "file")}, replace ${formatCount(replaced.length, "file")} and delete ${formatCount(added.length, "file")}`;
-  if (items.length === 0 && unknown.length > 0) return;
+  if (items.length === 0 && unknown.length + sparedCount > 0) return;
   if (items.length === 0)
     return terminal.note(`nothing to do${place.endsWith("/") ? "" : `; a folder ends with a slash`}`);
   if (options.dryRun) {
@@ -112,6 +120,7 @@ export async function rollBack(cask: Cask, terminal: Terminal, place: string, op
   }
   if (options.yes) terminal.note(`will ${plan}`);
   else if (!(await terminal.confirm(`${plan}?`))) throw new CaskError("BAD_REQUEST", "nothing was changed");
+  terminal.note(`to repeat it and spare newer changes, use --to ${localTime(at)} --until ${localTime(until ?? now)}`);
   terminal.note(`to undo it, roll back to ${localTime((await timesOf(cask, place)).now)}`);
   await forAll(terminal, { done: "rolled back", place, items, atOnceCount: ROLLBACK_CONCURRENCY }, async (item) => {
     const outcome = await cask.bucket(bucket).undo(item);

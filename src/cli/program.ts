@@ -150,6 +150,7 @@ function addReading(cask: Command, { terminal, client }: Parts): void {
     .command("rollback <place>")
     .description("make <bucket>/<folder>/ or one file what it was at a time, after a question")
     .requiredOption("--to <time>", when)
+    .option("--until <time>", "spare files that have changed after this time, as when a rollback is repeated")
     .option("--dry-run", "only print what would change")
     .option("-y, --yes", "do not ask")
     .action((place, options) => rollBack(client(), terminal(), place, options));

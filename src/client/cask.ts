@@ -91,6 +91,13 @@ export interface ChangeEntry extends FileEntry {
   /** The version of that time, or the current one if there was none. */
   readonly version_id: string;
   readonly current_etag: string | null;
+  /** The name has changed after `until`, so `undo` leaves it alone. */
+  readonly spared?: true;
+}
+
+export interface RollbackOptions extends ListOptions {
+  /** Spares the names that have changed after this time. Give each attempt the time at which the first one began. */
+  readonly until?: Date | undefined;
 }
 
 /** `tooOld`: what the name showed is not known or not kept. `changedAgain`: since the change was listed. */
@@ -251,8 +258,20 @@ export class Bucket {
   }
 
   /** Lists what `rollback` would undo. */
-  changesSince(time: Date, options: ListOptions = {}): AsyncGenerator<ChangeEntry> {
-    return this.pages({ as_of: time.toISOString(), changes: "" }, options);
+  async *changesSince(time: Date, { until, ...options }: RollbackOptions = {}): AsyncGenerator<ChangeEntry> {
+    const listed = this.pages<ChangeEntry>({ as_of: time.toISOString(), changes: "" }, options);
+    if (!until) return yield* listed;
+    // They are listed first: the conditions of `undo` cover only what changes after that.
+    const changes = new Map<string, ChangeEntry>();
+    for await (const change of listed) changes.set(change.name, change);
+    const spare = ({ name }: { readonly name: string }) => {
+      const change = changes.get(name);
+      if (change) changes.set(name, { ...change, spared: true });
+    };
+    for await (const later of this.changesSince(until, options)) spare(later);
+    // A file that was brought back and deleted again shows no difference.
+    for await (const version of this.versions(options)) if (new Date(version.since) > until) spare(version);
+    yield* changes.values();
   }
 
   /** Stores an earlier version again. Returns null if its bytes are not kept any more. */
@@ -271,6 +290,7 @@ export class Bucket {
   async undo(entry: ChangeEntry, { signal }: { signal?: AbortSignal } = {}): Promise<Undoing> {
     const { name, change, version_id: restore, current_etag: etag } = entry;
     if (change === "unknown") return "tooOld";
+    if (entry.spared) return "changedAgain";
     const path = this.path(name);
     const headers = etag === null ? { "if-none-match": "*" } : { "if-match": `"${etag}"` };
     const request = { headers, first: this.nodesOf(path), signal };
@@ -288,7 +308,7 @@ export class Bucket {
   }
 
   /** Makes names show what they showed at a time. Returns how many, and the names that it left. It can be repeated. */
-  async rollback(time: Date, options: ListOptions = {}) {
+  async rollback(time: Date, options: RollbackOptions = {}) {
     const changes = this.changesSince(time, options);
     const result = { undone: 0, tooOld: [] as string[], changedAgain: [] as string[] };
     const run = async () => {

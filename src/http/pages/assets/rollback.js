@@ -13,33 +13,49 @@ const begin = /** @type {HTMLButtonElement | null} */ (document.getElementById("
 const field = /** @type {HTMLInputElement} */ (document.querySelector("[name=as_of]"));
 let isRunning = false;
 
+/** When each rollback of this page began that is unfinished or has spared files, by its time. @type {Map<string, string>} */
+const begun = new Map();
+
 /** @param {string} time */
 async function changesSince(time) {
   /** @type {Change[]} */
   const changes = [];
-  let now = "";
+  let [now, firstNow] = ["", ""];
   for (let after = ""; after !== null; ) {
     const query = new URLSearchParams({ as_of: time, changes: "", prefix, after });
     const page = JSON.parse(await send(`/files/${bucket}/?${query}`));
     changes.push(...page.files);
     [now, after] = [page.now, page.next];
+    firstNow ||= now;
   }
-  return { changes, now };
+  return { changes, now, firstNow };
 }
 
 /** Counts the changes, and asks. Only these are undone, and no later ones. @param {string} time */
 async function ask(time) {
   message?.focus();
   say("Counting…");
-  const { changes, now } = await changesSince(time);
+  const { changes: all, now, firstNow } = await changesSince(time);
+  // A repetition spares what has changed since the first attempt.
+  const until = begun.get(time);
+  const later = new Set(until ? (await changesSince(until)).changes.map(({ name }) => name) : []);
+  const [changes, spared] = [all.filter(({ name }) => !later.has(name)), all.filter(({ name }) => later.has(name))];
   const of = (/** @type {Change["change"]} */ kind) => changes.filter(({ change }) => change === kind);
   const [deleted, replaced, added, unknown] = [of("deleted"), of("replaced"), of("added"), of("unknown")];
-  const old = unknown.length > 0 ? ` Too old to roll back: ${namesOf(unknown)}.` : "";
+  const old =
+    (unknown.length > 0 ? ` Too old to roll back: ${namesOf(unknown)}.` : "") +
+    (spared.length > 0
+      ? ` Changed since the first attempt: ${namesOf(spared)}. To include them, reload the page.`
+      : "");
   const when = `${time.slice(0, 19).replace("T", " ")} UTC`;
   if (unknown.length === changes.length) return say(`There is nothing to roll back since ${when}.${old}`);
   const plan = `bring back ${formatFiles(deleted.length)}, replace ${formatNumber(replaced.length)} and delete ${formatNumber(added.length)}`;
   // Deletions first make room in a quota.
-  const run = () => rollBack([...added, ...replaced, ...deleted], now, old);
+  const run = async () => {
+    begun.set(time, until ?? firstNow);
+    const isWhole = await rollBack([...added, ...replaced, ...deleted], now, old);
+    if (isWhole && spared.length === 0) begun.delete(time);
+  };
   const cancel = button("Cancel", () => {
     say();
     begin?.focus();
@@ -48,6 +64,8 @@ async function ask(time) {
 }
 
 /**
+ * Returns whether all changes were undone.
+ *
  * @param {Change[]} changes
  * @param {string} now the time before the rollback
  * @param {string} old what was left out
@@ -86,6 +104,7 @@ async function rollBack(changes, now, old) {
     `${problem}Rolled back ${formatFiles(count)}.${lost}${old} `,
     count > 0 ? button("Undo", () => askSafely(now)) : "",
   );
+  return count === changes.length;
 }
 
 /**
