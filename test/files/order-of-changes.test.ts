@@ -5,7 +5,7 @@ import { SeededRandom } from "../../src/core/random.ts";
 import { type BucketSettings, Buckets } from "../../src/files/buckets.ts";
 import { CacheFiles } from "../../src/files/cache-files.ts";
 import { Directory } from "../../src/files/directory/directory.ts";
-import { UNFINISHED } from "../../src/files/directory/schema.ts";
+import { NEVER_SHOWN, UNFINISHED } from "../../src/files/directory/schema.ts";
 import type { TableCall } from "../../src/files/directory/writer/thread.ts";
 import { endExpired } from "../../src/files/expiry.ts";
 import type { FileVersion } from "../../src/files/file-version.ts";
@@ -227,11 +227,14 @@ describe("an upload in parts", () => {
   }
 
   test("begins and ends on enough nodes", async () => {
-    const { steps, uploads } = begun();
+    const { steps, uploads, table } = begun();
+    table.list.mockReturnValue({ files: [], folders: [], next: null });
     expect(await steps.of(() => uploads.begin(stub(NAME)))).toBe("begin spread");
     expect(await steps.of(() => uploads.list("docs"))).toBe("catchUp");
+    const aborted = { ...OPENED, state: "gone", sizeBytes: NEVER_SHOWN, details: { sha1: "" } };
+    table.version.mockReturnValue(aborted).mockReturnValueOnce(OPENED).mockReturnValueOnce(OPENED);
     expect(await steps.answer("endParts", false, true).of(() => uploads.abort("id"))).toBe(
-      "abandon endParts endParts spread",
+      "abandon spread catchUp spread endParts endParts spread",
     );
   });
 
