@@ -52,8 +52,12 @@ export interface FileDetails extends FileFacts, Lock {
   readonly headers: Readonly<Record<string, string>>;
   /** What only the client understands. */
   readonly metadata: Readonly<Record<string, string>>;
-  /** When the name began to show the version. Missing for those that older versions of cask stored. */
+  /** When the name began to show the version, but later than in all its earlier rows. Older versions of cask set none. */
   readonly shownMs?: number;
+  /** What the clocks showed then, ascending, unless that is just `shownMs`. Several: they disagreed, and one was right. */
+  readonly timesMs?: readonly number[] | undefined;
+  /** Like `timesMs`, for when a restore put the version at its former place. */
+  readonly restoredMs?: readonly number[] | undefined;
   /** Only of a change with a condition: time and id of the last plain change before it, and the steps since. */
   readonly order?: readonly [ms: number, id: string, step: number];
   /** When the entry of a build cache was last used, about. Missing if that was never noted. */
@@ -62,8 +66,9 @@ export interface FileDetails extends FileFacts, Lock {
   readonly setMs?: Readonly<Partial<Record<keyof FileFacts | keyof Lock, number>>>;
   /** True: versioning was enabled. Otherwise it is a *null version*. False: versioning was suspended. */
   readonly isVersioned?: boolean | undefined;
-  /** When it expired, or was deleted by its id. */
-  readonly endedMs?: number;
+  /** When it expired, was evicted, or was deleted by its id. `endTimesMs` is like `timesMs`. */
+  readonly endedMs?: number | undefined;
+  readonly endTimesMs?: readonly number[] | undefined;
   /** The earlier version of the name that it brought back. */
   readonly copyOf?: string | undefined;
   /** A restore added it to a bucket with versioning. It supersedes nothing, and takes no default retention. */
@@ -77,8 +82,8 @@ export interface FileDetails extends FileFacts, Lock {
 }
 
 /** One upload of a file. */
-export interface FileVersion extends Omit<VersionRecord, "details" | "series" | "number"> {
-  /** When this node learned of the state. Other nodes may have wrong clocks. */
+export interface FileVersion extends Omit<VersionRecord, "details" | "series" | "number" | "goneMs"> {
+  /** When this node learned of the state. All nodes have the same time for `gone`. */
   readonly changedMs: number;
   readonly details: FileDetails;
   /** The node could not make sure that the name still shows it. */

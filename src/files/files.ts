@@ -219,17 +219,12 @@ export class Files {
 
   /** For operators. */
   status() {
-    return this.options.agreement.status();
+    return { ...this.options.agreement.status(), begins_in_future: this.history.beginsInFuture };
   }
 
-  /** The time for files that expire. Throws DONT_KNOW if too few members respond to know it. */
+  /** The time for files that expire. Throws DONT_KNOW if too few members respond to know it, or their clocks disagree. */
   certainMs(): number {
-    const nowMs = this.options.directory.clock.newMs();
-    if (nowMs !== null) return nowMs;
-    throw new CaskError(
-      "DONT_KNOW",
-      "the time is uncertain until more than half of the nodes respond: try again later",
-    );
+    return this.options.directory.clock.exactMs();
   }
 
   /** Returns what a name shows as far as this node knows, or null. */

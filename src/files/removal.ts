@@ -6,9 +6,10 @@ import type { Logger } from "../core/log.ts";
 import type { Vector } from "../peer/directory-protocol.ts";
 import type { Agreement } from "./agreement/agreement.ts";
 import type { Buckets } from "./buckets.ts";
+import { DIFFERENCE_MAX_MS } from "./directory/cluster-clock.ts";
 import type { Directory } from "./directory/directory.ts";
-import { PURGED_FILES } from "./directory/schema.ts";
-import { SYSTEM_BUCKET } from "./file-version.ts";
+import type { FileVersion } from "./file-version.ts";
+import { endOfUpload } from "./history/rules.ts";
 import { Backups } from "./system/backups.ts";
 
 const DAY_MS = 86_400_000;
@@ -18,9 +19,6 @@ const ABANDONED_AFTER_MS = DAY_MS;
 
 /** Versions are forgotten this much later than their bytes, when every node has removed these. */
 export const PURGE_AFTER_MS = DAY_MS;
-
-/** Nodes that are not down know of a purge by then, also if clocks differ. */
-const PURGE_SPREADS_MS = 60_000;
 
 const CATCH_UP_RETRY_MS = 1_000;
 
@@ -32,7 +30,10 @@ const BATCH_COUNT = 1_000;
 export interface RemovalOptions {
   readonly directory: Directory;
   readonly buckets: Buckets;
-  readonly agreement: Pick<Agreement, "isComplete" | "hear" | "write" | "finishDecisions" | "stable" | "nodesWith">;
+  readonly agreement: Pick<
+    Agreement,
+    "isComplete" | "hear" | "write" | "finishDecisions" | "stable" | "nodesWith" | "canSettle" | "othersKeepMs"
+  >;
   readonly view: () => ClusterView;
   /** Deletes this node's replica of a blob, if it has one. */
   readonly removeReplica: (key: Key) => Promise<void>;
@@ -47,7 +48,10 @@ export interface RemovalOptions {
 export class Removal {
   private readonly options: RemovalOptions;
   private wasClockWrong = false;
-  private isChecked = false;
+  /** `Directory.wholeAnswersCount` when this node last looked for replicas of all deleted blobs. */
+  private checkedCount = -1;
+  /** The time of the last step. */
+  private lastMs = Number.POSITIVE_INFINITY;
   private hasCaughtUp = false;
   /** The changes that this node had at a time, and those that it had at least STUCK_AFTER_MS earlier. */
   private had: { readonly atMs: number; readonly seen: Vector; readonly earlier: Vector } = {
@@ -72,7 +76,15 @@ export class Removal {
     const nowMs = directory.clock.certainMs();
     if (nowMs === null) return "idle";
     // After damage to its disk, a node may find replicas again that it had deleted.
-    if (!this.isChecked) this.isChecked = await this.removeReplicas(directory.table.deletedBlobs(), signal);
+    const { wholeAnswersCount } = directory;
+    if (
+      this.checkedCount !== wholeAnswersCount &&
+      (await this.removeReplicas(directory.table.deletedBlobs(), signal))
+    ) {
+      this.checkedCount = wholeAnswersCount;
+    }
+    await directory.write("correctPast", nowMs < this.lastMs - DIFFERENCE_MAX_MS ? "all" : "regular");
+    this.lastMs = nowMs;
     const ended = mayEnd ? await this.endFiles(nowMs) : 0;
     const removed = await this.removeBytes(nowMs, signal);
     const purged = await directory.write("purge", nowMs - keepMs - purgeAfterMs, agreement.stable(), BATCH_COUNT);
@@ -81,22 +93,30 @@ export class Removal {
 
   /** Ends expired files, the oldest of full buckets, and abandoned uploads. Returns how many. */
   private async endFiles(nowMs: number): Promise<number> {
-    const { directory, agreement, buckets } = this.options;
+    const { directory, agreement } = this.options;
     // An upload may have completed on a node that does not respond. To end it here would delete the file.
     const hasAll = (await agreement.hear("all")).length === 0;
     await agreement.finishDecisions();
     const isCurrent = hasAll && !directory.table.hasOpenProposal();
-    const ended = directory.table.ended(nowMs, isCurrent ? nowMs - ABANDONED_AFTER_MS : 0, BATCH_COUNT);
+    const expired = (await agreement.canSettle()) ? await this.endExpired(nowMs, isCurrent) : 0;
+    // The build cache takes uploads without the quorum, so its limit must hold without it.
+    const count = expired + (await this.shrinkBuckets());
+    if (count > 0) await agreement.write({ needs: "nothing", quorum: 1 }); // uploads would wait for nodes that fall behind
+    return count;
+  }
+
+  private async endExpired(nowMs: number, isCurrent: boolean): Promise<number> {
+    const { directory, agreement, buckets } = this.options;
+    const hasRule = (upload: FileVersion) =>
+      upload.details.sha1 === "" && endOfUpload(buckets.history(upload.bucket).lifecycle?.rules ?? [], upload) !== null;
+    const ended = directory.table.ended(nowMs, isCurrent ? nowMs - ABANDONED_AFTER_MS : 0, BATCH_COUNT, hasRule);
     for (const bucket of buckets.list()) {
       const { ttlSeconds, isForAll } = buckets.rule(bucket);
       if (ttlSeconds === null) continue;
       ended.push(...directory.table.expired(bucket, { untilMs: nowMs - 1_000 * ttlSeconds, isForAll }, BATCH_COUNT));
     }
     if (ended.length > 0) await directory.write("endAll", ended);
-    const count =
-      ended.length + (await directory.write("endHidden", agreement.stable())) + (await this.shrinkBuckets());
-    if (count > 0) await agreement.write({ needs: "nothing", quorum: 1 }); // uploads would wait for nodes that fall behind
-    return count;
+    return ended.length + (await directory.write("endHidden", agreement.stable()));
   }
 
   private async shrinkBuckets(): Promise<number> {
@@ -109,23 +129,17 @@ export class Removal {
     return ended;
   }
 
-  /**
-   * Returns until when files were deleted that an operator purged, in the time of this node. What it
-   * learned much later may have been deleted after that.
-   */
-  private purgedMs(): number {
-    const purge = this.options.directory.table.find(SYSTEM_BUCKET, PURGED_FILES);
-    return purge === null ? 0 : Math.min(purge.changedMs, (purge.details.shownMs ?? 0) + PURGE_SPREADS_MS);
-  }
-
   private async removeBytes(nowMs: number, signal: AbortSignal): Promise<number> {
-    const { directory, agreement, buckets, keepMs } = this.options;
-    const keptMs = nowMs - Math.min(keepMs, ...buckets.ownKeepMs().values());
-    const purgedMs = this.purgedMs();
+    const { directory, agreement, buckets } = this.options;
+    const keptMs = nowMs - Math.min(this.options.keepMs, ...buckets.ownKeepMs().values());
+    const purgedMs = directory.table.purgedMs(nowMs);
     // Other nodes may know of a running backup, and may have completed an upload just before they saw its end.
-    if (directory.table.hasEnded(Math.max(keptMs, purgedMs))) await agreement.hear("all");
+    const hasAll = !directory.table.hasEnded(Math.max(keptMs, purgedMs)) || (await agreement.hear("all")).length === 0;
+    // What this node removes, all do. So a majority must say that the periods are still in force, and the longest counts.
+    const mayRaise = hasAll || (await agreement.hear("majority")).length === 0;
+    const keepMs = Math.max(this.options.keepMs, agreement.othersKeepMs);
     const heldMs = new Backups(directory).heldSinceMs();
-    const untilMs = (periodMs: number) => Math.min(nowMs - periodMs, heldMs);
+    const untilMs = (periodMs: number) => (mayRaise ? Math.min(nowMs - periodMs, heldMs) : 0);
     const byBucket = new Map([...buckets.ownKeepMs()].map(([bucket, periodMs]) => [bucket, untilMs(periodMs)]));
     const until = byBucket.size === 0 ? untilMs(keepMs) : { ms: untilMs(keepMs), byBucket };
     const stable = directory.table.hasOpenProposal() ? {} : agreement.stable();

@@ -61,6 +61,7 @@ export function buildFiles(options: NamedFilesOptions) {
     isRemoved: (uuid) => cluster.hasForgotten(uuid),
     assertSameCluster: (uuid) => heartbeat.assertSameCluster(uuid),
     conditionOf: (change) => conditionOf(change, { directory, buckets }),
+    keepMs: settings.CASK_FILES_KEEP,
     staleReads: settings.CASK_STALE_READS,
     spareSeriesCount: settings.spareSeriesCount,
     ...parts,

@@ -26,6 +26,8 @@ export const number = (json: Json, name: string) => {
   return Number.isSafeInteger(value) ? (value as number) : malformed(name);
 };
 
+const optionalNumber = (json: Json, name: string) => (json[name] === undefined ? undefined : number(json, name));
+
 export const vector = (json: Json, name: string) => {
   const { [name]: value } = json;
   if (typeof value !== "object" || value === null || Array.isArray(value)) return malformed(name);
@@ -46,13 +48,15 @@ const VERSION_RECORD = {
   /** The series and the number of the last change. */
   series: text,
   number,
+  /** When it ended. Version 0.3 sends none. */
+  goneMs: optionalNumber,
 };
 
 /**
  * One upload of a file, as nodes exchange it. `id` begins with the time at which the upload began,
  * so of two versions of a name the newer one has the greater id.
  */
-export type VersionRecord = Parsed<typeof VERSION_RECORD>;
+export type VersionRecord = Optional<Parsed<typeof VERSION_RECORD>, "goneMs">;
 
 /** The sender may lack names that others have: its list is new, was lost, or was put back. */
 const lacksNames = (json: Json) => json["lacksNames"] === true;
@@ -78,6 +82,8 @@ const HEADER = {
   /** The copies that its changes need, and the least number that a change of any member may have. */
   quorum: number,
   leastQuorum: number,
+  /** Its CASK_FILES_KEEP. Version 0.3 sends none. */
+  keepMs: optionalNumber,
   /** The greatest one that it has heard of. */
   ballot: (json: Json, name: string) => parseFields(fieldsOf(json[name]), BALLOT),
   /** All nodes that it knows, by their UUIDs. */
@@ -102,7 +108,7 @@ const HEADER = {
 export type Answers = Readonly<Record<string, boolean>>;
 
 /** Part of each request and answer. Nodes before version 0.3 send none. */
-export type Header = Optional<Parsed<typeof HEADER>, "answers">;
+export type Header = Optional<Parsed<typeof HEADER>, "answers" | "keepMs">;
 
 const header = (json: Json, name: string): Header | undefined =>
   json[name] === undefined ? undefined : parseFields(fieldsOf(json[name]), HEADER);

@@ -411,7 +411,7 @@ export function directoryConformance(open: () => Promise<Directory>): void {
     expect(await directory.write("purge", laterMs, {}, 10)).toBe(0);
     expect(await directory.write("purge", laterMs, directory.table.seen(), 10)).toBe(1);
     expect(directory.isDeleted(key)).toBe(true); // a replica may appear again
-    expect([...directory.changes({})][0]?.versions).toEqual([]);
+    expect([...directory.changes({})][0]?.versions).toMatchObject([{ name: "registers/removed/docs" }]);
   });
 }
 

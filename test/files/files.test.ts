@@ -27,7 +27,7 @@ describe("the steps of a change", () => {
       expired: () => ["1"],
       listVersions: () => ({ files: [] }),
     };
-    const clock = { newMs: jest.fn().mockReturnValue(1), certainMs: () => 1 };
+    const clock = { exactMs: jest.fn().mockReturnValue(1), certainMs: () => 1 };
     const directory = {
       ...steps.slow({ add: null }),
       write: (name: string, ...args: unknown[]) =>
@@ -65,7 +65,7 @@ describe("the steps of a change", () => {
   it.each<[string, (files: Files) => Promise<unknown>, string]>([
     ["deleteBlob", (files) => files.deletedBlobs.add(KEY), "catchUp add onRemoval spread"],
     ["allowBlob", (files) => files.deletedBlobs.allow(KEY), "catchUp hide spread"],
-    ["purgeDeleted", (files) => files.history.purgeDeleted(), "catchUp add onRemoval spread"],
+    ["purgeDeleted", (files) => files.history.purgeDeleted(), "catchUp correctPast add onRemoval spread"],
     ["setFacts", (files) => setFacts(files), "catchUp setFacts spread"],
     ["setBucket", (files) => files.bucketRequests.set("docs", { ttlSeconds: null }), "catchUp endAll set spread"],
     ["removeBucket", (files) => files.bucketRequests.remove("docs"), "catchUp endAll remove spread"],
@@ -94,7 +94,9 @@ describe("the steps of a change", () => {
     const put = () => steps.of(() => files.put(FILE, stub({}), signal));
     expect(await put()).toBe("catchUp+checkQuota+put publish spread");
     expect([steps.args["checkQuota"], steps.args["put"]?.[1]]).toEqual([[{ bucket: "docs", name: "a" }, 0], signal]);
-    directory.clock.newMs.mockReturnValue(null);
+    directory.clock.exactMs.mockImplementation(() => {
+      throw new CaskError("DONT_KNOW", "");
+    });
     expect(await put()).toBe("catchUp !DONT_KNOW (unfinished)");
   });
 

@@ -48,6 +48,7 @@ function setUp() {
     listVersions: returning(NOTHING),
     uploads: returning([]),
     seen: returning({}),
+    purgedMs: returning(0),
     hasEnded: returning(true),
     hasOpenProposal: returning(false),
     deletedByKey: returning([]),
@@ -59,7 +60,13 @@ function setUp() {
     newId: () => "id",
     allShown: () => [],
     isDeleted: returning(false),
-    clock: { wallMs: () => NOW_MS, certainMs: () => NOW_MS, newMs: returning(NOW_MS), isOwnWrong: false },
+    clock: {
+      wallMs: () => NOW_MS,
+      certainMs: () => NOW_MS,
+      exactMs: returning(NOW_MS),
+      newMs: () => NOW_MS,
+      isOwnWrong: false,
+    },
     write: (name: string, ...args: unknown[]) => steps.take(name, args, name === "publish" ? PUBLISHED : true),
     ...steps.slow({ add: null }),
   };
@@ -102,7 +109,7 @@ describe("files", () => {
   test.each<[string, (files: Files) => Promise<unknown>, string]>([
     ["deleting a blob", (files) => files.deletedBlobs.add(KEY), "catchUp add onRemoval spread"],
     ["allowing a blob", (files) => files.deletedBlobs.allow(KEY), "catchUp hide spread"],
-    ["a purge", (files) => files.history.purgeDeleted(), "catchUp add onRemoval spread"],
+    ["a purge", (files) => files.history.purgeDeleted(), "catchUp correctPast add onRemoval spread"],
     ["new facts", (files) => files.setFacts(async () => FILE, { acl: "private" }), "catchUp setFacts spread"],
     [
       "the end of a ttl",
@@ -159,7 +166,9 @@ describe("files", () => {
   test("the body of a file that expires is not read while the time is uncertain", async () => {
     const { steps, files, buckets, directory } = setUp();
     buckets.rule.mockReturnValue({ ttlSeconds: 1 });
-    directory.clock.newMs.mockReturnValue(null);
+    directory.clock.exactMs.mockImplementation(() => {
+      throw failure("DONT_KNOW");
+    });
     expect(await steps.of(() => files.put(stub(NAME), stub({})))).toBe("catchUp !DONT_KNOW (unfinished)");
   });
 
@@ -355,7 +364,7 @@ describe("removal", () => {
     const { steps, step, table } = removing();
     table.deletedByKey.mockReturnValue([KEY]);
     table.deletedBlobs.mockReturnValue([KEY]);
-    const rest = "all endHidden all beginRemoval removeReplica endRemoval purge";
+    const rest = "correctPast all endHidden all beginRemoval removeReplica endRemoval purge";
     expect(await step()).toBe(`catchUp removeReplica majority removeReplica ${rest}`);
     expect(await step()).toBe(`removeReplica majority ${rest}`);
     expect(steps.args).toMatchObject({
@@ -363,7 +372,7 @@ describe("removal", () => {
       endRemoval: [["id"]],
       purge: [NOW_MS - 7 - DAY_MS, { a: 1 }, 1_000],
     });
-    expect(table.ended).toHaveBeenLastCalledWith(NOW_MS, NOW_MS - DAY_MS, 1_000);
+    expect(table.ended).toHaveBeenLastCalledWith(NOW_MS, NOW_MS - DAY_MS, 1_000, expect.any(Function));
   });
 
   test.each([

@@ -110,7 +110,7 @@ it("removes the bytes of deleted files when an operator purges them, but not tho
   await clock.advance(3_600_000);
   await deleteFile(keys[2]);
   network.apart = "";
-  expect(await step()).toEqual(keys.slice(0, 1)); // when each was deleted is unknown here
+  expect(await step()).toEqual(keys.slice(0, 2));
   await directories.b.add("", "purged-files");
   expect(new Set(await step())).toEqual(new Set(keys));
 });
@@ -224,7 +224,7 @@ describe("a step of the removal", () => {
       ended: jest.fn((): string[] => []),
       expired: jest.fn(() => ["old"]),
       list: () => ({ files: [] }),
-      find: () => ({ changedMs: NOW_MS, details: { shownMs: 5 } }),
+      purgedMs: () => 5,
     };
     const clock = { certainMs: () => NOW_MS, wallMs: () => NOW_MS, isOwnWrong: false };
     const others = [..."abc"].filter((uuid) => uuid !== self).map((uuid) => ({ uuid, live: uuid !== "a" }));
@@ -250,16 +250,16 @@ describe("a step of the removal", () => {
   it("abandons uploads after a day, and forgets versions a day after their bytes", async () => {
     const { steps, table, step } = setUp();
     expect(await step()).toBe(
-      "catchUp removeReplica majority removeReplica all endAll endHidden shrink spread all beginRemoval endRemoval purge",
+      "catchUp removeReplica majority removeReplica correctPast all endAll endHidden shrink spread all beginRemoval endRemoval purge",
     );
     expect([table.ended.mock.lastCall, table.expired.mock.lastCall]).toEqual([
-      [NOW_MS, NOW_MS - DAY_MS, 1_000],
+      [NOW_MS, NOW_MS - DAY_MS, 1_000, expect.any(Function)],
       ["docs", { untilMs: NOW_MS - 2_000, isForAll: true }, 1_000],
     ]);
     expect(steps.args).toMatchObject({
       endAll: [["old"]],
       shrink: ["docs", 9],
-      beginRemoval: [NOW_MS - 7, 1_000, 60_005, { a: 1 }],
+      beginRemoval: [NOW_MS - 7, 1_000, 5, { a: 1 }],
       purge: [NOW_MS - 7 - DAY_MS, { a: 1 }, 1_000],
     });
   });
@@ -268,7 +268,10 @@ describe("a step of the removal", () => {
     const { steps, table, step } = setUp();
     table.hasOpenProposal.mockReturnValue(true);
     await step();
-    expect([table.ended.mock.lastCall, steps.args["beginRemoval"]?.at(-1)]).toEqual([[NOW_MS, 0, 1_000], {}]);
+    expect([table.ended.mock.lastCall, steps.args["beginRemoval"]?.at(-1)]).toEqual([
+      [NOW_MS, 0, 1_000, expect.any(Function)],
+      {},
+    ]);
   });
 
   it("goes on at once after it has ended many marks of deletions", async () => {
@@ -294,7 +297,7 @@ describe("a step of the removal", () => {
     steps.answer("catchUp", ["b"], []);
     expect([await step(), steps.result]).toEqual(["catchUp", { afterMs: 1_000 }]);
     await step();
-    expect(await step()).toBe("removeReplica all beginRemoval endRemoval purge");
+    expect(await step()).toBe("removeReplica correctPast all beginRemoval endRemoval purge");
   });
 
   it.each([

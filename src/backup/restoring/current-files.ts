@@ -1,4 +1,5 @@
-import { shownMsOf } from "../../files/directory/stamp.ts";
+import { DIFFERENCE_MAX_MS } from "../../files/directory/cluster-clock.ts";
+import { shownMsOf, timesOf } from "../../files/directory/stamp.ts";
 import type { BackupLine } from "../../http/operators/backup.ts";
 import type { SavedFile, SavedOld } from "../snapshot.ts";
 
@@ -13,7 +14,9 @@ export function savedFormOf({ bucket, name, expiresMs, details }: ListedFile): S
 /** Returns what a snapshot also keeps in a bucket with versioning. */
 export function savedVersionOf(file: ListedFile): SavedOld["version"] {
   const { order, isVersioned, retention, legalHold } = file.details;
-  return { shownMs: shownMsOf(file), order, isVersioned, retention, legalHold };
+  const shownMs = shownMsOf(file);
+  const timesMs = timesOf(file).some((ms) => Math.abs(ms - shownMs) > DIFFERENCE_MAX_MS) ? timesOf(file) : undefined;
+  return { shownMs, timesMs, order, isVersioned, retention, legalHold };
 }
 
 interface Place {

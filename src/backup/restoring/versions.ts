@@ -1,6 +1,5 @@
 import type { BucketSettings } from "../../files/buckets.ts";
-import { compareOrders, shownMsOf } from "../../files/directory/stamp.ts";
-import { stemOf } from "../../files/history/restored-versions.ts";
+import { compareOrders, shownMsOf, stemOf } from "../../files/directory/stamp.ts";
 import type { RestoredFile, RestoredVersion } from "../../files/restored-files.ts";
 import type { BackupLine, RestoreLine } from "../../http/operators/backup.ts";
 import { hashesIn } from "../keep.ts";
@@ -158,8 +157,8 @@ export function restoredFormOf({ file, contents, version }: SavedFile): Restored
 }
 
 function lineOf(saved: SavedName["lines"][number]): Extract<RestoreLine, { readonly version: unknown }> {
-  const { shownMs, order, isVersioned } = saved.version;
-  const version = { id: saved.id, shownMs, order, isVersioned };
+  const { shownMs, timesMs, order, isVersioned } = saved.version;
+  const version = { id: saved.id, shownMs, timesMs, order, isVersioned };
   if ("file" in saved) return { file: restoredFormOf(saved), version };
   const { old } = saved;
   return "sha1" in old ? { file: restoredFormOf({ ...saved, file: old }), version } : { marker: old, version };

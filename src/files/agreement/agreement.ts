@@ -9,6 +9,7 @@ import { Currency, type Heard, PATIENCE_MS } from "./currency.ts";
 import { Decider, type DeciderOptions } from "./decider.ts";
 import { Exchange } from "./exchange.ts";
 import type { IncomingOptions } from "./incoming-changes.ts";
+import type { Link } from "./link.ts";
 import { Members, type MembersOptions } from "./members.ts";
 import { NamesElsewhere, type Question } from "./names-elsewhere.ts";
 import { type Query, type ReadOptions, Reads } from "./reads.ts";
@@ -145,6 +146,7 @@ export class Agreement {
     await exchange.incoming.afterLongAnswers(() => currency.hear("all"));
     const knowsTime = () => directory.clock.newMs() !== null;
     if (!knowsTime() && !this.members.isQuorumLow) await exchange.fetchUntil(knowsTime, currency.patienceMs);
+    if (directory.clock.disagreeingMs()) await this.compareClocks();
     const ask = async () => (needs === "nothing" && this.staleReads !== "never" ? [] : currency.become());
     const begunMs = clock.nowMs();
     const [silent] = await Promise.all([ask(), meanwhile?.()]);
@@ -189,6 +191,22 @@ export class Agreement {
     return link.answer?.isComplete ? [] : this.hear("all");
   }
 
+  /** Lets further nodes outvote a wrong clock, if there are any that may respond. */
+  async compareClocks(): Promise<void> {
+    const { exchange, currency } = this;
+    const isAsked = (link: Link) => link.isSilent || (link.answer !== undefined && link.hasAnsweredLately);
+    const isDone = () => !this.options.directory.clock.disagreeingMs() || exchange.all.every(isAsked);
+    if (!isDone()) await exchange.fetchUntil(isDone, currency.patienceMs);
+  }
+
+  /** Whether the quorum responds. Workers end no file otherwise: a row that can't be settled makes its folder unreadable. */
+  canSettle(): Promise<boolean> {
+    return this.settling.assertReachable("quorum").then(
+      () => true,
+      () => false,
+    );
+  }
+
   /** Finishes what a decider that failed has left. Until then, no delete marker ends. */
   finishDecisions(): Promise<void> {
     return this.decider.finishProposal();
@@ -220,6 +238,11 @@ export class Agreement {
   hasHeardKeysWithin(ms: number): boolean {
     const sinceMs = this.options.clock.nowMs() - ms;
     return this.currency.lacking("keys", ({ answer }) => answer !== undefined && answer.askedMs > sinceMs).length === 0;
+  }
+
+  /** See `Members`. */
+  get othersKeepMs(): number {
+    return this.members.othersKeepMs;
   }
 
   /** Whether gossip says that more than half of the nodes run. */

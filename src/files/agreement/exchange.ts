@@ -28,6 +28,9 @@ const CARRIED_MAX_CHARS = 40_000;
 /** A node that stops waits so long for the others to take its leases back. */
 const LEAVE_WAIT_MS = 300;
 
+/** A node that may have been put back from a copy waits so long to find out, before it answers a fetch. */
+const OLD_COPY_WAIT_MS = 500;
+
 export interface ExchangeOptions extends IncomingOptions, MembersOptions {
   readonly directory: Directory;
   readonly members: Members;
@@ -206,19 +209,40 @@ export class Exchange {
     if (link.isSilent) link.fetch.run().catch(() => undefined);
     // It has caught up. It gets leases again if it can also be reached.
     if (link.isLate && covers(seen, directory.table.seen())) link.announce.run().catch(() => undefined);
+    const isInDoubt = () => members.isComplete && this.mayBeOldCopy(link, seen);
+    if (isInDoubt()) await untilAny(this.options.clock, OLD_COPY_WAIT_MS, [link.fetch.run()], () => !isInDoubt());
     await members.saved();
-    return this.changesFor(link, since);
+    return this.changesFor(link, since, isInDoubt());
   }
 
-  private *changesFor(link: Link | undefined, seen: Vector): Generator<ChangesPart> {
+  /**
+   * Whether another node shows changes that began here and that this one lacks, perhaps behind a mark. Its first answer
+   * reveals whether this list was put back from a copy, or a power cut has undone the begin of an upload.
+   */
+  private mayBeOldCopy({ answer }: Link, seen: Vector): boolean {
+    const { owner, table } = this.options.directory;
+    if (answer) return false;
+    const own = Object.keys(seen).filter((series) => series.startsWith(owner));
+    return !table.has(Object.fromEntries([...own, ...marksIn(seen)].map((series) => [series, seen[series] ?? 0])));
+  }
+
+  /** `isInDoubt`: the answer must not count, like that of an incomplete list. */
+  private *changesFor(link: Link | undefined, seen: Vector, isInDoubt = false): Generator<ChangesPart> {
     const { directory, settled } = this.options;
-    const header = this.header(); // before the table is read: the ballot is a promise about later rows
+    // Before the table is read: the ballot is a promise about later rows.
+    const header = { ...this.header(), ...(isInDoubt && { isComplete: false }) };
     const hasLease = link?.life !== undefined && link.giveLease();
     let count = 0;
     for (const { versions, end } of directory.changes(seen)) {
       // It lets others answer for names meanwhile, so changes need not wait for it.
       if (link && !end && (++count === LONG_ANSWER_PARTS_COUNT || !link.isComplete)) link.isLate = true;
-      yield end ? { versions, end: { ...end, header, hasLease, settled: settled.below(end.seen) } } : { versions };
+      const more = end && {
+        header,
+        hasLease,
+        settled: settled.below(end.seen),
+        lacksNames: end.lacksNames || isInDoubt,
+      };
+      yield end ? { versions, end: { ...end, ...more } } : { versions };
     }
   }
 

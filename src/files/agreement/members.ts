@@ -16,6 +16,8 @@ export interface MembersOptions {
   readonly view: () => ClusterView;
   /** Whether an operator has removed the node. */
   readonly isRemoved: (uuid: string) => boolean;
+  /** CASK_FILES_KEEP. */
+  readonly keepMs?: number | undefined;
   readonly clock: Clock;
   readonly random: Random;
 }
@@ -31,6 +33,8 @@ interface Saved {
   /** The quorum of this node that all members have stored. */
   readonly toldQuorum: number;
   readonly ballot: Ballot;
+  /** CASK_FILES_KEEP of the other nodes, by UUID. */
+  readonly keepMs?: Readonly<Record<string, number>>;
 }
 
 /** How a full round began. */
@@ -139,13 +143,27 @@ export class Members {
     return this.state.ballot;
   }
 
+  /** The longest CASK_FILES_KEEP of the other nodes, as they last said. */
+  get othersKeepMs(): number {
+    return Math.max(0, ...this.nodes.map(({ uuid }) => this.state.keepMs?.[uuid] ?? 0));
+  }
+
   header(): Header {
     const { life, quorum, leastQuorum, ballot, isComplete, state } = this;
     const roleOf = (uuid: string): Role =>
       state.older.includes(uuid) ? "older" : state.members.includes(uuid) ? "member" : "candidate";
     const roles = [this.options.view().ownNode, ...this.nodes].map(({ uuid }) => [uuid, roleOf(uuid)]);
     const isSaved = state === this.onDisk;
-    return { life, quorum, leastQuorum, ballot, roles: Object.fromEntries(roles), isComplete, isSaved };
+    return {
+      life,
+      quorum,
+      leastQuorum,
+      keepMs: this.options.keepMs,
+      ballot,
+      roles: Object.fromEntries(roles),
+      isComplete,
+      isSaved,
+    };
   }
 
   /** Takes what a message says. `saved` tells when that is on disk. */
@@ -166,6 +184,7 @@ export class Members {
       older: stillOlder,
       leastQuorum: Math.min(leastQuorum, header.quorum, this.isComplete ? leastQuorum : header.leastQuorum),
       ballot: compareBallots(header.ballot, ballot) > 0 ? header.ballot : ballot,
+      ...(header.keepMs !== undefined && { keepMs: { ...this.state.keepMs, [from]: header.keepMs } }),
     });
   }
 

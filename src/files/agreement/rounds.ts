@@ -27,6 +27,9 @@ const COMPLETING_ROUNDS_COUNT = 3;
 /** Series are retired when the version vector has so many more entries than there are nodes. */
 const SPARE_SERIES_COUNT = 20;
 
+/** While names change, a node makes a change of its own at this interval. It reveals an older copy of its folder. */
+const TRACE_EVERY_MS = 60_000;
+
 export interface RoundsOptions extends CurrencyOptions {
   /** Default: SPARE_SERIES_COUNT. */
   readonly spareSeriesCount?: number | undefined;
@@ -44,6 +47,7 @@ export class Rounds {
   private round: (RoundStart & { readonly turn: number }) | undefined;
   private completingCount = 0;
   private retiredCount = 0;
+  private traced = { newsCount: 0, atMs: Number.NEGATIVE_INFINITY };
   /** At the last step: the changes that began on this node, and `Settling.count`. */
   private last = { ownCount: 0, spreadCount: 0, isSpread: true };
 
@@ -61,6 +65,7 @@ export class Rounds {
     const { exchange, members, view, clock } = this.options;
     const begunMs = clock.nowMs();
     exchange.incoming.keepOnly((uuid) => Boolean(view().node(uuid)));
+    this.leaveTrace();
     this.spreadOwnRows();
     if (this.hasReason()) {
       const isFull = await this.makeRound();
@@ -88,6 +93,14 @@ export class Rounds {
     return isWaiting && clock.nowMs() >= this.askedMs + RETRY_EVERY_MS;
   }
 
+  private leaveTrace(): void {
+    const { directory, members, clock } = this.options;
+    const { newsCount, atMs } = this.traced;
+    if (newsCount === directory.newsCount || clock.nowMs() < atMs + TRACE_EVERY_MS || !members.isComplete) return;
+    this.traced = { newsCount: directory.newsCount, atMs: clock.nowMs() };
+    directory.write("leaveTrace").catch(() => undefined); // the disk may be full
+  }
+
   /** Workers write rows, too. Those that no request has announced by the next step are announced here. */
   private spreadOwnRows(): void {
     const { directory, settling } = this.options;
@@ -113,8 +126,9 @@ export class Rounds {
     await settled.add(stable);
     await this.retireSeries(seen, stable);
     if (members.isComplete || !round.isListed) return true;
-    if (++this.completingCount < COMPLETING_ROUNDS_COUNT && Object.keys(seen).length > 0) return true;
-    await directory.write("markComplete");
+    const isUnused = directory.table.greatestId() === null && Object.keys(directory.table.purged()).length === 0;
+    if (++this.completingCount < COMPLETING_ROUNDS_COUNT && !isUnused) return true;
+    await Promise.all([directory.write("noteBirth"), directory.write("markComplete")]);
     this.completingCount = 0;
     return true;
   }

@@ -4,23 +4,19 @@ import { type FileDetails, type FileFacts, type FileVersion, HIDDEN, SYSTEM_BUCK
 import { arrange, greatestKept, isOfHistory } from "./history/arranging.ts";
 import { fixedFor, isVersioned, versioningOf } from "./history/versioning.ts";
 import { after, knownDeletion, lastRows, version, withoutParts } from "./lists.ts";
-import { put, update } from "./rows.ts";
+import { end, kindOf, put, rowOf, update } from "./rows.ts";
 import {
   COUNTED,
-  GONE,
-  IS_UNPROTECTED,
   KEPT,
   KEPT_TOTALS,
   LAST_USE,
   LIVE,
   LIVE_OR_KEPT,
   NAMED,
-  NEVER_SHOWN,
   type NewVersion,
   OPEN,
   partPrefix,
   recordOf,
-  UNFINISHED,
   versionOf,
 } from "./schema.ts";
 import type { Row, SqliteFile } from "./sqlite-file.ts";
@@ -33,16 +29,12 @@ import {
   restamped,
   shownMsOf,
   stamped,
+  timesFor,
   withTimes,
 } from "./stamp.ts";
 
 /** Changes that share one transaction. */
 const BATCH_COUNT = 1_000;
-
-/** Like `begin`, but a power cut may undo it. `publish` makes it durable. */
-export function note(db: SqliteFile, version: NewVersion): void {
-  begin(db, version);
-}
 
 /** Notes an upload, so that its bytes are removed if it does not complete. */
 export function begin(db: SqliteFile, version: NewVersion): void {
@@ -65,7 +57,8 @@ export function publish(db: SqliteFile, id: string): Published | null {
   if (!upload) return null;
   const { bucket, name } = upload;
   const [earlier, fixed] = [lastRows(db, bucket, name), fixedFor(db, upload)];
-  const details = stamped(upload, Math.max(db.nowMs, latestMs(earlier) + 1), fixed); // clocks may be wrong
+  const shownMs = Math.max(db.nowMs, latestMs(earlier) + 1); // clocks may be wrong
+  const details = stamped(upload, shownMs, { ...fixed, ...timesFor(db, shownMs) });
   if (earlier.length > 0 && !fixed.isVersioned) remove(db, bucket, name);
   update(db, id, { state: LIVE, details });
   if (earlier.length > 0 || isOfHistory(details)) keepLatest(db, bucket, name);
@@ -77,8 +70,8 @@ export function publish(db: SqliteFile, id: string): Published | null {
 
 /** Returns an upload that is complete and has not ended, or null. */
 export function publishable(db: SqliteFile, id: string): NewVersion | null {
-  const row = db.get("SELECT * FROM versions WHERE id = ?", id);
-  if (row?.["state"] !== OPEN || row["size"] === UNFINISHED) return null;
+  const row = rowOf(db, id);
+  if (!row || kindOf(row) !== "upload") return null;
   const { bucket, name, expiresMs, sizeBytes, details } = recordOf(row);
   const isAllowed = sizeBytes === HIDDEN || mayShow(db, bucket, name, row);
   return isAllowed ? { id, bucket, name, expiresMs, sizeBytes, details } : null;
@@ -120,14 +113,15 @@ export function restore(db: SqliteFile, found: NewVersion): boolean {
   }
   const isLatest = lastRows(db, bucket, name).every((other) => (other["id"] as string) < id);
   if (isLatest) remove(db, bucket, name);
-  update(db, id, { state: isLatest ? LIVE : GONE }); // without a stamp, it stays older than unknown versions
+  update(db, id, { state: LIVE }); // without a stamp, it stays older than unknown versions
+  if (!isLatest) end(db, id, "replaced");
   return isLatest;
 }
 
 /** Ends the live versions of a name, except protected ones. Returns how many. */
 export function remove(db: SqliteFile, bucket: string, name: string): number {
   const ids = db.all(`SELECT id FROM versions WHERE ${NAMED}`, bucket, name);
-  return ids.filter(({ id }) => end(db, id as string)).length;
+  return ids.filter(({ id }) => end(db, id as string, "replaced")).length;
 }
 
 /**
@@ -145,16 +139,15 @@ export function markerOf({ id, bucket, name }: Pick<NewVersion, "id" | "bucket" 
 
 /** Ends an upload, or a file whose time is over. With versioning, a marker directly behind the file hides it. */
 export function expire(db: SqliteFile, id: string): void {
-  const row = db.get(`SELECT * FROM versions WHERE id = ? AND state = ${LIVE}`, id);
-  if (!row || row["bucket"] === SYSTEM_BUCKET || !isIntact(row)) {
-    end(db, id);
+  const row = rowOf(db, id);
+  if (row?.state !== LIVE || row.bucket === SYSTEM_BUCKET || !isIntact(row)) {
+    end(db, id, row?.state === LIVE ? "obsolete" : "abandoned");
     return;
   }
   const { bucket, name, details } = recordOf(row);
   const versioned = isVersioned(versioningOf(db, bucket)) ?? (isOfHistory(details) || undefined);
   if (versioned === undefined) {
-    db.run("UPDATE versions SET details = ? WHERE id = ?", restamped(row, { endedMs: db.nowMs }), id);
-    end(db, id);
+    end(db, id, "expired");
     keepLatest(db, bucket, name);
     return;
   }
@@ -166,7 +159,7 @@ export function expire(db: SqliteFile, id: string): void {
     lastShownMs(db, bucket, name) + 1,
     (version(db, marker.id)?.details.shownMs ?? 0) + 1,
   );
-  const fixed = { order: [ms, tie, step + 1], isVersioned: versioned };
+  const fixed = { order: [ms, tie, step + 1], isVersioned: versioned, ...timesFor(db, shownMs) };
   show(db, { ...marker, details: stamped(marker, shownMs, fixed) });
 }
 
@@ -193,7 +186,7 @@ export function keepLatest(db: SqliteFile, bucket: string, name: string): void {
     .filter((row) => row["size"] === HIDDEN || mayShow(db, bucket, name, row))
     .toSorted((a, b) => compareOrders(publishedIn(a), publishedIn(b)))
     .at(-1);
-  for (const row of rows) if (row !== latest) end(db, row["id"] as string);
+  for (const row of rows) if (row !== latest) end(db, row["id"] as string, "replaced");
 }
 
 /** Notes when files were used, by their ids. */
@@ -227,7 +220,7 @@ export function shrink(db: SqliteFile, bucket: string, maxBytes: number): number
     excess -= size as number;
     ended.push(id as string);
   }
-  return ended.filter((id) => end(db, id)).length;
+  return ended.filter((id) => end(db, id, "evicted")).length;
 }
 
 /** Reads all names only if the totals differ from their copy. */
@@ -266,12 +259,7 @@ export function endParts(db: SqliteFile, uploadId: string): boolean {
   return parts.length < BATCH_COUNT;
 }
 
-/** Returns false if the version is not live or open, or if only a decision may end it. */
-export function end(db: SqliteFile, id: string): boolean {
-  return update(db, id, { state: GONE }, `state = ${LIVE} AND ${IS_UNPROTECTED}`) || abandon(db, id);
-}
-
-/** Marks an upload as gone that was not published. */
+/** Ends an upload. Returns false if it was published, or has ended. */
 export function abandon(db: SqliteFile, id: string): boolean {
-  return update(db, id, { state: GONE, size: NEVER_SHOWN }, `state = ${OPEN}`);
+  return end(db, id, "abandoned");
 }

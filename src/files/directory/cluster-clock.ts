@@ -1,5 +1,6 @@
 import type { ClusterView } from "../../cluster/cluster-view.ts";
 import type { Clock } from "../../core/async/clock.ts";
+import { CaskError } from "../../core/errors.ts";
 
 /** A clock that was compared longer ago does not count. */
 const COMPARED_WITHIN_MS = 60_000;
@@ -10,8 +11,8 @@ const KEPT_MS = 3_600_000;
 /** If the clock of this node changes by more, the others are compared again. */
 const JUMP_MS = 5_000;
 
-/** Clocks that differ by more are reported. */
-const DIFFERENCE_MAX_MS = 60_000;
+/** Clocks that differ by more *disagree*. */
+export const DIFFERENCE_MAX_MS = 60_000;
 
 /** Bounds for a wall clock, relative to the monotonic clock of this node: that one never jumps. */
 interface Offset {
@@ -76,6 +77,38 @@ export class ClusterClock {
   /** Like `newMs`, or the clock of this node. */
   wallMs(): number {
     return this.newMs() ?? this.own.wallMs();
+  }
+
+  /**
+   * Returns what the clocks show that may be right, ascending from `certainMs` to `newMs`, if these two disagree.
+   * That happens while a clock is wrong and too few others respond to outvote it.
+   */
+  disagreeingMs(): number[] | undefined {
+    const [earlierMs, laterMs] = [this.certainMs(), this.newMs()];
+    if (earlierMs === null || laterMs === null || laterMs - earlierMs <= DIFFERENCE_MAX_MS) return undefined;
+    const between = this.known.offsets
+      .map(({ minMs }) => Math.round(this.own.nowMs() + minMs))
+      .filter((ms) => ms > earlierMs + DIFFERENCE_MAX_MS && ms < laterMs - DIFFERENCE_MAX_MS);
+    return [earlierMs, ...between.sort((a, b) => a - b), laterMs];
+  }
+
+  /** Like `newMs`, for what a wrong time would harm. Throws DONT_KNOW unless most clocks are known and agree. */
+  exactMs(): number {
+    this.assertAgreed();
+    const nowMs = this.newMs();
+    if (nowMs !== null) return nowMs;
+    throw new CaskError(
+      "DONT_KNOW",
+      "the time is uncertain until more than half of the nodes respond: try again later",
+    );
+  }
+
+  assertAgreed(): void {
+    if (this.disagreeingMs() === undefined) return;
+    throw new CaskError(
+      "DONT_KNOW",
+      "the clocks of the nodes that respond differ by more than a minute: correct them, or start the other nodes",
+    );
   }
 
   private middle(bound: keyof Offset, indexOf: (majority: number) => number): number | null {

@@ -9,7 +9,7 @@ import { version } from "./lists.ts";
 import { put, update } from "./rows.ts";
 import { LIVE, liveVersionOf, type NewVersion } from "./schema.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
-import { type Order, orderOf, shownMsOf, stamped } from "./stamp.ts";
+import { type Order, orderOf, shownMsOf, stamped, timesFor } from "./stamp.ts";
 import type { Change } from "./vectors.ts";
 
 /** The one row that holds the proposal. Nodes keep the greatest of its contents. */
@@ -143,7 +143,7 @@ function rowFor(db: SqliteFile, condition: Condition, examined: Shown, ballot: B
   const [ms, tie, step] = examined.order;
   const order = ballot ? ([ms, tie, step + 1] as const) : undefined;
   const shownMs = Math.max(db.nowMs, examined.shownMs + 1, lastShownMs(db, bucket, name) + 1);
-  return { ...row, details: stamped(row, shownMs, { order, ...fixedFor(db, row) }) };
+  return { ...row, details: stamped(row, shownMs, { order, ...fixedFor(db, row), ...timesFor(db, shownMs) }) };
 }
 
 /** Proposes the rows of the open proposal with another ballot. They may have been chosen already. */

@@ -10,11 +10,14 @@ import { type FileDetails, type FileVersion, SYSTEM_BUCKET } from "../file-versi
 import { ClusterClock } from "./cluster-clock.ts";
 import { PROPOSAL_ID } from "./decisions.ts";
 import type { SavedVersion } from "./lists.ts";
+import { REGISTERS } from "./registers.ts";
 import { PARTS } from "./schema.ts";
 import { ID_TIME_CHARS, idAt } from "./stamp.ts";
-import { type DirectoryTable, openTable, type WriteName } from "./table.ts";
+import { type DirectoryTable, openTable } from "./table.ts";
+import { ownerOf } from "./vectors.ts";
 import { RecentNames } from "./writer/recent-names.ts";
 import { callTable, DirectoryThread, LateWriter, type TableWriter } from "./writer/thread.ts";
+import { WRITES, type WriteName } from "./writes.ts";
 
 const ID_RANDOM_BYTES = 10;
 
@@ -27,25 +30,6 @@ const SERIES_BYTES = 6;
 const WRITE_TIMEOUT_MS = 10_000;
 
 const NOT_A_DATABASE = /malformed|not a database/;
-
-const setOf = (...names: WriteName[]): ReadonlySet<WriteName> => new Set(names);
-
-const CATCHING_UP = setOf("stage", "discard", "apply");
-const CLEANING = setOf("beginRemoval", "endRemoval", "purge");
-
-/** Changes that many files may need. No client waits for them. */
-const LONG = setOf(...CATCHING_UP, ...CLEANING, "endAll", "endHidden", "shrink", "restoreDamaged");
-
-const OWN_STATE = setOf("markComplete", "markIncomplete", "renewToken", "remember", "noteSettled");
-
-/** Calls that make no change of which other nodes must learn. */
-const LOCAL = setOf(...CATCHING_UP, ...CLEANING, ...OWN_STATE, "note");
-
-/** Changes of each upload. */
-const OF_UPLOADS = setOf("note", "publish", "noteSettled");
-
-/** Changes whose first argument is the bucket. */
-const ENDS_NAME = setOf("remove", "hide");
 
 export interface DirectoryOptions {
   /** The file, or ":memory:". */
@@ -70,6 +54,10 @@ export class Directory {
   settingsChanges = 0;
   /** Counts the calls that may have made a change which other nodes lack. */
   ownCount = 0;
+  /** Counts the parts of answers that had other rows than registers. */
+  newsCount = 0;
+  /** Counts the answers that had a whole list. They may name deleted blobs that no row has any more. */
+  wholeAnswersCount = 0;
   /** For all times in the directory. */
   readonly clock: ClusterClock;
   private readonly options: DirectoryOptions;
@@ -77,6 +65,7 @@ export class Directory {
   private writer: TableWriter;
   private repairing: Promise<void> | undefined;
   private hasAllNames = false;
+  private ownPrefix = "";
   private answers = 0;
   /** Answers of several parts that are being stored. Each is one transaction, for which other changes wait. */
   private longAnswers = 0;
@@ -116,6 +105,13 @@ export class Directory {
           )
         : new CaskError("STORAGE_FAILED", `the list of names: not written in ${WRITE_TIMEOUT_MS} ms`),
     );
+  }
+
+  /** See `ownerOf`. Empty without a cluster. */
+  get owner(): string {
+    const self = this.ownPrefix === "" ? this.clock.view?.().self : undefined;
+    if (self) this.ownPrefix = ownerOf(self);
+    return this.ownPrefix;
   }
 
   /** See `RecentNames`. */
@@ -187,21 +183,25 @@ export class Directory {
     name: K,
     ...args: Parameters<DirectoryTable[K]>
   ): Promise<ReturnType<DirectoryTable[K]>> {
+    const { isShared, renewsToken, isOfUploads, changesSettings } = WRITES[name];
     try {
-      const certainMs = this.clock.newMs();
-      const call = { name, args, nowMs: certainMs ?? this.clock.wallMs(), isCertain: certainMs !== null };
-      const result = await this.writer.call(call);
-      if (name !== "renewToken" && name !== "noteSettled") this.onChange();
-      if (!LOCAL.has(name)) this.ownCount++;
-      if (name === "markIncomplete") this.hasAllNames = false;
-      if (name === "restoreDamaged" || (ENDS_NAME.has(name) && args[0] === SYSTEM_BUCKET)) this.settingsChanges++;
+      const { clock, owner } = this;
+      const newMs = clock.newMs();
+      const time = { nowMs: newMs ?? clock.wallMs(), isCertain: newMs !== null, disagreeingMs: clock.disagreeingMs() };
+      const result = await this.writer.call({ name, args, owner, ...time });
+      if (renewsToken) this.onChange();
+      if (isShared) this.ownCount++;
+      if (name === "markIncomplete" || name === "apply") this.hasAllNames = false;
+      if (changesSettings === "always" || (changesSettings === "system" && args[0] === SYSTEM_BUCKET)) {
+        this.settingsChanges++;
+      }
       return result as ReturnType<DirectoryTable[K]>;
     } catch (error) {
       if (hasCode(error, "CORRUPT")) this.repairFile("it is damaged");
       else if (hasCode(error, "STORAGE_FAILED") && this.table.isMissing()) this.repairFile("it was deleted");
       throw error;
     } finally {
-      if (!OF_UPLOADS.has(name)) this.known = {};
+      if (!isOfUploads) this.known = {};
     }
   }
 
@@ -256,8 +256,11 @@ export class Directory {
     try {
       for await (const { versions, end } of parts) {
         hasSettings ||= versions.some(
-          ({ id, bucket, name }) => bucket === SYSTEM_BUCKET && !name.startsWith(PARTS) && id !== PROPOSAL_ID,
+          ({ id, bucket, name }) =>
+            bucket === SYSTEM_BUCKET && !name.startsWith(PARTS) && !name.startsWith(REGISTERS) && id !== PROPOSAL_ID,
         );
+        if (versions.some(({ bucket, name }) => bucket !== SYSTEM_BUCKET || !name.startsWith(REGISTERS)))
+          this.newsCount++;
         if (end) {
           if (versions.length === 0 && !hasParts && this.knows(end)) return 0;
           await Promise.all(staging);
@@ -265,6 +268,7 @@ export class Directory {
           if (askedFor !== this.table) throw new CaskError("DONT_KNOW", "the list of names was replaced meanwhile");
           const changed = await this.write("apply", answer, versions, end);
           if (hasSettings || end.isComplete) this.settingsChanges++;
+          if (end.isComplete) this.wholeAnswersCount++;
           return changed;
         }
         if (!hasParts) this.longAnswers++;
@@ -304,7 +308,7 @@ function withLimit(writer: TableWriter, clock: Clock, late: () => Error): TableW
   return {
     call: (call) => {
       const writing = writer.call(call);
-      return LONG.has(call.name) ? writing : withTimeout(clock, WRITE_TIMEOUT_MS, writing, late);
+      return WRITES[call.name].isLimited ? withTimeout(clock, WRITE_TIMEOUT_MS, writing, late) : writing;
     },
     close: () => writer.close(),
   };

@@ -2,10 +2,11 @@
 import type { Key } from "../../core/key.ts";
 import type { Vector } from "../../peer/directory-protocol.ts";
 import { type FileVersion, HIDDEN, SYSTEM_BUCKET } from "../file-version.ts";
-import { correctTotals, end, endParts, expire, keepLatest } from "./changes.ts";
+import { correctTotals, endParts, expire, keepLatest } from "./changes.ts";
 import { hasOpenProposal } from "./decisions.ts";
+import { horizonMs, raiseHorizon } from "./history/horizons.ts";
 import { after, find, list, version } from "./lists.ts";
-import { recall, remember } from "./own-state.ts";
+import { end, rowOf } from "./rows.ts";
 import {
   DELETED_BLOBS,
   deletedBlobName,
@@ -51,25 +52,29 @@ function withIntactParts(row: Row): FileVersion {
   return isIntactRecord(recordOf(row)) ? versionOf(row) : versionOf(row, '{"parts":[]}');
 }
 
-const REMOVED = "removed/";
-
 /** Markers that end in one transaction. */
 const BATCH_COUNT = 1_000;
 
 /**
  * Returns live versions that have expired, uploads without progress since `abandonedMs`, and
- * parts that a crash left when their upload ended.
+ * parts that a crash left when their upload ended. `isSpared`: a lifecycle rule says when the upload ends.
  */
-export function ended(db: SqliteFile, nowMs: number, abandonedMs: number, limit: number): string[] {
+export function ended(
+  db: SqliteFile,
+  nowMs: number,
+  abandonedMs: number,
+  limit: number,
+  isSpared: (upload: FileVersion) => boolean = () => false,
+): string[] {
   const expired = `SELECT * FROM versions WHERE state = ${LIVE} AND expires_ms <= ?`;
-  const abandoned = `SELECT id FROM versions WHERE state = ${OPEN} AND changed_ms <= ? LIMIT ?`;
+  const abandoned = `SELECT * FROM versions WHERE state = ${OPEN} AND changed_ms <= ?`;
   const ids = (rows: Row[]) => rows.map(({ id }) => id as string);
   const isIdle = (id: string) => !partsOf(db, id, LIVE).some(({ changedMs }) => changedMs > abandonedMs);
   const left = `SELECT id FROM versions AS part WHERE state = ${LIVE} AND bucket = ? AND name >= ? AND name < ?
     AND changed_ms <= ? AND EXISTS (SELECT 1 FROM versions WHERE id = substr(part.name, ${PARTS.length + 1}, 32) AND state <> ${OPEN}) LIMIT ?`;
   return [
     ...idsOf(db, expired, [nowMs], limit, isIntact), // a damaged time would end the file on all nodes
-    ...ids(db.all(abandoned, abandonedMs, limit)).filter(isIdle),
+    ...idsOf(db, abandoned, [abandonedMs], limit, (row) => !isSpared(versionOf(row))).filter(isIdle),
     ...ids(db.all(left, SYSTEM_BUCKET, PARTS, after(PARTS), abandonedMs, limit)),
   ];
 }
@@ -122,9 +127,10 @@ function partsOf(db: SqliteFile, uploadId: string, state: number): FileVersion[]
 }
 
 /**
- * Returns versions that were gone by a time, which some buckets have of their own, and whose bytes this node must remove. From then
- * on, `isDeleted` is true for their blobs. `purgedMs`: an operator purged what was gone by then. That
- * spares the marks of deletions, which keep late uploads hidden. `settled`: changes that no member can undo.
+ * Returns versions whose bytes this node must remove. From then on, `isDeleted` is true for their blobs. These are the
+ * ones that were gone by a time, which some buckets have of their own, and the files that were gone by the horizon of their
+ * bucket or by `purgedMs`. Markers last their whole time, because they keep late uploads hidden. `settled`: changes that
+ * no member can undo.
  */
 export function beginRemoval(
   db: SqliteFile,
@@ -135,10 +141,6 @@ export function beginRemoval(
 ): FileVersion[] {
   const { nowMs } = db;
   const unremoved = `state = ${GONE} AND removed = 0`;
-  const isPart = `state = ${LIVE} AND bucket = '${SYSTEM_BUCKET}' AND name >= '${PARTS}' AND name < '${after(PARTS)}'`;
-  for (const which of [unremoved, `state = ${OPEN}`, isPart]) {
-    db.run(`UPDATE versions SET changed_ms = ? WHERE ${which} AND changed_ms > ?`, nowMs, nowMs);
-  }
   const isDue = `changed_ms <= ? AND (changed_ms <= ? OR size <> ${HIDDEN})`;
   const limits = [nowMs - COMPLETION_RETRY_MAX_MS, JSON.stringify(expanded(db, settled))];
   const select = `SELECT * FROM versions INDEXED BY unremoved WHERE ${unremoved} AND bucket = ? AND ${isDue}
@@ -149,26 +151,26 @@ export function beginRemoval(
   let bucket = db.get(next("TRUE"))?.["bucket"];
   while (typeof bucket === "string" && rows.length < limit) {
     const untilMs = typeof until === "number" ? until : (until.byBucket.get(bucket) ?? until.ms);
-    rows.push(
-      ...db.all(select, bucket, Math.max(untilMs, purgedMs), untilMs, ...limits, ...limits, limit - rows.length),
-    );
+    const filesMs = Math.max(untilMs, purgedMs, horizonMs(db, bucket, db.timesMs[0] as number));
+    const due = db.all(select, bucket, filesMs, untilMs, ...limits, ...limits, limit - rows.length);
+    raiseHorizon(db, bucket, Math.max(0, ...due.map((row) => row["changed_ms"] as number)));
+    rows.push(...due);
     bucket = db.get(next("bucket > ?"), bucket)?.["bucket"];
   }
-  for (const [bucket, own] of Map.groupBy(rows, (row) => row["bucket"] as string)) {
-    const times = own.map((row) => row["changed_ms"] as number);
-    remember(db, REMOVED + bucket, Math.max(removedUntilMs(db, bucket), ...times));
-  }
   const versions = rows.flatMap((row) => withRemovable(db, withIntactParts(row)));
-  for (const { key } of versions.flatMap(({ details }) => details.parts)) {
-    db.run("INSERT OR IGNORE INTO deleted_blobs VALUES (?, ?)", key, nowMs);
-  }
+  for (const version of versions) noteBlobsOf(db, version);
   db.run("DELETE FROM deleted_blobs WHERE since_ms < ?", nowMs - DELETED_BLOBS_KEEP_MS);
   return versions;
 }
 
-/** When the last of the files ended whose bytes this node has removed. The period for keeping may have changed since. */
-export function removedUntilMs(db: SqliteFile, bucket: string): number {
-  return recall<number>(db, REMOVED + bucket) ?? 0;
+/** For a row that is deleted or overwritten before its bytes were removed. */
+export function noteDeletedBlobs(db: SqliteFile, id: string): void {
+  const row = rowOf(db, id);
+  if (row && row.removed === 0) noteBlobsOf(db, withIntactParts(row));
+}
+
+function noteBlobsOf(db: SqliteFile, { details }: FileVersion): void {
+  for (const { key } of details.parts ?? []) db.run("INSERT OR IGNORE INTO deleted_blobs VALUES (?, ?)", key, db.nowMs);
 }
 
 /** The blobs of a finished upload in parts belong to the file, and are removed with it. */

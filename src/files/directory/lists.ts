@@ -216,9 +216,9 @@ export function uploads(db: SqliteFile, bucket: string): FileVersion[] {
   return db.all(sql, bucket).map((row) => parsed(db, row));
 }
 
-/** Returns the greatest id, which begins with the latest time that any node has used. */
+/** Returns the greatest id, which begins with the latest time that any node has used. Ids without a time don't count. */
 export function greatestId(db: SqliteFile): string | null {
-  return (db.getColumns("SELECT max(id) FROM versions")?.[0] ?? null) as string | null;
+  return (db.getColumns("SELECT max(id) FROM versions WHERE id >= '000000000001'")?.[0] ?? null) as string | null;
 }
 
 /** Returns the names of all buckets with files or versions. */

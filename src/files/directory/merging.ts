@@ -9,26 +9,16 @@ import {
   type VersionRecord,
 } from "../../peer/directory-protocol.ts";
 import type { Place } from "../../peer/names-protocol.ts";
+import { SYSTEM_BUCKET } from "../file-version.ts";
 import { keepLatest, recount } from "./changes.ts";
 import { mergeProposal, PROPOSAL_ID } from "./decisions.ts";
+import { noteDeletedBlobs } from "./ending.ts";
 import { isOfHistory } from "./history/arranging.ts";
 import { countFiles } from "./lists.ts";
-import { isComplete } from "./own-state.ts";
-import { put, update } from "./rows.ts";
-import {
-  GONE,
-  IS_UNPROTECTED,
-  isProtected,
-  KEPT,
-  LIVE,
-  LIVE_OR_KEPT,
-  NAMED,
-  NEVER_SHOWN,
-  OPEN,
-  RANK,
-  recordOf,
-  STATES,
-} from "./schema.ts";
+import { isComplete, markIncomplete } from "./own-state.ts";
+import { raise, valueIn } from "./registers.ts";
+import { detailsOf, end, isProtected, liveRowOf, put, rowOf, update } from "./rows.ts";
+import { GONE, KEPT, LIVE, NAMED, NEVER_SHOWN, OPEN, RANK, recordOf, STATES } from "./schema.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import { columnsOf, hasSum, isIntact, isIntactRecord, isPlausible, joined, publishedIn, shownMsOf } from "./stamp.ts";
 import { changeOf, dropBareMarks, joinVector, marksIn, retire, seen, seenOf, vectorsFor } from "./vectors.ts";
@@ -96,6 +86,7 @@ export function apply(db: SqliteFile, answer: number, versions: readonly Version
     // files, and needs their rows to remove these.
     had[version.series] ??= seenOf(db, version.series);
     const isLate = version.number <= (had[version.series] as number) && version.state !== "gone";
+    if (isLostOwn(db, version, had[version.series] as number)) markIncomplete(db);
     if (isLate || !merge(db, version)) return;
     changed++;
     const { bucket, name, state, details } = version;
@@ -124,6 +115,20 @@ export function apply(db: SqliteFile, answer: number, versions: readonly Version
 }
 
 /**
+ * Whether this node has made a change that it no longer has. Its folder was then put back from a copy, and may also lack
+ * what it has confirmed to others. A power cut can undo the begin of an upload, so that does not count.
+ */
+function isLostOwn(db: SqliteFile, { series, number, state }: VersionRecord, seen: number): boolean {
+  return db.owner !== "" && series.startsWith(db.owner) && state !== "open" && number > seen;
+}
+
+/** Makes a change whose only purpose is `isLostOwn`, for a node that only stores the changes of others. */
+export function leaveTrace(db: SqliteFile): void {
+  const name = `trace/${db.owner}`;
+  raise(db, name, (valueIn(db, name) ?? 0) + 1);
+}
+
+/**
  * This node has an older disk than others, or was away while they purged versions. Removes what
  * the other node has seen and no longer holds, except what says that bytes must be removed here.
  */
@@ -137,7 +142,9 @@ function dropPurged(db: SqliteFile, answer: number, seen: Vector): Place[] {
     JSON.stringify(seen),
     answer,
   );
-  for (const { id } of rows) {
+  for (const { id, bucket } of rows) {
+    // The blobs of a part may belong to a file by now.
+    if (bucket !== SYSTEM_BUCKET) noteDeletedBlobs(db, id as string);
     db.run(`UPDATE versions SET state = ${GONE}, removed = 1 WHERE id = ?`, id as string); // for the totals
     db.run("DELETE FROM versions WHERE id = ?", id as string);
   }
@@ -154,26 +161,37 @@ function merge(db: SqliteFile, version: VersionRecord): boolean {
     // than "absent" until the comparison restores it.
     if (db.get(`SELECT 1 FROM versions WHERE id = ? AND state <> ${OPEN}`, id)) {
       const isDeletion = state === "gone" && sizeBytes !== NEVER_SHOWN;
-      return isDeletion && update(db, id, { state: GONE }, `${LIVE_OR_KEPT} AND ${IS_UNPROTECTED}`, change);
+      return isDeletion && end(db, id, "reported", { change });
     }
     if (!isPlausible(version)) return false;
   }
   const believed = isEndedByOlderNode(version) ? "live" : state;
   if (believed === "live" && details.includes('"setMs":') && joinFacts(db, version)) return true;
-  return put(db, version, STATES.indexOf(believed), change);
+  if (details.includes("nonce")) removeFormerLife(db, version);
+  return put(db, version, STATES.indexOf(believed), change, believed === "gone" ? version.goneMs : undefined);
+}
+
+/** A restored version takes the place of its former row, which this node may still need to remove the bytes. */
+function removeFormerLife(db: SqliteFile, { id, details }: VersionRecord): void {
+  const former = rowOf(db, id);
+  if (former?.state !== GONE || former.removed === 1) return;
+  if ((detailsOf(details).nonce ?? "") > (detailsOf(former.details).nonce ?? "")) noteDeletedBlobs(db, id);
 }
 
 /** A node without versioning that joins the cluster ends all old versions. Nobody believes it. */
 function isEndedByOlderNode({ state, sizeBytes, details }: VersionRecord): boolean {
-  return state === "gone" && sizeBytes !== NEVER_SHOWN && isProtected(details) && !/"endedMs":\d/.test(details);
+  if (state !== "gone" || sizeBytes === NEVER_SHOWN) return false;
+  const parsed = detailsOf(details);
+  return isProtected(parsed) && parsed.endedMs === undefined;
 }
 
 /** Of each fact about a file, the later change counts. Returns whether that changes the row. */
 function joinFacts(db: SqliteFile, version: VersionRecord): boolean {
   const { id, details: theirs } = version;
-  const row = db.get(`SELECT * FROM versions WHERE id = ? AND ${LIVE_OR_KEPT}`, id);
+  const row = liveRowOf(db, id);
   if (!row || !isIntact(row)) return false; // a new checksum would hide the damage
   if (shownMsOf(publishedIn(row)) !== shownMsOf(publishedIn({ id, details: theirs }))) return false;
+  if (detailsOf(row.details).nonce !== detailsOf(theirs).nonce) return false;
   const details = joined(row, theirs);
   if (details === row["details"]) return false;
   // If both nodes have changed facts, the result is a change of its own.

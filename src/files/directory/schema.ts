@@ -17,15 +17,6 @@ export const STATES: readonly VersionState[] = Object.assign(["open", "live", "g
 
 export const LIVE_OR_KEPT = `state IN (${LIVE}, ${KEPT})`;
 
-/** Texts in the details of a row that only a decision may end. Users' values are strings, so none has them. */
-const PROTECTED = ['"isVersioned":true', '"legalHold":true', '"retention":{'];
-
-export const IS_UNPROTECTED = PROTECTED.map((text) => `NOT instr(details, '${text}')`).join(" AND ");
-
-export function isProtected(details: string): boolean {
-  return PROTECTED.some((text) => details.includes(text));
-}
-
 /** A text that sorts the published rows of a name as `compareOrders` does. */
 export const RANK = `(CASE
   WHEN details ->> '$.order' IS NOT NULL
@@ -184,8 +175,15 @@ const describedMs = (row: string) =>
 const lockedMs = (row: string) =>
   `max(ifnull(${row}.details ->> '$.setMs.retention', 0), ifnull(${row}.details ->> '$.setMs.legalHold', 0))`;
 
+/** A restore has given the id of a forgotten version to another row, which begins anew. */
+const nonce = (row: string) => `ifnull(${row}.details ->> '$.nonce', '')`;
+
+/** Of two ends, the earlier counts. */
+const endedMs = (row: string) => `iif(${row}.state = ${GONE}, -${row}.changed_ms, 0)`;
+
 const progress = (row: string) =>
-  `${lockedMs(row)}, ${shownMs(row)}, iif(${row}.state = ${KEPT}, ${LIVE}, ${row}.state), ${describedMs(row)}`;
+  `${nonce(row)}, ${lockedMs(row)}, ${shownMs(row)}, iif(${row}.state = ${KEPT}, ${LIVE}, ${row}.state), ${describedMs(row)},
+   ${endedMs(row)}`;
 
 /** Orders the contents that an open upload got. The clock of the node where it began may be wrong. */
 const content = (row: string) =>
@@ -200,7 +198,8 @@ export const MERGE = `
   INSERT INTO versions (id, bucket, name, state, changed_ms, expires_ms, size, details, series, number)
   VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)
   ON CONFLICT DO UPDATE SET state = excluded.state, changed_ms = excluded.changed_ms, expires_ms = excluded.expires_ms,
-    size = excluded.size, details = excluded.details, series = excluded.series, number = excluded.number
+    size = excluded.size, details = excluded.details, series = excluded.series, number = excluded.number,
+    removed = iif(${nonce("excluded")} = ${nonce("versions")}, removed, 0)
   WHERE (${progress("excluded")}) > (${progress("versions")})
     OR (excluded.state = ${OPEN} AND versions.state = ${OPEN}
       AND (${content("excluded")}) > (${content("versions")}))`;
@@ -229,6 +228,8 @@ export function recordOf(row: Row): VersionRecord {
     details: row["details"] as string,
     series: row["series_name"] as string,
     number: row["number"] as number,
+    goneMs:
+      row["state"] === GONE && Number.isSafeInteger(row["changed_ms"]) ? (row["changed_ms"] as number) : undefined,
   };
 }
 

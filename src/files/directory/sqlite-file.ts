@@ -23,8 +23,11 @@ export class SqliteFile {
   nowMs = 0;
   /** False if it may be wrong. */
   isCertain = true;
-  /** Numbers the changes of this process. */
-  readonly series: string;
+  /** What the clocks show, ascending, if they disagree. `nowMs` is the last. */
+  disagreeingMs: readonly number[] | undefined;
+  /** See `ownerOf` in `vectors.ts`. Empty without a cluster. */
+  owner = "";
+  private readonly life: string;
   private readonly db: DatabaseSync;
   private readonly statements = new Map<string, StatementSync>();
   private readonly defined = new Set<string>();
@@ -34,14 +37,27 @@ export class SqliteFile {
   /** Without `series`, it is read only. `image`: the content of a database in memory, as `serialize` returned it. */
   constructor(path: string, { series, image }: { series?: string | undefined; image?: Uint8Array | undefined }) {
     this.db = new DatabaseSync(path, { readOnly: series === undefined, timeout: BUSY_TIMEOUT_MS });
-    this.series = series ?? "";
+    this.life = series ?? "";
     if (image) this.db.deserialize(image);
     this.db.exec(`PRAGMA cache_size = -${CACHE_KIB}`);
     this.path = path;
     this.opened = statSync(path, { throwIfNoEntry: false });
   }
 
-  /** For `changed_ms`. `beginRemoval` replaces a time that was uncertain before it counts. */
+  /** Numbers the changes of this process. */
+  get series(): string {
+    return this.owner + this.life;
+  }
+
+  get timesMs(): readonly number[] {
+    return this.disagreeingMs ?? [this.nowMs];
+  }
+
+  get hasExactTime(): boolean {
+    return this.isCertain && this.disagreeingMs === undefined;
+  }
+
+  /** For `changed_ms`. `correctPast` replaces a time that was uncertain before it counts. */
   get changedMs(): number {
     return this.isCertain ? this.nowMs : UNCERTAIN_MS;
   }

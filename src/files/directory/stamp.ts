@@ -2,7 +2,7 @@ import { crc32 } from "node:zlib";
 import type { VersionRecord } from "../../peer/directory-protocol.ts";
 import type { FileDetails, FileFacts, Lock } from "../file-version.ts";
 import { NEVER_SHOWN, type NewVersion } from "./schema.ts";
-import type { Row } from "./sqlite-file.ts";
+import type { Row, SqliteFile } from "./sqlite-file.ts";
 
 /** `,"sum":"` and eight hexadecimal digits and `"}`. */
 const SUM = /,"sum":"([0-9a-f]{8})"\}$/;
@@ -101,9 +101,39 @@ export function publishedIn(row: Row): Published {
   return { id: row["id"] as string, details: JSON.parse(row["details"] as string) };
 }
 
-/** When the name began to show a version. */
+/** The time by which a version is ordered. After a wrong clock, it is ahead of `timesOf`. */
 export function shownMsOf({ id, details }: Published): number {
   return details.shownMs ?? Number.parseInt(id.slice(0, ID_TIME_CHARS), 16);
+}
+
+type Timed = Published & { readonly details: Pick<FileDetails, "timesMs"> };
+
+/** What the clocks showed when the name began to show a version, ascending. */
+export function timesOf(version: Timed): readonly number[] {
+  return version.details.timesMs ?? [shownMsOf(version)];
+}
+
+/** The latest of `timesOf` that does not lie in the future, if there is one. */
+export function sinceMsOf(version: Timed, nowMs: number): number {
+  const times = timesOf(version);
+  return times.findLast((ms) => ms <= nowMs) ?? (times[0] as number);
+}
+
+/** Returns `timesMs` for a row that is published now. */
+export function timesFor({ timesMs }: SqliteFile, shownMs: number): Pick<FileDetails, "timesMs"> {
+  return timesMs.length === 1 && timesMs[0] === shownMs ? {} : { timesMs };
+}
+
+export function endingNow({ timesMs, disagreeingMs }: SqliteFile): Pick<FileDetails, "endedMs" | "endTimesMs"> {
+  return { endedMs: timesMs[0], endTimesMs: disagreeingMs };
+}
+
+/** A restored version whose id has ended gets one that begins with the same characters. */
+const STEM_CHARS = 24;
+
+/** Equal for a version and for what a restore has made of it. */
+export function stemOf(id: string): string {
+  return id.slice(0, STEM_CHARS);
 }
 
 export type Order = NonNullable<FileDetails["order"]>;

@@ -1,9 +1,8 @@
-import * as changes from "./changes.ts";
 import * as decisions from "./decisions.ts";
 import * as ending from "./ending.ts";
+import * as horizons from "./history/horizons.ts";
 import * as past from "./history/past.ts";
 import * as placing from "./history/placing.ts";
-import * as replacing from "./history/replacing.ts";
 import * as space from "./history/space.ts";
 import * as versions from "./history/versions.ts";
 import * as lists from "./lists.ts";
@@ -12,6 +11,7 @@ import * as ownState from "./own-state.ts";
 import { FORMAT, SCHEMA } from "./schema.ts";
 import { SqliteFile } from "./sqlite-file.ts";
 import * as vectors from "./vectors.ts";
+import { WRITES, type WriteName } from "./writes.ts";
 
 /** After a node has fetched all names, the log of SQLite would stay as large as the list. */
 const LOG_KEPT_BYTES = 128 * 2 ** 20;
@@ -20,7 +20,8 @@ const QUERIES = {
   ...pick(lists, "find", "version", "list", "liveIds", "allShown", "uploads", "buckets", "totals", "greatestId"),
   ...pick(lists, "leastUsedMs", "deletedVersion", "endedBlobs", "isHidden", "knownDeletion", "unfinishedBytes"),
   ...pick(vectors, "seen", "purged", "has", "expanded", "areCovered", "countChanges"),
-  ...pick(ending, "ended", "expired", "deletedBlobs", "deletedByKey", "isDeleted", "hasEnded", "removedUntilMs"),
+  ...pick(ending, "ended", "expired", "deletedBlobs", "deletedByKey", "isDeleted", "hasEnded"),
+  ...pick(horizons, "horizonMs", "purgedMs", "knownSinceMs", "bornMs"),
   ...pick(merging, "answer", "changes", "page", "matchesChecksum", "isDamaged"),
   ...pick(ownState, "isComplete", "tokens", "recall"),
   ...pick(decisions, "hasOpenProposal", "proposerOf"),
@@ -30,26 +31,11 @@ const QUERIES = {
   ...pick(space, "endedTotals"),
 };
 
-/** Each must be called within `transaction`. */
-const WRITES = {
-  ...pick(changes, "begin", "note", "finish", "publish", "restore", "use", "setFacts"),
-  ...pick(changes, "hide", "remove", "end", "endParts", "abandon", "shrink"),
-  ...pick(ending, "endAll", "endHidden", "beginRemoval", "endRemoval", "purge"),
-  ...pick(vectors, "retire"),
-  ...pick(merging, "stage", "discard", "apply", "restoreDamaged"),
-  ...pick(ownState, "markComplete", "markIncomplete", "renewToken", "remember", "noteSettled"),
-  ...pick(decisions, "propose", "proposeAgain", "choose"),
-  ...pick(placing, "place"),
-  ...pick(replacing, "replaceParts"),
-};
-
 function pick<Module, Name extends keyof Module>(module: Module, ...names: Name[]): Pick<Module, Name> {
   return Object.fromEntries(names.map((name) => [name, module[name]])) as Pick<Module, Name>;
 }
 
-export type WriteName = keyof typeof WRITES;
-
-type Functions = typeof QUERIES & typeof WRITES;
+type Functions = typeof QUERIES & { [Name in WriteName]: (typeof WRITES)[Name]["run"] };
 
 type Bound<F> = F extends (db: SqliteFile, ...rest: infer Rest) => infer Result ? (...rest: Rest) => Result : never;
 
@@ -65,7 +51,8 @@ export type DirectoryTable = SqliteFile & { [Name in Exclude<keyof Functions, "r
 export function openTable(path: string, series?: string, image?: Uint8Array): DirectoryTable {
   const db = new SqliteFile(path, { series, image });
   if (series !== undefined) prepare(db);
-  const bound = Object.entries({ ...QUERIES, ...WRITES }).map(([name, work]) => [
+  const writes = Object.entries(WRITES).map(([name, { run }]) => [name, run] as const);
+  const bound = [...Object.entries(QUERIES), ...writes].map(([name, work]) => [
     name,
     (work as (db: SqliteFile) => unknown).bind(null, db),
   ]);

@@ -4,6 +4,7 @@
  * Each start of a node adds a series. So that vectors stay short, series that all members have are *retired*: they
  * leave the vector, and a *mark* stands for them. A mark is an entry like any other, so it can be retired, too.
  */
+import { hash } from "node:crypto";
 import { below, type ChangesEnd, covers, type Vector, type VersionRecord } from "../../peer/directory-protocol.ts";
 import { HIDDEN } from "../file-version.ts";
 import { after } from "./lists.ts";
@@ -13,6 +14,11 @@ import type { SqliteFile } from "./sqlite-file.ts";
 
 /** The name of a mark begins with this text. */
 export const MARK = "retired-";
+
+/** Returns the text with which the series of a node begin, so that it recognises them in an older copy of its folder. */
+export function ownerOf(uuid: string): string {
+  return `${hash("sha1", uuid).slice(0, 8)}.`;
+}
 
 /** The file gets these with its first mark. A series that goes on after it was retired is in the vector again. */
 const RETIRED = `ALTER TABLE series ADD COLUMN retired INTEGER NOT NULL DEFAULT 0;

@@ -4,8 +4,9 @@ import type { Key } from "../../core/key.ts";
 import type { VersionChange } from "../../peer/directory-protocol.ts";
 import type { Agreement } from "../agreement/agreement.ts";
 import type { Buckets } from "../buckets.ts";
+import { DIFFERENCE_MAX_MS } from "../directory/cluster-clock.ts";
 import type { Directory } from "../directory/directory.ts";
-import type { ChangedFile } from "../directory/history/past.ts";
+import type { ChangedFile, EarlierFile } from "../directory/history/past.ts";
 import type { ListedVersion, VersionsOptions } from "../directory/history/versions.ts";
 import type { Listing } from "../directory/lists.ts";
 import { PURGED_FILES } from "../directory/schema.ts";
@@ -17,13 +18,10 @@ import { RestoredVersions } from "./restored-versions.ts";
 
 const PAGE_COUNT = 200;
 
-/** In a burst of changes of one name, their times run ahead of the clock. */
-const AHEAD_MAX_MS = 1_000;
-
 export interface HistoryOptions {
   readonly directory: Directory;
   readonly buckets: Buckets;
-  readonly agreement: Pick<Agreement, "read" | "write" | "decide">;
+  readonly agreement: Pick<Agreement, "read" | "write" | "decide" | "compareClocks" | "othersKeepMs">;
   /** CASK_FILES_KEEP. */
   readonly keepMs: number;
   /** Called when bytes must be removed now. */
@@ -62,15 +60,28 @@ export class History {
     const { directory } = this.options;
     const found = await this.read({ bucket, name }, () => directory.table.version(id));
     const isFile = found?.bucket === bucket && found.name === name && found.state !== "open" && found.sizeBytes >= 0;
-    if (isFile && !found.details.parts.some(({ key }) => directory.isDeleted(key))) return found;
+    const horizonMs = directory.table.horizonMs(bucket, directory.clock.wallMs());
+    const isKept = isFile && (found.state === "live" || found.changedMs > horizonMs);
+    if (isKept && !found.details.parts.some(({ key }) => directory.isDeleted(key))) return found;
     throw new CaskError("NOT_FOUND", "the file has no such version, or its bytes are not kept any more");
   }
 
-  /** Returns what a name showed at a time. Rejects with NOT_FOUND. */
+  /** Returns what a name showed at a time. Rejects with NOT_FOUND, or with DONT_KNOW if a clock was wrong then. */
   async findAt(bucket: string, name: string, atMs: number): Promise<FileVersion> {
     const step = () =>
-      this.options.directory.table.listAt(bucket, { ...this.at(atMs), prefix: name, limit: 1, withParts: true });
+      this.options.directory.table.listAt(bucket, {
+        ...this.at(bucket, atMs),
+        prefix: name,
+        limit: 1,
+        withParts: true,
+      });
     const [found] = (await this.read({ bucket, name }, step)).files;
+    if (found?.name === name && found.isUncertain) {
+      throw new CaskError(
+        "DONT_KNOW",
+        "a clock was wrong when the file changed, so its version of that time is unknown: choose one by its id",
+      );
+    }
     if (found?.name === name) return found;
     const why = atMs < this.keptSinceMs(bucket) ? ", or its bytes are not kept any more" : "";
     throw new CaskError("NOT_FOUND", `${bucket} had no file with this name at that time${why}`);
@@ -98,43 +109,55 @@ export class History {
     return this.page(bucket, query, (rest) => this.options.directory.table.listReplaced(bucket, rest));
   }
 
-  listAt(bucket: string, query: ListQuery, atMs: number): Promise<Listing> {
+  listAt(bucket: string, query: ListQuery, atMs: number): Promise<Listing<EarlierFile>> {
     return this.page(bucket, query, (rest) =>
-      this.options.directory.table.listAt(bucket, { ...rest, ...this.at(atMs) }),
+      this.options.directory.table.listAt(bucket, { ...rest, ...this.at(bucket, atMs) }),
     );
   }
 
-  /** Lists the names that show something else than at a time. */
-  listChanges(bucket: string, query: ListQuery, atMs: number): Promise<Listing<ChangedFile>> {
+  /** Lists the names that show something else than at a time. Rejects with DONT_KNOW while clocks disagree. */
+  async listChanges(bucket: string, query: ListQuery, atMs: number): Promise<Listing<ChangedFile>> {
+    const { directory, agreement } = this.options;
     const isExpired = (file: FileVersion) => this.expiry.isOver(file);
-    const since = () => ({ ...this.at(atMs), isExpired, isKept: atMs >= this.keptSinceMs(bucket) });
-    return this.page(bucket, query, (rest) =>
-      this.options.directory.table.listChanges(bucket, { ...rest, ...since() }),
-    );
+    await agreement.compareClocks();
+    return this.page(bucket, query, (rest) => {
+      directory.clock.assertAgreed();
+      return directory.table.listChanges(bucket, { ...rest, ...this.at(bucket, atMs), isExpired });
+    });
   }
 
   /** How long the bytes of replaced and deleted files are kept. */
   keepMs(bucket: string): number {
-    const seconds = this.options.buckets.history(bucket).keep?.seconds ?? null;
-    return seconds === null ? this.options.keepMs : 1_000 * seconds;
+    const { buckets, keepMs, agreement } = this.options;
+    const seconds = buckets.history(bucket).keep?.seconds ?? null;
+    return seconds === null ? Math.max(keepMs, agreement.othersKeepMs) : 1_000 * seconds;
   }
 
-  /** What was replaced or deleted before this time may be gone. */
+  /** What was replaced or deleted before this time may be gone. It is never in the future. */
   keptSinceMs(bucket: string): number {
     const { directory, buckets } = this.options;
-    const purgedMs = directory.table.find(SYSTEM_BUCKET, PURGED_FILES)?.changedMs ?? 0;
-    return Math.max(
-      directory.clock.wallMs() - this.keepMs(bucket),
-      purgedMs,
-      directory.table.removedUntilMs(bucket),
-      buckets.history(bucket).keep?.sinceMs ?? 0,
-    );
+    const nowMs = directory.clock.wallMs();
+    const { sinceMs = 0 } = buckets.history(bucket).keep ?? {};
+    const knownMs = Math.max(directory.table.knownSinceMs(bucket, nowMs), sinceMs > nowMs ? 0 : sinceMs);
+    return Math.min(nowMs, Math.max(nowMs - this.keepMs(bucket), knownMs));
+  }
+
+  /** True if the clocks are behind, or were ahead when the cluster began. */
+  get beginsInFuture(): boolean {
+    const { table, clock } = this.options.directory;
+    const nowMs = clock.newMs();
+    return nowMs !== null && table.isComplete() && table.bornMs(nowMs) > nowMs + DIFFERENCE_MAX_MS;
   }
 
   /** Lets all nodes remove the bytes of the files that are deleted now. Resolves with how many know it. */
   purgeDeleted(): Promise<number> {
     const { directory, agreement, onRemoval } = this.options;
-    const store = () => directory.add(SYSTEM_BUCKET, PURGED_FILES).then(onRemoval);
+    const store = async () => {
+      directory.clock.exactMs();
+      await directory.write("correctPast", "operator");
+      await directory.add(SYSTEM_BUCKET, PURGED_FILES);
+      onRemoval();
+    };
     return agreement.write({ needs: "order", store });
   }
 
@@ -181,9 +204,9 @@ export class History {
     });
   }
 
-  /** The future is like the present. */
-  private at(atMs: number) {
-    return { atMs: Math.min(atMs, this.options.directory.clock.wallMs() + AHEAD_MAX_MS) };
+  private at(bucket: string, atMs: number) {
+    const isKept = atMs >= this.keptSinceMs(bucket);
+    return { atMs, nowMs: this.options.directory.clock.wallMs(), isKept };
   }
 
   private page<File>(bucket: string, query: ListQuery, step: (rest: ListQuery) => Listing<File>) {

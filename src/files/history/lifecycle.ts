@@ -5,7 +5,7 @@ import type { Buckets } from "../buckets.ts";
 import type { Directory } from "../directory/directory.ts";
 import { refusalByLock } from "../directory/history/locks.ts";
 import type { ListedVersion } from "../directory/history/versions.ts";
-import { shownMsOf } from "../directory/stamp.ts";
+import { sinceMsOf } from "../directory/stamp.ts";
 import { isMarker } from "../file-version.ts";
 import type { History } from "./history.ts";
 import { DAY_MS, type Due, endOfMarker, endOfOld, endOfUpload, expiryByRules, type LifecycleRule } from "./rules.ts";
@@ -20,7 +20,7 @@ export interface LifecycleOptions {
   readonly directory: Directory;
   readonly buckets: Buckets;
   readonly history: Pick<History, "known" | "change">;
-  readonly agreement: Pick<Agreement, "write" | "hear" | "isComplete">;
+  readonly agreement: Pick<Agreement, "write" | "hear" | "isComplete" | "canSettle">;
   /** Whether this node ends files for all. */
   readonly isFirst: () => boolean;
 }
@@ -50,7 +50,7 @@ export class LifecycleWorker {
     if (ruled.length === 0 || !agreement.isComplete || !isFirst()) return "idle";
     // A majority must say that the rules are still in force.
     const nowMs = (await agreement.hear("majority")).length === 0 ? directory.clock.certainMs() : null;
-    if (nowMs === null) return "idle";
+    if (nowMs === null || !(await agreement.canSettle())) return "idle";
     this.passes = new Map(ruled.map((bucket) => [bucket, this.passOf(bucket, nowMs)]));
     // A page that fails is seen again in the next pass, and holds up no other.
     const errors: unknown[] = [];
@@ -79,7 +79,7 @@ export class LifecycleWorker {
     if (done) pass.pages = null;
     const rules = this.rulesOf(bucket);
     const isDue = (due: Due | null) => due !== null && due.atMs <= nowMs;
-    const { expired, old, markers } = sorted(page, pass, { rules, isDue });
+    const { expired, old, markers } = sorted(page, pass, { rules, isDue, nowMs });
     if (done) expired.push(...(await this.uploadsOf(bucket, (upload) => isDue(endOfUpload(rules, upload)))));
     if (expired.length > 0) {
       await directory.write("endAll", expired);
@@ -104,19 +104,22 @@ export class LifecycleWorker {
   }
 }
 
+interface Judging {
+  readonly rules: readonly LifecycleRule[];
+  readonly isDue: (due: Due | null) => boolean;
+  readonly nowMs: number;
+}
+
 /** Sorts out what the rules end. The decision checks again whether a marker is alone. */
-function sorted(
-  page: readonly ListedVersion[],
-  pass: Pass,
-  { rules, isDue }: { readonly rules: readonly LifecycleRule[]; readonly isDue: (due: Due | null) => boolean },
-) {
+function sorted(page: readonly ListedVersion[], pass: Pass, { rules, isDue, nowMs }: Judging) {
   const found = { expired: [] as string[], old: [] as ListedVersion[], markers: [] as ListedVersion[] };
   for (const [i, version] of page.entries()) {
     const { previous } = pass;
     const isOld = !version.isLatest && previous?.name === version.name;
     pass.oldCount = isOld ? pass.oldCount + 1 : 0;
     pass.previous = version;
-    if (isOld && isDue(endOfOld(rules, version, shownMsOf(previous), pass.oldCount - 1))) found.old.push(version);
+    if (isOld && isDue(endOfOld(rules, version, sinceMsOf(previous, nowMs), pass.oldCount - 1)))
+      found.old.push(version);
     if (!version.isLatest) continue;
     if (!isMarker(version) && isDue(expiryByRules(rules, version))) found.expired.push(version.id);
     const mayBeAlone = isMarker(version) && page[i + 1]?.name !== version.name;

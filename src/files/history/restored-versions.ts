@@ -6,16 +6,9 @@ import { PROPOSAL_ID } from "../directory/decisions.ts";
 import type { Directory } from "../directory/directory.ts";
 import type { Placement } from "../directory/history/placing.ts";
 import type { NewVersion } from "../directory/schema.ts";
+import { stemOf } from "../directory/stamp.ts";
 import type { FileVersion } from "../file-version.ts";
 import { checkBucket, checkName } from "../names.ts";
-
-/** A restored version whose id has ended gets one that begins with the same characters. */
-const STEM_CHARS = 24;
-
-/** Equal for a version and for what a restore has made of it. */
-export function stemOf(id: string): string {
-  return id.slice(0, STEM_CHARS);
-}
 
 export interface RestoredVersionsOptions {
   readonly directory: Directory;

@@ -58,7 +58,7 @@ export function endOfOld(rules: readonly LifecycleRule[], version: Subject, sinc
 /** When a delete marker ends that is the only version of its name. As in S3, a rule with days ends it too. */
 export function endOfMarker(rules: readonly LifecycleRule[], marker: Subject): Due | null {
   return earliest(rules, marker, ({ endsMarkers, days }) =>
-    endsMarkers ? 0 : daysAfter(marker.details.shownMs ?? 0, days),
+    endsMarkers ? 0 : daysAfter(marker.details.timesMs?.at(-1) ?? marker.details.shownMs ?? 0, days),
   );
 }
 

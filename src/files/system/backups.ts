@@ -102,5 +102,5 @@ export class Backups {
 }
 
 function writtenMs({ details }: FileVersion): number {
-  return details.shownMs ?? 0;
+  return details.timesMs?.at(-1) ?? details.shownMs ?? 0;
 }

@@ -1,9 +1,9 @@
 import { CaskError } from "../../core/errors.ts";
 import { ANY_PREFIX } from "../../core/grants.ts";
-import type { ChangedFile } from "../../files/directory/history/past.ts";
+import type { ChangedFile, EarlierFile } from "../../files/directory/history/past.ts";
 import type { ListedVersion } from "../../files/directory/history/versions.ts";
 import type { Listing } from "../../files/directory/lists.ts";
-import { shownMsOf } from "../../files/directory/stamp.ts";
+import { timesOf } from "../../files/directory/stamp.ts";
 import type { FileVersion } from "../../files/file-version.ts";
 import { isMarker } from "../../files/file-version.ts";
 import type { StoredFile } from "../../files/files.ts";
@@ -83,18 +83,19 @@ export async function listHistory(
 }
 
 export function shownVersion(
-  version: FileVersion & Partial<Pick<ListedVersion, "isLatest"> & Pick<ChangedFile, "change" | "etag">>,
+  version: FileVersion & Partial<Pick<ListedVersion, "isLatest"> & Pick<ChangedFile, "change" | "etag"> & EarlierFile>,
 ) {
   const { name, id, state, sizeBytes, details, isLatest, change, etag } = version;
   const { sha1, modifiedMs, retention, legalHold } = details;
   return {
     name,
     version_id: id,
-    since: isoOf(shownMsOf(version)),
+    since: isoOf(timesOf(version)[0] as number),
     ...(isMarker(version) ? { deleted: true } : { size: sizeBytes, sha1, modified: isoOf(modifiedMs) }),
     ...(isLatest !== undefined && { state: state === "gone" ? "ended" : isLatest ? "current" : "old" }),
     ...(retention && { retention: { mode: retention.mode, until: isoOf(retention.untilMs) } }),
     ...(legalHold && { legal_hold: true }),
+    uncertain: version.isUncertain,
     change,
     current_etag: etag,
   };

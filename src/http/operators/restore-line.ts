@@ -109,6 +109,7 @@ const isTime: Check = (value) => isNumber(value) && (value as number) <= EXPIRY_
 const VERSION: Record<keyof RestoredVersion, Check> = {
   id: isId,
   shownMs: isTime,
+  timesMs: optional((value) => Array.isArray(value) && value.length > 0 && value.length <= 100 && value.every(isTime)),
   order: optional(isOrder),
   isVersioned: optional(isBoolean),
 };

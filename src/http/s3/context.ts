@@ -61,7 +61,7 @@ export function sendXml(
 }
 
 export function shownDate({ details }: Pick<FileVersion, "details">): string {
-  return isoDate(details.modifiedMs ?? details.shownMs); // a delete marker has only the second
+  return isoDate(details.modifiedMs ?? details.timesMs?.[0] ?? details.shownMs); // a delete marker has only the second
 }
 
 export function sendEmpty({ response }: S3Exchange, status: number): void {

@@ -142,7 +142,8 @@ test("a deletion at an uncertain time counts from the next removal", () => {
   put("a");
   table.isCertain = false;
   table.end("a");
-  table.nowMs = 500;
+  Object.assign(table, { nowMs: 500, isCertain: true });
+  table.correctPast("regular");
   expect([499, 500].map((ms) => table.beginRemoval(ms, 9).length)).toEqual([0, 1]);
 });
 

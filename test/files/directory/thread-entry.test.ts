@@ -30,7 +30,7 @@ test.each([
   ["STORAGE_FAILED", { errcode: 10, message: "why" }],
   ["CORRUPT", new CaskError("CORRUPT", "why")],
 ])("the thread reports %s", (code, error) => {
-  jest.spyOn(SqliteFile.prototype, "run").mockImplementation(() => {
+  jest.spyOn(SqliteFile.prototype, "get").mockImplementation(() => {
     throw error;
   });
   expect(write()).toEqual([{ error: { code, message: "why" } }]);

@@ -52,7 +52,7 @@ async function start(settings = {}, nodes = 1) {
     await run(() => node.removal.step(new AbortController().signal));
     return table.listVersions(bucket, { limit: 1_000 }).files.map(({ name, details }) => details.etag ?? `no ${name}`);
   };
-  return { options: { directory, agreement, buckets: files.buckets }, files, table, directory, run, put, after };
+  return { host, options: { directory, agreement, buckets: files.buckets }, files, table, directory, run, put, after };
 }
 
 const rules = (...given: Partial<LifecycleRule>[]) => ({
@@ -105,6 +105,74 @@ test("a rule ends unfinished uploads", async () => {
   }
   await after(0);
   expect(table.uploads(bucket).map(({ name }) => name)).toEqual(["b"]);
+});
+
+test("an unfinished upload lasts as long as its rule says, and otherwise a day", async () => {
+  const { run, after, directory, table } = await start(rules({ prefix: "slow/", uploadDays: 7 }));
+  for (const name of ["slow/a", "b"]) {
+    const details = JSON.stringify({ parts: [], sha1: "", modifiedMs: directory.clock.wallMs() });
+    await run(() =>
+      directory.write("begin", { id: directory.newId(), bucket, name, expiresMs: null, sizeBytes: -2, details }),
+    );
+  }
+  const left = () => table.uploads(bucket).map(({ name }) => name);
+  expect([await after(6.9).then(left), await after(1.2).then(left)]).toEqual([["slow/a"], []]);
+});
+
+describe("on a single node whose clock was a year ahead", () => {
+  const WEEK = { keep: { seconds: 7 * 86_400, sinceMs: 0 } };
+
+  test("a rollback leaves alone what was stored then, and knows what was stored afterwards", async () => {
+    const { host, files, put, run, after: skipDays, directory } = await start(WEEK);
+    host.wallErrorMs += 365 * DAY_MS;
+    for (const name of ["once", "twice"]) await put(name, "ahead");
+    const changesSince = async (ms: number) =>
+      (await run(() => files.history.listChanges(bucket, { limit: 9 }, ms))).files.map((f) => `${f.name} ${f.change}`);
+    host.wallErrorMs -= 365 * DAY_MS;
+    await put("twice", "right");
+    const atMs = directory.clock.wallMs();
+    await put("added", "later");
+    expect(await changesSince(atMs)).toEqual(["added added", "once unknown"]);
+    await expect(run(() => files.history.findAt(bucket, "once", atMs))).rejects.toMatchObject({ code: "DONT_KNOW" });
+    await skipDays(0);
+    const correctedMs = directory.clock.wallMs();
+    await skipDays(1);
+    expect(await changesSince(correctedMs)).toEqual([]);
+  });
+
+  test("a purge of that time removes nothing that is deleted afterwards, also when its time comes", async () => {
+    const { host, files, put, run, after: skipDays, directory, table } = await start(WEEK);
+    const isKept = async (name: string) => {
+      const { details } = await put(name, "precious");
+      await run(() => files.remove(bucket, name));
+      return () => !table.isDeleted(details.parts[0]!.key);
+    };
+    const beforeMs = directory.clock.wallMs();
+    host.wallErrorMs += 365 * DAY_MS;
+    const purged = await isKept("purged");
+    await run(() => files.history.purgeDeleted());
+    await skipDays(0);
+    await skipDays(-365);
+    const soon = await isKept("soon");
+    await skipDays(1);
+    expect(files.history.keptSinceMs(bucket)).toBeGreaterThan(beforeMs);
+    expect(files.history.keptSinceMs(bucket)).toBeLessThan(beforeMs + 60_000);
+    expect([purged(), soon()]).toEqual([false, true]);
+    await skipDays(363);
+    const late = await isKept("late");
+    await skipDays(2);
+    expect(late()).toBe(true);
+  });
+
+  test("a clock that falls behind the birth makes no deleted file older", async () => {
+    const { files, put, run, after: skipDays, table } = await start(WEEK);
+    const { details } = await put("a", "precious");
+    await run(() => files.remove(bucket, "a"));
+    await skipDays(-365);
+    expect(files.status().begins_in_future).toBe(true);
+    await skipDays(366);
+    expect([files.status().begins_in_future, table.isDeleted(details.parts[0]!.key)]).toEqual([false, false]);
+  });
 });
 
 test("with versioning, a file whose time is over stays behind a marker", async () => {

@@ -26,6 +26,9 @@ export function agreementOf(steps: Steps) {
     hear: async (whom: string) => (whom === "quorum" ? catchUp() : whom === "keys" ? [] : steps.take(whom, [], [])),
     hasHeardKeysWithin: () => true,
     finishDecisions: async () => undefined,
+    canSettle: jest.fn(async () => true),
+    compareClocks: async () => undefined,
+    othersKeepMs: 0,
     stable: () => ({ a: 1 }),
     nodesWith: (_changes: Record<string, number>): object[] => [],
     async read(query: () => unknown) {

@@ -1,10 +1,10 @@
 /** Decisions about a version that exists: they destroy it, or change its lock. */
 import type { VersionChange } from "../../../peer/directory-protocol.ts";
 import type { FileDetails } from "../../file-version.ts";
-import { update } from "../rows.ts";
-import { GONE, KEPT, LIVE, LIVE_OR_KEPT, type NewVersion, recordOf } from "../schema.ts";
+import { detailsOf, end, liveRowOf, update } from "../rows.ts";
+import { KEPT, LIVE, type NewVersion, recordOf } from "../schema.ts";
 import type { Row, SqliteFile } from "../sqlite-file.ts";
-import { isIntact, joined, restamped, withTimes } from "../stamp.ts";
+import { endingNow, isIntact, joined, restamped, withTimes } from "../stamp.ts";
 import { arrange, greatestKept } from "./arranging.ts";
 import { refusalByLock } from "./locks.ts";
 
@@ -15,17 +15,17 @@ export function amended(
   change: VersionChange,
   certainMs: number,
 ): NewVersion | "repeated" | { readonly refusal: string } {
-  const row = db.get(`SELECT * FROM versions WHERE id = ? AND ${LIVE_OR_KEPT}`, id);
+  const row = liveRowOf(db, id);
   if (!row) return change.kind === "destroy" ? "repeated" : { refusal: "the version was deleted" };
   if (!isIntact(row)) return { refusal: "the entry of the version is damaged, so its lock is unknown" };
-  const former: FileDetails = JSON.parse(row["details"] as string);
+  const former: FileDetails = JSON.parse(row.details);
   const refusal = refusalByLock(former, change, certainMs) ?? refusalByPlace(db, row, change);
   if (refusal !== null) return { refusal };
   const lock =
     change.kind === "retention"
       ? { retention: change.retention ?? undefined }
       : { legalHold: change.kind === "hold" && change.isOn };
-  const details = restamped(row, change.kind === "destroy" ? { endedMs: db.nowMs } : withTimes(lock, former, db.nowMs));
+  const details = restamped(row, change.kind === "destroy" ? endingNow(db) : withTimes(lock, former, db.nowMs));
   const { bucket, name, expiresMs, sizeBytes } = recordOf(row);
   return { id, bucket, name, expiresMs, sizeBytes, details };
 }
@@ -41,12 +41,13 @@ function refusalByPlace(db: SqliteFile, row: Row, change: VersionChange): string
   return isOld ? null : "the version is the current one";
 }
 
-/** Stores a result of `amended`. Tags that were set meanwhile stay. */
+/** Stores a result of `amended`. Tags that were set meanwhile stay, and so does a second completion, also to end. */
 export function amend(db: SqliteFile, { id, bucket, name, details }: NewVersion): void {
-  const own = db.get(`SELECT * FROM versions WHERE id = ? AND ${LIVE_OR_KEPT}`, id);
+  const own = liveRowOf(db, id);
   if (!own) return;
-  const isGone = (JSON.parse(details) as FileDetails).endedMs !== undefined;
-  if (isGone) update(db, id, { state: GONE, details });
-  else update(db, id, { state: own["state"] as number, details: isIntact(own) ? joined(own, details) : details });
+  if (!isIntact(own)) update(db, id, { details });
+  const { endedMs, endTimesMs } = detailsOf(details);
+  if (endedMs !== undefined) end(db, id, "destroyed", { time: { endedMs, endTimesMs } });
+  else if (isIntact(own)) update(db, id, { details: joined(own, details) });
   arrange(db, bucket, name);
 }

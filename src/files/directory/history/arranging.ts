@@ -2,19 +2,8 @@
 import type { FileVersion } from "../../file-version.ts";
 import { HIDDEN } from "../../file-version.ts";
 import { top } from "../lists.ts";
-import { update } from "../rows.ts";
-import {
-  FORMAT,
-  GONE,
-  IS_NULL_VERSION,
-  isProtected,
-  KEPT,
-  LIVE,
-  NAMED,
-  RANK,
-  versionOf,
-  WITH_HISTORY,
-} from "../schema.ts";
+import { detailsOf, end, isProtected } from "../rows.ts";
+import { FORMAT, IS_NULL_VERSION, KEPT, LIVE, NAMED, RANK, versionOf, WITH_HISTORY } from "../schema.ts";
 import type { Row, SqliteFile } from "../sqlite-file.ts";
 import { isIntact } from "../stamp.ts";
 
@@ -37,7 +26,8 @@ export function topOf(db: SqliteFile, bucket: string, name: string): FileVersion
 
 /** Whether a row was written or locked in a bucket with versioning. */
 export function isOfHistory(details: string): boolean {
-  return isProtected(details) || details.includes('"isVersioned":false');
+  const parsed = detailsOf(details);
+  return isProtected(parsed) || parsed.isVersioned === false;
 }
 
 /**
@@ -50,17 +40,16 @@ export function arrange(db: SqliteFile, bucket: string, name: string): void {
   const live = db.all(`${RANKED} WHERE ${NAMED}`, bucket, name).filter(isIntact);
   const keptNull = db.all(`${RANKED} INDEXED BY kept_null WHERE ${KEPT_NAMED} AND ${IS_NULL_VERSION}`, bucket, name);
   const superseded = [...live, ...keptNull.filter(isIntact)]
-    .filter((row) => !(row["details"] as string).includes('"isVersioned":true'))
+    .filter((row) => !detailsOf(row["details"] as string).isVersioned)
     .sort(byRank)
     .slice(0, -1)
-    .filter((row) => !isProtected(row["details"] as string));
-  for (const { id } of superseded) update(db, id as string, { state: GONE });
+    .filter(({ id }) => end(db, id as string, "replaced"));
   const rows = [...live.filter((row) => !superseded.includes(row)), greatestKept(db, bucket, name) ?? []].flat();
   const latest = rows.sort(byRank).at(-1);
   for (const row of rows) {
     // A deletion from before versioning is no version.
     if (row !== latest && row["size"] === HIDDEN && !isOfHistory(row["details"] as string)) {
-      update(db, row["id"] as string, { state: GONE });
+      end(db, row["id"] as string, "replaced");
       continue;
     }
     const state = row === latest && (row["size"] as number) >= 0 ? LIVE : KEPT;

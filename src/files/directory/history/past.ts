@@ -1,39 +1,53 @@
 /** Finds out which file a name had at an earlier time. */
-import { etagOf, type FileVersion, HIDDEN, isMarker } from "../../file-version.ts";
+import { etagOf, type FileVersion, isMarker } from "../../file-version.ts";
 import { lastShownMs } from "../changes.ts";
+import { DIFFERENCE_MAX_MS } from "../cluster-clock.ts";
 import { find, type Listing, type ListOptions } from "../lists.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
-import { idAt, shownMsOf } from "../stamp.ts";
+import { shownMsOf, stemOf, timesOf } from "../stamp.ts";
+import { horizonMs } from "./horizons.ts";
 import { ENDED, listNames, type Named, OLD, type Parse, rowsOf, SHOWN } from "./walk.ts";
 
 const ALL = [SHOWN, OLD, ENDED];
 
 export interface AtOptions extends ListOptions {
   readonly atMs: number;
+  /** The present. Default: after all changes. */
+  readonly nowMs?: number;
+  /** No row of that time was forgotten. */
+  readonly isKept?: boolean;
+}
+
+export interface EarlierFile extends FileVersion {
+  /** A clock was wrong, so the name may have shown another file, or none. */
+  readonly isUncertain?: true;
 }
 
 /** Lists what names showed at a time, as far as the bytes are still kept. */
-export function listAt(db: SqliteFile, bucket: string, options: AtOptions): Listing {
+export function listAt(db: SqliteFile, bucket: string, options: AtOptions): Listing<EarlierFile> {
+  const past = new Past(db, bucket, options);
   return listNames(db, bucket, ALL, options, (name, parse) => {
-    const then = shownAt(db, { bucket, name }, options.atMs, parse);
+    const then = past.fileOf(name, parse);
     return then ? [then] : [];
   });
 }
 
-/** The file of that time, or the current one if there was none. `unknown`: there may have been one. */
+/** The file of that time, or the current one if there was none. `unknown`: nobody can tell what the name showed. */
 export interface ChangedFile extends FileVersion {
   readonly change: "deleted" | "replaced" | "added" | "unknown";
   /** Of the current file. */
   readonly etag: string | null;
 }
 
-/** Lists the names that show something else than at a time. `isKept`: no row of that time was forgotten. */
-export function listChanges(db: SqliteFile, bucket: string, options: AtOptions & { readonly isKept: boolean }) {
-  const origin = ({ id, details }: FileVersion) => details.copyOf ?? id;
+/** Lists the names that show something else than at a time, or may do so. */
+export function listChanges(db: SqliteFile, bucket: string, options: AtOptions) {
+  const origin = ({ id, details }: FileVersion) => stemOf(details.copyOf ?? id);
+  const past = new Past(db, bucket, options);
   return listNames(db, bucket, ALL, options, (name, parse): ChangedFile[] => {
-    const [then, found] = [shownAt(db, { bucket, name }, options.atMs, parse), find(db, bucket, name)];
+    const [then, found] = [past.fileOf(name, parse), find(db, bucket, name)];
     const now = found && !options.isExpired?.(found) ? found : null;
     const etag = now && etagOf(now);
+    if (then?.isUncertain) return [{ ...then, etag, change: "unknown" }];
     if (then)
       return now && origin(now) === origin(then) ? [] : [{ ...then, etag, change: now ? "replaced" : "deleted" }];
     const change = options.isKept ? "added" : "unknown";
@@ -41,18 +55,70 @@ export function listChanges(db: SqliteFile, bucket: string, options: AtOptions &
   });
 }
 
-function shownAt(db: SqliteFile, named: Named, atMs: number, parse: Parse): FileVersion | null {
-  // No row is published before the time in its rank, so the index skips later ones.
-  function* until(sets: readonly string[]) {
-    for (const row of rowsOf(db, sets, named, idAt(atMs + 1))) {
-      const version = parse(row);
-      if (shownMsOf(version) <= atMs) yield version;
-    }
+/** One bucket at one time. */
+class Past {
+  private readonly db: SqliteFile;
+  private readonly bucket: string;
+  private readonly atMs: number;
+  private readonly nowMs: number;
+  private readonly isKept: boolean;
+  private readonly removedUntilMs: number;
+
+  constructor(db: SqliteFile, bucket: string, { atMs, nowMs = Number.MAX_SAFE_INTEGER, isKept = false }: AtOptions) {
+    this.db = db;
+    this.bucket = bucket;
+    this.atMs = Math.min(atMs, nowMs);
+    this.nowMs = nowMs;
+    this.isKept = isKept;
+    this.removedUntilMs = horizonMs(db, bucket, nowMs);
   }
-  const [lasting = null] = until([SHOWN, OLD]);
-  const shown = endedAbove(lasting, until([ENDED]), (version) => endOf(db, version) <= atMs) ?? lasting;
-  return shown && !isMarker(shown) && (shown.expiresMs ?? Number.POSITIVE_INFINITY) > atMs ? shown : null;
+
+  /** If changes may have come before or after that time, the result is one of the files that the name may have shown. */
+  fileOf(name: string, parse: Parse): EarlierFile | null {
+    const named = { bucket: this.bucket, name };
+    let isUncertain = false;
+    const file = this.shown(named, parse, (times, version, event) => {
+      const answer = this.hasHappened(times, version);
+      isUncertain ||= answer === undefined;
+      return answer ?? (event === "begin" && !isMarker(version));
+    });
+    return file && isUncertain ? { ...file, isUncertain } : file;
+  }
+
+  /** Undefined if the clocks don't tell. `times`: what they showed when it happened. */
+  private hasHappened(times: readonly number[], { changedMs }: FileVersion): boolean | undefined {
+    const { atMs, nowMs } = this;
+    // This node knew of the change by then, so a clock that showed a later time was wrong.
+    const knownMs = Math.min(changedMs, nowMs);
+    const possible = times.filter((ms) => ms <= nowMs + DIFFERENCE_MAX_MS);
+    if (atMs >= nowMs || atMs >= (possible.at(-1) ?? knownMs)) return true;
+    const earliestMs = times[0] as number;
+    return atMs < earliestMs && earliestMs <= knownMs + DIFFERENCE_MAX_MS ? false : undefined;
+  }
+
+  private shown(named: Named, parse: Parse, isOver: HasHappened): FileVersion | null {
+    const { db, atMs, isKept, removedUntilMs } = this;
+    function* begun(sets: readonly string[]) {
+      for (const row of rowsOf(db, sets, named)) {
+        const version = parse(row);
+        // This node is about to remove its bytes. Others have done so.
+        if (version.state === "gone" && !isMarker(version) && version.changedMs <= removedUntilMs) continue;
+        // While the row is kept that a restored version had before, that row says when the name showed it.
+        const times = (isKept && version.details.restoredMs) || timesOf(version);
+        if (isOver(times, version, "begin")) yield version;
+      }
+    }
+    const wasOver = (version: FileVersion) => {
+      const times = endOf(db, version);
+      return times !== null && isOver(times, version, "end");
+    };
+    const [lasting = null] = begun([SHOWN, OLD]);
+    const shown = endedAbove(lasting, begun([ENDED]), wasOver) ?? lasting;
+    return shown && !isMarker(shown) && (shown.expiresMs ?? Number.POSITIVE_INFINITY) > atMs ? shown : null;
+  }
 }
+
+type HasHappened = (times: readonly number[], version: FileVersion, event: "begin" | "end") => boolean;
 
 /** Returns the row that was current at that time instead of `lasting`, and has been replaced or deleted since. */
 function endedAbove(lasting: FileVersion | null, ended: Iterable<FileVersion>, wasOver: (row: FileVersion) => boolean) {
@@ -67,9 +133,9 @@ function endedAbove(lasting: FileVersion | null, ended: Iterable<FileVersion>, w
   return undefined;
 }
 
-/** A row that was replaced lasts until the next one. Older versions of cask, and full caches, note no end. */
-function endOf(db: SqliteFile, version: FileVersion): number {
-  const { bucket, name, sizeBytes, changedMs, details } = version;
-  const isLast = () => sizeBytes !== HIDDEN && shownMsOf(version) >= lastShownMs(db, bucket, name);
-  return details.endedMs ?? (isLast() ? changedMs : Number.POSITIVE_INFINITY);
+/** Null: it was replaced, and lasts until the next row. Older versions of cask noted no end. */
+function endOf(db: SqliteFile, version: FileVersion): readonly number[] | null {
+  const { bucket, name, changedMs, details } = version;
+  if (details.endedMs !== undefined) return details.endTimesMs ?? [details.endedMs];
+  return !isMarker(version) && shownMsOf(version) >= lastShownMs(db, bucket, name) ? [changedMs] : null;
 }

@@ -1,13 +1,14 @@
 /** Puts a version from a backup at its former place among the versions of its name. */
 import type { FileDetails } from "../../file-version.ts";
 import { show } from "../changes.ts";
+import { detailsOf } from "../rows.ts";
 import { IS_NULL_VERSION, KEPT, LIVE, type NewVersion, OPEN } from "../schema.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
-import { compareOrders, type Order, shownMsOf, stamped } from "../stamp.ts";
+import { compareOrders, idAt, type Order, shownMsOf, stamped } from "../stamp.ts";
 import { topOf } from "./arranging.ts";
 
 /** What publishing has fixed in a row. */
-export interface Placement extends Pick<FileDetails, "isVersioned"> {
+export interface Placement extends Pick<FileDetails, "isVersioned" | "timesMs"> {
   readonly shownMs: number;
   readonly order?: Order | undefined;
 }
@@ -16,7 +17,7 @@ export interface Placement extends Pick<FileDetails, "isVersioned"> {
 const FIRST: Order = [0, "", 0];
 
 /** Returns false if the id has ended, or if one null version would supersede another. */
-export function place(db: SqliteFile, row: NewVersion, { shownMs, order, isVersioned }: Placement): boolean {
+export function place(db: SqliteFile, row: NewVersion, { shownMs, timesMs, order, isVersioned }: Placement): boolean {
   const { id, bucket, name } = row;
   const state = db.get("SELECT state FROM versions WHERE id = ?", id)?.["state"] ?? OPEN;
   if (state !== OPEN) return state === LIVE || state === KEPT;
@@ -25,7 +26,10 @@ export function place(db: SqliteFile, row: NewVersion, { shownMs, order, isVersi
   const own = { id, details: { shownMs, ...(order && { order }) } };
   const hidesNewer = latest && shownMsOf(latest) > shownMs && compareOrders(own, latest) > 0;
   // With `isVersioned`, all nodes arrange the rows of the name, also if this one is a lone delete marker.
-  const fixed = { order: hidesNewer ? FIRST : order, isVersioned: isVersioned ?? false };
+  const place = { order: hidesNewer ? FIRST : order, isVersioned: isVersioned ?? false };
+  // A delete marker has no blob, and so no nonce yet. It needs one to win where its former row is not forgotten.
+  const nonce = detailsOf(row.details).nonce === undefined ? idAt(db.nowMs) : undefined;
+  const fixed = { ...place, timesMs, restoredMs: db.timesMs, nonce };
   show(db, { ...row, details: stamped(row, shownMs, fixed) });
   return true;
 }

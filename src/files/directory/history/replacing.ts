@@ -3,7 +3,7 @@ import type { FilePart } from "../../file-version.ts";
 import { update } from "../rows.ts";
 import { LIVE_OR_KEPT, versionOf } from "../schema.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
-import { isIntact, orderOf, restamped, shownMsOf } from "../stamp.ts";
+import { isIntact, orderOf, restamped, shownMsOf, timesOf } from "../stamp.ts";
 
 /**
  * Publishes the row again, a millisecond later and with its former order. So it wins on all nodes, as the second
@@ -15,6 +15,11 @@ export function replaceParts(db: SqliteFile, id: string, former: readonly FilePa
   const version = versionOf(row);
   if (JSON.stringify(version.details.parts) !== JSON.stringify(former)) return false;
   return update(db, id, {
-    details: restamped(row, { parts, order: orderOf(version), shownMs: shownMsOf(version) + 1 }),
+    details: restamped(row, {
+      parts,
+      order: orderOf(version),
+      shownMs: shownMsOf(version) + 1,
+      timesMs: timesOf(version),
+    }),
   });
 }

@@ -1,5 +1,6 @@
 /** What the settings of its bucket mean for a row. They are read in the transaction that publishes it. */
 import { type FileDetails, type Retention, SYSTEM_BUCKET } from "../../file-version.ts";
+import { detailsOf } from "../rows.ts";
 import { NAMED, type NewVersion } from "../schema.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { isIntact } from "../stamp.ts";
@@ -49,10 +50,13 @@ export function versioningOf(db: SqliteFile, bucket: string): Versioning {
 /** Returns the details that a row gets when it is published now. */
 export function fixedFor(db: SqliteFile, row: NewVersion): Pick<FileDetails, "isVersioned" | "retention"> {
   const settings = versioningOf(db, row.bucket);
-  if (row.details.includes('"isFromBackup":true')) return { isVersioned: true };
-  const takesDefault = row.sizeBytes >= 0 && !row.details.includes('"retention":{');
+  const { isFromBackup, retention, modifiedMs } = detailsOf(row.details);
+  if (isFromBackup) return { isVersioned: true };
+  // The node that received the upload knew the exact time.
+  const nowMs = db.hasExactTime ? db.nowMs : modifiedMs;
+  const takesDefault = row.sizeBytes >= 0 && !retention;
   return {
     isVersioned: isVersioned(settings),
-    retention: takesDefault ? defaultRetention(settings, db.nowMs) : undefined,
+    retention: takesDefault ? defaultRetention(settings, nowMs) : undefined,
   };
 }

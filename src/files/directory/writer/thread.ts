@@ -1,7 +1,8 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { CaskError, messageOf } from "../../../core/errors.ts";
 import { programBeside, Thread } from "../../../core/threads/thread.ts";
-import type { DirectoryTable, WriteName } from "../table.ts";
+import type { DirectoryTable } from "../table.ts";
+import { WRITES, type WriteName } from "../writes.ts";
 
 export interface TableCall {
   readonly name: WriteName;
@@ -9,6 +10,9 @@ export interface TableCall {
   readonly nowMs: number;
   /** False if the clock of this node may be wrong. */
   readonly isCertain: boolean;
+  /** For these two, see `SqliteFile`. */
+  readonly disagreeingMs?: readonly number[] | undefined;
+  readonly owner?: string;
 }
 
 /** Writes to a table. Each call is durable when its promise resolves. */
@@ -23,8 +27,9 @@ export type TableResult =
   | { readonly error: { readonly message: string; readonly code: "STORAGE_FAILED" | "NO_SPACE" | "CORRUPT" } };
 
 /** Must be called within a transaction. */
-export function callTable(table: DirectoryTable, { name, args, nowMs, isCertain }: TableCall): unknown {
-  Object.assign(table, { nowMs, isCertain });
+export function callTable(table: DirectoryTable, call: TableCall): unknown {
+  const { name, args, nowMs, isCertain, disagreeingMs, owner = "" } = call;
+  Object.assign(table, { nowMs, isCertain, disagreeingMs, owner });
   const method = table[name] as (...args: readonly unknown[]) => unknown;
   return method.apply(table, args as unknown[]);
 }
@@ -84,7 +89,7 @@ export class DirectoryThread implements TableWriter {
       const batch = this.waiting.splice(0, CALLS_MAX_COUNT);
       // Uploads do not wait for the sync of others.
       const { notes, changes } = Object.groupBy(batch, ({ call }) =>
-        call.name.startsWith("note") ? "notes" : "changes",
+        WRITES[call.name].isSynced ? "changes" : "notes",
       );
       await Promise.all([notes && this.send(notes, false), changes && this.send(changes, true)]);
     }

@@ -1,7 +1,7 @@
 import { formatBytes } from "../../../core/format.ts";
 import type { ListedVersion } from "../../../files/directory/history/versions.ts";
 import type { Listing } from "../../../files/directory/lists.ts";
-import { shownMsOf } from "../../../files/directory/stamp.ts";
+import { timesOf } from "../../../files/directory/stamp.ts";
 import type { FileVersion, Lock } from "../../../files/file-version.ts";
 import { isMarker } from "../../../files/file-version.ts";
 import { type Html, html } from "../../html.ts";
@@ -48,7 +48,7 @@ export function historySection(
 ): Html {
   const rows = versions.map((version) => {
     const { id, state, sizeBytes, details } = version;
-    const [since, isFile, lock] = [formatTime(shownMsOf(version)), !isMarker(version), lockText(details)];
+    const [since, isFile, lock] = [formatTime(timesOf(version)[0] as number), !isMarker(version), lockText(details)];
     const what = id === currentId ? "current" : state === "gone" ? "kept for a limited time" : "old version";
     const restore = html`<button class="small" name="version" value="${id}" aria-label="Restore the version of ${since}">Restore</button>`;
     return html`<tr><th scope="row">${since}</th>

@@ -119,6 +119,11 @@ function aboutNames(status: Status): Notice[] {
     const text = "The clock of this node differs from most others by more than a minute. Correct it.";
     notices.push({ level: "warn", text });
   }
+  if (status.names.begins_in_future) {
+    const text =
+      'The history of this cluster begins in the future, so rollbacks delete no file. Correct the clocks. If they are right, run "cask purge".';
+    notices.push({ level: "warn", text });
+  }
   if (isFetchingNames(status)) {
     const text =
       "This node fetches the names of files from the others. It needs an answer from each: start those that are down, or remove them.";

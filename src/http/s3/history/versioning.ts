@@ -75,7 +75,7 @@ export async function findVersion(exchange: S3Exchange, place: Place, id: string
   if (!isOfRequest(exchange, place))
     throw new S3Error(400, "InvalidRequest", "the source of a copy is a delete marker");
   describeMarker(exchange, found);
-  response.setHeader("last-modified", httpDate(found.details.shownMs ?? 0));
+  response.setHeader("last-modified", httpDate(found.details.timesMs?.[0] ?? found.details.shownMs ?? 0));
   throw new S3Error(405, "MethodNotAllowed", "the version is a delete marker", { ResourceType: "DeleteMarker" });
 }
 

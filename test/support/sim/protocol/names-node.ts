@@ -47,6 +47,7 @@ export class NamesNode {
     const agreement = new Agreement({
       ...parts,
       directory,
+      keepMs: 500,
       staleReads: world.options.staleReads ?? "never",
       spareSeriesCount: world.options.spareSeriesCount,
       isRemoved: (uuid) => host.removed.has(uuid),
