@@ -33,13 +33,16 @@ function report(where: string, problem: string | null): void {
 if (values.seed === undefined) {
   const staged = values.history ? [] : (Object.keys(STAGED) as (keyof typeof STAGED)[]);
   for (const name of staged) report(`"${name}"`, await runStaged(name));
-  let [sent, answered] = [0, 0];
+  let [sent, answered, locked, refused] = [0, 0, 0, 0];
   for (let seed = Number(values.from); seed < Number(values.from) + Number(values.seeds); seed++) {
-    const { problem, sentCount, answeredCount } = await runSchedule(seed, Kind);
+    const { problem, sentCount, answeredCount, locks } = await runSchedule(seed, Kind);
     report(`seed ${seed}`, problem);
     [sent, answered] = [sent + sentCount, answered + answeredCount];
+    [locked, refused] = [locked + locks.lockedCount, refused + locks.refusedCount];
   }
   console.log(`${values.seeds} seeds: ${answered} of ${sent} requests were answered under faults`);
+  if (values.history) console.log(`${locked} versions were locked, and their locks refused ${refused} deletions`);
+  if (values.history && refused === 0) report("all seeds", "no lock has refused a deletion, so they prove nothing");
 } else {
   const { problem, log } = await runSchedule(Number(values.seed), Kind);
   console.log(log.join("\n"));

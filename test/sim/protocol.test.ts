@@ -16,6 +16,13 @@ test.each([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11])(
   },
 );
 
-test.each([1, 2, 3, 4, 8])("locks hold, and nodes agree on all versions, under the faults of seed %i", async (seed) => {
-  expect((await runSchedule(seed, HistorySchedule)).problem).toBeNull();
-});
+test("locks hold, and nodes agree on all versions, under the faults of six seeds", async () => {
+  let [locked, refused] = [0, 0];
+  for (const seed of [1, 2, 3, 4, 5, 11]) {
+    const { problem, locks } = await runSchedule(seed, HistorySchedule);
+    expect({ seed, problem }).toEqual({ seed, problem: null });
+    [locked, refused] = [locked + locks.lockedCount, refused + locks.refusedCount];
+  }
+  expect(locked).toBeGreaterThan(5);
+  expect(refused).toBeGreaterThan(0);
+}, 60_000);

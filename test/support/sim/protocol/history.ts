@@ -49,6 +49,7 @@ export class HistorySchedule extends Schedule {
     };
     const fail = (error: unknown) => {
       if (!(error instanceof CaskError)) throw error;
+      if (verb === "destroy" && target?.isLocked && error.code === "FORBIDDEN") this.locks.refusedCount++;
       note(["FORBIDDEN", "PRECONDITION_FAILED"].includes(error.code) ? "refused" : error.code);
     };
     node.process.timer(0, () => this.serve(node, verb, target).then(() => note("done"), fail));
@@ -93,6 +94,7 @@ export class HistorySchedule extends Schedule {
     const problem = await super.recover();
     if (problem !== null) return problem;
     const { world } = this;
+    this.locks.lockedCount = this.told.filter(({ isLocked }) => isLocked).length;
     // The second round spreads what the first one finished.
     for (const isFinishing of [false, true, false, false]) {
       for (const { node } of world.hosts) {
@@ -111,10 +113,12 @@ export class HistorySchedule extends Schedule {
 
   private problemsAt({ node }: Host, list: readonly ListedVersion[]): string[] {
     const problems = this.told.flatMap(({ version: { id, details }, isLocked, isDestroyed, isDoomed }) => {
-      const isListed = list.some((each) => each.id === id);
+      const listed = list.find((each) => each.id === id);
+      const isListed = listed !== undefined;
       const hasBytes = isListed && !details.parts.some(({ key }) => node?.table.isDeleted(key));
       if (isLocked && isDestroyed) return `a lock and the deletion of ${id} have both won`;
       if (!hasBytes && (isLocked || !isDoomed)) return `${id} is lost${isLocked ? ", although it is locked" : ""}`;
+      if (isLocked && !listed?.details.legalHold && !listed?.details.retention) return `${id} has lost its lock`;
       return isDestroyed && isListed ? `${id} has returned` : [];
     });
     const isShown = (name: string) => {

@@ -36,6 +36,15 @@ export interface Outcome {
   /** Requests under faults, and how many of them were answered. */
   readonly sentCount: number;
   readonly answeredCount: number;
+  readonly locks: Locks;
+}
+
+/** What a run proves about locks. Without both, its judge may have passed on nothing. */
+export interface Locks {
+  /** Versions whose lock was acknowledged. */
+  lockedCount: number;
+  /** Requests to destroy one of these that were refused. */
+  refusedCount: number;
 }
 
 /** Twelve seconds of requests and faults. Then all faults end, and every node must answer again. */
@@ -51,7 +60,8 @@ export async function runSchedule(seed: number, Kind = Schedule): Promise<Outcom
   const schedule = new Kind(world, isDefault ? FAULTS : [...FAULTS, ...CHANGES]);
   const sent = await schedule.disturb();
   const problem = (await schedule.recover()) ?? world.judge();
-  return { problem, log: world.log, sentCount: sent.length, answeredCount: sent.filter(isAnswered).length };
+  const counts = { sentCount: sent.length, answeredCount: sent.filter(isAnswered).length };
+  return { problem, log: world.log, ...counts, locks: schedule.locks };
 }
 
 function isAnswered({ answer }: Sent): boolean {
@@ -59,6 +69,7 @@ function isAnswered({ answer }: Sent): boolean {
 }
 
 export class Schedule {
+  readonly locks: Locks = { lockedCount: 0, refusedCount: 0 };
   protected readonly world: World;
   private readonly faults: readonly Fault[];
   private readonly verbs: readonly string[];
