@@ -6,7 +6,7 @@ import { parseArgs } from "node:util";
 import { MUTANTS, type Mutant, mutated } from "../support/mutants.ts";
 
 /**
- * `npm run campaign mutants [-- --seeds 300] [--only NAME|protocol]`: puts each known defect back into a copy of the
+ * `npm run campaign mutants [-- --seeds 300] [--only NAME|protocol|past]`: puts each known defect back into a copy of the
  * code and expects the simulator to find it. Exits with code 1 if one is not found.
  */
 
@@ -52,7 +52,7 @@ function hunt(mutant: Mutant): string | null {
           ]
         : [
             `test/campaigns/${mutant.hunter}.ts`,
-            ...(mutant.hunter === "protocol" ? ["--seeds", values.seeds as string] : ["20000"]),
+            ...(mutant.hunter === "trim-interleavings" ? ["20000"] : ["--seeds", values.seeds as string]),
             "--until-breach",
           ];
     const { stdout, stderr } = spawnSync(process.execPath, args, { cwd: folder, encoding: "utf8" });

@@ -1,3 +1,4 @@
+import { PAST_MUTANTS } from "./sim/past/mutants.ts";
 import { PROTOCOL_MUTANTS } from "./sim/protocol/mutants.ts";
 
 /** Replaces `from`, which must occur exactly once in `file`. */
@@ -16,7 +17,7 @@ export interface Mutant {
   /** Only seeds of this kind can find it. */
   readonly seeds?: "names";
   /** The script that must find the defect. Default: the simulator of whole clusters. */
-  readonly hunter?: "trim-interleavings" | "protocol";
+  readonly hunter?: "trim-interleavings" | "protocol" | "past";
 }
 
 /**
@@ -427,6 +428,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [{ file: "src/placement/table.ts", from: "  return digest > otherDigest;", to: "  return false;" }],
   },
   ...PROTOCOL_MUTANTS,
+  ...PAST_MUTANTS,
 ];
 
 /** Returns the file with the defect. Throws if the code to be replaced has changed. */

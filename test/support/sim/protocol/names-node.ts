@@ -34,6 +34,7 @@ export class NamesNode {
     this.host = host;
     this.process = new SimClock(world.time, 0);
     const { process } = this;
+    const [{ keepMs }, { purgeAfterMs = 500 }] = [host, world.options];
     const clock: Clock = {
       nowMs: () => process.nowMs() * host.rate,
       wallMs: () => process.wallMs() + host.wallErrorMs,
@@ -47,7 +48,7 @@ export class NamesNode {
     const agreement = new Agreement({
       ...parts,
       directory,
-      keepMs: 500,
+      keepMs,
       staleReads: world.options.staleReads ?? "never",
       spareSeriesCount: world.options.spareSeriesCount,
       isRemoved: (uuid) => host.removed.has(uuid),
@@ -57,8 +58,8 @@ export class NamesNode {
     const above = { ...parts, directory, buckets, agreement, onRemoval: () => undefined };
     this.directory = directory;
     this.agreement = agreement;
-    this.files = new Files({ ...above, keepMs: 500, put: { put: putNowhere }, get: {} } as unknown as FilesOptions);
-    this.removal = new Removal({ ...above, removeReplica: async () => undefined, keepMs: 500, purgeAfterMs: 500 });
+    this.files = new Files({ ...above, keepMs, put: { put: putNowhere }, get: {} } as unknown as FilesOptions);
+    this.removal = new Removal({ ...above, removeReplica: async () => undefined, keepMs, purgeAfterMs });
     const fetching = new Worker({ ...parts, name: "names", intervalMs: 0, step: () => agreement.rounds.step() });
     agreement.exchange.onNews = () => agreement.isComplete || fetching.wake();
     fetching.start();
@@ -117,12 +118,13 @@ export class NamesNode {
 }
 
 interface Upload {
-  readonly sha1: string;
+  readonly sha1?: string;
   footer(content: { sha1: string; sizeBytes: number }): Uint8Array;
   onStaged(key: string): Promise<void>;
 }
 
-async function putNowhere({ sha1, footer, onStaged }: Upload) {
-  await onStaged(keyOfBytes(footer({ sha1, sizeBytes: 1 })));
-  return { success: true, copies: [], wanted: 0 };
+async function putNowhere({ sha1 = "0".repeat(40), footer, onStaged }: Upload) {
+  const key = keyOfBytes(footer({ sha1, sizeBytes: 1 }));
+  await onStaged(key);
+  return { success: true, key, copies: [], wanted: 0 };
 }

@@ -16,6 +16,8 @@ export interface Host {
   node: NamesNode | null;
   disk: Uint8Array | undefined;
   quorum: number;
+  /** CASK_FILES_KEEP. */
+  keepMs: number;
   /** Of its monotonic clock. */
   rate: number;
   wallErrorMs: number;
@@ -39,6 +41,9 @@ export interface WorldOptions {
   readonly staleReads?: StaleReads;
   /** Default: the removal runs only when it is called. */
   readonly removeEveryMs?: number;
+  /** Default of both: half a second. */
+  readonly keepMs?: number;
+  readonly purgeAfterMs?: number;
   readonly spareSeriesCount?: number | undefined;
 }
 
@@ -111,7 +116,7 @@ export class World {
   add(quorum: number): Host {
     const sets = { known: new Set<string>(), dead: new Set<string>(), removed: new Set<string>() };
     const state = { node: null, disk: undefined, rate: 1, wallErrorMs: 0, isFull: false, hasJoined: false };
-    this.hosts.push({ uuid: String(++this.lastId), quorum, ...state, ...sets });
+    this.hosts.push({ uuid: String(++this.lastId), quorum, keepMs: this.options.keepMs ?? 500, ...state, ...sets });
     return this.hosts.at(-1) as Host;
   }
 

@@ -1,0 +1,87 @@
+type Edit = readonly [file: string, from: string, to: string];
+
+/** The rules for the past and for locks, each with what happens without it, and the edits that take it out. */
+const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[]]> = [
+  [
+    "end-travels",
+    "a node dates the end of a row by when it learns of it",
+    ["directory/merging.ts", 'believed === "gone" ? version.goneMs : undefined', "undefined"],
+  ],
+  [
+    "horizon-shared",
+    "a node removes bytes without raising the horizon",
+    ["directory/history/horizons.ts", "if (bucket !== SYSTEM_BUCKET) raise(db, HORIZON + bucket, endedMs);", ""],
+  ],
+  [
+    "longest-keep",
+    "a node removes bytes by its own CASK_FILES_KEEP",
+    ["removal.ts", "Math.max(this.options.keepMs, agreement.othersKeepMs)", "this.options.keepMs"],
+  ],
+  [
+    "birth",
+    "a new cluster claims to know the time before it began",
+    ["directory/history/horizons.ts", "Math.max(bornMs(db, nowMs), purgedMs", "Math.max(purgedMs"],
+  ],
+  [
+    "time-apart-from-order",
+    "the order of a row counts as its time",
+    ["directory/stamp.ts", "version.details.timesMs ?? [shownMsOf(version)]", "[shownMsOf(version)]"],
+  ],
+  [
+    "clocks-agree",
+    "purges, rollbacks and default retentions go on while clocks disagree",
+    ["directory/cluster-clock.ts", "if (this.disagreeingMs() === undefined) return;", "if (this.own) return;"],
+  ],
+  [
+    "restored-wins",
+    "a restored row loses against the record of its former end",
+    ["directory/schema.ts", "$" + "{nonce(row)}, ", ""],
+  ],
+  [
+    "old-copy-noticed",
+    "a node that receives a change of its own which it lacks stays complete",
+    ["directory/merging.ts", "as number)) markIncomplete(db);", "as number)) db.owner.trim();"],
+  ],
+  [
+    "trace-left",
+    "a node that only stores the changes of others makes none of its own",
+    ["agreement/rounds.ts", "    this.leaveTrace();\n", ""],
+  ],
+  [
+    "expiry-needs-quorum",
+    "files expire while the quorum does not respond",
+    ["removal.ts", "(await agreement.canSettle()) ?", "agreement ?"],
+  ],
+  [
+    "rules-need-quorum",
+    "lifecycle rules write delete markers while the quorum does not respond",
+    ["history/lifecycle.ts", " || !(await agreement.canSettle())", ""],
+  ],
+  [
+    "hold-refuses",
+    "a version under a legal hold can be destroyed",
+    ["directory/history/locks.ts", 'change.kind === "destroy" && legalHold', "legalHold === null"],
+  ],
+  [
+    "compliance-refuses",
+    "a retention in the mode COMPLIANCE can be bypassed",
+    ["directory/history/locks.ts", 'retention.mode === "GOVERNANCE" && change.mayBypass', "change.mayBypass"],
+  ],
+  [
+    "lock-outlasts-upload",
+    "an upload ends the locked version that it replaces",
+    ["directory/rows.ts", 'if (reason !== "destroyed" && isProtected(detailsOf(row.details))) return false;', ""],
+    [
+      "directory/changes.ts",
+      "earlier.length > 0 && !fixed.isVersioned",
+      "earlier.length > 0 && (!fixed.isVersioned || fixed.retention)",
+    ],
+  ],
+];
+
+export const PAST_MUTANTS = RULES.map(([name, what, ...edits]) => ({
+  name,
+  what,
+  edits: edits.map(([file, from, to]) => ({ file: `src/files/${file}`, from, to })),
+  hunter: "past" as const,
+}));

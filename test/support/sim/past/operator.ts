@@ -1,0 +1,110 @@
+import { CaskError } from "../../../../src/core/errors.ts";
+import type { BucketSettings } from "../../../../src/files/buckets.ts";
+import { LifecycleWorker } from "../../../../src/files/history/lifecycle.ts";
+import type { NamesNode } from "../protocol/names-node.ts";
+import type { Host } from "../protocol/world.ts";
+import { ALL } from "./judge.ts";
+import type { Machines } from "./machines.ts";
+import { Breach, BUCKETS, type Bucket, RETENTION_DAYS, type Truth } from "./truth.ts";
+
+/** Its one file gets a delete marker from a lifecycle rule. The judge only lists it. */
+const RULED = "ruled";
+
+const SETTINGS: Record<string, Partial<BucketSettings>> = {
+  plain: {},
+  versioned: { versioning: "Enabled" },
+  locked: { versioning: "Enabled", objectLock: { byDefault: { mode: "COMPLIANCE", days: RETENTION_DAYS } } },
+  [RULED]: {
+    versioning: "Enabled",
+    lifecycle: { rules: [{ id: "day", isEnabled: true, form: "rule", prefix: "", days: 1 }] },
+  },
+};
+
+const NEVER_ABORTED = new AbortController().signal;
+
+/** Changes settings, purges, and runs the workers. It notes in the truth what each of these may remove. */
+export class Operator {
+  private readonly machines: Machines;
+  private readonly truth: Truth;
+
+  constructor(machines: Machines, truth: Truth) {
+    this.machines = machines;
+    this.truth = truth;
+  }
+
+  /** For a cluster whose lists are empty. */
+  async found(): Promise<void> {
+    const { machines } = this;
+    await machines.gather();
+    const result = await machines.ask(machines.pick(machines.hosts), async ({ files }) => {
+      for (const [bucket, settings] of Object.entries(SETTINGS)) await files.bucketRequests.create(bucket, settings);
+      await files.put(
+        { bucket: RULED, name: "a", type: null, headers: {}, metadata: {}, expiresMs: null },
+        {} as never,
+      );
+    });
+    if (result instanceof CaskError) throw new Breach(`a new cluster refuses a change: ${result.message}`);
+    this.truth.bornMs = machines.nowMs;
+  }
+
+  async purge(host: Host): Promise<void> {
+    const { machines } = this;
+    const result = await machines.ask(host, ({ files }) => files.history.purgeDeleted());
+    machines.say(`at ${host.uuid}: purge -> ${result instanceof CaskError ? result.code : "done"}`);
+    if (result instanceof CaskError && result.code === "DONT_KNOW") return;
+    for (const bucket of BUCKETS) this.truth.release(bucket, machines.nowMs);
+    machines.events.note("purge");
+  }
+
+  /** Null: the bucket follows CASK_FILES_KEEP again. */
+  async setKeep(host: Host, bucket: Bucket, seconds: number | null): Promise<void> {
+    const { machines, truth } = this;
+    this.release(bucket);
+    const result = await machines.ask(host, ({ files }) =>
+      files.bucketRequests.set(bucket, { keep: { seconds, sinceMs: files.history.keptSinceMs(bucket) } }),
+    );
+    if (result instanceof CaskError) throw new Breach(`the keep of ${bucket} can't be set: ${result.message}`);
+    machines.say(`at ${host.uuid}: ${bucket} keeps files for ${seconds} s`);
+    if (seconds === null) truth.keepMs.delete(bucket);
+    else truth.keepMs.set(bucket, 1_000 * seconds);
+    machines.events.note("keep of a bucket");
+  }
+
+  /** Runs one step of the removal and of the lifecycle rules. No bucket may become unlistable by that. */
+  async work(hosts: readonly Host[]): Promise<void> {
+    const { machines } = this;
+    const listable = machines.hasQuorum ? [] : await this.listable();
+    for (const host of hosts) {
+      const results = [await machines.ask(host, ({ removal }) => removal.step(NEVER_ABORTED))];
+      results.push(await machines.ask(host, applyRules));
+      machines.say(`at ${host.uuid}: workers -> ${results.map((each) => JSON.stringify(each))}`);
+    }
+    for (const bucket of BUCKETS) this.release(bucket);
+    if (listable.length === 0) return;
+    const still = await this.listable();
+    const lost = listable.find((each) => !still.includes(each));
+    if (lost) throw new Breach(`workers have made ${lost} unlistable`);
+    machines.events.note("listed without a quorum");
+  }
+
+  private release(bucket: Bucket): void {
+    const { machines, truth } = this;
+    truth.release(bucket, machines.nowMs - (truth.keepMs.get(bucket) ?? machines.longestKeepMs));
+  }
+
+  private async listable(): Promise<string[]> {
+    const { machines } = this;
+    const found: string[] = [];
+    for (const host of machines.running) {
+      for (const bucket of Object.keys(SETTINGS)) {
+        const listing = await machines.ask(host, ({ files }) => files.list(bucket, ALL));
+        if (!(listing instanceof CaskError)) found.push(`${bucket} on node ${host.uuid}`);
+      }
+    }
+    return found;
+  }
+}
+
+function applyRules({ files: { buckets, history }, directory, agreement, removal }: NamesNode) {
+  return new LifecycleWorker({ directory, buckets, agreement, history, isFirst: () => removal.isFirst() }).step();
+}

@@ -1,0 +1,83 @@
+import { CaskError } from "../../../../src/core/errors.ts";
+import type { ChangedFile } from "../../../../src/files/directory/history/past.ts";
+import { etagOf } from "../../../../src/files/file-version.ts";
+import type { NamesNode } from "../protocol/names-node.ts";
+import type { Host } from "../protocol/world.ts";
+import type { Clients } from "./clients.ts";
+import { ALL, type Judge } from "./judge.ts";
+import { type Machines, timeOf } from "./machines.ts";
+import { Breach, type Bucket, MINUTE_MS, type Name, type Truth } from "./truth.ts";
+
+export interface Parts {
+  readonly machines: Machines;
+  readonly truth: Truth;
+  readonly clients: Clients;
+  readonly judge: Judge;
+}
+
+/** Rolls a bucket back, and undoes that with a rollback to the time that `cask rollback` prints. */
+export async function rollBackAndUndo(parts: Parts, bucket: Bucket, toMs: number): Promise<void> {
+  const { machines } = parts;
+  await machines.skip(2 * MINUTE_MS);
+  const host = machines.pick(machines.running);
+  const [beforeMs, printedMs] = [machines.nowMs, (host.node as NamesNode).files.backups.wallMs()];
+  await machines.world.pass(10);
+  const changed = await rollBack(parts, host, bucket, toMs);
+  if (!changed?.length) return;
+  machines.events.note("rollback changed a file");
+  if (machines.chance(0.3)) return;
+  await machines.skip(2 * MINUTE_MS);
+  if (!(await rollBack(parts, machines.pick(machines.running), bucket, printedMs))) return;
+  for (const name of changed.filter((each) => !each.expiresNear(beforeMs))) {
+    const [before, now] = [name.valueAt(beforeMs), name.valueAt(machines.nowMs)];
+    if (now !== before) throw new Breach(`the undo of a rollback leaves ${now} in ${name}, instead of ${before}`);
+    machines.events.note("undo changed a file");
+  }
+}
+
+/** Returns the names that it has changed, or null if a request failed. */
+async function rollBack(parts: Parts, host: Host, bucket: Bucket, toMs: number): Promise<Name[] | null> {
+  const { machines, truth, judge } = parts;
+  const listing = await machines.ask(host, ({ files }) => files.history.listChanges(bucket, ALL, toMs));
+  const listed =
+    listing instanceof CaskError ? listing.code : listing.files.map((file) => `${file.name} ${file.change}`);
+  machines.say(`at ${host.uuid}: roll ${bucket} back to ${timeOf(toMs)} -> ${listed}`);
+  if (listing instanceof CaskError) {
+    judge.mayFail("a rollback", listing);
+    return null;
+  }
+  const isKept = judge.isKept(host, bucket, toMs);
+  const changed: Name[] = [];
+  for (const name of truth.judged(bucket)) {
+    if (name.expiresNear(toMs) || name.expiresNear(machines.nowMs)) continue;
+    const entry = listing.files.find((file) => file.name === name.name);
+    const [then, now] = [name.valueAt(toMs), name.valueAt(machines.nowMs)];
+    const what = `a rollback to ${timeOf(toMs)} on node ${host.uuid}`;
+    if (entry?.change === "unknown") {
+      if (isKept) judge.mayBeUnknown(host, name, toMs);
+      continue;
+    }
+    const result = entry ? (entry.change === "added" ? null : etagOf(entry)) : now;
+    if (entry && name.isUnchanged(toMs, machines.nowMs)) throw new Breach(`${what} changes ${name}, as nobody did`);
+    if (entry?.change === "added" && (then !== null || !isKept)) throw new Breach(`${what} deletes ${name}`);
+    if (isKept ? result !== then : entry && result !== null && !name.hadShown(result, toMs))
+      throw new Breach(`${what} leaves ${result} in ${name}, which showed ${then}`);
+    if (!entry && now !== null) machines.events.note("rollback spared a file");
+    if (!entry) continue;
+    if (!(await undo(parts, host, name, entry, isKept))) return null;
+    changed.push(name);
+  }
+  return changed;
+}
+
+/** As `undo` of the library, and the request that it sends. Returns whether the name has changed. */
+async function undo({ machines, clients }: Parts, host: Host, name: Name, entry: ChangedFile, isKept: boolean) {
+  const expected = entry.etag ?? "absent";
+  if (entry.change === "added") return clients.remove(host, name, expected);
+  const source = await machines.ask(host, ({ files }) => files.history.findKept(entry));
+  if (!(source instanceof CaskError)) {
+    return clients.put(host, name, { expected, copyOf: source.details.copyOf ?? source.id }, etagOf(source));
+  }
+  if (source.code === "NOT_FOUND" && isKept) throw new Breach(`a rollback lacks the bytes of ${name}`);
+  return false;
+}
