@@ -21,6 +21,7 @@ import { type ContentObserver, copyOf, FileUpload, type NewFile } from "./file-u
 import { type Acl, type Api, etagOf, type FileFacts, type FileVersion, SYSTEM_BUCKET } from "./file-version.ts";
 import { History } from "./history/history.ts";
 import { LostBytes } from "./history/lost-bytes.ts";
+import type { Sidecars } from "./history/sidecars.ts";
 import { type ListQuery, Lookup } from "./lookup.ts";
 import { checkBucket, checkName } from "./names.ts";
 import { Backups } from "./system/backups.ts";
@@ -39,6 +40,7 @@ export interface FilesOptions {
   readonly keepMs: number;
   /** Called when bytes must be removed now. */
   readonly onRemoval: () => void;
+  readonly sidecars?: Pick<Sidecars, "add" | "remove">;
 }
 
 /** How a name comes to show an upload. */
@@ -368,7 +370,7 @@ export class Files {
     return this.options.agreement.write({ needs: "nothing", quorum: 1, store: () => note(this.backups) });
   }
 
-  content({ sizeBytes, details }: FileVersion): FileContent {
+  content({ sizeBytes, details }: Pick<FileVersion, "sizeBytes" | "details">): FileContent {
     return new FileContent(this.options.get, { sizeBytes, parts: details.parts });
   }
 
@@ -395,6 +397,8 @@ export class Files {
         markerId = directory.newId();
         return { bucket, name, expected, id: null, markerId };
       });
-    return markerId && (directory.table.version(markerId) ?? { id: markerId, details: {} as FileVersion["details"] });
+    const marker = markerId && directory.table.version(markerId);
+    if (marker) await this.options.sidecars?.add(marker);
+    return markerId && (marker ?? { id: markerId, details: {} as FileVersion["details"] });
   }
 }

@@ -9,8 +9,9 @@ import { copiesOf } from "../replica/opened.ts";
 import type { Inventory } from "../storage/inventory.ts";
 import { type Agreement, NO_CHANGE } from "./agreement/agreement.ts";
 import type { Directory } from "./directory/directory.ts";
-import type { NewVersion } from "./directory/schema.ts";
+import { type NewVersion, SIDECARS } from "./directory/schema.ts";
 import { type FileDetails, SYSTEM_BUCKET } from "./file-version.ts";
+import type { Sidecars } from "./history/sidecars.ts";
 
 const BATCH_COUNT = 200;
 const CHECK_RETRY_MS = 60_000;
@@ -35,7 +36,7 @@ export interface ScanPart {
   /** Replicas on this node, or null while they are being counted. */
   readonly of: number | null;
   readonly unreadable: number;
-  /** Parts of uploads whose file is unknown, so it can't be restored. */
+  /** Parts of uploads. Their file is only restored if it has a sidecar. */
   readonly uploadParts: number;
 }
 
@@ -48,6 +49,7 @@ export interface ScanOptions {
 export interface FoundFilesOptions extends Services {
   readonly directory: Directory;
   readonly agreement: Pick<Agreement, "write" | "hear">;
+  readonly sidecars: Pick<Sidecars, "read">;
   readonly backend: Pick<Inventory, "get" | "keys" | "ready" | "count">;
   readonly rate: Pick<RateLimit, "take">;
   readonly foreground: Pick<ForegroundLoad, "yieldTo">;
@@ -55,7 +57,7 @@ export interface FoundFilesOptions extends Services {
 
 /**
  * Finds replicas of files that the directory does not know, and restores their names from their
- * footers. Footers know nothing of deletions, so an operator decides.
+ * footers and from sidecars. Most deletions leave no trace there, so an operator decides.
  */
 export class FoundFiles {
   /** Files without names that the last `check` found. */
@@ -105,12 +107,11 @@ export class FoundFiles {
     for await (const keys of batches(backend.keys())) {
       await foreground.yieldTo(signal);
       const read = await Promise.all(keys.map((key) => this.read(key, signal)));
-      const unknown = await this.unknown(
-        read.filter((each) => each !== null && each !== "unreadable"),
-        signal,
-      );
+      const versions = read.filter((each) => each !== null && each !== "unreadable");
+      const unknown = await this.unknown(versions, signal);
       const chosen = unknown.filter((each) => each.bucket !== SYSTEM_BUCKET && [null, each.bucket].includes(bucket));
       const found = restore ? await Promise.all(chosen.map((each) => this.restore(each))) : chosen.map(shown);
+      if (restore) await this.adoptSidecars(versions);
       restored += found.filter((each) => each.restored).length;
       sums.checked += keys.length;
       sums.unreadable += read.filter((each) => each === "unreadable").length;
@@ -136,15 +137,39 @@ export class FoundFiles {
     return { ...shown(found), restored: await this.options.directory.write("restore", found) };
   }
 
+  /** Without its row, a sidecar would outlast its version. */
+  private async adoptSidecars(versions: readonly FoundVersion[]): Promise<void> {
+    const { directory } = this.options;
+    const adopt = async ({ id, key, sidecar }: FoundVersion) => {
+      if (sidecar && directory.table.version(id) && !directory.isDeleted(key))
+        await directory.write("restore", sidecar);
+    };
+    await Promise.all(versions.map(adopt));
+  }
+
   /** Returns null if the replica has no footer, or was deleted in the meantime. */
   private async read(key: Key, signal: AbortSignal): Promise<FoundVersion | null | "unreadable"> {
     try {
-      return (await this.readTail(key, TAIL_BYTES, signal)) ?? null;
+      const found = await this.readTail(key, TAIL_BYTES, signal);
+      const isSidecar = found?.bucket === SYSTEM_BUCKET && found.name.startsWith(SIDECARS);
+      return isSidecar ? await this.readSidecar(found, signal) : found;
     } catch (error) {
       signal.throwIfAborted();
       this.options.log.warn({ key, err: error }, `can't read the footer of ${key}: ${messageOf(error)}`);
       return "unreadable";
     }
+  }
+
+  /** Returns the version that a sidecar stands for, or null if the directory knows the sidecar. */
+  private async readSidecar(sidecar: FoundVersion, signal: AbortSignal): Promise<FoundVersion | null> {
+    const { directory, sidecars, rate } = this.options;
+    if (directory.table.version(sidecar.id) || directory.isDeleted(sidecar.key)) return null;
+    await rate.take(sidecar.sizeBytes, signal);
+    const row = await sidecars.read(sidecar, signal);
+    // Like a footer, it does not say whether the file was made private in a public bucket.
+    const details: FileDetails = { ...JSON.parse(row.details), acl: "private" };
+    const modifiedMs = details.modifiedMs ?? details.shownMs; // a delete marker has only the second
+    return { ...row, details: JSON.stringify(details), key: sidecar.key, modifiedMs, sidecar };
   }
 
   private async readTail(key: Key, length: number, signal: AbortSignal): Promise<FoundVersion | null> {
@@ -171,6 +196,8 @@ export class FoundFiles {
 interface FoundVersion extends NewVersion {
   readonly key: Key;
   readonly modifiedMs: number;
+  /** The file in which the version was found, unless it has a footer. */
+  readonly sidecar?: NewVersion;
 }
 
 function versionOf(footer: Footer, key: Key, blobBytes: number): FoundVersion {

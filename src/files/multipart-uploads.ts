@@ -12,6 +12,7 @@ import { NEVER_SHOWN, partPrefix, UNFINISHED } from "./directory/schema.ts";
 import type { ContentObserver, NewFile } from "./file-upload.ts";
 import { etagOf, type FileDetails, type FilePart, type FileVersion, type Lock, SYSTEM_BUCKET } from "./file-version.ts";
 import type { Files, Publication } from "./files.ts";
+import type { Sidecars } from "./history/sidecars.ts";
 import { checkBucket, checkName } from "./names.ts";
 import { UploadClaims } from "./upload-claims.ts";
 
@@ -73,6 +74,7 @@ export interface MultipartUploadsOptions {
   readonly files: Files;
   readonly agreement: Agreement;
   readonly clock: Clock;
+  readonly sidecars?: Pick<Sidecars, "add">;
 }
 
 /**
@@ -221,7 +223,9 @@ export class MultipartUploads {
       throw error; // the client may try again
     }
     await this.endParts(id);
-    return directory.table.version(id) as FileVersion;
+    const version = directory.table.version(id) as FileVersion;
+    await this.options.sidecars?.add(version);
+    return version;
   }
 
   /** Gives an upload the content of the chosen parts. Returns false if it has ended. */

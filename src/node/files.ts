@@ -15,6 +15,7 @@ import { conditionOf } from "../files/expiry.ts";
 import { COCKATIEL_BUCKET } from "../files/file-version.ts";
 import { Files } from "../files/files.ts";
 import { LifecycleWorker } from "../files/history/lifecycle.ts";
+import { Sidecars } from "../files/history/sidecars.ts";
 import { MultipartUploads } from "../files/multipart-uploads.ts";
 import { Removal, type RemovalOptions } from "../files/removal.ts";
 import { UniqueFiles } from "../files/unique-files.ts";
@@ -27,6 +28,8 @@ import type { Replicas } from "./replicas.ts";
 const COMPARE_ALL_EVERY_MS = 86_400_000;
 
 const REMOVE_EVERY_MS = 60_000;
+
+const SIDECARS_EVERY_MS = 6 * 3_600_000;
 
 export async function openDirectory({ config, ...parts }: Required<NodeDependencies>): Promise<Directory> {
   if (config.CASK_BACKEND === "memory") return Directory.open({ path: ":memory:", ...parts });
@@ -67,16 +70,10 @@ export function buildFiles(options: NamedFilesOptions) {
     ...parts,
   });
   const { exchange, decider, rounds } = agreement;
-  const files = new Files({
-    directory,
-    buckets,
-    agreement,
-    ...blobs,
-    view,
-    clock,
-    onRemoval,
-    keepMs: settings.CASK_FILES_KEEP,
-  });
+  const isFirst = () => removal.isFirst();
+  const sidecars: Sidecars = new Sidecars({ directory, agreement, files: () => files, isFirst, onRemoval, ...parts });
+  const keepMs = settings.CASK_FILES_KEEP;
+  const files = new Files({ directory, buckets, agreement, ...blobs, view, clock, onRemoval, sidecars, keepMs });
   const removal = new Removal({
     directory,
     buckets,
@@ -86,7 +83,7 @@ export function buildFiles(options: NamedFilesOptions) {
       blobs.cache.delete(key);
       if (backend.mayBeHere(key)) await localPeer.remove(key);
     },
-    keepMs: settings.CASK_FILES_KEEP,
+    keepMs,
     purgeAfterMs: settings.purgeAfterMs,
     ...parts,
   });
@@ -96,7 +93,6 @@ export function buildFiles(options: NamedFilesOptions) {
     step: (signal) => removal.step(signal),
     ...parts,
   });
-  const isFirst = () => removal.isFirst();
   const lifecycle = new LifecycleWorker({ directory, buckets, agreement, history: files.history, isFirst });
   const comparison = new Comparison({ directory, agreement, view, ...parts });
   const fetching = new Worker({ name: "names", intervalMs: ROUND_EVERY_MS, step: () => rounds.step(), ...parts });
@@ -107,13 +103,14 @@ export function buildFiles(options: NamedFilesOptions) {
     fetching,
     removing,
     new Worker({ name: "lifecycle", intervalMs: REMOVE_EVERY_MS, step: () => lifecycle.step(), ...parts }),
+    new Worker({ name: "sidecars", intervalMs: SIDECARS_EVERY_MS, step: (signal) => sidecars.step(signal), ...parts }),
     new Worker({ name: "compare names", intervalMs: COMPARE_ALL_EVERY_MS, step: () => comparison.step(), ...parts }),
   ];
   const uniqueFiles = new UniqueFiles({ files, agreement, directory, bucket: COCKATIEL_BUCKET, clock });
   const cacheFiles = new CacheFiles({ files, agreement, directory, view, clock });
-  const multipart = new MultipartUploads({ directory, files, agreement, clock });
+  const multipart = new MultipartUploads({ directory, files, agreement, clock, sidecars });
   const listToken = new ListToken({ directory, identity, ...parts });
   const uses = new Uses({ directory, buckets, ...parts });
   const forClients = { files, uses, cacheFiles, uniqueFiles, multipart };
-  return { ...forClients, listToken, agreement, exchange, decider, comparison, workers };
+  return { ...forClients, listToken, agreement, exchange, decider, comparison, sidecars, workers };
 }

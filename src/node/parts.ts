@@ -97,6 +97,7 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
   const foundFiles = new FoundFiles({
     directory,
     agreement: named.agreement,
+    sidecars: named.sidecars,
     backend: replicas.backend,
     rate: new RateLimit(config.CASK_SCRUB_RATE, clock),
     foreground,

@@ -102,6 +102,7 @@ describe("the life of a node", () => {
       names: 0.6,
       "compare names": 86_400,
       removal: 60,
+      sidecars: 21_600,
       index: 1,
       keys: 2.5,
     });

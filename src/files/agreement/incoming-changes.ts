@@ -4,7 +4,7 @@ import { WAIT_MAX_MS } from "../../core/async/request-limit.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import type { ChangesEnd, ChangesPart, VersionRecord } from "../../peer/directory-protocol.ts";
 import type { Directory } from "../directory/directory.ts";
-import { DELETED_BLOBS, PURGED_FILES } from "../directory/schema.ts";
+import { DELETED_BLOBS, PURGED_FILES, SIDECARS } from "../directory/schema.ts";
 import { SYSTEM_BUCKET } from "../file-version.ts";
 
 /** A node that needs longer to store changes does not know them meanwhile. */
@@ -160,8 +160,9 @@ function stillFetching(): CaskError {
   return new CaskError("DONT_KNOW", "this node is fetching many names: use another one, or try again later");
 }
 
-function isRemoval({ bucket, name }: VersionRecord): boolean {
-  return bucket === SYSTEM_BUCKET && (name.startsWith(DELETED_BLOBS) || name === PURGED_FILES);
+function isRemoval({ bucket, name, state }: VersionRecord): boolean {
+  const isEndedSidecar = state === "gone" && name.startsWith(SIDECARS);
+  return bucket === SYSTEM_BUCKET && (isEndedSidecar || name.startsWith(DELETED_BLOBS) || name === PURGED_FILES);
 }
 
 function isOfDisk(error: unknown): boolean {

@@ -11,7 +11,7 @@ import { ClusterClock } from "./cluster-clock.ts";
 import { PROPOSAL_ID } from "./decisions.ts";
 import type { SavedVersion } from "./lists.ts";
 import { REGISTERS } from "./registers.ts";
-import { PARTS } from "./schema.ts";
+import { PARTS, SIDECARS } from "./schema.ts";
 import { ID_TIME_CHARS, idAt } from "./stamp.ts";
 import { type DirectoryTable, openTable } from "./table.ts";
 import { ownerOf } from "./vectors.ts";
@@ -20,6 +20,9 @@ import { callTable, DirectoryThread, LateWriter, type TableWriter } from "./writ
 import { WRITES, type WriteName } from "./writes.ts";
 
 const ID_RANDOM_BYTES = 10;
+
+/** The folders of the system bucket that hold no settings. */
+const NO_SETTINGS = [PARTS, REGISTERS, SIDECARS];
 
 /** Parts of an answer. Copying them for the thread blocks the event loop. */
 const STAGE_CONCURRENCY = 10;
@@ -257,7 +260,7 @@ export class Directory {
       for await (const { versions, end } of parts) {
         hasSettings ||= versions.some(
           ({ id, bucket, name }) =>
-            bucket === SYSTEM_BUCKET && !name.startsWith(PARTS) && !name.startsWith(REGISTERS) && id !== PROPOSAL_ID,
+            bucket === SYSTEM_BUCKET && !NO_SETTINGS.some((prefix) => name.startsWith(prefix)) && id !== PROPOSAL_ID,
         );
         if (versions.some(({ bucket, name }) => bucket !== SYSTEM_BUCKET || !name.startsWith(REGISTERS)))
           this.newsCount++;

@@ -19,6 +19,7 @@ import {
   PARTS,
   partPrefix,
   recordOf,
+  SIDECARS,
   uploadOf,
   versionOf,
 } from "./schema.ts";
@@ -46,6 +47,10 @@ const mayReturn = (row: string) => `(${row}.state = ${GONE} AND ${row}.details -
 const IS_NEEDED_PART = `(bucket = '${SYSTEM_BUCKET}' AND name GLOB '${PARTS}*' AND EXISTS (SELECT 1 FROM versions AS upload
   WHERE upload.id = substr(versions.name, ${PARTS.length + 1}, 32)
     AND (upload.state = ${OPEN} OR (upload.size = ${NEVER_SHOWN} AND ${mayReturn("upload")}))))`;
+
+/** They are not kept: a rebuild would bring back a delete marker that a user has removed. */
+const ENDED_SIDECARS = `SELECT * FROM versions INDEXED BY deleted_names WHERE state = ${GONE} AND removed = 0
+  AND bucket = '${SYSTEM_BUCKET}' AND name >= '${SIDECARS}' AND name < '${after(SIDECARS)}' AND changed_ms > ? LIMIT ?`;
 
 /** A damaged row may name other blobs, or none. Its own stay on the disk. */
 function withIntactParts(row: Row): FileVersion {
@@ -155,6 +160,7 @@ export function beginRemoval(
     const due = db.all(select, bucket, filesMs, untilMs, ...limits, ...limits, limit - rows.length);
     raiseHorizon(db, bucket, Math.max(0, ...due.map((row) => row["changed_ms"] as number)));
     rows.push(...due);
+    if (bucket === SYSTEM_BUCKET) rows.push(...db.all(ENDED_SIDECARS, filesMs, limit - rows.length));
     bucket = db.get(next("bucket > ?"), bucket)?.["bucket"];
   }
   const versions = rows.flatMap((row) => withRemovable(db, withIntactParts(row)));

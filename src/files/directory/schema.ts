@@ -42,6 +42,9 @@ export function partPrefix(uploadId: string): string {
   return `${PARTS}${uploadId}/`;
 }
 
+/** The sidecar of a version is the file in the system bucket with this prefix and its id. */
+export const SIDECARS = "sidecars/";
+
 export const DELETED_BLOBS = "blobs/";
 
 /** The name in the system bucket that says when an operator purged deleted files. */

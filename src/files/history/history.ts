@@ -15,6 +15,7 @@ import { type FileVersion, isMarker, SYSTEM_BUCKET } from "../file-version.ts";
 import { inSteps, type ListQuery } from "../lookup.ts";
 import { checkBucket } from "../names.ts";
 import { RestoredVersions } from "./restored-versions.ts";
+import type { Sidecars } from "./sidecars.ts";
 
 const PAGE_COUNT = 200;
 
@@ -26,6 +27,7 @@ export interface HistoryOptions {
   readonly keepMs: number;
   /** Called when bytes must be removed now. */
   readonly onRemoval: () => void;
+  readonly sidecars?: Pick<Sidecars, "remove">;
 }
 
 export type VersionsQuery = ListQuery & Pick<VersionsOptions, "below" | "withEnded">;
@@ -202,6 +204,7 @@ export class History {
     await this.options.agreement.decide({ change }).catch((error: unknown) => {
       throw hasCode(error, "PRECONDITION_FAILED") ? new CaskError("FORBIDDEN", messageOf(error)) : error;
     });
+    if (ofVersion.kind === "destroy") await this.options.sidecars?.remove(id);
   }
 
   private at(bucket: string, atMs: number) {

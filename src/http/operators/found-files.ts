@@ -1,5 +1,6 @@
 import type { Response } from "express";
 import { messageOf } from "../../core/errors.ts";
+import { isMarker } from "../../files/file-version.ts";
 import type { FoundFile, ScanOptions, ScanPart } from "../../files/found-files.ts";
 import type { HttpContext } from "../context.ts";
 import { sendLines } from "../transfer/responses.ts";
@@ -42,6 +43,7 @@ async function* linesOf({ foundFiles, clock, log }: HttpContext, options: ScanOp
   }
 }
 
-function shown({ bucket, name, sizeBytes: size, modifiedMs, id, restored }: FoundFile) {
-  return { bucket, name, size, modified: new Date(modifiedMs).toISOString(), id, restored };
+function shown({ bucket, name, sizeBytes, modifiedMs, id, restored }: FoundFile) {
+  const content = isMarker({ sizeBytes }) ? { delete_marker: true } : { size: sizeBytes };
+  return { bucket, name, ...content, modified: new Date(modifiedMs).toISOString(), id, restored };
 }

@@ -18,6 +18,7 @@ const WORK: Readonly<Record<string, string>> = {
   compaction: "reclaims the space of deleted blobs",
   names: "fetches the names of files from the other nodes",
   "lost names": "looks for files whose names were lost",
+  sidecars: "stores delete markers as blobs, for a rebuild of lost names",
   index: "writes changes to the SQL index",
   removal: "removes the bytes of deleted files",
   drain: "moves the blobs off this node before it is shut down",
