@@ -1,5 +1,5 @@
 import { SharedRun } from "../../core/async/shared-run.ts";
-import type { Exchange, ExchangeOptions } from "./exchange.ts";
+import { type Exchange, type ExchangeOptions, OLD_COPY_WAIT_MS } from "./exchange.ts";
 import type { Link } from "./link.ts";
 
 /** Time for a member to send its changes before it counts as silent. */
@@ -34,6 +34,7 @@ export class Currency {
   private readonly options: CurrencyOptions;
   private readonly fetching = new SharedRun(() => this.fetchFromEnough());
   private failedMs = Number.NEGATIVE_INFINITY;
+  private hasWaitedForAll = false;
 
   constructor(options: CurrencyOptions) {
     this.options = options;
@@ -44,9 +45,16 @@ export class Currency {
     const { members, exchange } = this.options;
     if (!members.isComplete || !members.areKnown) return false;
     const { others } = members;
-    if (others.length < members.leastQuorum) return true;
+    if (others.length < members.leastQuorum) return !this.mayBeOldCopy;
     const isLeased = (uuid: string) => exchange.link(uuid).isLeased;
     return !exchange.hasLeft && others.every(isLeased) && members.nodes.every(({ uuid }) => isLeased(uuid));
+  }
+
+  /** A node that needs no other one for a read asks them once after its start. Only they know if its folder is old. */
+  private get mayBeOldCopy(): boolean {
+    const { members, exchange } = this.options;
+    if (this.hasWaitedForAll || members.others.length >= members.leastQuorum) return false;
+    return exchange.all.some(({ answer }) => !answer);
   }
 
   /** True if the last attempt failed, and too few members have answered since. */
@@ -67,6 +75,10 @@ export class Currency {
   }
 
   private async fetchFromEnough(): Promise<readonly string[]> {
+    if (this.mayBeOldCopy) {
+      await this.options.exchange.fetchUntil(() => !this.mayBeOldCopy, OLD_COPY_WAIT_MS);
+      this.hasWaitedForAll = true;
+    }
     const silent = await this.hear("quorum");
     this.failedMs = silent.length > 0 ? this.options.clock.nowMs() : Number.NEGATIVE_INFINITY;
     return silent;

@@ -28,8 +28,8 @@ const CARRIED_MAX_CHARS = 40_000;
 /** A node that stops waits so long for the others to take its leases back. */
 const LEAVE_WAIT_MS = 300;
 
-/** A node that may have been put back from a copy waits so long to find out, before it answers a fetch. */
-const OLD_COPY_WAIT_MS = 500;
+/** A node that may have been put back from a copy waits so long to find out, before it answers. */
+export const OLD_COPY_WAIT_MS = 500;
 
 export interface ExchangeOptions extends IncomingOptions, MembersOptions {
   readonly directory: Directory;
