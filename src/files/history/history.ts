@@ -3,7 +3,7 @@ import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import type { VersionChange } from "../../peer/directory-protocol.ts";
 import type { Agreement } from "../agreement/agreement.ts";
-import type { Buckets } from "../buckets.ts";
+import type { BucketSettings, Buckets } from "../buckets.ts";
 import { DIFFERENCE_MAX_MS } from "../directory/cluster-clock.ts";
 import type { Directory } from "../directory/directory.ts";
 import type { ChangedFile, EarlierFile } from "../directory/history/past.ts";
@@ -136,12 +136,16 @@ export class History {
   }
 
   /** What was replaced or deleted before this time may be gone. It is never in the future. */
-  keptSinceMs(bucket: string): number {
+  keptSinceMs(bucket: string, nowMs = this.options.directory.clock.wallMs()): number {
     const { directory, buckets } = this.options;
-    const nowMs = directory.clock.wallMs();
     const { sinceMs = 0 } = buckets.history(bucket).keep ?? {};
     const knownMs = Math.max(directory.table.knownSinceMs(bucket, nowMs), sinceMs > nowMs ? 0 : sinceMs);
     return Math.min(nowMs, Math.max(nowMs - this.keepMs(bucket), knownMs));
+  }
+
+  /** Returns the setting for another period. Bytes are removed by the certain time, so no clock that is ahead counts. */
+  keepSetting(bucket: string, seconds: number | null): BucketSettings["keep"] {
+    return { seconds, sinceMs: this.keptSinceMs(bucket, this.options.directory.clock.certainMs() ?? undefined) };
   }
 
   /** True if the clocks are behind, or were ahead when the cluster began. */

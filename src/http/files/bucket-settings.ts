@@ -44,5 +44,5 @@ async function keepIn({ context, req }: Pick<FileExchange, "context" | "req">, b
     throw new CaskError("BAD_REQUEST", `keep: expected a number of seconds up to ${TTL_MAX_SECONDS}, or null`);
   }
   await bucketRequests.describe(bucket); // the former period must be current
-  return { seconds, sinceMs: history.keptSinceMs(bucket) };
+  return history.keepSetting(bucket, seconds);
 }

@@ -61,7 +61,7 @@ export class Operator {
     const { machines, truth } = this;
     this.release(bucket);
     const result = await machines.ask(host, ({ files }) =>
-      files.bucketRequests.set(bucket, { keep: { seconds, sinceMs: files.history.keptSinceMs(bucket) } }),
+      files.bucketRequests.set(bucket, { keep: files.history.keepSetting(bucket, seconds) }),
     );
     if (result instanceof CaskError) throw new Breach(`the keep of ${bucket} can't be set: ${result.message}`);
     machines.say(`at ${host.uuid}: ${bucket} keeps files for ${seconds} s`);
