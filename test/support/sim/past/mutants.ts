@@ -48,6 +48,16 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     ["agreement/rounds.ts", "    this.leaveTrace();\n", ""],
   ],
   [
+    "ask-after-start",
+    "with a quorum of all members, an old copy answers before it has asked any node",
+    ["agreement/currency.ts", "return !this.mayBeOldCopy;", "return true;"],
+  ],
+  [
+    "keep-by-certain-time",
+    "a new period for keeping is dated by a clock that is ahead",
+    ["history/history.ts", ", this.options.directory.clock.certainMs() ?? undefined)", ")"],
+  ],
+  [
     "expiry-needs-quorum",
     "files expire while the quorum does not respond",
     ["removal.ts", "(await agreement.canSettle()) ?", "agreement ?"],
