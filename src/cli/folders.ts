@@ -10,7 +10,7 @@ import { counted, placeIn, putFiles, sourceOf, writeWhole } from "./transfers.ts
 
 const FILES_CONCURRENCY = 4;
 
-type Item = Pick<FileEntry, "name" | "size">;
+type Item = Pick<FileEntry, "name" | "size" | "uncertain">;
 
 export async function makeBuckets(cask: Cask, terminal: Terminal, names: readonly string[]): Promise<void> {
   for (const bucket of names.map((name) => name.replace(/\/$/, ""))) {
@@ -77,7 +77,8 @@ export async function getFolder(
   if (to === "-") throw new CaskError("BAD_REQUEST", `${from} is a folder: name a folder to store it in, not -`);
   const own = from.split("/").at(-2) as string;
   const batch = { done: "fetched", place: from, items: some(cask.bucket(bucket).list({ prefix, at }), from) };
-  await forAll(terminal, batch, async ({ name, size }, advance) => {
+  await forAll(terminal, batch, async ({ name, size, uncertain }, advance) => {
+    if (uncertain) return leaveOut(terminal, `${bucket}/${name}`, "a clock was wrong: choose its version by the id");
     const isFolder = name.endsWith("/") && size === 0; // clients of S3 store an empty folder that way
     const relative = `${own}/${name.slice(prefix.length)}`.slice(0, isFolder ? -1 : undefined);
     if (relative.split("/").some((part) => /^\.{0,2}$/.test(part))) {
@@ -141,9 +142,9 @@ async function* deletedFiles({ requests }: Cask, bucket: string, prefix: string)
 async function* some(items: AsyncIterable<Item>, place: string, what = "files"): AsyncGenerator<Item> {
   if (place.startsWith("/")) throw new CaskError("BAD_REQUEST", `${place} names no bucket: use <bucket>/<folder>/`);
   let hasAny = false;
-  for await (const { name, size } of items) {
+  for await (const { name, size, uncertain } of items) {
     hasAny = true;
-    yield { name, size };
+    yield { name, size, ...(uncertain && { uncertain }) };
   }
   if (!hasAny) throw new CaskError("NOT_FOUND", `${place} has no ${what}`);
 }

@@ -109,7 +109,8 @@ export async function rollBack(cask: Cask, terminal: Terminal, place: string, op
   }
   const { deleted = [], replaced = [], added = [], unknown = [] } = Object.groupBy(changes, ({ change }) => change);
   const items = [...added, ...replaced, ...deleted]; // deletions first make room in a quota
-  for (const { name } of unknown) leaveOut(terminal, `${bucket}/${name}`, "what it was then is too old to be known");
+  for (const { name } of unknown)
+    leaveOut(terminal, `${bucket}/${name}`, "what it was then is too old to be known, or a clock was wrong");
   const plan = `bring back ${formatCount(deleted.length, "file")}, replace ${formatCount(replaced.length, "file")} and delete ${formatCount(added.length, "file")}`;
   if (items.length === 0 && unknown.length + sparedCount > 0) return;
   if (items.length === 0)

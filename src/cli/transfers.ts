@@ -148,7 +148,7 @@ export async function list(cask: Cask, terminal: Terminal, place: string | undef
   for await (const entry of cask.bucket(bucket).list({ prefix: name, at })) {
     const { name, size, modified } = entry;
     const line = `${modified.slice(0, 16).replace("T", " ")}  ${formatBytes(size).padStart(9)}  ${name}`;
-    await terminal.result({ bucket, ...entry }, line);
+    await terminal.result({ bucket, ...entry }, entry.uncertain ? `${line}  (uncertain: a clock was wrong)` : line);
   }
 }
 

@@ -48,6 +48,8 @@ export interface StoredFile {
 }
 
 export interface FileEntry {
+  /** Only in a list of the past: a clock was wrong, so the name may have shown another file, or none. */
+  readonly uncertain?: true;
   readonly name: string;
   readonly size: number;
   readonly sha1: string;
@@ -86,7 +88,7 @@ export interface VersionEntry extends Partial<FileEntry> {
 
 /** A name that shows something else than at a time. */
 export interface ChangeEntry extends FileEntry {
-  /** `unknown`: the file is newer, and what it may have replaced is not kept any more. */
+  /** `unknown`: what the name showed is not kept any more, or a clock was wrong when it changed. */
   readonly change: "deleted" | "replaced" | "added" | "unknown";
   /** The version of that time, or the current one if there was none. */
   readonly version_id: string;

@@ -222,7 +222,8 @@ test.each([
 
 describe("a signature", () => {
   function verify(url: string, headers: object, nowMs: number) {
-    const http = stub<IncomingMessage>({ method: "GET", url, headers, rawHeaders: Object.entries(headers).flat() });
+    const rawHeaders = Object.entries(headers).flat();
+    const http = stub<IncomingMessage>({ method: "GET", url, headers, rawHeaders, socket: {} });
     const secrets = secretFor({ keyOf: (name) => (name === "app" ? stub({ secret: "s" }) : null) });
     return outcomeOf(
       () => verifySignature(parseRequest(http, { hosts: [], s3ApiPath: "" }), secrets, nowMs)?.accessKey,

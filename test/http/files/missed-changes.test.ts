@@ -97,7 +97,7 @@ describe("a change that failed, and that only one node knows,", () => {
     const failed = await abort();
     spy.mockRestore();
     const answers = [failed, await without(0, abort), await abort()];
-    expect(answers.map(({ status }) => status)).toEqual([503, 503, 404]);
+    expect(answers.map(({ status }) => status)).toEqual([503, 503, 204]);
   });
 });
 

@@ -96,7 +96,9 @@ function pastTable({ folder, listing }: PastPage, at: string): Html {
       html`<tr><th scope="row" class="wide"><a href="?${String(new URLSearchParams({ prefix, as_of: at }))}">${shown(prefix)}</a></th><td></td><td></td><td></td></tr>`,
   );
   const files = listing.files.map(
-    (file) => html`<tr><th scope="row" class="wide">${shown(file.name)}</th>
+    (
+      file,
+    ) => html`<tr><th scope="row" class="wide">${shown(file.name)}${"isUncertain" in file && " (uncertain: a clock was wrong)"}</th>
 <td class="number" data-label="Size">${formatBytes(file.sizeBytes)}</td><td data-label="Modified (UTC)">${formatTime(file.details.modifiedMs)}</td>
 <td class="actions"><a href="${detailsPath(file)}#history" aria-label="History of ${shown(file.name)}">History</a> ${download(file, shown(file.name))}</td></tr>`,
   );

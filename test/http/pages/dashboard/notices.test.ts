@@ -10,6 +10,7 @@ import { ManualClock } from "../../../support/fakes/manual-clock.ts";
 const NAMES: Status["names"] = {
   complete: true,
   clock_wrong: false,
+  begins_in_future: false,
   cut_off: false,
   stale_reads: 0,
   serves_stale: false,
@@ -230,6 +231,7 @@ describe("notices", () => {
     ["lost files", { files_without_bytes: { lost: 2, unavailable: 0 } }, "bad", /^Lost files: .* of 2 files/],
     ["unavailable files", { files_without_bytes: { lost: 0, unavailable: 1 } }, "bad", /^Unavailable .* of 1 file/],
     ["another cluster", { refused: ["http://x belongs to another cluster"] }, "bad", /^http:..x belongs to another/],
+    ["a birth in the future", { names: { ...NAMES, begins_in_future: true } }, "warn", /begins in the future/],
     ["a wrong clock", { names: { ...NAMES, clock_wrong: true } }, "warn", /^The clock of this node differs/],
     ["too few nodes", { names: { ...NAMES, cut_off: true } }, "warn", /can't confirm that its names are current/],
     ["stale answers", { names: { ...NAMES, serves_stale: true } }, "warn", /files that may be out of date/],
