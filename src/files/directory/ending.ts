@@ -228,7 +228,7 @@ export function endHidden(db: SqliteFile, stable: Vector): number {
   const seen = hidden.filter(({ series_name, number }) => (seenByAll[series_name] ?? 0) >= number);
   for (const { id, bucket, name } of seen) {
     keepLatest(db, bucket, name);
-    end(db, id);
+    if (rowOf(db, id)?.state === LIVE) end(db, id); // otherwise it has become a version
   }
   return seen.length;
 }
