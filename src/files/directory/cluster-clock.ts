@@ -105,10 +105,25 @@ export class ClusterClock {
 
   assertAgreed(): void {
     if (this.disagreeingMs() === undefined) return;
-    throw new CaskError(
-      "DONT_KNOW",
-      "the clocks of the nodes that respond differ by more than a minute: correct them, or start the other nodes",
-    );
+    throw clocksDisagree();
+  }
+
+  /**
+   * Like `assertAgreed`, for changes that another node may date. That node may have started after a third one went
+   * down, and lack the clock by which this node still outvotes a wrong one.
+   */
+  assertAgreedEverywhere(): void {
+    this.assertAgreed();
+    const view = this.view?.();
+    if (!view) return;
+    const ownMs = this.own.wallMs() - this.own.nowMs();
+    const others = view.nodes.filter(({ uuid, live }) => live && uuid !== view.self);
+    const offsets = [{ minMs: ownMs, maxMs: ownMs }, ...others.flatMap(({ uuid }) => this.others.get(uuid) ?? [])];
+    const sorted = (bound: keyof Offset) => offsets.map((offset) => offset[bound]).sort((a, b) => a - b);
+    const majority = Math.floor(view.nodes.length / 2) + 1;
+    if (offsets.length < majority) return;
+    const differenceMs = (sorted("maxMs")[majority - 1] as number) - (sorted("minMs").at(-majority) as number);
+    if (differenceMs > DIFFERENCE_MAX_MS) throw clocksDisagree();
   }
 
   private middle(bound: keyof Offset, indexOf: (majority: number) => number): number | null {
@@ -145,4 +160,11 @@ export class ClusterClock {
     const ownMs = this.own.wallMs();
     return ownMs < earlier - DIFFERENCE_MAX_MS || ownMs > later + DIFFERENCE_MAX_MS;
   }
+}
+
+function clocksDisagree(): CaskError {
+  return new CaskError(
+    "DONT_KNOW",
+    "the clocks of the nodes that respond differ by more than a minute: correct them, or start the other nodes",
+  );
 }

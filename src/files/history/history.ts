@@ -123,7 +123,7 @@ export class History {
     const isExpired = (file: FileVersion) => this.expiry.isOver(file);
     await agreement.compareClocks();
     return this.page(bucket, query, (rest) => {
-      directory.clock.assertAgreed();
+      directory.clock.assertAgreedEverywhere(); // the decider dates the changes of a rollback
       return directory.table.listChanges(bucket, { ...rest, ...this.at(bucket, atMs), isExpired });
     });
   }

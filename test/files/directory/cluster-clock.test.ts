@@ -114,3 +114,16 @@ test.each([-86_400_000, 86_400_000])(
     ]);
   },
 );
+
+test.each([-HOUR_MS, HOUR_MS])("a clock that is off by %i ms is outvoted everywhere only by live nodes", (offMs) => {
+  const { clock } = clockAmong([offMs, 0]);
+  const withLive = (live: string) => {
+    const nodes = [..."abc"].map((uuid) => ({ uuid, live: live.includes(uuid) }));
+    clock.view = () => ({ self: "a", joined: true, nodes }) as never;
+    clock.assertAgreed();
+    return () => clock.assertAgreedEverywhere();
+  };
+  expect(withLive("abc")).not.toThrow();
+  expect(withLive("ab")).toThrow("differ by more than a minute");
+  expect(withLive("ac")).not.toThrow();
+});
