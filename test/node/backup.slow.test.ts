@@ -80,6 +80,8 @@ async function stateOf({ cask, node }: Running) {
     const {
       parts,
       shownMs: _shown,
+      timesMs: _times,
+      uploader: _key,
       setMs: _set,
       sum: _sum,
       uploadChecksums: _upload,
