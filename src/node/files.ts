@@ -2,6 +2,7 @@ import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
 import type { Config } from "../config/config.ts";
 import { Worker } from "../core/async/worker.ts";
+import { messageOf } from "../core/errors.ts";
 import type { Random } from "../core/random.ts";
 import type { Services } from "../core/services.ts";
 import { Agreement, type AgreementOptions } from "../files/agreement/agreement.ts";
@@ -47,8 +48,16 @@ interface NamedFilesOptions extends Services {
   readonly settings: Pick<Config, "CASK_FILES_KEEP" | "CASK_STALE_READS"> &
     Pick<RemovalOptions, "purgeAfterMs"> &
     Pick<AgreementOptions, "spareSeriesCount">;
-  readonly identity: ListTokenOptions["identity"];
+  readonly identity: ListTokenOptions["identity"] & Pick<Replicas["identity"], "markIncomplete">;
   readonly random: Random;
+}
+
+/** An older copy of the data folder also lacks blobs, so "absent" from this node must not count. */
+function rebuildOldCopy({ identity, log }: NamedFilesOptions): void {
+  log.warn({}, "the data folder was put back from an older copy: this node is compared with all others");
+  identity.markIncomplete().catch((error: unknown) => {
+    log.error({ err: error }, `could not save that blobs are missing: ${messageOf(error)}`);
+  });
 }
 
 export function buildFiles(options: NamedFilesOptions) {
@@ -56,6 +65,7 @@ export function buildFiles(options: NamedFilesOptions) {
   const { clock } = parts;
   const view = () => cluster.view();
   const onRemoval = () => removing.wake();
+  directory.onOldCopy = () => rebuildOldCopy(options);
   const buckets = new Buckets(directory, parts.log);
   const agreement = new Agreement({
     directory,

@@ -53,6 +53,8 @@ export class Directory {
   table: Omit<DirectoryTable, WriteName>;
   /** Called when a change is durable. */
   onChange: () => void = () => undefined;
+  /** Called when another node reveals that the folder of this one was put back from a copy. */
+  onOldCopy: () => void = () => undefined;
   /** Counts the changes that may concern settings of buckets. */
   settingsChanges = 0;
   /** Counts the calls that may have made a change which other nodes lack. */
@@ -269,7 +271,9 @@ export class Directory {
           await Promise.all(staging);
           // The new file would claim all changes of the former one, without their rows.
           if (askedFor !== this.table) throw new CaskError("DONT_KNOW", "the list of names was replaced meanwhile");
+          const wasComplete = this.isComplete;
           const changed = await this.write("apply", answer, versions, end);
+          if (wasComplete && !this.isComplete) this.onOldCopy();
           if (hasSettings || end.isComplete) this.settingsChanges++;
           if (end.isComplete) this.wholeAnswersCount++;
           return changed;

@@ -1,0 +1,24 @@
+import { Stage } from "../../support/sim/protocol/stage.ts";
+
+test.each([
+  ["it", 1],
+  ["another node", 2],
+])("a node notices an older copy of its folder after changes through %s", async (_through, writer) => {
+  const { world, host, node, put, get, wait } = await Stage.open({ nodes: 3, quorum: 2, staleReads: "auto" });
+  await put(2, "a", "first");
+  await wait(60_000);
+  const copy = node(1).table.serialize();
+  await put(writer, "a", "second");
+  await wait(2_000);
+  world.stop(host(3));
+  await put(writer, "a", "third");
+  for (const id of [1, 2]) world.stop(host(id));
+  host(1).disk = copy;
+  for (const id of [1, 3]) world.start(host(id));
+  const onOldCopy = jest.spyOn(node(1).directory, "onOldCopy");
+  const whileAway = [(await get(3, "a")).answer, (await get(1, "a")).answer];
+  world.start(host(2));
+  await wait(5_000);
+  expect([...whileAway, (await get(3, "a")).answer]).toEqual(["DONT_KNOW", "DONT_KNOW", "third"]);
+  expect([onOldCopy.mock.calls.length > 0, node(1).agreement.isComplete]).toEqual([true, true]);
+});
