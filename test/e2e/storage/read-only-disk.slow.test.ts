@@ -42,7 +42,10 @@ afterAll(() => folders.removeAll());
             body: JSON.stringify(asked),
             signal: AbortSignal.timeout(10_000),
           });
-          expect([changes.status, await changes.json()]).toMatchObject([200, { versions: [] }]);
+          expect([changes.status, await changes.json()]).toMatchObject([
+            200,
+            { versions: [{ name: "registers/born" }] },
+          ]);
           await until("the node is read-only", async () => !(await isWriteable()));
         } finally {
           execFileSync("fsfreeze", ["-u", mounted]);
