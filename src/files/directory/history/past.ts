@@ -98,13 +98,14 @@ class Past {
 
   private shown(named: Named, parse: Parse, isOver: HasHappened): FileVersion | null {
     const { db, atMs, isKept, removedUntilMs } = this;
-    function* begun(sets: readonly string[]) {
+    function* begun(sets: readonly string[], afterMs = Number.NEGATIVE_INFINITY) {
       for (const row of rowsOf(db, sets, named)) {
         const version = parse(row);
+        if (shownMsOf(version) <= afterMs) return;
         // This node is about to remove its bytes. Others have done so.
         if (version.state === "gone" && !isMarker(version) && version.changedMs <= removedUntilMs) continue;
         // While the row is kept that a restored version had before, that row says when the name showed it.
-        const times = (isKept && version.details.restoredMs) || timesOf(version);
+        const times = (isKept && version.details.restoredMs) || possibleTimes(db, version, parse);
         if (isOver(times, version, "begin")) yield version;
       }
     }
@@ -113,19 +114,31 @@ class Past {
       return times !== null && isOver(times, version, "end");
     };
     const [lasting = null] = begun([SHOWN, OLD]);
-    const shown = endedAbove(lasting, begun([ENDED]), wasOver) ?? lasting;
+    const shown = endedAbove(lasting, begun([ENDED], lasting ? shownMsOf(lasting) : undefined), wasOver) ?? lasting;
     return shown && !isMarker(shown) && (shown.expiresMs ?? Number.POSITIVE_INFINITY) > atMs ? shown : null;
   }
 }
 
 type HasHappened = (times: readonly number[], version: FileVersion, event: "begin" | "end") => boolean;
 
+/** Like `timesOf`, without the clocks that a later row of the name proves to have been ahead. */
+function possibleTimes(db: SqliteFile, version: FileVersion, parse: Parse): readonly number[] {
+  const times = timesOf(version);
+  if (times.length === 1) return times;
+  let nextMs = Number.POSITIVE_INFINITY;
+  for (const row of rowsOf(db, ALL, version)) {
+    const later = parse(row);
+    if (later.id === version.id) break;
+    if (shownMsOf(later) > shownMsOf(version)) nextMs = Math.min(nextMs, timesOf(later).at(-1) as number);
+  }
+  return times.filter((ms, i) => i === 0 || ms <= nextMs + DIFFERENCE_MAX_MS);
+}
+
 /** Returns the row that was current at that time instead of `lasting`, and has been replaced or deleted since. */
 function endedAbove(lasting: FileVersion | null, ended: Iterable<FileVersion>, wasOver: (row: FileVersion) => boolean) {
   // A null version that lasts has won against all others of its kind.
   let isSuperseded = lasting !== null && !lasting.details.isVersioned;
   for (const version of ended) {
-    if (lasting && shownMsOf(version) <= shownMsOf(lasting)) break;
     if (isSuperseded && !version.details.isVersioned) continue;
     if (!wasOver(version)) return version;
     isSuperseded ||= !version.details.isVersioned;
