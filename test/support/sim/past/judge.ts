@@ -33,8 +33,8 @@ export class Judge {
 
   /** All requests must be answered while all nodes run with complete lists and right clocks. */
   mayFail(what: string, error: CaskError): void {
-    const { hosts, wrong } = this.machines;
-    if (wrong.length > 0 || !hosts.every(({ node }) => node?.agreement.isComplete)) return;
+    const { hosts, wrong, hasOldCopy } = this.machines;
+    if (wrong.length > 0 || hasOldCopy || !hosts.every(({ node }) => node?.agreement.isComplete)) return;
     throw new Breach(`${what} fails without a fault: ${error.code} ${error.message}`);
   }
 

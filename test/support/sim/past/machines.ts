@@ -24,6 +24,8 @@ export class Machines {
   readonly events = new Events();
   /** The middle of each skip: no name changed near these times. */
   readonly quietTimes: number[] = [];
+  /** True until the next `gather`. Such a node may become incomplete and complete again within one request. */
+  hasOldCopy = false;
   private skippedMs = 0;
 
   constructor(seed: number) {
@@ -149,6 +151,7 @@ export class Machines {
       if (ms > ANSWER_WITHIN_MS) throw new Breach("a list does not become complete");
       await this.world.pass(ms);
     }
+    this.hasOldCopy = false;
     await this.exchange();
   }
 }

@@ -6,7 +6,7 @@ import type { Host } from "../protocol/world.ts";
 import type { Clients } from "./clients.ts";
 import { ALL, type Judge } from "./judge.ts";
 import { type Machines, timeOf } from "./machines.ts";
-import { Breach, type Bucket, MINUTE_MS, type Name, type Truth } from "./truth.ts";
+import { Breach, type Bucket, DAY_MS, MINUTE_MS, type Name, type Truth } from "./truth.ts";
 
 export interface Parts {
   readonly machines: Machines;
@@ -26,8 +26,9 @@ export async function rollBackAndUndo(parts: Parts, bucket: Bucket, toMs: number
   if (!changed?.length) return;
   machines.events.note("rollback changed a file");
   if (machines.chance(0.3)) return;
-  await machines.skip(2 * MINUTE_MS);
-  if (!(await rollBack(parts, machines.pick(machines.running), bucket, printedMs))) return;
+  await machines.skip(machines.duration(2 * MINUTE_MS, 3 * DAY_MS));
+  const undoing = machines.pick(machines.running);
+  if (!(await rollBack(parts, undoing, bucket, printedMs)) || !parts.judge.isKept(undoing, bucket, beforeMs)) return;
   for (const name of changed.filter((each) => !each.expiresNear(beforeMs))) {
     const [before, now] = [name.valueAt(beforeMs), name.valueAt(machines.nowMs)];
     if (now !== before) throw new Breach(`the undo of a rollback leaves ${now} in ${name}, instead of ${before}`);

@@ -227,6 +227,7 @@ export class Steps implements Parts {
     machines.stop(behind.length > 0 ? machines.running : [host]);
     machines.say(`node ${host.uuid} gets its old copy`);
     host.disk = this.copies.get(host);
+    machines.hasOldCopy = true;
     machines.start([host, ...behind]);
     machines.events.note(behind.length > 0 ? "old copy among nodes that are behind" : "old copy");
     if (name.isJudged) await this.judge.present(this.host, name);
