@@ -90,10 +90,11 @@ export class Name {
     return this.changes.some(({ atMs, version }) => atMs <= untilMs && version?.value === value);
   }
 
-  /** Whether it has shown one value all the time. A restore that brings back the same file changes nothing. */
+  /** Whether it has shown one version all the time. Another upload of the same content is a change. */
   isUnchanged(sinceMs: number, nowMs: number): boolean {
-    const times = [nowMs, ...this.changes.map(({ atMs }) => atMs).filter((atMs) => atMs > sinceMs)];
-    return times.every((atMs) => this.valueAt(atMs) === this.valueAt(sinceMs));
+    const then = this.changes.findLast(({ atMs }) => atMs <= sinceMs)?.version;
+    const isSame = this.changes.every(({ atMs, version }) => atMs <= sinceMs || version === then);
+    return isSame && this.valueAt(nowMs) === this.valueAt(sinceMs);
   }
 
   /** Whether all clocks were right at the last change before this time, and at all later ones. */
