@@ -43,15 +43,23 @@ export interface ChangedFile extends FileVersion {
 export function listChanges(db: SqliteFile, bucket: string, options: AtOptions) {
   const origin = ({ id, details }: FileVersion) => stemOf(details.copyOf ?? id);
   const past = new Past(db, bucket, options);
-  return listNames(db, bucket, ALL, options, (name, parse): ChangedFile[] => {
+  const changeOf = (name: string, parse: Parse): ChangedFile | null => {
     const [then, found] = [past.fileOf(name, parse), find(db, bucket, name)];
     const now = found && !options.isExpired?.(found) ? found : null;
     const etag = now && etagOf(now);
-    if (then?.isUncertain) return [{ ...then, etag, change: "unknown" }];
+    if (then?.isUncertain) return { ...then, etag, change: "unknown" };
     if (then)
-      return now && origin(now) === origin(then) ? [] : [{ ...then, etag, change: now ? "replaced" : "deleted" }];
+      return now && origin(now) === origin(then) ? null : { ...then, etag, change: now ? "replaced" : "deleted" };
     const change = options.isKept ? "added" : "unknown";
-    return now ? [{ ...now, details: { ...now.details, parts: [] }, etag, change }] : [];
+    return now && { ...now, details: { ...now.details, parts: [] }, etag, change };
+  };
+  // The undo of a rollback asks for the present. That is in doubt while the time of a wrong clock is about to come.
+  const { nowMs = Number.MAX_SAFE_INTEGER } = options;
+  const present = new Past(db, bucket, { limit: 1, atMs: nowMs, nowMs: nowMs + DIFFERENCE_MAX_MS, isKept: true });
+  return listNames(db, bucket, ALL, options, (name, parse): ChangedFile[] => {
+    const changed = changeOf(name, parse);
+    if (!changed) return [];
+    return [present.fileOf(name, parse)?.isUncertain ? { ...changed, change: "unknown" } : changed];
   });
 }
 
@@ -149,6 +157,8 @@ function endedAbove(lasting: FileVersion | null, ended: Iterable<FileVersion>, w
 /** Null: it was replaced, and lasts until the next row. Older versions of cask noted no end. */
 function endOf(db: SqliteFile, version: FileVersion): readonly number[] | null {
   const { bucket, name, changedMs, details } = version;
-  if (details.endedMs !== undefined) return details.endTimesMs ?? [details.endedMs];
+  // `correctPast` has set `changedMs` to the present if a clock was ahead.
+  const isPossible = (ms: number, i: number) => i === 0 || ms <= changedMs + DIFFERENCE_MAX_MS;
+  if (details.endedMs !== undefined) return details.endTimesMs?.filter(isPossible) ?? [details.endedMs];
   return !isMarker(version) && shownMsOf(version) >= lastShownMs(db, bucket, name) ? [changedMs] : null;
 }
