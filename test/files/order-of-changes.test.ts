@@ -485,6 +485,7 @@ test("a long answer is stored ten parts at a time, and discarded if it ends earl
   const table = {
     greatestId: () => null,
     has: () => true,
+    isComplete: () => true,
     purged: () => ({}),
     ...steps.instant("close"),
   };
