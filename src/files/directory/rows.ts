@@ -1,4 +1,4 @@
-/** A row of `versions`, and the three ways in which it changes. Each gives it the number by which other nodes fetch it. */
+/** A row of `versions`, and how it is stored, changed and ended. Each change gets a number, by which other nodes fetch it. */
 import { type FileDetails, HIDDEN } from "../file-version.ts";
 import { withoutParts } from "./lists.ts";
 import { GONE, MERGE, NEVER_SHOWN, type NewVersion, OPEN, STATES, UNFINISHED } from "./schema.ts";

@@ -178,7 +178,7 @@ const describedMs = (row: string) =>
 const lockedMs = (row: string) =>
   `max(ifnull(${row}.details ->> '$.setMs.retention', 0), ifnull(${row}.details ->> '$.setMs.legalHold', 0))`;
 
-/** A restore has given the id of a forgotten version to another row, which begins anew. */
+/** A restore may reuse the id of a deleted version. The restored row has a greater nonce, so it wins. */
 const nonce = (row: string) => `ifnull(${row}.details ->> '$.nonce', '')`;
 
 /** Of two ends, the earlier counts. */

@@ -74,7 +74,7 @@ describe("rules that are read and written back", () => {
     ["no other rule", ""],
     ["a rule with the same id", ruleOf("<Prefix>a/</Prefix>", undefined, "expiration")],
     ["999 other rules", times(999, (i) => ruleOf("<Prefix>a/</Prefix>", undefined, `${i}`))],
-  ])("keep the ttl and the own expiry of files, with %s", async (_what, others) => {
+  ])("keep the ttl and the expiry that a file got with its upload, with %s", async (_what, others) => {
     const bucket = await newBucket();
     if (others) await setRules(bucket, others);
     await set(bucket, { ttl: 3_600 });
