@@ -50,7 +50,7 @@ describe("the rules detect", () => {
     [
       "an import from a higher layer of http/",
       "src/http/transfer/a.ts",
-      'import { a } from "../s3/a.ts";',
+      'import { a } from "../server/a.ts";',
       "higher layer",
     ],
     [
@@ -61,8 +61,8 @@ describe("the rules detect", () => {
     ],
     ["buckets in the agreement", "src/files/agreement/a.ts", 'import { a } from "../buckets.ts";', "floors"],
     ["a way around the verbs", "src/files/a.ts", 'import { a } from "./agreement/currency.ts";', "floors"],
-    ["a page in the command", "src/cli/a.ts", 'import type { A } from "../http/pages/a.ts";', "only for pages"],
-    ["HTML in the backup", "src/backup/b/a.ts", 'import { a } from "../../http/html.ts";', "only for pages"],
+    ["a page in the command", "src/cli/a.ts", 'import type { A } from "../console/a.ts";', "only for the server"],
+    ["HTML in the backup", "src/backup/b/a.ts", 'import { a } from "../../http/html.ts";', "only for the server"],
     ["a re-export", "src/core/a.ts", 'export { x } from "../http/app.ts";', "higher layer"],
     ["a dynamic import", "src/core/a.ts", 'const a = await import("../http/app.ts");', "higher layer"],
     ["a folder without a layer", "src/utils/a.ts", "", "no layer"],
@@ -85,10 +85,11 @@ test("requests use the list of names only through read, write and decide", () =>
   const insiders = others.filter(({ text }) => /from "[^"]*agreement\/(?!agreement\.ts)/.test(text));
   expect(insiders.map(({ path }) => path).sort()).toEqual([
     // The types of what answers other nodes.
-    "src/http/context.ts",
+    "src/serving/context.ts",
   ]);
   const handlers = others.filter(
-    ({ path }) => path.startsWith("src/http/") && !/^src\/http\/(context|nodes\/)/.test(path),
+    ({ path }) =>
+      /^src\/(api|s3|console|serving|access|http)\//.test(path) && !/^src\/(serving\/context|api\/nodes\/)/.test(path),
   );
   const choosing = handlers.filter(({ text }) => /agreement\/|context\.(exchange|decider)\b/.test(text));
   expect(choosing.map(({ path }) => path)).toEqual([]);

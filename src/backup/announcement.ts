@@ -2,8 +2,8 @@ import type { Cask } from "../client/cask-on-node.ts";
 import type { Clock } from "../core/async/clock.ts";
 import { hasCode, messageOf } from "../core/errors.ts";
 import { SystemRandom } from "../core/random.ts";
-import type { BackupState } from "../http/operators/restore-line.ts";
-import { pathTo } from "../http/routes.ts";
+import type { BackupState } from "../protocol/restore-line.ts";
+import { pathTo } from "../protocol/routes.ts";
 
 const RENEW_MS = 60_000;
 const ID_BYTES = 8;

@@ -4,10 +4,10 @@ import { hasCode } from "../core/errors.ts";
 import { hexOf, type Key, keyOfHex } from "../core/key.ts";
 import { KeyTable } from "../storage/key-table.ts";
 import { CONTENTS, contentAt, contentPath, readContent, UnreadableContent } from "./contents.ts";
-import { readCatalog } from "./history/catalog.ts";
 import { inOrder } from "./in-order.ts";
 import { hashesIn } from "./keep.ts";
 import { listSnapshots, readSnapshot, type Saved } from "./snapshot.ts";
+import { readCatalog } from "./snapshots/catalog.ts";
 import { paced } from "./streams/paced.ts";
 import type { Target } from "./target.ts";
 

@@ -1,8 +1,8 @@
+import type { ClusterState } from "../api/operators/backup.ts";
 import type { Cask } from "../client/cask-on-node.ts";
 import type { Clock } from "../core/async/clock.ts";
 import { hasCode } from "../core/errors.ts";
-import type { ClusterState } from "../http/operators/backup.ts";
-import { pathTo } from "../http/routes.ts";
+import { pathTo } from "../protocol/routes.ts";
 
 export interface ClusterFacts {
   /** Has the cluster's time of day, because that of this machine may be wrong. */

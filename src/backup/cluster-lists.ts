@@ -4,14 +4,14 @@ import { join } from "node:path";
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { createGunzip, createGzip } from "node:zlib";
+import type { BackupLine } from "../api/operators/backup.ts";
+import type { LostFile, LostLine } from "../api/operators/lost-files.ts";
 import type { Cask } from "../client/cask-on-node.ts";
 import { IdleTimeout } from "../core/async/clock.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { type Key, keyOfBytes } from "../core/key.ts";
-import type { BackupLine } from "../http/operators/backup.ts";
-import type { LostFile, LostLine } from "../http/operators/lost-files.ts";
-import { pathTo } from "../http/routes.ts";
 import { linesOf } from "../peer/lines.ts";
+import { pathTo } from "../protocol/routes.ts";
 import { KeyTable } from "../storage/key-table.ts";
 import { jsonLines } from "./streams/json-lines.ts";
 

@@ -3,10 +3,10 @@ import { CaskError } from "../core/errors.ts";
 import { keyOfHex } from "../core/key.ts";
 import { KeyTable } from "../storage/key-table.ts";
 import { CONTENTS, contentAt } from "./contents.ts";
-import { type Entry, hasOwnName, readCatalog, sinceAccepted } from "./history/catalog.ts";
-import { compare, Totals } from "./history/comparison.ts";
 import { Lock } from "./lock.ts";
 import { readSnapshot, type Saved, snapshotMs, snapshotPath } from "./snapshot.ts";
+import { type Entry, hasOwnName, readCatalog, sinceAccepted } from "./snapshots/catalog.ts";
+import { compare, Totals } from "./snapshots/comparison.ts";
 import type { Target } from "./target.ts";
 
 const DAY_MS = 86_400_000;

@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
+import type { RestoreLine } from "../api/operators/backup.ts";
 import type { Cask } from "../client/cask-on-node.ts";
 import { type Clock, SystemClock } from "../core/async/clock.ts";
 import { RateLimit } from "../core/async/rate-limit.ts";
@@ -6,13 +7,11 @@ import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { formatCount } from "../core/format.ts";
 import { keyOfHex } from "../core/key.ts";
 import { etagOf } from "../files/file-version.ts";
-import type { RestoreLine } from "../http/operators/backup.ts";
-import { pathTo } from "../http/routes.ts";
+import { pathTo } from "../protocol/routes.ts";
 import type { KeyTable } from "../storage/key-table.ts";
 import { clusterFacts } from "./cluster-facts.ts";
 import { ClusterLists, type LostVersions } from "./cluster-lists.ts";
 import { readContent } from "./contents.ts";
-import { findSnapshot } from "./history/find-snapshot.ts";
 import { inOrder, weightOfSize } from "./in-order.ts";
 import { hashesIn } from "./keep.ts";
 import { CurrentFiles, type ListedFile, savedFormOf, savedVersionOf } from "./restoring/current-files.ts";
@@ -28,6 +27,7 @@ import {
   type SavedName,
 } from "./restoring/versions.ts";
 import { readSnapshot, type Saved, type SavedBucket, type SavedFile, type SavedKey, sizeOf } from "./snapshot.ts";
+import { findSnapshot } from "./snapshots/find-snapshot.ts";
 import { paced } from "./streams/paced.ts";
 import { plainFetch } from "./streams/plain-fetch.ts";
 import type { Target } from "./target.ts";

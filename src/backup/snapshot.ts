@@ -2,7 +2,7 @@ import { Readable } from "node:stream";
 import { createGunzip, createGzip } from "node:zlib";
 import { CaskError, messageOf } from "../core/errors.ts";
 import type { BucketSettings } from "../files/buckets.ts";
-import type { Placement } from "../files/directory/history/placing.ts";
+import type { Placement } from "../files/directory/versions/placing.ts";
 import type { Lock } from "../files/file-version.ts";
 import type { RestoredFile, RestoredMarker } from "../files/restored-files.ts";
 import type { SealedKey } from "../files/system/key-rows.ts";

@@ -4,7 +4,7 @@ import { Readable } from "node:stream";
 import type { Cask, DownloadOptions, FileEntry } from "../client/cask-on-node.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { formatBytes, formatCount } from "../core/format.ts";
-import { pathTo } from "../http/routes.ts";
+import { pathTo } from "../protocol/routes.ts";
 import type { Terminal } from "./terminal.ts";
 import { counted, placeIn, putFiles, sourceOf, writeWhole } from "./transfers.ts";
 

@@ -1,7 +1,7 @@
 import type { Cask, ChangeEntry } from "../client/cask-on-node.ts";
 import { CaskError } from "../core/errors.ts";
 import { formatBytes, formatCount } from "../core/format.ts";
-import { pathTo } from "../http/routes.ts";
+import { pathTo } from "../protocol/routes.ts";
 import { forAll, leaveOut } from "./folders.ts";
 import type { Terminal } from "./terminal.ts";
 import { placeIn } from "./transfers.ts";

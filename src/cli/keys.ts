@@ -4,8 +4,8 @@ import { type Command, Option } from "commander";
 import type { Cask } from "../client/cask-on-node.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { GRANTED_RIGHTS, placesByRight } from "../core/grants.ts";
-import { pathTo } from "../http/routes.ts";
-import { type AddedKey, type KeyList, missingBucketAdvice, oldSecretAdvice } from "../http/status/keys.ts";
+import { type AddedKey, type KeyList, missingBucketAdvice, oldSecretAdvice } from "../protocol/keys.ts";
+import { pathTo } from "../protocol/routes.ts";
 import { type Terminal, table } from "./terminal.ts";
 
 /** `cask key add|list|remove` */

@@ -8,7 +8,7 @@ import { type Environment, loadConfig } from "../config/config.ts";
 import { loadEnvFile } from "../config/env-file.ts";
 import { SystemClock } from "../core/async/clock.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
-import { pathTo } from "../http/routes.ts";
+import { pathTo } from "../protocol/routes.ts";
 
 /** After this time, `cask start` says which node it waits for. */
 const SLOW_START_MS = 30_000;

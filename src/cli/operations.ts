@@ -2,8 +2,8 @@ import type { Cask } from "../client/cask-on-node.ts";
 import { SystemClock } from "../core/async/clock.ts";
 import { CaskError } from "../core/errors.ts";
 import { formatBytes, formatCount } from "../core/format.ts";
-import { pathTo } from "../http/routes.ts";
-import type { Status, StatusOfAll } from "../http/status/status.ts";
+import { pathTo } from "../protocol/routes.ts";
+import type { Status, StatusOfAll } from "../serving/status/status.ts";
 import { type Terminal, table } from "./terminal.ts";
 
 const POLL_MS = 1_000;

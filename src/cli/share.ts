@@ -1,7 +1,7 @@
+import type { SharedLink } from "../api/files/share.ts";
 import type { Cask } from "../client/cask-on-node.ts";
 import { CaskError } from "../core/errors.ts";
-import type { SharedLink } from "../http/files/share.ts";
-import { pathTo } from "../http/routes.ts";
+import { pathTo } from "../protocol/routes.ts";
 import type { Terminal } from "./terminal.ts";
 
 /** Prints a link with which people can read `bucket/name` for some time, without an access key. */

@@ -8,7 +8,7 @@ import type { Content } from "../client/upload.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { formatBytes } from "../core/format.ts";
 import { isKey } from "../core/key.ts";
-import { pathTo } from "../http/routes.ts";
+import { pathTo } from "../protocol/routes.ts";
 import type { Terminal } from "./terminal.ts";
 
 /** A file in a bucket, or a folder of names if `name` is empty or ends with a slash. */

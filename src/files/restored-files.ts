@@ -1,7 +1,7 @@
 import type { Upload } from "../blobs/put.ts";
 import { CaskError } from "../core/errors.ts";
 import { markerOf } from "./directory/changes.ts";
-import type { Placement } from "./directory/history/placing.ts";
+import type { Placement } from "./directory/versions/placing.ts";
 import { type ContentObserver, FileUpload, observed } from "./file-upload.ts";
 import type { FileDetails, FileVersion, Lock } from "./file-version.ts";
 import type { Files, Publication } from "./files.ts";

@@ -1,11 +1,11 @@
+import { Access } from "../access/access.ts";
+import { AdminSessions } from "../access/admin-sessions.ts";
+import { BrowserCheck } from "../access/browser-check.ts";
+import { SecretCheck } from "../access/secret-check.ts";
 import { Worker } from "../core/async/worker.ts";
 import type { Agreement } from "../files/agreement/agreement.ts";
 import type { Directory } from "../files/directory/directory.ts";
 import { LEASE_MS, StoredKeys } from "../files/system/stored-keys.ts";
-import { Access } from "../http/server/access.ts";
-import { AdminSessions } from "../http/server/admin-sessions.ts";
-import { BrowserCheck } from "../http/server/browser-check.ts";
-import { SecretCheck } from "../http/server/secret-check.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import { type Members, secretsOf } from "./members.ts";
 import type { Replicas } from "./replicas.ts";

@@ -1,6 +1,6 @@
 import type { Metrics } from "../core/metrics.ts";
 import type { GossipStatus } from "../gossip/gossip.ts";
-import type { HttpContext } from "../http/context.ts";
+import type { HttpContext } from "../serving/context.ts";
 
 type Repair = ReturnType<HttpContext["antiEntropy"]["status"]>;
 

@@ -1,8 +1,8 @@
 import { setImmediate as turn } from "node:timers/promises";
+import { CACHE_BUCKET } from "../access/access.ts";
 import { Worker } from "../core/async/worker.ts";
 import { hasCode } from "../core/errors.ts";
 import type { Files } from "../files/files.ts";
-import { CACHE_BUCKET } from "../http/server/access.ts";
 import { LostFiles } from "../repair/lost-files.ts";
 import type { NodeParts } from "./parts.ts";
 

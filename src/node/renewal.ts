@@ -1,13 +1,13 @@
 import { isDeepStrictEqual } from "node:util";
+import type { Access } from "../access/access.ts";
+import type { AdminSessions } from "../access/admin-sessions.ts";
+import type { SecretCheck } from "../access/secret-check.ts";
 import type { Config } from "../config/config.ts";
 import type { Worker } from "../core/async/worker.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import type { Logger } from "../core/log.ts";
 import type { Agreement } from "../files/agreement/agreement.ts";
 import type { StoredKeys } from "../files/system/stored-keys.ts";
-import type { Access } from "../http/server/access.ts";
-import type { AdminSessions } from "../http/server/admin-sessions.ts";
-import type { SecretCheck } from "../http/server/secret-check.ts";
 import type { AntiEntropy } from "../repair/anti-entropy.ts";
 import { type Members, secretsOf } from "./members.ts";
 

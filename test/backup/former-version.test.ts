@@ -1,9 +1,9 @@
 import { cp } from "node:fs/promises";
 import { backUp } from "../../src/backup/back-up.ts";
 import { FolderTarget } from "../../src/backup/folder-target.ts";
-import { listBackup } from "../../src/backup/history/list.ts";
 import { restore } from "../../src/backup/restore.ts";
 import { readSnapshot, type Saved } from "../../src/backup/snapshot.ts";
+import { listBackup } from "../../src/backup/snapshots/list.ts";
 import { Cask } from "../../src/client/cask-on-node.ts";
 import { startNode } from "../../src/node/start-node.ts";
 import { listOf } from "../conformance/steps.ts";

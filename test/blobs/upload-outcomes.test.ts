@@ -1,7 +1,7 @@
 import { UploadOutcomes } from "../../src/blobs/upload-outcomes.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { UPLOADS_FAILING_COUNT, UPLOADS_FAILING_MS } from "../../src/core/limits.ts";
-import { notReadyBecause } from "../../src/http/status/readiness.ts";
+import { notReadyBecause } from "../../src/serving/status/readiness.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 
 function setUp() {

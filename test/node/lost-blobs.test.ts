@@ -1,7 +1,7 @@
 import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
-import type { Status } from "../../src/http/status/status.ts";
 import { startNode } from "../../src/node/start-node.ts";
+import type { Status } from "../../src/serving/status/status.ts";
 import { freePorts } from "../support/processes/free-ports.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 

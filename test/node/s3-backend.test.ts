@@ -1,5 +1,5 @@
-import type { Status } from "../../src/http/status/status.ts";
 import { startNode } from "../../src/node/start-node.ts";
+import type { Status } from "../../src/serving/status/status.ts";
 
 test.each([
   ["", "edge"],

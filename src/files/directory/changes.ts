@@ -1,8 +1,6 @@
 /** Changes that begin on this node. */
 import { hash } from "node:crypto";
 import { type FileDetails, type FileFacts, type FileVersion, HIDDEN, SYSTEM_BUCKET } from "../file-version.ts";
-import { arrange, greatestKept, isOfHistory } from "./history/arranging.ts";
-import { fixedFor, isVersioned, versioningOf } from "./history/versioning.ts";
 import { after, knownDeletion, lastRows, version, withoutParts } from "./lists.ts";
 import { end, kindOf, put, rowOf, update } from "./rows.ts";
 import {
@@ -32,6 +30,8 @@ import {
   timesFor,
   withTimes,
 } from "./stamp.ts";
+import { arrange, greatestKept, isOfHistory } from "./versions/arranging.ts";
+import { fixedFor, isVersioned, versioningOf } from "./versions/versioning.ts";
 
 /** Changes that share one transaction. */
 const BATCH_COUNT = 1_000;

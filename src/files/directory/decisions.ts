@@ -2,15 +2,15 @@
 import { type Ballot, compareBallots, type VersionChange } from "../../peer/directory-protocol.ts";
 import { etagOf, type FileVersion, isExpired, isMarker, type Rule, SYSTEM_BUCKET } from "../file-version.ts";
 import { lastShownMs, markerOf, publishable, show } from "./changes.ts";
-import { amend, amended } from "./history/amendments.ts";
-import { topOf } from "./history/arranging.ts";
-import { fixedFor } from "./history/versioning.ts";
 import { version } from "./lists.ts";
 import { put, update } from "./rows.ts";
 import { LIVE, liveVersionOf, type NewVersion } from "./schema.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import { type Order, orderOf, shownMsOf, stamped, timesFor } from "./stamp.ts";
 import type { Change } from "./vectors.ts";
+import { amend, amended } from "./versions/amendments.ts";
+import { topOf } from "./versions/arranging.ts";
+import { fixedFor } from "./versions/versioning.ts";
 
 /** The one row that holds the proposal. Nodes keep the greatest of its contents. */
 export const PROPOSAL_ID = "00000000000070726f706f73616c0000";

@@ -4,7 +4,6 @@ import type { Vector } from "../../peer/directory-protocol.ts";
 import { type FileVersion, HIDDEN, SYSTEM_BUCKET } from "../file-version.ts";
 import { correctTotals, endParts, expire, keepLatest } from "./changes.ts";
 import { hasOpenProposal } from "./decisions.ts";
-import { horizonMs, raiseHorizon } from "./history/horizons.ts";
 import { after, find, list, version } from "./lists.ts";
 import { end, rowOf } from "./rows.ts";
 import {
@@ -26,6 +25,7 @@ import {
 import type { Row, SqliteFile } from "./sqlite-file.ts";
 import { idAt, isIntact, isIntactRecord } from "./stamp.ts";
 import { expanded, joinVector } from "./vectors.ts";
+import { horizonMs, raiseHorizon } from "./versions/horizons.ts";
 
 /** After damage to a disk, deleted replicas may appear again. Until this time they are removed. */
 const DELETED_BLOBS_KEEP_MS = 90 * 86_400_000;

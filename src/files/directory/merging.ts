@@ -13,7 +13,6 @@ import { SYSTEM_BUCKET } from "../file-version.ts";
 import { keepLatest, recount } from "./changes.ts";
 import { mergeProposal, PROPOSAL_ID } from "./decisions.ts";
 import { noteDeletedBlobs } from "./ending.ts";
-import { isOfHistory } from "./history/arranging.ts";
 import { countFiles } from "./lists.ts";
 import { isComplete, markIncomplete } from "./own-state.ts";
 import { raise, valueIn } from "./registers.ts";
@@ -22,6 +21,7 @@ import { GONE, KEPT, LIVE, NAMED, NEVER_SHOWN, OPEN, RANK, recordOf, STATES } fr
 import type { SqliteFile } from "./sqlite-file.ts";
 import { columnsOf, hasSum, isIntact, isIntactRecord, isPlausible, joined, publishedIn, shownMsOf } from "./stamp.ts";
 import { changeOf, dropBareMarks, joinVector, marksIn, retire, seen, seenOf, vectorsFor } from "./vectors.ts";
+import { isOfHistory } from "./versions/arranging.ts";
 
 /**
  * Returns what a node that has seen these changes lacks, as it is at the first call of `next`.

@@ -1,16 +1,16 @@
 import * as decisions from "./decisions.ts";
 import * as ending from "./ending.ts";
-import * as horizons from "./history/horizons.ts";
-import * as past from "./history/past.ts";
-import * as placing from "./history/placing.ts";
-import * as space from "./history/space.ts";
-import * as versions from "./history/versions.ts";
 import * as lists from "./lists.ts";
 import * as merging from "./merging.ts";
 import * as ownState from "./own-state.ts";
 import { FORMAT, SCHEMA } from "./schema.ts";
 import { SqliteFile } from "./sqlite-file.ts";
 import * as vectors from "./vectors.ts";
+import * as horizons from "./versions/horizons.ts";
+import * as past from "./versions/past.ts";
+import * as placing from "./versions/placing.ts";
+import * as space from "./versions/space.ts";
+import * as versions from "./versions/versions.ts";
 import { WRITES, type WriteName } from "./writes.ts";
 
 /** After a node has fetched all names, the log of SQLite would stay as large as the list. */

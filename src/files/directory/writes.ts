@@ -2,14 +2,14 @@
 import * as changes from "./changes.ts";
 import * as decisions from "./decisions.ts";
 import * as ending from "./ending.ts";
-import * as horizons from "./history/horizons.ts";
-import { place } from "./history/placing.ts";
-import { replaceParts } from "./history/replacing.ts";
 import * as merging from "./merging.ts";
 import * as ownState from "./own-state.ts";
 import { end } from "./rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import { retire } from "./vectors.ts";
+import * as horizons from "./versions/horizons.ts";
+import { place } from "./versions/placing.ts";
+import { replaceParts } from "./versions/replacing.ts";
 
 interface Needs {
   /** False: a power cut may undo it, until a later change is synced. */

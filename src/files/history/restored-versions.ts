@@ -4,9 +4,9 @@ import type { Agreement, Known } from "../agreement/agreement.ts";
 import type { Buckets } from "../buckets.ts";
 import { PROPOSAL_ID } from "../directory/decisions.ts";
 import type { Directory } from "../directory/directory.ts";
-import type { Placement } from "../directory/history/placing.ts";
 import type { NewVersion } from "../directory/schema.ts";
 import { stemOf } from "../directory/stamp.ts";
+import type { Placement } from "../directory/versions/placing.ts";
 import type { FileVersion } from "../file-version.ts";
 import { checkBucket, checkName } from "../names.ts";
 

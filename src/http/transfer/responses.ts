@@ -4,7 +4,7 @@ import type { Clock } from "../../core/async/clock.ts";
 import { CaskError, type ErrorCode } from "../../core/errors.ts";
 import type { Logger } from "../../core/log.ts";
 import { PATH } from "../../peer/protocol.ts";
-import { methodsOf, pathOf, routeAt } from "../routes.ts";
+import { methodsOf, pathOf, routeAt } from "../../protocol/routes.ts";
 
 /** For all APIs except that of S3, which has its own codes and statuses. */
 export const STATUS_OF_CODE: Record<ErrorCode, number> = {

@@ -2,7 +2,7 @@ import { setImmediate as turn } from "node:timers/promises";
 import { keyOfBytes } from "../../../src/core/key.ts";
 import { Buckets } from "../../../src/files/buckets.ts";
 import { Files } from "../../../src/files/files.ts";
-import { currentSettings } from "../../../src/http/s3/buckets/buckets.ts";
+import { currentSettings } from "../../../src/s3/buckets/buckets.ts";
 import { isPending, stub } from "../../support/fakes/stub.ts";
 import { LinkedNodes } from "../../support/files/linked-nodes.ts";
 

@@ -1,6 +1,6 @@
-import { amend, amended } from "../../../src/files/directory/history/amendments.ts";
 import type { NewVersion } from "../../../src/files/directory/schema.ts";
 import { type DirectoryTable, openTable } from "../../../src/files/directory/table.ts";
+import { amend, amended } from "../../../src/files/directory/versions/amendments.ts";
 import { WRITES } from "../../../src/files/directory/writes.ts";
 import { stub } from "../../support/fakes/stub.ts";
 

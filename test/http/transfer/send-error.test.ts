@@ -1,9 +1,9 @@
 import { EventEmitter, once } from "node:events";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { type AddressInfo, connect } from "node:net";
+import { cacheError } from "../../../src/api/files/cache.ts";
 import { CaskError, type ErrorCode } from "../../../src/core/errors.ts";
 import { silentLogger } from "../../../src/core/log.ts";
-import { cacheError } from "../../../src/http/files/cache.ts";
 import { assertKnown, sendError } from "../../../src/http/transfer/responses.ts";
 import { FakeResponse } from "../../support/fakes/fake-response.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";

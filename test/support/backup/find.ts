@@ -1,5 +1,5 @@
-import { findSnapshot } from "../../../src/backup/history/find-snapshot.ts";
 import { readSnapshot } from "../../../src/backup/snapshot.ts";
+import { findSnapshot } from "../../../src/backup/snapshots/find-snapshot.ts";
 import type { Target } from "../../../src/backup/target.ts";
 
 /** Returns the name of the snapshot that new nodes would restore. */

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Status } from "../../../src/http/status/status.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
+import type { Status } from "../../../src/serving/status/status.ts";
 import { freePorts } from "./free-ports.ts";
 
 export const SECRET = "a secret for tests";

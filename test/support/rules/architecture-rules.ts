@@ -9,8 +9,13 @@ const LAYERS: Readonly<Record<string, ReadonlyArray<readonly string[]>>> = {
   src: [
     ["main.ts", "cli"],
     ["node", "backup"],
-    ["http", "config"],
-    ["files"],
+    ["api"],
+    ["s3", "console"],
+    ["serving"],
+    ["access"],
+    ["http"],
+    ["protocol"],
+    ["files", "config"],
     ["blobs", "repair"],
     ["replica"],
     ["cluster"],
@@ -18,19 +23,7 @@ const LAYERS: Readonly<Record<string, ReadonlyArray<readonly string[]>>> = {
     ["gossip", "sql-index", "peer", "placement", "storage"],
     ["core"],
   ],
-  "src/http": [
-    ["request-handler.ts"],
-    ["app.ts"],
-    ["operators"],
-    ["files", "s3"],
-    ["pages"],
-    ["blobs", "nodes", "status"],
-    ["authorize.ts", "measure.ts"],
-    ["context.ts"],
-    ["server"],
-    ["transfer"],
-    ["html.ts", "routes.ts"],
-  ],
+  "src/http": [["server"], ["transfer"], ["html.ts"]],
 };
 
 interface Import {
@@ -62,8 +55,8 @@ function layerOf(file: string, parent: string): number {
 }
 
 function violation({ from, to }: Import): string[] {
-  if (/^src\/(cli|backup)\//.test(from) && /^src\/http\/(pages\/|html\.ts)/.test(to)) {
-    return [`${from} imports ${to}, which is only for pages. Move what both need to core/ or http/status/`];
+  if (/^src\/(cli|backup)\//.test(from) && /^src\/(api|s3|console|serving|access|http)\//.test(to)) {
+    return [`${from} imports ${to}, which is only for the server. Move what both need to protocol/`];
   }
   if (skipsFloorOfNames({ from, to })) return [`${from} imports ${to}, against the floors in src/files/README.md`];
   const parent = Object.keys(LAYERS).findLast((each) => from.startsWith(`${each}/`) && to.startsWith(`${each}/`));

@@ -2,9 +2,9 @@ import { createHash } from "node:crypto";
 import { Readable } from "node:stream";
 import { CaskError } from "../../../../src/core/errors.ts";
 import { etagOf } from "../../../../src/files/file-version.ts";
-import type { S3Exchange } from "../../../../src/http/s3/context.ts";
-import { asS3Error, S3Error } from "../../../../src/http/s3/errors.ts";
-import { completeUpload } from "../../../../src/http/s3/parts/complete-upload.ts";
+import type { S3Exchange } from "../../../../src/s3/context.ts";
+import { asS3Error, S3Error } from "../../../../src/s3/errors.ts";
+import { completeUpload } from "../../../../src/s3/parts/complete-upload.ts";
 import type { NodeRun } from "../node-run.ts";
 
 export const BUCKET = "docs";

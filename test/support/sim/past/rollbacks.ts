@@ -1,5 +1,5 @@
 import { CaskError } from "../../../../src/core/errors.ts";
-import type { ChangedFile } from "../../../../src/files/directory/history/past.ts";
+import type { ChangedFile } from "../../../../src/files/directory/versions/past.ts";
 import { etagOf } from "../../../../src/files/file-version.ts";
 import type { NamesNode } from "../protocol/names-node.ts";
 import type { Host } from "../protocol/world.ts";

@@ -1,5 +1,5 @@
 import { CaskError } from "../../../../src/core/errors.ts";
-import type { ListedVersion } from "../../../../src/files/directory/history/versions.ts";
+import type { ListedVersion } from "../../../../src/files/directory/versions/versions.ts";
 import type { FileVersion } from "../../../../src/files/file-version.ts";
 import { LifecycleWorker } from "../../../../src/files/history/lifecycle.ts";
 import type { NamesNode } from "./names-node.ts";

@@ -1,0 +1,171 @@
+import { createHash } from "node:crypto";
+import type { Upload } from "../blobs/put.ts";
+import type { AccessKey } from "../core/access-key.ts";
+import { CaskError, hasCode } from "../core/errors.ts";
+import type { NewFile } from "../files/file-upload.ts";
+import { etagOf, type FileVersion, isMarker, type Lock } from "../files/file-version.ts";
+import type { Files, StoredFile } from "../files/files.ts";
+import type { Completion, MultipartUploads } from "../files/multipart-uploads.ts";
+import { observed } from "../http/transfer/upload.ts";
+import { closeOpened } from "../replica/opened.ts";
+import type { Access } from "./access.ts";
+
+type Place = Pick<FileVersion, "bucket" | "name">;
+type Asked = Place & Lock & Partial<Pick<NewFile, "expected" | "expiresMs" | "tags">>;
+type Stored = Pick<StoredFile, "version" | "isNew">;
+
+/** Clients repeat an upload within this time. */
+const RETRY_MAX_MS = 3_600_000;
+
+/** Who stores a file. The key has at least the right `add` for its name. */
+export interface Uploader {
+  readonly context: { readonly access: Access; readonly files: Files; readonly multipart: MultipartUploads };
+  readonly key: AccessKey | null;
+  readonly signal: AbortSignal;
+}
+
+export function onlyAdds({ context, key }: Omit<Uploader, "signal">, { bucket, name }: Place): boolean {
+  return !context.access.may(key, "write", bucket, name);
+}
+
+/** Like `Files.put`, within the right of the key. */
+export async function putAs(uploader: Uploader, file: NewFile & Place, body: Upload): Promise<Stored> {
+  const { context, signal } = uploader;
+  if (!onlyAdds(uploader, file)) return context.files.put(file, body, signal);
+  const hash = createHash("sha1");
+  const complete = async () => {
+    await body.complete();
+    await checkHarmless(context.files, file); // the settings may have changed during a slow upload
+  };
+  const hashed = { ...body, ...observed(body, (bytes) => hash.update(bytes)), complete };
+  const { version, isNew } = await add(uploader, file, {
+    store: (expected) => context.files.put({ ...file, expected }, hashed, signal),
+    isEqual: async (existing) => hash.digest("hex") === (await sha1Of(uploader, [existing])),
+  });
+  // Clients compare the ETag and the checksums with their own, and the file may have other kinds.
+  return { version: isNew ? version : { ...version, details: { ...version.details, ...file.more?.() } }, isNew };
+}
+
+/** `store` copies `source` if the name shows what it expects. */
+export async function copyAs(
+  uploader: Uploader,
+  source: FileVersion,
+  to: Asked,
+  store: (expected: string | undefined) => Promise<Stored>,
+): Promise<Stored> {
+  if (!onlyAdds(uploader, to)) return store(to.expected);
+  return add(uploader, to, { store, isEqual: (existing) => hasContent(uploader, existing, [source]) });
+}
+
+/** Like `MultipartUploads.complete`, within the right of the key. */
+export async function completeAs(uploader: Uploader, place: FileVersion, completion: Completion): Promise<FileVersion> {
+  const { multipart } = uploader.context;
+  if (!onlyAdds(uploader, place)) return multipart.complete(completion);
+  checkUploader(uploader, place);
+  let parts: readonly FileVersion[] = [];
+  const check: Completion["check"] = (stored) => {
+    parts = stored;
+    return completion.check(stored);
+  };
+  const { version, isNew } = await add(
+    uploader,
+    { ...place.details, ...place, expected: completion.expected },
+    {
+      store: async (expected) => ({
+        version: await multipart.complete({ ...completion, check, expected }),
+        isNew: true,
+      }),
+      isEqual: async (existing) => parts.length > 0 && hasContent(uploader, existing, parts),
+    },
+  );
+  const isOwn = place.details.uploader !== undefined;
+  if (!isNew && isOwn) await multipart.abort(completion.id).catch(() => undefined); // it ends later anyway
+  return version;
+}
+
+/** Throws FORBIDDEN if a key that only adds did not begin this upload. Older versions of cask noted no key. */
+export function checkUploader(uploader: Omit<Uploader, "signal">, upload: FileVersion): void {
+  const { uploader: name } = upload.details;
+  if (name !== undefined && name !== uploader.key?.name && onlyAdds(uploader, upload))
+    throw refusal("another key began this upload");
+}
+
+function refusal(why: string): CaskError {
+  return new CaskError("FORBIDDEN", `this request may only add files, and ${why}`);
+}
+
+/** Rejects with FORBIDDEN if a new file with this name would destroy others. */
+async function checkHarmless(files: Files, { bucket, name }: Place): Promise<void> {
+  const { maxBytes, versioning } = await files.bucketRequests.settings(bucket);
+  if (maxBytes !== null) throw refusal(`${bucket} deletes old files to make room for new ones (max_bytes)`);
+  const replaced = versioning === "Suspended" && (await files.history.find({ bucket, name, id: "null" }));
+  if (!replaced || isMarker(replaced) || files.current(bucket, name)) return;
+  throw refusal("while versioning is suspended, it would replace the old version with the id null");
+}
+
+/** Whether a file stays as long as the asked one would. A repeated request asks for a slightly later end. */
+function lasts(files: Files, existing: FileVersion, { expiresMs = null, tags }: Asked): boolean {
+  if (existing.expiresMs === null) return true;
+  const slackMs = expiresMs === null ? 0 : Math.min(RETRY_MAX_MS, (expiresMs - existing.details.modifiedMs) / 10);
+  const asked = files.withExpiry({
+    ...existing,
+    expiresMs: expiresMs && expiresMs - slackMs,
+    details: { ...existing.details, tags },
+  });
+  return asked.expiresMs !== null && asked.expiresMs <= existing.expiresMs;
+}
+
+interface Addition {
+  readonly store: (expected: "absent") => Promise<Stored>;
+  /** Called if the name is in use. */
+  readonly isEqual: (existing: FileVersion) => Promise<boolean>;
+}
+
+/** Stores a file only if its name is free. Equal bytes succeed and change nothing, because clients repeat requests. */
+async function add({ context: { files } }: Uploader, asked: Asked, { store, isEqual }: Addition): Promise<Stored> {
+  const { bucket, name, expected } = asked;
+  if (expected !== undefined && expected !== "absent") throw refusal("its condition asks to replace one");
+  await checkHarmless(files, asked);
+  try {
+    return await store("absent");
+  } catch (error) {
+    if (!hasCode(error, "PRECONDITION_FAILED") || expected !== undefined) throw error;
+  }
+  const existing = await files.findLatest(bucket, name).catch((error: unknown) => {
+    throw hasCode(error, "NOT_FOUND") ? new CaskError("DONT_KNOW", "the file changed meanwhile: try again") : error;
+  });
+  if (!(await isEqual(existing))) throw refusal("this name has other bytes already");
+  if (!hasLock(existing.details, asked)) throw refusal("this name has a file without that lock already");
+  if (!lasts(files, existing, asked)) throw refusal("this name has a file that expires earlier already");
+  return { version: existing, isNew: false };
+}
+
+function hasLock(own: Lock, { retention, legalHold }: Lock): boolean {
+  const isRetained =
+    !retention || (own.retention?.mode === retention.mode && own.retention.untilMs >= retention.untilMs);
+  return isRetained && (!legalHold || own.legalHold === true);
+}
+
+async function hasContent(uploader: Uploader, file: FileVersion, pieces: readonly FileVersion[]): Promise<boolean> {
+  if (file.sizeBytes !== pieces.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)) return false;
+  // The ETag of an upload in parts saves reading a large file twice.
+  const ofParts = createHash("md5").update(pieces.map(etagOf).join(""), "hex").digest("hex");
+  if (etagOf(file) === `${ofParts}-${pieces.length}`) return true;
+  return (await sha1Of(uploader, [file])) === (await sha1Of(uploader, pieces));
+}
+
+/** Of the pieces, one after the other. A file that was uploaded in parts has no known SHA-1. */
+async function sha1Of({ context, signal }: Uploader, pieces: readonly FileVersion[]): Promise<string> {
+  const known = pieces.length === 1 && pieces[0]?.details.sha1;
+  if (known) return known;
+  const hash = createHash("sha1");
+  for (const piece of pieces) {
+    const opened = await context.files.content(piece).open(signal);
+    try {
+      for await (const chunk of opened.kind === "whole" ? [opened.bytes] : opened.chunks) hash.update(chunk);
+    } finally {
+      closeOpened(opened);
+    }
+  }
+  return hash.digest("hex");
+}

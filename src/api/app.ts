@@ -1,0 +1,35 @@
+import express, { type Express, type NextFunction, type Request, type Response } from "express";
+import { answerError, pageRoutes } from "../console/routes.ts";
+import { CaskError } from "../core/errors.ts";
+import type { HttpContext } from "../serving/context.ts";
+import { publicRoutes } from "./blobs/blobs.ts";
+import { localRoutes } from "./nodes/routes.ts";
+import { adminRoutes } from "./operators/routes.ts";
+
+/** All routes. request-handler.ts answers the most frequent ones before express sees them. */
+export function createApp(context: HttpContext): Express {
+  const app = express();
+  app.disable("x-powered-by");
+  app.disable("etag"); // blob responses set their own, made from the key
+  app.use((_req, res, next) => {
+    res.setHeader("cache-control", "no-store"); // blob responses override it
+    next();
+  });
+  app.use(publicRoutes(context), localRoutes(context), adminRoutes(context), pageRoutes(context));
+  app.get("/favicon.ico", (_req, res) => void res.status(204).end());
+  app.use(refuse);
+  app.use((error: unknown, req: Request, res: Response, _next: NextFunction) => {
+    answerError(context, req, res, malformedUrl(error));
+  });
+  return app;
+}
+
+/** express throws URIError for a path with invalid percent-encoding. */
+function malformedUrl(error: unknown): unknown {
+  const isMalformed = typeof error === "object" && error !== null && "status" in error && error.status === 400;
+  return isMalformed ? new CaskError("BAD_REQUEST", "the path has invalid percent-encoding", error) : error;
+}
+
+function refuse({ method, path }: Request): never {
+  throw new CaskError("NOT_FOUND", `no route for ${method} ${path.slice(0, 100)}; /openapi.json lists them`);
+}

@@ -1,0 +1,152 @@
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { type Request, type Response, Router } from "express";
+import { type PutResult, tooFewReplicas } from "../../blobs/put.ts";
+import { askEverybody } from "../../blobs/search.ts";
+import { CaskError } from "../../core/errors.ts";
+import { type Key, parseKey } from "../../core/key.ts";
+import { logUnavailable, RETRY_AFTER_SECONDS, STATUS_OF_CODE, sendJson } from "../../http/transfer/responses.ts";
+import { type Content, closeSignal, serveBlob } from "../../http/transfer/serve-content.ts";
+import { uploadOf } from "../../http/transfer/upload.ts";
+import { expressPath } from "../../protocol/routes.ts";
+import { endsWithFooter } from "../../replica/footer.ts";
+import { closeOpened, type Opened } from "../../replica/opened.ts";
+import { isSmall } from "../../replica/verify.ts";
+import { authorize } from "../../serving/authorize.ts";
+import type { HttpContext } from "../../serving/context.ts";
+import { countUpload } from "../../serving/measure.ts";
+
+export function publicRoutes(context: HttpContext): Router {
+  const router = Router();
+  router.post(expressPath("root"), (req, res) => putBlob(context, req, res));
+  router.get(expressPath("copies"), (req, res) => copies(context, req, res));
+  router.get(expressPath("file"), (req, res) => {
+    const { filename } = req.query;
+    if (typeof filename === "string" && filename !== "") res.attachment(filename);
+    return getBlob(context, req, res, parseKey(String(req.params["key"])));
+  });
+  router.delete(expressPath("file"), (req, res) => deleteBlob(context, req, res));
+  router.put(expressPath("file"), (req, res) => putBlob(context, req, res, parseKey(String(req.params["key"]))));
+  return router;
+}
+
+/** For legal requests: no node keeps or accepts the blob any more. `?lift` allows it again. */
+async function deleteBlob(context: HttpContext, req: Request, res: Response): Promise<void> {
+  const key = parseKey(req.params["key"] as string);
+  authorize(context, req, {});
+  const isLifted = req.query["lift"] !== undefined;
+  const copies = await (isLifted ? context.files.deletedBlobs.allow(key) : context.files.deletedBlobs.add(key));
+  context.log.warn({ key }, `an operator ${isLifted ? "allowed" : "deleted"} ${key}`);
+  sendJson(res, 200, { key, deleted: !isLifted, nodes: copies });
+}
+
+/** Also answers HEAD. */
+export function getBlob(context: HttpContext, req: IncomingMessage, res: ServerResponse, key: Key): Promise<void> {
+  const isRange = req.method === "GET" && req.headers.range !== undefined;
+  return serveBlob(req, res, { key, content: publicContent(context, key, isRange), stallMs: context.writeTimeoutMs });
+}
+
+/** Clients can't fetch blobs that belong to named files, or that were deleted by their key. */
+function publicContent({ get, files }: HttpContext, key: Key, isRange: boolean): Content {
+  return {
+    getCached() {
+      const opened = get.getCached(key);
+      return opened && !endsWithFooter(opened.bytes) && !files.deletedBlobs.mayHave(key) ? opened : null;
+    },
+    async open(signal) {
+      await files.deletedBlobs.assertAllowed(key);
+      return refuseFile(key, await get.open(key, signal));
+    },
+    async openRange(sizeBytes, range, signal) {
+      await files.deletedBlobs.assertAllowed(key);
+      return refuseFile(key, await get.openRange(key, sizeBytes, range, signal));
+    },
+    async size(signal) {
+      await files.deletedBlobs.assertAllowed(key);
+      const sizeBytes = isRange ? await get.size(key, signal) : 0;
+      if (!isSmall(sizeBytes)) return sizeBytes; // `openRange` refuses it
+      const opened = await refuseFile(key, await get.open(key, signal));
+      closeOpened(opened);
+      return opened.sizeBytes;
+    },
+  };
+}
+
+async function refuseFile(key: Key, opened: Opened): Promise<Opened> {
+  try {
+    const isOfFile = opened.kind === "stream" ? await opened.isOfFile?.() : endsWithFooter(opened.bytes);
+    if (!isOfFile) return opened;
+    throw new CaskError("NOT_FOUND", `${key} is part of a named file, which is read by its name`);
+  } catch (error) {
+    closeOpened(opened);
+    throw error;
+  }
+}
+
+/** `key`: that in the path, if there is one. */
+export async function putBlob(
+  context: HttpContext,
+  req: IncomingMessage,
+  res: ServerResponse,
+  key?: Key,
+): Promise<void> {
+  answerStored(req, res, await store(context, req, res, key));
+}
+
+export async function store(
+  context: HttpContext,
+  req: IncomingMessage,
+  res: ServerResponse,
+  named?: Key,
+): Promise<PutResult> {
+  const upload = await uploadOf(req, context, named);
+  const storing = context.put.put(upload, closeSignal(res));
+  const result = await countUpload(context, storing, ({ success }) => (success ? "success" : "too_few_copies"));
+  if (!result.success) logUnavailable(context.log, tooFewReplicas(result).message);
+  return result;
+}
+
+/** Go Cask's `key` and `success`, and the number of replicas. */
+function answerStored(req: IncomingMessage, res: ServerResponse, result: PutResult): void {
+  const { key, success, wanted, isNew } = result;
+  const copies = result.copies.length;
+  if (success) {
+    sendJson(res, req.method === "PUT" && isNew ? 201 : 200, { key, success, copies, wanted });
+    return;
+  }
+  const { code, message } = tooFewReplicas(result);
+  const error = { code, message, failures: result.failures };
+  res.setHeader("retry-after", RETRY_AFTER_SECONDS);
+  sendJson(res, STATUS_OF_CODE[code], { key, success, copies, wanted, error });
+}
+
+async function copies(context: HttpContext, req: Request, res: Response): Promise<void> {
+  sendJson(res, 200, await findReplicas(context, parseKey(req.params["key"] as string), closeSignal(res)));
+}
+
+export type FoundReplicas = Awaited<ReturnType<typeof findReplicas>>;
+
+/** Asks all nodes. `owner`: it should have the blob. Rejects with NOT_FOUND or DONT_KNOW. */
+export async function findReplicas({ cluster, get, clock }: HttpContext, key: Key, signal: AbortSignal) {
+  const view = cluster.view();
+  const answers = await askEverybody(key, view, clock, signal);
+  const owners = new Set(
+    view
+      .writeOrder(key)
+      .slice(0, view.replication)
+      .map((node) => node.uuid),
+  );
+  if (answers.every(({ status }) => status.state === "absent")) await get.size(key, signal); // rejects
+  return {
+    key,
+    wanted: view.replication,
+    copies: answers.map(({ node, status }) => ({
+      uuid: node.uuid,
+      base_url: node.baseUrl,
+      owner: owners.has(node.uuid),
+      state: status.state,
+      size: status.state === "present" ? status.sizeBytes : null,
+      verified: status.state === "present" && status.verifiedAtMs ? new Date(status.verifiedAtMs).toISOString() : null,
+      ...(status.state === "unknown" ? { reason: status.reason } : {}),
+    })),
+  };
+}

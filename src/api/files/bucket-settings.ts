@@ -1,0 +1,48 @@
+import { CaskError } from "../../core/errors.ts";
+import { type BucketSettings, TTL_MAX_SECONDS } from "../../files/buckets.ts";
+import { shownTtl } from "../../files/history/rules.ts";
+import { assertKnown } from "../../http/transfer/responses.ts";
+import type { FileExchange, HttpContext } from "../../serving/context.ts";
+
+export function settingsJson({ files }: HttpContext, bucket: string) {
+  const settings = files.buckets.settings(bucket);
+  const { maxBytes, quotaBytes, keep } = settings;
+  return {
+    bucket,
+    ttl: shownTtl(settings),
+    max_bytes: maxBytes,
+    quota_bytes: quotaBytes,
+    keep: keep?.seconds ?? undefined,
+  };
+}
+
+/** `ttl` and `max_bytes` are set together. The quota and `keep` are set apart from them, because they need another right. */
+export async function changeSettings(
+  { context, req }: FileExchange,
+  bucket: string,
+  given: Record<string, unknown>,
+): Promise<void> {
+  const { ttl: ttlSeconds = null, max_bytes: maxBytes = null, quota_bytes: quotaBytes, keep, ...others } = given;
+  assertKnown("setting", Object.keys(others), []);
+  const hasQuota = quotaBytes !== undefined;
+  if (hasQuota) context.access.check(req, { need: "limit", bucket });
+  const isApart = (hasQuota || keep !== undefined) && !("ttl" in given || "max_bytes" in given);
+  const changes = {
+    ...(!isApart && { ttlSeconds, maxBytes }),
+    ...(hasQuota && { quotaBytes }),
+    ...(keep !== undefined && { keep: await keepIn({ context, req }, bucket, keep) }),
+  };
+  await context.files.bucketRequests.set(bucket, changes as Partial<BucketSettings>); // checks the values
+}
+
+/** A shorter period erases the past, and a longer one fills the disks past any quota. */
+async function keepIn({ context, req }: Pick<FileExchange, "context" | "req">, bucket: string, given: unknown) {
+  const { history, bucketRequests } = context.files;
+  context.access.check(req, { need: "limit", bucket });
+  const seconds = given as number | null;
+  if (seconds !== null && !(Number.isInteger(seconds) && seconds >= 0 && seconds <= TTL_MAX_SECONDS)) {
+    throw new CaskError("BAD_REQUEST", `keep: expected a number of seconds up to ${TTL_MAX_SECONDS}, or null`);
+  }
+  await bucketRequests.describe(bucket); // the former period must be current
+  return history.keepSetting(bucket, seconds);
+}

@@ -1,0 +1,146 @@
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { CACHE_BUCKET } from "../../access/access.ts";
+import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
+import type { Logger } from "../../core/log.ts";
+import type { FileVersion } from "../../files/file-version.ts";
+import { noSuchFile } from "../../files/lookup.ts";
+import { expectedBy } from "../../http/transfer/preconditions.ts";
+import { STATUS_OF_CODE, sendJson } from "../../http/transfer/responses.ts";
+import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { rawUpload } from "../../http/transfer/upload.ts";
+import { decodePath, pathOf } from "../../protocol/routes.ts";
+import type { FileExchange, HttpContext } from "../../serving/context.ts";
+import { countUpload } from "../../serving/measure.ts";
+import { checkedBlob, hashOfBlob } from "./cas-hash.ts";
+import { sendFileWith } from "./files.ts";
+import { neededBlobs } from "./result-check.ts";
+import { artifactHeaders, artifactMetadata, queryArtifacts, turboName } from "./turbo.ts";
+import { answerProperties } from "./webdav.ts";
+
+/** The route has POST too, for Turborepo's own paths. */
+const ENTRY_METHODS = "GET, HEAD, PUT, DELETE, PROPFIND, OPTIONS";
+
+interface Entry {
+  readonly name: string;
+  /** True if an entry is written once. */
+  readonly isImmutable?: true;
+  /** The hash that the body must have. */
+  readonly hash?: string;
+}
+
+/**
+ * `/cache/`: the protocols of Turborepo, Nx and Bazel, plain GET and PUT for ccache, Gradle and
+ * others, and as much of WebDAV as sccache needs. The key of a space (CASK_CACHE_SPACES) writes
+ * there, and reads entries of both: builds of pull requests can't change what others use.
+ */
+export async function answerCache(context: HttpContext, req: IncomingMessage, res: ServerResponse): Promise<void> {
+  const path = decodePath(pathOf(req).replace(/^\/cache\//, ""));
+  if (path === "v8/artifacts/status") return sendJson(res, 200, { status: "enabled" });
+  if (path === "v8/artifacts/events") return void res.writeHead(200, { "content-length": 0 }).end();
+  if (req.method === "OPTIONS") return answerPreflight(req, res);
+  const exchange = { context, req, res };
+  const entry = entryAt(path);
+  const bucket = context.access.cacheBucketOf(req);
+  if (req.method === "GET" || req.method === "HEAD") return getEntry(exchange, bucket, entry);
+  if (req.method === "PUT") return putEntry(exchange, bucket, entry);
+  if (req.method === "PROPFIND") return answerProperties(exchange, () => find(context, bucket, entry.name));
+  if (req.method === "POST" && path === "v8/artifacts") {
+    return queryArtifacts(exchange, (name) => find(context, bucket, name));
+  }
+  if (req.method !== "DELETE") {
+    res.setHeader("allow", ENTRY_METHODS);
+    throw new CaskError("BAD_METHOD", `an entry of a cache supports ${ENTRY_METHODS}, not ${req.method}`);
+  }
+  const expected = await expectedBy(context.files, { bucket, name: entry.name }, req.headers);
+  await context.files.remove(bucket, entry.name, expected);
+  res.writeHead(204).end();
+}
+
+/** Turborepo sends its token only if this allows it (TURBO_PREFLIGHT). Browsers need more than this. */
+function answerPreflight({ headers }: IncomingMessage, res: ServerResponse): void {
+  res.setHeader("access-control-allow-headers", headers["access-control-request-headers"] ?? "authorization");
+  res.setHeader("access-control-allow-methods", "GET, HEAD, PUT, POST, DELETE");
+  res.writeHead(204).end();
+}
+
+function entryAt(path: string): Entry {
+  const [, turbo] = /^v8\/artifacts\/([^/]+)$/.exec(path) ?? [];
+  if (turbo !== undefined) return { name: turboName(turbo) };
+  const [, nx] = /^v1\/cache\/([^/]+)$/.exec(path) ?? [];
+  if (nx !== undefined) return { name: `nx/${nx}`, isImmutable: true };
+  const hash = hashOfBlob(path);
+  return hash === undefined ? { name: path } : { name: `cas/${hash}`, hash };
+}
+
+async function getEntry(exchange: FileExchange, bucket: string, { name }: Entry): Promise<void> {
+  const { context } = exchange;
+  const version = await find(context, bucket, name);
+  if (!version) throw noSuchFile(bucket);
+  const blobs = await blobsFor(exchange, bucket, version);
+  if (!blobs) {
+    throw new CaskError("NOT_FOUND", "the result counts as missing, because it names blobs that are missing");
+  }
+  await sendFileWith(exchange, version, blobs, artifactHeaders(version));
+}
+
+function blobsFor({ context, res }: FileExchange, bucket: string, entry: FileVersion) {
+  return neededBlobs(context, entry, (hash) => find(context, bucket, `cas/${hash}`), closeSignal(res));
+}
+
+async function find({ cacheFiles }: HttpContext, bucket: string, name: string): Promise<FileVersion | null> {
+  const own = await cacheFiles.find(bucket, name);
+  return own ?? (bucket === CACHE_BUCKET ? null : cacheFiles.find(CACHE_BUCKET, name));
+}
+
+async function putEntry(exchange: FileExchange, bucket: string, entry: Entry): Promise<void> {
+  const { context, req, res } = exchange;
+  const { name, isImmutable = false, hash } = entry;
+  const encoding = req.headers["content-encoding"];
+  const headers: Record<string, string> = encoding === undefined ? {} : { "content-encoding": encoding };
+  const file = { bucket, name, type: null, headers, metadata: artifactMetadata(req.headers), expiresMs: null };
+  const store = async () => {
+    const expected = isImmutable ? undefined : await expectedBy(context.files, file, req.headers);
+    const received = rawUpload(req, context);
+    const body = hash === undefined ? received : checkedBlob(received, hash);
+    if (expected === undefined) await context.cacheFiles.put(file, isImmutable, body, closeSignal(res));
+    else await context.files.put({ ...file, expected }, body, closeSignal(res));
+  };
+  try {
+    await countUpload(context, store());
+  } catch (error) {
+    if (!isImmutable) throw error;
+    if (hasCode(error, "PRECONDITION_FAILED")) {
+      return sendJson(res, 409, { error: { code: error.code, message: "the entry exists already" } });
+    }
+    // Nx ends a build at every status but 200, 403 and 409. `cacheError` converts the faults of nodes.
+    throw error instanceof CaskError && STATUS_OF_CODE[error.code] < 500 ? notCached(error) : error;
+  }
+  await noteBlobs(exchange, bucket, name).catch(() => undefined); // the entry is stored
+  sendJson(res, 200, { name });
+}
+
+/** Without its blobs, a result would only take space. */
+async function noteBlobs(exchange: FileExchange, bucket: string, name: string): Promise<void> {
+  const { files, uses } = exchange.context;
+  const entry = uses.hasLimit(bucket) ? files.current(bucket, name) : null;
+  const blobs = entry && (await blobsFor(exchange, bucket, entry));
+  if (blobs) uses.noteNeeded(entry, blobs);
+}
+
+/**
+ * Returns what a client of the cache gets for an error. After a status of 500 or more, some tools end
+ * the build, and others repeat the request for a minute.
+ */
+export function cacheError(req: IncomingMessage, error: unknown, log: Logger): unknown {
+  const { method } = req;
+  const status = error instanceof CaskError ? STATUS_OF_CODE[error.code] : 500;
+  const hasLeft = req.destroyed && !req.complete;
+  if (status < 500 || method === "DELETE" || hasLeft) return error;
+  if (status === 500) log.warn({ err: error }, `build cache: ${messageOf(error)}`);
+  if (method === "PUT") return notCached(error);
+  return new CaskError("NOT_FOUND", `the entry counts as missing: ${messageOf(error)}`, error);
+}
+
+function notCached(error: unknown): CaskError {
+  return new CaskError("NOT_CACHED", `the entry was not stored: ${messageOf(error)}`, error);
+}

@@ -1,0 +1,65 @@
+import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
+import { CaskError } from "../../core/errors.ts";
+import { COCKATIEL_BUCKET } from "../../files/file-version.ts";
+import { checkNow } from "../../http/transfer/preconditions.ts";
+import { sendError, sendJson } from "../../http/transfer/responses.ts";
+import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { rawUpload } from "../../http/transfer/upload.ts";
+import { decodePath, pathOf } from "../../protocol/routes.ts";
+import type { FileExchange, HttpContext } from "../../serving/context.ts";
+import { countUpload, measure } from "../../serving/measure.ts";
+import { sendFile } from "./files.ts";
+
+/** Files never change, so clients may keep them for a year. */
+const CACHE_CONTROL = "max-age=31536000";
+
+const METHODS = ["GET", "HEAD", "PUT", "DELETE"];
+
+/** The HTTP API of Cockatiel, a replicated store for uploads of web applications. */
+export function cockatielHandler(context: HttpContext): RequestListener {
+  return (req, res) => {
+    measure(context, "cockatiel", req, res);
+    const answering = answer(context, req, res);
+    (req.method === "PUT" ? countUpload(context, answering) : answering).catch((error: unknown) =>
+      sendError(req, res, error, context),
+    );
+  };
+}
+
+async function answer(context: HttpContext, req: IncomingMessage, res: ServerResponse): Promise<void> {
+  const isRead = req.method === "GET" || req.method === "HEAD";
+  context.access.check(req, { need: isRead ? "read" : "write", bucket: COCKATIEL_BUCKET });
+  const name = decodePath(pathOf(req).slice(1));
+  if (isRead && name === "_status") return sendJson(res, 200, statusOf(context));
+  const exchange = { context, req, res };
+  if (isRead) return sendFile(exchange, await context.uniqueFiles.find(name), { "cache-control": CACHE_CONTROL });
+  await checkNow(context.files, { bucket: COCKATIEL_BUCKET, name }, req.headers); // a name keeps its content
+  if (req.method === "PUT") return putFile(exchange, name);
+  if (req.method === "DELETE") {
+    await context.uniqueFiles.remove(name);
+    return void res.writeHead(200, { "content-length": 0 }).end();
+  }
+  res.setHeader("allow", METHODS.join(", "));
+  throw new CaskError("BAD_METHOD", `files support ${METHODS.join(", ")}, not ${req.method}`);
+}
+
+async function putFile({ context, req, res }: FileExchange, name: string): Promise<void> {
+  const body = rawUpload(req, context);
+  const sha1 = req.headers["x-content-sha1"]?.toString().toLowerCase();
+  const stored = await context.uniqueFiles.put(name, sha1, body, closeSignal(res));
+  const { version, isNew, copies, replicas, wanted } = stored;
+  const headers = {
+    location: `/${version.name.split("/").map(encodeURIComponent).join("/")}`,
+    "x-cask-copies": `${Math.min(copies, replicas)}/${wanted}`,
+    "content-length": 0,
+  };
+  res.writeHead(isNew ? 201 : 302, headers).end();
+}
+
+/** The number of changes that each other node lacks. */
+function statusOf({ files }: HttpContext) {
+  const queues = files.listStatus
+    .missingChanges(COCKATIEL_BUCKET)
+    .map(({ baseUrl, count }) => [baseUrl, { length: count }]);
+  return { queues: Object.fromEntries(queues) };
+}

@@ -1,0 +1,236 @@
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { putAs } from "../../access/add-only.ts";
+import { sendErrorPage } from "../../console/routes.ts";
+import { CaskError, hasCode } from "../../core/errors.ts";
+import { EXPIRY_MAX_MS } from "../../files/buckets.ts";
+import { COCKATIEL_BUCKET, etagOf, type FileVersion } from "../../files/file-version.ts";
+import type { StoredFile } from "../../files/files.ts";
+import { noSuchFile } from "../../files/lookup.ts";
+import { typeOf } from "../../http/transfer/content-type.ts";
+import { httpDate, parseDate } from "../../http/transfer/dates.ts";
+import { checkNow, expectedBy } from "../../http/transfer/preconditions.ts";
+import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
+import { closeSignal, type Headers, STALE, serveContent } from "../../http/transfer/serve-content.ts";
+import { rawUpload } from "../../http/transfer/upload.ts";
+import { HEADER } from "../../peer/protocol.ts";
+import { decodePath, FILES_PATH, pathOf, pathTo } from "../../protocol/routes.ts";
+import { publicFile } from "../../serving/authorize.ts";
+import type { FileExchange, HttpContext } from "../../serving/context.ts";
+import { countUpload } from "../../serving/measure.ts";
+import { asksForHistory, findEarlier, restoreEarlier } from "./history.ts";
+import { answerBucket, answerPublicList } from "./list-files.ts";
+import { answerUpload, restoreInParts } from "./parts.ts";
+import { checkLink } from "./share.ts";
+
+/** Headers of an upload that are sent with each download. */
+const KEPT_HEADERS = ["cache-control", "content-disposition", "content-encoding", "content-language"];
+
+const METADATA_PREFIX = "x-cask-meta-";
+const METADATA_MAX_BYTES = 8_192;
+
+/** `/files/<bucket>/<name>` stores, reads and deletes files. `/files/<bucket>/` lists them. */
+export async function answerFiles(context: HttpContext, req: IncomingMessage, res: ServerResponse): Promise<void> {
+  const exchange = { context, req, res };
+  const { bucket, name } = placeIn(req);
+  if (name === "") {
+    return answerBucket(exchange, bucket, queryIn(req)).catch((error: unknown) =>
+      sendErrorPage(context, res, error, pathTo("buckets")),
+    );
+  }
+  if (req.method === "GET" || req.method === "HEAD") {
+    const query = req.url?.includes("?") ? queryIn(req) : null;
+    const isEarlier = query !== null && asksForHistory(query);
+    return sendFile(
+      exchange,
+      await (isEarlier ? findEarlier(exchange, { bucket, name }, query) : context.files.find(bucket, name)),
+    );
+  }
+  const changing = answerChange(exchange, { bucket, name });
+  if (req.method === "DELETE") return changing;
+  const hasBytes = req.method === "PUT" || ["undelete", "restore"].some((each) => queryIn(req).has(each));
+  return countUpload(context, changing, () => (hasBytes ? "success" : null));
+}
+
+async function answerChange(exchange: FileExchange, { bucket, name }: Place): Promise<void> {
+  const { req } = exchange;
+  const query = queryIn(req);
+  const id = query.get("upload");
+  const isBeginning = req.method === "POST" && query.has("uploads");
+  checkHeaders(req, id !== null || req.method === "POST" ? [] : ["x-cask-expires", HEADER.contentSha1]);
+  if (id !== null) return answerUpload(exchange, { bucket, name, id }, query);
+  const action = ["uploads", "restore"].find((each) => query.has(each)) ?? "undelete";
+  assertKnown("parameter", query.keys(), req.method === "POST" ? [action] : []);
+  if (isBeginning) return beginUpload(exchange, { bucket, name });
+  if (req.method === "PUT") return putFile(exchange, { bucket, name });
+  if (action === "restore") return restore(exchange, { bucket, name }, query.get("restore") as string);
+  if (req.method === "POST") return undelete(exchange, { bucket, name });
+  return deleteFile(exchange, { bucket, name });
+}
+
+/** Answers a refused request if everybody may read the file, or it has a link that somebody shared. */
+export async function answerPublic(
+  context: HttpContext,
+  req: IncomingMessage,
+  res: ServerResponse,
+  refusal: unknown,
+): Promise<void> {
+  if (req.method !== "GET" && req.method !== "HEAD") throw refusal;
+  const [exchange, place, query] = [{ context, req, res }, placeIn(req), queryIn(req)];
+  if (asksForHistory(query)) throw refusal;
+  const isLink =
+    query.has("by") && query.has("until") && (hasCode(refusal, "UNAUTHORIZED") || hasCode(refusal, "FORBIDDEN"));
+  if (!isLink && place.name === "") return answerPublicList(exchange, place.bucket, query, refusal);
+  if (!isLink) return sendFile(exchange, await publicFile(context, place, refusal));
+  checkLink(context, place, query);
+  // No cache may serve it after the link has expired, and a page must not pass the link on.
+  const headers = { "cache-control": "private, no-cache", "referrer-policy": "no-referrer" };
+  return sendFile(exchange, await context.files.find(place.bucket, place.name), headers);
+}
+
+function queryIn({ url }: IncomingMessage): URLSearchParams {
+  return new URL(url as string, "http://node").searchParams;
+}
+
+/** Otherwise a mistyped expiry would keep the file for ever. */
+function checkHeaders({ headers }: IncomingMessage, known: readonly string[]): void {
+  const isOwn = (name: string) =>
+    name === HEADER.contentSha1 || (name.startsWith("x-cask-") && !name.startsWith(METADATA_PREFIX));
+  assertKnown("header", Object.keys(headers).filter(isOwn), [...known, HEADER.secret]);
+}
+
+interface Place {
+  readonly bucket: string;
+  readonly name: string;
+}
+
+/** Decodes each part once, so that every name is possible. */
+function placeIn(req: IncomingMessage): Place {
+  const [, bucket = "", name = ""] = FILES_PATH.exec(pathOf(req)) ?? [];
+  // otherwise it would be the bucket in which nodes keep their own records
+  if (bucket === "" && name !== "") throw new CaskError("BAD_REQUEST", "the bucket is missing: use /files/BUCKET/NAME");
+  return { bucket: decodePath(bucket), name: decodePath(name) };
+}
+
+/** Answers GET and HEAD. `more`: headers in addition to those of all files. */
+export function sendFile(exchange: FileExchange, version: FileVersion, more: Headers = {}): Promise<void> {
+  return sendFileWith(exchange, version, [], more);
+}
+
+/** Like `sendFile`. `needed`: files without which this one is of no use. A download is a use of them too. */
+export function sendFileWith(
+  { context, req, res }: FileExchange,
+  version: FileVersion,
+  needed: readonly FileVersion[],
+  more: Headers,
+): Promise<void> {
+  if (req.method === "GET") context.uses.note([version, ...needed]);
+  const [content, headers] = [context.files.content(version), headersOf(version, more)];
+  const [stallMs, nowMs] = [context.writeTimeoutMs, context.clock.wallMs()];
+  return serveContent(req, res, { content, headers, stallMs, nowMs });
+}
+
+async function putFile({ context, req, res }: FileExchange, place: Place): Promise<void> {
+  const { headers } = req;
+  const body = rawUpload(req, context);
+  const file = {
+    ...place,
+    ...detailsIn(req),
+    expiresMs: expiryIn(req, context.files),
+    sha1: headers["x-content-sha1"]?.toString().toLowerCase(),
+    expected: await expectedBy(context.files, place, headers),
+  };
+  answerStored(res, await putAs({ context, key: context.access.keyFor(req), signal: closeSignal(res) }, file, body));
+}
+
+/** `POST /files/<bucket>/<name>?uploads` */
+async function beginUpload({ context, req, res }: FileExchange, place: Place): Promise<void> {
+  await checkNow(context.files, place, req.headers);
+  sendJson(res, 200, {
+    upload: await context.multipart.begin({ ...place, ...detailsIn(req), uploader: context.access.keyFor(req)?.name }),
+  });
+}
+
+function detailsIn(req: IncomingMessage) {
+  const { headers } = req;
+  return {
+    type: headers["content-type"] || null,
+    headers: Object.fromEntries(KEPT_HEADERS.flatMap((name) => (headers[name] ? [[name, String(headers[name])]] : []))),
+    metadata: metadataIn(req),
+  };
+}
+
+function answerStored(res: ServerResponse, { version, isNew }: Pick<StoredFile, "version" | "isNew">): void {
+  const { bucket, name, sizeBytes, details } = version;
+  res.setHeader("etag", `"${etagOf(version)}"`);
+  sendJson(res, isNew ? 201 : 200, {
+    bucket,
+    name,
+    size: sizeBytes,
+    sha1: details.sha1,
+    ...(details.isVersioned && { version_id: version.id }),
+  });
+}
+
+/** `POST /files/<bucket>/<name>?undelete` */
+async function undelete({ context, req, res }: FileExchange, { bucket, name }: Place): Promise<void> {
+  if (!/\?undelete$/.test(req.url as string)) {
+    throw new CaskError("BAD_REQUEST", "store a file with PUT; POST supports only ?undelete and uploads in parts");
+  }
+  for (const need of ["write", "inspect"] as const) context.access.check(req, { need, bucket, scope: name });
+  const signal = closeSignal(res);
+  await checkNow(context.files, { bucket, name }, req.headers);
+  const deleted = await context.files.findDeleted(bucket, name);
+  if (deleted.sizeBytes <= context.maxUploadBytes)
+    answerStored(res, await context.files.copy(deleted, { bucket, name, expected: "absent" }, signal));
+  else answerStored(res, { version: await restoreInParts(context, deleted, signal), isNew: true });
+}
+
+/** `POST /files/<bucket>/<name>?restore=<version_id>` stores an earlier version again. */
+async function restore(exchange: FileExchange, place: Place, id: string): Promise<void> {
+  answerStored(exchange.res, await restoreEarlier(exchange, place, id));
+}
+
+async function deleteFile({ context, req, res }: FileExchange, { bucket, name }: Place): Promise<void> {
+  const expected = await expectedBy(context.files, { bucket, name }, req.headers);
+  if (!(await context.files.remove(bucket, name, expected))) throw noSuchFile(bucket);
+  res.writeHead(204).end();
+}
+
+function headersOf(version: FileVersion, more: Headers): Headers {
+  const { name, expiresMs, details } = version;
+  const isImmutable = version.bucket === COCKATIEL_BUCKET; // so its files may be cached, also if they are stale
+  const headers: Record<string, string> = {
+    "content-type": details.type ?? typeOf(name) ?? "application/octet-stream",
+    "cache-control": "no-cache", // the name may show another version a moment later
+    "accept-ranges": "bytes",
+    "last-modified": httpDate(details.modifiedMs),
+    etag: `"${etagOf(version)}"`,
+    // A file may be a page: its scripts must not run as if they belonged to this site.
+    "x-content-type-options": "nosniff",
+    "content-security-policy": "sandbox",
+  };
+  if (details.sha1 !== "") headers["x-content-sha1"] = details.sha1; // unknown after an upload in parts
+  for (const key in details.metadata) headers[METADATA_PREFIX + key] = details.metadata[key] as string;
+  if (details.isVersioned) headers["x-cask-version-id"] = version.id;
+  if (expiresMs !== null) headers["x-cask-expires"] = httpDate(expiresMs);
+  return Object.assign(headers, details.headers, more, version.isStale && STALE, isImmutable && more);
+}
+
+function metadataIn({ headers }: IncomingMessage): Record<string, string> {
+  const entries = Object.entries(headers).flatMap(([name, value]) =>
+    name.startsWith(METADATA_PREFIX) ? [[name.slice(METADATA_PREFIX.length), String(value)] as const] : [],
+  );
+  const size = entries.reduce((sum, [name, value]) => sum + name.length + value.length, 0);
+  if (size <= METADATA_MAX_BYTES) return Object.fromEntries(entries);
+  throw new CaskError("BAD_REQUEST", `the headers X-Cask-Meta-… have more than ${METADATA_MAX_BYTES} bytes`);
+}
+
+/** `X-Cask-Expires`: a date, or the number of seconds from now. */
+function expiryIn({ headers }: IncomingMessage, files: Pick<HttpContext["files"], "certainMs">): number | null {
+  const text = headers["x-cask-expires"]?.toString();
+  if (text === undefined) return null;
+  const nowMs = files.certainMs();
+  const atMs = /^\d+$/.test(text) ? nowMs + Number(text) * 1_000 : parseDate(text);
+  if (atMs > nowMs && atMs <= EXPIRY_MAX_MS) return atMs;
+  throw new CaskError("BAD_REQUEST", "X-Cask-Expires: expected a date in the future, or a number of seconds");
+}

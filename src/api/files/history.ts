@@ -1,0 +1,116 @@
+import { CaskError } from "../../core/errors.ts";
+import { ANY_PREFIX } from "../../core/grants.ts";
+import type { Listing } from "../../files/directory/lists.ts";
+import { timesOf } from "../../files/directory/stamp.ts";
+import type { ChangedFile, EarlierFile } from "../../files/directory/versions/past.ts";
+import type { ListedVersion } from "../../files/directory/versions/versions.ts";
+import type { FileVersion } from "../../files/file-version.ts";
+import { isMarker } from "../../files/file-version.ts";
+import type { StoredFile } from "../../files/files.ts";
+import type { ListQuery } from "../../files/lookup.ts";
+import { nameAfter } from "../../files/names.ts";
+import { parseDate } from "../../http/transfer/dates.ts";
+import { expectedBy } from "../../http/transfer/preconditions.ts";
+import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
+import { closeSignal } from "../../http/transfer/serve-content.ts";
+import type { FileExchange } from "../../serving/context.ts";
+import { restoreInParts } from "./parts.ts";
+
+/** Pages add parameters such as `version` to addresses of files, so these have other names. */
+export const [VERSION_ID, AS_OF] = ["version_id", "as_of"] as const;
+
+export function asksForHistory(query: URLSearchParams): boolean {
+  return query.has(VERSION_ID) || query.has(AS_OF);
+}
+
+/** `GET /files/<bucket>/<name>?version_id=…` or `?as_of=…`. That everybody may read a file does not include its past. */
+export async function findEarlier(
+  { context, req }: FileExchange,
+  { bucket, name }: Pick<FileVersion, "bucket" | "name">,
+  query: URLSearchParams,
+): Promise<FileVersion> {
+  context.access.check(req, { need: "inspect", bucket, scope: name });
+  const [{ history }, id] = [context.files, query.get(VERSION_ID)];
+  if (id !== null && query.has(AS_OF)) throw new CaskError("BAD_REQUEST", `send ${VERSION_ID} or ${AS_OF}, not both`);
+  const found = await (id === null
+    ? history.findAt(bucket, name, timeIn(query))
+    : history.findKept({ bucket, name, id }));
+  return { ...found, expiresMs: null };
+}
+
+/** Stores an earlier version again. */
+export async function restoreEarlier(
+  { context, req, res }: FileExchange,
+  place: Pick<FileVersion, "bucket" | "name">,
+  id: string,
+): Promise<Pick<StoredFile, "version" | "isNew">> {
+  const { access, files, maxUploadBytes } = context;
+  for (const need of ["write", "inspect"] as const)
+    access.check(req, { need, bucket: place.bucket, scope: place.name });
+  const source = { ...(await files.history.findKept({ ...place, id })), expiresMs: null };
+  const to = { ...place, expected: await expectedBy(files, place, req.headers), copyOf: source.details.copyOf ?? id };
+  if (source.sizeBytes <= maxUploadBytes) return files.copy(source, to, closeSignal(res));
+  const isNew = files.current(place.bucket, place.name) === null;
+  return { version: await restoreInParts(context, source, closeSignal(res), to), isNew };
+}
+
+/** `GET /files/<bucket>/?versions`, `?as_of=…`, and `?as_of=…&changes`. */
+export async function listHistory(
+  { context, req, res }: FileExchange,
+  bucket: string,
+  query: URLSearchParams,
+  limit: number,
+): Promise<void> {
+  const [{ access }, { history }] = [context, context.files];
+  const own = query.has("versions") ? ["versions", "after_version"] : [AS_OF, "changes"];
+  assertKnown("parameter", query.keys(), ["prefix", "delimiter", "after", "limit", ...own]);
+  access.check(req, { need: "inspect", bucket, scope: ANY_PREFIX });
+  const [prefix = "", delimiter = "", after = "", id = ""] = ["prefix", "delimiter", "after", "after_version"].map(
+    (name) => query.get(name) ?? "",
+  );
+  const below = id === "" ? undefined : { name: after, id };
+  const all = (some: ListQuery): Promise<Listing> => {
+    if (query.has("versions")) return history.list(bucket, { ...some, below, withEnded: true });
+    return history[query.has("changes") ? "listChanges" : "listAt"](bucket, some, timeIn(query));
+  };
+  const times = { now: isoOf(context.files.backups.wallMs()), kept_since: isoOf(history.keptSinceMs(bucket)) };
+  const from = below ? after : nameAfter(after, prefix, delimiter);
+  const visible = access.visibleNames(access.keyFor(req), bucket, "inspect");
+  const { files, folders, next, last } = await visible.list(all, { prefix, delimiter, from, limit });
+  const lastFile = next !== null && query.has("versions") ? files.at(-1) : undefined;
+  const more = { next: next === null ? null : last, ...(lastFile?.name === last && { next_version: lastFile.id }) };
+  sendJson(res, 200, { bucket, ...times, files: files.map(shownVersion), folders, ...more });
+}
+
+export function shownVersion(
+  version: FileVersion & Partial<Pick<ListedVersion, "isLatest"> & Pick<ChangedFile, "change" | "etag"> & EarlierFile>,
+) {
+  const { name, id, state, sizeBytes, details, isLatest, change, etag } = version;
+  const { sha1, modifiedMs, retention, legalHold } = details;
+  return {
+    name,
+    version_id: id,
+    since: isoOf(timesOf(version)[0] as number),
+    ...(isMarker(version) ? { deleted: true } : { size: sizeBytes, sha1, modified: isoOf(modifiedMs) }),
+    ...(isLatest !== undefined && { state: state === "gone" ? "ended" : isLatest ? "current" : "old" }),
+    ...(retention && { retention: { mode: retention.mode, until: isoOf(retention.untilMs) } }),
+    ...(legalHold && { legal_hold: true }),
+    uncertain: version.isUncertain,
+    change,
+    current_etag: etag,
+  };
+}
+
+export function timeIn(query: URLSearchParams): number {
+  const text = query.get(AS_OF) ?? "";
+  const ms = /^\d{4}-\d\d-\d\d/.test(text) ? parseDate(text) : Number.NaN;
+  if (Number.isFinite(ms)) return ms;
+  throw new CaskError(
+    "BAD_REQUEST",
+    `${AS_OF}: expected a time such as 2026-12-24T09:00:00Z, with %2B for a plus sign`,
+  );
+}
+
+function isoOf(ms: number): string {
+  return new Date(Math.max(ms, 0)).toISOString();
+}

@@ -1,0 +1,162 @@
+import type { IncomingMessage } from "node:http";
+import { answerArchive } from "../../console/files/archive.ts";
+import {
+  createBucket,
+  deleteBucket,
+  makeBucket,
+  saveSettings,
+  showSettings,
+} from "../../console/files/bucket-forms.ts";
+import { answerDetails } from "../../console/files/file-details.ts";
+import { showBuckets, showFiles, showSearch } from "../../console/files/list-pages.ts";
+import type { List } from "../../console/files/long-lists.ts";
+import { showPast } from "../../console/files/past.ts";
+import { CaskError } from "../../core/errors.ts";
+import { ANY_PREFIX } from "../../core/grants.ts";
+import { type FileVersion, SYSTEM_BUCKET } from "../../files/file-version.ts";
+import type { ListQuery } from "../../files/lookup.ts";
+import { checkBucket, nameAfter } from "../../files/names.ts";
+import { readBody } from "../../http/transfer/read-body.ts";
+import { assertKnown, sendJson, wantsPage } from "../../http/transfer/responses.ts";
+import { parseJsonObject } from "../../peer/protocol.ts";
+import { admitToPublicList, authorize, listableNames } from "../../serving/authorize.ts";
+import type { FileExchange } from "../../serving/context.ts";
+import { changeSettings, settingsJson } from "./bucket-settings.ts";
+import { AS_OF, listHistory, shownVersion } from "./history.ts";
+import { answerShare } from "./share.ts";
+
+const LIMIT_MAX_COUNT = 1_000;
+const PAGE_MAX_COUNT = 5_000;
+const LIST_PARAMETERS = ["prefix", "delimiter", "after", "limit"];
+
+/** `/files/` and `/files/<bucket>/`: lists, and settings of a bucket. */
+export async function answerBucket(exchange: FileExchange, bucket: string, query: URLSearchParams): Promise<void> {
+  const { context, req, res } = exchange;
+  if (bucket !== SYSTEM_BUCKET) checkBucket(bucket);
+  if (req.method === "GET" || req.method === "HEAD") return answerGet(exchange, bucket, query);
+  if (req.method === "POST") return answerForm(exchange, bucket, query);
+  if (req.method === "DELETE" && bucket === SYSTEM_BUCKET) return purgeDeleted(exchange);
+  if (req.method !== "PUT" || bucket === SYSTEM_BUCKET || !isJson(req)) {
+    throw new CaskError("BAD_REQUEST", "the file name is missing: use /files/BUCKET/NAME");
+  }
+  await changeSettings(exchange, bucket, parseJsonObject(await readBody(req, context)));
+  sendJson(res, 200, settingsJson(context, bucket));
+}
+
+/** Answers a refused GET if everybody may list the bucket. A browser gets the refusal, and asks for a key. */
+export function answerPublicList(
+  exchange: FileExchange,
+  bucket: string,
+  query: URLSearchParams,
+  refusal: unknown,
+): Promise<void> {
+  if (wantsPage(exchange.req) || [...query.keys()].some((name) => !LIST_PARAMETERS.includes(name))) throw refusal;
+  admitToPublicList(exchange.context, bucket, refusal);
+  return listFiles(exchange, bucket, query);
+}
+
+function answerGet(exchange: FileExchange, bucket: string, query: URLSearchParams): Promise<void> {
+  if (bucket === SYSTEM_BUCKET) return listBuckets(exchange, query);
+  if (query.has("archive")) return answerArchive(exchange, bucket, query);
+  if (query.has("details")) return answerDetails(exchange, bucket, query);
+  if (query.has("search") && wantsPage(exchange.req)) return showSearch(exchange, bucket, query);
+  if (query.has("share")) return answerShare(exchange, bucket, query);
+  if (query.has("settings") && wantsPage(exchange.req))
+    return showSettings(exchange, bucket, { saved: query.get("saved") });
+  if (query.has(AS_OF) && !query.has("changes") && wantsPage(exchange.req)) return showPast(exchange, bucket, query);
+  if (query.has("versions") || query.has(AS_OF)) {
+    return listHistory(exchange, bucket, query, limitIn(query.get("limit"), LIMIT_MAX_COUNT));
+  }
+  return listFiles(exchange, bucket, query);
+}
+
+/** In a bucket, the route needs only the right to read, for archives. The other forms check what they need. */
+function answerForm(exchange: FileExchange, bucket: string, query: URLSearchParams): Promise<void> {
+  if (bucket === SYSTEM_BUCKET) return createBucket(exchange);
+  if (query.has("archive")) return answerArchive(exchange, bucket, query);
+  if (query.has("details")) return answerDetails(exchange, bucket, query);
+  if (query.has("create")) return makeBucket(exchange, bucket, query);
+  assertKnown("parameter", query.keys(), [query.has("delete") ? "delete" : "settings"]);
+  if (query.has("delete")) return deleteBucket(exchange, bucket);
+  if (query.has("settings")) return saveSettings(exchange, bucket, query.get("settings"));
+  throw new CaskError("BAD_REQUEST", "the file name is missing: use /files/BUCKET/NAME");
+}
+
+/** `DELETE /files/?deleted` */
+async function purgeDeleted({ context, req, res }: FileExchange): Promise<void> {
+  authorize(context, req, {});
+  if (!/\?deleted$/.test(req.url as string)) {
+    throw new CaskError("BAD_REQUEST", "DELETE /files/ supports only ?deleted, which purges deleted files");
+  }
+  const copies = await context.files.history.purgeDeleted();
+  context.log.warn({}, "an operator purged the deleted files");
+  sendJson(res, 200, { nodes: copies });
+}
+
+async function listBuckets(exchange: FileExchange, query: URLSearchParams): Promise<void> {
+  const { context, req, res } = exchange;
+  const { access, files } = context;
+  const key = access.keyFor(req);
+  const names = (await files.bucketRequests.list()).filter((name) => access.may(key, "read", name, ANY_PREFIX));
+  if (wantsPage(req)) return showBuckets(exchange, names, query);
+  sendJson(res, 200, { buckets: names });
+}
+
+/**
+ * `?prefix=&delimiter=&after=&limit=`. `next` in the response is the value of `after` for the next
+ * page. After a folder, its files are left out. `?deleted`: files that can be restored, and under
+ * `replaced` the former version of those that exist.
+ */
+async function listFiles(exchange: FileExchange, bucket: string, query: URLSearchParams): Promise<void> {
+  const { context, req, res } = exchange;
+  const isPage = wantsPage(req);
+  if (!isPage) assertKnown("parameter", query.keys(), [...LIST_PARAMETERS, "deleted"]);
+  const [prefix, after] = [query.get("prefix") ?? "", query.get("after") ?? ""];
+  const isDeleted = query.has("deleted");
+  // that everybody may read the files does not include those that were withdrawn
+  if (isDeleted) context.access.check(req, { need: "inspect", bucket, scope: ANY_PREFIX });
+  const delimiter = query.get("delimiter") ?? (isPage && !isDeleted ? "/" : "");
+  const part = {
+    from: nameAfter(after, prefix, delimiter),
+    limit: limitIn(query.get("limit"), isPage ? PAGE_MAX_COUNT : LIMIT_MAX_COUNT),
+  };
+  const { access } = context;
+  const key = access.keyFor(req);
+  const visible = isDeleted ? access.visibleNames(key, bucket, "inspect") : listableNames(context, key, bucket);
+  const all = (asked: ListQuery) => context.files[isDeleted ? "listDeleted" : "list"](bucket, asked);
+  const list: List = (some) => visible.list(all, { prefix, delimiter: isDeleted ? "" : delimiter, ...some });
+  if (isPage) return showFiles(exchange, { bucket, list, ...part }, query);
+  const { files, folders, next, last } = await list(part);
+  const ofReplaced = (some: ListQuery) => context.files.history.listReplaced(bucket, some);
+  const replaced =
+    isDeleted && context.files.listStatus.isReady ? await visible.list(ofReplaced, { prefix, ...part }) : null;
+  // The page ends where the first of its two lists does.
+  const ends = [next === null ? [] : last, replaced?.next ? replaced.last : []].flat().sort(byName);
+  const nextAfter = ends[0] ?? null;
+  const isOnPage = ({ name }: FileVersion) => ends.length === 0 || !replaced || byName(name, ends[0] as string) <= 0;
+  const more = replaced && replaced.files.length > 0 && { replaced: replaced.files.filter(isOnPage).map(shownVersion) };
+  // A node that is out of date gets the files from another one, but not the settings.
+  const isHidden = context.files.listStatus.mayBeNewer() || !access.may(key, "read", bucket);
+  const settings = isHidden ? { bucket } : settingsJson(context, bucket);
+  sendJson(res, 200, { ...settings, files: files.filter(isOnPage).map(shown), ...more, folders, next: nextAfter });
+}
+
+function byName(a: string, b: string): number {
+  return Buffer.compare(Buffer.from(a), Buffer.from(b));
+}
+
+function isJson({ headers }: IncomingMessage): boolean {
+  return /^application\/json/i.test(headers["content-type"] ?? "");
+}
+
+function limitIn(text: string | null, max: number): number {
+  const limit = Number(text ?? max);
+  if (Number.isInteger(limit) && limit >= 1 && limit <= max) return limit;
+  throw new CaskError("BAD_REQUEST", `limit: expected a number from 1 to ${max}`);
+}
+
+function shown({ name, sizeBytes, expiresMs, details }: FileVersion) {
+  const modified = new Date(details.modifiedMs).toISOString();
+  const expires = expiresMs === null ? {} : { expires: new Date(expiresMs).toISOString() };
+  return { name, size: sizeBytes, sha1: details.sha1, modified, ...expires };
+}

@@ -1,0 +1,42 @@
+import { MIB } from "../../core/limits.ts";
+import type { FileVersion } from "../../files/file-version.ts";
+import { bytesOf } from "../../replica/opened.ts";
+import type { HttpContext } from "../../serving/context.ts";
+import { blobsOf } from "./action-result.ts";
+
+/** Results of actions. Other tools store entries of their own under such names. */
+const RESULT_NAME = /(?:^|\/)ac\/[0-9a-f]{32,128}$/;
+
+/** Larger entries belong to other tools. */
+const RESULT_MAX_BYTES = 16 * MIB;
+
+/** A result with a larger list of files counts as a miss. */
+const TREE_MAX_BYTES = 32 * MIB;
+
+type Context = Pick<HttpContext, "files" | "cacheFiles">;
+
+/**
+ * Returns the blobs without which an entry is of no use, or null if one is missing: Bazel's builds
+ * fail if they get a result without its blobs. `findBlob`: returns the entry of a blob, or null.
+ */
+export async function neededBlobs(
+  { files, cacheFiles }: Context,
+  entry: FileVersion,
+  findBlob: (hash: string) => Promise<FileVersion | null>,
+  signal: AbortSignal,
+): Promise<readonly FileVersion[] | null> {
+  if (!RESULT_NAME.test(entry.name) || entry.sizeBytes > RESULT_MAX_BYTES) return [];
+  const read = async (file: FileVersion) => bytesOf(await files.content(file).open(signal));
+  const hashes = await blobsOf(await read(entry), async (hash) => {
+    const blob = await findBlob(hash);
+    return blob && blob.sizeBytes <= TREE_MAX_BYTES ? read(blob) : null;
+  });
+  if (hashes === null) return null;
+  const blobs: FileVersion[] = [];
+  for (const hash of hashes) {
+    const blob = await findBlob(hash);
+    if (!blob) return null;
+    blobs.push(blob);
+  }
+  return (await cacheFiles.areReadable(blobs)) ? blobs : null;
+}

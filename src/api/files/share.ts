@@ -1,0 +1,74 @@
+import { createHmac } from "node:crypto";
+import { isEqualSecret } from "../../access/secret-check.ts";
+import { type AccessKey, ANONYMOUS } from "../../core/access-key.ts";
+import { CaskError } from "../../core/errors.ts";
+import type { FileVersion } from "../../files/file-version.ts";
+import { checkBucket } from "../../files/names.ts";
+import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
+import { pathTo } from "../../protocol/routes.ts";
+import type { FileExchange, HttpContext } from "../../serving/context.ts";
+
+const UNIT_SECONDS: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3_600, d: 86_400 };
+const LINK_MAX_DAYS = 365;
+
+type Place = Pick<FileVersion, "bucket" | "name">;
+
+export interface SharedLink {
+  /** With its query. All nodes accept it. */
+  readonly path: string;
+  /** Null: everybody may read the file, so no link to it can expire. */
+  readonly expires: string | null;
+}
+
+/** `GET /files/<bucket>/?share=<name>&for=7d`. The key of the request signs the link, so nothing is stored. */
+export async function answerShare({ context, req, res }: FileExchange, bucket: string, query: URLSearchParams) {
+  assertKnown("parameter", query.keys(), ["share", "for"]);
+  const { access, files, clock } = context;
+  const [key, name] = [access.keyFor(req), query.get("share") ?? ""];
+  access.check(req, { need: "read", bucket, scope: name });
+  const wantedMs = clock.wallMs() + 1_000 * secondsIn(query.get("for") ?? "7d", LINK_MAX_DAYS);
+  const until = Math.floor(Math.min(wantedMs, key?.endsMs ?? wantedMs) / 1_000);
+  const file = await files.find(bucket, name);
+  const isPublic =
+    access.may(access.keyFor({ headers: {} }), "read", bucket) ||
+    files.buckets.isPublic({ ...file, acl: file.details.acl });
+  res.setHeader("cache-control", "no-store");
+  if (isPublic || !key) return sendJson(res, 200, { path: pathOfFile(file), expires: null } satisfies SharedLink);
+  const signed = new URLSearchParams({ by: key.name, until: `${until}`, signature: sign(key, file, `${until}`) });
+  const expires = new Date(1_000 * until).toISOString();
+  sendJson(res, 200, { path: `${pathOfFile(file)}?${signed}`, expires } satisfies SharedLink);
+}
+
+/** Throws FORBIDDEN unless the query is that of a link to this file, by a key that may still read it. */
+export function checkLink({ access, clock }: HttpContext, place: Place, query: URLSearchParams): void {
+  checkBucket(place.bucket); // the owner of a key can sign any path
+  const key = access.keyOf(query.get("by") ?? "");
+  const until = query.get("until") ?? "";
+  const isSigned =
+    key && key.name !== ANONYMOUS && isEqualSecret(sign(key, place, until), query.get("signature") ?? "");
+  if (!isSigned || !access.may(key, "read", place.bucket, place.name)) {
+    throw new CaskError("FORBIDDEN", "the link is incomplete, or its access key was removed: ask for a new link");
+  }
+  if (!(clock.wallMs() < 1_000 * Number(until)))
+    throw new CaskError("FORBIDDEN", "the link has expired: ask for a new one");
+}
+
+function sign({ secret }: AccessKey, { bucket, name }: Place, until: string): string {
+  return createHmac("sha256", secret)
+    .update(JSON.stringify(["cask link", bucket, name, until]))
+    .digest("hex");
+}
+
+/** Reads the parameter `for`. Throws BAD_REQUEST. */
+export function secondsIn(text: string, maxDays: number): number {
+  const [, amount, unit = ""] = /^(\d+)([smhd])$/.exec(text) ?? [];
+  const seconds = Number(amount) * (UNIT_SECONDS[unit] ?? 0);
+  if (seconds > 0 && seconds <= maxDays * 86_400) return seconds;
+  throw new CaskError("BAD_REQUEST", `for: expected a time such as 30m, 12h or 7d, and at most ${maxDays}d`);
+}
+
+/** With slashes, so that a download gets the last part as its name, unless browsers would change the path. */
+function pathOfFile({ bucket, name }: Place): string {
+  const parts = name.split("/").map(encodeURIComponent);
+  return `${pathTo("bucket", bucket)}${parts.join(parts.some((part) => /^\.{0,2}$/.test(part)) ? "%2F" : "/")}`;
+}

@@ -1,0 +1,49 @@
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { CaskError } from "../../core/errors.ts";
+import { BATCHED_BLOB_MAX_BYTES, GET_HEDGE_MS } from "../../core/limits.ts";
+import { readBytes } from "../../http/transfer/read-body.ts";
+import { sendJson } from "../../http/transfer/responses.ts";
+import {
+  ASKED_MAX_BYTES,
+  BATCH_BODY_MAX_BYTES,
+  type BatchOutcome,
+  decodeAsked,
+  decodeBatch,
+  encodeReplicas,
+} from "../../peer/batch-protocol.ts";
+import { sourceOfBytes } from "../../peer/peer.ts";
+import type { HttpContext } from "../../serving/context.ts";
+
+/** Stores each blob independently: one that is refused does not affect the others. */
+export async function putBatch(context: HttpContext, req: IncomingMessage, res: ServerResponse): Promise<void> {
+  assertWriteable(context);
+  const items = decodeBatch(await readBytes(req, BATCH_BODY_MAX_BYTES, context));
+  const copies = await Promise.all(
+    items.map(({ key, bytes }) =>
+      context.localPeer.put(key, sourceOfBytes(bytes)).catch((error: unknown): BatchOutcome => {
+        if (error instanceof CaskError) return { error: { code: error.code, message: error.message } };
+        context.log.error({ err: error }, `${key} could not be stored because of an unexpected error`);
+        return { error: { code: "INTERNAL", message: "unexpected error; see the log of this node" } };
+      }),
+    ),
+  );
+  sendJson(res, 200, { copies });
+}
+
+/** Returns the small blobs that this node can read at once, and null for the others. */
+export async function fetchBatch(context: HttpContext, req: IncomingMessage, res: ServerResponse): Promise<void> {
+  const keys = decodeAsked(await readBytes(req, ASKED_MAX_BYTES, context));
+  const copies = await Promise.all(
+    keys.map((key) => context.localPeer.tryReadSmall(key, GET_HEDGE_MS, BATCHED_BLOB_MAX_BYTES)),
+  );
+  const body = encodeReplicas(copies);
+  res.writeHead(200, { "content-type": "application/octet-stream", "content-length": body.length }).end(body);
+}
+
+/** Checked before the body is read, and again when the blob is stored. */
+export function assertWriteable(context: HttpContext): void {
+  const { reason, isLow } = context.writes;
+  if (reason === null) return;
+  const message = `node ${context.cluster.uuid} accepts no new blobs: ${reason}`;
+  throw new CaskError(isLow ? "NO_SPACE" : "READ_ONLY", message);
+}

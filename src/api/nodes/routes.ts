@@ -1,0 +1,232 @@
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { type Request, type Response, Router } from "express";
+import type { Clock } from "../../core/async/clock.ts";
+import { CaskError } from "../../core/errors.ts";
+import { type Key, parseKey } from "../../core/key.ts";
+import { LOCAL_READ_TIMEOUT_MS, SMALL_BODY_MAX_BYTES } from "../../core/limits.ts";
+import { readBytes } from "../../http/transfer/read-body.ts";
+import { sendJson, sendLines } from "../../http/transfer/responses.ts";
+import { type Content, closeSignal, serveBlob } from "../../http/transfer/serve-content.ts";
+import { uploadOf } from "../../http/transfer/upload.ts";
+import {
+  CHANGES_LINE_MAX_BYTES,
+  type ChangesPart,
+  parseAnnouncement,
+  parseChangesRequest,
+  parseConditionalChange,
+} from "../../peer/directory-protocol.ts";
+import { parseNamesComparison, parseNamesQuery } from "../../peer/names-protocol.ts";
+import { type ByteRange, withMembers } from "../../peer/peer.ts";
+import { HEADER, type Json, PATH, parseJsonObject } from "../../peer/protocol.ts";
+import {
+  digestsJson,
+  parseHasRequest,
+  parseRangeRequest,
+  parseRanges,
+  parseVouchRequest,
+} from "../../peer/repair-protocol.ts";
+import { expressPath } from "../../protocol/routes.ts";
+import type { Opened } from "../../replica/opened.ts";
+import { type StagedUpload, stageUpload } from "../../replica/staged-upload.ts";
+import { isSmall, readVerified, verifiedChunks } from "../../replica/verify.ts";
+import type { HttpContext } from "../../serving/context.ts";
+import { assertWriteable, fetchBatch, putBatch } from "./batches.ts";
+
+/** After this many interim responses (15 minutes) the request is considered stuck. */
+export const PEER_PROCESSING_MAX_COUNT = 1_200;
+
+/** Must be well below PEER_ASK_TIMEOUT_MS. */
+export const PEER_PROCESSING_MS = 750;
+
+/** The pause between two parts of the list of names, for a node that has lost its list. */
+const PART_PAUSE_MS = 1;
+
+/** Routes for other nodes. They never call another node, and require the cluster secret. */
+export function localRoutes(context: HttpContext): Router {
+  const router = Router();
+  router.use("/local", (req, res, next) => {
+    guard(context, req, res);
+    next();
+  });
+  router.post(PATH.batch, (req, res) => putBatch(context, req, res));
+  router.post(PATH.fetch, (req, res) => fetchBatch(context, req, res));
+  router.post(PATH.changes, async (req, res) => {
+    const request = parseChangesRequest(await readJson(req, context));
+    // A node that stops reading would keep a transaction open, and the log of SQLite would grow.
+    res.setTimeout(context.writeTimeoutMs, () => res.destroy());
+    const parts = await context.exchange.answerFetch(request);
+    // Other members get no pauses: while many files change, they might never catch up.
+    await sendLines(res, request.lacksNames ? withPauses(parts, context.clock) : parts);
+  });
+  const { cluster, localPeer, vouchServer, files, placements, dashboard } = context;
+  /** The request and the response are JSON. */
+  const post = (path: string, answer: (json: Json, signal: AbortSignal) => unknown) => {
+    router.post(path, async (req, res) => {
+      sendJson(res, 200, await answer(await readJson(req, context), closeSignal(res)));
+    });
+  };
+  post(PATH.has, async (json, signal) => {
+    const statuses = await localPeer.has(parseHasRequest(json), signal);
+    return { holdings: withMembers(statuses, cluster.view().membersDigest) };
+  });
+  post(PATH.vouch, async (json, signal) => {
+    const request = parseVouchRequest(json);
+    return { nonce: request.nonce, vouches: await vouchServer.vouch(request, signal) };
+  });
+  post(PATH.digests, async (json) => digestsJson(await localPeer.digests(parseRanges(json))));
+  post(PATH.keys, (json) => localPeer.keysIn(parseRangeRequest(json)));
+  post(PATH.announce, (json) => context.exchange.answerAnnouncement(parseAnnouncement(json)));
+  post(PATH.changeFile, async (json) => ({ copies: await context.decider.decide(parseConditionalChange(json)) }));
+  post(PATH.names, (json) => files.answer(parseNamesQuery(json)));
+  post(PATH.compareNames, (json) => ({ versions: context.comparison.answer(parseNamesComparison(json)) }));
+  post(PATH.table, () => ({ table: placements.table }));
+  post(PATH.overview, () => dashboard.overview());
+  router.post(PATH.local, (req, res) => postLocal(context, req, res));
+  router.put(expressPath("replica"), (req, res) => putLocal(context, req, res, parseKey(String(req.params["key"]))));
+  router.get(expressPath("replica"), (req, res) => getLocal(context, req, res, parseKey(String(req.params["key"]))));
+  return router;
+}
+
+/** An empty body counts as an empty object. A version vector may be longer than other requests. */
+async function readJson(req: Request, context: HttpContext): Promise<Json> {
+  const hasVector = [PATH.changes, PATH.announce, PATH.names].some((path) => path === req.path);
+  const bytes = await readBytes(req, hasVector ? CHANGES_LINE_MAX_BYTES : SMALL_BODY_MAX_BYTES, context);
+  return parseJsonObject(bytes.toString("utf8") || "{}");
+}
+
+/** For callers that have passed `guard`. Also answers HEAD. */
+export function getLocal(context: HttpContext, req: IncomingMessage, res: ServerResponse, key: Key): Promise<void> {
+  // as Go nodes do
+  const headers = { [HEADER.store]: context.backend.store, "content-type": "application/octet" };
+  const onOfFile = () => void res.setHeader(HEADER.ofFile, "true");
+  const content = localContent(context, key, onOfFile);
+  return serveBlob(req, res, { key, content, stallMs: context.writeTimeoutMs, headers });
+}
+
+type Guarding = Pick<HttpContext, "secrets" | "cluster" | "clock" | "writes">;
+
+/** Admits only callers that know the secret and meant this node. */
+export function guard(context: Guarding, req: IncomingMessage, res: ServerResponse): void {
+  if (!context.secrets.accepts(req.headers[HEADER.secret])) {
+    throw new CaskError("FORBIDDEN", "the cluster secret (header X-Cask-Cluster-Secret) is missing or wrong");
+  }
+  res.setHeader(HEADER.node, context.cluster.uuid);
+  const meant = req.headers[HEADER.node];
+  if (meant !== undefined && meant !== context.cluster.uuid) {
+    throw new CaskError("WRONG_NODE", `this is node ${context.cluster.uuid}, not ${meant}`);
+  }
+  // Go nodes don't send this header, and accept few interim responses
+  if (meant !== undefined) sendProcessing(res, context);
+}
+
+/** Sends `102 Processing` until the response begins, but not while writes to the storage hang. */
+function sendProcessing(res: ServerResponse, { clock, writes }: Guarding): void {
+  let count = 0;
+  const next = () =>
+    clock.timer(PEER_PROCESSING_MS, () => {
+      if (res.headersSent || res.destroyed || ++count > PEER_PROCESSING_MAX_COUNT) return;
+      if (!writes.isHanging) res.writeProcessing();
+      cancel = next();
+    });
+  let cancel = next();
+  res.once("close", () => cancel());
+}
+
+/** `POST /local/` as Go nodes send it: multipart, answered with the key as text. */
+async function postLocal(context: HttpContext, req: Request, res: Response): Promise<void> {
+  await withStaged(context, req, undefined, async ({ key, stage }) => {
+    await context.localPeer.put(key, stage);
+    res.type("text/plain").send(key);
+  });
+}
+
+/** For callers that have passed `guard`. */
+export async function putLocal(
+  context: HttpContext,
+  req: IncomingMessage,
+  res: ServerResponse,
+  key: Key,
+): Promise<void> {
+  context.localPeer.checkDeleted(key); // before the body is read
+  await withStaged(context, req, key, async ({ stage }) => {
+    const { store, outcome } = await context.localPeer.put(key, stage);
+    res.setHeader(HEADER.store, store);
+    res.setHeader(HEADER.outcome, outcome);
+    sendJson(res, outcome === "stored" ? 201 : 200, { key, outcome });
+  });
+}
+
+async function withStaged(
+  context: HttpContext,
+  req: IncomingMessage,
+  expected: Key | undefined,
+  then: (staged: StagedUpload) => Promise<void>,
+): Promise<void> {
+  assertWriteable(context);
+  const upload = await uploadOf(req, context, expected);
+  const staged = await stageUpload({
+    ...upload,
+    backend: context.backend,
+    // the node that received the upload from the client has applied the limit
+    maxBytes: Number.MAX_SAFE_INTEGER,
+  });
+  try {
+    await then(staged);
+  } finally {
+    void staged.stage.abort(); // not awaited: a hanging disk would delay the response
+  }
+}
+
+function localContent({ localPeer }: HttpContext, key: Key, onOfFile: () => void): Content {
+  const get = async (range: ByteRange | undefined, signal: AbortSignal) => {
+    const body = await localPeer.get(key, range, signal);
+    if (!body) throw absent(key);
+    try {
+      if (await body.isOfFile?.()) onOfFile();
+      return body;
+    } catch (error) {
+      body.close();
+      throw error;
+    }
+  };
+  return {
+    async open(signal): Promise<Opened> {
+      const own = await localPeer.tryReadSmall(key, LOCAL_READ_TIMEOUT_MS);
+      if (own) return { kind: "whole", sizeBytes: own.length, bytes: own };
+      const body = await get(undefined, signal);
+      if (isSmall(body.sizeBytes)) {
+        const bytes = await readVerified(body, key);
+        return { kind: "whole", sizeBytes: bytes.length, bytes };
+      }
+      return {
+        kind: "stream",
+        sizeBytes: body.sizeBytes,
+        chunks: verifiedChunks(body, key),
+        close: () => body.close(),
+      };
+    },
+    async openRange(sizeBytes, range, signal): Promise<Opened> {
+      const body = await get(range, signal);
+      return { kind: "stream", sizeBytes, chunks: body.chunks, close: () => body.close() };
+    },
+    async size(signal): Promise<number> {
+      if (localPeer.marks.isMarked(key)) throw absent(key); // a Go node must not count this replica
+      const [status] = await localPeer.has([key], signal);
+      if (status?.state === "present" && status.sizeBytes !== null) return status.sizeBytes;
+      if (status?.state === "absent") throw absent(key);
+      throw new CaskError("DONT_KNOW", status?.state === "unknown" ? status.reason : "no answer");
+    },
+  };
+}
+
+function absent(key: Key): CaskError {
+  return new CaskError("NOT_FOUND", `this node has no replica of ${key}`);
+}
+
+/** Keeps uploads fast meanwhile: they take many turns of the event loop, and making a part blocks one. */
+async function* withPauses(parts: Iterable<ChangesPart>, clock: Clock): AsyncGenerator<ChangesPart> {
+  for (const part of parts) {
+    yield part;
+    if (!part.end) await clock.sleep(PART_PAUSE_MS);
+  }
+}

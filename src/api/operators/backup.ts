@@ -1,0 +1,187 @@
+import { type Request, type Response, Router } from "express";
+import { allKeys } from "../../blobs/all-keys.ts";
+import { CaskError, messageOf } from "../../core/errors.ts";
+import { parseKey } from "../../core/key.ts";
+import type { BucketSettings } from "../../files/buckets.ts";
+import { FileContent } from "../../files/file-content.ts";
+import type { FileVersion } from "../../files/file-version.ts";
+import {
+  type RestoredFile,
+  type RestoredMarker,
+  type RestoredVersion,
+  restoreFile,
+  restoreMarker,
+  restoreVersion,
+} from "../../files/restored-files.ts";
+import type { SealedKey } from "../../files/system/key-rows.ts";
+import { LineAndBytes } from "../../http/transfer/line-and-bytes.ts";
+import { receivedChunks } from "../../http/transfer/read-body.ts";
+import { sendJson, sendLines } from "../../http/transfer/responses.ts";
+import { closeSignal, serveContent } from "../../http/transfer/serve-content.ts";
+import { parseJsonObject } from "../../peer/protocol.ts";
+import { fileIn, markerIn, sealedKeyIn, settingsIn, stateIn, versionIn } from "../../protocol/restore-line.ts";
+import { expressPath } from "../../protocol/routes.ts";
+import { readFooter } from "../../replica/footer.ts";
+import { bytesOf } from "../../replica/opened.ts";
+import { partObserver } from "../../s3/copy-object.ts";
+import { authorize } from "../../serving/authorize.ts";
+import type { HttpContext } from "../../serving/context.ts";
+import { operation } from "./operation.ts";
+
+const WRITE_MIN_CHARS = 32_768;
+
+type Listed = Pick<FileVersion, "id" | "bucket" | "name" | "expiresMs" | "sizeBytes" | "details">;
+
+/** One line of `GET /backup/`. The last one has `done` or `error`. */
+export type BackupLine =
+  | { readonly accessKey: SealedKey }
+  | { readonly bucket: string; readonly settings: BucketSettings; readonly hasSettings: boolean }
+  | { readonly file: Listed }
+  /** Only with `?versions`: an old version or a delete marker. */
+  | { readonly old: Listed }
+  | { readonly keys: readonly string[] }
+  /** Keys before this line that belong to replaced or deleted files. */
+  | { readonly ended: readonly string[] }
+  | { readonly done: true }
+  | { readonly error: string };
+
+/** The first line of `POST /backup/`. The contents of a file follow. */
+export type RestoreLine =
+  | { readonly accessKey: SealedKey }
+  | { readonly bucket: string; readonly settings: BucketSettings }
+  | { readonly file: RestoredFile; readonly expected?: string | undefined }
+  /** `cover`: see `Restoring`. */
+  | { readonly file: RestoredFile; readonly version: RestoredVersion; readonly cover?: RestoredVersion }
+  /** The id of a version whose bytes are lost. Only these follow. */
+  | { readonly lost: string }
+  | { readonly marker: RestoredMarker; readonly version: RestoredVersion };
+
+/** The response of `GET /backup-state/`. */
+export interface ClusterState {
+  readonly time_ms: number;
+  /** The ids of the volumes of all members. */
+  readonly volumes: readonly string[];
+}
+
+/** What `cask backup` and `cask restore` need beside the routes for clients. */
+export function backupRoutes(context: HttpContext): Router {
+  const router = Router();
+  router.get(expressPath("backup"), async (req, res) => {
+    authorize(context, req, {});
+    const signal = closeSignal(res);
+    const lines =
+      req.query["blobs"] === undefined ? await names(context, "versions" in req.query) : blobs(context, signal);
+    await sendLines(res, toTheEnd(context, lines), WRITE_MIN_CHARS);
+  });
+  router.post(expressPath("backup"), (req, res) => restore(context, req, res));
+  router.get(expressPath("backup-state"), (req, res) => {
+    authorize(context, req, {});
+    sendJson(res, 200, clusterState(context));
+  });
+  router.post(expressPath("backup-state"), (req, res) => noteState(context, req, res));
+  router.get(expressPath("backup-content"), (req, res) => sendContent(context, req, res));
+  return router;
+}
+
+function clusterState({ cluster, backend, files }: HttpContext): ClusterState {
+  const volumes = [backend.store, ...cluster.view().nodes.map(({ knownStore }) => knownStore)];
+  return { time_ms: files.backups.wallMs(), volumes: [...new Set(volumes)].filter((volume) => volume !== "") };
+}
+
+async function* toTheEnd({ log }: HttpContext, lines: Iterable<BackupLine> | AsyncIterable<BackupLine>) {
+  try {
+    yield* lines;
+    yield { done: true } satisfies BackupLine;
+  } catch (error) {
+    log.warn({ err: error }, `a list for a backup ended early: ${messageOf(error)}`);
+    yield { error: messageOf(error) } satisfies BackupLine;
+  }
+}
+
+async function names({ files, storedKeys }: HttpContext, withOld: boolean): Promise<Iterable<BackupLine>> {
+  const all = await files.listAll(withOld);
+  function* lines(): Generator<BackupLine> {
+    for (const accessKey of storedKeys.sealed()) yield { accessKey };
+    for (const bucket of files.buckets.listWithQuotas()) {
+      yield { bucket, settings: files.buckets.settings(bucket), hasSettings: files.buckets.hasSettings(bucket) };
+    }
+    for (const { id, bucket, name, expiresMs, sizeBytes, details, isOld } of all) {
+      const file = { id, bucket, name, expiresMs, sizeBytes, details };
+      yield isOld ? { old: file } : { file };
+    }
+  }
+  return lines();
+}
+
+async function* blobs({ cluster, files }: HttpContext, signal: AbortSignal): AsyncGenerator<BackupLine> {
+  for await (const keys of allKeys(cluster.view(), signal)) yield { keys };
+  for (const ended of files.history.endedBlobs()) yield { ended };
+}
+
+/**
+ * `GET /backup/<key>/?size=…&blob=…`: the bytes before the footer of a blob that belongs to a file.
+ * HEAD returns their hash. Both sizes are in the list of names.
+ */
+async function sendContent(context: HttpContext, req: Request, res: Response): Promise<void> {
+  authorize(context, req, {});
+  const key = parseKey(req.params["key"] as string);
+  const [sizeBytes, blobBytes] = [sizeIn(req, "size"), sizeIn(req, "blob")];
+  if (sizeBytes >= blobBytes) throw new CaskError("BAD_REQUEST", "blob: expected more bytes than size");
+  if (req.method === "HEAD") {
+    const footer = { start: sizeBytes, end: blobBytes - 1 };
+    const opened = await context.get.openRange(key, blobBytes, footer, closeSignal(res));
+    const sha1 = readFooter(await bytesOf({ ...opened, sizeBytes: blobBytes - sizeBytes }))?.sha1;
+    if (sha1 === undefined) throw new CaskError("BAD_REQUEST", `${key} has no footer there`);
+    res.writeHead(200, { "x-content-sha1": sha1 }).end();
+    return;
+  }
+  const content = new FileContent(context.get, { sizeBytes, parts: [{ key, sizeBytes, blobBytes }] });
+  const headers = { "content-type": "application/octet-stream", etag: `"${key}"` };
+  await serveContent(req, res, { content, headers, stallMs: context.writeTimeoutMs });
+}
+
+function sizeIn({ query }: Request, name: string): number {
+  const size = Number(query[name] || Number.NaN);
+  if (Number.isSafeInteger(size) && size >= 0) return size;
+  throw new CaskError("BAD_REQUEST", `${name}: expected a number of bytes`);
+}
+
+/** Restores the settings of a bucket, an access key, a delete marker, or a file whose contents follow the first line. */
+async function restore(context: HttpContext, req: Request, res: Response): Promise<void> {
+  authorize(context, req, {});
+  const { files, multipart } = context;
+  const body = new LineAndBytes(receivedChunks(req, context));
+  try {
+    const given = parseJsonObject(await body.line());
+    if (given["settings"] !== undefined) {
+      await files.bucketRequests.set(String(given["bucket"]), settingsIn(given["settings"]));
+    } else if (given["accessKey"] !== undefined) {
+      await context.storedKeys.restore(sealedKeyIn(given["accessKey"]));
+    } else if (given["lost"] !== undefined) {
+      await files.lostBytes.restore(String(given["lost"]), (bytes) => body.take(bytes), closeSignal(res));
+      await body.end();
+    } else if (given["marker"] !== undefined) {
+      await restoreMarker(markerIn(given["marker"]), versionIn(given["version"]), files);
+    } else {
+      const expected = given["expected"] === undefined ? undefined : String(given["expected"]);
+      const cover = given["cover"] === undefined ? undefined : versionIn(given["cover"]);
+      const restoring = { files, multipart, expected, cover, observerOf: partObserver, signal: closeSignal(res) };
+      const file = fileIn(given["file"]);
+      if (given["version"] === undefined) await restoreFile(file, body, restoring);
+      else await restoreVersion(file, versionIn(given["version"]), body, restoring);
+    }
+    sendJson(res, 200, { restored: true });
+  } finally {
+    await body.close();
+  }
+}
+
+async function noteState(context: HttpContext, req: Request, res: Response): Promise<void> {
+  const { secret: _checked, ...given } = await operation(context, req, res);
+  const { id, state, problems = 0, every_seconds: everySeconds, shrunk } = stateIn(given);
+  const nodes = await context.files.noteBackup(async (backups) => {
+    if (state === "saved") await backups.noteSaved({ problems, everySeconds, shrunk });
+    await (state === "running" ? backups.hold(id) : backups.release(id));
+  });
+  sendJson(res, 200, { nodes });
+}

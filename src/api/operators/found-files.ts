@@ -1,0 +1,49 @@
+import type { Response } from "express";
+import { messageOf } from "../../core/errors.ts";
+import { isMarker } from "../../files/file-version.ts";
+import type { FoundFile, ScanOptions, ScanPart } from "../../files/found-files.ts";
+import { sendLines } from "../../http/transfer/responses.ts";
+import { closeSignal } from "../../http/transfer/serve-content.ts";
+import type { HttpContext } from "../../serving/context.ts";
+
+const PROGRESS_EVERY_MS = 1_000;
+
+/**
+ * Sends one line of JSON for each file that this node has and the directory does not know, and the
+ * progress every second. The last line has `done`, or `error`.
+ */
+export async function answerFound(context: HttpContext, res: Response, options: ScanOptions): Promise<void> {
+  const signal = closeSignal(res);
+  await context.foundFiles.askAll(signal);
+  await sendLines(res, linesOf(context, options, signal));
+}
+
+async function* linesOf({ foundFiles, clock, log }: HttpContext, options: ScanOptions, signal: AbortSignal) {
+  let found = 0;
+  let restored = 0;
+  let shownMs = clock.nowMs();
+  let last: ScanPart = { found: [], checked: 0, of: 0, unreadable: 0, uploadParts: 0 };
+  const progress = () => {
+    const { checked, of, unreadable, uploadParts: upload_parts } = last;
+    return { checked, of, found, ...(options.restore ? { restored } : {}), unreadable, upload_parts };
+  };
+  try {
+    for await (last of foundFiles.scan(options, signal)) {
+      yield* last.found.map(shown);
+      found += last.found.length;
+      restored += last.found.filter((file) => file.restored).length;
+      if (clock.nowMs() - shownMs < PROGRESS_EVERY_MS) continue;
+      yield progress();
+      shownMs = clock.nowMs();
+    }
+    yield { ...progress(), done: true };
+  } catch (error) {
+    log.warn({ err: error }, `the search for files without names ended early: ${messageOf(error)}`);
+    yield { ...progress(), error: messageOf(error) };
+  }
+}
+
+function shown({ bucket, name, sizeBytes, modifiedMs, id, restored }: FoundFile) {
+  const content = isMarker({ sizeBytes }) ? { delete_marker: true } : { size: sizeBytes };
+  return { bucket, name, ...content, modified: new Date(modifiedMs).toISOString(), id, restored };
+}

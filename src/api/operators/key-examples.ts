@@ -1,0 +1,36 @@
+import { s3AddressOf } from "../../console/routes.ts";
+import type { AccessKey } from "../../core/access-key.ts";
+import { grantsOf } from "../../core/grants.ts";
+import type { HttpContext } from "../../serving/context.ts";
+
+/** Returns lines to paste, by the name of the program. Those for S3 need CASK_S3_API_PORT. */
+export function examplesFor(
+  { cluster, settings }: Pick<HttpContext, "cluster" | "settings">,
+  key: AccessKey,
+): Record<string, string> {
+  const [{ name, secret }, [first]] = [key, grantsOf(key)];
+  const bucket = first?.bucket ? `${first.bucket}/` : "";
+  const place = bucket + (first?.prefix ?? "");
+  const curl = `curl -H ${quoted(`Authorization: Bearer ${secret}`)} ${cluster.baseUrl}/files/${bucket}`;
+  const endpoint = s3AddressOf({ cluster, settings });
+  if (endpoint === null) return { curl };
+  return {
+    "aws-cli": `export AWS_ACCESS_KEY_ID=${name} AWS_SECRET_ACCESS_KEY=${quoted(secret)} AWS_DEFAULT_REGION=us-east-1
+aws --endpoint-url ${endpoint} s3 ls ${quoted(`s3://${place}`)}`,
+    rclone: `rclone config create ${name} s3 provider=Other endpoint=${endpoint} \\
+  access_key_id=${name} secret_access_key=${quoted(secret)}
+rclone lsf ${quoted(`${name}:${place}`)}`,
+    "AWS SDK for JavaScript": `const client = new S3Client({
+  endpoint: "${endpoint}",
+  region: "us-east-1",
+  forcePathStyle: true,
+  credentials: { accessKeyId: "${name}", secretAccessKey: ${JSON.stringify(secret)} },
+});`,
+    curl,
+  };
+}
+
+/** As one word for a shell. */
+function quoted(text: string): string {
+  return /^[\w.:/+-]*$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+}

@@ -1,0 +1,308 @@
+import { GRANTED_RIGHTS } from "../../core/grants.ts";
+import { STATUS_OF_CODE } from "../../http/transfer/responses.ts";
+import { openApiPath } from "../../protocol/routes.ts";
+
+const text = { type: "string" } as const;
+const size = { type: "integer", minimum: 0 } as const;
+const time = { type: "string", format: "date-time" } as const;
+const sha1 = { type: "string", pattern: "^[0-9a-f]{40}$" } as const;
+const key = { type: "string", pattern: "^sha1:[0-9a-f]{40}$" } as const;
+
+const fileEntry = {
+  type: "object",
+  properties: { name: text, size, sha1: text, modified: time, expires: time },
+  required: ["name", "size", "sha1", "modified"],
+  additionalProperties: false,
+} as const;
+
+/** What the routes for clients return. */
+export const SCHEMAS = {
+  StoredBlob: {
+    type: "object",
+    description: "`copies`: durable replicas. `wanted`: replicas that the cluster will have.",
+    properties: { key, success: { const: true }, copies: size, wanted: size },
+    required: ["key", "success", "copies", "wanted"],
+    additionalProperties: false,
+  },
+  StoredFile: {
+    type: "object",
+    description: "`sha1` is empty for a file in parts.",
+    properties: { bucket: text, name: text, size, sha1: { anyOf: [sha1, { const: "" }] } },
+    required: ["bucket", "name", "size", "sha1"],
+    additionalProperties: false,
+  },
+  Files: {
+    type: "object",
+    description:
+      "`next`: the value of `after` for the next page. `sha1` is empty after an upload in parts. A node that is out of date leaves out the settings.",
+    properties: {
+      bucket: text,
+      ttl: { type: ["integer", "null"] },
+      max_bytes: { type: ["integer", "null"] },
+      quota_bytes: { type: ["integer", "null"] },
+      files: { type: "array", items: fileEntry },
+      folders: { type: "array", items: text },
+      next: { type: ["string", "null"] },
+    },
+    required: ["bucket", "files", "folders", "next"],
+    additionalProperties: false,
+  },
+  Buckets: {
+    type: "object",
+    properties: { buckets: { type: "array", items: text } },
+    required: ["buckets"],
+    additionalProperties: false,
+  },
+  Error: {
+    type: "object",
+    properties: {
+      error: {
+        type: "object",
+        properties: { code: { type: "string", enum: Object.keys(STATUS_OF_CODE) }, message: text },
+        required: ["code", "message"],
+      },
+    },
+    required: ["error"],
+  },
+} as const;
+
+type SchemaName = keyof typeof SCHEMAS;
+
+const json = (name: SchemaName) => ({ "application/json": { schema: { $ref: `#/components/schemas/${name}` } } });
+const bytes = { "application/octet-stream": { schema: { type: "string", format: "binary" } } };
+const upload = { requestBody: { required: true, content: { "*/*": bytes["application/octet-stream"] } } };
+const form = (properties: object) => ({
+  requestBody: { content: { "application/x-www-form-urlencoded": { schema: { type: "object", properties } } } },
+});
+
+type Responses = Readonly<Record<number, string | readonly [string, object]>>;
+
+/** Each operation can also fail with an Error. */
+function operation(summary: string, responses: Responses, more: object = {}) {
+  const failed = { default: { description: "An error", content: json("Error") } };
+  const described = Object.entries(responses).map(([status, response]) => {
+    const [description, content] = typeof response === "string" ? [response, undefined] : response;
+    return [status, content ? { description, content } : { description }];
+  });
+  return { summary, responses: { ...Object.fromEntries(described), ...failed }, ...more };
+}
+
+const inPath = (name: string, schema: object = text) => ({ name, in: "path", required: true, schema });
+const inQuery = (name: string, description: string, schema: object = text) => ({
+  name,
+  in: "query",
+  description,
+  schema,
+});
+const inHeader = (name: string, description: string) => ({ name, in: "header", description, schema: text });
+
+const uploadId = inQuery("upload", "The id of an upload in parts");
+const flag = (name: string, description: string) => ({ ...inQuery(name, description), allowEmptyValue: true });
+
+const file: Readonly<Record<string, object>> = {
+  parameters: [inPath("bucket"), inPath("name")],
+  get: operation(
+    "Fetch a file",
+    { 200: ["The file", bytes], 206: ["A range of it", bytes], 304: "Not modified" },
+    { parameters: [inQuery("version_id", "An earlier version"), inQuery("as_of", "The file as it was at this time")] },
+  ),
+  head: operation("Fetch the headers of a file", { 200: "The file exists" }),
+  put: operation(
+    "Store or replace a file",
+    { 200: ["Replaced", json("StoredFile")], 201: ["Created", json("StoredFile")] },
+    {
+      ...upload,
+      parameters: [
+        uploadId,
+        inQuery("part", "With `upload`: the number of the part. The response has only its `sha1`", size),
+        inHeader("If-None-Match", "`*`: store only if there is no such file"),
+        inHeader("If-Match", "Replace only a file with this ETag"),
+        inHeader("X-Cask-Expires", "When the file is deleted: a date, or a number of seconds"),
+        inHeader("X-Content-SHA1", "The hash that the body must have"),
+      ],
+    },
+  ),
+  delete: operation("Delete a file, or abort an upload in parts", { 204: "Deleted" }, { parameters: [uploadId] }),
+  post: operation(
+    "Restore the newest deleted version, or begin or complete an upload in parts",
+    { 200: ["Restored", json("StoredFile")], 201: ["Restored", json("StoredFile")] },
+    {
+      parameters: [
+        flag("undelete", "Restore the file"),
+        inQuery("restore", "Store the version with this `version_id` again"),
+        flag("uploads", "Begin an upload in parts. The response has only its id, `upload`"),
+        inQuery("upload", "Complete this upload. The JSON body has the SHA-1 of each part in `parts`"),
+      ],
+    },
+  ),
+};
+
+const bucket: Readonly<Record<string, object>> = {
+  parameters: [inPath("bucket")],
+  get: operation(
+    "List files",
+    { 200: ["At most 1,000 files and folders", json("Files")] },
+    {
+      parameters: [
+        inQuery("prefix", "Only names that begin with this text"),
+        inQuery("delimiter", "`/`: list folders as one entry"),
+        inQuery("after", "Only names after this one"),
+        inQuery("deleted", "List deleted files that can be restored"),
+        flag("versions", "List all that names have shown. `next_version` is the next value of `after_version`"),
+        inQuery("after_version", "With `versions`: of the name `after`, only versions before this one"),
+        inQuery("as_of", "List the files as they were at this time"),
+        flag("changes", "With `as_of`: only names that show something else now"),
+        flag("archive", "Instead of a list: the files of the folder `prefix` as ZIP"),
+        inQuery("share", "Instead of a list: `path` and `expires` of a link to this file"),
+        inQuery("for", "With `share`: how long the link is valid, such as `7d`"),
+        inQuery("limit", "At most this many entries", { type: "integer", minimum: 1, maximum: 1_000 }),
+      ],
+    },
+  ),
+  post: operation(
+    "Fetch some files as ZIP",
+    { 200: "The archive" },
+    {
+      ...form({ selection: { ...text, description: "JSON with lists of names in `files` and `folders`" } }),
+      parameters: [{ ...flag("archive", "Without a value"), required: true }, inQuery("prefix", "Their folder")],
+    },
+  ),
+  put: operation(
+    "Change the settings of a bucket",
+    { 200: "Changed" },
+    { requestBody: { content: { "application/json": { schema: { type: "object" } } } } },
+  ),
+};
+
+const blob: Readonly<Record<string, object>> = {
+  parameters: [inPath("key", key)],
+  get: operation("Fetch a blob", { 200: ["The blob", bytes], 206: ["A range of it", bytes], 304: "Not modified" }),
+  head: operation("Fetch the headers of a blob", { 200: "The blob exists" }),
+  put: operation(
+    "Store bytes that have this hash",
+    { 200: ["Known already", json("StoredBlob")], 201: ["Created", json("StoredBlob")] },
+    upload,
+  ),
+  delete: operation("Delete a blob on all nodes, for legal requests", { 200: "Deleted" }),
+};
+
+const state = { 200: ["The state", { "application/json": { schema: { type: "object" } } }] } as const;
+const words = { 200: ["What was done", { "text/plain": { schema: text } }] } as const;
+const lines = { 200: ["One object on each line", { "application/x-ndjson": { schema: { type: "object" } } }] } as const;
+const secret = { secret: text };
+const placementChange = { ...secret, table: { type: "object", description: "`table` of an earlier response of GET" } };
+
+const backupPaths = {
+  [openApiPath("backup")]: {
+    get: operation("List all names and settings, or with `blobs` all keys, for `cask backup`", lines, {
+      parameters: [
+        { ...inQuery("blobs", "Without a value"), allowEmptyValue: true },
+        { ...inQuery("versions", "Without a value: also list old versions and delete markers"), allowEmptyValue: true },
+      ],
+    }),
+    post: operation("Restore a file or the settings of a bucket, for `cask restore`", state, upload),
+  },
+  [openApiPath("backup-content")]: {
+    parameters: [
+      inPath("key", key),
+      inQuery("size", "Bytes before the footer", size),
+      inQuery("blob", "All bytes", size),
+    ],
+    get: operation("Fetch a part of a file, for `cask backup`", { 200: ["The bytes without the footer", bytes] }),
+  },
+  [openApiPath("files-lost")]: { get: operation("List files whose bytes no node has", lines) },
+  [openApiPath("backup-state")]: {
+    get: operation("Show the time and the volumes of the cluster, for `cask backup`", state),
+    post: operation("Note that a backup runs or has ended, for `cask backup`", state, upload),
+  },
+};
+
+const newKey = {
+  ...secret,
+  name: text,
+  right: { enum: GRANTED_RIGHTS },
+  buckets: {
+    ...text,
+    description: "`*`, `BUCKET` or `BUCKET/PREFIX/`, each perhaps with `:RIGHT`, and commas between them",
+  },
+  for: { ...text, description: "When the key ends, such as `90d`" },
+  key_secret: { ...text, description: "The secret of the key. By default a random one" },
+};
+const keyPaths = {
+  [openApiPath("keys")]: {
+    get: operation("List access keys, without their secrets", state),
+    post: operation("Add an access key", { 201: "The key with its secret" }, form(newKey)),
+  },
+  [openApiPath("remove-key")]: { post: operation("Remove an access key", state, form({ ...secret, name: text })) },
+};
+
+const operatorPaths = {
+  [openApiPath("status")]: { get: operation("Show the node and the cluster", state) },
+  [openApiPath("metrics")]: { get: operation("Show metrics for Prometheus", words) },
+  [openApiPath("healthz")]: { get: operation("Check that the process runs", words) },
+  [openApiPath("readyz")]: { get: operation("Check that the node is ready for requests", words) },
+  [openApiPath("join")]: { post: operation("Join another cluster", words, form({ ...secret, url: text })) },
+  [openApiPath("forget")]: {
+    post: operation("Remove a dead node permanently", words, form({ ...secret, uuid: text })),
+  },
+  [openApiPath("drain")]: {
+    post: operation("Move all replicas to other nodes", words, form({ ...secret, cancel: text })),
+  },
+  [openApiPath("placement")]: {
+    get: operation("Show which nodes have which part of the blobs, and what the next table would move", state),
+    post: operation("Make the next placement table, or use a given one", words, {
+      requestBody: { content: { "application/json": { schema: { type: "object", properties: placementChange } } } },
+    }),
+  },
+  [openApiPath("workers")]: {
+    parameters: [inPath("name"), inPath("action", { type: "string", enum: ["pause", "resume"] })],
+    post: operation("Pause or resume background work", words, form(secret)),
+  },
+};
+
+/** The response of `GET /openapi.json`, for the routes of clients and operators. */
+export function openApi(version: string) {
+  return {
+    openapi: "3.1.0",
+    info: { title: "cask", version, description: "Stores files on several machines.", license: { name: "MIT" } },
+    security: [{}, { token: [] }, { password: [] }],
+    paths: {
+      [openApiPath("root")]: {
+        post: operation("Store bytes under their hash", { 200: ["Stored", json("StoredBlob")] }, upload),
+      },
+      [openApiPath("file")]: blob,
+      [openApiPath("copies")]: {
+        parameters: [inPath("key", key)],
+        get: operation("List the replicas of a blob", state),
+      },
+      [openApiPath("buckets")]: {
+        get: operation("List buckets", { 200: ["All buckets that the request may read", json("Buckets")] }),
+        post: operation("Create a bucket", { 303: "It exists" }, form({ bucket: text })),
+        delete: operation(
+          "Remove the bytes of deleted files from all nodes now",
+          { 200: "The number of nodes that know it" },
+          { parameters: [{ ...inQuery("deleted", "Without a value"), required: true, allowEmptyValue: true }] },
+        ),
+      },
+      [openApiPath("bucket")]: bucket,
+      [openApiPath("files")]: file,
+      [openApiPath("cache")]: {
+        parameters: [inPath("name")],
+        get: operation("Fetch an entry of a build cache", { 200: ["The entry", bytes] }),
+        put: operation("Store an entry of a build cache", { 200: "Stored" }, upload),
+        delete: operation("Delete an entry of a build cache", { 204: "Deleted" }),
+      },
+      ...operatorPaths,
+      ...backupPaths,
+      ...keyPaths,
+      [openApiPath("files-found")]: {
+        get: operation("List files whose names were lost", words),
+        post: operation("Restore files whose names were lost", words, form({ ...secret, bucket: text })),
+      },
+    },
+    components: {
+      schemas: SCHEMAS,
+      securitySchemes: { token: { type: "http", scheme: "bearer" }, password: { type: "http", scheme: "basic" } },
+    },
+  };
+}

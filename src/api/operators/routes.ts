@@ -1,0 +1,171 @@
+import { type Request, type Response, Router } from "express";
+import { type NeighborAddress, readNeighbor } from "../../cluster/neighbor-address.ts";
+import { statusOfAll } from "../../console/dashboard/health-section.ts";
+import { forgottenPage } from "../../console/dashboard/operations.ts";
+import { takeSnapshot } from "../../console/dashboard/overview.ts";
+import { joinedPage } from "../../console/forms.ts";
+import { placementPage } from "../../console/placement-page.ts";
+import { sendPage } from "../../console/routes.ts";
+import { CaskError, messageOf } from "../../core/errors.ts";
+import { checkBucket } from "../../files/names.ts";
+import { sendJson, wantsPage } from "../../http/transfer/responses.ts";
+import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { parseNodeId, parseNodeInfo } from "../../peer/protocol.ts";
+import { idOf, parseTable } from "../../placement/table.ts";
+import { expressPath, pathTo } from "../../protocol/routes.ts";
+import { authorize, authorizeNode } from "../../serving/authorize.ts";
+import type { HttpContext } from "../../serving/context.ts";
+import { placementJson } from "../../serving/status/placement.ts";
+import { doubtAboutNames, notReadyBecause } from "../../serving/status/readiness.ts";
+import { statusJson } from "../../serving/status/status.ts";
+import { backupRoutes } from "./backup.ts";
+import { answerFound } from "./found-files.ts";
+import { keyRoutes } from "./keys.ts";
+import { answerLost } from "./lost-files.ts";
+import { openApi } from "./openapi.ts";
+import { fields, operation } from "./operation.ts";
+
+/** Routes for members and operators. Those that change something require the cluster secret. */
+export function adminRoutes(context: HttpContext): Router {
+  const router = Router();
+  router.post(expressPath("heartbeat"), (req, res) => heartbeat(context, req, res));
+  router.post(expressPath("join"), (req, res) => join(context, req, res));
+  router.post(expressPath("forget"), (req, res) => forget(context, req, res));
+  router.post(expressPath("drain"), (req, res) => drain(context, req, res));
+  router.get(expressPath("files-found"), (req, res) => found(context, req, res, {}));
+  router.post(expressPath("files-found"), async (req, res) => found(context, req, res, await fields(context, req)));
+  router.get(expressPath("files-lost"), (req, res) => answerLost(context, req, res));
+  router.post(expressPath("workers"), (req, res) => switchWorker(context, req, res));
+  router.get(expressPath("placement"), async (req, res) => {
+    const shown = await placementJson(context);
+    if (req.accepts(["json", "html"]) !== "html") sendJson(res, 200, shown);
+    else sendPage(context, res, { path: pathTo("placement"), title: "Placement", body: placementPage(shown) });
+  });
+  router.post(expressPath("placement"), (req, res) => changeTable(context, req, res));
+  router.get(expressPath("status"), async (req, res) => {
+    const isOfAll = req.query["notices"] !== undefined;
+    sendJson(res, 200, isOfAll ? statusOfAll(await takeSnapshot(context)) : statusJson(context));
+  });
+  router.get(expressPath("openapi"), (_req, res) => sendJson(res, 200, openApi(context.version)));
+  router.get(expressPath("metrics"), async (_req, res) => {
+    const { contentType, text } = await context.metrics.page();
+    res.setHeader("content-type", contentType);
+    res.end(text);
+  });
+  router.get(expressPath("healthz"), (_req, res) => void res.type("text/plain").send("ok\n"));
+  router.get(expressPath("readyz"), (_req, res) => readyz(context, res));
+  router.use(backupRoutes(context), keyRoutes(context));
+  return router;
+}
+
+function readyz(context: HttpContext, res: Response): void {
+  const [reason, doubt] = [notReadyBecause(context), doubtAboutNames(context.files.status())];
+  res
+    .status(reason === null ? 200 : 503)
+    .type("text/plain")
+    .send(`${reason ?? "ready"}\n${doubt === null ? "" : `${doubt}\n`}`);
+}
+
+async function heartbeat(context: HttpContext, req: Request, res: Response): Promise<void> {
+  const json = await fields(context, req);
+  authorizeNode(context, req, json);
+  const nodeInfo = parseNodeInfo(json);
+  try {
+    sendJson(res, 200, await context.heartbeat.receive(nodeInfo, closeSignal(res)));
+  } catch (error) {
+    if (!(error instanceof CaskError) || error.code !== "UUID_IN_USE") throw error;
+    const own = context.cluster.nodeInfo();
+    const holder = own.uuid === nodeInfo.uuid ? { holder: own } : {};
+    sendJson(res, 409, { error: { code: error.code, message: error.message }, ...holder });
+  }
+}
+
+/** `url` and `secret`. Joins that node and all members it knows. */
+async function join(context: HttpContext, req: Request, res: Response): Promise<void> {
+  const given = await operation(context, req, res);
+  const address = parseAddress(given["url"]);
+  if (!context.join)
+    throw new CaskError("BAD_REQUEST", "this node has no CASK_CLUSTER_SECRET, so it can't join a cluster");
+  await context.join.joinNow(address, closeSignal(res));
+  const shown = String(given["url"]);
+  if (wantsPage(req)) {
+    sendPage(context, res, { path: pathTo("join"), title: "Joined", body: joinedPage(shown) });
+  } else res.type("text/plain").send(`joined ${shown}\n`);
+}
+
+function parseAddress(given: unknown): NeighborAddress {
+  try {
+    return readNeighbor(String(given ?? "").trim());
+  } catch (error) {
+    throw new CaskError("BAD_REQUEST", `url, the address of the node to join: ${messageOf(error)}`, error);
+  }
+}
+
+/** `uuid`, or its beginning, and `secret`. Removes a member here and, unless a node `forwarded` it, on all others. */
+async function forget(context: HttpContext, req: Request, res: Response): Promise<void> {
+  const isForwarded = (given: Record<string, unknown>) => String(given["forwarded"]) === "true";
+  const given = await operation(context, req, res, isForwarded);
+  const named = parseNodeId(given["uuid"]);
+  const uuid = isForwarded(given) ? named : context.forget.find(named);
+  const forgotten = await context.forget.forget(uuid, isForwarded(given), closeSignal(res));
+  if (wantsPage(req)) {
+    return sendPage(context, res, { path: "/", title: "Removed", body: forgottenPage(uuid, forgotten) });
+  }
+  const { told, notTold } = forgotten;
+  const lines = [
+    `removed ${uuid} on ${told.length} nodes`,
+    ...notTold.map(({ base_url, reason }) => `NOT on ${base_url}: ${reason}`),
+  ];
+  answerForm(req, res, { text: lines.join("\n"), json: { uuid, told, not_told: notTold } });
+}
+
+/** `secret`, and `cancel=true` to cancel. Moves all blobs off this node. Returns the progress. */
+async function drain(context: HttpContext, req: Request, res: Response): Promise<void> {
+  const given = await operation(context, req, res);
+  const cancels = String(given["cancel"] ?? "false") === "true";
+  if (cancels) await context.antiEntropy.drain.cancel();
+  else await context.antiEntropy.drain.begin();
+  answerForm(req, res, { text: context.antiEntropy.drain.status().text, json: context.antiEntropy.drain.status() });
+}
+
+/** `POST /workers/<name>/pause/` or `…/resume/` with `secret`. */
+async function switchWorker(context: HttpContext, req: Request, res: Response): Promise<void> {
+  await operation(context, req, res);
+  const { name, action } = req.params;
+  const worker = context.workers.find((each) => each.name === name);
+  if (!worker || (action !== "pause" && action !== "resume")) {
+    const names = context.workers.map((each) => each.name).join(", ");
+    throw new CaskError("BAD_REQUEST", `expected /workers/<name>/pause/ or /resume/ with one of ${names}`);
+  }
+  if (action === "pause") worker.pause();
+  else worker.resume();
+  context.log.warn({}, `an operator ${action}d the worker ${worker.name}`);
+  answerForm(req, res, { text: `${worker.name} ${action}d`, json: worker.status() });
+}
+
+/** `secret`, and `table` from an earlier response of GET. Without it, makes the next table. */
+async function changeTable(context: HttpContext, req: Request, res: Response): Promise<void> {
+  const given = await operation(context, req, res);
+  const { coordinator } = context;
+  const table = await coordinator.change(given["table"] === undefined ? null : parseTable(given["table"]));
+  const id = idOf(table);
+  answerForm(req, res, { text: `placement table ${id} is in use, and other nodes fetch it now`, json: { id } });
+}
+
+/**
+ * GET lists files that are not in the directory, POST restores them. Both support `bucket`. The
+ * secret of a GET request is in a header, because addresses appear in logs.
+ */
+async function found(context: HttpContext, req: Request, res: Response, given: Record<string, unknown>): Promise<void> {
+  authorize(context, req, given);
+  const bucket = given["bucket"] ?? req.query["bucket"] ?? null;
+  if (bucket !== null) checkBucket(String(bucket));
+  await answerFound(context, res, { restore: req.method === "POST", bucket: bucket as string | null });
+}
+
+/** A browser is redirected back to its page; other clients get JSON or a line of text. */
+function answerForm(req: Request, res: Response, answer: { text: string; json: unknown }): void {
+  if (wantsPage(req)) res.redirect(303, "/");
+  else if (req.headers.accept?.includes("application/json")) sendJson(res, 200, answer.json);
+  else res.type("text/plain").send(`${answer.text}\n`);
+}

@@ -1,0 +1,133 @@
+import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
+import { ANONYMOUS } from "../core/access-key.ts";
+import { CaskError } from "../core/errors.ts";
+import type { Key } from "../core/key.ts";
+import type { ServerOptions } from "../http/server/server.ts";
+import { type FastPathSource, FETCH } from "../http/transfer/fast-path.ts";
+import { sendError, wantsPage } from "../http/transfer/responses.ts";
+import { PATH } from "../peer/protocol.ts";
+import {
+  BLOB_PATH,
+  BLOB_ROUTES,
+  CLIENT_ROUTES,
+  methodsOf,
+  needOf,
+  pathOf,
+  pathTo,
+  type Route,
+  routeAt,
+} from "../protocol/routes.ts";
+import { endsWithFooter } from "../replica/footer.ts";
+import { closeOpened, type OpenedWhole } from "../replica/opened.ts";
+import type { HttpContext } from "../serving/context.ts";
+import { measure } from "../serving/measure.ts";
+import { createApp } from "./app.ts";
+import { getBlob, putBlob } from "./blobs/blobs.ts";
+import { answerCache, cacheError } from "./files/cache.ts";
+import { answerFiles, answerPublic } from "./files/files.ts";
+import { fetchBatch, putBatch } from "./nodes/batches.ts";
+import { getLocal, guard, putLocal } from "./nodes/routes.ts";
+
+type Answer = (context: HttpContext, req: IncomingMessage, res: ServerResponse, key: Key) => Promise<void>;
+
+const NAMED: Readonly<Record<string, Answer | undefined>> = { files: answerFiles, cache: answerCache };
+
+/** Requests for the blob whose key is in the path. */
+const BLOBS: Readonly<Record<string, Answer | undefined>> = {
+  "GET file": getBlob,
+  "HEAD file": getBlob,
+  "PUT file": putBlob,
+  "GET local": guarded(getLocal),
+  "HEAD local": guarded(getLocal),
+  "PUT local": guarded(putLocal),
+};
+
+/** Requests with a blob, or several, in the body. */
+const POSTS: Readonly<Record<string, Answer | undefined>> = {
+  "/": (context, req, res) => putBlob(context, req, res),
+  [PATH.batch]: guarded(putBatch),
+  [PATH.fetch]: guarded(fetchBatch),
+};
+
+function guarded(answer: Answer): Answer {
+  return async (context, req, res, key) => {
+    guard(context, req, res);
+    return answer(context, req, res, key);
+  };
+}
+
+/** Requests for blobs bypass express, which would take most of the time of a small response. */
+export function createRequestHandler(context: HttpContext): RequestListener {
+  const app = createApp(context);
+  return (req, res) => {
+    const url = req.url as string;
+    const [, blobRoute, key] = BLOB_PATH.exec(url) ?? [];
+    const found = blobRoute ? BLOB_ROUTES.get(blobRoute) : routeAt(pathOf(req));
+    const route = found?.name ?? "other";
+    measure(context, route, req, res);
+    const fail = (error: unknown) =>
+      sendError(req, res, route === "cache" ? cacheError(req, error, context.log) : error, context);
+    try {
+      if (CLIENT_ROUTES.has(route) && context.browsers.permit(req, res)) return;
+      context.access.checkRoute(req, found);
+    } catch (refusal) {
+      if (leadsToFiles(context, req))
+        return void res.writeHead(303, { location: pathTo("buckets"), "content-length": 0 }).end();
+      if (route !== "files") return fail(refusal);
+      return void answerPublic(context, req, res, refusal).catch(fail);
+    }
+    if (found && needOf(found, req) === undefined) return answerOtherMethod(found, req, res, fail);
+    const posted = req.method === "POST" ? POSTS[url] : undefined;
+    const answer = NAMED[route] ?? (blobRoute ? BLOBS[`${req.method} ${blobRoute}`] : posted);
+    if (!answer) return app(req, res);
+    answer(context, req, res, key as Key).catch(fail);
+  };
+}
+
+/** OPTIONS lists the methods of the route. `sendError` lists them for all others. */
+function answerOtherMethod(
+  route: Route,
+  req: IncomingMessage,
+  res: ServerResponse,
+  fail: (error: CaskError) => void,
+): void {
+  const allow = methodsOf(route);
+  if (req.method === "OPTIONS") res.writeHead(200, { allow, "cache-control": "no-store", "content-length": 0 }).end();
+  else fail(new CaskError("BAD_METHOD", `${pathOf(req).slice(0, 100)} supports ${allow}, not ${req.method}`));
+}
+
+/** A person with the key of a bucket opens the address of the node, and may not see the cluster. */
+function leadsToFiles({ access }: HttpContext, req: IncomingMessage): boolean {
+  const key = access.keyFor(req);
+  return req.method === "GET" && req.url === "/" && wantsPage(req) && key !== null && key.name !== ANONYMOUS;
+}
+
+/** Leaves what `getBlob` refuses to the other path. */
+function shown({ files }: HttpContext, key: Key, opened: OpenedWhole | null): Buffer | null {
+  if (opened && !endsWithFooter(opened.bytes) && !files.deletedBlobs.mayHave(key)) return opened.bytes;
+  if (opened) closeOpened(opened);
+  return null;
+}
+
+/** The socket fast path answers GET requests for small blobs before node:http parses them. */
+export function fastPathOf(context: HttpContext): ServerOptions["fastPath"] {
+  const { get, foreground, metrics, traffic, writeTimeoutMs, access } = context;
+  // It does not look at credentials. Access keys may change.
+  if (!access.isPublic) return undefined;
+  const isPublic = () => access.isPublic && access.closedBecause === null;
+  const source: FastPathSource = {
+    getCached: (key) => (isPublic() ? shown(context, key, get.getCached(key)) : null),
+    async read(key) {
+      if (!isPublic()) return null;
+      const ended = foreground.begin();
+      const opened = await get.tryOpenSmall(key);
+      ended();
+      return shown(context, key, opened);
+    },
+    answered(status, seconds) {
+      metrics.requests.observe({ ...FETCH, status }, seconds);
+      traffic.note(seconds);
+    },
+  };
+  return { blobs: source, stallMs: writeTimeoutMs };
+}

@@ -1,0 +1,81 @@
+import { setImmediate as turn } from "node:timers/promises";
+import { lookup } from "mime-types";
+import { formatBytes } from "../../core/format.ts";
+import type { FileDetails, FileVersion } from "../../files/file-version.ts";
+import { type Html, html } from "../../http/html.ts";
+import { pathTo } from "../../protocol/routes.ts";
+
+/** Browsers lay out only the groups that are visible. style.css has their height. */
+const GROUP_ROWS = 50;
+
+/** With a dash: descending. */
+export const ORDERS = ["name", "-name", "size", "-size", "time", "-time"] as const;
+export type Order = (typeof ORDERS)[number];
+
+export interface Entry {
+  readonly name: string;
+  /** Null for a folder. */
+  readonly file: (Pick<FileVersion, "sizeBytes"> & Pick<FileDetails, "modifiedMs" | "type" | "acl">) | null;
+}
+
+export function entryOf({ name, sizeBytes, details: { modifiedMs, type, acl } }: FileVersion): Entry {
+  return { name, file: { sizeBytes, modifiedMs, type, acl } };
+}
+
+export interface FileTable {
+  readonly bucket: string;
+  readonly entries: readonly Entry[];
+  readonly mayWrite: boolean;
+  /** Whether the request may see the details of files, and deleted ones. */
+  readonly mayInspect?: boolean;
+  readonly isPublic?: (entry: Entry) => boolean;
+  /** Names are shown without it. */
+  readonly folder?: string;
+  /** True for files that were deleted and can be restored. */
+  readonly isDeleted?: boolean;
+  readonly canSelect?: boolean;
+  readonly sorting?: { readonly order: Order; readonly linkTo: (order: Order) => string };
+}
+
+export async function fileTable(table: FileTable): Promise<Html> {
+  const { bucket, entries, canSelect } = table;
+  const groups: Html[] = [];
+  for (let i = 0; i < entries.length; i += GROUP_ROWS) {
+    groups.push(html`<tbody>${entries.slice(i, i + GROUP_ROWS).map((entry) => row(entry, table))}</tbody>`);
+    await turn();
+  }
+  const all = html`<input type="checkbox" id="all" aria-label="Select all" autocomplete="off">`;
+  return html`<table class="list" data-bucket="${bucket}">
+<thead><tr><td>${canSelect && all}</td>${column("Name", "name", table)}${column("Size", "-size", table)}${column("Modified (UTC)", "-time", table)}<th scope="col"><span class="hidden">Actions</span></th></tr></thead>
+${groups}</table>`;
+}
+
+/** `first`: the order that people most likely want. */
+function column(title: string, first: Order, { sorting }: FileTable): Html {
+  if (!sorting) return html`<th scope="col">${title}</th>`;
+  const { order, linkTo } = sorting;
+  const reversed = (first.startsWith("-") ? first.slice(1) : `-${first}`) as Order;
+  const link = html`<a href="${linkTo(order === first ? reversed : first)}">${title}</a>`;
+  if (order !== first && order !== reversed) return html`<th scope="col">${link}</th>`;
+  return html`<th scope="col" aria-sort="${order.startsWith("-") ? "descending" : "ascending"}">${link}</th>`;
+}
+
+function row({ name, file }: Entry, table: FileTable): Html {
+  const { bucket, folder = "", mayWrite, mayInspect, isPublic, isDeleted, canSelect } = table;
+  // HTML changes line ends, and browsers change a path if a part of it is "." or "..".
+  const encoded = encodeURIComponent(name);
+  const shown = name.slice(folder.length) || "(this folder)";
+  const button = (action: string, text: string) =>
+    html`<button name="${action}" aria-label="${text} ${shown}">${text}</button>`;
+  const box = html`<td>${canSelect && html`<input type="checkbox" aria-label="Select ${shown}" autocomplete="off">`}</td>`;
+  const change = mayWrite && (isDeleted ? button("restore", "Restore") : button("delete", "Delete"));
+  if (!file) {
+    return html`<tr class="folder" data-name="${encoded}">${box}<th scope="row"><a href="?prefix=${encoded}">${shown}</a></th><td><button name="size" aria-label="Show size of ${shown}">Show size</button></td><td></td><td><a href="?archive&amp;prefix=${encoded}" aria-label="Download ${shown}">Download</a>${change}</td></tr>`;
+  }
+  const path = `${pathTo("bucket", bucket)}${encoded}`;
+  const modified = new Date(file.modifiedMs).toISOString().slice(0, 16).replace("T", " ");
+  const link = html`<a href="${path}" data-preview="${file.type ?? lookup(name)}">${shown}</a>${isPublic?.({ name, file }) && html` <span class="tag warn">public</span>`}`;
+  const details = html`<a href="${pathTo("bucket", bucket)}?details=${encoded}" aria-label="Details of ${shown}">Details</a>`;
+  const reading = html`${mayInspect && details}${button("share", "Share")}<a href="${path}" download="${name.slice(name.lastIndexOf("/") + 1)}" aria-label="Download ${shown}">Download</a>`;
+  return html`<tr data-name="${encoded}">${box}<th scope="row">${isDeleted ? shown : link}</th><td>${formatBytes(file.sizeBytes)}</td><td><time>${modified}</time></td><td>${!isDeleted && reading}${change}</td></tr>`;
+}

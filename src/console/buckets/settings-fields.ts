@@ -1,0 +1,125 @@
+import { CaskError } from "../../core/errors.ts";
+import type { BucketSettings, CorsRule } from "../../files/buckets.ts";
+import { problemOfRules, RULES_MAX_COUNT } from "../../http/transfer/cors-rules.ts";
+import { assertKnown } from "../../http/transfer/responses.ts";
+
+/** Each has a form of its own, so that saving one leaves the others as they are. */
+export const TOPICS = ["access", "expiry", "quota", "cache", "cors"] as const;
+export type Topic = (typeof TOPICS)[number];
+
+/** The first is offered for an empty field. */
+export type Units = ReadonlyMap<string, number>;
+export const TIME_UNITS: Units = new Map(Object.entries({ days: 86_400, hours: 3_600, minutes: 60, seconds: 1 }));
+export const BYTE_UNITS: Units = new Map(Object.entries({ GiB: 2 ** 30, MiB: 2 ** 20, KiB: 2 ** 10, bytes: 1 }));
+
+/** As for a policy that a client of S3 sends. */
+const POLICY_MAX_BYTES = 20_480;
+
+/** Each rule has these fields once, in the order of the rules. Its methods are in `methods<index>`. */
+const RULE_FIELDS = ["id", "origins", "headers", "exposed", "max_age"];
+
+/** Returns what the forms show for these settings. */
+export function fieldsOf({
+  acl,
+  publicPrefixes,
+  ttlSeconds,
+  quotaBytes,
+  maxBytes,
+  cors,
+}: BucketSettings): URLSearchParams {
+  const isPublic = acl === "public-read" || publicPrefixes.includes("");
+  const fields = new URLSearchParams({
+    public: isPublic ? "all" : publicPrefixes.length > 0 ? "some" : "none",
+    prefixes: publicPrefixes.join("\n"),
+    ...amountFields("ttl", ttlSeconds, TIME_UNITS),
+    ...amountFields("quota", quotaBytes, BYTE_UNITS),
+    ...amountFields("max", maxBytes, BYTE_UNITS),
+  });
+  for (const [i, { id = "", origins, methods, headers, exposed, maxAgeSeconds }] of cors.entries()) {
+    const values = [id, origins.join(" "), headers.join(" "), exposed.join(" "), `${maxAgeSeconds ?? ""}`];
+    for (const [at, name] of RULE_FIELDS.entries()) fields.append(name, values[at] ?? "");
+    for (const method of methods) fields.append(`methods${i}`, method);
+  }
+  return fields;
+}
+
+/** In the largest unit that shows it exactly. */
+function amountFields(name: string, value: number | null, units: Units): Record<string, string> {
+  if (value === null) return {};
+  const [unit = "", size = 1] = [...units].find(([, each]) => value % each === 0) ?? [];
+  return { [name]: `${value / size}`, [`${name}_unit`]: unit };
+}
+
+/** Returns the settings that a form asks for. Throws BAD_REQUEST. */
+export function changesIn(topic: Topic, fields: URLSearchParams, bucket: string): Partial<BucketSettings> {
+  if (topic === "access") return accessIn(fields, bucket);
+  if (topic === "cors") return { cors: rulesIn(fields) };
+  if (topic === "expiry") return { ttlSeconds: amountIn(fields, "ttl", TIME_UNITS) };
+  if (topic === "quota") return { quotaBytes: amountIn(fields, "quota", BYTE_UNITS) };
+  return { maxBytes: amountIn(fields, "max", BYTE_UNITS) };
+}
+
+function amountIn(fields: URLSearchParams, name: string, units: Units): number | null {
+  assertKnown("field", fields.keys(), [name, `${name}_unit`]);
+  const [text, unit] = [fields.get(name) ?? "", fields.get(`${name}_unit`) ?? ""];
+  if (text === "") return null;
+  const value = Math.round(Number(text) * (units.get(unit) ?? Number.NaN));
+  if (Number.isSafeInteger(value) && value > 0) return value;
+  throw invalid(`${text} ${unit} is not possible: enter a number above 0, or leave the field empty`);
+}
+
+function accessIn(fields: URLSearchParams, bucket: string): Partial<BucketSettings> {
+  assertKnown("field", fields.keys(), ["public", "prefixes"]);
+  const choice = fields.get("public");
+  if (choice === "none") return { acl: "private", publicPrefixes: [], policy: null };
+  if (choice === "all") return { acl: "public-read", publicPrefixes: [], policy: null };
+  if (choice !== "some") throw invalid("public: expected none, all or some");
+  const publicPrefixes = (fields.get("prefixes") ?? "").split(/\r?\n/).filter((line) => line.trim() !== "");
+  if (publicPrefixes.length === 0 || publicPrefixes.some((prefix) => /[*?]/.test(prefix))) {
+    throw invalid("enter how the names of public files begin, without * and ?");
+  }
+  // Clients of S3 see the same setting as a policy.
+  const Resource = publicPrefixes.map((prefix) => `arn:aws:s3:::${bucket}/${prefix}*`);
+  const Statement = [{ Effect: "Allow", Principal: "*", Action: "s3:GetObject", Resource }];
+  const policy = JSON.stringify({ Version: "2012-10-17", Statement });
+  if (Buffer.byteLength(policy) > POLICY_MAX_BYTES) throw invalid("there are too many beginnings of names");
+  return { acl: "private", publicPrefixes, policy };
+}
+
+/** Returns the texts of each rule that has a site, or else a method. Reads one more than a bucket may have. */
+export function ruleFields(fields: URLSearchParams) {
+  const columns = RULE_FIELDS.map((name) => fields.getAll(name));
+  return fields
+    .getAll("origins")
+    .slice(0, RULES_MAX_COUNT + 1)
+    .flatMap((_, i) => {
+      const [id = "", origins = "", headers = "", exposed = "", maxAge = ""] = columns.map((column) => column[i]);
+      const methods = fields.getAll(`methods${i}`);
+      const isUsed = (origins !== "" || methods.length > 0) && !fields.has("remove", `${i}`);
+      return isUsed ? [{ id, origins, methods, headers, exposed, maxAge }] : [];
+    });
+}
+
+function rulesIn(fields: URLSearchParams): CorsRule[] {
+  assertKnown(
+    "field",
+    [...fields.keys()].filter((name) => !/^methods\d+$/.test(name)),
+    [...RULE_FIELDS, "remove"],
+  );
+  const words = (text: string) => text.split(/[\s,]+/).filter((word) => word !== "");
+  const rules = ruleFields(fields).map(({ id, origins, methods, headers, exposed, maxAge }) => {
+    if (!/^\d{0,9}$/.test(maxAge)) throw invalid(`${maxAge} is not a number of seconds`);
+    // Browsers send nothing else, so such a rule would never apply.
+    const site = words(origins).find((each) => !/^(null|[^/]*\*[^/]*|[^/]+:\/\/[^/]+)$/.test(each));
+    if (site !== undefined) throw invalid(`${site} is not a site: write it like https://example.com, without a path`);
+    const lists = { origins: words(origins), methods, headers: words(headers), exposed: words(exposed) };
+    return { id: id || undefined, ...lists, maxAgeSeconds: maxAge === "" ? undefined : Number(maxAge) };
+  });
+  const problem = problemOfRules(rules);
+  if (problem !== null) throw invalid(problem);
+  return rules;
+}
+
+function invalid(message: string): CaskError {
+  return new CaskError("BAD_REQUEST", message);
+}

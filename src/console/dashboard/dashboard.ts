@@ -1,0 +1,83 @@
+import type { ServerResponse } from "node:http";
+import { type Html, html } from "../../http/html.ts";
+import type { NodeOverview } from "../../peer/overview-protocol.ts";
+import type { LivePage } from "../../serving/context.ts";
+import { type StatusContext, statusJson } from "../../serving/status/status.ts";
+import { healthSection } from "./health-section.ts";
+import { nodesSection, workSection } from "./nodes-section.ts";
+import { operations } from "./operations.ts";
+import { overviewOf, type Snapshot, takeSnapshot } from "./overview.ts";
+import { storageSection } from "./storage-section.ts";
+import { trafficSection } from "./traffic-section.ts";
+import { Viewers } from "./viewers.ts";
+
+const UPDATE_EVERY_MS = 2_000;
+
+/** Each section has the id under which it is here. */
+const SECTIONS: Readonly<Record<string, (snapshot: Snapshot) => Html>> = {
+  health: healthSection,
+  nodes: nodesSection,
+  storage: storageSection,
+  traffic: trafficSection,
+  work: workSection,
+  operations: ({ status }) => operations(status),
+};
+
+/**
+ * The page about the cluster, and its live updates. All viewers share one snapshot. A section is
+ * sent when its HTML changed; the browser then updates the page. Nothing is computed while nobody
+ * watches.
+ */
+export class Dashboard implements LivePage {
+  private readonly context: StatusContext;
+  private readonly viewers = new Viewers();
+  private shown: Record<string, string> = {};
+  private isRunning = false;
+
+  constructor(context: StatusContext) {
+    this.context = context;
+  }
+
+  async page(): Promise<Html> {
+    const snapshot = await takeSnapshot(this.context);
+    return html`${Object.values(SECTIONS).map((section) => section(snapshot))}`;
+  }
+
+  overview(): NodeOverview {
+    return overviewOf(statusJson(this.context), this.context.traffic);
+  }
+
+  watch(res: ServerResponse): void {
+    this.viewers.add(res);
+    if (this.isRunning) res.write(eventOf(this.shown));
+    else void this.run();
+  }
+
+  /** Disconnects all viewers, so that the server can stop. */
+  stop(): void {
+    this.viewers.end();
+  }
+
+  private async run(): Promise<void> {
+    const { clock, log } = this.context;
+    this.isRunning = true;
+    while (this.viewers.count > 0) {
+      await this.update().catch((error: unknown) => log.error({ err: error }, "could not update the dashboard"));
+      await new Promise<void>((resolve) => void clock.timer(UPDATE_EVERY_MS, resolve));
+    }
+    this.isRunning = false;
+    this.shown = {};
+  }
+
+  private async update(): Promise<void> {
+    const snapshot = await takeSnapshot(this.context);
+    const now = Object.fromEntries(Object.entries(SECTIONS).map(([id, section]) => [id, section(snapshot).text]));
+    const changed = Object.entries(now).filter(([id, text]) => this.shown[id] !== text);
+    this.shown = now;
+    if (changed.length > 0) this.viewers.send(eventOf(Object.fromEntries(changed)));
+  }
+}
+
+function eventOf(sections: Readonly<Record<string, string>>): string {
+  return `data: ${JSON.stringify(sections)}\n\n`;
+}

@@ -1,0 +1,96 @@
+import { formatBytes, formatCount, formatNumber, formatSeconds } from "../../core/format.ts";
+import { type Html, html } from "../../http/html.ts";
+import type { Notice } from "../../peer/overview-protocol.ts";
+import type { Status, StatusOfAll } from "../../serving/status/status.ts";
+import { allIsWell, bySeverity, clusterNotices, isFetchingNames } from "./notices.ts";
+import type { ShownNode, Snapshot } from "./overview.ts";
+
+const SILENT = "This node does not report its state. It is very busy, or has an older version.";
+
+const HEADLINES = { good: "Healthy", warn: "Needs attention", bad: "Action needed" } as const;
+
+interface ShownNotice extends Notice {
+  /** The nodes that report it about themselves. */
+  readonly from: readonly ShownNode[];
+}
+
+/** Whether the cluster is healthy, what needs attention, and what to do about it. */
+export function healthSection(snapshot: Snapshot): Html {
+  const notices = allNotices(snapshot);
+  const level = notices[0]?.level ?? "good";
+  const { members, replication } = snapshot.status;
+  const alive = 1 + members.filter(({ state }) => state === "alive").length;
+  const count = 1 + members.filter(({ state }) => state !== "left").length;
+  return html`
+<section id="health" data-level="${level}">
+<h1 aria-live="polite">${HEADLINES[level]}</h1>
+<p class="lead">${alive} of ${formatCount(count, "node")} ${count === 1 ? "is" : "are"} alive. Each blob has ${formatCount(replication.wanted, "replica")}.</p>
+<ul class="notices">${notices.map(noticeItem)}</ul>
+${facts(snapshot)}
+</section>`;
+}
+
+export function statusOfAll(snapshot: Snapshot): StatusOfAll {
+  const notices = allNotices(snapshot).map(({ level, text, from }) => ({
+    level,
+    text,
+    nodes: from.map(({ name }) => name),
+  }));
+  return { ...snapshot.status, notices };
+}
+
+/** Returns the most severe first, or one good notice if there is nothing to report. */
+function allNotices({ status, nodes }: Pick<Snapshot, "status" | "nodes">): ShownNotice[] {
+  const alive = status.members.filter(({ state }) => state === "alive").map(({ uuid }) => uuid);
+  const silent = nodes
+    .filter(({ uuid, overview }) => overview === null && alive.includes(uuid))
+    .map((node) => ({ level: "warn" as const, text: SILENT, from: [node] }));
+  const common = [...clusterNotices(status).map((notice) => ({ ...notice, from: [] })), ...silent];
+  const own = nodes.flatMap((from) => (from.overview?.notices ?? []).map((notice) => ({ ...notice, from: [from] })));
+  const all = [...common, ...grouped(own)];
+  return all.length === 0 ? [{ ...allIsWell(status), from: [] }] : bySeverity(all);
+}
+
+/** Combines what several nodes report, with other numbers. */
+function grouped(notices: readonly ShownNotice[]): ShownNotice[] {
+  const groups = Map.groupBy(notices, ({ level, text }) => level + text.replaceAll(/\d+/g, ""));
+  return [...groups.values()].map((group) => ({
+    ...(group[0] as ShownNotice),
+    from: group.flatMap(({ from }) => from),
+  }));
+}
+
+/** The first sentence says what happened, the others what to do. */
+function noticeItem({ level, text, from }: ShownNotice): Html {
+  const [, what = text, advice = ""] = /^(.+?\.) (.+)$/s.exec(text) ?? [];
+  if (what === `${HEADLINES.good}.`) return html`<li data-level="${level}">${advice}</li>`; // the headline says it
+  const names = from.map(({ name, baseUrl }, i) => html`${i > 0 && ", "}<a href="${baseUrl}/">${name}</a>`);
+  const isOwn = from.every(({ isSelf }) => isSelf);
+  return html`<li data-level="${level}">${isOwn ? null : html`${names}: `}<strong>${what}</strong> ${advice}</li>`;
+}
+
+function facts({ status, nodes, buckets }: Snapshot): Html {
+  const sum = (values: readonly (number | null | undefined)[]) =>
+    values.reduce<number>((total, value) => total + (value ?? 0), 0);
+  const disks = nodes.flatMap(({ name, overview }) => {
+    const { freeBytes: free, totalBytes: total } = overview ?? {};
+    return free != null && total ? [{ name, free, used: 1 - free / total }] : [];
+  });
+  const fullest = disks.sort((a, b) => b.used - a.used)[0];
+  const fact = (name: string, value: string, more: string) =>
+    html`<div><dt>${name}</dt><dd>${value} <small>${more}</small></dd></div>`;
+  const named = isFetchingNames(status) ? (name: string) => fact(name, "unknown", "until all names are here") : fact;
+  return html`
+<dl class="facts">
+${named("Files", formatNumber(sum(buckets.map(({ files }) => files))), `in ${formatCount(buckets.length, "bucket")}`)}
+${named("Size of files", formatBytes(sum(buckets.map(({ bytes }) => bytes))), "without replicas")}
+${fact("Replicas", formatNumber(sum(nodes.map(({ overview }) => overview?.replicas))), "on all nodes")}
+${fullest && fact("Fullest disk", `${Math.round(100 * fullest.used)} %`, `${formatBytes(fullest.free)} free on ${fullest.name}`)}
+${named("Last backup", ...lastBackup(status))}
+</dl>`;
+}
+
+function lastBackup({ last_backup: last }: Status): [value: string, more: string] {
+  if (last) return [`${formatSeconds(last.age_seconds)} ago`, `${last.ended.slice(0, 16).replace("T", " ")} UTC`];
+  return ["none known", '"cask backup" makes one'];
+}

@@ -1,0 +1,103 @@
+import { formatBytes, formatMs, formatNumber, formatSeconds } from "../../core/format.ts";
+import { added, countIn, percentileMs, STEP_SECONDS } from "../../core/traffic.ts";
+import { type Html, html } from "../../http/html.ts";
+import type { NodeOverview, Progress } from "../../peer/overview-protocol.ts";
+import type { MemberStatus } from "../../serving/status/status.ts";
+import type { ShownNode, Snapshot } from "./overview.ts";
+
+/** The table shows the requests of the last minute. */
+const RECENT_STEPS = 60 / STEP_SECONDS;
+
+const STATE_CLASS: Record<MemberStatus["state"], string> = { alive: "good", suspect: "warn", dead: "bad", left: "" };
+
+export function nodesSection({ status, nodes }: Snapshot): Html {
+  const hasZones = nodes.some(({ zone }) => zone !== null);
+  return html`
+<section id="nodes">
+<h2>Nodes</h2>
+<table class="cards">
+<thead><tr><th>Node</th><th>State</th>${hasZones && html`<th>Zone</th>`}<th>Disk</th><th class="number">Replicas</th><th class="number">Requests per minute</th><th class="number">Median time</th></tr></thead>
+<tbody>${nodes.map((node) => {
+    const member = status.members.find(({ uuid }) => uuid === node.uuid);
+    const free = node.overview?.freeBytes ?? member?.free_bytes ?? null;
+    return html`<tr>
+<th scope="row"><a href="${node.baseUrl}/">${node.name}</a> <small>${new URL(node.baseUrl).host}${node.isSelf && ", this node"}</small></th>
+<td data-label="State">${member ? stateOf(member, status.node.version) : ownState(status.node)}</td>
+${hasZones && html`<td data-label="Zone">${node.zone ?? "none"}</td>`}
+<td data-label="Disk" class="wide">${member?.state === "dead" ? "" : disk(free, node.overview)}</td>
+${figures(node)}
+</tr>`;
+  })}</tbody>
+</table>
+</section>`;
+}
+
+function ownState({ writeable, incomplete }: Pick<MemberStatus, "writeable" | "incomplete">): Html {
+  return html`<span class="state good">alive</span>${remarks({ writeable, incomplete, draining: false })}`;
+}
+
+function stateOf(member: MemberStatus, ownVersion: string): Html {
+  const { state, version, state_since_seconds: since } = member;
+  const time = state === "alive" ? "" : ` for ${formatSeconds(since)}`;
+  return html`<span class="state ${STATE_CLASS[state]}">${state}${time}</span>${state === "dead" ? null : remarks(member)}${isSameVersion(version, ownVersion) ? null : html` <small>version ${version}</small>`}`;
+}
+
+/** The commit of a node is unknown while it does not respond. */
+function isSameVersion(version: string, own: string): boolean {
+  return version === own || own.startsWith(`${version}+`);
+}
+
+function remarks({
+  writeable,
+  incomplete,
+  draining,
+}: Pick<MemberStatus, "writeable" | "incomplete" | "draining">): Html {
+  const all = [draining ? "draining" : writeable ? "" : "read-only", incomplete ? "rebuilding" : ""].filter(Boolean);
+  return html`${all.map((remark) => html`, <span class="warn">${remark}</span>`)}`;
+}
+
+function disk(free: number | null, overview: NodeOverview | null): Html | string {
+  const { totalBytes: total = null, storedBytes: stored = null } = overview ?? {};
+  if (free === null) return "";
+  if (total === null) return `${formatBytes(free)} free`;
+  const own = stored === null ? "" : ` (about ${formatBytes(stored)} by this node)`;
+  return html`${formatBytes(total - free)} used${own}, ${formatBytes(free)} free${bar((total - free) / total)}`;
+}
+
+function figures({ overview }: ShownNode): Html {
+  const cell = (label: string, value: string) => html`<td class="number" data-label="${label}">${value}</td>`;
+  if (!overview) return html`${["Replicas", "Requests per minute", "Median time"].map((label) => cell(label, ""))}`;
+  const recent = added(overview.traffic.steps.slice(-RECENT_STEPS));
+  const median = percentileMs(recent, 0.5);
+  return html`${cell("Replicas", overview.replicas === null ? "counting" : formatNumber(overview.replicas))}
+${cell("Requests per minute", formatNumber(countIn(recent)))}
+${cell("Median time", median === null ? "–" : formatMs(median))}`;
+}
+
+/** `share`: from 0 to 1. The text beside it says the same. */
+export function bar(share: number): Html {
+  const width = Math.round(100 * Math.min(1, Math.max(0, share)));
+  return html`<svg class="bar${share > 0.9 ? " full" : ""}" viewBox="0 0 100 8" preserveAspectRatio="none" aria-hidden="true"><rect width="100" height="8"/><rect class="part" width="${width}" height="8"/></svg>`;
+}
+
+/** Repair and scrub of each node. */
+export function workSection({ nodes }: Snapshot): Html {
+  const known = nodes.flatMap(({ name, overview }) => (overview ? [{ name, overview }] : []));
+  return html`
+<section id="work">
+<h2>Repair and scrub</h2>
+<table class="cards">
+<thead><tr><th>Node</th><th>Repair: creates missing replicas</th><th>Scrub: verifies every replica</th></tr></thead>
+<tbody>${known.map(
+    ({ name, overview: { repair, scrub } }) => html`<tr><th scope="row">${name}</th>
+<td data-label="Repair">${repair.done === repair.of ? html`<span class="good">nothing to do</span>` : progress(repair)}</td>
+<td data-label="Scrub" class="wide">${scrub.done === 0 ? "waits for the next pass" : progress(scrub)}</td></tr>`,
+  )}</tbody>
+</table>
+</section>`;
+}
+
+function progress({ done, of, secondsLeft }: Progress): Html {
+  const left = secondsLeft === null ? "" : `, ${formatSeconds(secondsLeft)} left`;
+  return html`${formatNumber(done)} of ${formatNumber(of)}${left}${bar(of === 0 ? 0 : done / of)}`;
+}

@@ -1,0 +1,231 @@
+import { formatCount, formatSeconds } from "../../core/format.ts";
+import { UPLOADS_FAILING_COUNT } from "../../core/limits.ts";
+import type { Notice } from "../../peer/overview-protocol.ts";
+import { doubtAboutNames } from "../../serving/status/readiness.ts";
+import type { MemberStatus, Status } from "../../serving/status/status.ts";
+
+const FAILED_UPLOADS_SHOWN_SECONDS = 3_600;
+
+/** What every node can see. */
+export function clusterNotices(status: Status): Notice[] {
+  return [...aboutWriters(status), ...aboutMembers(status), ...aboutZones(status), ...aboutBackup(status)];
+}
+
+/** Until then, this node may know only some files, buckets and backups. */
+export function isFetchingNames({ names, members }: Status): boolean {
+  return !names.complete && members.length > 0;
+}
+
+/** False for random UUIDs. */
+export function hasName(uuid: string): boolean {
+  return !/^[0-9a-f]{8}-[0-9a-f-]{27}$/.test(uuid);
+}
+
+/** What only the node itself knows. */
+export function ownNotices(status: Status): Notice[] {
+  return [
+    ...aboutNode(status),
+    ...aboutNames(status),
+    ...aboutLostFiles(status),
+    ...aboutUploads(status),
+    ...aboutReplicas(status),
+    ...aboutWorkers(status),
+  ];
+}
+
+export function bySeverity<T extends Notice>(notices: readonly T[]): T[] {
+  const order = ["bad", "warn", "good"];
+  return notices.toSorted((a, b) => order.indexOf(a.level) - order.indexOf(b.level));
+}
+
+/** For a cluster without any other notice. */
+export function allIsWell({ repair }: Status): Notice {
+  const known = repair.reconcile.missingCopies !== null;
+  const text = known
+    ? "Healthy. All blobs on this node are fully replicated, and no damaged replicas are known."
+    : "No problems are known. The first comparison with the other nodes is not complete yet.";
+  return { level: "good", text };
+}
+
+function aboutBackup({ last_backup: last }: Status): Notice[] {
+  const notices: Notice[] = [];
+  if (last?.overdue) {
+    const text = `The last backup is ${formatSeconds(last.age_seconds)} old, but one is expected every ${formatSeconds(last.every_seconds)}. Check the job that runs "cask backup".`;
+    notices.push({ level: "warn", text });
+  }
+  if (last?.shrunk) {
+    const text =
+      'The last backup lacks many files of an earlier one, so old snapshots stay. If the files were lost, run "cask restore". If not, run "cask backup" once with --accept-loss.';
+    notices.push({ level: "warn", text });
+  }
+  if (last && last.problems > 0) {
+    const text = `The last backup lacks ${formatCount(last.problems, "file")}. Run "cask backup" again: it names what it can't save.`;
+    notices.push({ level: "warn", text });
+  }
+  return notices;
+}
+
+function aboutZones({ node, members, replication }: Status): Notice[] {
+  const live = [node, ...members.filter(({ state }) => state === "alive" || state === "suspect")];
+  const zones = new Set(live.flatMap(({ zone }) => zone ?? []));
+  if (zones.size === 0) return [];
+  const without = live.filter(({ zone }) => zone === null).map(({ base_url }) => base_url);
+  if (without.length > 0) {
+    return [
+      { level: "warn", text: `Zones have no effect until all nodes have one. Set CASK_ZONE on ${without.join(", ")}.` },
+    ];
+  }
+  const wanted = Math.min(replication.wanted, live.length);
+  if (zones.size >= wanted) return [];
+  const count = zones.size === 1 ? "1 zone" : `${zones.size} zones`;
+  return [{ level: "warn", text: `There are ${wanted} replicas of each blob, but only ${count}: some share a zone.` }];
+}
+
+function aboutNode({ node, members, repair }: Status): Notice[] {
+  const notices: Notice[] = [];
+  const warn = (text: string) => notices.push({ level: "warn", text });
+  if (!node.joined)
+    warn(
+      "This node has not joined its neighbors yet (CASK_NEIGHBORS). It answers 503 for blobs that it does not have.",
+    );
+  if (repair.drain.state === "draining") warn(`This node is draining: ${repair.drain.text}.`);
+  if (repair.drain.state === "done") notices.push({ level: "good", text: `Drained: ${repair.drain.text}.` });
+  if (node.read_only_because && repair.drain.state === "no")
+    warn(`This node accepts no new blobs: ${node.read_only_because}.`);
+  if (node.incomplete && members.length === 0)
+    notices.push({
+      level: "bad",
+      text: "This node has lost blobs, and knows no other node that may have them. It answers 503 for unknown keys. Restore the data folder from a backup. To accept the loss, stop the node, delete node.json in its state folder, and start it.",
+    });
+  else if (node.incomplete)
+    warn("This node has lost blobs or has a new data folder. It answers 503 for unknown keys until it is rebuilt.");
+  return notices;
+}
+
+function aboutWriters({ node, members, replication }: Status): Notice[] {
+  const live = [node, ...members.filter((member) => member.state === "alive")];
+  const writers = live.filter(({ writeable }) => writeable).length;
+  if (writers >= replication.wanted) return [];
+  const nodes = writers === 1 ? "1 node accepts" : `${writers} nodes accept`;
+  const fails = writers < replication.needed;
+  const effect = fails ? `${replication.needed} are needed: uploads fail with 503` : "new blobs have fewer replicas";
+  return [{ level: fails ? "bad" : "warn", text: `Only ${nodes} uploads, and ${effect}.` }];
+}
+
+function aboutNames(status: Status): Notice[] {
+  const { found, of } = status.files_without_names;
+  const notices: Notice[] = [];
+  if (status.names.clock_wrong) {
+    const text = "The clock of this node differs from most others by more than a minute. Correct it.";
+    notices.push({ level: "warn", text });
+  }
+  if (status.names.begins_in_future) {
+    const text =
+      'The history of this cluster begins in the future, so rollbacks delete no file. Correct the clocks. If they are right, run "cask purge".';
+    notices.push({ level: "warn", text });
+  }
+  if (isFetchingNames(status)) {
+    const text =
+      "This node fetches the names of files from the others. It needs an answer from each: start those that are down, or remove them.";
+    notices.push({ level: "warn", text });
+  }
+  const doubt = doubtAboutNames(status.names);
+  if (doubt !== null) notices.push({ level: "warn", text: `This node ${doubt}. Start the nodes that are down.` });
+  if (status.names.older_nodes.length > 0) {
+    const text = `Reads and conditions are not consistent until these nodes run version 0.3, or are removed: ${status.names.older_nodes.join(", ")}.`;
+    notices.push({ level: "warn", text });
+  }
+  if (found === 0) return notices;
+  const text =
+    `Lost names: ${found} of ${formatCount(of, "replica")} that were checked belong to files that no node lists. ` +
+    "They are kept. POST /files-found/ restores their names; docs/troubleshooting.md describes it.";
+  return [...notices, { level: "bad", text }];
+}
+
+function aboutLostFiles({ files_without_bytes: counts }: Status): Notice[] {
+  const notices: Notice[] = [];
+  if (counts?.lost) {
+    const text = `Lost files: no node has the bytes of ${formatCount(counts.lost, "file")}. "cask lost" lists them. Restore them with "cask restore", upload them again, or delete them.`;
+    notices.push({ level: "bad", text });
+  }
+  if (counts?.unavailable) {
+    const text = `Unavailable files: only nodes that do not respond may have the bytes of ${formatCount(counts.unavailable, "file")}. Start these nodes before you remove any. "cask lost" lists the files.`;
+    notices.push({ level: "bad", text });
+  }
+  return notices;
+}
+
+/** Upload failures that clients saw, for any reason. */
+function aboutUploads({ failed_uploads: failed }: Status): Notice[] {
+  if (!failed || failed.seconds_ago > FAILED_UPLOADS_SHOWN_SECONDS) return [];
+  const { failed_in_a_row: count, last_error, seconds_ago } = failed;
+  const uploads = count === 1 ? "The last upload" : `The last ${count} uploads`;
+  const text = `${uploads} to this node failed, most recently ${formatSeconds(seconds_ago)} ago: ${last_error}.`;
+  return [{ level: count >= UPLOADS_FAILING_COUNT ? "bad" : "warn", text }];
+}
+
+function aboutMembers({ node, members, disagreements, access_keys, refused }: Status): Notice[] {
+  const urls = new Set([node.base_url, ...members.filter(({ state }) => state === "alive").map((m) => m.base_url)]);
+  const dead = members.filter(({ state }) => state === "dead");
+  const gone = dead.map((member) => (urls.has(member.base_url) ? replacedMember(member) : deadMember(member)));
+  const differing = disagreements.map(
+    (text): Notice => ({ level: "warn", text: `${text}. Until this is fixed, no surplus replica is deleted.` }),
+  );
+  const keys = access_keys.map((text): Notice => ({ level: "warn", text: `${text}.` }));
+  const unreachable = members
+    .filter(({ state, unreachable_because }) => state === "alive" && unreachable_because !== null)
+    .map(unreachableMember);
+  const others = refused.map((text): Notice => ({ level: "bad", text: `${text}.` }));
+  return [...others, ...gone, ...unreachable, ...keys, ...differing];
+}
+
+/** A node that starts with an empty disk and without CASK_UUID gets a new UUID. */
+function replacedMember({ uuid, base_url }: MemberStatus): Notice {
+  const text =
+    `${base_url} was started with a new data folder and a new UUID. If the previous disk is lost, remove its UUID: "cask remove ${uuid}". Until then, unknown keys may be answered with 503 ` +
+    "instead of 404. Set CASK_UUID, so that a node keeps its UUID when its disk is replaced.";
+  return { level: "warn", text };
+}
+
+function deadMember({ uuid, base_url, state_since_seconds }: MemberStatus): Notice {
+  const text =
+    `${hasName(uuid) ? `${uuid} at ` : ""}${base_url} has not responded for ${formatSeconds(state_since_seconds)}. Start it again; ` +
+    `after CASK_REPAIR_GRACE its replicas are rebuilt on other nodes. If it will never return, remove it: "cask remove ${uuid}". Until then, unknown keys may be answered with 503 instead of 404.`;
+  return { level: "bad", text };
+}
+
+function unreachableMember({ base_url, unreachable_because }: MemberStatus): Notice {
+  const text =
+    `${base_url} is alive, but does not respond to this node's requests: ${unreachable_because}. ` +
+    "Check CASK_BASE_URL of that node, and the firewall between the two.";
+  return { level: "bad", text };
+}
+
+function aboutReplicas({ repair }: Status): Notice[] {
+  const notices: Notice[] = [];
+  const { reconcile, quarantined, scrub, repair: queue } = repair;
+  if (reconcile.missingCopies) {
+    const waiting = formatCount(queue.waiting + queue.retries, "blob");
+    const text = `Under-replicated: ${formatCount(reconcile.missingCopies, "replica")} missing on other nodes. They are being rebuilt (${waiting} in the queue).`;
+    notices.push({ level: "warn", text });
+  }
+  if (quarantined) {
+    const text =
+      `Quarantined: ${formatCount(quarantined, "damaged replica")}. They are never served, and ` +
+      'are kept in the folder "quarantine". If there are many, or more each day, replace the disk.';
+    notices.push({ level: "warn", text });
+  }
+  if (scrub.unreadable > 0) {
+    const text = `Unreadable: ${formatCount(scrub.unreadable, "replica")} on this node. Check the disk. The last error: ${scrub.lastUnreadable}.`;
+    notices.push({ level: "bad", text });
+  }
+  return notices;
+}
+
+function aboutWorkers({ workers }: Status): Notice[] {
+  return workers.flatMap(({ name, state, lastError }): Notice[] => {
+    if (state === "failing")
+      return [{ level: "bad", text: `The worker "${name}" is failing, and retries: ${lastError}.` }];
+    return state === "paused" ? [{ level: "warn", text: `An operator paused the worker "${name}".` }] : [];
+  });
+}

@@ -1,0 +1,87 @@
+import { withTimeout } from "../../core/async/deadlines.ts";
+import { CaskError } from "../../core/errors.ts";
+import type { Traffic } from "../../core/traffic.ts";
+import type { BucketTotals } from "../../files/directory/lists.ts";
+import type { EndedTotals } from "../../files/directory/versions/space.ts";
+import type { NodeOverview } from "../../peer/overview-protocol.ts";
+import { type Status, type StatusContext, statusJson } from "../../serving/status/status.ts";
+import { hasName, ownNotices } from "./notices.ts";
+
+/** A page does not wait longer for the other nodes. */
+const ASK_TIMEOUT_MS = 1_000;
+
+export interface ShownNode {
+  readonly uuid: string;
+  readonly name: string;
+  readonly baseUrl: string;
+  readonly zone: string | null;
+  readonly isSelf: boolean;
+  /** Null if the node did not respond, or has another version. */
+  readonly overview: NodeOverview | null;
+}
+
+/** Everything that the dashboard shows at one moment. */
+export interface Snapshot {
+  readonly status: Status;
+  readonly nodes: readonly ShownNode[];
+  readonly buckets: readonly BucketTotals[];
+  readonly ended?: EndedTotals;
+}
+
+/** Asks all live nodes. */
+export async function takeSnapshot(context: StatusContext): Promise<Snapshot> {
+  const status = statusJson(context);
+  const { node, members } = status;
+  const own = { ...shown(node), isSelf: true, overview: overviewOf(status, context.traffic) };
+  const others = members
+    .filter(({ state }) => state !== "left")
+    .map(async (member) => ({
+      ...shown(member),
+      isSelf: false,
+      overview: member.state === "dead" ? null : await ask(context, member.uuid),
+    }));
+  const nodes = [own, ...(await Promise.all(others))].sort((a, b) => (a.name < b.name ? -1 : 1));
+  const versions = new Map(nodes.map(({ uuid, overview }) => [uuid, overview?.version]));
+  const built = members.map((member) => ({ ...member, version: versions.get(member.uuid) ?? member.version }));
+  const { buckets } = context.files;
+  return { status: { ...status, members: built }, nodes, buckets: buckets.totals(), ended: buckets.endedTotals() };
+}
+
+/** What this node tells the dashboards of others about itself. */
+export function overviewOf(status: Status, traffic: Traffic): NodeOverview {
+  const { node, repair } = status;
+  const { done, waiting, retries, seconds_left } = repair.repair;
+  const { visited, of, secondsLeft } = repair.scrub;
+  return {
+    version: node.version,
+    freeBytes: node.free_bytes,
+    totalBytes: node.total_bytes,
+    storedBytes: repair.scrub.storedBytes,
+    replicas: repair.inventory.keys,
+    repair: { done, of: done + waiting + retries, secondsLeft: seconds_left },
+    scrub: { done: visited, of: Math.max(visited, of ?? 0), secondsLeft },
+    traffic: traffic.lastHour(),
+    notices: ownNotices(status),
+  };
+}
+
+async function ask({ cluster, clock, log }: StatusContext, uuid: string): Promise<NodeOverview | null> {
+  const member = cluster.view().node(uuid)?.peer.member;
+  if (!member) return null;
+  const late = () => new CaskError("PEER_SLOW", `no overview within ${ASK_TIMEOUT_MS} ms`);
+  try {
+    return await withTimeout(clock, ASK_TIMEOUT_MS, member.overview(), late);
+  } catch (error) {
+    log.debug({ err: error }, `the dashboard got no overview from ${uuid}`);
+    return null;
+  }
+}
+
+function shown({ uuid, base_url, zone }: Pick<Status["node"], "uuid" | "base_url" | "zone">) {
+  return { uuid, name: nameOf(uuid), baseUrl: base_url, zone };
+}
+
+/** CASK_UUID if it was chosen by a person. Otherwise from its beginning, which `cask status` shows, too. */
+export function nameOf(uuid: string): string {
+  return hasName(uuid) ? uuid : `node-${uuid.slice(0, 8)}`;
+}

@@ -1,0 +1,80 @@
+import { formatBytes, formatCount } from "../../core/format.ts";
+import { type Html, html } from "../../http/html.ts";
+import { pathTo } from "../../protocol/routes.ts";
+import { bar } from "./nodes-section.ts";
+import { isFetchingNames } from "./notices.ts";
+import type { Snapshot } from "./overview.ts";
+
+const BUCKETS_MAX_COUNT = 6;
+
+interface Share {
+  readonly name: Html | string;
+  /** Null: unknown. */
+  readonly amount: number | null;
+  readonly text: string;
+}
+
+/** Which buckets and nodes fill the disks, the largest first. */
+export function storageSection(snapshot: Snapshot): Html {
+  return html`
+<section id="storage">
+<h2>What fills the disks</h2>
+<div class="charts">
+<figure><figcaption><b>Buckets</b> size of their files, without replicas</figcaption>${bucketShares(snapshot)}</figure>
+<figure><figcaption><b>Nodes</b> with blobs and deleted files, estimated from a sample</figcaption>${nodeShares(snapshot)}</figure>
+</div>${historySpace(snapshot)}
+</section>`;
+}
+
+function historySpace({ status, buckets, ended }: Snapshot): Html | null {
+  const [files, bytes] = [
+    sum(buckets.map(({ old }) => old?.files ?? 0)),
+    sum(buckets.map(({ old }) => old?.bytes ?? 0)),
+  ];
+  if (isFetchingNames(status) || files + (ended?.files ?? 0) === 0) return null;
+  const old = html`<p><b>Old versions</b> take ${formatBytes(bytes)} in ${formatCount(files, "version")}, without replicas. A lifecycle rule for old versions deletes those that are not locked. <a href="${pathTo("buckets")}">Files</a> shows their buckets.</p>`;
+  if (!ended?.files) return old;
+  return html`${files > 0 && old}<p><b>Replaced and deleted files</b> take ${!ended.isExact && "about "}${formatBytes(ended.bytes)} in ${formatCount(ended.files, "file")}, without replicas. They go after <code>CASK_FILES_KEEP</code>, or the period of their bucket. <code>cask purge</code> frees the space now, and then they can't be restored.</p>`;
+}
+
+function bucketShares({ status, buckets }: Snapshot): Html {
+  if (isFetchingNames(status)) return html`<p>Unknown until this node has fetched all names.</p>`;
+  if (buckets.length === 0) return html`<p>No bucket has <a href="${pathTo("buckets")}">files</a> yet.</p>`;
+  const sorted = buckets.toSorted((a, b) => b.bytes - a.bytes);
+  const others = sorted.splice(BUCKETS_MAX_COUNT);
+  const share = (name: Html, some: typeof buckets) => {
+    const [files, bytes] = [sum(some.map((each) => each.files)), sum(some.map((each) => each.bytes))];
+    return { name, amount: bytes, text: `${formatBytes(bytes)} in ${formatCount(files, "file")}` };
+  };
+  const shown = sorted.map((each) =>
+    share(html`<a href="${pathTo("bucket", each.bucket)}">${each.bucket}</a>`, [each]),
+  );
+  if (others.length > 0)
+    shown.push(share(html`<a href="${pathTo("buckets")}">${formatCount(others.length, "other bucket")}</a>`, others));
+  return shares(shown);
+}
+
+function nodeShares({ nodes }: Snapshot): Html {
+  // A node knows the size of its replicas only after it has scrubbed some.
+  const hasSizes = nodes.every(({ overview }) => overview === null || overview.storedBytes != null);
+  const all = nodes.map(({ name, overview }) => {
+    const { storedBytes = null, replicas = null } = overview ?? {};
+    const size = storedBytes ? `about ${formatBytes(storedBytes)} in ` : "";
+    const text = replicas === null ? "unknown" : size + formatCount(replicas, "replica");
+    return { name, amount: hasSizes ? storedBytes : replicas, text };
+  });
+  return shares(all.sort((a, b) => (b.amount ?? 0) - (a.amount ?? 0)));
+}
+
+function shares(all: readonly Share[]): Html {
+  const total = sum(all.map(({ amount }) => amount ?? 0)) || 1;
+  const items = all.map(
+    ({ name, amount, text }) =>
+      html`<li><span>${name}</span> <small>${text}</small>${amount !== null && bar(amount / total)}</li>`,
+  );
+  return html`<ul class="shares">${items}</ul>`;
+}
+
+function sum(values: readonly number[]): number {
+  return values.reduce((total, value) => total + value, 0);
+}

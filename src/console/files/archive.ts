@@ -1,0 +1,136 @@
+import { setImmediate as turn } from "node:timers/promises";
+import { Semaphore } from "../../core/async/semaphore.ts";
+import { CaskError } from "../../core/errors.ts";
+import { formatNumber } from "../../core/format.ts";
+import { readBytes } from "../../http/transfer/read-body.ts";
+import { assertKnown, drainedOrClosed } from "../../http/transfer/responses.ts";
+import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { parseJsonObject } from "../../peer/protocol.ts";
+import { closeOpened, copiesOf } from "../../replica/opened.ts";
+import type { FileExchange, HttpContext } from "../../serving/context.ts";
+import { ArchivePaths, safePath } from "./archive-paths.ts";
+import { type List, stepsOf } from "./long-lists.ts";
+
+/** The library counts the entries of small archives in 16 bits. */
+const FILES_MAX_COUNT = 65_000;
+const SELECTION_MAX_BYTES = 2 * 2 ** 20;
+
+/** Each archive keeps the names of its files in memory until its end. */
+const ARCHIVES = new Semaphore("downloads of archives", 8, 0);
+
+/** Files and folders of a bucket. Their names, and those in the archive, follow `prefix`. */
+interface Selection {
+  readonly bucket: string;
+  readonly prefix: string;
+  readonly files: readonly string[];
+  readonly folders: readonly string[];
+}
+
+/** `/files/<bucket>/?archive&prefix=<folder>`: GET sends all files of the folder as ZIP, POST a selection. */
+export async function answerArchive(exchange: FileExchange, bucket: string, query: URLSearchParams): Promise<void> {
+  const { context, req, res } = exchange;
+  assertKnown("parameter", query.keys(), ["archive", "prefix"]);
+  const prefix = query.get("prefix") ?? "";
+  if (!/^$|\/$/.test(prefix)) throw new CaskError("BAD_REQUEST", "prefix: expected a folder, with a slash at its end");
+  const signal = closeSignal(res);
+  const chosen = req.method === "POST" ? await selectionIn(exchange) : { files: [], folders: [""] };
+  const selection = { bucket, prefix, ...chosen };
+  await ARCHIVES.run(async () => {
+    const names = await namesIn(exchange, selection, signal);
+    const { makeZip } = await import("client-zip");
+    const title = encodeURIComponent(prefix.split("/").at(-2) || bucket).replaceAll("'", "%27");
+    res.writeHead(200, {
+      "content-type": "application/zip",
+      "content-disposition": `attachment; filename*=UTF-8''${title}.zip`,
+      "cache-control": "no-store",
+    });
+    if (req.method === "HEAD") return void res.end();
+    const entries = entriesOf(context, selection, names, signal);
+    await send(exchange, makeZip(entries)).finally(() => entries.return());
+  });
+}
+
+/** JSON in a form, because browsers save only the response to a form without holding it in memory. */
+async function selectionIn({ context, req }: FileExchange): Promise<Pick<Selection, "files" | "folders">> {
+  const form = new URLSearchParams((await readBytes(req, SELECTION_MAX_BYTES, context)).toString("utf8"));
+  assertKnown("field", form.keys(), ["selection"]);
+  const { files = [], folders = [], ...others } = parseJsonObject(form.get("selection") ?? "");
+  assertKnown("field", Object.keys(others), []);
+  const areNames = (list: unknown): list is string[] =>
+    Array.isArray(list) && list.every((name) => typeof name === "string");
+  if (areNames(files) && areNames(folders)) return { files, folders };
+  throw new CaskError("BAD_REQUEST", "selection: expected lists of names in files and folders");
+}
+
+/** Before the response begins, so that a refusal can say why. */
+async function namesIn(
+  { context: { files, access }, req }: FileExchange,
+  { bucket, prefix, ...chosen }: Selection,
+  signal: AbortSignal,
+): Promise<Set<string>> {
+  const names = new Set<string>();
+  const key = access.keyFor(req);
+  const visible = access.visibleNames(key, bucket);
+  let count = 0;
+  const add = ({ name }: { readonly name: string }) => {
+    if (access.may(key, "read", bucket, name)) names.add(name);
+    if (++count <= FILES_MAX_COUNT) return;
+    const limit = formatNumber(FILES_MAX_COUNT);
+    throw new CaskError("TOO_LARGE", `an archive has at most ${limit} files: select fewer, or use a client of S3`);
+  };
+  for (const name of chosen.files) {
+    access.check(req, { need: "read", bucket, scope: prefix + name, key });
+    add(await files.find(bucket, prefix + name));
+    await turn();
+    signal.throwIfAborted();
+  }
+  for (const folder of chosen.folders) {
+    const list: List = (part) =>
+      visible.list((asked) => files.list(bucket, asked), { ...part, prefix: prefix + folder });
+    const steps = stepsOf(list, FILES_MAX_COUNT + 1);
+    for await (const step of steps) step.files.forEach(add);
+    signal.throwIfAborted();
+  }
+  if (names.size === 0) throw new CaskError("NOT_FOUND", "there are no files for the archive");
+  return names;
+}
+
+/** Rejects if a file can't be read: an archive that ends is complete. */
+async function* entriesOf(
+  { files, uses }: HttpContext,
+  { bucket, prefix }: Selection,
+  names: ReadonlySet<string>,
+  signal: AbortSignal,
+) {
+  const paths = new ArchivePaths([...names].map((name) => name.slice(prefix.length)));
+  for (const name of names) {
+    await turn(); // files in the cache need no other wait
+    const version = await files.find(bucket, name);
+    const lastModified = new Date(version.details.modifiedMs);
+    const wanted = name.slice(prefix.length);
+    // Clients of S3 store an empty folder that way.
+    if (name.endsWith("/") && version.sizeBytes === 0) {
+      if (wanted !== "") yield { name: safePath(wanted.slice(0, -1)), lastModified };
+      continue;
+    }
+    const path = paths.ofFile(wanted);
+    uses.note([version]);
+    const opened = await files.content(version).open(signal);
+    try {
+      yield { name: path, lastModified, input: copiesOf(opened.kind === "whole" ? [opened.bytes] : opened.chunks) };
+    } finally {
+      closeOpened(opened);
+    }
+  }
+}
+
+async function send({ context, res }: FileExchange, zip: ReadableStream<Uint8Array>): Promise<void> {
+  res.setTimeout(context.writeTimeoutMs, () => res.destroy());
+  for await (const chunk of zip.values({ preventCancel: true })) {
+    if (res.destroyed) return;
+    if (res.write(chunk)) continue;
+    await drainedOrClosed(res);
+    await turn(); // while the client is fast, waiting for the socket takes no turn
+  }
+  res.end();
+}

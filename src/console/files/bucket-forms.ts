@@ -1,0 +1,100 @@
+import { CaskError } from "../../core/errors.ts";
+import { type BucketSettings, blocksPolicies, blocksPublicAcls } from "../../files/buckets.ts";
+import { checkBucket } from "../../files/names.ts";
+import { readBody } from "../../http/transfer/read-body.ts";
+import { assertKnown, STATUS_OF_CODE, sendJson } from "../../http/transfer/responses.ts";
+import { pathTo } from "../../protocol/routes.ts";
+import type { FileExchange } from "../../serving/context.ts";
+import { changesIn, TOPICS } from "../buckets/settings-fields.ts";
+import { lossPage, type SettingsPage, settingsPage } from "../buckets/settings-page.ts";
+import { redirect, sendPage } from "../routes.ts";
+import { lossBy } from "./losses.ts";
+
+const PRIVATE = { acl: "private", policy: null, publicPrefixes: [] } as const;
+
+/** `POST /files/`. A bucket that exists is only opened. */
+export async function createBucket({ context, req, res }: FileExchange): Promise<void> {
+  context.access.check(req, { need: "configure", bucket: null }); // `/files//` has the route of a file
+  const fields = new URLSearchParams(await readBody(req, context));
+  assertKnown("field", fields.keys(), ["bucket"]);
+  const bucket = fields.get("bucket") ?? "";
+  checkBucket(bucket);
+  await context.files.bucketRequests.create(bucket, PRIVATE);
+  redirect(res, pathTo("bucket", bucket));
+}
+
+/** `POST /files/<bucket>/?create`, for programs. Like CreateBucket of S3, it needs only a key for this bucket. */
+export async function makeBucket({ context, req, res }: FileExchange, bucket: string, query: URLSearchParams) {
+  context.access.check(req, { need: "write", bucket });
+  assertKnown("parameter", query.keys(), ["create"]);
+  const created = await context.files.bucketRequests.create(bucket, PRIVATE);
+  sendJson(res, created ? 201 : 200, { bucket, created });
+}
+
+/** `POST /files/<bucket>/?delete` */
+export async function deleteBucket({ context, req, res }: FileExchange, bucket: string): Promise<void> {
+  context.access.check(req, { need: "configure", bucket });
+  const { files } = await context.files.history.list(bucket, { limit: 1 });
+  if (files.length > 0)
+    throw new CaskError("PRECONDITION_FAILED", `${bucket} has files or versions: delete them first`);
+  await context.multipart.abortAll(bucket);
+  await context.files.bucketRequests.remove(bucket);
+  redirect(res, pathTo("buckets"));
+}
+
+/** `GET /files/<bucket>/?settings` */
+export async function showSettings(
+  { context, req, res }: FileExchange,
+  bucket: string,
+  outcome: Pick<SettingsPage, "saved" | "refused">,
+): Promise<void> {
+  const { access, files } = context;
+  const mayConfigure = access.may(access.keyFor(req), "configure", bucket);
+  if (!mayConfigure) access.check(req, { need: "inspect", bucket });
+  const described = await files.bucketRequests.describe(bucket);
+  const isOpen = access.may(access.keyFor({ headers: {} }), "read", bucket);
+  const maySetQuota = access.may(access.keyFor(req), "limit", bucket);
+  const body = settingsPage({
+    ...described,
+    keepMs: files.history.keepMs(bucket),
+    mayConfigure,
+    maySetQuota,
+    isOpen,
+    ...outcome,
+  });
+  sendPage(context, res, { path: pathTo("buckets"), title: `Settings of ${bucket}`, body, hasHeading: true });
+}
+
+/** `POST /files/<bucket>/?settings=<topic>` */
+export async function saveSettings(exchange: FileExchange, bucket: string, named: string | null): Promise<void> {
+  const { context, req, res } = exchange;
+  const { access, files, clock } = context;
+  access.check(req, { need: named === "quota" ? "limit" : "configure", bucket });
+  const topic = TOPICS.find((each) => each === named);
+  if (!topic) throw new CaskError("BAD_REQUEST", `settings: expected one of ${TOPICS.join(", ")}`);
+  const fields = new URLSearchParams(await readBody(req, context));
+  const isConfirmed = fields.has("confirmed", "yes");
+  fields.delete("confirmed");
+  try {
+    const changes = changesIn(topic, fields, bucket);
+    checkUnblocked(changes, await files.bucketRequests.settings(bucket));
+    const loss = isConfirmed ? null : await lossBy(context, bucket, changes);
+    if (loss) {
+      res.statusCode = 409;
+      const body = lossPage(bucket, topic, fields, loss);
+      return sendPage(context, res, { path: pathTo("buckets"), title: "Delete files?", body });
+    }
+    const created = (await files.bucketRequests.list()).includes(bucket) ? {} : { createdMs: clock.wallMs() };
+    await files.bucketRequests.set(bucket, { ...created, ...changes });
+    redirect(res, `${pathTo("bucket", bucket)}?settings&saved=${topic}#${topic}`);
+  } catch (error) {
+    if (!(error instanceof CaskError) || error.code !== "BAD_REQUEST") throw error;
+    res.statusCode = STATUS_OF_CODE[error.code];
+    await showSettings(exchange, bucket, { refused: { topic, fields, problem: error.message } });
+  }
+}
+
+function checkUnblocked({ acl, policy }: Partial<BucketSettings>, now: BucketSettings): void {
+  const why = (acl === "public-read" && blocksPublicAcls(now)) || (policy && blocksPolicies(now));
+  if (why) throw new CaskError("BAD_REQUEST", `${why}; a client of S3 can change that`);
+}

@@ -1,0 +1,127 @@
+import { copyAs } from "../../access/add-only.ts";
+import { findReplicas } from "../../api/blobs/blobs.ts";
+import { restoreEarlier } from "../../api/files/history.ts";
+import { restoreInParts } from "../../api/files/parts.ts";
+import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
+import { ANY_PREFIX } from "../../core/grants.ts";
+import { blocksPublicAcls, ignoresPublicAcls } from "../../files/buckets.ts";
+import { etagOf, type FileVersion } from "../../files/file-version.ts";
+import { checkBucket, checkName } from "../../files/names.ts";
+import { readBody } from "../../http/transfer/read-body.ts";
+import { assertKnown, STATUS_OF_CODE } from "../../http/transfer/responses.ts";
+import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { pathTo } from "../../protocol/routes.ts";
+import type { FileExchange } from "../../serving/context.ts";
+import { type DetailsPage, deletedPage, detailsPage, FILE_ACTIONS } from "../buckets/details-page.ts";
+import { detailsPath, type FileHistory } from "../buckets/history-page.ts";
+import { redirect, sendPage } from "../routes.ts";
+
+/** Each part needs a request to all nodes. */
+const PARTS_MAX_COUNT = 5;
+
+const VERSIONS_MAX_COUNT = 100;
+
+type Place = Pick<FileVersion, "bucket" | "name">;
+
+/** `/files/<bucket>/?details=<name>`: GET shows the file, and POST carries out a form of that page. */
+export async function answerDetails(exchange: FileExchange, bucket: string, query: URLSearchParams): Promise<void> {
+  const { context, req, res } = exchange;
+  const place = { bucket, name: query.get("details") ?? "" };
+  context.access.check(req, { need: "inspect", bucket, scope: place.name }); // tags are not for everybody
+  assertKnown("parameter", query.keys(), ["details", "done"]);
+  if (req.method !== "POST")
+    return show(exchange, place, { done: FILE_ACTIONS.find((each) => each === query.get("done")) });
+  const fields = new URLSearchParams(await readBody(req, context));
+  assertKnown("field", fields.keys(), ["action", "bucket", "name", "version"]);
+  const action = FILE_ACTIONS.find((each) => each === fields.get("action"));
+  if (!action) throw new CaskError("BAD_REQUEST", `action: expected one of ${FILE_ACTIONS.join(", ")}`);
+  if (action !== "copy") context.access.check(req, { need: "write", bucket, scope: place.name });
+  const isCopy = action === "copy" || action === "move";
+  const to = isCopy ? { bucket: fields.get("bucket") ?? "", name: fields.get("name") ?? "" } : place;
+  try {
+    if (action === "restore") await restoreEarlier(exchange, place, fields.get("version") ?? "");
+    else
+      await (isCopy ? copy(exchange, place, to, action === "move") : setAccess(exchange, place, action === "public"));
+    redirect(res, `${detailsPath(to)}&done=${action}`);
+  } catch (error) {
+    if (!(error instanceof CaskError) || STATUS_OF_CODE[error.code] >= 500) throw error;
+    res.statusCode = STATUS_OF_CODE[error.code];
+    await show(exchange, place, { refused: { fields, problem: error.message } });
+  }
+}
+
+async function show(
+  { context, req, res }: FileExchange,
+  { bucket, name }: Place,
+  outcome: Pick<DetailsPage, "done" | "refused">,
+): Promise<void> {
+  const { access, files } = context;
+  const [key, signal] = [access.keyFor(req), closeSignal(res)];
+  const [history, mayWrite] = [await historyOf(context, { bucket, name }), access.may(key, "write", bucket, name)];
+  const page = { path: pathTo("buckets"), title: `${bucket}/${name}`, hasHeading: true };
+  const file = await files.findLatest(bucket, name).catch((error: unknown) => {
+    if (hasCode(error, "NOT_FOUND") && history.versions.length > 0) return null;
+    throw error;
+  });
+  if (!file) {
+    if (!outcome.refused) res.statusCode = STATUS_OF_CODE.NOT_FOUND;
+    return sendPage(context, res, { ...page, body: deletedPage({ bucket, name }, { history, mayWrite, ...outcome }) });
+  }
+  const parts = access.may(key, "inspect", null) ? file.details.parts.slice(0, PARTS_MAX_COUNT) : null;
+  const replicas = parts?.map((part) => findReplicas(context, part.key, signal).catch(messageOf));
+  const body = detailsPage({
+    file,
+    isPublic: files.buckets.isPublic({ bucket, name, acl: file.details.acl }),
+    isOpen: access.may(access.keyFor({ headers: {} }), "read", bucket),
+    history,
+    mayWrite,
+    targets: files.buckets.list().filter((each) => access.may(key, "add", each, ANY_PREFIX)),
+    replicas: replicas ? await Promise.all(replicas) : null,
+    ...outcome,
+  });
+  sendPage(context, res, { ...page, body });
+}
+
+async function historyOf({ files }: FileExchange["context"], { bucket, name }: Place): Promise<FileHistory> {
+  const page = await files.history.list(bucket, { prefix: name, withEnded: true, limit: VERSIONS_MAX_COUNT + 1 });
+  const versions = page.files.filter((version) => version.name === name);
+  return { versions: versions.slice(0, VERSIONS_MAX_COUNT), hasMore: versions.length > VERSIONS_MAX_COUNT };
+}
+
+async function setAccess({ context: { files } }: FileExchange, { bucket, name }: Place, isPublic: boolean) {
+  const settings = await files.bucketRequests.settings(bucket);
+  const why = blocksPublicAcls(settings) ?? (ignoresPublicAcls(settings) && "the bucket ignores public ACLs");
+  if (isPublic && why) throw new CaskError("BAD_REQUEST", `${why}; a client of S3 can change that`);
+  await files.setFacts(() => files.find(bucket, name), { acl: isPublic ? "public-read" : "private" });
+}
+
+/** A move is a copy, and then a deletion if the file still has the copied content. */
+async function copy({ context, req, res }: FileExchange, from: Place, to: Place, isMove: boolean): Promise<void> {
+  const { access, files, maxUploadBytes } = context;
+  const [key, signal] = [access.keyFor(req), closeSignal(res)];
+  checkBucket(to.bucket);
+  checkName(to.name);
+  if (!access.may(key, "add", to.bucket, to.name)) {
+    throw new CaskError("FORBIDDEN", `your access key may not add ${to.bucket}/${to.name}`);
+  }
+  const source = await files.findLatest(from.bucket, from.name);
+  const exists = () => new CaskError("PRECONDITION_FAILED", `${to.bucket}/${to.name} exists: choose another name`);
+  if (files.current(to.bucket, to.name)) throw exists();
+  const settings = await files.bucketRequests.settings(from.bucket);
+  const staysPublic = isMove && to.bucket === from.bucket && blocksPublicAcls(settings) === null;
+  const acl = source.details.acl === "private" || staysPublic ? source.details.acl : undefined;
+  const expiresMs = files.ownExpiryMs(source);
+  const version = { ...source, ...to, expiresMs, details: { ...source.details, acl } };
+  const store = async () =>
+    source.sizeBytes <= maxUploadBytes
+      ? files.copy(version, { ...to, expected: "absent" }, signal)
+      : { version: await restoreInParts(context, version, signal), isNew: true };
+  await copyAs({ context, key, signal }, source, { ...to, expected: "absent" }, store).catch((error: unknown) => {
+    throw hasCode(error, "PRECONDITION_FAILED") ? exists() : error;
+  });
+  if (!isMove) return;
+  await files.remove(from.bucket, from.name, etagOf(source)).catch((error: unknown) => {
+    if (!(error instanceof CaskError)) throw error;
+    throw new CaskError(error.code, `the copy exists, but the original may still be there: ${error.message}`, error);
+  });
+}

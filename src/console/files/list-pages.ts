@@ -1,0 +1,161 @@
+import type { ServerResponse } from "node:http";
+import { setImmediate as turn } from "node:timers/promises";
+import { type FoundReplicas, findReplicas } from "../../api/blobs/blobs.ts";
+import type { AccessKey } from "../../core/access-key.ts";
+import { CaskError, hasCode } from "../../core/errors.ts";
+import { ANY_PREFIX, grantsOf } from "../../core/grants.ts";
+import { type Key, parseKey } from "../../core/key.ts";
+import { checkBucket } from "../../files/names.ts";
+import type { Html } from "../../http/html.ts";
+import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { pathTo } from "../../protocol/routes.ts";
+import type { FileExchange, HttpContext } from "../../serving/context.ts";
+import { type Entry, entryOf, type FileTable, ORDERS } from "../buckets/file-table.ts";
+import { blobPage, bucketsPage, filesPage, type Search, searchPage } from "../buckets/files-page.ts";
+import { redirect, s3AddressOf, sendPage } from "../routes.ts";
+import { type List, pageByName, SCANNED_MAX_COUNT, sortedPage, stepsOf } from "./long-lists.ts";
+
+/** Files of each bucket that a search in all buckets shows. */
+const FOUND_MAX_COUNT = 100;
+
+/** `names`: the buckets that the request may read. */
+export async function showBuckets(
+  exchange: FileExchange,
+  names: readonly string[],
+  query: URLSearchParams,
+): Promise<void> {
+  const { context, req, res } = exchange;
+  const { access, files } = context;
+  const [opened, text] = [query.get("bucket"), query.get("search") ?? query.get("prefix") ?? ""];
+  if (opened !== null) {
+    checkBucket(opened);
+    return redirect(res, pathTo("bucket", opened));
+  }
+  const isAnywhere = query.has("search") && query.get("match") !== "start";
+  if (text !== "") return search(exchange, { text, isAnywhere }, names);
+  const key = access.keyFor(req);
+  const totals = new Map(files.buckets.totals().map((total) => [total.bucket, total]));
+  const buckets = [];
+  // the bucket of a key may have no files yet
+  const own = key ? grantsOf(key).flatMap(({ bucket }) => bucket ?? []) : [];
+  for (const bucket of [...new Set([...names, ...own])].sort()) {
+    const settings = access.may(key, "inspect", bucket) ? files.buckets.settings(bucket) : null;
+    const visible = access.visibleNames(key, bucket);
+    const shown = visible.isAll ? totals.get(bucket) : { prefixes: visible.prefixes };
+    buckets.push({ bucket, files: 0, bytes: 0, ...shown, settings });
+    await turn();
+  }
+  const page = { buckets, mayCreate: access.may(key, "configure", null), s3Address: s3AddressOf(context) };
+  sendFilesPage(context, res, "Files", bucketsPage(page));
+}
+
+/** `sort` chooses the order. In other orders than `name`, `after` and `rank` say where the page begins. */
+export async function showFiles(
+  { context, req, res }: FileExchange,
+  {
+    bucket,
+    list,
+    from,
+    limit,
+  }: { readonly bucket: string; readonly list: List; readonly from: string; readonly limit: number },
+  query: URLSearchParams,
+): Promise<void> {
+  const [prefix, name] = [query.get("prefix") ?? "", query.get("after")];
+  // Files may be named like a hash. Blobs are not shown here: the credentials may be for this bucket only.
+  if (keyIn(prefix) && (await list({ from: "", limit: 1 })).last === "") {
+    return redirect(res, `${pathTo("buckets")}?prefix=${prefix}`);
+  }
+  const order = ORDERS.find((each) => each === (query.get("sort") ?? "name"));
+  if (!order) throw new CaskError("BAD_REQUEST", `sort: expected one of ${ORDERS.join(", ")}`);
+  const after = name === null ? null : { name, rank: Number(query.get("rank")) };
+  const { entries, last } = await (order === "name"
+    ? pageByName(list, limit, from)
+    : sortedPage(list, limit, order, after));
+  const next =
+    last && `?${new URLSearchParams({ ...Object.fromEntries(query), after: last.name, rank: `${last.rank}` })}`;
+  const { maxUploadBytes, access } = context;
+  const key = access.keyFor(req);
+  const folder = prefix.slice(0, prefix.lastIndexOf("/") + 1);
+  const rights = { ...rightsIn(context, key, bucket, folder), mayAdd: access.may(key, "add", bucket, folder) };
+  const settings = access.may(key, "read", bucket) ? context.files.buckets.settings(bucket) : null;
+  const page = { bucket, prefix, entries, order, next, isDeleted: query.has("deleted"), maxUploadBytes, ...rights };
+  const body = await filesPage({ ...page, settings });
+  await turn(); // joining 3 MB and sending them take about 10 ms each
+  sendFilesPage(context, res, `${bucket}/${prefix}`, body);
+}
+
+/** `GET /files/<bucket>/?search=<text>&prefix=<folder>` */
+export async function showSearch(exchange: FileExchange, bucket: string, query: URLSearchParams): Promise<void> {
+  const [text, folder] = [query.get("search") ?? "", query.get("prefix") ?? ""];
+  if (text !== "" && !keyIn(text) && query.get("match") !== "start") {
+    return search(exchange, { text, isAnywhere: true, within: { bucket, folder } }, [bucket]);
+  }
+  const prefix = keyIn(text) ? text : folder + text;
+  redirect(exchange.res, `${pathTo("bucket", bucket)}?${new URLSearchParams({ prefix })}`);
+}
+
+/** Shows the first files of each bucket that match, or the blob with this key. */
+async function search({ context, req, res }: FileExchange, asked: Search, buckets: readonly string[]): Promise<void> {
+  const { access, files } = context;
+  const [key, hash, signal] = [access.keyFor(req), keyIn(asked.text), closeSignal(res)];
+  if (hash) access.check(req, { need: "inspect", bucket: null }); // the page names nodes
+  const blob = hash && (await findBlob(context, hash, signal));
+  if (blob) return sendFilesPage(context, res, "Blob", blobPage(blob));
+  const prefix = asked.isAnywhere ? (asked.within?.folder ?? "") : asked.text;
+  const plain = (text: string) => text.normalize().toLowerCase();
+  const wanted = asked.isAnywhere ? plain(asked.text) : "";
+  const found: FileTable[] = [];
+  let [left, isComplete] = [SCANNED_MAX_COUNT, true];
+  for (const bucket of buckets) {
+    const visible = access.visibleNames(key, bucket);
+    if (!visible.overlaps(prefix)) continue;
+    const list: List = (part) => visible.list((some) => files.list(bucket, some), { ...part, prefix });
+    const entries: Entry[] = [];
+    let hasEnded = false;
+    for await (const step of stepsOf(list, asked.isAnywhere ? left : FOUND_MAX_COUNT)) {
+      entries.push(...step.files.filter(({ name }) => plain(name.slice(prefix.length)).includes(wanted)).map(entryOf));
+      left -= step.files.length;
+      hasEnded = step.next === null && entries.length <= FOUND_MAX_COUNT;
+      if (entries.length >= FOUND_MAX_COUNT) break;
+      signal.throwIfAborted();
+    }
+    isComplete &&= hasEnded;
+    const shown = { bucket, entries: entries.slice(0, FOUND_MAX_COUNT), ...rightsIn(context, key, bucket, prefix) };
+    if (entries.length > 0) found.push(shown);
+  }
+  sendFilesPage(context, res, "Search", await searchPage({ ...asked, isComplete }, found));
+}
+
+/** What a table of files shows and offers. */
+function rightsIn({ access, files }: HttpContext, key: AccessKey | null, bucket: string, folder: string) {
+  return {
+    mayWrite: access.may(key, "write", bucket, folder),
+    mayInspect: access.may(key, "inspect", bucket, ANY_PREFIX),
+    isPublic: ({ name, file }: Entry) => files.buckets.isPublic({ bucket, name, acl: file?.acl }),
+  };
+}
+
+async function findBlob(context: HttpContext, key: Key, signal: AbortSignal): Promise<FoundReplicas | null> {
+  try {
+    return await findReplicas(context, key, signal);
+  } catch (error) {
+    if (hasCode(error, "NOT_FOUND")) return null;
+    throw error;
+  }
+}
+
+/** People may search for a hash without "sha1:". */
+function keyIn(text: string): Key | null {
+  const [, hash] = /^(?:sha1:)?([0-9a-f]{40})$/i.exec(text) ?? [];
+  return hash === undefined ? null : parseKey(`sha1:${hash.toLowerCase()}`);
+}
+
+function sendFilesPage(context: HttpContext, res: ServerResponse, title: string, body: Html): void {
+  sendPage(context, res, {
+    path: pathTo("buckets"),
+    title,
+    body,
+    hasHeading: true,
+    scripts: ["files.js", "uploads.js"],
+  });
+}

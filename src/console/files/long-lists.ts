@@ -1,0 +1,91 @@
+import { setImmediate as turn } from "node:timers/promises";
+import { CaskError } from "../../core/errors.ts";
+import { formatNumber } from "../../core/format.ts";
+import type { Listing } from "../../files/directory/lists.ts";
+import type { ListQuery } from "../../files/lookup.ts";
+import { type Entry, entryOf, type Order } from "../buckets/file-table.ts";
+
+/** Entries that are read at once. Other requests go on after that. */
+const STEP_COUNT = 500;
+
+/** Names have no index for other orders or for their parts, so each such page reads the whole folder. */
+export const SCANNED_MAX_COUNT = 200_000;
+
+/** Reads a part of one list. */
+export type List = (part: Pick<ListQuery, "from" | "limit">) => Promise<Listing>;
+
+/** A position in a list. `rank`: see `rankOf`. */
+export interface Position {
+  readonly name: string;
+  readonly rank: number;
+}
+
+export interface EntriesPage {
+  readonly entries: readonly Entry[];
+  /** The next page begins after it. Null at the end of the list. */
+  readonly last: Position | null;
+}
+
+/** Yields up to `limit` entries, in the order of their names. */
+export async function* stepsOf(list: List, limit: number, first = ""): AsyncGenerator<Listing> {
+  let left = limit;
+  for (let from: string | null = first; from !== null && left > 0; ) {
+    const step: Listing = await list({ from, limit: Math.min(STEP_COUNT, left) });
+    yield step;
+    left -= step.files.length + step.folders.length;
+    from = step.next;
+    await turn();
+  }
+}
+
+/** Returns the first entries from a name on, with the folders first. */
+export async function pageByName(list: List, limit: number, from: string): Promise<EntriesPage> {
+  const all: Entry[] = [];
+  let last: Position | null = null;
+  for await (const step of stepsOf(list, limit, from)) {
+    all.push(...entriesIn(step));
+    last = step.next === null ? null : { name: step.last, rank: 0 };
+  }
+  return { entries: [...all.filter(({ file }) => !file), ...all.filter(({ file }) => file)], last };
+}
+
+/** Returns the first entries after a position. Keeps no more than these in memory. */
+export async function sortedPage(
+  list: List,
+  limit: number,
+  order: Order,
+  after: Position | null,
+): Promise<EntriesPage> {
+  const direction = order === "-name" ? -1 : 1;
+  const compare = (a: Position, b: Position) =>
+    a.rank - b.rank || direction * (Number(a.name > b.name) - Number(a.name < b.name));
+  let first: (Entry & Position)[] = [];
+  let isComplete = false;
+  for await (const step of stepsOf(list, SCANNED_MAX_COUNT)) {
+    const ranked = entriesIn(step).map((entry) => ({ ...entry, rank: rankOf(entry, order) }));
+    const later = ranked.filter((entry) => after === null || compare(entry, after) > 0);
+    first = first
+      .concat(later)
+      .sort(compare)
+      .slice(0, limit + 1);
+    isComplete = step.next === null;
+  }
+  if (isComplete)
+    return { entries: first.slice(0, limit), last: first.length > limit ? (first[limit - 1] ?? null) : null };
+  const count = formatNumber(SCANNED_MAX_COUNT);
+  throw new CaskError(
+    "TOO_LARGE",
+    `more than ${count} entries can't be sorted: search for the beginning of a name first`,
+  );
+}
+
+/** Lower ones come first. Names decide among equal ones. */
+function rankOf({ file }: Entry, order: Order): number {
+  if (!file) return Number.MIN_SAFE_INTEGER;
+  const value = order.endsWith("size") ? file.sizeBytes : order.endsWith("time") ? file.modifiedMs : 0;
+  return order.startsWith("-") ? -value : value;
+}
+
+function entriesIn({ folders, files }: Listing): Entry[] {
+  return [...folders.map((name) => ({ name, file: null })), ...files.map(entryOf)];
+}

@@ -1,0 +1,75 @@
+import { type Html, html } from "../http/html.ts";
+import { pathTo } from "../protocol/routes.ts";
+
+const PAGES = [
+  ["/", "Cluster"],
+  [pathTo("buckets"), "Files"],
+  [pathTo("config"), "Node"],
+  [pathTo("log"), "Log"],
+] as const;
+
+const PAGES_OF_ADMINISTRATORS = [...PAGES, [pathTo("keys"), "Keys"]] as const;
+
+/** For those who may see files only. `/` itself leads them to their files. */
+const PAGES_OF_FILES = [
+  [pathTo("buckets"), "Files"],
+  ["/?login", "Log in"],
+] as const;
+
+export interface Page {
+  readonly path: string;
+  readonly title: string;
+  /** Names of files in `assets/`, for example. They load nothing from other sites. */
+  readonly scripts?: readonly string[];
+  /** True if the body has a heading of its own. */
+  readonly hasHeading?: boolean;
+  /** Whether the request may see the state of the cluster. */
+  readonly mayInspect: boolean;
+  readonly isAdministrator: boolean;
+  /** The name of the access key, unless that is `anonymous`. */
+  readonly user?: string | undefined;
+  readonly name: string;
+  readonly version: string;
+  readonly body: Html;
+}
+
+export function layout({
+  path,
+  title,
+  scripts = [],
+  hasHeading = false,
+  mayInspect,
+  isAdministrator,
+  user,
+  name,
+  version,
+  body,
+}: Page): string {
+  const pages = isAdministrator ? PAGES_OF_ADMINISTRATORS : mayInspect ? PAGES : PAGES_OF_FILES;
+  const links = pages.map(([href, text]) =>
+    href === path ? html`<a href="${href}" aria-current="page">${text}</a>` : html`<a href="${href}">${text}</a>`,
+  );
+  const account = html`<span class="account"><span class="hidden">Logged in as</span> <b>${user}</b> <a id="log-out" href="${pathTo("logout")}">Log out</a></span>`;
+  const all = user === undefined ? scripts : [...new Set([...scripts, "account.js"])];
+  const page = html`<!doctype html>
+<html lang="en">
+<head>
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<meta name="color-scheme" content="light dark">
+<title>${title} · cask</title>
+<link rel="icon" href="${pathTo("assets", "icon.svg")}">
+<link rel="stylesheet" href="${pathTo("assets", "style.css")}">
+${all.map((file) => html`<script type="module" src="${pathTo("assets", file)}"></script>\n`)}</head>
+<body>
+<header><a class="brand" href="/">cask</a><nav aria-label="Pages">${links}</nav><span id="connection" role="status"></span>${user !== undefined && account}</header>
+<main>
+${hasHeading ? null : html`<h1>${title}</h1>`}
+${body}
+</main>
+<footer>${name} · cask ${version}${mayInspect ? html` · <a href="${pathTo("status")}">status as JSON</a>` : null} · <a href="${pathTo("metrics")}">metrics</a></footer>
+</body>
+</html>
+`;
+  return page.text;
+}

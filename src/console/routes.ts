@@ -1,0 +1,162 @@
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { type Request, type Response, Router } from "express";
+import { store } from "../api/blobs/blobs.ts";
+import { ANONYMOUS, administersAll } from "../core/access-key.ts";
+import { CaskError } from "../core/errors.ts";
+import { formatBytes } from "../core/format.ts";
+import type { Html } from "../http/html.ts";
+import { sendError, sendJson, wantsPage } from "../http/transfer/responses.ts";
+import { expressPath, pathOf, pathTo, routeAt } from "../protocol/routes.ts";
+import type { HttpContext } from "../serving/context.ts";
+import { statusJson } from "../serving/status/status.ts";
+import { sendAsset } from "./assets.ts";
+import { nameOf } from "./dashboard/overview.ts";
+import {
+  errorPage,
+  type FormFields,
+  joinPage,
+  logoutPage,
+  type RefusedForm,
+  secretPage,
+  uploadedPage,
+  uploadPage,
+} from "./forms.ts";
+import { layout, type Page } from "./layout.ts";
+import { logPage } from "./log-page.ts";
+import { nodePage } from "./node-page.ts";
+
+/** Pages for people. They show the same values as the JSON routes. */
+export function pageRoutes(context: HttpContext): Router {
+  const router = Router();
+  const page = (route: "upload" | "join" | "log", title: string, body: () => Html) => {
+    const path = `${expressPath(route)}/`;
+    router.get(path, (_req, res) => sendPage(context, res, { path, title, body: body() }));
+  };
+  router.get(expressPath("root"), (_req, res) => cluster(context, res));
+  router.get(expressPath("events"), (_req, res) => context.dashboard.watch(res));
+  router.get(expressPath("assets"), (req, res) => sendAsset(req, res, String(req.params["name"])));
+  page("upload", "Store a blob by its hash", () => uploadPage(formatBytes(context.maxUploadBytes)));
+  page("join", "Join a node", joinPage);
+  page("log", "Log", () => logPage(context.logRing.lines));
+  router.get(expressPath("logout"), (req, res) => {
+    const isDone = "done" in req.query && userOf(context, req) === undefined;
+    sendPage(context, res, { path: pathTo("logout"), title: "Log out", body: logoutPage(isDone) });
+  });
+  router.post(expressPath("logout"), (req, res) => logOut(context, req, res));
+  router.get(expressPath("config"), (req, res) => config(context, req, res));
+  router.post(expressPath("upload"), (req, res) => upload(context, req, res));
+  return router;
+}
+
+async function cluster(context: HttpContext, res: Response): Promise<void> {
+  const body = await context.dashboard.page();
+  sendPage(context, res, { path: "/", title: "Cluster", body, hasHeading: true, scripts: ["dashboard.js"] });
+}
+
+/** With `?replace`, accepts only the credentials of `assets/account.js`, so that the browser keeps these instead of a key. */
+function logOut(context: HttpContext, req: Request, res: Response): void {
+  res.setHeader("set-cookie", context.sessions.forget());
+  if ("replace" in req.query && req.headers.authorization !== `Basic ${btoa("logged-out:-")}`) {
+    throw new CaskError("UNAUTHORIZED", "to log out, send other credentials");
+  }
+  res.writeHead(204).end();
+}
+
+function userOf({ access }: HttpContext, req: IncomingMessage): string | undefined {
+  const name = access.keyFor(req)?.name;
+  return name === ANONYMOUS ? undefined : name;
+}
+
+/** Null without CASK_S3_API_PORT. */
+export function s3AddressOf({ cluster, settings }: Pick<HttpContext, "cluster" | "settings">): string | null {
+  const port = Number(settings.find((setting) => setting.name === "CASK_S3_API_PORT")?.value);
+  if (!port) return null;
+  const { protocol, hostname } = new URL(cluster.baseUrl);
+  return `${protocol}//${hostname}:${port}`;
+}
+
+/** JSON by default, as in Go Cask; a page for browsers. */
+function config(context: HttpContext, req: Request, res: Response): void {
+  const { cluster, settings } = context;
+  if (req.accepts(["json", "html"]) === "html") {
+    const body = nodePage(statusJson(context), settings);
+    sendPage(context, res, { path: pathTo("config"), title: `Node ${nameOf(cluster.uuid)}`, body });
+    return;
+  }
+  const values = Object.fromEntries(settings.map(({ name, value }) => [name, value]));
+  const { uuid, baseUrl, isWriteable } = cluster;
+  sendJson(res, 200, { uuid, base_url: baseUrl, writeable: isWriteable, settings: values });
+}
+
+async function upload(context: HttpContext, req: Request, res: Response): Promise<void> {
+  const result = await store(context, req, res);
+  const title = result.success ? "Stored" : "Not stored safely";
+  sendPage(context, res.status(result.success ? 200 : 503), {
+    path: pathTo("upload"),
+    title,
+    body: uploadedPage(result),
+  });
+}
+
+/** For a form, browsers get a page that links back to it. */
+export function answerError(context: HttpContext, req: Request, res: Response, thrown: unknown): void {
+  const action = pathOf(req);
+  const route = routeAt(action);
+  if (route?.methods["POST"] !== "operate" && route?.name !== "upload")
+    return void sendError(req, res, thrown, context);
+  const back = route.methods["GET"] ? action : "/";
+  const given: FormFields | undefined = res.locals["operation"];
+  const page = (error: CaskError) => {
+    const content =
+      error.code === "FORBIDDEN" && given
+        ? refusedOperation(context, { action, given, back })
+        : { title: "Request failed", body: errorPage(error.code, error.message, back) };
+    return pageText(context, req, { path: back, ...content });
+  };
+  if (wantsPage(req)) setPageHeaders(res); // other errors are the same as those of requests that bypass express
+  sendError(req, res, thrown, { ...context, page });
+}
+
+/** Asks for the secret, then sends the form again. */
+function refusedOperation({ join, access }: HttpContext, refused: RefusedForm) {
+  if (join || !access.isOpen) return { title: "Confirm that you operate this cluster", body: secretPage(refused) };
+  const help = "This node has no secret. To operate it here, set CASK_CLUSTER_SECRET and restart it.";
+  return { title: "Request failed", body: errorPage("FORBIDDEN", help, refused.back) };
+}
+
+/** Sends an error to a browser as a page that links back. */
+export function sendErrorPage(context: HttpContext, res: ServerResponse, thrown: unknown, back: string): void {
+  const page = ({ code, message }: CaskError) => {
+    setPageHeaders(res);
+    return pageText(context, res.req, { path: back, title: "Request failed", body: errorPage(code, message, back) });
+  };
+  sendError(res.req, res, thrown, { ...context, page });
+}
+
+export function redirect(res: ServerResponse, location: string): void {
+  res.writeHead(303, { location, "content-length": 0 }).end();
+}
+
+type Content = Omit<Page, "name" | "version" | "mayInspect" | "isAdministrator" | "user">;
+
+export function sendPage(context: HttpContext, res: ServerResponse, content: Content): void {
+  setPageHeaders(res);
+  res.setHeader("content-type", "text/html; charset=utf-8");
+  res.end(pageText(context, res.req, content));
+}
+
+function pageText(context: HttpContext, req: IncomingMessage, content: Content): string {
+  const { access, cluster, version } = context;
+  const key = access.keyFor(req);
+  const rights = { mayInspect: access.may(key, "inspect", null), isAdministrator: key !== null && administersAll(key) };
+  return layout({ ...content, ...rights, user: userOf(context, req), name: nameOf(cluster.uuid), version });
+}
+
+function setPageHeaders(res: ServerResponse): void {
+  res.setHeader("x-content-type-options", "nosniff");
+  res.setHeader(
+    "content-security-policy",
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
+      "form-action 'self'; frame-ancestors 'none'; base-uri 'none'",
+  );
+}

@@ -1,0 +1,165 @@
+import { ignoresPublicAcls } from "../../files/buckets.ts";
+import { type Acl, etagOf, type FileFacts, type FileVersion } from "../../files/file-version.ts";
+import { bodyXml, currentSettings, mustExist, ownerOf } from "../buckets/buckets.ts";
+import { checkPublicAcl } from "../buckets/public-access.ts";
+import { checksumElements, checksumsOfPart } from "../content/checksums.ts";
+import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
+import { S3Error } from "../errors.ts";
+import { findObject } from "../read-object.ts";
+import { countIn } from "../request.ts";
+import { listOf, malformed, type XmlElements } from "../xml.ts";
+import { aclIn, aclInXml, grantsOf } from "./acl.ts";
+import { ALGORITHM, checkEncryption } from "./encryption.ts";
+import { OBJECT_TAGS_MAX_COUNT, type Tags, tagsInXml } from "./tags.ts";
+
+/** Reads the ACL of a `PUT …?acl` from its headers or its body. */
+async function givenAcl(exchange: S3Exchange): Promise<Acl> {
+  const named = aclIn(exchange.request);
+  const { http, headers } = exchange.request;
+  const bodyBytes = Number(headers["content-length"]);
+  if (named === undefined) {
+    if (bodyBytes === 0) throw new S3Error(400, "MissingSecurityHeader", "send x-amz-acl, or an ACL in the body");
+    const acl = aclInXml(await bodyXml(exchange, "AccessControlPolicy"));
+    if (acl === "public-read") await checkPublicAcl(exchange);
+    return acl;
+  }
+  if (bodyBytes > 0) throw new S3Error(400, "UnexpectedContent", "send the ACL in headers or in the body, not both");
+  http.resume();
+  return named;
+}
+
+function setFacts(exchange: S3Exchange, facts: FileFacts): Promise<void> {
+  return exchange.context.files.setFacts(() => findObject(exchange), facts);
+}
+
+export const putObjectAcl: Answer = async (exchange) => {
+  await findObject(exchange); // NoSuchKey comes before errors in the ACL
+  await setFacts(exchange, { acl: await givenAcl(exchange) });
+  sendEmpty(exchange, 200);
+};
+
+export const getObjectAcl: Answer = async (exchange) => {
+  const { bucket, name, details } = await findObject(exchange);
+  const isPublic = exchange.context.files.buckets.isPublic({ bucket, name, acl: details.acl });
+  sendXml(exchange, "AccessControlPolicy", grantsOf(ownerOf(exchange), isPublic));
+};
+
+export const putBucketAcl: Answer = async (exchange) => {
+  await mustExist(exchange);
+  const acl = await givenAcl(exchange);
+  await exchange.context.files.bucketRequests.set(exchange.request.bucket, { acl });
+  sendEmpty(exchange, 200);
+};
+
+export const getBucketAcl: Answer = async (exchange) => {
+  const settings = await currentSettings(exchange);
+  const isPublic = settings.acl === "public-read" && !ignoresPublicAcls(settings);
+  sendXml(exchange, "AccessControlPolicy", grantsOf(ownerOf(exchange), isPublic));
+};
+
+function sendTags(exchange: S3Exchange, tags: Tags): void {
+  const Tag = Object.keys(tags)
+    .sort()
+    .map((Key) => ({ Key, Value: tags[Key] }));
+  sendXml(exchange, "Tagging", { TagSet: { Tag } });
+}
+
+export const getObjectTagging: Answer = async (exchange) => {
+  sendTags(exchange, (await findObject(exchange)).details.tags ?? {});
+};
+
+export const putObjectTagging: Answer = async (exchange) => {
+  const tags = tagsInXml(await bodyXml(exchange, "Tagging"), OBJECT_TAGS_MAX_COUNT);
+  await setFacts(exchange, { tags });
+  sendEmpty(exchange, 200);
+};
+
+export const deleteObjectTagging: Answer = async (exchange) => {
+  await setFacts(exchange, { tags: undefined });
+  sendEmpty(exchange, 204);
+};
+
+export const getBucketTagging: Answer = async (exchange) => {
+  const { tags } = await currentSettings(exchange);
+  if (tags === null) throw new S3Error(404, "NoSuchTagSet");
+  sendTags(exchange, tags);
+};
+
+export const putBucketTagging: Answer = async (exchange) => {
+  await mustExist(exchange);
+  const tags = tagsInXml(await bodyXml(exchange, "Tagging"));
+  await exchange.context.files.bucketRequests.set(exchange.request.bucket, { tags });
+  sendEmpty(exchange, 204);
+};
+
+export const deleteBucketTagging: Answer = async (exchange) => {
+  await mustExist(exchange);
+  await exchange.context.files.bucketRequests.set(exchange.request.bucket, { tags: null });
+  sendEmpty(exchange, 204);
+};
+
+export const getEncryption: Answer = async (exchange) => {
+  await mustExist(exchange);
+  if (!exchange.context.hasEncryptedDisks) throw new S3Error(404, "ServerSideEncryptionConfigurationNotFoundError");
+  const rule = { ApplyServerSideEncryptionByDefault: { SSEAlgorithm: ALGORITHM } };
+  sendXml(exchange, "ServerSideEncryptionConfiguration", { Rule: rule });
+};
+
+/** Changes nothing: all objects are encrypted, or none. */
+export const putEncryption: Answer = async (exchange) => {
+  await mustExist(exchange);
+  const [rule] = listOf((await bodyXml(exchange, "ServerSideEncryptionConfiguration"))["Rule"]);
+  const [byDefault] = listOf(rule?.["ApplyServerSideEncryptionByDefault"]);
+  if (!byDefault) throw malformed();
+  checkEncryption(byDefault["SSEAlgorithm"], exchange.context);
+  sendEmpty(exchange, 200);
+};
+
+/** Changes nothing. As in S3, the objects of a bucket stay encrypted. */
+export const deleteEncryption: Answer = async (exchange) => {
+  await mustExist(exchange);
+  sendEmpty(exchange, 204);
+};
+
+const PARTS_PAGE_COUNT = 1_000;
+const ATTRIBUTES = ["ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize"] as const;
+
+export const getAttributes: Answer = async (exchange) => {
+  const wanted = String(exchange.request.headers["x-amz-object-attributes"] ?? "").split(/ *, */);
+  const other = wanted.find((name) => !ATTRIBUTES.some((known) => known === name));
+  if (other !== undefined) throw new S3Error(400, "InvalidArgument", `x-amz-object-attributes: "${other}" is unknown`);
+  const version = await findObject(exchange);
+  const { checksums, modifiedMs } = version.details;
+  const etag = etagOf(version);
+  const attributes = {
+    ETag: etag,
+    Checksum: checksums ? checksumElements(checksums) : undefined,
+    ObjectParts: etag.includes("-") && wanted.includes("ObjectParts") ? partsOf(exchange, version) : undefined,
+    StorageClass: "STANDARD",
+    ObjectSize: version.sizeBytes,
+  };
+  exchange.response.setHeader("last-modified", new Date(modifiedMs).toUTCString());
+  const shown = Object.entries(attributes).filter(([name]) => wanted.includes(name));
+  sendXml(exchange, "GetObjectAttributesResponse", Object.fromEntries(shown));
+};
+
+/** A page of the parts of a file, which are numbered from 1. */
+function partsOf({ request }: S3Exchange, file: FileVersion): XmlElements {
+  const count = (name: string) => countIn(new Map([[name, String(request.headers[name] ?? "")]]), name);
+  const marker = count("x-amz-part-number-marker") ?? 0;
+  const limit = Math.min(count("x-amz-max-parts") ?? PARTS_PAGE_COUNT, PARTS_PAGE_COUNT);
+  const { parts } = file.details;
+  const page = parts.slice(marker, marker + limit);
+  return {
+    PartsCount: parts.length,
+    PartNumberMarker: marker,
+    NextPartNumberMarker: marker + page.length,
+    MaxParts: limit,
+    IsTruncated: marker + page.length < parts.length,
+    Part: page.map((part, i) => ({
+      PartNumber: marker + i + 1,
+      Size: part.sizeBytes,
+      ...checksumElements(checksumsOfPart(file, part)),
+    })),
+  };
+}

@@ -1,0 +1,86 @@
+import { parseDate } from "../../http/transfer/dates.ts";
+import { S3Error } from "../errors.ts";
+import type { S3Request } from "../request.ts";
+
+/** What the client says about its signature, in a header or in the URL. */
+export interface Signed {
+  readonly accessKey: string;
+  readonly date: string;
+  readonly region: string;
+  readonly headers: readonly string[];
+  readonly signature: string;
+  /** Only in a URL. */
+  readonly expiresSeconds: number | null;
+}
+
+const SCHEME = "AWS4-HMAC-SHA256";
+const COMPONENTS = ["Credential", "SignedHeaders", "Signature"];
+const PARAMETERS = ["Algorithm", "Credential", "Date", "Expires", "SignedHeaders", "Signature"];
+
+const USUAL = /^AWS4-HMAC-SHA256 Credential=([^ ,]+), ?SignedHeaders=([^ ,]+), ?Signature=([^ ,]+)$/;
+
+const ISO_DATE = /^\d{8}T\d{6}Z$/;
+
+/** Clients that send only `Date` sign the other form of it. */
+function dateIn(header: string): string {
+  const ms = ISO_DATE.test(header) ? Number.NaN : parseDate(header);
+  return Number.isNaN(ms) ? header : new Date(ms).toISOString().replaceAll(/[-:]|\.\d+/g, "");
+}
+
+/** Reads the header `Authorization`. Returns null if it has no credentials of this kind. */
+export function signedInHeader({ http }: S3Request): Signed | null {
+  const header = http.headers.authorization;
+  if (header === undefined || /^(bearer|basic) /i.test(header)) return null;
+  const [credential = "", headers = "", signature = ""] = USUAL.exec(header)?.slice(1) ?? componentsIn(header);
+  const date = dateIn(http.headers["x-amz-date"]?.toString() ?? http.headers.date ?? "");
+  if (!ISO_DATE.test(date)) throw new S3Error(403, "AccessDenied", "x-amz-date or Date is missing or malformed");
+  const { accessKey, region } = parseCredential(credential, date, malformedHeader);
+  return { accessKey, region, date, headers: headers.split(";"), signature, expiresSeconds: null };
+}
+
+/** Accepts any order and spacing, and says what is missing. */
+function componentsIn(header: string): string[] {
+  const [scheme, ...rest] = header.split(" ");
+  if (scheme === "AWS") throw new S3Error(400, "InvalidRequest", `signatures of version 2 need a URL; use ${SCHEME}`);
+  if (scheme !== SCHEME) throw new S3Error(400, "InvalidArgument", `Authorization must begin with ${SCHEME}`);
+  const components = rest.join("").split(",");
+  const fields = new Map(components.map((text) => [text.split("=", 1)[0], text.slice(text.indexOf("=") + 1)]));
+  const missing = COMPONENTS.filter((name) => !fields.get(name));
+  if (missing.length > 0) throw malformedHeader(`${missing.join(" and ")} missing in Authorization`);
+  return COMPONENTS.map((name) => fields.get(name) as string);
+}
+
+/** Reads the parameters of a presigned URL. Returns null if it has none. */
+export function signedInUrl({ query }: S3Request): Signed | null {
+  const values = PARAMETERS.map((name) => query.get(`X-Amz-${name}`));
+  if (values.every((value) => value === undefined)) return null;
+  const [algorithm, credential, date, expires, headers, signature] = values;
+  const missing = PARAMETERS.filter((_name, i) => !values[i]);
+  if (missing.length > 0) throw malformedUrl(`${missing.map((name) => `X-Amz-${name}`).join(", ")} missing in the URL`);
+  if (algorithm !== SCHEME) throw malformedUrl(`X-Amz-Algorithm must be ${SCHEME}`);
+  if (!ISO_DATE.test(date as string)) throw malformedUrl("X-Amz-Date is malformed");
+  return {
+    ...parseCredential(credential as string, date as string, malformedUrl),
+    date: date as string,
+    headers: (headers as string).split(";"),
+    signature: signature as string,
+    expiresSeconds: Number(expires),
+  };
+}
+
+export function parseCredential(text: string, date: string, malformed: (what: string) => S3Error) {
+  const [, accessKey, day, region] = /^(.+)\/(\d{8})\/([^/]+)\/s3\/aws4_request$/.exec(text) ?? [];
+  if (accessKey === undefined || region === undefined) {
+    throw malformed("the credential must have the form KEY/YYYYMMDD/REGION/s3/aws4_request");
+  }
+  if (day !== date.slice(0, 8)) throw malformed("the credential has another date than the signature");
+  return { accessKey, region };
+}
+
+function malformedHeader(what: string): S3Error {
+  return new S3Error(400, "AuthorizationHeaderMalformed", what);
+}
+
+export function malformedUrl(what: string): S3Error {
+  return new S3Error(400, "AuthorizationQueryParametersError", what);
+}

@@ -1,0 +1,138 @@
+import { hash, timingSafeEqual } from "node:crypto";
+import type { Access } from "../../access/access.ts";
+import { isoDate } from "../../http/transfer/dates.ts";
+import type { ChunkSigner } from "../content/aws-chunked.ts";
+import { hashIn } from "../content/body.ts";
+import { denied, expired, S3Error } from "../errors.ts";
+import { HINTS, headersInUrl, namesOf, textOf } from "../headers.ts";
+import { hostSpellings, type S3Request } from "../request.ts";
+import { CONTENT_HASH, canonicalPath, canonicalRequest } from "./canonical-request.ts";
+import { malformedUrl, type Signed, signedInHeader, signedInUrl } from "./credentials.ts";
+import { signUrlV2 } from "./signature-v2.ts";
+import { SigningKeys } from "./signing-key.ts";
+
+const CLOCK_DIFFERENCE_MAX_MS = 15 * 60_000;
+const PRESIGNED_MAX_SECONDS = 604_800;
+const TOKEN = "x-amz-security-token";
+/** Proxies and SDKs add these after a request is signed. They change nothing. */
+const MAY_BE_UNSIGNED = namesOf([...HINTS, "x-amz-cf-id", "x-amz-te", "x-amz-user-agent"]);
+const KEYS = new SigningKeys();
+
+export interface Signature {
+  readonly accessKey: string;
+  readonly chunks: ChunkSigner | null;
+}
+
+/** Returns a function that finds the secret of an access key, or throws InvalidAccessKeyId. */
+export function secretFor(access: Pick<Access, "keyOf">): (accessKey: string) => string {
+  return (accessKey) => {
+    const key = access.keyOf(accessKey);
+    if (key) return key.secret;
+    throw new S3Error(403, "InvalidAccessKeyId", "neither CASK_ACCESS_KEYS nor `cask key list` has this name", {
+      AWSAccessKeyId: accessKey,
+    });
+  };
+}
+
+/** Checks the signature of a request by signing it again. Returns null for a request without one. */
+export function verifySignature(
+  request: S3Request,
+  secretOf: (accessKey: string) => string,
+  nowMs: number,
+): Signature | null {
+  const old = signUrlV2(request, secretOf, nowMs);
+  if (old) {
+    const { accessKey, expected, signature, text } = old;
+    if (isEqualSignature(expected, signature)) return { accessKey, chunks: null };
+    throw wrongSignature({ accessKey, signature }, { StringToSign: textOf(text) });
+  }
+  const signed = signedInHeader(request) ?? signedInUrl(request);
+  if (!signed) return null;
+  hashIn(request.headers[CONTENT_HASH]?.toString() ?? "UNSIGNED-PAYLOAD");
+  const { date, region, accessKey, signature } = signed;
+  checkTime(signed, timeOf(date), nowMs);
+  const day = date.slice(0, 8);
+  const sign = KEYS.of(secretOf(accessKey), day, region);
+  checkHeaders(request, signed);
+  checkBodyIsSigned(request, signed);
+  const scope = `${date}\n${day}/${region}/s3/aws4_request`;
+  const attempt = (path: string, host?: string) => {
+    const canonical = canonicalRequest(request, signed, path, host);
+    const text = `AWS4-HMAC-SHA256\n${scope}\n${hash("sha256", Buffer.from(canonical, "latin1"))}`;
+    return { canonical, text, isRight: isEqualSignature(sign(text), signature) };
+  };
+  const { canonical, text, isRight } = attempt(canonicalPath(request));
+  const paths = () => [canonicalPath(request), request.rawPath];
+  const isRespelled = () => hostSpellings(request).some((host) => paths().some((path) => attempt(path, host).isRight));
+  if (isRight || attempt(request.rawPath).isRight || isRespelled())
+    return { accessKey, chunks: { signature, scope, sign } };
+  throw wrongSignature(signed, { StringToSign: text, CanonicalRequest: textOf(canonical) });
+}
+
+/** Takes the same time for all texts. Everybody knows how long a signature is. */
+export function isEqualSignature(one: string, other: string): boolean {
+  const [a, b] = [Buffer.from(one), Buffer.from(other)];
+  return a.length === b.length && timingSafeEqual(a, b);
+}
+
+/** `more`: what this node has signed. Only the client can find the difference. */
+function wrongSignature({ accessKey, signature }: Pick<Signed, "accessKey" | "signature">, more: object): S3Error {
+  const advice =
+    "if the secret is right, compare this answer with what the client signed. A proxy may have changed the path, Host or another header (docs/tls.md)";
+  const elements = { AWSAccessKeyId: accessKey, SignatureProvided: signature, ...more };
+  return new S3Error(403, "SignatureDoesNotMatch", advice, elements);
+}
+
+/** The requests of one second have the same date. */
+let lastTime = { date: "", ms: Number.NaN };
+
+function timeOf(date: string): number {
+  if (date !== lastTime.date) {
+    lastTime = { date, ms: Date.parse(date.replace(/^(....)(..)(..)T(..)(..)/, "$1-$2-$3T$4:$5:")) };
+  }
+  if (!Number.isNaN(lastTime.ms)) return lastTime.ms;
+  throw new S3Error(403, "AccessDenied", "the date of the signature does not exist");
+}
+
+/** An unsigned header could be added by anybody who sees the request. */
+function checkHeaders({ http, headers: asked, query }: S3Request, { headers }: Signed): void {
+  const unsigned = Object.keys(http.headers).filter((name) => {
+    if (!name.startsWith("x-amz-") || name === CONTENT_HASH || headers.includes(name)) return false;
+    return !MAY_BE_UNSIGNED.test(name) && http.headers[name] !== (new Map(headersInUrl(query)).get(name) ?? "");
+  });
+  if (!headers.includes("host")) unsigned.push("host"); // it may name the bucket
+  if (unsigned.length > 0) {
+    const HeadersNotSigned = unsigned.join(", ");
+    throw denied(`There were headers present in the request which were not signed: ${HeadersNotSigned}`, {
+      HeadersNotSigned,
+    });
+  }
+  if (asked[TOKEN] !== undefined || query.get("X-Amz-Security-Token")) {
+    throw new S3Error(400, "InvalidToken", "this node has no session tokens: unset AWS_SESSION_TOKEN");
+  }
+}
+
+/** Without its hash in a header, a request is signed for an empty body. */
+function checkBodyIsSigned({ http, headers }: S3Request, { expiresSeconds }: Signed): void {
+  if (expiresSeconds !== null || headers[CONTENT_HASH] !== undefined) return;
+  if (http.headers["transfer-encoding"] === undefined && Number(http.headers["content-length"] ?? 0) === 0) return;
+  const advice = "send the SHA-256 of the body, or UNSIGNED-PAYLOAD";
+  throw new S3Error(400, "InvalidRequest", `Missing required header for this request: ${CONTENT_HASH}: ${advice}`);
+}
+
+function checkTime({ expiresSeconds, date }: Signed, signedMs: number, nowMs: number): void {
+  if (expiresSeconds === null) {
+    if (Math.abs(nowMs - signedMs) <= CLOCK_DIFFERENCE_MAX_MS) return;
+    throw new S3Error(403, "RequestTimeTooSkewed", "the clocks of client and node differ by more than 15 minutes", {
+      RequestTime: date,
+      ServerTime: isoDate(nowMs),
+      MaxAllowedSkewMilliseconds: `${CLOCK_DIFFERENCE_MAX_MS}`,
+    });
+  }
+  if (!(expiresSeconds > 0 && expiresSeconds <= PRESIGNED_MAX_SECONDS)) {
+    throw malformedUrl(`X-Amz-Expires must be from 1 to ${PRESIGNED_MAX_SECONDS} seconds`);
+  }
+  if (nowMs < signedMs - CLOCK_DIFFERENCE_MAX_MS)
+    throw denied("Request is not valid yet", { ServerTime: isoDate(nowMs) });
+  if (nowMs > signedMs + 1_000 * expiresSeconds) throw expired(signedMs + 1_000 * expiresSeconds, nowMs);
+}

@@ -1,0 +1,170 @@
+import { createHash } from "node:crypto";
+import { CaskError } from "../../core/errors.ts";
+import { ANY_PREFIX } from "../../core/grants.ts";
+import { type BucketSettings, OWNERSHIPS } from "../../files/buckets.ts";
+import { isoDate } from "../../http/transfer/dates.ts";
+import { readBytes } from "../../http/transfer/read-body.ts";
+import { aclIn } from "../attributes/acl.ts";
+import { tagsInXml } from "../attributes/tags.ts";
+import { checkChecksum } from "../content/checksums.ts";
+import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
+import { S3Error } from "../errors.ts";
+import { countIn } from "../request.ts";
+import { checkElements, parseXml, parseXmlList } from "../xml.ts";
+
+const XML_MAX_BYTES = 2 * 2 ** 20;
+const PAGE_MAX_COUNT = 10_000;
+
+/** Clients may use any region. They learn this one if they ask. */
+export const REGION = "us-east-1";
+
+/** Objects have no owners of their own: each client sees itself as the owner. */
+export function ownerOf({ key }: S3Exchange) {
+  const name = key?.name ?? "cask";
+  return { ID: name, DisplayName: name };
+}
+
+export const listBuckets: Answer = async (exchange) => {
+  const { context, request, key } = exchange;
+  const { query } = request;
+  const limit = countIn(query, "max-buckets") ?? PAGE_MAX_COUNT;
+  if (limit < 1 || limit > PAGE_MAX_COUNT) {
+    throw new S3Error(400, "InvalidArgument", `max-buckets must be from 1 to ${PAGE_MAX_COUNT}`);
+  }
+  const [prefix, after] = [query.get("prefix") ?? "", query.get("continuation-token") ?? ""];
+  const { files } = context;
+  const isShown = (name: string) =>
+    name.startsWith(prefix) && name > after && context.access.may(key, "read", name, ANY_PREFIX);
+  const names = (await files.bucketRequests.list()).filter(isShown);
+  const page = names.slice(0, limit);
+  const buckets = page.map((Name) => ({
+    Name,
+    CreationDate: isoDate(files.buckets.createdMs(Name)),
+    BucketRegion: REGION,
+  }));
+  sendXml(exchange, "ListAllMyBucketsResult", {
+    Owner: ownerOf(exchange),
+    Buckets: { Bucket: buckets },
+    Prefix: prefix === "" ? undefined : prefix,
+    ContinuationToken: names.length > limit ? page.at(-1) : undefined,
+  });
+};
+
+export const createBucket: Answer = async (exchange) => {
+  const { context, request, response } = exchange;
+  const { bucket, http, headers } = request;
+  if (!context.access.may(exchange.key, "write", bucket)) {
+    // Programs such as rclone create the bucket before each upload, and accept that it exists.
+    if (await exists(exchange)) throw new S3Error(409, "BucketAlreadyOwnedByYou");
+    throw new CaskError("FORBIDDEN", `creating ${bucket} needs the right to write in all of it`);
+  }
+  const hasLock = String(headers["x-amz-bucket-object-lock-enabled"]).toLowerCase() === "true";
+  const acl = aclIn(request) ?? "private";
+  const named = headers["x-amz-object-ownership"];
+  const ownership = OWNERSHIPS.find((each) => each === named);
+  if (named !== undefined && !ownership) {
+    throw new S3Error(400, "InvalidArgument", `x-amz-object-ownership: expected one of ${OWNERSHIPS.join(", ")}`);
+  }
+  checkOwnership(ownership, acl);
+  const hasBody = Number(http.headers["content-length"] ?? 0) > 0; // names a region, which may be any
+  const body = hasBody ? await bodyXml(exchange, "CreateBucketConfiguration") : {};
+  checkElements(body, ["LocationConstraint", "Tags"]);
+  const tags = body["Tags"] === undefined ? null : tagsInXml({ TagSet: body["Tags"] });
+  const hasSettings = hasLock || acl !== "private" || ownership !== undefined || tags !== null;
+  if (hasSettings && !context.access.may(exchange.key, "configure", bucket) && !(await exists(exchange))) {
+    throw new CaskError("FORBIDDEN", `this key can't change the settings of ${bucket}: create it without any`);
+  }
+  try {
+    const more = {
+      ...(ownership && { ownership }),
+      ...(hasLock && ({ versioning: "Enabled", objectLock: {} } as const)),
+    };
+    const isNew = await context.files.bucketRequests.create(bucket, { acl, tags, ...more });
+    if (!isNew) throw new S3Error(409, "BucketAlreadyOwnedByYou");
+  } catch (error) {
+    if (!(error instanceof CaskError) || error.code !== "BAD_REQUEST") throw error;
+    throw new S3Error(400, "InvalidBucketName", error.message);
+  }
+  response.setHeader("location", `${request.basePath}/${bucket}`);
+  response.setHeader("x-amz-bucket-arn", `arn:aws:s3:::${bucket}`);
+  sendEmpty(exchange, 200);
+};
+
+export function checkOwnership(ownership: BucketSettings["ownership"], acl: BucketSettings["acl"]): void {
+  if (ownership !== "BucketOwnerEnforced" || acl === "private") return;
+  throw new S3Error(400, "InvalidBucketAclWithObjectOwnership", "use the ACL private, and a policy for public files");
+}
+
+export const headBucket: Answer = async (exchange) => {
+  await mustExist(exchange);
+  sendEmpty(exchange, 200);
+};
+
+export const deleteBucket: Answer = async (exchange) => {
+  await mustExist(exchange);
+  const { files, multipart } = exchange.context;
+  const { bucket } = exchange.request;
+  const { files: some } = await files.history.list(bucket, { limit: 1 });
+  if (some.length > 0) throw new S3Error(409, "BucketNotEmpty");
+  await multipart.abortAll(bucket);
+  await files.bucketRequests.remove(bucket);
+  sendEmpty(exchange, 204);
+};
+
+export function exists({ context, request }: S3Exchange, bucket = request.bucket): Promise<boolean> {
+  return context.files.bucketRequests.exists(bucket);
+}
+
+/** `bucket`: by default, that of the request. */
+export async function mustExist(exchange: S3Exchange, bucket = exchange.request.bucket): Promise<void> {
+  if (!(await exists(exchange, bucket))) throw noSuchBucket();
+}
+
+/** Returns the settings of the request's bucket. Rejects with DONT_KNOW if this node may have older ones. */
+export async function currentSettings(exchange: S3Exchange): Promise<BucketSettings> {
+  await mustExist(exchange);
+  return exchange.context.files.bucketRequests.settings(exchange.request.bucket);
+}
+
+export function noSuchBucket(): S3Error {
+  return new S3Error(404, "NoSuchBucket");
+}
+
+/**
+ * The XML body of a request. Rejects as `bodyText` does. `item`: an element of which there may be
+ * thousands.
+ */
+export async function bodyXml(
+  exchange: S3Exchange,
+  root: string,
+  { isOfObject = false, item = "" }: { readonly isOfObject?: boolean; readonly item?: string } = {},
+) {
+  const text = await bodyText(exchange, XML_MAX_BYTES, isOfObject);
+  return item === "" ? parseXml(text, root) : parseXmlList(text, root, item);
+}
+
+/**
+ * Rejects if the body does not match its checksums, or the hash that is signed. `isOfObject`: the
+ * headers have the checksum of an object.
+ */
+export async function bodyText(
+  { context, request }: S3Exchange,
+  maxBytes: number,
+  isOfObject = false,
+): Promise<string> {
+  const bytes = await readBytes(request.http, maxBytes, context);
+  const md5 = request.headers["content-md5"]?.toString();
+  const sha256 = String(request.headers["x-amz-content-sha256"]);
+  if (sha256.startsWith("STREAMING-")) {
+    throw new S3Error(400, "InvalidRequest", "this request must not be encoded in chunks");
+  }
+  if (md5 !== undefined && createHash("md5").update(bytes).digest("base64") !== md5) {
+    const isMd5 = /^[\w+/]{22}==$/.test(md5);
+    throw new S3Error(400, isMd5 ? "BadDigest" : "InvalidDigest", "the body does not match Content-MD5");
+  }
+  if (/^[0-9a-f]{64}$/.test(sha256) && createHash("sha256").update(bytes).digest("hex") !== sha256) {
+    throw new S3Error(400, "XAmzContentSHA256Mismatch");
+  }
+  if (!isOfObject) await checkChecksum(request.headers, bytes);
+  return new TextDecoder().decode(bytes); // without a byte order mark
+}

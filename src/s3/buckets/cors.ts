@@ -1,0 +1,121 @@
+import type { ServerResponse } from "node:http";
+import type { CorsRule } from "../../files/buckets.ts";
+import { CORS_METHODS, HEADER_NAME, problemOfRules, RULES_MAX_COUNT } from "../../http/transfer/cors-rules.ts";
+import type { HttpContext } from "../../serving/context.ts";
+import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
+import { S3Error } from "../errors.ts";
+import { checkCount, checkElements, listOf, malformed } from "../xml.ts";
+import { bodyXml, currentSettings, exists, mustExist, noSuchBucket } from "./buckets.ts";
+
+export const getCors: Answer = async (exchange) => {
+  const { cors } = await currentSettings(exchange);
+  if (cors.length === 0) throw new S3Error(404, "NoSuchCORSConfiguration");
+  sendXml(exchange, "CORSConfiguration", {
+    CORSRule: cors.map(({ id, origins, methods, headers, exposed, maxAgeSeconds }) => ({
+      ID: id,
+      AllowedOrigin: origins,
+      AllowedMethod: methods,
+      AllowedHeader: headers,
+      ExposeHeader: exposed,
+      MaxAgeSeconds: maxAgeSeconds,
+    })),
+  });
+};
+
+export const putCors: Answer = async (exchange) => {
+  await mustExist(exchange);
+  const { context, request } = exchange;
+  const cors = listOf((await bodyXml(exchange, "CORSConfiguration"))["CORSRule"]).map(ruleIn);
+  if (cors.length === 0) throw malformed();
+  checkCount(cors, RULES_MAX_COUNT, "rules");
+  const problem = problemOfRules(cors);
+  if (problem !== null) throw invalid(problem);
+  await context.files.bucketRequests.set(request.bucket, { cors });
+  sendEmpty(exchange, 200);
+};
+
+export const deleteCors: Answer = async (exchange) => {
+  await mustExist(exchange);
+  await exchange.context.files.bucketRequests.set(exchange.request.bucket, { cors: [] });
+  sendEmpty(exchange, 204);
+};
+
+function ruleIn(rule: Readonly<Record<string, unknown>>): CorsRule {
+  checkElements(rule, ["ID", "AllowedOrigin", "AllowedMethod", "AllowedHeader", "ExposeHeader", "MaxAgeSeconds"]);
+  const [origins, methods, headers, exposed] = ["AllowedOrigin", "AllowedMethod", "AllowedHeader", "ExposeHeader"].map(
+    (name) => textsIn(rule[name]),
+  ) as [string[], string[], string[], string[]];
+  if (origins.length === 0 || methods.length === 0) throw malformed();
+  const maxAge = rule["MaxAgeSeconds"];
+  if (maxAge !== undefined && !Number.isSafeInteger(Number(maxAge))) throw malformed();
+  const id = rule["ID"] === undefined ? undefined : String(rule["ID"]);
+  return { id, origins, methods, headers, exposed, maxAgeSeconds: maxAge === undefined ? undefined : Number(maxAge) };
+}
+
+function textsIn(value: unknown): string[] {
+  const list = value === undefined ? [] : Array.isArray(value) ? value : [value];
+  if (list.every((each) => typeof each === "string")) return list;
+  throw malformed();
+}
+
+function invalid(what: string): S3Error {
+  return new S3Error(400, "InvalidRequest", what);
+}
+
+/** Answers the question of a browser whether a page may send a request. */
+export async function answerPreflight(exchange: S3Exchange): Promise<void> {
+  const { context, request, response } = exchange;
+  // These requests have no credentials, so they must not reveal which buckets exist.
+  const { isOpen, closedBecause } = context.access;
+  if (isOpen && closedBecause === null && !(await exists(exchange))) throw noSuchBucket();
+  const { origin, "access-control-request-method": method = "" } = request.headers;
+  const asked = request.headers["access-control-request-headers"] ?? "";
+  const headers = asked.split(",").flatMap((name) => (name.trim() === "" ? [] : [name.trim().toLowerCase()]));
+  const isValid =
+    origin !== undefined &&
+    origin !== "" &&
+    CORS_METHODS.includes(method) &&
+    headers.every((name) => HEADER_NAME.test(name));
+  if (!isValid) {
+    throw new S3Error(400, "BadRequest", "send Origin, Access-Control-Request-Method, and valid names of headers");
+  }
+  const { cors } = context.files.buckets.settings(request.bucket);
+  const rule = cors.find(
+    (each) => appliesTo(each, origin, method) && headers.every((name) => matches(each.headers, name)),
+  );
+  if (!rule) throw new S3Error(403, "AccessForbidden", "no CORS rule of the bucket allows this request");
+  allowPage(response, rule, origin);
+  if (headers.length > 0) response.setHeader("access-control-allow-headers", headers.join(", "));
+  if (rule.maxAgeSeconds !== undefined) response.setHeader("access-control-max-age", rule.maxAgeSeconds);
+  sendEmpty(exchange, 200);
+}
+
+/** Returns the rule that allows the request of a web page. */
+export function ruleFor({ files }: HttpContext, bucket: string, method: string, origin?: string): CorsRule | undefined {
+  if (origin === undefined || bucket === "") return undefined;
+  return files.buckets.settings(bucket).cors.find((each) => appliesTo(each, origin, method));
+}
+
+/** Adds the headers without which a browser hides the response from the page. */
+export function allowPage(response: ServerResponse, { origins, methods, exposed }: CorsRule, origin: string): void {
+  const isPublic = origins.includes("*");
+  response.setHeader("access-control-allow-origin", isPublic ? "*" : origin);
+  response.setHeader("access-control-allow-methods", methods.join(", "));
+  // uploads in parts need the ETags
+  response.setHeader("access-control-expose-headers", [...new Set([...exposed, "ETag"])].join(", "));
+  response.setHeader("access-control-allow-credentials", String(!isPublic));
+  response.setHeader("vary", "Origin, Access-Control-Request-Headers, Access-Control-Request-Method");
+}
+
+function appliesTo({ origins, methods }: CorsRule, origin: string, method: string): boolean {
+  return methods.includes(method) && matches(origins, origin);
+}
+
+function matches(patterns: readonly string[], text: string): boolean {
+  return patterns.some((pattern) => {
+    const [begin = "", end] = pattern.toLowerCase().split("*");
+    const lower = text.toLowerCase();
+    if (end === undefined) return lower === begin;
+    return lower.length >= begin.length + end.length && lower.startsWith(begin) && lower.endsWith(end);
+  });
+}

@@ -1,0 +1,75 @@
+import {
+  BLOCKS,
+  type BucketSettings,
+  blocksPublicAcls,
+  OWNERSHIPS,
+  type PublicAccessBlock,
+  publicParts,
+} from "../../files/buckets.ts";
+import { asksForGroups } from "../attributes/acl.ts";
+import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
+import { S3Error } from "../errors.ts";
+import { checkElements, listOf, malformed } from "../xml.ts";
+import { bodyXml, checkOwnership, currentSettings, mustExist } from "./buckets.ts";
+
+async function set(exchange: S3Exchange, changes: Partial<BucketSettings>, status: number): Promise<void> {
+  await mustExist(exchange);
+  await exchange.context.files.bucketRequests.set(exchange.request.bucket, changes);
+  sendEmpty(exchange, status);
+}
+
+export const putPublicAccessBlock: Answer = async (exchange) => {
+  const body = await bodyXml(exchange, "PublicAccessBlockConfiguration");
+  checkElements(body, BLOCKS);
+  const flags = BLOCKS.map((name) => {
+    const value = String(body[name] ?? "false").toLowerCase();
+    if (value !== "true" && value !== "false") throw malformed();
+    return [name, value === "true"];
+  });
+  await set(exchange, { publicAccessBlock: Object.fromEntries(flags) as PublicAccessBlock }, 200);
+};
+
+export const getPublicAccessBlock: Answer = async (exchange) => {
+  const { publicAccessBlock } = await currentSettings(exchange);
+  if (!publicAccessBlock) throw new S3Error(404, "NoSuchPublicAccessBlockConfiguration");
+  sendXml(exchange, "PublicAccessBlockConfiguration", publicAccessBlock);
+};
+
+export const deletePublicAccessBlock: Answer = (exchange) => set(exchange, { publicAccessBlock: undefined }, 204);
+
+export const putOwnership: Answer = async (exchange) => {
+  const body = await bodyXml(exchange, "OwnershipControls");
+  checkElements(body, ["Rule"]);
+  const [rule, ...more] = listOf(body["Rule"]);
+  const ownership = OWNERSHIPS.find((each) => each === rule?.["ObjectOwnership"]);
+  if (!ownership || more.length > 0) throw malformed();
+  checkOwnership(ownership, (await currentSettings(exchange)).acl);
+  await set(exchange, { ownership }, 200);
+};
+
+export const getOwnership: Answer = async (exchange) => {
+  const { ownership } = await currentSettings(exchange);
+  if (!ownership) throw new S3Error(404, "OwnershipControlsNotFoundError");
+  sendXml(exchange, "OwnershipControls", { Rule: { ObjectOwnership: ownership } });
+};
+
+export const deleteOwnership: Answer = (exchange) => set(exchange, { ownership: undefined }, 204);
+
+export const getPolicyStatus: Answer = async (exchange) => {
+  const { files, lists } = publicParts(await currentSettings(exchange));
+  sendXml(exchange, "PolicyStatus", { IsPublic: files.length + lists.length > 0 });
+};
+
+/** Also for ACLs that cask does not support, because the settings come first in S3. */
+export async function checkAclHeaders(exchange: S3Exchange): Promise<void> {
+  if (asksForGroups(exchange.request)) await checkPublicAcl(exchange);
+}
+
+/** Rejects if the settings of the bucket allow no ACL that gives rights to everybody. */
+export async function checkPublicAcl({ context, request }: S3Exchange): Promise<void> {
+  const settings = await context.files.bucketRequests.settings(request.bucket);
+  const why = blocksPublicAcls(settings);
+  if (why === null) return;
+  if (settings.ownership === "BucketOwnerEnforced") throw new S3Error(400, "AccessControlListNotSupported", why);
+  throw new S3Error(403, "AccessDenied", why);
+}

@@ -1,0 +1,147 @@
+import type { Upload } from "../../blobs/put.ts";
+import { type ReadTiming, receivedChunks } from "../../http/transfer/read-body.ts";
+import { rawUpload } from "../../http/transfer/upload.ts";
+import { inBuffers } from "../../replica/upload-buffers.ts";
+import { notImplemented, S3Error } from "../errors.ts";
+import type { S3Request } from "../request.ts";
+import { type ChunkSigner, decodeChunked } from "./aws-chunked.ts";
+import type { Digests } from "./body-hashes.ts";
+import {
+  CHECKSUM_PREFIX,
+  type ChecksumMode,
+  type Checksums,
+  checkAlgorithm,
+  checksumIn,
+  isChecksum,
+} from "./checksums.ts";
+import { HashThread, IN_THREAD_MIN_BYTES } from "./hash-thread.ts";
+
+const STREAMING = /^STREAMING-(UNSIGNED-PAYLOAD-TRAILER|AWS4-HMAC-SHA256-PAYLOAD(-TRAILER)?)$/;
+const SDK_ALGORITHM = "x-amz-sdk-checksum-algorithm";
+const HASHES = new HashThread();
+
+/** The body of an upload, and what is known about it once it was read. */
+export interface S3Body {
+  readonly upload: Upload;
+  readonly more: () => { readonly etag: string; readonly checksums?: Checksums };
+}
+
+export interface BodyOptions extends ReadTiming {
+  readonly signer: ChunkSigner | null;
+  /** Of the upload whose part this is. */
+  readonly mode: ChecksumMode | null;
+  /** The file in an HTML form. */
+  readonly raw?: Upload | undefined;
+}
+
+/**
+ * Reads the body of a request, which may be encoded in signed chunks. All checksums that the client
+ * sends, before or after the body, must match.
+ */
+export function bodyOf(request: S3Request, options: BodyOptions): S3Body {
+  const { headers } = request;
+  const contentHash = headers["x-amz-content-sha256"]?.toString() ?? "UNSIGNED-PAYLOAD";
+  const wantedMd5 = md5In(headers["content-md5"]?.toString());
+  const announced = announcedChecksum(request, options.mode);
+  const trailers = new Map<string, string>();
+  const isChunked = STREAMING.test(contentHash);
+  const raw =
+    options.raw ??
+    (isChunked ? chunkedUpload(request, contentHash, trailers, options) : rawUpload(request.http, options));
+
+  const sha256 = hashIn(contentHash);
+  const { body, digests } = HASHES.hashed(raw, { algorithm: announced?.algorithm ?? null, hasSha256: sha256 !== null });
+  let found: Digests = { md5: "", sha256: null, checksum: "" };
+  const complete = async () => {
+    await raw.complete();
+    found = await digests();
+    if (wantedMd5 !== undefined && Buffer.from(wantedMd5, "base64").toString("hex") !== found.md5)
+      throw badDigest("Content-MD5");
+    if (found.sha256 !== sha256) throw new S3Error(400, "XAmzContentSHA256Mismatch");
+    if (!announced) return;
+    const header = CHECKSUM_PREFIX + announced.algorithm;
+    const wanted = announced.value ?? trailers.get(header);
+    if (wanted === undefined || wanted === found.checksum) return;
+    if (!isChecksum(announced.algorithm, wanted)) throw invalidChecksum(header);
+    throw badDigest(header);
+  };
+  const upload: Upload = { ...body, sizeBytes: raw.sizeBytes, expected: undefined, complete };
+  const checksums = () => ({ [CHECKSUM_PREFIX + announced?.algorithm]: found.checksum });
+  return { upload, more: () => ({ etag: found.md5, ...(announced ? { checksums: checksums() } : {}) }) };
+}
+
+function chunkedUpload(
+  request: S3Request,
+  contentHash: string,
+  trailers: Map<string, string>,
+  { signer, ...timing }: BodyOptions,
+): Upload {
+  const sizeBytes = decodedLength(request);
+  const isSigned = contentHash.includes("HMAC");
+  const announced = trailerNames(request);
+  const chunks = decodeChunked(receivedChunks(request.http, timing), {
+    signer,
+    isSigned,
+    sizeBytes,
+    announced,
+    trailers,
+  });
+  return {
+    chunks: sizeBytes >= IN_THREAD_MIN_BYTES ? inBuffers(chunks) : chunks,
+    sizeBytes,
+    expected: undefined,
+    complete: async () => undefined,
+  };
+}
+
+/** Returns the SHA-256 in `x-amz-content-sha256`, or null if the client sent none. */
+export function hashIn(contentHash: string): string | null {
+  if (/^[0-9a-f]{64}$/.test(contentHash)) return contentHash;
+  if (contentHash === "UNSIGNED-PAYLOAD" || STREAMING.test(contentHash)) return null;
+  if (contentHash.startsWith("STREAMING-AWS4-ECDSA")) throw notImplemented("signatures with ECDSA");
+  throw new S3Error(400, "InvalidArgument", "x-amz-content-sha256 is not a hash, and names no known encoding");
+}
+
+function md5In(header: string | undefined): string | undefined {
+  if (header === undefined || isChecksum("md5", header)) return header;
+  throw new S3Error(400, "InvalidDigest", "Content-MD5 is not the base64 form of an MD5");
+}
+
+function trailerNames({ headers }: S3Request): string[] {
+  const header = headers["x-amz-trailer"]?.toString().toLowerCase() ?? "";
+  return header.split(",").flatMap((name) => (name.trim() === "" ? [] : [name.trim()]));
+}
+
+/** The checksum that a request sends in a header or after the body, or that an upload needs. */
+function announcedChecksum(request: S3Request, mode: ChecksumMode | null) {
+  const { headers } = request;
+  const given = checksumIn(headers);
+  if (given && !isChecksum(given.algorithm, given.value)) throw invalidChecksum(CHECKSUM_PREFIX + given.algorithm);
+  const [trailer] = trailerNames(request);
+  if (given && trailer !== undefined) throw new S3Error(400, "InvalidRequest", "send one checksum, not several");
+  if (trailer?.startsWith(CHECKSUM_PREFIX) === false) throw invalidChecksum("x-amz-trailer");
+  const named = headers[SDK_ALGORITHM] && checkAlgorithm(String(headers[SDK_ALGORITHM]), SDK_ALGORITHM);
+  const algorithm =
+    given?.algorithm ?? (trailer && checkAlgorithm(trailer.slice(CHECKSUM_PREFIX.length), "x-amz-trailer"));
+  if (named && algorithm && named !== algorithm) throw invalidChecksum(SDK_ALGORITHM);
+  const used = algorithm ?? (named || undefined);
+  if (mode && used !== mode.algorithm && (used !== undefined || mode.type === "COMPOSITE")) {
+    throw new S3Error(400, "InvalidRequest", `this upload needs ${mode.algorithm} checksums, not ${used ?? "none"}`);
+  }
+  const known = used ?? mode?.algorithm;
+  return known === undefined ? null : { algorithm: known, value: given?.value };
+}
+
+function decodedLength({ headers }: S3Request): number {
+  const length = Number(headers["x-amz-decoded-content-length"] || Number.NaN);
+  if (Number.isSafeInteger(length) && length >= 0) return length;
+  throw new S3Error(411, "MissingContentLength", "x-amz-decoded-content-length is missing");
+}
+
+function invalidChecksum(header: string): S3Error {
+  return new S3Error(400, "InvalidRequest", `the value of ${header} is invalid`);
+}
+
+function badDigest(header: string): S3Error {
+  return new S3Error(400, "BadDigest", `the body does not match ${header}`);
+}

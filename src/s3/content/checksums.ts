@@ -1,0 +1,208 @@
+import { createHash } from "node:crypto";
+import { crc32 } from "node:zlib";
+import { Xxh3_64, Xxh3_128, Xxh64 } from "@aws-sdk/checksums/xxh";
+import type { FileDetails, FilePart, FileVersion } from "../../files/file-version.ts";
+import type { ByteRange } from "../../peer/peer.ts";
+import { S3Error } from "../errors.ts";
+import { combineCrcs } from "./combine-crcs.ts";
+import { CrcKind } from "./crc.ts";
+
+export interface Hasher {
+  update(bytes: Uint8Array): void;
+  digest(): Promise<Uint8Array> | Uint8Array;
+}
+
+interface Algorithm {
+  readonly create: () => Hasher;
+  /** Length of a checksum. */
+  readonly bytes: number;
+  /** Only of a CRC. In reversed bit order. */
+  readonly polynomial?: bigint;
+}
+
+class Crc32 implements Hasher {
+  private value = 0;
+
+  update(bytes: Uint8Array): void {
+    this.value = crc32(bytes, this.value);
+  }
+
+  digest(): Uint8Array {
+    const bytes = Buffer.alloc(4);
+    bytes.writeUInt32BE(this.value);
+    return bytes;
+  }
+}
+
+/** By their names in headers. */
+const ALGORITHMS: Readonly<Record<string, Algorithm>> = {
+  crc32: { create: () => new Crc32(), bytes: 4, polynomial: 0xedb88320n },
+  crc32c: new CrcKind(0x82f63b78n, 4),
+  crc64nvme: new CrcKind(0x9a6c9329ac4bc9b5n, 8),
+  sha1: { create: () => createHash("sha1"), bytes: 20 },
+  sha256: { create: () => createHash("sha256"), bytes: 32 },
+  sha512: { create: () => createHash("sha512"), bytes: 64 },
+  md5: { create: () => createHash("md5"), bytes: 16 },
+  xxhash64: { create: () => new Xxh64(), bytes: 8 },
+  xxhash3: { create: () => new Xxh3_64(), bytes: 8 },
+  xxhash128: { create: () => new Xxh3_128(), bytes: 16 },
+};
+
+export const CHECKSUM_PREFIX = "x-amz-checksum-";
+const WITH_CHECKSUM = /^x-amz-checksum-(?!(algorithm|mode|type)$)/;
+const TYPE = "x-amz-checksum-type";
+const ALGORITHM = "x-amz-checksum-algorithm";
+
+/** Checksums of an object, by the names of their headers, and `x-amz-checksum-type`. */
+export type Checksums = Readonly<Record<string, string>>;
+
+/** How an upload in parts is verified. COMPOSITE: the checksum of the checksums of its parts. */
+export interface ChecksumMode {
+  readonly algorithm: string;
+  readonly type: "COMPOSITE" | "FULL_OBJECT";
+}
+
+export function hasherOf(algorithm: string): Hasher {
+  return (ALGORITHMS[algorithm] as Algorithm).create();
+}
+
+export async function checksumOf(hasher: Hasher): Promise<string> {
+  return Buffer.from(await hasher.digest()).toString("base64");
+}
+
+/** Throws InvalidRequest for an unknown algorithm. `text`: in any case, as clients write it. */
+export function checkAlgorithm(text: string, header: string): string {
+  const name = text.toLowerCase();
+  if (Object.hasOwn(ALGORITHMS, name)) return name;
+  throw new S3Error(400, "InvalidRequest", `${header}: there is no checksum algorithm ${name.slice(0, 20)}`);
+}
+
+export function isChecksum(algorithm: string, text: string): boolean {
+  const bytes = Buffer.from(text, "base64");
+  return bytes.length === ALGORITHMS[algorithm]?.bytes && bytes.toString("base64") === text;
+}
+
+/** Returns the checksum among headers or elements. Throws InvalidRequest for several, or an unknown one. */
+export function checksumIn(headers: Readonly<Record<string, unknown>>): { algorithm: string; value: string } | null {
+  const found = Object.keys(headers)
+    .filter((name) => WITH_CHECKSUM.test(name) && headers[name] !== undefined)
+    .map((name) => checkAlgorithm(name.slice(CHECKSUM_PREFIX.length), name));
+  if (found.length > 1) throw new S3Error(400, "InvalidRequest", "send one checksum, not several");
+  const [algorithm] = found;
+  return algorithm === undefined ? null : { algorithm, value: String(headers[CHECKSUM_PREFIX + algorithm]) };
+}
+
+/** Rejects with BadDigest if a small body does not match the checksum in its headers. */
+export async function checkChecksum(headers: Readonly<Record<string, unknown>>, body: Uint8Array): Promise<void> {
+  const given = checksumIn(headers);
+  if (!given) return;
+  const hasher = hasherOf(given.algorithm);
+  hasher.update(body);
+  if ((await checksumOf(hasher)) === given.value) return;
+  throw new S3Error(400, "BadDigest", `the body does not match ${CHECKSUM_PREFIX}${given.algorithm}`);
+}
+
+/** What `x-amz-checksum-algorithm` and `x-amz-checksum-type` ask for, or null. */
+export function modeIn(headers: Readonly<Record<string, unknown>>): ChecksumMode | null {
+  const type = checkType(headers[TYPE]);
+  if (headers[ALGORITHM] === undefined) {
+    if (type === undefined) return null;
+    throw new S3Error(400, "InvalidRequest", `${TYPE} needs ${ALGORITHM}`);
+  }
+  const algorithm = checkAlgorithm(String(headers[ALGORITHM]), ALGORITHM);
+  const isCrc = ALGORITHMS[algorithm]?.polynomial !== undefined;
+  const isPossible = type === undefined || (type === "COMPOSITE" ? algorithm !== "crc64nvme" : isCrc);
+  if (!isPossible) throw new S3Error(400, "InvalidRequest", `${algorithm} has no checksums of the type ${type}`);
+  return { algorithm, type: type ?? (algorithm === "crc64nvme" ? "FULL_OBJECT" : "COMPOSITE") };
+}
+
+export function checkType(given: unknown): ChecksumMode["type"] | undefined {
+  const type = given === undefined ? undefined : String(given).toUpperCase();
+  if (type === undefined || type === "COMPOSITE" || type === "FULL_OBJECT") return type;
+  throw new S3Error(400, "InvalidRequest", `${TYPE} must be COMPOSITE or FULL_OBJECT`);
+}
+
+/** Keeps the mode of an unfinished upload where its checksums will be. */
+export function keptMode(mode: ChecksumMode | null): Checksums {
+  return mode === null ? {} : { [ALGORITHM]: mode.algorithm.toUpperCase(), [TYPE]: mode.type };
+}
+
+export function modeOf({ details }: Pick<FileVersion, "details">): ChecksumMode | null {
+  return modeIn(details.checksums ?? {});
+}
+
+/** How the checksum of a finished file was made, or null. */
+export function modeOfFile({
+  details: { checksums },
+}: {
+  readonly details: Pick<FileDetails, "checksums">;
+}): ChecksumMode | null {
+  if (!checksums) return null;
+  const algorithm = Object.keys(ALGORITHMS).find((name) => checksums[CHECKSUM_PREFIX + name] !== undefined);
+  return algorithm === undefined ? null : { algorithm, type: checkType(checksums[TYPE]) ?? "FULL_OBJECT" };
+}
+
+/** The checksum of one part of a file, if its upload had them. */
+export function checksumsOfPart(file: FileVersion, { checksum }: FilePart): Checksums {
+  const algorithm = modeOfFile(file)?.algorithm;
+  return checksum === undefined || algorithm === undefined ? {} : { [CHECKSUM_PREFIX + algorithm]: checksum };
+}
+
+/** The headers with which a client can check these bytes of a file. Only a whole file or part has them. */
+export function checksumsOfRange(file: FileVersion, range: ByteRange | null): Checksums {
+  const { parts, checksums = {} } = file.details;
+  if (!range) return checksums;
+  let start = 0;
+  for (const part of parts) {
+    const isMeant = start === range.start && start + part.sizeBytes === range.end + 1;
+    if (isMeant && part.checksum) return { ...checksumsOfPart(file, part), [TYPE]: checksums[TYPE] ?? "FULL_OBJECT" };
+    start += part.sizeBytes;
+  }
+  return range.start === 0 && range.end + 1 === file.sizeBytes ? checksums : {};
+}
+
+/** Computes the checksum of an object from those of its parts. */
+export async function combined({ algorithm, type }: ChecksumMode, parts: readonly FileVersion[]): Promise<Checksums> {
+  const header = CHECKSUM_PREFIX + algorithm;
+  const values = parts.map(({ details, sizeBytes }) => {
+    return { bytes: Buffer.from(details.checksums?.[header] ?? "", "base64"), sizeBytes };
+  });
+  const { polynomial = 0n } = ALGORITHMS[algorithm] as Algorithm;
+  if (type === "FULL_OBJECT") {
+    return { [header]: (await combineCrcs(polynomial, values)).toString("base64"), [TYPE]: type };
+  }
+  const hasher = hasherOf(algorithm);
+  for (const { bytes } of values) hasher.update(bytes);
+  return { [header]: `${await checksumOf(hasher)}-${parts.length}`, [TYPE]: type };
+}
+
+/** For lists and results in XML: `ChecksumCRC32` and `ChecksumType`. */
+export function checksumElements(checksums: Checksums = {}): Record<string, string> {
+  return Object.fromEntries(
+    Object.entries(checksums).map(([header, value]) => [header === TYPE ? "ChecksumType" : elementOf(header), value]),
+  );
+}
+
+const HEADER_OF_ELEMENT = Object.keys(ALGORITHMS).map((name) => {
+  const header = CHECKSUM_PREFIX + name;
+  return [elementOf(header), header] as const;
+});
+
+/** Reads the checksums in an element of XML, by the names of their headers. */
+export function checksumsInXml(element: Readonly<Record<string, unknown>>): Record<string, unknown> {
+  const given: Record<string, unknown> = {};
+  for (const [name, header] of HEADER_OF_ELEMENT) if (element[name] !== undefined) given[header] = element[name];
+  return given;
+}
+
+function elementOf(header: string): string {
+  return `Checksum${header.slice(CHECKSUM_PREFIX.length).toUpperCase()}`;
+}
+
+/** `ChecksumAlgorithm` and `ChecksumType`, as lists of objects show them. */
+export function algorithmElements(file: Pick<FileVersion, "details">): Record<string, string | undefined> {
+  const mode = modeOfFile(file);
+  return { ChecksumAlgorithm: mode?.algorithm.toUpperCase(), ChecksumType: mode?.type };
+}
+
+export const FULL_OBJECT: Checksums = { [TYPE]: "FULL_OBJECT" };

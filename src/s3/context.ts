@@ -1,0 +1,69 @@
+import type { ServerResponse } from "node:http";
+import type { Upload } from "../blobs/put.ts";
+import type { AccessKey } from "../core/access-key.ts";
+import type { FileVersion } from "../files/file-version.ts";
+import { isoDate } from "../http/transfer/dates.ts";
+import type { Need } from "../protocol/routes.ts";
+import type { HttpContext } from "../serving/context.ts";
+import type { Signature } from "./auth/signature.ts";
+import type { S3Request } from "./request.ts";
+import { type XmlElements, xmlOf } from "./xml.ts";
+
+/** What an operation needs in its bucket. */
+export type S3Need = Extract<Need, "list" | "read" | "inspect" | "add" | "write" | "configure">;
+
+/** One request, and what is needed to answer it. */
+export interface S3Exchange {
+  readonly context: HttpContext;
+  readonly request: S3Request;
+  readonly response: ServerResponse;
+  /** Null if the request is not signed, or signatures are not checked. */
+  readonly signature: Signature | null;
+  /** Null for unknown credentials, or if the node has no access keys. */
+  readonly key: AccessKey | null;
+  /** For a request that may read only this one, because it is public. */
+  readonly publicFile?: FileVersion | undefined;
+  /** The file in an HTML form. By default, the body of the request is the file. */
+  readonly body?: Upload;
+}
+
+export type Answer = (exchange: S3Exchange) => Promise<void>;
+
+/** An operation of S3, and all that it reads in a request. Other operations are refused by name. */
+export interface Operation {
+  /** As in Amazon's documentation and SDKs. */
+  readonly name: string;
+  /** The method, the kind of path, and the parameter that names the operation, if there is one. */
+  readonly request: `${string} /${"" | "bucket" | "bucket/key"}${string}`;
+  readonly need: S3Need;
+  /** Of an operation on a bucket: the right for any prefix is enough, because `answer` keeps to it. */
+  readonly isForPrefixes?: boolean;
+  /** Everybody may do it if this is public. */
+  readonly publicIf?: "file" | "list" | "location";
+  readonly answer: Answer;
+  /** It stores `bytes`, or is another `step` of an upload in parts. Metrics count the failures of both. */
+  readonly upload?: "bytes" | "step";
+  /** More parameters of the URL. */
+  readonly parameters?: readonly string[];
+  /** Headers with a meaning of their own, see `dispatch.ts`. A `*` at the end stands for any text. */
+  readonly headers?: readonly string[];
+}
+
+export function sendXml(
+  { response, request }: Pick<S3Exchange, "response" | "request">,
+  root: string,
+  elements: XmlElements,
+  status = 200,
+): void {
+  const body = Buffer.from(xmlOf(root, elements));
+  response.writeHead(status, { "content-type": "application/xml", "content-length": body.length });
+  response.end(request.method === "HEAD" ? undefined : body);
+}
+
+export function shownDate({ details }: Pick<FileVersion, "details">): string {
+  return isoDate(details.modifiedMs ?? details.timesMs?.[0] ?? details.shownMs); // a delete marker has only the second
+}
+
+export function sendEmpty({ response }: S3Exchange, status: number): void {
+  response.writeHead(status, status === 204 ? {} : { "content-length": 0 }).end();
+}

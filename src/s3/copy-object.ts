@@ -1,0 +1,170 @@
+import { copyAs, onlyAdds } from "../access/add-only.ts";
+import { hasCode } from "../core/errors.ts";
+import { isVersioned } from "../files/directory/versions/versioning.ts";
+import type { ContentObserver } from "../files/file-upload.ts";
+import type { FileVersion } from "../files/file-version.ts";
+import { checkBucket, checkName } from "../files/names.ts";
+import { isWanted, shownBy } from "../http/transfer/preconditions.ts";
+import { confirmEncryption, ENCRYPTION } from "./attributes/encryption.ts";
+import { checkAccess } from "./auth/check-access.ts";
+import { mustExist } from "./buckets/buckets.ts";
+import {
+  CHECKSUM_PREFIX,
+  type Checksums,
+  checkAlgorithm,
+  checksumElements,
+  checksumOf,
+  FULL_OBJECT,
+  hasherOf,
+  modeOfFile,
+} from "./content/checksums.ts";
+import { type Answer, type S3Exchange, shownDate } from "./context.ts";
+import { S3Error } from "./errors.ts";
+import { COPY_SOURCE as SOURCE, textOf } from "./headers.ts";
+import { confirmStored, expectedOf, newFile, noSuchKey, REDIRECT, uploaderOf } from "./objects.ts";
+import { keepAlive, sendSlowResult } from "./slow-answer.ts";
+import { lockIn } from "./versions/object-lock.ts";
+import { findVersion, nameVersion } from "./versions/versioning.ts";
+
+const COPY_TO_ITSELF =
+  "This copy request is illegal because it is trying to copy an object to itself without changing the object's metadata, storage class, website redirect location or encryption attributes.";
+/** Headers that ask for a change of the object, also if it changes nothing in cask. */
+const CHANGES = ["x-amz-storage-class", ENCRYPTION, REDIRECT];
+
+/** As in S3. */
+const COPY_MAX_BYTES = 5 * 2 ** 30;
+
+/** A copy uploads nothing, so a low CASK_MAX_UPLOAD_SIZE does not limit it. */
+export function checkCopySize({ context }: S3Exchange, sizeBytes: number): void {
+  const maxBytes = Math.max(COPY_MAX_BYTES, context.maxUploadBytes);
+  if (sizeBytes <= maxBytes) return;
+  throw new S3Error(400, "EntityTooLarge", `one request copies at most ${maxBytes} bytes: copy the file in parts`);
+}
+
+export async function copySource(exchange: S3Exchange): Promise<FileVersion> {
+  const { context, request } = exchange;
+  const { headers } = request;
+  const { bucket, name, versionId } = sourceIn(String(headers[SOURCE]));
+  checkAccess(exchange, { need: "read", bucket, scope: name, method: "GET" });
+  const version = await findVersion(exchange, { bucket, name }, versionId).catch(async (error: unknown) => {
+    if (!hasCode(error, "NOT_FOUND") && !(error instanceof S3Error && error.code === "NoSuchVersion")) throw error;
+    // S3 reads "+" as a space, so some clients send one for it, and others never encode it.
+    const spaced = sourceIn(String(headers[SOURCE]).replaceAll("+", " ")).name;
+    if (spaced === name) throw error;
+    checkAccess(exchange, { need: "read", bucket, scope: spaced, method: "GET" });
+    return findVersion(exchange, { bucket, name: spaced }, versionId);
+  });
+  nameVersion(exchange, version, `${SOURCE}-version-id`);
+  const conditions = ["if-match", "if-none-match", "if-modified-since", "if-unmodified-since"].map((condition) => [
+    condition,
+    headers[`${SOURCE}-${condition}`],
+  ]);
+  if (isWanted(Object.fromEntries(conditions), shownBy(version), context.clock.wallMs())) return version;
+  throw new S3Error(412, "PreconditionFailed", "the source does not fulfil the conditions of the request");
+}
+
+/** SDKs encode all of it, or leave the slashes or everything as they are. */
+function sourceIn(header: string) {
+  try {
+    const [, path = "", versionId] = /^(.*?)(?:\?versionId=([^?]*))?$/s.exec(textOf(header)) ?? [];
+    const [bucket = "", ...rest] = decodeURIComponent(path).replace(/^\//, "").split("/");
+    const name = rest.join("/");
+    checkBucket(bucket);
+    checkName(name);
+    return { bucket, name, versionId };
+  } catch (_malformed) {
+    throw new S3Error(400, "InvalidArgument", `${SOURCE} must be BUCKET/KEY, with percent-encoding`);
+  }
+}
+
+/** Computes a checksum of what is copied. `type`: kept with it. */
+export function checksumObserver(algorithm: string, type: Checksums = {}): ContentObserver {
+  const hasher = hasherOf(algorithm);
+  const end = async () => ({ checksums: { [CHECKSUM_PREFIX + algorithm]: await checksumOf(hasher), ...type } });
+  return { update: (bytes) => hasher.update(bytes), end };
+}
+
+/** Computes the checksum of one part of a file, with the algorithm of the file's checksum. */
+export function partObserver({
+  checksums,
+}: {
+  readonly checksums?: Checksums | undefined;
+}): ContentObserver | undefined {
+  const mode = checksums && modeOfFile({ details: { checksums } });
+  return mode ? checksumObserver(mode.algorithm) : undefined;
+}
+
+export const copyObject: Answer = async (exchange) => {
+  const { context, request } = exchange;
+  const replaces = isReplaced(exchange, "x-amz-metadata-directive");
+  const replacesTags = isReplaced(exchange, "x-amz-tagging-directive");
+  const wanted = request.headers["x-amz-checksum-algorithm"];
+  const algorithm = wanted === undefined ? null : checkAlgorithm(String(wanted), "x-amz-checksum-algorithm");
+  const described = newFile(exchange);
+  await mustExist(exchange);
+  const source = await copySource(exchange);
+  checkCopySize(exchange, source.sizeBytes);
+  const lock = await lockIn(exchange);
+  // A copy of a version to its own name brings it back.
+  const isBack =
+    context.files.buckets.hasVersioning(source.bucket) && sourceIn(String(request.headers[SOURCE])).versionId;
+  const isSame = source.bucket === request.bucket && source.name === request.key && !isBack;
+  const isChange = replaces || algorithm !== null || CHANGES.some((name) => request.headers[name] !== undefined);
+  if (isSame && !isChange) throw new S3Error(400, "InvalidRequest", COPY_TO_ITSELF);
+  const { [REDIRECT]: _redirect, ...sourceHeaders } = source.details.headers; // belongs to the name
+  const copied = { ...source.details, headers: { ...sourceHeaders, ...redirectIn(described) } };
+  const { type, headers, metadata } = replaces ? described : copied;
+  const tags = replacesTags ? described.tags : (described.tags ?? source.details.tags);
+  const file = { ...described, ...lock, type, headers, metadata, tags, expected: await expectedOf(exchange) };
+  const uploader = uploaderOf(exchange);
+  // A key that only adds may get an existing file with equal bytes instead.
+  const confirm = (id: string) =>
+    onlyAdds(exchange, file) ? confirmEncryption(exchange) : confirmAhead(exchange, { ...source, ...file, id }, tags);
+  const onBegin = (id: string) => keepAlive(exchange, () => confirm(id));
+  const stored = copyAs(uploader, source, file, async (expected) => {
+    const { signal } = uploader;
+    const opened = await context.files.content(source).open(signal);
+    return context.files.writeOpened({ ...file, expected, onBegin }, opened, {
+      signal,
+      observer: observerOf(algorithm, source),
+    });
+  });
+  const { version } = await stored.catch((error: unknown) => noSuchKey(exchange, error));
+  sendSlowResult(exchange, "CopyObjectResult", copyResult(version), () => confirmStored(exchange, version));
+};
+
+/** Sets the headers for a copy that is not stored yet. `copy` has the details of its source. */
+function confirmAhead(exchange: S3Exchange, copy: FileVersion, tags: FileVersion["details"]["tags"]): void {
+  const { files, clock } = exchange.context;
+  const nowMs = clock.wallMs();
+  const own = { tags, modifiedMs: nowMs, shownMs: nowMs, isVersioned: isVersioned(files.buckets.history(copy.bucket)) };
+  confirmStored(exchange, files.withExpiry({ ...copy, details: { ...copy.details, ...own } }));
+}
+
+function redirectIn({ headers }: Pick<FileVersion["details"], "headers">): Readonly<Record<string, string>> {
+  return headers[REDIRECT] === undefined ? {} : { [REDIRECT]: headers[REDIRECT] };
+}
+
+/** A copy has one part, and so the checksum of its content. `algorithm`: null if the client names none. */
+function observerOf(algorithm: string | null, source: FileVersion): ContentObserver {
+  const { checksums } = source.details;
+  const mode = modeOfFile(source);
+  const wanted = algorithm ?? (mode?.type === "COMPOSITE" ? mode.algorithm : null);
+  if (wanted !== null) return checksumObserver(wanted, FULL_OBJECT);
+  return { update: () => undefined, end: async () => (checksums ? { checksums } : {}) };
+}
+
+function isReplaced({ request }: S3Exchange, header: string): boolean {
+  const value = request.headers[header] ?? "COPY";
+  if (value === "COPY" || value === "REPLACE") return value === "REPLACE";
+  throw new S3Error(400, "InvalidArgument", `${header} must be COPY or REPLACE`);
+}
+
+export function copyResult(version: FileVersion) {
+  const { etag, sha1, checksums } = version.details;
+  return {
+    LastModified: shownDate(version),
+    ETag: `"${etag ?? sha1}"`,
+    ...checksumElements(checksums),
+  };
+}

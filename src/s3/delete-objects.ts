@@ -1,0 +1,109 @@
+import { setImmediate as turn } from "node:timers/promises";
+import { hasCode } from "../core/errors.ts";
+import { type FileVersion, isMarker, versionIdOf } from "../files/file-version.ts";
+import { parseDate } from "../http/transfer/dates.ts";
+import { type Conditions, expectedBy, isMeant, shownBy } from "../http/transfer/preconditions.ts";
+import { checkAccess } from "./auth/check-access.ts";
+import { bodyXml, mustExist } from "./buckets/buckets.ts";
+import { type Answer, type S3Exchange, sendEmpty, sendXml } from "./context.ts";
+import { asS3Error, S3Error } from "./errors.ts";
+import { checkLength } from "./request.ts";
+import { mayBypass } from "./versions/object-lock.ts";
+import { DELETE_MARKER, hasVersioning, lookUp, VERSION_ID } from "./versions/versioning.ts";
+import { checkCount, checkElements, listOf, malformed, textIn } from "./xml.ts";
+
+const DELETIONS_MAX_COUNT = 1_000;
+/** Deleted together. Other requests go on after that. */
+const STEP_COUNT = 200;
+const ELEMENTS = ["Key", "VersionId", "ETag", "Size", "LastModifiedTime"];
+
+/** What a client says about an object that it wants to delete. */
+interface Deletion {
+  readonly key: string;
+  readonly versionId?: string | undefined;
+  readonly conditions: Conditions;
+  readonly size?: string | undefined;
+  readonly time?: string | undefined;
+}
+
+export const deleteObject: Answer = async (exchange) => {
+  await mustExist(exchange);
+  const { headers, key, query } = exchange.request;
+  const size = headers["x-amz-if-match-size"]?.toString();
+  const time = headers["x-amz-if-match-last-modified-time"]?.toString();
+  const versionId = query.get("versionId");
+  const markerId = await remove(exchange, { key, versionId, conditions: headers, size, time });
+  const id = exchange.context.files.buckets.hasVersioning(exchange.request.bucket) && (markerId ?? versionId);
+  if (markerId) exchange.response.setHeader(DELETE_MARKER, "true");
+  if (id) exchange.response.setHeader(VERSION_ID, id);
+  sendEmpty(exchange, 204); // also if there was no such object
+};
+
+/** Returns the id of the delete marker that was added or deleted, if that is a version. */
+async function remove(exchange: S3Exchange, deletion: Deletion): Promise<string | undefined> {
+  const { key: name, versionId, conditions, size, time } = deletion;
+  const [{ files }, { bucket }] = [exchange.context, exchange.request];
+  checkLength(name);
+  const seconds = (ms: number) => Math.floor(ms / 1_000);
+  const isDescribed = ({ sizeBytes, details }: FileVersion) =>
+    (size === undefined || size === String(sizeBytes)) &&
+    (time === undefined || seconds(parseDate(time)) === seconds(details.modifiedMs));
+  if (versionId !== undefined && (versionId !== "null" || (await hasVersioning(exchange, bucket)))) {
+    // That can bring back a deleted file or an earlier version.
+    if (await hasVersioning(exchange, bucket)) checkAccess(exchange, { need: "inspect", bucket, scope: name });
+    const version = await lookUp(exchange, { bucket, name }, versionId);
+    if (!version) return undefined;
+    if (!isMeant(conditions, isMarker(version) ? null : shownBy(version)) || !isDescribed(version)) {
+      throw new S3Error(412, "PreconditionFailed", "the version does not fulfil the conditions");
+    }
+    await files.history.change(version, { kind: "destroy", mayBypass: mayBypass(exchange, name) });
+    return isMarker(version) ? versionId : undefined;
+  }
+  const more = size === undefined && time === undefined ? undefined : isDescribed;
+  const marker = await expectedBy(files, { bucket, name }, conditions, more)
+    .then((expected) => files.hide({ bucket, name, expected, isAlways: true }))
+    .catch(async (error: unknown) => {
+      // As for uploads, If-Match for a name that shows nothing is NoSuchKey.
+      if (hasCode(error, "PRECONDITION_FAILED") && conditions["if-match"] !== undefined)
+        await files.findLatest(bucket, name);
+      throw error;
+    });
+  return marker?.details.isVersioned === undefined ? undefined : versionIdOf(marker);
+}
+
+export const deleteObjects: Answer = async (exchange) => {
+  await mustExist(exchange);
+  const body = await bodyXml(exchange, "Delete", { item: "Object" });
+  checkElements(body, ["Object", "Quiet"]);
+  const deletions = listOf(body["Object"]).map(deletionIn);
+  checkCount(deletions, DELETIONS_MAX_COUNT, "objects");
+  const isQuiet = body["Quiet"] === "true";
+  const results: Awaited<ReturnType<typeof resultOf>>[] = [];
+  for (let at = 0; at < deletions.length; at += STEP_COUNT) {
+    results.push(...(await Promise.all(deletions.slice(at, at + STEP_COUNT).map((each) => resultOf(exchange, each)))));
+    await turn();
+  }
+  sendXml(exchange, "DeleteResult", {
+    Deleted: isQuiet ? undefined : results.flatMap(({ Deleted }) => (Deleted ? [Deleted] : [])),
+    Error: results.flatMap(({ Error: failed }) => (failed ? [failed] : [])),
+  });
+};
+
+async function resultOf(exchange: S3Exchange, deletion: Deletion) {
+  const named = { Key: deletion.key, VersionId: deletion.versionId };
+  try {
+    checkAccess(exchange, { need: "write", bucket: exchange.request.bucket, scope: deletion.key });
+    const markerId = await remove(exchange, deletion);
+    return { Deleted: { ...named, ...(markerId && { DeleteMarker: true, DeleteMarkerVersionId: markerId }) } };
+  } catch (error) {
+    const { code: Code, message: Message } = asS3Error(error);
+    return { Error: { ...named, Code, Message } };
+  }
+}
+
+function deletionIn(element: Readonly<Record<string, unknown>>): Deletion {
+  checkElements(element, ELEMENTS);
+  const [key, versionId, match, size, time] = ELEMENTS.map((name) => textIn(element[name]));
+  if (key === undefined) throw malformed();
+  return { key, versionId: versionId || undefined, conditions: { "if-match": match }, size, time };
+}

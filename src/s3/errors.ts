@@ -1,0 +1,109 @@
+import { CaskError, type ErrorCode, messageOf } from "../core/errors.ts";
+import { isoDate } from "../http/transfer/dates.ts";
+
+/** An error with one of S3's codes, which clients understand, and its text. */
+export class S3Error extends Error {
+  readonly code: string;
+  readonly status: number;
+  readonly advice: string;
+  /** Elements of the response in addition to those of all errors. */
+  readonly more: Readonly<Record<string, string | undefined>>;
+
+  /** `advice`: what to add to the text of S3, if it has one for the code. */
+  constructor(status: number, code: string, advice = "", more: Readonly<Record<string, string | undefined>> = {}) {
+    super([TEXTS[code] ?? "", advice].filter((text) => text !== "").join(": "));
+    this.status = status;
+    this.code = code;
+    this.advice = advice;
+    this.more = more;
+  }
+}
+
+const OF_CODE: Partial<Record<ErrorCode, readonly [status: number, code: string]>> = {
+  BAD_REQUEST: [400, "InvalidRequest"],
+  BAD_METHOD: [405, "MethodNotAllowed"],
+  BAD_RANGE: [416, "InvalidRange"],
+  KEY_MISMATCH: [400, "BadDigest"],
+  TOO_LARGE: [400, "EntityTooLarge"],
+  QUOTA_EXCEEDED: [403, "QuotaExceeded"],
+  NO_SPACE: [507, "InsufficientStorage"],
+  NOT_FOUND: [404, "NoSuchKey"],
+  DELETED: [404, "NoSuchKey"],
+  PRECONDITION_FAILED: [412, "PreconditionFailed"],
+  UNAUTHORIZED: [403, "AccessDenied"],
+  FORBIDDEN: [403, "AccessDenied"],
+  CROSS_ORIGIN: [403, "AccessDenied"],
+  STALLED: [400, "RequestTimeout"],
+  NOT_BUILT: [501, "NotImplemented"],
+  INTERNAL: [500, "InternalError"],
+};
+
+/** Converts errors of the other layers. All that may succeed later become `ServiceUnavailable`. */
+export function asS3Error(error: unknown): S3Error {
+  if (error instanceof S3Error) return error;
+  if (!(error instanceof CaskError))
+    return new S3Error(500, "InternalError", "unexpected error; see the log of the node");
+  const [status, code] = OF_CODE[error.code] ?? (error.retry ? [503, "ServiceUnavailable"] : [400, "InvalidRequest"]);
+  return new S3Error(status, code, messageOf(error));
+}
+
+/** AccessDenied with another text of S3. Programs compare it, so nothing is added. */
+export function denied(text: string, more: S3Error["more"] = {}): S3Error {
+  return Object.assign(new S3Error(403, "AccessDenied", text, more), { message: text });
+}
+
+/** Uploaders such as Uppy sign a link again if they get exactly this text. */
+export function expired(expiredMs: number, nowMs: number): S3Error {
+  const time = (ms: number) => (Number.isFinite(ms) && ms > 0 ? isoDate(ms) : undefined);
+  return denied("Request has expired", { Expires: time(expiredMs), ServerTime: time(nowMs) });
+}
+
+export function notImplemented(what: string): S3Error {
+  return new S3Error(501, "NotImplemented", `cask does not support ${what}`);
+}
+
+/** How S3 explains its codes: programs and people search for these texts. */
+const TEXTS: Readonly<Record<string, string>> = {
+  AccessControlListNotSupported: "The bucket does not allow ACLs",
+  AccessDenied: "Access Denied",
+  BadDigest: "The Content-MD5 or checksum value that you specified did not match what the server received",
+  BucketAlreadyOwnedByYou: "Your previous request to create the named bucket succeeded and you already own it",
+  BucketNotEmpty: "The bucket you tried to delete is not empty",
+  EntityTooLarge: "Your proposed upload exceeds the maximum allowed size",
+  EntityTooSmall: "Your proposed upload is smaller than the minimum allowed size",
+  InvalidAccessKeyId: "The AWS Access Key Id you provided does not exist in our records",
+  InvalidBucketAclWithObjectOwnership: "Bucket cannot have ACLs set with ObjectOwnership's BucketOwnerEnforced setting",
+  InvalidBucketName: "The specified bucket is not valid",
+  InvalidDigest: "The Content-MD5 you specified is not valid",
+  InvalidPart:
+    "One or more of the specified parts could not be found. The part may not have been uploaded, or the specified entity tag may not match the part's entity tag",
+  InvalidPartOrder: "The list of parts was not in ascending order. Parts must be ordered by part number",
+  InvalidRange: "The requested range is not satisfiable",
+  InvalidToken: "The provided token is malformed or otherwise invalid",
+  InvalidURI: "Couldn't parse the specified URI",
+  KeyTooLongError: "Your key is too long",
+  MalformedXML: "The XML you provided was not well-formed or did not validate against our published schema",
+  MetadataTooLarge: "Your metadata headers exceed the maximum allowed metadata size",
+  MethodNotAllowed: "The specified method is not allowed against this resource",
+  MissingContentLength: "You must provide the Content-Length HTTP header",
+  NoSuchBucket: "The specified bucket does not exist",
+  NoSuchBucketPolicy: "The bucket policy does not exist",
+  NoSuchCORSConfiguration: "The CORS configuration does not exist",
+  NoSuchKey: "The specified key does not exist",
+  NoSuchLifecycleConfiguration: "The lifecycle configuration does not exist",
+  NoSuchPublicAccessBlockConfiguration: "The public access block configuration was not found",
+  NoSuchTagSet: "The TagSet does not exist",
+  NoSuchUpload:
+    "The specified upload does not exist. The upload ID may be invalid, or the upload may have been aborted or completed",
+  NoSuchVersion: "The specified version does not exist",
+  NotImplemented: "A header you provided implies functionality that is not implemented",
+  ObjectLockConfigurationNotFoundError: "Object Lock configuration does not exist for this bucket",
+  OwnershipControlsNotFoundError: "The bucket ownership controls were not found",
+  PreconditionFailed: "At least one of the pre-conditions you specified did not hold",
+  RequestTimeTooSkewed: "The difference between the request time and the current time is too large",
+  RequestTimeout: "Your socket connection to the server was not read from or written to within the timeout period",
+  ServerSideEncryptionConfigurationNotFoundError: "The server side encryption configuration was not found",
+  SignatureDoesNotMatch:
+    "The request signature we calculated does not match the signature you provided. Check your key and signing method",
+  XAmzContentSHA256Mismatch: "The provided 'x-amz-content-sha256' header does not match what was computed",
+};

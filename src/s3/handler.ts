@@ -1,0 +1,143 @@
+import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
+import { ANY_PREFIX } from "../core/grants.ts";
+import { type FileVersion, versionIdOf } from "../files/file-version.ts";
+import { closeAfter, logUnavailable, RETRY_AFTER_SECONDS } from "../http/transfer/responses.ts";
+import { pathOf } from "../protocol/routes.ts";
+import { admitToPublicList, publicFile } from "../serving/authorize.ts";
+import type { HttpContext } from "../serving/context.ts";
+import { countUpload, measure } from "../serving/measure.ts";
+import { checkEncryption, ENCRYPTION } from "./attributes/encryption.ts";
+import { checkAccess } from "./auth/check-access.ts";
+import { secretFor, verifySignature } from "./auth/signature.ts";
+import { REGION } from "./buckets/buckets.ts";
+import { allowPage, answerPreflight, ruleFor } from "./buckets/cors.ts";
+import { admitToLocation } from "./buckets/policy.ts";
+import { checkAclHeaders } from "./buckets/public-access.ts";
+import type { Operation, S3Exchange } from "./context.ts";
+import { operationOf } from "./dispatch.ts";
+import { asS3Error, S3Error } from "./errors.ts";
+import { isForm, postObject } from "./post-object.ts";
+import { answerProbe } from "./probes.ts";
+import { checkLength, parseRequest, type S3Request } from "./request.ts";
+import { endKeptAlive, isKeptAlive } from "./slow-answer.ts";
+import { xmlOf } from "./xml.ts";
+
+/** As in S3, so that programs tested with cask also work there. */
+const HEADERS_MAX_BYTES = 8_192;
+
+/** Clients choose the names that are refused. */
+const LOGGED_MAX_COUNT = 1_000;
+
+/** The API of Amazon S3, as far as docs/s3.md lists it. */
+export function s3Handler(context: HttpContext): RequestListener {
+  const process = context.random.hex(4);
+  const logRefusal = refusalLog(context);
+  let count = 0;
+  return (req, res) => {
+    if (answerProbe(context, req, res)) return;
+    measure(context, "s3", req, res);
+    res.setHeader("x-amz-request-id", process + (count++).toString(16).padStart(8, "0"));
+    answer(context, req, res).catch((error: unknown) => {
+      if (error instanceof S3Error && error.code === "NotImplemented") logRefusal(error.advice);
+      sendS3Error(context, req, res, error);
+    });
+  };
+}
+
+/** Logs each reason once. The response to HEAD has no body for it, and many programs hide the others. */
+function refusalLog({ log }: HttpContext): (reason: string) => void {
+  const logged = new Set<string>();
+  return (whole) => {
+    const reason = whole.slice(0, 300);
+    if (logged.has(reason) || logged.size === LOGGED_MAX_COUNT) return;
+    logged.add(reason);
+    log.warn({}, `refused a request to the S3 API: ${reason}`);
+  };
+}
+
+async function answer(context: HttpContext, http: IncomingMessage, response: ServerResponse): Promise<void> {
+  checkHeaders(http);
+  const request = parseRequest(http, context);
+  // Also for errors: otherwise a page can't tell a refusal from a node that is down.
+  const rule = ruleFor(context, request.bucket, request.method, http.headers.origin);
+  if (rule) allowPage(response, rule, http.headers.origin as string);
+  checkLength(request.key);
+  // Also for errors: clients read the region from the refusal of an unsigned request.
+  const isRead = request.method === "HEAD" || request.method === "GET";
+  if (isRead && request.bucket !== "" && request.key === "") response.setHeader("x-amz-bucket-region", REGION);
+  if (request.method === "OPTIONS") {
+    return answerPreflight({ context, request, response, signature: null, key: null });
+  }
+  if (isForm(request)) return countUpload(context, postObject(context, request, response));
+  const { access, clock } = context;
+  // Without access keys every credential is valid, and its secret is unknown.
+  const signature = access.isOpen ? null : verifySignature(request, secretFor(access), clock.wallMs());
+  const key = signature ? access.keyOf(signature.accessKey) : access.keyFor(http);
+  const operation = operationOf(request);
+  const answering = carryOut({ context, request, response, signature, key }, operation);
+  const { upload } = operation;
+  return upload ? countUpload(context, answering, () => (upload === "bytes" ? "success" : null)) : answering;
+}
+
+async function carryOut(exchange: S3Exchange, operation: Operation): Promise<void> {
+  const { context, request, key } = exchange;
+  const file = await admit(exchange, operation);
+  if (key) checkOwner(request, key.name);
+  if (operation.upload) checkEncryption(request.headers[ENCRYPTION], context);
+  if (operation.headers?.includes("x-amz-acl")) await checkAclHeaders(exchange);
+  await operation.answer({ ...exchange, publicFile: file });
+}
+
+/** Resolves with a file only if the request may read nothing else. */
+async function admit(
+  exchange: S3Exchange,
+  { need, publicIf, isForPrefixes }: Operation,
+): Promise<FileVersion | undefined> {
+  const { bucket, key } = exchange.request;
+  try {
+    checkAccess(exchange, { need, bucket, scope: key || (isForPrefixes ? ANY_PREFIX : undefined) });
+    return undefined;
+  } catch (refusal) {
+    if (publicIf === "file") {
+      const file = await publicFile(exchange.context, { bucket, name: key }, refusal, "s3");
+      if ([undefined, versionIdOf(file)].includes(exchange.request.query.get("versionId"))) return file;
+      throw refusal; // old versions are not public
+    }
+    if (publicIf === "list") admitToPublicList(exchange.context, bucket, refusal);
+    else if (publicIf === "location") admitToLocation(exchange, refusal);
+    else throw refusal;
+    return undefined;
+  }
+}
+
+function checkHeaders({ rawHeaders }: IncomingMessage): void {
+  const size = rawHeaders.reduce((sum, text) => sum + text.length, 0);
+  if (size <= HEADERS_MAX_BYTES) return;
+  throw new S3Error(400, "RequestHeaderSectionTooLarge", `the headers have more than ${HEADERS_MAX_BYTES} bytes`);
+}
+
+/** Clients send these headers to be sure that nobody else has made a bucket with this name. */
+function checkOwner({ headers }: S3Request, owner: string): void {
+  const names = ["x-amz-expected-bucket-owner", "x-amz-source-expected-bucket-owner"];
+  const other = names.find((name) => headers[name] !== undefined && headers[name] !== owner);
+  if (other !== undefined) throw new S3Error(403, "AccessDenied", `${other} is not the name of the access key`);
+}
+
+function sendS3Error(context: HttpContext, req: IncomingMessage, res: ServerResponse, thrown: unknown): void {
+  const { status, code, message, more } = asS3Error(thrown);
+  if (status === 500)
+    context.log.error({ err: thrown }, `S3 API: ${req.method} ${pathOf(req).slice(0, 200)}: ${message}`);
+  else if (status === 503) logUnavailable(context.log, message);
+  else context.log.debug({ err: thrown }, `S3 API: ${code}: ${message}`);
+  const resource = pathOf(req);
+  const requestId = String(res.getHeader("x-amz-request-id") ?? "");
+  const elements = { Code: code, Message: message, Resource: resource, RequestId: requestId, ...more };
+  const body = xmlOf("Error", elements).replace(/ xmlns="[^"]*"/, "");
+  if (isKeptAlive(res)) return void endKeptAlive(res, body);
+  if (res.headersSent || res.destroyed) return void res.destroy();
+  if (status === 503) res.setHeader("retry-after", RETRY_AFTER_SECONDS);
+  if (status === 405) res.setHeader("allow", pathOf(req) === "/" ? "GET, HEAD" : "GET, HEAD, PUT, POST, DELETE");
+  if (!req.complete) closeAfter(req, res, context.clock);
+  res.writeHead(status, { "content-type": "application/xml", "content-length": Buffer.byteLength(body) });
+  res.end(req.method === "HEAD" ? undefined : body);
+}

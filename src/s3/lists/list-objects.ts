@@ -1,0 +1,151 @@
+import { ANY_PREFIX } from "../../core/grants.ts";
+import type { Listing } from "../../files/directory/lists.ts";
+import type { ListedVersion } from "../../files/directory/versions/versions.ts";
+import { etagOf, type FileVersion, isMarker, versionIdOf } from "../../files/file-version.ts";
+import type { ListQuery } from "../../files/lookup.ts";
+import { nameAfter } from "../../files/names.ts";
+import { listableNames } from "../../serving/authorize.ts";
+import { checkAccess } from "../auth/check-access.ts";
+import { mustExist, ownerOf } from "../buckets/buckets.ts";
+import { algorithmElements } from "../content/checksums.ts";
+import { type Answer, type S3Exchange, sendXml, shownDate } from "../context.ts";
+import { notImplemented, S3Error } from "../errors.ts";
+import { countIn, isUrlEncoded, type Query } from "../request.ts";
+import { isVersionId } from "../versions/versioning.ts";
+import { children, escaped, RenderedXml, type XmlElements } from "../xml.ts";
+
+const KEYS_MAX_COUNT = 1_000;
+
+interface Asked {
+  readonly prefix: string;
+  readonly delimiter: string;
+  readonly maxKeys: number;
+  /** Applied to all names in the response. */
+  readonly encode: (name: string) => string;
+  readonly isEncoded: boolean;
+}
+
+export const listObjects: Answer = async (exchange) => {
+  const { query } = exchange.request;
+  const marker = query.get("marker") ?? "";
+  const { asked, common, files, next, last } = await list(exchange, startAfter(marker, query));
+  sendXml(exchange, "ListBucketResult", {
+    ...common,
+    Marker: asked.encode(marker),
+    NextMarker: next === null ? undefined : asked.encode(last),
+    Contents: rendered("Contents", files, asked, { Owner: ownerOf(exchange) }),
+  });
+};
+
+export const listObjectsV2: Answer = async (exchange) => {
+  const { query } = exchange.request;
+  if (query.get("list-type") !== "2") throw notImplemented("list-type other than 2");
+  const token = query.get("continuation-token");
+  const after = query.get("start-after") ?? "";
+  const from = token === undefined ? startAfter(after, query) : fromToken(token);
+  const { asked, common, files, folders, next } = await list(exchange, from);
+  const owner = query.get("fetch-owner") === "true" ? { Owner: ownerOf(exchange) } : {};
+  sendXml(exchange, "ListBucketResult", {
+    ...common,
+    KeyCount: files.length + folders.length,
+    ContinuationToken: token,
+    NextContinuationToken: next === null ? undefined : Buffer.from(next).toString("base64url"),
+    StartAfter: after === "" ? undefined : asked.encode(after),
+    Contents: rendered("Contents", files, asked, owner),
+  });
+};
+
+export const listVersions: Answer = async (exchange) => {
+  const { context, request } = exchange;
+  const { query, bucket } = request;
+  const [marker = "", id = ""] = [query.get("key-marker"), query.get("version-id-marker")];
+  if (id !== "" && (!isVersionId(id) || marker === "")) {
+    throw new S3Error(400, "InvalidArgument", "version-id-marker must be the id of a version, and needs key-marker");
+  }
+  // A marker in a folder that was listed stands for all of it.
+  const isWithin = id !== "" && startAfter(marker, query) === `${marker}\0`;
+  const below = isWithin ? { name: marker, id } : undefined;
+  const versions = (some: ListQuery) => context.files.history.list(bucket, { ...some, below });
+  const all = async (some: ListQuery) => {
+    const listing = await versions(some); // the settings are current after that
+    if (!context.files.buckets.hasVersioning(bucket)) return listing;
+    // That everybody may list files does not include their old versions.
+    checkAccess(exchange, { need: "inspect", bucket, scope: ANY_PREFIX });
+    const visible = context.access.visibleNames(exchange.key, bucket, "inspect");
+    return visible.isAll ? listing : visible.list(versions, some);
+  };
+  const { asked, common, files, next, last } = await list(exchange, isWithin ? marker : startAfter(marker, query), all);
+  const lastFile = files.at(-1);
+  const entries = (files as readonly ListedVersion[]).map((file) => {
+    const named = { VersionId: versionIdOf(file), IsLatest: file.isLatest, Owner: ownerOf(exchange) };
+    if (!isMarker(file)) return rendered("Version", [file], asked, named);
+    return new RenderedXml(
+      children({ DeleteMarker: { Key: asked.encode(file.name), LastModified: shownDate(file), ...named } }),
+    );
+  });
+  sendXml(exchange, "ListVersionsResult", {
+    ...common,
+    KeyMarker: asked.encode(marker),
+    VersionIdMarker: id,
+    NextKeyMarker: next === null ? undefined : asked.encode(last),
+    NextVersionIdMarker: next !== null && lastFile?.name === last ? versionIdOf(lastFile) : undefined,
+    Version: entries,
+  });
+};
+
+/** `all`: lists without regard to the rights of the request. Default: the current files. */
+async function list(exchange: S3Exchange, from: string, all?: (query: ListQuery) => Promise<Listing>) {
+  await mustExist(exchange);
+  const { context, request } = exchange;
+  const asked = parse(request.query);
+  const { prefix, delimiter, maxKeys, encode, isEncoded } = asked;
+  const none = { files: [], folders: [], next: null, last: "" };
+  const part = { prefix, delimiter, from, limit: maxKeys };
+  const visible = listableNames(context, exchange.key, request.bucket);
+  const listing =
+    maxKeys === 0 ? none : await visible.list(all ?? ((some) => context.files.list(request.bucket, some)), part);
+  const common = {
+    Name: request.bucket,
+    Prefix: encode(prefix),
+    Delimiter: delimiter === "" ? undefined : encode(delimiter),
+    MaxKeys: maxKeys,
+    EncodingType: isEncoded ? "url" : undefined,
+    IsTruncated: listing.next !== null,
+    CommonPrefixes: listing.folders.map((folder) => ({ Prefix: encode(folder) })),
+  };
+  return { asked, common, ...listing };
+}
+
+function parse(query: Query): Asked {
+  const maxKeys = countIn(query, "max-keys") ?? KEYS_MAX_COUNT;
+  const isEncoded = isUrlEncoded(query);
+  return {
+    prefix: query.get("prefix") ?? "",
+    delimiter: query.get("delimiter") ?? "",
+    maxKeys: Math.min(maxKeys, KEYS_MAX_COUNT),
+    encode: isEncoded ? (name) => encodeURIComponent(name).replaceAll("%2F", "/") : (name) => name,
+    isEncoded,
+  };
+}
+
+/** One element `name` for each file. `common`: what is the same for all. */
+function rendered(name: string, files: readonly FileVersion[], { encode }: Asked, common: XmlElements): RenderedXml {
+  const [begin, end] = [`<${name}><Key>`, `${children(common)}</${name}>`];
+  let text = "";
+  for (const file of files) {
+    text += `${begin}${escaped(encode(file.name))}</Key><LastModified>${shownDate(file)}</LastModified>`;
+    text += `<ETag>&quot;${escaped(etagOf(file))}&quot;</ETag><Size>${file.sizeBytes}</Size><StorageClass>STANDARD</StorageClass>`;
+    text += file.details.checksums ? children(algorithmElements(file)) + end : end;
+  }
+  return new RenderedXml(text);
+}
+
+function startAfter(marker: string, query: Query): string {
+  return nameAfter(marker, query.get("prefix") ?? "", query.get("delimiter") ?? "");
+}
+
+function fromToken(token: string): string {
+  const from = Buffer.from(token, "base64url").toString("utf8");
+  if (token !== "" && Buffer.from(from).toString("base64url") === token.replace(/=+$/, "")) return from;
+  throw new S3Error(400, "InvalidArgument", "the continuation token is invalid");
+}

@@ -1,0 +1,119 @@
+import { etagOf, type FileVersion } from "../../files/file-version.ts";
+import { nameAfter } from "../../files/names.ts";
+import { mustExist, ownerOf } from "../buckets/buckets.ts";
+import { checksumElements, modeOf } from "../content/checksums.ts";
+import { type Answer, type S3Exchange, sendXml, shownDate } from "../context.ts";
+import { S3Error } from "../errors.ts";
+import { findUpload } from "../parts/multipart.ts";
+import { countIn, isUrlEncoded, type Query } from "../request.ts";
+import { announceAbort } from "../versions/lifecycle.ts";
+
+const PAGE_COUNT = 1_000;
+
+export const listParts: Answer = async (exchange) => {
+  const { context, request } = exchange;
+  const limit = Math.min(countIn(request.query, "max-parts") ?? PAGE_COUNT, PAGE_COUNT);
+  const marker = countIn(request.query, "part-number-marker") ?? 0;
+  const parts = await context.multipart.listParts(request.query.get("uploadId") ?? "", marker, limit + 1);
+  const upload = await findUpload(exchange);
+  const page = parts.slice(0, limit);
+  announceAbort(exchange, upload);
+  sendXml(exchange, "ListPartsResult", {
+    Bucket: request.bucket,
+    Key: request.key,
+    ...shown(exchange, upload),
+    PartNumberMarker: marker,
+    NextPartNumberMarker: page.at(-1)?.number ?? 0,
+    MaxParts: limit,
+    IsTruncated: parts.length > limit,
+    Part: page.map(({ number, version }) => ({
+      PartNumber: number,
+      LastModified: shownDate(version),
+      ETag: `"${etagOf(version)}"`,
+      Size: version.sizeBytes,
+      ...checksumElements(version.details.checksums),
+    })),
+  });
+};
+
+/** Uploads are sorted by key, then by their ids, which is the order of their beginning. */
+export const listUploads: Answer = async (exchange) => {
+  const { context, request } = exchange;
+  const { query } = request;
+  const limit = Math.min(countIn(query, "max-uploads") ?? PAGE_COUNT, PAGE_COUNT);
+  const [prefix = "", delimiter = ""] = [query.get("prefix"), query.get("delimiter")];
+  await mustExist(exchange);
+  const uploads = (await context.multipart.list(request.bucket)).filter((upload) => isVisible(exchange, upload));
+  const entries = combineFolders(uploadsAfter(uploads, query), prefix, delimiter);
+  const page = entries.slice(0, limit);
+  const last = entries.length > limit ? page.at(-1) : undefined;
+  const encode = isUrlEncoded(query) ? encodeURIComponent : (name: string) => name;
+  sendXml(exchange, "ListMultipartUploadsResult", {
+    Bucket: request.bucket,
+    KeyMarker: encode(query.get("key-marker") ?? ""),
+    UploadIdMarker: query.get("upload-id-marker") ?? "",
+    NextKeyMarker: last && encode(last.folder ?? last.upload.name),
+    NextUploadIdMarker: last?.upload.id,
+    Prefix: encode(prefix),
+    Delimiter: delimiter === "" ? undefined : encode(delimiter),
+    EncodingType: query.get("encoding-type"),
+    MaxUploads: limit,
+    IsTruncated: last !== undefined,
+    Upload: page.flatMap(({ upload, folder }) => {
+      if (folder !== undefined) return [];
+      const Initiated = shownDate(upload);
+      return { Key: encode(upload.name), Initiated, ...shown(exchange, upload) };
+    }),
+    CommonPrefixes: page.flatMap(({ folder }) => (folder === undefined ? [] : [{ Prefix: encode(folder) }])),
+  });
+};
+
+/** With the id, a key that only adds could swap the parts of an upload that replaces a file. */
+function isVisible({ context: { access }, key }: S3Exchange, { bucket, name }: FileVersion): boolean {
+  const may = (need: "read" | "add" | "write") => access.may(key, need, bucket, name);
+  return may("add") ? may("write") : may("read");
+}
+
+function shown(exchange: S3Exchange, upload: FileVersion) {
+  const owner = ownerOf(exchange);
+  const mode = modeOf(upload);
+  return {
+    UploadId: upload.id,
+    Initiator: owner,
+    Owner: owner,
+    StorageClass: "STANDARD",
+    ChecksumAlgorithm: mode?.algorithm.toUpperCase(),
+    ChecksumType: mode?.type,
+  };
+}
+
+function uploadsAfter(uploads: readonly FileVersion[], query: Query): FileVersion[] {
+  const [key = "", id = ""] = [query.get("key-marker"), query.get("upload-id-marker")];
+  if (id !== "" && key !== "" && !/^[0-9a-f]{32}$/.test(id)) {
+    throw new S3Error(400, "InvalidArgument", "upload-id-marker is not the id of an upload");
+  }
+  const compare = (a: string, b: string) => Buffer.compare(Buffer.from(a), Buffer.from(b));
+  const sorted = [...uploads].sort((a, b) => compare(a.name, b.name) || compare(a.id, b.id));
+  const from = nameAfter(key, query.get("prefix") ?? "", query.get("delimiter") ?? "");
+  return sorted.filter((upload) => {
+    const order = compare(upload.name, key);
+    return compare(upload.name, from) >= 0 || (order === 0 && id !== "" && upload.id > id);
+  });
+}
+
+/** One entry for each folder or upload. A folder has its last upload. */
+function combineFolders(uploads: readonly FileVersion[], prefix: string, delimiter: string) {
+  const entries: { upload: FileVersion; folder?: string }[] = [];
+  for (const upload of uploads) {
+    if (!upload.name.startsWith(prefix)) continue;
+    const at = delimiter === "" ? -1 : upload.name.indexOf(delimiter, prefix.length);
+    if (at < 0) {
+      entries.push({ upload });
+      continue;
+    }
+    const folder = upload.name.slice(0, at + delimiter.length);
+    if (entries.at(-1)?.folder === folder) entries.pop();
+    entries.push({ upload, folder });
+  }
+  return entries;
+}

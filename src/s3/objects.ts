@@ -1,0 +1,134 @@
+import { putAs, type Uploader } from "../access/add-only.ts";
+import { CaskError } from "../core/errors.ts";
+import type { NewFile } from "../files/file-upload.ts";
+import { etagOf, type FileVersion } from "../files/file-version.ts";
+import { expectedBy } from "../http/transfer/preconditions.ts";
+import { closeSignal } from "../http/transfer/serve-content.ts";
+import { aclIn } from "./attributes/acl.ts";
+import { confirmEncryption } from "./attributes/encryption.ts";
+import { tagsIn } from "./attributes/tags.ts";
+import { mustExist } from "./buckets/buckets.ts";
+import { bodyOf } from "./content/body.ts";
+import { type ChecksumMode, FULL_OBJECT } from "./content/checksums.ts";
+import { type Answer, type S3Exchange, sendEmpty } from "./context.ts";
+import { notImplemented, S3Error } from "./errors.ts";
+import { findObject, METADATA_PREFIX } from "./read-object.ts";
+import type { S3Request } from "./request.ts";
+import { expirationOf } from "./versions/lifecycle.ts";
+import { lockIn } from "./versions/object-lock.ts";
+import { nameVersion } from "./versions/versioning.ts";
+
+export const REDIRECT = "x-amz-website-redirect-location";
+const KEPT_HEADERS = [
+  "cache-control",
+  "content-disposition",
+  "content-encoding",
+  "content-language",
+  "expires",
+  REDIRECT,
+];
+const METADATA_MAX_BYTES = 2_048;
+
+export const putObject: Answer = async (exchange) => {
+  const version = await storeObject(exchange);
+  exchange.response.setHeader("x-amz-object-size", version.sizeBytes);
+  exchange.request.http.resume();
+  sendEmpty(exchange, 200);
+};
+
+export async function storeObject(exchange: S3Exchange): Promise<FileVersion> {
+  const file = newFile(exchange);
+  const { upload, more } = bodyOfExchange(exchange, null);
+  await mustExist(exchange);
+  const expected = await expectedOf(exchange);
+  const details = () => {
+    const { etag, checksums } = more();
+    return { etag, ...(checksums ? { checksums: { ...checksums, ...FULL_OBJECT } } : {}) };
+  };
+  const stored = putAs(uploaderOf(exchange), { ...file, ...(await lockIn(exchange)), more: details, expected }, upload);
+  const { version } = await stored.catch((error: unknown) => noSuchKey(exchange, error));
+  setDetails(exchange, version);
+  return version;
+}
+
+export function uploaderOf({ context, key, response }: S3Exchange): Uploader {
+  return { context, key, signal: closeSignal(response) };
+}
+
+/** What a change expects of the object in its path. Like S3, it supports no other If-None-Match than `*`. */
+export async function expectedOf({ context, request }: S3Exchange): Promise<string | undefined> {
+  const { "if-match": match, "if-none-match": noneMatch } = request.headers;
+  if (noneMatch !== undefined && (noneMatch !== "*" || match !== undefined)) {
+    throw notImplemented("If-None-Match with another value than *, or together with If-Match");
+  }
+  return expectedBy(context.files, { bucket: request.bucket, name: request.key }, request.headers);
+}
+
+/** `If-Match` for a name that shows nothing is NoSuchKey in S3. */
+export async function noSuchKey(exchange: S3Exchange, error: unknown): Promise<never> {
+  const isFailed = error instanceof CaskError && error.code === "PRECONDITION_FAILED";
+  if (isFailed && exchange.request.headers["if-match"] !== undefined) await findObject(exchange);
+  throw error;
+}
+
+/** `mode`: of the upload whose part this is. */
+export function bodyOfExchange({ context, request, signature, body }: S3Exchange, mode: ChecksumMode | null) {
+  const { readTimeoutMs, clock } = context;
+  return bodyOf(request, { signer: signature?.chunks ?? null, mode, readTimeoutMs, clock, raw: body });
+}
+
+/** Adds the headers that say how a new file is kept. */
+export function confirmStored(exchange: S3Exchange, version: FileVersion): void {
+  confirmEncryption(exchange);
+  if (version.details.isVersioned) nameVersion(exchange, version);
+  for (const [name, value] of Object.entries(expirationOf(exchange, version))) exchange.response.setHeader(name, value);
+}
+
+/** The response to an upload has its ETag and checksums. */
+export function setDetails(exchange: S3Exchange, version: FileVersion): void {
+  const { response } = exchange;
+  confirmStored(exchange, version);
+  response.setHeader("etag", `"${etagOf(version)}"`);
+  for (const [name, value] of Object.entries(version.details.checksums ?? {})) response.setHeader(name, value);
+}
+
+/** The file that the headers of a request describe. */
+export function newFile({ request }: S3Exchange): NewFile & { readonly name: string } {
+  const { headers } = request;
+  const kept = KEPT_HEADERS.flatMap((name) => {
+    const value = String(headers[name] ?? "");
+    const text = name === "content-encoding" ? encodingOf(value) : value;
+    return text === "" ? [] : [[name, text]];
+  });
+  if (!/^(\/|https?:\/\/|$)/.test(String(headers[REDIRECT] ?? ""))) {
+    throw new S3Error(400, "InvalidRedirectLocation", `${REDIRECT} must begin with /, http:// or https://`);
+  }
+  return {
+    bucket: request.bucket,
+    name: request.key,
+    type: headers["content-type"] || null,
+    headers: Object.fromEntries(kept),
+    metadata: metadataIn(request.headers),
+    acl: aclIn(request) === "public-read" ? "public-read" : undefined, // many clients always send "private"
+    tags: tagsIn(request),
+    expiresMs: null,
+  };
+}
+
+/** `aws-chunked` describes the request only. */
+function encodingOf(header: string): string {
+  const encodings = header.split(",").map((encoding) => encoding.trim());
+  return encodings.filter((encoding) => encoding !== "" && encoding.toLowerCase() !== "aws-chunked").join(", ");
+}
+
+function metadataIn(headers: S3Request["headers"]): Record<string, string> {
+  const entries = Object.entries(headers).flatMap(([name, value]) =>
+    name.startsWith(METADATA_PREFIX) ? [[name.slice(METADATA_PREFIX.length), String(value)] as const] : [],
+  );
+  const size = entries.reduce((sum, [name, value]) => sum + name.length + value.length, 0);
+  if (size <= METADATA_MAX_BYTES) return Object.fromEntries(entries);
+  throw new S3Error(400, "MetadataTooLarge", `the metadata has more than ${METADATA_MAX_BYTES} bytes`, {
+    Size: `${size}`,
+    MaxSizeAllowed: `${METADATA_MAX_BYTES}`,
+  });
+}

@@ -1,0 +1,198 @@
+import { ENCRYPTION } from "./attributes/encryption.ts";
+import {
+  deleteObjectTagging,
+  getAttributes,
+  getObjectAcl,
+  getObjectTagging,
+  putObjectAcl,
+  putObjectTagging,
+} from "./attributes/operations.ts";
+import { BUCKET_OPERATIONS } from "./buckets/operations.ts";
+import type { Operation } from "./context.ts";
+import { copyObject } from "./copy-object.ts";
+import { deleteObject, deleteObjects } from "./delete-objects.ts";
+import { ACL, CHECKSUMS, COPY_SOURCE } from "./headers.ts";
+import { listObjects, listObjectsV2, listVersions } from "./lists/list-objects.ts";
+import { listParts, listUploads } from "./lists/list-uploads.ts";
+import { putObject } from "./objects.ts";
+import { completeUpload } from "./parts/complete-upload.ts";
+import { abortUpload, copyPart, createUpload, uploadPart } from "./parts/multipart.ts";
+import { getObject } from "./read-object.ts";
+import { BYPASS, LOCK_HEADERS } from "./versions/object-lock.ts";
+import { HISTORY_OPERATIONS } from "./versions/operations.ts";
+
+const PAGE = ["prefix", "delimiter", "encoding-type"];
+const OVERRIDES = ["type", "language", "disposition", "encoding"].map((name) => `response-content-${name}`);
+const READ = {
+  parameters: ["versionId", "partNumber", "response-expires", "response-cache-control", ...OVERRIDES],
+  headers: ["x-amz-checksum-mode", "if-*"],
+};
+const NEW = ["x-amz-meta-*", "x-amz-website-redirect-location", "x-amz-tagging", ENCRYPTION, ...ACL, ...LOCK_HEADERS];
+const SOURCE = [COPY_SOURCE, `${COPY_SOURCE}-if-*`, "x-amz-source-expected-bucket-owner"];
+const DIRECTIVES = ["x-amz-metadata-directive", "x-amz-tagging-directive"];
+
+export const OPERATIONS: readonly Operation[] = [
+  ...BUCKET_OPERATIONS,
+  ...HISTORY_OPERATIONS,
+  {
+    name: "ListObjects",
+    request: "GET /bucket",
+    need: "read",
+    isForPrefixes: true,
+    publicIf: "list",
+    answer: listObjects,
+    parameters: [...PAGE, "max-keys", "marker"],
+  },
+  {
+    name: "ListObjectsV2",
+    request: "GET /bucket?list-type",
+    need: "read",
+    isForPrefixes: true,
+    publicIf: "list",
+    answer: listObjectsV2,
+    parameters: [...PAGE, "max-keys", "continuation-token", "start-after", "fetch-owner"],
+  },
+  {
+    name: "ListObjectVersions",
+    request: "GET /bucket?versions",
+    need: "read",
+    isForPrefixes: true,
+    answer: listVersions,
+    parameters: [...PAGE, "max-keys", "key-marker", "version-id-marker"],
+  },
+  {
+    name: "ListMultipartUploads",
+    request: "GET /bucket?uploads",
+    need: "read",
+    isForPrefixes: true,
+    answer: listUploads,
+    parameters: [...PAGE, "max-uploads", "key-marker", "upload-id-marker"],
+  },
+  {
+    name: "DeleteObjects",
+    request: "POST /bucket?delete",
+    need: "write",
+    isForPrefixes: true,
+    answer: deleteObjects,
+    headers: [BYPASS, ...CHECKSUMS],
+  },
+  { name: "GetObject", request: "GET /bucket/key", need: "read", publicIf: "file", answer: getObject, ...READ },
+  { name: "HeadObject", request: "HEAD /bucket/key", need: "read", publicIf: "file", answer: getObject, ...READ },
+  {
+    name: "PutObject",
+    request: "PUT /bucket/key",
+    need: "add",
+    answer: putObject,
+    upload: "bytes",
+    headers: [...NEW, ...CHECKSUMS, "if-*"],
+  },
+  {
+    name: "CopyObject",
+    request: "PUT /bucket/key",
+    need: "add",
+    answer: copyObject,
+    upload: "bytes",
+    headers: [...NEW, ...SOURCE, ...DIRECTIVES, "x-amz-checksum-algorithm", "if-*"],
+  },
+  {
+    name: "DeleteObject",
+    request: "DELETE /bucket/key",
+    need: "write",
+    answer: deleteObject,
+    parameters: ["versionId"],
+    headers: ["if-*", "x-amz-if-match-size", "x-amz-if-match-last-modified-time", BYPASS],
+  },
+  {
+    name: "GetObjectAcl",
+    request: "GET /bucket/key?acl",
+    need: "read",
+    answer: getObjectAcl,
+    parameters: ["versionId"],
+  },
+  {
+    name: "PutObjectAcl",
+    request: "PUT /bucket/key?acl",
+    need: "write",
+    answer: putObjectAcl,
+    parameters: ["versionId"],
+    headers: [...ACL, ...CHECKSUMS],
+  },
+  {
+    name: "GetObjectAttributes",
+    request: "GET /bucket/key?attributes",
+    need: "read",
+    answer: getAttributes,
+    parameters: ["versionId"],
+    headers: ["x-amz-object-attributes", "x-amz-max-parts", "x-amz-part-number-marker"],
+  },
+  {
+    name: "GetObjectTagging",
+    request: "GET /bucket/key?tagging",
+    need: "read",
+    answer: getObjectTagging,
+    parameters: ["versionId"],
+  },
+  {
+    name: "PutObjectTagging",
+    request: "PUT /bucket/key?tagging",
+    need: "write",
+    answer: putObjectTagging,
+    parameters: ["versionId"],
+    headers: CHECKSUMS,
+  },
+  {
+    name: "DeleteObjectTagging",
+    request: "DELETE /bucket/key?tagging",
+    need: "write",
+    answer: deleteObjectTagging,
+    parameters: ["versionId"],
+  },
+  {
+    name: "CreateMultipartUpload",
+    request: "POST /bucket/key?uploads",
+    need: "add",
+    answer: createUpload,
+    upload: "step",
+    headers: [...NEW, "x-amz-checksum-algorithm", "x-amz-checksum-type", "if-*"],
+  },
+  {
+    name: "UploadPart",
+    request: "PUT /bucket/key?uploadId",
+    need: "add",
+    answer: uploadPart,
+    upload: "bytes",
+    parameters: ["partNumber"],
+    headers: CHECKSUMS,
+  },
+  {
+    name: "UploadPartCopy",
+    request: "PUT /bucket/key?uploadId",
+    need: "add",
+    answer: copyPart,
+    upload: "bytes",
+    parameters: ["partNumber"],
+    headers: [...SOURCE, `${COPY_SOURCE}-range`],
+  },
+  {
+    name: "CompleteMultipartUpload",
+    request: "POST /bucket/key?uploadId",
+    need: "add",
+    answer: completeUpload,
+    upload: "step",
+    headers: [...CHECKSUMS, "x-amz-mp-object-size", "if-*"],
+  },
+  {
+    name: "AbortMultipartUpload",
+    request: "DELETE /bucket/key?uploadId",
+    need: "write",
+    answer: abortUpload,
+    headers: ["x-amz-if-match-initiated-time"],
+  },
+  {
+    name: "ListParts",
+    request: "GET /bucket/key?uploadId",
+    need: "read",
+    answer: listParts,
+    parameters: ["max-parts", "part-number-marker", "encoding-type"],
+  },
+];

@@ -1,0 +1,139 @@
+import type { IncomingHttpHeaders, ServerResponse } from "node:http";
+import type { Upload } from "../blobs/put.ts";
+import { etagOf, type FileVersion } from "../files/file-version.ts";
+import { type Form, readForm } from "../http/transfer/form-upload.ts";
+import { observed } from "../http/transfer/upload.ts";
+import type { HttpContext } from "../serving/context.ts";
+import { checkEncryption, ENCRYPTION } from "./attributes/encryption.ts";
+import { tagsInXml } from "./attributes/tags.ts";
+import { checkAccess } from "./auth/check-access.ts";
+import { checkPolicy, type Fields, type SizeRange, verifyForm } from "./auth/post-policy.ts";
+import { secretFor } from "./auth/signature.ts";
+import { checkAclHeaders } from "./buckets/public-access.ts";
+import { type S3Exchange, sendEmpty, sendXml } from "./context.ts";
+import { operationOf } from "./dispatch.ts";
+import { S3Error } from "./errors.ts";
+import { checkedHeader, latin1Of } from "./headers.ts";
+import { storeObject } from "./objects.ts";
+import { checkLength, locationOf, type S3Request } from "./request.ts";
+import { escaped, parseXml } from "./xml.ts";
+
+/** Fields that are no headers of an upload. */
+const OF_FORM =
+  /^(key|bucket|policy|awsaccesskeyid|signature|redirect|success_action_(redirect|status)|x-ignore-.*|x-amz-(algorithm|credential|date|signature|security-token))$/;
+
+/** Fields that are sent with each download. */
+const OF_FILE = /^(x-amz-|content-|cache-control$|expires$)/;
+
+const FILENAME = /\$\{filename\}/g;
+const FIELD_MAX_CHARS = 2 ** 16;
+
+/** Whether a page sends a file with an HTML form (`PostObject`). */
+export function isForm({ method, bucket, key, headers }: S3Request): boolean {
+  return (
+    method === "POST" && bucket !== "" && key === "" && /^multipart\/form-data/i.test(headers["content-type"] ?? "")
+  );
+}
+
+/** The fields of the form stand for the headers of an upload, and its policy for their signature. */
+export async function postObject(context: HttpContext, request: S3Request, response: ServerResponse): Promise<void> {
+  const form = await readForm(request.http, context);
+  try {
+    await storeForm(context, request, response, form);
+  } finally {
+    await form.close(); // otherwise a client that sends all of a refused file first would get no response
+  }
+}
+
+async function storeForm(
+  context: HttpContext,
+  request: S3Request,
+  response: ServerResponse,
+  form: Form,
+): Promise<void> {
+  const fields = new Map([...withFilename(form), ["bucket", request.bucket]]);
+  const key = fields.get("key");
+  if (!key) throw new S3Error(400, "InvalidArgument", 'the field "key" must come before the file');
+  checkLength(key);
+  const { access, clock } = context;
+  const signature = access.isOpen ? null : verifyForm(fields, secretFor(access));
+  const range = checkPolicy(fields, clock.wallMs());
+  const put: S3Request = {
+    ...request,
+    method: "PUT",
+    key,
+    query: new Map(),
+    headers: { "content-type": checkedHeader("content-type", latin1Of(form.type)), ...headersOf(fields) },
+  };
+  operationOf(put); // refuses fields that cask does not carry out
+  const accessKey = signature ? access.keyOf(signature.accessKey) : access.keyFor(request.http);
+  const exchange = { context, request: put, response, signature, key: accessKey, body: limited(form.upload, range) };
+  checkAccess(exchange, { need: "add", bucket: request.bucket, scope: key, method: "POST" });
+  checkEncryption(put.headers[ENCRYPTION], context);
+  await checkAclHeaders(exchange);
+  answerForm(exchange, fields, await storeObject(exchange));
+}
+
+/** As in S3, the policy applies to the fields with the name of the file in them. */
+function withFilename({ fields, filename }: Form): [name: string, value: string][] {
+  return [...fields].map(([name, value]) => {
+    const text = name === "tagging" ? escaped(filename) : filename;
+    // Each field is limited, and so is the name, but not their product.
+    if (value.split(FILENAME).length * text.length > FIELD_MAX_CHARS) {
+      throw new S3Error(400, "InvalidArgument", `the field ${name} is too long with the name of the file`);
+    }
+    return [name, value.replaceAll(FILENAME, () => text)];
+  });
+}
+
+function headersOf(fields: Fields): IncomingHttpHeaders {
+  const headers: IncomingHttpHeaders = {};
+  for (const [name, value] of fields) {
+    if (OF_FORM.test(name) || value === "") continue;
+    if (name === "tagging") {
+      headers["x-amz-tagging"] = new URLSearchParams(tagsInXml(parseXml(value, "Tagging"))).toString();
+    } else headers[name === "acl" ? "x-amz-acl" : name] = latin1Of(value);
+    if (OF_FILE.test(name)) checkedHeader(name, latin1Of(value));
+  }
+  return headers;
+}
+
+function limited(upload: Upload, { minBytes, maxBytes }: SizeRange): Upload {
+  let sizeBytes = 0;
+  const count = (bytes: Uint8Array) => {
+    sizeBytes += bytes.length;
+    if (sizeBytes > maxBytes)
+      throw new S3Error(400, "EntityTooLarge", `the policy allows at most ${maxBytes} bytes`, {
+        ProposedSize: `${sizeBytes}`,
+        MaxSizeAllowed: `${maxBytes}`,
+      });
+  };
+  const complete = async () => {
+    await upload.complete();
+    if (sizeBytes < minBytes)
+      throw new S3Error(400, "EntityTooSmall", `the policy needs at least ${minBytes} bytes`, {
+        ProposedSize: `${sizeBytes}`,
+        MinSizeAllowed: `${minBytes}`,
+      });
+  };
+  return { ...observed(upload, count), sizeBytes: undefined, expected: undefined, complete };
+}
+
+function answerForm(exchange: S3Exchange, fields: Fields, version: FileVersion): void {
+  const { request, response, context } = exchange;
+  const etag = `"${etagOf(version)}"`;
+  const url = URL.parse(fields.get("success_action_redirect") ?? fields.get("redirect") ?? "");
+  if (url) {
+    for (const [name, value] of Object.entries({ bucket: request.bucket, key: request.key, etag })) {
+      url.searchParams.set(name, value);
+    }
+    response.writeHead(303, { location: url.href, "content-length": 0 }).end();
+    return;
+  }
+  const location = locationOf(request, context);
+  response.setHeader("location", location);
+  const status = fields.get("success_action_status");
+  const result = { Location: location, Bucket: request.bucket, Key: request.key, ETag: etag };
+  if (status === "201") sendXml(exchange, "PostResponse", result, 201);
+  else sendEmpty(exchange, status === "200" ? 200 : 204);
+}

@@ -1,0 +1,129 @@
+import { messageOf } from "../core/errors.ts";
+import { etagOf, type FileVersion } from "../files/file-version.ts";
+import { parseRange } from "../http/transfer/byte-range.ts";
+import { typeOf } from "../http/transfer/content-type.ts";
+import { httpDate } from "../http/transfer/dates.ts";
+import { isWanted, shownBy } from "../http/transfer/preconditions.ts";
+import { type Headers, rangeApplies, STALE, serveContent } from "../http/transfer/serve-content.ts";
+import type { ByteRange } from "../peer/peer.ts";
+import { ALGORITHM, ENCRYPTION } from "./attributes/encryption.ts";
+import { checksumsOfRange } from "./content/checksums.ts";
+import type { Answer, S3Exchange } from "./context.ts";
+import { S3Error } from "./errors.ts";
+import { latin1Of } from "./headers.ts";
+import { partNumberIn } from "./request.ts";
+import { expirationOf } from "./versions/lifecycle.ts";
+import { headersOfLock } from "./versions/object-lock.ts";
+import { findVersion, nameVersion } from "./versions/versioning.ts";
+
+export const METADATA_PREFIX = "x-amz-meta-";
+
+/** Parameters with which a URL overrides headers of the response. */
+const OVERRIDES =
+  /^response-(content-type|content-language|expires|cache-control|content-disposition|content-encoding)$/;
+
+const NO_OVERRIDES = "Request specific response headers cannot be used for anonymous GET requests";
+
+/** GET and HEAD. Both support ranges and numbers of parts. */
+export const getObject: Answer = async (exchange) => {
+  const { context, request, response } = exchange;
+  const part = partNumberIn(request.query);
+  const version = await findObject(exchange);
+  const headers = headersOf(exchange, version);
+  if (request.method === "GET") context.uses.note([version]);
+  if (version.isStale) Object.assign(headers, STALE);
+  if (!isWanted(request.headers, shownBy(version), context.clock.wallMs()))
+    return void response.writeHead(304, headers).end();
+  const isSame = rangeApplies(request, headers); // if not, the client needs the whole object
+  const range = rangeOf(isSame ? request.headers.range : undefined, part, version);
+  if (wantsChecksums(exchange)) Object.assign(headers, checksumsOfRange(version, range));
+  if (part !== null && etagOf(version).includes("-")) headers["x-amz-mp-parts-count"] = version.details.parts.length;
+  if (request.method === "HEAD") return sendHead(exchange, headers, range, version.sizeBytes);
+  const rangeHeader = range ? { range: `bytes=${range.start}-${range.end}` } : {};
+  const content = context.files.content(version);
+  const stallMs = context.writeTimeoutMs;
+  await serveContent({ method: "GET", headers: rangeHeader }, response, { content, headers, stallMs });
+};
+
+/** Returns the version that the URL names. Rejects with NoSuchBucket or NoSuchKey, for example. */
+export async function findObject(exchange: S3Exchange): Promise<FileVersion> {
+  const { bucket, key: name, query } = exchange.request;
+  const version = exchange.publicFile ?? (await findVersion(exchange, { bucket, name }, query.get("versionId")));
+  nameVersion(exchange, version);
+  return version;
+}
+
+/** Null: the whole object, also for a malformed header. Throws InvalidRange, for example. */
+function rangeOf(header: string | undefined, part: number | null, { sizeBytes, details }: FileVersion) {
+  if (part === null) {
+    const isAll = sizeBytes === 0 && /^bytes=-0*[1-9]\d*$/.test(header ?? ""); // the last bytes of none
+    try {
+      return isAll ? null : parseRange(header, sizeBytes);
+    } catch (error) {
+      throw new S3Error(416, "InvalidRange", messageOf(error), {
+        RangeRequested: header,
+        ActualObjectSize: `${sizeBytes}`,
+      });
+    }
+  }
+  if (header !== undefined) throw new S3Error(400, "InvalidRequest", "send Range or partNumber, not both");
+  const found = details.parts[part - 1];
+  if (!found)
+    throw new S3Error(416, "InvalidPartNumber", `the object has ${details.parts.length} parts`, {
+      PartNumberRequested: `${part}`,
+      ActualPartCount: `${details.parts.length}`,
+    });
+  const start = details.parts.slice(0, part - 1).reduce((sum, { sizeBytes: size }) => sum + size, 0);
+  return found.sizeBytes === 0 ? null : { start, end: start + found.sizeBytes - 1 };
+}
+
+function sendHead({ response }: S3Exchange, headers: Headers, range: ByteRange | null, sizeBytes: number): void {
+  if (!range) return void response.writeHead(200, { ...headers, "content-length": sizeBytes }).end();
+  const { start, end } = range;
+  const ranged = { "content-length": end - start + 1, "content-range": `bytes ${start}-${end}/${sizeBytes}` };
+  response.writeHead(206, { ...headers, ...ranged }).end();
+}
+
+/** Where the API has the same host name as the pages, a script in a file must not run as one of theirs. */
+const SANDBOXED = { "x-content-type-options": "nosniff", "content-security-policy": "sandbox" };
+
+function headersOf(exchange: S3Exchange, version: FileVersion) {
+  const [{ context, request, publicFile }, { name, expiresMs, details }] = [exchange, version];
+  const headers: Record<string, string | number> = {
+    "content-type": details.type ?? shownType(name),
+    "accept-ranges": "bytes",
+    "last-modified": httpDate(details.modifiedMs),
+    etag: `"${etagOf({ details })}"`,
+    "x-amz-storage-class": "STANDARD",
+  };
+  if (context.s3ApiPath !== "") Object.assign(headers, SANDBOXED);
+  if (details.tags) headers["x-amz-tagging-count"] = Object.keys(details.tags).length;
+  if (context.hasEncryptedDisks) headers[ENCRYPTION] = ALGORITHM;
+  if (expiresMs !== null) Object.assign(headers, expirationOf(exchange, version));
+  if (details.retention || details.legalHold !== undefined) Object.assign(headers, headersOfLock(details));
+  Object.assign(headers, details.headers);
+  for (const key in details.metadata) headers[METADATA_PREFIX + key] = details.metadata[key] as string;
+  for (const [key, value] of request.query) {
+    const header = OVERRIDES.exec(key)?.[1];
+    if (header === undefined) continue;
+    if (publicFile) throw new S3Error(400, "InvalidRequest", NO_OVERRIDES);
+    headers[header] = overrideOf(key, value);
+  }
+  return headers;
+}
+
+function overrideOf(parameter: string, value: string): string {
+  const header = latin1Of(value);
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: these would end the header
+  if (!/[\u0000-\u0008\u000a-\u001f\u007f]/.test(header)) return header;
+  throw new S3Error(400, "InvalidArgument", `${parameter} has control characters`);
+}
+
+/** Tools that show buckets as folders recognize a folder by its type. */
+function shownType(name: string): string {
+  return name.endsWith("/") ? "application/x-directory" : (typeOf(name) ?? "binary/octet-stream");
+}
+
+function wantsChecksums({ request }: S3Exchange): boolean {
+  return request.headers["x-amz-checksum-mode"]?.toString().toUpperCase() === "ENABLED";
+}

@@ -1,0 +1,155 @@
+import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
+import { PARTS_MAX_COUNT } from "../files/multipart-uploads.ts";
+import { NAME_MAX_BYTES } from "../files/names.ts";
+import type { HttpContext } from "../serving/context.ts";
+import { S3Error } from "./errors.ts";
+import { headersIn } from "./headers.ts";
+
+export type Query = ReadonlyMap<string, string>;
+
+const NO_QUERY: Query = new Map();
+
+export interface S3Request {
+  readonly method: string;
+  /** As the client sent it, which it has signed. */
+  readonly rawPath: string;
+  /** CASK_S3_API_PATH if the path begins with it, or "". */
+  readonly basePath: string;
+  /** True if the host name begins with the bucket. */
+  readonly isInHost: boolean;
+  /** Empty for the list of buckets. */
+  readonly bucket: string;
+  /** Empty for requests about the bucket. */
+  readonly key: string;
+  /** Of a parameter that is repeated, the last value. */
+  readonly query: Query;
+  /** All of them, for the signature. */
+  readonly parameters: readonly (readonly [name: string, value: string])[];
+  /** What the client asks for. A signed URL may have some of it, so that a browser need not send it. */
+  readonly headers: IncomingHttpHeaders;
+  readonly http: IncomingMessage;
+}
+
+/**
+ * Finds the bucket in the path (`/bucket/key`) or in the host name (`bucket.host`). `hosts`: names
+ * of this node. A proxy may show the API below `s3ApiPath`, which the client has signed.
+ */
+export function parseRequest(
+  http: IncomingMessage,
+  { hosts, s3ApiPath }: Pick<HttpContext, "hosts" | "s3ApiPath">,
+): S3Request {
+  const [rawPath, search] = cutAt(http.url as string, "?");
+  const parameters = search === "" ? [] : parseQuery(search);
+  const query = search === "" ? NO_QUERY : new Map(parameters);
+  const inHost = bucketInHost(http.headers.host ?? "", hosts);
+  const basePath = s3ApiPath !== "" && `${rawPath}/`.startsWith(`${s3ApiPath}/`) ? s3ApiPath : "";
+  const path = rawPath.slice(basePath.length + 1);
+  const [bucket, key] = inHost === null ? cutAt(path, "/") : [inHost, path];
+  const isInHost = inHost !== null;
+  return {
+    method: http.method ?? "",
+    rawPath,
+    basePath,
+    isInHost,
+    bucket: decoded(bucket),
+    key: decoded(key),
+    query,
+    parameters,
+    headers: headersIn(http, query),
+    http,
+  };
+}
+
+/** Throws KeyTooLongError, by which clients recognise the cause. */
+export function checkLength(key: string): void {
+  if (Buffer.byteLength(key) <= NAME_MAX_BYTES) return;
+  throw new S3Error(400, "KeyTooLongError", `at most ${NAME_MAX_BYTES} bytes are possible`, {
+    Size: `${Buffer.byteLength(key)}`,
+    MaxSizeAllowed: `${NAME_MAX_BYTES}`,
+  });
+}
+
+/** The URL of the object, as the client reaches it. */
+export function locationOf(request: S3Request, { hosts }: Pick<HttpContext, "hosts">): string {
+  const { http, basePath, isInHost, bucket, key } = request;
+  const path = key.split("/").map(encodeURIComponent).join("/");
+  return `${protocolOf(http)}://${http.headers.host ?? hosts[0]}${basePath}${isInHost ? "" : `/${bucket}`}/${path}`;
+}
+
+/** Returns `Host` without the default port of its protocol, or with it. Clients may sign one and send the other. */
+export function hostSpellings({ http }: S3Request): string[] {
+  const [host, port] = [http.headers.host ?? "", protocolOf(http) === "https" ? ":443" : ":80"];
+  if (host.endsWith(port)) return [host.slice(0, -port.length)];
+  return /:\d+$/.test(host) ? [] : [host + port];
+}
+
+/** A proxy that ends TLS says so in a header. Of several proxies, the first one talks to the client. */
+function protocolOf({ headers, socket }: IncomingMessage): string {
+  const forwarded =
+    headers["x-forwarded-proto"]?.toString() ?? /^[^,]*\bproto="?(\w+)/i.exec(headers.forwarded ?? "")?.[1];
+  return /^https?\b/i.exec(forwarded ?? "")?.[0].toLowerCase() ?? ("encrypted" in socket ? "https" : "http");
+}
+
+/** The name of the node in `Host`, without the bucket. */
+export function hostOf({ http, isInHost, bucket }: S3Request): string {
+  return (http.headers.host ?? "").slice(isInHost ? bucket.length + 1 : 0);
+}
+
+/** The longest name of the node counts: `s3.example.org` is no bucket below `example.org`. */
+function bucketInHost(host: string, hosts: readonly string[]): string | null {
+  const name = cutAt(host, ":")[0].toLowerCase();
+  let own = "";
+  for (const end of hosts) {
+    if (name === end) return null;
+    if (end.length > own.length && name.at(-end.length - 1) === "." && name.endsWith(end)) own = end;
+  }
+  return own === "" ? null : name.slice(0, -own.length - 1);
+}
+
+/** Unlike URLSearchParams, it refuses invalid encoding. Both read "+" as a space, as S3 does. */
+function parseQuery(text: string): [string, string][] {
+  const pairs = text
+    .replaceAll("+", " ")
+    .split("&")
+    .filter((pair) => pair !== "");
+  return pairs.map((pair) => cutAt(pair, "=").map(decoded) as [string, string]);
+}
+
+/** Returns the text before and after the first separator. */
+function cutAt(text: string, separator: string): [string, string] {
+  const at = text.indexOf(separator);
+  return at < 0 ? [text, ""] : [text.slice(0, at), text.slice(at + 1)];
+}
+
+function decoded(text: string): string {
+  try {
+    return text.includes("%") ? decodeURIComponent(text) : text;
+  } catch (_invalid) {
+    throw new S3Error(400, "InvalidURI", "its percent-encoding is invalid");
+  }
+}
+
+/** Returns `partNumber`, or null. Throws InvalidArgument. */
+export function partNumberIn(query: Query): number | null {
+  const text = query.get("partNumber");
+  if (text === undefined) return null;
+  const number = Number(text);
+  if (text !== "" && Number.isInteger(number) && number >= 1 && number <= PARTS_MAX_COUNT) return number;
+  throw new S3Error(400, "InvalidArgument", `partNumber must be from 1 to ${PARTS_MAX_COUNT}`);
+}
+
+/** Returns a number such as `max-keys`, or null. Throws InvalidArgument. */
+export function countIn(query: Query, name: string): number | null {
+  const text = query.get(name) ?? "";
+  if (text === "") return null;
+  const count = Number(text);
+  if (Number.isInteger(count) && count >= 0 && count < 2 ** 31) return count;
+  throw new S3Error(400, "InvalidArgument", `${name} must be a whole number from 0 to ${2 ** 31 - 1}`);
+}
+
+/** Whether the names in a list must be encoded. Throws InvalidArgument. */
+export function isUrlEncoded(query: Query): boolean {
+  const type = query.get("encoding-type") || undefined;
+  if (type === undefined || type === "url") return type !== undefined;
+  throw new S3Error(400, "InvalidArgument", "Invalid Encoding Method specified in Request: use encoding-type=url");
+}

@@ -1,0 +1,155 @@
+import { EXPIRY_MAX_MS } from "../../files/buckets.ts";
+import type { DefaultRetention } from "../../files/directory/versions/versioning.ts";
+import { type FileVersion, type Lock, RETENTION_MODES, type Retention } from "../../files/file-version.ts";
+import { parseDate } from "../../http/transfer/dates.ts";
+import { bodyXml, currentSettings, mustExist } from "../buckets/buckets.ts";
+import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
+import { S3Error } from "../errors.ts";
+import { checkElements, elementsIn, malformed, textIn } from "../xml.ts";
+import { configure, findVersion, nameVersion } from "./versioning.ts";
+
+const [MODE, UNTIL, HOLD] = ["mode", "retain-until-date", "legal-hold"].map((name) => `x-amz-object-lock-${name}`) as [
+  string,
+  string,
+  string,
+];
+
+/** Of uploads. */
+export const LOCK_HEADERS = [MODE, UNTIL, HOLD];
+export const BYPASS = "x-amz-bypass-governance-retention";
+
+/** As in S3. */
+const YEARS_MAX_COUNT = 100;
+
+export const putLockConfiguration: Answer = async (exchange) => {
+  const body = await bodyXml(exchange, "ObjectLockConfiguration");
+  checkElements(body, ["ObjectLockEnabled", "Rule"]);
+  if (body["ObjectLockEnabled"] !== "Enabled") throw malformed();
+  const { DefaultRetention: given } = elementsIn(body["Rule"], ["DefaultRetention"]);
+  await configure(exchange, { objectLock: given === undefined ? {} : { byDefault: defaultIn(given) } });
+};
+
+function defaultIn(element: unknown): DefaultRetention {
+  const { Mode, Days, Years } = elementsIn(element, ["Mode", "Days", "Years"]);
+  const mode = RETENTION_MODES.find((each) => each === Mode);
+  const text = textIn(Days ?? Years) ?? "";
+  if (!mode || (Days !== undefined && Years !== undefined) || !/^-?\d+$/.test(text)) throw malformed();
+  const count = Number(text);
+  if (count < 1 || count > YEARS_MAX_COUNT * (Days === undefined ? 1 : 365)) {
+    throw new S3Error(
+      400,
+      "InvalidRetentionPeriod",
+      `the default retention must be from 1 day to ${YEARS_MAX_COUNT} years`,
+    );
+  }
+  return Days === undefined ? { mode, years: count } : { mode, days: count };
+}
+
+export const getLockConfiguration: Answer = async (exchange) => {
+  const { objectLock } = await currentSettings(exchange);
+  if (!objectLock) throw new S3Error(404, "ObjectLockConfigurationNotFoundError");
+  const { byDefault } = objectLock;
+  const Rule = byDefault && {
+    DefaultRetention: { Mode: byDefault.mode, Days: byDefault.days, Years: byDefault.years },
+  };
+  sendXml(exchange, "ObjectLockConfiguration", { ObjectLockEnabled: "Enabled", Rule });
+};
+
+async function mustHaveLock(exchange: S3Exchange): Promise<void> {
+  if ((await currentSettings(exchange)).objectLock) return;
+  throw new S3Error(400, "InvalidRequest", "Bucket is missing Object Lock Configuration");
+}
+
+/** Returns the lock that the headers of an upload ask for. */
+export async function lockIn(exchange: S3Exchange): Promise<Lock> {
+  const [mode, until, hold] = LOCK_HEADERS.map((name) => exchange.request.headers[name]?.toString());
+  if ((mode ?? until ?? hold) === undefined) return {};
+  await mustHaveLock(exchange);
+  const invalid = (what: string) => new S3Error(400, "InvalidArgument", what);
+  if ((mode === undefined) !== (until === undefined)) throw invalid(`${UNTIL} and ${MODE} must both be supplied`);
+  if (hold !== undefined && hold !== "ON" && hold !== "OFF")
+    throw invalid("Legal Hold must be either of 'ON' or 'OFF'");
+  const retention = until === undefined ? undefined : retentionOf(exchange, mode, until, invalid);
+  return { retention, legalHold: hold === undefined ? undefined : hold === "ON" };
+}
+
+function retentionOf(
+  { context }: S3Exchange,
+  given: unknown,
+  until: string,
+  wrong: (what: string) => S3Error,
+): Retention {
+  const mode = RETENTION_MODES.find((each) => each === given);
+  if (!mode) throw wrong("Unknown wormMode directive");
+  const untilMs = /^\d{4}-\d\d-\d\dT.+$/.test(until) ? parseDate(until) : Number.NaN;
+  if (!(untilMs <= EXPIRY_MAX_MS)) throw wrong("The retain until date must be provided in ISO 8601 format");
+  if (untilMs > context.files.certainMs()) return { mode, untilMs };
+  throw new S3Error(400, "InvalidArgument", "The retain until date must be in the future!");
+}
+
+/** For downloads. */
+export function headersOfLock({ retention, legalHold }: Lock): Record<string, string> {
+  return {
+    ...(retention && { [MODE]: retention.mode, [UNTIL]: new Date(retention.untilMs).toISOString() }),
+    ...(legalHold !== undefined && { [HOLD]: legalHold ? "ON" : "OFF" }),
+  };
+}
+
+/** Whether the request asks to ignore a retention in the mode GOVERNANCE, and has the right `admin`. */
+export function mayBypass({ context, request, key }: S3Exchange, name: string): boolean {
+  const isAsked = String(request.headers[BYPASS]).toLowerCase() === "true";
+  return isAsked && context.access.may(key, "limit", request.bucket, name);
+}
+
+async function lockable(exchange: S3Exchange): Promise<FileVersion> {
+  const { bucket, key: name, query } = exchange.request;
+  await mustHaveLock(exchange);
+  const version = await findVersion(exchange, { bucket, name }, query.get("versionId"));
+  if (version.isStale) await exchange.context.files.findLatest(bucket, name); // rejects while that is so
+  nameVersion(exchange, version);
+  return version;
+}
+
+export const putRetention: Answer = async (exchange) => {
+  await mustExist(exchange);
+  const body = await bodyXml(exchange, "Retention");
+  checkElements(body, ["Mode", "RetainUntilDate"]);
+  const [mode, until] = [textIn(body["Mode"]), textIn(body["RetainUntilDate"])];
+  const retention = mode || until ? retentionOf(exchange, mode, until ?? "", malformed) : null;
+  const version = await lockable(exchange);
+  const change = { kind: "retention", retention, mayBypass: mayBypass(exchange, version.name) } as const;
+  await exchange.context.files.history.change(version, change);
+  sendEmpty(exchange, 200);
+};
+
+export const getRetention: Answer = async (exchange) => {
+  const { retention } = (await lockable(exchange)).details;
+  if (!retention) throw notLocked();
+  sendXml(exchange, "Retention", { Mode: retention.mode, RetainUntilDate: new Date(retention.untilMs).toISOString() });
+};
+
+export const putLegalHold: Answer = async (exchange) => {
+  await mustExist(exchange);
+  const body = await bodyXml(exchange, "LegalHold");
+  checkElements(body, ["Status"]);
+  if (body["Status"] !== "ON" && body["Status"] !== "OFF") throw malformed();
+  await exchange.context.files.history.change(await lockable(exchange), {
+    kind: "hold",
+    isOn: body["Status"] === "ON",
+  });
+  sendEmpty(exchange, 200);
+};
+
+export const getLegalHold: Answer = async (exchange) => {
+  const { legalHold } = (await lockable(exchange)).details;
+  if (legalHold === undefined) throw notLocked();
+  sendXml(exchange, "LegalHold", { Status: legalHold ? "ON" : "OFF" });
+};
+
+function notLocked(): S3Error {
+  return new S3Error(
+    404,
+    "NoSuchObjectLockConfiguration",
+    "The specified object does not have a ObjectLock configuration",
+  );
+}

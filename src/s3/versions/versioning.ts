@@ -1,0 +1,104 @@
+import { hasCode, messageOf } from "../../core/errors.ts";
+import type { BucketSettings } from "../../files/buckets.ts";
+import { type FileVersion, isMarker, versionIdOf } from "../../files/file-version.ts";
+import { httpDate } from "../../http/transfer/dates.ts";
+import { checkAccess } from "../auth/check-access.ts";
+import { bodyXml, currentSettings, mustExist } from "../buckets/buckets.ts";
+import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
+import { notImplemented, S3Error } from "../errors.ts";
+import { checkElements, malformed } from "../xml.ts";
+
+export const VERSION_ID = "x-amz-version-id";
+export const DELETE_MARKER = "x-amz-delete-marker";
+
+type Place = Pick<FileVersion, "bucket" | "name">;
+
+export const putVersioning: Answer = async (exchange) => {
+  const body = await bodyXml(exchange, "VersioningConfiguration");
+  checkElements(body, ["Status", "MfaDelete"]);
+  const { Status: versioning, MfaDelete = "Disabled" } = body;
+  if (MfaDelete !== "Disabled") throw notImplemented("MfaDelete");
+  if (versioning !== "Enabled" && versioning !== "Suspended") throw malformed();
+  await configure(exchange, { versioning });
+};
+
+export const getVersioning: Answer = async (exchange) => {
+  const { versioning, objectLock } = await currentSettings(exchange);
+  sendXml(exchange, "VersioningConfiguration", { Status: objectLock ? "Enabled" : versioning });
+};
+
+/** Answers a request that changes versioning or object lock. */
+export async function configure(exchange: S3Exchange, changes: Partial<BucketSettings>): Promise<void> {
+  await mustExist(exchange);
+  await exchange.context.files.bucketRequests.set(exchange.request.bucket, changes).catch((error: unknown) => {
+    throw hasCode(error, "PRECONDITION_FAILED") ? new S3Error(409, "InvalidBucketState", messageOf(error)) : error;
+  });
+  sendEmpty(exchange, 200);
+}
+
+export function isVersionId(id: string): boolean {
+  return /^(null|[0-9a-f]{32})$/.test(id);
+}
+
+/** Returns a version, which may be a delete marker, or null. Without versioning, `null` is the only id. */
+export async function lookUp(exchange: S3Exchange, place: Place, id: string): Promise<FileVersion | null> {
+  const { files } = exchange.context;
+  const found = await files.history.find({ ...place, id });
+  if (found) return found;
+  await mustExist(exchange, place.bucket);
+  if (!isVersionId(id)) throw new S3Error(400, "InvalidArgument", "Invalid version id specified");
+  if (files.buckets.hasVersioning(place.bucket) || id === "null") return null;
+  throw noSuchVersion(id);
+}
+
+/** Returns a version with content: by default the current one. Old versions of a public file are not public. */
+export async function findVersion(exchange: S3Exchange, place: Place, id: string | undefined): Promise<FileVersion> {
+  const { context, response } = exchange;
+  const { files } = context;
+  const { bucket, name } = place;
+  if (id === undefined || (id === "null" && !(await hasVersioning(exchange, bucket)))) {
+    return files.find(bucket, name, "s3").catch(async (error: unknown) => {
+      if (!hasCode(error, "NOT_FOUND")) throw error;
+      await mustExist(exchange, bucket);
+      const marker = files.buckets.hasVersioning(bucket) && files.history.markerOn(bucket, name);
+      if (marker && isOfRequest(exchange, place) && context.access.may(exchange.key, "inspect", bucket, name))
+        describeMarker(exchange, marker);
+      throw error;
+    });
+  }
+  const found = await lookUp(exchange, place, id);
+  const current = files.current(bucket, name);
+  if (current && current.id === found?.id) return current;
+  checkAccess(exchange, { need: "inspect", bucket, scope: name, method: "GET" });
+  if (!found) throw noSuchVersion(id);
+  if (!isMarker(found)) return { ...found, expiresMs: null };
+  if (!isOfRequest(exchange, place))
+    throw new S3Error(400, "InvalidRequest", "the source of a copy is a delete marker");
+  describeMarker(exchange, found);
+  response.setHeader("last-modified", httpDate(found.details.timesMs?.[0] ?? found.details.shownMs ?? 0));
+  throw new S3Error(405, "MethodNotAllowed", "the version is a delete marker", { ResourceType: "DeleteMarker" });
+}
+
+export async function hasVersioning({ context }: S3Exchange, bucket: string): Promise<boolean> {
+  const { versioning, objectLock } = await context.files.bucketRequests.settings(bucket);
+  return (versioning ?? objectLock) !== undefined;
+}
+
+/** False for the source of a copy. */
+function isOfRequest({ request }: S3Exchange, { bucket, name }: Place): boolean {
+  return request.headers["x-amz-copy-source"] === undefined && request.bucket === bucket && request.key === name;
+}
+
+function describeMarker({ response }: S3Exchange, marker: FileVersion): void {
+  response.setHeader(DELETE_MARKER, "true");
+  response.setHeader(VERSION_ID, versionIdOf(marker));
+}
+
+/** Sets a header with the id of a version, unless its bucket never had versioning. */
+export function nameVersion({ context, response }: S3Exchange, version: FileVersion, header = VERSION_ID): void {
+  if (context.files.buckets.hasVersioning(version.bucket)) response.setHeader(header, versionIdOf(version));
+}
+
+export function noSuchVersion(id: string): S3Error {
+  return new S3Error(404, "NoSuchVersion", "", { VersionId: id });
+}

@@ -1,0 +1,143 @@
+import { setImmediate as turn } from "node:timers/promises";
+import { XMLParser } from "fast-xml-parser";
+import { escapeHtml } from "../http/html.ts";
+import { notImplemented, S3Error } from "./errors.ts";
+
+/** A value of an XML element: text, elements, or a list that repeats the element. */
+export type XmlValue = string | number | boolean | null | RenderedXml | XmlElements | readonly XmlValue[];
+
+/** Elements that are XML already. */
+export class RenderedXml {
+  readonly text: string;
+
+  constructor(text: string) {
+    this.text = text;
+  }
+}
+
+/** A name may be followed by attributes. */
+export interface XmlElements {
+  readonly [name: string]: XmlValue | undefined;
+}
+
+const NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/";
+
+/** Renders a document. Undefined elements are left out. */
+export function xmlOf(root: string, elements: XmlElements): string {
+  return `<?xml version="1.0" encoding="UTF-8"?>\n<${root} xmlns="${NAMESPACE}">${children(elements)}</${root}>`;
+}
+
+/** Lists have thousands of elements, so this avoids arrays. */
+export function children(elements: XmlElements): string {
+  let text = "";
+  for (const name in elements) {
+    const value = elements[name];
+    if (value !== undefined) text += element(name, value);
+  }
+  return text;
+}
+
+function element(name: string, value: XmlValue): string {
+  if (value instanceof RenderedXml) return value.text;
+  if (Array.isArray(value)) return value.reduce((text: string, each: XmlValue) => text + element(name, each), "");
+  const inner =
+    typeof value === "object" && value !== null ? children(value as XmlElements) : escaped(String(value ?? ""));
+  return `<${name}>${inner}</${name.includes(" ") ? name.split(" ", 1)[0] : name}>`;
+}
+
+/** Parsers change white space that is not escaped. */
+export function escaped(text: string): string {
+  if (!/[&<>"'\t\n\r]/.test(text)) return text;
+  return escapeHtml(text).replaceAll(/[\t\n\r]/g, (white) => `&#${white.charCodeAt(0)};`);
+}
+
+const PARSER = new XMLParser({
+  parseTagValue: false,
+  ignoreAttributes: true,
+  trimValues: false,
+  removeNSPrefix: true,
+  ignorePiTags: true,
+  htmlEntities: true, // also decodes &#34;, which clients in Go send for a quote
+});
+
+/** Returns the content of the root element. Throws MalformedXML. */
+export function parseXml(given: string, root: string): Readonly<Record<string, unknown>> {
+  const text = plain(given);
+  let parsed: unknown;
+  try {
+    parsed = PARSER.parse(text, true)[root];
+  } catch (_invalid) {
+    throw malformed();
+  }
+  if (typeof parsed === "object" && parsed !== null) return parsed as Record<string, unknown>;
+  if (typeof parsed === "string" && parsed.trim() === "") return {};
+  throw malformed();
+}
+
+/** Also matches without its end, or the time to search a document would grow with the square of its length. */
+const COMMENT_OR_CDATA = /<!--.*?(-->|$)|<!\[CDATA\[(.*?)(\]\]>|$)|<!/gs;
+
+/** Returns the same document without comments and CDATA, so that each `<` begins a tag. */
+function plain(text: string): string {
+  return text.replaceAll(COMMENT_OR_CDATA, (_all, commentEnd?: string, data?: string, dataEnd?: string) => {
+    // Also refuses declarations of entities, which could make a short text very long.
+    if (!commentEnd && !dataEnd) throw malformed();
+    return escapeHtml(data ?? "");
+  });
+}
+
+/** Longer documents are parsed in steps, so that other requests go on. */
+const STEP_CHARS = 8_192;
+
+/** Like `parseXml`, for thousands of elements with the name `item`. */
+export async function parseXmlList(given: string, root: string, item: string): Promise<ReturnType<typeof parseXml>> {
+  const text = plain(given);
+  const first = text.indexOf(`<${item}`);
+  if (text.length <= STEP_CHARS || first < 0) return parseXml(text, root);
+  const items: unknown[] = [];
+  for (let at = first; ; await turn()) {
+    const end = text.indexOf(`</${item}>`, at + STEP_CHARS);
+    const next = end < 0 ? text.length : end + item.length + 3;
+    const step = text.slice(0, first) + text.slice(at, next) + (end < 0 ? "" : `</${root}>`);
+    const parsed = parseXml(step, root);
+    items.push(...listOf(parsed[item]));
+    if (end < 0) return turn({ ...parsed, [item]: items });
+    at = next;
+  }
+}
+
+/** An element that may be missing or repeated. */
+export function listOf(value: unknown): readonly Readonly<Record<string, unknown>>[] {
+  const list = value === undefined ? [] : Array.isArray(value) ? value : [value];
+  if (list.every((each) => typeof each === "object" && each !== null)) return list;
+  throw malformed();
+}
+
+/** Throws NotImplemented for an element with another name: without it, the request means something else. */
+export function checkElements(parent: Readonly<Record<string, unknown>>, known: readonly string[]): void {
+  const other = Object.keys(parent).find((name) => name !== "#text" && !known.includes(name));
+  if (other !== undefined) throw notImplemented(`the element ${other}`);
+}
+
+/** The content of an element that may be missing or empty, but not repeated. */
+export function elementsIn(value: unknown, known: readonly string[]): Readonly<Record<string, unknown>> {
+  const [elements = {}, ...more] = listOf(typeof value === "string" && value.trim() === "" ? undefined : value);
+  if (more.length > 0 || String(elements["#text"] ?? "").trim() !== "") throw malformed();
+  checkElements(elements, known);
+  return elements;
+}
+
+export function textIn(value: unknown): string | undefined {
+  if (value === undefined || typeof value === "string") return value;
+  throw malformed();
+}
+
+export function malformed(): S3Error {
+  return new S3Error(400, "MalformedXML");
+}
+
+/** S3 has no code of its own for a list that is too long. `what`: its items, such as "rules". */
+export function checkCount({ length }: readonly unknown[], maxCount: number, what: string): void {
+  if (length <= maxCount) return;
+  throw new S3Error(400, "MalformedXML", `at most ${maxCount} ${what} are possible, not ${length}`);
+}

@@ -1,0 +1,112 @@
+import { rm } from "node:fs/promises";
+import { join } from "node:path";
+import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
+import type { Status } from "../../../src/serving/status/status.ts";
+import { until } from "../../support/processes/processes.ts";
+import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
+
+const folders = new TemporaryFolders();
+const OPERATOR = { authorization: "Bearer secret-of-boss" };
+
+let root: string;
+let node: StartedNode;
+beforeEach(async () => {
+  root = await folders.make();
+  await start();
+});
+afterEach(async () => {
+  await node.stop();
+  await folders.removeAll();
+});
+
+async function start(): Promise<void> {
+  node = await startNode({
+    CASK_BACKEND: "disk",
+    CASK_DISK_BACKEND_ROOT: root,
+    CASK_STATE_DIR: root,
+    CASK_KEEP_FREE: "1MiB",
+    CASK_ACCESS_KEYS: "boss:secret-of-boss:admin,anonymous::write",
+  });
+}
+
+async function loseNames(): Promise<void> {
+  await node.stop();
+  for (const end of ["", "-wal", "-shm"]) await rm(join(root, `files.sqlite${end}`), { force: true });
+  await start();
+}
+
+async function send(method: string, path: string, { body = null as string | null, headers = {} } = {}) {
+  const answer = await fetch(node.url + path, { method, body: body === null ? null : Buffer.from(body), headers });
+  return { status: answer.status, headers: answer.headers, text: await answer.text() };
+}
+
+const put = (place: string, body: string, headers = {}) => send("PUT", `/files/${place}`, { body, headers });
+
+async function read(place: string): Promise<string | number> {
+  const { status, text } = await send("GET", `/files/${place}`);
+  return status === 200 ? text : status;
+}
+
+async function ask(method: "GET" | "POST", query = "") {
+  const { text } = await send(method, `/files-found/${query}`, { headers: OPERATOR });
+  const lines = text.trimEnd().split("\n");
+  return lines.map((line) => JSON.parse(line) as Record<string, unknown>);
+}
+
+it("restores the names, headers and contents of files whose names were lost", async () => {
+  const large = "0123456789abcdef".repeat(500_000);
+  const headers = { "content-type": "text/special", "x-cask-meta-owner": "Ann" };
+  await put("docs/a.txt", "content of a", headers);
+  await put("docs/large", large);
+  await put("docs/empty", "");
+  await put("photos/with%20metadata", "x", { "x-cask-meta-long": "y".repeat(7_000) });
+  await send("POST", "/", { body: "no file" });
+  await loseNames();
+  expect(await read("docs/a.txt")).toBe(404);
+  await until("the node notices the loss", async () => {
+    const status = (await (await fetch(`${node.url}/status/`, { headers: OPERATOR })).json()) as Status;
+    return status.files_without_names.found === 4;
+  });
+
+  const listed = await ask("GET");
+  const names = listed.slice(0, -1).map(({ bucket, name, size }) => `${bucket}/${name} ${size}`);
+  expect(names.sort()).toEqual(["docs/a.txt 12", "docs/empty 0", "docs/large 8000000", "photos/with metadata 1"]);
+  expect(listed.at(-1)).toEqual({ checked: 5, of: 5, found: 4, unreadable: 0, upload_parts: 0, done: true });
+  expect(await read("docs/a.txt")).toBe(404);
+
+  expect((await ask("POST", "?bucket=photos")).at(-1)).toMatchObject({ found: 1, restored: 1, done: true });
+  expect(await read("docs/a.txt")).toBe(404);
+  expect((await ask("POST")).at(-1)).toMatchObject({ found: 3, restored: 3, done: true });
+  expect(await read("docs/large")).toBe(large);
+  expect(await read("docs/empty")).toBe("");
+  const answer = await send("GET", "/files/docs/a.txt");
+  expect(answer.text).toBe("content of a");
+  for (const [name, value] of Object.entries(headers)) expect(answer.headers.get(name)).toBe(value);
+
+  expect((await ask("POST")).at(-1)).toMatchObject({ found: 0, restored: 0, done: true });
+});
+
+it("shows the newest version of each name, also if it was stored after the loss", async () => {
+  for (const body of ["1", "2", "3"]) await put("docs/old", body);
+  await put("docs/new", "1");
+  await put("docs/deleted", "1");
+  await loseNames();
+  await put("docs/new", "2");
+  await put("docs/deleted", "2");
+  await send("DELETE", "/files/docs/deleted");
+  expect((await ask("POST")).at(-1)).toMatchObject({ found: 5, done: true });
+  expect(await read("docs/old")).toBe("3");
+  expect(await read("docs/new")).toBe("2");
+  expect(await read("docs/deleted")).toBe(404);
+});
+
+it("finds nothing while the names are known", async () => {
+  await put("docs/a", "1");
+  await put("docs/a", "2");
+  await send("DELETE", "/files/docs/a");
+  expect(await ask("GET")).toEqual([{ checked: 2, of: 2, found: 0, unreadable: 0, upload_parts: 0, done: true }]);
+});
+
+it("admits only operators", async () => {
+  for (const method of ["GET", "POST"]) expect((await send(method, "/files-found/")).status).toBe(403);
+});

@@ -1,0 +1,109 @@
+import { Ajv2020 } from "ajv/dist/2020.js";
+import type { FromSchema } from "json-schema-to-ts";
+import { openApi, SCHEMAS } from "../../../src/api/operators/openapi.ts";
+import type { FileEntry, StoredBlob, StoredFile } from "../../../src/client/cask.ts";
+import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
+import { ROUTES, routeAt } from "../../../src/protocol/routes.ts";
+
+let node: StartedNode;
+beforeAll(async () => {
+  node = await startNode();
+});
+afterAll(() => node.stop());
+
+const METHODS = ["get", "head", "put", "post", "delete"];
+const { paths } = openApi("0") as { paths: Record<string, Record<string, object>> };
+
+/** Between nodes, or for browsers. */
+const NOT_DESCRIBED = [
+  "local",
+  "has",
+  "batch",
+  "repair",
+  "directory",
+  "heartbeat",
+  "upload",
+  "page",
+  "openapi",
+  "events",
+  "assets",
+  "overview",
+];
+
+test("every route for clients and operators is described, with all its methods", () => {
+  const described = new Map<string, Set<string>>();
+  for (const [path, item] of Object.entries(paths)) {
+    const route = routeAt(path.replace("{key}", `sha1:${"0".repeat(40)}`).replace(/[{}]/g, ""));
+    const methods = described.get(route?.name ?? path) ?? new Set();
+    for (const method of METHODS) if (item[method] && method !== "head") methods.add(method.toUpperCase());
+    described.set(route?.name ?? path, methods);
+  }
+  const expected = ROUTES.filter(({ name }) => !NOT_DESCRIBED.includes(name)).map(({ name, methods }) => {
+    if (name === "root" || name === "join") return [name, ["POST"]]; // GET returns a page
+    if (name === "cache") return [name, ["GET", "PUT", "DELETE"]]; // POST reports statistics of Turborepo
+    return [name, Object.keys(methods)];
+  });
+  const found = [...described].map(([name, methods]) => [name, [...methods]]);
+  expect(sorted(found)).toEqual(sorted(expected));
+});
+
+function sorted(rows: readonly unknown[][]) {
+  return Object.fromEntries(rows.map(([name, methods]) => [name, [...(methods as string[])].sort()]));
+}
+
+interface Operation {
+  readonly responses: Record<string, { content?: Record<string, { schema: { $ref?: string } }> }>;
+}
+
+test("responses have the described status and form", async () => {
+  const ajv = new Ajv2020({ formats: { "date-time": true } });
+  const check = async (path: string, method: string, url: string, init: RequestInit = {}) => {
+    const response = await fetch(node.url + url, { method: method.toUpperCase(), ...init });
+    const { responses } = (paths[path] as Record<string, object>)[method] as Operation;
+    const described = responses[response.ok ? response.status : "default"];
+    expect(described).toBeDefined();
+    const schema = described?.content?.["application/json"]?.schema.$ref;
+    const body = await response.text();
+    if (schema === undefined) return;
+    const name = schema.split("/").at(-1) as keyof typeof SCHEMAS;
+    const isValid = ajv.validate(SCHEMAS[name], JSON.parse(body));
+    expect({ url, body, errors: isValid ? null : ajv.errors }).toEqual({ url, body, errors: null });
+  };
+  const file = "/files/{bucket}/{name}";
+  await check("/", "post", "/", { body: Buffer.from("x") });
+  await check("/file/{key}", "put", `/file/sha1:${"0".repeat(40)}`, { body: Buffer.from("x") });
+  await check("/file/{key}", "get", `/file/sha1:${"0".repeat(40)}`);
+  await check(file, "put", "/files/docs/a", { body: "1", headers: { "x-cask-expires": "1000" } });
+  await check(file, "put", "/files/docs/a", { body: "2" });
+  await check(file, "put", "/files/docs/b", { body: "2", headers: { "x-cask-expires": "1000" } });
+  await check("/files/{bucket}/", "get", "/files/docs/?delimiter=/&limit=1");
+  await check("/files/", "get", "/files/");
+  await check(file, "delete", "/files/docs/a");
+  await check(file, "post", "/files/docs/a?undelete", { method: "POST" });
+  await check(file, "get", "/files/docs/none");
+});
+
+test("the client library has the described types", async () => {
+  const put = await fetch(`${node.url}/files/typed/a`, { method: "PUT", body: "a" });
+  const file: StoredFile = (await put.json()) as FromSchema<typeof SCHEMAS.StoredFile>;
+  const list = await fetch(`${node.url}/files/typed/`);
+  const entries: readonly FileEntry[] = ((await list.json()) as FromSchema<typeof SCHEMAS.Files>).files;
+  expect(entries).toEqual([{ name: "a", size: 1, sha1: file.sha1, modified: expect.any(String) }]);
+  const post = await fetch(node.url, { method: "POST", body: Buffer.from("a") });
+  const blob: StoredBlob = (await post.json()) as FromSchema<typeof SCHEMAS.StoredBlob>;
+  expect(blob.key).toBe(`sha1:${file.sha1}`);
+});
+
+test("GET /openapi.json returns the description", async () => {
+  const response = await fetch(`${node.url}/openapi.json`);
+  expect(await response.json()).toMatchObject({ openapi: "3.1.0", paths: { "/files/": expect.anything() } });
+});
+
+// People generate clients from it. After a change, check the result of `jest -u`.
+test("the published description changes only on purpose", () => {
+  const requests = Object.entries(paths).flatMap(([path, item]) =>
+    Object.entries(item).map(([method, value]) => [`${method} ${path}`, value]),
+  );
+  const lines = [...requests, ...Object.entries(SCHEMAS)].map(([name, value]) => `${name} ${JSON.stringify(value)}`);
+  expect(lines.join("\n")).toMatchSnapshot();
+});

@@ -1,0 +1,380 @@
+import { healthSection, statusOfAll } from "../../../src/console/dashboard/health-section.ts";
+import { clusterNotices, ownNotices } from "../../../src/console/dashboard/notices.ts";
+import { operations } from "../../../src/console/dashboard/operations.ts";
+import { overviewOf, type ShownNode } from "../../../src/console/dashboard/overview.ts";
+import { repairSection } from "../../../src/console/dashboard/repair-section.ts";
+import { Traffic } from "../../../src/core/traffic.ts";
+import type { MemberStatus, Status } from "../../../src/serving/status/status.ts";
+import { ManualClock } from "../../support/fakes/manual-clock.ts";
+
+const NAMES: Status["names"] = {
+  complete: true,
+  clock_wrong: false,
+  begins_in_future: false,
+  cut_off: false,
+  stale_reads: 0,
+  serves_stale: false,
+  older_nodes: [],
+};
+
+type Repair = Status["repair"];
+
+const TRAFFIC = new Traffic(new ManualClock());
+
+function shownNode(name: string, status: Status, isSelf = false): ShownNode {
+  const overview = overviewOf(status, TRAFFIC);
+  return { uuid: name, name, baseUrl: `http://${name}`, zone: null, isSelf, overview };
+}
+
+/** Those of a cluster in which only this node reports its state. */
+function noticesOf(status: Status) {
+  const { notices } = statusOfAll({ status, nodes: [shownNode("self", status, true)], buckets: [] });
+  return notices.map(({ level, text }) => ({ level, text }));
+}
+
+const REPAIR: Repair = {
+  inventory: { ready: true, keys: 10 },
+  repair: { waiting: 0, retries: 0, sent_bytes: 0, done: 0, seconds_left: null },
+  quarantined: 0,
+  quarantined_since_start: 0,
+  reconcile: { passes: 2, parts: 0, partsDone: 0, missingCopies: 0, lastPassSeconds: 1 },
+  scrub: {
+    storedBytes: null,
+    passes: 1,
+    visited: 5,
+    of: 10,
+    corrupt: 0,
+    unreadable: 0,
+    bytes: 100,
+    lastPassSeconds: 60,
+    secondsLeft: 30,
+    lastUnreadable: null,
+  },
+  trim: { waiting: 0, deleted: 0, refused: 0, blockedBecause: null, dryRun: false },
+  drain: { state: "no", since: null, keys: 10, vouched: 0, lacking: 0, text: "not draining" },
+};
+
+function member(said: Partial<MemberStatus> = {}): MemberStatus {
+  return {
+    uuid: "b",
+    base_url: "http://b",
+    state: "alive",
+    writeable: true,
+    version: "0.1.0",
+    replication: 2,
+    max_replication: 3,
+    zone: null,
+    points: 128,
+    free_bytes: 1,
+    incomplete: false,
+    draining: false,
+    state_since_seconds: 60,
+    probe_ms: 1,
+    unreachable_because: null,
+    ...said,
+  };
+}
+
+interface Said {
+  readonly node?: Partial<Status["node"]>;
+  readonly replication?: Status["replication"];
+  readonly repair?: { readonly [K in keyof Repair]?: Partial<Repair[K]> | number | null };
+  readonly members?: readonly MemberStatus[];
+  readonly disagreements?: readonly string[];
+  readonly access_keys?: readonly string[];
+  readonly refused?: readonly string[];
+  readonly workers?: Status["workers"];
+  readonly failed_uploads?: Status["failed_uploads"];
+  readonly files_without_names?: Status["files_without_names"];
+  readonly files_without_bytes?: Status["files_without_bytes"];
+  readonly names?: Status["names"];
+}
+
+function statusOf({
+  node,
+  replication,
+  repair = {},
+  members = [member()],
+  disagreements = [],
+  access_keys = [],
+  refused = [],
+  workers = [],
+  failed_uploads = null,
+  files_without_names = { found: 0, of: 9 },
+  files_without_bytes = null,
+  names = NAMES,
+}: Said = {}): Status {
+  const merged = Object.fromEntries(
+    Object.entries(REPAIR).map(([name, value]) => {
+      const said = repair[name as keyof Repair];
+      if (said === undefined) return [name, value];
+      return [name, typeof said === "object" && said !== null ? { ...(value as object), ...said } : said];
+    }),
+  ) as Repair;
+  return {
+    node: {
+      uuid: "self",
+      base_url: "http://self",
+      version: "0.1.0",
+      backend: "disk",
+      store: "s",
+      started: "2026-01-01T00:00:00.000Z",
+      writeable: true,
+      read_only_because: null,
+      free_bytes: 1,
+      points: 128,
+      total_bytes: 2,
+      zone: null,
+      joined: true,
+      incomplete: false,
+      ...node,
+    },
+    replication: replication ?? { wanted: 2, needed: 2, max: 3 },
+    disagreements,
+    access_keys,
+    refused,
+    failed_uploads,
+    files_without_names,
+    files_without_bytes,
+    names,
+    members: [...members],
+    index: null,
+    last_backup: null,
+    cache: { blobs: 0, bytes: 0, max_bytes: 0, hits: 0, misses: 0 },
+    s3: null,
+    gossip: null,
+    repair: merged,
+    workers,
+  };
+}
+
+const worker = (name: string, state: "paused" | "failing" | "waiting", lastError: string | null = null) => ({
+  name,
+  state,
+  steps: 1,
+  failures: 0,
+  lastError,
+  lastStepAtMs: null,
+});
+
+describe("notices", () => {
+  test("reports a healthy node only after the first comparison", () => {
+    expect(noticesOf(statusOf())).toEqual([{ level: "good", text: expect.stringMatching(/^Healthy/) }]);
+    const [only] = noticesOf(statusOf({ repair: { reconcile: { missingCopies: null } } }));
+    expect(only).toMatchObject({ level: "good", text: expect.stringContaining("is not complete yet") });
+  });
+
+  const cases: Array<[string, Said, string, RegExp]> = [
+    [
+      "missing replicas",
+      { repair: { reconcile: { missingCopies: 1 } } },
+      "warn",
+      /^Under-replicated: 1 replica missing/,
+    ],
+    ["damaged replicas", { repair: { quarantined: 2 } }, "warn", /^Quarantined: 2 damaged replicas/],
+    [
+      "unreadable replicas",
+      { repair: { scrub: { unreadable: 1, lastUnreadable: "k: EIO" } } },
+      "bad",
+      /Check the disk.*EIO/,
+    ],
+    [
+      "a dead member",
+      { members: [member(), member({ uuid: "c", base_url: "http://c", state: "dead" })] },
+      "bad",
+      /has not responded for 60 s.*may be answered with 503/,
+    ],
+    [
+      "a node that got a new UUID with its new disk",
+      { members: [member(), member({ uuid: "former", state: "dead" })] },
+      "warn",
+      /started with a new data folder and a new UUID.*cask remove former/,
+    ],
+    ["too few writers", { members: [] }, "bad", /^Only 1 node accepts uploads, and 2/],
+    ["mismatched settings", { disagreements: ["http://b keeps 1"] }, "warn", /^http:\/\/b keeps 1.*no surplus/],
+    ["a node without a zone", { node: { zone: "a" } }, "warn", /no effect until all nodes have one.*http:\/\/b/],
+    [
+      "fewer zones than replicas",
+      { node: { zone: "a" }, members: [member({ zone: "a" })] },
+      "warn",
+      /2 replicas of each blob, but only 1 zone/,
+    ],
+    ["a failing worker", { workers: [worker("scrub", "failing", "EIO")] }, "bad", /"scrub" is failing.*EIO/],
+    ["a paused worker", { workers: [worker("trim", "paused")] }, "warn", /paused the worker "trim"/],
+    ["no neighbor joined", { node: { joined: false } }, "warn", /not joined its neighbors/],
+    ["read-only", { node: { read_only_because: "the disk is nearly full" } }, "warn", /the disk is nearly full/],
+    [
+      "a dead member while uploads succeed",
+      { replication: { wanted: 3, needed: 2, max: 3 } },
+      "warn",
+      /^Only 2 nodes accept uploads, and new blobs have fewer replicas/,
+    ],
+    [
+      "uploads fail",
+      { failed_uploads: { failed_in_a_row: 3, last_error: "EROFS", seconds_ago: 5 } },
+      "bad",
+      /^The last 3 uploads to this node failed, most recently 5 s ago: EROFS/,
+    ],
+    [
+      "one upload failed",
+      { failed_uploads: { failed_in_a_row: 1, last_error: "EIO", seconds_ago: 5 } },
+      "warn",
+      /^The last upload to this node failed.*EIO/,
+    ],
+    [
+      "a member with a wrong base URL",
+      { members: [member({ unreachable_because: "http://b is node self, not b" })] },
+      "bad",
+      /^http:\/\/b is alive, but does not respond.*Check CASK_BASE_URL of that node/,
+    ],
+    ["lost names", { files_without_names: { found: 4, of: 5 } }, "bad", /^Lost names: 4 of 5 replicas/],
+    ["lost files", { files_without_bytes: { lost: 2, unavailable: 0 } }, "bad", /^Lost files: .* of 2 files/],
+    ["unavailable files", { files_without_bytes: { lost: 0, unavailable: 1 } }, "bad", /^Unavailable .* of 1 file/],
+    ["another cluster", { refused: ["http://x belongs to another cluster"] }, "bad", /^http:..x belongs to another/],
+    ["a birth in the future", { names: { ...NAMES, begins_in_future: true } }, "warn", /begins in the future/],
+    ["a wrong clock", { names: { ...NAMES, clock_wrong: true } }, "warn", /^The clock of this node differs/],
+    ["too few nodes", { names: { ...NAMES, cut_off: true } }, "warn", /can't confirm that its names are current/],
+    ["stale answers", { names: { ...NAMES, serves_stale: true } }, "warn", /files that may be out of date/],
+    ["an older node", { names: { ...NAMES, older_nodes: ["http://b"] } }, "warn", /not consistent until.*http:\/\/b/],
+    ["missing names", { names: { ...NAMES, complete: false } }, "warn", /fetches the names of files/],
+    ["rebuilding", { node: { incomplete: true } }, "warn", /until it is rebuilt/],
+    ["lost blobs without any replica", { node: { incomplete: true }, members: [] }, "bad", /Restore the data/],
+    ["draining", { repair: { drain: { state: "draining", text: "3 of 9" } } }, "warn", /draining: 3 of 9/],
+    ["drained", { repair: { drain: { state: "done", text: "shut it down" } } }, "good", /^Drained: shut it down/],
+  ];
+  test.each(cases)("%s", (_name, said, level, text) => {
+    expect(noticesOf(statusOf(said))).toContainEqual({ level, text: expect.stringMatching(text) });
+  });
+
+  test("lists the most severe notice first", () => {
+    const drain = { state: "done" as const };
+    const said = { repair: { quarantined: 2, drain }, workers: [worker("scrub", "failing", "EIO")] };
+    expect(noticesOf(statusOf(said)).map(({ level }) => level)).toEqual(["bad", "warn", "good"]);
+  });
+
+  test("names each dead member", () => {
+    const dead = ["http://10.0.0.1", "http://10.0.0.2"].map((base_url) => member({ base_url, state: "dead" }));
+    const texts = noticesOf(statusOf({ members: [member(), ...dead] })).map(({ text }) => text);
+    expect(texts.filter((text) => text.includes("has not responded"))).toHaveLength(2);
+  });
+
+  test("combines what several nodes report about themselves, with their names", () => {
+    const missing = (missingCopies: number) => statusOf({ repair: { reconcile: { missingCopies } } });
+    const nodes = [shownNode("self", missing(3), true), shownNode("b", missing(5)), shownNode("c", statusOf())];
+    const { text } = healthSection({ status: missing(3), nodes, buckets: [] });
+    expect(text).toContain("Needs attention");
+    expect(text.match(/<li/g)).toHaveLength(1);
+    expect(text).toMatch(/>self<\/a>, <a href="http:\/\/b\/">b<\/a>: <strong>Under-replicated: 3 replicas/);
+  });
+
+  test("a Go member with other settings causes no notice", () => {
+    const go = member({ version: "unknown", replication: 1, max_replication: 4, points: 16 });
+    expect(noticesOf(statusOf({ members: [member(), go] }))).toMatchObject([{ level: "good" }]);
+  });
+});
+
+describe("the replication section", () => {
+  const text = (repair: NonNullable<Said["repair"]>) => repairSection(statusOf({ repair })).text;
+
+  test("shows the progress of the scrub and the time left", () => {
+    expect(text({})).toContain("pass 2: 5 of 10 (50 %), about 30 s left; the last complete pass took 60 s");
+  });
+
+  test("explains why no over-replicated blob is trimmed", () => {
+    const shown = text({ trim: { waiting: 7, blockedBecause: "a reason", dryRun: true, refused: 2 } });
+    expect(shown).toContain("7 replicas to be deleted");
+    expect(shown).toContain("waiting: a reason");
+    expect(shown).toContain("nothing is deleted");
+  });
+
+  test("shows the progress of a drain", () => {
+    const drain = { state: "draining" as const, vouched: 4, lacking: 1, text: "4 of 10 blobs" };
+    expect(text({ drain })).toContain("4 of 10 blobs (40 %); 1 blob could not be moved yet");
+  });
+
+  test("shows unknown values as unknown", () => {
+    const shown = text({ inventory: { keys: null }, reconcile: { missingCopies: null }, quarantined: null });
+    for (const words of ["being counted", "unknown until the first comparison", "can't be read"])
+      expect(shown).toContain(words);
+  });
+
+  test("escapes text from other sources", () => {
+    expect(text({ scrub: { unreadable: 1, lastUnreadable: "<script>" } })).toContain("&lt;script&gt;");
+  });
+});
+
+describe("the buttons", () => {
+  test("pause running workers and resume paused ones", () => {
+    const { text } = operations(statusOf({ workers: [worker("scrub", "waiting"), worker("trim", "paused")] }));
+    expect(text).toContain('formaction="/workers/scrub/pause/"');
+    expect(text).toContain('formaction="/workers/trim/resume/"');
+  });
+
+  test("start or cancel a drain, and no text field lets Enter press one of them", () => {
+    expect(operations(statusOf()).text).toContain('<button formaction="/drain/">');
+    const { text } = operations(statusOf({ repair: { drain: { state: "draining" } } }));
+    expect(text).toContain('formaction="/drain/" name="cancel" value="true"');
+    expect(text).not.toContain("<input");
+  });
+
+  test("remove members that are dead or left, and no others", () => {
+    const members = (["alive", "suspect", "dead", "left"] as const).map((state) => member({ uuid: state, state }));
+    const { text } = operations(statusOf({ members }));
+    expect([...text.matchAll(/name="uuid" value="(\w+)"/g)].map((match) => match[1])).toEqual(["dead", "left"]);
+  });
+});
+
+test.each<[string, Said, number]>([
+  [
+    "an upload that failed an hour ago",
+    { failed_uploads: { failed_in_a_row: 1, last_error: "", seconds_ago: 3_600 } },
+    1,
+  ],
+  ["an earlier one", { failed_uploads: { failed_in_a_row: 1, last_error: "", seconds_ago: 3_601 } }, 0],
+  ["a zone for each replica", { node: { zone: "a" }, members: [member({ zone: "b" }), member({ state: "left" })] }, 0],
+  [
+    "a suspect member without a zone",
+    { node: { zone: "a" }, members: [member({ zone: "b" }), member({ state: "suspect" })] },
+    1,
+  ],
+  ["a zone for each of too few nodes", { node: { zone: "a" }, members: [] }, 1],
+  [
+    "a single node without all names",
+    { members: [], replication: { wanted: 1, needed: 1, max: 1 }, names: { ...NAMES, complete: false } },
+    0,
+  ],
+  [
+    "a node that is read-only because it drains",
+    { node: { read_only_because: "it drains" }, repair: { drain: { state: "draining" } } },
+    1,
+  ],
+])("counts the notices for %s", (_what, said, count) => {
+  expect([...clusterNotices(statusOf(said)), ...ownNotices(statusOf(said))]).toHaveLength(count);
+});
+
+test("notices name all queued blobs, all nodes without a zone, and a dead member by its name", () => {
+  const members = [
+    member(),
+    member({ base_url: "http://c" }),
+    member({ uuid: "attic", base_url: "http://d", state: "dead" }),
+  ];
+  const status = statusOf({
+    node: { zone: "a" },
+    members,
+    repair: { reconcile: { missingCopies: 1 }, repair: { waiting: 3, retries: 2 } },
+  });
+  expect(noticesOf(status).map(({ text }) => text)).toEqual(
+    ["attic at http://d has not", "on http://b, http://c.", "(5 blobs in the queue)"].map((text) =>
+      expect.stringContaining(text),
+    ),
+  );
+});
+
+test.each([
+  [0, "moving</td>"],
+  [1, "moving (100 %)</td>"],
+])("a drain of %i keys never shows more than all of them", (keys, text) => {
+  expect(
+    repairSection(statusOf({ repair: { drain: { state: "draining", keys, vouched: 2, text: "moving" } } })).text,
+  ).toContain(text);
+});

@@ -1,0 +1,139 @@
+import { healthSection } from "../../../src/console/dashboard/health-section.ts";
+import { clusterNotices } from "../../../src/console/dashboard/notices.ts";
+import { nameOf, type ShownNode, takeSnapshot } from "../../../src/console/dashboard/overview.ts";
+import { storageSection } from "../../../src/console/dashboard/storage-section.ts";
+import { Traffic } from "../../../src/core/traffic.ts";
+import type { Html } from "../../../src/http/html.ts";
+import { startNode } from "../../../src/node/start-node.ts";
+import type { Status } from "../../../src/serving/status/status.ts";
+import { ManualClock } from "../../support/fakes/manual-clock.ts";
+import { isPending, spyLog, stub } from "../../support/fakes/stub.ts";
+import { nodeInfoOf } from "../../support/gossip/node-infos.ts";
+
+let status: Status;
+beforeAll(async () => {
+  const node = await startNode();
+  status = (await (await fetch(`${node.url}/status/`)).json()) as Status;
+  await node.stop();
+});
+
+const words = ({ text }: Html) => text.replaceAll(/(<[^>]*>|\s)+/g, " ");
+
+test("shows the largest buckets and nodes first, and sums up the other buckets", () => {
+  const buckets = [..."abcdefgh"].map((bucket, i) => ({ bucket, files: 1, bytes: 10 + i }));
+  const nodes = [
+    { name: "silent", overview: null },
+    { name: "small", overview: { storedBytes: 1_024, replicas: 9 } },
+    { name: "large", overview: { storedBytes: 2_048, replicas: 1 } },
+  ] as ShownNode[];
+  const text = words(storageSection({ status, nodes, buckets }));
+  expect(text).toMatch(/replicas h 17 bytes in 1 file g .* c 12 bytes in 1 file 2 other buckets 21 bytes in 2 files/);
+  expect(text).toContain("large about 2 KiB in 1 replica small about 1 KiB in 9 replicas silent unknown");
+});
+
+test("says how much the history takes, and when that is an estimate", () => {
+  const buckets = [{ bucket: "a", files: 0, bytes: 0, old: { files: 2, bytes: 2_048 } }];
+  const text = words(
+    storageSection({ status, nodes: [], buckets, ended: { files: 9_000, bytes: 1_024, isExact: false } }),
+  );
+  expect(text).toMatch(/Old versions take 2 KiB in 2 versions.* take about 1 KiB in 9,000 files.* cask purge/);
+});
+
+test("shows buckets and backups as unknown while the node fetches names", () => {
+  const fetching = { ...status, names: { complete: false }, members: [{ state: "left" }] } as Status;
+  const snapshot = { status: fetching, nodes: [], buckets: [] };
+  expect(words(storageSection(snapshot))).toContain("Unknown until");
+  expect(words(healthSection(snapshot))).toMatch(/Files unknown .* Last backup unknown/);
+  expect(words(healthSection({ ...snapshot, status }))).toContain("Last backup none known");
+});
+
+test("shows the age of the last backup, and a notice if it is overdue or lacks files", () => {
+  const last = {
+    ended: "2026-01-02T03:04:05Z",
+    age_seconds: 259_200,
+    every_seconds: 86_400,
+    overdue: false,
+    problems: 0,
+  };
+  const notices = (more: object) =>
+    clusterNotices({ ...status, last_backup: { ...last, ...more } }).map(({ text }) => text);
+  const snapshot = { status: { ...status, last_backup: last }, nodes: [], buckets: [] };
+  expect(words(healthSection(snapshot))).toContain("Last backup 3 d ago 2026-01-02 03:04 UTC");
+  expect(notices({})).toEqual([]);
+  expect(notices({ overdue: true })).toEqual([expect.stringContaining("3 d old, but one is expected every 24 h")]);
+  expect(notices({ problems: 2 })).toEqual([expect.stringContaining("lacks 2 files")]);
+});
+
+test("names a node after its UUID unless a person has named it", () => {
+  expect(["1b4e28ba-2fa1-11d2-883f-0016d3cca427", "attic"].map(nameOf)).toEqual(["node-1b4e28ba", "attic"]);
+});
+
+test("shows each share of the total, by replicas while a size is unknown", () => {
+  const widths = (nodes: object[], buckets: object[] = []) =>
+    storageSection(stub({ status, nodes, buckets }))
+      .text.match(/(?<="part" width=")\w+/g)
+      ?.join();
+  const [one, three] = [{ overview: { replicas: 1, storedBytes: 9 } }, { overview: { replicas: 3 } }];
+  expect([widths([one, { overview: null }, three]), widths([one]), widths([], [{ files: 1, bytes: 0 }])]).toEqual([
+    "75,25",
+    "100",
+    "0",
+  ]);
+  expect(widths([], Array(7).fill({ files: 1, bytes: 1 }))).toBe("14,14,14,14,14,14,14");
+});
+
+test("the dashboard asks the live members, and waits a second for them", async () => {
+  const [clock, log, none] = [new ManualClock(), spyLog(), () => null];
+  const members = ["suspect", "alive", "dead", "left"].map((state) => ({
+    state,
+    stateSinceMs: -1_500,
+    nodeInfo: nodeInfoOf(state, { zone: "rack" }),
+  }));
+  const overviewAt = async (uuid: string) => (uuid === "suspect" ? clock.sleep(5_000) : { version: "0.1.0+abc" });
+  const view = {
+    nodes: [{ uuid: "suspect", peer: { unreachableBecause: "refused" } }],
+    node: (uuid: string) => ({ peer: { member: { overview: () => overviewAt(uuid) } } }),
+  };
+  const taken = takeSnapshot(
+    stub({
+      clock,
+      log,
+      traffic: new Traffic(clock),
+      writes: {},
+      backend: {},
+      workers: [],
+      gossip: none,
+      indexStatus: none,
+      s3Figures: none,
+      cache: { figures: none },
+      cluster: {
+        uuid: "own",
+        nodeInfo: () => nodeInfoOf("own"),
+        view: () => view,
+        members: () => members,
+        keyComparison: {},
+        otherClusters: { shown: none },
+      },
+      files: { status: () => status.names, backups: { last: none }, buckets: { endedTotals: jest.fn(), totals: none } },
+      foundFiles: { lastCheck: { found: 0 } },
+      lostFiles: { counts: null },
+      put: { outcomes: { status: none } },
+      antiEntropy: { status: () => status.repair },
+    }),
+  );
+  await clock.advance(999);
+  expect(await isPending(taken)).toBe(true);
+  await clock.advance(1);
+  const snapshot = await taken;
+  expect(snapshot.nodes.map(({ name, isSelf, overview }) => [name, isSelf, overview !== null])).toEqual([
+    ["alive", false, true],
+    ["dead", false, false],
+    ["own", true, true],
+    ["suspect", false, false],
+  ]);
+  expect(snapshot.status.members.slice(0, 2)).toMatchObject([
+    { version: "0.1.0", unreachable_because: "refused", state_since_seconds: 1.5, zone: "rack" },
+    { version: "0.1.0+abc", unreachable_because: null },
+  ]);
+  expect(log.debug).toHaveBeenCalledTimes(1);
+});

@@ -1,0 +1,367 @@
+import { fileTable } from "../../src/console/buckets/file-table.ts";
+import { blobPage, bucketsPage, type FilesPage, filesPage, searchPage } from "../../src/console/buckets/files-page.ts";
+import { type SettingsPage, settingsPage } from "../../src/console/buckets/settings-page.ts";
+import { healthSection } from "../../src/console/dashboard/health-section.ts";
+import { forgottenPage, operations } from "../../src/console/dashboard/operations.ts";
+import { overviewOf } from "../../src/console/dashboard/overview.ts";
+import { repairSection } from "../../src/console/dashboard/repair-section.ts";
+import { trafficSection } from "../../src/console/dashboard/traffic-section.ts";
+import { secretPage, uploadedPage } from "../../src/console/forms.ts";
+import { keysPage } from "../../src/console/keys-page.ts";
+import { layout } from "../../src/console/layout.ts";
+import { logPage } from "../../src/console/log-page.ts";
+import { nodePage } from "../../src/console/node-page.ts";
+import { placementPage } from "../../src/console/placement-page.ts";
+import { DEFAULTS } from "../../src/files/buckets.ts";
+import type { Html } from "../../src/http/html.ts";
+import { html } from "../../src/http/html.ts";
+import type { Status } from "../../src/serving/status/status.ts";
+import { stub } from "../support/fakes/stub.ts";
+
+/** What people read and can use on a page, without layout. After a change, check the result of `jest -u`. */
+function textOf({ text }: Html): string {
+  const meaningful =
+    /\b(?:href|value|download|aria-sort|aria-current|data-level)="[^"]+"|\b(?:checked|selected|checkbox)\b/g;
+  const plain = text.replaceAll("</tr>", "\n").replaceAll(
+    /<[^>]*>/g,
+    (tag) =>
+      ` ${
+        tag
+          .match(meaningful)
+          ?.map((each) => `[${each}]`)
+          .join("") ?? ""
+      } `,
+  );
+  return plain
+    .replaceAll(/ +/g, " ")
+    .replaceAll(/\s*\n\s*/g, "\n")
+    .replaceAll("&amp;", "&")
+    .trim();
+}
+
+const TIME = "2026-01-02T03:04:05.678Z";
+const RULES = {
+  ...DEFAULTS,
+  publicPrefixes: ["a/"],
+  ttlSeconds: 7_200,
+  quotaBytes: 4_096,
+  maxBytes: 2 ** 20,
+  cors: [{ origins: ["https://a.example", "null"], methods: ["GET", "PUT"], headers: [], exposed: [] }],
+};
+
+test.each<[string, Partial<SettingsPage>]>([
+  ["rules", { settings: RULES, files: 1, bytes: 1_024, saved: "expiry" }],
+  [
+    "a refused form",
+    { maySetQuota: false, refused: { topic: "cache", fields: new URLSearchParams("max=-1"), problem: "too low" } },
+  ],
+  ["public files, to a reader", { mayConfigure: false, settings: { ...DEFAULTS, acl: "public-read" } }],
+  ["an open bucket", { mayConfigure: false, isOpen: true }],
+])("the settings page shows %s", (_what, more) => {
+  const page = {
+    bucket: "docs",
+    files: 0,
+    bytes: 0,
+    settings: DEFAULTS,
+    keepMs: 604_800_000,
+    mayConfigure: true,
+    maySetQuota: true,
+    isOpen: false,
+  };
+  expect(textOf(settingsPage({ ...page, ...more }))).toMatchSnapshot();
+});
+
+const FILE = { name: "a/b/c.txt", file: { sizeBytes: 5, modifiedMs: Date.parse(TIME), type: null } };
+const FOLDER = { name: "a/b/d/", file: null };
+
+test.each<[string, Partial<FilesPage>]>([
+  ["a folder", { prefix: "a/b/", entries: [FOLDER, FILE], next: "?next", mayInspect: true }],
+  ["no changes to a reader", { mayWrite: false, order: "-size", entries: [FOLDER] }],
+  ["deleted files", { isDeleted: true, order: "time", mayInspect: true }],
+  ["deleted files to a reader", { isDeleted: true, mayWrite: false }],
+  ["that there are none", { entries: [], mayWrite: false }],
+])("the page of files shows %s", async (_what, more) => {
+  const page: FilesPage = {
+    bucket: "docs",
+    entries: [FILE],
+    mayWrite: true,
+    mayAdd: more.mayWrite ?? true,
+    prefix: "",
+    order: "name",
+    next: null,
+    isDeleted: false,
+    maxUploadBytes: 9,
+    settings: DEFAULTS,
+    mayInspect: false,
+  };
+  expect(textOf(await filesPage({ ...page, ...more }))).toMatchSnapshot();
+});
+
+const amount = (count: number) => ({ count, bytes: 10 * count });
+const NODE = { node: { uuid: "a", backend: "disk", store: "v", started: TIME }, replication: { wanted: 2, max: 3 } };
+const GOSSIP = {
+  address: "a:1",
+  packetsIn: amount(1),
+  packetsOut: amount(2),
+  streamBytesIn: 3,
+  streamBytesOut: 4,
+  messagesIn: { ping: amount(5) },
+  messagesOut: { ack: amount(6) },
+};
+const KEY = { name: "app", right: "read", buckets: ["a", "b"], created: TIME, problem: "damaged" };
+
+function placement(kind: string, id: string | null, zone: string | null): Html {
+  const [now, next] = [
+    { partitions: 2, bytes: 20 },
+    { partitions: 3, bytes: null },
+  ];
+  return placementPage(
+    stub({ placement: kind, id, nodes: [{ uuid: "a", zone, now, next }], zones: [{ zone }], moves: now }),
+  );
+}
+
+function repair(count: number, state: string): Html {
+  const seconds = count === 0 ? null : 5;
+  return repairSection(
+    stub({
+      repair: {
+        inventory: { keys: seconds },
+        repair: { waiting: 2, retries: 3, sent_bytes: 4 },
+        quarantined: count,
+        quarantined_since_start: 6,
+        reconcile: { passes: count, parts: count, partsDone: 0, missingCopies: count, lastPassSeconds: 7 },
+        scrub: {
+          passes: count,
+          visited: 3,
+          of: count === 0 ? 2 : 8,
+          secondsLeft: seconds,
+          lastPassSeconds: seconds,
+          unreadable: count,
+          lastUnreadable: "EIO",
+        },
+        trim: {
+          waiting: 8,
+          deleted: 9,
+          refused: count,
+          blockedBecause: seconds && "a node is down",
+          dryRun: count > 0,
+        },
+        drain: { state, keys: 4, vouched: 3, lacking: count, text: "its progress" },
+      },
+    }),
+  );
+}
+
+test.each<[string, () => Html | Promise<Html>]>([
+  [
+    "buckets",
+    () =>
+      bucketsPage({
+        mayCreate: true,
+        buckets: [RULES, DEFAULTS, { ...DEFAULTS, publicPrefixes: [""] }, null].map((settings, i) => ({
+          bucket: `b${i}`,
+          files: i,
+          bytes: 9,
+          settings,
+        })),
+      }),
+  ],
+  ["no buckets", () => bucketsPage({ mayCreate: false, buckets: [] })],
+  [
+    "a search",
+    () =>
+      searchPage({ text: "a", isAnywhere: false, isComplete: true }, [
+        { bucket: "docs", entries: [FILE], mayWrite: false },
+      ]),
+  ],
+  [
+    "replicas",
+    () =>
+      blobPage(
+        stub({
+          key: "k",
+          wanted: 2,
+          copies: [
+            { uuid: "a", state: "present", size: 5, verified: TIME },
+            { uuid: "b", state: "absent", size: null },
+          ],
+        }),
+      ),
+  ],
+  ["stored keys", () => keysPage(stub({ keys: [KEY], needs_old_secret: true }), null)],
+  [
+    "configured keys",
+    () => keysPage(stub({ keys: [{ name: "boss", right: "admin" }], needs_old_secret: null }), "CASK_CLUSTER_SECRET"),
+  ],
+  [
+    "healthy gossip",
+    () => nodePage(stub({ ...NODE, gossip: { ...GOSSIP, encrypted: true, healthScore: 0, drops: {} } }), []),
+  ],
+  [
+    "slow gossip",
+    () =>
+      nodePage(
+        stub({ ...NODE, gossip: { ...GOSSIP, encrypted: false, healthScore: 1, drops: { busy: 2, malformed: 1 } } }),
+        [],
+      ),
+  ],
+  ["the ring", () => placement("ring", null, null)],
+  ["a table with zones", () => placement("table", "7", "rack")],
+  [
+    "the log",
+    () => logPage(["first", "second"].map((message) => stub({ time: TIME, level: "warn", message, fields: "" }))),
+  ],
+  ["idle repair", () => repair(0, "done")],
+  ["busy repair", () => repair(1, "draining")],
+  [
+    "a removed node",
+    () => forgottenPage("x", stub({ told: ["a", "b"], notTold: [{ base_url: "c", reason: "down" }] })),
+  ],
+  ["a wrong secret", () => secretPage({ action: "/forget/", given: { uuid: "x", secret: "guess" }, back: "/" })],
+])("a page shows %s", async (_what, page) => {
+  expect(textOf(await page())).toMatchSnapshot();
+});
+
+test("charts have the rate and the times of each step", () => {
+  const { text } = trafficSection(
+    stub({ nodes: [{ overview: { traffic: { end: 1_000, steps: [[0, 0, 0, 40]] } } }, { overview: null }] }),
+  );
+  const plots = [...text.matchAll(/data-plot="(.*?)"/g)].map((match) =>
+    JSON.parse(match[1]!.replaceAll("&quot;", '"')),
+  );
+  expect(plots.map(({ from, step, lines }) => from + step * (lines[0].values.length - 1))).toEqual([20_000, 20_000]);
+  expect(plots.flatMap(({ lines }) => lines).map(({ values }) => values.slice(-2))).toEqual([
+    [0, 2],
+    [null, 1.41],
+    [null, 1.93],
+  ]);
+  expect(text).toContain("40 in the last hour, at most 2 per second");
+  expect(text).toContain("half within 1.4 ms, 95 % within 1.9 ms");
+});
+
+const STATUS = {
+  node: { zone: null, writeable: true, joined: true },
+  members: [],
+  replication: { wanted: 1 },
+  names: { complete: true, older_nodes: [] },
+  disagreements: [],
+  access_keys: [],
+  refused: [],
+  workers: [],
+  files_without_names: { found: 0 },
+  repair: {
+    inventory: { keys: 1 },
+    repair: { done: 1, waiting: 2, retries: 4, seconds_left: 5, sent_bytes: 0 },
+    quarantined: null,
+    reconcile: { missingCopies: 0, passes: 0 },
+    scrub: { passes: 0, visited: 0, of: null, secondsLeft: null, lastPassSeconds: null, unreadable: 0 },
+    trim: { waiting: 0, deleted: 0, blockedBecause: null },
+    drain: { state: "no" },
+  },
+};
+const member = (uuid: string, state: string) => ({
+  uuid,
+  state,
+  base_url: `http://${uuid}`,
+  zone: null,
+  unreachable_because: null,
+  state_since_seconds: 9,
+});
+const shownNode = (name: string, overview: object | null) => ({
+  name,
+  uuid: name,
+  baseUrl: `http://${name}`,
+  isSelf: name === "a",
+  overview,
+});
+const slow = (seconds: number) => ({ level: "warn", text: `It took ${seconds} s. Check the disk.` });
+const frame = (mayInspect: boolean) =>
+  stub<Html>({
+    text: layout({
+      path: "/files/",
+      title: "Title",
+      mayInspect,
+      isAdministrator: false,
+      name: "a",
+      version: "1",
+      body: html`Body`,
+    }),
+  });
+
+test.each<[string, () => Html]>([
+  ["a healthy node", () => healthSection(stub({ status: STATUS, nodes: [shownNode("a", {})], buckets: [] }))],
+  [
+    "the notices and sums of all nodes",
+    () =>
+      healthSection(
+        stub({
+          status: {
+            ...STATUS,
+            members: [member("b", "alive"), member("c", "alive"), member("d", "left"), member("e", "suspect")],
+            last_backup: { age_seconds: 60, ended: TIME },
+          },
+          nodes: [
+            shownNode("a", {
+              freeBytes: 60,
+              totalBytes: 100,
+              replicas: 1,
+              notices: [slow(1), { level: "bad", text: "Broken." }],
+            }),
+            shownNode("b", { freeBytes: 50, totalBytes: 200, replicas: 2, notices: [slow(2)] }),
+            shownNode("c", null),
+            shownNode("e", null),
+          ],
+          buckets: [
+            { files: 1, bytes: 10 },
+            { files: 2, bytes: 20 },
+          ],
+        }),
+      ),
+  ],
+  [
+    "what an operator can do",
+    () =>
+      operations(
+        stub({
+          ...STATUS,
+          members: [member("b", "alive"), member("01234567-0000-0000-0000-000000000000", "dead"), member("d", "left")],
+          workers: [
+            { name: "scrub", state: "paused" },
+            { name: "trim", state: "failing", lastError: "EIO" },
+          ],
+        }),
+      ),
+  ],
+  ["its links to a reader of everything", () => frame(true)],
+  ["its links to a reader of some files", () => frame(false)],
+  ["a stored blob", () => uploadedPage(stub({ key: "k", success: true, copies: [{}, {}] }))],
+  [
+    "one reason for refused gossip",
+    () => nodePage(stub({ ...NODE, gossip: { ...GOSSIP, healthScore: 0, drops: { busy: 1 } } }), []),
+  ],
+])("a page shows %s", (_what, page) => {
+  expect(textOf(page())).toMatchSnapshot();
+});
+
+test("failing and paused workers stand out", () => {
+  const { text } = operations(
+    stub({ ...STATUS, workers: ["failing", "paused", "idle"].map((state) => ({ name: "trim", state })) }),
+  );
+  expect(text).toMatch(/class="bad">failing.*class="warn">paused.*class="">idle/s);
+});
+
+test("the progress of repair includes what waits and what is retried", () => {
+  expect(overviewOf(stub<Status>(STATUS), stub({ lastHour: jest.fn() }))).toMatchObject({
+    repair: { done: 1, of: 7, secondsLeft: 5 },
+    scrub: { done: 0, of: 0 },
+  });
+});
+
+test("a table has its files in groups of 50", async () => {
+  const { text } = await fileTable({ bucket: "docs", entries: Array(100).fill(FILE), mayWrite: false });
+  expect(text.match(/<tbody>.*?<\/tbody>/gs)?.map((group) => group.match(/<tr/g)?.length)).toEqual([50, 50]);
+});
+
+test("the bar of a quota shows how much is used", () => {
+  expect(settingsPage(stub({ settings: RULES, files: 1, bytes: 1_024 })).text).toContain('class="part" width="25"');
+});

@@ -1,0 +1,107 @@
+import { VisibleNames } from "../../src/access/visible-names.ts";
+import { answerArchive } from "../../src/console/files/archive.ts";
+import { type StartedNode, startNode } from "../../src/node/start-node.ts";
+import { FakeResponse } from "../support/fakes/fake-response.ts";
+import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
+import { streamOf, stub } from "../support/fakes/stub.ts";
+
+let node: StartedNode;
+beforeAll(async () => {
+  const clock = new ManualClock(); // on a busy machine, gossip would find itself slow
+  node = await startNode({ CASK_CLUSTER_SECRET: "a secret for tests", CASK_GOSSIP_PORT: "0" }, { clock });
+});
+afterAll(() => node.stop());
+
+async function page(path: string, url = node.url): Promise<string> {
+  return (await fetch(url + path, { headers: { accept: "text/html" } })).text();
+}
+
+const textOf = (html: string) => html.replaceAll(/<[^>]*>/g, " ").replaceAll(/\s+/g, " ");
+
+test("the page of a node has its settings, and the state of gossip if it has a secret", async () => {
+  const shown = textOf(await page("/config/"));
+  expect(shown).toContain("CASK_CLUSTER_SECRET set ");
+  expect(shown).toMatch(
+    /Gossip 127\.0\.0\.1:\d+, encrypted, healthy ; 0 packets in \(0 bytes\), 0 out .* refused: none/,
+  );
+  const alone = await startNode();
+  expect(textOf(await page("/config/", alone.url))).toContain("none: this node has no CASK_CLUSTER_SECRET");
+  await alone.stop();
+});
+
+test("only errors that are pages have the headers of pages", async () => {
+  const policyOf = async (accept: string) => {
+    const { status, headers } = await fetch(`${node.url}/drain/`, { method: "POST", headers: { accept } });
+    return [status, headers.get("content-security-policy")];
+  };
+  expect(await policyOf("text/html")).toEqual([403, expect.stringContaining("default-src 'none'")]);
+  expect(await policyOf("*/*")).toEqual([403, null]);
+});
+
+describe("the pages about files", () => {
+  const put = (path: string) => fetch(`${node.url}/files/docs/${path}`, { method: "PUT", body: Buffer.from("x") });
+  beforeAll(async () => {
+    for (const path of ["top", "a/b/c.png", "a/b/d/e", "a/gone"]) await put(path);
+    await fetch(`${node.url}/files/docs/a/gone`, { method: "DELETE" });
+  });
+
+  test("lead to the folders above and below", async () => {
+    const folder = await page("/files/docs/?prefix=a/b/");
+    const links = [...folder.matchAll(/<a href="\?prefix=([^"&]*)">([^<]*)</g)].map(([, to, name]) => [name, to]);
+    expect(links).toEqual([
+      ["a", "a%2F"],
+      ["b", "a%2Fb%2F"],
+      ["d/", "a%2Fb%2Fd%2F"],
+    ]);
+    expect(folder).toMatch(/<time>\d{4}-\d\d-\d\d \d\d:\d\d<\/time>/);
+    expect(folder).toContain('<a href="/files/docs/a%2Fb%2Fc.png" data-preview="image/png">c.png</a>');
+  });
+
+  test("show deleted files with the way to restore them, and lead to the next page", async () => {
+    const deleted = await page("/files/docs/?deleted");
+    expect(deleted).toMatch(/data-bucket="docs".*<tr data-name="a%2Fgone">.*<button name="restore"/s);
+    expect(deleted).not.toContain('name="delete"');
+    expect(await page("/files/docs/?limit=1")).toContain('<a href="?limit=1&amp;after=a%2F&amp;rank=0">Next page</a>');
+  });
+
+  test("open a bucket by its name", async () => {
+    const open = (bucket: string) =>
+      fetch(`${node.url}/files/?bucket=${bucket}`, { headers: { accept: "text/html" }, redirect: "manual" });
+    const answer = await open("new-one");
+    expect([answer.status, answer.headers.get("location")]).toEqual([303, "/files/new-one/"]);
+    expect((await open("..")).status).toBe(400);
+  });
+});
+
+test("an archive waits for a slow client, and closes its file when the client has stalled", async () => {
+  const [res, close] = [Object.assign(new FakeResponse(), { isFull: true }), jest.fn()];
+  const file = { name: "a", details: { modifiedMs: 0 } };
+  const files = {
+    list: async () => ({ files: [file], folders: [], next: null }),
+    find: async () => file,
+    content: () => ({ open: async () => ({ kind: "stream", chunks: streamOf(Buffer.of(1)), close }) }),
+  };
+  const access = { keyFor: () => null, may: () => true, visibleNames: () => new VisibleNames([""]) };
+  const sent = answerArchive(
+    stub({ context: { uses: { note: jest.fn() }, access, files, writeTimeoutMs: 700 }, req: { method: "GET" }, res }),
+    "docs",
+    new URLSearchParams(),
+  );
+  await settle();
+  expect([res.chunks.length, res.timeoutMs]).toEqual([1, 700]);
+  res.emit("timeout");
+  await sent;
+  expect([res.chunks.length, res.writableFinished, close.mock.calls.length]).toEqual([1, false, 1]);
+});
+
+test("the page of keys says that a node has none", async () => {
+  expect(await page("/keys/")).toContain("This node has no access keys.");
+});
+
+test.each([
+  ["/join/", "/join/"],
+  ["/drain/", "/"],
+])("a form for %s that fails leads back to %s", async (path, back) => {
+  const answer = await fetch(node.url + path, { method: "POST", body: "{", headers: { accept: "text/html" } });
+  expect(await answer.text()).toContain(`BAD_REQUEST</p>\n<p><a href="${back}">Back`);
+});
