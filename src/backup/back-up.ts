@@ -1,4 +1,3 @@
-import type { BackupLine } from "../api/operators/backup.ts";
 import type { Cask } from "../client/cask-on-node.ts";
 import { type Clock, SystemClock } from "../core/async/clock.ts";
 import { RateLimit } from "../core/async/rate-limit.ts";
@@ -8,6 +7,7 @@ import { formatCount } from "../core/format.ts";
 import { hexOf, type Key } from "../core/key.ts";
 import type { FilePart } from "../files/file-version.ts";
 import { isMarker } from "../files/file-version.ts";
+import type { BackupLine } from "../protocol/backup.ts";
 import { pathTo } from "../protocol/routes.ts";
 import type { KeyTable } from "../storage/key-table.ts";
 import { type AnnouncementOptions, whileAnnounced } from "./announcement.ts";

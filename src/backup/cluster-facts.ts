@@ -1,7 +1,7 @@
-import type { ClusterState } from "../api/operators/backup.ts";
 import type { Cask } from "../client/cask-on-node.ts";
 import type { Clock } from "../core/async/clock.ts";
 import { hasCode } from "../core/errors.ts";
+import type { ClusterState } from "../protocol/backup.ts";
 import { pathTo } from "../protocol/routes.ts";
 
 export interface ClusterFacts {

@@ -1,5 +1,4 @@
 import { isDeepStrictEqual } from "node:util";
-import type { RestoreLine } from "../api/operators/backup.ts";
 import type { Cask } from "../client/cask-on-node.ts";
 import { type Clock, SystemClock } from "../core/async/clock.ts";
 import { RateLimit } from "../core/async/rate-limit.ts";
@@ -7,6 +6,7 @@ import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { formatCount } from "../core/format.ts";
 import { keyOfHex } from "../core/key.ts";
 import { etagOf } from "../files/file-version.ts";
+import type { RestoreLine } from "../protocol/backup.ts";
 import { pathTo } from "../protocol/routes.ts";
 import type { KeyTable } from "../storage/key-table.ts";
 import { clusterFacts } from "./cluster-facts.ts";

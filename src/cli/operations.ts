@@ -3,7 +3,7 @@ import { SystemClock } from "../core/async/clock.ts";
 import { CaskError } from "../core/errors.ts";
 import { formatBytes, formatCount } from "../core/format.ts";
 import { pathTo } from "../protocol/routes.ts";
-import type { Status, StatusOfAll } from "../serving/status/status.ts";
+import type { ListedNode, NodeStatus, StatusOfAll } from "../protocol/status.ts";
 import { type Terminal, table } from "./terminal.ts";
 
 const POLL_MS = 1_000;
@@ -15,7 +15,7 @@ const MARKS = { bad: "PROBLEM", warn: "note", good: "ok" } as const;
 export async function showStatus(cask: Cask, terminal: Terminal): Promise<boolean> {
   const status = await cask.requests.json<StatusOfAll>(`${pathTo("status")}?notices`);
   const { node, members, notices } = status;
-  const row = (each: typeof node | Status["members"][number], state: string) => [
+  const row = (each: ListedNode, state: string) => [
     each.uuid,
     state,
     each.zone ?? "-",
@@ -32,7 +32,7 @@ export async function showStatus(cask: Cask, terminal: Terminal): Promise<boolea
   return notices.every(({ level }) => level !== "bad");
 }
 
-type Drain = Status["repair"]["drain"];
+type Drain = NodeStatus["repair"]["drain"];
 
 export interface DrainOptions {
   readonly wait?: boolean;
@@ -50,7 +50,7 @@ export async function drain(cask: Cask, terminal: Terminal, { wait, cancel }: Dr
       if (polls % POLLS_PER_NOTE === 0 && progress.text !== noted) terminal.note(progress.text);
       if (polls % POLLS_PER_NOTE === 0) noted = progress.text;
       await clock.sleep(POLL_MS);
-      progress = (await cask.requests.json<Status>(pathTo("status"))).repair.drain;
+      progress = (await cask.requests.json<NodeStatus>(pathTo("status"))).repair.drain;
     }
     if (progress.state === "no") throw new CaskError("STOPPING", "the drain was canceled, so replicas are still here");
   }

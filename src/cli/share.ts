@@ -1,6 +1,6 @@
-import type { SharedLink } from "../api/files/share.ts";
 import type { Cask } from "../client/cask-on-node.ts";
 import { CaskError } from "../core/errors.ts";
+import type { SharedLink } from "../protocol/files.ts";
 import { pathTo } from "../protocol/routes.ts";
 import type { Terminal } from "./terminal.ts";
 

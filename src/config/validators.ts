@@ -3,8 +3,8 @@ import { readFileSync } from "node:fs";
 import { makeExactValidator, type OptionalValidatorSpec, type RequiredValidatorSpec } from "envalid";
 import { readBaseUrl, readHostPort, readNeighbors } from "../cluster/neighbor-address.ts";
 import { readAccessKeys } from "../core/access-key.ts";
+import { checkBucket } from "../core/bucket-name.ts";
 import { messageOf } from "../core/errors.ts";
-import { checkBucket } from "../files/names.ts";
 import { ALL_NODES } from "../peer/protocol.ts";
 
 /** What docs/settings.md says of a setting. */

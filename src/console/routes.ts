@@ -1,12 +1,12 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type Request, type Response, Router } from "express";
-import { store } from "../api/blobs/blobs.ts";
 import { ANONYMOUS, administersAll } from "../core/access-key.ts";
 import { CaskError } from "../core/errors.ts";
 import { formatBytes } from "../core/format.ts";
 import type { Html } from "../http/html.ts";
 import { sendError, sendJson, wantsPage } from "../http/transfer/responses.ts";
 import { expressPath, pathOf, pathTo, routeAt } from "../protocol/routes.ts";
+import { store } from "../serving/blobs.ts";
 import type { HttpContext } from "../serving/context.ts";
 import { statusJson } from "../serving/status/status.ts";
 import { sendAsset } from "./assets.ts";

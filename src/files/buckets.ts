@@ -1,4 +1,5 @@
 import { KeyedMutex } from "../core/async/keyed-mutex.ts";
+import { checkBucket } from "../core/bucket-name.ts";
 import { CaskError } from "../core/errors.ts";
 import { type Logger, silentLogger } from "../core/log.ts";
 import type { Directory } from "./directory/directory.ts";
@@ -8,7 +9,6 @@ import type { EndedTotals } from "./directory/versions/space.ts";
 import { isVersioned, LOCK_ROW, VERSIONING_ROW, type Versioning } from "./directory/versions/versioning.ts";
 import { type Acl, type FileFacts, type FileVersion, SYSTEM_BUCKET } from "./file-version.ts";
 import type { Lifecycle } from "./history/rules.ts";
-import { checkBucket } from "./names.ts";
 
 export interface BucketSettings extends Versioning {
   /** Files expire after this time unless their upload says otherwise. Null: never. */

@@ -1,4 +1,5 @@
 import { setImmediate as turn } from "node:timers/promises";
+import { checkBucket } from "../core/bucket-name.ts";
 import { CaskError } from "../core/errors.ts";
 import type { NamesAnswer, NamesQuery } from "../peer/names-protocol.ts";
 import type { Agreement } from "./agreement/agreement.ts";
@@ -8,7 +9,6 @@ import type { Listing, ListOptions } from "./directory/lists.ts";
 import type { Names } from "./directory/vectors.ts";
 import type { Expiry } from "./expiry.ts";
 import type { Api, FileVersion } from "./file-version.ts";
-import { checkBucket } from "./names.ts";
 
 export interface LookupOptions {
   readonly directory: Pick<Directory, "table" | "find">;

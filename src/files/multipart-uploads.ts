@@ -4,6 +4,7 @@ import type { Upload } from "../blobs/put.ts";
 import type { Clock } from "../core/async/clock.ts";
 import { KeyedMutex } from "../core/async/keyed-mutex.ts";
 import { withinLimit } from "../core/async/request-limit.ts";
+import { checkBucket } from "../core/bucket-name.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import type { ByteRange } from "../peer/peer.ts";
 import { type Agreement, type Known, NO_CHANGE } from "./agreement/agreement.ts";
@@ -13,7 +14,7 @@ import type { ContentObserver, NewFile } from "./file-upload.ts";
 import { etagOf, type FileDetails, type FilePart, type FileVersion, type Lock, SYSTEM_BUCKET } from "./file-version.ts";
 import type { Files, Publication } from "./files.ts";
 import type { Sidecars } from "./history/sidecars.ts";
-import { checkBucket, checkName } from "./names.ts";
+import { checkName } from "./names.ts";
 import { UploadClaims } from "./upload-claims.ts";
 
 export const PARTS_MAX_COUNT = 10_000;

@@ -6,22 +6,9 @@ export const NAME_MAX_BYTES = 1_024;
 /** Longer than any name, and made of the last character. */
 const BEHIND_ALL = "\u{10ffff}".repeat(NAME_MAX_BYTES / 4 + 1);
 
-/** As in S3, so that every client can use every bucket. */
-const BUCKET_PATTERN = /^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/;
-const IP_ADDRESS = /^(\d+\.){3}\d+$/;
-
 /** XML can't express these, so lists would be unreadable. macOS makes files named `Icon\r`. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: these are rejected
 const CONTROL_CHARACTERS = /[\u0000-\u0008\u000b\u000c\u000e-\u001f\ufffe\uffff]/;
-
-/** Throws BAD_REQUEST for a bucket that no API could address. */
-export function checkBucket(bucket: string): void {
-  if (BUCKET_PATTERN.test(bucket) && !IP_ADDRESS.test(bucket)) return;
-  throw new CaskError(
-    "BAD_REQUEST",
-    "the bucket needs a name of 3 to 63 lower-case letters, digits, dots and dashes, with a letter or digit at both ends, and not that of an IP address",
-  );
-}
 
 /** Throws BAD_REQUEST for a name that no file can have. Names are never paths on this node. */
 export function checkName(name: string): void {

@@ -1,9 +1,10 @@
 import { copyAs, onlyAdds } from "../access/add-only.ts";
+import { checkBucket } from "../core/bucket-name.ts";
 import { hasCode } from "../core/errors.ts";
 import { isVersioned } from "../files/directory/versions/versioning.ts";
 import type { ContentObserver } from "../files/file-upload.ts";
 import type { FileVersion } from "../files/file-version.ts";
-import { checkBucket, checkName } from "../files/names.ts";
+import { checkName } from "../files/names.ts";
 import { isWanted, shownBy } from "../http/transfer/preconditions.ts";
 import { confirmEncryption, ENCRYPTION } from "./attributes/encryption.ts";
 import { checkAccess } from "./auth/check-access.ts";

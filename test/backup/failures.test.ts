@@ -1,4 +1,3 @@
-import type { BackupLine } from "../../src/api/operators/backup.ts";
 import { whileAnnounced } from "../../src/backup/announcement.ts";
 import { backUp } from "../../src/backup/back-up.ts";
 import { checkBackup } from "../../src/backup/check.ts";
@@ -12,6 +11,7 @@ import type { Cask } from "../../src/client/cask-on-node.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { hexOf, keyOfBytes } from "../../src/core/key.ts";
 import { DEFAULTS } from "../../src/files/buckets.ts";
+import type { BackupLine } from "../../src/protocol/backup.ts";
 import { nameFound } from "../support/backup/find.ts";
 import { JumpingClock } from "../support/fakes/jumping-clock.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";

@@ -2,7 +2,7 @@ import { gunzipSync, gzipSync } from "node:zlib";
 import { listSnapshots, type Saved, snapshotName, snapshotPath, writeSnapshot } from "../../src/backup/snapshot.ts";
 import { compare, Totals } from "../../src/backup/snapshots/comparison.ts";
 import { CaskError } from "../../src/core/errors.ts";
-import type { StatusOfAll } from "../../src/serving/status/status.ts";
+import type { StatusOfAll } from "../../src/protocol/status.ts";
 import { MemoryTarget } from "../support/backup/memory-target.ts";
 import { Calendar, DAY_MS, HOUR_MS, Site } from "../support/backup/site.ts";
 import { streamOf, stub } from "../support/fakes/stub.ts";

@@ -1,5 +1,4 @@
 import { gunzipSync, gzipSync } from "node:zlib";
-import type { BackupLine } from "../../src/api/operators/backup.ts";
 import { checkBackup } from "../../src/backup/check.ts";
 import { Contents, contentPath } from "../../src/backup/contents.ts";
 import { FolderTarget } from "../../src/backup/folder-target.ts";
@@ -14,6 +13,7 @@ import { SystemClock } from "../../src/core/async/clock.ts";
 import { RateLimit } from "../../src/core/async/rate-limit.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { hexOf, keyOfBytes } from "../../src/core/key.ts";
+import type { BackupLine } from "../../src/protocol/backup.ts";
 import { Steps } from "../conformance/steps.ts";
 import { nameFound } from "../support/backup/find.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";

@@ -11,7 +11,6 @@ import {
   S3Client,
   UploadPartCommand,
 } from "@aws-sdk/client-s3";
-import type { BackupLine } from "../../src/api/operators/backup.ts";
 import { type BackupOptions, backUp } from "../../src/backup/back-up.ts";
 import { checkBackup } from "../../src/backup/check.ts";
 import { contentPath } from "../../src/backup/contents.ts";
@@ -25,6 +24,7 @@ import type { Target } from "../../src/backup/target.ts";
 import { Cask } from "../../src/client/cask-on-node.ts";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
+import type { BackupLine } from "../../src/protocol/backup.ts";
 import type { Status } from "../../src/serving/status/status.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 

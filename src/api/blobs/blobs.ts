@@ -1,19 +1,17 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type Request, type Response, Router } from "express";
 import { type PutResult, tooFewReplicas } from "../../blobs/put.ts";
-import { askEverybody } from "../../blobs/search.ts";
 import { CaskError } from "../../core/errors.ts";
 import { type Key, parseKey } from "../../core/key.ts";
-import { logUnavailable, RETRY_AFTER_SECONDS, STATUS_OF_CODE, sendJson } from "../../http/transfer/responses.ts";
+import { RETRY_AFTER_SECONDS, STATUS_OF_CODE, sendJson } from "../../http/transfer/responses.ts";
 import { type Content, closeSignal, serveBlob } from "../../http/transfer/serve-content.ts";
-import { uploadOf } from "../../http/transfer/upload.ts";
 import { expressPath } from "../../protocol/routes.ts";
 import { endsWithFooter } from "../../replica/footer.ts";
 import { closeOpened, type Opened } from "../../replica/opened.ts";
 import { isSmall } from "../../replica/verify.ts";
 import { authorize } from "../../serving/authorize.ts";
+import { findReplicas, store } from "../../serving/blobs.ts";
 import type { HttpContext } from "../../serving/context.ts";
-import { countUpload } from "../../serving/measure.ts";
 
 export function publicRoutes(context: HttpContext): Router {
   const router = Router();
@@ -92,19 +90,6 @@ export async function putBlob(
   answerStored(req, res, await store(context, req, res, key));
 }
 
-export async function store(
-  context: HttpContext,
-  req: IncomingMessage,
-  res: ServerResponse,
-  named?: Key,
-): Promise<PutResult> {
-  const upload = await uploadOf(req, context, named);
-  const storing = context.put.put(upload, closeSignal(res));
-  const result = await countUpload(context, storing, ({ success }) => (success ? "success" : "too_few_copies"));
-  if (!result.success) logUnavailable(context.log, tooFewReplicas(result).message);
-  return result;
-}
-
 /** Go Cask's `key` and `success`, and the number of replicas. */
 function answerStored(req: IncomingMessage, res: ServerResponse, result: PutResult): void {
   const { key, success, wanted, isNew } = result;
@@ -121,32 +106,4 @@ function answerStored(req: IncomingMessage, res: ServerResponse, result: PutResu
 
 async function copies(context: HttpContext, req: Request, res: Response): Promise<void> {
   sendJson(res, 200, await findReplicas(context, parseKey(req.params["key"] as string), closeSignal(res)));
-}
-
-export type FoundReplicas = Awaited<ReturnType<typeof findReplicas>>;
-
-/** Asks all nodes. `owner`: it should have the blob. Rejects with NOT_FOUND or DONT_KNOW. */
-export async function findReplicas({ cluster, get, clock }: HttpContext, key: Key, signal: AbortSignal) {
-  const view = cluster.view();
-  const answers = await askEverybody(key, view, clock, signal);
-  const owners = new Set(
-    view
-      .writeOrder(key)
-      .slice(0, view.replication)
-      .map((node) => node.uuid),
-  );
-  if (answers.every(({ status }) => status.state === "absent")) await get.size(key, signal); // rejects
-  return {
-    key,
-    wanted: view.replication,
-    copies: answers.map(({ node, status }) => ({
-      uuid: node.uuid,
-      base_url: node.baseUrl,
-      owner: owners.has(node.uuid),
-      state: status.state,
-      size: status.state === "present" ? status.sizeBytes : null,
-      verified: status.state === "present" && status.verifiedAtMs ? new Date(status.verifiedAtMs).toISOString() : null,
-      ...(status.state === "unknown" ? { reason: status.reason } : {}),
-    })),
-  };
 }

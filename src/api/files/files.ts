@@ -16,10 +16,11 @@ import { HEADER } from "../../peer/protocol.ts";
 import { decodePath, FILES_PATH, pathOf, pathTo } from "../../protocol/routes.ts";
 import { publicFile } from "../../serving/authorize.ts";
 import type { FileExchange, HttpContext } from "../../serving/context.ts";
+import { restoreEarlier, restoreInParts } from "../../serving/earlier-files.ts";
 import { countUpload } from "../../serving/measure.ts";
-import { asksForHistory, findEarlier, restoreEarlier } from "./history.ts";
+import { asksForHistory, findEarlier } from "./history.ts";
 import { answerBucket, answerPublicList } from "./list-files.ts";
-import { answerUpload, restoreInParts } from "./parts.ts";
+import { answerUpload } from "./parts.ts";
 import { checkLink } from "./share.ts";
 
 /** Headers of an upload that are sent with each download. */

@@ -6,18 +6,12 @@ import type { ChangedFile, EarlierFile } from "../../files/directory/versions/pa
 import type { ListedVersion } from "../../files/directory/versions/versions.ts";
 import type { FileVersion } from "../../files/file-version.ts";
 import { isMarker } from "../../files/file-version.ts";
-import type { StoredFile } from "../../files/files.ts";
 import type { ListQuery } from "../../files/lookup.ts";
 import { nameAfter } from "../../files/names.ts";
-import { parseDate } from "../../http/transfer/dates.ts";
-import { expectedBy } from "../../http/transfer/preconditions.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
-import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { AS_OF, VERSION_ID } from "../../protocol/files.ts";
 import type { FileExchange } from "../../serving/context.ts";
-import { restoreInParts } from "./parts.ts";
-
-/** Pages add parameters such as `version` to addresses of files, so these have other names. */
-export const [VERSION_ID, AS_OF] = ["version_id", "as_of"] as const;
+import { timeIn } from "../../serving/earlier-files.ts";
 
 export function asksForHistory(query: URLSearchParams): boolean {
   return query.has(VERSION_ID) || query.has(AS_OF);
@@ -36,22 +30,6 @@ export async function findEarlier(
     ? history.findAt(bucket, name, timeIn(query))
     : history.findKept({ bucket, name, id }));
   return { ...found, expiresMs: null };
-}
-
-/** Stores an earlier version again. */
-export async function restoreEarlier(
-  { context, req, res }: FileExchange,
-  place: Pick<FileVersion, "bucket" | "name">,
-  id: string,
-): Promise<Pick<StoredFile, "version" | "isNew">> {
-  const { access, files, maxUploadBytes } = context;
-  for (const need of ["write", "inspect"] as const)
-    access.check(req, { need, bucket: place.bucket, scope: place.name });
-  const source = { ...(await files.history.findKept({ ...place, id })), expiresMs: null };
-  const to = { ...place, expected: await expectedBy(files, place, req.headers), copyOf: source.details.copyOf ?? id };
-  if (source.sizeBytes <= maxUploadBytes) return files.copy(source, to, closeSignal(res));
-  const isNew = files.current(place.bucket, place.name) === null;
-  return { version: await restoreInParts(context, source, closeSignal(res), to), isNew };
 }
 
 /** `GET /files/<bucket>/?versions`, `?as_of=…`, and `?as_of=…&changes`. */
@@ -99,16 +77,6 @@ export function shownVersion(
     change,
     current_etag: etag,
   };
-}
-
-export function timeIn(query: URLSearchParams): number {
-  const text = query.get(AS_OF) ?? "";
-  const ms = /^\d{4}-\d\d-\d\d/.test(text) ? parseDate(text) : Number.NaN;
-  if (Number.isFinite(ms)) return ms;
-  throw new CaskError(
-    "BAD_REQUEST",
-    `${AS_OF}: expected a time such as 2026-12-24T09:00:00Z, with %2B for a plus sign`,
-  );
 }
 
 function isoOf(ms: number): string {

@@ -1,6 +1,5 @@
 import { checkUploader, completeAs, onlyAdds } from "../../access/add-only.ts";
 import { CaskError } from "../../core/errors.ts";
-import type { NewFile } from "../../files/file-upload.ts";
 import { etagOf, type FileVersion } from "../../files/file-version.ts";
 import { type ChosenPart, PARTS_MAX_COUNT } from "../../files/multipart-uploads.ts";
 import { expectedBy } from "../../http/transfer/preconditions.ts";
@@ -9,7 +8,7 @@ import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { rawUpload } from "../../http/transfer/upload.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
-import type { FileExchange, HttpContext } from "../../serving/context.ts";
+import type { FileExchange } from "../../serving/context.ts";
 
 const LIST_MAX_BYTES = 2 ** 20;
 const CONDITIONS = ["if-match", "if-none-match", "if-unmodified-since"];
@@ -67,28 +66,4 @@ function partsIn(body: Buffer): ChosenPart[] {
   if (isList && parts.every((part) => typeof part === "string"))
     return parts.map((etag, i) => ({ number: i + 1, etag }));
   throw new CaskError("BAD_REQUEST", `parts: expected the SHA-1 of each of 1 to ${PARTS_MAX_COUNT} parts, in order`);
-}
-
-/** Restores or copies a file that is too large for one upload. `source` has the bucket and the name to use. */
-export async function restoreInParts(
-  { files, multipart, maxUploadBytes }: HttpContext,
-  source: FileVersion,
-  signal: AbortSignal,
-  { expected, copyOf }: Pick<NewFile, "expected" | "copyOf"> = { expected: "absent" },
-): Promise<FileVersion> {
-  const { bucket, name, sizeBytes } = source;
-  const { type, headers, metadata, tags } = source.details;
-  const acl = files.buckets.allowedAcl(bucket, source.details.acl);
-  const id = await multipart.begin({ bucket, name, type, headers, metadata, acl, tags, copyOf });
-  const parts: ChosenPart[] = [];
-  try {
-    for (let start = 0; start < sizeBytes; start += maxUploadBytes) {
-      const [number, range] = [parts.length + 1, { start, end: Math.min(sizeBytes, start + maxUploadBytes) - 1 }];
-      parts.push({ number, etag: etagOf(await multipart.copyPart({ id, number, source, range }, signal)) });
-    }
-  } catch (error) {
-    await multipart.abort(id).catch(() => undefined); // it ends after a day anyway
-    throw error;
-  }
-  return multipart.complete({ id, parts, expected, check: async () => undefined });
 }

@@ -1,10 +1,11 @@
 import { createHmac } from "node:crypto";
 import { isEqualSecret } from "../../access/secret-check.ts";
 import { type AccessKey, ANONYMOUS } from "../../core/access-key.ts";
+import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError } from "../../core/errors.ts";
 import type { FileVersion } from "../../files/file-version.ts";
-import { checkBucket } from "../../files/names.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
+import type { SharedLink } from "../../protocol/files.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import type { FileExchange, HttpContext } from "../../serving/context.ts";
 
@@ -12,13 +13,6 @@ const UNIT_SECONDS: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3_600, 
 const LINK_MAX_DAYS = 365;
 
 type Place = Pick<FileVersion, "bucket" | "name">;
-
-export interface SharedLink {
-  /** With its query. All nodes accept it. */
-  readonly path: string;
-  /** Null: everybody may read the file, so no link to it can expire. */
-  readonly expires: string | null;
-}
 
 /** `GET /files/<bucket>/?share=<name>&for=7d`. The key of the request signs the link, so nothing is stored. */
 export async function answerShare({ context, req, res }: FileExchange, bucket: string, query: URLSearchParams) {

@@ -2,23 +2,14 @@ import { type Request, type Response, Router } from "express";
 import { allKeys } from "../../blobs/all-keys.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { parseKey } from "../../core/key.ts";
-import type { BucketSettings } from "../../files/buckets.ts";
 import { FileContent } from "../../files/file-content.ts";
-import type { FileVersion } from "../../files/file-version.ts";
-import {
-  type RestoredFile,
-  type RestoredMarker,
-  type RestoredVersion,
-  restoreFile,
-  restoreMarker,
-  restoreVersion,
-} from "../../files/restored-files.ts";
-import type { SealedKey } from "../../files/system/key-rows.ts";
+import { restoreFile, restoreMarker, restoreVersion } from "../../files/restored-files.ts";
 import { LineAndBytes } from "../../http/transfer/line-and-bytes.ts";
 import { receivedChunks } from "../../http/transfer/read-body.ts";
 import { sendJson, sendLines } from "../../http/transfer/responses.ts";
 import { closeSignal, serveContent } from "../../http/transfer/serve-content.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
+import type { BackupLine, ClusterState } from "../../protocol/backup.ts";
 import { fileIn, markerIn, sealedKeyIn, settingsIn, stateIn, versionIn } from "../../protocol/restore-line.ts";
 import { expressPath } from "../../protocol/routes.ts";
 import { readFooter } from "../../replica/footer.ts";
@@ -29,39 +20,6 @@ import type { HttpContext } from "../../serving/context.ts";
 import { operation } from "./operation.ts";
 
 const WRITE_MIN_CHARS = 32_768;
-
-type Listed = Pick<FileVersion, "id" | "bucket" | "name" | "expiresMs" | "sizeBytes" | "details">;
-
-/** One line of `GET /backup/`. The last one has `done` or `error`. */
-export type BackupLine =
-  | { readonly accessKey: SealedKey }
-  | { readonly bucket: string; readonly settings: BucketSettings; readonly hasSettings: boolean }
-  | { readonly file: Listed }
-  /** Only with `?versions`: an old version or a delete marker. */
-  | { readonly old: Listed }
-  | { readonly keys: readonly string[] }
-  /** Keys before this line that belong to replaced or deleted files. */
-  | { readonly ended: readonly string[] }
-  | { readonly done: true }
-  | { readonly error: string };
-
-/** The first line of `POST /backup/`. The contents of a file follow. */
-export type RestoreLine =
-  | { readonly accessKey: SealedKey }
-  | { readonly bucket: string; readonly settings: BucketSettings }
-  | { readonly file: RestoredFile; readonly expected?: string | undefined }
-  /** `cover`: see `Restoring`. */
-  | { readonly file: RestoredFile; readonly version: RestoredVersion; readonly cover?: RestoredVersion }
-  /** The id of a version whose bytes are lost. Only these follow. */
-  | { readonly lost: string }
-  | { readonly marker: RestoredMarker; readonly version: RestoredVersion };
-
-/** The response of `GET /backup-state/`. */
-export interface ClusterState {
-  readonly time_ms: number;
-  /** The ids of the volumes of all members. */
-  readonly volumes: readonly string[];
-}
 
 /** What `cask backup` and `cask restore` need beside the routes for clients. */
 export function backupRoutes(context: HttpContext): Router {

@@ -2,20 +2,9 @@ import type { Request, Response } from "express";
 import { messageOf } from "../../core/errors.ts";
 import { sendLines } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
-import type { Lack } from "../../repair/lost-files.ts";
+import type { LostLine } from "../../protocol/backup.ts";
 import { authorize } from "../../serving/authorize.ts";
 import type { HttpContext } from "../../serving/context.ts";
-
-export interface LostFile {
-  readonly bucket: string;
-  readonly name: string;
-  readonly size: number;
-  readonly id: string;
-  readonly state: Lack;
-}
-
-/** One line of `GET /files-lost/`. `checked` shows the progress. The last one has `done` or `error`. */
-export type LostLine = LostFile | { readonly checked: number } | { readonly done: true } | { readonly error: string };
 
 /** Searches now, and sends the files whose bytes no node has. */
 export async function answerLost(context: HttpContext, req: Request, res: Response): Promise<void> {

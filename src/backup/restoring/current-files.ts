@@ -1,6 +1,6 @@
-import type { BackupLine } from "../../api/operators/backup.ts";
 import { DIFFERENCE_MAX_MS } from "../../files/directory/cluster-clock.ts";
 import { shownMsOf, timesOf } from "../../files/directory/stamp.ts";
+import type { BackupLine } from "../../protocol/backup.ts";
 import type { SavedFile, SavedOld } from "../snapshot.ts";
 
 export type ListedFile = Extract<BackupLine, { readonly file: unknown }>["file"];

@@ -1,9 +1,9 @@
 import { isDeepStrictEqual } from "node:util";
-import type { BackupLine } from "../../api/operators/backup.ts";
 import { type BucketSettings, DEFAULTS } from "../../files/buckets.ts";
 import type { FileDetails } from "../../files/file-version.ts";
 import { expiryByRules } from "../../files/history/rules.ts";
 import type { SealedKey } from "../../files/system/key-rows.ts";
+import type { BackupLine } from "../../protocol/backup.ts";
 import { type SavedBucket, type SavedFile, sizeOf } from "../snapshot.ts";
 
 interface Bucket {

@@ -1,7 +1,7 @@
-import type { BackupLine, RestoreLine } from "../../api/operators/backup.ts";
 import type { BucketSettings } from "../../files/buckets.ts";
 import { compareOrders, shownMsOf, stemOf } from "../../files/directory/stamp.ts";
 import type { RestoredFile, RestoredVersion } from "../../files/restored-files.ts";
+import type { BackupLine, RestoreLine } from "../../protocol/backup.ts";
 import { hashesIn } from "../keep.ts";
 import type { Saved, SavedFile, SavedOld } from "../snapshot.ts";
 import type { ListedFile } from "./current-files.ts";

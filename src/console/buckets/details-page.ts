@@ -1,9 +1,9 @@
-import type { FoundReplicas } from "../../api/blobs/blobs.ts";
 import { formatBytes, formatCount, formatNumber } from "../../core/format.ts";
 import { etagOf, type FileVersion } from "../../files/file-version.ts";
 import { type Html, html } from "../../http/html.ts";
 import { typeOf } from "../../http/transfer/content-type.ts";
 import { pathTo } from "../../protocol/routes.ts";
+import type { FoundReplicas } from "../../serving/blobs.ts";
 import { crumbs, replicaTable } from "./files-page.ts";
 import { detailsPath, type FileHistory, formatTime, historySection, lockText } from "./history-page.ts";
 

@@ -1,9 +1,9 @@
-import type { FoundReplicas } from "../../api/blobs/blobs.ts";
 import { formatBytes, formatCount, formatNumber, formatSeconds } from "../../core/format.ts";
 import { type BucketSettings, publicParts } from "../../files/buckets.ts";
 import type { BucketTotals } from "../../files/directory/lists.ts";
 import { type Html, html } from "../../http/html.ts";
 import { pathTo } from "../../protocol/routes.ts";
+import type { FoundReplicas } from "../../serving/blobs.ts";
 import { type FileTable, fileTable, type Order } from "./file-table.ts";
 
 export interface FilesPage extends Pick<FileTable, "bucket" | "entries" | "mayWrite" | "isPublic"> {

@@ -1,7 +1,8 @@
 import { formatBytes, formatCount, formatNumber, formatSeconds } from "../../core/format.ts";
 import { type Html, html } from "../../http/html.ts";
 import type { Notice } from "../../peer/overview-protocol.ts";
-import type { Status, StatusOfAll } from "../../serving/status/status.ts";
+import type { StatusOfAll } from "../../protocol/status.ts";
+import type { Status } from "../../serving/status/status.ts";
 import { allIsWell, bySeverity, clusterNotices, isFetchingNames } from "./notices.ts";
 import type { ShownNode, Snapshot } from "./overview.ts";
 

@@ -1,6 +1,6 @@
+import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError } from "../../core/errors.ts";
 import { type BucketSettings, blocksPolicies, blocksPublicAcls } from "../../files/buckets.ts";
-import { checkBucket } from "../../files/names.ts";
 import { readBody } from "../../http/transfer/read-body.ts";
 import { assertKnown, STATUS_OF_CODE, sendJson } from "../../http/transfer/responses.ts";
 import { pathTo } from "../../protocol/routes.ts";

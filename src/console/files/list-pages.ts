@@ -1,14 +1,14 @@
 import type { ServerResponse } from "node:http";
 import { setImmediate as turn } from "node:timers/promises";
-import { type FoundReplicas, findReplicas } from "../../api/blobs/blobs.ts";
 import type { AccessKey } from "../../core/access-key.ts";
+import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import { ANY_PREFIX, grantsOf } from "../../core/grants.ts";
 import { type Key, parseKey } from "../../core/key.ts";
-import { checkBucket } from "../../files/names.ts";
 import type { Html } from "../../http/html.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { pathTo } from "../../protocol/routes.ts";
+import { type FoundReplicas, findReplicas } from "../../serving/blobs.ts";
 import type { FileExchange, HttpContext } from "../../serving/context.ts";
 import { type Entry, entryOf, type FileTable, ORDERS } from "../buckets/file-table.ts";
 import { blobPage, bucketsPage, filesPage, type Search, searchPage } from "../buckets/files-page.ts";

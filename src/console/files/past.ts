@@ -1,10 +1,11 @@
-import { AS_OF, timeIn } from "../../api/files/history.ts";
 import { CaskError } from "../../core/errors.ts";
 import { ANY_PREFIX } from "../../core/grants.ts";
 import type { ListQuery } from "../../files/lookup.ts";
 import { nameAfter } from "../../files/names.ts";
+import { AS_OF } from "../../protocol/files.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import type { FileExchange } from "../../serving/context.ts";
+import { timeIn } from "../../serving/earlier-files.ts";
 import { pastPage } from "../buckets/history-page.ts";
 import { sendPage } from "../routes.ts";
 

@@ -1,4 +1,5 @@
 import { setImmediate as turn } from "node:timers/promises";
+import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import type { VersionChange } from "../../peer/directory-protocol.ts";
@@ -13,7 +14,6 @@ import type { ListedVersion, VersionsOptions } from "../directory/versions/versi
 import { Expiry } from "../expiry.ts";
 import { type FileVersion, isMarker, SYSTEM_BUCKET } from "../file-version.ts";
 import { inSteps, type ListQuery } from "../lookup.ts";
-import { checkBucket } from "../names.ts";
 import { RestoredVersions } from "./restored-versions.ts";
 import type { Sidecars } from "./sidecars.ts";
 

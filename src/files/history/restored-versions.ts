@@ -1,4 +1,5 @@
 import { hash } from "node:crypto";
+import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError } from "../../core/errors.ts";
 import type { Agreement, Known } from "../agreement/agreement.ts";
 import type { Buckets } from "../buckets.ts";
@@ -8,7 +9,7 @@ import type { NewVersion } from "../directory/schema.ts";
 import { stemOf } from "../directory/stamp.ts";
 import type { Placement } from "../directory/versions/placing.ts";
 import type { FileVersion } from "../file-version.ts";
-import { checkBucket, checkName } from "../names.ts";
+import { checkName } from "../names.ts";
 
 export interface RestoredVersionsOptions {
   readonly directory: Directory;

@@ -1,6 +1,5 @@
 import type { Member } from "../../cluster/membership.ts";
 import { shortenKeys } from "../../core/key.ts";
-import type { Notice } from "../../peer/overview-protocol.ts";
 import type { HttpContext } from "../context.ts";
 
 /** The dashboard is built from the rest of the context. */
@@ -54,9 +53,6 @@ export function statusJson(context: StatusContext) {
 }
 
 export type Status = ReturnType<typeof statusJson>;
-
-/** The response of `GET /status/?notices`. `nodes`: names of the nodes that report it. */
-export type StatusOfAll = Status & { readonly notices: ReadonlyArray<Notice & { readonly nodes: readonly string[] }> };
 
 export type MemberStatus = Status["members"][number];
 

@@ -1,4 +1,3 @@
-import { findReplicas } from "../../../src/api/blobs/blobs.ts";
 import { fastPathOf } from "../../../src/api/request-handler.ts";
 import { Put } from "../../../src/blobs/put.ts";
 import { Forget } from "../../../src/cluster/forget.ts";
@@ -19,6 +18,7 @@ import { StoredKeys } from "../../../src/files/system/stored-keys.ts";
 import type { FastPathSource } from "../../../src/http/transfer/fast-path.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
 import { Drain } from "../../../src/repair/drain.ts";
+import { findReplicas } from "../../../src/serving/blobs.ts";
 import { notReadyBecause } from "../../../src/serving/status/readiness.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { spyLog, stub } from "../../support/fakes/stub.ts";

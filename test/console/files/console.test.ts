@@ -2,11 +2,11 @@ import { execFileSync, spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { SharedLink } from "../../../src/api/files/share.ts";
 import { SystemClock } from "../../../src/core/async/clock.ts";
 import type { FileVersion } from "../../../src/files/file-version.ts";
 import { Files } from "../../../src/files/files.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
+import type { SharedLink } from "../../../src/protocol/files.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
 const HAS_UNZIP = spawnSync("unzip", ["-v"]).status === 0;

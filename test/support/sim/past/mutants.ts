@@ -10,7 +10,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "horizon-shared",
     "a node removes bytes without raising the horizon",
-    ["directory/history/horizons.ts", "if (bucket !== SYSTEM_BUCKET) raise(db, HORIZON + bucket, endedMs);", ""],
+    ["directory/versions/horizons.ts", "if (bucket !== SYSTEM_BUCKET) raise(db, HORIZON + bucket, endedMs);", ""],
   ],
   [
     "longest-keep",
@@ -20,7 +20,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "birth",
     "a new cluster claims to know the time before it began",
-    ["directory/history/horizons.ts", "Math.max(bornMs(db, nowMs), purgedMs", "Math.max(purgedMs"],
+    ["directory/versions/horizons.ts", "Math.max(bornMs(db, nowMs), purgedMs", "Math.max(purgedMs"],
   ],
   [
     "time-apart-from-order",
@@ -70,12 +70,12 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "hold-refuses",
     "a version under a legal hold can be destroyed",
-    ["directory/history/locks.ts", 'change.kind === "destroy" && legalHold', "legalHold === null"],
+    ["directory/versions/locks.ts", 'change.kind === "destroy" && legalHold', "legalHold === null"],
   ],
   [
     "compliance-refuses",
     "a retention in the mode COMPLIANCE can be bypassed",
-    ["directory/history/locks.ts", 'retention.mode === "GOVERNANCE" && change.mayBypass', "change.mayBypass"],
+    ["directory/versions/locks.ts", 'retention.mode === "GOVERNANCE" && change.mayBypass', "change.mayBypass"],
   ],
   [
     "lock-outlasts-upload",

@@ -1,0 +1,49 @@
+import type { BucketSettings } from "../files/buckets.ts";
+import type { FileVersion } from "../files/file-version.ts";
+import type { RestoredFile, RestoredMarker, RestoredVersion } from "../files/restored-files.ts";
+import type { SealedKey } from "../files/system/key-rows.ts";
+import type { Lack } from "../repair/lost-files.ts";
+
+type Listed = Pick<FileVersion, "id" | "bucket" | "name" | "expiresMs" | "sizeBytes" | "details">;
+
+/** One line of `GET /backup/`. The last one has `done` or `error`. */
+export type BackupLine =
+  | { readonly accessKey: SealedKey }
+  | { readonly bucket: string; readonly settings: BucketSettings; readonly hasSettings: boolean }
+  | { readonly file: Listed }
+  /** Only with `?versions`: an old version or a delete marker. */
+  | { readonly old: Listed }
+  | { readonly keys: readonly string[] }
+  /** Keys before this line that belong to replaced or deleted files. */
+  | { readonly ended: readonly string[] }
+  | { readonly done: true }
+  | { readonly error: string };
+
+/** The first line of `POST /backup/`. The contents of a file follow. */
+export type RestoreLine =
+  | { readonly accessKey: SealedKey }
+  | { readonly bucket: string; readonly settings: BucketSettings }
+  | { readonly file: RestoredFile; readonly expected?: string | undefined }
+  /** `cover`: see `Restoring`. */
+  | { readonly file: RestoredFile; readonly version: RestoredVersion; readonly cover?: RestoredVersion }
+  /** The id of a version whose bytes are lost. Only these follow. */
+  | { readonly lost: string }
+  | { readonly marker: RestoredMarker; readonly version: RestoredVersion };
+
+/** The response of `GET /backup-state/`. */
+export interface ClusterState {
+  readonly time_ms: number;
+  /** The ids of the volumes of all members. */
+  readonly volumes: readonly string[];
+}
+
+export interface LostFile {
+  readonly bucket: string;
+  readonly name: string;
+  readonly size: number;
+  readonly id: string;
+  readonly state: Lack;
+}
+
+/** One line of `GET /files-lost/`. `checked` shows the progress. The last one has `done` or `error`. */
+export type LostLine = LostFile | { readonly checked: number } | { readonly done: true } | { readonly error: string };

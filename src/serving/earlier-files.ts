@@ -1,0 +1,61 @@
+import { CaskError } from "../core/errors.ts";
+import type { NewFile } from "../files/file-upload.ts";
+import type { FileVersion } from "../files/file-version.ts";
+import { etagOf } from "../files/file-version.ts";
+import type { StoredFile } from "../files/files.ts";
+import type { ChosenPart } from "../files/multipart-uploads.ts";
+import { parseDate } from "../http/transfer/dates.ts";
+import { expectedBy } from "../http/transfer/preconditions.ts";
+import { closeSignal } from "../http/transfer/serve-content.ts";
+import { AS_OF } from "../protocol/files.ts";
+import type { FileExchange, HttpContext } from "./context.ts";
+
+/** Stores an earlier version again. */
+export async function restoreEarlier(
+  { context, req, res }: FileExchange,
+  place: Pick<FileVersion, "bucket" | "name">,
+  id: string,
+): Promise<Pick<StoredFile, "version" | "isNew">> {
+  const { access, files, maxUploadBytes } = context;
+  for (const need of ["write", "inspect"] as const)
+    access.check(req, { need, bucket: place.bucket, scope: place.name });
+  const source = { ...(await files.history.findKept({ ...place, id })), expiresMs: null };
+  const to = { ...place, expected: await expectedBy(files, place, req.headers), copyOf: source.details.copyOf ?? id };
+  if (source.sizeBytes <= maxUploadBytes) return files.copy(source, to, closeSignal(res));
+  const isNew = files.current(place.bucket, place.name) === null;
+  return { version: await restoreInParts(context, source, closeSignal(res), to), isNew };
+}
+
+export function timeIn(query: URLSearchParams): number {
+  const text = query.get(AS_OF) ?? "";
+  const ms = /^\d{4}-\d\d-\d\d/.test(text) ? parseDate(text) : Number.NaN;
+  if (Number.isFinite(ms)) return ms;
+  throw new CaskError(
+    "BAD_REQUEST",
+    `${AS_OF}: expected a time such as 2026-12-24T09:00:00Z, with %2B for a plus sign`,
+  );
+}
+
+/** Restores or copies a file that is too large for one upload. `source` has the bucket and the name to use. */
+export async function restoreInParts(
+  { files, multipart, maxUploadBytes }: HttpContext,
+  source: FileVersion,
+  signal: AbortSignal,
+  { expected, copyOf }: Pick<NewFile, "expected" | "copyOf"> = { expected: "absent" },
+): Promise<FileVersion> {
+  const { bucket, name, sizeBytes } = source;
+  const { type, headers, metadata, tags } = source.details;
+  const acl = files.buckets.allowedAcl(bucket, source.details.acl);
+  const id = await multipart.begin({ bucket, name, type, headers, metadata, acl, tags, copyOf });
+  const parts: ChosenPart[] = [];
+  try {
+    for (let start = 0; start < sizeBytes; start += maxUploadBytes) {
+      const [number, range] = [parts.length + 1, { start, end: Math.min(sizeBytes, start + maxUploadBytes) - 1 }];
+      parts.push({ number, etag: etagOf(await multipart.copyPart({ id, number, source, range }, signal)) });
+    }
+  } catch (error) {
+    await multipart.abort(id).catch(() => undefined); // it ends after a day anyway
+    throw error;
+  }
+  return multipart.complete({ id, parts, expected, check: async () => undefined });
+}
