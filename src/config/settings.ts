@@ -277,6 +277,11 @@ export const SETTINGS = {
     example: "24h",
     desc: "The bytes of deleted and replaced files are kept for this time",
   }),
+  CASK_HISTORY_GIVES_WAY: v.flag({
+    default: "false",
+    example: "true",
+    desc: "Whether deleted and replaced files lose their bytes early, oldest first and down to one day, when a disk is nearly full",
+  }),
   CASK_STALE_READS: v.choice(
     "auto",
     "always",
