@@ -1,4 +1,5 @@
 import "./core/check-node.ts";
 
 // Imported only now: an old Node.js can't load the modules.
-await import("./node/run-node.ts");
+const { runNode } = await import("./node/run-node.ts");
+await runNode();

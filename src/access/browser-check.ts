@@ -80,6 +80,7 @@ export class BrowserCheck {
       (name !== "" && !name.includes(".") && !name.includes(":")) ||
       isIP(name.replace(/^\[|\]$/g, "")) !== 0 ||
       name === this.ownName ||
+      this.allowed.has("*") ||
       this.allowed.has(name)
     );
   }

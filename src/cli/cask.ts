@@ -2,8 +2,16 @@
 import "../core/check-node.ts";
 import { keepYoungGenerationSmall } from "../core/memory/young-generation.ts";
 
-keepYoungGenerationSmall();
+// MinIO's image also takes `minio server …`, and switches such as --quiet before `server`.
+const words = process.argv.slice(process.argv[2] === "minio" ? 3 : 2);
+const commandAt = words.findIndex((word) => !/^(-q|--quiet|--json|--anonymous|--(no-)?compat)$/.test(word));
 
 // Imported only now: an old Node.js can't load the modules.
-const { run } = await import("./run.ts");
-await run(process.argv);
+if (words[commandAt] === "server") {
+  const { server } = await import("./server.ts");
+  await server(words.toSpliced(commandAt, 1));
+} else {
+  keepYoungGenerationSmall();
+  const { run } = await import("./run.ts");
+  await run(process.argv);
+}

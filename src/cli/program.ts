@@ -54,6 +54,11 @@ export function program(env: Environment = environment()): Command {
     .option("--nodes <number>", "how many, without folders", wholeNumber)
     .option("--sample", "store a sample and fetch it from another node")
     .action((folders, options) => start(terminal(), folders, options, withSecrets(env)));
+  // Only for the help and the completion: cask.ts starts a server without loading the other commands.
+  cask
+    .command("server <folder>")
+    .description("start one node with the command line and the variables of MinIO")
+    .action(() => cask.error("cask: write `server` before all options"));
   const config = cask.command("config").description("settings of nodes");
   config
     .command("check [file]")

@@ -6,6 +6,7 @@ import { LocalCluster, type LocalNode, lastLines, settingsOf } from "./local-clu
 import type { Terminal } from "./terminal.ts";
 
 const SAMPLE = "Hello from cask\n";
+const KEYS = ["CASK_ACCESS_KEYS", "CASK_ADMIN_KEY"];
 
 export interface StartOptions {
   readonly nodes?: number;
@@ -33,9 +34,12 @@ export async function start(
       terminal.note(`Still waiting for ${url}: see ${log}, or press Ctrl-C.`),
     );
     if (await Promise.race([ready.then(() => false), stopped.then(() => true)])) return;
+    const hasKeys = [env, ...settings].some((each) => KEYS.some((name) => each[name] || each[`${name}_FILE`]));
+    if (!hasKeys && Object.keys(env).some((name) => name.startsWith("MINIO_ROOT_"))) {
+      terminal.note("warning: MINIO_ROOT_… is ignored, and these nodes are open to everybody: use `cask server DIR`");
+    }
     if (sample) await storeSample(terminal, cluster.nodes);
     const addresses = cluster.nodes.map(({ url, s3Url }) => ({ url, s3_url: s3Url }));
-    const hasKeys = [env, ...settings].some((each) => each["CASK_ACCESS_KEYS"] || each["CASK_ACCESS_KEYS_FILE"]);
     // Only a generated secret is shown, never that of an operator.
     const secret = env["CASK_CLUSTER_SECRET"] === undefined ? settings[0]?.["CASK_CLUSTER_SECRET"] : undefined;
     await terminal.result({ nodes: addresses }, instructions(cluster.nodes, hasKeys, secret));

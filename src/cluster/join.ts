@@ -19,7 +19,7 @@ export const SEED_RETRY_MS = 500;
 export const SEED_RETRY_MAX_MS = 10_000;
 
 /** Running members reach a node within this time after its start. */
-const FOUND_WITHIN_MS = SEED_RETRY_MAX_MS + 2_000;
+export const FOUND_WITHIN_MS = SEED_RETRY_MAX_MS + 2_000;
 
 interface Seed {
   readonly address: NeighborAddress;

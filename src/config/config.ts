@@ -17,6 +17,12 @@ export interface LoadedConfig {
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
+/** The variables for a node, and what its operator should know about their origin. */
+export interface GivenSettings {
+  readonly env: Environment;
+  readonly warnings: readonly string[];
+}
+
 const ROWS: Readonly<Record<string, Setting>> = SETTINGS;
 
 /** Must be called before the first asynchronous file access, when libuv reads the variable. */
@@ -70,8 +76,10 @@ function complete(values: Values, env: Environment) {
   const root = path.resolve(values.CASK_DISK_BACKEND_ROOT);
   const ownState = values.CASK_BACKEND === "disk" ? root : path.resolve("data", `state-${values.CASK_PORT}`);
   const scheme = values.CASK_SSL_CERT ? "https" : "http";
+  const { CASK_ACCESS_KEYS: keys, CASK_ADMIN_KEY: admin } = values;
   return {
     ...values,
+    CASK_ACCESS_KEYS: admin && !keys.some(({ name }) => name === admin.name) ? [admin, ...keys] : keys,
     CASK_BASE_URL: values.CASK_BASE_URL ?? `${scheme}://localhost:${values.CASK_PORT}`,
     CASK_DISK_BACKEND_ROOT: root,
     CASK_STATE_DIR: values.CASK_STATE_DIR ? path.resolve(values.CASK_STATE_DIR) : ownState,

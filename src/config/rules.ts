@@ -33,6 +33,12 @@ export function* conflicts(values: Partial<Values>): Iterable<string> {
     if (!secrets.includes(secret) || (right === "admin" && buckets === null)) continue;
     yield `CASK_ACCESS_KEYS: the secret of ${name} is the cluster secret, which allows everything; choose another`;
   }
+  const { CASK_ADMIN_KEY: admin } = values;
+  const same = values.CASK_ACCESS_KEYS?.find(({ name, secret }) => secret === admin?.secret && name !== admin.name);
+  if (same) yield `CASK_ACCESS_KEYS: ${same.name} has the secret of the admin key; choose another`;
+  if (values.CASK_GOSSIP_PORT === "off" && values.CASK_NEIGHBORS?.length) {
+    yield "CASK_GOSSIP_PORT: is off, but CASK_NEIGHBORS needs gossip";
+  }
   yield* tlsConflicts(values);
   yield* metadataConflicts(values);
 }
@@ -45,7 +51,7 @@ export function* mistypedKeys(env: Readonly<Record<string, string | undefined>>)
     const lacksPrefix = /ACCESS_KEYS$/i.test(name) && /:.*:(read|write|admin)\b/i.test(value);
     if (!/^cask/i.test(name) && !lacksPrefix) continue;
     const nearest = lacksPrefix ? "CASK_ACCESS_KEYS" : nearestName(name.toUpperCase(), VARIABLES);
-    if (nearest?.startsWith("CASK_ACCESS_KEYS"))
+    if (/^CASK_(ACCESS_KEYS|ADMIN_KEY)/.test(nearest ?? ""))
       yield `${name}: is not a setting of cask; write ${nearest}, or remove it`;
   }
 }
@@ -100,6 +106,7 @@ export function* warningsFor(values: Values, env: Readonly<Record<string, string
       yield `${name} is set, but has no effect with CASK_BACKEND=${backend}`;
     }
   }
+  if (values.CASK_ACCESS_KEYS.length === 0) yield* warningsIfOpen(values, env);
   // "20" means 20 bytes per second, but was probably meant as megabytes.
   for (const name of ["CASK_REPAIR_RATE", "CASK_SCRUB_RATE"] as const) {
     if (values[name] >= LOW_RATE_BYTES) continue;
@@ -122,6 +129,16 @@ export function* warningsFor(values: Values, env: Readonly<Record<string, string
     "take over the cluster; set it to accept, then to true, as soon as there are no Go nodes";
   if (values.CASK_VNODES !== 16) {
     yield "CASK_VNODES is not 16: Go nodes in this cluster place blobs differently; set 16 as long as there are any";
+  }
+}
+
+function* warningsIfOpen(values: Values, env: Readonly<Record<string, string | undefined>>): Iterable<string> {
+  const ofMinio = Object.keys(env).find((name) => /^MINIO_(ROOT_|ACCESS_KEY|SECRET_KEY)/.test(name) && env[name]);
+  if (ofMinio) {
+    yield `${ofMinio} is ignored, and THIS NODE IS OPEN TO EVERYBODY: start it with \`cask server DIR\`, or set CASK_ACCESS_KEYS`;
+  }
+  for (const name of ["CASK_ALLOWED_HOSTS", "CASK_S3_API_ORIGINS"] as const) {
+    if (values[name].includes("*")) yield `${name} has *, so any web page can use this node: set CASK_ACCESS_KEYS`;
   }
 }
 

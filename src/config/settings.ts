@@ -26,7 +26,21 @@ export const SETTINGS = {
   CASK_ALLOWED_HOSTS: v.hostNames({
     default: "",
     example: "files.example.com",
-    desc: "Other host names under which browsers may open this node, separated by commas",
+    desc: "Other host names under which browsers may open this node, separated by commas; `*`: all",
+  }),
+  CASK_CONSOLE_URL: v.urlOrOff({
+    shown: "the same host, at CASK_PORT",
+    example: "https://cask.example.com",
+    desc: "Where a browser is sent that opens the S3 port without a key; `off`: nowhere",
+  }),
+  CASK_PUBLIC_METRICS: v.choice(
+    "main",
+    "all",
+    "none",
+  )({
+    default: "main",
+    example: "none",
+    desc: "Ports that show the metrics without a key: `main`, `none`, or `all`, which includes that of S3",
   }),
   CASK_UUID: v.nodeId({
     shown: "generated",
@@ -90,10 +104,10 @@ export const SETTINGS = {
     desc: "How often this node checks whether its metadata changed and must be broadcast",
   }),
   CASK_AAE_INTERVAL: v.seconds(0)({ default: "0s", example: "50ms", desc: "Pause between two blobs of the scrub" }),
-  CASK_GOSSIP_PORT: v.port(0)({
+  CASK_GOSSIP_PORT: v.portOrOff({
     default: "7946",
     example: "7947",
-    desc: "Port for gossip, UDP and TCP; 0 takes any free port",
+    desc: "Port for gossip, UDP and TCP; 0 takes any free port; `off` for a node that stays alone",
   }),
   CASK_KEEP_FREE: v.bytes(0)({
     default: "1GiB",
@@ -251,6 +265,17 @@ export const SETTINGS = {
     example: "9000",
     desc: "Port for the API of Amazon S3; 0 takes any free port",
   }),
+  CASK_S3_API_HOST: v.text({ shown: "CASK_HOST", example: "10.0.0.1", desc: "Address on which the S3 API listens" }),
+  CASK_S3_API_REGION: v.region({
+    default: "us-east-1",
+    example: "eu-central-1",
+    desc: "Region that the S3 API reports; clients may sign with any",
+  }),
+  CASK_S3_API_ORIGINS: v.origins({
+    default: "",
+    example: "https://*.example.com",
+    desc: "Web pages that may use buckets without CORS rules through S3, separated by commas; `*`: all",
+  }),
   CASK_S3_API_PATH: v.path({
     default: "/",
     example: "/storage",
@@ -267,6 +292,21 @@ export const SETTINGS = {
     desc: "Access keys: `NAME:SECRET:RIGHT,…`; without keys, everybody may read and write (see docs/access.md)",
     secret: true,
   }),
+  CASK_ADMIN_KEY: v.adminKey({
+    example: "ops@example.com:ANY-PASSWORD",
+    desc: "One more access key, with the right `admin`: `NAME:SECRET`. Its secret may have any characters",
+    secret: true,
+  }),
+  CASK_BUCKETS: v.buckets({
+    default: "",
+    example: "uploads,site",
+    desc: "Buckets that each start creates if they are missing, separated by commas",
+  }),
+  CASK_PUBLIC_FOLDERS: v.publicFolders({
+    default: "",
+    example: "site,uploads/avatars",
+    desc: "Buckets or folders that each start makes readable for everybody, separated by commas",
+  }),
   CASK_CACHE_SPACES: v.buckets({
     default: "cache-forks",
     example: "cache-forks,cache-guests",
@@ -280,7 +320,7 @@ export const SETTINGS = {
   CASK_HISTORY_GIVES_WAY: v.flag({
     default: "false",
     example: "true",
-    desc: "Whether deleted and replaced files lose their bytes early, oldest first and down to one day, when a disk is nearly full",
+    desc: "On a nearly full disk, deleted and replaced files lose their bytes, oldest first, down to one day",
   }),
   CASK_STALE_READS: v.choice(
     "auto",

@@ -2,10 +2,11 @@ import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { makeExactValidator, type OptionalValidatorSpec, type RequiredValidatorSpec } from "envalid";
 import { readBaseUrl, readHostPort, readNeighbors } from "../cluster/neighbor-address.ts";
-import { readAccessKeys } from "../core/access-key.ts";
+import { type AccessKey, ANONYMOUS, readAccessKeys, SECRET_MIN_CHARS } from "../core/access-key.ts";
 import { checkBucket } from "../core/bucket-name.ts";
 import { messageOf } from "../core/errors.ts";
 import { ALL_NODES } from "../peer/protocol.ts";
+import { readPublicFolder } from "./public-folders.ts";
 
 /** What docs/settings.md says of a setting. */
 export interface Setting {
@@ -51,6 +52,17 @@ function readWhole(min: number, max: number) {
 }
 
 export const port = (min: number) => whole(min, 65_535);
+
+function orOff<T extends NonNullable<unknown>>(read: (text: string) => T) {
+  return validator((text): T | "off" => (text.trim().toLowerCase() === "off" ? "off" : read(text)));
+}
+
+export const portOrOff = orOff(readWhole(0, 65_535));
+
+export const urlOrOff = orOff((text) => {
+  if (/^https?:\/\//.test(text) && URL.canParse(text)) return text;
+  throw new Error("expected a URL such as https://cask.example.com, or off");
+});
 
 export const httpPort = validator((text) => {
   if (!text.startsWith("tcp://")) return readWhole(0, 65_535)(text);
@@ -166,8 +178,33 @@ export const accessKeys = validator((text) => {
   throw new Error("expected at least one key; do not set it if everybody may read and write");
 });
 
+export const adminKey = validator((text): AccessKey => {
+  const [, name = ANONYMOUS, secret = ""] = /^([^\s:,]+):(.*)$/s.exec(text) ?? [];
+  if (name !== ANONYMOUS && secret.length >= SECRET_MIN_CHARS) return { name, secret, right: "admin", buckets: null };
+  throw new Error(
+    `expected NAME:SECRET. The name is not ${ANONYMOUS} and has no spaces or commas; the secret has at least ${SECRET_MIN_CHARS} characters`,
+  );
+});
+
+function entriesOf(text: string): string[] {
+  return text === "" ? [] : text.split(",").map((entry) => entry.trim());
+}
+
+export const publicFolders = validator((text) => entriesOf(text).map(readPublicFolder));
+
+export const origins = validator((text): readonly string[] => {
+  const entries = entriesOf(text);
+  if (entries.every((entry) => /^\S+$/.test(entry) && !/\*.*\*/.test(entry))) return entries;
+  throw new Error("expected origins such as https://app.example.com, each with at most one *");
+});
+
+export const region = validator((text) => {
+  if (/^[\w-]{1,64}$/.test(text)) return text;
+  throw new Error("expected a name such as eu-central-1");
+});
+
 export const buckets = validator((text): readonly string[] => {
-  const names = text.split(",").map((entry) => entry.trim());
+  const names = entriesOf(text);
   for (const name of names) checkBucket(name);
   return names;
 });
@@ -203,8 +240,8 @@ export const nodeId = validator((text) => {
 });
 
 export const hostNames = validator((text): readonly string[] => {
-  const names = text === "" ? [] : text.split(",").map((entry) => entry.trim().toLowerCase());
-  const wrong = names.find((name) => !/^[a-z0-9_]([a-z0-9._-]*[a-z0-9_])?$/.test(name));
+  const names = entriesOf(text.toLowerCase());
+  const wrong = names.find((name) => name !== "*" && !/^[a-z0-9_]([a-z0-9._-]*[a-z0-9_])?$/.test(name));
   if (wrong === undefined) return names;
   throw new Error(`"${wrong}" is not a host name; expected names without port, such as files.example.com`);
 });

@@ -18,7 +18,7 @@ export interface Machine {
   /** Resolves when other work had its turn. */
   readonly pause: () => Promise<unknown>;
   readonly makeTables: typeof makeTablesInThread;
-  /** Null: the caller reports to the cluster which members are alive. */
+  /** Null: gossip is off, or the caller reports to the cluster which members are alive. */
   readonly bindGossipPort: (config: Config) => Promise<GossipPort | null>;
   readonly makeClient: (parts: PeerParts) => Pick<NodeClient, "exchange" | "forget" | "close">;
   readonly makePeer: (info: NodeInfo, parts: PeerParts) => RemotePeer;
@@ -33,7 +33,7 @@ interface PeerParts {
 }
 
 /** The gossip port, bound before the cluster exists, because other nodes are told its address. */
-export type GossipPort = Awaited<ReturnType<typeof bindGossipPort>>;
+export type GossipPort = NonNullable<Awaited<ReturnType<typeof bindGossipPort>>>;
 
 export const thisMachine: Machine = {
   fileSystem: systemFiles,
@@ -45,6 +45,7 @@ export const thisMachine: Machine = {
 };
 
 async function bindGossipPort(config: Config) {
+  if (config.CASK_GOSSIP_PORT === "off") return null;
   const { CASK_HOST: host, CASK_BASE_URL: baseUrl, CASK_GOSSIP_ADVERTISE: advertise } = config;
   const transport = new NetTransport({ host, port: config.CASK_GOSSIP_PORT });
   const bound = await transport.start();

@@ -65,7 +65,7 @@ export async function buildMembers(dependencies: Required<NodeDependencies>, inp
       }),
       heartbeat,
       forget: new Forget({ cluster, client, log }),
-      /** Null without CASK_CLUSTER_SECRET: the node is on its own. */
+      /** Null without CASK_CLUSTER_SECRET, or if CASK_GOSSIP_PORT is off: the node is on its own. */
       gossip,
       /** Sends and announces the new ones from now on. */
       renewSecrets(now: Config) {

@@ -6,6 +6,7 @@ import type { Config } from "../config/config.ts";
 import { readCertificate } from "../config/rules.ts";
 import { Dashboard } from "../console/dashboard/dashboard.ts";
 import { SystemClock } from "../core/async/clock.ts";
+import { Worker } from "../core/async/worker.ts";
 import { SystemRandom } from "../core/random.ts";
 import { Traffic } from "../core/traffic.ts";
 import { BUILD } from "../core/version.ts";
@@ -17,6 +18,7 @@ import { s3Handler } from "../s3/handler.ts";
 import { openBackend } from "../storage/open.ts";
 import { buildAccess } from "./access.ts";
 import { renewCertificates } from "./certificates.ts";
+import { DeclaredBuckets } from "./declared-buckets.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import { openDirectory } from "./files.ts";
 import { addGauges } from "./gauges.ts";
@@ -24,6 +26,8 @@ import { buildLostFiles } from "./lost-files.ts";
 import { thisMachine } from "./machine.ts";
 import { buildParts, type NodeParts, startParts, stopParts } from "./parts.ts";
 import { settingsRenewal } from "./renewal.ts";
+
+const DAY_MS = 86_400_000;
 
 export interface CaskNode {
   readonly uuid: string;
@@ -59,6 +63,9 @@ export async function createNode(dependencies: NodeDependencies): Promise<CaskNo
 }
 
 interface Parts extends NodeParts {
+  readonly declaredBuckets: DeclaredBuckets;
+  /** Known after the start, because CASK_PORT may be 0. */
+  readonly bound: { port: number };
   readonly guards: ReturnType<typeof buildAccess>;
   readonly lostFiles: ReturnType<typeof buildLostFiles>["lostFiles"];
 }
@@ -66,7 +73,13 @@ interface Parts extends NodeParts {
 function withServers(built: NodeParts): CaskNode {
   const guards = buildAccess({ ...built, agreement: built.named.agreement });
   const { lostFiles, worker } = buildLostFiles(built);
-  const parts: Parts = { ...built, guards, lostFiles, workers: [...built.workers, guards.keysWorker, worker] };
+  const { cluster, gossip } = built.members;
+  const declaredBuckets = new DeclaredBuckets({ ...built, ...built.named, cluster, hasGossip: gossip !== null });
+  const workers = [...built.workers, guards.keysWorker, worker];
+  if (!declaredBuckets.isDone) {
+    workers.push(new Worker({ ...built, name: "buckets", intervalMs: DAY_MS, step: () => declaredBuckets.step() }));
+  }
+  const parts: Parts = { ...built, guards, lostFiles, declaredBuckets, workers, bound: { port: 0 } };
   const servers = buildServers(parts);
   guards.storedKeys.onRemoval = () => servers.dashboard.stop(); // its viewers are checked when they reconnect
   const renewSettings = settingsRenewal({
@@ -97,11 +110,22 @@ async function start(parts: Parts, { main, s3, cockatiel }: Servers) {
     config,
     log,
     replicas,
-    members: { cluster },
+    declaredBuckets,
+    members: { cluster, gossip },
   } = parts;
-  const [port, s3ApiPort] = await startParts(parts, () => Promise.all([main.start(), s3?.start(), cockatiel?.start()]));
+  const [port, s3ApiPort] = await startParts(parts, async () => {
+    // Scripts take an open port as the sign that the buckets exist. A cluster needs its ports to create them.
+    if (!gossip && !declaredBuckets.isDone) {
+      // These rounds complete a new list of names. After an error, their worker repeats them and logs it.
+      while ((await parts.named.agreement.rounds.step().catch(() => "idle")) === "busy");
+      await declaredBuckets.step();
+    }
+    return Promise.all([main.start(), s3?.start(), cockatiel?.start()]);
+  });
+  parts.bound.port = port;
+  const url = config.CASK_BASE_URL.replace(/:0$/, `:${port}`);
   const { store } = replicas.backend;
-  log.info({ uuid: cluster.uuid, port, store, version: BUILD }, `node ${cluster.uuid} serves ${config.CASK_BASE_URL}`);
+  log.info({ uuid: cluster.uuid, port, s3ApiPort, store, version: BUILD }, `node ${cluster.uuid} serves ${url}`);
   return { port, s3ApiPort };
 }
 
@@ -138,6 +162,11 @@ function contextOf({ config, replicas, members, blobs, opened, clock, random, lo
     traffic: new Traffic(clock),
     random,
     s3ApiPath: config.CASK_S3_API_PATH,
+    s3Region: config.CASK_S3_API_REGION,
+    s3Origins: config.CASK_S3_API_ORIGINS,
+    consoleUrl: config.CASK_CONSOLE_URL,
+    mainPort: () => parts.bound.port,
+    publicMetrics: config.CASK_PUBLIC_METRICS,
     hasEncryptedDisks: config.CASK_ENCRYPTED_DISKS,
     hosts: [new URL(config.CASK_BASE_URL).hostname, "localhost", ...config.CASK_ALLOWED_HOSTS],
     clock,
@@ -153,11 +182,11 @@ function buildServers(parts: Parts): Servers {
   addGauges(parts.metrics, context);
   const { CASK_HOST: host, CASK_READ_TIMEOUT: headTimeoutMs } = config;
   const listening = { headTimeoutMs, host, tls: readCertificate(config), clock };
-  const serve = (portSetting: "CASK_COCKATIEL_PORT" | "CASK_S3_API_PORT", handler: RequestListener) => {
+  const serve = (portSetting: "CASK_COCKATIEL_PORT" | "CASK_S3_API_PORT", handler: RequestListener, ownHost = host) => {
     const port = config[portSetting];
     return port === undefined
       ? undefined
-      : new HttpServer({ ...listening, port, portSetting, handler: batched(handler) });
+      : new HttpServer({ ...listening, host: ownHost, port, portSetting, handler: batched(handler) });
   };
   const handler = batched(createRequestHandler(context));
   const onStop = () => dashboard.stop();
@@ -165,6 +194,6 @@ function buildServers(parts: Parts): Servers {
     dashboard,
     main: new HttpServer({ ...listening, port: config.CASK_PORT, handler, fastPath: fastPathOf(context), onStop }),
     cockatiel: serve("CASK_COCKATIEL_PORT", cockatielHandler(context)),
-    s3: serve("CASK_S3_API_PORT", s3Handler(context)),
+    s3: serve("CASK_S3_API_PORT", s3Handler(context), config.CASK_S3_API_HOST),
   };
 }

@@ -1,5 +1,5 @@
 import { setFlagsFromString } from "node:v8";
-import { environment, loadConfig, setDiskThreads } from "../config/config.ts";
+import { environment, type GivenSettings, loadConfig, setDiskThreads } from "../config/config.ts";
 import { hasSettingFiles } from "../config/setting-files.ts";
 import { CaskError } from "../core/errors.ts";
 import { createLogger, LogRing } from "../core/log.ts";
@@ -15,10 +15,11 @@ const EXIT = { stopped: 0, failed: 1, badConfig: 2, refused: 3 } as const;
  */
 const HEAP_GROWTH = "--heap-growing-percent=300";
 
-function loadOrExit() {
+function loadOrExit(read: () => GivenSettings) {
   try {
-    const env = environment();
-    return { env, ...loadConfig(env) };
+    const given = read();
+    const { config, warnings } = loadConfig(given.env);
+    return { env: given.env, config, warnings: [...given.warnings, ...warnings] };
   } catch (error) {
     if (!(error instanceof CaskError)) throw error;
     console.error(error.message);
@@ -26,8 +27,8 @@ function loadOrExit() {
   }
 }
 
-async function main(): Promise<void> {
-  const { env, config, warnings } = loadOrExit();
+async function main(read: () => GivenSettings): Promise<void> {
+  const { env, config, warnings } = loadOrExit(read);
   setDiskThreads(config);
   readInThread();
   setFlagsFromString(HEAP_GROWTH);
@@ -61,8 +62,11 @@ async function main(): Promise<void> {
   await node.start();
 }
 
-main().catch((error: unknown) => {
-  const message = error instanceof CaskError ? error.message : String(error instanceof Error ? error.stack : error);
-  console.error(`cask cannot start: ${message}`);
-  process.exit(EXIT.failed);
-});
+/** Makes this process a node, until a signal ends it. `read` may throw BAD_CONFIG. */
+export function runNode(read = (): GivenSettings => ({ env: environment(), warnings: [] })): Promise<void> {
+  return main(read).catch((error: unknown) => {
+    const message = error instanceof CaskError ? error.message : String(error instanceof Error ? error.stack : error);
+    console.error(`cask cannot start: ${message}`);
+    process.exit(EXIT.failed);
+  });
+}

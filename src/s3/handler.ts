@@ -6,10 +6,11 @@ import { pathOf } from "../protocol/routes.ts";
 import { admitToPublicList, publicFile } from "../serving/authorize.ts";
 import type { HttpContext } from "../serving/context.ts";
 import { countUpload, measure } from "../serving/measure.ts";
+import { sendMetrics } from "../serving/metrics-page.ts";
 import { checkEncryption, ENCRYPTION } from "./attributes/encryption.ts";
 import { checkAccess } from "./auth/check-access.ts";
 import { secretFor, verifySignature } from "./auth/signature.ts";
-import { REGION } from "./buckets/buckets.ts";
+import { leadToConsole } from "./browser-redirect.ts";
 import { allowPage, answerPreflight, ruleFor } from "./buckets/cors.ts";
 import { admitToLocation } from "./buckets/policy.ts";
 import { checkAclHeaders } from "./buckets/public-access.ts";
@@ -17,7 +18,7 @@ import type { Operation, S3Exchange } from "./context.ts";
 import { operationOf } from "./dispatch.ts";
 import { asS3Error, S3Error } from "./errors.ts";
 import { isForm, postObject } from "./post-object.ts";
-import { answerProbe } from "./probes.ts";
+import { answerProbe, asksForMetrics } from "./probes.ts";
 import { checkLength, parseRequest, type S3Request } from "./request.ts";
 import { endKeptAlive, isKeptAlive } from "./slow-answer.ts";
 import { xmlOf } from "./xml.ts";
@@ -58,13 +59,16 @@ function refusalLog({ log }: HttpContext): (reason: string) => void {
 async function answer(context: HttpContext, http: IncomingMessage, response: ServerResponse): Promise<void> {
   checkHeaders(http);
   const request = parseRequest(http, context);
+  if (asksForMetrics(context, request)) return sendMetrics({ context, req: http, res: response }, "s3");
+  if (leadToConsole(context, request, response)) return;
   // Also for errors: otherwise a page can't tell a refusal from a node that is down.
   const rule = ruleFor(context, request.bucket, request.method, http.headers.origin);
   if (rule) allowPage(response, rule, http.headers.origin as string);
   checkLength(request.key);
   // Also for errors: clients read the region from the refusal of an unsigned request.
   const isRead = request.method === "HEAD" || request.method === "GET";
-  if (isRead && request.bucket !== "" && request.key === "") response.setHeader("x-amz-bucket-region", REGION);
+  if (isRead && request.bucket !== "" && request.key === "")
+    response.setHeader("x-amz-bucket-region", context.s3Region);
   if (request.method === "OPTIONS") {
     return answerPreflight({ context, request, response, signature: null, key: null });
   }

@@ -3,7 +3,7 @@ import { pathOf } from "../protocol/routes.ts";
 import type { HttpContext } from "../serving/context.ts";
 import { measure } from "../serving/measure.ts";
 import { notReadyBecause } from "../serving/status/readiness.ts";
-import { parseRequest } from "./request.ts";
+import { parseRequest, type S3Request } from "./request.ts";
 
 /** For each path, a function that returns why the answer is 503, or null. */
 const PROBES = new Map<string, (context: HttpContext) => string | null>([
@@ -14,6 +14,8 @@ const PROBES = new Map<string, (context: HttpContext) => string | null>([
   ["/minio/health/cluster/read", notReadyBecause],
   ["/minio/health/cluster", (context) => notReadyBecause(context) ?? noQuorumBecause(context, 0)],
 ]);
+
+const METRICS = /^(v2\/metrics\/(cluster|node|bucket|resource)|metrics\/v3(\/.*)?|prometheus\/metrics)$/;
 
 const SIGNATURE_IN_URL = /[?&](X-Amz-)?Signature=/;
 
@@ -39,6 +41,11 @@ export function answerProbe(context: HttpContext, req: IncomingMessage, res: Ser
   };
   res.writeHead(reason ? 503 : needed ? 412 : 200, headers).end(text);
   return true;
+}
+
+/** Whether the request is for one of the paths at which Prometheus scrapes MinIO. A bucket `minio` keeps its paths. */
+export function asksForMetrics({ files }: HttpContext, { method, bucket, key, isInHost }: S3Request): boolean {
+  return bucket === "minio" && method === "GET" && !isInHost && METRICS.test(key) && !files.buckets.exists(bucket);
 }
 
 /** The paths of probes are also those of a bucket or a file. */

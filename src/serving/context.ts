@@ -113,6 +113,16 @@ export interface HttpContext {
   readonly hasEncryptedDisks: boolean;
   /** CASK_S3_API_PATH, without a slash at the end. */
   readonly s3ApiPath: string;
+  /** CASK_S3_API_REGION. Clients may use any region. They learn this one if they ask. */
+  readonly s3Region: string;
+  /** CASK_S3_API_ORIGINS */
+  readonly s3Origins: readonly string[];
+  /** CASK_CONSOLE_URL */
+  readonly consoleUrl: string | undefined;
+  readonly mainPort: () => number;
+  /** CASK_PUBLIC_METRICS */
+  readonly publicMetrics: "main" | "all" | "none";
+  readonly declaredBuckets: { readonly areAwaited: boolean };
   readonly random: Random;
   readonly workers: readonly Worker[];
   readonly logRing: Pick<LogRing, "lines">;

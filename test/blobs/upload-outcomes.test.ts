@@ -8,7 +8,12 @@ function setUp() {
   const clock = new ManualClock();
   const outcomes = new UploadOutcomes(clock);
   const readiness = () =>
-    notReadyBecause({ cluster: { joined: true }, writes: { inConflict: false }, put: { outcomes } } as never);
+    notReadyBecause({
+      cluster: { joined: true },
+      writes: { inConflict: false },
+      put: { outcomes },
+      declaredBuckets: {},
+    } as never);
   const fail = (count: number) => {
     for (let i = 0; i < count; i++) outcomes.note("EROFS: read-only file system");
   };

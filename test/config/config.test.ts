@@ -134,7 +134,8 @@ describe("secrets", () => {
       const file = await fileWith("hunter22-hunter22\n");
       const keys = await fileWith("a:secret-of-a:admin\nb:secret-of-b:read\n");
       const secrets = Object.entries<Setting>(SETTINGS).filter(([, { secret }]) => secret);
-      const variables = secrets.map(([name]) => [`${name}_FILE`, name === "CASK_ACCESS_KEYS" ? keys : file]);
+      const own: Record<string, string> = { CASK_ACCESS_KEYS: keys, CASK_ADMIN_KEY: await fileWith("a:secret-of-a\n") };
+      const variables = secrets.map(([name]) => [`${name}_FILE`, own[name] ?? file]);
       const { config, warnings } = loadConfig({
         ...Object.fromEntries(variables),
         CASK_BACKEND: "s3",
@@ -143,7 +144,7 @@ describe("secrets", () => {
       expect(warnings).toEqual([]);
       expect(config.CASK_ACCESS_KEYS).toHaveLength(2);
       for (const [name] of secrets) {
-        if (name !== "CASK_ACCESS_KEYS") expect(config).toHaveProperty(name, "hunter22-hunter22");
+        if (!own[name]) expect(config).toHaveProperty(name, "hunter22-hunter22");
         expect(config.shown).toContainEqual(expect.objectContaining({ name, value: "set" }));
       }
     });
@@ -189,7 +190,7 @@ describe("secrets", () => {
       Object.fromEntries(
         secrets.map(([name]) => [
           name,
-          name === "CASK_ACCESS_KEYS" ? "a:hunter22-hunter22:admin" : "hunter22-hunter22",
+          ["CASK_ACCESS_KEYS", "CASK_ADMIN_KEY"].includes(name) ? "a:hunter22-hunter22:admin" : "hunter22-hunter22",
         ]),
       ),
     );

@@ -26,7 +26,7 @@ async function run() {
   const on = jest.spyOn(process, "on").mockReturnThis();
   const exit = jest.spyOn(process, "exit").mockReturnValue(undefined as never);
   const print = jest.spyOn(console, "error").mockReturnValue();
-  await jest.isolateModulesAsync(async () => void (await import("../../src/node/run-node.ts")));
+  await jest.isolateModulesAsync(async () => void (await import("../../src/node/run-node.ts")).runNode());
   await settle();
   const send = (signal: string) => {
     for (const [name, listener] of on.mock.calls) if (name === signal) (listener as () => void)();

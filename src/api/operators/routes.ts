@@ -15,6 +15,7 @@ import { idOf, parseTable } from "../../placement/table.ts";
 import { expressPath, pathTo } from "../../protocol/routes.ts";
 import { authorize, authorizeNode } from "../../serving/authorize.ts";
 import type { HttpContext } from "../../serving/context.ts";
+import { sendMetrics } from "../../serving/metrics-page.ts";
 import { placementJson } from "../../serving/status/placement.ts";
 import { doubtAboutNames, notReadyBecause } from "../../serving/status/readiness.ts";
 import { statusJson } from "../../serving/status/status.ts";
@@ -47,11 +48,7 @@ export function adminRoutes(context: HttpContext): Router {
     sendJson(res, 200, isOfAll ? statusOfAll(await takeSnapshot(context)) : statusJson(context));
   });
   router.get(expressPath("openapi"), (_req, res) => sendJson(res, 200, openApi(context.version)));
-  router.get(expressPath("metrics"), async (_req, res) => {
-    const { contentType, text } = await context.metrics.page();
-    res.setHeader("content-type", contentType);
-    res.end(text);
-  });
+  router.get(expressPath("metrics"), (req, res) => sendMetrics({ context, req, res }, "main"));
   router.get(expressPath("healthz"), (_req, res) => void res.type("text/plain").send("ok\n"));
   router.get(expressPath("readyz"), (_req, res) => readyz(context, res));
   router.use(backupRoutes(context), keyRoutes(context));
@@ -85,7 +82,10 @@ async function join(context: HttpContext, req: Request, res: Response): Promise<
   const given = await operation(context, req, res);
   const address = parseAddress(given["url"]);
   if (!context.join)
-    throw new CaskError("BAD_REQUEST", "this node has no CASK_CLUSTER_SECRET, so it can't join a cluster");
+    throw new CaskError(
+      "BAD_REQUEST",
+      "this node has no CASK_CLUSTER_SECRET or no gossip port, so it can't join a cluster",
+    );
   await context.join.joinNow(address, closeSignal(res));
   const shown = String(given["url"]);
   if (wantsPage(req)) {

@@ -15,9 +15,6 @@ import { checkElements, parseXml, parseXmlList } from "../xml.ts";
 const XML_MAX_BYTES = 2 * 2 ** 20;
 const PAGE_MAX_COUNT = 10_000;
 
-/** Clients may use any region. They learn this one if they ask. */
-export const REGION = "us-east-1";
-
 /** Objects have no owners of their own: each client sees itself as the owner. */
 export function ownerOf({ key }: S3Exchange) {
   const name = key?.name ?? "cask";
@@ -40,7 +37,7 @@ export const listBuckets: Answer = async (exchange) => {
   const buckets = page.map((Name) => ({
     Name,
     CreationDate: isoDate(files.buckets.createdMs(Name)),
-    BucketRegion: REGION,
+    BucketRegion: context.s3Region,
   }));
   sendXml(exchange, "ListAllMyBucketsResult", {
     Owner: ownerOf(exchange),

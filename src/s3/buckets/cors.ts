@@ -79,8 +79,7 @@ export async function answerPreflight(exchange: S3Exchange): Promise<void> {
   if (!isValid) {
     throw new S3Error(400, "BadRequest", "send Origin, Access-Control-Request-Method, and valid names of headers");
   }
-  const { cors } = context.files.buckets.settings(request.bucket);
-  const rule = cors.find(
+  const rule = rulesOf(context, request.bucket, origin).find(
     (each) => appliesTo(each, origin, method) && headers.every((name) => matches(each.headers, name)),
   );
   if (!rule) throw new S3Error(403, "AccessForbidden", "no CORS rule of the bucket allows this request");
@@ -91,9 +90,16 @@ export async function answerPreflight(exchange: S3Exchange): Promise<void> {
 }
 
 /** Returns the rule that allows the request of a web page. */
-export function ruleFor({ files }: HttpContext, bucket: string, method: string, origin?: string): CorsRule | undefined {
-  if (origin === undefined || bucket === "") return undefined;
-  return files.buckets.settings(bucket).cors.find((each) => appliesTo(each, origin, method));
+export function ruleFor(context: HttpContext, bucket: string, method: string, origin?: string): CorsRule | undefined {
+  if (origin === undefined) return undefined;
+  return rulesOf(context, bucket, origin).find((each) => appliesTo(each, origin, method));
+}
+
+/** The rules of a bucket replace CASK_S3_API_ORIGINS. */
+function rulesOf({ files, s3Origins }: HttpContext, bucket: string, origin: string): readonly CorsRule[] {
+  const own = bucket === "" ? [] : files.buckets.settings(bucket).cors;
+  if (own.length > 0 || !matches(s3Origins, origin)) return own;
+  return [{ origins: s3Origins, methods: CORS_METHODS, headers: ["*"], exposed: ["*"] }];
 }
 
 /** Adds the headers without which a browser hides the response from the page. */

@@ -10,6 +10,7 @@ import {
 } from "../attributes/operations.ts";
 import { type Operation, type S3Exchange, sendXml } from "../context.ts";
 import { ACL, CHECKSUMS } from "../headers.ts";
+import { RenderedXml } from "../xml.ts";
 import { createBucket, deleteBucket, headBucket, listBuckets, mustExist } from "./buckets.ts";
 import { deleteCors, getCors, putCors } from "./cors.ts";
 import { deletePolicy, getPolicy, putPolicy } from "./policy.ts";
@@ -133,5 +134,6 @@ export const BUCKET_OPERATIONS: readonly Operation[] = [
 
 async function getLocation(exchange: S3Exchange): Promise<void> {
   await mustExist(exchange);
-  sendXml(exchange, "LocationConstraint", {});
+  const { s3Region } = exchange.context;
+  sendXml(exchange, "LocationConstraint", s3Region === "us-east-1" ? {} : { text: new RenderedXml(s3Region) });
 }

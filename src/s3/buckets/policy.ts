@@ -37,6 +37,11 @@ export const deletePolicy: Answer = async (exchange) => {
   sendEmpty(exchange, 204);
 };
 
+/** Throws an S3Error for a policy that `putPolicy` refuses. */
+export function settingsOfPolicy(text: string, bucket: string): Partial<BucketSettings> {
+  return { policy: text, ...settingsOf(grantsIn(text, bucket)) };
+}
+
 async function policyOf(exchange: S3Exchange): Promise<string> {
   const { policy } = await currentSettings(exchange);
   if (policy !== null) return policy;

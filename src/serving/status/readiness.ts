@@ -6,8 +6,10 @@ export function notReadyBecause({
   writes,
   join,
   put,
-}: Pick<HttpContext, "cluster" | "writes" | "join" | "put">): string | null {
+  declaredBuckets,
+}: Pick<HttpContext, "cluster" | "writes" | "join" | "put" | "declaredBuckets">): string | null {
   if (!cluster.joined || join?.hasTried === false) return "has not joined its neighbors yet";
+  if (declaredBuckets.areAwaited) return "has not created the declared buckets yet";
   if (writes.inConflict) return "another node with this UUID is alive";
   return put.outcomes.areFailing ? `uploads fail: ${put.outcomes.status()?.last_error}` : null;
 }

@@ -220,7 +220,14 @@ test.each([
 ])("a node with %j is not ready because: %s", (state, reason) => {
   expect(
     notReadyBecause(
-      stub({ cluster: { joined: true }, join: { hasTried: true }, writes: {}, put: { outcomes: {} }, ...state }),
+      stub({
+        cluster: { joined: true },
+        declaredBuckets: {},
+        join: { hasTried: true },
+        writes: {},
+        put: { outcomes: {} },
+        ...state,
+      }),
     ),
   ).toBe(reason);
 });

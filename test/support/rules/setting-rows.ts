@@ -286,6 +286,33 @@ export const SETTING_ROWS: readonly SettingRow[] = [
     ],
   },
   {
+    name: "CASK_ADMIN_KEY",
+    unset: undefined,
+    good: "a@b.c:x: y,#zzz",
+    value: { name: "a@b.c", secret: "x: y,#zzz", right: "admin", buckets: null },
+    bad: ["long-secret", "ab:short", "anonymous:long-secret"],
+  },
+  { name: "CASK_BUCKETS", unset: [], good: "one, two", value: ["one", "two"], bad: ["One"] },
+  {
+    name: "CASK_PUBLIC_FOLDERS",
+    unset: [],
+    good: "one, two/a/b:download",
+    value: [
+      { bucket: "one", prefix: "", mode: "read" },
+      { bucket: "two", prefix: "a/b/", mode: "download" },
+    ],
+    bad: ["One", "one/*", "one:all", "one,"],
+  },
+  { name: "CASK_CONSOLE_URL", unset: undefined, good: "OFF", value: "off", bad: ["console:9001"] },
+  { name: "CASK_S3_API_REGION", unset: "us-east-1", good: "home", value: "home", bad: ["<a>"] },
+  {
+    name: "CASK_S3_API_ORIGINS",
+    unset: [],
+    good: "http://a, https://*.b",
+    value: ["http://a", "https://*.b"],
+    bad: ["*.*", "a,"],
+  },
+  {
     name: "CASK_CACHE_SPACES",
     unset: ["cache-forks"],
     good: "cache-forks, cache-guests",

@@ -1,0 +1,53 @@
+import { parseArgs } from "node:util";
+import { messageOf } from "../../core/errors.ts";
+import { cannotStart } from "./variables.ts";
+
+export const USAGE = `Usage: cask server [options] DIR
+
+Starts one node with the command line and the variables of MinIO (see docs/moving.md).
+
+  --address [HOST]:PORT          of the S3 API (default :9000)
+  --console-address [HOST]:PORT  of the console (default :9001; any free port if S3 is not at 9000)
+  -S, --certs-dir DIR            has public.crt and private.key (default ~/.minio/certs)
+  -q, --quiet                    log only warnings and errors
+
+MINIO_ROOT_USER and MINIO_ROOT_PASSWORD are the admin key. CASK_… variables work too, and win.
+`;
+
+const OPTIONS = {
+  address: { type: "string" },
+  "console-address": { type: "string" },
+  "certs-dir": { type: "string", short: "S" },
+  "config-dir": { type: "string", short: "C" },
+  quiet: { type: "boolean", short: "q" },
+  // The rest has no effect. Outside a terminal the log is JSON anyway, and it never has secrets.
+  json: { type: "boolean" },
+  anonymous: { type: "boolean" },
+  compat: { type: "boolean" },
+  "no-compat": { type: "boolean" },
+} as const;
+
+export type Flags = ReturnType<typeof readCommandLine>["values"];
+
+/** `words`: those after `server`. Throws BAD_CONFIG. */
+export function readCommandLine(words: readonly string[]) {
+  const args = words.map((word) => word.replace(/^-(?=[a-z]{2})/, "--")); // programs in Go also take `-address`
+  try {
+    return parseArgs({ args, options: OPTIONS, allowPositionals: true });
+  } catch (error) {
+    throw cannotStart(`${messageOf(error).split(". ")[0]}\n\n${USAGE}`);
+  }
+}
+
+export interface Address {
+  /** Undefined: all interfaces. */
+  readonly host: string | undefined;
+  readonly port: string;
+}
+
+export function readAddress(text: string, flag: string): Address {
+  // Quotes stay in a word of a compose file's list.
+  const [, host, port] = /^"?(\[.+\]|[^:"]*):(\d+)"?$/.exec(text.trim()) ?? [];
+  if (port === undefined) throw cannotStart(`${flag}: expected HOST:PORT or :PORT, not "${text}"`);
+  return { host: host?.replace(/^\[|\]$/g, "") || undefined, port };
+}

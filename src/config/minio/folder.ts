@@ -1,0 +1,82 @@
+import * as fs from "node:fs";
+import path from "node:path";
+import { checkBucket } from "../../core/bucket-name.ts";
+import { SystemRandom } from "../../core/random.ts";
+import { cannotStart } from "./variables.ts";
+
+/** The data folder within DIR. No bucket can have this name. */
+export const OWN_FOLDER = ".cask";
+
+/** Returns the one folder of a server. Throws BAD_CONFIG, and changes nothing, if it belongs to MinIO. */
+export function folderIn(given: readonly string[]): string {
+  const [folder] = given;
+  if (folder === undefined) throw cannotStart("name the folder for the files: cask server /data");
+  if (given.length > 1 || /\{.+\.\.\..+\}|^https?:/.test(folder)) {
+    throw cannotStart("`cask server` takes one folder. For several disks or machines, see docs/clusters.md");
+  }
+  if (!fs.existsSync(path.join(folder, ".minio.sys"))) return path.resolve(folder);
+  throw cannotStart(`${folder} has data of MinIO (.minio.sys), which cask can't read. Nothing was changed.
+Give cask an empty folder, run MinIO beside it, and copy each bucket (see docs/moving.md):
+  mc alias set old http://MINIO:9000 USER PASSWORD
+  mc alias set new http://CASK:9000 USER PASSWORD
+  mc mb new/BUCKET && mc mirror old/BUCKET new/BUCKET`);
+}
+
+/** Throws BAD_CONFIG if a node that was started in another way has its files here: they would seem lost. */
+export function dataFolderIn(folder: string): string {
+  const other = ["", ...namesIn(folder)].map((name) => path.join(folder, name)).find(isDataFolder);
+  if (other === undefined) return path.join(folder, OWN_FOLDER);
+  throw cannotStart(`${other} is the data folder of a node. To serve its files, set CASK_DISK_BACKEND_ROOT=${other}`);
+}
+
+/** The folders that stand for buckets. */
+export function bucketsIn(folder: string, warn: (text: string) => void): string[] {
+  if (isDataFolder(folder)) return [];
+  const names = namesIn(folder).filter((name) => !isDataFolder(path.join(folder, name)));
+  for (const name of names) {
+    if (fs.readdirSync(path.join(folder, name)).length === 0) continue;
+    warn(`the files in ${path.join(folder, name)} are not in the bucket ${name}: upload them with a client of S3`);
+  }
+  return names;
+}
+
+function isDataFolder(folder: string): boolean {
+  return fs.existsSync(path.join(folder, "cask.json"));
+}
+
+function namesIn(folder: string): string[] {
+  const entries = fs.existsSync(folder) ? fs.readdirSync(folder, { withFileTypes: true }) : [];
+  return entries.filter((entry) => entry.isDirectory() && isBucket(entry.name)).map(({ name }) => name);
+}
+
+function isBucket(name: string): boolean {
+  try {
+    checkBucket(name);
+    return true;
+  } catch (_otherName) {
+    return false;
+  }
+}
+
+/** Returns the cluster secret of the folder. The first call makes it. Stored keys are unreadable without it. */
+export function keptSecret(folder: string): string {
+  const file = path.join(folder, OWN_FOLDER, "cluster-secret");
+  if (!fs.existsSync(file)) {
+    fs.mkdirSync(path.dirname(file), { recursive: true });
+    fs.writeFileSync(`${file}.new`, `${new SystemRandom().hex(24)}\n`, { mode: 0o600, flush: true });
+    fs.renameSync(`${file}.new`, file);
+    const parent = fs.openSync(path.dirname(file), "r");
+    fs.fsyncSync(parent);
+    fs.closeSync(parent);
+  }
+  const secret = fs.readFileSync(file, "utf8").trim();
+  if (secret === "") throw cannotStart(`${file} is empty. Restore it, or delete it and add the stored keys again`);
+  return secret;
+}
+
+/** The size of the disk on which the folder is, or will be. */
+export function diskBytes(folder: string): number {
+  if (!fs.existsSync(folder)) return diskBytes(path.dirname(folder));
+  const { blocks, bsize } = fs.statfsSync(folder);
+  return blocks * bsize;
+}

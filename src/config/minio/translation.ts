@@ -1,0 +1,170 @@
+import { existsSync, statSync } from "node:fs";
+import path from "node:path";
+import { SECRET_MIN_CHARS } from "../../core/access-key.ts";
+import { CaskError, messageOf, systemCode } from "../../core/errors.ts";
+import type { Environment, GivenSettings } from "../config.ts";
+import type { SETTINGS } from "../settings.ts";
+import { type Address, type Flags, readAddress, readCommandLine } from "./command-line.ts";
+import { bucketsIn, dataFolderIn, diskBytes, folderIn, keptSecret } from "./folder.ts";
+import { cannotStart, MinioVariables } from "./variables.ts";
+
+type Name = keyof typeof SETTINGS;
+
+/** What `cask server` was started with. */
+interface Start {
+  readonly env: Environment;
+  readonly minio: MinioVariables;
+  readonly flags: Flags;
+  readonly folder: string;
+  readonly s3: Address;
+  readonly pages: Address;
+  readonly warn: (text: string) => void;
+}
+
+/** All that `cask server` does. A row counts only if its setting is not set. */
+const TABLE: { readonly [name in Name]?: (start: Start) => string | undefined } = {
+  CASK_ADMIN_KEY: adminKey,
+  CASK_DISK_BACKEND_ROOT: ({ folder }) => dataFolderIn(folder),
+  CASK_S3_API_PORT: ({ s3 }) => s3.port,
+  CASK_S3_API_HOST: ({ env, s3 }) => env["CASK_HOST"] || (s3.host ?? allInterfaces()),
+  CASK_PORT: ({ pages }) => pages.port,
+  CASK_HOST: ({ minio, pages }) => (minio.isOff("MINIO_BROWSER") ? "127.0.0.1" : (pages.host ?? allInterfaces())),
+  CASK_CONSOLE_URL: ({ minio }) =>
+    minio.isOff("MINIO_BROWSER") || minio.isOff("MINIO_BROWSER_REDIRECT")
+      ? "off"
+      : minio.get("MINIO_BROWSER_REDIRECT_URL"),
+  CASK_SSL_CERT: (start) => (isSet(start.env, "CASK_SSL_CERTIFICATE") ? undefined : tlsFile(start, "public.crt")),
+  CASK_SSL_KEY: (start) => tlsFile(start, "private.key"),
+  CASK_ALLOWED_HOSTS: ({ minio }) => ["*", ...listIn(minio.get("MINIO_DOMAIN"))].join().replaceAll(/:\d+/g, ""),
+  CASK_S3_API_ORIGINS: ({ minio }) => minio.get("MINIO_API_CORS_ALLOW_ORIGIN") ?? "*",
+  CASK_S3_API_REGION: ({ minio }) => minio.get("MINIO_SITE_REGION", "MINIO_REGION", "MINIO_REGION_NAME"),
+  CASK_PUBLIC_METRICS: ({ minio }) =>
+    /^public$/i.test(minio.get("MINIO_PROMETHEUS_AUTH_TYPE") ?? "") ? "all" : "none",
+  CASK_BUCKETS: ({ minio, folder, warn }) =>
+    [...bucketsIn(folder, warn), ...defaultBuckets(minio).map((entry) => entry.split(":")[0])].join(),
+  CASK_PUBLIC_FOLDERS: ({ minio }) =>
+    defaultBuckets(minio)
+      .filter((entry) => /:(?!(none|private|)$)/.test(entry))
+      .join(),
+  CASK_LOG_LEVEL: ({ flags }) => (flags.quiet ? "warn" : undefined),
+  CASK_HISTORY_GIVES_WAY: () => "true",
+  // With the usual 1 GiB, a small volume would be read-only from the start.
+  CASK_KEEP_FREE: ({ folder }) => String(Math.min(2 ** 30, Math.floor(diskBytes(folder) / 20))),
+  CASK_GOSSIP_PORT: ({ env }) => (isSet(env, "CASK_NEIGHBORS") || isSet(env, "CASK_BASE_URL") ? undefined : "off"),
+  CASK_CLUSTER_SECRET: ({ folder }) => keptSecret(folder), // last, because it writes
+};
+
+/** Variables that promise what cask does not do. They stop the start unless they are `off`. */
+const PROMISES: ReadonlyArray<readonly [names: RegExp, why: string]> = [
+  [/^MINIO_(KMS|SSE)_/, "cask does not encrypt files"],
+  [/^MINIO_(IDENTITY|POLICY|ACCESS_MANAGEMENT)_/, "cask asks no other service who may do what"],
+  [/^MINIO_AUDIT_/, "cask has no audit log"],
+  [/^MINIO_WORM$/, "cask locks files only by object lock"],
+  [/^MINIO_CERT_PASSWD$/, "cask needs a private key without a password"],
+  [/^MINIO_CONFIG$/, "cask does not read this file"],
+  [/^MINIO_DISTRIBUTED_/, "clusters of cask have their own settings"],
+];
+
+/** Translates MinIO's command line and variables into settings. `words`: those after `server`. Throws BAD_CONFIG. */
+export function serverSettings(words: readonly string[], env: Environment): GivenSettings {
+  const { values: flags, positionals } = readCommandLine(words);
+  const minio = new MinioVariables(env);
+  const folder = folderIn(positionals.length > 0 ? positionals : listIn(minio.get("MINIO_VOLUMES")));
+  const broken = [...brokenPromises(minio)];
+  if (broken.length > 0) {
+    throw cannotStart(
+      `it can't do what these variables promise. Remove them to start anyway:\n  ${broken.join("\n  ")}`,
+    );
+  }
+  const warnings = new Set<string>();
+  const made = apply({ env, minio, flags, folder, ...addressesOf(flags, minio), warn: (text) => warnings.add(text) });
+  const ignored = minio.unread();
+  if (ignored.length > 0) warnings.add(`these variables are ignored (see docs/moving.md): ${ignored.join(", ")}`);
+  return { env: { ...env, ...made }, warnings: [...warnings] };
+}
+
+function apply(start: Start): Environment {
+  try {
+    const rows = Object.entries(TABLE).filter(([name]) => !isSet(start.env, name as Name));
+    return Object.fromEntries(rows.map(([name, translate]) => [name, translate(start)]));
+  } catch (error) {
+    if (error instanceof CaskError || systemCode(error) === undefined) throw error;
+    throw cannotStart(
+      `${messageOf(error)}. Let the user ${process.getuid?.()} use this path, or run cask as its owner`,
+    );
+  }
+}
+
+function* brokenPromises(minio: MinioVariables): Iterable<string> {
+  if (minio.isOff("MINIO_API_ROOT_ACCESS")) yield "MINIO_API_ROOT_ACCESS: the admin key of cask always works";
+  if (/[1-9]/.test(minio.get("MINIO_STORAGE_CLASS_STANDARD") ?? "")) {
+    yield "MINIO_STORAGE_CLASS_STANDARD: one node of cask stores one replica, without parity";
+  }
+  for (const name of minio.unread()) {
+    const [, why] = PROMISES.find(([names]) => names.test(name)) ?? [];
+    if (why !== undefined && !minio.isOff(name)) yield `${name}: ${why}`;
+  }
+}
+
+function adminKey({ env, minio, warn }: Start): string | undefined {
+  const pairs = [
+    ["MINIO_ROOT_USER", "MINIO_ROOT_PASSWORD"],
+    ["MINIO_ACCESS_KEY", "MINIO_SECRET_KEY"],
+  ] as const;
+  for (const [ofName, ofSecret] of pairs) {
+    const [name, secret] = [minio.secret(ofName), minio.secret(ofSecret)];
+    if (name === undefined && secret === undefined) continue;
+    if (name === undefined || secret === undefined) throw cannotStart(`set both ${ofName} and ${ofSecret}`);
+    if (name.includes(":")) throw cannotStart(`${ofName}: expected a name without a colon`);
+    if (secret.length < SECRET_MIN_CHARS)
+      throw cannotStart(`${ofSecret}: expected at least ${SECRET_MIN_CHARS} characters`);
+    return `${name}:${secret}`;
+  }
+  if (isSet(env, "CASK_ACCESS_KEYS")) return undefined;
+  warn("EVERYBODY KNOWS THE ADMIN KEY minioadmin:minioadmin. Set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD");
+  return "minioadmin:minioadmin";
+}
+
+/** The variables with `NUMBER` are those of Bitnami's image. */
+function addressesOf(flags: Flags, minio: MinioVariables): Pick<Start, "s3" | "pages"> {
+  const ofS3 = flags.address ?? minio.get("MINIO_ADDRESS") ?? `:${minio.get("MINIO_API_PORT_NUMBER") ?? 9000}`;
+  const s3 = readAddress(ofS3, "--address");
+  const ofPages = flags["console-address"] ?? minio.get("MINIO_CONSOLE_ADDRESS");
+  if (ofPages !== undefined) return { s3, pages: readAddress(ofPages, "--console-address") };
+  // Another port for S3 often means several servers on one machine.
+  const port = minio.get("MINIO_CONSOLE_PORT_NUMBER") ?? (s3.port === "9000" ? "9001" : "0");
+  return { s3, pages: { host: s3.host, port } };
+}
+
+/** Clients may resolve `localhost` to ::1. Linux lacks this file if it has no IPv6. */
+function allInterfaces(): string {
+  return process.platform !== "linux" || existsSync("/proc/net/if_inet6") ? "::" : "0.0.0.0";
+}
+
+function tlsFile({ env, flags, minio, warn }: Start, name: string): string | undefined {
+  const isRequired = minio.get("MINIO_SCHEME") === "https";
+  const named = flags["certs-dir"] ?? minio.get("MINIO_CERTS_DIR") ?? (isRequired ? "/certs" : undefined);
+  const folder = named ?? path.join(flags["config-dir"] ?? path.join(env["HOME"] ?? "/", ".minio"), "certs");
+  // A named folder that can't be read must stop the start.
+  const exists = (file: string) => (named ? statSync(file, { throwIfNoEntry: false }) : existsSync(file));
+  const missing = ["public.crt", "private.key"].filter((each) => !exists(path.join(folder, each)));
+  if (missing.length === 0) return path.join(folder, name);
+  const problem = `${folder} lacks ${missing.join(" and ")}`;
+  if (isRequired) throw cannotStart(`MINIO_SCHEME is https, but ${problem}`);
+  if (missing.length === 1) throw cannotStart(`${problem}. Add the file, or name another folder with --certs-dir`);
+  if (named) warn(`${problem}, so requests are not encrypted`);
+  return undefined;
+}
+
+/** Entries have the form `NAME[:POLICY]`. */
+function defaultBuckets(minio: MinioVariables): string[] {
+  return listIn(minio.get("MINIO_DEFAULT_BUCKETS"));
+}
+
+function listIn(text = ""): string[] {
+  return text.match(/[^\s,;]+/g) ?? [];
+}
+
+function isSet(env: Environment, name: Name): boolean {
+  return Boolean(env[name]?.trim() || env[`${name}_FILE`]?.trim());
+}

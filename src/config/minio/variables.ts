@@ -1,0 +1,81 @@
+import { existsSync } from "node:fs";
+import path from "node:path";
+import { parseEnv } from "node:util";
+import { CaskError, messageOf } from "../../core/errors.ts";
+import type { Environment } from "../config.ts";
+import { readTextFile } from "../text-file.ts";
+
+/** MinIO's image sets these, and tools copy them to the next container. The files need not exist. */
+const FILES_OF_IMAGE: Environment = {
+  MINIO_ROOT_USER_FILE: "access_key",
+  MINIO_ROOT_PASSWORD_FILE: "secret_key",
+  MINIO_ACCESS_KEY_FILE: "access_key",
+  MINIO_SECRET_KEY_FILE: "secret_key",
+  MINIO_KMS_SECRET_KEY_FILE: "kms_master_key",
+  MINIO_CONFIG_ENV_FILE: "config.env",
+};
+
+const OFF = /^(off|false|no|0|disabled?)$/i;
+
+/** The `MINIO_*` variables. Remembers which were read, so that none is ignored silently. */
+export class MinioVariables {
+  private readonly values = new Map<string, string>();
+  private readonly read = new Set<string>();
+  private readonly secretsFolder: string;
+
+  /** `secretsFolder`: where Docker mounts secrets. Throws BAD_CONFIG. */
+  constructor(env: Environment, secretsFolder = "/run/secrets") {
+    this.secretsFolder = secretsFolder;
+    this.add(env);
+    const hasPassword = this.values.has("MINIO_ROOT_PASSWORD") || this.values.has("MINIO_SECRET_KEY");
+    for (const [name, file = ""] of Object.entries(FILES_OF_IMAGE)) {
+      if ((this.values.get(name) ?? file) !== file) continue;
+      if (existsSync(path.join(secretsFolder, file))) this.values.set(name, file);
+      // Without a password, a missing file must stop the start: the node would take the default key.
+      else if (hasPassword && !existsSync(file)) this.values.delete(name);
+    }
+    this.add(parseEnv(this.fileOf("MINIO_CONFIG_ENV_FILE") ?? ""));
+  }
+
+  /** Returns the value of the first variable that is set. */
+  get(...names: readonly string[]): string | undefined {
+    for (const name of names) this.read.add(name);
+    return names.map((name) => this.values.get(name)).find((value) => value !== undefined);
+  }
+
+  /** As in MinIO, the file in `NAME_FILE` wins. Throws BAD_CONFIG if it is missing or empty. */
+  secret(name: string): string | undefined {
+    const plain = this.get(name);
+    return this.fileOf(`${name}_FILE`) ?? plain;
+  }
+
+  isOff(name: string): boolean {
+    return OFF.test(this.get(name)?.trim() ?? "");
+  }
+
+  unread(): string[] {
+    return [...this.values.keys()].filter((name) => !this.read.has(name)).sort();
+  }
+
+  private add(env: Environment): void {
+    for (const [name, value] of Object.entries(env)) {
+      if (name.startsWith("MINIO_") && value?.trim()) this.values.set(name, value);
+    }
+  }
+
+  private fileOf(name: string): string | undefined {
+    const file = this.get(name);
+    if (file === undefined) return undefined;
+    try {
+      const text = readTextFile(existsSync(file) ? file : path.resolve(this.secretsFolder, file)).trim();
+      if (text === "") throw new Error(`${file} is empty`);
+      return text;
+    } catch (error) {
+      throw cannotStart(`${name}: ${messageOf(error)}. Mount the file, or remove the variable`);
+    }
+  }
+}
+
+export function cannotStart(why: string): CaskError {
+  return new CaskError("BAD_CONFIG", `cask cannot start: ${why}`);
+}

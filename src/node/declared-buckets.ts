@@ -1,0 +1,93 @@
+import type { Cluster } from "../cluster/cluster.ts";
+import { FOUND_WITHIN_MS } from "../cluster/join.ts";
+import type { Config } from "../config/config.ts";
+import type { StepResult } from "../core/async/worker.ts";
+import { CaskError, messageOf } from "../core/errors.ts";
+import type { Services } from "../core/services.ts";
+import type { Agreement } from "../files/agreement/agreement.ts";
+import { type BucketSettings, blocksPolicies } from "../files/buckets.ts";
+import type { Files } from "../files/files.ts";
+import { withPublicFolders } from "../s3/buckets/public-folders.ts";
+
+const LOOK_EVERY_MS = 250;
+const RETRY_EVERY_MS = 2_000;
+
+/** A node that can't create its buckets still serves the others. */
+const UNREADY_MAX_MS = 30_000;
+
+interface DeclaredOptions extends Services {
+  readonly config: Pick<Config, "CASK_BUCKETS" | "CASK_PUBLIC_FOLDERS">;
+  readonly cluster: Pick<Cluster, "joined" | "nodeInfo">;
+  readonly hasGossip: boolean;
+  readonly agreement: Pick<Agreement, "isComplete" | "read">;
+  readonly files: Pick<Files, "buckets" | "bucketRequests">;
+}
+
+/** Creates what CASK_BUCKETS and CASK_PUBLIC_FOLDERS name, once after each start. Deletes nothing. */
+export class DeclaredBuckets {
+  private readonly options: DeclaredOptions;
+  private readonly pending: Set<string>;
+  private readonly startedMs: number;
+
+  constructor(options: DeclaredOptions) {
+    this.options = options;
+    const { CASK_BUCKETS: buckets, CASK_PUBLIC_FOLDERS: folders } = options.config;
+    this.pending = new Set([...buckets, ...folders.map(({ bucket }) => bucket)]);
+    this.startedMs = options.clock.nowMs();
+  }
+
+  get isDone(): boolean {
+    return this.pending.size === 0;
+  }
+
+  /** Whether clients should wait for a bucket that is missing. */
+  get areAwaited(): boolean {
+    const { buckets } = this.options.files;
+    return this.ageMs < UNREADY_MAX_MS && [...this.pending].some((bucket) => !buckets.exists(bucket));
+  }
+
+  async step(): Promise<StepResult> {
+    if (!this.isDone && !this.knowsCluster) return { afterMs: LOOK_EVERY_MS };
+    for (const bucket of this.pending) {
+      try {
+        await this.complete(bucket);
+      } catch (error) {
+        this.options.log.warn({ err: error }, `could not set up the declared bucket ${bucket}: ${messageOf(error)}`);
+        if (error instanceof CaskError) return { afterMs: RETRY_EVERY_MS }; // other errors are about its policy
+      }
+      this.pending.delete(bucket);
+    }
+    return "idle";
+  }
+
+  private get ageMs(): number {
+    return this.options.clock.nowMs() - this.startedMs;
+  }
+
+  /** An empty node may be a member with a new disk. With a bucket of its own, its cluster would refuse it. */
+  private get knowsCluster(): boolean {
+    const { cluster, agreement, hasGossip } = this.options;
+    if (!cluster.joined || !agreement.isComplete) return false;
+    return !hasGossip || cluster.nodeInfo().has_data || this.ageMs >= FOUND_WITHIN_MS;
+  }
+
+  private async complete(bucket: string): Promise<void> {
+    const { agreement, files, clock, log } = this.options;
+    const [exists, settings] = await agreement.read(
+      () => [files.buckets.exists(bucket), files.buckets.settings(bucket)] as const,
+    );
+    const policy = this.missingPolicy(bucket, settings);
+    if (exists && !policy) return;
+    // In one change, because other nodes may make the same one at the same time.
+    await files.bucketRequests.set(bucket, { ...(!exists && { createdMs: clock.wallMs() }), ...policy });
+    log.info({}, exists ? `made the declared folders of ${bucket} public` : `created the declared bucket ${bucket}`);
+  }
+
+  private missingPolicy(bucket: string, settings: BucketSettings): Partial<BucketSettings> | null {
+    const folders = this.options.config.CASK_PUBLIC_FOLDERS.filter((folder) => folder.bucket === bucket);
+    const policy = folders.length === 0 ? null : withPublicFolders(bucket, settings.policy, folders);
+    const blocked = policy && blocksPolicies(settings);
+    if (blocked) throw new Error(`${blocked}. Remove the block, or the entry of CASK_PUBLIC_FOLDERS`);
+    return policy;
+  }
+}

@@ -1,0 +1,135 @@
+import { mkdirSync, readdirSync, statSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { type Environment, loadConfig } from "../../src/config/config.ts";
+import { serverSettings } from "../../src/config/minio/translation.ts";
+import { MinioVariables } from "../../src/config/minio/variables.ts";
+import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
+
+const ROOT = { MINIO_ROOT_USER: "ops@example.com", MINIO_ROOT_PASSWORD: "p:a, s#s word" };
+const folders = new TemporaryFolders();
+let dir: string;
+beforeEach(async () => {
+  dir = await folders.make();
+});
+afterAll(() => folders.removeAll());
+
+function load(env: Environment = ROOT, flags = "") {
+  const given = serverSettings([dir, ...(flags.match(/\S+/g) ?? [])], env);
+  const { config, warnings } = loadConfig(given.env);
+  return { ...config, warnings: [...given.warnings, ...warnings] };
+}
+
+function write(name: string, text = "text"): string {
+  mkdirSync(dirname(join(dir, name)), { recursive: true });
+  writeFileSync(join(dir, name), text);
+  return join(dir, name);
+}
+
+const keysOf = (env: Environment) => load(env).CASK_ACCESS_KEYS.map(({ name, secret }) => [name, secret]);
+
+test("has the defaults of MinIO", () => {
+  expect(load()).toMatchObject({
+    CASK_ACCESS_KEYS: [{ name: ROOT.MINIO_ROOT_USER, secret: ROOT.MINIO_ROOT_PASSWORD, right: "admin" }],
+    CASK_DISK_BACKEND_ROOT: join(dir, ".cask"),
+    CASK_S3_API_PORT: 9000,
+    CASK_PORT: 9001,
+    CASK_ALLOWED_HOSTS: ["*"],
+    CASK_S3_API_ORIGINS: ["*"],
+    CASK_PUBLIC_METRICS: "none",
+    CASK_GOSSIP_PORT: "off",
+    CASK_HISTORY_GIVES_WAY: true,
+    warnings: [],
+  });
+});
+
+test.each<[string, Environment, object]>([
+  ["--address 127.0.0.2:1", {}, { CASK_S3_API_HOST: "127.0.0.2", CASK_HOST: "127.0.0.2", CASK_PORT: 0 }],
+  ["-console-address=[::1]:2 -q", {}, { CASK_HOST: "::1", CASK_PORT: 2, CASK_LOG_LEVEL: "warn" }],
+  ["--address :1", { CASK_S3_API_PORT: "2", CASK_HOST: "::1" }, { CASK_S3_API_PORT: 2, CASK_S3_API_HOST: "::1" }],
+  ["", { MINIO_BROWSER: "off" }, { CASK_HOST: "127.0.0.1", CASK_CONSOLE_URL: "off" }],
+  ["", { MINIO_DOMAIN: "a,b.c:9000" }, { CASK_ALLOWED_HOSTS: ["*", "a", "b.c"] }],
+  ["", { MINIO_REGION_NAME: "home" }, { CASK_S3_API_REGION: "home" }],
+  ["", { MINIO_PROMETHEUS_AUTH_TYPE: "public" }, { CASK_PUBLIC_METRICS: "all" }],
+  ["", { CASK_BASE_URL: "http://a:9001" }, { CASK_GOSSIP_PORT: 7946 }],
+  ["", { MINIO_KMS_AUTO_ENCRYPTION: "off", MINIO_ROOT_USER_FILE: "access_key" }, { warnings: [] }],
+  ["", { MINIO_OTHER: "a" }, { warnings: [expect.stringMatching(/ignored.*: MINIO_OTHER$/)] }],
+])("translates %s %j", (flags, env, expected) => {
+  expect(load({ ...ROOT, ...env }, flags)).toMatchObject(expected);
+});
+
+test("takes the default key only without any other, and warns", () => {
+  expect(keysOf({})).toEqual([["minioadmin", "minioadmin"]]);
+  expect(load({}).warnings).toEqual([expect.stringContaining("minioadmin")]);
+  expect(keysOf({ CASK_ACCESS_KEYS: "own:a-secret:admin" })).toEqual([["own", "a-secret"]]);
+  expect(keysOf({ ...ROOT, CASK_ACCESS_KEYS: "own:a-secret:read" })).toHaveLength(2);
+  expect(keysOf({ MINIO_ACCESS_KEY: "old", MINIO_SECRET_KEY_FILE: write("s", "a-secret\n") })).toEqual([
+    ["old", "a-secret"],
+  ]);
+  const file = write("env", 'MINIO_ROOT_USER=file\nexport MINIO_ROOT_PASSWORD="a-secret"');
+  expect(keysOf({ MINIO_CONFIG_ENV_FILE: file })).toEqual([["file", "a-secret"]]);
+});
+
+test("finds Docker's secrets under the names that MinIO's image expects", () => {
+  write("secret_key", "a-secret\n");
+  expect(new MinioVariables({}, dir).secret("MINIO_ROOT_PASSWORD")).toBe("a-secret");
+});
+
+test.each<[Environment, string, string]>([
+  [{ MINIO_ROOT_USER: "root" }, "", "MINIO_ROOT_PASSWORD"],
+  [{ ...ROOT, MINIO_ROOT_PASSWORD: "short" }, "", "MINIO_ROOT_PASSWORD"],
+  [{ MINIO_ROOT_USER_FILE: "access_key" }, "", "MINIO_ROOT_USER_FILE"],
+  [{ MINIO_KMS_SECRET_KEY: "a:b" }, "", "MINIO_KMS_SECRET_KEY"],
+  [{ MINIO_API_ROOT_ACCESS: "off" }, "", "MINIO_API_ROOT_ACCESS"],
+  [{ MINIO_SCHEME: "https" }, "-S /no/such/folder", "MINIO_SCHEME"],
+  [{}, "--address 9000", "--address"],
+  [{}, "--sftp=a", "--sftp"],
+  [{}, "second", "one folder"],
+])("refuses %j %s by name, and writes nothing", (env, flags, text) => {
+  expect(() => load(env, flags)).toThrow(text);
+  expect(readdirSync(dir)).toEqual([]);
+});
+
+test.each([
+  [".minio.sys/format.json", "mc mirror"],
+  ["node/cask.json", "CASK_DISK_BACKEND_ROOT="],
+  ["cask.json", "CASK_DISK_BACKEND_ROOT="],
+])("refuses a folder with %s, and writes nothing", (name, advice) => {
+  write(name);
+  expect(() => load()).toThrow(advice);
+  expect(readdirSync(dir)).toHaveLength(1);
+});
+
+test("takes a certificate with its key, and refuses one without", () => {
+  const CASK_SSL_CERT = write(".minio/certs/public.crt");
+  expect(() => load(ROOT, `--certs-dir ${dirname(CASK_SSL_CERT)}`)).toThrow("lacks private.key");
+  const CASK_SSL_KEY = write(".minio/certs/private.key");
+  expect(serverSettings([dir], { HOME: dir }).env).toMatchObject({ CASK_SSL_CERT, CASK_SSL_KEY });
+});
+
+test("declares the buckets of folders and of MINIO_DEFAULT_BUCKETS", () => {
+  for (const name of ["filled/a", "lost+found/a", "plain-file"]) write(name);
+  expect(load({ ...ROOT, MINIO_DEFAULT_BUCKETS: "one:none,two:download;three" })).toMatchObject({
+    CASK_BUCKETS: ["filled", "one", "two", "three"],
+    CASK_PUBLIC_FOLDERS: [{ bucket: "two", mode: "download" }],
+    warnings: [expect.stringContaining("not in the bucket filled")],
+  });
+});
+
+test("keeps its cluster secret in a file that only its user can read", () => {
+  expect(load().CASK_CLUSTER_SECRET).toMatch(/^\w{48}$/);
+  expect(load().CASK_CLUSTER_SECRET).toBe(load().CASK_CLUSTER_SECRET);
+  expect(statSync(join(dir, ".cask/cluster-secret")).mode & 0o777).toBe(0o600);
+});
+
+test("other ways to start warn if MINIO_ROOT_USER leaves the node open", () => {
+  expect(loadConfig(ROOT).warnings).toEqual([expect.stringContaining("OPEN TO EVERYBODY")]);
+  expect(loadConfig({ ...ROOT, CASK_ADMIN_KEY: "own:a-secret" }).warnings).toEqual([]);
+});
+
+test.each([
+  [{ CASK_ADMIN_KEYS: "own:a-secret" }, "write CASK_ADMIN_KEY"],
+  [{ CASK_ADMIN_KEY: "own:a-secret", CASK_ACCESS_KEYS: "app:a-secret:read" }, "secret of the admin key"],
+  [{ CASK_GOSSIP_PORT: "off", CASK_NEIGHBORS: "a:1" }, "needs gossip"],
+])("the settings %j are invalid", (env, text) => {
+  expect(() => loadConfig(env)).toThrow(text);
+});

@@ -1,0 +1,67 @@
+import { nodeWithKeys } from "../support/s3/node-with-keys.ts";
+
+const [usual, strict, wide] = [
+  nodeWithKeys(),
+  nodeWithKeys({ CASK_PUBLIC_METRICS: "none", CASK_CONSOLE_URL: "off" }),
+  nodeWithKeys({
+    CASK_GOSSIP_PORT: "off",
+    CASK_PUBLIC_FOLDERS: "site",
+    CASK_PUBLIC_METRICS: "all",
+    CASK_CONSOLE_URL: "https://pages.test/",
+    CASK_ALLOWED_HOSTS: "*",
+    CASK_S3_API_ORIGINS: "https://*.app.test",
+    CASK_S3_API_REGION: "home",
+  }),
+];
+const METRICS = "GET /minio/v2/metrics/cluster";
+
+test.each([
+  ["main", usual, [200, 403]],
+  ["none", strict, [401, 403]],
+  ["all", wide, [200, 200]],
+])("CASK_PUBLIC_METRICS=%s decides which ports need a key", async (_, node, statuses) => {
+  const { http, s3 } = node.clientOf(null);
+  expect([(await http("GET /metrics")).status, (await s3(METRICS)).status]).toEqual(statuses);
+  expect((await s3(METRICS, "", { authorization: "Bearer secret-of-boss" })).body).toContain("# TYPE cask_");
+});
+
+test("only a browser without a key is led to the console", async () => {
+  const page = { accept: "text/html" };
+  const answers = await Promise.all([usual, strict, wide].map((node) => node.clientOf(null).s3("GET /", "", page)));
+  expect(answers.map(({ headers }) => headers.location)).toEqual([
+    `${usual.started().url}/`,
+    undefined,
+    "https://pages.test/",
+  ]);
+  expect((await usual.clientOf(null).s3("GET /")).status).toBe(403);
+  expect((await usual.boss.s3("GET /", "", page)).status).toBe(200);
+});
+
+test("reports its region", async () => {
+  const { body, headers } = await wide.boss.s3("GET /site?location");
+  expect([body, headers["x-amz-bucket-region"]]).toEqual([
+    expect.stringContaining('">home</LocationConstraint>'),
+    "home",
+  ]);
+});
+
+test("any host name serves browsers, but pages of other sites can't use the main port", async () => {
+  await wide.boss.s3("PUT /site/a", "text");
+  const browser = { host: "any.example.test", "user-agent": "Mozilla/5.0" };
+  expect((await wide.clientOf(null).s3("GET /site/a", "", browser)).body).toBe("text");
+  expect((await wide.boss.http("PUT /files/site/b", "text", { origin: "https://a.app.test" })).status).toBe(403);
+});
+
+test("CASK_S3_API_ORIGINS applies until a bucket has rules, and gives no rights", async () => {
+  const [bucket, { s3 }, origin] = [await wide.newBucket(), wide.clientOf(null), "https://a.app.test"];
+  const asked = { "access-control-request-method": "PUT", "access-control-request-headers": "content-type" };
+  const preflight = async (from: string) => (await s3(`OPTIONS /${bucket}/a`, "", { ...asked, origin: from })).status;
+  expect([await preflight(origin), await preflight("https://b.test")]).toEqual([200, 403]);
+  expect(await s3(`PUT /${bucket}/a`, "", { origin })).toMatchObject({
+    status: 403,
+    headers: { "access-control-allow-origin": origin },
+  });
+  const rule = "<CORSRule><AllowedOrigin>https://b.test</AllowedOrigin><AllowedMethod>PUT</AllowedMethod></CORSRule>";
+  await wide.boss.s3(`PUT /${bucket}?cors`, `<CORSConfiguration>${rule}</CORSConfiguration>`);
+  expect(await preflight(origin)).toBe(403);
+});
