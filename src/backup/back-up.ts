@@ -22,7 +22,7 @@ import { clusterWith, readCatalog } from "./snapshots/catalog.ts";
 import { Totals } from "./snapshots/comparison.ts";
 import { FormerParts } from "./snapshots/former-parts.ts";
 import { nextHeader } from "./snapshots/next-header.ts";
-import { POOLED_MIN_BYTES, plainFetch, pooledFetch } from "./streams/plain-fetch.ts";
+import { plainFetch } from "./streams/plain-fetch.ts";
 import { resumed } from "./streams/resumed.ts";
 import type { Target } from "./target.ts";
 
@@ -219,10 +219,9 @@ class Backup {
   }
 
   private async readPart(part: FilePart): Promise<AsyncIterable<Uint8Array>> {
-    const fetch = part.sizeBytes >= POOLED_MIN_BYTES ? pooledFetch : plainFetch;
     const open = async (offset: number) => {
       const request = offset === 0 ? {} : { headers: { range: `bytes=${offset}-` } };
-      const response = await this.options.cask.requests.send(pathOf(part), { ...request, fetch });
+      const response = await this.options.cask.requests.send(pathOf(part), { ...request, fetch: plainFetch });
       if (!response) throw new CaskError("NOT_FOUND", `no node has ${part.key}`);
       return bodyOf(response);
     };

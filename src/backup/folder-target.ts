@@ -4,7 +4,6 @@ import { SystemClock } from "../core/async/clock.ts";
 import { CaskError, messageOf, systemCode } from "../core/errors.ts";
 import { MIB } from "../core/limits.ts";
 import { SystemRandom } from "../core/random.ts";
-import { Appender } from "../storage/fs/appender.ts";
 import { CONTENTS } from "./contents.ts";
 import { untilAborted } from "./streams/until-aborted.ts";
 import type { Target, TargetOptions } from "./target.ts";
@@ -53,7 +52,7 @@ export class FolderTarget implements Target {
     });
     const handle = await this.attempt(() => open(part, "wx"));
     try {
-      await this.write(handle, new Appender(part, handle), untilAborted(chunks, this.signal));
+      await this.write(handle, untilAborted(chunks, this.signal));
       await this.attempt(async () => {
         await handle.sync();
         await handle.close();
@@ -71,7 +70,7 @@ export class FolderTarget implements Target {
   }
 
   /** One write and one sync run while the next bytes arrive. */
-  private async write(handle: FileHandle, file: Appender, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+  private async write(handle: FileHandle, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     const begin = (work: () => Promise<void>) => {
       const running = this.attempt(work);
       running.catch(() => undefined); // it is awaited later
@@ -85,14 +84,13 @@ export class FolderTarget implements Target {
           await syncing;
           [syncing, unsyncedBytes] = [begin(() => handle.datasync()), 0];
         }
-        writing = begin(() => file.append(batch));
+        writing = begin(() => append(handle, batch));
         unsyncedBytes += sizeOf(batch);
       }
       await writing;
       await syncing;
     } finally {
-      await writing.catch(() => undefined); // it may still open the file
-      await this.attempt(() => file.close());
+      await writing.catch(() => undefined); // the caller closes the file
     }
   }
 
@@ -190,6 +188,12 @@ export class FolderTarget implements Target {
   private failed(error: unknown): CaskError {
     return new CaskError("STORAGE_FAILED", `the backup in ${this.name}: ${messageOf(error)}`, error);
   }
+}
+
+async function append(handle: FileHandle, batch: readonly Uint8Array[]): Promise<void> {
+  const { bytesWritten } = await handle.writev(batch);
+  // After a short write, the next one stores the rest, or says why it can't.
+  if (bytesWritten < sizeOf(batch)) await handle.writeFile(Buffer.concat(batch).subarray(bytesWritten));
 }
 
 async function* batchesOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array[]> {

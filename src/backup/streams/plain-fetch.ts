@@ -1,10 +1,5 @@
 import type { Readable } from "node:stream";
 import { Agent } from "undici";
-import { MIB } from "../../core/limits.ts";
-import { PooledDownload } from "../../http/transfer/pooled-download.ts";
-
-/** A smaller download gains less than its own connection costs. Infinity turns `pooledFetch` off. */
-export const POOLED_MIN_BYTES = 4 * MIB;
 
 /** `NodeRequests` limits the time until a response. */
 const AGENT = new Agent({ headersTimeout: 0 });
@@ -34,11 +29,4 @@ export async function plainFetch(
     text: () => response.body.text(),
     arrayBuffer: () => response.body.arrayBuffer(),
   } as unknown as Response;
-}
-
-/** Like `plainFetch` for a GET, with chunks in pooled buffers. After anything but a plain success, it asks again. */
-export async function pooledFetch(url: string, init: RequestInit): Promise<Response> {
-  const download = new PooledDownload(new URL(url), init);
-  if (await download.begins) return { ok: true, body: download.chunks() } as unknown as Response;
-  return plainFetch(url, init);
 }
