@@ -10,6 +10,7 @@ import type { Cluster } from "./cluster.ts";
 import type { Heartbeat } from "./heartbeat.ts";
 import { isLive, type MemberState } from "./membership.ts";
 import { parseMetadata } from "./metadata.ts";
+import { isTooOld } from "./other-cluster.ts";
 
 /** Interval between attempts for a member that did not respond. */
 export const INTRODUCTION_RETRY_MS = 5_000;
@@ -82,7 +83,7 @@ export class GossipMembers {
   private observe(nodeInfo: NodeInfo, kind: MemberEvent["kind"], member: GossipMember): void {
     const { cluster } = this.options;
     const state: MemberState = kind === "dead" || kind === "left" ? kind : member.state;
-    if (this.mayBeOfOtherCluster(nodeInfo)) this.observeUnknown(nodeInfo, state);
+    if (isTooOld(nodeInfo) || this.mayBeOfOtherCluster(nodeInfo)) this.observeUnknown(nodeInfo, state);
     else {
       this.unknown.delete(nodeInfo.uuid);
       this.track(cluster.observed(nodeInfo, state));

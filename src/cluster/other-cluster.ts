@@ -25,6 +25,13 @@ export class OtherClusters {
    * their volumes, as those in memory do, stay together.
    */
   refusalOf(other: NodeInfo, own: NodeInfo): Refusal | null {
+    if (isTooOld(other)) {
+      const advice = "Upgrade it: its data folder opens unchanged";
+      return this.note(
+        other.base_url,
+        `${other.base_url} runs cask 0.1, which can't be a member beside this version. ${advice}`,
+      );
+    }
     if (!own.has_data || !other.has_data) return null;
     const volumes = new Set(volumesOf(own));
     if (volumesOf(other).some((store) => volumes.has(store))) return null;
@@ -52,6 +59,11 @@ export class OtherClusters {
     const sinceMs = this.clock.nowMs() - SHOWN_MS;
     return [...this.refused.values()].filter(({ atMs }) => atMs > sinceMs).map(({ why }) => why);
   }
+}
+
+/** Such a node would ignore quotas and stored keys, and undo changes of tags and ACLs. */
+export function isTooOld({ version }: NodeInfo): boolean {
+  return version.startsWith("0.1.");
 }
 
 /** Whether `node` is a member that lost its volume. Clusters from one manifest have equal UUIDs and addresses. */

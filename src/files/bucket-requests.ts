@@ -1,4 +1,3 @@
-import type { ClusterView } from "../cluster/cluster-view.ts";
 import { CaskError } from "../core/errors.ts";
 import { type Agreement, NO_CHANGE } from "./agreement/agreement.ts";
 import type { BucketSettings } from "./buckets.ts";
@@ -6,11 +5,9 @@ import type { BucketTotals } from "./directory/lists.ts";
 import { type EndingParts, endExpired } from "./expiry.ts";
 import { COCKATIEL_BUCKET } from "./file-version.ts";
 import { shownTtl } from "./history/rules.ts";
-import { assertUpgraded } from "./system/older-nodes.ts";
 
 export interface BucketRequestsOptions extends EndingParts {
   readonly agreement: Agreement;
-  readonly view: () => ClusterView;
 }
 
 /** Reads and changes buckets for clients. Each method rejects with DONT_KNOW if silent nodes may know better. */
@@ -58,8 +55,7 @@ export class BucketRequests {
 
   /** Changes some settings of a bucket. The others are written again, so they must be current. */
   async set(bucket: string, asked: Partial<BucketSettings>): Promise<void> {
-    const { agreement, buckets, view } = this.options;
-    if (asked.quotaBytes) assertUpgraded(view(), "ignore the quota");
+    const { agreement, buckets } = this.options;
     const store = async () => {
       const changes = withRule(buckets.settings(bucket), asked);
       checkHistory(bucket, buckets.settings(bucket), changes);

@@ -27,7 +27,6 @@ import { type ListQuery, Lookup } from "./lookup.ts";
 import { checkName } from "./names.ts";
 import { Backups } from "./system/backups.ts";
 import { DeletedBlobs } from "./system/deleted-blobs.ts";
-import { assertUpgraded } from "./system/older-nodes.ts";
 
 export interface FilesOptions {
   readonly directory: Directory;
@@ -351,12 +350,11 @@ export class Files {
    * replaced. A cluster with a low quorum accepts that risk, except for the ACL `private`.
    */
   async setFacts(find: () => Promise<FileVersion>, facts: FileFacts): Promise<void> {
-    const { directory, agreement, view } = this.options;
+    const { directory, agreement } = this.options;
     const store = async ({ silent }: Known) => {
       const { id, details } = await find();
       const isSame = Object.entries(facts).every(([name, value]) => details[name as keyof FileFacts] === value);
       if (isSame && silent.length === 0) return;
-      assertUpgraded(view(), "undo the change"); // they do not know which of two facts is newer
       if (await directory.write("setFacts", id, facts)) return;
       throw new CaskError(
         "DONT_KNOW",

@@ -22,7 +22,7 @@ const SELF = {
   uuid: "self",
   base_url: "http://self",
   store: "own-store",
-  version: "0.1.0",
+  version: "0.2.0",
   start_nonce: "own-nonce",
   started_ms: 5_000,
   points: 128,
@@ -292,7 +292,7 @@ describe("the node info", () => {
       access_keys: "",
       base_url: "http://self",
       writeable: true,
-      version: "0.1.0",
+      version: "0.2.0",
       store: "own-store",
       start_nonce: "own-nonce",
       started_ms: 5_000,
@@ -384,7 +384,7 @@ describe("members", () => {
         zone: "",
         replication: 2,
         leastReplicas: 2,
-        version: "0.1.0",
+        version: "0.2.0",
       },
     ]);
     expect(ring.lines.map(({ message }) => message)).toEqual([

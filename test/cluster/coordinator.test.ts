@@ -40,7 +40,7 @@ class TestNode {
         uuid,
         base_url: `http://${uuid}`,
         store: `store of ${uuid}`,
-        version: "0.1.0",
+        version: "0.2.0",
         start_nonce: uuid,
         started_ms: 0,
         points: 64,

@@ -119,3 +119,13 @@ test("members.json records that the members have data", async () => {
   await new KnownMembers(folder).save(known);
   expect(await new KnownMembers(folder).load()).toEqual(known);
 });
+
+test.each(["url", "gossipAddress"] as const)("a node of version 0.1 that joins by %s is refused", async (by) => {
+  network = new ClusterNetwork();
+  const current = await network.node({ uuid: "current", seeds: [] });
+  network.version = "0.1.0";
+  await network.node({ uuid: "old", seeds: [current[by]] });
+  await network.pass(20_000);
+  expect(membersOf(current)).toEqual([""]);
+  expect(noticesOf(current)).toContain("http://old runs cask 0.1");
+});

@@ -116,7 +116,7 @@ describe("the steps of a change", () => {
   });
 
   it("say why they can't be made", async () => {
-    const { steps, files, directory, nodes } = setUp();
+    const { steps, files, directory } = setUp();
     steps.answer("publish", false).answer("setFacts", false);
     await expect(publish(files)).rejects.toMatchObject({ code: "INTERNAL" });
     directory.table.isHidden.mockReturnValue(true);
@@ -124,8 +124,5 @@ describe("the steps of a change", () => {
     await expect(setFacts(files)).rejects.toThrow("replaced or deleted meanwhile");
     directory.find.mockReturnValue(VERSION);
     expect(await steps.of(() => files.findDeleted("docs", "a"))).toBe("catchUp spread !PRECONDITION_FAILED");
-    for (const node of nodes) node.version = "";
-    await expect(setFacts(files)).rejects.toThrow("undo the change: upgrade them first: b, c");
-    await expect(files.bucketRequests.set("docs", { quotaBytes: 1 })).rejects.toThrow("ignore the quota");
   });
 });

@@ -26,7 +26,7 @@ export function restamped(row: Row, facts: Partial<FileDetails>): string {
   const { sum: _former, ...former } = JSON.parse(row["details"] as string);
   const { acl, tags, retention, legalHold, setMs, usedMs, ...details } = { ...former, ...facts };
   const times = setMs && Object.fromEntries(FACTS.map((fact) => [fact, setMs[fact]]));
-  // Version 0.1 expects the time of the last use at the end.
+  // The order of these fields is part of the format: nodes compare the texts.
   const text = JSON.stringify({ ...details, acl, tags, retention, legalHold, setMs: times, usedMs }).slice(0, -1);
   return `${text},"sum":"${sumOf(row, text)}"}`;
 }

@@ -12,7 +12,6 @@ import { type Agreement, NO_CHANGE } from "../agreement/agreement.ts";
 import type { Directory } from "../directory/directory.ts";
 import { checkName } from "../names.ts";
 import { KeyRows, type SealedKey } from "./key-rows.ts";
-import { assertUpgraded } from "./older-nodes.ts";
 import { Seal } from "./seal.ts";
 
 const [SECRET_BYTES, ID_BYTES] = [20, 8];
@@ -193,11 +192,10 @@ export class StoredKeys {
   }
 
   private async store({ secret, ...key }: AccessKey, createdMs: number): Promise<void> {
-    const { view, random } = this.options;
+    const { random } = this.options;
     if (this.missingSetting) throw new CaskError("BAD_REQUEST", `to add keys, set ${this.missingSetting} on all nodes`);
     checkKey(key);
     checkSecret(secret);
-    assertUpgraded(view(), "refuse the key");
     await this.mutex.run(key.name, async () => {
       const rows = await this.current();
       if (this.isConfigured(key.name) || rows.some(({ name }) => name === key.name)) {

@@ -159,12 +159,6 @@ test("restores a sealed key only with the rights that it had", async () => {
   expect(nodes.c.keys.named("app")).toEqual(key);
 });
 
-test("adds no key while nodes of version 0.1 are members", async () => {
-  const { network, nodes } = await openCluster(2);
-  network.version = "0.1.0";
-  await expect(nodes.a.keys.add({ ...APP, name: "other" })).rejects.toThrow("upgrade them first");
-});
-
 test("the format of sealed secrets stays the same, because backups have them", () => {
   const seal = new Seal("old");
   expect([seal.id, seal.decrypt("AQEBAQEBAQEBAQEBFDm+pkmderUL5uAHDSlmcjp9SoA=", "context")]).toEqual([

@@ -65,6 +65,8 @@ export interface NetworkNode extends Outside {
  * and a manual clock.
  */
 export class ClusterNetwork {
+  /** Of the nodes that start next. */
+  version = "0.2.0";
   readonly clock = new ManualClock();
   readonly gossip = new MemoryNetwork();
   readonly signal = new AbortController().signal;
@@ -194,7 +196,7 @@ export class ClusterNetwork {
         uuid,
         base_url: url,
         store,
-        version: "0.1.0",
+        version: this.version,
         start_nonce: `${this.clock.wallMs()}${gossipAddress}`.slice(-20),
         started_ms: this.clock.wallMs(),
         points: 16,
