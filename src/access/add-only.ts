@@ -4,10 +4,12 @@ import type { AccessKey } from "../core/access-key.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import type { NewFile } from "../files/file-upload.ts";
 import { etagOf, type FileVersion, isMarker, type Lock } from "../files/file-version.ts";
-import type { Files, StoredFile } from "../files/files.ts";
+import type { Files } from "../files/files.ts";
 import type { Completion, MultipartUploads } from "../files/multipart-uploads.ts";
+import type { StoredFile } from "../files/uploads.ts";
 import { observed } from "../http/transfer/upload.ts";
 import { closeOpened } from "../replica/opened.ts";
+import type { BodyDigests } from "../replica/staged-upload.ts";
 import type { Access } from "./access.ts";
 
 type Place = Pick<FileVersion, "bucket" | "name">;
@@ -33,9 +35,11 @@ export async function putAs(uploader: Uploader, file: NewFile & Place, body: Upl
   const { context, signal } = uploader;
   if (!onlyAdds(uploader, file)) return context.files.put(file, body, signal);
   const hash = createHash("sha1");
+  let digests: BodyDigests | undefined;
   const complete = async () => {
-    await body.complete();
+    digests = await body.complete();
     await checkHarmless(context.files, file); // the settings may have changed during a slow upload
+    return digests;
   };
   const hashed = { ...body, ...observed(body, (bytes) => hash.update(bytes)), complete };
   const { version, isNew } = await add(uploader, file, {
@@ -43,7 +47,7 @@ export async function putAs(uploader: Uploader, file: NewFile & Place, body: Upl
     isEqual: async (existing) => hash.digest("hex") === (await sha1Of(uploader, [existing])),
   });
   // Clients compare the ETag and the checksums with their own, and the file may have other kinds.
-  return { version: isNew ? version : { ...version, details: { ...version.details, ...file.more?.() } }, isNew };
+  return { version: isNew ? version : { ...version, details: { ...version.details, ...digests } }, isNew };
 }
 
 /** `store` copies `source` if the name shows what it expects. */

@@ -4,7 +4,13 @@ import { CaskError, type ErrorCode, SPACE_ADVICE } from "../core/errors.ts";
 import { type Key, keyOfBytes } from "../core/key.ts";
 import { CACHED_UPLOAD_MAX_BYTES } from "../core/limits.ts";
 import type { BlobSource } from "../peer/peer.ts";
-import { type ReceivedUpload, type StagedUpload, stageUpload, tooLarge } from "../replica/staged-upload.ts";
+import {
+  type ReceivedBody,
+  type ReceivedUpload,
+  receiveUpload,
+  type StagedUpload,
+  tooLarge,
+} from "../replica/staged-upload.ts";
 import type { WriteState } from "../replica/write-state.ts";
 import type { Backend } from "../storage/backend.ts";
 import type { BlobCache } from "../storage/blob-cache.ts";
@@ -12,11 +18,11 @@ import { type Replicated, type ReplicateOptions, replicate } from "./replicate.t
 import { UploadOutcomes } from "./upload-outcomes.ts";
 
 export type Upload = ReceivedUpload & {
-  /** Called before replicas are made. The upload fails if it rejects. `blob`: the body with its footer. */
-  readonly onStaged?: (key: Key, blob: BlobSource) => Promise<void>;
+  /** For a check that must read the body of a named file again. `blob`: the body with its footer. */
+  readonly checkStaged?: (blob: BlobSource) => Promise<void>;
   /** Bytes that the cluster has accepted before, as those of a copy or a backup: CASK_MAX_UPLOAD_SIZE does not apply. */
   readonly isOfAnySize?: boolean;
-} & Pick<ReplicateOptions, "quorum" | "isBusy" | "isSilent">;
+} & Pick<ReplicateOptions, "quorum">;
 
 export interface PutResult extends Replicated {
   readonly key: Key;
@@ -50,35 +56,46 @@ export class Put {
    * block all others. Their connections and memory are.
    */
   async put(upload: Upload, signal?: AbortSignal): Promise<PutResult> {
+    let received: ReceivedBody | undefined;
     try {
-      const result = await this.store(upload, signal);
-      const { success, failures } = result;
-      this.outcomes.note(success ? null : failures.join("; ") || "too few nodes accept uploads");
-      return result;
+      received = await this.receive(upload);
+      const staged = await received.seal();
+      if (staged.hasFooter) throw belongsToFile();
+      return await this.store(staged, { quorum: upload.quorum, signal });
     } catch (error) {
-      if (error instanceof CaskError && OWN_FAULTS.has(error.code)) this.outcomes.note(error.message);
+      this.noteFailure(error);
       throw error;
+    } finally {
+      received?.release();
     }
   }
 
-  private async store(upload: Upload, signal?: AbortSignal): Promise<PutResult> {
-    const { backend, maxUploadBytes, clock, writes } = this.options;
+  /** The first half of `put`: reads the body. */
+  async receive(upload: Upload): Promise<ReceivedBody> {
+    const { backend, maxUploadBytes, writes } = this.options;
     const maxBytes = Math.max(maxUploadBytes, (upload.isOfAnySize && upload.sizeBytes) || 0);
     await this.refuseEarly(upload.sizeBytes, maxBytes);
     await writes.admit(upload.sizeBytes);
-    const staged = await stageUpload({ ...upload, backend, maxBytes });
-    try {
-      if (staged.hasFooter && !upload.footer) throw belongsToFile();
-      await upload.onStaged?.(staged.key, staged.stage);
-      const [{ quorum, isBusy, isSilent }, view] = [upload, this.options.view()];
-      const replicated = await replicate({ upload: staged, view, quorum, isBusy, isSilent, clock, signal });
-      const { success, copies, wanted } = replicated;
-      if (success && copies.length < wanted) this.options.onUnderReplicated(staged.key, copies.length);
-      if (success) await this.remember(staged).catch(() => undefined); // the blob is stored; the cache is optional
-      return { ...replicated, key: staged.key };
-    } finally {
-      void staged.stage.abort(); // not awaited: the disk may hang
-    }
+    return receiveUpload({ ...upload, backend, maxBytes });
+  }
+
+  /** The second half of `put`: makes the replicas. */
+  async store(
+    upload: StagedUpload,
+    how: Pick<ReplicateOptions, "quorum" | "isBusy" | "isSilent" | "signal">,
+  ): Promise<PutResult> {
+    const { view, clock, onUnderReplicated } = this.options;
+    const replicated = await replicate({ upload, view: view(), clock, ...how });
+    const { success, copies, wanted, failures } = replicated;
+    if (success && copies.length < wanted) onUnderReplicated(upload.key, copies.length);
+    if (success) await this.remember(upload).catch(() => undefined); // the blob is stored; the cache is optional
+    this.outcomes.note(success ? null : failures.join("; ") || "too few nodes accept uploads");
+    return { ...replicated, key: upload.key };
+  }
+
+  /** Counts an upload that ended with this error, unless its client is at fault. */
+  noteFailure(error: unknown): void {
+    if (error instanceof CaskError && OWN_FAULTS.has(error.code)) this.outcomes.note(error.message);
   }
 
   /** A new blob is often read soon. Bytes that were in a file in the meantime are hashed again. */

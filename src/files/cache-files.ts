@@ -7,7 +7,8 @@ import type { Key } from "../core/key.ts";
 import { HAS_KEYS_MAX_COUNT } from "../core/limits.ts";
 import type { Agreement } from "./agreement/agreement.ts";
 import type { Directory } from "./directory/directory.ts";
-import { FileUpload, type NewFile } from "./file-upload.ts";
+import type { NewVersion } from "./directory/schema.ts";
+import type { NewFile } from "./file-upload.ts";
 import type { FileVersion } from "./file-version.ts";
 import type { Files } from "./files.ts";
 import { checkName } from "./names.ts";
@@ -21,7 +22,7 @@ const HURRY_MS = 10_000;
 export interface CacheFilesOptions {
   readonly directory: Directory;
   readonly clock: Clock;
-  readonly files: Pick<Files, "find" | "current" | "store">;
+  readonly files: Pick<Files, "find" | "current" | "uploads">;
   readonly agreement: Pick<Agreement, "write" | "decide" | "read" | "staleReads">;
   readonly view: () => ClusterView;
 }
@@ -71,22 +72,21 @@ export class CacheFiles {
     checkName(name);
     if (agreement.staleReads === "never") await agreement.read(() => undefined);
     if (isOnce && (await this.find(bucket, name))) throw exists();
-    const upload = new FileUpload(file, {
-      id: directory.newId(),
-      modifiedMs: () => directory.clock.wallMs(),
-      deletionOf: () => undefined,
-    });
-    await files.store(upload, { ...body, quorum: 1 }, signal);
-    if (isOnce) await this.publishOnce(upload);
-    else await this.publish(upload);
+    const { row } = await files.uploads.store(
+      { id: directory.newId(), file, history: {} },
+      { ...body, quorum: 1 },
+      signal,
+    );
+    if (isOnce) await this.publishOnce(row);
+    else await this.publish(row);
   }
 
-  private async publishOnce(upload: FileUpload): Promise<void> {
+  private async publishOnce(upload: NewVersion): Promise<void> {
     const { files, directory, agreement } = this.options;
     const { bucket, name, id } = upload;
-    const change = async () => ({ bucket, name, expected: "absent", id });
+    const change = { bucket, name, expected: "absent", id };
     try {
-      await this.inTime(() => agreement.decide({ change }));
+      await this.inTime(() => agreement.decide(change));
     } catch (error) {
       const found = files.current(bucket, name);
       if (!hasCode(error, "PRECONDITION_FAILED") && (found === null || found.id === id)) return this.publish(upload);
@@ -95,7 +95,7 @@ export class CacheFiles {
     }
   }
 
-  private async publish({ id }: FileUpload): Promise<void> {
+  private async publish({ id }: NewVersion): Promise<void> {
     const { directory, agreement } = this.options;
     const isShown = (await directory.write("publish", id)) || directory.table.version(id)?.state === "live";
     if (!isShown) throw new CaskError("INTERNAL", "the upload has ended");

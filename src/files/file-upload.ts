@@ -1,10 +1,9 @@
 import { createHash } from "node:crypto";
-import { CaskError } from "../core/errors.ts";
-import type { Key } from "../core/key.ts";
 import { encodeFooter } from "../replica/footer.ts";
 import type { Opened } from "../replica/opened.ts";
+import type { ReceivedBody } from "../replica/staged-upload.ts";
 import type { NewVersion } from "./directory/schema.ts";
-import type { FileDetails, FileFacts, Lock } from "./file-version.ts";
+import type { FileDetails, FileFacts, FilePart, Lock } from "./file-version.ts";
 
 /** A file to store. `sha1`: the hash that the client expects, 40 hexadecimal digits. */
 export interface NewFile
@@ -21,78 +20,39 @@ export interface NewFile
   /** Only for a file from a backup, which no quota refuses. Default: now. */
   readonly modifiedMs?: number | undefined;
   readonly sha1?: string | undefined;
-  /** Called when the body was read. */
-  readonly more?: (() => Pick<FileDetails, "etag" | "checksums">) | undefined;
   /** What the name must show: `absent`, `present`, or an ETag. */
   readonly expected?: string | undefined;
   /** Called with the id of the version before the body is read. */
   readonly onBegin?: (id: string) => void;
 }
 
-/** What the bucket adds to a version that is stored at a time. Publishing decides that, but footers have it too. */
-type History = (ms: number) => Pick<FileDetails, "isVersioned" | "retention">;
-
-interface UploadOptions {
+/** What is known about an upload when its body is complete. */
+export interface Description
+  extends Pick<ReceivedBody, "sha1" | "sizeBytes" | "digests">,
+    Pick<FileDetails, "modifiedMs" | "deletion"> {
   readonly id: string;
-  readonly modifiedMs: () => number;
-  /** See `FileDetails.deletion`. */
-  readonly deletionOf: (name: string) => string | undefined;
-  readonly history?: History;
+  readonly name: string;
+  /** What the bucket adds. Publishing decides that, but footers have it too. */
+  readonly history: Pick<FileDetails, "isVersioned" | "retention">;
 }
 
-/** One upload. Its name and content are known when its footer is made. */
-export class FileUpload {
-  readonly id: string;
-  readonly bucket: string;
-  readonly isRestored: boolean;
-  /** A failed upload stays open, so that the next attempt can have its id. */
-  readonly isReserved: boolean;
-  name = "";
-  private readonly file: NewFile;
-  private readonly modifiedMs: () => number;
-  private readonly deletionOf: (name: string) => string | undefined;
-  private readonly history: History;
-  private part = { sizeBytes: 0, blobBytes: 0 };
-  private details: Omit<FileDetails, "parts"> | undefined;
+export function footerOf(file: NewFile, { id, name, sha1, sizeBytes, modifiedMs, history }: Description): Uint8Array {
+  const { sha1: _sha1, name: _name, modifiedMs: _given, expected, acl, tags, copyOf, ...kept } = file;
+  const { isFromBackup, retention } = file;
+  const past = { ...(isFromBackup ? { isVersioned: true } : history), ...(retention && { retention }) };
+  return encodeFooter({ id, part: 1, name, ...kept, ...past, sha1, sizeBytes, modifiedMs });
+}
 
-  constructor(file: NewFile, { id, modifiedMs, deletionOf, history = () => ({}) }: UploadOptions) {
-    this.history = history;
-    this.file = file;
-    this.bucket = file.bucket;
-    this.isRestored = file.modifiedMs !== undefined;
-    this.isReserved = file.nonce !== undefined;
-    this.id = id;
-    this.modifiedMs = modifiedMs;
-    this.deletionOf = deletionOf;
-    file.onBegin?.(id);
-  }
-
-  footer(content: { readonly sha1: string; readonly sizeBytes: number }): Uint8Array {
-    const { id } = this;
-    const modifiedMs = this.modifiedMs(); // the body is complete now
-    const { sha1, name, expected: _condition, modifiedMs: _given, more, acl, tags, copyOf, ...file } = this.file;
-    if (sha1 !== undefined && sha1 !== content.sha1) {
-      throw new CaskError("KEY_MISMATCH", `the hash of the body is ${content.sha1}, not ${sha1}; nothing was stored`);
-    }
-    const { type, headers, metadata, retention, legalHold, isFromBackup, nonce } = file;
-    this.name = typeof name === "string" ? name : name(content.sha1);
-    const deletion = typeof name === "string" ? this.deletionOf(name) : undefined; // other names are new
-    const facts = { acl, tags, retention, legalHold, copyOf, isFromBackup, nonce };
-    this.details = { sha1: content.sha1, ...more?.(), type, headers, metadata, ...facts, modifiedMs, deletion };
-    const history = {
-      ...(isFromBackup ? { isVersioned: true } : this.history(modifiedMs)),
-      ...(retention && { retention }),
-    };
-    const footer = encodeFooter({ id, part: 1, name: this.name, ...file, ...history, ...content, modifiedMs });
-    this.part = { sizeBytes: content.sizeBytes, blobBytes: content.sizeBytes + footer.length };
-    return footer;
-  }
-
-  versionWith(key: Key): NewVersion {
-    const { id, name, part, file } = this;
-    const details = JSON.stringify({ parts: [{ key, ...part }], ...this.details });
-    return { id, bucket: file.bucket, name, expiresMs: file.expiresMs, sizeBytes: part.sizeBytes, details };
-  }
+export function rowOf(
+  file: NewFile,
+  description: Description,
+  { key, blobBytes }: Pick<FilePart, "key" | "blobBytes">,
+): NewVersion {
+  const { id, name, sha1, sizeBytes, digests, modifiedMs, deletion } = description;
+  const { type, headers, metadata, acl, tags, retention, legalHold, copyOf, isFromBackup, nonce } = file;
+  const given = { type, headers, metadata, acl, tags, retention, legalHold, copyOf, isFromBackup, nonce };
+  const details = { parts: [{ key, sizeBytes, blobBytes }], sha1, ...digests, ...given, modifiedMs, deletion };
+  return { id, bucket: file.bucket, name, expiresMs: file.expiresMs, sizeBytes, details: JSON.stringify(details) };
 }
 
 /** Sees the content of a copy while it is stored. */
@@ -102,16 +62,12 @@ export interface ContentObserver {
   end(): Promise<Pick<FileDetails, "checksums">>;
 }
 
-/** Returns the content of another file as an upload. `more` has its ETag and checksums once that is complete. */
+/** Returns the content of another file as an upload. */
 export function copyOf(opened: Opened, observer: ContentObserver | undefined) {
   const md5 = createHash("md5");
   const chunks = observed(opened.kind === "whole" ? [opened.bytes] : opened.chunks, observer ? [md5, observer] : [md5]);
-  let seen: Pick<FileDetails, "etag" | "checksums"> = {};
-  const complete = async () => {
-    seen = { etag: md5.digest("hex"), ...(await observer?.end()) };
-  };
-  const body = { sizeBytes: opened.sizeBytes, expected: undefined, complete, chunks, isOfAnySize: true };
-  return { body, more: () => seen };
+  const complete = async () => ({ etag: md5.digest("hex"), ...(await observer?.end()) });
+  return { sizeBytes: opened.sizeBytes, expected: undefined, complete, chunks, isOfAnySize: true };
 }
 
 export async function* observed(

@@ -1,25 +1,20 @@
 import type { Get } from "../blobs/get.ts";
-import { type Put, type PutResult, tooFewReplicas, type Upload } from "../blobs/put.ts";
+import type { Upload } from "../blobs/put.ts";
 import type { ClusterView } from "../cluster/cluster-view.ts";
 import type { Clock } from "../core/async/clock.ts";
 import { checkBucket } from "../core/bucket-name.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
-import type { Key } from "../core/key.ts";
 import type { NamesAnswer, NamesQuery } from "../peer/names-protocol.ts";
-import type { BlobSource } from "../peer/peer.ts";
 import { closeOpened, type Opened } from "../replica/opened.ts";
-import { type Agreement, type Decision, type Known, NO_CHANGE, type Preparation } from "./agreement/agreement.ts";
+import { type Agreement, type Known, NO_CHANGE } from "./agreement/agreement.ts";
 import { BucketRequests } from "./bucket-requests.ts";
 import type { Buckets } from "./buckets.ts";
-import type { Published } from "./directory/changes.ts";
 import type { Directory } from "./directory/directory.ts";
 import type { Listing, SavedVersion } from "./directory/lists.ts";
-import { liveVersionOf } from "./directory/schema.ts";
-import { defaultRetention, isVersioned } from "./directory/versions/versioning.ts";
 import { Expiry } from "./expiry.ts";
 import { FileContent } from "./file-content.ts";
-import { type ContentObserver, copyOf, FileUpload, type NewFile } from "./file-upload.ts";
-import { type Acl, type Api, etagOf, type FileFacts, type FileVersion, SYSTEM_BUCKET } from "./file-version.ts";
+import { type ContentObserver, copyOf, type NewFile } from "./file-upload.ts";
+import { type Api, etagOf, type FileFacts, type FileVersion } from "./file-version.ts";
 import { History } from "./history/history.ts";
 import { LostBytes } from "./history/lost-bytes.ts";
 import type { Sidecars } from "./history/sidecars.ts";
@@ -27,12 +22,13 @@ import { type ListQuery, Lookup } from "./lookup.ts";
 import { checkName } from "./names.ts";
 import { Backups } from "./system/backups.ts";
 import { DeletedBlobs } from "./system/deleted-blobs.ts";
+import { type StoredFile, Uploads, type UploadsOptions } from "./uploads.ts";
 
 export interface FilesOptions {
   readonly directory: Directory;
   readonly buckets: Buckets;
   readonly agreement: Agreement;
-  readonly put: Pick<Put, "put">;
+  readonly put: UploadsOptions["put"];
   readonly get: Pick<Get, "getCached" | "open" | "openRange">;
   readonly view: () => ClusterView;
   readonly clock: Clock;
@@ -43,32 +39,12 @@ export interface FilesOptions {
   readonly sidecars?: Pick<Sidecars, "add" | "remove">;
 }
 
-/** How a name comes to show an upload. */
-export interface Publication extends Preparation {
-  /** See NewFile. */
-  readonly expected: string | undefined;
-  /** Returns the upload, which must be complete by then. */
-  readonly upload: (known: Known) => Promise<Pick<FileVersion, "bucket" | "name" | "id">>;
-}
-
 interface Hiding extends Pick<FileVersion, "bucket" | "name">, Pick<NewFile, "expected"> {
   readonly isAlways: boolean;
 }
 
 /** What this node knows about its list. None of it sends a request. */
 export type ListStatus = Pick<Agreement, "isComplete" | "isReady" | "mayBeNewer" | "missingChanges">;
-
-export interface StoredFile {
-  readonly version: FileVersion;
-  /** False if the name showed another version before. */
-  readonly isNew: boolean;
-  /** Nodes that have the name. */
-  readonly copies: number;
-  /** Nodes that have the bytes. */
-  readonly replicas: number;
-  /** CASK_REPLICATION. */
-  readonly wanted: number;
-}
 
 /** Stores, finds, lists and deletes named files: the bytes in blobs, the names in the directory. */
 export class Files {
@@ -79,6 +55,7 @@ export class Files {
   readonly deletedBlobs: DeletedBlobs;
   readonly backups: Backups;
   readonly history: History;
+  readonly uploads: Uploads;
   readonly lostBytes: LostBytes;
   private readonly options: FilesOptions;
   private readonly expiry: Expiry;
@@ -95,128 +72,14 @@ export class Files {
     this.backups = new Backups(options.directory);
     this.expiry = new Expiry(options.buckets, options.directory.clock);
     this.lookup = new Lookup({ ...options, expiry: this.expiry });
+    this.uploads = new Uploads({ ...options, expiry: this.expiry, lookup: this.lookup });
   }
 
   /** Rejects as `Put.put` does, and with TOO_FEW_COPIES or PRECONDITION_FAILED. */
   async put(file: NewFile, body: Upload, signal?: AbortSignal): Promise<StoredFile> {
     checkBucket(file.bucket);
     if (typeof file.name === "string") checkName(file.name);
-    return this.write(file, body, signal);
-  }
-
-  /** The ACL of a new version. In a public bucket, a file that was made private stays so. */
-  aclOf({ acl, bucket, name }: Pick<NewFile, "acl" | "bucket" | "name">): Acl | undefined {
-    if (acl !== undefined || typeof name !== "string" || !this.buckets.isPublic({ bucket, name })) return acl;
-    return this.lookup.current(bucket, name)?.details.acl === "private" ? "private" : undefined;
-  }
-
-  /** Like `put`, also for the system bucket. */
-  async write(file: NewFile, body: Upload, signal?: AbortSignal): Promise<StoredFile> {
-    const { directory } = this.options;
-    let upload: FileUpload | undefined;
-    let [replicas, wanted] = [0, 0];
-    const { copies, published, isNew } = await this.publish({
-      needs: typeof file.name === "string" ? "order" : "nothing",
-      expected: file.expected,
-      meanwhile: async () => {
-        upload = this.uploadOf(file, body);
-        const stored = await this.store(upload, body, signal);
-        [replicas, wanted] = [stored.copies.length, stored.wanted];
-      },
-      upload: async () => upload as FileUpload,
-    }).catch(async (error: unknown) => {
-      const isRefused = hasCode(error, "PRECONDITION_FAILED");
-      if (upload && isRefused) await directory.write("abandon", upload.id).catch(() => undefined);
-      throw error;
-    });
-    const version = published
-      ? liveVersionOf(published.row, published.changedMs)
-      : directory.table.version((upload as FileUpload).id);
-    if (!version) throw new CaskError("DONT_KNOW", "the file was replaced and forgotten while this node was suspended");
-    return { version: this.lookup.shown(version), isNew, copies, replicas, wanted };
-  }
-
-  /** Throws before the body is read if the file can't be stored. */
-  private uploadOf(given: NewFile, { sizeBytes = 0 }: Upload): FileUpload {
-    const { directory } = this.options;
-    const file = { ...given, acl: this.aclOf(given) };
-    const { bucket, name } = file;
-    const upload = new FileUpload(file, {
-      id: directory.newId(),
-      modifiedMs: () => file.modifiedMs ?? this.modifiedMs(bucket),
-      deletionOf: (chosen) => directory.table.knownDeletion(bucket, chosen),
-      history: (ms) => {
-        const settings = this.buckets.history(bucket);
-        return { isVersioned: isVersioned(settings), retention: defaultRetention(settings, ms) };
-      },
-    });
-    this.modifiedMs(bucket);
-    if (typeof name === "string" && !upload.isRestored) this.buckets.checkQuota({ bucket, name }, sizeBytes);
-    return upload;
-  }
-
-  /** The time for a file that is stored now. Throws DONT_KNOW if its bucket needs the exact time. */
-  modifiedMs(bucket: string): number {
-    const { objectLock, lifecycle } = this.buckets.history(bucket);
-    const isExact = this.buckets.rule(bucket).ttlSeconds !== null || objectLock?.byDefault || lifecycle;
-    return isExact ? this.certainMs() : this.options.directory.clock.wallMs();
-  }
-
-  /** Stores the bytes of an upload, which no name shows yet. */
-  async store(upload: FileUpload, body: Upload, signal: AbortSignal | undefined): Promise<PutResult> {
-    const { directory, agreement, put } = this.options;
-    try {
-      const footer = upload.footer.bind(upload);
-      const onStaged = async (key: Key, blob: BlobSource) => {
-        await body.onStaged?.(key, blob);
-        const version = upload.versionWith(key);
-        if (!upload.isRestored) this.buckets.checkQuota(version, version.sizeBytes);
-        // A part has no footer from which it could be found after a power cut.
-        await directory.write(upload.bucket === SYSTEM_BUCKET ? "begin" : "note", version);
-      };
-      const { isLate: isBusy, isSilent } = agreement;
-      const stored = await put.put({ ...body, footer, onStaged, isBusy, isSilent }, signal);
-      if (!stored.success) throw tooFewReplicas(stored);
-      return stored;
-    } catch (error) {
-      if (!upload.isReserved) directory.write("abandon", upload.id).catch(() => undefined); // it ends after a day anyway
-      throw error;
-    }
-  }
-
-  /** Makes a name show an upload. `copies`: the nodes that know it. `published` is null if a decider did it. */
-  async publish({ expected, upload, ...preparation }: Publication) {
-    const { directory, agreement } = this.options;
-    let [published, isNew] = [null as Published | null, expected === "absent"];
-    const store = async (known: Known) => {
-      const { bucket, name, id } = await upload(known);
-      published = await directory.write("publish", id);
-      isNew = !published?.replaced || this.expiry.isOver(published.replaced);
-      if (published) return;
-      if (!directory.table.isHidden(bucket, name)) throw new CaskError("INTERNAL", "the upload has ended");
-      throw new CaskError("NAME_DELETED", "a file with this name was deleted meanwhile; upload it under another name");
-    };
-    const copies = await (expected === undefined
-      ? agreement.write({ ...preparation, store })
-      : this.decide(preparation, async (known) => {
-          const { bucket, name, id } = await upload(known);
-          return { bucket, name, id, expected };
-        }));
-    return { copies, published, isNew };
-  }
-
-  /** With versioning, clients learn what the row has become, so this node must have it. */
-  private async decide(preparation: Pick<Decision, "meanwhile">, change: Decision["change"]): Promise<number> {
-    const { agreement } = this.options;
-    let bucket = "";
-    const noted: Decision["change"] = async (known) => {
-      const asked = await change(known);
-      bucket = asked.bucket;
-      return asked;
-    };
-    const copies = await agreement.decide({ ...preparation, change: noted });
-    if (this.buckets.hasVersioning(bucket)) await agreement.read(() => undefined, { what: "the version" });
-    return copies;
+    return this.uploads.write(file, body, signal);
   }
 
   /** For operators. */
@@ -314,9 +177,8 @@ export class Files {
     opened: Opened,
     { signal, observer }: { readonly signal: AbortSignal; readonly observer?: ContentObserver | undefined },
   ): Promise<StoredFile> {
-    const { body, more } = copyOf(opened, observer);
     try {
-      return await this.write({ ...file, more }, body, signal);
+      return await this.uploads.write(file, copyOf(opened, observer), signal);
     } finally {
       closeOpened(opened);
     }
@@ -391,13 +253,14 @@ export class Files {
       await directory.write("hide", bucket, name, markerId);
     };
     if (expected === undefined) await agreement.write({ needs: "order", store });
-    else
-      await this.decide({}, async () => {
-        markerId = directory.newId();
-        return { bucket, name, expected, id: null, markerId };
-      });
-    const marker = markerId && directory.table.version(markerId);
+    else {
+      await agreement.admit(await agreement.begin({ needs: "decider" }));
+      markerId = directory.newId();
+      await this.uploads.propose({ bucket, name, expected, id: null, markerId });
+    }
+    if (markerId === null) return null;
+    const marker = directory.table.version(markerId);
     if (marker) await this.options.sidecars?.add(marker);
-    return markerId && (marker ?? { id: markerId, details: {} as FileVersion["details"] });
+    return marker ?? { id: markerId, details: {} as FileVersion["details"] };
   }
 }

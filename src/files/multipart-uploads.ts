@@ -12,10 +12,11 @@ import type { Directory } from "./directory/directory.ts";
 import { NEVER_SHOWN, partPrefix, UNFINISHED } from "./directory/schema.ts";
 import type { ContentObserver, NewFile } from "./file-upload.ts";
 import { etagOf, type FileDetails, type FilePart, type FileVersion, type Lock, SYSTEM_BUCKET } from "./file-version.ts";
-import type { Files, Publication } from "./files.ts";
+import type { Files } from "./files.ts";
 import type { Sidecars } from "./history/sidecars.ts";
 import { checkName } from "./names.ts";
 import { UploadClaims } from "./upload-claims.ts";
+import type { Publication } from "./uploads.ts";
 
 export const PARTS_MAX_COUNT = 10_000;
 const NUMBER_DIGITS = 5;
@@ -36,7 +37,7 @@ export interface NewMultipartFile
     Lock,
     Pick<FileVersion, "bucket" | "name"> {}
 
-export interface NewPart extends Pick<NewFile, "more"> {
+export interface NewPart {
   readonly id: string;
   readonly number: number;
   /** It comes from a backup, so no quota refuses it. */
@@ -66,7 +67,7 @@ export interface Completion {
   readonly check: (parts: readonly FileVersion[]) => Promise<FileDetails["checksums"]>;
   /** For a file from a backup. Default: computed from the parts, and now. */
   readonly restored?: Pick<FileDetails, "etag" | "modifiedMs">;
-  /** Default: that of `Files`. */
+  /** Default: that of `Uploads`. */
   readonly publish?: ((publication: Publication) => Promise<unknown>) | undefined;
 }
 
@@ -176,14 +177,14 @@ export class MultipartUploads {
     return this.options.agreement.read(() => this.parts(id, afterNumber, limit));
   }
 
-  async putPart({ id, number, more, isRestored }: NewPart, body: Upload, signal?: AbortSignal): Promise<FileVersion> {
+  async putPart({ id, number, isRestored }: NewPart, body: Upload, signal?: AbortSignal): Promise<FileVersion> {
     if (!Number.isInteger(number) || number < 1 || number > PARTS_MAX_COUNT) {
       throw new CaskError("BAD_REQUEST", `the part number must be from 1 to ${PARTS_MAX_COUNT}`);
     }
     const upload = await this.find(id);
     if (!isRestored) this.options.files.buckets.checkQuota(upload, body.sizeBytes ?? 0);
     const modifiedMs = isRestored ? this.options.directory.clock.wallMs() : undefined; // so no quota refuses it
-    return (await this.options.files.write({ ...partFile(id, number), more, modifiedMs }, body, signal)).version;
+    return (await this.options.files.uploads.write({ ...partFile(id, number), modifiedMs }, body, signal)).version;
   }
 
   /** Copies a file, or a range of it, into a part. */
@@ -207,7 +208,7 @@ export class MultipartUploads {
   /** Makes the file from these parts. Rejects with BAD_REQUEST if one of them does not exist. */
   async complete(completion: Completion): Promise<FileVersion> {
     const { directory, files } = this.options;
-    const { id, expected, publish = files.publish.bind(files) } = completion;
+    const { id, expected, publish = files.uploads.publish.bind(files.uploads) } = completion;
     let hasEnded = false;
     const upload = async (known: Known) => {
       const found = await this.find(id);
@@ -216,7 +217,7 @@ export class MultipartUploads {
       return { id, bucket: found.bucket, name: found.name };
     };
     try {
-      await publish({ needs: "order", expected, upload });
+      await publish({ expected, upload });
     } catch (error) {
       const finished = hasCode(error, "NOT_FOUND") && (await this.finished(id, expected !== undefined));
       if (finished) return finished; // through another node
@@ -262,10 +263,10 @@ export class MultipartUploads {
       ...(checksums ? { checksums } : {}),
       parts: parts.flatMap((part) => blobsOf(part, checksums)),
       etag: etagOfParts(parts),
-      modifiedMs: files.modifiedMs(bucket),
+      modifiedMs: files.uploads.modifiedMs(bucket),
       ...restored,
       deletion: directory.table.knownDeletion(bucket, name),
-      acl: files.aclOf({ acl: kept.acl, bucket, name }),
+      acl: files.uploads.aclOf({ acl: kept.acl, bucket, name }),
     };
     return directory.write("finish", id, { sizeBytes, details: JSON.stringify(details), expiresMs: null });
   }

@@ -2,11 +2,12 @@ import type { Upload } from "../blobs/put.ts";
 import { CaskError } from "../core/errors.ts";
 import { markerOf } from "./directory/changes.ts";
 import type { Placement } from "./directory/versions/placing.ts";
-import { type ContentObserver, FileUpload, observed } from "./file-upload.ts";
+import { type ContentObserver, observed } from "./file-upload.ts";
 import type { FileDetails, FileVersion, Lock } from "./file-version.ts";
-import type { Files, Publication } from "./files.ts";
+import type { Files } from "./files.ts";
 import type { Reservation } from "./history/restored-versions.ts";
 import type { MultipartUploads } from "./multipart-uploads.ts";
+import type { Publication } from "./uploads.ts";
 
 /** A file of a backup, as it was. */
 export interface RestoredFile
@@ -73,17 +74,10 @@ export async function restoreVersion(
   }
   if (file.sha1 === "") return restoreParts(file, body, restoring, { ...reserved, placement });
   const { whole, upload: bytes } = wholeOf(file, body);
-  const upload = new FileUpload(
-    { ...whole, nonce: reserved.nonce },
-    {
-      id: reserved.id,
-      modifiedMs: () => file.modifiedMs,
-      deletionOf: () => undefined,
-      history: () => ({ isVersioned: placement.isVersioned ?? false }),
-    },
-  );
-  const { key } = await files.store(upload, bytes, signal);
-  await covered(file, restoring, () => restored.publish(placement, async () => upload.versionWith(key)));
+  const history = { isVersioned: placement.isVersioned ?? false };
+  const upload = { id: reserved.id, file: { ...whole, nonce: reserved.nonce }, history };
+  const { row } = await files.uploads.store(upload, bytes, signal);
+  await covered(file, restoring, () => restored.publish(placement, async () => row));
 }
 
 /** The marker comes first, so that the name never shows the file. It is alone until then, so it is checked again. */
@@ -108,11 +102,11 @@ function wholeOf({ partBytes, etag, checksums, ...kept }: RestoredFile, body: Bo
   const [sizeBytes, ...others] = partBytes;
   if (sizeBytes === undefined || others.length > 0)
     throw new CaskError("BAD_REQUEST", "a file with a hash has one part");
-  const more = () => ({ ...(etag === undefined ? {} : { etag }), ...(checksums ? { checksums } : {}) });
-  return { whole: { ...kept, more }, upload: uploadOf(body.take(sizeBytes), sizeBytes, () => body.end()) };
+  const digests = { ...(etag === undefined ? {} : { etag }), ...(checksums ? { checksums } : {}) };
+  return { whole: kept, upload: uploadOf(body.take(sizeBytes), sizeBytes, () => body.end().then(() => digests)) };
 }
 
-function uploadOf(chunks: AsyncIterable<Uint8Array>, sizeBytes: number, complete: () => Promise<void>): Upload {
+function uploadOf(chunks: AsyncIterable<Uint8Array>, sizeBytes: number, complete: Upload["complete"]): Upload {
   return { sizeBytes, expected: undefined, complete, chunks, isOfAnySize: true };
 }
 
@@ -134,13 +128,12 @@ async function restoreParts(
     const parts: FileVersion[] = [];
     for (const [i, sizeBytes] of partBytes.entries()) {
       const observer = restoring.observerOf?.(file);
-      let seen = {};
       const complete = async () => {
         if (i === partBytes.length - 1) await body.end();
-        seen = (await observer?.end()) ?? {};
+        return observer?.end();
       };
       const chunks = observed(body.take(sizeBytes), observer ? [observer] : []);
-      const part = { id, number: i + 1, isRestored: true, more: () => seen };
+      const part = { id, number: i + 1, isRestored: true };
       parts.push(await multipart.putPart(part, uploadOf(chunks, sizeBytes, complete), signal));
     }
     const chosen = parts.map(({ details: { sha1 } }, i) => ({ number: i + 1, etag: sha1 }));

@@ -5,8 +5,9 @@ import { CaskError, hasCode } from "../core/errors.ts";
 import type { Agreement } from "./agreement/agreement.ts";
 import type { Directory } from "./directory/directory.ts";
 import type { FileVersion } from "./file-version.ts";
-import type { Files, StoredFile } from "./files.ts";
+import type { Files } from "./files.ts";
 import { checkName } from "./names.ts";
+import type { StoredFile } from "./uploads.ts";
 
 /** Ends with the hash of the content. In names that this node made, the time is before it. */
 const UNIQUE_STEM = /_([0-9a-f]{40})$/;

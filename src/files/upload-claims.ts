@@ -59,8 +59,8 @@ export class UploadClaims {
           throw new CaskError("DONT_KNOW", `the upload may have been completed at ${silent.join(", ")}: try again`);
         }
         // This decision finishes or replaces each earlier proposal. Later deciders know that the upload has ended.
-        const change = async () => ({ bucket: SYSTEM_BUCKET, name, expected: "present", id: null });
-        await agreement.decide({ change }).catch((error: unknown) => {
+        const change = { bucket: SYSTEM_BUCKET, name, expected: "present", id: null };
+        await agreement.decide(change).catch((error: unknown) => {
           if (!hasCode(error, "PRECONDITION_FAILED")) throw error; // another abort has made it
         });
         await this.becomeCurrent();

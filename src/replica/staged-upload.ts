@@ -31,60 +31,89 @@ export type ReceivedUpload = UploadBody & {
   /** The key that the client expects, if it named one. */
   readonly expected: Key | undefined;
   /** Resolves when the rest of the request was found to be well-formed too. */
-  readonly complete: () => Promise<void>;
-  /** Only for named files. Returns what is stored after the body, as part of the blob. */
-  readonly footer?: MakeFooter;
+  readonly complete: () => Promise<BodyDigests | undefined>;
 };
+
+/** What an API has computed from a body, and keeps with the file. */
+export interface BodyDigests {
+  readonly etag?: string;
+  readonly checksums?: Readonly<Record<string, string>>;
+}
 
 export type StageUploadOptions = ReceivedUpload & {
   readonly backend: Pick<Backend, "stage">;
   readonly maxBytes: number;
 };
 
-/** `sha1`: 40 hexadecimal digits. */
-export type MakeFooter = (body: { readonly sha1: string; readonly sizeBytes: number }) => Uint8Array;
+/** A body that was read to its end. */
+export interface ReceivedBody {
+  /** 40 hexadecimal digits. */
+  readonly sha1: string;
+  readonly sizeBytes: number;
+  readonly digests: BodyDigests | undefined;
+  /** Makes the blob, once. That of a named file ends with a footer. If this fails, the stage is removed. */
+  seal(footer?: Uint8Array): Promise<StagedUpload>;
+  /** Removes the stage. Does not wait, because the disk may hang. */
+  release(): void;
+}
 
-/** Stages and hashes a body. If anything fails, the stage is removed. */
+/** Stages and hashes a blob. If anything fails, the stage is removed. */
 export async function stageUpload(options: StageUploadOptions): Promise<StagedUpload> {
+  return (await receiveUpload(options)).seal();
+}
+
+export async function receiveUpload(options: StageUploadOptions): Promise<ReceivedBody> {
   const { maxBytes, sizeBytes = 0 } = options;
   if (sizeBytes > maxBytes) throw tooLarge(maxBytes);
-  return "whole" in options ? stageWhole(options.whole, options) : stageChunks(options.chunks, options);
+  return "whole" in options ? receiveWhole(await options.whole(), options) : receiveChunks(options.chunks, options);
 }
 
 type BesidesBody = Omit<StageUploadOptions, "chunks" | "whole">;
 
-async function stageWhole(
-  whole: () => Promise<Uint8Array>,
-  { backend, maxBytes, expected, complete, footer }: BesidesBody,
-): Promise<StagedUpload> {
-  let bytes = await whole();
+async function receiveWhole(
+  bytes: Uint8Array,
+  { backend, maxBytes, expected, complete }: BesidesBody,
+): Promise<ReceivedBody> {
   if (bytes.length > maxBytes) throw tooLarge(maxBytes);
-  await complete();
-  if (footer) {
-    const sha1 = hexOf(keyOfBytes(bytes));
-    bytes = Buffer.concat([bytes, footer({ sha1, sizeBytes: bytes.length })]);
-  }
+  const digests = await complete();
   const key = keyOfBytes(bytes);
   assertKey(expected, key);
-  return stageBytes(key, bytes, { backend, areGiven: true });
+  let staged: StagedUpload | undefined;
+  return {
+    sha1: hexOf(key),
+    sizeBytes: bytes.length,
+    digests,
+    async seal(footer) {
+      const blob = footer ? Buffer.concat([bytes, footer]) : bytes;
+      staged = await stageBytes(footer ? keyOfBytes(blob) : key, blob, { backend, areGiven: true });
+      return staged;
+    },
+    release: () => void staged?.stage.abort(),
+  };
 }
 
-async function stageChunks(chunks: AsyncIterable<Uint8Array>, options: BesidesBody): Promise<StagedUpload> {
-  const { backend, sizeBytes, expected } = options;
-  const stage = await backend.stage(sizeBytes);
-  try {
-    const mayBeLarge = sizeBytes === undefined || !isSmall(sizeBytes);
-    const blocks = mayBeLarge && stage.setFingerprints ? new BlockFingerprints(Number.POSITIVE_INFINITY) : null;
-    const staged = await fill(stage, chunks, blocks, options);
-    assertKey(expected, staged.key);
-    if (blocks && !isSmall(stage.sizeBytes)) {
-      stage.setFingerprints?.(encodeFingerprints(staged.key, stage.sizeBytes, blocks.end()));
-    }
-    return { ...staged, stage };
-  } catch (error) {
+async function receiveChunks(chunks: AsyncIterable<Uint8Array>, options: BesidesBody): Promise<ReceivedBody> {
+  const stage = await options.backend.stage(options.sizeBytes);
+  const fail = async (error: unknown): Promise<never> => {
     await stage.abort();
     throw error;
-  }
+  };
+  const mayBeLarge = options.sizeBytes === undefined || !isSmall(options.sizeBytes);
+  const blocks = mayBeLarge && stage.setFingerprints ? new BlockFingerprints(Number.POSITIVE_INFINITY) : null;
+  const { hasher, tail, ...body } = await fill(stage, chunks, blocks, options).catch(fail);
+  const seal = async (footer?: Uint8Array) => {
+    if (footer) {
+      hasher.update(footer);
+      blocks?.add(footer);
+      await stage.write(footer);
+    }
+    const key = hasher.digest();
+    if (blocks && !isSmall(stage.sizeBytes)) {
+      stage.setFingerprints?.(encodeFingerprints(key, stage.sizeBytes, blocks.end()));
+    }
+    return { key, hasFooter: footer !== undefined || endsWithFooter(tail), stage };
+  };
+  return { ...body, seal: (footer) => seal(footer).catch(fail), release: () => void stage.abort() };
 }
 
 async function stageBytes(
@@ -112,8 +141,8 @@ async function fill(
   stage: Stage,
   chunks: AsyncIterable<Uint8Array>,
   blocks: BlockFingerprints | null,
-  { maxBytes, complete, footer }: BesidesBody,
-): Promise<Omit<StagedUpload, "stage">> {
+  { maxBytes, complete, expected }: BesidesBody,
+) {
   const hasher = new KeyHasher();
   let tail: Uint8Array = Buffer.alloc(0);
   let receivedBytes = 0;
@@ -130,14 +159,11 @@ async function fill(
       hasher.update(chunk);
       blocks?.add(chunk);
     }
-    await complete();
+    const digests = await complete();
     await writing;
-    if (!footer) return { key: hasher.digest(), hasFooter: endsWithFooter(tail) };
-    const bytes = footer({ sha1: hexOf(hasher.digestSoFar()), sizeBytes: receivedBytes });
-    hasher.update(bytes);
-    blocks?.add(bytes);
-    await stage.write(bytes);
-    return { key: hasher.digest(), hasFooter: true };
+    const key = hasher.digestSoFar();
+    assertKey(expected, key);
+    return { hasher, tail, sha1: hexOf(key), sizeBytes: receivedBytes, digests };
   } catch (error) {
     await writing?.catch(() => undefined);
     throw error;

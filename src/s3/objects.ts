@@ -38,14 +38,18 @@ export const putObject: Answer = async (exchange) => {
 
 export async function storeObject(exchange: S3Exchange): Promise<FileVersion> {
   const file = newFile(exchange);
-  const { upload, more } = bodyOfExchange(exchange, null);
+  const upload = bodyOfExchange(exchange, null);
   await mustExist(exchange);
   const expected = await expectedOf(exchange);
-  const details = () => {
-    const { etag, checksums } = more();
-    return { etag, ...(checksums ? { checksums: { ...checksums, ...FULL_OBJECT } } : {}) };
+  const complete = async () => {
+    const digests = await upload.complete();
+    return digests?.checksums ? { ...digests, checksums: { ...digests.checksums, ...FULL_OBJECT } } : digests;
   };
-  const stored = putAs(uploaderOf(exchange), { ...file, ...(await lockIn(exchange)), more: details, expected }, upload);
+  const stored = putAs(
+    uploaderOf(exchange),
+    { ...file, ...(await lockIn(exchange)), expected },
+    { ...upload, complete },
+  );
   const { version } = await stored.catch((error: unknown) => noSuchKey(exchange, error));
   setDetails(exchange, version);
   return version;

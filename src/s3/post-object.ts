@@ -108,7 +108,7 @@ function limited(upload: Upload, { minBytes, maxBytes }: SizeRange): Upload {
         MaxSizeAllowed: `${maxBytes}`,
       });
   };
-  const complete = async () => {
+  const complete = async (): Promise<undefined> => {
     await upload.complete();
     if (sizeBytes < minBytes)
       throw new S3Error(400, "EntityTooSmall", `the policy needs at least ${minBytes} bytes`, {

@@ -191,7 +191,7 @@ test("says why this node is read-only, and stores nothing that its caller reject
   await expect(withSpies("it is draining").send(BYTES)).rejects.toThrow(
     "no node accepts new blobs (this one: it is draining)",
   );
-  await expect(withSpies().put.put(upload(BYTES, { onStaged: () => Promise.reject("no") }))).rejects.toBe("no");
+  await expect(withSpies().put.put(upload(BYTES, { complete: () => Promise.reject("no") }))).rejects.toBe("no");
 });
 
 test.each([

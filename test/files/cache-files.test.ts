@@ -16,7 +16,7 @@ function setUp(others: ReadonlyArray<readonly string[] | null> = []) {
   const files = {
     find: jest.fn(async () => version("elsewhere")),
     current: jest.fn((): FileVersion | null => null),
-    store: async () => undefined,
+    uploads: { store: async ({ id, file }: { id: string; file: object }) => ({ row: { ...file, id } }) },
   };
   const agreement = { write: async () => undefined, decide: jest.fn(async () => undefined as unknown) };
   const written: string[] = [];
@@ -104,7 +104,7 @@ test.each([
   const cacheFiles = new CacheFiles(
     stub({
       directory,
-      files: steps.slow({ store: null }),
+      files: { uploads: steps.slow({ store: { row: {} } }) },
       agreement: steps.slow({ write: new Error("ignored") }),
       clock: new ManualClock(),
     }),

@@ -3,6 +3,7 @@ import { keyOfBytes } from "../../src/core/key.ts";
 import type { FileVersion } from "../../src/files/file-version.ts";
 import { Files } from "../../src/files/files.ts";
 import { Steps } from "../conformance/steps.ts";
+import { PUT_NOWHERE } from "../support/fakes/fake-put.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { streamOf, stub } from "../support/fakes/stub.ts";
 import { agreementOf } from "../support/files/agreement.ts";
@@ -14,8 +15,7 @@ describe("the steps of a change", () => {
   const { signal } = new AbortController();
 
   const setFacts = (files: Files) => files.setFacts(async () => VERSION, { tags: {} });
-  const publish = (files: Files) =>
-    files.publish({ needs: "nothing", expected: undefined, upload: async () => VERSION });
+  const publish = (files: Files) => files.uploads.publish({ expected: undefined, upload: async () => VERSION });
 
   function setUp() {
     const steps = new Steps();
@@ -55,7 +55,7 @@ describe("the steps of a change", () => {
           allowedAcl: () => undefined,
           hasVersioning: () => false,
         },
-        put: steps.slow({ put: { success: true, copies: [] } }),
+        put: { ...PUT_NOWHERE, receive: (body: object) => steps.take("put", [body], PUT_NOWHERE.receive) },
         view: () => ({ nodes }),
       }),
     );

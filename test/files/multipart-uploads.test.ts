@@ -1,8 +1,9 @@
 import { hash } from "node:crypto";
 import { NEVER_SHOWN, UNFINISHED } from "../../src/files/directory/schema.ts";
-import { Files, type Publication } from "../../src/files/files.ts";
+import { Files } from "../../src/files/files.ts";
 import { MultipartUploads } from "../../src/files/multipart-uploads.ts";
 import { restoreFile } from "../../src/files/restored-files.ts";
+import type { Publication } from "../../src/files/uploads.ts";
 import { Steps } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { stub } from "../support/fakes/stub.ts";

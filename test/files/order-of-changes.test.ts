@@ -19,6 +19,7 @@ import { StoredKeys } from "../../src/files/system/stored-keys.ts";
 import { UniqueFiles } from "../../src/files/unique-files.ts";
 import type { NamesQuery } from "../../src/peer/names-protocol.ts";
 import { Steps } from "../conformance/steps.ts";
+import { PUT_NOWHERE } from "../support/fakes/fake-put.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { spyLog, streamOf, stub } from "../support/fakes/stub.ts";
 import { agreementOf } from "../support/files/agreement.ts";
@@ -84,12 +85,6 @@ function setUp() {
   };
   const ownNode = { uuid: "a", version: "0.2.0", live: true };
   const view = () => ({ self: "a", ownNode, nodes: [ownNode], order: () => [], writeQuorum: 2, leastReplicas: 2 });
-  const put = async (upload: Upload) => {
-    await upload.complete?.();
-    upload.footer?.({ sha1: "ab", sizeBytes: 1 });
-    await upload.onStaged?.(KEY, stub({}));
-    return { success: true, copies: [{}, {}], wanted: 3 };
-  };
   const opened = { kind: "stream", sizeBytes: 1, chunks: streamOf(), ...steps.instant("close") };
   const parts = {
     directory,
@@ -98,7 +93,10 @@ function setUp() {
     view,
     log: spyLog(),
     clock: new ManualClock(),
-    put: steps.slow({ put }),
+    put: {
+      ...PUT_NOWHERE,
+      ...steps.slow({ receive: PUT_NOWHERE.receive, store: { success: true, copies: [{}, {}], wanted: 3 } }),
+    },
     get: steps.slow({ open: opened, openRange: opened }),
     ...steps.instant("onRemoval"),
   };
@@ -146,11 +144,11 @@ describe("files", () => {
   test("an upload is noted before its replicas are made, and abandoned if its condition fails", async () => {
     const { steps, files, buckets } = setUp();
     const put = (more = {}) =>
-      steps.of(() => files.put(stub({ ...NAME, ...more }), stub(steps.slow({ onStaged: null })), signal));
-    const stored = "catchUp+put onStaged note";
+      steps.of(() => files.put(stub({ ...NAME, ...more }), stub(steps.slow({ checkStaged: null })), signal));
+    const stored = "catchUp+receive checkStaged note store";
     expect(await put()).toBe(`${stored} publish spread`);
     expect(steps.result).toEqual({ version: FILE, isNew: true, copies: 2, replicas: 2, wanted: 3 });
-    expect(steps.args["put"]?.[1]).toBe(signal);
+    expect(steps.args["store"]?.[1]).toEqual({ signal });
     expect(buckets.checkQuota.mock.calls).toMatchObject([
       [NAME, 0],
       [NAME, 1],
@@ -160,7 +158,7 @@ describe("files", () => {
     steps.answer("publish", false);
     expect(await put()).toBe(`${stored} publish !INTERNAL`);
     steps.answer("note", failure("NO_SPACE"));
-    expect(await put()).toContain(`${stored} abandon !NO_SPACE`);
+    expect(await put()).toContain("checkStaged note abandon !NO_SPACE");
   });
 
   test("the body of a file that expires is not read while the time is uncertain", async () => {
@@ -186,8 +184,8 @@ describe("files", () => {
     const { steps, files, table } = setUp();
     const restore = () => steps.of(() => files.undelete("docs", "a", signal));
     table.find.mockReturnValue({ ...FILE, expiresMs: NOW_MS });
-    expect(await restore()).toBe("catchUp endAll open catchUp+put note publish spread close");
-    expect([steps.args["open"]?.[1], steps.args["put"]?.[1]]).toEqual([signal, signal]);
+    expect(await restore()).toBe("catchUp endAll open catchUp+receive note store publish spread close");
+    expect([steps.args["open"]?.[1], steps.args["store"]?.[1]]).toEqual([signal, { signal }]);
     table.find.mockReturnValue({ ...FILE, expiresMs: NOW_MS + 1 });
     expect(await restore()).toBe("catchUp spread !PRECONDITION_FAILED");
   });
@@ -264,8 +262,8 @@ describe("an upload in parts", () => {
     const { steps, uploads, buckets } = begun();
     const put = (number: number) => steps.of(() => uploads.putPart({ id: "id", number }, stub({}), signal));
     for (const number of [0, 1.5, 10_001]) expect(await put(number)).toBe("!BAD_REQUEST");
-    for (const number of [1, 10_000]) expect(await put(number)).toBe("catchUp+put begin publish spread");
-    expect(steps.args["put"]?.[1]).toBe(signal);
+    for (const number of [1, 10_000]) expect(await put(number)).toBe("catchUp+receive begin store publish spread");
+    expect(steps.args["store"]?.[1]).toEqual({ signal });
     expect(buckets.checkQuota).toHaveBeenCalledWith(OPENED, 0);
   });
 
@@ -326,15 +324,15 @@ test("an entry of a cache needs one node, and is abandoned if another upload was
   const put = (isOnce: boolean, name = "a") =>
     steps.of(() => new CacheFiles(stub(parts)).put(stub({ ...NAME, name }), isOnce, stub({}), signal));
   expect(await put(false, "..")).toBe("!BAD_REQUEST");
-  expect(await put(false)).toBe("put note publish spread");
-  expect([steps.args["put"], steps.args["spread"]]).toMatchObject([[{ quorum: 1 }, signal], [1]]);
+  expect(await put(false)).toBe("receive note store publish spread");
+  expect([steps.args["store"]?.[1], steps.args["spread"]]).toMatchObject([{ quorum: 1, signal }, [1]]);
   steps.answer("decide", failure("DONT_KNOW"), failure("PRECONDITION_FAILED"));
-  expect(await put(true)).toBe("catchUp put note catchUp decide publish spread");
-  expect(await put(true)).toBe("catchUp put note catchUp decide abandon !PRECONDITION_FAILED");
+  expect(await put(true)).toBe("catchUp receive note store catchUp decide publish spread");
+  expect(await put(true)).toBe("catchUp receive note store catchUp decide abandon !PRECONDITION_FAILED");
   steps.answer("publish", false);
-  expect(await put(false)).toBe("put note publish spread");
+  expect(await put(false)).toBe("receive note store publish spread");
   table.version.mockReturnValue(null);
-  expect(await put(false)).toBe("put note publish !INTERNAL");
+  expect(await put(false)).toBe("receive note store publish !INTERNAL");
 });
 
 test("a name with a hash is deleted also if it is uncertain whether it exists", async () => {
@@ -349,7 +347,7 @@ test("a name with a hash is deleted also if it is uncertain whether it exists", 
     expect(await steps.of(() => unique.put(path, undefined, stub({}), signal))).toBe("!BAD_REQUEST");
   table.isHidden.mockReturnValue(false);
   await unique.put("a".repeat(972), undefined, stub({}), signal);
-  expect(steps.args["put"]?.[1]).toBe(signal);
+  expect(steps.args["store"]?.[1]).toEqual({ signal });
 });
 
 describe("removal", () => {

@@ -8,7 +8,7 @@ import { encodeFooter, FooterCheck } from "../../src/replica/footer.ts";
 import { LocalPeer } from "../../src/replica/local-peer.ts";
 import type { OpenedStream } from "../../src/replica/opened.ts";
 import { bytesOf, closeOpened, copiesOf, firstBytes, openStream, sharedWhole } from "../../src/replica/opened.ts";
-import { type StageInTimeOptions, stageInTime, stageUpload } from "../../src/replica/staged-upload.ts";
+import { receiveUpload, type StageInTimeOptions, stageInTime, stageUpload } from "../../src/replica/staged-upload.ts";
 import { readVerified, verify } from "../../src/replica/verify.ts";
 import { DamagedReplica, type Generation } from "../../src/storage/backend.ts";
 import { inMemory, MemoryBackend } from "../../src/storage/memory.ts";
@@ -26,8 +26,8 @@ describe("staging", () => {
     const backend = steps.slow({ stage: steps.slow({ write: null, abort: null }) });
     const upload = (body: object) =>
       steps.of(() =>
-        stageUpload(
-          stub({ backend, maxBytes: 4, sizeBytes: 4, complete: async () => undefined, footer: () => BYTES, ...body }),
+        receiveUpload(stub({ backend, maxBytes: 4, sizeBytes: 4, complete: async () => undefined, ...body })).then(
+          (received) => received.seal(BYTES),
         ),
       );
     return { steps, backend, upload };

@@ -8,7 +8,7 @@ import { releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import type { BlobBody, ByteRange } from "../../src/peer/peer.ts";
 import { BLOCK_BYTES, BlockFingerprints, FORMER_BLOCK_BYTES } from "../../src/replica/fingerprints.ts";
 import { LocalPeer, type LocalPeerOptions } from "../../src/replica/local-peer.ts";
-import { stageUpload } from "../../src/replica/staged-upload.ts";
+import { receiveUpload } from "../../src/replica/staged-upload.ts";
 import { decodeFingerprints, encodeFingerprints } from "../../src/replica/stored-fingerprints.ts";
 import { verifiedChunks, verify } from "../../src/replica/verify.ts";
 import { Inventory } from "../../src/storage/inventory.ts";
@@ -120,7 +120,8 @@ test.each([0, 1, MIB - 1_000])("an upload of unknown size has fingerprints, with
   const footer = Buffer.alloc(size, "footer");
   const chunks = streamOf(BYTES.subarray(0, 100_000), BYTES.subarray(100_000));
   const upload = { chunks, sizeBytes: undefined, expected: undefined, complete: async () => undefined };
-  const { key, stage } = await stageUpload({ ...upload, backend: inventory, maxBytes: 4 * MIB, footer: () => footer });
+  const received = await receiveUpload({ ...upload, backend: inventory, maxBytes: 4 * MIB });
+  const { key, stage } = await received.seal(footer);
   await peer.put(key, stage).finally(() => stage.abort());
   expect(readFileSync(fileOf(key))).toEqual(fileFor(key, Buffer.concat([BYTES, footer])));
 });

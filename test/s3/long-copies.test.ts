@@ -2,6 +2,7 @@ import * as S3 from "@aws-sdk/client-s3";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { Files } from "../../src/files/files.ts";
+import { Uploads } from "../../src/files/uploads.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { codeOf, s3ClientFor } from "../support/s3/s3-client.ts";
 
@@ -49,9 +50,9 @@ async function copyPart(from = "small") {
 
 /** Storing takes several intervals, and then fails with `error` if there is one. */
 function slowDown(error?: Error): void {
-  const { store } = Files.prototype;
+  const { store } = Uploads.prototype;
   clock.isFast = true;
-  jest.spyOn(Files.prototype, "store").mockImplementation(async function (this: Files, ...args) {
+  jest.spyOn(Uploads.prototype, "store").mockImplementation(async function (this: Uploads, ...args) {
     await clock.sleep(200);
     if (error) throw error;
     return store.apply(this, args);

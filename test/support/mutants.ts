@@ -405,8 +405,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "src/files/multipart-uploads.ts",
-        from: 'publish({ needs: "order", expected, upload })',
-        to: 'publish({ needs: "order", expected, upload }).finally(() => directory.write("endParts", id))',
+        from: "publish({ expected, upload })",
+        to: 'publish({ expected, upload }).finally(() => directory.write("endParts", id))',
       },
     ],
   },

@@ -31,14 +31,15 @@ export function checkedBlob(body: Upload, expected: string): Upload {
     sizeBytes += bytes.length;
   };
   const complete = async () => {
-    await body.complete();
+    const digests = await body.complete();
     isEqual = hash.digest("hex") === expected;
     if (!isEqual && expected.length !== 64) throw mismatch();
+    return digests;
   };
-  const onStaged = async (_key: unknown, staged: BlobSource) => {
+  const checkStaged = async (staged: BlobSource) => {
     if (!isEqual && (await blake3Of(staged, sizeBytes)) !== expected) throw mismatch();
   };
-  return { ...body, ...observed(body, update), complete, onStaged };
+  return { ...body, ...observed(body, update), complete, checkStaged };
 }
 
 function mismatch(): CaskError {

@@ -36,11 +36,17 @@ export interface Preparation {
    * - `order`: the same, except with a low quorum. There the change goes on, and clocks order it.
    * - `nothing`: no earlier change can matter, as for a new name.
    *
-   * With CASK_STALE_READS=never, all three mean `current`.
+   * With CASK_STALE_READS=never, these three mean `current`. `decider` is for a change with a condition.
    */
-  readonly needs: "current" | "order" | "nothing";
-  /** Runs while other nodes are asked, such as storing the bytes of an upload. */
-  readonly meanwhile?: () => Promise<void>;
+  readonly needs: "current" | "order" | "nothing" | "decider";
+  /** Replicas are stored between `begin` and `admit`, which may take long. */
+  readonly hasBytes?: boolean;
+}
+
+/** A change for which other nodes are being asked. */
+export interface Begun extends Preparation {
+  readonly begunMs: number;
+  readonly silent: Promise<readonly string[]>;
 }
 
 /** What a change may rely on. */
@@ -49,16 +55,11 @@ export interface Known {
   readonly silent: readonly string[];
 }
 
-export interface Write extends Preparation {
+export interface Write extends Pick<Preparation, "needs"> {
   /** Stores the rows on this node. */
   readonly store?: (known: Known) => Promise<unknown>;
   /** Default: CASK_WRITE_QUORUM. `majority`: also more than half of the members. 1: the change is not settled. */
   readonly quorum?: 1 | "majority" | undefined;
-}
-
-export interface Decision extends Pick<Preparation, "meanwhile"> {
-  /** Returns the change, whose upload must be stored on this node by then. */
-  readonly change: (known: Known) => Promise<Omit<ConditionalChange, "from">>;
 }
 
 /**
@@ -115,28 +116,28 @@ export class Agreement {
    * Resolves with the number of nodes that have the change, when it is settled. Rejects with TOO_FEW_COPIES or
    * DONT_KNOW; the change may then take effect later.
    */
-  async write({ store, quorum, ...preparation }: Write): Promise<number> {
-    const { members, settling } = this;
+  async write({ store, quorum, needs }: Write): Promise<number> {
     if (quorum === 1) {
       await store?.({ silent: [] });
-      return settling.spread();
+      return this.settling.spread();
     }
-    const copies = quorum ?? "quorum";
-    const known = store ? await this.prepare(preparation) : { silent: [] };
-    // An upload has just reached as many nodes with its bytes.
-    await settling.assertReachable(copies, store && !preparation.meanwhile && members.leastQuorum >= members.count);
-    this.assertOrdered(known, preparation);
-    await members.saveOwnQuorum();
-    await store?.(known);
-    return settling.settle(copies);
+    if (store) await store(await this.admit(await this.begin({ needs }), quorum));
+    else {
+      await this.settling.assertReachable(quorum ?? "quorum");
+      this.assertOrdered({ silent: [] }, { needs });
+      await this.members.saveOwnQuorum();
+    }
+    return this.settle(quorum);
   }
 
   /** Like `write`, but only if the name shows what is expected. Rejects with PRECONDITION_FAILED otherwise. */
-  async decide({ change, ...preparation }: Decision): Promise<number> {
-    return this.decider.make(await change(await this.prepare({ ...preparation, needs: "order" })));
+  async decide(change: Omit<ConditionalChange, "from">): Promise<number> {
+    await this.admit(await this.begin({ needs: "decider" }));
+    return this.propose(change);
   }
 
-  private async prepare({ needs, meanwhile }: Preparation): Promise<Known> {
+  /** The first step of `write` and `decide`. An upload takes the steps itself, and stores its bytes after this one. */
+  async begin({ needs, hasBytes = false }: Preparation): Promise<Begun> {
     const { exchange, rounds, currency } = this;
     const { directory, clock } = this.options;
     rounds.noteUse();
@@ -147,13 +148,40 @@ export class Agreement {
     const knowsTime = () => directory.clock.newMs() !== null;
     if (!knowsTime() && !this.members.isQuorumLow) await exchange.fetchUntil(knowsTime, currency.patienceMs);
     if (directory.clock.disagreeingMs()) await this.compareClocks();
-    const ask = async () => (needs === "nothing" && this.staleReads !== "never" ? [] : currency.become());
-    const begunMs = clock.nowMs();
-    const [silent] = await Promise.all([ask(), meanwhile?.()]);
-    const isLong = meanwhile && clock.nowMs() > begunMs + PATIENCE_MS;
-    if (silent.length === 0 && !isLong) return { silent };
-    await exchange.incoming.afterLongAnswers(() => currency.hear("all"));
-    return { silent: await ask() };
+    const silent = this.ask(needs);
+    silent.catch(() => undefined); // `admit` rejects with it
+    return { needs, hasBytes, begunMs: clock.nowMs(), silent };
+  }
+
+  /** The second step. Rejects unless the change may be stored now. */
+  async admit(begun: Begun, quorum?: "majority"): Promise<Known> {
+    const { members, settling, exchange, currency } = this;
+    const { needs, hasBytes, begunMs } = begun;
+    let silent = await begun.silent;
+    if (silent.length > 0 || (hasBytes && this.options.clock.nowMs() > begunMs + PATIENCE_MS)) {
+      await exchange.incoming.afterLongAnswers(() => currency.hear("all"));
+      silent = await this.ask(needs);
+    }
+    if (needs === "decider") return { silent };
+    // An upload has just reached as many nodes with its bytes.
+    await settling.assertReachable(quorum ?? "quorum", !hasBytes && members.leastQuorum >= members.count);
+    this.assertOrdered({ silent }, begun);
+    await members.saveOwnQuorum();
+    return { silent };
+  }
+
+  /** The last step of `write`, when the rows are stored on this node. */
+  settle(quorum?: "majority"): Promise<number> {
+    return this.settling.settle(quorum ?? "quorum");
+  }
+
+  /** The last step of `decide`. The upload of the change must be stored on this node. */
+  propose(change: Omit<ConditionalChange, "from">): Promise<number> {
+    return this.decider.make(change);
+  }
+
+  private async ask(needs: Preparation["needs"]): Promise<readonly string[]> {
+    return needs === "nothing" && this.staleReads !== "never" ? [] : this.currency.become();
   }
 
   private assertOrdered({ silent }: Known, { needs }: Preparation): void {

@@ -204,8 +204,8 @@ export class History {
 
   /** Destroys a version, or changes its lock. Rejects with FORBIDDEN if its lock or `onlyIf` forbid that. */
   async change({ bucket, name, id }: Version, ofVersion: VersionChange): Promise<void> {
-    const change = async () => ({ bucket, name, id, expected: "version", ofVersion });
-    await this.options.agreement.decide({ change }).catch((error: unknown) => {
+    const change = { bucket, name, id, expected: "version", ofVersion };
+    await this.options.agreement.decide(change).catch((error: unknown) => {
       throw hasCode(error, "PRECONDITION_FAILED") ? new CaskError("FORBIDDEN", messageOf(error)) : error;
     });
     if (ofVersion.kind === "destroy") await this.options.sidecars?.remove(id);

@@ -13,7 +13,7 @@ import { type FilePart, type FileVersion, SYSTEM_BUCKET } from "../file-version.
 export interface LostBytesOptions {
   readonly directory: Directory;
   readonly agreement: Pick<Agreement, "read" | "write">;
-  readonly put: Pick<Put, "put">;
+  readonly put: Pick<Put, "receive" | "store">;
   readonly get: Pick<Get, "openRange">;
 }
 
@@ -69,17 +69,19 @@ export class LostBytes {
     const place = sha1 === "" ? { bucket: SYSTEM_BUCKET, name: partPrefix(id) } : { bucket, name };
     const facts = { id, part: 1, ...place, expiresMs, type, headers, metadata, modifiedMs, isVersioned, retention };
     const own = { ...facts, legalHold, nonce: hash("sha1", part.key) };
-    let blobBytes = 0;
-    const footer = (content: { readonly sha1: string; readonly sizeBytes: number }) => {
-      if (sha1 !== "" && sha1 !== content.sha1) throw otherBytes();
-      const bytes = encodeFooter({ ...own, ...content });
-      blobBytes = content.sizeBytes + bytes.length;
-      return bytes;
-    };
+    const { put } = this.options;
     const body = { chunks, sizeBytes: part.sizeBytes, expected: undefined, complete: async () => undefined };
-    const stored = await this.options.put.put({ ...body, footer, isOfAnySize: true }, signal);
-    if (!stored.success) throw tooFewReplicas(stored);
-    return { ...part, key: stored.key, blobBytes };
+    const received = await put.receive({ ...body, isOfAnySize: true });
+    try {
+      const content = { sha1: received.sha1, sizeBytes: received.sizeBytes };
+      if (sha1 !== "" && sha1 !== content.sha1) throw otherBytes();
+      const footer = encodeFooter({ ...own, ...content });
+      const stored = await put.store(await received.seal(footer), { signal });
+      if (!stored.success) throw tooFewReplicas(stored);
+      return { ...part, key: stored.key, blobBytes: content.sizeBytes + footer.length };
+    } finally {
+      received.release();
+    }
   }
 }
 

@@ -26,7 +26,7 @@ const PAGE_COUNT = 200;
 interface FileStore {
   readonly buckets: Buckets;
   readonly history: { known(bucket: string): AsyncIterable<readonly FileVersion[]> };
-  write(file: NewFile, body: Upload): Promise<unknown>;
+  readonly uploads: { write(file: NewFile, body: Upload): Promise<unknown> };
   content(version: Pick<FileVersion, "sizeBytes" | "details">): FileContent;
 }
 
@@ -116,7 +116,7 @@ export class Sidecars {
     const bytes = Buffer.from(JSON.stringify(rowOf(version)));
     const file = { bucket: SYSTEM_BUCKET, name: SIDECARS + id, type: null, headers: {}, metadata, expiresMs: null };
     const body = { chunks: copiesOf([bytes]), sizeBytes: bytes.length, expected: undefined, isOfAnySize: true };
-    await this.options.files().write(file, { ...body, complete: async () => undefined });
+    await this.options.files().uploads.write(file, { ...body, complete: async () => undefined });
   }
 
   private async end(ids: readonly string[]): Promise<void> {

@@ -124,7 +124,7 @@ async function streamedFile(
     parser.destroy();
     await parsed.catch(() => undefined);
   };
-  return { filename, type, chunks: withErrors(file), complete: () => parsed, close };
+  return { filename, type, chunks: withErrors(file), complete: () => parsed.then(() => undefined), close };
 }
 
 /** The parser ends a part that has no end with an error of its own. */

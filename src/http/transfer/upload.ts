@@ -33,7 +33,7 @@ function unaltered(body: UploadOfUnknownKey): UploadOfUnknownKey {
   const look = (bytes: Uint8Array) => {
     isWhole ||= REMOVED_BYTES.some((byte) => bytes.includes(byte));
   };
-  const complete = async () => {
+  const complete = async (): Promise<undefined> => {
     await body.complete();
     if (!isWhole) throw alteredByForm();
   };

@@ -5,26 +5,12 @@ import { inBuffers } from "../../replica/upload-buffers.ts";
 import { notImplemented, S3Error } from "../errors.ts";
 import type { S3Request } from "../request.ts";
 import { type ChunkSigner, decodeChunked } from "./aws-chunked.ts";
-import type { Digests } from "./body-hashes.ts";
-import {
-  CHECKSUM_PREFIX,
-  type ChecksumMode,
-  type Checksums,
-  checkAlgorithm,
-  checksumIn,
-  isChecksum,
-} from "./checksums.ts";
+import { CHECKSUM_PREFIX, type ChecksumMode, checkAlgorithm, checksumIn, isChecksum } from "./checksums.ts";
 import { HashThread, IN_THREAD_MIN_BYTES } from "./hash-thread.ts";
 
 const STREAMING = /^STREAMING-(UNSIGNED-PAYLOAD-TRAILER|AWS4-HMAC-SHA256-PAYLOAD(-TRAILER)?)$/;
 const SDK_ALGORITHM = "x-amz-sdk-checksum-algorithm";
 const HASHES = new HashThread();
-
-/** The body of an upload, and what is known about it once it was read. */
-export interface S3Body {
-  readonly upload: Upload;
-  readonly more: () => { readonly etag: string; readonly checksums?: Checksums };
-}
 
 export interface BodyOptions extends ReadTiming {
   readonly signer: ChunkSigner | null;
@@ -38,7 +24,7 @@ export interface BodyOptions extends ReadTiming {
  * Reads the body of a request, which may be encoded in signed chunks. All checksums that the client
  * sends, before or after the body, must match.
  */
-export function bodyOf(request: S3Request, options: BodyOptions): S3Body {
+export function bodyOf(request: S3Request, options: BodyOptions): Upload {
   const { headers } = request;
   const contentHash = headers["x-amz-content-sha256"]?.toString() ?? "UNSIGNED-PAYLOAD";
   const wantedMd5 = md5In(headers["content-md5"]?.toString());
@@ -51,23 +37,22 @@ export function bodyOf(request: S3Request, options: BodyOptions): S3Body {
 
   const sha256 = hashIn(contentHash);
   const { body, digests } = HASHES.hashed(raw, { algorithm: announced?.algorithm ?? null, hasSha256: sha256 !== null });
-  let found: Digests = { md5: "", sha256: null, checksum: "" };
   const complete = async () => {
     await raw.complete();
-    found = await digests();
+    const found = await digests();
     if (wantedMd5 !== undefined && Buffer.from(wantedMd5, "base64").toString("hex") !== found.md5)
       throw badDigest("Content-MD5");
     if (found.sha256 !== sha256) throw new S3Error(400, "XAmzContentSHA256Mismatch");
-    if (!announced) return;
+    if (!announced) return { etag: found.md5 };
     const header = CHECKSUM_PREFIX + announced.algorithm;
     const wanted = announced.value ?? trailers.get(header);
-    if (wanted === undefined || wanted === found.checksum) return;
+    if (wanted === undefined || wanted === found.checksum) {
+      return { etag: found.md5, checksums: { [header]: found.checksum } };
+    }
     if (!isChecksum(announced.algorithm, wanted)) throw invalidChecksum(header);
     throw badDigest(header);
   };
-  const upload: Upload = { ...body, sizeBytes: raw.sizeBytes, expected: undefined, complete };
-  const checksums = () => ({ [CHECKSUM_PREFIX + announced?.algorithm]: found.checksum });
-  return { upload, more: () => ({ etag: found.md5, ...(announced ? { checksums: checksums() } : {}) }) };
+  return { ...body, sizeBytes: raw.sizeBytes, expected: undefined, complete };
 }
 
 function chunkedUpload(

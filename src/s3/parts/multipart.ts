@@ -64,8 +64,8 @@ export const uploadPart: Answer = async (exchange) => {
   const number = numberIn(exchange);
   const found = await findUpload(exchange);
   checkUploader(exchange, found);
-  const { upload, more } = bodyOfExchange(exchange, modeOf(found));
-  const part = await context.multipart.putPart({ id: found.id, number, more }, upload, closeSignal(response));
+  const upload = bodyOfExchange(exchange, modeOf(found));
+  const part = await context.multipart.putPart({ id: found.id, number }, upload, closeSignal(response));
   setDetails(exchange, part);
   sendEmpty(exchange, 200);
 };

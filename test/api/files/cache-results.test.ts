@@ -108,8 +108,7 @@ it("checks the BLAKE3 of a blob in many chunks, without the footer, after the bo
   if ("whole" in upload) await upload.whole();
   await expect(upload.complete()).rejects.toThrow("cut");
   await upload.complete();
-  await upload.onStaged!(
-    stub({}),
+  await upload.checkStaged!(
     stub({ read: () => streamOf(bytes.subarray(0, 135_000), bytes.subarray(135_000), Buffer.from("footer")) }),
   );
 });

@@ -33,10 +33,9 @@ async function start(settings = {}, nodes = 1) {
       headers: {},
       metadata: {},
       expiresMs: null,
-      more: () => ({ etag }),
       ...more,
     };
-    return run(async () => (await files.put(file, { sha1: "0".repeat(40) } as never)).version);
+    return run(async () => (await files.put(file, { complete: async () => ({ etag }) } as never)).version);
   };
   const worker = new LifecycleWorker({
     directory,

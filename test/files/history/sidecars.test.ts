@@ -2,6 +2,7 @@ import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { Files } from "../../../src/files/files.ts";
 import { Sidecars } from "../../../src/files/history/sidecars.ts";
+import { Uploads } from "../../../src/files/uploads.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
 import { until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
@@ -114,7 +115,7 @@ test("a marker that was removed stays removed, also if a rebuild had brought it 
 
 test("a deletion succeeds if its sidecar can't be stored, and the worker stores it later", async () => {
   await s3("PUT", "docs/a", "a");
-  const write = jest.spyOn(Files.prototype, "write").mockRejectedValue(new Error("the disk is full"));
+  const write = jest.spyOn(Uploads.prototype, "write").mockRejectedValue(new Error("the disk is full"));
   expect((await s3("DELETE", "docs/a")).status).toBe(204);
   write.mockRestore();
   await node.stop();

@@ -1,5 +1,5 @@
 import { CaskError } from "../../../src/core/errors.ts";
-import type { Decision, Preparation, Write } from "../../../src/files/agreement/agreement.ts";
+import type { Preparation, Write } from "../../../src/files/agreement/agreement.ts";
 import type { Steps } from "../../conformance/steps.ts";
 
 /**
@@ -11,11 +11,14 @@ export function agreementOf(steps: Steps) {
   const assertCurrent = (silent: readonly string[]) => {
     if (silent.length > 0) throw new CaskError("DONT_KNOW", `silent: ${silent.join(", ")}`);
   };
-  const prepare = async ({ needs, meanwhile }: Preparation) => {
-    const [silent] = await Promise.all([needs === "nothing" ? [] : catchUp(), meanwhile?.()]);
-    if (needs === "current") assertCurrent(silent);
+  const begin = async ({ needs }: Preparation) => ({ needs, silent: needs === "nothing" ? [] : catchUp() });
+  const admit = async (begun: Awaited<ReturnType<typeof begin>>) => {
+    const silent = await begun.silent;
+    if (begun.needs === "current") assertCurrent(silent);
     return { silent };
   };
+  const settle = (quorum: Write["quorum"]) => steps.take("spread", [quorum], 2);
+  const propose = (change: object) => steps.take("decide", [change], 2);
   return {
     isReady: true,
     isAlone: true,
@@ -35,12 +38,17 @@ export function agreementOf(steps: Steps) {
       assertCurrent(await catchUp());
       return query();
     },
-    async write({ store, quorum, ...preparation }: Write) {
-      await store?.(await prepare(preparation));
-      return steps.take("spread", [quorum], 2);
+    begin,
+    admit,
+    settle,
+    propose,
+    async write({ store, quorum, needs }: Write) {
+      await store?.(await admit(await begin({ needs })));
+      return settle(quorum);
     },
-    async decide({ change, ...preparation }: Decision) {
-      return steps.take("decide", [await change(await prepare({ ...preparation, needs: "order" }))], 2);
+    async decide(change: object) {
+      await catchUp();
+      return propose(change);
     },
   };
 }

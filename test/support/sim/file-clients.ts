@@ -61,18 +61,16 @@ export class FileClients {
   }
 
   /** Wraps the part of a node that stores blobs, to learn the bytes of those with a footer. */
-  watch(put: Blobs["put"]["put"]): Blobs["put"]["put"] {
-    return (upload, signal) => {
+  watch(receive: Blobs["put"]["receive"]): Blobs["put"]["receive"] {
+    return async (upload) => {
+      if (!("chunks" in upload)) return receive(upload);
       const parts: Uint8Array[] = [];
-      const { footer } = upload;
-      if (!("chunks" in upload) || !footer) return put(upload, signal);
-      const chunks = collecting(upload.chunks, parts);
-      const watched = (content: Parameters<typeof footer>[0]) => {
-        const end = footer(content);
-        this.uploaded(Buffer.concat([...parts, end]));
-        return end;
+      const received = await receive({ ...upload, chunks: collecting(upload.chunks, parts) });
+      const seal = (footer?: Uint8Array) => {
+        if (footer) this.uploaded(Buffer.concat([...parts, footer]));
+        return received.seal(footer);
       };
-      return put({ ...upload, chunks, footer: watched }, signal);
+      return { ...received, seal };
     };
   }
 

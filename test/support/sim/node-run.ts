@@ -89,7 +89,7 @@ export interface NodeOptions {
   readonly beforeCompaction: () => void;
   readonly onMarked: (key: Key) => void;
   /** Wraps what stores blobs. */
-  readonly watchPut: (put: Blobs["put"]["put"]) => Blobs["put"]["put"];
+  readonly watchPut: (put: Blobs["put"]["receive"]) => Blobs["put"]["receive"];
   readonly directory: SimDirectoryFile;
 }
 
@@ -313,7 +313,7 @@ export class NodeRun implements ServingNode {
     metrics.countRepair = (result) => onEvent(`repair ${result}`);
     metrics.rebalanceDeletes.inc = () => onEvent("trimmed");
     metrics.quarantines.inc = () => onEvent("quarantined");
-    blobs.put.put = watchPut(blobs.put.put.bind(blobs.put));
+    blobs.put.receive = watchPut(blobs.put.receive.bind(blobs.put));
     this.instrument("store", localPeer, ["beginTrim", "finishTrim", "cancelTrim"]);
     this.instrument("identity", identity, ["markDraining", "markComplete"]);
     this.instrument("scrub", antiEntropy["options"].scrubPlace, ["save"]);

@@ -56,7 +56,7 @@ export class UploadClients {
     const id = begun.value;
     const parts = Array.from({ length: 1 }, () => this.clients.newBytes());
     for (const [i, bytes] of parts.entries()) {
-      const send = (to: NodeRun) => to.multipart.putPart({ id, number: i + 1, more: undefined }, bodyOf(bytes));
+      const send = (to: NodeRun) => to.multipart.putPart({ id, number: i + 1 }, bodyOf(bytes));
       const stored = await sdk.request(begun.run, { what: `upload part ${i + 1} of ${name}`, send });
       if (stored.kind === "refused") this.cluster.oracle.breach(`a part of the upload ${name} got ${stored.code}`);
       if (stored.kind !== "done") return;

@@ -44,7 +44,7 @@ export class Clients {
   async put(host: Host, name: Name, upload: Upload = {}, value = `v${++this.lastValue}`): Promise<boolean> {
     const file = { bucket: name.bucket, name: name.name, type: null, headers: {}, metadata: {}, expiresMs: null };
     const stored = await this.change(host, name, `put ${value} ${JSON.stringify(upload)}`, ({ files }) =>
-      files.put({ ...file, ...upload, more: () => ({ etag: value }) }, {} as never),
+      files.put({ ...file, ...upload }, { complete: async () => ({ etag: value }) } as never),
     );
     this.checkCondition(name, upload.expected, stored);
     if (stored instanceof CaskError) return false;

@@ -2,7 +2,6 @@ import type { ClusterView } from "../../../../src/cluster/cluster-view.ts";
 import type { Clock } from "../../../../src/core/async/clock.ts";
 import { Worker } from "../../../../src/core/async/worker.ts";
 import { CaskError } from "../../../../src/core/errors.ts";
-import { keyOfBytes } from "../../../../src/core/key.ts";
 import { silentLogger } from "../../../../src/core/log.ts";
 import { Agreement } from "../../../../src/files/agreement/agreement.ts";
 import { Buckets } from "../../../../src/files/buckets.ts";
@@ -13,6 +12,7 @@ import { conditionOf } from "../../../../src/files/expiry.ts";
 import { Files, type FilesOptions } from "../../../../src/files/files.ts";
 import { Removal } from "../../../../src/files/removal.ts";
 import type { MemberRequests } from "../../../../src/peer/peer.ts";
+import { PUT_NOWHERE } from "../../fakes/fake-put.ts";
 import { SimClock } from "../sim-clock.ts";
 import type { Host, World } from "./world.ts";
 
@@ -58,7 +58,7 @@ export class NamesNode {
     const above = { ...parts, directory, buckets, agreement, onRemoval: () => undefined };
     this.directory = directory;
     this.agreement = agreement;
-    this.files = new Files({ ...above, keepMs, put: { put: putNowhere }, get: {} } as unknown as FilesOptions);
+    this.files = new Files({ ...above, keepMs, put: PUT_NOWHERE, get: {} } as unknown as FilesOptions);
     this.removal = new Removal({ ...above, removeReplica: async () => undefined, keepMs, purgeAfterMs });
     const fetching = new Worker({ ...parts, name: "names", intervalMs: 0, step: () => agreement.rounds.step() });
     agreement.exchange.onNews = () => agreement.isComplete || fetching.wake();
@@ -115,16 +115,4 @@ export class NamesNode {
     if (!this.peers.has(to)) this.peers.set(to, { member: member as MemberRequests, isGo: false });
     return this.peers.get(to);
   }
-}
-
-interface Upload {
-  readonly sha1?: string;
-  footer(content: { sha1: string; sizeBytes: number }): Uint8Array;
-  onStaged(key: string): Promise<void>;
-}
-
-async function putNowhere({ sha1 = "0".repeat(40), footer, onStaged }: Upload) {
-  const key = keyOfBytes(footer({ sha1, sizeBytes: 1 }));
-  await onStaged(key);
-  return { success: true, key, copies: [], wanted: 0 };
 }

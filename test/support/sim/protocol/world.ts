@@ -259,7 +259,7 @@ async function serve({ files }: NamesNode, { name, value, expected, isList }: Re
   if (value === null) return (await files.remove(BUCKET, name, expected)) ? "done" : null;
   if (value !== undefined) {
     const file = { bucket: BUCKET, name, type: null, headers: {}, metadata: {}, expiresMs: null, expected };
-    await files.put({ ...file, more: () => ({ etag: value }) }, { sha1: "0".repeat(40) } as never);
+    await files.put(file, { complete: async () => ({ etag: value }) } as never);
     return "done";
   }
   const found = isList
