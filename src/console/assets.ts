@@ -7,7 +7,7 @@ import { lookup } from "mime-types";
 import { CaskError } from "../core/errors.ts";
 import { isWanted } from "../http/transfer/preconditions.ts";
 
-const FOLDER = new URL("./assets", import.meta.url);
+const FOLDER = new URL("./assets/", import.meta.url);
 const OWN = readdirSync(FOLDER);
 
 /** uPlot's minified build is not an ES module, so an export is appended. */

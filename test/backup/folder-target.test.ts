@@ -1,8 +1,7 @@
-import { constants, existsSync, readdirSync, statSync, utimesSync, writeFileSync } from "node:fs";
+import { existsSync, readdirSync, statSync, utimesSync, writeFileSync } from "node:fs";
 import promises, { open } from "node:fs/promises";
 import { join, relative } from "node:path";
 import { FolderTarget } from "../../src/backup/folder-target.ts";
-import { BufferPool } from "../../src/core/memory/buffer-pool.ts";
 import { listOf, Steps, systemError } from "../conformance/steps.ts";
 import { settle } from "../support/fakes/manual-clock.ts";
 import { streamOf, stub } from "../support/fakes/stub.ts";
@@ -57,25 +56,6 @@ test("stores a large file whole, and syncs its beginning meanwhile", async () =>
   await expect(target.put("b", streamOf(...chunks))).rejects.toMatchObject({ cause: { code: "EIO" } });
 });
 
-test.each([
-  ["accepts", null],
-  ["refuses", "EINVAL"],
-])("stores and releases pooled buffers between other chunks, if the disk %s direct writes", async (_what, code) => {
-  const [root, pool] = [await folders.make(), new BufferPool(2 ** 20, 4, { aligned: true })];
-  const pooled = (fill: number) => (pool.take() as Buffer).fill(fill);
-  const chunks = [pooled(1), Buffer.alloc(2 ** 20, 2), pooled(3), pooled(4).subarray(0, -1), pooled(5)];
-  const [expected, target, { open: plainOpen }] = [Buffer.concat(chunks), new FolderTarget(root), promises];
-  const direct: unknown[] = [];
-  jest.spyOn(promises, "open").mockImplementation(async (path, flags) => {
-    if (flags !== (constants.O_WRONLY | constants.O_DIRECT)) return plainOpen(path, flags);
-    direct.push(path);
-    return code ? Promise.reject(systemError(code)) : plainOpen(path, flags);
-  });
-  await target.put("a", streamOf(...chunks));
-  expect(Buffer.concat(await listOf((await target.get("a"))!)).equals(expected)).toBe(true);
-  expect([direct.length, pool.free.length]).toEqual([1, 4]);
-});
-
 test("removes unfinished files of other backups after two days", async () => {
   const root = await folders.make();
   await new FolderTarget(root).put("a", streamOf());
@@ -91,7 +71,7 @@ test("removes unfinished files of other backups after two days", async () => {
 test("waits for each step of a write, prepares folders once, and removes a file that it could not write", async () => {
   const target = new FolderTarget(await folders.make());
   const steps = new Steps().answer("mkdir", "made", undefined);
-  const handle = steps.slow({ writev: { bytesWritten: 0 }, write: { bytesWritten: 1 }, sync: null, close: null });
+  const handle = steps.slow({ writev: { bytesWritten: 0 }, writeFile: null, sync: null, close: null });
   const files = steps.slow({
     open: handle,
     mkdir: null,
@@ -104,12 +84,12 @@ test("waits for each step of a write, prepares folders once, and removes a file 
     jest.spyOn(stub<typeof files>(promises), name).mockImplementation(method);
   const put = () => steps.of(() => target.put("a", streamOf(Buffer.of(1))));
   expect(await put()).toBe(
-    "mkdir open sync close mkdir open sync close readdir stat rm open writev write sync close rename open sync close",
+    "mkdir open sync close mkdir open sync close readdir stat rm open writev writeFile sync close rename open sync close",
   );
   expect(steps.args["rm"]).toEqual([join(target.name, "unfinished/old"), { force: true }]);
-  steps.answer("write", systemError("ENOSPC"));
+  steps.answer("writeFile", systemError("ENOSPC"));
   expect([await put(), steps.result]).toMatchObject([
-    "open writev write close rm !STORAGE_FAILED",
+    "open writev writeFile close rm !STORAGE_FAILED",
     { cause: { code: "ENOSPC" } },
   ]);
   expect(steps.args["rm"]).toEqual([expect.stringMatching(/unfinished\/\w{32}$/), { force: true }]);

@@ -30,7 +30,12 @@ function setUp() {
   );
   const notify = (kind: string, info: object | null, secret = "s") => {
     const meta = Buffer.from(
-      JSON.stringify(info && { secret, nodeInfo: { uuid: "b", base_url: "B", start_nonce: "1", store: "v", ...info } }),
+      JSON.stringify(
+        info && {
+          secret,
+          nodeInfo: { uuid: "b", base_url: "B", start_nonce: "1", store: "v", version: "0.4.0", ...info },
+        },
+      ),
     );
     members.onEvent(stub({ kind, member: { name: secret, meta, state: "alive" }, otherMeta: meta }));
     return members.introduced();

@@ -24,6 +24,7 @@ describe("the steps of a change", () => {
       version: () => VERSION,
       deletedVersion: () => VERSION,
       isHidden: jest.fn(),
+      knownDeletion: jest.fn(),
       expired: () => ["1"],
       listVersions: () => ({ files: [] }),
     };
@@ -55,7 +56,7 @@ describe("the steps of a change", () => {
           allowedAcl: () => undefined,
           hasVersioning: () => false,
         },
-        put: { ...PUT_NOWHERE, receive: (body: object) => steps.take("put", [body], PUT_NOWHERE.receive) },
+        put: { ...PUT_NOWHERE, ...steps.slow({ receive: PUT_NOWHERE.receive, store: PUT_NOWHERE.store }) },
         view: () => ({ nodes }),
       }),
     );
@@ -92,8 +93,8 @@ describe("the steps of a change", () => {
   it("check the quota and the time before the body is read", async () => {
     const { steps, files, directory } = setUp();
     const put = () => steps.of(() => files.put(FILE, stub({}), signal));
-    expect(await put()).toBe("catchUp+checkQuota+put publish spread");
-    expect([steps.args["checkQuota"], steps.args["put"]?.[1]]).toEqual([[{ bucket: "docs", name: "a" }, 0], signal]);
+    expect(await put()).toBe("catchUp+checkQuota+receive checkQuota note store publish spread");
+    expect(steps.args).toMatchObject({ checkQuota: [{ bucket: "docs", name: "a" }, 1], store: [{}, { signal }] });
     directory.clock.exactMs.mockImplementation(() => {
       throw new CaskError("DONT_KNOW", "");
     });
@@ -109,10 +110,10 @@ describe("the steps of a change", () => {
           signal,
         }),
       );
-    expect(await copy()).toMatch(/put decide abandon !PRECONDITION_FAILED$/);
-    steps.answer("put", new Error("full"));
-    expect(await copy()).toContain("put abandon !full");
-    expect([close.mock.calls.length, steps.args["put"]?.[1]]).toEqual([2, signal]);
+    expect(await copy()).toMatch(/store decide abandon !PRECONDITION_FAILED$/);
+    steps.answer("store", new Error("full"));
+    expect(await copy()).toContain("store abandon !full");
+    expect([close.mock.calls.length, steps.args["store"]?.[1]]).toEqual([2, { signal }]);
   });
 
   it("say why they can't be made", async () => {

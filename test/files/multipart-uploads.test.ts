@@ -1,9 +1,8 @@
 import { hash } from "node:crypto";
 import { NEVER_SHOWN, UNFINISHED } from "../../src/files/directory/schema.ts";
-import { Files } from "../../src/files/files.ts";
 import { MultipartUploads } from "../../src/files/multipart-uploads.ts";
 import { restoreFile } from "../../src/files/restored-files.ts";
-import type { Publication } from "../../src/files/uploads.ts";
+import { Uploads } from "../../src/files/uploads.ts";
 import { Steps } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { stub } from "../support/fakes/stub.ts";
@@ -35,7 +34,7 @@ function setUp(partsCount = 1) {
   const version = jest.fn().mockReturnValue(UPLOAD);
   const own = {
     directory: {
-      write: (name: string, ...args: unknown[]) => steps.take(name, args, true),
+      write: (name: string, ...args: unknown[]) => steps.take(name, args, { row: { details: "{}" } }),
       newId: () => "1",
       clock: { wallMs: () => 0 },
       table: { version, list, uploads: () => [], knownDeletion: jest.fn() },
@@ -43,15 +42,14 @@ function setUp(partsCount = 1) {
     agreement: agreementOf(steps),
   };
   const files = {
-    ...steps.slow({ write: {}, writeOpened: {} }),
-    publish: (publication: Publication) =>
-      Object.setPrototypeOf({ options: own, buckets: { hasVersioning: () => false } }, Files.prototype).publish(
-        publication,
-      ),
+    ...steps.slow({ writeOpened: {} }),
+    uploads: Object.assign(new Uploads(stub({ ...own, buckets: { hasVersioning: () => false } })), {
+      ...steps.slow({ write: {} }),
+      modifiedMs: () => 0,
+      aclOf: jest.fn(),
+    }),
     buckets: steps.instant("checkQuota"),
     content: () => steps.slow({ openRange: {} }),
-    modifiedMs: () => 0,
-    aclOf: jest.fn(),
   };
   const uploads = new MultipartUploads(stub({ ...own, files }));
   const complete = (number = 1, expected?: string) =>

@@ -1,6 +1,5 @@
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
-import { Files } from "../../../src/files/files.ts";
 import { Sidecars } from "../../../src/files/history/sidecars.ts";
 import { Uploads } from "../../../src/files/uploads.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
