@@ -1,68 +1,40 @@
+import * as v from "valibot";
 import { CaskError } from "../core/errors.ts";
-import type { TrafficHistory } from "../core/traffic.ts";
+import { type Parsed, text } from "../core/json.ts";
 import { isAmount, type Json } from "./protocol.ts";
 
+const amount = v.custom<number>(isAmount);
+
 /** What an operator should know. `bad`: act now. `warn`: good to know. */
-export interface Notice {
-  readonly level: "bad" | "warn" | "good";
-  readonly text: string;
-}
+export type Notice = Parsed<typeof NOTICE>;
+const NOTICE = v.object({ level: v.picklist(["bad", "warn", "good"]), text });
 
 /** Work in progress. `secondsLeft`: estimated, or null. */
-export interface Progress {
-  readonly done: number;
-  readonly of: number;
-  readonly secondsLeft: number | null;
-}
+export type Progress = Parsed<typeof PROGRESS>;
+const PROGRESS = v.object({ done: amount, of: amount, secondsLeft: v.nullable(amount) });
 
-/** The response of `POST /local/overview/`: what dashboards show about a node. */
-export interface NodeOverview {
-  /** With the commit, if it is known. Older versions do not send it. */
-  readonly version?: string | undefined;
-  readonly freeBytes: number | null;
-  readonly totalBytes: number | null;
-  /** Estimated size of all replicas. Older versions do not send it. */
-  readonly storedBytes?: number | null | undefined;
+/** The response of `POST /local/overview/`: what dashboards show about a node. Older versions lack optional fields. */
+export type NodeOverview = Parsed<typeof OVERVIEW>;
+const OVERVIEW = v.object({
+  /** With the commit, if it is known. */
+  version: v.optional(v.pipe(text, v.regex(/^\d[\w.+-]*$/))),
+  freeBytes: v.nullable(amount),
+  totalBytes: v.nullable(amount),
+  /** Estimated size of all replicas. */
+  storedBytes: v.nullish(amount),
   /** Null while they are being counted. */
-  readonly replicas: number | null;
+  replicas: v.nullable(amount),
   /** Of the blobs that were queued since the queue was last empty. */
-  readonly repair: Progress;
-  readonly scrub: Progress;
-  readonly traffic: TrafficHistory;
+  repair: PROGRESS,
+  scrub: PROGRESS,
+  traffic: v.object({ end: amount, steps: v.array(v.array(amount)) }),
   /** Problems of this node alone. */
-  readonly notices: readonly Notice[];
-}
+  notices: v.array(NOTICE),
+});
 
 /** Throws PEER_FAILED. */
 export function parseOverview(json: Json): NodeOverview {
-  const { version, freeBytes, totalBytes, storedBytes, replicas, repair, scrub, traffic, notices } =
-    json as Partial<NodeOverview>;
-  const isValid =
-    (version === undefined || /^\d[\w.+-]*$/.test(version)) &&
-    [freeBytes, totalBytes, storedBytes ?? null, replicas].every(isAmountOrNull) &&
-    isProgress(repair) &&
-    isProgress(scrub) &&
-    isHistory(traffic) &&
-    Array.isArray(notices) &&
-    notices.every(isNotice);
-  if (isValid)
-    return { version, freeBytes, totalBytes, storedBytes, replicas, repair, scrub, traffic, notices } as NodeOverview;
+  const { success, output } = v.safeParse(OVERVIEW, json);
+  if (success) return output;
   throw new CaskError("PEER_FAILED", "the node sent an invalid overview; it may have another version");
-}
-
-function isAmountOrNull(value: unknown): value is number | null {
-  return value === null || isAmount(value);
-}
-
-function isProgress(value: Progress | undefined): boolean {
-  return isAmount(value?.done) && isAmount(value?.of) && isAmountOrNull(value?.secondsLeft);
-}
-
-function isHistory(value: TrafficHistory | undefined): boolean {
-  const isStep = (step: unknown) => Array.isArray(step) && step.every(isAmount);
-  return isAmount(value?.end) && Array.isArray(value?.steps) && value.steps.every(isStep);
-}
-
-function isNotice(value: Notice | undefined): boolean {
-  return typeof value?.text === "string" && /^(bad|warn|good)$/.test(value.level);
 }

@@ -1,5 +1,7 @@
 import { hkdfSync } from "node:crypto";
+import * as v from "valibot";
 import { CaskError, hasCode } from "../core/errors.ts";
+import { count, isTrue, listOf, type Parsed, parserOf, text } from "../core/json.ts";
 import type { Key } from "../core/key.ts";
 import { MEMBERS_MAX_COUNT } from "../core/limits.ts";
 
@@ -94,33 +96,32 @@ export function errorIn(text: string): { readonly code: string; readonly message
   return { code: String(code ?? ""), message: String(message ?? text.trim()).slice(0, 500) || "no reason given" };
 }
 
-/** Reads one field. Throws BAD_REQUEST. */
-type Field<T> = (json: Json, name: string) => T;
-type Fields = Readonly<Record<string, Field<unknown>>>;
-export type Parsed<F extends Fields> = { readonly [Name in keyof F]: ReturnType<F[Name]> };
+const shortText = (maxChars: number, fallback = "") => v.optional(v.pipe(text, v.maxLength(maxChars)), fallback);
+const replicas = v.optional(count(1, ALL_NODES), GO_REPLICATION);
 
-export function parseFields<F extends Fields>(json: Json, fields: F): Parsed<F> {
-  return Object.fromEntries(Object.entries(fields).map(([name, read]) => [name, read(json, name)])) as Parsed<F>;
-}
+const NEIGHBOR = v.object({
+  uuid: v.pipe(v.unknown(), v.transform(parseNodeId)),
+  base_url: v.pipe(v.unknown(), v.transform(parseBaseUrl)),
+  /** Its volume, or the former one while it does not know that its disk was replaced. */
+  store: shortText(64),
+  /** Replicas of every acknowledged blob that the member may hold. 1 for Go nodes. */
+  replication: replicas,
+});
 
-const isTrue: Field<boolean> = (json, name) => json[name] === true;
-
-/** Older versions report only `replication`, and demand all of these replicas. */
-const replicas: Field<number> = (json, name) =>
-  count(1, ALL_NODES, GO_REPLICATION)(json, json[name] === undefined ? "replication" : name);
+export type Neighbor = Parsed<typeof NEIGHBOR>;
 
 /** Body of `POST /heartbeat/` and its response. The first names are those of Go Cask. */
-const NODE_INFO = {
-  uuid: (json: Json) => parseNodeId(json["uuid"]),
-  base_url: (json: Json) => parseBaseUrl(json["base_url"]),
+const NODE_INFO = v.object({
+  uuid: NEIGHBOR.entries.uuid,
+  base_url: NEIGHBOR.entries.base_url,
   writeable: isTrue,
-  version: text(64, "unknown"),
-  store: text(64),
+  version: shortText(64, "unknown"),
+  store: shortText(64),
   /** Random, new for each process. */
-  start_nonce: text(64),
-  started_ms: count(0, Number.MAX_SAFE_INTEGER, 0),
+  start_nonce: shortText(64),
+  started_ms: v.optional(count(0, Number.MAX_SAFE_INTEGER), 0),
   /** The node has met another member, or has no neighbors. */
-  joined: (json: Json) => json["joined"] !== false,
+  joined: v.fallback(v.boolean(), true),
   /** The node has a new data folder or lost blobs: "absent" from it means "unknown". */
   incomplete: isTrue,
   /** The node is being drained: its replicas do not count any more. */
@@ -130,23 +131,23 @@ const NODE_INFO = {
   write_quorum: replicas,
   /** Every acknowledged blob that the node may hold has at least this many replicas. */
   least_replicas: replicas,
-  max_replication: count(1, ALL_NODES, 4),
-  points: count(1, 4_096, GO_POINTS),
+  max_replication: v.optional(count(1, ALL_NODES), 4),
+  points: v.optional(count(1, 4_096), GO_POINTS),
   /** Rack, room or site; "" if it has none. */
-  zone: text(64),
+  zone: shortText(64),
   /** The id of its placement table; "" if it uses the ring. */
-  placement: text(32),
-  free_bytes: (json: Json) => (isAmount(json["free_bytes"]) ? json["free_bytes"] : null),
-  neighbors: (json: Json) => parseNeighbors(json["neighbors"]),
+  placement: shortText(32),
+  free_bytes: v.fallback(v.nullable(v.custom<number>(isAmount)), null),
+  neighbors: v.nullish(listOf(NEIGHBOR, MEMBERS_MAX_COUNT), []),
   /** The node or one of its members has files or blobs. */
   has_data: isTrue,
   /** Its neighbors as configured, base URLs or gossip addresses. */
-  seeds: (json: Json) => textsIn(json["seeds"]),
+  seeds: v.optional(v.pipe(v.unknown(), v.transform(textsIn)), []),
   /** See `digestKeys`; "" if the node does not report it. */
-  access_keys: text(64),
+  access_keys: shortText(64),
   /** `host:port` of the gossip port, or "" if there is none or the node does not report it (Go). */
-  gossip_address: text(300),
-};
+  gossip_address: shortText(300),
+});
 
 function textsIn(value: unknown): readonly string[] {
   const texts = Array.isArray(value) ? value.filter((each) => typeof each === "string" && each.length <= 300) : [];
@@ -159,30 +160,12 @@ export interface NodeInfo extends Parsed<typeof NODE_INFO> {
 }
 
 export function parseNodeInfo(json: Json): NodeInfo {
-  const known = json["known_store"];
+  // Older versions report only `replication`, and demand all of these replicas.
+  const { known_store: known, replication, write_quorum = replication, least_replicas = replication } = json;
   return {
-    ...parseFields(json, NODE_INFO),
+    ...parserOf(NODE_INFO, (field, why) => `${field}: ${why}`)({ ...json, write_quorum, least_replicas }),
     ...(typeof known === "string" ? { known_store: known.slice(0, 64) } : {}),
   };
-}
-
-const NEIGHBOR = {
-  uuid: NODE_INFO.uuid,
-  base_url: NODE_INFO.base_url,
-  /** Its volume, or the former one while it does not know that its disk was replaced. */
-  store: NODE_INFO.store,
-  /** Replicas of every acknowledged blob that the member may hold. 1 for Go nodes. */
-  replication: replicas,
-};
-
-export type Neighbor = Parsed<typeof NEIGHBOR>;
-
-function parseNeighbors(value: unknown): Neighbor[] {
-  if (value === undefined || value === null) return [];
-  if (!Array.isArray(value) || value.length > MEMBERS_MAX_COUNT) {
-    throw new CaskError("BAD_REQUEST", `neighbors: expected a list of at most ${MEMBERS_MAX_COUNT}`);
-  }
-  return value.map((entry: unknown) => parseFields(fieldsOf(entry), NEIGHBOR));
 }
 
 /** Accepts 1 to 64 letters, digits, dots, dashes or underscores. Throws BAD_REQUEST. */
@@ -204,22 +187,6 @@ export function baseUrlOf(text: string): string | null {
   const url = URL.parse(text);
   if (!url || !/^https?:$/.test(url.protocol) || url.search || url.hash || url.username || url.password) return null;
   return url.origin + url.pathname.replace(/\/+$/, ""); // `href` would keep an empty query or fragment
-}
-
-function text(maxChars: number, fallback = ""): Field<string> {
-  return (json, name) => {
-    const { [name]: value = fallback } = json;
-    if (typeof value === "string" && value.length <= maxChars) return value;
-    throw new CaskError("BAD_REQUEST", `${name}: expected text of at most ${maxChars} characters`);
-  };
-}
-
-function count(min: number, max: number, fallback: number): Field<number> {
-  return (json, name) => {
-    const { [name]: value = fallback } = json;
-    if (Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= max) return value as number;
-    throw new CaskError("BAD_REQUEST", `${name}: expected a whole number from ${min} to ${max}`);
-  };
 }
 
 /** Excludes negative numbers and infinity, which JSON can express as 1e999. */

@@ -1,208 +1,146 @@
 import { validateHeaderName, validateHeaderValue } from "node:http";
+import * as v from "valibot";
 import { RIGHTS } from "../core/access-key.ts";
-import { CaskError, messageOf } from "../core/errors.ts";
 import { GRANTED_RIGHTS, type Grant } from "../core/grants.ts";
+import { count, listOf, mapOf, type Parsed, parserOf, text } from "../core/json.ts";
 import { BLOCKS, type BucketSettings, type CorsRule, EXPIRY_MAX_MS, OWNERSHIPS } from "../files/buckets.ts";
 import { RETENTION_MODES } from "../files/file-version.ts";
 import type { LifecycleRule } from "../files/history/rules.ts";
 import type { RestoredFile, RestoredMarker, RestoredVersion } from "../files/restored-files.ts";
 import type { SealedKey } from "../files/system/key-rows.ts";
 
-type Check = (value: unknown) => boolean;
-
-const isText: Check = (value) => typeof value === "string";
-const isNumber: Check = (value) => Number.isSafeInteger(value) && (value as number) >= 0;
-const isAcl: Check = (value) => value === "private" || value === "public-read";
-const listOf = (each: Check): Check => {
-  return (value) => Array.isArray(value) && value.every(each);
-};
-const mapOf = (each: Check): Check => {
-  return (value) => isObject(value) && Object.values(value).every(each);
-};
-const orNull = (check: Check): Check => {
-  return (value) => value === null || check(value);
-};
-const optional = (check: Check): Check => {
-  return (value) => value === undefined || check(value);
-};
-
-function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
-}
-
-const RULE: Record<keyof CorsRule, Check> = {
-  id: optional(isText),
-  origins: listOf(isText),
-  methods: listOf(isText),
-  headers: listOf(isText),
-  exposed: listOf(isText),
-  maxAgeSeconds: optional(orNull(Number.isFinite)), // older versions of cask accepted any value
-};
-
-const BLOCK = Object.fromEntries(BLOCKS.map((name): [string, Check] => [name, (value) => typeof value === "boolean"]));
-
-const isBoolean: Check = (value) => typeof value === "boolean";
-const isMode: Check = (value) => RETENTION_MODES.some((mode) => mode === value);
-const isCount = optional(isNumber);
-const isHeaderValue: Check = (value) => isHeaders({ value });
-
-function fields(checks: Readonly<Record<string, Check>>): Check {
-  return (value) => isObject(value) && problemIn(value, checks) === null;
-}
-
-const LIFECYCLE_RULE: Record<keyof LifecycleRule, Check> = {
-  id: isText,
-  isEnabled: isBoolean,
-  form: (value) => value === "rule" || value === "filter" || value === "and",
-  prefix: optional(isText),
-  tags: optional(listOf(listOf(isText))),
-  endsMarkers: optional(isBoolean),
-  ...{ aboveBytes: isCount, belowBytes: isCount, days: isCount, dateMs: isCount },
-  ...{ oldDays: isCount, oldKeptCount: isCount, uploadDays: isCount },
-};
-
-const SETTINGS: Record<keyof BucketSettings, Check> = {
-  ttlSeconds: orNull(isNumber),
-  maxBytes: orNull(isNumber),
-  quotaBytes: optional(orNull(isNumber)),
-  createdMs: orNull(isNumber),
-  cors: listOf((rule) => isObject(rule) && problemIn(rule, RULE) === null),
-  acl: isAcl,
-  publicPrefixes: listOf(isText),
-  publicLists: optional(listOf(isText)),
-  policy: orNull(isText),
-  tags: orNull(mapOf(isText)),
-  publicAccessBlock: optional((block) => isObject(block) && problemIn(block, BLOCK) === null),
-  ownership: optional((value) => OWNERSHIPS.some((each) => each === value)),
-  versioning: optional((value) => value === "Enabled" || value === "Suspended"),
-  objectLock: optional(fields({ byDefault: optional(fields({ mode: isMode, days: isCount, years: isCount })) })),
-  keep: optional(fields({ seconds: orNull(isNumber), sinceMs: isNumber })),
-  lifecycle: optional(fields({ rules: listOf(fields(LIFECYCLE_RULE)), minimumSize: optional(isHeaderValue) })),
-};
-
-const FILE: Record<keyof RestoredFile, Check> = {
-  bucket: isText,
-  name: isText,
-  expiresMs: orNull(isNumber),
-  partBytes: listOf(isNumber),
-  sha1: (value) => isText(value) && /^([0-9a-f]{40})?$/.test(value as string),
-  etag: optional(isText),
-  checksums: optional(mapOf(isText)),
-  type: orNull(isText),
-  modifiedMs: isNumber,
-  headers: isHeaders,
-  metadata: isHeaders,
-  acl: optional(isAcl),
-  tags: optional(mapOf(isText)),
-  retention: optional(fields({ mode: isMode, untilMs: isNumber })),
-  legalHold: optional(isBoolean),
-};
-
-/** Ranks have twelve hexadecimal digits for a time, and eight for a step. */
-const isOrder: Check = (value) => {
-  const [ms, id, step, ...rest] = Array.isArray(value) ? value : [];
-  return isTime(ms) && (id === "" || isId(id)) && isNumber(step) && step < 2 ** 32 && rest.length === 0;
-};
-const isId: Check = (value) => isText(value) && /^[0-9a-f]{32}$/.test(value as string);
-const isTime: Check = (value) => isNumber(value) && (value as number) <= EXPIRY_MAX_MS;
-
-const VERSION: Record<keyof RestoredVersion, Check> = {
-  id: isId,
-  shownMs: isTime,
-  timesMs: optional((value) => Array.isArray(value) && value.length > 0 && value.length <= 100 && value.every(isTime)),
-  order: optional(isOrder),
-  isVersioned: optional(isBoolean),
-};
-
-const GRANT: Record<keyof Grant, Check> = {
-  bucket: orNull(isText),
-  prefix: isText,
-  right: (value) => GRANTED_RIGHTS.some((right) => right === value),
-};
-
-const SEALED_KEY: Record<keyof SealedKey, Check> = {
-  name: isText,
-  id: isText,
-  right: (value) => RIGHTS.some((right) => right === value),
-  buckets: orNull(listOf(isText)),
-  grants: optional(listOf((grant) => isObject(grant) && problemIn(grant, GRANT) === null)),
-  endsMs: optional(isTime),
-  createdMs: isTime,
-  sealed: mapOf(isText),
-};
+const { optional, nullable, array, picklist } = v;
+const [number, flag, acl] = [count(), v.boolean(), picklist(["private", "public-read"])];
+const [maybeNumber, time, mode] = [optional(number), count(0, EXPIRY_MAX_MS), picklist(RETENTION_MODES)];
+const id = v.pipe(text, v.regex(/^[0-9a-f]{32}$/));
 
 /** They are sent with each download. */
-function isHeaders(value: unknown): boolean {
-  if (!isObject(value)) return false;
-  for (const [name, text] of Object.entries(value)) {
-    validateHeaderName(name);
-    validateHeaderValue(name, text as string);
-  }
-  return true;
-}
+const headers = v.pipe(mapOf(text), v.check(areHeaders));
 
-/** Returns the name of the first field that is unknown or has a wrong value. */
-function problemIn(given: Record<string, unknown>, checks: Readonly<Record<string, Check>>): string | null {
-  const names = new Set([...Object.keys(given), ...Object.keys(checks)]);
-  return [...names].find((name) => !(Object.hasOwn(checks, name) && checks[name]?.(given[name]))) ?? null;
-}
-
-function parse<T>(what: string, given: unknown, checks: Readonly<Record<string, Check>>): T {
-  if (!isObject(given)) throw new CaskError("BAD_REQUEST", `${what}: expected an object`);
-  let problem: string | null;
+function areHeaders(given: Readonly<Record<string, string>>): boolean {
   try {
-    problem = problemIn(given, checks);
-  } catch (error) {
-    throw new CaskError("BAD_REQUEST", `${what}: ${messageOf(error)}`, error);
+    for (const [name, value] of Object.entries(given)) {
+      validateHeaderName(name);
+      validateHeaderValue(name, value);
+    }
+    return true;
+  } catch (_invalid) {
+    return false;
   }
-  if (problem === null) return given as T;
-  throw new CaskError("BAD_REQUEST", `${what}: the field ${problem.slice(0, 100)} is missing, unknown or invalid`);
 }
 
-/** Throws BAD_REQUEST. */
-export function settingsIn(given: unknown): BucketSettings {
-  const unset = { publicAccessBlock: undefined, ownership: undefined, lifecycle: undefined };
-  return { ...unset, ...parse<BucketSettings>("settings", given, SETTINGS) };
+/** The compiler demands a schema for each field of `T`, so a restore forgets none. */
+function fields<T>(entries: Record<keyof T, v.GenericSchema>): v.GenericSchema<unknown, T> {
+  return v.strictObject(entries as v.ObjectEntries) as v.GenericSchema as v.GenericSchema<unknown, T>;
 }
 
-/** Throws BAD_REQUEST. */
-export function fileIn(given: unknown): RestoredFile {
-  return parse("file", given, FILE);
-}
+const RULE = fields<CorsRule>({
+  id: optional(text),
+  origins: array(text),
+  methods: array(text),
+  headers: array(text),
+  exposed: array(text),
+  maxAgeSeconds: v.nullish(v.pipe(v.number(), v.finite())), // older versions of cask accepted any value
+});
 
-/** Throws BAD_REQUEST. */
-export function versionIn(given: unknown): RestoredVersion {
-  return parse("version", given, VERSION);
-}
+const LIFECYCLE_RULE = fields<LifecycleRule>({
+  id: text,
+  isEnabled: flag,
+  form: picklist(["rule", "filter", "and"]),
+  prefix: optional(text),
+  tags: optional(array(array(text))),
+  endsMarkers: optional(flag),
+  ...{ aboveBytes: maybeNumber, belowBytes: maybeNumber, days: maybeNumber, dateMs: maybeNumber },
+  ...{ oldDays: maybeNumber, oldKeptCount: maybeNumber, uploadDays: maybeNumber },
+});
 
-/** Throws BAD_REQUEST. */
-export function markerIn(given: unknown): RestoredMarker {
-  return parse("marker", given, { bucket: isText, name: isText });
-}
+const headerValue = v.custom((value) => v.is(headers, { value }));
 
-/** Throws BAD_REQUEST. */
-export function sealedKeyIn(given: unknown): SealedKey {
-  return parse("accessKey", given, SEALED_KEY);
-}
+const SETTINGS = fields<BucketSettings>({
+  ttlSeconds: nullable(number),
+  maxBytes: nullable(number),
+  quotaBytes: v.nullish(number),
+  createdMs: nullable(number),
+  cors: array(RULE),
+  acl,
+  publicPrefixes: array(text),
+  publicLists: optional(array(text)),
+  policy: nullable(text),
+  tags: nullable(mapOf(text)),
+  publicAccessBlock: optional(fields(v.entriesFromList(BLOCKS, flag))),
+  ownership: optional(picklist(OWNERSHIPS)),
+  versioning: optional(picklist(["Enabled", "Suspended"])),
+  objectLock: optional(fields({ byDefault: optional(fields({ mode, days: maybeNumber, years: maybeNumber })) })),
+  keep: optional(fields({ seconds: nullable(number), sinceMs: number })),
+  lifecycle: optional(fields({ rules: array(LIFECYCLE_RULE), minimumSize: optional(headerValue) })),
+});
+
+const FILE = fields<RestoredFile>({
+  bucket: text,
+  name: text,
+  expiresMs: nullable(number),
+  partBytes: array(number),
+  sha1: v.pipe(text, v.regex(/^([0-9a-f]{40})?$/)),
+  etag: optional(text),
+  checksums: optional(mapOf(text)),
+  type: nullable(text),
+  modifiedMs: number,
+  headers,
+  metadata: headers,
+  acl: optional(acl),
+  tags: optional(mapOf(text)),
+  retention: optional(fields({ mode, untilMs: number })),
+  legalHold: optional(flag),
+});
+
+const VERSION = fields<RestoredVersion>({
+  id,
+  shownMs: time,
+  timesMs: optional(v.pipe(listOf(time, 100), v.nonEmpty())),
+  // Ranks have twelve hexadecimal digits for a time, and eight for a step.
+  order: optional(v.strictTuple([time, v.union([v.literal(""), id]), count(0, 2 ** 32 - 1)])),
+  isVersioned: optional(flag),
+});
+
+const SEALED_KEY = fields<SealedKey>({
+  name: text,
+  id: text,
+  right: picklist(RIGHTS),
+  buckets: nullable(array(text)),
+  grants: optional(array(fields<Grant>({ bucket: nullable(text), prefix: text, right: picklist(GRANTED_RIGHTS) }))),
+  endsMs: optional(time),
+  createdMs: time,
+  sealed: mapOf(text),
+});
 
 /** The body of `POST /backup-state/`. See `BackupReport`. */
-export interface BackupState {
-  readonly id: string;
-  readonly state: "running" | "saved" | "failed";
-  readonly problems?: number;
-  readonly shrunk?: boolean | undefined;
-  readonly every_seconds?: number | null | undefined;
+export type BackupState = Parsed<typeof STATE>;
+const STATE = v.strictObject({
+  id: v.pipe(text, v.regex(/^\w{1,64}$/)),
+  state: picklist(["running", "saved", "failed"]),
+  problems: maybeNumber,
+  shrunk: optional(flag),
+  every_seconds: v.nullish(number),
+});
+
+/** The result throws BAD_REQUEST. It keeps the order of fields, because some values are compared as text. */
+function checked<T>(what: string, schema: v.GenericSchema<unknown, T>): (given: unknown) => T {
+  const parse = parserOf(schema, (field) =>
+    field === "" ? `${what}: expected an object` : `${what}: the field ${field} is missing, unknown or invalid`,
+  );
+  return (given) => {
+    parse(given);
+    return given as T;
+  };
 }
 
-const STATE: Record<keyof BackupState, Check> = {
-  id: (value) => isText(value) && /^\w{1,64}$/.test(value as string),
-  state: (value) => value === "running" || value === "saved" || value === "failed",
-  problems: optional(isNumber),
-  shrunk: optional((value) => typeof value === "boolean"),
-  every_seconds: optional(orNull(isNumber)),
-};
-
-/** Throws BAD_REQUEST. */
-export function stateIn(given: unknown): BackupState {
-  return parse("backup", given, STATE);
+export function settingsIn(given: unknown): BucketSettings {
+  const unset = { publicAccessBlock: undefined, ownership: undefined, lifecycle: undefined };
+  return { ...unset, ...checked("settings", SETTINGS)(given) };
 }
+
+export const fileIn = checked("file", FILE);
+export const versionIn = checked("version", VERSION);
+export const markerIn = checked("marker", fields<RestoredMarker>({ bucket: text, name: text }));
+export const sealedKeyIn = checked("accessKey", SEALED_KEY);
+export const stateIn = checked("backup", STATE);

@@ -1,70 +1,13 @@
+import { toJsonSchemaDefs } from "@valibot/to-json-schema";
 import { GRANTED_RIGHTS } from "../../core/grants.ts";
-import { STATUS_OF_CODE } from "../../http/transfer/responses.ts";
 import { openApiPath } from "../../protocol/routes.ts";
+import { RESPONSES } from "./response-schemas.ts";
 
 const text = { type: "string" } as const;
 const size = { type: "integer", minimum: 0 } as const;
-const time = { type: "string", format: "date-time" } as const;
-const sha1 = { type: "string", pattern: "^[0-9a-f]{40}$" } as const;
 const key = { type: "string", pattern: "^sha1:[0-9a-f]{40}$" } as const;
 
-const fileEntry = {
-  type: "object",
-  properties: { name: text, size, sha1: text, modified: time, expires: time },
-  required: ["name", "size", "sha1", "modified"],
-  additionalProperties: false,
-} as const;
-
-/** What the routes for clients return. */
-export const SCHEMAS = {
-  StoredBlob: {
-    type: "object",
-    description: "`copies`: durable replicas. `wanted`: replicas that the cluster will have.",
-    properties: { key, success: { const: true }, copies: size, wanted: size },
-    required: ["key", "success", "copies", "wanted"],
-    additionalProperties: false,
-  },
-  StoredFile: {
-    type: "object",
-    description: "`sha1` is empty for a file in parts.",
-    properties: { bucket: text, name: text, size, sha1: { anyOf: [sha1, { const: "" }] } },
-    required: ["bucket", "name", "size", "sha1"],
-    additionalProperties: false,
-  },
-  Files: {
-    type: "object",
-    description:
-      "`next`: the value of `after` for the next page. `sha1` is empty after an upload in parts. A node that is out of date leaves out the settings.",
-    properties: {
-      bucket: text,
-      ttl: { type: ["integer", "null"] },
-      max_bytes: { type: ["integer", "null"] },
-      quota_bytes: { type: ["integer", "null"] },
-      files: { type: "array", items: fileEntry },
-      folders: { type: "array", items: text },
-      next: { type: ["string", "null"] },
-    },
-    required: ["bucket", "files", "folders", "next"],
-    additionalProperties: false,
-  },
-  Buckets: {
-    type: "object",
-    properties: { buckets: { type: "array", items: text } },
-    required: ["buckets"],
-    additionalProperties: false,
-  },
-  Error: {
-    type: "object",
-    properties: {
-      error: {
-        type: "object",
-        properties: { code: { type: "string", enum: Object.keys(STATUS_OF_CODE) }, message: text },
-        required: ["code", "message"],
-      },
-    },
-    required: ["error"],
-  },
-} as const;
+export const SCHEMAS = toJsonSchemaDefs(RESPONSES, { target: "draft-2020-12" });
 
 type SchemaName = keyof typeof SCHEMAS;
 

@@ -1,6 +1,7 @@
 import { Ajv2020 } from "ajv/dist/2020.js";
-import type { FromSchema } from "json-schema-to-ts";
+import { parse } from "valibot";
 import { openApi, SCHEMAS } from "../../../src/api/operators/openapi.ts";
+import { RESPONSES } from "../../../src/api/operators/response-schemas.ts";
 import type { FileEntry, StoredBlob, StoredFile } from "../../../src/client/cask.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
 import { ROUTES, routeAt } from "../../../src/protocol/routes.ts";
@@ -66,7 +67,7 @@ test("responses have the described status and form", async () => {
     const body = await response.text();
     if (schema === undefined) return;
     const name = schema.split("/").at(-1) as keyof typeof SCHEMAS;
-    const isValid = ajv.validate(SCHEMAS[name], JSON.parse(body));
+    const isValid = ajv.validate(SCHEMAS[name] as object, JSON.parse(body));
     expect({ url, body, errors: isValid ? null : ajv.errors }).toEqual({ url, body, errors: null });
   };
   const file = "/files/{bucket}/{name}";
@@ -85,12 +86,12 @@ test("responses have the described status and form", async () => {
 
 test("the client library has the described types", async () => {
   const put = await fetch(`${node.url}/files/typed/a`, { method: "PUT", body: "a" });
-  const file: StoredFile = (await put.json()) as FromSchema<typeof SCHEMAS.StoredFile>;
+  const file: StoredFile = parse(RESPONSES.StoredFile, await put.json());
   const list = await fetch(`${node.url}/files/typed/`);
-  const entries: readonly FileEntry[] = ((await list.json()) as FromSchema<typeof SCHEMAS.Files>).files;
+  const entries: readonly FileEntry[] = parse(RESPONSES.Files, await list.json()).files;
   expect(entries).toEqual([{ name: "a", size: 1, sha1: file.sha1, modified: expect.any(String) }]);
   const post = await fetch(node.url, { method: "POST", body: Buffer.from("a") });
-  const blob: StoredBlob = (await post.json()) as FromSchema<typeof SCHEMAS.StoredBlob>;
+  const blob: StoredBlob = parse(RESPONSES.StoredBlob, await post.json());
   expect(blob.key).toBe(`sha1:${file.sha1}`);
 });
 
