@@ -1,7 +1,7 @@
-import type { Cask, ChangeEntry } from "../client/cask-on-node.ts";
+import { ROLLBACK_CONCURRENCY } from "../client/cask.ts";
+import type { Cask } from "../client/cask-on-node.ts";
 import { CaskError } from "../core/errors.ts";
-import { formatBytes, formatCount } from "../core/format.ts";
-import { pathTo } from "../protocol/routes.ts";
+import { formatBytes } from "../core/format.ts";
 import { forAll, leaveOut } from "./folders.ts";
 import type { Terminal } from "./terminal.ts";
 import { placeIn } from "./transfers.ts";
@@ -37,18 +37,10 @@ export function localTime(time: Date): string {
   );
 }
 
-/** By the clocks of the cluster. */
-async function timesOf(cask: Cask, place: string) {
-  const { bucket, name: prefix } = placeIn(place);
-  const query = new URLSearchParams({ versions: "", prefix, limit: "1" });
-  const path = `${pathTo("bucket", encodeURIComponent(bucket))}?${query}`;
-  const times = await cask.requests.json<{ now: string; kept_since: string }>(path);
-  return { now: new Date(times.now), keptSince: new Date(times.kept_since) };
-}
-
 /** Returns the time of an option. Says which one it is, and whether files of then may be gone. */
 export async function pastIn(cask: Cask, terminal: Terminal, place: string, text: string): Promise<Date> {
-  const { now, keptSince } = await timesOf(cask, place);
+  const { bucket, name } = placeIn(place);
+  const { now, keptSince } = await cask.bucket(bucket).times(name);
   const at = timeIn(text, now.getTime());
   terminal.note(`${place} as it was at ${localTime(at)}`);
   if (at < keptSince) {
@@ -83,36 +75,24 @@ export interface RollbackOptions {
   readonly yes?: boolean;
 }
 
-/** Conditions that arrive together share one decision. */
-const ROLLBACK_CONCURRENCY = 16;
-
 const VERBS = { deleted: "bring back", replaced: "replace", added: "delete", unknown: "too old" };
 
 /** Undoes the changes that it has counted for the question, and no later ones. */
 export async function rollBack(cask: Cask, terminal: Terminal, place: string, options: RollbackOptions): Promise<void> {
   const { bucket, name: prefix } = placeIn(place);
   const at = await pastIn(cask, terminal, place, options.to);
-  if ((await cask.bucket(bucket).versions({ prefix }).next()).done) {
+  const files = cask.bucket(bucket);
+  if ((await files.versions({ prefix }).next()).done) {
     throw new CaskError("NOT_FOUND", `${place} has no files, and no earlier ones are kept: check the name`);
   }
-  const { now } = await timesOf(cask, place);
+  const { now } = await files.times(prefix);
   const until = options.until === undefined ? undefined : timeIn(options.until, now.getTime());
-  const changes: ChangeEntry[] = [];
-  let sparedCount = 0;
-  for await (const change of cask.bucket(bucket).changesSince(at, { prefix, until })) {
-    if (prefix !== "" && !prefix.endsWith("/") && change.name !== prefix) break;
-    if (!change.spared) changes.push(change);
-    else {
-      sparedCount++;
-      leaveOut(terminal, `${bucket}/${change.name}`, "it has changed meanwhile");
-    }
-  }
-  const { deleted = [], replaced = [], added = [], unknown = [] } = Object.groupBy(changes, ({ change }) => change);
-  const items = [...added, ...replaced, ...deleted]; // deletions first make room in a quota
+  const isFile = prefix !== "" && !prefix.endsWith("/");
+  const { steps: items, unknown, spared, summary: plan } = await files.planRollback(at, { prefix, until, isFile });
+  for (const { name } of spared) leaveOut(terminal, `${bucket}/${name}`, "it has changed meanwhile");
   for (const { name } of unknown)
     leaveOut(terminal, `${bucket}/${name}`, "what it was then is too old to be known, or a clock was wrong");
-  const plan = `bring back ${formatCount(deleted.length, "file")}, replace ${formatCount(replaced.length, "file")} and delete ${formatCount(added.length, "file")}`;
-  if (items.length === 0 && unknown.length + sparedCount > 0) return;
+  if (items.length === 0 && unknown.length + spared.length > 0) return;
   if (items.length === 0)
     return terminal.note(`nothing to do${place.endsWith("/") ? "" : `; a folder ends with a slash`}`);
   if (options.dryRun) {
@@ -122,9 +102,9 @@ export async function rollBack(cask: Cask, terminal: Terminal, place: string, op
   if (options.yes) terminal.note(`will ${plan}`);
   else if (!(await terminal.confirm(`${plan}?`))) throw new CaskError("BAD_REQUEST", "nothing was changed");
   terminal.note(`to repeat it and spare newer changes, use --to ${localTime(at)} --until ${localTime(until ?? now)}`);
-  terminal.note(`to undo it, roll back to ${localTime((await timesOf(cask, place)).now)}`);
+  terminal.note(`to undo it, roll back to ${localTime((await files.times(prefix)).now)}`);
   await forAll(terminal, { done: "rolled back", place, items, atOnceCount: ROLLBACK_CONCURRENCY }, async (item) => {
-    const outcome = await cask.bucket(bucket).undo(item);
+    const outcome = await files.undo(item);
     if (outcome === "undone") return item;
     return leaveOut(
       terminal,

@@ -1,4 +1,6 @@
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
+import { formatCount } from "../core/format.ts";
+import { forEachOf } from "./for-each.ts";
 import { NodeRequests, type NodesOptions } from "./node-requests.ts";
 import { type Content, sourceOf, type UploadOptions, upload, wasRead } from "./upload.ts";
 import { uploadInParts } from "./upload-in-parts.ts";
@@ -111,7 +113,8 @@ interface Page<Entry> {
   readonly next_version?: string;
 }
 
-const ROLLBACK_CONCURRENCY = 16;
+/** Conditions that arrive together share one decision. */
+export const ROLLBACK_CONCURRENCY = 16;
 
 /** A cluster of cask. Methods reject with a CaskError, whose `code` docs/http.md explains. */
 export class Cask {
@@ -217,7 +220,8 @@ export class Bucket {
       ...(at && { as_of: at.toISOString() }),
       ...(version && { version_id: version }),
     });
-    if (query.size > 0) await this.assertHistory(file, signal);
+    // Older nodes ignore the parameters of a download, but refuse those of a list.
+    if (query.size > 0) await this.times(file, signal);
     return download(this.requests, query.size > 0 ? `${path}?${query}` : path, {
       first: this.nodesOf(path),
       signal,
@@ -225,11 +229,11 @@ export class Bucket {
     });
   }
 
-  /** Older nodes ignore the parameters of a download, but refuse those of a list. */
-  private async assertHistory(prefix: string, signal: AbortSignal | undefined): Promise<void> {
-    await this.requests.json(`${this.path("")}?${new URLSearchParams({ versions: "", prefix, limit: "1" })}`, {
-      signal,
-    });
+  /** The present by the clocks of the cluster, and the time since which the history is complete. */
+  async times(prefix = "", signal?: AbortSignal): Promise<{ now: Date; keptSince: Date }> {
+    const path = `${this.path("")}?${new URLSearchParams({ versions: "", prefix, limit: "1" })}`;
+    const times = await this.requests.json<{ now: string; kept_since: string }>(path, { signal });
+    return { now: new Date(times.now), keptSince: new Date(times.kept_since) };
   }
 
   /** Returns false if there was no such file, or if a lost response made it ask twice. */
@@ -276,6 +280,20 @@ export class Bucket {
     yield* changes.values();
   }
 
+  /** Returns the `steps` to `undo`, in order, and what a rollback leaves alone. `isFile`: the prefix is a whole name. */
+  async planRollback(time: Date, options: RollbackOptions & { readonly isFile?: boolean } = {}) {
+    const changes: ChangeEntry[] = [];
+    for await (const change of this.changesSince(time, options)) {
+      if (options.isFile && change.name !== options.prefix) break;
+      changes.push(change);
+    }
+    const groups = Object.groupBy(changes, (each) => (each.spared ? "spared" : each.change));
+    const { deleted = [], replaced = [], added = [], unknown = [], spared = [] } = groups;
+    const [back, other, gone] = [deleted, replaced, added].map(({ length }) => formatCount(length, "file"));
+    const steps = [...added, ...replaced, ...deleted]; // deletions first make room in a quota
+    return { steps, unknown, spared, summary: `bring back ${back}, replace ${other} and delete ${gone}` };
+  }
+
   /** Stores an earlier version again. Returns null if its bytes are not kept any more. */
   async restore(
     file: string,
@@ -311,17 +329,12 @@ export class Bucket {
 
   /** Makes names show what they showed at a time. Returns how many, and the names that it left. It can be repeated. */
   async rollback(time: Date, options: RollbackOptions = {}) {
-    const changes = this.changesSince(time, options);
     const result = { undone: 0, tooOld: [] as string[], changedAgain: [] as string[] };
-    const run = async () => {
-      for await (const change of changes) {
-        const outcome = await this.undo(change, options);
-        if (outcome === "undone") result.undone++;
-        else result[outcome].push(change.name);
-      }
-    };
-    const outcomes = await Promise.allSettled(Array.from({ length: ROLLBACK_CONCURRENCY }, run));
-    for (const outcome of outcomes) if (outcome.status === "rejected") throw outcome.reason;
+    await forEachOf(this.changesSince(time, options), ROLLBACK_CONCURRENCY, async (change) => {
+      const outcome = await this.undo(change, options);
+      if (outcome === "undone") result.undone++;
+      else result[outcome].push(change.name);
+    });
     return result;
   }
 

@@ -194,7 +194,7 @@ async function errorOf(response: Response, node: string): Promise<CaskError> {
   return new CaskError(isTemporary ? "PEER_FAILED" : "BAD_REQUEST", `${node} responded with status ${response.status}`);
 }
 
-function errorIn(text: string): { readonly code?: string; readonly message?: string } {
+export function errorIn(text: string): { readonly code?: string; readonly message?: string } {
   try {
     return (JSON.parse(text) as { error?: object }).error ?? {};
   } catch (_notJson) {

@@ -1,9 +1,9 @@
 import { CaskError, hasCode } from "../core/errors.ts";
-import type { NodeRequest, NodeRequests } from "./node-requests.ts";
+import type { NodeRequests } from "./node-requests.ts";
 import { bodyOf, chunksOf, type Source, type UploadOptions, upload, viewOf } from "./upload.ts";
 
-const PART_BYTES = 16 * 2 ** 20;
-const PARTS_MAX_COUNT = 10_000;
+export const PART_BYTES = 16 * 2 ** 20;
+export const PARTS_MAX_COUNT = 10_000;
 /** Parts grow to about this share of the bytes before them, so that 10,000 parts hold any file. */
 const PART_SHARE = 1 / 1_000;
 const ABORT_TIMEOUT_MS = 5_000;
@@ -50,83 +50,84 @@ export async function uploadInParts<T>(
   options: PartsOptions,
   whole?: (bytes: Uint8Array) => Promise<T>,
 ): Promise<T> {
-  let begun: PartsUpload | undefined;
+  const { first, signal, onProgress } = options;
+  const parts = new PartsUpload(options.path, first);
+  // `maxBytes` is halved until the nodes accept it: clients don't know `CASK_MAX_UPLOAD_SIZE`.
+  let [count, storedBytes, maxBytes] = [0, 0, Number.POSITIVE_INFINITY];
+  const sending = {
+    request: { method: "PUT", first },
+    hashIn: ({ sha1 }: { sha1: string }) => sha1,
+    onProgress: (bytes: number) => onProgress?.(storedBytes + bytes),
+    ...(signal && { signal }),
+  };
+  const add = async (bytes: Uint8Array) => {
+    for (let rest = bytes; rest.length > 0; ) {
+      checkPartCount(count + 1);
+      const part = rest.subarray(0, maxBytes);
+      try {
+        await parts.store(count, (path) => upload(requests, path, { ...sending, content: viewOf(part) }));
+        [count, storedBytes, rest] = [count + 1, storedBytes + part.length, rest.subarray(part.length)];
+      } catch (error) {
+        if (!hasCode(error, "TOO_LARGE") || part.length === 1) throw error;
+        maxBytes = Math.ceil(part.length / 2);
+      }
+    }
+  };
   try {
     for await (const part of partsOf(source)) {
-      if (whole && !begun && part.length < PART_BYTES) return await whole(part);
-      begun ??= await PartsUpload.begin(requests, options);
-      await begun.add(part);
+      if (whole && count === 0 && part.length < PART_BYTES) return await whole(part);
+      await parts.begin(requests, { ...options.details, ...options.condition }, signal);
+      await add(part);
     }
-    return await (begun as PartsUpload).complete<T>();
+    return await parts.complete<T>(requests, options.condition, signal);
   } catch (error) {
-    await begun?.abort();
+    await parts.abort(requests);
     if (!hasCode(error, "NOT_FOUND")) throw error;
     throw new CaskError("NOT_FOUND", "the upload in parts was ended on the nodes: store the file again", error);
   }
 }
 
-class PartsUpload {
-  private readonly requests: NodeRequests;
-  private readonly options: PartsOptions;
-  private readonly path: string;
+export function checkPartCount(count: number): void {
+  if (count <= PARTS_MAX_COUNT) return;
+  throw new CaskError("TOO_LARGE", "the file needs more than 10,000 parts: raise CASK_MAX_UPLOAD_SIZE");
+}
+
+/** What the nodes have of one upload. After a failure, the same calls send only what is missing. */
+export class PartsUpload {
+  private readonly filePath: string;
+  private readonly first: readonly string[];
   private readonly hashes: string[] = [];
-  private storedBytes = 0;
-  /** Halved until the nodes accept it: clients don't know `CASK_MAX_UPLOAD_SIZE`. */
-  private maxBytes = Number.POSITIVE_INFINITY;
+  /** Empty until the upload has begun. */
+  private path = "";
 
-  private constructor(requests: NodeRequests, options: PartsOptions, id: string) {
-    this.requests = requests;
-    this.options = options;
-    this.path = `${options.path}?upload=${id}`;
+  constructor(filePath: string, first: readonly string[] = []) {
+    this.filePath = filePath;
+    this.first = first;
   }
 
-  static async begin(requests: NodeRequests, options: PartsOptions): Promise<PartsUpload> {
-    const { path, first, details, condition, signal } = options;
-    const request = { method: "POST", headers: { ...details, ...condition }, first, signal };
-    const { upload: id } = await requests.json<{ upload: string }>(`${path}?uploads`, request);
-    return new PartsUpload(requests, options, id);
+  async begin(requests: NodeRequests, headers: Headers, signal?: AbortSignal): Promise<void> {
+    if (this.path) return;
+    const request = { method: "POST", headers, first: this.first, signal };
+    const { upload: id } = await requests.json<{ upload: string }>(`${this.filePath}?uploads`, request);
+    this.path = `${this.filePath}?upload=${id}`;
   }
 
-  async add(bytes: Uint8Array): Promise<void> {
-    for (let rest = bytes; rest.length > 0; ) {
-      if (this.hashes.length === PARTS_MAX_COUNT) {
-        throw new CaskError("TOO_LARGE", "the file needs more than 10,000 parts: raise CASK_MAX_UPLOAD_SIZE");
-      }
-      const part = rest.subarray(0, this.maxBytes);
-      try {
-        await this.send(part);
-        rest = rest.subarray(part.length);
-      } catch (error) {
-        if (!hasCode(error, "TOO_LARGE") || part.length === 1) throw error;
-        this.maxBytes = Math.ceil(part.length / 2);
-      }
-    }
-  }
-
-  private async send(part: Uint8Array): Promise<void> {
-    const { first, signal, onProgress } = this.options;
-    const { sha1 } = await upload<{ sha1: string }>(this.requests, `${this.path}&part=${this.hashes.length + 1}`, {
-      content: viewOf(part),
-      request: { method: "PUT", first },
-      hashIn: (stored) => stored.sha1,
-      onProgress: (bytes) => onProgress?.(this.storedBytes + bytes),
-      ...(signal ? { signal } : {}),
-    });
-    this.hashes.push(sha1);
-    this.storedBytes += part.length;
+  /** `put` sends the bytes. Returns false if the nodes had them already. */
+  async store(index: number, put: (path: string) => Promise<{ sha1: string }>): Promise<boolean> {
+    if (this.hashes[index]) return false;
+    this.hashes[index] = (await put(`${this.path}&part=${index + 1}`)).sha1;
+    return true;
   }
 
   /** Nodes answer a repeated request like the first one, also if it has a condition. */
-  complete<T>(): Promise<T> {
-    const { first, condition: headers, signal } = this.options;
+  complete<T>(requests: NodeRequests, headers: Headers, signal?: AbortSignal): Promise<T> {
     const body = bodyOf(JSON.stringify({ parts: this.hashes }));
-    return this.requests.json<T>(this.path, { method: "POST", headers, body, first, signal });
+    return requests.json<T>(this.path, { method: "POST", headers, body, first: this.first, signal });
   }
 
   /** Frees the parts. If that fails, the nodes do it after a day. */
-  async abort(): Promise<void> {
-    const signal = AbortSignal.timeout(ABORT_TIMEOUT_MS);
-    const request: NodeRequest = { method: "DELETE", first: this.options.first, signal };
-    await this.requests.send(this.path, request).catch(() => undefined);
+  async abort(requests: NodeRequests): Promise<void> {
+    const request = { method: "DELETE", first: this.first, signal: AbortSignal.timeout(ABORT_TIMEOUT_MS) };
+    if (this.path) await requests.send(this.path, request).catch(() => undefined);
   }
 }

@@ -1,7 +1,8 @@
 import { createHash } from "node:crypto";
-import { readdirSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { createRequire } from "node:module";
+import { createRequire, stripTypeScriptTypes } from "node:module";
+import { basename, join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { lookup } from "mime-types";
 import { CaskError } from "../core/errors.ts";
@@ -12,6 +13,15 @@ const OWN = readdirSync(FOLDER);
 
 /** uPlot's minified build is not an ES module, so an export is appended. */
 const UPLOT = { file: "uplot/dist/uPlot.iife.min.js", end: "\nexport default uPlot;\n" };
+
+/** The modules of `cask/client`, which the scripts import. Browsers get `client/cask.ts` as `lib-cask.js`. */
+const LIBRARY = [
+  ...["cask", "for-each", "node-requests", "sha1", "upload", "upload-in-parts", "verified-download"].map(
+    (name) => `../client/${name}`,
+  ),
+  ...["errors", "format", "async/clock"].map((name) => `../core/${name}`),
+  ...["legacy", "utils", "_md", "_u64"].map((name) => `@noble/hashes/${name}`),
+];
 
 interface Asset {
   readonly bytes: Buffer;
@@ -39,9 +49,21 @@ function load(name: string): Asset {
   return asset;
 }
 
-function read(name: string): Buffer {
-  if (OWN.includes(name)) return readFileSync(new URL(name, FOLDER));
-  if (name !== "uplot.js") throw new CaskError("NOT_FOUND", "the pages have no such file");
-  const bytes = readFileSync(createRequire(import.meta.url).resolve(UPLOT.file));
-  return Buffer.concat([bytes, Buffer.from(UPLOT.end)]);
+function read(name: string): string {
+  const { resolve } = createRequire(import.meta.url);
+  if (OWN.includes(name))
+    return textAt(new URL(name, FOLDER)).replaceAll(/"\.\.\/\S+\/([\w-]+)\.ts"/g, '"./lib-$1.js"');
+  if (name === "uplot.js") return textAt(resolve(UPLOT.file)) + UPLOT.end;
+  const path = LIBRARY.find((each) => name === `lib-${basename(each)}.js`);
+  if (!path) throw new CaskError("NOT_FOUND", "the pages have no such file");
+  const built = path.startsWith(".")
+    ? new URL(`${path}.js`, import.meta.url)
+    : join(resolve("@noble/hashes/legacy.js"), `../${basename(path)}.js`);
+  // Tests run the node from its source.
+  const text = existsSync(built) ? textAt(built) : stripTypeScriptTypes(textAt(new URL(`${path}.ts`, import.meta.url)));
+  return text.replaceAll(/ from ["']\S+\/([\w-]+)\.[jt]s["']/g, ' from "./lib-$1.js"');
+}
+
+function textAt(file: string | URL): string {
+  return readFileSync(file, "utf8");
 }

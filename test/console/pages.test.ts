@@ -105,3 +105,14 @@ test.each([
   const answer = await fetch(node.url + path, { method: "POST", body: "{", headers: { accept: "text/html" } });
   expect(await answer.text()).toContain(`BAD_REQUEST</p>\n<p><a href="${back}">Back`);
 });
+
+test("serves each module that the scripts import, and no other part of the program", async () => {
+  const names = new Set(["uploads.js", "files.js", "rollback.js"]);
+  for (const name of names) {
+    const answer = await fetch(`${node.url}/assets/${name}`);
+    expect([name, answer.status]).toEqual([name, 200]);
+    for (const [, path = ""] of (await answer.text()).matchAll(/^import [^;]* from "(.+)"/gm)) names.add(path);
+  }
+  expect(names).toContain("./lib-_md.js");
+  expect((await fetch(`${node.url}/assets/lib-cask-on-node.js`)).status).toBe(404);
+});

@@ -1,11 +1,10 @@
+import { forEachOf } from "../../client/for-each.ts";
+import { messageOf } from "../../core/errors.ts";
 import { button, folder, message, refresh, say } from "./list.js";
-import { filesBelow, forEachOf, pathOf, sendPatiently, statusOf } from "./requests.js";
-import { formatFiles, messageOf, namesOf } from "./words.js";
+import { filesBelow, pathOf, REQUESTS_CONCURRENCY, RESTORE_MAX_MS, sendPatiently, statusOf } from "./requests.js";
+import { formatFiles, namesOf } from "./words.js";
 
 /** @import { Entry } from "./list.js" */
-
-/** The node copies a file to restore it, and sends nothing meanwhile. */
-const RESTORE_MAX_MS = 3_600_000;
 
 /** The files that were deleted since Undo appeared. @type {Entry[]} */
 let deleted = [];
@@ -49,17 +48,10 @@ export function remove(entries) {
  */
 async function removeAll(entries, task) {
   const removeFile = (/** @type {Entry} */ file) => task.change(file, "DELETE");
-  await forEachOf(
-    entries.filter(({ isFolder }) => !isFolder),
-    removeFile,
-  );
+  const files = entries.filter(({ isFolder }) => !isFolder);
+  await forEachOf(files, REQUESTS_CONCURRENCY, removeFile);
   for (const each of entries.filter(({ isFolder }) => isFolder)) {
-    for await (const files of filesBelow(each)) {
-      await forEachOf(
-        files.map(({ name }) => ({ bucket: each.bucket, name })),
-        removeFile,
-      );
-    }
+    await forEachOf(filesBelow(each), REQUESTS_CONCURRENCY, ({ name }) => removeFile({ bucket: each.bucket, name }));
   }
 }
 
@@ -67,7 +59,7 @@ async function removeAll(entries, task) {
 export function restore(files) {
   inTurn(async () => {
     const task = new Task("Restoring");
-    const problem = await forEachOf(files, (file) => task.change(file, "POST")).then(
+    const problem = await forEachOf(files, REQUESTS_CONCURRENCY, (file) => task.change(file, "POST")).then(
       () => task.skipped,
       (error) => task.problemOf(error),
     );

@@ -1,5 +1,5 @@
+import { messageOf } from "../../core/errors.ts";
 import { problemOf, send } from "./requests.js";
-import { messageOf } from "./words.js";
 
 /** Text files are shown up to this size. */
 const PREVIEW_BYTES = 65_536;

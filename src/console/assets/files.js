@@ -1,8 +1,10 @@
+import { messageOf } from "../../core/errors.ts";
+import { formatBytes } from "../../core/format.ts";
 import { leaveList, remove, restore } from "./deletions.js";
 import { preview, share } from "./dialogs.js";
 import { bucket, entryAt, folder, selected } from "./list.js";
 import { filesBelow } from "./requests.js";
-import { formatBytes, formatFiles, messageOf } from "./words.js";
+import { formatFiles } from "./words.js";
 
 /** The browser saves the response to a form while it arrives. @param {import("./list.js").Entry[]} entries */
 function downloadArchive(entries) {
@@ -26,13 +28,13 @@ async function showSize(button) {
   size.focus();
   let [files, bytes] = [0, 0];
   try {
-    for await (const some of filesBelow(entry)) {
+    for await (const file of filesBelow(entry)) {
       if (!size.isConnected) return;
-      files += some.length;
-      bytes += some.reduce((sum, file) => sum + file.size, 0);
-      count.value = formatFiles(files);
+      files++;
+      bytes += file.size;
+      if (files % 1_000 === 0) count.value = formatFiles(files);
     }
-    size.value = formatBytes(bytes);
+    [size.value, count.value] = [formatBytes(bytes), formatFiles(files)];
   } catch (error) {
     count.value = `unknown: ${messageOf(error)}`;
     size.replaceWith(button);

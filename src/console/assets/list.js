@@ -1,5 +1,5 @@
+import { formatNumber } from "../../core/format.ts";
 import { change } from "./update.js";
-import { formatNumber } from "./words.js";
 
 /** @typedef {{ bucket: string, name: string, isFolder?: boolean }} Entry */
 

@@ -1,8 +1,14 @@
+import { Bucket, CaskError } from "../../client/cask.ts";
+import { errorIn, NodeRequests } from "../../client/node-requests.ts";
+
 /** Browsers open six connections to a host. The others are for the list and for previews. */
 export const REQUESTS_CONCURRENCY = 4;
 
 /** A request fails if neither side sends anything for this time. */
 const SILENCE_MAX_MS = 120_000;
+
+/** The node copies a file to restore it, and sends nothing meanwhile. */
+export const RESTORE_MAX_MS = 3_600_000;
 
 /** Pauses before a request is repeated: if only its connection broke, and if the node asks for it. */
 const BROKEN_RETRY_MS = [250, 500, 1_000];
@@ -18,7 +24,7 @@ const PROBE_TIMEOUT_MS = 5_000;
  * @property {string} [method]
  * @property {Record<string, string>} [headers]
  * @property {Blob | string} [body]
- * @property {AbortSignal} [signal]
+ * @property {AbortSignal | undefined} [signal]
  * @property {number} [silenceMs]
  * @property {((sentBytes: number) => void) | undefined} [onProgress]
  */
@@ -26,23 +32,15 @@ const PROBE_TIMEOUT_MS = 5_000;
 export class Offline extends Error {}
 
 /** The node answered with an error. */
-export class Refusal extends Error {
+export class Refusal extends CaskError {
   /**
    * @param {number} status
    * @param {string} body
    */
   constructor(status, body) {
-    super(messageIn(body) ?? `the node answered ${status}`);
+    const { code = "PEER_FAILED", message = `the node answered ${status}` } = errorIn(body);
+    super(/** @type {CaskError["code"]} */ (code), message);
     this.status = status;
-  }
-}
-
-/** @param {string} body */
-function messageIn(body) {
-  try {
-    return JSON.parse(body).error.message;
-  } catch (_notJson) {
-    return null;
   }
 }
 
@@ -147,37 +145,26 @@ async function pause(ms, signal) {
   signal?.throwIfAborted();
 }
 
-/**
- * Works on a few items at a time. After a failure it begins no more, and rejects when the others have ended.
- *
- * @template T
- * @param {T[]} items
- * @param {(item: T) => Promise<void>} work
- */
-export async function forEachOf(items, work) {
-  const waiting = items.values();
-  /** @type {unknown[]} */
-  const errors = [];
-  const run = async () => {
-    for (const item of waiting) {
-      if (errors.length > 0) return;
-      await work(item).catch((error) => errors.push(error));
-    }
-  };
-  await Promise.all(Array.from({ length: REQUESTS_CONCURRENCY }, run));
-  if (errors.length > 0) throw errors[0];
+/** Carries the requests of `cask/client`. With `onWait`, it repeats them as `sendPatiently` does. */
+export class PageRequests extends NodeRequests {
+  /** @param {(reason: string) => void} [onWait] */
+  constructor(onWait) {
+    super({ nodes: location.origin });
+    this.onWait = onWait;
+  }
+
+  /** @override @type {NodeRequests["send"]} */
+  async send(path, request) {
+    const silenceMs = path.includes("?restore=") ? RESTORE_MAX_MS : SILENCE_MAX_MS;
+    const sending = { ...request, body: /** @type {Blob} */ (request?.body?.()), silenceMs };
+    return (this.onWait ? sendPatiently(path, sending, this.onWait) : send(path, sending)).then(
+      (text) => new Response(text),
+      (error) => (statusOf(error) === 404 ? null : Promise.reject(error)),
+    );
+  }
 }
 
-/**
- * Yields all files below a folder, a page at a time.
- *
- * @param {{ bucket: string, name: string }} folder
- * @returns {AsyncGenerator<{ name: string, size: number }[]>}
- */
-export async function* filesBelow({ bucket, name }) {
-  for (let after = ""; after !== null; ) {
-    const { files, next } = JSON.parse(await send(`/files/${bucket}/?${new URLSearchParams({ prefix: name, after })}`));
-    yield files;
-    after = next;
-  }
+/** @param {{ bucket: string, name: string }} folder */
+export function filesBelow({ bucket, name }) {
+  return new Bucket(new PageRequests(), bucket).list({ prefix: name });
 }

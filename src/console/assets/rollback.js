@@ -1,66 +1,49 @@
+import { Bucket } from "../../client/cask.ts";
+import { forEachOf } from "../../client/for-each.ts";
+import { messageOf } from "../../core/errors.ts";
+import { formatNumber } from "../../core/format.ts";
 import { button, message, say } from "./list.js";
-import { forEachOf, pathOf, send, sendPatiently, statusOf } from "./requests.js";
-import { formatFiles, formatNumber, messageOf, namesOf } from "./words.js";
+import { PageRequests, REQUESTS_CONCURRENCY } from "./requests.js";
+import { formatFiles, namesOf } from "./words.js";
 
-/** @typedef {{ name: string, version_id: string, current_etag: string | null, change: "deleted" | "replaced" | "added" | "unknown" }} Change */
-
-/** The node copies a file to restore it, and sends nothing meanwhile. */
-const RESTORE_MAX_MS = 3_600_000;
+/** @import { ChangeEntry as Change } from "../../client/cask.ts" */
 
 const { bucket = "", folder = "", at = "" } = document.getElementById("past")?.dataset ?? {};
 const prefix = decodeURIComponent(folder);
 const begin = /** @type {HTMLButtonElement | null} */ (document.getElementById("roll-back"));
 const field = /** @type {HTMLInputElement} */ (document.querySelector("[name=as_of]"));
+const files = new Bucket(new PageRequests(), bucket);
 let isRunning = false;
 
-/** When each rollback of this page began that is unfinished or has spared files, by its time. @type {Map<string, string>} */
+/** When each rollback of this page began that is unfinished or has spared files, by its time. @type {Map<string, Date>} */
 const begun = new Map();
-
-/** @param {string} time */
-async function changesSince(time) {
-  /** @type {Change[]} */
-  const changes = [];
-  let [now, firstNow] = ["", ""];
-  for (let after = ""; after !== null; ) {
-    const query = new URLSearchParams({ as_of: time, changes: "", prefix, after });
-    const page = JSON.parse(await send(`/files/${bucket}/?${query}`));
-    changes.push(...page.files);
-    [now, after] = [page.now, page.next];
-    firstNow ||= now;
-  }
-  return { changes, now, firstNow };
-}
 
 /** Counts the changes, and asks. Only these are undone, and no later ones. @param {string} time */
 async function ask(time) {
   message?.focus();
   say("Counting…");
-  const { changes: all, now, firstNow } = await changesSince(time);
+  const { now } = await files.times(prefix);
   // A repetition spares what has changed since the first attempt.
   const until = begun.get(time);
-  const later = new Set(until ? (await changesSince(until)).changes.map(({ name }) => name) : []);
-  const [changes, spared] = [all.filter(({ name }) => !later.has(name)), all.filter(({ name }) => later.has(name))];
-  const of = (/** @type {Change["change"]} */ kind) => changes.filter(({ change }) => change === kind);
-  const [deleted, replaced, added, unknown] = [of("deleted"), of("replaced"), of("added"), of("unknown")];
+  const { steps, unknown, spared, summary } = await files.planRollback(new Date(time), { prefix, until });
+  const listed = (await files.times(prefix)).now.toISOString();
   const old =
     (unknown.length > 0 ? ` Too old to roll back: ${namesOf(unknown)}.` : "") +
     (spared.length > 0
       ? ` Changed since the first attempt: ${namesOf(spared)}. To include them, reload the page.`
       : "");
   const when = `${time.slice(0, 19).replace("T", " ")} UTC`;
-  if (unknown.length === changes.length) return say(`There is nothing to roll back since ${when}.${old}`);
-  const plan = `bring back ${formatFiles(deleted.length)}, replace ${formatNumber(replaced.length)} and delete ${formatNumber(added.length)}`;
-  // Deletions first make room in a quota.
+  if (steps.length === 0) return say(`There is nothing to roll back since ${when}.${old}`);
   const run = async () => {
-    begun.set(time, until ?? firstNow);
-    const isWhole = await rollBack([...added, ...replaced, ...deleted], now, old);
+    begun.set(time, until ?? now);
+    const isWhole = await rollBack(steps, listed, old);
     if (isWhole && spared.length === 0) begun.delete(time);
   };
   const cancel = button("Cancel", () => {
     say();
     begin?.focus();
   });
-  say(`Roll ${bucket}/${prefix} back to ${when}? That will ${plan}.${old} `, cancel, " ", button("Roll back", run));
+  say(`Roll ${bucket}/${prefix} back to ${when}? That will ${summary}.${old} `, cancel, " ", button("Roll back", run));
 }
 
 /**
@@ -89,9 +72,10 @@ async function rollBack(changes, now, old) {
     button("Stop", () => stopping.abort()),
   );
   isRunning = true;
-  const problem = await forEachOf(changes, async (change) => {
+  const patient = new Bucket(new PageRequests(onWait), bucket);
+  const problem = await forEachOf(changes, REQUESTS_CONCURRENCY, async (change) => {
     stopping.signal.throwIfAborted();
-    if (await undo(change, onWait)) count++;
+    if ((await patient.undo(change)) === "undone") count++;
     else gone.push(change);
     progress.textContent = `${formatNumber(count)} of ${formatFiles(changes.length)}`;
   }).then(
@@ -105,30 +89,6 @@ async function rollBack(changes, now, old) {
     count > 0 ? button("Undo", () => askSafely(now)) : "",
   );
   return count === changes.length;
-}
-
-/**
- * Returns false if the bytes are gone, or the name has changed again.
- *
- * @param {Change} change
- * @param {(reason: string) => void} onWait
- */
-async function undo({ name, change, version_id, current_etag: etag }, onWait) {
-  const path = pathOf({ bucket, name });
-  const headers = etag === null ? { "if-none-match": "*" } : { "if-match": `"${etag}"` };
-  try {
-    if (change === "added") await sendPatiently(path, { method: "DELETE", headers }, onWait);
-    else
-      await sendPatiently(
-        `${path}?restore=${version_id}`,
-        { method: "POST", headers, silenceMs: RESTORE_MAX_MS },
-        onWait,
-      );
-    return true;
-  } catch (error) {
-    if (statusOf(error) !== 404 && statusOf(error) !== 412) throw error;
-    return false;
-  }
 }
 
 /** @param {string} time */

@@ -1,13 +1,14 @@
+import { forEachOf } from "../../client/for-each.ts";
+import { checkPartCount, PART_BYTES, PARTS_MAX_COUNT, PartsUpload } from "../../client/upload-in-parts.ts";
+import { hasCode } from "../../core/errors.ts";
 import { bucket, folder } from "./list.js";
-import { forEachOf, pathOf, REQUESTS_CONCURRENCY, send, sendPatiently, statusOf } from "./requests.js";
+import { PageRequests, pathOf, REQUESTS_CONCURRENCY, sendPatiently, statusOf } from "./requests.js";
 
 /** Above this size, a file reports its progress, and the page asks first whether its name is in use. */
 export const SMALL_MAX_BYTES = 262_144;
 
 /** Larger files go in parts: replicas are stored meanwhile, and a lost connection loses little. */
 const WHOLE_MAX_BYTES = 64 * 2 ** 20;
-const PART_BYTES = 16 * 2 ** 20;
-const PARTS_MAX_COUNT = 10_000;
 
 const maxBytes = Number(document.getElementById("upload")?.dataset["max"]);
 
@@ -17,7 +18,7 @@ const maxBytes = Number(document.getElementById("upload")?.dataset["max"]);
  * @property {string} name below the folder of the page
  * @property {boolean} [isReplacing]
  * @property {boolean} [isRepeated] an earlier request may have stored it
- * @property {{ url: string, hashes: string[] } | undefined} [parts] what the cluster has of an upload in parts
+ * @property {PartsUpload | undefined} [parts] what the cluster has of an upload in parts
  */
 
 let freeCount = REQUESTS_CONCURRENCY;
@@ -39,7 +40,7 @@ async function inTurn(request) {
 export async function abandon(chosen) {
   const { parts } = chosen;
   chosen.parts = undefined;
-  if (parts) await send(parts.url, { method: "DELETE", silenceMs: 5_000 }).catch(() => undefined);
+  await parts?.abort(new PageRequests());
 }
 
 /** One attempt to store a file. */
@@ -49,6 +50,10 @@ export class Transfer {
   storedBytes = 0;
   /** Why nothing is sent at the moment, or "". */
   waitingBecause = "";
+  onWait = (/** @type {string} */ reason) => {
+    this.chosen.isRepeated = true;
+    this.waitingBecause = reason;
+  };
 
   /**
    * @param {Chosen} chosen
@@ -72,7 +77,7 @@ export class Transfer {
       return true;
     } catch (error) {
       if (statusOf(error) === 412) return isWhole && this.chosen.isRepeated === true && this.isStored();
-      if (statusOf(error) === 404 || this.signal.reason === "canceled") await abandon(this.chosen);
+      if (hasCode(error, "NOT_FOUND") || this.signal.reason === "canceled") await abandon(this.chosen);
       throw error;
     }
   }
@@ -99,20 +104,16 @@ export class Transfer {
     const { file } = this.chosen;
     const partBytes = Math.min(maxBytes, Math.max(PART_BYTES, Math.ceil(file.size / PARTS_MAX_COUNT)));
     const count = Math.ceil(file.size / partBytes);
-    if (count > PARTS_MAX_COUNT) throw new Error("the file is larger than 10,000 parts of CASK_MAX_UPLOAD_SIZE");
-    if (!this.chosen.parts) {
-      const headers = file.type === "" ? {} : { "content-type": file.type };
-      const { upload } = await this.request(`${this.path}?uploads`, { method: "POST", headers });
-      this.chosen.parts = { url: `${this.path}?upload=${upload}`, hashes: [] };
-    }
-    const { url, hashes } = this.chosen.parts;
-    await forEachOf([...Array(count).keys()], async (i) => {
+    checkPartCount(count);
+    this.chosen.parts ??= new PartsUpload(this.path);
+    const [parts, requests] = [this.chosen.parts, new PageRequests(this.onWait)];
+    await parts.begin(requests, file.type === "" ? {} : { "content-type": file.type }, this.signal);
+    await forEachOf([...Array(count).keys()], REQUESTS_CONCURRENCY, async (i) => {
       const part = file.slice(i * partBytes, (i + 1) * partBytes);
-      if (hashes[i]) this.sentBytes += part.size;
-      else hashes[i] = (await this.put(`${url}&part=${i + 1}`, part, {})).sha1;
+      if (!(await parts.store(i, (url) => this.put(url, part, {})))) this.sentBytes += part.size;
       this.storedBytes += part.size;
     });
-    await this.request(url, { method: "POST", headers: this.condition, body: JSON.stringify({ parts: hashes }) });
+    await parts.complete(requests, this.condition, this.signal);
   }
 
   /**
@@ -138,10 +139,6 @@ export class Transfer {
    * @param {import("./requests.js").Sending} sending
    */
   async request(url, sending) {
-    const onWait = (/** @type {string} */ reason) => {
-      this.chosen.isRepeated = true;
-      this.waitingBecause = reason;
-    };
-    return JSON.parse(await inTurn(() => sendPatiently(url, { ...sending, signal: this.signal }, onWait)));
+    return JSON.parse(await inTurn(() => sendPatiently(url, { ...sending, signal: this.signal }, this.onWait)));
   }
 }

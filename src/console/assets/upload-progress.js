@@ -1,5 +1,6 @@
+import { formatBytes, formatNumber, formatSeconds } from "../../core/format.ts";
 import { SMALL_MAX_BYTES } from "./store-file.js";
-import { formatBytes, formatFiles, formatNumber, formatSeconds } from "./words.js";
+import { formatFiles } from "./words.js";
 
 /** @import { Transfer } from "./store-file.js" */
 
@@ -25,7 +26,7 @@ export class UploadProgress {
     const facts = [
       `${formatNumber(stored.length)} of ${formatFiles(count)}`,
       `${formatBytes(sentBytes)} of ${formatBytes(bytes)}`,
-      isMoving && `${formatBytes(speed)}/s · ${formatSeconds((bytes - sentBytes) / speed)} left`,
+      isMoving && `${formatBytes(Math.round(speed))}/s · ${formatSeconds(Math.ceil((bytes - sentBytes) / speed))} left`,
       failed.length > 0 && `${formatNumber(failed.length)} failed`,
     ];
     this.text.textContent = facts.filter(Boolean).join(" · ");

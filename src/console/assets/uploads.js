@@ -1,9 +1,11 @@
+import { messageOf } from "../../core/errors.ts";
+import { formatNumber } from "../../core/format.ts";
 import { filesDropped } from "./dropped.js";
 import { button, mention, refresh } from "./list.js";
 import { Offline, REQUESTS_CONCURRENCY } from "./requests.js";
 import { abandon, Transfer } from "./store-file.js";
 import { UploadProgress } from "./upload-progress.js";
-import { formatNumber, messageOf, namesOf } from "./words.js";
+import { namesOf } from "./words.js";
 
 /** @import { Chosen } from "./store-file.js" */
 
@@ -44,7 +46,7 @@ function upload(chosen) {
   const { progress, stopping } = uploads;
   uploads.count += chosen.length;
   uploads.bytes += bytesOf(chosen);
-  uploads.timer ||= setInterval(() => progress.show(uploads), SHOW_EVERY_MS);
+  uploads.timer ||= window.setInterval(() => progress.show(uploads), SHOW_EVERY_MS);
   mention("");
   panel?.replaceChildren(
     progress.bar,

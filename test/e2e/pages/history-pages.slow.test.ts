@@ -52,7 +52,7 @@ async function textsIn(bucket: string): Promise<Record<string, string | undefine
     await page.goto(`${node.url}/files/docs/?prefix=f/&as_of=${at}`);
     expect(await page.locator("tbody th").allTextContents()).toEqual(["sub/", "deleted", "same"]);
     await button("Roll back…").press("Enter");
-    await see("bring back 1 file, replace 1 and delete 1");
+    await see("bring back 1 file, replace 1 file and delete 1 file");
     await expectAccessible();
     expect(await textsIn("docs")).toEqual(after);
     await button("Roll back").press("Enter");
