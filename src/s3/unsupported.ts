@@ -27,7 +27,6 @@ export const UNSUPPORTED_HEADERS: readonly string[] = [
 /** Most of them name an operation. */
 export const UNSUPPORTED_PARAMETERS: readonly string[] = [
   "abac",
-  "accelerate",
   "analytics",
   "annotation",
   "annotation-prefix",
@@ -36,7 +35,6 @@ export const UNSUPPORTED_PARAMETERS: readonly string[] = [
   "id",
   "intelligent-tiering",
   "inventory",
-  "logging",
   "max-annotation-results",
   "max-directory-buckets",
   "metadataAnnotationTable",
@@ -48,12 +46,9 @@ export const UNSUPPORTED_PARAMETERS: readonly string[] = [
   "notification",
   "part",
   "renameObject",
-  "replication",
-  "requestPayment",
   "restore",
   "select",
   "select-type",
   "session",
   "torrent",
-  "website",
 ];

@@ -41,7 +41,6 @@ export function signedInHeader({ http }: S3Request): Signed | null {
 /** Accepts any order and spacing, and says what is missing. */
 function componentsIn(header: string): string[] {
   const [scheme, ...rest] = header.split(" ");
-  if (scheme === "AWS") throw new S3Error(400, "InvalidRequest", `signatures of version 2 need a URL; use ${SCHEME}`);
   if (scheme !== SCHEME) throw new S3Error(400, "InvalidArgument", `Authorization must begin with ${SCHEME}`);
   const components = rest.join("").split(",");
   const fields = new Map(components.map((text) => [text.split("=", 1)[0], text.slice(text.indexOf("=") + 1)]));

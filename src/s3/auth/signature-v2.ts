@@ -8,22 +8,28 @@ import type { S3Request } from "../request.ts";
  * upload could append `legal-hold`. `list-type` only chooses the form of a list, and clients don't sign it.
  */
 export const SIGNED_PARAMETERS =
-  /^(acl|attributes|cors|delete|encryption|legal-hold|lifecycle|location|object-lock|ownershipControls|partNumber|policy|policyStatus|publicAccessBlock|response-.+|retention|tagging|uploadId|uploads|versionId|versioning|versions)$/;
+  /^(accelerate|acl|attributes|cors|delete|encryption|legal-hold|lifecycle|location|logging|object-lock|ownershipControls|partNumber|policy|policyStatus|publicAccessBlock|replication|requestPayment|response-.+|retention|tagging|uploadId|uploads|versionId|versioning|versions|website)$/;
 
 /**
  * Returns the signature that a URL of version 2 must have, or null if the URL is not signed that
- * way. boto3 and version 1 of aws-cli still make such URLs. Requests can't be signed with it.
+ * way. boto3 and version 1 of aws-cli still make such URLs.
  */
 export function signUrlV2(request: S3Request, secretOf: (accessKey: string) => string, nowMs: number) {
-  const { query, http, method } = request;
+  const { query } = request;
   const [accessKey, signature, expires] = ["AWSAccessKeyId", "Signature", "Expires"].map((name) => query.get(name));
   if (accessKey === undefined || signature === undefined || expires === undefined) return null;
   if (!(Number(expires) * 1_000 > nowMs)) throw expired(Number(expires) * 1_000, nowMs);
+  // The signature may be base64 that was not encoded.
+  return { accessKey, signature: signature.replaceAll(" ", "+"), ...signV2(request, expires, secretOf(accessKey)) };
+}
+
+/** `time`: `Expires` of a URL, or the header `Date`. */
+export function signV2(request: S3Request, time: string, secret: string) {
+  const { query, http, method } = request;
   const headers = { ...http.headers, ...Object.fromEntries(headersInUrl(query)) };
   const { "content-md5": md5 = "", "content-type": type = "" } = headers;
-  const text = [method, md5, type, expires, ...amzHeaders(headers), resourceOf(request)].join("\n");
-  const expected = createHmac("sha1", secretOf(accessKey)).update(text, "latin1").digest("base64");
-  return { accessKey, signature: signature.replaceAll(" ", "+"), expected, text }; // base64 that was not encoded
+  const text = [method, md5, type, time, ...amzHeaders(headers), resourceOf(request)].join("\n");
+  return { expected: createHmac("sha1", secret).update(text, "latin1").digest("base64"), text };
 }
 
 function amzHeaders(headers: S3Request["http"]["headers"]): string[] {

@@ -1,6 +1,6 @@
 import { hash, timingSafeEqual } from "node:crypto";
 import type { Access } from "../../access/access.ts";
-import { isoDate } from "../../http/transfer/dates.ts";
+import { isoDate, parseDate } from "../../http/transfer/dates.ts";
 import type { ChunkSigner } from "../content/aws-chunked.ts";
 import { hashIn } from "../content/body.ts";
 import { denied, expired, S3Error } from "../errors.ts";
@@ -8,7 +8,7 @@ import { HINTS, headersInUrl, namesOf, textOf } from "../headers.ts";
 import { hostSpellings, type S3Request } from "../request.ts";
 import { CONTENT_HASH, canonicalPath, canonicalRequest } from "./canonical-request.ts";
 import { malformedUrl, type Signed, signedInHeader, signedInUrl } from "./credentials.ts";
-import { signUrlV2 } from "./signature-v2.ts";
+import { signUrlV2, signV2 } from "./signature-v2.ts";
 import { SigningKeys } from "./signing-key.ts";
 
 const CLOCK_DIFFERENCE_MAX_MS = 15 * 60_000;
@@ -46,6 +46,7 @@ export function verifySignature(
     if (isEqualSignature(expected, signature)) return { accessKey, chunks: null };
     throw wrongSignature({ accessKey, signature }, { StringToSign: textOf(text) });
   }
+  if (request.http.headers.authorization?.startsWith("AWS ")) return verifyHeaderV2(request, secretOf, nowMs);
   const signed = signedInHeader(request) ?? signedInUrl(request);
   if (!signed) return null;
   hashIn(request.headers[CONTENT_HASH]?.toString() ?? "UNSIGNED-PAYLOAD");
@@ -54,6 +55,7 @@ export function verifySignature(
   const day = date.slice(0, 8);
   const sign = KEYS.of(secretOf(accessKey), day, region);
   checkHeaders(request, signed);
+  refuseToken(request);
   checkBodyIsSigned(request, signed);
   const scope = `${date}\n${day}/${region}/s3/aws4_request`;
   const attempt = (path: string, host?: string) => {
@@ -67,6 +69,26 @@ export function verifySignature(
   if (isRight || attempt(request.rawPath).isRight || isRespelled())
     return { accessKey, chunks: { signature, scope, sign } };
   throw wrongSignature(signed, { StringToSign: text, CanonicalRequest: textOf(canonical) });
+}
+
+/** Some backup programs and file managers know no later version. */
+function verifyHeaderV2(request: S3Request, secretOf: (accessKey: string) => string, nowMs: number): Signature {
+  const { authorization = "", date: httpDate = "", "x-amz-date": amzDate } = request.http.headers;
+  const [, accessKey, signature] = /^AWS (.+):([^:]+)$/.exec(authorization) ?? [];
+  if (!accessKey || !signature) throw new S3Error(400, "InvalidArgument", "Authorization: expected AWS KEY:SIGNATURE");
+  const date = amzDate?.toString() ?? httpDate;
+  const signedMs = parseDate(date);
+  if (Number.isNaN(signedMs)) throw new S3Error(403, "AccessDenied", "x-amz-date or Date is missing or malformed");
+  checkTime({ date, expiresSeconds: null }, signedMs, nowMs);
+  refuseToken(request);
+  const sign = (rawPath: string) => signV2({ ...request, rawPath }, amzDate ? "" : httpDate, secretOf(accessKey));
+  // Some clients sign the path of a bucket with a slash that they don't send.
+  const paths =
+    /^\/[^/]+$/.test(request.rawPath) && request.key === ""
+      ? [request.rawPath, `${request.rawPath}/`]
+      : [request.rawPath];
+  if (paths.some((path) => isEqualSignature(sign(path).expected, signature))) return { accessKey, chunks: null };
+  throw wrongSignature({ accessKey, signature }, { StringToSign: textOf(sign(request.rawPath).text) });
 }
 
 /** Takes the same time for all texts. Everybody knows how long a signature is. */
@@ -95,7 +117,7 @@ function timeOf(date: string): number {
 }
 
 /** An unsigned header could be added by anybody who sees the request. */
-function checkHeaders({ http, headers: asked, query }: S3Request, { headers }: Signed): void {
+function checkHeaders({ http, query }: S3Request, { headers }: Signed): void {
   const unsigned = Object.keys(http.headers).filter((name) => {
     if (!name.startsWith("x-amz-") || name === CONTENT_HASH || headers.includes(name)) return false;
     return !MAY_BE_UNSIGNED.test(name) && http.headers[name] !== (new Map(headersInUrl(query)).get(name) ?? "");
@@ -107,7 +129,10 @@ function checkHeaders({ http, headers: asked, query }: S3Request, { headers }: S
       HeadersNotSigned,
     });
   }
-  if (asked[TOKEN] !== undefined || query.get("X-Amz-Security-Token")) {
+}
+
+function refuseToken({ headers, query }: S3Request): void {
+  if (headers[TOKEN] !== undefined || query.get("X-Amz-Security-Token")) {
     throw new S3Error(400, "InvalidToken", "this node has no session tokens: unset AWS_SESSION_TOKEN");
   }
 }
@@ -120,7 +145,11 @@ function checkBodyIsSigned({ http, headers }: S3Request, { expiresSeconds }: Sig
   throw new S3Error(400, "InvalidRequest", `Missing required header for this request: ${CONTENT_HASH}: ${advice}`);
 }
 
-function checkTime({ expiresSeconds, date }: Signed, signedMs: number, nowMs: number): void {
+function checkTime(
+  { expiresSeconds, date }: Pick<Signed, "expiresSeconds" | "date">,
+  signedMs: number,
+  nowMs: number,
+): void {
   if (expiresSeconds === null) {
     if (Math.abs(nowMs - signedMs) <= CLOCK_DIFFERENCE_MAX_MS) return;
     throw new S3Error(403, "RequestTimeTooSkewed", "the clocks of client and node differ by more than 15 minutes", {

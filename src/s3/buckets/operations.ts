@@ -11,6 +11,7 @@ import {
 import { type Operation, type S3Exchange, sendXml } from "../context.ts";
 import { ACL, CHECKSUMS } from "../headers.ts";
 import { RenderedXml } from "../xml.ts";
+import { ABSENT_FEATURES } from "./absent-features.ts";
 import { createBucket, deleteBucket, headBucket, listBuckets, mustExist } from "./buckets.ts";
 import { deleteCors, getCors, putCors } from "./cors.ts";
 import { deletePolicy, getPolicy, putPolicy } from "./policy.ts";
@@ -130,6 +131,7 @@ export const BUCKET_OPERATIONS: readonly Operation[] = [
     headers: CHECKSUMS,
   },
   { name: "DeleteBucketTagging", request: "DELETE /bucket?tagging", need: "configure", answer: deleteBucketTagging },
+  ...ABSENT_FEATURES,
 ];
 
 async function getLocation(exchange: S3Exchange): Promise<void> {

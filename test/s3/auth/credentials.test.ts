@@ -22,7 +22,7 @@ test.each<[object, unknown]>([
   [{ "x-amz-date": "soon" }, "403 AccessDenied"],
   [{ "x-amz-date": "20260103T030405Z" }, "400 AuthorizationHeaderMalformed"],
   [{ authorization: "Bearer x" }, null],
-  [{ authorization: "AWS a:b" }, "400 InvalidRequest"],
+  [{ authorization: "AWS a" }, "400 InvalidArgument"],
   [{ authorization: "Other a" }, "400 InvalidArgument"],
   [{ authorization: `${SCHEME} Credential=${CREDENTIAL},Signature=f` }, "400 AuthorizationHeaderMalformed"],
 ])("reads a signature in any order, with the headers %j", (more, expected) => {

@@ -135,6 +135,25 @@ it("accepts URLs of signature version 2, which boto3 makes", async () => {
   expect(await sendRaw(url, { method: "GET", path: urlFor("x", now + 60) })).toMatchObject({ status: 403 });
 });
 
+it("accepts a signature of version 2 in a header, for its request, its time and the rights of its key", async () => {
+  const send = async ({ method = "GET", secret = READER.secret, ageMs = 0, name = "date", query = "", more = {} }) => {
+    const date = new Date(Date.now() - ageMs).toUTCString().replace("GMT", name === "date" ? "GMT" : "+0000");
+    const text = `${method}\n\n\n${name === "date" ? "" : `\n${name}:`}${date}\n${GET.path}`;
+    const authorization = `AWS reader:${createHmac("sha1", secret).update(text).digest("base64")}`;
+    const { status, body } = await sendRaw(url, {
+      method,
+      path: GET.path + query,
+      headers: { authorization, [name]: date, ...more },
+    });
+    return /<Code>(\w+)/.exec(body)?.[1] ?? status;
+  };
+  expect([await send({}), await send({ name: "x-amz-date" })]).toEqual([200, 200]);
+  for (const changed of [{ secret: "x" }, { query: "?tagging" }, { more: { "x-amz-meta-a": "b" } }])
+    expect(await send(changed)).toBe("SignatureDoesNotMatch");
+  expect(await send({ ageMs: 16 * 60_000 })).toBe("RequestTimeTooSkewed");
+  expect(await send({ method: "DELETE" })).toBe("AccessDenied");
+});
+
 it("never shows a secret in an error", async () => {
   for (const credentials of [{ ...WRITER, secret: "secret-of-writex" }, READER]) {
     expect((await sendSigned(url, PUT, credentials)).body).not.toMatch(/secret-of/);

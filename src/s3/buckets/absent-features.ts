@@ -1,0 +1,26 @@
+import { type Operation, type S3Exchange, sendXml } from "../context.ts";
+import { S3Error } from "../errors.ts";
+import { mustExist } from "./buckets.ts";
+
+/** Ansible and Terraform read these settings of each bucket. cask answers "none", and refuses to set them. */
+export const ABSENT_FEATURES: readonly Operation[] = [
+  reading("RequestPayment", "requestPayment", (exchange) =>
+    sendXml(exchange, "RequestPaymentConfiguration", { Payer: "BucketOwner" }),
+  ),
+  reading("Logging", "logging", (exchange) => sendXml(exchange, "BucketLoggingStatus", {})),
+  reading("AccelerateConfiguration", "accelerate", (exchange) => sendXml(exchange, "AccelerateConfiguration", {})),
+  reading("Website", "website", () => {
+    throw new S3Error(404, "NoSuchWebsiteConfiguration", "The specified bucket does not have a website configuration");
+  }),
+  reading("Replication", "replication", () => {
+    throw new S3Error(404, "ReplicationConfigurationNotFoundError", "The replication configuration was not found");
+  }),
+];
+
+function reading(name: string, parameter: string, send: (exchange: S3Exchange) => void): Operation {
+  const answer = async (exchange: S3Exchange) => {
+    await mustExist(exchange);
+    send(exchange);
+  };
+  return { name: `GetBucket${name}`, request: `GET /bucket?${parameter}`, need: "read", answer };
+}
