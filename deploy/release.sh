@@ -26,6 +26,7 @@ cd "$clone"
 npm version "$version" --no-git-tag-version --allow-same-version >/dev/null
 perl -pi -e "s/^export const VERSION = .*/export const VERSION = \"$version\";/" src/core/version.ts
 perl -pi -e "s/^## Unreleased\$/## $version, $(date -u +%F)/" CHANGELOG.md
+perl -pi -e "s/^(version|appVersion): .*/\$1: $version/" deploy/chart/Chart.yaml
 git commit --quiet --all --message "Release $version"
 npm ci
 npm run test:all

@@ -1,6 +1,8 @@
 # A nightly backup of the cluster in cask.yaml to an S3 bucket. Change the target and the image, then:
 #   kubectl create secret generic cask-backup --from-literal=AWS_ACCESS_KEY_ID=… --from-literal=AWS_SECRET_ACCESS_KEY=…
 #   kubectl apply -f deploy/kubernetes/backup.yaml
+# deploy/render-manifests.sh makes this file from the chart.
+---
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -22,11 +24,11 @@ spec:
           securityContext: { runAsNonRoot: true, runAsUser: 1000 }
           containers:
             - name: backup
-              image: cask
+              image: "cask"
               command: [node, /app/dist/cli/cask.js]
               args:
                 - backup
-                - s3://my-backups/cask
+                - "s3://my-backups/cask"
                 - --endpoint=https://s3.example.org
                 - --keep=7d,4w,12m
                 - --every=1d

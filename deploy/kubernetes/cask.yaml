@@ -1,3 +1,14 @@
+# deploy/render-manifests.sh makes this file from the chart.
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: cask
+spec:
+  # Only one pod at a time may be evicted, so that at most one replica of a blob is unavailable.
+  maxUnavailable: 1
+  selector: { matchLabels: { app: cask } }
+---
 apiVersion: v1
 kind: Service
 metadata:
@@ -24,23 +35,15 @@ spec:
     - { name: http, port: 80, targetPort: 8080 }
     - { name: s3, port: 9000 }
 ---
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: cask
-spec:
-  # Only one pod at a time may be evicted, so that at most one replica of a blob is unavailable.
-  maxUnavailable: 1
-  selector: { matchLabels: { app: cask } }
----
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: cask
 spec:
   serviceName: cask-nodes
-  # One more than CASK_REPLICATION, so that uploads succeed while one pod restarts.
   replicas: 4
+  # A restarted node gets what it has missed, before the next one stops.
+  minReadySeconds: 15
   podManagementPolicy: Parallel
   selector: { matchLabels: { app: cask } }
   template:
@@ -64,9 +67,9 @@ spec:
               topologyKey: kubernetes.io/hostname
       containers:
         - name: cask
-          image: cask
+          image: "cask"
           ports:
-            - { containerPort: 8080 }
+            - { name: http, containerPort: 8080 }
             - { containerPort: 9000 }
             - { containerPort: 7946, protocol: TCP }
             - { containerPort: 7946, protocol: UDP }
@@ -75,22 +78,24 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: CASK_BASE_URL
               value: http://$(CASK_UUID).cask-nodes:8080
-            - name: CASK_NEIGHBORS # resolves to all pods, including this one
-              value: cask-nodes:7946
             - name: POD_IP
               valueFrom: { fieldRef: { fieldPath: status.podIP } }
             - name: CASK_GOSSIP_ADVERTISE # the DNS name of a new pod may not resolve yet
               value: "[$(POD_IP)]:7946" # the brackets are for IPv6
+            - name: CASK_DISK_BACKEND_ROOT
+              value: "/data/node"
+            - name: CASK_NEIGHBORS
+              value: "cask-nodes:7946"
             - name: CASK_REPLICATION
               value: "3"
             - name: CASK_S3_API_PORT
               value: "9000"
-            - name: CASK_DISK_BACKEND_ROOT
-              value: /data/node
             - name: CASK_CLUSTER_SECRET_FILE
               value: /run/secrets/cask/cluster-secret
             - name: CASK_CLUSTER_SECRET_OLD_FILE # exists only while the secret is being changed
               value: /run/secrets/cask/cluster-secret-old
+          # The service sends requests for a moment after the pod is told to stop.
+          lifecycle: { preStop: { exec: { command: [sleep, "5"] } } }
           # A node with many files lists them before it responds. It is not restarted for 30 minutes.
           startupProbe:
             httpGet: { path: /healthz, port: 8080 }

@@ -1,0 +1,83 @@
+import { execFileSync, spawnSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { loadConfig } from "../../../src/config/config.ts";
+import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
+
+const hasHelm = spawnSync("helm", ["version"]).status === 0;
+if (!hasHelm) console.log("the tests of the chart are skipped: helm is not installed");
+
+const folders = new TemporaryFolders();
+afterAll(() => folders.removeAll());
+
+const helm = (command: string, values: object) =>
+  execFileSync("helm", [...command.split(" "), "deploy/chart", "--values", "-"], {
+    input: JSON.stringify(values),
+    encoding: "utf8",
+    stdio: "pipe",
+  });
+
+/** What a node makes of the variables and keys that depend on the values. */
+function configOf(values: object) {
+  const text = helm("template store", values);
+  const found = [...text.matchAll(/name: (CASK_\w+)(?<!_FILE)\n +value: (".*")\n/g)];
+  const CASK_ACCESS_KEYS = atob(/access-keys: "(.*)"/.exec(text)?.[1] ?? "").replaceAll("\n", ",");
+  const variables = Object.fromEntries(found.map(([, name, value]) => [name, JSON.parse(value as string)]));
+  return loadConfig({
+    ...variables,
+    CASK_ACCESS_KEYS,
+    CASK_CLUSTER_SECRET: "a-long-cluster-secret",
+    CASK_BASE_URL: "http://store-0:8080",
+  }).config;
+}
+
+const ALL = {
+  nodes: 3,
+  buckets: ["uploads"],
+  publicFolders: ["uploads/avatars"],
+  keys: [{ name: "app", secret: "secret-of-app", right: "write", bucket: "uploads" }],
+  settings: { CASK_KEEP_FREE: 20_000_000 },
+  ingress: { s3Host: "s3.example.com", consoleHost: "cask.example.com", tlsSecret: "tls" },
+  metrics: { podMonitor: true },
+  backup: { target: "s3://backups/cask" },
+};
+
+(hasHelm ? describe : describe.skip)("the chart", () => {
+  test.each([{}, ALL])("passes helm lint (%#)", (values) => {
+    expect(helm("lint --strict", values)).toContain("0 chart(s) failed");
+  });
+
+  test.each([
+    [1, 1, 1],
+    [2, 2, 2],
+    [3, 3, 2],
+    [5, 3, 3],
+  ])("gives %i nodes %i replicas and a quorum of %i", (nodes, replicas, quorum) => {
+    const config = configOf({ nodes });
+    expect([config.CASK_REPLICATION, config.CASK_WRITE_QUORUM ?? replicas]).toEqual([replicas, quorum]);
+    expect(config.CASK_NEIGHBORS).toHaveLength(nodes === 1 ? 0 : 1);
+  });
+
+  test("passes buckets, keys and settings on", () => {
+    expect(configOf(ALL)).toMatchObject({
+      CASK_BUCKETS: ["uploads"],
+      CASK_KEEP_FREE: 20_000_000,
+      CASK_ACCESS_KEYS: [
+        { name: "admin", right: "admin" },
+        { name: "app", buckets: ["uploads"] },
+      ],
+    });
+  });
+
+  test("refuses keys that would be ignored, or would get more than was meant", () => {
+    expect(() => configOf({ ...ALL, open: true })).toThrow("have no effect");
+    expect(() => configOf({ keys: [{ name: "a", secret: "b", right: "write", buckets: ["c"] }] })).toThrow("has only");
+  });
+
+  test("is the source of the plain manifests", async () => {
+    const folder = await folders.make();
+    execFileSync("sh", ["deploy/render-manifests.sh", folder]);
+    for (const name of ["cask.yaml", "backup.yaml"])
+      expect(readFileSync(join("deploy/kubernetes", name), "utf8")).toBe(readFileSync(join(folder, name), "utf8"));
+  });
+});
