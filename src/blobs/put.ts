@@ -31,7 +31,7 @@ export interface PutResult extends Replicated {
 export interface PutOptions {
   readonly view: () => ClusterView;
   readonly backend: Pick<Backend, "stage" | "store">;
-  readonly writes: Pick<WriteState, "admit" | "isLow" | "reason">;
+  readonly writes: Pick<WriteState, "admit" | "isLow" | "makeRoom" | "reason">;
   readonly cache: Pick<BlobCache, "takes" | "put">;
   readonly maxUploadBytes: number;
   /** Called if an upload succeeded with fewer replicas than wanted. */
@@ -89,13 +89,27 @@ export class Put {
     const { success, copies, wanted, failures } = replicated;
     if (success && copies.length < wanted) onUnderReplicated(upload.key, copies.length);
     if (success) await this.remember(upload).catch(() => undefined); // the blob is stored; the cache is optional
-    this.outcomes.note(success ? null : failures.join("; ") || "too few nodes accept uploads");
+    if (success) this.outcomes.note(null);
+    else
+      this.outcomes.note(
+        failures.join("; ") || "too few nodes accept uploads",
+        2 * copies.length >= wanted || this.isClusterShort(),
+      );
     return { ...replicated, key: upload.key };
   }
 
   /** Counts an upload that ended with this error, unless its client is at fault. */
   noteFailure(error: unknown): void {
-    if (error instanceof CaskError && OWN_FAULTS.has(error.code)) this.outcomes.note(error.message);
+    if (!(error instanceof CaskError && OWN_FAULTS.has(error.code))) return;
+    this.outcomes.note(error.message, this.isClusterShort());
+  }
+
+  /** Whether too few nodes accept uploads, although this one is neither cut off nor alone with a broken disk. */
+  private isClusterShort(): boolean {
+    const { nodes, writeQuorum } = this.options.view();
+    if (nodes.length === 1) return this.options.writes.isLow;
+    const reached = nodes.filter(({ live, peer }) => live && !peer.unreachableBecause);
+    return 2 * reached.length >= nodes.length && reached.filter(({ writeable }) => writeable).length < writeQuorum;
   }
 
   /** A new blob is often read soon. Bytes that were in a file in the meantime are hashed again. */
@@ -117,6 +131,7 @@ export class Put {
   private async refuseEarly(sizeBytes: number | undefined, maxBytes: number): Promise<void> {
     const { view, writes } = this.options;
     if (sizeBytes !== undefined && sizeBytes > maxBytes) throw tooLarge(maxBytes);
+    if (writes.makeRoom) await writes.makeRoom(sizeBytes ?? 0);
     if (view().nodes.some((node) => node.writeable)) return;
     if (writes.isLow)
       throw new CaskError(

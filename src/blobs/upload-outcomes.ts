@@ -6,6 +6,7 @@ import { UPLOADS_FAILING_COUNT, UPLOADS_FAILING_MS } from "../core/limits.ts";
 export class UploadOutcomes {
   private readonly clock: Pick<Clock, "nowMs">;
   private failedCount = 0;
+  private ownCount = 0;
   private lastFailure = "";
   private lastFailureMs = Number.NEGATIVE_INFINITY;
 
@@ -13,8 +14,12 @@ export class UploadOutcomes {
     this.clock = clock;
   }
 
-  /** `failure`: why an upload failed through no fault of its client; null if it succeeded. */
-  note(failure: string | null): void {
+  /**
+   * `failure`: why an upload failed through no fault of its client; null if it succeeded. `isCommon`: other nodes
+   * would have failed too.
+   */
+  note(failure: string | null, isCommon = false): void {
+    this.ownCount = failure === null || isCommon ? 0 : this.ownCount + 1;
     if (failure === null) {
       this.failedCount = 0;
       return;
@@ -24,9 +29,9 @@ export class UploadOutcomes {
     this.lastFailureMs = this.clock.nowMs();
   }
 
-  /** The last uploads all failed, and just now. Clients should try another node. */
+  /** The last uploads all failed because of this node, and just now. Clients should try another node. */
   get areFailing(): boolean {
-    return this.failedCount >= UPLOADS_FAILING_COUNT && this.clock.nowMs() - this.lastFailureMs < UPLOADS_FAILING_MS;
+    return this.ownCount >= UPLOADS_FAILING_COUNT && this.clock.nowMs() - this.lastFailureMs < UPLOADS_FAILING_MS;
   }
 
   /** Null if the last upload succeeded, or there was none. */

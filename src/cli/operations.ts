@@ -1,6 +1,6 @@
 import type { Cask } from "../client/cask-on-node.ts";
 import { SystemClock } from "../core/async/clock.ts";
-import { CaskError } from "../core/errors.ts";
+import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { formatBytes, formatCount } from "../core/format.ts";
 import { pathTo } from "../protocol/routes.ts";
 import type { ListedNode, NodeStatus, StatusOfAll } from "../protocol/status.ts";
@@ -30,6 +30,38 @@ export async function showStatus(cask: Cask, terminal: Terminal): Promise<boolea
   const text = [table([["NODE", "STATE", "ZONE", "FREE", "VERSION", "ADDRESS"], ...rows]), "", ...lines].join("\n");
   await terminal.result(status, text);
   return notices.every(({ level }) => level !== "bad");
+}
+
+/** Waits until all nodes run and have their replicas, so that the next one may stop. Returns false after the timeout. */
+export async function waitForRecovery(cask: Cask, terminal: Terminal, timeout: string): Promise<boolean> {
+  const [, count, unit] = /^(\d+)([smh]?)$/.exec(timeout) ?? [];
+  if (!count) throw new CaskError("BAD_REQUEST", "--timeout: expected a duration such as 90s, 10m or 2h");
+  const clock = new SystemClock();
+  const endMs = clock.nowMs() + Number(count) * (unit === "h" ? 3_600_000 : unit === "m" ? 60_000 : 1_000);
+  for (let noted = ""; ; await clock.sleep(POLL_MS)) {
+    const recovering = await recoveringNodes(cask);
+    const [isDone, text] = [recovering.length === 0, recovering.join("; ")];
+    if (isDone || clock.nowMs() >= endMs) {
+      await terminal.result(
+        { recovering },
+        isDone ? "all nodes run, and have their replicas" : `stop no node: ${text}`,
+      );
+      return isDone;
+    }
+    if (text !== noted) terminal.note(text);
+    noted = text;
+  }
+}
+
+async function recoveringNodes(cask: Cask): Promise<readonly string[]> {
+  const { recovering } = await cask.requests
+    .json<StatusOfAll>(`${pathTo("status")}?notices`)
+    .catch((error: unknown) => {
+      if (hasCode(error, "UNAUTHORIZED") || hasCode(error, "FORBIDDEN")) throw error;
+      return { recovering: [messageOf(error)] }; // the node may be starting
+    });
+  if (recovering) return recovering;
+  throw new CaskError("NOT_BUILT", "this node is older than version 0.4: name an upgraded one with --node");
 }
 
 type Drain = NodeStatus["repair"]["drain"];

@@ -11,7 +11,7 @@ import { completion } from "./completion.ts";
 import { getFolder, makeBuckets, put, removeFolder, undeleteFolder } from "./folders.ts";
 import { listVersions, pastIn, rollBack } from "./history.ts";
 import { addKeyCommands } from "./keys.ts";
-import { drain, purge, removeNode, showStatus } from "./operations.ts";
+import { drain, purge, removeNode, showStatus, waitForRecovery } from "./operations.ts";
 import { share } from "./share.ts";
 import { start } from "./start.ts";
 import { Terminal } from "./terminal.ts";
@@ -167,6 +167,13 @@ function addOperations(cask: Command, { terminal, client, admin }: Parts): void 
     .description("show the nodes and what needs attention; the exit code is 1 if there is a problem")
     .action(async () => {
       if (!(await showStatus(client(), terminal()))) process.exitCode = 1;
+    });
+  cask
+    .command("wait")
+    .description("wait until all nodes run and have their replicas, so that the next one may stop")
+    .option("--timeout <duration>", "then give up with the exit code 1", "10m")
+    .action(async ({ timeout }) => {
+      if (!(await waitForRecovery(client(), terminal(), timeout))) process.exitCode = 1;
     });
   cask
     .command("drain")

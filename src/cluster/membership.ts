@@ -166,6 +166,7 @@ function viewedPart(a: NodeInfo): string {
   return [
     a.base_url,
     a.version,
+    a.start_nonce,
     a.store,
     a.writeable,
     a.points,

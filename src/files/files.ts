@@ -84,7 +84,11 @@ export class Files {
 
   /** For operators. */
   status() {
-    return { ...this.options.agreement.status(), begins_in_future: this.history.beginsInFuture };
+    const { agreement, directory, keepMs } = this.options;
+    const { beginsInFuture, gaveWayUntilMs } = this.history;
+    const keptMs = gaveWayUntilMs === 0 ? keepMs : directory.clock.wallMs() - gaveWayUntilMs;
+    const shortened = keptMs < keepMs && { history_shortened_to_seconds: Math.round(keptMs / 1_000) };
+    return { ...agreement.status(), begins_in_future: beginsInFuture, ...shortened };
   }
 
   /** The time for files that expire. Throws DONT_KNOW if too few members respond to know it, or their clocks disagree. */

@@ -66,9 +66,7 @@ export class Removal {
 
   async step(signal: AbortSignal): Promise<StepResult> {
     const { directory, agreement, keepMs, purgeAfterMs = PURGE_AFTER_MS } = this.options;
-    // An older list may name blobs that are allowed again.
-    this.hasCaughtUp ||= agreement.isComplete && (await agreement.hear("quorum")).length === 0;
-    if (!this.hasCaughtUp) return { afterMs: CATCH_UP_RETRY_MS };
+    if (!(await this.catchUp())) return { afterMs: CATCH_UP_RETRY_MS };
     await this.removeReplicas(directory.table.deletedByKey(), signal);
     // A majority must say that a rule of a bucket is still in force.
     const mayEnd = this.isFirst() && (await agreement.hear("majority")).length === 0;
@@ -89,6 +87,23 @@ export class Removal {
     const removed = await this.removeBytes(nowMs, signal);
     const purged = await directory.write("purge", nowMs - keepMs - purgeAfterMs, agreement.stable(), BATCH_COUNT);
     return Math.max(ended, removed, purged) >= BATCH_COUNT ? "busy" : "idle";
+  }
+
+  /** Removes files that had ended by a time, except in buckets with a period of their own. Returns how many. */
+  async removeEarly(untilMs: number): Promise<number> {
+    const nowMs = (await this.catchUp()) ? this.options.directory.clock.certainMs() : null;
+    if (nowMs === null) return 0;
+    for (let total = 0; ; total += BATCH_COUNT) {
+      const count = await this.removeBytes(nowMs, new AbortController().signal, nowMs - untilMs);
+      if (count < BATCH_COUNT) return total + count;
+    }
+  }
+
+  /** An older list may name blobs that are allowed again. */
+  private async catchUp(): Promise<boolean> {
+    const { agreement } = this.options;
+    this.hasCaughtUp ||= agreement.isComplete && (await agreement.hear("quorum")).length === 0;
+    return this.hasCaughtUp;
   }
 
   /** Ends expired files, the oldest of full buckets, and abandoned uploads. Returns how many. */
@@ -129,15 +144,15 @@ export class Removal {
     return ended;
   }
 
-  private async removeBytes(nowMs: number, signal: AbortSignal): Promise<number> {
+  private async removeBytes(nowMs: number, signal: AbortSignal, shortMs?: number): Promise<number> {
     const { directory, agreement, buckets } = this.options;
-    const keptMs = nowMs - Math.min(this.options.keepMs, ...buckets.ownKeepMs().values());
+    const keptMs = nowMs - Math.min(shortMs ?? this.options.keepMs, ...buckets.ownKeepMs().values());
     const purgedMs = directory.table.purgedMs(nowMs);
     // Other nodes may know of a running backup, and may have completed an upload just before they saw its end.
     const hasAll = !directory.table.hasEnded(Math.max(keptMs, purgedMs)) || (await agreement.hear("all")).length === 0;
     // What this node removes, all do. So a majority must say that the periods are still in force, and the longest counts.
     const mayRaise = hasAll || (await agreement.hear("majority")).length === 0;
-    const keepMs = Math.max(this.options.keepMs, agreement.othersKeepMs);
+    const keepMs = shortMs ?? Math.max(this.options.keepMs, agreement.othersKeepMs);
     const heldMs = new Backups(directory).heldSinceMs();
     const untilMs = (periodMs: number) => (mayRaise ? Math.min(nowMs - periodMs, heldMs) : 0);
     const byBucket = new Map([...buckets.ownKeepMs()].map(([bucket, periodMs]) => [bucket, untilMs(periodMs)]));

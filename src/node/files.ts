@@ -122,5 +122,5 @@ export function buildFiles(options: NamedFilesOptions) {
   const listToken = new ListToken({ directory, identity, ...parts });
   const uses = new Uses({ directory, buckets, ...parts });
   const forClients = { files, uses, cacheFiles, uniqueFiles, multipart };
-  return { ...forClients, listToken, agreement, exchange, decider, comparison, sidecars, workers };
+  return { ...forClients, listToken, agreement, exchange, decider, comparison, sidecars, removal, workers };
 }

@@ -7,6 +7,7 @@ import { STOP_TIMEOUT_MS } from "../core/limits.ts";
 import { Metrics } from "../core/metrics.ts";
 import type { Directory } from "../files/directory/directory.ts";
 import { FoundFiles } from "../files/found-files.ts";
+import { GivingWay } from "../files/history/giving-way.ts";
 import { AntiEntropy } from "../repair/anti-entropy.ts";
 import { ForegroundLoad } from "../repair/foreground-load.ts";
 import { parseScrubPlace, type ScrubPlace } from "../repair/scrub.ts";
@@ -93,6 +94,11 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
   const members = await buildMembers(dependencies, { replicas, knownMembers, known, metrics, authorities, hasData });
   const blobs = buildBlobs({ ...replicas, ...members, config, metrics, clock, log });
   const named = buildFiles({ ...dependencies, ...replicas, ...members, directory, blobs, settings: config });
+  if (config.CASK_HISTORY_GIVES_WAY) {
+    const [{ buckets, history }, { writes }] = [named.files, replicas];
+    const givingWay = new GivingWay({ directory, buckets, history, writes, removal: named.removal, clock, log });
+    writes.makeRoom = (sizeBytes) => givingWay.makeRoom(sizeBytes);
+  }
   const foreground = new ForegroundLoad(clock);
   const foundFiles = new FoundFiles({
     directory,

@@ -30,6 +30,8 @@ const OVERVIEW = v.object({
   traffic: v.object({ end: amount, steps: v.array(v.array(amount)) }),
   /** Problems of this node alone. */
   notices: v.array(NOTICE),
+  /** Why no other node should stop now, or null. */
+  recovering: v.nullish(text),
 });
 
 /** Throws PEER_FAILED. */

@@ -30,6 +30,8 @@ export interface ReconcileOptions extends Services {
   readonly random: Random;
 }
 
+const LACKING_MAX_COUNT = 1_000;
+
 const SURPLUS_AGAIN_PASSES = 32;
 
 /** How the replicas of some keys are compared. */
@@ -60,6 +62,15 @@ interface Pass {
   complete: boolean;
   unanswered: boolean;
   missing: number;
+  /** The keys of missing replicas. Null if they are too many, or some may not have been found. */
+  lacking: Set<Key> | null;
+}
+
+/** Each pass under load finds uploads that are on their way. A replica is late only if two passes miss it. */
+function hasCaughtUp({ view, lacking, unanswered }: Pass, before: Pass | null): boolean {
+  if (unanswered || !lacking) return false;
+  const earlier = before?.view === view && !before.unanswered ? before.lacking : null;
+  return [...lacking].every((key) => earlier !== null && !earlier.has(key));
 }
 
 /** Finds missing replicas by comparing digests of key ranges, and queues them for repair. */
@@ -67,6 +78,8 @@ export class Reconcile {
   private readonly options: ReconcileOptions;
   private pass: Pass | null = null;
   private division: Division | null = null;
+  private lastPass: Pass | null = null;
+  private caughtUpWith: ClusterView | null = null;
   private passes = 0;
   private lastMissing: number | null = null;
   private lastPassSeconds: number | null = null;
@@ -87,6 +100,8 @@ export class Reconcile {
       /** Replicas that the last complete pass found missing on owners. */
       missingCopies: lastMissing,
       lastPassSeconds,
+      /** The owners have all blobs that this node had when a member last started, failed or changed. */
+      caughtUp: this.caughtUpWith === this.options.view(),
     };
   }
 
@@ -123,11 +138,14 @@ export class Reconcile {
       complete: view.joined && view.nodes.every((node) => node.live),
       unanswered: false,
       missing: 0,
+      lacking: new Set(),
     };
     return this.pass;
   }
 
   private async end(pass: Pass): Promise<void> {
+    this.caughtUpWith = hasCaughtUp(pass, this.lastPass) ? pass.view : null;
+    this.lastPass = pass;
     this.passes++;
     this.pass = null;
     this.lastMissing = pass.missing;
@@ -152,7 +170,7 @@ export class Reconcile {
     );
     for (const [i, part] of parts.entries()) {
       if (!worth[i]) continue;
-      if (this.options.queue.isFull) pass.complete = false;
+      if (this.options.queue.isFull) [pass.complete, pass.lacking] = [false, null];
       else await this.comparePart(pass, { part, own: own[i] as KeyDigest, digests }, signal);
     }
   }
@@ -205,6 +223,7 @@ export class Reconcile {
       const difference = await this.differenceWith(node, part, { own, peer: digest }, signal);
       if (!difference) {
         pass.complete = false;
+        pass.unanswered = true;
         inOrder = false;
         continue;
       }
@@ -252,6 +271,7 @@ export class Reconcile {
       if (!by.writeable) continue;
       wanted = true;
       pass.missing += by.nodes;
+      if (pass.lacking && pass.lacking.add(key).size > LACKING_MAX_COUNT) pass.lacking = null;
       this.options.queue.add(key, nodes - by.nodes);
     }
     return wanted;

@@ -31,6 +31,8 @@ export class WriteState {
   /** Less than CASK_KEEP_FREE is free. */
   isLow = false;
   isHanging = false;
+  /** Tries to free space for an upload. Set only with CASK_HISTORY_GIVES_WAY. */
+  makeRoom?: (sizeBytes: number) => Promise<void>;
   private readonly options: WriteStateOptions;
   private space: Space = { freeBytes: null, totalBytes: null };
   private lookedAtMs = Number.NEGATIVE_INFINITY;
@@ -55,6 +57,12 @@ export class WriteState {
 
   get totalBytes(): number | null {
     return this.space.totalBytes;
+  }
+
+  /** What must be freed, so that this node still accepts blobs after an upload. At most 0 if there is enough room. */
+  lackingBytes(sizeBytes: number): number {
+    const neededBytes = sizeBytes + Math.max(this.options.keepFreeBytes * HYSTERESIS, STAGE_RESERVE_BYTES);
+    return neededBytes - (this.space.freeBytes ?? neededBytes);
   }
 
   /** Why this node accepts no new blobs; null if it does. */
@@ -108,6 +116,7 @@ export class WriteState {
   /** Must be called every few seconds. */
   async check(): Promise<void> {
     await this.look(0);
+    void this.makeRoom?.(0);
     await this.probe();
   }
 

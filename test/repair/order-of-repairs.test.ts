@@ -185,7 +185,14 @@ test("a comparison reports its duration, and waits until its result is saved", a
   );
   await clock.advance(5);
   expect(await steps.of(() => reconcile.step(signal))).toBe("onFullyReplicated onRebuilt");
-  expect(reconcile.status()).toEqual({ passes: 1, parts: 0, partsDone: 0, missingCopies: 0, lastPassSeconds: 2 });
+  expect(reconcile.status()).toEqual({
+    passes: 1,
+    parts: 0,
+    partsDone: 0,
+    missingCopies: 0,
+    lastPassSeconds: 2,
+    caughtUp: true,
+  });
   expect(digests.mock.calls.map((args) => args[1])).toEqual([signal, signal]);
 });
 

@@ -98,7 +98,14 @@ test("the status has the progress and the duration of a pass", async () => {
   expect(reconcile.status()).toMatchObject({ passes: 0, partsDone: 0, missingCopies: null });
   await clock.advance(2_999);
   await done;
-  expect(reconcile.status()).toEqual({ passes: 1, parts: 0, partsDone: 0, missingCopies: 0, lastPassSeconds: 3 });
+  expect(reconcile.status()).toEqual({
+    passes: 1,
+    parts: 0,
+    partsDone: 0,
+    missingCopies: 0,
+    lastPassSeconds: 3,
+    caughtUp: true,
+  });
 });
 
 test("each request of a pass can be aborted", async () => {
@@ -334,4 +341,22 @@ describe("keys that this node does not own", () => {
     await pass();
     expect(peers.map(({ digestAsks }) => digestAsks).slice(1)).toEqual([0, 0, 0]);
   });
+});
+
+test("has caught up when no replica is missing twice, and not after the members have changed", async () => {
+  const { peers, reconcile, pass, state, build } = setUp();
+  const hasCaughtUp = () => pass().then(() => reconcile.status().caughtUp);
+  const [early, late] = ["a", "b"].map((digit) => `sha1:${digit.repeat(40)}`) as [Key, Key];
+  jest.spyOn(RepairQueue.prototype, "isBusy", "get").mockReturnValue(false);
+  peers[0].hold([early]);
+  expect([await hasCaughtUp(), await hasCaughtUp()]).toEqual([false, false]);
+  for (const peer of peers) peer.hold([early]);
+  peers[0].hold([late]);
+  expect(await hasCaughtUp()).toBe(true);
+  state.view = build();
+  expect(reconcile.status().caughtUp).toBe(false);
+  for (const peer of peers) peer.hold([late]);
+  peers[1].down = true;
+  expect(await hasCaughtUp()).toBe(false);
+  jest.restoreAllMocks();
 });

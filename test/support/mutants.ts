@@ -345,7 +345,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "src/files/removal.ts",
-        from: "    if (!this.hasCaughtUp) return { afterMs: CATCH_UP_RETRY_MS };\n",
+        from: "    if (!(await this.catchUp())) return { afterMs: CATCH_UP_RETRY_MS };\n",
         to: "",
       },
     ],

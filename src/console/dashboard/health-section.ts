@@ -37,7 +37,15 @@ export function statusOfAll(snapshot: Snapshot): StatusOfAll {
     text,
     nodes: from.map(({ name }) => name),
   }));
-  return { ...snapshot.status, notices };
+  return { ...snapshot.status, notices, recovering: snapshot.nodes.flatMap(recoveryOf) };
+}
+
+function recoveryOf({ name, overview }: ShownNode): string[] {
+  if (!overview) return [`${name} does not respond`];
+  const { recovering, repair } = overview;
+  // An older node reports only its queue.
+  if (recovering === undefined && repair.done < repair.of) return [`${name} repairs replicas`];
+  return recovering ? [`${name} ${recovering}`] : [];
 }
 
 /** Returns the most severe first, or one good notice if there is nothing to report. */
@@ -49,7 +57,7 @@ function allNotices({ status, nodes }: Pick<Snapshot, "status" | "nodes">): Show
   const common = [...clusterNotices(status).map((notice) => ({ ...notice, from: [] })), ...silent];
   const own = nodes.flatMap((from) => (from.overview?.notices ?? []).map((notice) => ({ ...notice, from: [from] })));
   const all = [...common, ...grouped(own)];
-  return all.length === 0 ? [{ ...allIsWell(status), from: [] }] : bySeverity(all);
+  return all.length === 0 ? [{ ...allIsWell(status, nodes.flatMap(recoveryOf)), from: [] }] : bySeverity(all);
 }
 
 /** Combines what several nodes report, with other numbers. */

@@ -39,8 +39,11 @@ export function bySeverity<T extends Notice>(notices: readonly T[]): T[] {
 }
 
 /** For a cluster without any other notice. */
-export function allIsWell({ repair }: Status): Notice {
+export function allIsWell({ repair }: Status, recovering: readonly string[] = []): Notice {
   const known = repair.reconcile.missingCopies !== null;
+  if (known && recovering.length > 0) {
+    return { level: "good", text: `No problems are known, but stop no node yet. ${recovering.join(". ")}.` };
+  }
   const text = known
     ? "Healthy. All blobs on this node are fully replicated, and no damaged replicas are known."
     : "No problems are known. The first comparison with the other nodes is not complete yet.";
@@ -117,6 +120,11 @@ function aboutNames(status: Status): Notice[] {
   const notices: Notice[] = [];
   if (status.names.clock_wrong) {
     const text = "The clock of this node differs from most others by more than a minute. Correct it.";
+    notices.push({ level: "warn", text });
+  }
+  const keptSeconds = status.names.history_shortened_to_seconds;
+  if (keptSeconds !== undefined) {
+    const text = `The disk was nearly full, so the history gave way. Buckets can go back ${formatSeconds(keptSeconds)}. Add space to keep more (CASK_HISTORY_GIVES_WAY).`;
     notices.push({ level: "warn", text });
   }
   if (status.names.begins_in_future) {

@@ -4,6 +4,7 @@ import type { Traffic } from "../../core/traffic.ts";
 import type { BucketTotals } from "../../files/directory/lists.ts";
 import type { EndedTotals } from "../../files/directory/versions/space.ts";
 import type { NodeOverview } from "../../peer/overview-protocol.ts";
+import { recoveringBecause } from "../../serving/status/recovery.ts";
 import { type Status, type StatusContext, statusJson } from "../../serving/status/status.ts";
 import { hasName, ownNotices } from "./notices.ts";
 
@@ -62,6 +63,7 @@ export function overviewOf(status: Status, traffic: Traffic): NodeOverview {
     scrub: { done: visited, of: Math.max(visited, of ?? 0), secondsLeft },
     traffic: traffic.lastHour(),
     notices: ownNotices(status),
+    recovering: recoveringBecause(status),
   };
 }
 

@@ -28,7 +28,7 @@ const QUERIES = {
   ...pick(versions, "listVersions", "listDeleted", "listReplaced", "nullVersion"),
   ...pick(past, "listAt", "listChanges"),
   ...pick(placing, "hasNullVersion"),
-  ...pick(space, "endedTotals"),
+  ...pick(space, "endedTotals", "endOfOldest"),
 };
 
 function pick<Module, Name extends keyof Module>(module: Module, ...names: Name[]): Pick<Module, Name> {

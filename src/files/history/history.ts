@@ -36,6 +36,8 @@ type Version = Pick<FileVersion, "bucket" | "name" | "id">;
 
 /** The versions of names, and what names showed earlier. No answer is stale: each may reject with DONT_KNOW. */
 export class History {
+  /** Since its start, this node has removed files early that had ended by this time. */
+  gaveWayUntilMs = 0;
   readonly restored: RestoredVersions;
   private readonly options: HistoryOptions;
   private readonly expiry: Expiry;

@@ -171,7 +171,9 @@ describe("what a node tells the dashboards of others", () => {
   test("is rejected if a part is missing or has another type", async () => {
     const overview = (await (await ask(SECRET)).json()) as NodeOverview & Record<string, unknown>;
     for (const name of Object.keys(overview)) {
-      expect(() => parseOverview({ ...overview, [name]: "text" })).toThrow("invalid overview");
+      expect(() => parseOverview({ ...overview, [name]: name === "recovering" ? 1 : "text" })).toThrow(
+        "invalid overview",
+      );
     }
     expect(() => parseOverview({ ...overview, notices: [{ level: "<b>", text: "" }] })).toThrow("invalid overview");
   });

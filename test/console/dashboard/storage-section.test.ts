@@ -132,7 +132,7 @@ test("the dashboard asks the live members, and waits a second for them", async (
     ["suspect", false, false],
   ]);
   expect(snapshot.status.members.slice(0, 2)).toMatchObject([
-    { version: "0.1.0", unreachable_because: "refused", state_since_seconds: 1.5, zone: "rack" },
+    { version: "0.2.0", unreachable_because: "refused", state_since_seconds: 1.5, zone: "rack" },
     { version: "0.1.0+abc", unreachable_because: null },
   ]);
   expect(log.debug).toHaveBeenCalledTimes(1);

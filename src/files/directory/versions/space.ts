@@ -28,3 +28,24 @@ export function endedTotals(db: SqliteFile): EndedTotals {
   }
   return totals;
 }
+
+/** Rows that `endOfOldest` reads at most. */
+const OLDEST_MAX_COUNT = 20_000;
+
+/** Returns when the oldest ended files that have so many bytes had all ended, or null if none ended by `untilMs`. */
+export function endOfOldest(
+  db: SqliteFile,
+  sizeBytes: number,
+  untilMs: number,
+  spared: readonly string[],
+): number | null {
+  const oldest = `SELECT changed_ms, size FROM versions INDEXED BY gone WHERE state = ${GONE} AND removed = 0
+    AND changed_ms <= ? AND size > 0 AND bucket NOT IN (SELECT value FROM json_each(?)) ORDER BY changed_ms LIMIT ?`;
+  const rows = db.all(oldest, untilMs, JSON.stringify([SYSTEM_BUCKET, ...spared]), OLDEST_MAX_COUNT);
+  let foundBytes = 0;
+  for (const row of rows) {
+    foundBytes += row["size"] as number;
+    if (foundBytes >= sizeBytes || row === rows.at(-1)) return row["changed_ms"] as number;
+  }
+  return null;
+}

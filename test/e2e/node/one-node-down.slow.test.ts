@@ -1,0 +1,32 @@
+import { runCask, startCask } from "../../support/backup/cask-command.ts";
+import { ProcessCluster } from "../../support/processes/processes.ts";
+
+let cluster: ProcessCluster;
+afterEach(() => cluster.stop());
+
+const post = (text: string) => fetch(cluster.node(0).url, { method: "POST", body: Buffer.from(text) });
+
+test("a node stays ready if its uploads fail only because another one is down, but not if it is alone", async () => {
+  cluster = await ProcessCluster.start(3, { CASK_REPLICATION: "3", CASK_WRITE_QUORUM: "3" });
+  for (const [stopped, readiness] of [
+    [2, 200],
+    [1, 503],
+  ] as const) {
+    await cluster.node(stopped).stop();
+    for (let i = 0; i < 4; i++) expect((await post(`${stopped} ${i}`)).status).toBe(503);
+    expect((await fetch(`${cluster.node(0).url}/readyz`)).status).toBe(readiness);
+  }
+});
+
+test("cask wait ends only when a node that was down has its replicas", async () => {
+  cluster = await ProcessCluster.start(3, { CASK_REPLICATION: "3", CASK_WRITE_QUORUM: "2" });
+  const [first, last] = [cluster.node(0), cluster.node(2)];
+  await runCask(first.url, "wait");
+  await last.stop();
+  for (let i = 0; i < 50; i++) expect((await post(`blob ${i}`)).status).toBe(200);
+  const { code, result } = await startCask(first.url, "wait", "--timeout", "1s").ended;
+  expect([code, String(result["recovering"])]).toEqual([1, expect.stringContaining(last.url)]);
+  last.start();
+  await runCask(last.url, "wait");
+  expect(await last.json("/status/")).toMatchObject({ repair: { inventory: { keys: 50 } } });
+}, 120_000);

@@ -1,0 +1,70 @@
+import { readdirSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
+import { DiskBackend } from "../../../src/storage/disk/disk-backend.ts";
+import { SetClock } from "../../support/fakes/set-clock.ts";
+import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
+
+const [MIB, DAY_MS] = [2 ** 20, 86_400_000];
+const folders = new TemporaryFolders();
+let node: StartedNode;
+afterEach(async () => {
+  await node.stop();
+  jest.restoreAllMocks();
+  await folders.removeAll();
+});
+
+const send = async (method: string, path: string, body: Buffer | string | null = null) => {
+  const response = await fetch(`${node.url}/files/${path}`, {
+    method,
+    body,
+    headers: { "content-type": "application/json" },
+  });
+  await response.arrayBuffer();
+  return response.status;
+};
+
+/** Deletes a file of 8 MiB on each of four days, and then restarts the node with 1 MiB of room. */
+async function fullNode(CASK_HISTORY_GIVES_WAY: string) {
+  const [root, clock] = [await folders.make(), new SetClock()];
+  const disk = { CASK_BACKEND: "disk", CASK_DISK_BACKEND_ROOT: root, CASK_STATE_DIR: root, CASK_KEEP_FREE: "1MiB" };
+  const start = () => startNode({ ...disk, CASK_HISTORY_GIVES_WAY }, { clock });
+  const sizeOf = (name: string) => {
+    const found = statSync(join(root, name), { throwIfNoEntry: false });
+    return found?.isFile() && name.startsWith("sha1") ? found.size : 0;
+  };
+  let [roomBytes, names] = [1_000 * MIB, [] as string[]];
+  jest.spyOn(DiskBackend.prototype, "space").mockImplementation(async () => ({
+    totalBytes: MIB,
+    freeBytes: names.reduce((free, name) => free - sizeOf(name), roomBytes),
+  }));
+  node = await start();
+  expect(await send("PUT", "own/", JSON.stringify({ keep: 30 * 86_400 }))).toBe(200);
+  const paths: string[] = [];
+  for (const name of ["own/a", "docs/b", "docs/c", "docs/d"]) {
+    clock.set(clock.wallMs() + DAY_MS + 60_000);
+    await send("PUT", name, Buffer.alloc(8 * MIB));
+    paths.push(`${name}?as_of=${new Date(clock.wallMs() + 1_000).toISOString()}`);
+    clock.set(clock.wallMs() + 2_000);
+    await send("DELETE", name);
+  }
+  await node.stop();
+  [roomBytes, names] = [(64 + 32 + 1) * MIB, readdirSync(root, { recursive: true, encoding: "utf8" })];
+  node = await start();
+  return () => Promise.all(paths.map(async (path) => (await send("GET", path)) === 200));
+}
+
+test("the oldest deleted files make room, but not those of the last day or of a bucket with its own period", async () => {
+  const areKept = await fullNode("true");
+  expect(await send("PUT", "docs/new", Buffer.alloc(4 * MIB))).toBe(201);
+  expect(await areKept()).toEqual([true, false, true, true]);
+  expect(await (await fetch(`${node.url}/status/?notices`)).text()).toContain("the history gave way");
+  expect(await send("PUT", "docs/large", Buffer.alloc(20 * MIB))).toBe(507);
+  expect(await areKept()).toEqual([true, false, false, true]);
+});
+
+test("without the setting, the upload fails and the history stays", async () => {
+  const areKept = await fullNode("false");
+  expect(await send("PUT", "docs/new", Buffer.alloc(4 * MIB))).toBe(507);
+  expect(await areKept()).toEqual([true, true, true, true]);
+});
