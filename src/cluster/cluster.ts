@@ -1,4 +1,4 @@
-import { untilAny, withTimeout } from "../core/async/deadlines.ts";
+import { withTimeout } from "../core/async/deadlines.ts";
 import { KeyedMutex } from "../core/async/keyed-mutex.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import type { Services } from "../core/services.ts";
@@ -59,8 +59,6 @@ export class Cluster {
   private readonly options: ClusterOptions;
   private readonly membership: Membership;
   private readonly peers = new Map<string, RemotePeer>();
-  private saving = Promise.resolve();
-  private isStopped = false;
   private hasMetSomebody = false;
   private hasNeighbors: boolean;
   private membersHaveData: boolean;
@@ -296,9 +294,7 @@ export class Cluster {
   }
 
   async stop(): Promise<void> {
-    this.isStopped = true;
     await Promise.all([...this.peers.values()].map((peer) => peer.close()));
-    await untilAny(this.options.clock, REMEMBER_TIMEOUT_MS, [this.saving], () => false);
   }
 
   /** Saved first: after a crash this node must still ask this member before it answers 404. */
@@ -322,10 +318,8 @@ export class Cluster {
   }
 
   private saveNow(members: readonly KnownMember[]): Promise<void> {
-    if (this.isStopped) return Promise.resolve(); // a late answer must not write into a folder that was given up
     const { membership, leastReplicas, membersHaveData: haveData } = this;
-    this.saving = this.options.save({ members, forgotten: membership.forgotten(), leastReplicas, haveData });
-    return this.saving;
+    return this.options.save({ members, forgotten: membership.forgotten(), leastReplicas, haveData });
   }
 
   private tell(change: MembershipChange): void {

@@ -16,6 +16,7 @@ export interface KnownCluster {
 
 export class KnownMembers {
   private readonly file: StateFile;
+  private isClosed = false;
   private written = "";
 
   constructor(stateFolder: string, files?: FileSystem) {
@@ -39,9 +40,15 @@ export class KnownMembers {
     const sorted = [...members].sort((a, b) => (a.uuid < b.uuid ? -1 : 1));
     const content: KnownCluster = { members: sorted, forgotten, leastReplicas, ...(haveData ? { haveData } : {}) };
     const text = JSON.stringify(content);
-    if (text === this.written) return;
+    if (text === this.written || this.isClosed) return;
     await this.file.write(content);
     this.written = text;
+  }
+
+  /** After this, a late answer of another node writes nothing into a folder that this node has given up. */
+  close(): Promise<void> {
+    this.isClosed = true;
+    return this.file.written();
   }
 }
 

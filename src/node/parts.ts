@@ -74,6 +74,7 @@ export async function stopParts(
   await named.exchange.leave();
   await members.gossip?.gossip.stop();
   await members.close();
+  await bounded("the list of members", parts.knownMembers.close());
   await bounded("the token of the directory", named.listToken.stop());
   await bounded("the list of names", directory.close());
   await bounded("the storage", replicas.backend.close());
@@ -117,6 +118,7 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
     authorities,
     replicas,
     members,
+    knownMembers,
     blobs,
     directory,
     named,

@@ -65,6 +65,11 @@ export class StateFile {
     return next;
   }
 
+  /** Resolves when all writes so far have ended. */
+  async written(): Promise<void> {
+    await this.last;
+  }
+
   private async replace(text: string, copies: boolean): Promise<void> {
     const folder = path.dirname(this.file);
     try {
