@@ -80,10 +80,7 @@ export class Put {
   }
 
   /** The second half of `put`: makes the replicas. */
-  async store(
-    upload: StagedUpload,
-    how: Pick<ReplicateOptions, "quorum" | "isBusy" | "isSilent" | "signal">,
-  ): Promise<PutResult> {
+  async store(upload: StagedUpload, how: Omit<ReplicateOptions, "upload" | "view" | "clock">): Promise<PutResult> {
     const { view, clock, onUnderReplicated } = this.options;
     const replicated = await replicate({ upload, view: view(), clock, ...how });
     const { success, copies, wanted, failures } = replicated;
@@ -157,5 +154,7 @@ export function tooFewReplicas({ copies, wanted, needed, failures, noSpace }: Pu
     return new CaskError("NO_SPACE", `${made}: no node that was asked has enough space; ${SPACE_ADVICE}`);
   }
   const why = failures.length > 0 ? failures.join("; ") : "too few nodes accept uploads; /status/ shows why";
-  return new CaskError("TOO_FEW_COPIES", `${made}, ${needed} are needed (CASK_WRITE_QUORUM): ${why}`);
+  const lack =
+    copies.length < needed ? `${needed} are needed (CASK_WRITE_QUORUM)` : "but all in one zone (CASK_NAMES_QUORUM)";
+  return new CaskError("TOO_FEW_COPIES", `${made}, ${lack}: ${why}`);
 }

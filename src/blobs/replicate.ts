@@ -43,6 +43,8 @@ export interface ReplicateOptions {
   readonly view: ClusterView;
   /** Replicas that must be durable, if the blob can be made again. By default, CASK_WRITE_QUORUM. */
   readonly quorum?: number | undefined;
+  /** The replicas must be in two zones, if the cluster has two. */
+  readonly needsTwoZones?: boolean | undefined;
   /** Whether the disk of a node is known to have much other work. */
   readonly isBusy?: ((node: ViewNode) => boolean) | undefined;
   /** Whether a node has stopped answering. Gossip takes some seconds longer to suspect it. */
@@ -63,12 +65,20 @@ export function replicate(options: ReplicateOptions): Promise<Replicated> {
   return new Copying(options).run();
 }
 
+/** A node without a zone is its own. */
+function zoneOf({ zone, uuid }: ViewNode): string {
+  return zone || `node ${uuid}`;
+}
+
 class Copying {
   private readonly options: ReplicateOptions;
   private readonly queue: ViewNode[];
   private readonly wanted: number;
   private readonly quorum: number;
   private readonly copies = new Map<string, Copy>();
+  /** Those of the copies. */
+  private readonly zones = new Set<string>();
+  private readonly zonesNeeded: number;
   private readonly failures: Array<{ node: ViewNode; error: unknown }> = [];
   private readonly controller = new AbortController();
   private readonly running = new Map<Promise<void>, ViewNode>();
@@ -83,6 +93,8 @@ class Copying {
     this.options = options;
     this.wanted = options.view.replication;
     this.quorum = options.quorum ?? options.view.writeQuorum;
+    const staying = options.needsTwoZones ? options.view.nodes.filter(({ draining }) => !draining) : [];
+    this.zonesNeeded = Math.min(2, this.wanted, new Set(staying.map(zoneOf)).size);
     this.begunMs = options.clock.nowMs();
     const order = options.view.writeOrder(options.upload.key);
     const silent = order.filter((node) => options.isSilent?.(node));
@@ -122,13 +134,21 @@ class Copying {
 
   private isSettled(): boolean {
     return (
-      this.copies.size >= this.wanted ||
+      (this.copies.size >= this.wanted && this.hasZones) ||
       this.running.size === 0 ||
       this.isWaitOver ||
-      (this.copies.size >= this.quorum && this.isRestUnreachable()) ||
+      (this.isEnough && this.isRestUnreachable()) ||
       this.refusal !== undefined ||
       this.controller.signal.aborted
     );
+  }
+
+  private get hasZones(): boolean {
+    return this.zones.size >= this.zonesNeeded;
+  }
+
+  private get isEnough(): boolean {
+    return this.copies.size >= this.quorum && this.hasZones;
   }
 
   private isRestUnreachable(): boolean {
@@ -137,10 +157,20 @@ class Copying {
 
   private startMissing(): void {
     while (this.copies.size + this.running.size < this.wanted && this.queue.length > 0) this.startNext();
+    if (this.running.size === 0 && !this.hasZones) this.startNext();
   }
 
-  private startNext(): void {
-    const node = this.queue.shift();
+  /** While all replicas are in one zone, or on their way there, nodes of other zones come first. */
+  private takeNext(isHedge: boolean): ViewNode | undefined {
+    if (this.hasZones) return this.queue.shift();
+    const used = new Set([...this.zones, ...(isHedge ? [] : [...this.running.values()].map(zoneOf))]);
+    const other = used.size === 1 ? this.queue.findIndex((node) => !used.has(zoneOf(node))) : 0;
+    if (other >= 0) return this.queue.splice(other, 1)[0];
+    return this.copies.size < this.wanted ? this.queue.shift() : undefined;
+  }
+
+  private startNext(isHedge = false): void {
+    const node = this.takeNext(isHedge);
     if (!node) return;
     const work = this.send(node).finally(() => {
       this.running.delete(work);
@@ -156,8 +186,10 @@ class Copying {
       const { store, outcome } = await node.peer.put(key, stage, this.controller.signal);
       const same = this.copies.get(store);
       if (same) throw new Error(`has a copy of the data folder of ${same.node}, which counts as the same replica`);
+      const wasEnough = this.isEnough;
+      this.zones.add(zoneOf(node));
       this.copies.set(store, { node: node.uuid, store, outcome });
-      if (this.copies.size === this.quorum) this.limitExtraWait();
+      if (!wasEnough && this.isEnough) this.limitExtraWait();
     } catch (error) {
       if (hasCode(error, "KEY_COLLISION") || hasCode(error, "DELETED")) this.refusal = error;
       this.failures.push({ node, error });
@@ -181,8 +213,8 @@ class Copying {
   private watchForSlow(): void {
     this.cancelHedge = this.options.clock.timer(PUT_HEDGE_MS, () => {
       if (this.isSettled()) return;
-      const slow = this.wanted - this.copies.size;
-      for (let i = 0; i < slow; i++) this.startNext();
+      const slow = Math.max(1, this.wanted - this.copies.size);
+      for (let i = 0; i < slow; i++) this.startNext(true);
       this.watchForSlow();
     });
   }
@@ -194,7 +226,7 @@ class Copying {
       copies,
       wanted: this.wanted,
       needed,
-      success: copies.length >= needed,
+      success: this.isEnough,
       isNew: copies.every((copy) => copy.outcome === "stored"),
       failures: this.failures.map(({ node, error }) => withAddress(node.baseUrl, messageOf(error))),
       noSpace: this.failures.length > 0 && this.failures.every(({ error }) => hasCode(error, "NO_SPACE")),

@@ -14,7 +14,7 @@ const MARKS = { bad: "PROBLEM", warn: "note", good: "ok" } as const;
 /** Prints the nodes, and what needs attention. Returns false if there is a problem. */
 export async function showStatus(cask: Cask, terminal: Terminal): Promise<boolean> {
   const status = await cask.requests.json<StatusOfAll>(`${pathTo("status")}?notices`);
-  const { node, members, notices } = status;
+  const { node, members, notices, outlook = [] } = status;
   const row = (each: ListedNode, state: string) => [
     each.uuid,
     state,
@@ -27,7 +27,12 @@ export async function showStatus(cask: Cask, terminal: Terminal): Promise<boolea
   const lines = notices.map(({ level, text, nodes }) => {
     return `${MARKS[level]}: ${nodes.length > 0 ? `${nodes.join(", ")}: ` : ""}${text}`;
   });
-  const text = [table([["NODE", "STATE", "ZONE", "FREE", "VERSION", "ADDRESS"], ...rows]), "", ...lines].join("\n");
+  const text = [
+    table([["NODE", "STATE", "ZONE", "FREE", "VERSION", "ADDRESS"], ...rows]),
+    "",
+    ...lines,
+    ...outlook,
+  ].join("\n");
   await terminal.result(status, text);
   return notices.every(({ level }) => level !== "bad");
 }

@@ -15,6 +15,8 @@ export interface ViewNode {
   readonly baseUrl: string;
   /** Of cask. Empty if it is unknown until the node responds. */
   readonly version: string;
+  /** Empty if it has none. */
+  readonly zone: string;
   readonly peer: Peer;
   readonly writeable: boolean;
   readonly live: boolean;

@@ -82,6 +82,14 @@ export const SETTINGS = {
     example: "2",
     desc: "Replicas that must be durable before an upload succeeds; repair makes the others",
   }),
+  CASK_NAMES_QUORUM: v.choice(
+    "write-quorum",
+    "majority",
+  )({
+    default: "write-quorum",
+    example: "majority",
+    desc: "`majority`: a named file also needs more than half of all nodes, and replicas in two zones",
+  }),
   CASK_MAX_REPLICATION: v.replicas({
     shown: "replication + 1",
     example: "5",

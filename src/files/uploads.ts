@@ -109,6 +109,7 @@ export class Uploads {
       await directory.write(file.bucket === SYSTEM_BUCKET ? "begin" : "note", row);
       blob = await put.store(staged, {
         quorum: body.quorum,
+        needsTwoZones: agreement.needsMajority && body.quorum === undefined,
         isBusy: agreement.isLate,
         isSilent: agreement.isSilent,
         signal,

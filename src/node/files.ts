@@ -46,6 +46,7 @@ interface NamedFilesOptions extends Services {
   readonly localPeer: Pick<Replicas["localPeer"], "remove">;
   readonly backend: Pick<Replicas["backend"], "mayBeHere">;
   readonly settings: Pick<Config, "CASK_FILES_KEEP" | "CASK_STALE_READS"> &
+    Partial<Pick<Config, "CASK_NAMES_QUORUM">> &
     Pick<RemovalOptions, "purgeAfterMs"> &
     Pick<AgreementOptions, "spareSeriesCount">;
   readonly identity: ListTokenOptions["identity"] & Pick<Replicas["identity"], "markIncomplete">;
@@ -76,6 +77,7 @@ export function buildFiles(options: NamedFilesOptions) {
     conditionOf: (change) => conditionOf(change, { directory, buckets }),
     keepMs: settings.CASK_FILES_KEEP,
     staleReads: settings.CASK_STALE_READS,
+    needsMajority: settings.CASK_NAMES_QUORUM === "majority",
     spareSeriesCount: settings.spareSeriesCount,
     ...parts,
   });

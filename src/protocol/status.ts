@@ -18,6 +18,8 @@ export interface NodeStatus {
 /** The response of `GET /status/?notices`. `nodes`: names of the nodes that report it. */
 export interface StatusOfAll extends NodeStatus {
   readonly notices: ReadonlyArray<Notice & { readonly nodes: readonly string[] }>;
+  /** What the failure of each zone would do. */
+  readonly outlook?: readonly string[];
   /** Why no node should stop now. Nodes before version 0.4 don't send it. */
   readonly recovering?: readonly string[];
 }

@@ -93,6 +93,7 @@ function viewOfTwo(): ClusterView {
     draining: false,
     unaware: false,
     knownStore: "",
+    zone: "",
   };
   const node = (uuid: string, table: KeyTable): ViewNode => ({
     uuid,

@@ -23,7 +23,7 @@ async function setUp(count = 5, options: Partial<ViewOptions> = {}) {
     return replicate({ upload, view, clock, signal, quorum, isBusy: ({ uuid }) => uuid === busy, isSilent });
   };
   const holders = () => peers.filter((peer) => peer.blobs.get(KEY)?.equals(BYTES)).map((peer) => peer.uuid);
-  return { peers, clock, run, holders };
+  return { peers, clock, run, holders, upload, view };
 }
 
 describe("CASK_REPLICATION", () => {
@@ -238,4 +238,35 @@ test.each([
   const { peers, run } = await setUp(1);
   peers[0]!.onPut = onPut;
   expect(await run()).toMatchObject({ noSpace });
+});
+
+describe("an upload that needs two zones", () => {
+  async function inZones(zones: string) {
+    const { peers, clock, upload, view } = await setUp(zones.length, { writeQuorum: 2 });
+    for (const [i, node] of view.nodes.entries()) Object.assign(node, { zone: zones[i] });
+    return { peers, clock, run: () => replicate({ upload, view, clock, needsTwoZones: true }) };
+  }
+
+  test("passes over nodes of the zone that has its replicas", async () => {
+    const { copies } = await (await inZones("aaaab")).run();
+    expect(copies.map(({ node }) => node)).toContain("n4");
+    expect(copies).toHaveLength(3);
+  });
+
+  test("waits for a slow node of the other zone", async () => {
+    const { peers, clock, run } = await inZones("abaa");
+    const slow = peers[1] as FakePeer;
+    const put = slow.put.bind(slow);
+    slow.put = (key, source, signal) => clock.sleep(9_000, signal).then(() => put(key, source, signal));
+    const running = run();
+    await clock.advance(9_000);
+    expect((await running).copies.map(({ node }) => node)).toContain("n1");
+  });
+
+  test("fails if only one zone stores it, unless there is no other", async () => {
+    const { peers, run } = await inZones("aaab");
+    jest.spyOn(peers[3] as FakePeer, "put").mockRejectedValue(new Error("down"));
+    expect(await run()).toMatchObject({ success: false, failures: [expect.stringContaining("down")] });
+    expect(await (await inZones("aaa")).run()).toMatchObject({ success: true });
+  });
 });

@@ -1,12 +1,13 @@
 import { parseArgs } from "node:util";
 import { HistorySchedule } from "../support/sim/protocol/history.ts";
-import { runSchedule, Schedule } from "../support/sim/protocol/schedules.ts";
+import { runSchedule, runWithMajority, Schedule } from "../support/sim/protocol/schedules.ts";
 import { runStaged, STAGED } from "../support/sim/protocol/staged.ts";
 
 /**
  * `npm run campaign protocol [-- --seeds 3000] [--from 1] [--seed N]`: runs the protocol for names alone, without
  * bytes, in staged and in random schedules, and checks that each name is linearizable. `--seed N` prints one
- * schedule. `--history`: the clients use versions, locks and lifecycle rules instead.
+ * schedule. `--history`: the clients use versions, locks and lifecycle rules instead. `--majority`: larger clusters
+ * with CASK_NAMES_QUORUM=majority.
  */
 
 Error.stackTraceLimit = 0; // thousands of errors are expected
@@ -16,11 +17,13 @@ const { values } = parseArgs({
     seeds: { type: "string", default: "300" },
     from: { type: "string", default: "1" },
     seed: { type: "string" },
+    majority: { type: "boolean", default: false },
     history: { type: "boolean", default: false },
     "until-breach": { type: "boolean", default: false },
   },
 });
 
+const run = values.majority ? runWithMajority : runSchedule;
 const Kind = values.history ? HistorySchedule : Schedule;
 
 function report(where: string, problem: string | null): void {
@@ -31,11 +34,11 @@ function report(where: string, problem: string | null): void {
 }
 
 if (values.seed === undefined) {
-  const staged = values.history ? [] : (Object.keys(STAGED) as (keyof typeof STAGED)[]);
+  const staged = values.history || values.majority ? [] : (Object.keys(STAGED) as (keyof typeof STAGED)[]);
   for (const name of staged) report(`"${name}"`, await runStaged(name));
   let [sent, answered, locked, refused] = [0, 0, 0, 0];
   for (let seed = Number(values.from); seed < Number(values.from) + Number(values.seeds); seed++) {
-    const { problem, sentCount, answeredCount, locks } = await runSchedule(seed, Kind);
+    const { problem, sentCount, answeredCount, locks } = await run(seed, Kind);
     report(`seed ${seed}`, problem);
     [sent, answered] = [sent + sentCount, answered + answeredCount];
     [locked, refused] = [locked + locks.lockedCount, refused + locks.refusedCount];
@@ -44,7 +47,7 @@ if (values.seed === undefined) {
   if (values.history) console.log(`${locked} versions were locked, and their locks refused ${refused} deletions`);
   if (values.history && refused === 0) report("all seeds", "no lock has refused a deletion, so they prove nothing");
 } else {
-  const { problem, log } = await runSchedule(Number(values.seed), Kind);
+  const { problem, log } = await run(Number(values.seed), Kind);
   console.log(log.join("\n"));
   report(`seed ${values.seed}`, problem);
 }

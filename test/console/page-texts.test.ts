@@ -289,7 +289,10 @@ const frame = (mayInspect: boolean) =>
   });
 
 test.each<[string, () => Html]>([
-  ["a healthy node", () => healthSection(stub({ status: STATUS, nodes: [shownNode("a", {})], buckets: [] }))],
+  [
+    "a healthy node",
+    () => healthSection(stub({ status: STATUS, nodes: [shownNode("a", { recovering: null })], buckets: [] })),
+  ],
   [
     "the notices and sums of all nodes",
     () =>

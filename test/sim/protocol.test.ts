@@ -1,5 +1,5 @@
 import { HistorySchedule } from "../support/sim/protocol/history.ts";
-import { runSchedule } from "../support/sim/protocol/schedules.ts";
+import { runSchedule, runWithMajority } from "../support/sim/protocol/schedules.ts";
 import { runStaged, STAGED } from "../support/sim/protocol/staged.ts";
 
 Error.stackTraceLimit = 0; // thousands of errors are expected
@@ -15,6 +15,10 @@ test.each([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11])(
     expect((await runSchedule(seed)).problem).toBeNull();
   },
 );
+
+test.each([1, 2])("with a majority for names, no answer is stale under the faults of seed %i", async (seed) => {
+  expect((await runWithMajority(seed)).problem).toBeNull();
+});
 
 test("locks hold, and nodes agree on all versions, under the faults of six seeds", async () => {
   let [locked, refused] = [0, 0];

@@ -155,7 +155,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "src/blobs/replicate.ts",
-        from: "success: copies.length >= needed,",
+        from: "success: this.isEnough,",
         to: "success: copies.length >= 1,",
       },
     ],

@@ -180,6 +180,7 @@ export async function runInterleaving(seed: number, maxReplication: number): Pro
         draining: false,
         unaware: false,
         knownStore: "",
+        zone: "",
       };
       return { uuid, baseUrl: `http://${uuid}`, peer, ...flags };
     });

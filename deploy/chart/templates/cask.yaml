@@ -5,6 +5,7 @@
 {{- /* More than half of the nodes keeps reads consistent. The default is all replicas. */}}
 {{- $majority := add1 (div $nodes 2) }}
 {{- if lt $majority (int $replication | default $nodes) }}{{ $_ := set $env "CASK_WRITE_QUORUM" $majority }}{{ end }}
+{{- if and (gt $nodes 3) (gt $majority (int $replication)) }}{{ $_ := set $env "CASK_NAMES_QUORUM" "majority" }}{{ end }}
 {{- /* A node with neighbors is not ready until it has met one. */}}
 {{- if gt $nodes 1 }}{{ $_ := set $env "CASK_NEIGHBORS" (printf "%s-nodes:7946" .Release.Name) }}{{ end }}
 {{- with .Values.buckets }}{{ $_ := set $env "CASK_BUCKETS" (join "," .) }}{{ end }}

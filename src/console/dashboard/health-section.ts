@@ -2,6 +2,7 @@ import { formatBytes, formatCount, formatNumber, formatSeconds } from "../../cor
 import { type Html, html } from "../../http/html.ts";
 import type { Notice } from "../../peer/overview-protocol.ts";
 import type { StatusOfAll } from "../../protocol/status.ts";
+import { outlookOf } from "../../serving/status/outlook.ts";
 import type { Status } from "../../serving/status/status.ts";
 import { allIsWell, bySeverity, clusterNotices, isFetchingNames } from "./notices.ts";
 import type { ShownNode, Snapshot } from "./overview.ts";
@@ -26,7 +27,7 @@ export function healthSection(snapshot: Snapshot): Html {
 <section id="health" data-level="${level}">
 <h1 aria-live="polite">${HEADLINES[level]}</h1>
 <p class="lead">${alive} of ${formatCount(count, "node")} ${count === 1 ? "is" : "are"} alive. Each blob has ${formatCount(replication.wanted, "replica")}.</p>
-<ul class="notices">${notices.map(noticeItem)}</ul>
+<ul class="notices">${notices.map(noticeItem)}</ul>${outlookOf(snapshot.status).map((line) => html`<p>${line}</p>`)}
 ${facts(snapshot)}
 </section>`;
 }
@@ -37,7 +38,12 @@ export function statusOfAll(snapshot: Snapshot): StatusOfAll {
     text,
     nodes: from.map(({ name }) => name),
   }));
-  return { ...snapshot.status, notices, recovering: snapshot.nodes.flatMap(recoveryOf) };
+  return {
+    ...snapshot.status,
+    notices,
+    outlook: outlookOf(snapshot.status),
+    recovering: snapshot.nodes.flatMap(recoveryOf),
+  };
 }
 
 function recoveryOf({ name, overview }: ShownNode): string[] {

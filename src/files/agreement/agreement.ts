@@ -93,7 +93,7 @@ export class Agreement {
     const exchange = new Exchange({ ...options, members, settled });
     const below = { ...options, members, settled, exchange };
     const currency = new Currency(below);
-    const settling = new Settling({ ...below, isStrict: () => this.staleReads === "never" });
+    const settling = new Settling({ ...below, isStrict: () => this.staleReads === "never" || members.needsMajority });
     const rounds = new Rounds({ ...below, settling });
     const elsewhere = new NamesElsewhere(options);
     this.decider = new Decider({ ...below, currency, settling });
@@ -247,6 +247,11 @@ export class Agreement {
     return this.options.view().self;
   }
 
+  /** CASK_NAMES_QUORUM=majority. */
+  get needsMajority(): boolean {
+    return this.members.needsMajority;
+  }
+
   /** Whether no other node has names. */
   get isAlone(): boolean {
     return this.members.isComplete && this.members.nodes.length === 0 && this.members.others.length === 0;
@@ -325,6 +330,9 @@ export class Agreement {
     const { directory, view, clock } = this.options;
     return {
       complete: members.isComplete,
+      majority: members.needsMajority,
+      quorum: members.quorum,
+      least_quorum: members.leastQuorum,
       clock_wrong: directory.clock.isOwnWrong,
       cut_off: currency.isCutOff,
       stale_reads: reads.stale.count,

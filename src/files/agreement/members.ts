@@ -18,6 +18,8 @@ export interface MembersOptions {
   readonly isRemoved: (uuid: string) => boolean;
   /** CASK_FILES_KEEP. */
   readonly keepMs?: number | undefined;
+  /** CASK_NAMES_QUORUM=majority. */
+  readonly needsMajority?: boolean | undefined;
   readonly clock: Clock;
   readonly random: Random;
 }
@@ -124,9 +126,18 @@ export class Members {
     return older.length === 0 ? [] : this.others.filter((uuid) => older.includes(uuid));
   }
 
+  get needsMajority(): boolean {
+    return this.options.needsMajority === true;
+  }
+
   /** CASK_WRITE_QUORUM. */
-  get quorum(): number {
+  get writeQuorum(): number {
     return this.options.view().writeQuorum;
+  }
+
+  /** The nodes that must have a change. */
+  get quorum(): number {
+    return this.needsMajority ? Math.max(this.writeQuorum, this.majority) : this.writeQuorum;
   }
 
   /** Like `quorum`, but a lower one counts only when all members know of it. */
@@ -135,8 +146,8 @@ export class Members {
   }
 
   get leastQuorum(): number {
-    const { writeQuorum, leastReplicas } = this.options.view();
-    return Math.min(this.state.leastQuorum, writeQuorum, this.older.length > 0 ? leastReplicas : writeQuorum);
+    const [{ quorum }, { leastReplicas }] = [this, this.options.view()];
+    return Math.min(this.state.leastQuorum, quorum, this.older.length > 0 ? leastReplicas : quorum);
   }
 
   get ballot(): Ballot {

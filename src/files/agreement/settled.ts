@@ -24,7 +24,7 @@ export class Settled {
    * running node can then serve only what it knows to be settled. So nodes tell each other, and store it.
    */
   get mustBeKnown(): boolean {
-    return 2 * this.members.quorum > this.members.count + 1;
+    return 2 * this.members.writeQuorum > this.members.count + 1;
   }
 
   /** Older nodes don't say what is settled, so rows count as settled until the last of them is upgraded. */

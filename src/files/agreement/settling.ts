@@ -9,14 +9,14 @@ import type { Link } from "./link.ts";
 const OTHERS_WAIT_MS = 1_000;
 
 export interface SettlingOptions extends CurrencyOptions {
-  /** CASK_STALE_READS=never. */
+  /** CASK_STALE_READS=never, or CASK_NAMES_QUORUM=majority. */
   readonly isStrict: () => boolean;
 }
 
 /**
  * The copies that a change needs.
  *
- * - `quorum`: CASK_WRITE_QUORUM.
+ * - `quorum`: see `Members.quorum`.
  * - `majority`: also more than half of the members.
  * - `ballot`: also that these have stored the ballot of this node.
  * - `read`: as `quorum`, or all members if they are fewer. No other node is waited for.
@@ -58,7 +58,7 @@ export class Settling {
     if (isReached) return;
     const silent = exchange.all.filter((link) => !answering().includes(link));
     const needed = `${Math.max(members.quorum, copies === "quorum" || copies === "read" ? 0 : members.majority)}`;
-    throw tooFew(`${needed} nodes are needed (CASK_WRITE_QUORUM), but fewer respond`, this.reasonsOf(silent));
+    throw tooFew(`${needed} nodes are needed (${this.setting}), but fewer respond`, this.reasonsOf(silent));
   }
 
   /** Announces the rows of this node, and gives the others a moment to store them. Returns how many nodes have. */
@@ -79,10 +79,7 @@ export class Settling {
     if (copies === "quorum" || copies === "majority") await untilPolite();
     if (!(await until(isEnough, copies === "read" ? PATIENCE_MS : WAIT_MAX_MS))) {
       const others = this.reasonsOf(exchange.all.filter((link) => !confirmed.has(link)));
-      throw tooFew(
-        `${confirmed.size + 1} nodes noted the change, ${this.needed} are needed (CASK_WRITE_QUORUM)`,
-        others,
-      );
+      throw tooFew(`${confirmed.size + 1} nodes noted the change, ${this.needed} are needed (${this.setting})`, others);
     }
     for (const { link, endMs } of leases) {
       const restMs = () => (confirmed.has(link) ? 0 : endMs - clock.nowMs());
@@ -114,6 +111,10 @@ export class Settling {
       for (const link of open) link.isLate = true;
     };
     return { confirmed, until, untilPolite };
+  }
+
+  private get setting(): string {
+    return this.options.members.needsMajority ? "CASK_NAMES_QUORUM" : "CASK_WRITE_QUORUM";
   }
 
   private get needed(): number {

@@ -9,6 +9,9 @@ import { ManualClock } from "../../support/fakes/manual-clock.ts";
 
 const NAMES: Status["names"] = {
   complete: true,
+  majority: false,
+  quorum: 3,
+  least_quorum: 3,
   clock_wrong: false,
   begins_in_future: false,
   cut_off: false,

@@ -43,6 +43,7 @@ export function viewOf(options: ViewOptions): ClusterView {
       suspect: suspect.includes(peer.uuid),
       awaited: awaited.includes(peer.uuid),
       unaware: unaware.includes(peer.uuid),
+      zone: "",
       knownStore: knownStores[peer.uuid] ?? "",
       draining: draining.includes(peer.uuid),
     };

@@ -13,6 +13,11 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     ["agreement/agreement.ts", 'needs === "nothing" && this.staleReads !== "never" ? []', 'needs !== "current" ? []'],
   ],
   [
+    "strict-majority",
+    "a new node counts for the majority",
+    ["agreement/agreement.ts", " || members.needsMajority", ""],
+  ],
+  [
     "settle-before-answer",
     "a read shows a row that is not settled",
     ["agreement/reads.ts", "if (!names || settled.has(names)) return null;", "if (settled) return null;"],
@@ -156,7 +161,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "higher-quorum-after-round",
     "a higher quorum counts for reads at once",
-    ["agreement/members.ts", "return Math.min(this.state.leastQuorum, writeQuorum,", "return Math.min(writeQuorum,"],
+    ["agreement/members.ts", "return Math.min(this.state.leastQuorum, quorum,", "return Math.min(quorum,"],
   ],
   [
     "candidate-first",

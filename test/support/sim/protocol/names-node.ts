@@ -50,6 +50,7 @@ export class NamesNode {
       directory,
       keepMs,
       staleReads: world.options.staleReads ?? "never",
+      needsMajority: world.options.needsMajority,
       spareSeriesCount: world.options.spareSeriesCount,
       isRemoved: (uuid) => host.removed.has(uuid),
       onRemoval: () => undefined,

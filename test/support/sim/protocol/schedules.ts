@@ -58,6 +58,23 @@ export async function runSchedule(seed: number, Kind = Schedule): Promise<Outcom
   const staleReads = isDefault ? "auto" : "never";
   const world = new World({ seed, nodes, quorum, staleReads, removeEveryMs, spareSeriesCount });
   const schedule = new Kind(world, isDefault ? FAULTS : [...FAULTS, ...CHANGES]);
+  return outcomeOf(world, schedule);
+}
+
+/** Like `runSchedule`, with CASK_NAMES_QUORUM=majority on 4 to 9 nodes. No answer may be stale. */
+export async function runWithMajority(seed: number, Kind = Schedule): Promise<Outcome> {
+  const world = new World({
+    seed,
+    nodes: 4 + (seed % 6),
+    quorum: 2,
+    needsMajority: true,
+    staleReads: "auto",
+    removeEveryMs: 1_500,
+  });
+  return outcomeOf(world, new Kind(world, [...FAULTS, "join", "remove"]));
+}
+
+async function outcomeOf(world: World, schedule: Schedule): Promise<Outcome> {
   const sent = await schedule.disturb();
   const problem = (await schedule.recover()) ?? world.judge();
   const counts = { sentCount: sent.length, answeredCount: sent.filter(isAnswered).length };

@@ -73,4 +73,9 @@ export class Stage {
   };
 }
 
-export type Script = readonly [nodes: number, quorum: number, run: (stage: Stage) => Promise<unknown>];
+export type Script = readonly [
+  nodes: number,
+  quorum: number,
+  run: (stage: Stage) => Promise<unknown>,
+  more?: Partial<WorldOptions>,
+];

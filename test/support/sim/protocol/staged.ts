@@ -476,12 +476,28 @@ export const STAGED = {
       expect(!node(1).table.hasOpenProposal(), "a failed condition leaves a proposal");
     },
   ],
+
+  "with a majority for names, a node that joins one half of the cluster is no fourth copy": [
+    6,
+    2,
+    async ({ only, join, wait, put, get, expect }) => {
+      await wait(10_000);
+      await put(1, "a", "v1");
+      await wait(3_000);
+      only("12 13 23 17 27 37 45 46 56");
+      join();
+      await wait(8_000);
+      await put(1, "a", "v2");
+      expect((await get(4, "a")).answer === "v1", "half of the nodes can't read");
+    },
+    { needsMajority: true, staleReads: "auto" },
+  ],
 } as const satisfies Record<string, Script>;
 
 /** Returns what went wrong, or null. */
 export async function runStaged(name: keyof typeof STAGED): Promise<string | null> {
-  const [nodes, quorum, run] = STAGED[name] as Script;
-  const stage = await Stage.open({ nodes, quorum });
+  const [nodes, quorum, run, more] = STAGED[name] as Script;
+  const stage = await Stage.open({ nodes, quorum, ...more });
   await run(stage);
   return stage.problem ?? stage.world.judge();
 }

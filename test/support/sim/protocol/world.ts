@@ -37,6 +37,8 @@ export interface WorldOptions {
   readonly seed?: number;
   readonly nodes: number;
   readonly quorum: number;
+  /** CASK_NAMES_QUORUM=majority. */
+  readonly needsMajority?: boolean;
   /** Default: never. */
   readonly staleReads?: StaleReads;
   /** Default: the removal runs only when it is called. */
@@ -234,7 +236,8 @@ export class World {
 
   /** See docs/consistency.md. */
   private get allowsStale(): boolean {
-    const hasLowQuorum = this.hosts.some(({ quorum }) => 2 * quorum <= this.hosts.length);
+    const hasLowQuorum =
+      !this.options.needsMajority && this.hosts.some(({ quorum }) => 2 * quorum <= this.hosts.length);
     return this.options.staleReads === "always" || (this.options.staleReads === "auto" && hasLowQuorum);
   }
 

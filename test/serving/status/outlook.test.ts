@@ -1,0 +1,38 @@
+import { outlookOf } from "../../../src/serving/status/outlook.ts";
+import { stub } from "../../support/fakes/stub.ts";
+
+/** `zones`: a letter for each node. A capital one is down. */
+function outlook(zones: string, needed: number, majority = false): string {
+  const [node, ...members] = [...zones].map((zone) => ({
+    zone: zone.toLowerCase(),
+    state: zone < "a" ? "dead" : "alive",
+    writeable: true,
+  }));
+  const quorum = majority ? Math.floor(zones.length / 2) + 1 : needed;
+  const names = { complete: true, majority, quorum, least_quorum: quorum };
+  return outlookOf(stub({ node, members, names, replication: { wanted: 3, needed } })).join("\n");
+}
+
+test.each([
+  ["abc", 2, false, /^If any one zone fails now, clients are still served.$/],
+  ["abc", 3, false, /503: uploads, conditional writes.$/],
+  ["abC", 2, false, /503: uploads, lists, conditional writes/],
+  ["aabbcc", 2, false, /503: lists, conditional writes. Downloads are stale.*\nSet CASK_NAMES_QUORUM/],
+  ["aabbcc", 2, true, /^If any one zone fails now, clients are still served.$/],
+  ["aaaabc", 2, true, /^If a fails now, these get 503: uploads, lists.*\nIf b or c fails now, clients are/],
+  ["aaab", 2, true, /If b fails now, these get 503: uploads, conditional/],
+])(
+  "says what a failure does to the nodes %s with a quorum of %i (majority: %s)",
+  (zones, needed, majority, expected) => {
+    expect(outlook(zones, needed, majority)).toMatch(expected);
+  },
+);
+
+test.each([
+  ["abc", 1],
+  ["aabb", 2],
+  ["abcd", 2],
+  ["aaaabc", 2],
+])("advises no majority for the nodes %s with a quorum of %i", (zones, needed) => {
+  expect(outlook(zones, needed)).not.toContain("CASK_NAMES_QUORUM");
+});
