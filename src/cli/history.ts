@@ -4,38 +4,8 @@ import { CaskError } from "../core/errors.ts";
 import { formatBytes } from "../core/format.ts";
 import { forAll, leaveOut } from "./folders.ts";
 import type { Terminal } from "./terminal.ts";
+import { localTime, timeIn } from "./times.ts";
 import { placeIn } from "./transfers.ts";
-
-const UNITS_MS = { second: 1_000, minute: 60_000, hour: 3_600_000, day: 86_400_000, week: 604_800_000 };
-
-/** Reads `2 hours ago`, `90m ago`, or a date with or without a time. Without a zone it is local. */
-export function timeIn(text: string, nowMs: number): Date {
-  const [, count, unit = "?"] = /^(\d+(?:\.\d+)?) ?([a-z]+?)s? ago$/.exec(text.trim()) ?? [];
-  const [, unitMs] = Object.entries(UNITS_MS).find(([name]) => name.startsWith(unit)) ?? [];
-  const [, day, time = "00:00"] = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d.*))?$/.exec(text.trim()) ?? [];
-  const ms = unitMs ? nowMs - Number(count) * unitMs : Date.parse(`${day}T${time.replace(" ", "")}`);
-  const isDay = unitMs !== undefined || (day !== undefined && new Date(day).toJSON()?.startsWith(day));
-  if (!(ms >= 0) || !isDay) {
-    throw new CaskError(
-      "BAD_REQUEST",
-      `${text} is not a time that cask can read: use, for example, '2 hours ago' or 2026-12-24T09:00`,
-    );
-  }
-  if (ms > nowMs + 60_000) throw new CaskError("BAD_REQUEST", `${localTime(new Date(ms))} is in the future`);
-  return new Date(ms);
-}
-
-/** With its zone, so that `timeIn` reads it again. */
-export function localTime(time: Date): string {
-  const minutes = -time.getTimezoneOffset();
-  const zone = (minutes < 0 ? "-" : "+") + new Date(Math.abs(minutes) * 60_000).toISOString().slice(11, 16);
-  return (
-    new Date(time.getTime() + minutes * 60_000)
-      .toISOString()
-      .slice(0, 23)
-      .replace(/\.000$/, "") + zone
-  );
-}
 
 /** Returns the time of an option. Says which one it is, and whether files of then may be gone. */
 export async function pastIn(cask: Cask, terminal: Terminal, place: string, text: string): Promise<Date> {

@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { localTime, timeIn } from "../../src/cli/history.ts";
 import { Terminal } from "../../src/cli/terminal.ts";
+import { localTime, timeIn } from "../../src/cli/times.ts";
 import { Cask } from "../../src/client/cask-on-node.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { HEADER } from "../../src/peer/protocol.ts";
@@ -132,6 +132,29 @@ test("reads times, and prints them with their zone", () => {
     new Date(2026, 11, 24),
   ]);
   expect(timeIn(localTime(new Date(nowMs - 1)), nowMs).getTime()).toBe(nowMs - 1);
-  for (const text of ["2 months ago", "yesterday", "2026-02-31", "2027-01-01", "12"])
+  for (const text of [
+    "2 months ago",
+    "12/11/2026",
+    "25:00",
+    "invalid date",
+    "Tue, 31 Feb 2026 09:00:00 GMT",
+    "2026-02-31",
+    "2027-01-01",
+    "12",
+  ])
     expect(() => timeIn(text, nowMs)).toThrow();
+});
+
+const EVENING_MS = new Date(2026, 11, 28, 20).getTime();
+
+test.each([
+  ["now", EVENING_MS],
+  ["Yesterday", EVENING_MS - 86_400_000],
+  ["2 Hours Ago", EVENING_MS - 7_200_000],
+  ["14:30", new Date(2026, 11, 28, 14, 30).getTime()],
+  ["2026/12/26", new Date(2026, 11, 26).getTime()],
+  ["2026-12-26t20:00z", Date.UTC(2026, 11, 26, 20)],
+  ["Sat, 26 Dec 2026 20:00:00 GMT", Date.UTC(2026, 11, 26, 20)],
+])("reads the time %s", (text, ms) => {
+  expect(timeIn(text, EVENING_MS).getTime()).toBe(ms);
 });
