@@ -99,9 +99,10 @@ export function errorIn(text: string): { readonly code: string; readonly message
 const shortText = (maxChars: number, fallback = "") => v.optional(v.pipe(text, v.maxLength(maxChars)), fallback);
 const replicas = v.optional(count(1, ALL_NODES), GO_REPLICATION);
 
+/** A missing UUID or address is refused like an empty one, with the same advice. */
 const NEIGHBOR = v.object({
-  uuid: v.pipe(v.unknown(), v.transform(parseNodeId)),
-  base_url: v.pipe(v.unknown(), v.transform(parseBaseUrl)),
+  uuid: v.optional(v.pipe(v.unknown(), v.transform(parseNodeId)), ""),
+  base_url: v.optional(v.pipe(v.unknown(), v.transform(parseBaseUrl)), ""),
   /** Its volume, or the former one while it does not know that its disk was replaced. */
   store: shortText(64),
   /** Replicas of every acknowledged blob that the member may hold. 1 for Go nodes. */
