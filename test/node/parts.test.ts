@@ -42,6 +42,7 @@ function setUp(hanging = "") {
     log,
     members,
     workers: [part("workers")],
+    knownMembers: part("known"),
     index: part("index"),
     antiEntropy: part("scrub"),
     named: { listToken: part("token"), exchange: { leave: step("leases") } },
@@ -70,19 +71,20 @@ test("a node stops each part before those that it uses", async () => {
     leases: 5,
     gossip: 6,
     members: 7,
-    token: 8,
-    names: 9,
-    storage: 10,
+    known: 8,
+    token: 9,
+    names: 10,
+    storage: 11,
   });
-  expect(await stopped).toBe(11);
+  expect(await stopped).toBe(12);
   expect(log.info).toHaveBeenCalledWith({}, "stopped");
 });
 
-test.each(["workers", "index", "scrub", "token", "names", "storage"])(
+test.each(["workers", "index", "scrub", "known", "token", "names", "storage"])(
   "a node stops although the part %j hangs",
   async (name) => {
     const { clock, log, parts, servers } = setUp(name);
-    await Promise.all([stopParts(parts, servers), clock.advance(STOP_TIMEOUT_MS + 11)]);
+    await Promise.all([stopParts(parts, servers), clock.advance(STOP_TIMEOUT_MS + 12)]);
     expect(log.warn).toHaveBeenCalledTimes(1);
   },
 );
