@@ -17,17 +17,25 @@ RUN npm ci --omit=dev && npm cache clean --force
 
 FROM node:24-bookworm-slim
 ENV NODE_ENV=production
+# For health checks.
+RUN apt-get update && apt-get install -y --no-install-recommends curl wget && rm -rf /var/lib/apt/lists/*
 COPY --from=modules /app/node_modules /app/node_modules
 COPY --from=build /app/dist /app/dist
 COPY package.json LICENSE /app/
 COPY deploy/healthcheck.mjs deploy/make-bucket.mjs /app/deploy/
-RUN mkdir /data && chown node:node /data
-USER node
+COPY deploy/image /app/deploy/image
+# Any user may write in a new volume. With the copy of setpriv, only root can become node, also without capabilities.
+RUN ln -s /app/deploy/image/bin/* /usr/bin/ && ln -s /app/deploy/image/entrypoint /usr/bin/docker-entrypoint.sh \
+  && install -d -o node -g node -m 777 /data \
+  && install -d -m 700 /usr/local/libexec/cask && install -o node -m 4555 /usr/bin/setpriv /usr/local/libexec/cask/
+# Only root can write in a folder that Docker has just made. The entry point runs all but `cask server` as node.
+USER root:node
 # The default data folder is relative (data/…), so it is in the volume /data.
 WORKDIR /
 VOLUME /data
-# HTTP, then gossip over TCP and UDP.
-EXPOSE 8080 7946/tcp 7946/udp
-HEALTHCHECK --interval=5s --timeout=3s --start-period=30s --retries=3 CMD ["node", "/app/deploy/healthcheck.mjs"]
+# HTTP, then gossip over TCP and UDP. `cask server` has S3 at 9000, and the console at 9001.
+EXPOSE 8080 7946/tcp 7946/udp 9000 9001
+HEALTHCHECK --interval=5s --timeout=3s --start-period=30s --retries=3 CMD ["sh", "/app/deploy/image/healthcheck"]
+ENTRYPOINT ["/app/deploy/image/entrypoint"]
 # No shell or npm in between, so that Node.js gets SIGTERM and finishes active requests.
 CMD ["node", "/app/dist/main.js"]
