@@ -1,7 +1,6 @@
 import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { isIPv4, isIPv6 } from "node:net";
-import { createSecureContext } from "node:tls";
 import { SystemClock } from "../core/async/clock.ts";
 import { messageOf } from "../core/errors.ts";
 import { GOSSIP_METADATA_BYTES } from "../core/limits.ts";
@@ -90,7 +89,7 @@ export function readCertificate({
 }: Pick<Partial<Values>, "CASK_SSL_CERT" | "CASK_SSL_KEY">) {
   if (cert === undefined || key === undefined) return undefined;
   const pair = { cert: readFileSync(cert, "utf8"), key: readFileSync(key, "utf8") };
-  createSecureContext(pair);
+  process.getBuiltinModule("node:tls").createSecureContext(pair); // an import would read all root certificates
   return pair;
 }
 

@@ -1,4 +1,17 @@
-import { Counter, Gauge, Histogram, Registry } from "@prometheus-io/client";
+import { createRequire } from "node:module";
+import type * as client from "@prometheus-io/client";
+
+/** The package's main file loads 80 more files, which takes a tenth of a node's start. */
+function classOf<Name extends keyof typeof client>(name: Name): (typeof client)[Name] {
+  return createRequire(import.meta.url)(`@prometheus-io/client/lib/${name.toLowerCase()}.js`);
+}
+
+const [Counter, Gauge, Histogram, Registry] = [
+  classOf("Counter"),
+  classOf("Gauge"),
+  classOf("Histogram"),
+  classOf("Registry"),
+];
 
 const SECONDS_BUCKETS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30];
 
@@ -65,7 +78,7 @@ export class Metrics {
     return { contentType: this.registry.contentType, text: await this.registry.metrics() };
   }
 
-  private counter(name: string, help: string): Counter {
+  private counter(name: string, help: string): client.Counter {
     return new Counter({ name, help, registers: this.registers });
   }
 }

@@ -10,15 +10,18 @@ import { encodeMetadata } from "../cluster/metadata.ts";
 import { Placements } from "../cluster/placements.ts";
 import type { Config } from "../config/config.ts";
 import { digestKeys } from "../core/access-key.ts";
+import { late } from "../core/late.ts";
 import type { Metrics } from "../core/metrics.ts";
+import { programBeside } from "../core/threads/thread.ts";
 import { VERSION } from "../core/version.ts";
-import { Gossip } from "../gossip/gossip.ts";
 import { resolveHost } from "../gossip/own-endpoint.ts";
 import { formatEndpoint } from "../gossip/wire/endpoint.ts";
 import { deriveNodeSecret } from "../peer/protocol.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import type { GossipPort } from "./machine.ts";
 import type { Replicas } from "./replicas.ts";
+
+const gossipModule = late<typeof import("../gossip/gossip.ts")>(programBeside(import.meta.url, "../gossip/gossip"));
 
 export interface MembersInput {
   readonly replicas: Replicas;
@@ -147,7 +150,7 @@ function buildGossip(
   const { CASK_GOSSIP_ENCRYPTION: encryption, CASK_GOSSIP_PROFILE: profile } = config;
   const secretInClear = encryption === "true" ? undefined : config.CASK_CLUSTER_SECRET;
   const metadata = () => encodeMetadata(cluster.nodeInfo(), secretInClear);
-  const gossip = new Gossip({
+  const gossip = new (gossipModule().Gossip)({
     name: cluster.uuid,
     ...port,
     profile,

@@ -1,13 +1,13 @@
 import type { RequestListener } from "node:http";
-import { cockatielHandler } from "../api/files/cockatiel.ts";
-import { createRequestHandler, fastPathOf } from "../api/request-handler.ts";
 import { Identity } from "../cluster/identity.ts";
 import type { Config } from "../config/config.ts";
 import { readCertificate } from "../config/rules.ts";
 import { Dashboard } from "../console/dashboard/dashboard.ts";
 import { SystemClock } from "../core/async/clock.ts";
 import { Worker } from "../core/async/worker.ts";
+import { late, loadLateModules } from "../core/late.ts";
 import { SystemRandom } from "../core/random.ts";
+import { programBeside } from "../core/threads/thread.ts";
 import { Traffic } from "../core/traffic.ts";
 import { BUILD } from "../core/version.ts";
 import type { Directory } from "../files/directory/directory.ts";
@@ -27,6 +27,10 @@ import { thisMachine } from "./machine.ts";
 import { buildParts, type NodeParts, startParts, stopParts } from "./parts.ts";
 import { settingsRenewal } from "./renewal.ts";
 
+const pathOf = (name: string) => programBeside(import.meta.url, name);
+const mainApi = late<typeof import("../api/request-handler.ts")>(pathOf("../api/request-handler"));
+const cockatielApi = late<typeof import("../api/files/cockatiel.ts")>(pathOf("../api/files/cockatiel"));
+
 const DAY_MS = 86_400_000;
 
 export interface CaskNode {
@@ -44,6 +48,8 @@ export interface CaskNode {
 export async function createNode(dependencies: NodeDependencies): Promise<CaskNode> {
   const { config, log, clock = new SystemClock(), random = new SystemRandom(), machine = thisMachine } = dependencies;
   const all = { ...dependencies, clock, random, machine };
+  // In a cluster, the pause of a late module would look like a slow node.
+  if (config.CASK_GOSSIP_PORT !== "off") loadLateModules();
   const opened = await openBackend(config, {
     uuid: () => Identity.uuidOf({ stateFolder: config.CASK_STATE_DIR, configuredUuid: config.CASK_UUID, random }),
     clock,
@@ -174,6 +180,14 @@ function contextOf({ config, replicas, members, blobs, opened, clock, random, lo
   };
 }
 
+function builtAtFirstUse(build: () => RequestListener): RequestListener {
+  let handler: RequestListener | undefined;
+  return (req, res) => {
+    handler ??= build();
+    handler(req, res);
+  };
+}
+
 function buildServers(parts: Parts): Servers {
   const { config, clock } = parts;
   const shared = contextOf(parts);
@@ -188,12 +202,16 @@ function buildServers(parts: Parts): Servers {
       ? undefined
       : new HttpServer({ ...listening, host: ownHost, port, portSetting, handler: batched(handler) });
   };
-  const handler = batched(createRequestHandler(context));
+  const handler = batched(builtAtFirstUse(() => mainApi().createRequestHandler(context)));
+  const fastPath = context.access.isPublic ? mainApi().fastPathOf(context) : undefined;
   const onStop = () => dashboard.stop();
   return {
     dashboard,
-    main: new HttpServer({ ...listening, port: config.CASK_PORT, handler, fastPath: fastPathOf(context), onStop }),
-    cockatiel: serve("CASK_COCKATIEL_PORT", cockatielHandler(context)),
+    main: new HttpServer({ ...listening, port: config.CASK_PORT, handler, fastPath, onStop }),
+    cockatiel: serve(
+      "CASK_COCKATIEL_PORT",
+      builtAtFirstUse(() => cockatielApi().cockatielHandler(context)),
+    ),
     s3: serve("CASK_S3_API_PORT", s3Handler(context), config.CASK_S3_API_HOST),
   };
 }

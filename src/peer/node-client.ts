@@ -1,6 +1,7 @@
-import { Agent } from "undici";
+import type { Agent } from "undici";
 import { type Clock, IdleTimeout, SystemClock } from "../core/async/clock.ts";
 import { CaskError, messageOf, systemCode } from "../core/errors.ts";
+import { late } from "../core/late.ts";
 import { KIB, PEER_ASK_TIMEOUT_MS, PEER_CONNECT_TIMEOUT_MS } from "../core/limits.ts";
 import {
   errorIn,
@@ -13,6 +14,8 @@ import {
   unlessMalformed,
 } from "./protocol.ts";
 import { wholeAnswer } from "./whole-response.ts";
+
+const undici = late<typeof import("undici")>("undici");
 
 /** The response to a heartbeat, which lists all members. */
 export const HEARTBEAT_ANSWER_MAX_BYTES = 512 * KIB;
@@ -29,14 +32,15 @@ export class UuidConflict extends Error {
 
 /** Requests to a base URL whose node is not known yet. */
 export class NodeClient {
-  private readonly agent: Agent;
+  private agent: Agent | undefined;
+  private readonly authorities: readonly string[] | undefined;
   private readonly nodeSecret: () => string;
   private readonly clock: Clock;
 
   constructor(options: { nodeSecret: () => string; authorities: readonly string[] | undefined; clock?: Clock }) {
     this.nodeSecret = options.nodeSecret;
     this.clock = options.clock ?? new SystemClock();
-    this.agent = new Agent({ connections: 4, ...agentOptions(options.authorities) });
+    this.authorities = options.authorities;
   }
 
   /** Rejects with PEER_FAILED, FORBIDDEN or a UuidConflict. */
@@ -67,7 +71,7 @@ export class NodeClient {
   }
 
   async close(): Promise<void> {
-    await this.agent.destroy();
+    await this.agent?.destroy();
   }
 
   /** The timeout covers the whole exchange, so that slow bytes do not extend it. */
@@ -82,6 +86,7 @@ export class NodeClient {
     };
     const request = { origin, path: pathname, method: "POST", headers, body: JSON.stringify(body) } as const;
     try {
+      this.agent ??= new (undici().Agent)({ connections: 4, ...agentOptions(this.authorities) });
       const answer = await wholeAnswer(this.agent, request, {
         signal: deadline.signal,
         onProgress: () => undefined,

@@ -1,7 +1,8 @@
-import { type Dispatcher, Pool } from "undici";
+import type { Dispatcher, Pool } from "undici";
 import { type Clock, IdleTimeout } from "../core/async/clock.ts";
 import { Semaphore } from "../core/async/semaphore.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
+import { late } from "../core/late.ts";
 import {
   PEER_ASK_TIMEOUT_MS,
   PEER_STALL_TIMEOUT_MS,
@@ -13,6 +14,8 @@ import { agentOptions, tlsAdvice } from "./node-client.ts";
 import type { BlobBody } from "./peer.ts";
 import { HEADER } from "./protocol.ts";
 import { type WholeAnswer, wholeAnswer } from "./whole-response.ts";
+
+const undici = late<typeof import("undici")>("undici");
 
 /** A peer is reported as unreachable after so many failures in a row without any response. */
 export const PEER_UNREACHABLE_COUNT = 3;
@@ -92,7 +95,7 @@ export abstract class PeerConnection {
     this.requests = new Semaphore(`requests to ${options.baseUrl}`, PEER_REQUESTS_MAX_COUNT, PEER_QUEUE_MAX_COUNT);
     this.uploads = new Semaphore(`large uploads to ${options.baseUrl}`, PEER_REQUESTS_MAX_COUNT, PEER_QUEUE_MAX_COUNT);
     this.downloads = new Semaphore(`downloads from ${options.baseUrl}`, PEER_DOWNLOADS_MAX_COUNT, 0);
-    this.pool = new Pool(url.origin, {
+    this.pool = new (undici().Pool)(url.origin, {
       connections: 2 * PEER_REQUESTS_MAX_COUNT + PEER_DOWNLOADS_MAX_COUNT,
       ...agentOptions(options.authorities),
       keepAliveTimeout: 30_000,

@@ -1,7 +1,10 @@
 import { setImmediate as turn } from "node:timers/promises";
-import { XMLParser } from "fast-xml-parser";
+import type { XMLParser } from "fast-xml-parser";
+import { late } from "../core/late.ts";
 import { escapeHtml } from "../http/html.ts";
 import { notImplemented, S3Error } from "./errors.ts";
+
+const xmlLibrary = late<typeof import("fast-xml-parser")>("fast-xml-parser");
 
 /** A value of an XML element: text, elements, or a list that repeats the element. */
 export type XmlValue = string | number | boolean | null | RenderedXml | XmlElements | readonly XmlValue[];
@@ -51,21 +54,24 @@ export function escaped(text: string): string {
   return escapeHtml(text).replaceAll(/[\t\n\r]/g, (white) => `&#${white.charCodeAt(0)};`);
 }
 
-const PARSER = new XMLParser({
+let parser: XMLParser | undefined;
+
+const PARSER_OPTIONS = {
   parseTagValue: false,
   ignoreAttributes: true,
   trimValues: false,
   removeNSPrefix: true,
   ignorePiTags: true,
   htmlEntities: true, // also decodes &#34;, which clients in Go send for a quote
-});
+};
 
 /** Returns the content of the root element. Throws MalformedXML. */
 export function parseXml(given: string, root: string): Readonly<Record<string, unknown>> {
   const text = plain(given);
+  parser ??= new (xmlLibrary().XMLParser)(PARSER_OPTIONS);
   let parsed: unknown;
   try {
-    parsed = PARSER.parse(text, true)[root];
+    parsed = parser.parse(text, true)[root];
   } catch (_invalid) {
     throw malformed();
   }

@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs";
-import { createServer, type IncomingMessage, type RequestListener, type Server, type ServerResponse } from "node:http";
+import type { IncomingMessage, RequestListener, Server, ServerResponse } from "node:http";
 import { createServer as createTlsServer, Server as TlsServer } from "node:https";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
@@ -9,6 +9,9 @@ import { CONNECTIONS_MAX_COUNT, STOP_TIMEOUT_MS } from "../../core/limits.ts";
 import { FastPath, type FastPathOptions } from "../transfer/fast-path.ts";
 import { Acceptors } from "./acceptors.ts";
 import { PipelinedRequests } from "./pipelining.ts";
+
+// An import would also load the WebSocket client of Node.js.
+const { createServer } = process.getBuiltinModule("node:http");
 
 const STOP_LOOK_EVERY_MS = 50;
 

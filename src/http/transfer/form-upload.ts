@@ -1,14 +1,17 @@
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import type { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
-import { Busboy, type BusboyConfig, type BusboyHeaders, type BusboyInstance } from "@fastify/busboy";
+import type { BusboyConfig, BusboyHeaders, BusboyInstance } from "@fastify/busboy";
 import type { Upload } from "../../blobs/put.ts";
 import { asCaskError, CaskError } from "../../core/errors.ts";
+import { late } from "../../core/late.ts";
 import { CACHED_UPLOAD_MAX_BYTES, UPLOAD_BUFFER_BYTES } from "../../core/limits.ts";
 import { copyInto, freeAlone } from "../../core/memory/buffer-pool.ts";
 import type { UploadBody } from "../../replica/staged-upload.ts";
 import { inBuffers, inOneBuffer } from "../../replica/upload-buffers.ts";
 import { contentLength, type ReadTiming, readChunks, receivedChunks } from "./read-body.ts";
+
+const busboy = late<typeof import("@fastify/busboy")>("@fastify/busboy");
 
 /** Parts of a multipart body (one file, and fields that are ignored). */
 const MULTIPART_PARTS_MAX_COUNT = 100;
@@ -156,7 +159,7 @@ function openParser(headers: IncomingHttpHeaders, onFile: (part: FilePart) => vo
 
 function newParser(headers: IncomingHttpHeaders, isPartAFile: IsFile): BusboyInstance {
   try {
-    return new Busboy({
+    return new (busboy().Busboy)({
       headers: headers as BusboyHeaders,
       ...(isPartAFile && { isPartAFile }),
       limits: {

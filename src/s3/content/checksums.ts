@@ -1,11 +1,13 @@
 import { createHash } from "node:crypto";
 import { crc32 } from "node:zlib";
-import { Xxh3_64, Xxh3_128, Xxh64 } from "@aws-sdk/checksums/xxh";
+import { late } from "../../core/late.ts";
 import type { FileDetails, FilePart, FileVersion } from "../../files/file-version.ts";
 import type { ByteRange } from "../../peer/peer.ts";
 import { S3Error } from "../errors.ts";
 import { combineCrcs } from "./combine-crcs.ts";
 import { CrcKind } from "./crc.ts";
+
+const xxh = late<typeof import("@aws-sdk/checksums/xxh")>("@aws-sdk/checksums/xxh");
 
 export interface Hasher {
   update(bytes: Uint8Array): void;
@@ -43,9 +45,9 @@ const ALGORITHMS: Readonly<Record<string, Algorithm>> = {
   sha256: { create: () => createHash("sha256"), bytes: 32 },
   sha512: { create: () => createHash("sha512"), bytes: 64 },
   md5: { create: () => createHash("md5"), bytes: 16 },
-  xxhash64: { create: () => new Xxh64(), bytes: 8 },
-  xxhash3: { create: () => new Xxh3_64(), bytes: 8 },
-  xxhash128: { create: () => new Xxh3_128(), bytes: 16 },
+  xxhash64: { create: () => new (xxh().Xxh64)(), bytes: 8 },
+  xxhash3: { create: () => new (xxh().Xxh3_64)(), bytes: 8 },
+  xxhash128: { create: () => new (xxh().Xxh3_128)(), bytes: 16 },
 };
 
 export const CHECKSUM_PREFIX = "x-amz-checksum-";
