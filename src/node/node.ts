@@ -33,6 +33,10 @@ const cockatielApi = late<typeof import("../api/files/cockatiel.ts")>(pathOf("..
 
 const DAY_MS = 86_400_000;
 
+/** These workers look often, because other nodes may change. A node that must stay alone lets them sleep. */
+const FOR_CLUSTERS = ["names", "compare names", "keys", "placement", "trim", "drain", "repair", "lost files"];
+const ALONE_WAIT_MS = 60_000;
+
 export interface CaskNode {
   readonly uuid: string;
   start(): Promise<{ readonly port: number; readonly s3ApiPort: number | undefined }>;
@@ -84,6 +88,9 @@ function withServers(built: NodeParts): CaskNode {
   const workers = [...built.workers, guards.keysWorker, worker];
   if (!declaredBuckets.isDone) {
     workers.push(new Worker({ ...built, name: "buckets", intervalMs: DAY_MS, step: () => declaredBuckets.step() }));
+  }
+  if (built.config.CASK_GOSSIP_PORT === "off" && cluster.members().length === 0) {
+    for (const each of workers) if (FOR_CLUSTERS.includes(each.name)) each.leastWaitMs = ALONE_WAIT_MS;
   }
   const parts: Parts = { ...built, guards, lostFiles, declaredBuckets, workers, bound: { port: 0 } };
   const servers = buildServers(parts);

@@ -33,6 +33,7 @@ export class UuidConflict extends Error {
 /** Requests to a base URL whose node is not known yet. */
 export class NodeClient {
   private agent: Agent | undefined;
+  private isClosed = false;
   private readonly authorities: readonly string[] | undefined;
   private readonly nodeSecret: () => string;
   private readonly clock: Clock;
@@ -71,6 +72,7 @@ export class NodeClient {
   }
 
   async close(): Promise<void> {
+    this.isClosed = true;
     await this.agent?.destroy();
   }
 
@@ -86,6 +88,7 @@ export class NodeClient {
     };
     const request = { origin, path: pathname, method: "POST", headers, body: JSON.stringify(body) } as const;
     try {
+      if (this.isClosed) throw new Error("the client is destroyed");
       this.agent ??= new (undici().Agent)({ connections: 4, ...agentOptions(this.authorities) });
       const answer = await wholeAnswer(this.agent, request, {
         signal: deadline.signal,

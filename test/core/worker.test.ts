@@ -41,6 +41,15 @@ test("runs its first step immediately, and waits for the interval if idle, for n
   await worker.stop();
 });
 
+test("leastWaitMs lengthens short waits, but delays no busy worker", async () => {
+  const { clock, worker, timesMs } = scripted(["busy", { afterMs: 250 }, "idle", { afterMs: 7_000 }]);
+  worker.leastWaitMs = 5_000;
+  worker.start();
+  await clock.advance(17_500);
+  expect(timesMs).toEqual([0, 0, 5_000, 10_000, 17_000]);
+  await worker.stop();
+});
+
 test("runs one loop even if it is started twice", async () => {
   const { clock, worker, timesMs } = scripted(["idle"]);
   worker.start();

@@ -32,6 +32,8 @@ const PAUSED_MS = 60_000;
 /** A background loop. Handles waiting, jitter, back-off after errors, pausing and stopping. */
 export class Worker {
   readonly name: string;
+  /** Lengthens the wait after a step that found nothing urgent. `wake` still ends it. */
+  leastWaitMs = 0;
   private readonly options: WorkerOptions;
   private readonly controller = new AbortController();
   private loop: Promise<void> | undefined;
@@ -107,7 +109,7 @@ export class Worker {
       this.failuresInARow = 0;
       this.state = "waiting";
       if (result === "busy") return 0;
-      return this.jittered(result === "idle" ? this.options.intervalMs : result.afterMs);
+      return this.jittered(Math.max(this.leastWaitMs, result === "idle" ? this.options.intervalMs : result.afterMs));
     } catch (error) {
       return this.failed(error, signal);
     } finally {
