@@ -203,7 +203,7 @@ const RIGHT_FOR = {
 
 /** Returns null unless the request has a bearer token, which has no name, or basic authentication. */
 function credentialsIn({ authorization = "" }: Head["headers"]): { name?: string; secret: string } | null {
-  const [scheme = "", value = ""] = authorization.split(" ", 2);
+  const [, scheme = "", value = ""] = /^(\S+) (.*)$/.exec(authorization) ?? []; // a password may have spaces
   if (/^bearer$/i.test(scheme)) return { secret: value };
   if (!/^basic$/i.test(scheme)) return null;
   const [name = "", ...secret] = Buffer.from(value, "base64").toString("utf8").split(":");

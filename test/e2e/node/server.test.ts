@@ -40,7 +40,7 @@ test("a server is closed to strangers, and keeps files and added keys over a res
   expect((await fetch(`http://${s3}/docs/a`)).status).toBe(403);
   const app = { name: "app", secret: "the-secret-of-app" };
   const body = JSON.stringify({ name: app.name, buckets: "docs", right: "read", key_secret: app.secret });
-  const headers = { authorization: `Basic ${btoa(`${KEY.name}:${KEY.secret}`)}` };
+  const headers = { authorization: `Bearer ${KEY.secret}` };
   expect((await fetch(`http://${pages}/keys/`, { method: "POST", body, headers })).status).toBe(201);
   expect(await stop()).toEqual([0, null]);
   await start();
