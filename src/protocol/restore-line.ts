@@ -1,6 +1,7 @@
 import { validateHeaderName, validateHeaderValue } from "node:http";
 import * as v from "valibot";
 import { RIGHTS } from "../core/access-key.ts";
+import { CaskError, messageOf } from "../core/errors.ts";
 import { GRANTED_RIGHTS, type Grant } from "../core/grants.ts";
 import { count, listOf, mapOf, type Parsed, parserOf, text } from "../core/json.ts";
 import { BLOCKS, type BucketSettings, type CorsRule, EXPIRY_MAX_MS, OWNERSHIPS } from "../files/buckets.ts";
@@ -17,6 +18,7 @@ const id = v.pipe(text, v.regex(/^[0-9a-f]{32}$/));
 /** They are sent with each download. */
 const headers = v.pipe(mapOf(text), v.check(areHeaders));
 
+/** Throws BAD_REQUEST with the name of the wrong header. */
 function areHeaders(given: Readonly<Record<string, string>>): boolean {
   try {
     for (const [name, value] of Object.entries(given)) {
@@ -24,8 +26,8 @@ function areHeaders(given: Readonly<Record<string, string>>): boolean {
       validateHeaderValue(name, value);
     }
     return true;
-  } catch (_invalid) {
-    return false;
+  } catch (error) {
+    throw new CaskError("BAD_REQUEST", messageOf(error), error);
   }
 }
 
