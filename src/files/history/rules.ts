@@ -5,6 +5,11 @@ import { isMarker } from "../file-version.ts";
 
 export const DAY_MS = 86_400_000;
 
+export const RULES_MAX_COUNT = 1_000;
+
+/** A thousand years. */
+export const DAYS_MAX_COUNT = 365_250;
+
 export interface RuleFilter {
   readonly prefix?: string | undefined;
   readonly tags?: readonly (readonly [key: string, value: string])[] | undefined;

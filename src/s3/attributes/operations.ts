@@ -1,5 +1,6 @@
 import { ignoresPublicAcls } from "../../files/buckets.ts";
 import { type Acl, etagOf, type FileFacts, type FileVersion } from "../../files/file-version.ts";
+import { OBJECT_TAGS_MAX_COUNT } from "../../http/transfer/tag-rules.ts";
 import { bodyXml, currentSettings, mustExist, ownerOf } from "../buckets/buckets.ts";
 import { checkPublicAcl } from "../buckets/public-access.ts";
 import { checksumElements, checksumsOfPart } from "../content/checksums.ts";
@@ -10,7 +11,7 @@ import { countIn } from "../request.ts";
 import { listOf, malformed, type XmlElements } from "../xml.ts";
 import { aclIn, aclInXml, grantsOf } from "./acl.ts";
 import { ALGORITHM, checkEncryption } from "./encryption.ts";
-import { OBJECT_TAGS_MAX_COUNT, type Tags, tagsInXml } from "./tags.ts";
+import { type Tags, tagsInXml } from "./tags.ts";
 
 /** Reads the ACL of a `PUT …?acl` from its headers or its body. */
 async function givenAcl(exchange: S3Exchange): Promise<Acl> {

@@ -1,3 +1,4 @@
+import { OBJECT_TAGS_MAX_COUNT, problemOfTags } from "../../http/transfer/tag-rules.ts";
 import { S3Error } from "../errors.ts";
 import type { S3Request } from "../request.ts";
 import { checkElements, listOf, malformed } from "../xml.ts";
@@ -5,10 +6,7 @@ import { checkElements, listOf, malformed } from "../xml.ts";
 export type Tags = Readonly<Record<string, string>>;
 
 /** As in S3. */
-export const OBJECT_TAGS_MAX_COUNT = 10;
 const BUCKET_TAGS_MAX_COUNT = 50;
-export const KEY_MAX_CHARS = 128;
-export const VALUE_MAX_CHARS = 256;
 
 /** Returns the tags in the header of an upload, or undefined. */
 export function tagsIn({ headers }: Pick<S3Request, "headers">): Tags | undefined {
@@ -19,18 +17,9 @@ export function tagsIn({ headers }: Pick<S3Request, "headers">): Tags | undefine
 
 function tagsOf(pairs: readonly (readonly [key: string, value: string])[], maxCount: number): Tags {
   if (pairs.length > maxCount) throw new S3Error(400, "BadRequest", `at most ${maxCount} tags are possible`);
-  if (new Set(pairs.map(([key]) => key)).size < pairs.length) throw invalid("each key may occur once");
-  for (const [key, value] of pairs) {
-    const isValid = key !== "" && key.length <= KEY_MAX_CHARS && value.length <= VALUE_MAX_CHARS;
-    if (!isValid) throw invalid(`keys have 1 to ${KEY_MAX_CHARS} characters, and values at most ${VALUE_MAX_CHARS}`);
-    if (/[^\p{L}\p{Z}\p{N}_.:/=+\-@]/u.test(key + value))
-      throw invalid("letters, digits, spaces and _.:/=+-@ are possible");
-  }
+  const problem = problemOfTags(pairs);
+  if (problem) throw new S3Error(400, "InvalidTag", problem);
   return Object.fromEntries(pairs);
-}
-
-function invalid(what: string): S3Error {
-  return new S3Error(400, "InvalidTag", what);
 }
 
 /** Reads `TagSet` in the body of a request, or in one of its elements. */

@@ -3,15 +3,17 @@ import type { BucketSettings } from "../../files/buckets.ts";
 import type { FileVersion } from "../../files/file-version.ts";
 import {
   DAY_MS,
+  DAYS_MAX_COUNT,
   endOfUpload,
   expiryByRules,
   isForAllFiles,
   type LifecycleRule,
+  RULES_MAX_COUNT,
   type RuleFilter,
 } from "../../files/history/rules.ts";
 import { NAME_MAX_BYTES } from "../../files/names.ts";
 import { httpDate, isoDate, parseDate } from "../../http/transfer/dates.ts";
-import { KEY_MAX_CHARS, OBJECT_TAGS_MAX_COUNT, VALUE_MAX_CHARS } from "../attributes/tags.ts";
+import { KEY_MAX_CHARS, OBJECT_TAGS_MAX_COUNT, VALUE_MAX_CHARS } from "../../http/transfer/tag-rules.ts";
 import { bodyXml, currentSettings, mustExist } from "../buckets/buckets.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { notImplemented, S3Error } from "../errors.ts";
@@ -22,10 +24,7 @@ type Elements = Readonly<Record<string, unknown>>;
 /** Stands for the `ttl` of the bucket, or the expiry of an upload. */
 const TTL_ID = "expiration";
 
-const [RULES_MAX_COUNT, ID_MAX_CHARS, KEPT_MAX_COUNT] = [1_000, 255, 100];
-
-/** A thousand years. */
-const DAYS_MAX_COUNT = 365_250;
+const [ID_MAX_CHARS, KEPT_MAX_COUNT] = [255, 100];
 
 const MINIMUM_SIZE = "x-amz-transition-default-minimum-object-size";
 const MINIMUM_SIZES = ["all_storage_classes_128K", "varies_by_storage_class"];
