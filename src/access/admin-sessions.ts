@@ -65,7 +65,7 @@ export class AdminSessions {
 }
 
 /** Browsers send one of these headers with each request that changes something. */
-function isOwnPage({ origin, host, "sec-fetch-site": site }: IncomingHttpHeaders): boolean {
+export function isOwnPage({ origin, host, "sec-fetch-site": site }: IncomingHttpHeaders): boolean {
   if (site !== undefined) return site === "same-origin" || site === "none";
   return origin === undefined || URL.parse(origin)?.host === host;
 }

@@ -1,10 +1,11 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
+import { sendRefusal } from "../console/routes.ts";
 import { ANONYMOUS } from "../core/access-key.ts";
 import { CaskError } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
 import type { ServerOptions } from "../http/server/server.ts";
 import { type FastPathSource, FETCH } from "../http/transfer/fast-path.ts";
-import { sendError, wantsPage } from "../http/transfer/responses.ts";
+import { wantsPage } from "../http/transfer/responses.ts";
 import { PATH } from "../peer/protocol.ts";
 import {
   BLOB_PATH,
@@ -66,9 +67,10 @@ export function createRequestHandler(context: HttpContext): RequestListener {
     const route = found?.name ?? "other";
     measure(context, route, req, res);
     const fail = (error: unknown) =>
-      sendError(req, res, route === "cache" ? cacheError(req, error, context.log) : error, context);
+      sendRefusal(context, res, route === "cache" ? cacheError(req, error, context.log) : error);
     try {
       if (CLIENT_ROUTES.has(route) && context.browsers.permit(req, res)) return;
+      if (req.headers.cookie !== undefined) admitLogin(context, found, res);
       context.access.checkRoute(req, found);
     } catch (refusal) {
       if (leadsToFiles(context, req))
@@ -82,6 +84,12 @@ export function createRequestHandler(context: HttpContext): RequestListener {
     if (!answer) return app(req, res);
     answer(context, req, res, key as Key).catch(fail);
   };
+}
+
+/** Shared caches keep no response to a request with `Authorization`, but they don't know the cookie. */
+function admitLogin({ logins }: HttpContext, route: Route | undefined, res: ServerResponse): void {
+  const isOpen = route && needOf(route, res.req) === "nothing";
+  if (!isOpen && logins.admit(res.req)) res.setHeader("cache-control", "private, no-store");
 }
 
 /** OPTIONS lists the methods of the route. `sendError` lists them for all others. */

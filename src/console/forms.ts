@@ -64,7 +64,8 @@ ${hidden}
 <p><a href="${back}">Back</a></p>`;
 }
 
-export function logoutPage(isDone: boolean): Html {
+export function logoutPage(isDone: boolean, hasLogin: boolean): Html {
+  if (hasLogin) return html`<form action="${pathTo("logout")}" method="post"><button>Log out</button></form>`;
   const advice = "The browser may still know your key. Close all its windows to log out.";
   if (!isDone) return html`<p class="notice" data-level="warn">${advice}</p>`;
   return html`<p class="notice" data-level="good">You are logged out.</p>

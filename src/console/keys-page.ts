@@ -2,6 +2,7 @@ import { placesByRight } from "../core/grants.ts";
 import { type Html, html } from "../http/html.ts";
 import { type AddedKey, type KeyList, missingBucketAdvice, oldSecretAdvice } from "../protocol/keys.ts";
 import { pathTo } from "../protocol/routes.ts";
+import { time } from "./time.ts";
 
 export function keysPage({ keys, needs_old_secret: needsOld }: KeyList, missingSetting: string | null): Html {
   return html`
@@ -40,7 +41,7 @@ function row(key: KeyList["keys"][number]): Html {
 <button class="small danger" name="name" value="${name}">Remove ${name} for ever</button></form></details>`;
   return html`<tr><th scope="row">${name}${problem && html`<small class="bad">${problem}</small>`}</th>
 <td data-label="Right">${rights.map(([right]) => right).join(", ")}</td><td class="wide" data-label="Buckets">${places}</td>
-<td data-label="Added">${created?.slice(0, 10) ?? html`in <code>CASK_ACCESS_KEYS</code>`}</td><td data-label="Ends">${ends?.slice(0, 10) ?? "never"}</td><td>${created && remove}</td></tr>`;
+<td data-label="Added">${created ? time(created, "minutes") : html`in <code>CASK_ACCESS_KEYS</code>`}</td><td data-label="Ends">${ends ? time(ends, "minutes") : "never"}</td><td>${created && remove}</td></tr>`;
 }
 
 export function addedKeyPage({ name, secret, examples, missing_buckets: missing = [] }: AddedKey): Html {

@@ -13,7 +13,7 @@ const PAGES_OF_ADMINISTRATORS = [...PAGES, [pathTo("keys"), "Keys"]] as const;
 /** For those who may see files only. `/` itself leads them to their files. */
 const PAGES_OF_FILES = [
   [pathTo("buckets"), "Files"],
-  ["/?login", "Log in"],
+  [pathTo("login"), "Log in"],
 ] as const;
 
 export interface Page {
@@ -50,7 +50,7 @@ export function layout({
     href === path ? html`<a href="${href}" aria-current="page">${text}</a>` : html`<a href="${href}">${text}</a>`,
   );
   const account = html`<span class="account"><span class="hidden">Logged in as</span> <b>${user}</b> <a id="log-out" href="${pathTo("logout")}">Log out</a></span>`;
-  const all = user === undefined ? scripts : [...new Set([...scripts, "account.js"])];
+  const all = [...new Set(["times.js", ...scripts, ...(user === undefined ? [] : ["account.js"])])];
   const page = html`<!doctype html>
 <html lang="en">
 <head>

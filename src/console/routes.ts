@@ -1,10 +1,12 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type Request, type Response, Router } from "express";
+import { forgetLogin, loginCookie } from "../access/logins.ts";
 import { ANONYMOUS, administersAll } from "../core/access-key.ts";
-import { CaskError } from "../core/errors.ts";
+import { CaskError, hasCode } from "../core/errors.ts";
 import { formatBytes } from "../core/format.ts";
 import type { Html } from "../http/html.ts";
-import { sendError, sendJson, wantsPage } from "../http/transfer/responses.ts";
+import { readBody } from "../http/transfer/read-body.ts";
+import { assertKnown, sendError, sendJson, wantsPage } from "../http/transfer/responses.ts";
 import { expressPath, pathOf, pathTo, routeAt } from "../protocol/routes.ts";
 import { store } from "../serving/blobs.ts";
 import type { HttpContext } from "../serving/context.ts";
@@ -23,6 +25,7 @@ import {
 } from "./forms.ts";
 import { layout, type Page } from "./layout.ts";
 import { logPage } from "./log-page.ts";
+import { LOGGED_OUT, loginPage, ownPath, QUIET_CHALLENGE, usesLoginPage } from "./login-page.ts";
 import { nodePage } from "./node-page.ts";
 
 /** Pages for people. They show the same values as the JSON routes. */
@@ -38,9 +41,17 @@ export function pageRoutes(context: HttpContext): Router {
   page("upload", "Store a blob by its hash", () => uploadPage(formatBytes(context.maxUploadBytes)));
   page("join", "Join a node", joinPage);
   page("log", "Log", () => logPage(context.logRing.lines));
+  router.get(expressPath("login"), (_req, res) =>
+    context.access.isOpen ? redirect(res, "/") : sendPage(context, res, loginPage("/")),
+  );
+  router.post(expressPath("login"), (req, res) => logIn(context, req, res));
   router.get(expressPath("logout"), (req, res) => {
-    const isDone = "done" in req.query && userOf(context, req) === undefined;
-    sendPage(context, res, { path: pathTo("logout"), title: "Log out", body: logoutPage(isDone) });
+    const isDone = "done" in req.query && userOf(context, req) === undefined && !loginCookie(req);
+    sendPage(context, res, {
+      path: pathTo("logout"),
+      title: "Log out",
+      body: logoutPage(isDone, loginCookie(req) !== undefined),
+    });
   });
   router.post(expressPath("logout"), (req, res) => logOut(context, req, res));
   router.get(expressPath("config"), (req, res) => config(context, req, res));
@@ -53,13 +64,28 @@ async function cluster(context: HttpContext, res: Response): Promise<void> {
   sendPage(context, res, { path: "/", title: "Cluster", body, hasHeading: true, scripts: ["dashboard.js"] });
 }
 
+async function logIn(context: HttpContext, req: Request, res: Response): Promise<void> {
+  const fields = new URLSearchParams(await readBody(req, context));
+  assertKnown("field", fields.keys(), ["name", "secret", "next"]);
+  const [name, next] = [fields.get("name") ?? "", ownPath(fields.get("next"))];
+  const cookie = context.logins.begin(req, name, fields.get("secret") ?? "");
+  if (cookie) return redirect(res.setHeader("set-cookie", [cookie, context.sessions.forget()]), next);
+  context.log.warn({ from: req.socket.remoteAddress }, "refused a login: the access key or its secret is wrong");
+  res.status(401).setHeader("www-authenticate", QUIET_CHALLENGE);
+  sendPage(context, res, loginPage(next, "The access key or its secret is wrong.", name));
+}
+
 /** With `?replace`, accepts only the credentials of `assets/account.js`, so that the browser keeps these instead of a key. */
 function logOut(context: HttpContext, req: Request, res: Response): void {
-  res.setHeader("set-cookie", context.sessions.forget());
-  if ("replace" in req.query && req.headers.authorization !== `Basic ${btoa("logged-out:-")}`) {
+  const hasLogin = loginCookie(req) !== undefined;
+  res.setHeader("set-cookie", [context.sessions.forget(), forgetLogin(req)]);
+  context.logins.end(req);
+  const { authorization } = req.headers;
+  if ("replace" in req.query && (authorization ? authorization !== LOGGED_OUT : !hasLogin)) {
     throw new CaskError("UNAUTHORIZED", "to log out, send other credentials");
   }
-  res.writeHead(204).end();
+  if (hasLogin && wantsPage(req)) redirect(res, `${pathTo("logout")}?done`);
+  else res.writeHead(204).end();
 }
 
 function userOf({ access }: HttpContext, req: IncomingMessage): string | undefined {
@@ -67,12 +93,21 @@ function userOf({ access }: HttpContext, req: IncomingMessage): string | undefin
   return name === ANONYMOUS ? undefined : name;
 }
 
-/** Null without CASK_S3_API_PORT. */
-export function s3AddressOf({ cluster, settings }: Pick<HttpContext, "cluster" | "settings">): string | null {
+/** The address under which a browser has reached this node. Programs get CASK_BASE_URL. */
+export function addressOf({ cluster }: Pick<HttpContext, "cluster">, req: IncomingMessage): string {
+  const { host, origin = host && `${new URL(cluster.baseUrl).protocol}//${host}` } = req.headers;
+  const url = wantsPage(req) ? URL.parse(origin ?? "") : null;
+  return url && /^https?:\/\/[\w.:[\]-]+$/.test(url.origin) ? url.origin : cluster.baseUrl;
+}
+
+/** At the host of `address`. Null without CASK_S3_API_PORT. */
+export function s3AddressOf(
+  { cluster, settings }: Pick<HttpContext, "cluster" | "settings">,
+  address: string,
+): string | null {
   const port = Number(settings.find((setting) => setting.name === "CASK_S3_API_PORT")?.value);
   if (!port) return null;
-  const { protocol, hostname } = new URL(cluster.baseUrl);
-  return `${protocol}//${hostname}:${port}`;
+  return `${new URL(cluster.baseUrl).protocol}//${new URL(address).hostname}:${port}`;
 }
 
 /** JSON by default, as in Go Cask; a page for browsers. */
@@ -102,8 +137,7 @@ async function upload(context: HttpContext, req: Request, res: Response): Promis
 export function answerError(context: HttpContext, req: Request, res: Response, thrown: unknown): void {
   const action = pathOf(req);
   const route = routeAt(action);
-  if (route?.methods["POST"] !== "operate" && route?.name !== "upload")
-    return void sendError(req, res, thrown, context);
+  if (route?.methods["POST"] !== "operate" && route?.name !== "upload") return void sendRefusal(context, res, thrown);
   const back = route.methods["GET"] ? action : "/";
   const given: FormFields | undefined = res.locals["operation"];
   const page = (error: CaskError) => {
@@ -114,7 +148,7 @@ export function answerError(context: HttpContext, req: Request, res: Response, t
     return pageText(context, req, { path: back, ...content });
   };
   if (wantsPage(req)) setPageHeaders(res); // other errors are the same as those of requests that bypass express
-  sendError(req, res, thrown, { ...context, page });
+  sendRefusal(context, res, thrown, page);
 }
 
 /** Asks for the secret, then sends the form again. */
@@ -130,7 +164,26 @@ export function sendErrorPage(context: HttpContext, res: ServerResponse, thrown:
     setPageHeaders(res);
     return pageText(context, res.req, { path: back, title: "Request failed", body: errorPage(code, message, back) });
   };
-  sendError(res.req, res, thrown, { ...context, page });
+  sendRefusal(context, res, thrown, page);
+}
+
+/** Like `sendError`, but a browser that needs another key gets the page to log in with its 401. */
+export function sendRefusal(
+  context: HttpContext,
+  res: ServerResponse,
+  thrown: unknown,
+  page?: (error: CaskError) => string,
+): void {
+  const { req } = res;
+  if (!hasCode(thrown, "UNAUTHORIZED") || res.headersSent || !usesLoginPage(req)) {
+    return void sendError(req, res, thrown, page ? { ...context, page } : context);
+  }
+  const user = userOf(context, req);
+  const problem = user && `The access key ${user} does not have the right for that. Log in with another one.`;
+  const content = loginPage(ownPath(req.method === "GET" ? req.url : null), problem);
+  setPageHeaders(res.setHeader("www-authenticate", QUIET_CHALLENGE));
+  const error = user ? thrown : new CaskError("UNAUTHORIZED", "you are not logged in: load the page again");
+  sendError(req, res, error, { ...context, page: () => pageText(context, req, content) });
 }
 
 export function redirect(res: ServerResponse, location: string): void {
@@ -156,7 +209,7 @@ function setPageHeaders(res: ServerResponse): void {
   res.setHeader("x-content-type-options", "nosniff");
   res.setHeader(
     "content-security-policy",
-    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; media-src 'self'; connect-src 'self'; " +
       "form-action 'self'; frame-ancestors 'none'; base-uri 'none'",
   );
 }

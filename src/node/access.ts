@@ -1,6 +1,7 @@
 import { Access } from "../access/access.ts";
 import { AdminSessions } from "../access/admin-sessions.ts";
 import { BrowserCheck } from "../access/browser-check.ts";
+import { Logins } from "../access/logins.ts";
 import { SecretCheck } from "../access/secret-check.ts";
 import { Worker } from "../core/async/worker.ts";
 import type { Agreement } from "../files/agreement/agreement.ts";
@@ -34,12 +35,14 @@ export function buildAccess({ config, replicas, members, directory, agreement, c
     secrets: secretsOf(config),
   });
   agreement.exchange.onSettings = () => stored.renewIfEnded();
+  const access = new Access({ keys, stored, cacheSpaces, browsers, secrets, sessions, closedBecause });
   return {
     secrets,
     sessions,
     browsers,
     storedKeys: stored,
     keysWorker: new Worker({ ...services, name: "keys", intervalMs: LEASE_MS / 4, step: () => stored.step() }),
-    access: new Access({ keys, stored, cacheSpaces, browsers, secrets, sessions, closedBecause }),
+    access,
+    logins: new Logins({ access, random, clock }),
   };
 }

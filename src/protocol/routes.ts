@@ -4,7 +4,7 @@ import { PATH } from "../peer/protocol.ts";
 
 /**
  * What a request needs; docs/http.md explains it. `operate`: the handler calls `authorize`, because
- * the secret may be in the body. `node`: it calls `guard`. `add`: it stores through `server/add-only.ts`.
+ * the secret may be in the body. `node`: it calls `guard`. `add`: it stores through `access/add-only.ts`.
  */
 export type Need = "nothing" | "list" | "read" | "inspect" | "add" | "write" | "configure" | "operate" | "node";
 
@@ -77,6 +77,7 @@ const TABLE = {
   config: { at: ["/config/"], methods: { GET: "inspect" }, name: "page" },
   log: { at: ["/log/"], methods: { GET: "inspect" }, name: "page" },
   events: { at: ["/events/"], methods: { GET: "inspect" } },
+  login: { at: ["/login/"], methods: { GET: "nothing", POST: "nothing" }, name: "page" },
   logout: { at: ["/logout/"], methods: { GET: "nothing", POST: "nothing" }, name: "page" },
   assets: { at: ["/assets/<name>"], methods: { GET: "nothing" } },
   placement: { at: ["/placement/"], methods: { GET: "inspect", POST: "operate" } },
@@ -99,6 +100,12 @@ export function expressPath(route: keyof typeof TABLE): string {
 /** The path for links, forms and the command line. `values` replace its parameters in their order. */
 export function pathTo(route: keyof typeof TABLE, ...values: string[]): string {
   return TABLE[route].at[0].replaceAll(/<\w+>/g, () => values.shift() as string);
+}
+
+/** With slashes, so that a download gets the last part as its name, unless browsers would change the path. */
+export function pathOfFile({ bucket, name }: { readonly bucket: string; readonly name: string }): string {
+  const parts = name.split("/").map(encodeURIComponent);
+  return `${pathTo("bucket", bucket)}${parts.join(parts.some((part) => /^\.{0,2}$/.test(part)) ? "%2F" : "/")}`;
 }
 
 /** Only the paths of folders end with a slash. */

@@ -2,6 +2,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Access } from "../access/access.ts";
 import type { AdminSessions } from "../access/admin-sessions.ts";
 import type { BrowserCheck } from "../access/browser-check.ts";
+import type { Logins } from "../access/logins.ts";
 import type { SecretCheck } from "../access/secret-check.ts";
 import type { Get } from "../blobs/get.ts";
 import type { Put } from "../blobs/put.ts";
@@ -74,6 +75,7 @@ export interface HttpContext {
   readonly access: Access;
   readonly storedKeys: StoredKeys;
   readonly sessions: AdminSessions;
+  readonly logins: Logins;
   readonly metrics: Metrics;
   readonly dashboard: LivePage;
   readonly clock: Clock;

@@ -53,7 +53,7 @@ describe("the pages about files", () => {
       ["b", "a%2Fb%2F"],
       ["d/", "a%2Fb%2Fd%2F"],
     ]);
-    expect(folder).toMatch(/<time>\d{4}-\d\d-\d\d \d\d:\d\d<\/time>/);
+    expect(folder).toMatch(/<time datetime="[^"]+Z">\d{4}-\d\d-\d\d \d\d:\d\d UTC<\/time>/);
     expect(folder).toContain('<a href="/files/docs/a%2Fb%2Fc.png" data-preview="image/png">c.png</a>');
   });
 
@@ -107,7 +107,7 @@ test.each([
 });
 
 test("serves each module that the scripts import, and no other part of the program", async () => {
-  const names = new Set(["uploads.js", "files.js", "rollback.js"]);
+  const names = new Set(["uploads.js", "files.js", "rollback.js", "details.js"]);
   for (const name of names) {
     const answer = await fetch(`${node.url}/assets/${name}`);
     expect([name, answer.status]).toEqual([name, 200]);

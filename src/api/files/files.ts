@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { putAs } from "../../access/add-only.ts";
+import { loginCookie } from "../../access/logins.ts";
 import { sendErrorPage } from "../../console/routes.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import { EXPIRY_MAX_MS } from "../../files/buckets.ts";
@@ -125,7 +126,9 @@ export function sendFileWith(
   more: Headers,
 ): Promise<void> {
   if (req.method === "GET") context.uses.note([version, ...needed]);
-  const [content, headers] = [context.files.content(version), headersOf(version, more)];
+  // Otherwise the file's own `Cache-Control` could let a shared cache pass it on.
+  const own = loginCookie(req) === undefined ? more : { ...more, "cache-control": "private, no-cache" };
+  const [content, headers] = [context.files.content(version), headersOf(version, own)];
   const [stallMs, nowMs] = [context.writeTimeoutMs, context.clock.wallMs()];
   return serveContent(req, res, { content, headers, stallMs, nowMs });
 }

@@ -6,7 +6,7 @@ import { CaskError } from "../../core/errors.ts";
 import type { FileVersion } from "../../files/file-version.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
 import type { SharedLink } from "../../protocol/files.ts";
-import { pathTo } from "../../protocol/routes.ts";
+import { pathOfFile } from "../../protocol/routes.ts";
 import type { FileExchange, HttpContext } from "../../serving/context.ts";
 
 const UNIT_SECONDS: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3_600, d: 86_400 };
@@ -59,10 +59,4 @@ export function secondsIn(text: string, maxDays: number): number {
   const seconds = Number(amount) * (UNIT_SECONDS[unit] ?? 0);
   if (seconds > 0 && seconds <= maxDays * 86_400) return seconds;
   throw new CaskError("BAD_REQUEST", `for: expected a time such as 30m, 12h or 7d, and at most ${maxDays}d`);
-}
-
-/** With slashes, so that a download gets the last part as its name, unless browsers would change the path. */
-function pathOfFile({ bucket, name }: Place): string {
-  const parts = name.split("/").map(encodeURIComponent);
-  return `${pathTo("bucket", bucket)}${parts.join(parts.some((part) => /^\.{0,2}$/.test(part)) ? "%2F" : "/")}`;
 }

@@ -7,12 +7,13 @@ import type { HttpContext } from "../../serving/context.ts";
 export function examplesFor(
   { cluster, settings }: Pick<HttpContext, "cluster" | "settings">,
   key: AccessKey,
+  address = cluster.baseUrl,
 ): Record<string, string> {
   const [{ name, secret }, [first]] = [key, grantsOf(key)];
   const bucket = first?.bucket ? `${first.bucket}/` : "";
   const place = bucket + (first?.prefix ?? "");
-  const curl = `curl -H ${quoted(`Authorization: Bearer ${secret}`)} ${cluster.baseUrl}/files/${bucket}`;
-  const endpoint = s3AddressOf({ cluster, settings });
+  const curl = `curl -H ${quoted(`Authorization: Bearer ${secret}`)} ${address}/files/${bucket}`;
+  const endpoint = s3AddressOf({ cluster, settings }, address);
   if (endpoint === null) return { curl };
   return {
     "aws-cli": `export AWS_ACCESS_KEY_ID=${name} AWS_SECRET_ACCESS_KEY=${quoted(secret)} AWS_DEFAULT_REGION=us-east-1

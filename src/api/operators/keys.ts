@@ -1,6 +1,6 @@
 import { type Request, type Response, Router } from "express";
 import { addedKeyPage, keysPage, noKeysPage } from "../../console/keys-page.ts";
-import { sendPage } from "../../console/routes.ts";
+import { addressOf, sendPage } from "../../console/routes.ts";
 import { CaskError } from "../../core/errors.ts";
 import { GRANTED_RIGHTS, grantsOf, readGrant, rightsFrom } from "../../core/grants.ts";
 import type { ListedKey, NewKey } from "../../files/system/stored-keys.ts";
@@ -53,7 +53,11 @@ async function add(context: HttpContext, req: Request, res: Response): Promise<v
   context.log.warn({}, `an operator added the access key ${key.name}`);
   const named = new Set(grantsOf(key).flatMap(({ bucket }) => bucket ?? []));
   const missing = [...named].filter((bucket) => !context.files.buckets.exists(bucket));
-  const added: AddedKey = { ...withEnd(key), examples: examplesFor(context, key), missing_buckets: missing };
+  const added: AddedKey = {
+    ...withEnd(key),
+    examples: examplesFor(context, key, addressOf(context, req)),
+    missing_buckets: missing,
+  };
   if (wantsPage(req)) sendKeysPage(context, res, addedKeyPage(added));
   else sendJson(res, 201, added);
 }

@@ -26,3 +26,13 @@ document.addEventListener("click", (event) => {
   event.preventDefault();
   logOut(target);
 });
+
+// Browsers send the key in http://name:secret@host/ only after a challenge that would also open their dialog.
+const [login, address] = [document.forms.namedItem("login"), new URL(document.URL)];
+if (login && address.password) {
+  for (const [name, value] of Object.entries({ name: address.username, secret: address.password })) {
+    /** @type {HTMLInputElement} */ (login.elements.namedItem(name)).value = decodeURIComponent(value);
+  }
+  login.action = location.origin + login.getAttribute("action");
+  login.submit();
+}

@@ -1,4 +1,5 @@
 import { drawCharts } from "./charts.js";
+import { localTime } from "./times.js";
 import { update } from "./update.js";
 
 /** After the node refused, or has restarted. */
@@ -23,7 +24,7 @@ function listen() {
     drawCharts();
   };
   events.onerror = () => {
-    const time = new Date().toLocaleTimeString();
+    const time = localTime(new Date());
     if (!connection.classList.contains("lost")) show(`No connection to this node since ${time}`, true);
     if (events?.readyState === EventSource.CLOSED) setTimeout(listen, RETRY_MS);
   };

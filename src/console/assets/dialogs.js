@@ -1,33 +1,50 @@
 import { messageOf } from "../../core/errors.ts";
-import { problemOf, send } from "./requests.js";
+import { pathOf, problemOf, send, statusOf } from "./requests.js";
+import { localTime } from "./times.js";
 
 /** Text files are shown up to this size. */
 const PREVIEW_BYTES = 65_536;
 
 /**
- * Shows an image or text. Returns false for other files, which the browser opens itself.
+ * Returns an element that shows a file, or null. None of these elements runs scripts, also not those of an SVG image.
+ *
+ * @param {{ url: string, type: string, name: string }} file
+ */
+export function contentOf({ url, type, name }) {
+  const [kind] = type.split("/");
+  if (kind === "image") return Object.assign(document.createElement("img"), { src: url, alt: name });
+  if (kind === "video" || kind === "audio") {
+    return Object.assign(document.createElement(kind), {
+      src: url,
+      controls: true,
+      preload: "metadata",
+      ariaLabel: name,
+    });
+  }
+  if (!/^text\/|json|\bxml\b|yaml|javascript/.test(type)) return null;
+  const text = document.createElement("pre");
+  showText(url, text).catch((error) => text.append(`No preview: ${messageOf(error)}.`));
+  return text;
+}
+
+/**
+ * Shows an image, a video, a sound or text. Returns false for other files, which the browser opens itself.
  *
  * @param {HTMLAnchorElement} link
  */
 export function preview(link) {
-  const type = link.dataset["preview"] ?? "";
-  const isText = /^text\/|json|xml|yaml|javascript/.test(type) && type !== "image/svg+xml";
-  if (!isText && !type.startsWith("image/")) return false;
-  const dialog = document.createElement("dialog");
   const name = link.textContent ?? "";
+  const content = contentOf({ url: link.href, type: link.dataset["preview"] ?? "", name });
+  if (!content) return false;
+  const dialog = document.createElement("dialog");
   dialog.innerHTML = `<form method="dialog" class="line"><h2></h2><a class="button">Download</a> <button>Close</button></form>`;
   const [title, download] = /** @type {[HTMLElement, HTMLAnchorElement]} */ ([...dialog.querySelectorAll("h2, a")]);
   title.textContent = name;
   download.href = link.href;
   download.download = name.split("/").at(-1) ?? "";
   dialog.setAttribute("aria-label", name);
-  const content = document.createElement(isText ? "pre" : "img");
   dialog.append(content);
-  if (content instanceof HTMLImageElement) Object.assign(content, { src: link.href, alt: name });
-  else void showText(link.href, content);
-  dialog.addEventListener("close", () => dialog.remove());
-  document.body.append(dialog);
-  dialog.showModal();
+  showDialog(dialog);
   return true;
 }
 
@@ -76,7 +93,7 @@ export function share({ bucket, name }) {
       status.textContent =
         expires === null
           ? "Everybody who reaches this node may read the file, so the link does not expire."
-          : `Everybody with the link may read the file until ${expires.slice(0, 16).replace("T", " ")} UTC, or until your access key is removed.`;
+          : `Everybody with the link may read the file until ${localTime(expires, false)}, or until your access key is removed.`;
     } catch (error) {
       if (!signal.aborted) status.textContent = `No link was made: ${messageOf(error)}.`;
     }
@@ -87,8 +104,43 @@ export function share({ bucket, name }) {
     // navigator.clipboard needs TLS
     if (link.value !== "" && document.execCommand("copy")) copy.textContent = "Copied";
   };
+  showDialog(dialog);
+  void show();
+}
+
+const NEW_FOLDER = `<form method="dialog" class="line"><h2>New folder</h2><button>Close</button></form>
+<form class="line"><label>Name <input required autofocus autocomplete="off"></label><button class="primary">Create</button></form>
+<p role="alert" class="bad"></p>`;
+
+/** As for clients of S3, a folder is an empty file whose name ends with a slash. @param {import("./list.js").Entry} parent */
+export function newFolder({ bucket, name: parent }) {
+  const dialog = Object.assign(document.createElement("dialog"), {
+    className: "share",
+    innerHTML: NEW_FOLDER,
+    ariaLabel: "New folder",
+  });
+  const [form, field, problem] = /** @type {[HTMLElement, HTMLInputElement, HTMLElement]} */ ([
+    ...dialog.querySelectorAll("form + form, input, p"),
+  ]);
+  const create = async () => {
+    const parts = field.value.trim().replace(/\/$/, "").split("/");
+    if (parts.some((part) => /^\.{0,2}$/.test(part))) throw new Error('a name can\'t be empty, "." or ".."');
+    const name = `${parent}${parts.join("/")}/`;
+    await send(pathOf({ bucket, name }), { method: "PUT", headers: { "if-none-match": "*" } }).catch((error) => {
+      if (statusOf(error) !== 412) throw error;
+    });
+    location.assign(`?${new URLSearchParams({ prefix: name })}`);
+  };
+  form.onsubmit = (event) => {
+    event.preventDefault();
+    create().catch((error) => problem.replaceChildren(`No folder was made: ${messageOf(error)}.`));
+  };
+  showDialog(dialog);
+}
+
+/** @param {HTMLDialogElement} dialog */
+function showDialog(dialog) {
   dialog.addEventListener("close", () => dialog.remove());
   document.body.append(dialog);
   dialog.showModal();
-  void show();
 }

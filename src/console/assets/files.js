@@ -1,7 +1,7 @@
 import { messageOf } from "../../core/errors.ts";
 import { formatBytes } from "../../core/format.ts";
 import { leaveList, remove, restore } from "./deletions.js";
-import { preview, share } from "./dialogs.js";
+import { newFolder, preview, share } from "./dialogs.js";
 import { bucket, entryAt, folder, selected } from "./list.js";
 import { filesBelow } from "./requests.js";
 import { formatFiles } from "./words.js";
@@ -59,3 +59,5 @@ document.getElementById("files")?.addEventListener("click", (event) => {
   const isPlain = !event.ctrlKey && !event.metaKey && !event.shiftKey;
   if (target instanceof HTMLAnchorElement && isPlain && preview(target)) event.preventDefault();
 });
+
+document.getElementById("new-folder")?.addEventListener("click", () => newFolder({ bucket, name: folder }));

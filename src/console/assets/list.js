@@ -1,4 +1,5 @@
 import { formatNumber } from "../../core/format.ts";
+import { showLocalTimes } from "./times.js";
 import { change } from "./update.js";
 
 /** @typedef {{ bucket: string, name: string, isFolder?: boolean }} Entry */
@@ -62,6 +63,7 @@ export async function refresh() {
   if (!list || !newer) return;
   // A row may show another file afterwards.
   const names = new Set(selected().map(({ name }) => name));
+  showLocalTimes(newer);
   change(list, newer);
   for (const box of boxes()) box.checked = names.has(entryAt(box).name);
   showSelection();

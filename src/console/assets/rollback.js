@@ -2,11 +2,15 @@ import { Bucket } from "../../client/cask.ts";
 import { forEachOf } from "../../client/for-each.ts";
 import { messageOf } from "../../core/errors.ts";
 import { formatNumber } from "../../core/format.ts";
-import { button, message, say } from "./list.js";
+import { button, message, refresh, say } from "./list.js";
 import { PageRequests, REQUESTS_CONCURRENCY } from "./requests.js";
+import { localTime, localValue, zoneAt } from "./times.js";
 import { formatFiles, namesOf } from "./words.js";
 
 /** @import { ChangeEntry as Change } from "../../client/cask.ts" */
+
+const LISTED_MAX_COUNT = 1_000;
+const VERBS = { added: "delete", replaced: "replace", deleted: "bring back", unknown: "leave" };
 
 const { bucket = "", folder = "", at = "" } = document.getElementById("past")?.dataset ?? {};
 const prefix = decodeURIComponent(folder);
@@ -32,7 +36,7 @@ async function ask(time) {
     (spared.length > 0
       ? ` Changed since the first attempt: ${namesOf(spared)}. To include them, reload the page.`
       : "");
-  const when = `${time.slice(0, 19).replace("T", " ")} UTC`;
+  const when = localTime(time);
   if (steps.length === 0) return say(`There is nothing to roll back since ${when}.${old}`);
   const run = async () => {
     begun.set(time, until ?? now);
@@ -43,7 +47,43 @@ async function ask(time) {
     say();
     begin?.focus();
   });
-  say(`Roll ${bucket}/${prefix} back to ${when}? That will ${summary}.${old} `, cancel, " ", button("Roll back", run));
+  const confirm = button("Roll back", run);
+  const guard = steps.some(({ change }) => change === "added") && (await wasEmpty(time)) ? guardFor(confirm) : "";
+  say(
+    `Roll ${bucket}/${prefix} back to ${when}? That will ${summary}.${old}`,
+    listOf(steps),
+    guard,
+    cancel,
+    " ",
+    confirm,
+  );
+}
+
+/** Empty folders don't count. @param {string} time */
+async function wasEmpty(time) {
+  for await (const { name } of files.list({ prefix, at: new Date(time) })) if (!name.endsWith("/")) return false;
+  return true;
+}
+
+/** @param {HTMLButtonElement} confirm */
+function guardFor(confirm) {
+  const box = Object.assign(document.createElement("input"), { type: "checkbox" });
+  const label = Object.assign(document.createElement("label"), { className: "choice bad" });
+  label.append(box, "Delete all files of this folder: it had none at that time");
+  confirm.disabled = true;
+  box.onchange = () => confirm.toggleAttribute("disabled", !box.checked);
+  return label;
+}
+
+/** @param {Change[]} steps */
+function listOf(steps) {
+  const lines = steps
+    .slice(0, LISTED_MAX_COUNT)
+    .map(({ change, name }) => `${VERBS[change]} ${name.slice(prefix.length) || name}`);
+  if (steps.length > lines.length) lines.push(`and ${formatNumber(steps.length - lines.length)} more`);
+  const list = Object.assign(document.createElement("ul"), { tabIndex: 0, ariaLabel: "Files", ariaLive: "off" });
+  list.append(...lines.map((textContent) => Object.assign(document.createElement("li"), { textContent })));
+  return list;
 }
 
 /**
@@ -82,6 +122,7 @@ async function rollBack(changes, now, old) {
     () => "",
     (error) => (stopping.signal.aborted ? "Stopped. " : `Stopped: ${messageOf(error)}. `),
   );
+  await refresh(); // the marks have changed
   isRunning = false;
   const lost = gone.length > 0 ? ` Changed meanwhile, or not kept any more: ${namesOf(gone)}.` : "";
   say(
@@ -98,8 +139,22 @@ function askSafely(time) {
 
 begin?.addEventListener("click", () => askSafely(at));
 
+const showZone = (/** @type {string} */ time) =>
+  document.getElementById("zone")?.replaceChildren(zoneAt(new Date(time)));
+showZone(at);
+field.value = localValue(new Date(at));
+const shown = field.value;
+
 // A rollback goes to the time that the list shows.
-field.addEventListener("input", () => begin?.toggleAttribute("disabled", field.value !== field.defaultValue));
+field.addEventListener("input", () => {
+  begin?.toggleAttribute("disabled", field.value !== shown);
+  showZone(field.value || at);
+});
+
+// The field has neither a zone nor milliseconds.
+field.form?.addEventListener("formdata", ({ formData }) => {
+  formData.set("as_of", field.value === shown ? at : new Date(field.value).toISOString());
+});
 
 addEventListener("beforeunload", (event) => {
   if (isRunning) event.preventDefault();

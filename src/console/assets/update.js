@@ -1,3 +1,5 @@
+import { showLocalTimes } from "./times.js";
+
 /**
  * Makes an element look like `html`, and changes only what differs. So the focus, the selection and
  * opened details stay, and screen readers announce no more than needed.
@@ -8,6 +10,7 @@
 export function update(element, html) {
   const template = document.createElement("template");
   template.innerHTML = html.trim();
+  showLocalTimes(template.content);
   const wanted = template.content.firstElementChild;
   if (wanted) change(element, wanted);
 }

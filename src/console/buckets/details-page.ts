@@ -2,18 +2,21 @@ import { formatBytes, formatCount, formatNumber } from "../../core/format.ts";
 import { etagOf, type FileVersion } from "../../files/file-version.ts";
 import { type Html, html } from "../../http/html.ts";
 import { typeOf } from "../../http/transfer/content-type.ts";
-import { pathTo } from "../../protocol/routes.ts";
+import { OBJECT_TAGS_MAX_COUNT } from "../../http/transfer/tag-rules.ts";
+import { pathOfFile, pathTo } from "../../protocol/routes.ts";
 import type { FoundReplicas } from "../../serving/blobs.ts";
+import { time } from "../time.ts";
 import { crumbs, replicaTable } from "./files-page.ts";
-import { detailsPath, type FileHistory, formatTime, historySection, lockText } from "./history-page.ts";
+import { detailsPath, type FileHistory, historySection, lockText } from "./history-page.ts";
 
-export const FILE_ACTIONS = ["public", "private", "copy", "move", "restore"] as const;
+export const FILE_ACTIONS = ["public", "private", "copy", "move", "restore", "tags"] as const;
 export type FileAction = (typeof FILE_ACTIONS)[number];
 
 const DONE: Readonly<Record<FileAction, string>> = {
   public: "Made the file public.",
   private: "Made the file private.",
   copy: "This is the new copy.",
+  tags: "Saved the tags.",
   move: "Moved the file here.",
   restore: "Restored that version. The file that it replaced is in the history.",
 };
@@ -54,11 +57,13 @@ export function detailsPage(page: DetailsPage): Html {
   const own = name.slice(folder.length);
   return html`
 <div class="heading"><h1><a href="${pathTo("buckets")}">Files</a> / ${crumbs(bucket, folder)} / <a href="${detailsPath(file)}">${own || "(this folder)"}</a></h1>
-<a class="button" href="${pathTo("bucket", bucket)}${encodeURIComponent(name)}" download="${own}">Download</a></div>
+<p><button id="share" class="script">Share</button> <a class="button" href="${pathTo("bucket", bucket)}${encodeURIComponent(name)}" download="${own}">Download</a></p></div>
 ${done && html`<p class="notice" data-level="good" role="status">${DONE[done]}</p>`}
 ${refused && html`<p class="notice" data-level="bad" role="alert">That failed: ${refused.problem}.</p>`}
+<section id="preview" data-bucket="${bucket}" data-name="${encodeURIComponent(name)}" data-type="${file.details.type ?? typeOf(name)}"><h2>Preview</h2></section>
 <section><table class="facts-table">${facts(file).map(([title, value]) => html`<tr><th scope="row">${title}</th><td>${value}</td></tr>`)}</table></section>
 ${accessSection(page)}
+${page.mayWrite && tagSection(page)}
 ${page.targets.length > 0 && copySection(page)}
 ${historySection(file, page.history, { mayWrite: page.mayWrite, currentId: file.id })}
 ${replicaSection(page)}`;
@@ -66,11 +71,11 @@ ${replicaSection(page)}`;
 
 function facts(file: FileVersion): [title: string, value: Html | string][] {
   const { name, sizeBytes, expiresMs, details } = file;
-  const time = (ms: number) => `${formatTime(ms)} UTC`;
   const pairs = (values: Readonly<Record<string, string>> = {}) => {
     const lines = Object.entries(values).map(([key, value]) => html`<div>${key}: ${value}</div>`);
     return lines.length > 0 ? html`${lines}` : "none";
   };
+  const lock = lockText(details);
   // Headers are bytes, which Node.js shows as characters of Latin-1.
   const decoded = (values: Readonly<Record<string, string>>) =>
     Object.fromEntries(
@@ -84,7 +89,7 @@ function facts(file: FileVersion): [title: string, value: Html | string][] {
     ["Type", details.type ?? typeOf(name) ?? "application/octet-stream"],
     ["Modified", time(details.modifiedMs)],
     ["Expires", expiresMs === null ? "never" : time(expiresMs)],
-    ...(lockText(details) === "" ? [] : [["Lock", lockText(details)] satisfies [string, string]]),
+    ...(lock ? [["Lock", lock] satisfies [string, Html]] : []),
     ["ETag", html`<code>${etagOf(file)}</code>`],
     ["Tags", pairs(details.tags)],
     ["Metadata", pairs(decoded(details.metadata))],
@@ -98,9 +103,29 @@ function accessSection({ file, isPublic, isOpen, mayWrite }: DetailsPage): Html 
     ? `The file is public: everybody may read it by its name.${why}`
     : "The file is private: reading needs an access key or a shared link.";
   const open = html`Everybody who reaches a node may read the file. Public or private has no effect until <code>CASK_ACCESS_KEYS</code> closes the bucket.`;
+  const address = html`<p>Public address: <a id="address" href="${pathOfFile(file)}">${pathOfFile(file)}</a></p>`;
   const next = isPublic ? "private" : "public";
   const form = html`<form method="post" action="${detailsPath(file)}"><button name="action" value="${next}">Make ${next}</button></form>`;
-  return html`<section class="topic"><div><h2>Access ${isPublic && html`<span class="tag warn">public</span>`}</h2><p>${isOpen ? open : state}</p></div>${mayWrite && form}</section>`;
+  return html`<section class="topic"><div><h2>Access ${isPublic && html`<span class="tag warn">public</span>`}</h2><p>${isOpen ? open : state}</p>${(isOpen || isPublic) && address}</div>${mayWrite && form}</section>`;
+}
+
+/** Returns the rows of the form that have a key. */
+export function tagFields(fields: URLSearchParams): [key: string, value: string][] {
+  const values = fields.getAll("value");
+  return fields.getAll("tag").flatMap((key, i) => (key === "" ? [] : [[key, values[i] ?? ""]]));
+}
+
+function tagSection({ file, refused }: DetailsPage): Html {
+  const tags = refused?.fields.has("tag") ? tagFields(refused.fields) : Object.entries(file.details.tags ?? {});
+  const rows = [...tags, ["", ""]].slice(0, OBJECT_TAGS_MAX_COUNT).map(
+    (
+      [key, value],
+      i,
+    ) => html`<div class="pair"><input name="tag" value="${key}" placeholder="Key" aria-label="Key of tag ${i + 1}">
+<input name="value" value="${value}" placeholder="Value" aria-label="Value of tag ${i + 1}"></div>`,
+  );
+  return html`<section class="topic"><div><h2>Tags</h2><p>A file can have ${OBJECT_TAGS_MAX_COUNT} tags. To remove one, clear its key.</p></div>
+<form method="post" action="${detailsPath(file)}" autocomplete="off">${rows}<button name="action" value="tags">Save tags</button></form></section>`;
 }
 
 function copySection({ file, targets, mayWrite, refused }: DetailsPage): Html {

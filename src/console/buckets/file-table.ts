@@ -4,6 +4,7 @@ import { formatBytes } from "../../core/format.ts";
 import type { FileDetails, FileVersion } from "../../files/file-version.ts";
 import { type Html, html } from "../../http/html.ts";
 import { pathTo } from "../../protocol/routes.ts";
+import { time } from "../time.ts";
 
 /** Browsers lay out only the groups that are visible. style.css has their height. */
 const GROUP_ROWS = 50;
@@ -46,7 +47,7 @@ export async function fileTable(table: FileTable): Promise<Html> {
   }
   const all = html`<input type="checkbox" id="all" aria-label="Select all" autocomplete="off">`;
   return html`<table class="list" data-bucket="${bucket}">
-<thead><tr><td>${canSelect && all}</td>${column("Name", "name", table)}${column("Size", "-size", table)}${column("Modified (UTC)", "-time", table)}<th scope="col"><span class="hidden">Actions</span></th></tr></thead>
+<thead><tr><td>${canSelect && all}</td>${column("Name", "name", table)}${column("Size", "-size", table)}${column("Modified", "-time", table)}<th scope="col"><span class="hidden">Actions</span></th></tr></thead>
 ${groups}</table>`;
 }
 
@@ -73,9 +74,8 @@ function row({ name, file }: Entry, table: FileTable): Html {
     return html`<tr class="folder" data-name="${encoded}">${box}<th scope="row"><a href="?prefix=${encoded}">${shown}</a></th><td><button name="size" aria-label="Show size of ${shown}">Show size</button></td><td></td><td><a href="?archive&amp;prefix=${encoded}" aria-label="Download ${shown}">Download</a>${change}</td></tr>`;
   }
   const path = `${pathTo("bucket", bucket)}${encoded}`;
-  const modified = new Date(file.modifiedMs).toISOString().slice(0, 16).replace("T", " ");
   const link = html`<a href="${path}" data-preview="${file.type ?? lookup(name)}">${shown}</a>${isPublic?.({ name, file }) && html` <span class="tag warn">public</span>`}`;
   const details = html`<a href="${pathTo("bucket", bucket)}?details=${encoded}" aria-label="Details of ${shown}">Details</a>`;
   const reading = html`${mayInspect && details}${button("share", "Share")}<a href="${path}" download="${name.slice(name.lastIndexOf("/") + 1)}" aria-label="Download ${shown}">Download</a>`;
-  return html`<tr data-name="${encoded}">${box}<th scope="row">${isDeleted ? shown : link}</th><td>${formatBytes(file.sizeBytes)}</td><td><time>${modified}</time></td><td>${!isDeleted && reading}${change}</td></tr>`;
+  return html`<tr data-name="${encoded}">${box}<th scope="row">${isDeleted ? shown : link}</th><td>${formatBytes(file.sizeBytes)}</td><td>${time(file.modifiedMs, "minutes")}</td><td>${!isDeleted && reading}${change}</td></tr>`;
 }

@@ -4,6 +4,7 @@ import type { BucketTotals } from "../../files/directory/lists.ts";
 import { type Html, html } from "../../http/html.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import type { FoundReplicas } from "../../serving/blobs.ts";
+import { time } from "../time.ts";
 import { type FileTable, fileTable, type Order } from "./file-table.ts";
 
 export interface FilesPage extends Pick<FileTable, "bucket" | "entries" | "mayWrite" | "isPublic"> {
@@ -27,6 +28,8 @@ export interface BucketsPage {
   >;
   readonly mayCreate: boolean;
   readonly s3Address?: string | null;
+  /** The browser has used another port than the one on which the node listens. */
+  readonly isPortMapped?: boolean;
 }
 
 export interface Search {
@@ -38,9 +41,9 @@ export interface Search {
 }
 
 /** For scripts, which also move the focus here. */
-export const MESSAGE = html`<p id="message" role="status" tabindex="-1"></p>`;
+export const MESSAGE = html`<div id="message" role="status" tabindex="-1"></div>`;
 
-export function bucketsPage({ buckets, mayCreate, s3Address }: BucketsPage): Html {
+export function bucketsPage({ buckets, mayCreate, s3Address, isPortMapped }: BucketsPage): Html {
   const rows = buckets.map(
     ({
       bucket,
@@ -68,7 +71,7 @@ ${heading(html`Files`, { text: "", isAnywhere: true })}
 ${rows.length > 0 ? table : empty}
 ${mayCreate ? create : null}
 </section>
-${s3Address && html`<p>Clients of S3 use the address <code>${s3Address}</code>, with any region.</p>`}
+${s3Address && html`<p>Clients of S3 use the address <code>${s3Address}</code>, with any region.${isPortMapped && " If a container or a proxy maps that port too, use the mapped one."}</p>`}
 ${mayCreate ? blobs : null}`;
 }
 
@@ -122,9 +125,9 @@ export function replicaTable(copies: FoundReplicas["copies"]): Html {
       size,
       verified,
     }) => html`<tr><th scope="row" class="wide">${uuid}<small>${url}</small></th><td data-label="Replica">${state}</td>
-<td class="number" data-label="Size">${size === null ? "" : formatBytes(size)}</td><td data-label="Verified (UTC)">${verified?.slice(0, 19).replace("T", " ") ?? "not since the node started"}</td></tr>`,
+<td class="number" data-label="Size">${size === null ? "" : formatBytes(size)}</td><td data-label="Verified">${verified ? time(verified) : "not since the node started"}</td></tr>`,
   );
-  return html`<table class="cards"><thead><tr><th>Node</th><th>Replica</th><th class="number">Size</th><th>Verified (UTC)</th></tr></thead><tbody>${rows}</tbody></table>`;
+  return html`<table class="cards"><thead><tr><th>Node</th><th>Replica</th><th class="number">Size</th><th>Verified</th></tr></thead><tbody>${rows}</tbody></table>`;
 }
 
 export async function filesPage(page: FilesPage): Promise<Html> {
@@ -170,6 +173,7 @@ function uploadSection({ maxUploadBytes, settings }: FilesPage): Html {
 <section id="upload" class="script" data-max="${maxUploadBytes}">
 <label class="button primary">Upload files<input type="file" class="hidden" multiple></label>
 <label class="button">Upload a folder<input type="file" class="hidden" webkitdirectory></label>
+<button id="new-folder">New folder</button>
 <small>or drop files and folders on this page</small>
 <span class="rules">${settings && remarksOn(settings)}</span>
 <div id="uploads"></div>

@@ -6,18 +6,14 @@ import { CORS_METHODS } from "../../http/transfer/cors-rules.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { bar } from "../dashboard/nodes-section.ts";
 import { bucketTabs } from "./files-page.ts";
+import type { HistoryTopic } from "./history-fields.ts";
 import { type HistorySettings, historySettings } from "./history-settings.ts";
 import { BYTE_UNITS, fieldsOf, ruleFields, TIME_UNITS, TOPICS, type Topic, type Units } from "./settings-fields.ts";
 
 export interface SettingsPage extends BucketTotals, HistorySettings {
-  readonly mayConfigure: boolean;
   readonly maySetQuota: boolean;
   /** The access keys let everybody read the bucket, whatever its settings say. */
   readonly isOpen: boolean;
-  /** The topic that was just saved. */
-  readonly saved?: string | null;
-  /** A form that failed, with what was entered. */
-  readonly refused?: { readonly topic: Topic; readonly fields: URLSearchParams; readonly problem: string };
 }
 
 /** The files that a setting would delete at once. */
@@ -26,6 +22,8 @@ export interface Loss {
   readonly bytes: number;
   /** False if the bucket has too many files to look at all. */
   readonly isComplete: boolean;
+  /** A rule may also delete old versions, which are not counted. */
+  readonly hasOld?: boolean;
 }
 
 const DELETES = html`<span class="tag bad">deletes files</span>`;
@@ -60,16 +58,17 @@ ${mayConfigure ? deleteSection(page) : html`<p><small>Your access key can't chan
 /** Asks before a form is saved, and sends it again. */
 export function lossPage(
   bucket: string,
-  topic: Topic,
+  topic: Topic | HistoryTopic,
   fields: URLSearchParams,
-  { files, bytes, isComplete }: Loss,
+  { files, bytes, isComplete, hasOld }: Loss,
 ): Html {
   const amount = `${formatCount(files, "file")} with ${formatBytes(bytes)}`;
-  const which = topic === "expiry" ? "They are older than the new limit." : "They were not used for longest.";
+  const which = topic !== "cache" ? "They are older than the new limit." : "They were not used for longest.";
   const hidden = [...fields].map(([name, value]) => html`<input type="hidden" name="${name}" value="${value}">`);
   return html`
 <form method="post" action="${pathTo("bucket", bucket)}?settings=${topic}">${hidden}
-<p class="notice" data-level="bad" role="alert">This setting deletes ${amount} from ${bucket} now. ${which}
+<p class="notice" data-level="bad" role="alert">${(files > 0 || !isComplete) && `This setting deletes ${amount} from ${bucket} now. ${which}`}
+${hasOld && "The bucket has old versions. The rule deletes those that are old enough."}
 ${!isComplete && "The bucket has too many files to count all, so there may be many more."}</p>
 <p><a class="button" href="${pathTo("bucket", bucket)}?settings#${topic}">Cancel</a> <button class="danger" name="confirmed" value="yes">Save and delete files</button></p>
 </form>`;

@@ -4,6 +4,7 @@ import type { Notice } from "../../peer/overview-protocol.ts";
 import type { StatusOfAll } from "../../protocol/status.ts";
 import { outlookOf } from "../../serving/status/outlook.ts";
 import type { Status } from "../../serving/status/status.ts";
+import { time } from "../time.ts";
 import { allIsWell, bySeverity, clusterNotices, isFetchingNames } from "./notices.ts";
 import type { ShownNode, Snapshot } from "./overview.ts";
 
@@ -79,7 +80,9 @@ function grouped(notices: readonly ShownNotice[]): ShownNotice[] {
 function noticeItem({ level, text, from }: ShownNotice): Html {
   const [, what = text, advice = ""] = /^(.+?\.) (.+)$/s.exec(text) ?? [];
   if (what === `${HEADLINES.good}.`) return html`<li data-level="${level}">${advice}</li>`; // the headline says it
-  const names = from.map(({ name, baseUrl }, i) => html`${i > 0 && ", "}<a href="${baseUrl}/">${name}</a>`);
+  const names = from.map(
+    ({ name, baseUrl, isSelf }, i) => html`${i > 0 && ", "}<a href="${!isSelf && baseUrl}/">${name}</a>`,
+  );
   const isOwn = from.every(({ isSelf }) => isSelf);
   return html`<li data-level="${level}">${isOwn ? null : html`${names}: `}<strong>${what}</strong> ${advice}</li>`;
 }
@@ -92,7 +95,7 @@ function facts({ status, nodes, buckets }: Snapshot): Html {
     return free != null && total ? [{ name, free, used: 1 - free / total }] : [];
   });
   const fullest = disks.sort((a, b) => b.used - a.used)[0];
-  const fact = (name: string, value: string, more: string) =>
+  const fact = (name: string, value: string, more: Html | string) =>
     html`<div><dt>${name}</dt><dd>${value} <small>${more}</small></dd></div>`;
   const named = isFetchingNames(status) ? (name: string) => fact(name, "unknown", "until all names are here") : fact;
   return html`
@@ -105,7 +108,7 @@ ${named("Last backup", ...lastBackup(status))}
 </dl>`;
 }
 
-function lastBackup({ last_backup: last }: Status): [value: string, more: string] {
-  if (last) return [`${formatSeconds(last.age_seconds)} ago`, `${last.ended.slice(0, 16).replace("T", " ")} UTC`];
+function lastBackup({ last_backup: last }: Status): [value: string, more: Html | string] {
+  if (last) return [`${formatSeconds(last.age_seconds)} ago`, time(last.ended, "minutes")];
   return ["none known", '"cask backup" makes one'];
 }

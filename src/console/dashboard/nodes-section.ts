@@ -21,7 +21,7 @@ export function nodesSection({ status, nodes }: Snapshot): Html {
     const member = status.members.find(({ uuid }) => uuid === node.uuid);
     const free = node.overview?.freeBytes ?? member?.free_bytes ?? null;
     return html`<tr>
-<th scope="row"><a href="${node.baseUrl}/">${node.name}</a> <small>${new URL(node.baseUrl).host}${node.isSelf && ", this node"}</small></th>
+<th scope="row"><a href="${!node.isSelf && node.baseUrl}/">${node.name}</a> <small>${new URL(node.baseUrl).host}${node.isSelf && ", this node"}</small></th>
 <td data-label="State">${member ? stateOf(member, status.node.version) : ownState(status.node)}</td>
 ${hasZones && html`<td data-label="Zone">${node.zone ?? "none"}</td>`}
 <td data-label="Disk" class="wide">${member?.state === "dead" ? "" : disk(free, node.overview)}</td>

@@ -5,10 +5,11 @@ import { readBody } from "../../http/transfer/read-body.ts";
 import { assertKnown, STATUS_OF_CODE, sendJson } from "../../http/transfer/responses.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import type { FileExchange } from "../../serving/context.ts";
-import { changesIn, TOPICS } from "../buckets/settings-fields.ts";
+import { HISTORY_TOPICS, type HistoryTopic, lifecycleIn, versioningIn } from "../buckets/history-fields.ts";
+import { changesIn, TOPICS, type Topic } from "../buckets/settings-fields.ts";
 import { lossPage, type SettingsPage, settingsPage } from "../buckets/settings-page.ts";
 import { redirect, sendPage } from "../routes.ts";
-import { lossBy } from "./losses.ts";
+import { lossBy, lossByRule } from "./losses.ts";
 
 const PRIVATE = { acl: "private", policy: null, publicPrefixes: [] } as const;
 
@@ -70,15 +71,18 @@ export async function saveSettings(exchange: FileExchange, bucket: string, named
   const { context, req, res } = exchange;
   const { access, files, clock } = context;
   access.check(req, { need: named === "quota" ? "limit" : "configure", bucket });
-  const topic = TOPICS.find((each) => each === named);
-  if (!topic) throw new CaskError("BAD_REQUEST", `settings: expected one of ${TOPICS.join(", ")}`);
+  const topics = [...TOPICS, ...HISTORY_TOPICS];
+  const topic = topics.find((each) => each === named);
+  if (!topic) throw new CaskError("BAD_REQUEST", `settings: expected one of ${topics.join(", ")}`);
   const fields = new URLSearchParams(await readBody(req, context));
   const isConfirmed = fields.has("confirmed", "yes");
   fields.delete("confirmed");
   try {
-    const changes = changesIn(topic, fields, bucket);
-    checkUnblocked(changes, await files.bucketRequests.settings(bucket));
-    const loss = isConfirmed ? null : await lossBy(context, bucket, changes);
+    const former = await files.bucketRequests.settings(bucket);
+    const changes = changesBy(topic, fields, bucket, former);
+    checkUnblocked(changes, former);
+    const rule = changes.lifecycle?.rules.find((each) => each.isEnabled && !former.lifecycle?.rules.includes(each));
+    const loss = !isConfirmed && (await (rule ? lossByRule(context, bucket, rule) : lossBy(context, bucket, changes)));
     if (loss) {
       res.statusCode = 409;
       const body = lossPage(bucket, topic, fields, loss);
@@ -88,10 +92,15 @@ export async function saveSettings(exchange: FileExchange, bucket: string, named
     await files.bucketRequests.set(bucket, { ...created, ...changes });
     redirect(res, `${pathTo("bucket", bucket)}?settings&saved=${topic}#${topic}`);
   } catch (error) {
-    if (!(error instanceof CaskError) || error.code !== "BAD_REQUEST") throw error;
+    if (!(error instanceof CaskError) || !["BAD_REQUEST", "PRECONDITION_FAILED"].includes(error.code)) throw error;
     res.statusCode = STATUS_OF_CODE[error.code];
     await showSettings(exchange, bucket, { refused: { topic, fields, problem: error.message } });
   }
+}
+
+function changesBy(topic: Topic | HistoryTopic, fields: URLSearchParams, bucket: string, former: BucketSettings) {
+  if (topic === "versioning") return versioningIn(fields);
+  return topic === "lifecycle" ? lifecycleIn(fields, former) : changesIn(topic, fields, bucket);
 }
 
 function checkUnblocked({ acl, policy }: Partial<BucketSettings>, now: BucketSettings): void {

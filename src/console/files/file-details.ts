@@ -8,11 +8,12 @@ import { checkName } from "../../files/names.ts";
 import { readBody } from "../../http/transfer/read-body.ts";
 import { assertKnown, STATUS_OF_CODE } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { OBJECT_TAGS_MAX_COUNT, problemOfTags } from "../../http/transfer/tag-rules.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { findReplicas } from "../../serving/blobs.ts";
 import type { FileExchange } from "../../serving/context.ts";
 import { restoreEarlier, restoreInParts } from "../../serving/earlier-files.ts";
-import { type DetailsPage, deletedPage, detailsPage, FILE_ACTIONS } from "../buckets/details-page.ts";
+import { type DetailsPage, deletedPage, detailsPage, FILE_ACTIONS, tagFields } from "../buckets/details-page.ts";
 import { detailsPath, type FileHistory } from "../buckets/history-page.ts";
 import { redirect, sendPage } from "../routes.ts";
 
@@ -32,7 +33,7 @@ export async function answerDetails(exchange: FileExchange, bucket: string, quer
   if (req.method !== "POST")
     return show(exchange, place, { done: FILE_ACTIONS.find((each) => each === query.get("done")) });
   const fields = new URLSearchParams(await readBody(req, context));
-  assertKnown("field", fields.keys(), ["action", "bucket", "name", "version"]);
+  assertKnown("field", fields.keys(), ["action", "bucket", "name", "version", "tag", "value"]);
   const action = FILE_ACTIONS.find((each) => each === fields.get("action"));
   if (!action) throw new CaskError("BAD_REQUEST", `action: expected one of ${FILE_ACTIONS.join(", ")}`);
   if (action !== "copy") context.access.check(req, { need: "write", bucket, scope: place.name });
@@ -40,6 +41,7 @@ export async function answerDetails(exchange: FileExchange, bucket: string, quer
   const to = isCopy ? { bucket: fields.get("bucket") ?? "", name: fields.get("name") ?? "" } : place;
   try {
     if (action === "restore") await restoreEarlier(exchange, place, fields.get("version") ?? "");
+    else if (action === "tags") await setTags(exchange, place, tagFields(fields));
     else
       await (isCopy ? copy(exchange, place, to, action === "move") : setAccess(exchange, place, action === "public"));
     redirect(res, `${detailsPath(to)}&done=${action}`);
@@ -79,7 +81,7 @@ async function show(
     replicas: replicas ? await Promise.all(replicas) : null,
     ...outcome,
   });
-  sendPage(context, res, { ...page, body });
+  sendPage(context, res, { ...page, body, scripts: ["details.js"] });
 }
 
 async function historyOf({ files }: FileExchange["context"], { bucket, name }: Place): Promise<FileHistory> {
@@ -93,6 +95,15 @@ async function setAccess({ context: { files } }: FileExchange, { bucket, name }:
   const why = blocksPublicAcls(settings) ?? (ignoresPublicAcls(settings) && "the bucket ignores public ACLs");
   if (isPublic && why) throw new CaskError("BAD_REQUEST", `${why}; a client of S3 can change that`);
   await files.setFacts(() => files.find(bucket, name), { acl: isPublic ? "public-read" : "private" });
+}
+
+async function setTags({ context: { files } }: FileExchange, { bucket, name }: Place, pairs: [string, string][]) {
+  const isTooMany = pairs.length > OBJECT_TAGS_MAX_COUNT;
+  const problem = isTooMany ? `at most ${OBJECT_TAGS_MAX_COUNT} tags are possible` : problemOfTags(pairs);
+  if (problem) throw new CaskError("BAD_REQUEST", problem);
+  await files.setFacts(() => files.find(bucket, name), {
+    tags: pairs.length > 0 ? Object.fromEntries(pairs) : undefined,
+  });
 }
 
 /** A move is a copy, and then a deletion if the file still has the copied content. */

@@ -12,7 +12,7 @@ import { type FoundReplicas, findReplicas } from "../../serving/blobs.ts";
 import type { FileExchange, HttpContext } from "../../serving/context.ts";
 import { type Entry, entryOf, type FileTable, ORDERS } from "../buckets/file-table.ts";
 import { blobPage, bucketsPage, filesPage, type Search, searchPage } from "../buckets/files-page.ts";
-import { redirect, s3AddressOf, sendPage } from "../routes.ts";
+import { addressOf, redirect, s3AddressOf, sendPage } from "../routes.ts";
 import { type List, pageByName, SCANNED_MAX_COUNT, sortedPage, stepsOf } from "./long-lists.ts";
 
 /** Files of each bucket that a search in all buckets shows. */
@@ -45,7 +45,14 @@ export async function showBuckets(
     buckets.push({ bucket, files: 0, bytes: 0, ...shown, settings });
     await turn();
   }
-  const page = { buckets, mayCreate: access.may(key, "configure", null), s3Address: s3AddressOf(context) };
+  const address = addressOf(context, req);
+  const isPortMapped = Number(new URL(address).port || 80) !== req.socket.localPort;
+  const page = {
+    buckets,
+    isPortMapped,
+    mayCreate: access.may(key, "configure", null),
+    s3Address: s3AddressOf(context, address),
+  };
   sendFilesPage(context, res, "Files", bucketsPage(page));
 }
 

@@ -1,4 +1,5 @@
 import type { BucketSettings } from "../../files/buckets.ts";
+import { expiryByRules, type LifecycleRule } from "../../files/history/rules.ts";
 import type { HttpContext } from "../../serving/context.ts";
 import type { Loss } from "../buckets/settings-page.ts";
 import { SCANNED_MAX_COUNT, stepsOf } from "./long-lists.ts";
@@ -35,4 +36,27 @@ export async function lossBy(
     loss.bytes += sizeBytes;
   }
   return loss.files === 0 && isComplete ? null : loss;
+}
+
+/** Like `lossBy`, for a lifecycle rule that begins to apply. */
+export async function lossByRule(
+  { files, clock }: HttpContext,
+  bucket: string,
+  rule: LifecycleRule,
+): Promise<Loss | null> {
+  const { old } = await files.bucketRequests.describe(bucket);
+  const hasOld = Boolean(old?.files) && rule.oldDays !== undefined;
+  const loss = { files: 0, bytes: 0, isComplete: true, hasOld };
+  if ((rule.days ?? rule.dateMs) !== undefined) {
+    const { prefix = "" } = rule;
+    for await (const step of stepsOf((part) => files.list(bucket, { ...part, prefix }), SCANNED_MAX_COUNT)) {
+      const due = step.files.filter(
+        (file) => (expiryByRules([rule], file)?.atMs ?? Number.POSITIVE_INFINITY) <= clock.wallMs(),
+      );
+      loss.files += due.length;
+      loss.bytes += due.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+      loss.isComplete = step.next === null;
+    }
+  }
+  return loss.files === 0 && loss.isComplete && !hasOld ? null : loss;
 }

@@ -1,26 +1,31 @@
-import { CaskError } from "../../core/errors.ts";
+import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
+import { formatNumber } from "../../core/format.ts";
 import { ANY_PREFIX } from "../../core/grants.ts";
+import type { Listing } from "../../files/directory/lists.ts";
+import type { ChangedFile } from "../../files/directory/versions/past.ts";
 import type { ListQuery } from "../../files/lookup.ts";
 import { nameAfter } from "../../files/names.ts";
 import { AS_OF } from "../../protocol/files.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import type { FileExchange } from "../../serving/context.ts";
 import { timeIn } from "../../serving/earlier-files.ts";
-import { pastPage } from "../buckets/history-page.ts";
+import { type PastEntry, pastPage } from "../buckets/past-page.ts";
 import { sendPage } from "../routes.ts";
+import { momentsIn, VERSIONS_MAX_COUNT } from "./moments.ts";
 
 const PAGE_COUNT = 1_000;
-const DEFAULT_AGE_MS = 3_600_000;
+const NO_CHANGES: Listing = { files: [], folders: [], next: null, last: "" };
+const TOO_LARGE = `This folder has more than ${formatNumber(VERSIONS_MAX_COUNT)} versions, so its changes are not marked. Open a smaller one, or enter a time. A rollback still lists its files first.`;
 
-/** `GET /files/<bucket>/?as_of=<time>&prefix=<folder>` in a browser. Without a time: an hour ago. */
+/** `GET /files/<bucket>/?as_of=<time>&prefix=<folder>` in a browser. Without a time: the present. */
 export async function showPast({ context, req, res }: FileExchange, bucket: string, query: URLSearchParams) {
   const { access, files } = context;
   access.check(req, { need: "inspect", bucket, scope: ANY_PREFIX });
   const [key, prefix, nowMs] = [access.keyFor(req), query.get("prefix") ?? "", files.backups.wallMs()];
   const folder = prefix.slice(0, prefix.lastIndexOf("/") + 1);
-  // The field for the time has whole seconds.
-  const atMs = query.get(AS_OF) ? timeIn(query) : Math.floor((nowMs - DEFAULT_AGE_MS) / 1_000) * 1_000;
-  if (atMs > nowMs + 60_000) throw new CaskError("BAD_REQUEST", "that time is in the future: enter a time in UTC");
+  const isPresent = !query.get(AS_OF);
+  const atMs = isPresent ? nowMs : timeIn(query);
+  if (atMs > nowMs + 60_000) throw new CaskError("BAD_REQUEST", "that time is in the future: enter an earlier one");
   const all = (some: ListQuery) => files.history.listAt(bucket, some, atMs);
   const part = {
     prefix: folder,
@@ -28,12 +33,36 @@ export async function showPast({ context, req, res }: FileExchange, bucket: stri
     from: nameAfter(query.get("after") ?? "", folder, "/"),
     limit: PAGE_COUNT,
   };
+  const visible = access.visibleNames(key, bucket, "inspect");
+  const moments = await momentsIn(files.history, visible, bucket, folder);
+  let [changes, problem] = [NO_CHANGES, moments ? undefined : TOO_LARGE];
+  try {
+    if (moments && !isPresent)
+      changes = await visible.list((some) => files.history.listChanges(bucket, some, atMs), part);
+  } catch (error) {
+    if (!hasCode(error, "DONT_KNOW")) throw error;
+    problem = `Changes are not marked: ${messageOf(error)}.`;
+  }
   const body = pastPage({
-    ...{ bucket, folder, atMs, keptSinceMs: files.history.keptSinceMs(bucket) },
-    listing: await access.visibleNames(key, bucket, "inspect").list(all, part),
+    ...{ bucket, folder, atMs, isPresent, problem, keptSinceMs: files.history.keptSinceMs(bucket) },
+    ...merged(await visible.list(all, part), changes as Listing<ChangedFile>),
+    moments: moments ?? [],
     mayWrite: access.may(key, "write", bucket, folder),
     hasSettings: access.may(key, "read", bucket),
   });
   const title = `History of ${bucket}/${folder}`;
   sendPage(context, res, { path: pathTo("buckets"), title, body, hasHeading: true, scripts: ["rollback.js"] });
+}
+
+/** The page ends where the first of its two lists does. Folders come first. */
+function merged(then: Listing, changes: Listing<ChangedFile>) {
+  const byName = (a: string, b: string) => Buffer.compare(Buffer.from(a), Buffer.from(b));
+  const [after] = [then, changes].flatMap(({ next, last }) => (next === null ? [] : last)).sort(byName);
+  const all = new Map<string, PastEntry>();
+  for (const name of then.folders) all.set(name, { name });
+  for (const file of then.files) all.set(file.name, { name: file.name, file });
+  for (const name of changes.folders) all.set(name, { name, change: all.has(name) ? "changed" : "added" });
+  for (const file of changes.files) all.set(file.name, { name: file.name, file, change: file.change });
+  const entries = [...all.values()].filter(({ name }) => after === undefined || byName(name, after) <= 0);
+  return { entries: entries.sort((a, b) => Number(!b.file) - Number(!a.file) || byName(a.name, b.name)), after };
 }

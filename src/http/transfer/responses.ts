@@ -70,7 +70,8 @@ export function sendError(
   }
   const status = STATUS_OF_CODE[error.code];
   if (status === 503) res.setHeader("retry-after", RETRY_AFTER_SECONDS);
-  if (status === 401) res.setHeader("www-authenticate", 'Basic realm="cask", charset="UTF-8"');
+  if (status === 401 && !res.hasHeader("www-authenticate"))
+    res.setHeader("www-authenticate", 'Basic realm="cask", charset="UTF-8"');
   const route = status === 405 && !res.hasHeader("allow") ? routeAt(pathOf(req)) : undefined;
   if (route) res.setHeader("allow", methodsOf(route));
   // The rest of the upload is not read, so this connection can't be reused.

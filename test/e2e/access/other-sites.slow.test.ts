@@ -2,7 +2,7 @@ import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import type { Browser, Page } from "playwright-core";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
-import { CHROMIUM, launchBrowser } from "../../support/processes/browser.ts";
+import { CHROMIUM, launchBrowser, logIn } from "../../support/processes/browser.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
 
 if (!CHROMIUM) console.warn("skipped the test of pages of other sites: chromium is not installed");
@@ -86,10 +86,15 @@ async function attack(page: Page, base: string): Promise<unknown> {
   });
   afterAll(() => node.stop());
 
-  /** The browser has the password, and sends it by itself. */
+  /** The browser has the password and the cookie of a login, and sends both by itself. */
   async function openPage(): Promise<Page> {
     const context = await browser.newContext({ httpCredentials: { username: "boss", password: "secret-of-boss" } });
     const page = await context.newPage();
+    if (keys !== "") {
+      expect((await page.goto(`${node.url}/?login`))?.status()).toBe(200);
+      await page.goto(`${node.url}/login/`);
+      await logIn(page, "boss");
+    }
     await page.goto(`${node.url}/files/`);
     expect(await page.textContent("main, body")).toContain("docs");
     return page;

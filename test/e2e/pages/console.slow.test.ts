@@ -143,7 +143,7 @@ async function hold(url: RegExp) {
     test("sorts by name, size and time", async () => {
       for (const name of ["c", "aa", "bbb"]) await openWith([name]); // not in the same millisecond
       const orders = [];
-      for (const title of ["Name", "Size", "Modified (UTC)", "Modified (UTC)"]) {
+      for (const title of ["Name", "Size", "Modified", "Modified"]) {
         if (orders.length === 2) await openWith(["aa"]);
         await follow(link(title));
         orders.push((await page.getByRole("rowheader").allTextContents()).join(" "));
@@ -237,8 +237,10 @@ async function hold(url: RegExp) {
       const secret = await page.evaluate<string>("navigator.clipboard.readText()");
       await page.context().close();
       ({ page, problems } = await openPage(browser));
-      await page.goto(`${node.url.replace("//", `//${bucket}:${secret}@`)}/`);
       await page.goto(`${node.url}/files/`);
+      await type(field("Access key"), bucket);
+      await type(field("Secret"), secret);
+      await follow(button("Log in"));
       await see(`Logged in as ${bucket}`);
       await follow(link("f/"));
       await choose("new", Buffer.from("new"));

@@ -1,6 +1,6 @@
 import type { Browser, Page } from "playwright-core";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
-import { CHROMIUM, launchBrowser, openPage } from "../../support/processes/browser.ts";
+import { CHROMIUM, launchBrowser, logIn, openPage } from "../../support/processes/browser.ts";
 
 if (!CHROMIUM) console.warn("skipped the tests of the files page: chromium is not installed");
 
@@ -38,8 +38,9 @@ async function namesIn(bucket: string): Promise<string[]> {
 
 /** Logs in as a browser does, and opens a path. */
 async function openAs(at: StartedNode, name: string, path: string): Promise<Page> {
-  const { page } = await openPage(browser, { httpCredentials: { username: name, password: `secret-of-${name}` } });
+  const { page } = await openPage(browser);
   await page.goto(at.url + path);
+  await logIn(page, name);
   return page;
 }
 
@@ -147,7 +148,7 @@ async function dropFiles(page: Page, count: number, text: string): Promise<void>
       const every = ["letters", "paintings", "public"];
       const [read, write] = [
         ["Search", "Download selected", "Share"],
-        ["Search", "Download selected", "Delete selected", "Share", "Delete"],
+        ["Search", "New folder", "Download selected", "Delete selected", "Share", "Delete"],
       ];
       expect([await shown("boss"), await shown("reader"), await shown("painter"), await shown("visitor")]).toEqual([
         { menu: [...all, "Keys"], buckets: every, buttons: write, mayUpload: true },

@@ -48,16 +48,40 @@ async function textsIn(bucket: string): Promise<Record<string, string | undefine
     const after = await textsIn("docs");
     await page.goto(`${node.url}/files/docs/?prefix=f/`);
     await page.getByRole("link", { name: "History" }).click();
+    await see("The latest changes");
+    expect(await button("Roll back…").count()).toBe(0);
+    await Promise.all([
+      page.waitForURL(/as_of=2/),
+      page
+        .getByRole("link", { name: /^Before/ })
+        .last()
+        .click(),
+    ]);
     await see("There were no files here at that time.");
+    await button("Roll back…").click();
+    expect(await button("Roll back").isDisabled()).toBe(true);
+    await page.getByLabel("Delete all files").check();
+    expect(await button("Roll back").isDisabled()).toBe(false);
     await page.goto(`${node.url}/files/docs/?prefix=f/&as_of=${at}`);
-    expect(await page.locator("tbody th").allTextContents()).toEqual(["sub/", "deleted", "same"]);
+    expect(await page.locator("tbody th").allTextContents()).toEqual([
+      "sub/ changed since",
+      "added added since",
+      "deleted deleted since",
+      "same",
+    ]);
     await button("Roll back…").press("Enter");
     await see("bring back 1 file, replace 1 file and delete 1 file");
+    expect(await page.locator("#message li").allTextContents()).toEqual([
+      "delete added",
+      "replace sub/re#placed",
+      "bring back deleted",
+    ]);
     await expectAccessible();
     expect(await textsIn("docs")).toEqual(after);
     await button("Roll back").press("Enter");
     await see("Rolled back 3 files.");
     expect(await textsIn("docs")).toEqual({ ...before, outside: "junk" });
+    expect(await page.locator("tbody th").allTextContents()).toEqual(["sub/", "deleted", "same"]);
     await button("Undo").press("Enter");
     await button("Roll back").press("Enter");
     await see("Rolled back 3 files.");

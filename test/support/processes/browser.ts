@@ -45,3 +45,10 @@ export async function tabTo(element: Locator): Promise<void> {
   }
   throw new Error(`Tab does not reach ${element}`);
 }
+
+/** Fills in the page to log in, with the secret `secret-of-<name>`. */
+export async function logIn(page: Page, name: string): Promise<void> {
+  await page.getByLabel("Access key").fill(name);
+  await page.getByLabel("Secret").fill(`secret-of-${name}`);
+  await Promise.all([page.waitForEvent("load"), page.getByRole("button", { name: "Log in" }).click()]);
+}

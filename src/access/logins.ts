@@ -1,0 +1,103 @@
+import { createHmac } from "node:crypto";
+import type { IncomingMessage } from "node:http";
+import type { TLSSocket } from "node:tls";
+import { type AccessKey, ANONYMOUS } from "../core/access-key.ts";
+import type { Clock } from "../core/async/clock.ts";
+import { CaskError } from "../core/errors.ts";
+import type { Random } from "../core/random.ts";
+import type { Access } from "./access.ts";
+import { isOwnPage } from "./admin-sessions.ts";
+import { isEqualSecret } from "./secret-check.ts";
+
+const LOGIN_MS = 43_200_000;
+
+/** Logouts that a node remembers for each key, so that one key can't displace those of others. */
+const ENDED_MAX_COUNT = 100;
+
+const ATTRIBUTES = "Path=/; HttpOnly; SameSite=Lax";
+
+type Head = Pick<IncomingMessage, "method" | "headers">;
+
+export interface LoginsOptions {
+  readonly access: Pick<Access, "keyOf">;
+  readonly random: Pick<Random, "hex">;
+  readonly clock: Pick<Clock, "wallMs">;
+}
+
+/** Keeps a browser logged in with a cookie. The access key signs it, so it works at all nodes and ends with the key. */
+export class Logins {
+  private readonly options: LoginsOptions;
+  /** Ids of logins, by the name of their key. */
+  private readonly ended = new Map<string, string[]>();
+
+  constructor(options: LoginsOptions) {
+    this.options = options;
+  }
+
+  /** Returns the value of `Set-Cookie`, or null if there is no such key. Throws CROSS_ORIGIN or DONT_KNOW. */
+  begin(req: Head & Pick<IncomingMessage, "socket">, name: string, secret: string): string | null {
+    const { access, clock, random } = this.options;
+    if (!isOwnPage(req.headers))
+      throw new CaskError(
+        "CROSS_ORIGIN",
+        "another origin sent this login. If you use a proxy, let it pass on the header Host",
+      );
+    const key = access.keyOf(name);
+    if (!isEqualSecret(key?.secret ?? "", secret) || !key || name === ANONYMOUS) return null;
+    const claim = [Buffer.from(name).toString("base64url"), Math.floor(clock.wallMs()) + LOGIN_MS, random.hex(16)];
+    const isSecure = (req.socket as TLSSocket).encrypted || req.headers.origin?.startsWith("https:");
+    const value = [...claim, sign(key, claim)].join(".");
+    return `${cookieName(req)}=${value}; ${ATTRIBUTES}${isSecure ? "; Secure" : ""}`;
+  }
+
+  /**
+   * Turns a valid cookie into basic authentication, so that both have the same rights. Only for the main port:
+   * browsers also send the cookie to the S3 port, where users' pages run. Throws DONT_KNOW.
+   */
+  admit(req: Head): boolean {
+    const { method, headers } = req;
+    if (headers.cookie === undefined || !/^(basic |$)/i.test(headers.authorization ?? "")) return false;
+    const followsLink = method === "GET" && headers["sec-fetch-dest"] === "document";
+    const key = (followsLink || isOwnPage(headers)) && this.find(req)?.key;
+    if (key) headers.authorization = `Basic ${Buffer.from(`${key.name}:${key.secret}`).toString("base64")}`;
+    return Boolean(key);
+  }
+
+  /** Lets this node refuse the cookie of the request, also a copy of it. Throws DONT_KNOW. */
+  end(req: Head): void {
+    const login = this.find(req);
+    if (!login) return;
+    const { name } = login.key;
+    this.ended.set(name, [...(this.ended.get(name) ?? []), login.id].slice(-ENDED_MAX_COUNT));
+  }
+
+  private find(req: Head): { key: AccessKey; id: string } | null {
+    const [name = "", endsMs = "", id = "", signature = ""] = loginCookie(req)?.split(".") ?? [];
+    if (!(Number(endsMs) > this.options.clock.wallMs()) || id.length > 32) return null;
+    const key = this.options.access.keyOf(Buffer.from(name, "base64url").toString());
+    if (!key || key.name === ANONYMOUS || this.ended.get(key.name)?.includes(id)) return null;
+    return isEqualSecret(sign(key, [name, endsMs, id]), signature) ? { key, id } : null;
+  }
+}
+
+/** Returns the value of the cookie, valid or not. */
+export function loginCookie(req: Head): string | undefined {
+  const cookie = req.headers.cookie?.split(/; */).find((each) => each.startsWith(`${cookieName(req)}=`));
+  return cookie?.split("=")[1];
+}
+
+/** Returns the value of `Set-Cookie` with which a browser forgets its login. */
+export function forgetLogin(req: Head): string {
+  return `${cookieName(req)}=; Max-Age=0; ${ATTRIBUTES}`;
+}
+
+/** All ports of a host share their cookies, and may belong to different clusters. */
+function cookieName({ headers }: Head): string {
+  return `cask.login${/:(\d+)$/.exec(headers.host ?? "")?.[1] ?? ""}`;
+}
+
+function sign({ secret }: AccessKey, claim: readonly (string | number)[]): string {
+  return createHmac("sha256", secret)
+    .update(`cask login ${claim.join(".")}`)
+    .digest("hex");
+}

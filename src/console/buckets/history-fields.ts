@@ -1,0 +1,58 @@
+import { CaskError } from "../../core/errors.ts";
+import type { BucketSettings } from "../../files/buckets.ts";
+import { DAYS_MAX_COUNT, type LifecycleRule, RULES_MAX_COUNT } from "../../files/history/rules.ts";
+import { NAME_MAX_BYTES } from "../../files/names.ts";
+import { assertKnown } from "../../http/transfer/responses.ts";
+
+export const HISTORY_TOPICS = ["versioning", "lifecycle"] as const;
+export type HistoryTopic = (typeof HISTORY_TOPICS)[number];
+
+/** The fields of a new rule, with their labels. */
+export const RULE_PERIODS = {
+  days: "Days until files expire",
+  old_days: "Days until old versions are deleted",
+  upload_days: "Days until unfinished uploads end",
+};
+
+export function versioningIn(fields: URLSearchParams): Partial<BucketSettings> {
+  assertKnown("field", fields.keys(), ["versioning"]);
+  const versioning = fields.get("versioning");
+  if (versioning === "Enabled" || versioning === "Suspended") return { versioning };
+  throw new CaskError("BAD_REQUEST", "versioning: expected Enabled or Suspended");
+}
+
+/** A form changes one rule, so the others keep all that a client of S3 has set. */
+export function lifecycleIn(fields: URLSearchParams, { lifecycle }: BucketSettings): Partial<BucketSettings> {
+  const former = lifecycle?.rules ?? [];
+  const action = ["enable", "disable", "remove"].find((each) => fields.has(each));
+  assertKnown("field", fields.keys(), action ? [action] : ["prefix", ...Object.keys(RULE_PERIODS)]);
+  if (!action) return { lifecycle: { ...lifecycle, rules: [...former, newRule(fields, former)] } };
+  const rule = former.find((each) => fieldOfRule(each) === fields.get(action));
+  if (!rule) throw new CaskError("BAD_REQUEST", "that rule does not exist any more");
+  const instead = action === "remove" ? [] : [{ ...rule, isEnabled: action === "enable" }];
+  const rules = former.flatMap((each) => (each === rule ? instead : each));
+  return { lifecycle: rules.length > 0 ? { ...lifecycle, rules } : undefined };
+}
+
+/** Encoded, because forms change line ends. */
+export function fieldOfRule({ id }: LifecycleRule): string {
+  return encodeURIComponent(id.toWellFormed());
+}
+
+function newRule(fields: URLSearchParams, others: readonly LifecycleRule[]): LifecycleRule {
+  const invalid = (message: string) => new CaskError("BAD_REQUEST", message);
+  const [days, oldDays, uploadDays] = Object.keys(RULE_PERIODS).map((name) => {
+    const text = fields.get(name);
+    if (!text) return undefined;
+    if (/^[1-9]\d*$/.test(text) && Number(text) <= DAYS_MAX_COUNT) return Number(text);
+    throw invalid(`enter whole days from 1 to ${DAYS_MAX_COUNT}`);
+  });
+  const prefix = fields.get("prefix") ?? "";
+  if ((days ?? oldDays ?? uploadDays) === undefined) throw invalid("enter at least one number of days");
+  if (Buffer.byteLength(prefix) > NAME_MAX_BYTES) throw invalid(`a name has at most ${NAME_MAX_BYTES} bytes`);
+  if (others.length >= RULES_MAX_COUNT) throw invalid(`a bucket has at most ${RULES_MAX_COUNT} rules`);
+  const taken = new Set(others.map(({ id }) => id));
+  let number = 1;
+  while (taken.has(`rule-${number}`)) number++;
+  return { id: `rule-${number}`, isEnabled: true, form: "filter", prefix, days, oldDays, uploadDays };
+}

@@ -1,0 +1,100 @@
+import { formatBytes, formatCount } from "../../core/format.ts";
+import type { ChangedFile, EarlierFile } from "../../files/directory/versions/past.ts";
+import { type Html, html } from "../../http/html.ts";
+import { pathTo } from "../../protocol/routes.ts";
+import { time } from "../time.ts";
+import { bucketTabs, crumbs, MESSAGE } from "./files-page.ts";
+import { detailsPath, download } from "./history-page.ts";
+
+/** Changes that followed each other without a pause. */
+export interface Moment {
+  /** Of the first one. */
+  readonly atMs: number;
+  readonly names: Set<string>;
+}
+
+export interface PastEntry {
+  readonly name: string;
+  /** Missing for a folder. */
+  readonly file?: EarlierFile;
+  readonly change?: ChangedFile["change"] | "changed";
+}
+
+export interface PastPage {
+  readonly bucket: string;
+  readonly folder: string;
+  readonly atMs: number;
+  /** No time was chosen. */
+  readonly isPresent: boolean;
+  readonly keptSinceMs: number;
+  readonly entries: readonly PastEntry[];
+  /** The next page begins after this name. */
+  readonly after: string | undefined;
+  /** The latest first. */
+  readonly moments: readonly Moment[];
+  /** Why marks or moments are missing. */
+  readonly problem: string | undefined;
+  readonly mayWrite: boolean;
+  readonly hasSettings: boolean;
+}
+
+const MARKS = {
+  deleted: html`<span class="tag bad">deleted since</span>`,
+  replaced: html`<span class="tag warn">replaced since</span>`,
+  changed: html`<span class="tag warn">changed since</span>`,
+  added: html`<span class="tag good">added since</span>`,
+  unknown: html`<span class="tag">unknown then</span>`,
+};
+
+/** A folder as it was at a time, and what has changed since. */
+export function pastPage(page: PastPage): Html {
+  const { bucket, folder, atMs, isPresent, keptSinceMs, entries, after, problem, mayWrite, hasSettings } = page;
+  const at = new Date(atMs).toISOString();
+  const chosen = { as_of: isPresent ? "" : at };
+  const warning = (text: Html | string) => html`<p class="notice" data-level="warn">${text}</p>`;
+  const table = html`<table class="cards"><thead><tr><th>Name</th><th class="number">Size</th><th>Modified</th><th><span class="hidden">Actions</span></th></tr></thead>
+<tbody>${entries.map((entry) => row(entry, folder, chosen))}</tbody></table>`;
+  return html`
+<div class="heading"><h1><a href="${pathTo("buckets")}">Files</a> / ${crumbs(bucket, folder, chosen)}</h1></div>
+${bucketTabs(bucket, folder, "History", hasSettings)}
+${page.moments.length > 0 && momentSection(page)}
+<section id="past" data-bucket="${bucket}" data-folder="${encodeURIComponent(folder)}" data-at="${at}">
+<form class="line" action="${pathTo("bucket", bucket)}"><input type="hidden" name="prefix" value="${folder}">
+<label><span>This folder as it was at (<span id="zone">UTC</span>)</span> <input type="datetime-local" name="as_of" step="1" value="${at.slice(0, 19)}" required autocomplete="off"></label>
+<button class="primary">Show</button>${mayWrite && !isPresent && html`<button type="button" class="script" id="roll-back">Roll back…</button>`}
+</form>
+${!isPresent && atMs < keptSinceMs && warning(html`Versions that ended before ${time(keptSinceMs)} may be forgotten: files may be missing, or older.`)}
+${problem && warning(problem)}
+<div id="files">${after === undefined && entries.every(({ change }) => change === "added") && html`<p class="empty">There were no files here at that time.</p>`}
+${entries.length > 0 && table}
+${after !== undefined && html`<p><a href="${query({ prefix: folder, ...chosen, after })}">Next page</a></p>`}</div>
+</section>
+${MESSAGE}`;
+}
+
+function momentSection({ moments, folder, isPresent, atMs: shownMs }: PastPage): Html {
+  const items = moments.map(({ atMs, names }) => {
+    const [first = ""] = names;
+    const to = query({ prefix: folder, as_of: new Date(atMs - 1).toISOString() });
+    return html`<li><a href="${to}" ${shownMs === atMs - 1 && html`aria-current="true"`}>Before ${time(atMs)}</a>
+<small>${shown(first, folder)}${names.size > 1 && ` and ${formatCount(names.size - 1, "other file")}`}</small></li>`;
+  });
+  return html`<section id="moments"><details ${isPresent && "open"}><summary>The latest changes</summary><ul>${items}</ul></details></section>`;
+}
+
+function row({ name, file, change }: PastEntry, folder: string, chosen: Record<string, string>): Html {
+  const [own, mark] = [shown(name, folder), change && html` ${MARKS[change]}`];
+  if (!file)
+    return html`<tr><th scope="row" class="wide"><a href="${query({ prefix: name, ...chosen })}">${own}</a>${mark}</th><td></td><td></td><td></td></tr>`;
+  return html`<tr><th scope="row" class="wide">${own}${file.isUncertain && " (uncertain: a clock was wrong)"}${mark}</th>
+<td class="number" data-label="Size">${formatBytes(file.sizeBytes)}</td><td data-label="Modified">${time(file.details.modifiedMs)}</td>
+<td class="actions"><a href="${detailsPath(file)}#history" aria-label="History of ${own}">History</a> ${download(file, own)}</td></tr>`;
+}
+
+function shown(name: string, folder: string): string {
+  return name.slice(folder.length) || "(this folder)";
+}
+
+function query(values: Record<string, string>): string {
+  return `?${new URLSearchParams(values)}`;
+}

@@ -1,0 +1,42 @@
+import { setImmediate as turn } from "node:timers/promises";
+import type { VisibleNames } from "../../access/visible-names.ts";
+import { timesOf } from "../../files/directory/stamp.ts";
+import type { FileVersion } from "../../files/file-version.ts";
+import type { History } from "../../files/history/history.ts";
+import type { ListQuery } from "../../files/lookup.ts";
+import type { Moment } from "../buckets/past-page.ts";
+
+/** Versions have no index by time, so the page reads all of a folder. */
+export const VERSIONS_MAX_COUNT = 20_000;
+const STEP_COUNT = 500;
+const MOMENTS_MAX_COUNT = 20;
+const PAUSE_MS = 1_000;
+
+/** Returns when files below a folder have changed, the latest first. Null if it has too many versions. */
+export async function momentsIn(history: Pick<History, "list">, visible: VisibleNames, bucket: string, prefix: string) {
+  const changes: [atMs: number, name: string][] = [];
+  let below: FileVersion | undefined;
+  const all = (some: ListQuery) => history.list(bucket, { ...some, below, withEnded: true });
+  for (let count = 0; count < VERSIONS_MAX_COUNT; count += STEP_COUNT) {
+    const { files, next } = await visible.list(all, { prefix, from: below?.name ?? "", limit: STEP_COUNT });
+    for (const file of files) {
+      const times = [timesOf(file)[0], file.details.endedMs];
+      for (const atMs of times) if (atMs) changes.push([atMs, file.name]);
+    }
+    if (next === null) return grouped(changes).slice(-MOMENTS_MAX_COUNT).reverse();
+    below = files.at(-1);
+    await turn();
+  }
+  return null;
+}
+
+function grouped(changes: [atMs: number, name: string][]): Moment[] {
+  const moments: Moment[] = [];
+  let lastMs = Number.NEGATIVE_INFINITY;
+  for (const [atMs, name] of changes.sort(([a], [b]) => a - b)) {
+    if (atMs - lastMs >= PAUSE_MS) moments.push({ atMs, names: new Set() });
+    moments.at(-1)?.names.add(name);
+    lastMs = atMs;
+  }
+  return moments;
+}

@@ -1,0 +1,37 @@
+import type { IncomingMessage } from "node:http";
+import { loginCookie } from "../access/logins.ts";
+import { html } from "../http/html.ts";
+import { wantsPage } from "../http/transfer/responses.ts";
+import { pathOf, pathTo } from "../protocol/routes.ts";
+
+/** `assets/account.js` makes a browser keep these credentials instead of a key. */
+export const LOGGED_OUT = `Basic ${btoa("logged-out:-")}`;
+
+/** A 401 must name a scheme. For this one, browsers show the page instead of their own dialog. */
+export const QUIET_CHALLENGE = 'Bearer realm="cask"';
+
+/** False for programs, some of which accept HTML, and for browsers that use basic authentication. */
+export function usesLoginPage(req: IncomingMessage): boolean {
+  const { authorization = LOGGED_OUT, ...headers } = req.headers;
+  if (pathOf(req) === pathTo("logout")) return false;
+  if (loginCookie(req) !== undefined) return true;
+  const isNavigation = headers["sec-fetch-mode"] === "navigate" || "upgrade-insecure-requests" in headers;
+  return isNavigation && wantsPage(req) && authorization === LOGGED_OUT && req.url !== "/?login";
+}
+
+/** Returns a path of this node, so that no link leads through the login to another site. */
+export function ownPath(text: string | null | undefined): string {
+  return text && /^\/(?![/\\])[!-~]*$/.test(text) ? text : "/";
+}
+
+export function loginPage(next: string, problem = "", name = "") {
+  const body = html`<form id="login" action="${pathTo("login")}" method="post">
+<h1>Log in</h1>
+${problem && html`<p class="notice" data-level="bad" role="alert">${problem}</p>`}
+<input type="hidden" name="next" value="${next}">
+<label>Access key <input name="name" value="${name}" autocomplete="username" autocapitalize="none" required autofocus></label>
+<label>Secret <input type="password" name="secret" autocomplete="current-password" required></label>
+<button class="primary">Log in</button>
+</form>`;
+  return { path: pathTo("login"), title: "Log in", body, hasHeading: true, scripts: ["account.js"] };
+}
