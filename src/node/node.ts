@@ -36,6 +36,8 @@ const DAY_MS = 86_400_000;
 /** These workers look often, because other nodes may change. A node that must stay alone lets them sleep. */
 const FOR_CLUSTERS = ["names", "compare names", "keys", "placement", "trim", "drain", "repair", "lost files"];
 const ALONE_WAIT_MS = 60_000;
+/** Between two passes of the scrub. Even a pass without blobs takes 40 ms of processor time. */
+const ALONE_SCRUB_WAIT_MS = 600_000;
 
 export interface CaskNode {
   readonly uuid: string;
@@ -91,6 +93,9 @@ function withServers(built: NodeParts): CaskNode {
   }
   if (built.config.CASK_GOSSIP_PORT === "off" && cluster.members().length === 0) {
     for (const each of workers) if (FOR_CLUSTERS.includes(each.name)) each.leastWaitMs = ALONE_WAIT_MS;
+    const scrub = workers.find(({ name }) => name === "scrub");
+    // With CASK_AAE_INTERVAL, the worker also waits between two blobs.
+    if (scrub && built.config.CASK_AAE_INTERVAL === 0) scrub.leastWaitMs = ALONE_SCRUB_WAIT_MS;
   }
   const parts: Parts = { ...built, guards, lostFiles, declaredBuckets, workers, bound: { port: 0 } };
   const servers = buildServers(parts);
