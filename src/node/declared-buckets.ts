@@ -2,7 +2,7 @@ import type { Cluster } from "../cluster/cluster.ts";
 import { FOUND_WITHIN_MS } from "../cluster/join.ts";
 import type { Config } from "../config/config.ts";
 import type { StepResult } from "../core/async/worker.ts";
-import { CaskError, messageOf } from "../core/errors.ts";
+import { messageOf } from "../core/errors.ts";
 import type { Services } from "../core/services.ts";
 import type { Agreement } from "../files/agreement/agreement.ts";
 import { type BucketSettings, blocksPolicies } from "../files/buckets.ts";
@@ -53,7 +53,7 @@ export class DeclaredBuckets {
         await this.complete(bucket);
       } catch (error) {
         this.options.log.warn({ err: error }, `could not set up the declared bucket ${bucket}: ${messageOf(error)}`);
-        if (error instanceof CaskError) return { afterMs: RETRY_EVERY_MS }; // other errors are about its policy
+        return { afterMs: RETRY_EVERY_MS };
       }
       this.pending.delete(bucket);
     }
@@ -85,9 +85,14 @@ export class DeclaredBuckets {
 
   private missingPolicy(bucket: string, settings: BucketSettings): Partial<BucketSettings> | null {
     const folders = this.options.config.CASK_PUBLIC_FOLDERS.filter((folder) => folder.bucket === bucket);
-    const policy = folders.length === 0 ? null : withPublicFolders(bucket, settings.policy, folders);
-    const blocked = policy && blocksPolicies(settings);
-    if (blocked) throw new Error(`${blocked}. Remove the block, or the entry of CASK_PUBLIC_FOLDERS`);
-    return policy;
+    try {
+      const policy = folders.length === 0 ? null : withPublicFolders(bucket, settings.policy, folders);
+      const blocked = policy && blocksPolicies(settings);
+      if (blocked) throw new Error(`${blocked}. Remove the block, or the entry of CASK_PUBLIC_FOLDERS`);
+      return policy;
+    } catch (error) {
+      this.options.log.warn({}, `the declared folders of ${bucket} stay private: ${messageOf(error)}`);
+      return null;
+    }
   }
 }

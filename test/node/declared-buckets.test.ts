@@ -93,11 +93,11 @@ test("a change that fails is repeated, and delays readiness only for a time", as
   expect(declared.isDone).toBe(true);
 });
 
-test("a bucket that blocks public policies stays private", async () => {
+test("a bucket whose policy is refused is created, and stays private", async () => {
   const { declared, set, log } = member({
     has_data: true,
     settings: { publicAccessBlock: { BlockPublicPolicy: true } },
   });
-  expect([await declared.step(), set.mock.calls]).toEqual(["idle", []]);
+  expect([await declared.step(), set.mock.calls]).toEqual(["idle", [["site", { createdMs: 1 }]]]);
   expect(log.warn).toHaveBeenCalledWith(expect.anything(), expect.stringContaining("BlockPublicPolicy"));
 });
