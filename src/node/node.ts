@@ -27,9 +27,12 @@ import { thisMachine } from "./machine.ts";
 import { buildParts, type NodeParts, startParts, stopParts } from "./parts.ts";
 import { settingsRenewal } from "./renewal.ts";
 
-const pathOf = (name: string) => programBeside(import.meta.url, name);
-const mainApi = late<typeof import("../api/request-handler.ts")>(pathOf("../api/request-handler"));
-const cockatielApi = late<typeof import("../api/files/cockatiel.ts")>(pathOf("../api/files/cockatiel"));
+const mainApi = late<typeof import("../api/request-handler.ts")>(
+  programBeside(import.meta.url, "../api/request-handler"),
+);
+const cockatielApi = late<typeof import("../api/files/cockatiel.ts")>(
+  programBeside(import.meta.url, "../api/files/cockatiel"),
+);
 
 const DAY_MS = 86_400_000;
 
