@@ -74,7 +74,8 @@ async function buildFormer(): Promise<string> {
   const folder = await folders.make();
   execSync(`git archive ${FORMER} src package.json 'tsconfig*.json' | tar -x -C '${folder}'`);
   symlinkSync(resolve("node_modules"), join(folder, "node_modules"));
-  const build = "node_modules/.bin/tsc -p tsconfig.build.json --noCheck && cp -R src/console/assets dist/console/";
+  const build =
+    "node_modules/.bin/tsc -p tsconfig.build.json --noCheck && cp -R src/http/pages/assets dist/http/pages/";
   execSync(build, { cwd: folder });
   return join(folder, "dist/main.js");
 }

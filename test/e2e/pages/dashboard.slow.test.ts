@@ -89,7 +89,8 @@ const text = (page: Page, selector: string) => page.locator(selector).textConten
     await page.getByText("Live", { exact: true }).waitFor();
     await cluster.node(2).kill();
     await page.getByRole("heading", { name: "Action needed" }).waitFor({ timeout: 15_000 });
-    expect(await text(page, "#health")).toContain("node2 at http");
+    // Refused connections may be reported before gossip finds the node dead.
+    await page.locator("#health", { hasText: "node2 at http" }).waitFor({ timeout: 15_000 });
     expect(await accessibilityProblems(page)).toEqual([]);
     cluster.node(2).start();
     const isHealthy = async () => {
