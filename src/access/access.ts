@@ -1,12 +1,18 @@
 import type { IncomingMessage } from "node:http";
 import { type AccessKey, ANONYMOUS, administersAll } from "../core/access-key.ts";
 import { CaskError } from "../core/errors.ts";
-import { ANY_PREFIX, type GrantedRight, grantsOf, hasRight, type Scope } from "../core/grants.ts";
+import { ANY_PREFIX, grantsOf } from "../core/grants.ts";
+import { type Action, groupOf } from "../core/policy/actions.ts";
+import { type Decision, evaluate, type Question, type Sources, type Statement } from "../core/policy/evaluate.ts";
+import { statementsOfRights } from "../core/policy/rights.ts";
 import { STORED_SECRET, type StoredKeys, uncertainKeys } from "../files/system/stored-keys.ts";
+import { protocolOf } from "../http/server/protocol.ts";
 import { HEADER } from "../peer/protocol.ts";
-import { decodePath, FILES_PATH, type Need, needOf, pathOf, type Route } from "../protocol/routes.ts";
+import { needOf, type Route } from "../protocol/routes.ts";
 import type { AdminSessions } from "./admin-sessions.ts";
 import type { BrowserCheck } from "./browser-check.ts";
+import { type Caller, noteVerdict } from "./caller.ts";
+import { questionOf } from "./route-questions.ts";
 import { isEqualSecret, type SecretCheck } from "./secret-check.ts";
 import { VisibleNames } from "./visible-names.ts";
 
@@ -18,6 +24,13 @@ export interface AccessOptions {
   readonly stored: Pick<StoredKeys, "hasAny" | "isCertain" | "named" | "withSecret" | "hadSecret">;
   /** Buckets whose keys also read the common build cache. */
   readonly cacheSpaces: readonly string[];
+  readonly buckets: {
+    readonly statements: (bucket: string) => readonly Statement[];
+    /** False while this node may lack changes of their settings. */
+    readonly areKnown: () => boolean;
+  };
+  /** CASK_TLS_PROXY. */
+  readonly hasTlsProxy: boolean;
   readonly browsers: Pick<BrowserCheck, "check">;
   readonly secrets: Pick<SecretCheck, "acceptsOperator">;
   readonly sessions: Pick<AdminSessions, "accepts">;
@@ -25,25 +38,29 @@ export interface AccessOptions {
   readonly closedBecause: () => string | null;
 }
 
-type Head = Pick<IncomingMessage, "method" | "headers">;
+type Head = Pick<IncomingMessage, "method" | "headers"> & Partial<Pick<IncomingMessage, "socket">>;
 
-interface Asked {
-  /** `limit`: change the quota of a bucket. */
-  readonly need: Need | "limit";
-  /** Null if the request is not about a single one. */
-  readonly bucket: string | null;
-  /** By default, the request needs the right for the whole bucket. */
-  readonly scope?: Scope;
-  /** By default, that of the headers. Null: unknown credentials. */
-  readonly key?: AccessKey | null;
-  /** No page of another site can have sent the request, or it may do so. */
-  readonly isTrusted?: boolean;
+export interface Asked extends Question {
+  /** The request needs no Allow for this. */
+  readonly unlessDenied?: boolean;
 }
+
+const NONE: readonly Statement[] = [];
+const OPEN: Decision = { isAllowed: true, statement: undefined };
+
+/** No policy of a bucket keeps its administrators from correcting it. */
+const CORRECTING = new Set<Action>([
+  "s3:GetBucketPolicy",
+  "s3:PutBucketPolicy",
+  "s3:DeleteBucketPolicy",
+  "s3:GetBucketLocation",
+]);
 
 /** Decides for all ports who may do what. Without access keys, everybody may do everything. */
 export class Access {
   private readonly options: AccessOptions;
   private keys: readonly AccessKey[];
+  private readonly compiled = new WeakMap<AccessKey, readonly Statement[]>();
 
   constructor(options: AccessOptions) {
     this.options = options;
@@ -87,59 +104,104 @@ export class Access {
   checkRoute(req: IncomingMessage, route: Route | undefined): void {
     const isRead = req.method === "GET" || req.method === "HEAD";
     const need = (route && needOf(route, req)) ?? (isRead ? "inspect" : "write");
-    this.check(req, { need, ...this.placeOf(req, route, need) });
-  }
-
-  private placeOf(req: IncomingMessage, route: Route | undefined, need: Need): Pick<Asked, "bucket" | "scope"> {
-    if (route?.name === "cache") return { bucket: this.cacheBucketOf(req) };
-    const [, bucket = "", name = ""] = (route?.name === "files" && FILES_PATH.exec(pathOf(req))) || [];
-    if (bucket === "") return { bucket: null };
-    return { bucket: decodePath(bucket), scope: decodePath(name) || (need === "read" ? ANY_PREFIX : undefined) };
-  }
-
-  /**
-   * Every request passes this check, on each port. Throws CROSS_ORIGIN, CLOSED, DONT_KNOW, UNAUTHORIZED or
-   * FORBIDDEN. Routes for nodes and operators check the cluster secret, too.
-   */
-  check(req: Head, { need, bucket, scope, key = this.keyFor(req), isTrusted = false }: Asked): void {
-    if (!isTrusted) this.options.browsers.check(req);
-    if (need === "operate" && !key && !req.headers[HEADER.secret]) this.assertUnknown(req);
+    this.options.browsers.check(req);
+    // Routes for nodes and operators check the cluster secret themselves.
+    if (need === "operate" && !this.keyFor(req) && !req.headers[HEADER.secret]) this.assertUnknown(req);
     if (need === "nothing" || need === "node" || need === "operate") return;
-    const { closedBecause } = this;
-    if (closedBecause !== null) throw new CaskError("CLOSED", closedBecause);
-    if (this.may(key, need, bucket, scope)) return;
-    if (!key) this.assertUnknown(req);
-    const what = need === "configure" ? "change settings" : need === "limit" ? "administer" : RIGHT_FOR[need];
-    const part = key?.grants && scope !== ANY_PREFIX ? `${scope === undefined ? "all" : "this part"} of ` : "";
-    const needed = `the right to ${what}${bucket === null ? "" : ` in ${part}${bucket}`}`;
-    // A browser asks for other credentials only after 401.
-    if (!key || key.name === ANONYMOUS || isLoggedInPage(req)) {
-      throw new CaskError("UNAUTHORIZED", `send an access key with ${needed}, as a bearer token or a password`);
-    }
-    throw new CaskError("FORBIDDEN", `the access key ${key.name} does not have ${needed}`);
-  }
-
-  /** Whether a request with this key passes `check`. Known keys may also do what everybody may. */
-  may(key: AccessKey | null, need: keyof typeof RIGHT_FOR, bucket: string | null, scope?: Scope): boolean {
-    if (this.isOpen) return true;
-    return (
-      key !== null && [key, this.everybody].some((each) => each !== null && this.allows(each, need, bucket, scope))
+    this.admit(
+      req,
+      this.callerOf(req),
+      questionOf(req, route, need, () => this.cacheBucketOf(req)),
     );
   }
 
-  /** What lists show to a request with this key. */
-  visibleNames(key: AccessKey | null, bucket: string, need: "read" | "inspect" = "read"): VisibleNames {
-    if (this.may(key, need, bucket)) return new VisibleNames([""]);
-    const own = key?.grants?.filter((grant) => grant.bucket === bucket) ?? [];
-    return new VisibleNames(own.map(({ prefix }) => prefix));
+  /** Like `admit`, with the credentials in the headers. Also throws CROSS_ORIGIN. */
+  check(req: Head, asked: Asked): void {
+    this.options.browsers.check(req);
+    this.admit(req, this.callerOf(req), asked);
   }
 
-  private allows(key: AccessKey, need: keyof typeof RIGHT_FOR, bucket: string | null, scope: Scope): boolean {
-    if (need === "list" && key.name !== ANONYMOUS) return true;
-    if (need === "inspect" && key.name === ANONYMOUS) return false;
-    // Outside contributors hold the keys of spaces, and must not remove their limits.
-    const isLimited = need === "configure" && key.buckets !== null && this.options.cacheSpaces.includes(bucket ?? "");
-    return hasRight(key, isLimited ? "admin" : RIGHT_FOR[need], bucket, scope);
+  /** Every request of a client passes this check, on each port. Throws CLOSED, DONT_KNOW, UNAUTHORIZED or FORBIDDEN. */
+  admit(req: Head, caller: Caller, asked: Asked): void {
+    const { closedBecause } = this;
+    if (closedBecause !== null) throw new CaskError("CLOSED", closedBecause);
+    const { isAllowed, statement } = this.decide(caller, asked);
+    if (asked.unlessDenied && !statement?.denies) return;
+    noteVerdict(req, { isAllowed, statement, caller, action: asked.action }, asked.file !== undefined);
+    if (!isAllowed) {
+      if (!caller.key) this.assertUnknown(req);
+      throw refusalOf(req, caller, asked);
+    }
+    if (asked.file || this.options.buckets.areKnown() || this.may(caller, { ...asked, without: "bucket" })) return;
+    throw new CaskError("DONT_KNOW", "this node does not know yet whether the bucket is public");
+  }
+
+  decide(caller: Caller, question: Question): Decision {
+    return this.isOpen ? OPEN : evaluate(this.sourcesOf(caller, question), question, caller.facts);
+  }
+
+  may(caller: Caller, asked: Asked): boolean {
+    const { isAllowed, statement } = this.decide(caller, asked);
+    return isAllowed || (asked.unlessDenied === true && !statement);
+  }
+
+  /** Whether lists of buckets show this one: the key may read something in it. */
+  shows(caller: Caller, bucket: string): boolean {
+    const may = (action: Action) => this.may(caller, { action, bucket, scope: ANY_PREFIX, without: "bucket" });
+    return may("s3:ListBucket") || may("s3:GetObject");
+  }
+
+  /** Whether requests without credentials may read all files, whatever their ACLs are. */
+  isOpenBucket(bucket: string): boolean {
+    return this.may({ key: this.everybody, facts: { isSecure: true } }, { action: "s3:GetObject", bucket });
+  }
+
+  /** What a list shows. The result is only for the prefix and the delimiter in the facts of the caller. */
+  visibleNames(caller: Caller, asked: Question): VisibleNames {
+    const question: Question = this.options.buckets.areKnown()
+      ? asked
+      : { ...asked, without: asked.without ?? "bucket" };
+    if (this.may(caller, { ...question, isWhole: true })) return new VisibleNames([""]);
+    if (!this.may(caller, question)) return new VisibleNames([]);
+    const sources = this.sourcesOf(caller, question);
+    const prefixesOf = (source: "key" | "bucket", isCounted: boolean) =>
+      (isCounted ? sources[source] : NONE).flatMap((each) => {
+        const alone = { key: [each], anonymous: NONE, bucket: NONE };
+        return each.prefix && evaluate(alone, question, caller.facts).isAllowed ? each.prefix : [];
+      });
+    const byKey = this.may(caller, { ...question, without: "everybody" });
+    return new VisibleNames(prefixesOf("key", byKey), prefixesOf("bucket", question.without === undefined));
+  }
+
+  /** Known keys may also do what `anonymous` may. */
+  private sourcesOf({ key, session }: Caller, { action, bucket }: Question): Sources {
+    const own = key?.name === ANONYMOUS ? null : key;
+    const isExempt = CORRECTING.has(action) && own?.right === "admin" && (own.buckets?.includes(bucket ?? "") ?? true);
+    return {
+      key: this.statementsOf(own),
+      session: session?.statements,
+      anonymous: this.statementsOf(key && this.everybody),
+      bucket: bucket && !isExempt ? this.options.buckets.statements(bucket) : NONE,
+    };
+  }
+
+  private statementsOf(key: AccessKey | null): readonly Statement[] {
+    if (!key) return NONE;
+    let rights = this.compiled.get(key);
+    if (!rights) {
+      rights = statementsOfRights(key, this.options.cacheSpaces);
+      this.compiled.set(key, rights);
+    }
+    return rights;
+  }
+
+  callerOf(req: Head): Caller {
+    return { key: this.keyFor(req), facts: { isSecure: this.isSecure(req) } };
+  }
+
+  /** For `aws:SecureTransport`. Any client can send the header of a proxy, so it counts only with the setting. */
+  isSecure(req: Head): boolean {
+    return protocolOf(req, this.options.hasTlsProxy) === "https";
   }
 
   /**
@@ -191,15 +253,22 @@ export class Access {
   }
 }
 
-const RIGHT_FOR = {
-  list: "read",
-  read: "read",
-  inspect: "read",
-  add: "add",
-  write: "write",
-  configure: "write",
-  limit: "admin",
-} as const satisfies Partial<Record<Asked["need"], GrantedRight>>;
+/** The text is the same for a Deny and a missing Allow, so that a client learns nothing about policies. */
+function refusalOf(
+  req: Head,
+  { key, session }: Caller,
+  { action, bucket, scope, isNew, isWhole }: Question,
+): CaskError {
+  const { right, on } = groupOf(action);
+  const what = right === "configure" ? "change settings" : right === "admin" ? "administer" : isNew ? "add" : right;
+  const part = isWhole || on === "bucket" ? "all of " : typeof scope === "string" ? "this part of " : "";
+  const needed = `the right to ${what}${bucket === null ? "" : ` in ${key?.grants || key?.policies || session ? part : ""}${bucket}`}`;
+  // A browser asks for other credentials only after 401.
+  if (!key || key.name === ANONYMOUS || isLoggedInPage(req)) {
+    return new CaskError("UNAUTHORIZED", `send an access key with ${needed}, as a bearer token or a password`);
+  }
+  return new CaskError("FORBIDDEN", `the access key ${session?.id ?? key.name} does not have ${needed}`);
+}
 
 /** Returns null unless the request has a bearer token, which has no name, or basic authentication. */
 function credentialsIn({ authorization = "" }: Head["headers"]): { name?: string; secret: string } | null {

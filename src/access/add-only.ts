@@ -1,6 +1,5 @@
 import { createHash } from "node:crypto";
 import type { Upload } from "../blobs/put.ts";
-import type { AccessKey } from "../core/access-key.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import type { NewFile } from "../files/file-upload.ts";
 import { etagOf, type FileVersion, isMarker, type Lock } from "../files/file-version.ts";
@@ -11,6 +10,7 @@ import { observed } from "../http/transfer/upload.ts";
 import { closeOpened } from "../replica/opened.ts";
 import type { BodyDigests } from "../replica/staged-upload.ts";
 import type { Access } from "./access.ts";
+import type { Caller } from "./caller.ts";
 
 type Place = Pick<FileVersion, "bucket" | "name">;
 type Asked = Place & Lock & Partial<Pick<NewFile, "expected" | "expiresMs" | "tags">>;
@@ -20,14 +20,13 @@ type Stored = Pick<StoredFile, "version" | "isNew">;
 const RETRY_MAX_MS = 3_600_000;
 
 /** Who stores a file. The key has at least the right `add` for its name. */
-export interface Uploader {
+export interface Uploader extends Caller {
   readonly context: { readonly access: Access; readonly files: Files; readonly multipart: MultipartUploads };
-  readonly key: AccessKey | null;
   readonly signal: AbortSignal;
 }
 
-export function onlyAdds({ context, key }: Omit<Uploader, "signal">, { bucket, name }: Place): boolean {
-  return !context.access.may(key, "write", bucket, name);
+export function onlyAdds(uploader: Omit<Uploader, "signal">, { bucket, name }: Place): boolean {
+  return !uploader.context.access.may(uploader, { action: "s3:PutObject", bucket, scope: name });
 }
 
 /** Like `Files.put`, within the right of the key. */

@@ -56,7 +56,10 @@ export class VisibleNames {
     const { prefix = "", delimiter = "", limit } = query;
     if (this.has(prefix)) return all(query);
     if (!this.overlaps(prefix)) {
-      throw new CaskError("FORBIDDEN", `this request may list only ${this.prefixes.join(", ")}`);
+      throw new CaskError(
+        "FORBIDDEN",
+        `this request may ${this.prefixes.length > 0 ? `list only ${this.prefixes.join(", ")}` : "not list these names"}`,
+      );
     }
     let page: Listing = { files: [], folders: [], next: null, last: "" };
     for (const part of this.prefixes.filter((each) => each.startsWith(prefix))) {

@@ -33,6 +33,11 @@ export const SETTINGS = {
     example: "https://cask.example.com",
     desc: "Where a browser is sent that opens the S3 port without a key; `off`: nowhere",
   }),
+  CASK_TLS_PROXY: v.flag({
+    default: "false",
+    example: "true",
+    desc: "All clients come through a proxy, whose `X-Forwarded-Proto` decides `aws:SecureTransport`",
+  }),
   CASK_PUBLIC_METRICS: v.choice(
     "main",
     "all",

@@ -201,7 +201,10 @@ export function sendPage(context: HttpContext, res: ServerResponse, content: Con
 function pageText(context: HttpContext, req: IncomingMessage, content: Content): string {
   const { access, cluster, version } = context;
   const key = access.keyFor(req);
-  const rights = { mayInspect: access.may(key, "inspect", null), isAdministrator: key !== null && administersAll(key) };
+  const rights = {
+    mayInspect: access.may(access.callerOf(req), { action: "cask:Inspect", bucket: null }),
+    isAdministrator: key !== null && administersAll(key),
+  };
   return layout({ ...content, ...rights, user: userOf(context, req), name: nameOf(cluster.uuid), version });
 }
 

@@ -14,6 +14,8 @@ export interface AccessKey extends Rights {
   readonly secret: string;
   /** When a stored key stops working. */
   readonly endsMs?: number | undefined;
+  /** The names of the policies that are attached to a stored key. */
+  readonly policies?: readonly string[] | undefined;
 }
 
 /** Requests without credentials have the rights of the key with this name. */

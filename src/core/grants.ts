@@ -32,16 +32,6 @@ export function grantsOf({ right, buckets, grants }: Rights): readonly Grant[] {
   return grants ?? (buckets ?? [null]).map((bucket) => ({ bucket, prefix: "", right }));
 }
 
-/** `bucket`: null for what belongs to none. */
-export function hasRight(key: Rights, needed: GrantedRight, bucket: string | null, scope?: Scope): boolean {
-  return grantsOf(key).some(
-    (grant) =>
-      (grant.bucket === null || grant.bucket === bucket) &&
-      GRANTED_RIGHTS.indexOf(grant.right) >= GRANTED_RIGHTS.indexOf(needed) &&
-      (grant.prefix === "" || scope === ANY_PREFIX || (scope !== undefined && isBelow(grant.prefix, scope))),
-  );
-}
-
 /** A program that copies the bucket into a folder would write `uploads/../x` outside of `uploads/`. */
 export function isBelow(prefix: string, name: string): boolean {
   return name.startsWith(prefix) && !/(^|[/\\])\.\.([/\\]|$)/.test(name);

@@ -1,4 +1,6 @@
+import type { ClusterView } from "../cluster/cluster-view.ts";
 import { CaskError } from "../core/errors.ts";
+import { isPlainPolicy } from "../core/policy/bucket-policy.ts";
 import { type Agreement, NO_CHANGE } from "./agreement/agreement.ts";
 import type { BucketSettings } from "./buckets.ts";
 import type { BucketTotals } from "./directory/lists.ts";
@@ -8,6 +10,7 @@ import { shownTtl } from "./history/rules.ts";
 
 export interface BucketRequestsOptions extends EndingParts {
   readonly agreement: Agreement;
+  readonly view: () => ClusterView;
 }
 
 /** Reads and changes buckets for clients. Each method rejects with DONT_KNOW if silent nodes may know better. */
@@ -60,6 +63,8 @@ export class BucketRequests {
       const changes = withRule(buckets.settings(bucket), asked);
       checkHistory(bucket, buckets.settings(bucket), changes);
       if (changes.versioning || changes.objectLock) agreement.assertUpgraded("delete old versions");
+      if (changes.policy && !isPlainPolicy({ publicPrefixes: [], ...changes, policy: changes.policy }, bucket))
+        checkVersions(this.options.view());
       if (changes.keep) agreement.assertUpgraded("keep files for their own period");
       if (changes.ttlSeconds !== undefined) await endExpired(this.options, bucket, changes.ttlSeconds);
       await buckets.set(bucket, changes);
@@ -107,4 +112,11 @@ function withRule(former: BucketSettings, changes: Partial<BucketSettings>): Par
   if (changes.ttlSeconds === ofRule) return { ...changes, ttlSeconds: null };
   const hasMore = rule.oldDays !== undefined || rule.uploadDays !== undefined;
   return { ...changes, lifecycle: hasMore ? { rules: [{ ...rule, days: undefined }] } : undefined };
+}
+
+/** Throws NOT_BUILT while a member would ignore a Deny. Go nodes have no files. */
+function checkVersions({ nodes }: ClusterView): void {
+  const older = nodes.filter(({ version }) => /^(0\.[0-3]\.|$)/.test(version)).map(({ baseUrl }) => baseUrl);
+  if (older.length > 0)
+    throw new CaskError("NOT_BUILT", `these nodes would ignore this policy: upgrade them first: ${older.join(", ")}`);
 }

@@ -2,6 +2,8 @@ import { KeyedMutex } from "../core/async/keyed-mutex.ts";
 import { checkBucket } from "../core/bucket-name.ts";
 import { CaskError } from "../core/errors.ts";
 import { type Logger, silentLogger } from "../core/log.ts";
+import { statementsOfAcl, statementsOfPolicy } from "../core/policy/bucket-policy.ts";
+import { evaluate, type Statement } from "../core/policy/evaluate.ts";
 import type { Directory } from "./directory/directory.ts";
 import type { BucketTotals } from "./directory/lists.ts";
 import { uploadOf } from "./directory/schema.ts";
@@ -27,7 +29,7 @@ export interface BucketSettings extends Versioning {
   readonly publicPrefixes: readonly string[];
   /** Everybody may list names that begin with one of these texts. Every change of `policy` replaces it. */
   readonly publicLists?: readonly string[] | undefined;
-  /** The text of S3 from which `publicPrefixes` and `publicLists` were made. */
+  /** The text of S3. `publicPrefixes` and `publicLists` are empty unless they say the same, see `StoredPolicy`. */
   readonly policy: string | null;
   readonly tags: Readonly<Record<string, string>> | null;
   /** The following are missing unless they are set, so that older versions of cask can restore other buckets. */
@@ -55,7 +57,7 @@ export function blocksPublicAcls({ publicAccessBlock, ownership }: BucketSetting
   return publicAccessBlock?.BlockPublicAcls ? "the bucket allows no public ACLs (BlockPublicAcls)" : null;
 }
 
-/** Returns why the bucket refuses a policy, or null. All policies that cask supports are public. */
+/** Returns why the bucket refuses a policy with an Allow, or null. */
 export function blocksPolicies({ publicAccessBlock }: BucketSettings): string | null {
   return publicAccessBlock?.BlockPublicPolicy ? "the bucket allows no public policies (BlockPublicPolicy)" : null;
 }
@@ -67,6 +69,19 @@ export function publicParts(settings: BucketSettings): Record<"files" | "lists",
     ? { files: [], lists: [] }
     : { files: publicPrefixes, lists: publicLists };
   return acl === "public-read" && !ignoresPublicAcls(settings) ? { ...byPolicy, files: [""] } : byPolicy;
+}
+
+/** The statements of a bucket's policy that are in effect. */
+export function policyInEffect(settings: BucketSettings, bucket: string): Statement[] {
+  return statementsOfPolicy(settings, bucket).filter(
+    ({ denies }) => denies || !settings.publicAccessBlock?.RestrictPublicBuckets,
+  );
+}
+
+/** Whether the ACL or the policy of a bucket lets everybody read, list or write some files. */
+export function isPublicBucket(settings: BucketSettings, bucket: string): boolean {
+  const allowed = policyInEffect(settings, bucket).flatMap(({ denies, actions }) => (denies ? [] : [...actions]));
+  return publicParts(settings).files.length > 0 || allowed.some((action) => action !== "s3:GetBucketLocation");
 }
 
 /** Applies to pages from any of the origins, and requests with any of the methods. */
@@ -155,6 +170,7 @@ export class Buckets {
   private readonly log: Logger;
   /** As of the change of settings with this number, because each download needs them. */
   private known = { asOf: 0, settings: new Map<string, StoredSettings>() };
+  private readonly compiled = new WeakMap<BucketSettings, readonly Statement[]>();
   private readonly mutex = new KeyedMutex();
 
   constructor(directory: Directory, log: Logger = silentLogger()) {
@@ -228,11 +244,23 @@ export class Buckets {
   }
 
   /** Whether everybody may read the file by its name. */
-  isPublic({ bucket, name, acl: own }: Pick<FileVersion, "bucket" | "name"> & Pick<FileFacts, "acl">): boolean {
-    if (own === "private") return false;
+  isPublic({ bucket, name, acl }: Pick<FileVersion, "bucket" | "name"> & Pick<FileFacts, "acl">): boolean {
+    const sources = { key: [], anonymous: [], bucket: this.statements(bucket) };
+    return evaluate(sources, { action: "s3:GetObject", bucket, scope: name, file: { acl } }, { isSecure: true })
+      .isAllowed;
+  }
+
+  /** What the policy and the ACLs of a bucket allow and deny. Each request asks. */
+  statements(bucket: string): readonly Statement[] {
     const settings = this.stored(bucket);
-    if (own === "public-read" && !ignoresPublicAcls(settings)) return true;
-    return publicParts(settings).files.some((prefix) => name.startsWith(prefix));
+    const known = this.compiled.get(settings);
+    if (known) return known;
+    const all = [
+      ...policyInEffect(settings, bucket),
+      ...(ignoresPublicAcls(settings) ? [] : statementsOfAcl(settings.acl)),
+    ];
+    this.compiled.set(settings, all);
+    return all;
   }
 
   /**

@@ -38,15 +38,27 @@ export class UniqueFiles {
 
   /**
    * Stores a file under a new name, or under `path` if that contains the hash already. `sha1`: the
-   * hash that the client expects. Rejects as `Files.put` does, and with NAME_DELETED.
+   * hash that the client expects. Rejects as `Files.put` does, and with NAME_DELETED. `check` throws if the
+   * new name is not allowed.
    */
-  async put(path: string, sha1: string | undefined, body: Upload, signal: AbortSignal): Promise<StoredFile> {
+  async put(
+    path: string,
+    sha1: string | undefined,
+    body: Upload,
+    signal: AbortSignal,
+    check?: (name: string) => void,
+  ): Promise<StoredFile> {
     const { bucket, files } = this.options;
     const asked = cleanPath(path);
     if (asked === "" || path.endsWith("/")) throw new CaskError("BAD_REQUEST", "the file name is missing");
     checkName(hashIn(asked) === null ? uniqueName(asked, "0".repeat(40), this.seconds()) : asked);
     const file = { bucket, type: null, headers: {}, metadata: {}, expiresMs: null, sha1 };
-    return files.put({ ...file, name: (actual) => this.nameFor(asked, actual) }, body, signal);
+    const name = (actual: string) => {
+      const chosen = this.nameFor(asked, actual);
+      check?.(chosen);
+      return chosen;
+    };
+    return files.put({ ...file, name }, body, signal);
   }
 
   /** Rejects with NOT_FOUND, or with DONT_KNOW if that is uncertain. */

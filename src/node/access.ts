@@ -5,6 +5,7 @@ import { Logins } from "../access/logins.ts";
 import { SecretCheck } from "../access/secret-check.ts";
 import { Worker } from "../core/async/worker.ts";
 import type { Agreement } from "../files/agreement/agreement.ts";
+import type { Buckets } from "../files/buckets.ts";
 import type { Directory } from "../files/directory/directory.ts";
 import { LEASE_MS, StoredKeys } from "../files/system/stored-keys.ts";
 import type { NodeDependencies } from "./dependencies.ts";
@@ -16,10 +17,21 @@ interface AccessParts extends Required<NodeDependencies> {
   readonly members: Pick<Members, "cluster">;
   readonly directory: Directory;
   readonly agreement: Agreement;
+  readonly named: { readonly files: { readonly buckets: Buckets } };
 }
 
 /** The parts that decide who may do what. */
-export function buildAccess({ config, replicas, members, directory, agreement, clock, random, log }: AccessParts) {
+export function buildAccess({
+  config,
+  replicas,
+  members,
+  directory,
+  agreement,
+  named,
+  clock,
+  random,
+  log,
+}: AccessParts) {
   const services = { clock, random, log };
   const secrets = new SecretCheck(secretsOf(config));
   const sessions = new AdminSessions({ uuid: replicas.identity.uuid, random, clock });
@@ -35,7 +47,21 @@ export function buildAccess({ config, replicas, members, directory, agreement, c
     secrets: secretsOf(config),
   });
   agreement.exchange.onSettings = () => stored.renewIfEnded();
-  const access = new Access({ keys, stored, cacheSpaces, browsers, secrets, sessions, closedBecause });
+  const buckets = {
+    statements: (bucket: string) => named.files.buckets.statements(bucket),
+    areKnown: () => agreement.isReady,
+  };
+  const access = new Access({
+    buckets,
+    hasTlsProxy: config.CASK_TLS_PROXY,
+    keys,
+    stored,
+    cacheSpaces,
+    browsers,
+    secrets,
+    sessions,
+    closedBecause,
+  });
   return {
     secrets,
     sessions,

@@ -111,6 +111,7 @@ const SEALED_KEY = fields<SealedKey>({
   buckets: nullable(array(text)),
   grants: optional(array(fields<Grant>({ bucket: nullable(text), prefix: text, right: picklist(GRANTED_RIGHTS) }))),
   endsMs: optional(time),
+  policies: optional(array(text)),
   createdMs: time,
   sealed: mapOf(text),
 });

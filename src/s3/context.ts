@@ -1,26 +1,23 @@
 import type { ServerResponse } from "node:http";
+import type { Caller } from "../access/caller.ts";
 import type { Upload } from "../blobs/put.ts";
-import type { AccessKey } from "../core/access-key.ts";
+import type { Action } from "../core/policy/actions.ts";
 import type { FileVersion } from "../files/file-version.ts";
 import { isoDate } from "../http/transfer/dates.ts";
-import type { Need } from "../protocol/routes.ts";
 import type { HttpContext } from "../serving/context.ts";
 import type { Signature } from "./auth/signature.ts";
 import type { S3Request } from "./request.ts";
 import { type XmlElements, xmlOf } from "./xml.ts";
 
-/** What an operation needs in its bucket. */
-export type S3Need = Extract<Need, "list" | "read" | "inspect" | "add" | "write" | "configure">;
-
 /** One request, and what is needed to answer it. */
-export interface S3Exchange {
+export interface S3Exchange extends Caller {
   readonly context: HttpContext;
   readonly request: S3Request;
   readonly response: ServerResponse;
   /** Null if the request is not signed, or signatures are not checked. */
   readonly signature: Signature | null;
-  /** Null for unknown credentials, or if the node has no access keys. */
-  readonly key: AccessKey | null;
+  /** What admitted the request. */
+  readonly action: Action;
   /** For a request that may read only this one, because it is public. */
   readonly publicFile?: FileVersion | undefined;
   /** The file in an HTML form. By default, the body of the request is the file. */
@@ -35,11 +32,8 @@ export interface Operation {
   readonly name: string;
   /** The method, the kind of path, and the parameter that names the operation, if there is one. */
   readonly request: `${string} /${"" | "bucket" | "bucket/key"}${string}`;
-  readonly need: S3Need;
-  /** Of an operation on a bucket: the right for any prefix is enough, because `answer` keeps to it. */
-  readonly isForPrefixes?: boolean;
-  /** Everybody may do it if this is public. */
-  readonly publicIf?: "file" | "list" | "location";
+  /** What policies call it. With `versionId`, the request needs the action for versions. */
+  readonly action: Action;
   readonly answer: Answer;
   /** It stores `bytes`, or is another `step` of an upload in parts. Metrics count the failures of both. */
   readonly upload?: "bytes" | "step";

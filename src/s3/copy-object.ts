@@ -1,6 +1,7 @@
 import { copyAs, onlyAdds } from "../access/add-only.ts";
 import { checkBucket } from "../core/bucket-name.ts";
 import { hasCode } from "../core/errors.ts";
+import { withVersion } from "../core/policy/actions.ts";
 import { isVersioned } from "../files/directory/versions/versioning.ts";
 import type { ContentObserver } from "../files/file-upload.ts";
 import type { FileVersion } from "../files/file-version.ts";
@@ -46,14 +47,17 @@ export async function copySource(exchange: S3Exchange): Promise<FileVersion> {
   const { context, request } = exchange;
   const { headers } = request;
   const { bucket, name, versionId } = sourceIn(String(headers[SOURCE]));
-  checkAccess(exchange, { need: "read", bucket, scope: name, method: "GET" });
-  const version = await findVersion(exchange, { bucket, name }, versionId).catch(async (error: unknown) => {
+  const action = withVersion("s3:GetObject", versionId);
+  // The headers describe the copy, not its source.
+  const reading = { ...exchange, action, facts: { isSecure: exchange.facts.isSecure === true } };
+  checkAccess(reading, { action, bucket, scope: name }, "GET");
+  const version = await findVersion(reading, { bucket, name }, versionId).catch(async (error: unknown) => {
     if (!hasCode(error, "NOT_FOUND") && !(error instanceof S3Error && error.code === "NoSuchVersion")) throw error;
     // S3 reads "+" as a space, so some clients send one for it, and others never encode it.
     const spaced = sourceIn(String(headers[SOURCE]).replaceAll("+", " ")).name;
     if (spaced === name) throw error;
-    checkAccess(exchange, { need: "read", bucket, scope: spaced, method: "GET" });
-    return findVersion(exchange, { bucket, name: spaced }, versionId);
+    checkAccess(reading, { action, bucket, scope: spaced }, "GET");
+    return findVersion(reading, { bucket, name: spaced }, versionId);
   });
   nameVersion(exchange, version, `${SOURCE}-version-id`);
   const conditions = ["if-match", "if-none-match", "if-modified-since", "if-unmodified-since"].map((condition) => [

@@ -1,5 +1,8 @@
 import { setImmediate as turn } from "node:timers/promises";
+import { PAST } from "../access/route-questions.ts";
 import { hasCode } from "../core/errors.ts";
+import { ANY_PREFIX } from "../core/grants.ts";
+import { withVersion } from "../core/policy/actions.ts";
 import { type FileVersion, isMarker, versionIdOf } from "../files/file-version.ts";
 import { parseDate } from "../http/transfer/dates.ts";
 import { type Conditions, expectedBy, isMeant, shownBy } from "../http/transfer/preconditions.ts";
@@ -50,7 +53,8 @@ async function remove(exchange: S3Exchange, deletion: Deletion): Promise<string 
     (time === undefined || seconds(parseDate(time)) === seconds(details.modifiedMs));
   if (versionId !== undefined && (versionId !== "null" || (await hasVersioning(exchange, bucket)))) {
     // That can bring back a deleted file or an earlier version.
-    if (await hasVersioning(exchange, bucket)) checkAccess(exchange, { need: "inspect", bucket, scope: name });
+    if (await hasVersioning(exchange, bucket))
+      checkAccess(exchange, { action: "s3:DeleteObjectVersion", bucket, scope: name, ...PAST });
     const version = await lookUp(exchange, { bucket, name }, versionId);
     if (!version) return undefined;
     if (!isMeant(conditions, isMarker(version) ? null : shownBy(version)) || !isDescribed(version)) {
@@ -69,6 +73,14 @@ async function remove(exchange: S3Exchange, deletion: Deletion): Promise<string 
       throw error;
     });
   return marker?.details.isVersioned === undefined ? undefined : versionIdOf(marker);
+}
+
+/** Throws unless the request may delete some file or version. Each name is decided later. */
+export function admitDeletions(exchange: S3Exchange): void {
+  const may = (action: S3Exchange["action"]) => exchange.context.access.may(exchange, { ...some, action });
+  const some = { bucket: exchange.request.bucket, scope: ANY_PREFIX } as const;
+  const isForVersions = !may("s3:DeleteObject") && may("s3:DeleteObjectVersion");
+  checkAccess(exchange, { ...some, action: isForVersions ? "s3:DeleteObjectVersion" : "s3:DeleteObject" });
 }
 
 export const deleteObjects: Answer = async (exchange) => {
@@ -92,7 +104,11 @@ export const deleteObjects: Answer = async (exchange) => {
 async function resultOf(exchange: S3Exchange, deletion: Deletion) {
   const named = { Key: deletion.key, VersionId: deletion.versionId };
   try {
-    checkAccess(exchange, { need: "write", bucket: exchange.request.bucket, scope: deletion.key });
+    checkAccess(exchange, {
+      action: withVersion("s3:DeleteObject", deletion.versionId),
+      bucket: exchange.request.bucket,
+      scope: deletion.key,
+    });
     const markerId = await remove(exchange, deletion);
     return { Deleted: { ...named, ...(markerId && { DeleteMarker: true, DeleteMarkerVersionId: markerId }) } };
   } catch (error) {

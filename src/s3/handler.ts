@@ -1,20 +1,22 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
-import { ANY_PREFIX } from "../core/grants.ts";
+import { PAST } from "../access/route-questions.ts";
+import { withVersion } from "../core/policy/actions.ts";
+import { PUBLIC_READS } from "../core/policy/bucket-policy.ts";
 import { type FileVersion, versionIdOf } from "../files/file-version.ts";
 import { closeAfter, logUnavailable, RETRY_AFTER_SECONDS } from "../http/transfer/responses.ts";
 import { pathOf } from "../protocol/routes.ts";
-import { admitToPublicList, publicFile } from "../serving/authorize.ts";
+import { publicFile } from "../serving/authorize.ts";
 import type { HttpContext } from "../serving/context.ts";
 import { countUpload, measure } from "../serving/measure.ts";
 import { sendMetrics } from "../serving/metrics-page.ts";
 import { checkEncryption, ENCRYPTION } from "./attributes/encryption.ts";
-import { checkAccess } from "./auth/check-access.ts";
+import { checkAccess, checkNewFile, factsOf } from "./auth/check-access.ts";
 import { secretFor, verifySignature } from "./auth/signature.ts";
 import { leadToConsole } from "./browser-redirect.ts";
 import { allowPage, answerPreflight, ruleFor } from "./buckets/cors.ts";
-import { admitToLocation } from "./buckets/policy.ts";
 import { checkAclHeaders } from "./buckets/public-access.ts";
 import type { Operation, S3Exchange } from "./context.ts";
+import { admitDeletions } from "./delete-objects.ts";
 import { operationOf } from "./dispatch.ts";
 import { asS3Error, S3Error } from "./errors.ts";
 import { isForm, postObject } from "./post-object.ts";
@@ -70,7 +72,15 @@ async function answer(context: HttpContext, http: IncomingMessage, response: Ser
   if (isRead && request.bucket !== "" && request.key === "")
     response.setHeader("x-amz-bucket-region", context.s3Region);
   if (request.method === "OPTIONS") {
-    return answerPreflight({ context, request, response, signature: null, key: null });
+    return answerPreflight({
+      context,
+      request,
+      response,
+      signature: null,
+      key: null,
+      facts: {},
+      action: "s3:GetBucketCORS",
+    });
   }
   if (isForm(request)) return countUpload(context, postObject(context, request, response));
   const { access, clock } = context;
@@ -78,7 +88,11 @@ async function answer(context: HttpContext, http: IncomingMessage, response: Ser
   const signature = access.isOpen ? null : verifySignature(request, secretFor(access), clock.wallMs());
   const key = signature ? access.keyOf(signature.accessKey) : access.keyFor(http);
   const operation = operationOf(request);
-  const answering = carryOut({ context, request, response, signature, key }, operation);
+  const action = withVersion(operation.action, request.query.get("versionId"));
+  const answering = carryOut(
+    { context, request, response, signature, key, action, facts: factsOf(context, request) },
+    operation,
+  );
   const { upload } = operation;
   return upload ? countUpload(context, answering, () => (upload === "bytes" ? "success" : null)) : answering;
 }
@@ -86,6 +100,7 @@ async function answer(context: HttpContext, http: IncomingMessage, response: Ser
 async function carryOut(exchange: S3Exchange, operation: Operation): Promise<void> {
   const { context, request, key } = exchange;
   const file = await admit(exchange, operation);
+  if (operation.upload && !exchange.facts.isContinued) checkNewFile(exchange);
   if (key) checkOwner(request, key.name);
   if (operation.upload) checkEncryption(request.headers[ENCRYPTION], context);
   if (operation.headers?.includes("x-amz-acl")) await checkAclHeaders(exchange);
@@ -93,23 +108,19 @@ async function carryOut(exchange: S3Exchange, operation: Operation): Promise<voi
 }
 
 /** Resolves with a file only if the request may read nothing else. */
-async function admit(
-  exchange: S3Exchange,
-  { need, publicIf, isForPrefixes }: Operation,
-): Promise<FileVersion | undefined> {
-  const { bucket, key } = exchange.request;
+async function admit(exchange: S3Exchange, { upload, name }: Operation): Promise<FileVersion | undefined> {
+  const { context, request, action } = exchange;
+  const { bucket, key, query, http: req } = request;
+  if (name === "DeleteObjects") return void admitDeletions(exchange);
   try {
-    checkAccess(exchange, { need, bucket, scope: key || (isForPrefixes ? ANY_PREFIX : undefined) });
+    const isNew = upload !== undefined || action === "s3:CreateBucket";
+    checkAccess(exchange, { action, bucket: bucket || null, scope: key || undefined, isNew });
     return undefined;
   } catch (refusal) {
-    if (publicIf === "file") {
-      const file = await publicFile(exchange.context, { bucket, name: key }, refusal, "s3");
-      if ([undefined, versionIdOf(file)].includes(exchange.request.query.get("versionId"))) return file;
-      throw refusal; // old versions are not public
-    }
-    if (publicIf === "list") admitToPublicList(exchange.context, bucket, refusal);
-    else if (publicIf === "location") admitToLocation(exchange, refusal);
-    else throw refusal;
+    if (!PUBLIC_READS.has(action)) throw refusal;
+    const file = await publicFile(context, { req, caller: exchange, action, bucket, scope: key }, refusal, "s3");
+    if ([undefined, versionIdOf(file)].includes(query.get("versionId"))) return file;
+    checkAccess(exchange, { action, bucket, scope: key, ...PAST });
     return undefined;
   }
 }

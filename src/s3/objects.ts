@@ -55,8 +55,8 @@ export async function storeObject(exchange: S3Exchange): Promise<FileVersion> {
   return version;
 }
 
-export function uploaderOf({ context, key, response }: S3Exchange): Uploader {
-  return { context, key, signal: closeSignal(response) };
+export function uploaderOf({ context, key, session, facts, response }: S3Exchange): Uploader {
+  return { context, key, session, facts, signal: closeSignal(response) };
 }
 
 /** What a change expects of the object in its path. Like S3, it supports no other If-None-Match than `*`. */

@@ -6,7 +6,7 @@ import { observed } from "../http/transfer/upload.ts";
 import type { HttpContext } from "../serving/context.ts";
 import { checkEncryption, ENCRYPTION } from "./attributes/encryption.ts";
 import { tagsInXml } from "./attributes/tags.ts";
-import { checkAccess } from "./auth/check-access.ts";
+import { checkAccess, checkNewFile, factsOf } from "./auth/check-access.ts";
 import { checkPolicy, type Fields, type SizeRange, verifyForm } from "./auth/post-policy.ts";
 import { secretFor } from "./auth/signature.ts";
 import { checkAclHeaders } from "./buckets/public-access.ts";
@@ -67,8 +67,18 @@ async function storeForm(
   };
   operationOf(put); // refuses fields that cask does not carry out
   const accessKey = signature ? access.keyOf(signature.accessKey) : access.keyFor(request.http);
-  const exchange = { context, request: put, response, signature, key: accessKey, body: limited(form.upload, range) };
-  checkAccess(exchange, { need: "add", bucket: request.bucket, scope: key, method: "POST" });
+  const exchange: S3Exchange = {
+    action: "s3:PutObject",
+    facts: factsOf(context, put),
+    context,
+    request: put,
+    response,
+    signature,
+    key: accessKey,
+    body: limited(form.upload, range),
+  };
+  checkAccess(exchange, { action: exchange.action, bucket: request.bucket, scope: key, isNew: true }, "POST");
+  checkNewFile(exchange);
   checkEncryption(put.headers[ENCRYPTION], context);
   await checkAclHeaders(exchange);
   answerForm(exchange, fields, await storeObject(exchange));

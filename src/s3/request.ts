@@ -1,6 +1,7 @@
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import { PARTS_MAX_COUNT } from "../files/multipart-uploads.ts";
 import { NAME_MAX_BYTES } from "../files/names.ts";
+import { protocolOf } from "../http/server/protocol.ts";
 import type { HttpContext } from "../serving/context.ts";
 import { S3Error } from "./errors.ts";
 import { headersIn } from "./headers.ts";
@@ -81,13 +82,6 @@ export function hostSpellings({ http }: S3Request): string[] {
   const [host, port] = [http.headers.host ?? "", protocolOf(http) === "https" ? ":443" : ":80"];
   if (host.endsWith(port)) return [host.slice(0, -port.length)];
   return /:\d+$/.test(host) ? [] : [host + port];
-}
-
-/** A proxy that ends TLS says so in a header. Of several proxies, the first one talks to the client. */
-function protocolOf({ headers, socket }: IncomingMessage): string {
-  const forwarded =
-    headers["x-forwarded-proto"]?.toString() ?? /^[^,]*\bproto="?(\w+)/i.exec(headers.forwarded ?? "")?.[1];
-  return /^https?\b/i.exec(forwarded ?? "")?.[0].toLowerCase() ?? ("encrypted" in socket ? "https" : "http");
 }
 
 /** The name of the node in `Host`, without the bucket. */

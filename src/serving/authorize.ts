@@ -1,12 +1,13 @@
 import type { IncomingMessage } from "node:http";
-import { VisibleNames } from "../access/visible-names.ts";
-import type { AccessKey } from "../core/access-key.ts";
+import { type Caller, withFacts } from "../access/caller.ts";
+import { PAST } from "../access/route-questions.ts";
+import type { VisibleNames } from "../access/visible-names.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
-import { publicParts } from "../files/buckets.ts";
+import type { Facts, Question } from "../core/policy/evaluate.ts";
 import { type Api, type FileVersion, SYSTEM_BUCKET } from "../files/file-version.ts";
 import { HEADER } from "../peer/protocol.ts";
 import { pathOf } from "../protocol/routes.ts";
-import type { HttpContext } from "./context.ts";
+import type { FileExchange, HttpContext } from "./context.ts";
 
 type Authorizing = Pick<HttpContext, "access" | "log">;
 
@@ -25,15 +26,25 @@ export function authorize({ access, log }: Authorizing, req: IncomingMessage, gi
 }
 
 /**
- * Returns the public file that a refused request reads by its name. `refusal`: thrown if there is
+ * Decides a refused download again, with the ACL of the file, and returns that file. `refusal`: thrown if there is
  * none. Rejects with DONT_KNOW while that is uncertain.
  */
 export async function publicFile(
-  { files }: Pick<HttpContext, "files">,
-  { bucket, name }: { readonly bucket: string; readonly name: string },
+  { files, access }: Pick<HttpContext, "files" | "access">,
+  {
+    req,
+    caller,
+    ...question
+  }: Question & {
+    readonly req: IncomingMessage;
+    readonly caller: Caller;
+    readonly bucket: string;
+    readonly scope: string;
+  },
   refusal: unknown,
   api: Api = "other",
 ): Promise<FileVersion> {
+  const { bucket, scope: name } = question;
   if (!lacksRight(refusal) || bucket === SYSTEM_BUCKET || name === "") throw refusal;
   const file = await files.find(bucket, name, api).catch((error: unknown) => {
     throw hasCode(error, "DONT_KNOW") ? error : refusal;
@@ -43,7 +54,7 @@ export async function publicFile(
   if (acl === undefined && !files.listStatus.isReady) {
     throw new CaskError("DONT_KNOW", "this node does not know yet whether the bucket is public");
   }
-  if (!files.buckets.isPublic({ bucket, name, acl })) throw refusal;
+  access.admit(req, caller, { ...question, file: { acl } });
   return file;
 }
 
@@ -51,24 +62,18 @@ function lacksRight(refusal: unknown): boolean {
   return hasCode(refusal, "UNAUTHORIZED") || hasCode(refusal, "FORBIDDEN");
 }
 
-/** Throws `refusal` unless everybody may list a part of the bucket, or DONT_KNOW while that is uncertain. */
-export function admitToPublicList({ files }: Pick<HttpContext, "files">, bucket: string, refusal: unknown): void {
-  if (!lacksRight(refusal) || bucket === SYSTEM_BUCKET) throw refusal;
-  if (publicParts(files.buckets.settings(bucket)).lists.length === 0) throw refusal;
-  if (!files.listStatus.isReady) {
-    throw new CaskError("DONT_KNOW", "this node does not know yet whether the bucket is public");
-  }
-}
-
-/** What the key may list, and what everybody may. */
-export function listableNames(
-  { access, files }: Pick<HttpContext, "access" | "files">,
-  key: AccessKey | null,
+/** Returns what one list on the main port may show. Throws if that is nothing. */
+export function admitList(
+  { context: { access }, req }: Omit<FileExchange, "res">,
   bucket: string,
+  kind: "current" | "past",
+  list: Pick<Facts, "prefix" | "delimiter">,
 ): VisibleNames {
-  const own = access.visibleNames(key, bucket);
-  if (own.isAll || !files.listStatus.isReady) return own;
-  return new VisibleNames(own.prefixes, publicParts(files.buckets.settings(bucket)).lists);
+  const caller = withFacts(access.callerOf(req), list);
+  const question: Question =
+    kind === "past" ? { action: "s3:ListBucketVersions", bucket, ...PAST } : { action: "s3:ListBucket", bucket };
+  access.admit(req, caller, question);
+  return access.visibleNames(caller, question);
 }
 
 /** For routes that nodes use, too. Go nodes send the secret as a field. */

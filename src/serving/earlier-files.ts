@@ -1,3 +1,4 @@
+import { PAST } from "../access/route-questions.ts";
 import { CaskError } from "../core/errors.ts";
 import type { NewFile } from "../files/file-upload.ts";
 import type { FileVersion } from "../files/file-version.ts";
@@ -10,15 +11,23 @@ import { closeSignal } from "../http/transfer/serve-content.ts";
 import { AS_OF } from "../protocol/files.ts";
 import type { FileExchange, HttpContext } from "./context.ts";
 
+/** Throws unless the request may read the past of a name, and replace its file. */
+export function checkRestoring(
+  { context: { access }, req }: Omit<FileExchange, "res">,
+  { bucket, name: scope }: Pick<FileVersion, "bucket" | "name">,
+): void {
+  access.check(req, { action: "s3:PutObject", bucket, scope });
+  access.check(req, { action: "s3:GetObjectVersion", bucket, scope, ...PAST });
+}
+
 /** Stores an earlier version again. */
 export async function restoreEarlier(
   { context, req, res }: FileExchange,
   place: Pick<FileVersion, "bucket" | "name">,
   id: string,
 ): Promise<Pick<StoredFile, "version" | "isNew">> {
-  const { access, files, maxUploadBytes } = context;
-  for (const need of ["write", "inspect"] as const)
-    access.check(req, { need, bucket: place.bucket, scope: place.name });
+  const { files, maxUploadBytes } = context;
+  checkRestoring({ context, req }, place);
   const source = { ...(await files.history.findKept({ ...place, id })), expiresMs: null };
   const to = { ...place, expected: await expectedBy(files, place, req.headers), copyOf: source.details.copyOf ?? id };
   if (source.sizeBytes <= maxUploadBytes) return files.copy(source, to, closeSignal(res));

@@ -21,6 +21,8 @@ function accessWith(keys: string, stored = {}) {
       hadSecret: () => false,
       ...stored,
     },
+    buckets: { statements: () => [], areKnown: () => true },
+    hasTlsProxy: false,
     cacheSpaces: ["forks"],
     browsers: { check: () => undefined },
     secrets: { acceptsOperator: (secret) => secret === "of the cluster" },
@@ -51,11 +53,11 @@ test.each([
 });
 
 test.each([
-  ["configure", "docs", "change settings in docs,"],
-  ["limit", "docs", "administer in docs,"],
-  ["inspect", null, "read,"],
-] as const)("a refusal to %s names the missing right", (need, bucket, text) => {
-  expect(() => accessWith(KEYS).check({ headers: {} }, { need, bucket })).toThrow(`the right to ${text}`);
+  ["s3:PutBucketCORS", "docs", "change settings in docs,"],
+  ["cask:Administer", "docs", "administer in docs,"],
+  ["cask:Inspect", null, "read,"],
+] as const)("a refusal to %s names the missing right", (action, bucket, text) => {
+  expect(() => accessWith(KEYS).check({ headers: {} }, { action, bucket })).toThrow(`the right to ${text}`);
 });
 
 test("a node that may have missed a stored key does not call it wrong", () => {
@@ -91,8 +93,12 @@ test.each([
 
 test("a file is public only if the node is certain of it", async () => {
   const read = (find: () => Promise<object>, isReady: boolean, bucket = "docs") => {
-    const files = { find, listStatus: { isReady }, buckets: { isPublic: () => true } };
-    return publicFile(stub({ files }), { bucket, name: "a" }, new CaskError("FORBIDDEN", "")).then(
+    const files = { find, listStatus: { isReady } };
+    return publicFile(
+      stub({ files, access: { admit: () => undefined } }),
+      stub({ bucket, scope: "a" }),
+      new CaskError("FORBIDDEN", ""),
+    ).then(
       () => "public",
       ({ code }) => code,
     );

@@ -130,7 +130,10 @@ test.each([
   )(request(method, {}, path), res);
   await settle();
   expect(sent).toMatchObject({ status, headers });
-  expect([check.mock.calls[0][1].need, begin.mock.calls.length]).toEqual(["write", 1]);
+  expect([check.mock.calls[0][1].action, begin.mock.calls.length]).toEqual([
+    method === "DELETE" ? "s3:DeleteObject" : "s3:PutObject",
+    1,
+  ]);
   expect(inc.mock.calls).toEqual(method === "PUT" ? [[{ result: "success" }]] : []);
 });
 
@@ -202,7 +205,9 @@ test.each([
   const access = {
     keyFor: ({ method }: IncomingMessage) => method && key,
     keyOf: () => key,
-    may: Boolean,
+    isOpenBucket: () => false,
+    isSecure: () => false,
+    decide: () => ({ isAllowed: true }),
     check: () => undefined,
   };
   const context = stub<HttpContext>({
@@ -215,9 +220,9 @@ test.each([
   const { pathname, searchParams } = new URL(path, "http://node");
   expect([sent.status, pathname, Date.parse(expires)]).toEqual([200, "/files/docs/a%2F..%2Fb", ms]);
   await clock.advance(ms - 1);
-  checkLink(context, file, searchParams);
+  checkLink({ context, req: request("GET") }, file, searchParams);
   await clock.advance(1);
-  expect(() => checkLink(context, file, searchParams)).toThrow("has expired");
+  expect(() => checkLink({ context, req: request("GET") }, file, searchParams)).toThrow("has expired");
 });
 
 describe("a signature", () => {

@@ -81,7 +81,12 @@ test("an archive waits for a slow client, and closes its file when the client ha
     find: async () => file,
     content: () => ({ open: async () => ({ kind: "stream", chunks: streamOf(Buffer.of(1)), close }) }),
   };
-  const access = { keyFor: () => null, may: () => true, visibleNames: () => new VisibleNames([""]) };
+  const access = {
+    keyFor: () => null,
+    callerOf: () => ({ key: null }),
+    may: () => true,
+    visibleNames: () => new VisibleNames([""]),
+  };
   const sent = answerArchive(
     stub({ context: { uses: { note: jest.fn() }, access, files, writeTimeoutMs: 700 }, req: { method: "GET" }, res }),
     "docs",

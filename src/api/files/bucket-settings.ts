@@ -25,7 +25,7 @@ export async function changeSettings(
   const { ttl: ttlSeconds = null, max_bytes: maxBytes = null, quota_bytes: quotaBytes, keep, ...others } = given;
   assertKnown("setting", Object.keys(others), []);
   const hasQuota = quotaBytes !== undefined;
-  if (hasQuota) context.access.check(req, { need: "limit", bucket });
+  if (hasQuota) context.access.check(req, { action: "cask:Administer", bucket });
   const isApart = (hasQuota || keep !== undefined) && !("ttl" in given || "max_bytes" in given);
   const changes = {
     ...(!isApart && { ttlSeconds, maxBytes }),
@@ -38,7 +38,7 @@ export async function changeSettings(
 /** A shorter period erases the past, and a longer one fills the disks past any quota. */
 async function keepIn({ context, req }: Pick<FileExchange, "context" | "req">, bucket: string, given: unknown) {
   const { history, bucketRequests } = context.files;
-  context.access.check(req, { need: "limit", bucket });
+  context.access.check(req, { action: "cask:Administer", bucket });
   const seconds = given as number | null;
   if (seconds !== null && !(Number.isInteger(seconds) && seconds >= 0 && seconds <= TTL_MAX_SECONDS)) {
     throw new CaskError("BAD_REQUEST", `keep: expected a number of seconds up to ${TTL_MAX_SECONDS}, or null`);

@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { CACHE_BUCKET } from "../../access/access.ts";
+import { changeBy, FOR_WHOLE_KEYS } from "../../access/route-questions.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Logger } from "../../core/log.ts";
 import type { FileVersion } from "../../files/file-version.ts";
@@ -41,11 +42,15 @@ export async function answerCache(context: HttpContext, req: IncomingMessage, re
   const exchange = { context, req, res };
   const entry = entryAt(path);
   const bucket = context.access.cacheBucketOf(req);
+  if (req.method !== "POST" && req.method !== "PROPFIND") {
+    const action = req.method === "GET" || req.method === "HEAD" ? "s3:GetObject" : changeBy(req);
+    context.access.check(req, { action, bucket, scope: entry.name, ...FOR_WHOLE_KEYS });
+  }
   if (req.method === "GET" || req.method === "HEAD") return getEntry(exchange, bucket, entry);
   if (req.method === "PUT") return putEntry(exchange, bucket, entry);
-  if (req.method === "PROPFIND") return answerProperties(exchange, () => find(context, bucket, entry.name));
+  if (req.method === "PROPFIND") return answerProperties(exchange, () => find(exchange, bucket, entry.name));
   if (req.method === "POST" && path === "v8/artifacts") {
-    return queryArtifacts(exchange, (name) => find(context, bucket, name));
+    return queryArtifacts(exchange, (name) => find(exchange, bucket, name));
   }
   if (req.method !== "DELETE") {
     res.setHeader("allow", ENTRY_METHODS);
@@ -73,8 +78,7 @@ function entryAt(path: string): Entry {
 }
 
 async function getEntry(exchange: FileExchange, bucket: string, { name }: Entry): Promise<void> {
-  const { context } = exchange;
-  const version = await find(context, bucket, name);
+  const version = await find(exchange, bucket, name);
   if (!version) throw noSuchFile(bucket);
   const blobs = await blobsFor(exchange, bucket, version);
   if (!blobs) {
@@ -83,13 +87,23 @@ async function getEntry(exchange: FileExchange, bucket: string, { name }: Entry)
   await sendFileWith(exchange, version, blobs, artifactHeaders(version));
 }
 
-function blobsFor({ context, res }: FileExchange, bucket: string, entry: FileVersion) {
-  return neededBlobs(context, entry, (hash) => find(context, bucket, `cas/${hash}`), closeSignal(res));
+function blobsFor(exchange: FileExchange, bucket: string, entry: FileVersion) {
+  const { context, res } = exchange;
+  return neededBlobs(context, entry, (hash) => find(exchange, bucket, `cas/${hash}`), closeSignal(res));
 }
 
-async function find({ cacheFiles }: HttpContext, bucket: string, name: string): Promise<FileVersion | null> {
-  const own = await cacheFiles.find(bucket, name);
-  return own ?? (bucket === CACHE_BUCKET ? null : cacheFiles.find(CACHE_BUCKET, name));
+/** An entry that the request may not read counts as missing. */
+async function find(
+  { context: { cacheFiles, access }, req }: FileExchange,
+  own: string,
+  name: string,
+): Promise<FileVersion | null> {
+  const caller = access.callerOf(req);
+  const findIn = (bucket: string) =>
+    access.may(caller, { action: "s3:GetObject", bucket, scope: name, unlessDenied: bucket !== own })
+      ? cacheFiles.find(bucket, name)
+      : null;
+  return (await findIn(own)) ?? (own === CACHE_BUCKET ? null : findIn(CACHE_BUCKET));
 }
 
 async function putEntry(exchange: FileExchange, bucket: string, entry: Entry): Promise<void> {

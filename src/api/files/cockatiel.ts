@@ -1,4 +1,5 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
+import { changeBy, FOR_WHOLE_KEYS } from "../../access/route-questions.ts";
 import { CaskError } from "../../core/errors.ts";
 import { COCKATIEL_BUCKET } from "../../files/file-version.ts";
 import { checkNow } from "../../http/transfer/preconditions.ts";
@@ -28,13 +29,16 @@ export function cockatielHandler(context: HttpContext): RequestListener {
 
 async function answer(context: HttpContext, req: IncomingMessage, res: ServerResponse): Promise<void> {
   const isRead = req.method === "GET" || req.method === "HEAD";
-  context.access.check(req, { need: isRead ? "read" : "write", bucket: COCKATIEL_BUCKET });
+  const action = isRead ? "s3:GetObject" : changeBy(req);
+  const check = (scope: string) =>
+    context.access.check(req, { action, bucket: COCKATIEL_BUCKET, scope, ...FOR_WHOLE_KEYS });
   const name = decodePath(pathOf(req).slice(1));
+  check(name);
   if (isRead && name === "_status") return sendJson(res, 200, statusOf(context));
   const exchange = { context, req, res };
   if (isRead) return sendFile(exchange, await context.uniqueFiles.find(name), { "cache-control": CACHE_CONTROL });
   await checkNow(context.files, { bucket: COCKATIEL_BUCKET, name }, req.headers); // a name keeps its content
-  if (req.method === "PUT") return putFile(exchange, name);
+  if (req.method === "PUT") return putFile(exchange, name, check);
   if (req.method === "DELETE") {
     await context.uniqueFiles.remove(name);
     return void res.writeHead(200, { "content-length": 0 }).end();
@@ -43,10 +47,14 @@ async function answer(context: HttpContext, req: IncomingMessage, res: ServerRes
   throw new CaskError("BAD_METHOD", `files support ${METHODS.join(", ")}, not ${req.method}`);
 }
 
-async function putFile({ context, req, res }: FileExchange, name: string): Promise<void> {
+async function putFile(
+  { context, req, res }: FileExchange,
+  name: string,
+  check: (name: string) => void,
+): Promise<void> {
   const body = rawUpload(req, context);
   const sha1 = req.headers["x-content-sha1"]?.toString().toLowerCase();
-  const stored = await context.uniqueFiles.put(name, sha1, body, closeSignal(res));
+  const stored = await context.uniqueFiles.put(name, sha1, body, closeSignal(res), check);
   const { version, isNew, copies, replicas, wanted } = stored;
   const headers = {
     location: `/${version.name.split("/").map(encodeURIComponent).join("/")}`,

@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { putAs } from "../../access/add-only.ts";
 import { loginCookie } from "../../access/logins.ts";
+import { queryIn } from "../../access/route-questions.ts";
 import { sendErrorPage } from "../../console/routes.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import { EXPIRY_MAX_MS } from "../../files/buckets.ts";
@@ -17,10 +18,10 @@ import { HEADER } from "../../peer/protocol.ts";
 import { decodePath, FILES_PATH, pathOf, pathTo } from "../../protocol/routes.ts";
 import { publicFile } from "../../serving/authorize.ts";
 import type { FileExchange, HttpContext } from "../../serving/context.ts";
-import { restoreEarlier, restoreInParts } from "../../serving/earlier-files.ts";
+import { checkRestoring, restoreEarlier, restoreInParts } from "../../serving/earlier-files.ts";
 import { countUpload } from "../../serving/measure.ts";
 import { asksForHistory, findEarlier } from "./history.ts";
-import { answerBucket, answerPublicList } from "./list-files.ts";
+import { answerBucket } from "./list-files.ts";
 import { answerUpload } from "./parts.ts";
 import { checkLink } from "./share.ts";
 
@@ -81,16 +82,14 @@ export async function answerPublic(
   if (asksForHistory(query)) throw refusal;
   const isLink =
     query.has("by") && query.has("until") && (hasCode(refusal, "UNAUTHORIZED") || hasCode(refusal, "FORBIDDEN"));
-  if (!isLink && place.name === "") return answerPublicList(exchange, place.bucket, query, refusal);
-  if (!isLink) return sendFile(exchange, await publicFile(context, place, refusal));
-  checkLink(context, place, query);
+  if (!isLink) {
+    const download = { req, caller: context.access.callerOf(req), bucket: place.bucket, scope: place.name };
+    return sendFile(exchange, await publicFile(context, { ...download, action: "s3:GetObject" }, refusal));
+  }
+  checkLink(exchange, place, query);
   // No cache may serve it after the link has expired, and a page must not pass the link on.
   const headers = { "cache-control": "private, no-cache", "referrer-policy": "no-referrer" };
   return sendFile(exchange, await context.files.find(place.bucket, place.name), headers);
-}
-
-function queryIn({ url }: IncomingMessage): URLSearchParams {
-  return new URL(url as string, "http://node").searchParams;
 }
 
 /** Otherwise a mistyped expiry would keep the file for ever. */
@@ -143,7 +142,7 @@ async function putFile({ context, req, res }: FileExchange, place: Place): Promi
     sha1: headers["x-content-sha1"]?.toString().toLowerCase(),
     expected: await expectedBy(context.files, place, headers),
   };
-  answerStored(res, await putAs({ context, key: context.access.keyFor(req), signal: closeSignal(res) }, file, body));
+  answerStored(res, await putAs({ context, ...context.access.callerOf(req), signal: closeSignal(res) }, file, body));
 }
 
 /** `POST /files/<bucket>/<name>?uploads` */
@@ -180,7 +179,7 @@ async function undelete({ context, req, res }: FileExchange, { bucket, name }: P
   if (!/\?undelete$/.test(req.url as string)) {
     throw new CaskError("BAD_REQUEST", "store a file with PUT; POST supports only ?undelete and uploads in parts");
   }
-  for (const need of ["write", "inspect"] as const) context.access.check(req, { need, bucket, scope: name });
+  checkRestoring({ context, req }, { bucket, name });
   const signal = closeSignal(res);
   await checkNow(context.files, { bucket, name }, req.headers);
   const deleted = await context.files.findDeleted(bucket, name);

@@ -1,5 +1,5 @@
+import { PAST } from "../../access/route-questions.ts";
 import { CaskError } from "../../core/errors.ts";
-import { ANY_PREFIX } from "../../core/grants.ts";
 import type { Listing } from "../../files/directory/lists.ts";
 import { timesOf } from "../../files/directory/stamp.ts";
 import type { ChangedFile, EarlierFile } from "../../files/directory/versions/past.ts";
@@ -10,6 +10,7 @@ import type { ListQuery } from "../../files/lookup.ts";
 import { nameAfter } from "../../files/names.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
 import { AS_OF, VERSION_ID } from "../../protocol/files.ts";
+import { admitList } from "../../serving/authorize.ts";
 import type { FileExchange } from "../../serving/context.ts";
 import { timeIn } from "../../serving/earlier-files.ts";
 
@@ -23,7 +24,7 @@ export async function findEarlier(
   { bucket, name }: Pick<FileVersion, "bucket" | "name">,
   query: URLSearchParams,
 ): Promise<FileVersion> {
-  context.access.check(req, { need: "inspect", bucket, scope: name });
+  context.access.check(req, { action: "s3:GetObjectVersion", bucket, scope: name, ...PAST });
   const [{ history }, id] = [context.files, query.get(VERSION_ID)];
   if (id !== null && query.has(AS_OF)) throw new CaskError("BAD_REQUEST", `send ${VERSION_ID} or ${AS_OF}, not both`);
   const found = await (id === null
@@ -39,10 +40,9 @@ export async function listHistory(
   query: URLSearchParams,
   limit: number,
 ): Promise<void> {
-  const [{ access }, { history }] = [context, context.files];
+  const { history } = context.files;
   const own = query.has("versions") ? ["versions", "after_version"] : [AS_OF, "changes"];
   assertKnown("parameter", query.keys(), ["prefix", "delimiter", "after", "limit", ...own]);
-  access.check(req, { need: "inspect", bucket, scope: ANY_PREFIX });
   const [prefix = "", delimiter = "", after = "", id = ""] = ["prefix", "delimiter", "after", "after_version"].map(
     (name) => query.get(name) ?? "",
   );
@@ -53,7 +53,7 @@ export async function listHistory(
   };
   const times = { now: isoOf(context.files.backups.wallMs()), kept_since: isoOf(history.keptSinceMs(bucket)) };
   const from = below ? after : nameAfter(after, prefix, delimiter);
-  const visible = access.visibleNames(access.keyFor(req), bucket, "inspect");
+  const visible = admitList({ context, req }, bucket, "past", { prefix, delimiter });
   const { files, folders, next, last } = await visible.list(all, { prefix, delimiter, from, limit });
   const lastFile = next !== null && query.has("versions") ? files.at(-1) : undefined;
   const more = { next: next === null ? null : last, ...(lastFile?.name === last && { next_version: lastFile.id }) };

@@ -1,4 +1,5 @@
 import type { IncomingMessage } from "node:http";
+import { LIST_PARAMETERS } from "../../access/route-questions.ts";
 import { answerArchive } from "../../console/files/archive.ts";
 import {
   createBucket,
@@ -13,7 +14,6 @@ import type { List } from "../../console/files/long-lists.ts";
 import { showPast } from "../../console/files/past.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError } from "../../core/errors.ts";
-import { ANY_PREFIX } from "../../core/grants.ts";
 import { type FileVersion, SYSTEM_BUCKET } from "../../files/file-version.ts";
 import type { ListQuery } from "../../files/lookup.ts";
 import { nameAfter } from "../../files/names.ts";
@@ -21,7 +21,7 @@ import { readBody } from "../../http/transfer/read-body.ts";
 import { assertKnown, sendJson, wantsPage } from "../../http/transfer/responses.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import { AS_OF } from "../../protocol/files.ts";
-import { admitToPublicList, authorize, listableNames } from "../../serving/authorize.ts";
+import { admitList, authorize } from "../../serving/authorize.ts";
 import type { FileExchange } from "../../serving/context.ts";
 import { changeSettings, settingsJson } from "./bucket-settings.ts";
 import { listHistory, shownVersion } from "./history.ts";
@@ -29,7 +29,6 @@ import { answerShare } from "./share.ts";
 
 const LIMIT_MAX_COUNT = 1_000;
 const PAGE_MAX_COUNT = 5_000;
-const LIST_PARAMETERS = ["prefix", "delimiter", "after", "limit"];
 
 /** `/files/` and `/files/<bucket>/`: lists, and settings of a bucket. */
 export async function answerBucket(exchange: FileExchange, bucket: string, query: URLSearchParams): Promise<void> {
@@ -43,18 +42,6 @@ export async function answerBucket(exchange: FileExchange, bucket: string, query
   }
   await changeSettings(exchange, bucket, parseJsonObject(await readBody(req, context)));
   sendJson(res, 200, settingsJson(context, bucket));
-}
-
-/** Answers a refused GET if everybody may list the bucket. A browser gets the refusal, and asks for a key. */
-export function answerPublicList(
-  exchange: FileExchange,
-  bucket: string,
-  query: URLSearchParams,
-  refusal: unknown,
-): Promise<void> {
-  if (wantsPage(exchange.req) || [...query.keys()].some((name) => !LIST_PARAMETERS.includes(name))) throw refusal;
-  admitToPublicList(exchange.context, bucket, refusal);
-  return listFiles(exchange, bucket, query);
 }
 
 function answerGet(exchange: FileExchange, bucket: string, query: URLSearchParams): Promise<void> {
@@ -98,8 +85,8 @@ async function purgeDeleted({ context, req, res }: FileExchange): Promise<void> 
 async function listBuckets(exchange: FileExchange, query: URLSearchParams): Promise<void> {
   const { context, req, res } = exchange;
   const { access, files } = context;
-  const key = access.keyFor(req);
-  const names = (await files.bucketRequests.list()).filter((name) => access.may(key, "read", name, ANY_PREFIX));
+  const caller = access.callerOf(req);
+  const names = (await files.bucketRequests.list()).filter((name) => access.shows(caller, name));
   if (wantsPage(req)) return showBuckets(exchange, names, query);
   sendJson(res, 200, { buckets: names });
 }
@@ -115,16 +102,16 @@ async function listFiles(exchange: FileExchange, bucket: string, query: URLSearc
   if (!isPage) assertKnown("parameter", query.keys(), [...LIST_PARAMETERS, "deleted"]);
   const [prefix, after] = [query.get("prefix") ?? "", query.get("after") ?? ""];
   const isDeleted = query.has("deleted");
-  // that everybody may read the files does not include those that were withdrawn
-  if (isDeleted) context.access.check(req, { need: "inspect", bucket, scope: ANY_PREFIX });
   const delimiter = query.get("delimiter") ?? (isPage && !isDeleted ? "/" : "");
   const part = {
     from: nameAfter(after, prefix, delimiter),
     limit: limitIn(query.get("limit"), isPage ? PAGE_MAX_COUNT : LIMIT_MAX_COUNT),
   };
   const { access } = context;
-  const key = access.keyFor(req);
-  const visible = isDeleted ? access.visibleNames(key, bucket, "inspect") : listableNames(context, key, bucket);
+  const visible = admitList(exchange, bucket, isDeleted ? "past" : "current", {
+    prefix,
+    delimiter: isDeleted ? "" : delimiter,
+  });
   const all = (asked: ListQuery) => context.files[isDeleted ? "listDeleted" : "list"](bucket, asked);
   const list: List = (some) => visible.list(all, { prefix, delimiter: isDeleted ? "" : delimiter, ...some });
   if (isPage) return showFiles(exchange, { bucket, list, ...part }, query);
@@ -138,7 +125,9 @@ async function listFiles(exchange: FileExchange, bucket: string, query: URLSearc
   const isOnPage = ({ name }: FileVersion) => ends.length === 0 || !replaced || byName(name, ends[0] as string) <= 0;
   const more = replaced && replaced.files.length > 0 && { replaced: replaced.files.filter(isOnPage).map(shownVersion) };
   // A node that is out of date gets the files from another one, but not the settings.
-  const isHidden = context.files.listStatus.mayBeNewer() || !access.may(key, "read", bucket);
+  const isHidden =
+    context.files.listStatus.mayBeNewer() ||
+    !access.may(access.callerOf(req), { action: "s3:GetLifecycleConfiguration", bucket });
   const settings = isHidden ? { bucket } : settingsJson(context, bucket);
   sendJson(res, 200, { ...settings, files: files.filter(isOnPage).map(shown), ...more, folders, next: nextAfter });
 }

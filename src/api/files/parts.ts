@@ -31,7 +31,7 @@ export async function answerUpload(exchange: FileExchange, upload: Named, query:
   }
   const found = await (req.method === "PUT" ? multipart.find(upload.id) : multipart.findAbortable(upload.id));
   assertSameFile(found, upload);
-  checkUploader({ context, key: context.access.keyFor(req) }, found);
+  checkUploader({ context, ...context.access.callerOf(req) }, found);
   if (req.method === "PUT") {
     const part = { id: upload.id, number: Number(query.get("part")) };
     const stored = await multipart.putPart(part, rawUpload(req, context), closeSignal(res));
@@ -44,7 +44,7 @@ export async function answerUpload(exchange: FileExchange, upload: Named, query:
 /** A client may repeat this request if it did not get the result. */
 async function complete({ context, req, res }: FileExchange, upload: Named, parts: ChosenPart[]): Promise<FileVersion> {
   const { multipart, files } = context;
-  const uploader = { context, key: context.access.keyFor(req), signal: closeSignal(res) };
+  const uploader = { context, ...context.access.callerOf(req), signal: closeSignal(res) };
   const isConditional = CONDITIONS.some((name) => name in req.headers) || onlyAdds(uploader, upload);
   const finished = await multipart.finished(upload.id, isConditional);
   const found = finished ?? (await multipart.find(upload.id));

@@ -1,4 +1,5 @@
 import { createHmac } from "node:crypto";
+import { noteVerdict } from "../../access/caller.ts";
 import { isEqualSecret } from "../../access/secret-check.ts";
 import { type AccessKey, ANONYMOUS } from "../../core/access-key.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
@@ -7,7 +8,7 @@ import type { FileVersion } from "../../files/file-version.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
 import type { SharedLink } from "../../protocol/files.ts";
 import { pathOfFile } from "../../protocol/routes.ts";
-import type { FileExchange, HttpContext } from "../../serving/context.ts";
+import type { FileExchange } from "../../serving/context.ts";
 
 const UNIT_SECONDS: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3_600, d: 86_400 };
 const LINK_MAX_DAYS = 365;
@@ -19,13 +20,11 @@ export async function answerShare({ context, req, res }: FileExchange, bucket: s
   assertKnown("parameter", query.keys(), ["share", "for"]);
   const { access, files, clock } = context;
   const [key, name] = [access.keyFor(req), query.get("share") ?? ""];
-  access.check(req, { need: "read", bucket, scope: name });
+  access.check(req, { action: "s3:GetObject", bucket, scope: name });
   const wantedMs = clock.wallMs() + 1_000 * secondsIn(query.get("for") ?? "7d", LINK_MAX_DAYS);
   const until = Math.floor(Math.min(wantedMs, key?.endsMs ?? wantedMs) / 1_000);
   const file = await files.find(bucket, name);
-  const isPublic =
-    access.may(access.keyFor({ headers: {} }), "read", bucket) ||
-    files.buckets.isPublic({ ...file, acl: file.details.acl });
+  const isPublic = access.isOpenBucket(bucket) || files.buckets.isPublic({ ...file, acl: file.details.acl });
   res.setHeader("cache-control", "no-store");
   if (isPublic || !key) return sendJson(res, 200, { path: pathOfFile(file), expires: null } satisfies SharedLink);
   const signed = new URLSearchParams({ by: key.name, until: `${until}`, signature: sign(key, file, `${until}`) });
@@ -34,13 +33,20 @@ export async function answerShare({ context, req, res }: FileExchange, bucket: s
 }
 
 /** Throws FORBIDDEN unless the query is that of a link to this file, by a key that may still read it. */
-export function checkLink({ access, clock }: HttpContext, place: Place, query: URLSearchParams): void {
+export function checkLink(
+  { context: { access, clock }, req }: Omit<FileExchange, "res">,
+  place: Place,
+  query: URLSearchParams,
+): void {
   checkBucket(place.bucket); // the owner of a key can sign any path
   const key = access.keyOf(query.get("by") ?? "");
   const until = query.get("until") ?? "";
   const isSigned =
     key && key.name !== ANONYMOUS && isEqualSecret(sign(key, place, until), query.get("signature") ?? "");
-  if (!isSigned || !access.may(key, "read", place.bucket, place.name)) {
+  const [caller, action] = [{ key, facts: { isSecure: access.isSecure(req) } }, "s3:GetObject"] as const;
+  const decision = isSigned ? access.decide(caller, { action, bucket: place.bucket, scope: place.name }) : null;
+  if (decision) noteVerdict(req, { ...decision, caller, action }, true);
+  if (!decision?.isAllowed) {
     throw new CaskError("FORBIDDEN", "the link is incomplete, or its access key was removed: ask for a new link");
   }
   if (!(clock.wallMs() < 1_000 * Number(until)))

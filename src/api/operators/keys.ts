@@ -28,7 +28,7 @@ export function keyRoutes(context: HttpContext): Router {
 async function list(context: HttpContext, req: Request, res: Response): Promise<void> {
   const { access, storedKeys } = context;
   if (wantsPage(req) && !access.isOperator(req, undefined)) {
-    access.check(req, { need: "limit", bucket: null }); // lets the browser ask for a key
+    access.check(req, { action: "cask:Administer", bucket: null }); // lets the browser ask for a key
     if (access.isOpen) return sendKeysPage(context, res, noKeysPage());
   }
   authorize(context, req, {});

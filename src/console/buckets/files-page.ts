@@ -1,5 +1,5 @@
 import { formatBytes, formatCount, formatNumber, formatSeconds } from "../../core/format.ts";
-import { type BucketSettings, publicParts } from "../../files/buckets.ts";
+import { type BucketSettings, isPublicBucket, publicParts } from "../../files/buckets.ts";
 import type { BucketTotals } from "../../files/directory/lists.ts";
 import { type Html, html } from "../../http/html.ts";
 import { pathTo } from "../../protocol/routes.ts";
@@ -53,7 +53,7 @@ export function bucketsPage({ buckets, mayCreate, s3Address, isPortMapped }: Buc
       settings,
       prefixes,
     }) => html`<tr><th scope="row"><a href="${pathTo("bucket", bucket)}">${bucket}</a></th>
-<td class="wide">${settings && remarksOn(settings)}${settings && old && html`<span class="tag">${formatBytes(old.bytes)} in old versions</span> `}${prefixes?.map((prefix) => html`<a class="tag" href="${pathTo("bucket", bucket)}${query({ prefix })}">${prefix}</a> `)}</td>
+<td class="wide">${settings && remarksOn(settings, bucket)}${settings && old && html`<span class="tag">${formatBytes(old.bytes)} in old versions</span> `}${prefixes?.map((prefix) => html`<a class="tag" href="${pathTo("bucket", bucket)}${query({ prefix })}">${prefix}</a> `)}</td>
 <td class="number" data-label="Files">${!prefixes && formatNumber(files)}</td><td class="number" data-label="Size">${!prefixes && formatBytes(bytes)}</td>
 <td class="actions">${settings && html`<a href="${pathTo("bucket", bucket)}?settings" aria-label="Settings of ${bucket}">Settings</a>`}</td></tr>`,
   );
@@ -75,12 +75,13 @@ ${s3Address && html`<p>Clients of S3 use the address <code>${s3Address}</code>, 
 ${mayCreate ? blobs : null}`;
 }
 
-function remarksOn(settings: BucketSettings): Html[] {
+function remarksOn(settings: BucketSettings, bucket: string): Html[] {
   const { ttlSeconds, quotaBytes, maxBytes, cors, versioning, objectLock, lifecycle } = settings;
   const { files, lists } = publicParts(settings);
   return [
     files.includes("") ? "public" : files.length > 0 && "partly public",
     lists.length > 0 && "public list",
+    files.length + lists.length === 0 && isPublicBucket(settings, bucket) && "public by its policy",
     ttlSeconds !== null && `files expire after ${formatSeconds(ttlSeconds)}`,
     quotaBytes !== null && `quota of ${formatBytes(quotaBytes)}`,
     maxBytes !== null && `keeps ${formatBytes(maxBytes)}`,
@@ -168,14 +169,14 @@ export function bucketTabs(
   return html`<nav class="tabs" aria-label="Bucket">${links}</nav>`;
 }
 
-function uploadSection({ maxUploadBytes, settings }: FilesPage): Html {
+function uploadSection({ bucket, maxUploadBytes, settings }: FilesPage): Html {
   return html`
 <section id="upload" class="script" data-max="${maxUploadBytes}">
 <label class="button primary">Upload files<input type="file" class="hidden" multiple></label>
 <label class="button">Upload a folder<input type="file" class="hidden" webkitdirectory></label>
 <button id="new-folder">New folder</button>
 <small>or drop files and folders on this page</small>
-<span class="rules">${settings && remarksOn(settings)}</span>
+<span class="rules">${settings && remarksOn(settings, bucket)}</span>
 <div id="uploads"></div>
 </section>`;
 }

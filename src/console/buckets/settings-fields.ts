@@ -1,4 +1,5 @@
 import { CaskError } from "../../core/errors.ts";
+import { POLICY_MAX_BYTES } from "../../core/policy/document.ts";
 import type { BucketSettings, CorsRule } from "../../files/buckets.ts";
 import { problemOfRules, RULES_MAX_COUNT } from "../../http/transfer/cors-rules.ts";
 import { assertKnown } from "../../http/transfer/responses.ts";
@@ -11,9 +12,6 @@ export type Topic = (typeof TOPICS)[number];
 export type Units = ReadonlyMap<string, number>;
 export const TIME_UNITS: Units = new Map(Object.entries({ days: 86_400, hours: 3_600, minutes: 60, seconds: 1 }));
 export const BYTE_UNITS: Units = new Map(Object.entries({ GiB: 2 ** 30, MiB: 2 ** 20, KiB: 2 ** 10, bytes: 1 }));
-
-/** As for a policy that a client of S3 sends. */
-const POLICY_MAX_BYTES = 20_480;
 
 /** Each rule has these fields once, in the order of the rules. Its methods are in `methods<index>`. */
 const RULE_FIELDS = ["id", "origins", "headers", "exposed", "max_age"];
@@ -79,7 +77,9 @@ function accessIn(fields: URLSearchParams, bucket: string): Partial<BucketSettin
     throw invalid("enter how the names of public files begin, without * and ?");
   }
   // Clients of S3 see the same setting as a policy.
-  const Resource = publicPrefixes.map((prefix) => `arn:aws:s3:::${bucket}/${prefix}*`);
+  const Resource = publicPrefixes.map(
+    (prefix) => `arn:aws:s3:::${bucket}/${prefix.replaceAll(/\$(?=\{)/g, "$${$$}")}*`,
+  );
   const Statement = [{ Effect: "Allow", Principal: "*", Action: "s3:GetObject", Resource }];
   const policy = JSON.stringify({ Version: "2012-10-17", Statement });
   if (Buffer.byteLength(policy) > POLICY_MAX_BYTES) throw invalid("there are too many beginnings of names");

@@ -1,4 +1,5 @@
 import { formatBytes, formatCount } from "../../core/format.ts";
+import { isPlainPolicy } from "../../core/policy/bucket-policy.ts";
 import { ignoresPublicAcls, publicParts } from "../../files/buckets.ts";
 import type { BucketTotals } from "../../files/directory/lists.ts";
 import { type Html, html } from "../../http/html.ts";
@@ -86,9 +87,11 @@ ${form(refused?.fields ?? fieldsOf(page.settings))}
   return html`<section id="${topic}" class="topic"><div><h2>${title} ${effect}</h2><p>${state(page)}</p></div>${page.mayConfigure && change}</section>`;
 }
 
-function accessState({ settings, isOpen }: SettingsPage): Html | string {
+function accessState({ bucket, settings, isOpen }: SettingsPage): Html | string {
   if (isOpen)
     return html`Everybody who reaches a node may read and list these files. This setting has no effect until <code>CASK_ACCESS_KEYS</code> closes the bucket.`;
+  if (!isPlainPolicy(settings, bucket))
+    return html`This policy applies. Saving the form replaces what it allows, and keeps what it denies: <code>${settings.policy}</code>`;
   const { files, lists } = publicParts(settings);
   const some = (prefixes: readonly string[]) => `files whose names begin with ${prefixes.join(" or ")}`;
   const unless = ignoresPublicAcls(settings) ? "" : ", unless a file was made public on its own";

@@ -1,4 +1,5 @@
 import { setImmediate as turn } from "node:timers/promises";
+import { withFacts } from "../../access/caller.ts";
 import { Semaphore } from "../../core/async/semaphore.ts";
 import { CaskError } from "../../core/errors.ts";
 import { formatNumber } from "../../core/format.ts";
@@ -69,22 +70,23 @@ async function namesIn(
   signal: AbortSignal,
 ): Promise<Set<string>> {
   const names = new Set<string>();
-  const key = access.keyFor(req);
-  const visible = access.visibleNames(key, bucket);
+  const caller = access.callerOf(req);
   let count = 0;
   const add = ({ name }: { readonly name: string }) => {
-    if (access.may(key, "read", bucket, name)) names.add(name);
+    if (access.may(caller, { action: "s3:GetObject", bucket, scope: name })) names.add(name);
     if (++count <= FILES_MAX_COUNT) return;
     const limit = formatNumber(FILES_MAX_COUNT);
     throw new CaskError("TOO_LARGE", `an archive has at most ${limit} files: select fewer, or use a client of S3`);
   };
   for (const name of chosen.files) {
-    access.check(req, { need: "read", bucket, scope: prefix + name, key });
+    access.admit(req, caller, { action: "s3:GetObject", bucket, scope: prefix + name });
     add(await files.find(bucket, prefix + name));
     await turn();
     signal.throwIfAborted();
   }
   for (const folder of chosen.folders) {
+    const lister = withFacts(caller, { prefix: prefix + folder });
+    const visible = access.visibleNames(lister, { action: "s3:ListBucket", bucket, without: "bucket" });
     const list: List = (part) =>
       visible.list((asked) => files.list(bucket, asked), { ...part, prefix: prefix + folder });
     const steps = stepsOf(list, FILES_MAX_COUNT + 1);

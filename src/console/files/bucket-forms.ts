@@ -1,5 +1,8 @@
+import { withFacts } from "../../access/caller.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError } from "../../core/errors.ts";
+import type { Action } from "../../core/policy/actions.ts";
+import { settingsOfPolicy } from "../../core/policy/bucket-policy.ts";
 import { type BucketSettings, blocksPolicies, blocksPublicAcls } from "../../files/buckets.ts";
 import { readBody } from "../../http/transfer/read-body.ts";
 import { assertKnown, STATUS_OF_CODE, sendJson } from "../../http/transfer/responses.ts";
@@ -13,20 +16,42 @@ import { lossBy, lossByRule } from "./losses.ts";
 
 const PRIVATE = { acl: "private", policy: null, publicPrefixes: [] } as const;
 
+/** What each form needs. */
+const CHANGING: Readonly<Record<Topic | HistoryTopic, readonly Action[]>> = {
+  access: ["s3:PutBucketPolicy", "s3:DeleteBucketPolicy", "s3:PutBucketAcl"],
+  expiry: ["s3:PutLifecycleConfiguration"],
+  cache: ["s3:PutLifecycleConfiguration"],
+  lifecycle: ["s3:PutLifecycleConfiguration"],
+  quota: ["cask:Administer"],
+  cors: ["s3:PutBucketCORS"],
+  versioning: ["s3:PutBucketVersioning"],
+};
+
+/** What the page of settings shows. */
+const SHOWN: readonly Action[] = [
+  "s3:GetBucketPolicy",
+  "s3:GetBucketAcl",
+  "s3:GetLifecycleConfiguration",
+  "s3:GetBucketCORS",
+  "s3:GetBucketVersioning",
+  "s3:GetBucketObjectLockConfiguration",
+];
+
 /** `POST /files/`. A bucket that exists is only opened. */
 export async function createBucket({ context, req, res }: FileExchange): Promise<void> {
-  context.access.check(req, { need: "configure", bucket: null }); // `/files//` has the route of a file
+  context.access.check(req, { action: "s3:CreateBucket", bucket: null }); // `/files//` has the route of a file
   const fields = new URLSearchParams(await readBody(req, context));
   assertKnown("field", fields.keys(), ["bucket"]);
   const bucket = fields.get("bucket") ?? "";
   checkBucket(bucket);
+  context.access.check(req, { action: "s3:CreateBucket", bucket, isWhole: true });
   await context.files.bucketRequests.create(bucket, PRIVATE);
   redirect(res, pathTo("bucket", bucket));
 }
 
 /** `POST /files/<bucket>/?create`, for programs. Like CreateBucket of S3, it needs only a key for this bucket. */
 export async function makeBucket({ context, req, res }: FileExchange, bucket: string, query: URLSearchParams) {
-  context.access.check(req, { need: "write", bucket });
+  context.access.check(req, { action: "s3:CreateBucket", bucket, isWhole: true });
   assertKnown("parameter", query.keys(), ["create"]);
   const created = await context.files.bucketRequests.create(bucket, PRIVATE);
   sendJson(res, created ? 201 : 200, { bucket, created });
@@ -34,7 +59,7 @@ export async function makeBucket({ context, req, res }: FileExchange, bucket: st
 
 /** `POST /files/<bucket>/?delete` */
 export async function deleteBucket({ context, req, res }: FileExchange, bucket: string): Promise<void> {
-  context.access.check(req, { need: "configure", bucket });
+  context.access.check(req, { action: "s3:DeleteBucket", bucket });
   const { files } = await context.files.history.list(bucket, { limit: 1 });
   if (files.length > 0)
     throw new CaskError("PRECONDITION_FAILED", `${bucket} has files or versions: delete them first`);
@@ -50,11 +75,12 @@ export async function showSettings(
   outcome: Pick<SettingsPage, "saved" | "refused">,
 ): Promise<void> {
   const { access, files } = context;
-  const mayConfigure = access.may(access.keyFor(req), "configure", bucket);
-  if (!mayConfigure) access.check(req, { need: "inspect", bucket });
+  const may = (action: Action) => access.may(access.callerOf(req), { action, bucket });
+  const mayConfigure = Object.values(CHANGING).some((actions) => actions.every(may));
+  for (const action of SHOWN) access.check(req, { action, bucket, without: mayConfigure ? "bucket" : "everybody" });
   const described = await files.bucketRequests.describe(bucket);
-  const isOpen = access.may(access.keyFor({ headers: {} }), "read", bucket);
-  const maySetQuota = access.may(access.keyFor(req), "limit", bucket);
+  const isOpen = access.isOpenBucket(bucket);
+  const maySetQuota = may("cask:Administer");
   const body = settingsPage({
     ...described,
     keepMs: files.history.keepMs(bucket),
@@ -70,9 +96,9 @@ export async function showSettings(
 export async function saveSettings(exchange: FileExchange, bucket: string, named: string | null): Promise<void> {
   const { context, req, res } = exchange;
   const { access, files, clock } = context;
-  access.check(req, { need: named === "quota" ? "limit" : "configure", bucket });
   const topics = [...TOPICS, ...HISTORY_TOPICS];
   const topic = topics.find((each) => each === named);
+  for (const action of CHANGING[topic ?? "access"]) access.check(req, { action, bucket });
   if (!topic) throw new CaskError("BAD_REQUEST", `settings: expected one of ${topics.join(", ")}`);
   const fields = new URLSearchParams(await readBody(req, context));
   const isConfirmed = fields.has("confirmed", "yes");
@@ -81,6 +107,8 @@ export async function saveSettings(exchange: FileExchange, bucket: string, named
     const former = await files.bucketRequests.settings(bucket);
     const changes = changesBy(topic, fields, bucket, former);
     checkUnblocked(changes, former);
+    if (changes.acl)
+      access.admit(req, withFacts(access.callerOf(req), { acl: changes.acl }), { action: "s3:PutBucketAcl", bucket });
     const rule = changes.lifecycle?.rules.find((each) => each.isEnabled && !former.lifecycle?.rules.includes(each));
     const loss = !isConfirmed && (await (rule ? lossByRule(context, bucket, rule) : lossBy(context, bucket, changes)));
     if (loss) {
@@ -89,7 +117,7 @@ export async function saveSettings(exchange: FileExchange, bucket: string, named
       return sendPage(context, res, { path: pathTo("buckets"), title: "Delete files?", body });
     }
     const created = (await files.bucketRequests.list()).includes(bucket) ? {} : { createdMs: clock.wallMs() };
-    await files.bucketRequests.set(bucket, { ...created, ...changes });
+    await files.bucketRequests.set(bucket, { ...created, ...changes, ...keptDenials(changes, former, bucket) });
     redirect(res, `${pathTo("bucket", bucket)}?settings&saved=${topic}#${topic}`);
   } catch (error) {
     if (!(error instanceof CaskError) || !["BAD_REQUEST", "PRECONDITION_FAILED"].includes(error.code)) throw error;
@@ -106,4 +134,20 @@ function changesBy(topic: Topic | HistoryTopic, fields: URLSearchParams, bucket:
 function checkUnblocked({ acl, policy }: Partial<BucketSettings>, now: BucketSettings): void {
   const why = (acl === "public-read" && blocksPublicAcls(now)) || (policy && blocksPolicies(now));
   if (why) throw new CaskError("BAD_REQUEST", `${why}; a client of S3 can change that`);
+}
+
+/** The form says only what is public. It must not remove a Deny, which it does not show. */
+function keptDenials(
+  { policy }: Partial<BucketSettings>,
+  former: BucketSettings,
+  bucket: string,
+): Partial<BucketSettings> {
+  if (policy === undefined) return {};
+  const statementsIn = (text: string | null): { Effect: string }[] => [JSON.parse(text ?? "{}").Statement ?? []].flat();
+  const denials = statementsIn(former.policy).filter(({ Effect }) => Effect === "Deny");
+  if (denials.length === 0) return {};
+  return settingsOfPolicy(
+    JSON.stringify({ Version: "2012-10-17", Statement: [...statementsIn(policy), ...denials] }),
+    bucket,
+  );
 }

@@ -1,7 +1,10 @@
 import { copyAs } from "../../access/add-only.ts";
+import { withFacts } from "../../access/caller.ts";
+import { PAST } from "../../access/route-questions.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import { ANY_PREFIX } from "../../core/grants.ts";
+import type { Action } from "../../core/policy/actions.ts";
 import { blocksPublicAcls, ignoresPublicAcls } from "../../files/buckets.ts";
 import { etagOf, type FileVersion } from "../../files/file-version.ts";
 import { checkName } from "../../files/names.ts";
@@ -22,13 +25,23 @@ const PARTS_MAX_COUNT = 5;
 
 const VERSIONS_MAX_COUNT = 100;
 
+/** What each form needs for the file of the page. */
+const NEEDED: Readonly<Record<(typeof FILE_ACTIONS)[number], Action>> = {
+  copy: "s3:GetObject",
+  move: "s3:DeleteObject",
+  restore: "s3:PutObject",
+  tags: "s3:PutObjectTagging",
+  public: "s3:PutObjectAcl",
+  private: "s3:PutObjectAcl",
+};
+
 type Place = Pick<FileVersion, "bucket" | "name">;
 
 /** `/files/<bucket>/?details=<name>`: GET shows the file, and POST carries out a form of that page. */
 export async function answerDetails(exchange: FileExchange, bucket: string, query: URLSearchParams): Promise<void> {
   const { context, req, res } = exchange;
   const place = { bucket, name: query.get("details") ?? "" };
-  context.access.check(req, { need: "inspect", bucket, scope: place.name }); // tags are not for everybody
+  context.access.check(req, { action: "s3:GetObject", bucket, scope: place.name, ...PAST }); // tags are not for everybody
   assertKnown("parameter", query.keys(), ["details", "done"]);
   if (req.method !== "POST")
     return show(exchange, place, { done: FILE_ACTIONS.find((each) => each === query.get("done")) });
@@ -36,7 +49,12 @@ export async function answerDetails(exchange: FileExchange, bucket: string, quer
   assertKnown("field", fields.keys(), ["action", "bucket", "name", "version", "tag", "value"]);
   const action = FILE_ACTIONS.find((each) => each === fields.get("action"));
   if (!action) throw new CaskError("BAD_REQUEST", `action: expected one of ${FILE_ACTIONS.join(", ")}`);
-  if (action !== "copy") context.access.check(req, { need: "write", bucket, scope: place.name });
+  const acl = action === "public" ? "public-read" : action === "private" ? action : undefined;
+  context.access.admit(req, withFacts(context.access.callerOf(req), { acl }), {
+    action: NEEDED[action],
+    bucket,
+    scope: place.name,
+  });
   const isCopy = action === "copy" || action === "move";
   const to = isCopy ? { bucket: fields.get("bucket") ?? "", name: fields.get("name") ?? "" } : place;
   try {
@@ -58,8 +76,13 @@ async function show(
   outcome: Pick<DetailsPage, "done" | "refused">,
 ): Promise<void> {
   const { access, files } = context;
-  const [key, signal] = [access.keyFor(req), closeSignal(res)];
-  const [history, mayWrite] = [await historyOf(context, { bucket, name }), access.may(key, "write", bucket, name)];
+  const [caller, signal] = [access.callerOf(req), closeSignal(res)];
+  const may = (action: Action) =>
+    access.may(withFacts(caller, { prefix: name }), { action, bucket, scope: name, ...PAST });
+  const history = may("s3:ListBucketVersions")
+    ? await historyOf(context, { bucket, name })
+    : { versions: [], hasMore: false };
+  const mayWrite = access.may(caller, { action: "s3:PutObject", bucket, scope: name });
   const page = { path: pathTo("buckets"), title: `${bucket}/${name}`, hasHeading: true };
   const file = await files.findLatest(bucket, name).catch((error: unknown) => {
     if (hasCode(error, "NOT_FOUND") && history.versions.length > 0) return null;
@@ -69,15 +92,21 @@ async function show(
     if (!outcome.refused) res.statusCode = STATUS_OF_CODE.NOT_FOUND;
     return sendPage(context, res, { ...page, body: deletedPage({ bucket, name }, { history, mayWrite, ...outcome }) });
   }
-  const parts = access.may(key, "inspect", null) ? file.details.parts.slice(0, PARTS_MAX_COUNT) : null;
+  const parts = access.may(caller, { action: "cask:Inspect", bucket: null })
+    ? file.details.parts.slice(0, PARTS_MAX_COUNT)
+    : null;
   const replicas = parts?.map((part) => findReplicas(context, part.key, signal).catch(messageOf));
   const body = detailsPage({
-    file,
+    file: may("s3:GetObjectTagging") ? file : { ...file, details: { ...file.details, tags: undefined } },
     isPublic: files.buckets.isPublic({ bucket, name, acl: file.details.acl }),
-    isOpen: access.may(access.keyFor({ headers: {} }), "read", bucket),
+    isOpen: access.isOpenBucket(bucket),
     history,
     mayWrite,
-    targets: files.buckets.list().filter((each) => access.may(key, "add", each, ANY_PREFIX)),
+    targets: files.buckets
+      .list()
+      .filter((each) =>
+        access.may(caller, { action: "s3:PutObject", bucket: each, scope: ANY_PREFIX, isNew: true, without: "bucket" }),
+      ),
     replicas: replicas ? await Promise.all(replicas) : null,
     ...outcome,
   });
@@ -109,17 +138,20 @@ async function setTags({ context: { files } }: FileExchange, { bucket, name }: P
 /** A move is a copy, and then a deletion if the file still has the copied content. */
 async function copy({ context, req, res }: FileExchange, from: Place, to: Place, isMove: boolean): Promise<void> {
   const { access, files, maxUploadBytes } = context;
-  const [key, signal] = [access.keyFor(req), closeSignal(res)];
+  const [caller, signal] = [access.callerOf(req), closeSignal(res)];
   checkBucket(to.bucket);
   checkName(to.name);
-  if (!access.may(key, "add", to.bucket, to.name)) {
+  const may = (action: Action, acl?: string) =>
+    access.may(withFacts(caller, { acl }), { action, bucket: to.bucket, scope: to.name, isNew: true });
+  if (!may("s3:PutObject")) {
     throw new CaskError("FORBIDDEN", `your access key may not add ${to.bucket}/${to.name}`);
   }
   const source = await files.findLatest(from.bucket, from.name);
   const exists = () => new CaskError("PRECONDITION_FAILED", `${to.bucket}/${to.name} exists: choose another name`);
   if (files.current(to.bucket, to.name)) throw exists();
   const settings = await files.bucketRequests.settings(from.bucket);
-  const staysPublic = isMove && to.bucket === from.bucket && blocksPublicAcls(settings) === null;
+  const mayPublish = may("s3:PutObject", "public-read") && may("s3:PutObjectAcl", "public-read");
+  const staysPublic = isMove && mayPublish && to.bucket === from.bucket && blocksPublicAcls(settings) === null;
   const acl = source.details.acl === "private" || staysPublic ? source.details.acl : undefined;
   const expiresMs = files.ownExpiryMs(source);
   const version = { ...source, ...to, expiresMs, details: { ...source.details, acl } };
@@ -127,7 +159,7 @@ async function copy({ context, req, res }: FileExchange, from: Place, to: Place,
     source.sizeBytes <= maxUploadBytes
       ? files.copy(version, { ...to, expected: "absent" }, signal)
       : { version: await restoreInParts(context, version, signal), isNew: true };
-  await copyAs({ context, key, signal }, source, { ...to, expected: "absent" }, store).catch((error: unknown) => {
+  await copyAs({ context, ...caller, signal }, source, { ...to, expected: "absent" }, store).catch((error: unknown) => {
     throw hasCode(error, "PRECONDITION_FAILED") ? exists() : error;
   });
   if (!isMove) return;

@@ -1,6 +1,7 @@
 import type { ServerResponse } from "node:http";
 import { setImmediate as turn } from "node:timers/promises";
-import type { AccessKey } from "../../core/access-key.ts";
+import { type Caller, withFacts } from "../../access/caller.ts";
+import { PAST } from "../../access/route-questions.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import { ANY_PREFIX, grantsOf } from "../../core/grants.ts";
@@ -33,14 +34,16 @@ export async function showBuckets(
   }
   const isAnywhere = query.has("search") && query.get("match") !== "start";
   if (text !== "") return search(exchange, { text, isAnywhere }, names);
-  const key = access.keyFor(req);
+  const caller = access.callerOf(req);
   const totals = new Map(files.buckets.totals().map((total) => [total.bucket, total]));
   const buckets = [];
   // the bucket of a key may have no files yet
-  const own = key ? grantsOf(key).flatMap(({ bucket }) => bucket ?? []) : [];
+  const own = caller.key ? grantsOf(caller.key).flatMap(({ bucket }) => bucket ?? []) : [];
   for (const bucket of [...new Set([...names, ...own])].sort()) {
-    const settings = access.may(key, "inspect", bucket) ? files.buckets.settings(bucket) : null;
-    const visible = access.visibleNames(key, bucket);
+    const settings = access.may(caller, { action: "s3:GetBucketPolicy", bucket, without: "everybody" })
+      ? files.buckets.settings(bucket)
+      : null;
+    const visible = access.visibleNames(caller, { action: "s3:ListBucket", bucket, without: "bucket" });
     const shown = visible.isAll ? totals.get(bucket) : { prefixes: visible.prefixes };
     buckets.push({ bucket, files: 0, bytes: 0, ...shown, settings });
     await turn();
@@ -50,7 +53,7 @@ export async function showBuckets(
   const page = {
     buckets,
     isPortMapped,
-    mayCreate: access.may(key, "configure", null),
+    mayCreate: access.may(caller, { action: "s3:CreateBucket", bucket: null }),
     s3Address: s3AddressOf(context, address),
   };
   sendFilesPage(context, res, "Files", bucketsPage(page));
@@ -81,10 +84,15 @@ export async function showFiles(
   const next =
     last && `?${new URLSearchParams({ ...Object.fromEntries(query), after: last.name, rank: `${last.rank}` })}`;
   const { maxUploadBytes, access } = context;
-  const key = access.keyFor(req);
+  const caller = access.callerOf(req);
   const folder = prefix.slice(0, prefix.lastIndexOf("/") + 1);
-  const rights = { ...rightsIn(context, key, bucket, folder), mayAdd: access.may(key, "add", bucket, folder) };
-  const settings = access.may(key, "read", bucket) ? context.files.buckets.settings(bucket) : null;
+  const rights = {
+    ...rightsIn(context, caller, bucket, folder),
+    mayAdd: access.may(caller, { action: "s3:PutObject", bucket, scope: folder, isNew: true }),
+  };
+  const settings = access.may(caller, { action: "s3:GetBucketPolicy", bucket })
+    ? context.files.buckets.settings(bucket)
+    : null;
   const page = { bucket, prefix, entries, order, next, isDeleted: query.has("deleted"), maxUploadBytes, ...rights };
   const body = await filesPage({ ...page, settings });
   await turn(); // joining 3 MB and sending them take about 10 ms each
@@ -104,8 +112,8 @@ export async function showSearch(exchange: FileExchange, bucket: string, query: 
 /** Shows the first files of each bucket that match, or the blob with this key. */
 async function search({ context, req, res }: FileExchange, asked: Search, buckets: readonly string[]): Promise<void> {
   const { access, files } = context;
-  const [key, hash, signal] = [access.keyFor(req), keyIn(asked.text), closeSignal(res)];
-  if (hash) access.check(req, { need: "inspect", bucket: null }); // the page names nodes
+  const [caller, hash, signal] = [access.callerOf(req), keyIn(asked.text), closeSignal(res)];
+  if (hash) access.check(req, { action: "cask:Inspect", bucket: null }); // the page names nodes
   const blob = hash && (await findBlob(context, hash, signal));
   if (blob) return sendFilesPage(context, res, "Blob", blobPage(blob));
   const prefix = asked.isAnywhere ? (asked.within?.folder ?? "") : asked.text;
@@ -114,7 +122,11 @@ async function search({ context, req, res }: FileExchange, asked: Search, bucket
   const found: FileTable[] = [];
   let [left, isComplete] = [SCANNED_MAX_COUNT, true];
   for (const bucket of buckets) {
-    const visible = access.visibleNames(key, bucket);
+    const visible = access.visibleNames(withFacts(caller, { prefix }), {
+      action: "s3:ListBucket",
+      bucket,
+      without: "bucket",
+    });
     if (!visible.overlaps(prefix)) continue;
     const list: List = (part) => visible.list((some) => files.list(bucket, some), { ...part, prefix });
     const entries: Entry[] = [];
@@ -127,17 +139,17 @@ async function search({ context, req, res }: FileExchange, asked: Search, bucket
       signal.throwIfAborted();
     }
     isComplete &&= hasEnded;
-    const shown = { bucket, entries: entries.slice(0, FOUND_MAX_COUNT), ...rightsIn(context, key, bucket, prefix) };
+    const shown = { bucket, entries: entries.slice(0, FOUND_MAX_COUNT), ...rightsIn(context, caller, bucket, prefix) };
     if (entries.length > 0) found.push(shown);
   }
   sendFilesPage(context, res, "Search", await searchPage({ ...asked, isComplete }, found));
 }
 
 /** What a table of files shows and offers. */
-function rightsIn({ access, files }: HttpContext, key: AccessKey | null, bucket: string, folder: string) {
+function rightsIn({ access, files }: HttpContext, caller: Caller, bucket: string, folder: string) {
   return {
-    mayWrite: access.may(key, "write", bucket, folder),
-    mayInspect: access.may(key, "inspect", bucket, ANY_PREFIX),
+    mayWrite: access.may(caller, { action: "s3:DeleteObject", bucket, scope: folder }),
+    mayInspect: access.may(caller, { action: "s3:ListBucketVersions", bucket, scope: ANY_PREFIX, ...PAST }),
     isPublic: ({ name, file }: Entry) => files.buckets.isPublic({ bucket, name, acl: file?.acl }),
   };
 }

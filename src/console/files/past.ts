@@ -1,12 +1,12 @@
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import { formatNumber } from "../../core/format.ts";
-import { ANY_PREFIX } from "../../core/grants.ts";
 import type { Listing } from "../../files/directory/lists.ts";
 import type { ChangedFile } from "../../files/directory/versions/past.ts";
 import type { ListQuery } from "../../files/lookup.ts";
 import { nameAfter } from "../../files/names.ts";
 import { AS_OF } from "../../protocol/files.ts";
 import { pathTo } from "../../protocol/routes.ts";
+import { admitList } from "../../serving/authorize.ts";
 import type { FileExchange } from "../../serving/context.ts";
 import { timeIn } from "../../serving/earlier-files.ts";
 import { type PastEntry, pastPage } from "../buckets/past-page.ts";
@@ -20,9 +20,9 @@ const TOO_LARGE = `This folder has more than ${formatNumber(VERSIONS_MAX_COUNT)}
 /** `GET /files/<bucket>/?as_of=<time>&prefix=<folder>` in a browser. Without a time: the present. */
 export async function showPast({ context, req, res }: FileExchange, bucket: string, query: URLSearchParams) {
   const { access, files } = context;
-  access.check(req, { need: "inspect", bucket, scope: ANY_PREFIX });
-  const [key, prefix, nowMs] = [access.keyFor(req), query.get("prefix") ?? "", files.backups.wallMs()];
+  const [caller, prefix, nowMs] = [access.callerOf(req), query.get("prefix") ?? "", files.backups.wallMs()];
   const folder = prefix.slice(0, prefix.lastIndexOf("/") + 1);
+  const visible = admitList({ context, req }, bucket, "past", { prefix: folder });
   const isPresent = !query.get(AS_OF);
   const atMs = isPresent ? nowMs : timeIn(query);
   if (atMs > nowMs + 60_000) throw new CaskError("BAD_REQUEST", "that time is in the future: enter an earlier one");
@@ -33,7 +33,6 @@ export async function showPast({ context, req, res }: FileExchange, bucket: stri
     from: nameAfter(query.get("after") ?? "", folder, "/"),
     limit: PAGE_COUNT,
   };
-  const visible = access.visibleNames(key, bucket, "inspect");
   const moments = await momentsIn(files.history, visible, bucket, folder);
   let [changes, problem] = [NO_CHANGES, moments ? undefined : TOO_LARGE];
   try {
@@ -47,8 +46,8 @@ export async function showPast({ context, req, res }: FileExchange, bucket: stri
     ...{ bucket, folder, atMs, isPresent, problem, keptSinceMs: files.history.keptSinceMs(bucket) },
     ...merged(await visible.list(all, part), changes as Listing<ChangedFile>),
     moments: moments ?? [],
-    mayWrite: access.may(key, "write", bucket, folder),
-    hasSettings: access.may(key, "read", bucket),
+    mayWrite: access.may(caller, { action: "s3:PutObject", bucket, scope: folder }),
+    hasSettings: access.may(caller, { action: "s3:GetBucketPolicy", bucket }),
   });
   const title = `History of ${bucket}/${folder}`;
   sendPage(context, res, { path: pathTo("buckets"), title, body, hasHeading: true, scripts: ["rollback.js"] });

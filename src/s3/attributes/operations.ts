@@ -1,3 +1,4 @@
+import { withFacts } from "../../access/caller.ts";
 import { ignoresPublicAcls } from "../../files/buckets.ts";
 import { type Acl, etagOf, type FileFacts, type FileVersion } from "../../files/file-version.ts";
 import { OBJECT_TAGS_MAX_COUNT } from "../../http/transfer/tag-rules.ts";
@@ -21,6 +22,12 @@ async function givenAcl(exchange: S3Exchange): Promise<Acl> {
   if (named === undefined) {
     if (bodyBytes === 0) throw new S3Error(400, "MissingSecurityHeader", "send x-amz-acl, or an ACL in the body");
     const acl = aclInXml(await bodyXml(exchange, "AccessControlPolicy"));
+    const { action, request, context } = exchange;
+    context.access.admit(http, withFacts(exchange, { acl }), {
+      action,
+      bucket: request.bucket,
+      scope: request.key || undefined,
+    });
     if (acl === "public-read") await checkPublicAcl(exchange);
     return acl;
   }

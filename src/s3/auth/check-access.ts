@@ -1,19 +1,49 @@
+import type { Asked } from "../../access/access.ts";
 import { ANONYMOUS } from "../../core/access-key.ts";
-import type { Scope } from "../../core/grants.ts";
+import type { Facts } from "../../core/policy/evaluate.ts";
+import type { HttpContext } from "../../serving/context.ts";
+import { asksForGroups } from "../attributes/acl.ts";
+import { ENCRYPTION } from "../attributes/encryption.ts";
 import { ruleFor } from "../buckets/cors.ts";
-import type { S3Exchange, S3Need } from "../context.ts";
-import { hostOf } from "../request.ts";
+import type { S3Exchange } from "../context.ts";
+import { hostOf, type S3Request } from "../request.ts";
 
-/** Throws unless the request may do this in a bucket. */
-export function checkAccess(
-  { context, request, signature, key }: Pick<S3Exchange, "context" | "request" | "signature" | "key">,
-  { need, bucket, scope, method = request.method }: { need: S3Need; bucket: string; scope?: Scope; method?: string },
-): void {
+const CUSTOMER_ALGORITHM = `${ENCRYPTION}-customer-algorithm`;
+
+/** Throws unless the request may do this. `method`: for the CORS rules of the bucket. */
+export function checkAccess(exchange: S3Exchange, asked: Asked, method = exchange.request.method): void {
+  const { context, request, signature } = exchange;
   const { http, isInHost } = request;
-  const rule = ruleFor(context, bucket, method, http.headers.origin);
   // Everybody knows the secret of `anonymous`, also pages of other sites.
   const isSigned = signature !== null && signature.accessKey !== ANONYMOUS;
-  const headers = isInHost ? { ...http.headers, host: hostOf(request) } : http.headers;
-  const asked = { need, bucket: bucket || null, key, isTrusted: isSigned || rule !== undefined };
-  context.access.check({ method: http.method, headers }, { ...asked, scope });
+  if (!isSigned && !ruleFor(context, asked.bucket ?? "", method, http.headers.origin)) {
+    context.browsers.check(
+      isInHost ? { method: http.method, headers: { ...http.headers, host: hostOf(request) } } : http,
+    );
+  }
+  context.access.admit(http, exchange, asked);
+}
+
+export function factsOf({ access }: HttpContext, { http, query, headers, method }: S3Request): Facts {
+  const isPublic = method !== "GET" && asksForGroups({ headers });
+  return {
+    isSecure: access.isSecure(http),
+    prefix: query.get("prefix"),
+    delimiter: query.get("delimiter"),
+    acl: headers["x-amz-acl"]?.toString() ?? (isPublic ? "public-read" : undefined),
+    encryption: headers[ENCRYPTION]?.toString(),
+    customerAlgorithm: headers[CUSTOMER_ALGORITHM]?.toString(),
+    isContinued: method !== "GET" && method !== "HEAD" && query.has("uploadId"),
+  };
+}
+
+/** A public ACL or a lock outlasts the credentials of an upload, so each needs its own action. */
+export function checkNewFile(exchange: S3Exchange): void {
+  const { bucket, key: scope, headers, http } = exchange.request;
+  const check = (action: Asked["action"], unlessDenied = false) =>
+    exchange.context.access.admit(http, exchange, { action, bucket, scope, isNew: true, unlessDenied });
+  if (asksForGroups({ headers })) check("s3:PutObjectAcl");
+  if (headers["x-amz-object-lock-mode"] !== undefined) check("s3:PutObjectRetention");
+  if (headers["x-amz-object-lock-legal-hold"] !== undefined) check("s3:PutObjectLegalHold");
+  if (headers["x-amz-tagging"] !== undefined) check("s3:PutObjectTagging", true);
 }

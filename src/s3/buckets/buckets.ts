@@ -1,6 +1,5 @@
 import { createHash } from "node:crypto";
 import { CaskError } from "../../core/errors.ts";
-import { ANY_PREFIX } from "../../core/grants.ts";
 import { type BucketSettings, OWNERSHIPS } from "../../files/buckets.ts";
 import { isoDate } from "../../http/transfer/dates.ts";
 import { readBytes } from "../../http/transfer/read-body.ts";
@@ -22,7 +21,7 @@ export function ownerOf({ key }: S3Exchange) {
 }
 
 export const listBuckets: Answer = async (exchange) => {
-  const { context, request, key } = exchange;
+  const { context, request } = exchange;
   const { query } = request;
   const limit = countIn(query, "max-buckets") ?? PAGE_MAX_COUNT;
   if (limit < 1 || limit > PAGE_MAX_COUNT) {
@@ -30,8 +29,7 @@ export const listBuckets: Answer = async (exchange) => {
   }
   const [prefix, after] = [query.get("prefix") ?? "", query.get("continuation-token") ?? ""];
   const { files } = context;
-  const isShown = (name: string) =>
-    name.startsWith(prefix) && name > after && context.access.may(key, "read", name, ANY_PREFIX);
+  const isShown = (name: string) => name.startsWith(prefix) && name > after && context.access.shows(exchange, name);
   const names = (await files.bucketRequests.list()).filter(isShown);
   const page = names.slice(0, limit);
   const buckets = page.map((Name) => ({
@@ -50,7 +48,8 @@ export const listBuckets: Answer = async (exchange) => {
 export const createBucket: Answer = async (exchange) => {
   const { context, request, response } = exchange;
   const { bucket, http, headers } = request;
-  if (!context.access.may(exchange.key, "write", bucket)) {
+  const may = (action: S3Exchange["action"]) => context.access.may(exchange, { action, bucket, isWhole: true });
+  if (!may("s3:CreateBucket")) {
     // Programs such as rclone create the bucket before each upload, and accept that it exists.
     if (await exists(exchange)) throw new S3Error(409, "BucketAlreadyOwnedByYou");
     throw new CaskError("FORBIDDEN", `creating ${bucket} needs the right to write in all of it`);
@@ -67,8 +66,12 @@ export const createBucket: Answer = async (exchange) => {
   const body = hasBody ? await bodyXml(exchange, "CreateBucketConfiguration") : {};
   checkElements(body, ["LocationConstraint", "Tags"]);
   const tags = body["Tags"] === undefined ? null : tagsInXml({ TagSet: body["Tags"] });
-  const hasSettings = hasLock || acl !== "private" || ownership !== undefined || tags !== null;
-  if (hasSettings && !context.access.may(exchange.key, "configure", bucket) && !(await exists(exchange))) {
+  const maySet =
+    (!hasLock || (may("s3:PutBucketObjectLockConfiguration") && may("s3:PutBucketVersioning"))) &&
+    (acl === "private" || may("s3:PutBucketAcl")) &&
+    (!ownership || may("s3:PutBucketOwnershipControls")) &&
+    (!tags || may("s3:PutBucketTagging"));
+  if (!maySet && !(await exists(exchange))) {
     throw new CaskError("FORBIDDEN", `this key can't change the settings of ${bucket}: create it without any`);
   }
   try {

@@ -2,9 +2,9 @@ import {
   BLOCKS,
   type BucketSettings,
   blocksPublicAcls,
+  isPublicBucket,
   OWNERSHIPS,
   type PublicAccessBlock,
-  publicParts,
 } from "../../files/buckets.ts";
 import { asksForGroups } from "../attributes/acl.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
@@ -56,8 +56,8 @@ export const getOwnership: Answer = async (exchange) => {
 export const deleteOwnership: Answer = (exchange) => set(exchange, { ownership: undefined }, 204);
 
 export const getPolicyStatus: Answer = async (exchange) => {
-  const { files, lists } = publicParts(await currentSettings(exchange));
-  sendXml(exchange, "PolicyStatus", { IsPublic: files.length + lists.length > 0 });
+  const IsPublic = isPublicBucket(await currentSettings(exchange), exchange.request.bucket);
+  sendXml(exchange, "PolicyStatus", { IsPublic });
 };
 
 /** Also for ACLs that cask does not support, because the settings come first in S3. */

@@ -1,9 +1,10 @@
 import { isDeepStrictEqual } from "node:util";
 import type { PublicFolder } from "../../config/public-folders.ts";
+import { settingsOfPolicy } from "../../core/policy/bucket-policy.ts";
 import type { BucketSettings } from "../../files/buckets.ts";
-import { settingsOfPolicy } from "./policy.ts";
 
 interface Statement {
+  readonly Effect: string;
   readonly Action: string | readonly string[];
   readonly Resource: string | readonly string[];
   readonly Condition?: unknown;
@@ -44,6 +45,7 @@ function statementsFor({ bucket, prefix, mode }: PublicFolder): Statement[] {
 /** Compares single actions, because clients merge the statements of a policy when they change it. */
 function isCovered({ Action, Resource, Condition }: Statement, statements: readonly Statement[]): boolean {
   const actions = statements
+    .filter((each) => each.Effect === "Allow")
     .filter((each) => [Resource].flat().every((resource) => [each.Resource].flat().includes(resource)))
     .filter((each) => each.Condition === undefined || isDeepStrictEqual(each.Condition, Condition))
     .flatMap((each) => each.Action);

@@ -1,10 +1,9 @@
-import { ANY_PREFIX } from "../../core/grants.ts";
+import { PAST } from "../../access/route-questions.ts";
 import type { Listing } from "../../files/directory/lists.ts";
 import type { ListedVersion } from "../../files/directory/versions/versions.ts";
 import { etagOf, type FileVersion, isMarker, versionIdOf } from "../../files/file-version.ts";
 import type { ListQuery } from "../../files/lookup.ts";
 import { nameAfter } from "../../files/names.ts";
-import { listableNames } from "../../serving/authorize.ts";
 import { checkAccess } from "../auth/check-access.ts";
 import { mustExist, ownerOf } from "../buckets/buckets.ts";
 import { algorithmElements } from "../content/checksums.ts";
@@ -70,8 +69,9 @@ export const listVersions: Answer = async (exchange) => {
     const listing = await versions(some); // the settings are current after that
     if (!context.files.buckets.hasVersioning(bucket)) return listing;
     // That everybody may list files does not include their old versions.
-    checkAccess(exchange, { need: "inspect", bucket, scope: ANY_PREFIX });
-    const visible = context.access.visibleNames(exchange.key, bucket, "inspect");
+    const question = { action: exchange.action, bucket, ...PAST };
+    checkAccess(exchange, question);
+    const visible = context.access.visibleNames(exchange, question);
     return visible.isAll ? listing : visible.list(versions, some);
   };
   const { asked, common, files, next, last } = await list(exchange, isWithin ? marker : startAfter(marker, query), all);
@@ -101,7 +101,7 @@ async function list(exchange: S3Exchange, from: string, all?: (query: ListQuery)
   const { prefix, delimiter, maxKeys, encode, isEncoded } = asked;
   const none = { files: [], folders: [], next: null, last: "" };
   const part = { prefix, delimiter, from, limit: maxKeys };
-  const visible = listableNames(context, exchange.key, request.bucket);
+  const visible = context.access.visibleNames(exchange, { action: exchange.action, bucket: request.bucket });
   const listing =
     maxKeys === 0 ? none : await visible.list(all ?? ((some) => context.files.list(request.bucket, some)), part);
   const common = {

@@ -69,9 +69,10 @@ export const listUploads: Answer = async (exchange) => {
 };
 
 /** With the id, a key that only adds could swap the parts of an upload that replaces a file. */
-function isVisible({ context: { access }, key }: S3Exchange, { bucket, name }: FileVersion): boolean {
-  const may = (need: "read" | "add" | "write") => access.may(key, need, bucket, name);
-  return may("add") ? may("write") : may("read");
+function isVisible(exchange: S3Exchange, { bucket, name: scope }: FileVersion): boolean {
+  const may = (action: S3Exchange["action"], isNew = false) =>
+    exchange.context.access.may(exchange, { action, bucket, scope, isNew });
+  return may(exchange.action) && (may("s3:PutObject") || !may("s3:PutObject", true));
 }
 
 function shown(exchange: S3Exchange, upload: FileVersion) {

@@ -95,10 +95,14 @@ export function headersOfLock({ retention, legalHold }: Lock): Record<string, st
   };
 }
 
-/** Whether the request asks to ignore a retention in the mode GOVERNANCE, and has the right `admin`. */
-export function mayBypass({ context, request, key }: S3Exchange, name: string): boolean {
+/** Whether the request asks to ignore a retention in the mode GOVERNANCE, and may do so. */
+export function mayBypass(exchange: S3Exchange, name: string): boolean {
+  const { context, request } = exchange;
   const isAsked = String(request.headers[BYPASS]).toLowerCase() === "true";
-  return isAsked && context.access.may(key, "limit", request.bucket, name);
+  return (
+    isAsked &&
+    context.access.may(exchange, { action: "s3:BypassGovernanceRetention", bucket: request.bucket, scope: name })
+  );
 }
 
 async function lockable(exchange: S3Exchange): Promise<FileVersion> {

@@ -12,39 +12,84 @@ import {
 } from "./object-lock.ts";
 import { getVersioning, putVersioning } from "./versioning.ts";
 
-const READ = { need: "read", isForPrefixes: true } as const;
-const CONFIGURE = { need: "configure", headers: CHECKSUMS } as const;
-const READ_LOCK = { need: "read", parameters: ["versionId"] } as const;
-const CHANGE_LOCK = { need: "write", parameters: ["versionId"], headers: CHECKSUMS } as const;
+const CONFIGURE = { headers: CHECKSUMS } as const;
+const READ_LOCK = { parameters: ["versionId"] } as const;
+const CHANGE_LOCK = { parameters: ["versionId"], headers: CHECKSUMS } as const;
 
 /** The rows of `../operations.ts` for versioning, lifecycle rules and object lock. */
 export const HISTORY_OPERATIONS: readonly Operation[] = [
-  { name: "GetBucketVersioning", request: "GET /bucket?versioning", answer: getVersioning, ...READ },
-  { name: "PutBucketVersioning", request: "PUT /bucket?versioning", answer: putVersioning, ...CONFIGURE },
-  { name: "GetBucketLifecycleConfiguration", request: "GET /bucket?lifecycle", answer: getLifecycle, need: "read" },
+  {
+    name: "GetBucketVersioning",
+    request: "GET /bucket?versioning",
+    action: "s3:GetBucketVersioning",
+    answer: getVersioning,
+  },
+  {
+    name: "PutBucketVersioning",
+    request: "PUT /bucket?versioning",
+    action: "s3:PutBucketVersioning",
+    answer: putVersioning,
+    ...CONFIGURE,
+  },
+  {
+    name: "GetBucketLifecycleConfiguration",
+    request: "GET /bucket?lifecycle",
+    action: "s3:GetLifecycleConfiguration",
+    answer: getLifecycle,
+  },
   {
     name: "PutBucketLifecycleConfiguration",
     request: "PUT /bucket?lifecycle",
-    need: "configure",
+    action: "s3:PutLifecycleConfiguration",
     answer: putLifecycle,
     headers: ["x-amz-transition-default-minimum-object-size", ...CHECKSUMS],
   },
-  { name: "DeleteBucketLifecycle", request: "DELETE /bucket?lifecycle", answer: deleteLifecycle, need: "configure" },
-  { name: "GetObjectLockConfiguration", request: "GET /bucket?object-lock", answer: getLockConfiguration, ...READ },
+  {
+    name: "DeleteBucketLifecycle",
+    request: "DELETE /bucket?lifecycle",
+    action: "s3:PutLifecycleConfiguration",
+    answer: deleteLifecycle,
+  },
+  {
+    name: "GetObjectLockConfiguration",
+    request: "GET /bucket?object-lock",
+    action: "s3:GetBucketObjectLockConfiguration",
+    answer: getLockConfiguration,
+  },
   {
     name: "PutObjectLockConfiguration",
     request: "PUT /bucket?object-lock",
+    action: "s3:PutBucketObjectLockConfiguration",
     answer: putLockConfiguration,
     ...CONFIGURE,
   },
-  { name: "GetObjectRetention", request: "GET /bucket/key?retention", answer: getRetention, ...READ_LOCK },
+  {
+    name: "GetObjectRetention",
+    request: "GET /bucket/key?retention",
+    action: "s3:GetObjectRetention",
+    answer: getRetention,
+    ...READ_LOCK,
+  },
   {
     name: "PutObjectRetention",
     request: "PUT /bucket/key?retention",
+    action: "s3:PutObjectRetention",
     answer: putRetention,
     ...CHANGE_LOCK,
     headers: [BYPASS, ...CHECKSUMS],
   },
-  { name: "GetObjectLegalHold", request: "GET /bucket/key?legal-hold", answer: getLegalHold, ...READ_LOCK },
-  { name: "PutObjectLegalHold", request: "PUT /bucket/key?legal-hold", answer: putLegalHold, ...CHANGE_LOCK },
+  {
+    name: "GetObjectLegalHold",
+    request: "GET /bucket/key?legal-hold",
+    action: "s3:GetObjectLegalHold",
+    answer: getLegalHold,
+    ...READ_LOCK,
+  },
+  {
+    name: "PutObjectLegalHold",
+    request: "PUT /bucket/key?legal-hold",
+    action: "s3:PutObjectLegalHold",
+    answer: putLegalHold,
+    ...CHANGE_LOCK,
+  },
 ];

@@ -1,3 +1,4 @@
+import { PAST } from "../../access/route-questions.ts";
 import { hasCode, messageOf } from "../../core/errors.ts";
 import type { BucketSettings } from "../../files/buckets.ts";
 import { type FileVersion, isMarker, versionIdOf } from "../../files/file-version.ts";
@@ -56,12 +57,13 @@ export async function findVersion(exchange: S3Exchange, place: Place, id: string
   const { context, response } = exchange;
   const { files } = context;
   const { bucket, name } = place;
+  const ofPast = () => ({ action: exchange.action, bucket, scope: name, ...PAST });
   if (id === undefined || (id === "null" && !(await hasVersioning(exchange, bucket)))) {
     return files.find(bucket, name, "s3").catch(async (error: unknown) => {
       if (!hasCode(error, "NOT_FOUND")) throw error;
       await mustExist(exchange, bucket);
       const marker = files.buckets.hasVersioning(bucket) && files.history.markerOn(bucket, name);
-      if (marker && isOfRequest(exchange, place) && context.access.may(exchange.key, "inspect", bucket, name))
+      if (marker && isOfRequest(exchange, place) && context.access.may(exchange, ofPast()))
         describeMarker(exchange, marker);
       throw error;
     });
@@ -69,7 +71,7 @@ export async function findVersion(exchange: S3Exchange, place: Place, id: string
   const found = await lookUp(exchange, place, id);
   const current = files.current(bucket, name);
   if (current && current.id === found?.id) return current;
-  checkAccess(exchange, { need: "inspect", bucket, scope: name, method: "GET" });
+  checkAccess(exchange, ofPast(), "GET");
   if (!found) throw noSuchVersion(id);
   if (!isMarker(found)) return { ...found, expiresMs: null };
   if (!isOfRequest(exchange, place))

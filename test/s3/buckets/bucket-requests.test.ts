@@ -110,7 +110,7 @@ test.each([
   ["PUT /docs?policy", 400, ["{", "[]", "null", "{}", '{"Statement":1}']],
   [
     "PUT /docs?policy",
-    501,
+    400,
     ['{"Other":1}', policy({ Other: 1 }), policy({ Principal: { AWS: ["b", "a"] } }), policy({ Principal: "a" })],
   ],
   ["PUT /docs?tagging", 204, [tags(), manyTags(50), tags(pair("k".repeat(128), "v".repeat(256)))]],

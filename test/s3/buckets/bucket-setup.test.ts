@@ -93,12 +93,12 @@ test.each([{ StringEquals: { "s3:prefix": ["pub/"] } }, { StringLike: { "s3:pref
 );
 
 test.each([
-  { IpAddress: { "aws:SourceIp": "10.0.0.0/8" } },
   { StringEquals: { "s3:prefix": "", "s3:delimiter": "/" } },
   { StringEquals: { "s3:prefix": "a" }, StringLike: { "s3:prefix": "b*" } },
   { StringLike: { "s3:prefix": "*/public/*" } },
-])("refuses a list with the condition %j", async (condition) => {
-  expect(await putPolicy(allow("s3:ListBucket", "", condition))).toBe("NotImplemented");
+])("the condition %j allows no other lists", async (condition) => {
+  expect(await putPolicy(allow("s3:ListBucket", "", condition))).toBe("ok");
+  expect([await listed(), await listed("a"), await listed("pub/")]).toEqual([null, null, null]);
 });
 
 test("BlockPublicAcls and BlockPublicPolicy refuse new ways to read, and keep those that exist", async () => {

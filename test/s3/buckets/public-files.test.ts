@@ -122,19 +122,22 @@ it("lets everybody read what a policy names, until the policy is deleted", async
 });
 
 it.each([
-  ["another effect", { ...READ, Effect: "Deny" }],
+  ["another effect", { ...READ, Effect: "Maybe" }],
   ["a single user", { ...READ, Principal: { AWS: "arn:aws:iam::1:user/a" } }],
   ["another action", { ...READ, Action: ["s3:GetObject", "s3:ListBucket"] }],
   ["a variable", { ...READ, Resource: "arn:aws:s3:::BUCKET/$" + "{aws:username}/*" }],
   ["a condition", { ...READ, Condition: { IpAddress: { "aws:SourceIp": "10.0.0.0/8" } } }],
   ["another bucket", { ...READ, Resource: "arn:aws:s3:::other/*" }],
-  ["a pattern within names", { ...READ, Resource: "arn:aws:s3:::BUCKET/*.jpg" }],
+  ["all actions", { ...READ, Action: "s3:*" }],
 ])("refuses a policy with %s by naming the statement", async (_what, statement) => {
   const Bucket = await bucketWith("a.txt");
   const all = { ...READ, Resource: `arn:aws:s3:::${Bucket}/*` };
   const Policy = policyOf(all, { Resource: all.Resource, ...statement, Sid: "second" }).replace("BUCKET", Bucket);
   const refused = client.send(new PutBucketPolicyCommand({ Bucket, Policy }));
-  await expect(refused).rejects.toMatchObject({ name: "NotImplemented", message: expect.stringContaining('"second"') });
+  await expect(refused).rejects.toMatchObject({
+    name: "MalformedPolicy",
+    message: expect.stringContaining('"second"'),
+  });
   expect(await readable(Bucket, "a.txt")).toBe(false);
 });
 
@@ -160,7 +163,7 @@ it.each<[string, object]>([
 it("refuses a policy that makes only versions public", async () => {
   const Bucket = await bucketWith("a.txt");
   const Policy = policyOf({ ...READ, Action: "s3:GetObjectVersion", Resource: `arn:aws:s3:::${Bucket}/*` });
-  expect(await codeOf(client.send(new PutBucketPolicyCommand({ Bucket, Policy })))).toBe("NotImplemented");
+  expect(await codeOf(client.send(new PutBucketPolicyCommand({ Bucket, Policy })))).toBe("MalformedPolicy");
 });
 
 it.each([

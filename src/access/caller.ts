@@ -1,0 +1,43 @@
+import type { IncomingMessage } from "node:http";
+import type { AccessKey } from "../core/access-key.ts";
+import type { Action } from "../core/policy/actions.ts";
+import type { Decision, Facts, Statement } from "../core/policy/evaluate.ts";
+
+/** Who sends a request, and how. */
+export interface Caller {
+  /** For temporary credentials, their parent. Null for unknown credentials, or if the node has no access keys. */
+  readonly key: AccessKey | null;
+  /** Only for temporary credentials. `id`: their access key id. */
+  readonly session?: { readonly id: string; readonly statements: readonly Statement[] | undefined } | undefined;
+  readonly facts: Facts;
+}
+
+export function withFacts({ key, session, facts }: Caller, more: Facts): Caller {
+  return { key, session, facts: { ...facts, ...more } };
+}
+
+/** Why a request was admitted or refused. */
+export interface Verdict extends Decision {
+  readonly caller: Caller;
+  readonly action: Action;
+}
+
+const VERDICT = Symbol("verdict");
+
+type Judged = Pick<IncomingMessage, "headers"> & { [VERDICT]?: Verdict };
+
+/** Returns the last refusal of a request, or else its first admission. Undefined if the evaluator was not asked. */
+export function verdictOf(req: Judged): Verdict | undefined {
+  return req[VERDICT];
+}
+
+/** `isFinal`: the request is admitted in spite of an earlier refusal. */
+export function noteVerdict(req: Judged, verdict: Verdict, isFinal = false): void {
+  if (isFinal || !verdict.isAllowed || !req[VERDICT]) req[VERDICT] = verdict;
+}
+
+/** For operators. */
+export function reasonOf({ isAllowed, statement }: Decision): string {
+  if (statement) return `${isAllowed ? "allowed" : "denied"} by ${statement.label}`;
+  return isAllowed ? "allowed, because the node has no access keys" : "no statement allows it";
+}
