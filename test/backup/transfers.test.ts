@@ -211,6 +211,22 @@ describe("a restore", () => {
     },
   );
 
+  test("gives a bucket that was only created again its saved settings, but drops no statement of its policy", async () => {
+    const bucket = (settings: object) => [{ bucket: "docs", settings: { ...DEFAULTS, ...settings } }];
+    const policy = (...ids: string[]) => JSON.stringify({ Statement: ids.map((Sid) => ({ Sid })) });
+    const former = { createdMs: 1, versioning: "Enabled", policy: policy("a", "b") };
+    const saved = bucket(former);
+    const into = (settings: object) => restored({ saved, names: bucket(settings) });
+    expect(await into({ createdMs: 2 })).toEqual({ lines: saved, notes: [] });
+    expect(await into({ createdMs: 2, policy: policy("a") })).toEqual({ lines: saved, notes: [] });
+    expect(await into({ createdMs: 2, policy: policy("c") })).toEqual({
+      lines: bucket({ ...former, policy: policy("c") }),
+      notes: [expect.stringMatching(/^docs keeps its policy/)],
+    });
+    for (const changed of [{ createdMs: 1 }, { createdMs: 2, ttlSeconds: 9 }])
+      expect(await into(changed)).toMatchObject({ lines: [] });
+  });
+
   test("replaces the settings of a bucket only on request, and otherwise keeps its quota", async () => {
     const bucket = (settings: object, more = {}) => [
       { bucket: "docs", settings: { ...DEFAULTS, ...settings }, ...more },

@@ -133,3 +133,11 @@ test.each([
 ])("the settings %j are invalid", (env, text) => {
   expect(() => loadConfig(env)).toThrow(text);
 });
+
+test("refuses to run a member of a cluster on its own", () => {
+  write(".cask/members.json", JSON.stringify({ members: [] }));
+  expect(load().CASK_GOSSIP_PORT).toBe("off");
+  write(".cask/members.json", JSON.stringify({ members: [{ uuid: "other" }] }));
+  expect(load).toThrow(/belongs to a cluster. Set CASK_BASE_URL/);
+  expect(load({ ...ROOT, CASK_BASE_URL: "http://127.0.0.1:9001" }).CASK_GOSSIP_PORT).not.toBe("off");
+});

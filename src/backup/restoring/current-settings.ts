@@ -57,7 +57,12 @@ export class CurrentSettings {
     const next = withHistoryOf(now, { ...DEFAULTS, ...saved.settings });
     if (!replace) next.quotaBytes = now.quotaBytes ?? next.quotaBytes;
     if (isDeepStrictEqual(now, next)) return null;
-    if (bucket.hasSettings && !replace) {
+    if (!replace && isOnlyCreatedAgain(now, next)) {
+      if (!hasStatementsOf(next.policy, now.policy)) {
+        if (next.policy !== null) onNote(`${saved.bucket} keeps its policy; --replace replaces it`);
+        Object.assign(next, policyOf(now));
+      }
+    } else if (bucket.hasSettings && !replace) {
       onNote(`${saved.bucket} keeps its settings, which differ from those in the backup; --replace replaces them`);
       return null;
     }
@@ -112,4 +117,20 @@ function withHistoryOf({ versioning, objectLock }: BucketSettings, saved: Bucket
   if (versioning) Object.assign(next, { versioning: saved.versioning ?? versioning, maxBytes: null });
   if (objectLock) Object.assign(next, { versioning, objectLock: saved.objectLock ?? objectLock });
   return next;
+}
+
+/** After the loss of a cluster, CASK_BUCKETS or a script creates the bucket before a restore can. */
+function isOnlyCreatedAgain(now: BucketSettings, saved: BucketSettings): boolean {
+  const { createdMs, quotaBytes } = now;
+  const bare = { ...DEFAULTS, createdMs, quotaBytes, ...policyOf(now) };
+  return createdMs !== null && createdMs !== saved.createdMs && isDeepStrictEqual({ ...bare, ...now }, bare);
+}
+
+function policyOf({ policy, publicPrefixes, publicLists }: BucketSettings) {
+  return { policy, publicPrefixes, publicLists };
+}
+
+function hasStatementsOf(policy: string | null, other: string | null): boolean {
+  const statementsIn = (text: string | null): unknown[] => [JSON.parse(text ?? "{}").Statement ?? []].flat();
+  return statementsIn(other).every((wanted) => statementsIn(policy).some((each) => isDeepStrictEqual(each, wanted)));
 }

@@ -80,3 +80,9 @@ export function diskBytes(folder: string): number {
   const { blocks, bsize } = fs.statfsSync(folder);
   return blocks * bsize;
 }
+
+/** Whether the node of this folder has met others. A damaged file is left to the node, which reports it. */
+export function knowsMembers(stateFolder: string): boolean {
+  const file = path.join(stateFolder, "members.json");
+  return fs.existsSync(file) && /"members":\s*\[\s*\{/.test(fs.readFileSync(file, "utf8"));
+}

@@ -5,7 +5,7 @@ import { CaskError, messageOf, systemCode } from "../../core/errors.ts";
 import type { Environment, GivenSettings } from "../config.ts";
 import type { SETTINGS } from "../settings.ts";
 import { type Address, type Flags, readAddress, readCommandLine } from "./command-line.ts";
-import { bucketsIn, dataFolderIn, diskBytes, folderIn, keptSecret } from "./folder.ts";
+import { bucketsIn, dataFolderIn, diskBytes, folderIn, keptSecret, knowsMembers } from "./folder.ts";
 import { cannotStart, MinioVariables } from "./variables.ts";
 
 type Name = keyof typeof SETTINGS;
@@ -48,9 +48,9 @@ const TABLE: { readonly [name in Name]?: (start: Start) => string | undefined } 
       .join(),
   CASK_LOG_LEVEL: ({ flags }) => (flags.quiet ? "warn" : undefined),
   CASK_HISTORY_GIVES_WAY: () => "true",
-  // With the usual 1 GiB, a small volume would be read-only from the start.
-  CASK_KEEP_FREE: ({ folder }) => String(Math.min(2 ** 30, Math.floor(diskBytes(folder) / 20))),
-  CASK_GOSSIP_PORT: ({ env }) => (isSet(env, "CASK_NEIGHBORS") || isSet(env, "CASK_BASE_URL") ? undefined : "off"),
+  // With the usual 1 GiB, a small volume would be read-only from the start. Compaction needs some room to free any.
+  CASK_KEEP_FREE: ({ folder }) => String(Math.min(2 ** 30, Math.max(2 ** 24, Math.floor(diskBytes(folder) / 20)))),
+  CASK_GOSSIP_PORT: gossipPort,
   CASK_CLUSTER_SECRET: ({ folder }) => keptSecret(folder), // last, because it writes
 };
 
@@ -93,6 +93,12 @@ function apply(start: Start): Environment {
       `${messageOf(error)}. Let the user ${process.getuid?.()} use this path, or run cask as its owner`,
     );
   }
+}
+
+function gossipPort({ env, folder }: Start): string | undefined {
+  if (isSet(env, "CASK_NEIGHBORS") || isSet(env, "CASK_BASE_URL")) return undefined;
+  if (!knowsMembers(env["CASK_STATE_DIR"] || env["CASK_DISK_BACKEND_ROOT"] || dataFolderIn(folder))) return "off";
+  throw cannotStart(`${folder} belongs to a cluster. Set CASK_BASE_URL, or name all its folders, as at the last start`);
 }
 
 function* brokenPromises(minio: MinioVariables): Iterable<string> {
