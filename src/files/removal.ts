@@ -32,7 +32,15 @@ export interface RemovalOptions {
   readonly buckets: Buckets;
   readonly agreement: Pick<
     Agreement,
-    "isComplete" | "hear" | "write" | "finishDecisions" | "stable" | "nodesWith" | "canSettle" | "othersKeepMs"
+    | "isComplete"
+    | "isLearner"
+    | "hear"
+    | "write"
+    | "finishDecisions"
+    | "stable"
+    | "nodesWith"
+    | "canSettle"
+    | "othersKeepMs"
   >;
   readonly view: () => ClusterView;
   /** Deletes this node's replica of a blob, if it has one. */
@@ -184,13 +192,14 @@ export class Removal {
     return areGone;
   }
 
-  /** The first node that keeps up with changes ends files for all. If nodes disagree about who that is, several do. */
+  /** The first voter that keeps up with changes ends files for all. If nodes disagree about who that is, several do. */
   isFirst(): boolean {
     const { directory, agreement, view } = this.options;
     const nowMs = directory.clock.wallMs();
     if (Math.abs(nowMs - this.had.atMs) >= STUCK_AFTER_MS) {
       this.had = { atMs: nowMs, seen: directory.table.seen(), earlier: this.had.seen };
     }
+    if (agreement.isLearner) return false;
     return agreement.nodesWith(this.had.earlier).every(({ uuid, live }) => !live || uuid > view().self);
   }
 

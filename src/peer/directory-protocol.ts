@@ -74,13 +74,17 @@ const HEADER = v.object({
   keepMs: v.optional(integer),
   /** The greatest one that it has heard of. */
   ballot: BALLOT,
-  /** All nodes that it knows, by their UUIDs. */
+  /** All nodes that it knows, except learners, by their UUIDs. */
   roles: v.optional(mapOf(v.picklist(ROLES)), {}),
   isComplete: isTrue,
   /** All of this is on its disk. In an answer, so is what the header of the request said. */
   isSaved: isTrue,
   /** The nodes that answer it, and those that don't. A sender without this field can't read retired series either. */
   answers: v.optional(mapOf(v.boolean())),
+  /** See `Seats`. A sender without this field knows no learners. */
+  seats: v.optional(mapOf(integer)),
+  /** Its settings allow learners. */
+  allowsLearners: v.optional(v.boolean()),
 });
 
 /** By UUID. Nodes for which that is not known yet are missing. */
@@ -99,6 +103,8 @@ const CHANGES_REQUEST = v.object({
   wallMs: integer,
   lacksNames,
   header,
+  /** The receiver shall become current before it answers. `often`: it should keep its leases. */
+  wantsCurrent: v.optional(v.picklist(["once", "often"])),
 });
 
 export type ChangesRequest = Parsed<typeof CHANGES_REQUEST>;
@@ -121,6 +127,8 @@ const CHANGES_END = v.object({
   retired: v.optional(mapOf(vector)),
   /** The sender settles no change without the asker, for the time of a lease. */
   hasLease: isTrue,
+  /** The sender has each change that was settled before the request. */
+  isCurrent: v.optional(v.boolean()),
 });
 
 export type ChangesEnd = Optional<Parsed<typeof CHANGES_END>, "hasLease">;
@@ -141,6 +149,8 @@ const ANNOUNCEMENT = v.object({
   versions: v.optional(listOf(VERSION_RECORD, CHANGES_PART_COUNT)),
   /** The sender stops, and gives its lease back. */
   isLeaving: isTrue,
+  /** The receiver shall settle the changes before it confirms them. */
+  wantsSettled: v.optional(v.boolean()),
 });
 
 export type Announcement = Pick<Parsed<typeof ANNOUNCEMENT>, "from"> & Partial<Parsed<typeof ANNOUNCEMENT>>;
@@ -149,6 +159,8 @@ const CONFIRMATION = v.object({
   header,
   /** What the receiver has, where that is more than was announced. */
   seen: v.optional(vector),
+  /** The receiver has settled the changes on so many nodes. */
+  settledCopies: v.optional(integer),
 });
 
 /** The answer to an announcement: all of it is on the receiver's disk. */

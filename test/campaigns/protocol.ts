@@ -2,12 +2,13 @@ import { parseArgs } from "node:util";
 import { HistorySchedule } from "../support/sim/protocol/history.ts";
 import { runSchedule, runWithMajority, Schedule } from "../support/sim/protocol/schedules.ts";
 import { runStaged, STAGED } from "../support/sim/protocol/staged.ts";
+import { runWithZones } from "../support/sim/protocol/zones.ts";
 
 /**
  * `npm run campaign protocol [-- --seeds 3000] [--from 1] [--seed N]`: runs the protocol for names alone, without
  * bytes, in staged and in random schedules, and checks that each name is linearizable. `--seed N` prints one
  * schedule. `--history`: the clients use versions, locks and lifecycle rules instead. `--majority`: larger clusters
- * with CASK_NAMES_QUORUM=majority.
+ * with CASK_NAMES_QUORUM=majority. `--zones`: the same with up to 24 nodes, whose zones fail and whose voters change.
  */
 
 Error.stackTraceLimit = 0; // thousands of errors are expected
@@ -18,12 +19,13 @@ const { values } = parseArgs({
     from: { type: "string", default: "1" },
     seed: { type: "string" },
     majority: { type: "boolean", default: false },
+    zones: { type: "boolean", default: false },
     history: { type: "boolean", default: false },
     "until-breach": { type: "boolean", default: false },
   },
 });
 
-const run = values.majority ? runWithMajority : runSchedule;
+const run = values.zones ? runWithZones : values.majority ? runWithMajority : runSchedule;
 const Kind = values.history ? HistorySchedule : Schedule;
 
 function report(where: string, problem: string | null): void {
@@ -34,7 +36,8 @@ function report(where: string, problem: string | null): void {
 }
 
 if (values.seed === undefined) {
-  const staged = values.history || values.majority ? [] : (Object.keys(STAGED) as (keyof typeof STAGED)[]);
+  const staged =
+    values.history || values.majority || values.zones ? [] : (Object.keys(STAGED) as (keyof typeof STAGED)[]);
   for (const name of staged) report(`"${name}"`, await runStaged(name));
   let [sent, answered, locked, refused] = [0, 0, 0, 0];
   for (let seed = Number(values.from); seed < Number(values.from) + Number(values.seeds); seed++) {

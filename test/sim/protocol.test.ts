@@ -1,6 +1,7 @@
 import { HistorySchedule } from "../support/sim/protocol/history.ts";
 import { runSchedule, runWithMajority } from "../support/sim/protocol/schedules.ts";
 import { runStaged, STAGED } from "../support/sim/protocol/staged.ts";
+import { runWithZones } from "../support/sim/protocol/zones.ts";
 
 Error.stackTraceLimit = 0; // thousands of errors are expected
 
@@ -18,6 +19,10 @@ test.each([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11])(
 
 test.each([1, 2])("with a majority for names, no answer is stale under the faults of seed %i", async (seed) => {
   expect((await runWithMajority(seed)).problem).toBeNull();
+});
+
+test.each([1, 3])("most zones keep answering while voters change, with seed %i", async (seed) => {
+  expect((await runWithZones(seed)).problem).toBeNull();
 });
 
 test("locks hold, and nodes agree on all versions, under the faults of six seeds", async () => {

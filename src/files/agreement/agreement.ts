@@ -7,6 +7,7 @@ import type { Listing } from "../directory/lists.ts";
 import type { StaleReads } from "../file-version.ts";
 import { Currency, type Heard, PATIENCE_MS } from "./currency.ts";
 import { Decider, type DeciderOptions } from "./decider.ts";
+import { Delegation } from "./delegation.ts";
 import { Exchange } from "./exchange.ts";
 import type { IncomingOptions } from "./incoming-changes.ts";
 import type { Link } from "./link.ts";
@@ -79,6 +80,7 @@ export class Agreement {
   private readonly options: AgreementOptions;
   private readonly members: Members;
   private readonly currency: Currency;
+  private readonly delegation: Delegation;
   private readonly settling: Settling;
   private readonly elsewhere: NamesElsewhere;
   private readonly reads: Reads;
@@ -87,14 +89,24 @@ export class Agreement {
   constructor(options: AgreementOptions) {
     this.options = options;
     this.staleReads = options.staleReads;
-    options.directory.clock.view = options.view;
     const members = new Members(options);
+    options.directory.clock.view = () => members.clockView;
     const settled = new Settled(options.directory, members);
     const exchange = new Exchange({ ...options, members, settled });
-    const below = { ...options, members, settled, exchange };
+    const delegation = new Delegation({ ...options, members, settled, exchange });
+    const below = { ...options, members, settled, exchange, delegation };
     const currency = new Currency(below);
     const settling = new Settling({ ...below, isStrict: () => this.staleReads === "never" || members.needsMajority });
-    const rounds = new Rounds({ ...below, settling });
+    const rounds = new Rounds({ ...below, currency, settling });
+    delegation.isBusy = () => rounds.isBusy;
+    exchange.forLearners = {
+      async becomeCurrent(isOften) {
+        if (isOften) rounds.noteUse();
+        return (await currency.become()).length === 0;
+      },
+      settle: () => settling.settle("majority"),
+    };
+    this.delegation = delegation;
     const elsewhere = new NamesElsewhere(options);
     this.decider = new Decider({ ...below, currency, settling });
     this.reads = new Reads({ ...below, currency, settling, elsewhere, staleReads: () => this.staleReads });
@@ -117,9 +129,14 @@ export class Agreement {
    * DONT_KNOW; the change may then take effect later.
    */
   async write({ store, quorum, needs }: Write): Promise<number> {
+    const { members, exchange } = this;
+    const { directory } = this.options;
+    // Nodes read settings, keys and the build cache without asking others, so learners must be told.
+    const { settingsChanges } = directory;
+    const isForAll = () => (store ? settingsChanges !== directory.settingsChanges : quorum !== undefined);
     if (quorum === 1) {
       await store?.({ silent: [] });
-      return this.settling.spread();
+      return this.settling.spread(isForAll() ? exchange.everyone : exchange.all);
     }
     if (store) await store(await this.admit(await this.begin({ needs }), quorum));
     else {
@@ -127,7 +144,9 @@ export class Agreement {
       this.assertOrdered({ silent: [] }, { needs });
       await this.members.saveOwnQuorum();
     }
-    return this.settle(quorum);
+    const copies = await this.settle(quorum);
+    if (members.learners.length === 0 || !isForAll()) return copies;
+    return Math.max(copies, await this.settling.spread(exchange.everyone));
   }
 
   /** Like `write`, but only if the name shows what is expected. Rejects with PRECONDITION_FAILED otherwise. */
@@ -207,7 +226,7 @@ export class Agreement {
    */
   async exchangeWith(uuid: string): Promise<readonly string[]> {
     if (uuid === this.self) return this.isComplete ? [] : this.hear("all");
-    const node = this.members.nodes.find((each) => each.uuid === uuid);
+    const node = this.members.everyone.find((each) => each.uuid === uuid);
     if (!node) return this.hear("all");
     const link = this.exchange.link(uuid);
     let hasAnswered = false;
@@ -216,7 +235,7 @@ export class Agreement {
       hasAnswered = true;
     });
     if (!(await untilAny(this.options.clock, PATIENCE_MS, [exchanging], () => hasAnswered))) return [node.baseUrl];
-    return link.answer?.isComplete ? [] : this.hear("all");
+    return link.answer?.hasNames ? [] : this.hear("all");
   }
 
   /** Lets further nodes outvote a wrong clock, if there are any that may respond. */
@@ -252,9 +271,14 @@ export class Agreement {
     return this.members.needsMajority;
   }
 
+  /** A learner has all names, but gets them only when it asks a voter. */
+  get isLearner(): boolean {
+    return this.members.isLearner;
+  }
+
   /** Whether no other node has names. */
   get isAlone(): boolean {
-    return this.members.isComplete && this.members.nodes.length === 0 && this.members.others.length === 0;
+    return this.members.isComplete && this.members.everyone.length === 0 && this.members.others.length === 0;
   }
 
   /** False while the list is new, was lost, or was put back. */
@@ -270,6 +294,8 @@ export class Agreement {
   /** Whether `hear("keys")` would have succeeded within this time. */
   hasHeardKeysWithin(ms: number): boolean {
     const sinceMs = this.options.clock.nowMs() - ms;
+    if (this.delegation.currentMs > sinceMs) return true;
+    if (this.members.delegates) return this.currency.keysHeardMs > sinceMs;
     return this.currency.lacking("keys", ({ answer }) => answer !== undefined && answer.askedMs > sinceMs).length === 0;
   }
 
@@ -300,16 +326,17 @@ export class Agreement {
   }
 
   /** Whether a node is fetching many names, or did not store the last changes in time. */
-  readonly isLate = (node: ViewNode): boolean => this.exchange.link(node.uuid).isLate || this.isSilent(node);
+  readonly isLate = (node: ViewNode): boolean =>
+    (!this.isLearner && !this.members.learns(node.uuid) && this.exchange.link(node.uuid).isLate) || this.isSilent(node);
 
-  readonly isSilent = ({ uuid }: ViewNode): boolean => this.exchange.link(uuid).isSilent;
+  readonly isSilent = ({ uuid }: ViewNode): boolean => !this.members.learns(uuid) && this.exchange.link(uuid).isSilent;
 
   /** See `Rounds`. */
   stable(): Vector {
     return this.rounds.stable();
   }
 
-  /** Returns the other nodes that had these changes when they last said so. */
+  /** Returns the other voters that had these changes when they last said so. */
   nodesWith(changes: Vector): ViewNode[] {
     return this.members.nodes.filter(({ uuid }) => covers(this.exchange.link(uuid).seen, changes));
   }
@@ -331,6 +358,7 @@ export class Agreement {
     return {
       complete: members.isComplete,
       majority: members.needsMajority,
+      learners: members.learners.toSorted(),
       quorum: members.quorum,
       least_quorum: members.leastQuorum,
       clock_wrong: directory.clock.isOwnWrong,

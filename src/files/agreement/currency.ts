@@ -1,4 +1,5 @@
 import { SharedRun } from "../../core/async/shared-run.ts";
+import type { Delegation } from "./delegation.ts";
 import { type Exchange, type ExchangeOptions, OLD_COPY_WAIT_MS } from "./exchange.ts";
 import type { Link } from "./link.ts";
 
@@ -13,6 +14,7 @@ const CUT_OFF_MS = 60_000;
 
 export interface CurrencyOptions extends ExchangeOptions {
   readonly exchange: Exchange;
+  readonly delegation: Delegation;
 }
 
 /**
@@ -22,7 +24,7 @@ export interface CurrencyOptions extends ExchangeOptions {
  * - `majority`: more than half of the members.
  * - `deciding`: both of these.
  * - `keys`: so many that one of them has each change that was written with the quorum `majority` (decision 098).
- * - `all`: all nodes, also candidates.
+ * - `all`: all nodes, also candidates and learners.
  */
 export type Heard = "quorum" | "majority" | "deciding" | "keys" | "all";
 
@@ -31,6 +33,8 @@ type HasAnswered = (link: Link) => boolean;
 
 /** Makes this node *current*: it then has every change that was settled before it began. */
 export class Currency {
+  /** When the last `hear("keys")` began that this node counted itself. It stays valid if the node resigns. */
+  keysHeardMs = Number.NEGATIVE_INFINITY;
   private readonly options: CurrencyOptions;
   private readonly fetching = new SharedRun(() => this.fetchFromEnough());
   private failedMs = Number.NEGATIVE_INFINITY;
@@ -43,7 +47,7 @@ export class Currency {
   /** True if this node is current without a request: no change is settled without it. */
   get isGiven(): boolean {
     const { members, exchange } = this.options;
-    if (!members.isComplete || !members.areKnown) return false;
+    if (!members.isComplete || !members.areKnown || members.isLearner) return false;
     const { others } = members;
     if (others.length < members.leastQuorum) return !this.mayBeOldCopy;
     const isLeased = (uuid: string) => exchange.link(uuid).isLeased;
@@ -53,7 +57,7 @@ export class Currency {
   /** A node that needs no other one for a read asks them once after its start. Only they know if its folder is old. */
   private get mayBeOldCopy(): boolean {
     const { members, exchange } = this.options;
-    if (this.hasWaitedForAll || members.others.length >= members.leastQuorum) return false;
+    if (this.hasWaitedForAll || members.isLearner || members.others.length >= members.leastQuorum) return false;
     return exchange.all.some(({ answer }) => !answer);
   }
 
@@ -86,6 +90,20 @@ export class Currency {
 
   /** Fetches from all nodes until enough have answered. No lease counts. Resolves as `lacking` does. */
   async hear(whom: Heard, counts: HasAnswered = () => true): Promise<readonly string[]> {
+    const { members, delegation } = this.options;
+    const patienceMs = whom === "quorum" || whom === "deciding" ? this.patienceMs : PATIENCE_MS;
+    if (whom === "all" || !members.delegates) {
+      const [{ seat }, begunMs] = [members, this.options.clock.nowMs()];
+      const silent = await this.count(whom, counts, patienceMs);
+      const isValid = seat === members.seat && !members.delegates;
+      if (isValid && whom === "keys" && silent.length === 0) this.keysHeardMs = begunMs;
+      if (isValid || whom === "all") return silent;
+    }
+    if (await delegation.becomeCurrent(patienceMs)) return [];
+    return [`most of the voters (${members.nodes.map(({ baseUrl }) => baseUrl).join(", ")})`];
+  }
+
+  private async count(whom: Heard, counts: HasAnswered, patienceMs: number): Promise<readonly string[]> {
     const { exchange, clock, members } = this.options;
     let silent = this.lacking(whom, () => false);
     if (silent.length === 0) return silent;
@@ -93,12 +111,12 @@ export class Currency {
       silent = this.lacking(whom, (link) => (link.answer?.turn ?? 0) >= turn && counts(link));
       return silent.length === 0;
     };
-    const patienceMs = whom === "quorum" || whom === "deciding" ? this.patienceMs : PATIENCE_MS;
     const [begunMs, nodesCount] = [clock.nowMs(), members.nodes.length];
-    if (await exchange.fetchUntil(isDone, patienceMs)) return [];
+    if (await exchange.fetchUntil(isDone, patienceMs, this.linksFor(whom))) return [];
     // After a suspension of this node, time is up before it reads what the others have sent.
     const wasSuspended = clock.nowMs() > begunMs + patienceMs + PATIENCE_MS / 2;
-    if (wasSuspended || members.nodes.length > nodesCount) await exchange.fetchUntil(isDone, patienceMs);
+    if (wasSuspended || members.nodes.length > nodesCount)
+      await exchange.fetchUntil(isDone, patienceMs, this.linksFor(whom));
     return silent;
   }
 
@@ -114,8 +132,12 @@ export class Currency {
     const ownCount = Number(!members.isComplete && members.isListed);
     const knowsMembers = members.isComplete || silent.length < links.length;
     if (knowsMembers && silent.length + ownCount < this.tooManySilent(whom)) return [];
-    const unanswered = [...new Set([...links, ...exchange.all])].filter((link) => !hasAnswered(link));
+    const unanswered = [...new Set([...links, ...this.linksFor(whom)])].filter((link) => !hasAnswered(link));
     return unanswered.map(({ uuid }) => view().node(uuid)?.baseUrl ?? `the removed node ${uuid}`);
+  }
+
+  private linksFor(whom: Heard): Link[] {
+    return whom === "all" ? this.options.exchange.everyone : this.options.exchange.all;
   }
 
   private tooManySilent(whom: Heard): number {

@@ -54,8 +54,16 @@ export class Decider {
   async make(asked: Omit<ConditionalChange, "from">): Promise<number> {
     const { view } = this.options;
     await this.assertReachable();
+    if (this.options.members.isLearner) await this.meetVoters();
     const [change, node] = [{ ...asked, from: view().self }, await this.respondingDecider(asked)];
     return node.uuid === view().self ? this.decide(change) : this.forward(change, node);
+  }
+
+  /** A learner usually hears only one voter, but must choose the same decider as all others. */
+  private async meetVoters(): Promise<void> {
+    const { exchange } = this.options;
+    const areKnown = () => exchange.all.every((link) => link.hasAnsweredLately || link.isDoubtful);
+    if (!areKnown()) await exchange.fetchUntil(areKnown, DOUBT_MS);
   }
 
   /** The nodes of a new cluster need a moment until their lists are complete. */
@@ -99,7 +107,7 @@ export class Decider {
     const brokenCount = ({ uuid, answers }: Pick<Link, "uuid" | "answers">) =>
       running.filter((other) => answers[other] === false).length +
       reports.filter((report) => report.answers[uuid] === false).length;
-    const isAble = members.isComplete && !exchange.incoming.mayBeNewer();
+    const isAble = members.isComplete && !members.isLearner && !exchange.incoming.mayBeNewer();
     const able = [...answering.filter((link) => link.isComplete && !link.isLate), ...(isAble ? [own] : [])];
     const [first = own] = able.sort((a, b) => brokenCount(a) - brokenCount(b) || (a.uuid < b.uuid ? -1 : 1));
     return view.node(first.uuid) as ViewNode;
@@ -214,6 +222,8 @@ export class Decider {
    */
   private async prepare(): Promise<Ballot | null | "overtaken"> {
     const { directory, members, currency, settling } = this.options;
+    if (members.isLearner) return "overtaken";
+    const { seat } = members;
     const isPlain = members.nodes.length === 0 || members.older.length > 0;
     if (!isPlain && !members.isComplete) throw new CaskError("DONT_KNOW", "this node lacks names: use another one");
     await settling.assertReachable(isPlain ? "majority" : "ballot");
@@ -222,7 +232,7 @@ export class Decider {
     if (silent.length > 0) {
       throw new CaskError("DONT_KNOW", `too few nodes respond to decide; these do not: ${silent.join(", ")}`);
     }
-    if (ballot && ballot !== members.ballot) return "overtaken";
+    if (seat !== members.seat || members.delegates || (ballot && ballot !== members.ballot)) return "overtaken";
     if (!directory.table.hasOpenProposal()) return ballot;
     if (ballot) await directory.write("proposeAgain", ballot);
     else await directory.write("choose", null);

@@ -21,6 +21,7 @@ import { IncomingChanges, type IncomingOptions, LONG_ANSWER_PARTS_COUNT } from "
 import { Link } from "./link.ts";
 import type { Members, MembersOptions } from "./members.ts";
 import type { Settled } from "./settled.ts";
+import { isLearnerIn } from "./voters.ts";
 
 /** An announcement carries rows with at most so many characters. Other nodes limit the size of requests. */
 const CARRIED_MAX_CHARS = 40_000;
@@ -48,6 +49,8 @@ export class Exchange {
   onNews: () => void = () => undefined;
   /** Called when an announcement has changed settings. The confirmation waits for it. */
   onSettings: () => Promise<void> = async () => undefined;
+  /** What this node does for one that delegates. They resolve as the methods of `Delegation` do. */
+  forLearners = { becomeCurrent: async (_isOften: boolean) => false, settle: async () => 0 };
   private readonly options: ExchangeOptions;
   private readonly links = new Map<string, Link>();
 
@@ -61,13 +64,19 @@ export class Exchange {
     if (!link) {
       const fetch = new SharedRun(() => this.ask(uuid, (peer) => this.fetch(uuid, peer)));
       const announce = new SharedRun(() => this.ask(uuid, (peer) => this.announce(uuid, peer)));
-      link = new Link(uuid, this.options.clock, { fetch, announce });
+      const settle = new SharedRun(() => this.ask(uuid, (peer) => this.announce(uuid, peer, { wantsSettled: true })));
+      link = new Link(uuid, this.options.clock, { fetch, announce, settle });
       this.links.set(uuid, link);
     }
     return link;
   }
 
   /** The links to all nodes that have names. */
+  get everyone(): Link[] {
+    return this.options.members.everyone.map(({ uuid }) => this.link(uuid));
+  }
+
+  /** Like `everyone`, without learners. */
   get all(): Link[] {
     return this.options.members.nodes.map(({ uuid }) => this.link(uuid));
   }
@@ -83,9 +92,9 @@ export class Exchange {
   }
 
   /** Fetches from all nodes until `isDone`, or all have answered or failed, or the time is up. Returns `isDone`. */
-  async fetchUntil(isDone: (turn: number) => boolean, patienceMs: number): Promise<boolean> {
+  async fetchUntil(isDone: (turn: number) => boolean, patienceMs: number, links = this.all): Promise<boolean> {
     const turn = ++this.turn;
-    const fetches = this.all.map((link) => link.fetch.run());
+    const fetches = links.map((link) => link.fetch.run());
     return untilAny(this.options.clock, patienceMs, fetches, () => isDone(turn));
   }
 
@@ -120,20 +129,27 @@ export class Exchange {
 
   private async fetch(uuid: string, peer: MemberRequests): Promise<void> {
     const { directory, members, settled, clock, view } = this.options;
+    const link = this.link(uuid);
+    const { wantsCurrent } = link;
+    link.wantsCurrent = undefined;
     await this.incoming.store(uuid, async (use) => {
       const asked = { turn: this.turn, askedMs: clock.nowMs(), askedWallMs: clock.wallMs() };
-      const [seen, lacksNames] = [this.seenFor(this.link(uuid)), !members.isComplete];
+      const [seen, lacksNames] = [this.seenFor(link), !members.isComplete];
       const request = { member: view().self, seen, wallMs: asked.askedWallMs, lacksNames, header: this.header() };
       let end!: ChangesEnd;
+      let isComplete = false;
       const onEnd = (given: ChangesEnd) => {
         end = given;
-        this.noteAnswer(uuid, end.header, end.seen).isComplete = !end.lacksNames;
+        this.noteAnswer(uuid, end.header, end.seen);
+        isComplete = !end.lacksNames && !members.learns(uuid) && !isLearnerIn(end.header?.seats, uuid);
+        link.isComplete = isComplete;
         directory.clock.compare(uuid, end.wallMs, asked.askedMs);
       };
-      await peer.fetchChanges(request, (parts) => use(parts, onEnd));
+      await peer.fetchChanges({ ...request, wantsCurrent }, (parts) => use(parts, onEnd));
       const { header, hasLease = false } = end;
       const knowsSame = header === undefined || members.knowsSameAs(header);
-      this.link(uuid).answer = { ...asked, seen: end.seen, isComplete: !end.lacksNames, hasLease, header, knowsSame };
+      link.answer = { ...asked, seen: end.seen, hasNames: !end.lacksNames, isComplete, hasLease, header, knowsSame };
+      if (end.isCurrent) link.currentTurn = asked.turn;
       if (end.settled) void settled.add({ ...end.seen, ...end.settled });
     });
   }
@@ -146,15 +162,19 @@ export class Exchange {
     return marksIn(seen).every(isKnown) ? seen : table.expanded(seen);
   }
 
-  private async announce(uuid: string, peer: MemberRequests): Promise<Header | undefined> {
+  private async announce(
+    uuid: string,
+    peer: MemberRequests,
+    wish: Pick<Announcement, "wantsSettled"> = {},
+  ): Promise<Confirmation> {
     const { directory, settled, view } = this.options;
     const link = this.link(uuid);
     const { seen = directory.table.seen(), ...carried } = this.rowsFor(link);
     const announcement = { from: view().self, header: this.header(), seen, settled: settled.below(seen) };
     try {
-      const confirmation = await peer.announceChanges({ ...announcement, ...carried });
+      const confirmation = await peer.announceChanges({ ...announcement, ...carried, ...wish });
       this.noteAnswer(uuid, confirmation.header, { ...seen, ...confirmation.seen }).isLate = false;
-      return confirmation.header;
+      return confirmation;
     } catch (error) {
       link.isLate = true;
       throw error;
@@ -196,7 +216,7 @@ export class Exchange {
   }
 
   /** Answers another node's `fetchChanges`. One that this node does not know gets rows, but no promise. */
-  async answerFetch({ member, seen, header }: ChangesRequest): Promise<Generator<ChangesPart>> {
+  async answerFetch({ member, seen, header, wantsCurrent }: ChangesRequest): Promise<Generator<ChangesPart>> {
     const { directory, members, view } = this.options;
     // An older node does not know what its marks stand for, so it gets the long vector.
     const since = header ? seen : { ...seen, ...Object.fromEntries(marksIn(seen).map((mark) => [mark, 0])) };
@@ -211,8 +231,11 @@ export class Exchange {
     if (link.isLate && covers(seen, directory.table.seen())) link.announce.run().catch(() => undefined);
     const isInDoubt = () => members.isComplete && this.mayBeOldCopy(link, seen);
     if (isInDoubt()) await untilAny(this.options.clock, OLD_COPY_WAIT_MS, [link.fetch.run()], () => !isInDoubt());
+    const isCurrent =
+      wantsCurrent && !members.delegates && (await this.forLearners.becomeCurrent(wantsCurrent === "often"));
     await members.saved();
-    return this.changesFor(link, since, isInDoubt());
+    // An older node would take a learner for a witness.
+    return this.changesFor(link, since, isInDoubt() || (members.isLearner && !header?.seats), isCurrent);
   }
 
   /**
@@ -227,11 +250,17 @@ export class Exchange {
   }
 
   /** `isInDoubt`: the answer must not count, like that of an incomplete list. */
-  private *changesFor(link: Link | undefined, seen: Vector, isInDoubt = false): Generator<ChangesPart> {
-    const { directory, settled } = this.options;
+  private *changesFor(
+    link: Link | undefined,
+    seen: Vector,
+    isInDoubt = false,
+    isCurrent = false,
+  ): Generator<ChangesPart> {
+    const { directory, settled, members } = this.options;
     // Before the table is read: the ballot is a promise about later rows.
     const header = { ...this.header(), ...(isInDoubt && { isComplete: false }) };
-    const hasLease = link?.life !== undefined && link.giveLease();
+    const lacksNames = isInDoubt || !members.isComplete;
+    const hasLease = link?.life !== undefined && !members.isLearner && !members.learns(link.uuid) && link.giveLease();
     let count = 0;
     for (const { versions, end } of directory.changes(seen)) {
       // It lets others answer for names meanwhile, so changes need not wait for it.
@@ -240,7 +269,8 @@ export class Exchange {
         header,
         hasLease,
         settled: settled.below(end.seen),
-        lacksNames: end.lacksNames || isInDoubt,
+        lacksNames: end.lacksNames || lacksNames,
+        ...(isCurrent && !isInDoubt && { isCurrent }),
       };
       yield end ? { versions, end: { ...end, ...more } } : { versions };
     }
@@ -267,7 +297,8 @@ export class Exchange {
     if (settingsChanges !== directory.settingsChanges) await this.onSettings();
     await Promise.all([seen && settled.add({ ...seen, ...announcement.settled }), members.saved()]);
     const more = Object.entries(own).filter(([series, number]) => number > (seen?.[series] ?? 0));
-    return { header: this.header(), seen: Object.fromEntries(more) }; // with the ballot as it is after storing
+    const done = announcement.wantsSettled && !members.delegates && { settledCopies: await this.forLearners.settle() };
+    return { header: this.header(), seen: Object.fromEntries(more), ...done }; // with the ballot as it is after storing
   }
 
   private async storeCarried({ from, since, versions }: Announcement, seen: Vector): Promise<void> {

@@ -1,6 +1,6 @@
 import type { Clock } from "../../core/async/clock.ts";
 import type { SharedRun } from "../../core/async/shared-run.ts";
-import type { Answers, Header, Vector } from "../../peer/directory-protocol.ts";
+import type { Answers, ChangesRequest, Confirmation, Header, Vector } from "../../peer/directory-protocol.ts";
 
 /** A node reads its own list without asking others for this time after each answer. 0 switches leases off. */
 const LEASE_MS = 2_000;
@@ -24,6 +24,8 @@ export interface Answer {
   readonly askedMs: number;
   readonly askedWallMs: number;
   readonly seen: Vector;
+  readonly hasNames: boolean;
+  /** Like `hasNames`, but false from a learner. */
   readonly isComplete: boolean;
   readonly hasLease: boolean;
   /** Undefined from an older node. */
@@ -35,8 +37,9 @@ export interface Answer {
 /** The requests to a node. Callers that arrive during one share the next. */
 interface Requests {
   readonly fetch: SharedRun<void>;
-  /** Resolves with the header of the confirmation. */
-  readonly announce: SharedRun<Header | undefined>;
+  readonly announce: SharedRun<Confirmation>;
+  /** Like `announce`, and asks the node to settle the rows. */
+  readonly settle: SharedRun<Confirmation>;
 }
 
 /** What this node knows about another one since its start, and the leases between the two. */
@@ -44,6 +47,11 @@ export class Link {
   readonly uuid: string;
   readonly fetch: Requests["fetch"];
   readonly announce: Requests["announce"];
+  readonly settle: Requests["settle"];
+  /** For the next fetch. */
+  wantsCurrent: ChangesRequest["wantsCurrent"];
+  /** `Answer.turn` of the last answer for which it became current. */
+  currentTurn = 0;
   /** The changes that it showed last. */
   seen: Vector = {};
   isComplete = false;
@@ -64,11 +72,12 @@ export class Link {
   /** An earlier start of this node may have just given a lease. */
   private givenMs: number;
 
-  constructor(uuid: string, clock: Clock, { fetch, announce }: Requests) {
+  constructor(uuid: string, clock: Clock, { fetch, announce, settle }: Requests) {
     this.uuid = uuid;
     this.clock = clock;
     this.fetch = fetch;
     this.announce = announce;
+    this.settle = settle;
     this.givenMs = clock.nowMs();
   }
 

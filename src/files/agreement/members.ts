@@ -3,8 +3,9 @@ import type { Clock } from "../../core/async/clock.ts";
 import { withTimeout } from "../../core/async/deadlines.ts";
 import { SharedRun } from "../../core/async/shared-run.ts";
 import type { Random } from "../../core/random.ts";
-import { type Ballot, compareBallots, type Header, type Role } from "../../peer/directory-protocol.ts";
+import { type Ballot, compareBallots, type Header, joinVectors, type Role } from "../../peer/directory-protocol.ts";
 import type { Directory } from "../directory/directory.ts";
+import { isLearnerIn, type Seats, VOTERS_MAX_COUNT } from "./voters.ts";
 
 /** An answer waits so long for the disk. After that, it says that the header is not saved. */
 const SAVE_WAIT_MS = 500;
@@ -37,6 +38,9 @@ interface Saved {
   readonly ballot: Ballot;
   /** CASK_FILES_KEEP of the other nodes, by UUID. */
   readonly keepMs?: Readonly<Record<string, number>>;
+  readonly seats?: Seats;
+  /** This node was a learner, and has not finished the rounds that make it a voter. */
+  readonly isJoining?: boolean;
 }
 
 /** How a full round began. */
@@ -44,6 +48,7 @@ export interface RoundStart {
   readonly removed: readonly string[];
   readonly quorum: number;
   readonly isListed: boolean;
+  readonly seats: Seats;
 }
 
 /** Who the members are, their quorums, and the greatest ballot. These travel in the header of each message. */
@@ -54,6 +59,7 @@ export class Members {
   private readonly saving = new SharedRun(() => this.saveNow());
   private state: Saved;
   private onDisk: Saved;
+  private cached: Derived | undefined;
   private unsavedSinceMs = 0;
   /** The least quorum in any header since the full round began. */
   private heardQuorum = Number.POSITIVE_INFINITY;
@@ -69,19 +75,86 @@ export class Members {
   private firstState(): Saved {
     const { writeQuorum, leastReplicas, self } = this.options.view();
     const fresh = { leastQuorum: writeQuorum, toldQuorum: writeQuorum, ballot: { number: 0, life: "" } };
-    if (!this.isComplete) return { ...fresh, members: [], older: [] };
-    const older = this.nodes.map(({ uuid }) => uuid);
+    if (!this.options.directory.isComplete) return { ...fresh, members: [], older: [] };
+    const older = this.options.view().nodes.flatMap(({ uuid, peer }) => (peer.member ? uuid : []));
     return { ...fresh, members: [self, ...older], older, leastQuorum: leastReplicas };
   }
 
   /** False while the list of this node may lack what it has confirmed: it is new, was lost, or was put back. */
   get isComplete(): boolean {
-    return this.options.directory.isComplete;
+    return this.options.directory.isComplete && !this.state.isJoining;
   }
 
-  /** The other nodes that have names: members and candidates. Go nodes have none. */
-  get nodes(): ViewNode[] {
-    return this.options.view().nodes.filter(({ peer }) => peer.member);
+  /** The other nodes that have names. Go nodes have none. */
+  get everyone(): readonly ViewNode[] {
+    return this.derived.everyone;
+  }
+
+  /** The other members and candidates. A member that has resigned stays one until a full round. */
+  get nodes(): readonly ViewNode[] {
+    return this.derived.nodes;
+  }
+
+  /** The nodes whose clocks count. */
+  get clockView(): Pick<ClusterView, "nodes" | "self" | "joined"> {
+    return this.derived.clockView;
+  }
+
+  /** Each request asks several times. */
+  private get derived(): Derived {
+    const [view, { state }] = [this.options.view(), this];
+    if (this.cached?.view !== view || this.cached.state !== state) this.cached = derive(view, state);
+    return this.cached;
+  }
+
+  /** Changes when this node resigns, or applies again. What it has counted before is void then. */
+  get seat(): number {
+    return this.state.seats?.[this.options.view().self] ?? 0;
+  }
+
+  get isLearner(): boolean {
+    return this.seat % 2 === 1;
+  }
+
+  learns(uuid: string): boolean {
+    return isLearnerIn(this.state.seats, uuid);
+  }
+
+  lists(uuid: string): boolean {
+    return this.state.members.includes(uuid);
+  }
+
+  /** Whether a voter must count for this node. An incomplete one does not know the members that have just resigned. */
+  get delegates(): boolean {
+    return this.isLearner || (this.derived.learners.length > 0 && !this.isComplete);
+  }
+
+  /** Also those that gossip has not reported yet. */
+  get learners(): string[] {
+    return this.derived.learners.filter((uuid) => !this.options.isRemoved(uuid));
+  }
+
+  get allowsLearners(): boolean {
+    return this.needsMajority && 2 * this.writeQuorum <= VOTERS_MAX_COUNT + 1;
+  }
+
+  changeSeat(): void {
+    this.noteSeats({ [this.options.view().self]: this.seat + 1 });
+  }
+
+  private noteSeats(told: Seats): void {
+    const [{ seats: known = {} }, { view, isRemoved }] = [this.state, this.options];
+    const joined = joinVectors(known, told);
+    if (joined === known) return;
+    const seats = Object.fromEntries(Object.entries(joined).filter(([uuid]) => !isRemoved(uuid)));
+    const { self } = view();
+    this.change({ seats, ...(seats[self] !== known[self] && { isJoining: !isLearnerIn(seats, self) }) });
+  }
+
+  async markComplete(): Promise<void> {
+    const { directory } = this.options;
+    if (this.state.isJoining) this.change({ isJoining: false });
+    if (!directory.isComplete) await Promise.all([directory.write("noteBirth"), directory.write("markComplete")]);
   }
 
   /** The other members, also removed ones that still count. All nodes, as long as no member is known. */
@@ -117,6 +190,7 @@ export class Members {
 
   /** Whether two changes can be acknowledged by groups of nodes that have no node in common. */
   get isQuorumLow(): boolean {
+    if (this.needsMajority && this.derived.learners.length > 0) return false;
     return !this.areKnown || 2 * this.leastQuorum <= Math.max(this.count, this.nodes.length + 1);
   }
 
@@ -156,7 +230,7 @@ export class Members {
 
   /** The longest CASK_FILES_KEEP of the other nodes, as they last said. */
   get othersKeepMs(): number {
-    return Math.max(0, ...this.nodes.map(({ uuid }) => this.state.keepMs?.[uuid] ?? 0));
+    return Math.max(0, ...this.everyone.map(({ uuid }) => this.state.keepMs?.[uuid] ?? 0));
   }
 
   header(): Header {
@@ -172,37 +246,57 @@ export class Members {
       keepMs: this.options.keepMs,
       ballot,
       roles: Object.fromEntries(roles),
-      isComplete,
+      isComplete: isComplete && !this.isLearner,
       isSaved,
+      seats: state.seats ?? {},
+      allowsLearners: this.allowsLearners,
     };
   }
 
   /** Takes what a message says. `saved` tells when that is on disk. */
   note(from: string, header: Header | undefined): void {
-    const { members, older, leastQuorum, ballot } = this.state;
+    // A learner that went back to an older version takes itself for a voter.
+    this.noteSeats(header?.seats ?? (this.learns(from) ? { [from]: (this.state.seats?.[from] ?? 0) + 1 } : {}));
+    const { members, older, leastQuorum, ballot, seats, keepMs } = this.state;
     if (!header) {
       this.change({ members: union(members, [from]), older: union(older, [from]) });
       return;
     }
+    if (header.keepMs !== undefined && header.keepMs !== keepMs?.[from]) {
+      this.change({ keepMs: { ...keepMs, [from]: header.keepMs } });
+    }
+    if (this.learns(from) && !this.lists(from)) return;
     const { self } = this.options.view();
+    const isThere = (uuid: string) => !this.options.isRemoved(uuid) && !this.learns(uuid);
+    const isUpToDate = (uuid: string) => !header.seats || header.seats[uuid] === seats?.[uuid];
     const withRole = (role: Role) =>
-      Object.keys(header.roles).filter((uuid) => header.roles[uuid] === role && !this.options.isRemoved(uuid));
+      Object.keys(header.roles).filter((uuid) => header.roles[uuid] === role && isThere(uuid) && isUpToDate(uuid));
     const [upgraded, unknown] = [withRole("member"), withRole("older").filter((uuid) => !members.includes(uuid))];
     const stillOlder = union(older, unknown).filter((uuid) => ![self, from, ...upgraded].includes(uuid));
-    this.heardQuorum = Math.min(this.heardQuorum, header.quorum);
+    const quorum = this.learns(from) ? Number.POSITIVE_INFINITY : header.quorum;
+    this.heardQuorum = Math.min(this.heardQuorum, quorum);
+    const all = union(members, [...upgraded, ...unknown]);
     this.change({
-      members: union(members, [...upgraded, ...unknown]),
+      members: all,
       older: stillOlder,
-      leastQuorum: Math.min(leastQuorum, header.quorum, this.isComplete ? leastQuorum : header.leastQuorum),
+      leastQuorum: Math.min(leastQuorum, quorum, this.isComplete ? leastQuorum : header.leastQuorum),
       ballot: compareBallots(header.ballot, ballot) > 0 ? header.ballot : ballot,
-      ...(header.keepMs !== undefined && { keepMs: { ...this.state.keepMs, [from]: header.keepMs } }),
+      // A learner counts nothing, so it need not wait for a full round.
+      ...(this.isLearner && {
+        members: all.filter(isThere),
+        leastQuorum: header.leastQuorum,
+        toldQuorum: header.quorum,
+      }),
     });
   }
 
   /** Whether the sender knows this node, and no node that this one has never heard of. */
   knowsSameAs({ roles }: Header): boolean {
     const view = this.options.view();
-    return view.self in roles && Object.keys(roles).every((uuid) => view.node(uuid) || this.options.isRemoved(uuid));
+    return (
+      (view.self in roles || this.isLearner) &&
+      Object.keys(roles).every((uuid) => view.node(uuid) || this.options.isRemoved(uuid))
+    );
   }
 
   /** Resolves when what was noted is on disk, or if the disk fails or is slow. */
@@ -238,17 +332,18 @@ export class Members {
   }
 
   private get removed(): string[] {
-    return this.others.filter((uuid) => !this.options.view().node(uuid));
+    return this.others.filter((uuid) => !this.options.view().node(uuid) || this.learns(uuid));
   }
 
   beginRound(): RoundStart {
     this.heardQuorum = this.quorum;
-    return { removed: this.removed, quorum: this.quorum, isListed: this.isListed };
+    return { removed: this.removed, quorum: this.quorum, isListed: this.isListed, seats: this.state.seats ?? {} };
   }
 
   /** All nodes have answered since the round began. Only here does a node become less careful. */
-  async endRound({ removed, quorum, isListed }: RoundStart): Promise<void> {
-    const members = union(this.others, [this.options.view().self]).filter((uuid) => !removed.includes(uuid));
+  async endRound({ removed, quorum, isListed, seats }: RoundStart): Promise<void> {
+    const isGone = (uuid: string) => removed.includes(uuid) && seats[uuid] === this.state.seats?.[uuid];
+    const members = union(this.others, [this.options.view().self]).filter((uuid) => !isGone(uuid));
     const older = this.state.older.filter((uuid) => members.includes(uuid));
     const leastQuorum = Math.min(this.heardQuorum, this.older.length > 0 ? this.leastQuorum : this.quorum);
     this.change({ members: members.sort(), older, leastQuorum, toldQuorum: quorum });
@@ -256,8 +351,9 @@ export class Members {
   }
 
   private change(changes: Partial<Saved>): void {
+    const former = Object.keys(changes).map((name) => this.state[name as keyof Saved]);
+    if (JSON.stringify(Object.values(changes)) === JSON.stringify(former)) return;
     const state = { ...this.state, ...changes };
-    if (JSON.stringify(state) === JSON.stringify(this.state)) return;
     if (this.state === this.onDisk) this.unsavedSinceMs = this.options.clock.nowMs();
     this.state = state;
     this.saving.run().catch(() => undefined); // `saved` tries again
@@ -268,6 +364,18 @@ export class Members {
     await this.options.directory.write("remember", "members", state);
     this.onDisk = state;
   }
+}
+
+type Derived = ReturnType<typeof derive>;
+
+function derive(view: ClusterView, state: Saved) {
+  const { self, joined } = view;
+  const learners = Object.keys(state.seats ?? {}).filter((uuid) => isLearnerIn(state.seats, uuid));
+  const counts = ({ uuid }: ViewNode) =>
+    uuid === self || !isLearnerIn(state.seats, uuid) || state.members.includes(uuid);
+  const everyone = view.nodes.filter(({ peer }) => peer.member);
+  const clockView = { self, joined, nodes: view.nodes.filter(counts) };
+  return { view, state, learners, everyone, nodes: everyone.filter(counts), clockView };
 }
 
 function union(a: readonly string[], b: readonly string[]): string[] {

@@ -1,9 +1,9 @@
 import type { StepResult } from "../../core/async/worker.ts";
-import type { Vector } from "../../peer/directory-protocol.ts";
+import { covers, type Vector } from "../../peer/directory-protocol.ts";
 import { MARK } from "../directory/vectors.ts";
-import type { CurrencyOptions } from "./currency.ts";
 import type { Link } from "./link.ts";
 import type { RoundStart } from "./members.ts";
+import { Seating, type SeatingOptions } from "./seating.ts";
 import type { Settling } from "./settling.ts";
 
 /** Rounds renew the leases. */
@@ -14,6 +14,9 @@ const BUSY_MS = 10_000;
 
 /** An idle node fetches from one other node at this interval, so that names reach all disks without any client. */
 const IDLE_FETCH_EVERY_MS = 60_000;
+
+/** A learner fetches from one voter at this interval, because uploads are not announced to it. */
+const LEARNER_FETCH_EVERY_MS = 2_500;
 
 /** While the time of the cluster is unknown, or the list is behind, an idle node asks all others at this interval. */
 const RETRY_EVERY_MS = 5_000;
@@ -30,7 +33,7 @@ const SPARE_SERIES_COUNT = 20;
 /** While names change, a node makes a change of its own at this interval. It reveals an older copy of its folder. */
 const TRACE_EVERY_MS = 60_000;
 
-export interface RoundsOptions extends CurrencyOptions {
+export interface RoundsOptions extends SeatingOptions {
   /** Default: SPARE_SERIES_COUNT. */
   readonly spareSeriesCount?: number | undefined;
   readonly settling: Pick<Settling, "spread" | "count">;
@@ -39,7 +42,11 @@ export interface RoundsOptions extends CurrencyOptions {
 /** Fetches from all nodes while there is a reason. A round is *full* when all have answered. */
 export class Rounds {
   private readonly options: RoundsOptions;
+  private readonly seating: Seating;
   private usedMs: number;
+  private surveyedMs: number;
+  /** `Members.seat` when the round began. */
+  private seat = 0;
   private askedMs = Number.NEGATIVE_INFINITY;
   private idleCount = 0;
   private liveNodes = "";
@@ -53,7 +60,13 @@ export class Rounds {
 
   constructor(options: RoundsOptions) {
     this.options = options;
+    this.seating = new Seating(options);
     this.usedMs = options.clock.nowMs();
+    this.surveyedMs = this.usedMs;
+  }
+
+  get isBusy(): boolean {
+    return this.options.clock.nowMs() < this.usedMs + BUSY_MS;
   }
 
   /** Called for each request of a client. */
@@ -67,10 +80,12 @@ export class Rounds {
     exchange.incoming.keepOnly((uuid) => Boolean(view().node(uuid)));
     this.leaveTrace();
     this.spreadOwnRows();
+    this.survey();
+    if (members.isLearner) await this.seating.fillVacancy();
     if (this.hasReason()) {
       const isFull = await this.makeRound();
       if (isFull && !members.isComplete) return "busy";
-    } else if (begunMs >= this.askedMs + IDLE_FETCH_EVERY_MS) {
+    } else if (begunMs >= this.askedMs + (members.isLearner ? LEARNER_FETCH_EVERY_MS : IDLE_FETCH_EVERY_MS)) {
       const live = members.nodes.filter((node) => node.live);
       const node = live[this.idleCount++ % live.length];
       this.askedMs = begunMs;
@@ -85,12 +100,26 @@ export class Rounds {
 
   private hasReason(): boolean {
     const { directory, exchange, members, clock } = this.options;
-    const liveNodes = members.nodes.flatMap(({ uuid, live }) => (live ? uuid : [])).join();
+    const liveNodes = members.nodes.flatMap(({ uuid, live }) => (live && !members.learns(uuid) ? uuid : [])).join();
     if (liveNodes !== this.liveNodes) this.noteUse(); // a node that is back may know more
     this.liveNodes = liveNodes;
-    if (clock.nowMs() < this.usedMs + BUSY_MS || !members.isComplete) return true;
-    const isWaiting = members.needsRound || directory.clock.newMs() === null || exchange.incoming.mayBeNewer();
+    if (!members.isComplete) return true;
+    const isUnsure = () => directory.clock.newMs() === null || exchange.incoming.mayBeNewer();
+    if (members.isLearner) return clock.nowMs() >= this.askedMs + LEARNER_FETCH_EVERY_MS && isUnsure();
+    if (this.isBusy) return true;
+    const isWaiting = members.needsRound || isUnsure() || !this.seating.isWanted;
     return isWaiting && clock.nowMs() >= this.askedMs + RETRY_EVERY_MS;
+  }
+
+  /** Rounds leave learners out, but `stable` needs their answers. */
+  private survey(): void {
+    const { directory, exchange, members, clock } = this.options;
+    if (clock.nowMs() < this.surveyedMs + IDLE_FETCH_EVERY_MS) return;
+    this.surveyedMs = clock.nowMs();
+    const seen = directory.table.seen();
+    for (const { uuid, answer, fetch } of exchange.everyone) {
+      if (members.learns(uuid) && !covers(shownBy(answer), seen)) fetch.run().catch(() => undefined);
+    }
   }
 
   private leaveTrace(): void {
@@ -113,22 +142,24 @@ export class Rounds {
   private async makeRound(): Promise<boolean> {
     const { directory, exchange, members, settled, clock } = this.options;
     this.askedMs = clock.nowMs();
+    if (this.seat !== members.seat) [this.seat, this.round, this.completingCount] = [members.seat, undefined, 0];
     this.round ??= { ...members.beginRound(), turn: exchange.turn + 1 };
     const { round } = this;
     const turn = exchange.turn + 1;
     const hasAnswered = () => exchange.all.every(({ answer }) => (answer?.turn ?? 0) >= turn);
     await exchange.fetchUntil(hasAnswered, ROUND_EVERY_MS);
-    if (!this.isFull(round.turn)) return false;
+    if (this.seat !== members.seat || !this.isFull(round.turn)) return false;
     this.round = undefined;
+    if (this.seating.resignIfSurplus()) return true;
     const seen = directory.table.seen();
-    await members.endRound(round);
+    if (!members.isLearner) await members.endRound(round);
     const stable = this.stable();
     await settled.add(stable);
     await this.retireSeries(seen, stable);
-    if (members.isComplete || !round.isListed) return true;
+    if (members.isComplete || this.seat !== members.seat || !(round.isListed || members.isLearner)) return true;
     const isUnused = directory.table.greatestId() === null && Object.keys(directory.table.purged()).length === 0;
     if (++this.completingCount < COMPLETING_ROUNDS_COUNT && !isUnused) return true;
-    await Promise.all([directory.write("noteBirth"), directory.write("markComplete")]);
+    await members.markComplete();
     this.completingCount = 0;
     return true;
   }
@@ -138,7 +169,7 @@ export class Rounds {
     const { directory, exchange, members, settled, view, spareSeriesCount = SPARE_SERIES_COUNT } = this.options;
     settled.shorten();
     const seenByAll = Object.entries(stable).filter(([series, number]) => number === seen[series]);
-    if (seenByAll.length <= exchange.all.length + 1 + spareSeriesCount) return;
+    if (members.isLearner || seenByAll.length <= members.everyone.length + 1 + spareSeriesCount) return;
     if (!exchange.all.every(({ uuid, answer }) => uuid > view().self && answer?.header?.answers)) return;
     const mark = `${MARK}${members.life}-${++this.retiredCount}`;
     await directory.write("retire", mark, Object.fromEntries(seenByAll)).catch(() => undefined); // the disk may be full
@@ -156,11 +187,16 @@ export class Rounds {
    */
   stable(): Vector {
     const { directory, exchange, members } = this.options;
-    const answers = exchange.all.map(({ answer }) => (answer?.isComplete && answer.knowsSame ? answer.seen : {}));
-    if (!members.isComplete || members.others.some((uuid) => !this.options.view().node(uuid))) return {};
+    const answers = exchange.everyone.map(({ answer }) => shownBy(answer));
+    if (!members.isComplete || [...members.others, ...members.learners].some((uuid) => !this.options.view().node(uuid)))
+      return {};
     const own = Object.entries(directory.table.seen());
     return Object.fromEntries(
       own.map(([series, number]) => [series, Math.min(number, ...answers.map((seen) => seen[series] ?? 0))]),
     );
   }
+}
+
+function shownBy(answer: Link["answer"]): Vector {
+  return answer?.hasNames && answer.knowsSame ? answer.seen : {};
 }

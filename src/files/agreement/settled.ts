@@ -30,7 +30,7 @@ export class Settled {
   /** Older nodes don't say what is settled, so rows count as settled until the last of them is upgraded. */
   private get isAssumed(): boolean {
     const { members } = this;
-    return members.older.length > 0 || (members.isComplete && members.others.length === 0);
+    return members.older.length > 0 || (members.isComplete && members.others.length === 0 && !members.isLearner);
   }
 
   /** For a message that has `seen`. */

@@ -39,6 +39,7 @@ export class Settling {
 
   /** Whether enough nodes have answered lately to accept a change. */
   isReachable(copies: Copies = "quorum"): boolean {
+    if (this.options.members.delegates && this.options.delegation.canSettle) return true;
     const answering = this.options.exchange.all.filter((link) => link.hasAnsweredLately);
     return this.areEnough(answering, copies);
   }
@@ -62,20 +63,39 @@ export class Settling {
   }
 
   /** Announces the rows of this node, and gives the others a moment to store them. Returns how many nodes have. */
-  async spread(): Promise<number> {
-    const { confirmed, untilPolite } = this.announce();
+  async spread(links = this.options.exchange.all): Promise<number> {
+    const { confirmed, untilPolite } = this.announce(links);
     await untilPolite();
     return confirmed.size + 1;
   }
 
   /** Returns how many nodes have the rows. Rejects with TOO_FEW_COPIES; they may then be settled later. */
   async settle(copies: Copies): Promise<number> {
-    const { directory, exchange, settled, clock } = this.options;
+    const { directory, exchange, members, settled, delegation } = this.options;
+    const counted = members.delegates ? null : await this.settleAsVoter(copies);
+    if (counted !== null) return counted;
+    if (copies === "ballot") throw new CaskError("DONT_KNOW", "this node has stopped voting: try again");
+    this.count++;
+    const seen = directory.table.seen();
+    const count = await delegation.settle(copies === "read" ? 2 * PATIENCE_MS : WAIT_MAX_MS);
+    if (count === 0) {
+      const silent = exchange.all.filter((link) => !link.hasAnsweredLately);
+      throw tooFew(`no voter could store the change on most voters (${this.setting})`, this.reasonsOf(silent));
+    }
+    void settled.add(seen);
+    return count + Number(members.isLearner);
+  }
+
+  /** Returns null if this node has stopped voting meanwhile. Others then no longer ask it for leases. */
+  private async settleAsVoter(copies: Copies): Promise<number | null> {
+    const { directory, exchange, members, settled, clock } = this.options;
+    const { seat } = members;
+    const hasResigned = () => seat !== members.seat || members.delegates;
     if (exchange.all.length === 0 && this.areEnough([], copies)) return 1;
     const leases = exchange.all.map((link) => ({ link, endMs: link.givenUntilMs }));
     const seen = directory.table.seen();
-    const { confirmed, until, untilPolite } = this.announce();
-    const isEnough = () => this.areEnough([...confirmed.keys()], copies, confirmed);
+    const { confirmed, until, untilPolite } = this.announce(exchange.all);
+    const isEnough = () => hasResigned() || this.areEnough([...confirmed.keys()], copies, confirmed);
     if (copies === "quorum" || copies === "majority") await untilPolite();
     if (!(await until(isEnough, copies === "read" ? PATIENCE_MS : WAIT_MAX_MS))) {
       const others = this.reasonsOf(exchange.all.filter((link) => !confirmed.has(link)));
@@ -87,22 +107,23 @@ export class Settling {
       link.isLate = true;
       while (restMs() > 0) await clock.sleep(restMs()); // also if its request has failed: it may still run
     }
+    if (hasResigned()) return null;
     const storing = settled.add(seen);
     if (settled.mustBeKnown && copies !== "ballot" && copies !== "read") await Promise.all([storing, this.spread()]);
     return confirmed.size + 1;
   }
 
-  private announce() {
-    const { exchange, view, clock } = this.options;
+  private announce(links: readonly Link[]) {
+    const { view, clock } = this.options;
     this.count++;
     const isThere = (link: Link) =>
       view().node(link.uuid)?.live || link.hasAnsweredLately || clock.nowMs() < link.givenUntilMs;
-    const open = new Set(exchange.all.filter(isThere));
+    const open = new Set(links.filter(isThere));
     const confirmed: Confirmed = new Map();
     const events = [...open].map((link) =>
       link.announce
         .run()
-        .then((header) => confirmed.set(link, header))
+        .then(({ header }) => confirmed.set(link, header))
         .finally(() => open.delete(link)),
     );
     const until = (isDone: () => boolean, ms: number) => untilAny(clock, ms, events, isDone);
@@ -125,8 +146,8 @@ export class Settling {
   /** Whether these nodes and this one are enough copies. */
   private areEnough(links: readonly Link[], copies: Copies, headers?: Confirmed): boolean {
     const { members, exchange, isStrict } = this.options;
-    const own = Number(members.isComplete);
-    const complete = links.filter((link) => link.isComplete);
+    const own = Number(members.isComplete && !members.isLearner);
+    const complete = links.filter((link) => link.isComplete && !members.learns(link.uuid));
     // With any other quorum than a bare majority, a node that was added beside a dead one must restore uploads.
     const isLenient = 2 * members.quorum !== members.count + 1 || links.length === exchange.all.length;
     const count = isLenient && !isStrict() ? links.length + 1 : complete.length + own;

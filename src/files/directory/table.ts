@@ -28,7 +28,7 @@ const QUERIES = {
   ...pick(versions, "listVersions", "listDeleted", "listReplaced", "nullVersion"),
   ...pick(past, "listAt", "listChanges"),
   ...pick(placing, "hasNullVersion"),
-  ...pick(space, "endedTotals", "endOfOldest"),
+  ...pick(space, "endedTotals", "endOfOldest", "mayFree"),
 };
 
 function pick<Module, Name extends keyof Module>(module: Module, ...names: Name[]): Pick<Module, Name> {

@@ -48,12 +48,22 @@ export class GivingWay {
     const endMs = clock.nowMs() + UPLOAD_WAIT_MS;
     await writes.look();
     while (writes.lackingBytes(wantedBytes) > 0 && clock.nowMs() >= this.pausedUntilMs && clock.nowMs() < endMs) {
+      if (this.isHopeless(sizeBytes)) return;
       this.round ??= this.giveWay(wantedBytes).finally(() => {
         this.round = undefined;
       });
       if (writes.lackingBytes(sizeBytes) <= 0) return;
       await untilAny(clock, endMs - clock.nowMs(), [this.round], () => false);
     }
+  }
+
+  /** An upload that would not fit even then must not cost the history. */
+  private isHopeless(sizeBytes: number): boolean {
+    const { directory, buckets, writes, clock } = this.options;
+    const lackingBytes = writes.lackingBytes(sizeBytes) - Math.max(0, writes.lackingBytes(0));
+    if (lackingBytes <= MIB || this.round || clock.nowMs() < this.compactedMs) return false;
+    const untilMs = (directory.clock.certainMs() ?? 0) - KEPT_MIN_MS;
+    return !directory.table.mayFree(lackingBytes, untilMs, [...buckets.ownKeepMs().keys()]);
   }
 
   private async giveWay(wantedBytes: number): Promise<void> {

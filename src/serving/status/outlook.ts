@@ -7,6 +7,7 @@ interface Member {
   readonly zone: string;
   readonly isUp: boolean;
   readonly writeable: boolean;
+  readonly votes: boolean;
 }
 
 /** Answers "what happens if this machine fails now?" for each zone, in sentences. Equal answers are joined. */
@@ -16,6 +17,7 @@ export function outlookOf(facts: Facts): string[] {
     zone: zone ?? uuid,
     isUp: state === "alive" || state === "suspect",
     writeable,
+    votes: !facts.names.learners.includes(uuid),
   }));
   const byEffect = Map.groupBy(zonesOf(all.filter(({ isUp }) => isUp)), (zone) => effectOf(zone, all, facts));
   const any = facts.node.zone === null ? "any one node" : "any one zone";
@@ -35,13 +37,14 @@ function effectOf(failed: string, all: readonly Member[], { replication, names }
   const left = all.filter(({ zone, isUp }) => isUp && zone !== failed);
   const writers = left.filter(({ writeable }) => writeable);
   const hasZones = !names.majority || zonesOf(writers).length >= Math.min(2, replication.wanted);
-  const uploads = left.length >= names.quorum && writers.length >= replication.needed && hasZones;
-  const lists = all.length - left.length < names.least_quorum;
+  const [votersCount, leftCount] = [all.filter(({ votes }) => votes).length, left.filter(({ votes }) => votes).length];
+  const uploads = leftCount >= names.quorum && writers.length >= replication.needed && hasZones;
+  const lists = votersCount - leftCount < names.least_quorum;
   const works = {
     "some downloads": zonesOf(all.filter((member) => !left.includes(member))).length < replication.wanted,
     uploads,
     lists,
-    "conditional writes": uploads && lists && 2 * left.length > all.length,
+    "conditional writes": uploads && lists && 2 * leftCount > votersCount,
   };
   const failing = Object.entries(works).flatMap(([what, isWorking]) => (isWorking ? [] : what));
   if (left.length === 0) return "no node is left";
@@ -49,10 +52,8 @@ function effectOf(failed: string, all: readonly Member[], { replication, names }
   return `these get 503: ${failing.join(", ")}${lists ? "" : ". Downloads are stale or refused"}`;
 }
 
-/** Not with a quorum of 1, or if a minority of the zones has half of the nodes: uploads that succeed now would fail. */
+/** Not with a quorum of 1, or with fewer than three zones: uploads that succeed now would fail. */
 function wouldMajorityHelp(all: readonly Member[], { names, replication }: Facts): boolean {
   const sizes = [...Map.groupBy(all, ({ zone }) => zone).values()].map(({ length }) => length).sort((a, b) => b - a);
-  const minority = sizes.slice(0, Math.max(1, Math.floor((sizes.length - 1) / 2)));
-  const isBalanced = 2 * minority.reduce((sum, size) => sum + size) < all.length;
-  return !names.majority && replication.needed > 1 && isBalanced && (sizes[0] as number) >= names.least_quorum;
+  return !names.majority && replication.needed > 1 && sizes.length >= 3 && (sizes[0] as number) >= names.least_quorum;
 }

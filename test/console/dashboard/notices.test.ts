@@ -10,6 +10,7 @@ import { ManualClock } from "../../support/fakes/manual-clock.ts";
 const NAMES: Status["names"] = {
   complete: true,
   majority: false,
+  learners: [],
   quorum: 3,
   least_quorum: 3,
   clock_wrong: false,

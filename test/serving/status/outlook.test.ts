@@ -1,15 +1,16 @@
 import { outlookOf } from "../../../src/serving/status/outlook.ts";
 import { stub } from "../../support/fakes/stub.ts";
 
-/** `zones`: a letter for each node. A capital one is down. */
-function outlook(zones: string, needed: number, majority = false): string {
-  const [node, ...members] = [...zones].map((zone) => ({
+/** `zones`: a letter for each node. A capital one is down. `learners`: their positions. */
+function outlook(zones: string, needed: number, majority = false, learners: string[] = []): string {
+  const [node, ...members] = [...zones].map((zone, i) => ({
+    uuid: String(i),
     zone: zone.toLowerCase(),
     state: zone < "a" ? "dead" : "alive",
     writeable: true,
   }));
-  const quorum = majority ? Math.floor(zones.length / 2) + 1 : needed;
-  const names = { complete: true, majority, quorum, least_quorum: quorum };
+  const quorum = majority ? Math.floor((zones.length - learners.length) / 2) + 1 : needed;
+  const names = { complete: true, majority, learners, quorum, least_quorum: quorum };
   return outlookOf(stub({ node, members, names, replication: { wanted: 3, needed } })).join("\n");
 }
 
@@ -32,7 +33,11 @@ test.each([
   ["abc", 1],
   ["aabb", 2],
   ["abcd", 2],
-  ["aaaabc", 2],
 ])("advises no majority for the nodes %s with a quorum of %i", (zones, needed) => {
   expect(outlook(zones, needed)).not.toContain("CASK_NAMES_QUORUM");
+});
+
+test("counts only voters, so it advises a majority for unequal machines too", () => {
+  expect(outlook("aaaabc", 2)).toContain("CASK_NAMES_QUORUM");
+  expect(outlook("aaaabc", 2, true, ["1", "2", "3"])).toBe("If any one zone fails now, clients are still served.");
 });

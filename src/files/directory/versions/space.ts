@@ -39,13 +39,23 @@ export function endOfOldest(
   untilMs: number,
   spared: readonly string[],
 ): number | null {
-  const oldest = `SELECT changed_ms, size FROM versions INDEXED BY gone WHERE state = ${GONE} AND removed = 0
-    AND changed_ms <= ? AND size > 0 AND bucket NOT IN (SELECT value FROM json_each(?)) ORDER BY changed_ms LIMIT ?`;
-  const rows = db.all(oldest, untilMs, JSON.stringify([SYSTEM_BUCKET, ...spared]), OLDEST_MAX_COUNT);
+  const rows = oldestEnded(db, untilMs, spared);
   let foundBytes = 0;
   for (const row of rows) {
     foundBytes += row["size"] as number;
     if (foundBytes >= sizeBytes || row === rows.at(-1)) return row["changed_ms"] as number;
   }
   return null;
+}
+
+/** False if the files that had ended by `untilMs` certainly have fewer bytes. */
+export function mayFree(db: SqliteFile, sizeBytes: number, untilMs: number, spared: readonly string[]): boolean {
+  const rows = oldestEnded(db, untilMs, spared);
+  return rows.length === OLDEST_MAX_COUNT || rows.reduce((sum, row) => sum + (row["size"] as number), 0) >= sizeBytes;
+}
+
+function oldestEnded(db: SqliteFile, untilMs: number, spared: readonly string[]): Row[] {
+  const oldest = `SELECT changed_ms, size FROM versions INDEXED BY gone WHERE state = ${GONE} AND removed = 0
+    AND changed_ms <= ? AND size > 0 AND bucket NOT IN (SELECT value FROM json_each(?)) ORDER BY changed_ms LIMIT ?`;
+  return db.all(oldest, untilMs, JSON.stringify([SYSTEM_BUCKET, ...spared]), OLDEST_MAX_COUNT);
 }

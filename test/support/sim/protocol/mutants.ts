@@ -18,6 +18,32 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     ["agreement/agreement.ts", " || members.needsMajority", ""],
   ],
   [
+    "voter-settles",
+    "a voter confirms a learner's change without waiting for leases",
+    ["agreement/agreement.ts", 'settle: () => settling.settle("majority")', "settle: () => settling.spread()"],
+  ],
+  [
+    "voter-is-current",
+    "a voter answers a learner without becoming current",
+    ["agreement/agreement.ts", "return (await currency.become()).length === 0;", "return true;"],
+  ],
+  ["voters-by-zone", "most voters are on one machine", ["agreement/voters.ts", ".size > 1", ".size > 99"]],
+  [
+    "stable-with-learners",
+    "rows are forgotten before learners have them",
+    ["agreement/rounds.ts", "exchange.everyone.map(", "exchange.all.map("],
+  ],
+  [
+    "settings-to-learners",
+    "learners are not told of settings",
+    ["agreement/agreement.ts", "members.learners.length === 0 || !isForAll()", "members"],
+  ],
+  [
+    "announce-once",
+    "an even number of voters announces each change twice",
+    ["agreement/settled.ts", "this.members.writeQuorum", "this.members.quorum"],
+  ],
+  [
     "settle-before-answer",
     "a read shows a row that is not settled",
     ["agreement/reads.ts", "if (!names || settled.has(names)) return null;", "if (settled) return null;"],

@@ -27,6 +27,7 @@ export class NamesNode {
   readonly removal: Removal;
   private readonly world: World;
   private readonly peers = new Map<string, { member: MemberRequests; isGo: false }>();
+  private gossipCount = -1;
   private cached: { readonly text: string; readonly view: ClusterView } | undefined;
 
   constructor(world: World, host: Host) {
@@ -50,7 +51,7 @@ export class NamesNode {
       directory,
       keepMs,
       staleReads: world.options.staleReads ?? "never",
-      needsMajority: world.options.needsMajority,
+      needsMajority: host.needsMajority,
       spareSeriesCount: world.options.spareSeriesCount,
       isRemoved: (uuid) => host.removed.has(uuid),
       onRemoval: () => undefined,
@@ -88,12 +89,14 @@ export class NamesNode {
   }
 
   private view(): ClusterView {
-    const { uuid: self, known, dead, quorum, hasJoined } = this.host;
+    const { uuid: self, known, dead, quorum, hasJoined, gossipCount } = this.host;
+    if (this.cached && this.gossipCount === gossipCount) return this.cached.view;
+    this.gossipCount = gossipCount;
     const text = `${[...known]} ${[...dead]} ${hasJoined}`;
     if (this.cached?.text === text) return this.cached.view;
     const nodes = [self, ...known].map((uuid) => {
       const peer = uuid === self ? { isGo: false } : this.peerOf(uuid);
-      return { uuid, baseUrl: uuid, version: "0.3.0", live: !dead.has(uuid), peer };
+      return { uuid, baseUrl: uuid, zone: this.world.zoneOf(uuid), version: "0.3.0", live: !dead.has(uuid), peer };
     });
     const node = (uuid: string) => nodes.find((each) => each.uuid === uuid);
     const facts = { self, nodes, node, ownNode: nodes[0], joined: hasJoined, writeQuorum: quorum };

@@ -20,7 +20,7 @@ const RUN_MS = 12_000;
 /** After so many requests without an answer, clients use another name. The judge would take too long. */
 const OPEN_MAX_COUNT = 7;
 
-const FAULTS = ["crash", "pause", "isolate", "divide", "cut", "unreachable", "full", "clock", "wipe"] as const;
+export const FAULTS = ["crash", "pause", "isolate", "divide", "cut", "unreachable", "full", "clock", "wipe"] as const;
 const CHANGES = ["join", "remove", "quorum"] as const;
 type Fault = (typeof FAULTS)[number] | (typeof CHANGES)[number];
 
@@ -74,14 +74,14 @@ export async function runWithMajority(seed: number, Kind = Schedule): Promise<Ou
   return outcomeOf(world, new Kind(world, [...FAULTS, "join", "remove"]));
 }
 
-async function outcomeOf(world: World, schedule: Schedule): Promise<Outcome> {
+export async function outcomeOf(world: World, schedule: Schedule): Promise<Outcome> {
   const sent = await schedule.disturb();
   const problem = (await schedule.recover()) ?? world.judge();
   const counts = { sentCount: sent.length, answeredCount: sent.filter(isAnswered).length };
   return { problem, log: world.log, ...counts, locks: schedule.locks };
 }
 
-function isAnswered({ answer }: Sent): boolean {
+export function isAnswered({ answer }: Sent): boolean {
   return answer !== undefined && !/^[A-Z_]+$/.test(answer ?? "");
 }
 
@@ -97,7 +97,7 @@ export class Schedule {
   private lastValue = 0;
   private lostCount = 0;
   private quorums: { least: number; greatest: number };
-  private isHealed = false;
+  protected isHealed = false;
 
   constructor(world: World, faults: readonly Fault[]) {
     this.world = world;
@@ -168,7 +168,7 @@ export class Schedule {
       this.world.later(this.world.between(0, 20), () => this.world.send(this.pick(this.world.hosts), { name }));
   }
 
-  private strike(host: Host): void {
+  protected strike(host: Host): void {
     const { world } = this;
     const [fault, ms] = [this.pick(this.faults), world.between(0, this.pick([300, 3_000, 6_000]))];
     if (!fault || this.isHealed || !world.hosts.includes(host)) return;
@@ -202,7 +202,7 @@ export class Schedule {
     faults[fault]();
   }
 
-  private cut(side: readonly Host[], rest: readonly Host[], ms: number, isOneWay = false): void {
+  protected cut(side: readonly Host[], rest: readonly Host[], ms: number, isOneWay = false): void {
     const cut = { untilMs: this.world.time.nowMs + ms, holds: this.chance(0.4) };
     for (const { uuid: a } of side) {
       for (const { uuid: b } of rest)

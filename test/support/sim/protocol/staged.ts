@@ -1,9 +1,11 @@
 import { type Script, Stage } from "./stage.ts";
+import { WITH_LEARNERS } from "./staged-learners.ts";
 import { WITH_RETIRED_SERIES } from "./staged-series.ts";
 
 /** Schedules that go wrong without one rule of the protocol, and that random ones rarely hit. */
 export const STAGED = {
   ...WITH_RETIRED_SERIES,
+  ...WITH_LEARNERS,
 
   "a write is ordered behind what a faster clock has written": [
     5,
@@ -477,14 +479,14 @@ export const STAGED = {
     },
   ],
 
-  "with a majority for names, a node that joins one half of the cluster is no fourth copy": [
-    6,
+  "with a majority for names, a node that joins one half of the cluster is no third copy": [
+    4,
     2,
     async ({ only, join, wait, put, get, expect }) => {
       await wait(10_000);
       await put(1, "a", "v1");
       await wait(3_000);
-      only("12 13 23 17 27 37 45 46 56");
+      only("12 15 25 34");
       join();
       await wait(8_000);
       await put(1, "a", "v2");

@@ -16,6 +16,7 @@ export interface Host {
   node: NamesNode | null;
   disk: Uint8Array | undefined;
   quorum: number;
+  needsMajority: boolean;
   /** CASK_FILES_KEEP. */
   keepMs: number;
   /** Of its monotonic clock. */
@@ -23,6 +24,8 @@ export interface Host {
   wallErrorMs: number;
   isFull: boolean;
   hasJoined: boolean;
+  /** Grows when `known`, `dead` or `hasJoined` may have changed. */
+  gossipCount: number;
   readonly known: Set<string>;
   readonly dead: Set<string>;
   readonly removed: Set<string>;
@@ -39,6 +42,8 @@ export interface WorldOptions {
   readonly quorum: number;
   /** CASK_NAMES_QUORUM=majority. */
   readonly needsMajority?: boolean;
+  /** The zone of each node, in the order of their ids. It repeats for nodes that join. */
+  readonly zones?: string;
   /** Default: never. */
   readonly staleReads?: StaleReads;
   /** Default: the removal runs only when it is called. */
@@ -114,11 +119,30 @@ export class World {
     return this.hosts.find((host) => host.uuid === String(uuid)) as Host;
   }
 
+  zoneOf(uuid: string): string {
+    const { zones = "" } = this.options;
+    return zones[(Number(uuid) - 1) % zones.length] ?? "";
+  }
+
+  /** The running nodes that vote, or apply for it. */
+  get voters(): Host[] {
+    return this.hosts.filter(({ node }) => node && !node.agreement.isLearner);
+  }
+
   /** Adds a machine. It learns of the others when it runs. */
   add(quorum: number): Host {
     const sets = { known: new Set<string>(), dead: new Set<string>(), removed: new Set<string>() };
-    const state = { node: null, disk: undefined, rate: 1, wallErrorMs: 0, isFull: false, hasJoined: false };
-    this.hosts.push({ uuid: String(++this.lastId), quorum, keepMs: this.options.keepMs ?? 500, ...state, ...sets });
+    const state = {
+      node: null,
+      disk: undefined,
+      rate: 1,
+      wallErrorMs: 0,
+      isFull: false,
+      hasJoined: false,
+      gossipCount: 0,
+    };
+    const { keepMs = 500, needsMajority = false } = this.options;
+    this.hosts.push({ uuid: String(++this.lastId), quorum, keepMs, needsMajority, ...state, ...sets });
     return this.hosts.at(-1) as Host;
   }
 
@@ -150,12 +174,14 @@ export class World {
   private forget(host: Host, uuid: string): void {
     host.removed.add(uuid);
     host.known.delete(uuid);
+    host.gossipCount++;
   }
 
   /** Nodes that reach each other exchange their members, and count those as dead that they don't reach. */
   private gossip(): void {
     const running = this.hosts.filter(({ node }) => node && !node.process.isFrozen);
     for (const host of running) {
+      host.gossipCount++;
       for (const other of running.filter((each) => each !== host)) {
         if (this.fateOf(host.uuid, other.uuid, "gossip", false) !== undefined) continue;
         if (!host.hasJoined && !other.hasJoined) continue;

@@ -1,0 +1,95 @@
+import { crc32 } from "node:zlib";
+import { untilAny } from "../../core/async/deadlines.ts";
+import type { Exchange, ExchangeOptions } from "./exchange.ts";
+import { DOUBT_MS, type Link } from "./link.ts";
+
+/** After all voters have refused, they are asked again at this interval if some of them are about to become complete. */
+const RETRY_MS = 200;
+
+export interface DelegationOptions extends ExchangeOptions {
+  readonly exchange: Exchange;
+}
+
+/** Lets one voter do what needs a quorum. The voter counts, so this node need not know exactly who votes. */
+export class Delegation {
+  /** When this node asked for the last answer that made it current. */
+  currentMs = Number.NEGATIVE_INFINITY;
+  /** Whether clients use this node. */
+  isBusy: () => boolean = () => false;
+  private readonly options: DelegationOptions;
+  /** The voter that helped last. */
+  private preferred: Link | undefined;
+
+  constructor(options: DelegationOptions) {
+    this.options = options;
+  }
+
+  /** Whether a voter has said lately that enough others answer it. */
+  get canSettle(): boolean {
+    const { preferred } = this;
+    if (!preferred?.hasAnsweredLately || !preferred.isComplete) return false;
+    return Object.values(preferred.answers).filter(Boolean).length + 1 >= this.options.members.quorum;
+  }
+
+  /** Returns whether this node now has each change that was settled before the call. */
+  async becomeCurrent(patienceMs: number): Promise<boolean> {
+    const { exchange, clock } = this.options;
+    const [turn, askedMs] = [++exchange.turn, clock.nowMs()];
+    return this.askVoters(patienceMs, async (link) => {
+      link.wantsCurrent = this.isBusy() ? "often" : "once";
+      await link.fetch.run();
+      if (link.currentTurn < turn) return false;
+      this.currentMs = Math.max(this.currentMs, askedMs);
+      return true;
+    });
+  }
+
+  /** Returns how many voters have the rows of this node, or 0 if they may not be settled. */
+  async settle(patienceMs: number): Promise<number> {
+    let copies = 0;
+    await this.askVoters(patienceMs, async (link) => {
+      const { settledCopies = 0 } = await link.settle.run();
+      copies = Math.max(copies, settledCopies);
+      return settledCopies > 0;
+    });
+    return copies;
+  }
+
+  private async askVoters(patienceMs: number, ask: (link: Link) => Promise<boolean>): Promise<boolean> {
+    const { exchange, clock } = this.options;
+    for (const endMs = clock.nowMs() + patienceMs; ; await clock.sleep(RETRY_MS)) {
+      const isBeginning = exchange.all.some((link) => !link.isComplete);
+      if (await this.askInTurn(endMs, ask)) return true;
+      if (!isBeginning || clock.nowMs() >= endMs || !exchange.all.every((link) => link.hasAnsweredLately)) return false;
+    }
+  }
+
+  /** Asks the next voter as soon as one refuses or is slow. Any of the answers counts. */
+  private async askInTurn(endMs: number, ask: (link: Link) => Promise<boolean>): Promise<boolean> {
+    const { clock } = this.options;
+    const asked: Promise<void>[] = [];
+    let isDone = false;
+    for (const voter of this.ordered()) {
+      let hasEnded = false;
+      const note = (isGood: boolean) => {
+        if (isGood && !isDone) this.preferred = voter;
+        isDone ||= isGood;
+        hasEnded = true;
+      };
+      asked.push(ask(voter).then(note, () => note(false)));
+      const waitMs = Math.min(DOUBT_MS, Math.max(0, endMs - clock.nowMs()) / 4);
+      await untilAny(clock, waitMs, asked, () => isDone || hasEnded);
+      if (isDone) return true;
+    }
+    return untilAny(clock, Math.max(0, endMs - clock.nowMs()), asked, () => isDone);
+  }
+
+  /** Learners begin at different voters. */
+  private ordered(): Link[] {
+    const { all } = this.options.exchange;
+    const first = crc32(this.options.view().self) % all.length;
+    const rank = (link: Link) =>
+      link.isDoubtful || link.failure !== undefined || !link.isComplete ? 2 : Number(link !== this.preferred);
+    return [...all.slice(first), ...all.slice(0, first)].sort((a, b) => rank(a) - rank(b));
+  }
+}
