@@ -5,7 +5,9 @@ import { ANY_PREFIX, grantsOf } from "../core/grants.ts";
 import { type Action, groupOf } from "../core/policy/actions.ts";
 import { type Decision, evaluate, type Question, type Sources, type Statement } from "../core/policy/evaluate.ts";
 import { statementsOfRights } from "../core/policy/rights.ts";
+import type { BucketStatements } from "../files/bucket-statements.ts";
 import { STORED_SECRET, type StoredKeys, uncertainKeys } from "../files/system/stored-keys.ts";
+import type { StoredPolicies } from "../files/system/stored-policies.ts";
 import { protocolOf } from "../http/server/protocol.ts";
 import { HEADER } from "../peer/protocol.ts";
 import { needOf, type Route } from "../protocol/routes.ts";
@@ -24,11 +26,8 @@ export interface AccessOptions {
   readonly stored: Pick<StoredKeys, "hasAny" | "isCertain" | "named" | "withSecret" | "hadSecret">;
   /** Buckets whose keys also read the common build cache. */
   readonly cacheSpaces: readonly string[];
-  readonly buckets: {
-    readonly statements: (bucket: string) => readonly Statement[];
-    /** False while this node may lack changes of their settings. */
-    readonly areKnown: () => boolean;
-  };
+  readonly buckets: Pick<BucketStatements, "statements" | "areKnown" | "refresh">;
+  readonly policies: Pick<StoredPolicies, "statementsOf">;
   /** CASK_TLS_PROXY. */
   readonly hasTlsProxy: boolean;
   readonly browsers: Pick<BrowserCheck, "check">;
@@ -98,6 +97,11 @@ export class Access {
     const key = this.keys.find((each) => each.name === name) ?? stored.named(name);
     if (key || name === ANONYMOUS || stored.isCertain) return key;
     throw uncertainKeys();
+  }
+
+  /** Returns a promise if a request for this bucket must wait for its current policy. */
+  prepare(bucket: string): Promise<void> | undefined {
+    return this.isOpen || bucket === "" ? undefined : this.options.buckets.refresh(bucket);
   }
 
   /** `route`: undefined for other paths, which may be spellings that only express accepts. */
@@ -192,7 +196,9 @@ export class Access {
       rights = statementsOfRights(key, this.options.cacheSpaces);
       this.compiled.set(key, rights);
     }
-    return rights;
+    return key.policies
+      ? rights.concat(...key.policies.map((name) => this.options.policies.statementsOf(name)))
+      : rights;
   }
 
   callerOf(req: Head): Caller {
@@ -232,8 +238,7 @@ export class Access {
   keyFor({ headers }: Pick<IncomingMessage, "headers">): AccessKey | null {
     if (!headers.authorization) return this.everybody;
     const given = credentialsIn(headers);
-    const key = given && this.withSecret(given.secret);
-    return key && (given.name ?? key.name) === key.name ? key : null;
+    return given && this.withSecret(given.secret, given.name);
   }
 
   /** Throws DONT_KNOW if unknown credentials may be those of a stored key. */
@@ -242,8 +247,9 @@ export class Access {
     if (!stored.isCertain && (STORED_SECRET.test(secret) || stored.hadSecret(secret))) throw uncertainKeys();
   }
 
-  private withSecret(secret: string): AccessKey | null {
-    return this.configuredWith(secret) ?? this.options.stored.withSecret(secret);
+  private withSecret(secret: string, name?: string): AccessKey | null {
+    const key = this.configuredWith(secret);
+    return key && (name ?? key.name) === key.name ? key : this.options.stored.withSecret(secret, name);
   }
 
   /** Compares all secrets, so that the time does not reveal which one was close. */

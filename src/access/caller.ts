@@ -3,12 +3,20 @@ import type { AccessKey } from "../core/access-key.ts";
 import type { Action } from "../core/policy/actions.ts";
 import type { Decision, Facts, Statement } from "../core/policy/evaluate.ts";
 
+/** Temporary credentials. */
+export interface Session {
+  /** Their access key id. */
+  readonly id: string;
+  readonly token: string;
+  /** Undefined without a session policy. */
+  readonly statements: readonly Statement[] | undefined;
+}
+
 /** Who sends a request, and how. */
 export interface Caller {
   /** For temporary credentials, their parent. Null for unknown credentials, or if the node has no access keys. */
   readonly key: AccessKey | null;
-  /** Only for temporary credentials. `id`: their access key id. */
-  readonly session?: { readonly id: string; readonly statements: readonly Statement[] | undefined } | undefined;
+  readonly session?: Session | undefined;
   readonly facts: Facts;
 }
 

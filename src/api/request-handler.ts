@@ -1,4 +1,5 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
+import { unescape as decoded } from "node:querystring";
 import { sendRefusal } from "../console/routes.ts";
 import { ANONYMOUS } from "../core/access-key.ts";
 import { CaskError } from "../core/errors.ts";
@@ -11,6 +12,7 @@ import {
   BLOB_PATH,
   BLOB_ROUTES,
   CLIENT_ROUTES,
+  FILES_PATH,
   methodsOf,
   needOf,
   pathOf,
@@ -60,7 +62,7 @@ function guarded(answer: Answer): Answer {
 /** Requests for blobs bypass express, which would take most of the time of a small response. */
 export function createRequestHandler(context: HttpContext): RequestListener {
   const app = createApp(context);
-  return (req, res) => {
+  const handle: RequestListener = (req, res) => {
     const url = req.url as string;
     const [, blobRoute, key] = BLOB_PATH.exec(url) ?? [];
     const found = blobRoute ? BLOB_ROUTES.get(blobRoute) : routeAt(pathOf(req));
@@ -83,6 +85,15 @@ export function createRequestHandler(context: HttpContext): RequestListener {
     const answer = NAMED[route] ?? (blobRoute ? BLOBS[`${req.method} ${blobRoute}`] : posted);
     if (!answer) return app(req, res);
     answer(context, req, res, key as Key).catch(fail);
+  };
+  return (req, res) => {
+    const bucket = req.url?.startsWith("/files/") && FILES_PATH.exec(pathOf(req))?.[1];
+    const preparing = bucket && context.access.prepare(decoded(bucket));
+    if (preparing)
+      preparing
+        .then(() => req.destroyed || handle(req, res))
+        .catch((error: unknown) => sendRefusal(context, res, error));
+    else handle(req, res);
   };
 }
 

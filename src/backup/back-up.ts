@@ -151,7 +151,7 @@ class Backup {
   async *saved(names: AsyncIterable<BackupLine>, blobs: KeyTable): AsyncGenerator<Saved> {
     const versioned = new Set<string>();
     const work = async (line: BackupLine): Promise<Saved | null> => {
-      if ("accessKey" in line) return line;
+      if ("accessKey" in line || "accessPolicy" in line) return line;
       if ("settings" in line) {
         if (line.settings.versioning) versioned.add(line.bucket);
         return { bucket: line.bucket, settings: line.settings };

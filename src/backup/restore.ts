@@ -26,7 +26,15 @@ import {
   restoreVersions,
   type SavedName,
 } from "./restoring/versions.ts";
-import { readSnapshot, type Saved, type SavedBucket, type SavedFile, type SavedKey, sizeOf } from "./snapshot.ts";
+import {
+  readSnapshot,
+  type Saved,
+  type SavedBucket,
+  type SavedFile,
+  type SavedKey,
+  type SavedPolicy,
+  sizeOf,
+} from "./snapshot.ts";
 import { findSnapshot } from "./snapshots/find-snapshot.ts";
 import { paced } from "./streams/paced.ts";
 import { plainFetch } from "./streams/plain-fetch.ts";
@@ -178,6 +186,7 @@ class Restore {
       if ("settings" in saved)
         await this.restoreSettings(saved); // before its files
       else if ("accessKey" in saved) yield { run: () => this.restoreKey(saved) };
+      else if ("accessPolicy" in saved) yield { run: () => this.restorePolicy(saved) };
       else if ("blob" in saved) yield { run: () => this.restoreBlob(saved.blob) };
       else if ("lines" in saved) yield await this.stepOf(saved);
       else {
@@ -219,8 +228,19 @@ class Restore {
     );
   }
 
+  private async restorePolicy(saved: SavedPolicy): Promise<Outcome | null> {
+    const [{ name }, { keys, onNote, onPlanned }] = [saved.accessPolicy, this.options];
+    const exists = this.settings.policies.has(name);
+    if (!keys && !exists) onNote?.(`left out the policy ${name}; --keys restores it`);
+    if (!keys || (exists && onPlanned)) return null;
+    // Only a node can compare the texts.
+    const outcome = await this.attempt(`the policy ${name}`, () => this.send(saved));
+    if (outcome === "newer") onNote?.(`the policy ${name} differs from the saved one, and stays`);
+    return outcome === "newer" || (exists && outcome === "restored") ? null : outcome;
+  }
+
   private async restoreKey(saved: SavedKey): Promise<Outcome | null> {
-    const { name, right, buckets, createdMs } = saved.accessKey;
+    const { name } = saved.accessKey;
     const { keys, onNote } = this.options;
     const current = this.settings.keys.get(name);
     this.savedKeys.add(name);
@@ -229,8 +249,14 @@ class Restore {
       return null;
     }
     // A restore keeps the time at which a key was made, and with it the secret.
-    if (current && isDeepStrictEqual([current.right, current.buckets, current.createdMs], [right, buckets, createdMs]))
-      return null;
+    const compared = (key: SavedKey["accessKey"]) => [
+      key.right,
+      key.buckets,
+      key.createdMs,
+      key.policies,
+      key.isDisabled,
+    ];
+    if (current && isDeepStrictEqual(compared(current), compared(saved.accessKey))) return null;
     const outcome = current ? "newer" : await this.attempt(`the access key ${name}`, () => this.send(saved));
     if (outcome !== "newer") return outcome;
     onNote?.(`the access key ${name} differs from the saved one, and stays; to restore it, remove it first`);

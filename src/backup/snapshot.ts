@@ -5,7 +5,7 @@ import type { BucketSettings } from "../files/buckets.ts";
 import type { Placement } from "../files/directory/versions/placing.ts";
 import type { Lock } from "../files/file-version.ts";
 import type { RestoredFile, RestoredMarker } from "../files/restored-files.ts";
-import type { SealedKey } from "../files/system/key-rows.ts";
+import type { SealedKey, SealedPolicy } from "../files/system/key-rows.ts";
 import { linesOf } from "../peer/lines.ts";
 import { jsonLines } from "./streams/json-lines.ts";
 import type { Target } from "./target.ts";
@@ -51,7 +51,11 @@ export interface SavedKey {
   readonly accessKey: SealedKey;
 }
 
-export type Saved = SavedKey | SavedBucket | SavedFile | SavedOld | SavedBlob;
+export interface SavedPolicy {
+  readonly accessPolicy: SealedPolicy;
+}
+
+export type Saved = SavedPolicy | SavedKey | SavedBucket | SavedFile | SavedOld | SavedBlob;
 
 /** The first line of a snapshot. Those of version 0.2 have none of these fields. */
 export interface Header {

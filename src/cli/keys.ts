@@ -3,22 +3,31 @@ import { text } from "node:stream/consumers";
 import { type Command, Option } from "commander";
 import type { Cask } from "../client/cask-on-node.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
-import { GRANTED_RIGHTS, placesByRight } from "../core/grants.ts";
-import { type AddedKey, type KeyList, missingBucketAdvice, oldSecretAdvice } from "../protocol/keys.ts";
+import { GRANTED_RIGHTS } from "../core/grants.ts";
+import {
+  type AddedKey,
+  type KeyDecision,
+  type KeyList,
+  missingBucketAdvice,
+  oldSecretAdvice,
+  type PolicyList,
+  permissionsOf,
+} from "../protocol/keys.ts";
 import { pathTo } from "../protocol/routes.ts";
 import { type Terminal, table } from "./terminal.ts";
 
-/** `cask key add|list|remove` */
+/** `cask key …` */
 export function addKeyCommands(cask: Command, admin: () => Cask, terminal: () => Terminal): void {
-  const key = cask.command("key").description("add, list and remove access keys (CASK_CLUSTER_SECRET)");
+  const key = cask.command("key").description("manage access keys and their policies (CASK_CLUSTER_SECRET)");
   key
-    .command("add <name> <places...>")
+    .command("add <name> [places...]")
     .description("make a key for '*', buckets or folders, and print its secret: photos/uploads/ photos/public/:read")
     .addOption(
       new Option("--right <right>", "what it may do in places without a :right")
         .choices(GRANTED_RIGHTS)
         .default("write"),
     )
+    .option("--policies <names>", "attach these policies, separated by commas")
     .option("--for <time>", "let the key end after a time, such as 12h or 90d")
     .option("--secret-from <file>", "take over the secret in this file, or in the standard input with -")
     .action((name, places, options) => add(admin(), terminal(), name, places, options));
@@ -30,10 +39,65 @@ export function addKeyCommands(cask: Command, admin: () => Cask, terminal: () =>
     .command("remove <name>")
     .description("remove a key on all nodes")
     .action((name) => remove(admin(), terminal(), name));
+  key
+    .command("can <name> <action> [place]")
+    .description("say which statement decides a request: shop s3:GetObject photos/cat.jpg")
+    .option("--no-tls", "for a request over plain HTTP")
+    .action(async (name, action, place, { tls }) => {
+      const query = new URLSearchParams({ name, action, place: place ?? "", tls });
+      const decision = await admin().requests.json<KeyDecision>(`${pathTo("key-can")}?${query}`);
+      await terminal().result(decision, `${decision.allowed ? "yes" : "no"}: ${decision.reason}`);
+    });
+  addPolicyCommands(key, admin, terminal);
+}
+
+function addPolicyCommands(key: Command, admin: () => Cask, terminal: () => Terminal): void {
+  const send = async (route: Parameters<typeof pathTo>[0], fields: object) => {
+    const result = await post<{ readonly done: string }>(admin(), pathTo(route), fields);
+    await terminal().result(result, result.done);
+  };
+  for (const change of ["attach", "detach"]) {
+    key
+      .command(`${change} <name> <policies...>`)
+      .description(`${change} policies of a key`)
+      .action((name, policies: string[]) => send("change-key", { name, change, policies: policies.join() }));
+  }
+  for (const change of ["disable", "enable"]) {
+    key
+      .command(`${change} <name>`)
+      .description(`${change} a key and its temporary credentials`)
+      .action((name) => send("change-key", { name, change }));
+  }
+  const policy = key.command("policy").description("store, show and remove policies");
+  const all = () => admin().requests.json<PolicyList>(pathTo("policies"));
+  policy
+    .command("put <name> <file>")
+    .description("add or replace a policy, from a file or from the standard input with -")
+    .action(async (name, file) => send("policies", { name, policy: await textIn(file) }));
+  policy
+    .command("list")
+    .description("list the names of all policies")
+    .action(async () => {
+      const found = await all();
+      await terminal().result(found, found.policies.map(({ name }) => name).join("\n"));
+    });
+  policy
+    .command("show <name>")
+    .description("print a policy")
+    .action(async (name) => {
+      const found = (await all()).policies.find((each) => each.name === name);
+      if (!found) throw new CaskError("NOT_FOUND", `there is no policy ${name}`);
+      await terminal().result(found, found.policy);
+    });
+  policy
+    .command("remove <name>")
+    .description("remove a policy that no key has")
+    .action((name) => send("remove-policy", { name }));
 }
 
 interface AddOptions {
   readonly right: string;
+  readonly policies?: string;
   readonly for?: string;
   readonly secretFrom?: string;
 }
@@ -42,7 +106,7 @@ async function add(cask: Cask, terminal: Terminal, name: string, places: string[
   const { secretFrom, ...others } = options;
   if (others.for === "") throw new CaskError("BAD_REQUEST", "--for: expected a time, such as 12h or 90d");
   const buckets = places.some((place) => place.includes("/")) ? places : places.join(); // older nodes take no list
-  const secret = secretFrom === undefined ? undefined : await secretIn(secretFrom);
+  const secret = secretFrom === undefined ? undefined : await textIn(secretFrom);
   const added = await post<AddedKey>(cask, pathTo("keys"), { name, buckets, ...others, key_secret: secret });
   const { secret: _known, examples: _withSecret, ...withoutSecret } = added;
   if (secret === undefined) await showSecret(terminal, added);
@@ -57,20 +121,21 @@ async function showSecret(terminal: Terminal, added: AddedKey): Promise<void> {
   await terminal.result(added, [first, ...examples].join("\n\n"));
 }
 
-async function secretIn(path: string): Promise<string> {
+async function textIn(path: string): Promise<string> {
   const read = path === "-" ? text(process.stdin) : readFile(path, "utf8");
-  const secret = await read.catch((error: unknown) => {
+  const content = await read.catch((error: unknown) => {
     throw new CaskError("BAD_REQUEST", `cannot read ${path}: ${messageOf(error)}`, error);
   });
-  return secret.trim();
+  return content.trim();
 }
 
 async function list(cask: Cask, terminal: Terminal): Promise<void> {
   const all = await cask.requests.json<KeyList>(pathTo("keys"));
   const rows = all.keys.flatMap((key) => {
-    const { name, created, ends, problem } = key;
+    const { name, created, ends } = key;
+    const problem = key.isDisabled ? "disabled" : key.problem;
     const more = [created?.slice(0, 10) ?? "in CASK_ACCESS_KEYS", problem ?? (ends ? `ends ${ends.slice(0, 10)}` : "")];
-    return placesByRight(key).map(([right, places]) => [name, right, places.join(), ...more]);
+    return permissionsOf(key).map(([right, places]) => [name, right, places.join(), ...more]);
   });
   await terminal.result(all, table([["NAME", "RIGHT", "BUCKETS", "ADDED", ""], ...rows]));
   if (all.needs_old_secret !== null) terminal.note(oldSecretAdvice(all.needs_old_secret));

@@ -38,6 +38,8 @@ export function* conflicts(values: Partial<Values>): Iterable<string> {
   if (values.CASK_GOSSIP_PORT === "off" && values.CASK_NEIGHBORS?.length) {
     yield "CASK_GOSSIP_PORT: is off, but CASK_NEIGHBORS needs gossip";
   }
+  if (values.CASK_OPENID_URL && !values.CASK_OPENID_AUDIENCE)
+    yield "CASK_OPENID_AUDIENCE: is required with CASK_OPENID_URL";
   yield* tlsConflicts(values);
   yield* metadataConflicts(values);
 }

@@ -320,6 +320,24 @@ export const SETTINGS = {
     example: "site,uploads/avatars",
     desc: "Buckets or folders that each start makes readable for everybody, separated by commas",
   }),
+  CASK_OPENID_URL: v.documentUrl({
+    example: "https://login.example.com/.well-known/openid-configuration",
+    desc: "Discovery document of the issuer whose tokens can be traded for temporary credentials",
+  }),
+  CASK_OPENID_AUDIENCE: v.text({
+    example: "cask",
+    desc: "What these tokens must have in `aud`; required with CASK_OPENID_URL",
+  }),
+  CASK_OPENID_CLAIM: v.text({
+    default: "policy",
+    example: "groups",
+    desc: "The claim of a token that names its policies",
+  }),
+  CASK_OPENID_RULES: v.subjectRules({
+    default: "",
+    example: "system:serviceaccount:shop:*=readonly",
+    desc: "Policies by the subject of a token: `PATTERN=POLICY`, separated by commas",
+  }),
   CASK_CACHE_SPACES: v.buckets({
     default: "cache-forks",
     example: "cache-forks,cache-guests",

@@ -5,6 +5,7 @@ import { readBaseUrl, readHostPort, readNeighbors } from "../cluster/neighbor-ad
 import { type AccessKey, ANONYMOUS, readAccessKeys, SECRET_MIN_CHARS } from "../core/access-key.ts";
 import { checkBucket } from "../core/bucket-name.ts";
 import { messageOf } from "../core/errors.ts";
+import { Pattern } from "../core/policy/pattern.ts";
 import { ALL_NODES } from "../peer/protocol.ts";
 import { readPublicFolder } from "./public-folders.ts";
 
@@ -191,6 +192,21 @@ function entriesOf(text: string): string[] {
 }
 
 export const publicFolders = validator((text) => entriesOf(text).map(readPublicFolder));
+
+export const documentUrl = validator((text) => {
+  const given = URL.parse(text);
+  if (given && /^https?:$/.test(given.protocol) && given.username + given.password === "") return given.href;
+  throw new Error("expected a URL with https:// or http://, and without a password");
+});
+
+export const subjectRules = validator((text) =>
+  entriesOf(text).map((entry) => {
+    const [, subject, policy] = /^(.+)=([^=]+)$/.exec(entry) ?? [];
+    if (!subject || !policy) throw new Error("expected PATTERN=POLICY, separated by commas");
+    Pattern.read(subject);
+    return { subject, policy };
+  }),
+);
 
 export const origins = validator((text): readonly string[] => {
   const entries = entriesOf(text);

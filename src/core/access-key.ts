@@ -16,6 +16,9 @@ export interface AccessKey extends Rights {
   readonly endsMs?: number | undefined;
   /** The names of the policies that are attached to a stored key. */
   readonly policies?: readonly string[] | undefined;
+  readonly isDisabled?: true | undefined;
+  /** Made by `mc admin`. Scripts give several users one password, so it is no bearer token. */
+  readonly isUser?: true | undefined;
 }
 
 /** Requests without credentials have the rights of the key with this name. */
@@ -91,6 +94,6 @@ function readAccessKey(entry: string): AccessKey {
 }
 
 /** Whether the key may operate the cluster. */
-export function administersAll({ name, right, buckets }: AccessKey): boolean {
+export function administersAll({ name, right, buckets }: Omit<AccessKey, "secret">): boolean {
   return right === "admin" && buckets === null && name !== ANONYMOUS;
 }

@@ -3,6 +3,7 @@ import { checkBucket } from "../core/bucket-name.ts";
 import { CaskError } from "../core/errors.ts";
 import { type Logger, silentLogger } from "../core/log.ts";
 import { statementsOfAcl, statementsOfPolicy } from "../core/policy/bucket-policy.ts";
+import { denyAll } from "../core/policy/document.ts";
 import { evaluate, type Statement } from "../core/policy/evaluate.ts";
 import type { Directory } from "./directory/directory.ts";
 import type { BucketTotals } from "./directory/lists.ts";
@@ -110,6 +111,7 @@ export const DEFAULTS: BucketSettings = {
   tags: null,
 };
 
+export const POLICY_ROW = "bucket-policy/";
 const PREFIX = "buckets/";
 const QUOTA = "bucket-quota/";
 const KEEP = "bucket-keep/";
@@ -121,7 +123,7 @@ type SettingsRow = readonly [prefix: string, names: readonly (keyof BucketSettin
 /** Settings have rows of their own, so that changes through two nodes at the same moment both count. */
 const OWN_ROWS: readonly SettingsRow[] = [
   ["bucket-acl/", ["acl"]],
-  ["bucket-policy/", ["policy", "publicPrefixes", "publicLists"]],
+  [POLICY_ROW, ["policy", "publicPrefixes", "publicLists"]],
   ["bucket-public-block/", ["publicAccessBlock"]],
   ["bucket-ownership/", ["ownership"]],
   [VERSIONING_ROW, ["versioning"]],
@@ -259,6 +261,8 @@ export class Buckets {
       ...policyInEffect(settings, bucket),
       ...(ignoresPublicAcls(settings) ? [] : statementsOfAcl(settings.acl)),
     ];
+    const row = settings.policy === null ? this.row(POLICY_ROW, bucket) : null;
+    if (row?.details.metadata["settings"]?.includes("Deny")) all.push(denyAll(`the damaged policy of ${bucket}`));
     this.compiled.set(settings, all);
     return all;
   }

@@ -3,11 +3,15 @@ import { AdminSessions } from "../access/admin-sessions.ts";
 import { BrowserCheck } from "../access/browser-check.ts";
 import { Logins } from "../access/logins.ts";
 import { SecretCheck } from "../access/secret-check.ts";
+import { TemporaryCredentials } from "../access/temporary-credentials.ts";
+import { WebIdentities } from "../access/web-identity.ts";
 import { Worker } from "../core/async/worker.ts";
 import type { Agreement } from "../files/agreement/agreement.ts";
+import { BucketStatements } from "../files/bucket-statements.ts";
 import type { Buckets } from "../files/buckets.ts";
 import type { Directory } from "../files/directory/directory.ts";
 import { LEASE_MS, StoredKeys } from "../files/system/stored-keys.ts";
+import { StoredPolicies } from "../files/system/stored-policies.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import { type Members, secretsOf } from "./members.ts";
 import type { Replicas } from "./replicas.ts";
@@ -47,11 +51,20 @@ export function buildAccess({
     secrets: secretsOf(config),
   });
   agreement.exchange.onSettings = () => stored.renewIfEnded();
-  const buckets = {
-    statements: (bucket: string) => named.files.buckets.statements(bucket),
-    areKnown: () => agreement.isReady,
-  };
+  const buckets = new BucketStatements({ ...services, buckets: named.files.buckets, agreement });
+  const policies = new StoredPolicies(stored);
+  const {
+    CASK_OPENID_URL: url,
+    CASK_OPENID_AUDIENCE: audience,
+    CASK_OPENID_CLAIM: claim,
+    CASK_OPENID_RULES: rules,
+  } = config;
+  const webIdentities =
+    url && audience
+      ? new WebIdentities({ ...services, stored, policies, settings: { url, audience, claim, rules } })
+      : null;
   const access = new Access({
+    policies,
     buckets,
     hasTlsProxy: config.CASK_TLS_PROXY,
     keys,
@@ -67,6 +80,9 @@ export function buildAccess({
     sessions,
     browsers,
     storedKeys: stored,
+    policies,
+    webIdentities,
+    temporary: new TemporaryCredentials({ ...services, access, stored, webDigest: webIdentities?.digest }),
     keysWorker: new Worker({ ...services, name: "keys", intervalMs: LEASE_MS / 4, step: () => stored.step() }),
     access,
     logins: new Logins({ access, random, clock }),

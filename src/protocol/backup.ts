@@ -1,7 +1,7 @@
 import type { BucketSettings } from "../files/buckets.ts";
 import type { FileVersion } from "../files/file-version.ts";
 import type { RestoredFile, RestoredMarker, RestoredVersion } from "../files/restored-files.ts";
-import type { SealedKey } from "../files/system/key-rows.ts";
+import type { SealedKey, SealedPolicy } from "../files/system/key-rows.ts";
 import type { Lack } from "../repair/lost-files.ts";
 
 type Listed = Pick<FileVersion, "id" | "bucket" | "name" | "expiresMs" | "sizeBytes" | "details">;
@@ -9,6 +9,7 @@ type Listed = Pick<FileVersion, "id" | "bucket" | "name" | "expiresMs" | "sizeBy
 /** One line of `GET /backup/`. The last one has `done` or `error`. */
 export type BackupLine =
   | { readonly accessKey: SealedKey }
+  | { readonly accessPolicy: SealedPolicy }
   | { readonly bucket: string; readonly settings: BucketSettings; readonly hasSettings: boolean }
   | { readonly file: Listed }
   /** Only with `?versions`: an old version or a delete marker. */
@@ -22,6 +23,7 @@ export type BackupLine =
 /** The first line of `POST /backup/`. The contents of a file follow. */
 export type RestoreLine =
   | { readonly accessKey: SealedKey }
+  | { readonly accessPolicy: SealedPolicy }
   | { readonly bucket: string; readonly settings: BucketSettings }
   | { readonly file: RestoredFile; readonly expected?: string | undefined }
   /** `cover`: see `Restoring`. */

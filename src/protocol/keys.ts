@@ -1,4 +1,5 @@
 import type { AccessKey } from "../core/access-key.ts";
+import { placesByRight } from "../core/grants.ts";
 import type { ListedKey } from "../files/system/stored-keys.ts";
 
 /** `ends`: missing if the key works until it is removed. */
@@ -16,6 +17,28 @@ export interface AddedKey extends WithEnd<AccessKey> {
   /** Buckets of the key that do not exist. Older versions of cask do not say it. */
   readonly missing_buckets?: readonly string[];
   readonly examples: Readonly<Record<string, string>>;
+}
+
+/** The response of `GET /policies/`. */
+export interface PolicyList {
+  readonly policies: ReadonlyArray<{ readonly name: string; readonly policy: string }>;
+}
+
+/** The response of `GET /keys/can/`. */
+export interface KeyDecision {
+  readonly name: string;
+  readonly action: string;
+  readonly place: string;
+  readonly allowed: boolean;
+  readonly reason: string;
+}
+
+/** For lists of keys: each right with its places, and then the policies. */
+export function permissionsOf(
+  key: KeyList["keys"][number],
+): ReadonlyArray<readonly [kind: string, names: readonly string[]]> {
+  const all = [...placesByRight(key), ...(key.policies ? [["policy", key.policies] as const] : [])];
+  return all.length > 0 ? all : [["none", []]];
 }
 
 export function oldSecretAdvice(isNeeded: boolean): string {

@@ -8,7 +8,7 @@ import { BLOCKS, type BucketSettings, type CorsRule, EXPIRY_MAX_MS, OWNERSHIPS }
 import { RETENTION_MODES } from "../files/file-version.ts";
 import type { LifecycleRule } from "../files/history/rules.ts";
 import type { RestoredFile, RestoredMarker, RestoredVersion } from "../files/restored-files.ts";
-import type { SealedKey } from "../files/system/key-rows.ts";
+import type { SealedKey, SealedPolicy } from "../files/system/key-rows.ts";
 
 const { optional, nullable, array, picklist } = v;
 const [number, flag, acl] = [count(), v.boolean(), picklist(["private", "public-read"])];
@@ -112,6 +112,8 @@ const SEALED_KEY = fields<SealedKey>({
   grants: optional(array(fields<Grant>({ bucket: nullable(text), prefix: text, right: picklist(GRANTED_RIGHTS) }))),
   endsMs: optional(time),
   policies: optional(array(text)),
+  isDisabled: optional(v.literal(true)),
+  isUser: optional(v.literal(true)),
   createdMs: time,
   sealed: mapOf(text),
 });
@@ -146,4 +148,5 @@ export const fileIn = checked("file", FILE);
 export const versionIn = checked("version", VERSION);
 export const markerIn = checked("marker", fields<RestoredMarker>({ bucket: text, name: text }));
 export const sealedKeyIn = checked("accessKey", SEALED_KEY);
+export const sealedPolicyIn = checked("accessPolicy", fields<SealedPolicy>({ name: text, sealed: mapOf(text) }));
 export const stateIn = checked("backup", STATE);

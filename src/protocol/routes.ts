@@ -5,6 +5,7 @@ import { PATH } from "../peer/protocol.ts";
 /**
  * What a request needs; docs/http.md explains it. `operate`: the handler calls `authorize`, because
  * the secret may be in the body. `node`: it calls `guard`. `add`: it stores through `access/add-only.ts`.
+ * `access/route-questions.ts` turns the others into the actions of policies.
  */
 export type Need = "nothing" | "list" | "read" | "inspect" | "add" | "write" | "configure" | "operate" | "node";
 
@@ -71,6 +72,10 @@ const TABLE = {
   "backup-state": { at: ["/backup-state/"], methods: { GET: "operate", POST: "operate" } },
   keys: { at: ["/keys/"], methods: { GET: "operate", POST: "operate" } },
   "remove-key": { at: ["/keys/remove/"], methods: { POST: "operate" } },
+  "change-key": { at: ["/keys/change/"], methods: { POST: "operate" } },
+  "key-can": { at: ["/keys/can/"], methods: { GET: "operate" } },
+  policies: { at: ["/policies/"], methods: { GET: "operate", POST: "operate" } },
+  "remove-policy": { at: ["/policies/remove/"], methods: { POST: "operate" } },
   forget: { at: [PATH.forget], methods: { POST: "operate" } },
   join: { at: ["/join/"], methods: { GET: "inspect", POST: "operate" } },
   upload: { at: ["/upload/"], methods: { GET: "read", POST: "write" } },

@@ -50,6 +50,7 @@ export async function copySource(exchange: S3Exchange): Promise<FileVersion> {
   const action = withVersion("s3:GetObject", versionId);
   // The headers describe the copy, not its source.
   const reading = { ...exchange, action, facts: { isSecure: exchange.facts.isSecure === true } };
+  await context.access.prepare(bucket);
   checkAccess(reading, { action, bucket, scope: name }, "GET");
   const version = await findVersion(reading, { bucket, name }, versionId).catch(async (error: unknown) => {
     if (!hasCode(error, "NOT_FOUND") && !(error instanceof S3Error && error.code === "NoSuchVersion")) throw error;

@@ -9,9 +9,11 @@ import { publicFile } from "../serving/authorize.ts";
 import type { HttpContext } from "../serving/context.ts";
 import { countUpload, measure } from "../serving/measure.ts";
 import { sendMetrics } from "../serving/metrics-page.ts";
+import { answerAdmin, asksForAdmin } from "./admin/routes.ts";
+import { answerSts, asksForSts } from "./admin/sts.ts";
 import { checkEncryption, ENCRYPTION } from "./attributes/encryption.ts";
+import { senderOf } from "./auth/authenticate.ts";
 import { checkAccess, checkNewFile, factsOf } from "./auth/check-access.ts";
-import { secretFor, verifySignature } from "./auth/signature.ts";
 import { leadToConsole } from "./browser-redirect.ts";
 import { allowPage, answerPreflight, ruleFor } from "./buckets/cors.ts";
 import { checkAclHeaders } from "./buckets/public-access.ts";
@@ -82,15 +84,16 @@ async function answer(context: HttpContext, http: IncomingMessage, response: Ser
       action: "s3:GetBucketCORS",
     });
   }
+  if (asksForSts(request)) return answerSts(context, request, response);
+  if (asksForAdmin(context, request)) return answerAdmin(context, request, response);
+  const preparing = context.access.prepare(request.bucket);
+  if (preparing) await preparing;
   if (isForm(request)) return countUpload(context, postObject(context, request, response));
-  const { access, clock } = context;
-  // Without access keys every credential is valid, and its secret is unknown.
-  const signature = access.isOpen ? null : verifySignature(request, secretFor(access), clock.wallMs());
-  const key = signature ? access.keyOf(signature.accessKey) : access.keyFor(http);
+  const { signature, key, session } = senderOf(context, request);
   const operation = operationOf(request);
   const action = withVersion(operation.action, request.query.get("versionId"));
   const answering = carryOut(
-    { context, request, response, signature, key, action, facts: factsOf(context, request) },
+    { context, request, response, signature, key, session, action, facts: factsOf(context, request) },
     operation,
   );
   const { upload } = operation;

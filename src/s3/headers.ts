@@ -4,6 +4,9 @@ import { S3Error } from "./errors.ts";
 /** The header that makes an upload a copy. */
 export const COPY_SOURCE = "x-amz-copy-source";
 
+/** The header, parameter or field with the token of temporary credentials. */
+export const TOKEN = "x-amz-security-token";
+
 /** Headers that several operations read. */
 export const ACL = ["x-amz-acl", "x-amz-grant-*"];
 export const CHECKSUMS = ["x-amz-checksum-*", "x-amz-trailer", "x-amz-decoded-content-length"];
@@ -35,7 +38,9 @@ const UNSET_IF_EMPTY = /^(x-amz-(?!meta-|copy-source$).*|if-none-match)$/;
 export function headersInUrl(query: ReadonlyMap<string, string>): [name: string, value: string][] {
   const isOld = query.has("AWSAccessKeyId");
   return [...query].flatMap(([name, value]) =>
-    IN_URL.test(name) || (isOld && /^content-(type|md5)$/i.test(name)) ? [[name.toLowerCase(), latin1Of(value)]] : [],
+    IN_URL.test(name) || (isOld && /^(content-(type|md5)|x-amz-security-token)$/i.test(name))
+      ? [[name.toLowerCase(), latin1Of(value)]]
+      : [],
   );
 }
 

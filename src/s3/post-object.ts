@@ -6,14 +6,14 @@ import { observed } from "../http/transfer/upload.ts";
 import type { HttpContext } from "../serving/context.ts";
 import { checkEncryption, ENCRYPTION } from "./attributes/encryption.ts";
 import { tagsInXml } from "./attributes/tags.ts";
+import { authenticate } from "./auth/authenticate.ts";
 import { checkAccess, checkNewFile, factsOf } from "./auth/check-access.ts";
 import { checkPolicy, type Fields, type SizeRange, verifyForm } from "./auth/post-policy.ts";
-import { secretFor } from "./auth/signature.ts";
 import { checkAclHeaders } from "./buckets/public-access.ts";
 import { type S3Exchange, sendEmpty, sendXml } from "./context.ts";
 import { operationOf } from "./dispatch.ts";
 import { S3Error } from "./errors.ts";
-import { checkedHeader, latin1Of } from "./headers.ts";
+import { checkedHeader, latin1Of, TOKEN } from "./headers.ts";
 import { storeObject } from "./objects.ts";
 import { checkLength, locationOf, type S3Request } from "./request.ts";
 import { escaped, parseXml } from "./xml.ts";
@@ -55,9 +55,8 @@ async function storeForm(
   const key = fields.get("key");
   if (!key) throw new S3Error(400, "InvalidArgument", 'the field "key" must come before the file');
   checkLength(key);
-  const { access, clock } = context;
-  const signature = access.isOpen ? null : verifyForm(fields, secretFor(access));
-  const range = checkPolicy(fields, clock.wallMs());
+  const sender = authenticate(context, request.http, fields.get(TOKEN), (secretOf) => verifyForm(fields, secretOf));
+  const range = checkPolicy(fields, context.clock.wallMs());
   const put: S3Request = {
     ...request,
     method: "PUT",
@@ -66,15 +65,13 @@ async function storeForm(
     headers: { "content-type": checkedHeader("content-type", latin1Of(form.type)), ...headersOf(fields) },
   };
   operationOf(put); // refuses fields that cask does not carry out
-  const accessKey = signature ? access.keyOf(signature.accessKey) : access.keyFor(request.http);
   const exchange: S3Exchange = {
     action: "s3:PutObject",
     facts: factsOf(context, put),
     context,
     request: put,
     response,
-    signature,
-    key: accessKey,
+    ...sender,
     body: limited(form.upload, range),
   };
   checkAccess(exchange, { action: exchange.action, bucket: request.bucket, scope: key, isNew: true }, "POST");

@@ -4,6 +4,8 @@ import type { AdminSessions } from "../access/admin-sessions.ts";
 import type { BrowserCheck } from "../access/browser-check.ts";
 import type { Logins } from "../access/logins.ts";
 import type { SecretCheck } from "../access/secret-check.ts";
+import type { TemporaryCredentials } from "../access/temporary-credentials.ts";
+import type { WebIdentities } from "../access/web-identity.ts";
 import type { Get } from "../blobs/get.ts";
 import type { Put } from "../blobs/put.ts";
 import type { Cluster } from "../cluster/cluster.ts";
@@ -26,6 +28,7 @@ import type { Files } from "../files/files.ts";
 import type { FoundFiles } from "../files/found-files.ts";
 import type { MultipartUploads } from "../files/multipart-uploads.ts";
 import type { StoredKeys } from "../files/system/stored-keys.ts";
+import type { StoredPolicies } from "../files/system/stored-policies.ts";
 import type { UniqueFiles } from "../files/unique-files.ts";
 import type { Uses } from "../files/uses.ts";
 import type { GossipStatus } from "../gossip/gossip.ts";
@@ -74,6 +77,10 @@ export interface HttpContext {
   readonly secrets: SecretCheck;
   readonly access: Access;
   readonly storedKeys: StoredKeys;
+  readonly policies: StoredPolicies;
+  readonly temporary: TemporaryCredentials;
+  /** Null without CASK_OPENID_URL. */
+  readonly webIdentities: WebIdentities | null;
   readonly sessions: AdminSessions;
   readonly logins: Logins;
   readonly metrics: Metrics;

@@ -122,7 +122,7 @@ test.each([
     stub({
       uniqueFiles,
       metrics: { uploads: { inc } },
-      access: { check },
+      access: { check, prepare: () => undefined },
       foreground: { begin },
       clock: new ManualClock(),
       log: spyLog(),
@@ -243,7 +243,6 @@ describe("a signature", () => {
     ["403 RequestTimeTooSkewed", signed(), -900_001],
     ["403 AccessDenied", signed({ "x-amz-date": "19700101T990000Z" }), 0],
     ["403 AccessDenied", { ...signed(), "x-amz-acl": "private" }, 0],
-    ["400 InvalidToken", signed({ "x-amz-security-token": "a" }), 0],
     ["400 InvalidArgument", signed({ "x-amz-content-sha256": "a" }), 0],
     ["403 InvalidAccessKeyId", signed({}, "other"), 0],
   ])("in headers gives %s (%#)", (expected, headers, nowMs) => {

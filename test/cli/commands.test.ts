@@ -55,7 +55,7 @@ test("the help explains each command and option", () => {
 
 test("completes commands and options in each shell", async () => {
   const bash = await cask("completion bash");
-  expect(bash).toContain('\n    key) words="add list remove" ;;\n');
+  expect(bash).toContain('\n    key) words="add list remove can attach detach disable enable policy" ;;\n');
   expect(bash).toMatch(/words="put get .* --json"/);
   expect(await cask("completion zsh")).toContain(`bashcompinit\n${bash}`);
   const fish = (await cask("completion fish")).split("\n");

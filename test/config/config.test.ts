@@ -33,7 +33,7 @@ const TLS_ROWS = ["CASK_SSL_CERT", "CASK_SSL_CERTIFICATE", "CASK_SSL_KEY", "CASK
 test.each(Object.keys(SETTINGS).filter((name) => !TLS_ROWS.includes(name)) as Array<keyof typeof SETTINGS>)(
   "the example of %s is valid, and differs from the default",
   (name) => {
-    const beside = { CASK_CLUSTER_SECRET: SECRET, CASK_BASE_URL: "http://node-a:8080" };
+    const beside = { CASK_CLUSTER_SECRET: SECRET, CASK_BASE_URL: "http://node-a:8080", CASK_OPENID_AUDIENCE: "other" };
     const { config } = loadConfig({ ...beside, [name]: SETTINGS[name].example });
     expect(config[name]).not.toEqual(loadConfig(beside).config[name]);
   },

@@ -10,7 +10,15 @@ import { sendJson, sendLines } from "../../http/transfer/responses.ts";
 import { closeSignal, serveContent } from "../../http/transfer/serve-content.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import type { BackupLine, ClusterState } from "../../protocol/backup.ts";
-import { fileIn, markerIn, sealedKeyIn, settingsIn, stateIn, versionIn } from "../../protocol/restore-line.ts";
+import {
+  fileIn,
+  markerIn,
+  sealedKeyIn,
+  sealedPolicyIn,
+  settingsIn,
+  stateIn,
+  versionIn,
+} from "../../protocol/restore-line.ts";
 import { expressPath } from "../../protocol/routes.ts";
 import { readFooter } from "../../replica/footer.ts";
 import { bytesOf } from "../../replica/opened.ts";
@@ -56,9 +64,10 @@ async function* toTheEnd({ log }: HttpContext, lines: Iterable<BackupLine> | Asy
   }
 }
 
-async function names({ files, storedKeys }: HttpContext, withOld: boolean): Promise<Iterable<BackupLine>> {
+async function names({ files, storedKeys, policies }: HttpContext, withOld: boolean): Promise<Iterable<BackupLine>> {
   const all = await files.listAll(withOld);
   function* lines(): Generator<BackupLine> {
+    for (const accessPolicy of policies.sealed()) yield { accessPolicy };
     for (const accessKey of storedKeys.sealed()) yield { accessKey };
     for (const bucket of files.buckets.listWithQuotas()) {
       yield { bucket, settings: files.buckets.settings(bucket), hasSettings: files.buckets.hasSettings(bucket) };
@@ -104,7 +113,7 @@ function sizeIn({ query }: Request, name: string): number {
   throw new CaskError("BAD_REQUEST", `${name}: expected a number of bytes`);
 }
 
-/** Restores the settings of a bucket, an access key, a delete marker, or a file whose contents follow the first line. */
+/** Restores the settings of a bucket, an access key, a policy, a delete marker, or a file whose contents follow the first line. */
 async function restore(context: HttpContext, req: Request, res: Response): Promise<void> {
   authorize(context, req, {});
   const { files, multipart } = context;
@@ -115,6 +124,8 @@ async function restore(context: HttpContext, req: Request, res: Response): Promi
       await files.bucketRequests.set(String(given["bucket"]), settingsIn(given["settings"]));
     } else if (given["accessKey"] !== undefined) {
       await context.storedKeys.restore(sealedKeyIn(given["accessKey"]));
+    } else if (given["accessPolicy"] !== undefined) {
+      await context.policies.restore(sealedPolicyIn(given["accessPolicy"]));
     } else if (given["lost"] !== undefined) {
       await files.lostBytes.restore(String(given["lost"]), (bytes) => body.take(bytes), closeSignal(res));
       await body.end();

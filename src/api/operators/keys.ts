@@ -1,10 +1,13 @@
 import { type Request, type Response, Router } from "express";
 import { addedKeyPage, keysPage, noKeysPage } from "../../console/keys-page.ts";
+import { policySections } from "../../console/policies-page.ts";
 import { addressOf, sendPage } from "../../console/routes.ts";
 import { CaskError } from "../../core/errors.ts";
 import { GRANTED_RIGHTS, grantsOf, readGrant, rightsFrom } from "../../core/grants.ts";
-import type { ListedKey, NewKey } from "../../files/system/stored-keys.ts";
+import type { NewKey } from "../../files/system/key-forms.ts";
+import type { ListedKey } from "../../files/system/stored-keys.ts";
 import type { Html } from "../../http/html.ts";
+import { html } from "../../http/html.ts";
 import { assertKnown, sendJson, wantsPage } from "../../http/transfer/responses.ts";
 import type { AddedKey, KeyList } from "../../protocol/keys.ts";
 import { expressPath, pathTo } from "../../protocol/routes.ts";
@@ -26,16 +29,24 @@ export function keyRoutes(context: HttpContext): Router {
 }
 
 async function list(context: HttpContext, req: Request, res: Response): Promise<void> {
-  const { access, storedKeys } = context;
+  const { access, storedKeys, policies } = context;
   if (wantsPage(req) && !access.isOperator(req, undefined)) {
     access.check(req, { action: "cask:Administer", bucket: null }); // lets the browser ask for a key
     if (access.isOpen) return sendKeysPage(context, res, noKeysPage());
   }
   authorize(context, req, {});
-  const keys = (await storedKeys.list()).map(shown);
+  const keys = (await storedKeys.list()).map(shown).map((key) => {
+    const missing = key.policies?.find((name) => !policies.has(name));
+    return missing ? { ...key, problem: `its policy ${missing} is missing, so it allows nothing` } : key;
+  });
   const all: KeyList = { keys, needs_old_secret: storedKeys.needsOldSecret() };
-  if (wantsPage(req)) sendKeysPage(context, res, keysPage(all, storedKeys.missingSetting));
-  else sendJson(res, 200, all);
+  if (!wantsPage(req)) return sendJson(res, 200, all);
+  const { missingSetting } = storedKeys;
+  sendKeysPage(
+    context,
+    res,
+    html`${keysPage(all, missingSetting)}${missingSetting === null && policySections(await policies.list())}`,
+  );
 }
 
 function shown({ createdMs, ...key }: ListedKey): KeyList["keys"][number] {
@@ -49,7 +60,10 @@ function withEnd<Key extends NewKey>({ endsMs, ...key }: Key) {
 async function add(context: HttpContext, req: Request, res: Response): Promise<void> {
   const given = await operation(context, req, res);
   const secret = given["key_secret"] === undefined ? undefined : textIn(given, "key_secret");
-  const key = await context.storedKeys.add(keyIn(given, context.clock.wallMs()), secret);
+  const wanted = keyIn(given, context.clock.wallMs());
+  if (wanted.policies) await context.storedKeys.current();
+  context.policies.checkAttachable(wanted, wanted.policies ?? []);
+  const key = await context.storedKeys.add(wanted, secret);
   context.log.warn({}, `an operator added the access key ${key.name}`);
   const named = new Set(grantsOf(key).flatMap(({ bucket }) => bucket ?? []));
   const missing = [...named].filter((bucket) => !context.files.buckets.exists(bucket));
@@ -64,13 +78,14 @@ async function add(context: HttpContext, req: Request, res: Response): Promise<v
 
 /** A key is for all buckets only if the request says so. */
 function keyIn(given: Record<string, unknown>, nowMs: number): NewKey {
-  assertKnown("field", Object.keys(given), ["name", "right", "buckets", "for", "key_secret", "secret"]);
+  assertKnown("field", Object.keys(given), ["name", "right", "buckets", "policies", "for", "key_secret", "secret"]);
   const right = GRANTED_RIGHTS.find((each) => each === given["right"]);
   if (!right) throw new CaskError("BAD_REQUEST", `right: expected one of ${GRANTED_RIGHTS.join(", ")}`);
   const grants = [...new Set(placesIn(given))].map((place) => readGrant(place, right));
   const time = given["for"] === undefined ? "" : textIn(given, "for");
   const end = time === "" ? {} : { endsMs: Math.floor(nowMs) + 1_000 * secondsIn(time, KEY_MAX_DAYS) };
-  return { name: textIn(given, "name"), ...rightsFrom(grants), ...end };
+  const policies = namesIn(given);
+  return { name: textIn(given, "name"), ...rightsFrom(grants), ...end, ...(policies.length > 0 && { policies }) };
 }
 
 /** In a list, prefixes may contain spaces and commas. */
@@ -90,12 +105,17 @@ async function remove(context: HttpContext, req: Request, res: Response): Promis
   else sendJson(res, 200, { name, removed });
 }
 
-function textIn(given: Record<string, unknown>, field: string): string {
+/** The field `policies`, with commas or spaces between the names. */
+export function namesIn(given: Record<string, unknown>): string[] {
+  return [...new Set(textIn({ policies: "", ...given }, "policies").match(/[^\s,]+/g))].sort();
+}
+
+export function textIn(given: Record<string, unknown>, field: string): string {
   const value = given[field];
   if (typeof value === "string") return value;
   throw new CaskError("BAD_REQUEST", `${field}: expected a text`);
 }
 
-function sendKeysPage(context: HttpContext, res: Response, body: Html): void {
+export function sendKeysPage(context: HttpContext, res: Response, body: Html): void {
   sendPage(context, res, { path: pathTo("keys"), title: "Access keys", body, scripts: ["account.js"] });
 }

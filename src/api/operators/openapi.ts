@@ -169,6 +169,7 @@ const newKey = {
     description: "`*`, `BUCKET` or `BUCKET/PREFIX/`, each perhaps with `:RIGHT`, and commas between them",
   },
   for: { ...text, description: "When the key ends, such as `90d`" },
+  policies: text,
   key_secret: { ...text, description: "The secret of the key. By default a random one" },
 };
 const keyPaths = {
@@ -176,6 +177,28 @@ const keyPaths = {
     get: operation("List access keys, without their secrets", state),
     post: operation("Add an access key", { 201: "The key with its secret" }, form(newKey)),
   },
+  [openApiPath("change-key")]: {
+    post: operation(
+      "Change the policies or the status of an access key",
+      state,
+      form({ ...secret, name: text, change: { enum: ["attach", "detach", "enable", "disable"] }, policies: text }),
+    ),
+  },
+  [openApiPath("key-can")]: {
+    get: operation("Show which statement decides a request", state, {
+      parameters: [
+        inQuery("name", "An access key"),
+        inQuery("action", "Such as s3:GetObject"),
+        inQuery("place", "BUCKET or BUCKET/NAME"),
+        inQuery("tls", "false: over plain HTTP"),
+      ],
+    }),
+  },
+  [openApiPath("policies")]: {
+    get: operation("List the policies", state),
+    post: operation("Add or replace a policy", state, form({ ...secret, name: text, policy: text })),
+  },
+  [openApiPath("remove-policy")]: { post: operation("Remove a policy", state, form({ ...secret, name: text })) },
   [openApiPath("remove-key")]: { post: operation("Remove an access key", state, form({ ...secret, name: text })) },
 };
 

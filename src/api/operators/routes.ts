@@ -25,6 +25,7 @@ import { keyRoutes } from "./keys.ts";
 import { answerLost } from "./lost-files.ts";
 import { openApi } from "./openapi.ts";
 import { fields, operation } from "./operation.ts";
+import { policyRoutes } from "./policies.ts";
 
 /** Routes for members and operators. Those that change something require the cluster secret. */
 export function adminRoutes(context: HttpContext): Router {
@@ -51,7 +52,7 @@ export function adminRoutes(context: HttpContext): Router {
   router.get(expressPath("metrics"), (req, res) => sendMetrics({ context, req, res }, "main"));
   router.get(expressPath("healthz"), (_req, res) => void res.type("text/plain").send("ok\n"));
   router.get(expressPath("readyz"), (_req, res) => readyz(context, res));
-  router.use(backupRoutes(context), keyRoutes(context));
+  router.use(backupRoutes(context), keyRoutes(context), policyRoutes(context));
   return router;
 }
 

@@ -25,6 +25,7 @@ export interface Choice {
 export class CurrentSettings {
   /** Stored access keys, by their names. */
   readonly keys = new Map<string, SealedKey>();
+  readonly policies = new Set<string>();
   private readonly buckets = new Map<string, Bucket>();
 
   static async read(lines: AsyncIterable<BackupLine>): Promise<CurrentSettings> {
@@ -35,6 +36,7 @@ export class CurrentSettings {
 
   private add(line: BackupLine): void {
     if ("accessKey" in line) this.keys.set(line.accessKey.name, line.accessKey);
+    if ("accessPolicy" in line) this.policies.add(line.accessPolicy.name);
     if ("settings" in line) {
       const settings = { ...DEFAULTS, ...line.settings };
       // Older nodes do not say it.

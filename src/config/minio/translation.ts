@@ -46,6 +46,9 @@ const TABLE: { readonly [name in Name]?: (start: Start) => string | undefined } 
     defaultBuckets(minio)
       .filter((entry) => /:(?!(none|private|)$)/.test(entry))
       .join(),
+  CASK_OPENID_URL: ({ minio }) => openId(minio, "CONFIG_URL"),
+  CASK_OPENID_AUDIENCE: ({ minio }) => openId(minio, "CLIENT_ID"),
+  CASK_OPENID_CLAIM: ({ minio }) => openId(minio, "CLAIM_NAME"),
   CASK_LOG_LEVEL: ({ flags }) => (flags.quiet ? "warn" : undefined),
   CASK_HISTORY_GIVES_WAY: () => "true",
   // With the usual 1 GiB, a small volume would be read-only from the start. Compaction needs some room to free any.
@@ -57,6 +60,8 @@ const TABLE: { readonly [name in Name]?: (start: Start) => string | undefined } 
 /** Variables that promise what cask does not do. They stop the start unless they are `off`. */
 const PROMISES: ReadonlyArray<readonly [names: RegExp, why: string]> = [
   [/^MINIO_(KMS|SSE)_/, "cask does not encrypt files"],
+  [/^MINIO_IDENTITY_OPENID_ROLE_POLICY/, "some issuers give everybody a token for any audience: use CASK_OPENID_RULES"],
+  [/^MINIO_IDENTITY_OPENID_/, "cask has one issuer, and reads only its CONFIG_URL, CLIENT_ID and CLAIM_NAME"],
   [/^MINIO_(IDENTITY|POLICY|ACCESS_MANAGEMENT)_/, "cask asks no other service who may do what"],
   [/^MINIO_AUDIT_/, "cask has no audit log"],
   [/^MINIO_WORM$/, "cask locks files only by object lock"],
@@ -64,6 +69,14 @@ const PROMISES: ReadonlyArray<readonly [names: RegExp, why: string]> = [
   [/^MINIO_CONFIG$/, "cask does not read this file"],
   [/^MINIO_DISTRIBUTED_/, "clusters of cask have their own settings"],
 ];
+
+/** These are translated, or concern only the login to MinIO's console. */
+const OF_OPEN_ID =
+  /^MINIO_IDENTITY_OPENID_(ENABLE|CONFIG_URL|CLIENT_(ID|SECRET)|CLAIM_NAME|SCOPES|REDIRECT_URI(_DYNAMIC)?|DISPLAY_NAME|COMMENT)$/;
+
+function openId(minio: MinioVariables, name: string): string | undefined {
+  return minio.isOff("MINIO_IDENTITY_OPENID_ENABLE") ? undefined : minio.get(`MINIO_IDENTITY_OPENID_${name}`);
+}
 
 /** Translates MinIO's command line and variables into settings. `words`: those after `server`. Throws BAD_CONFIG. */
 export function serverSettings(words: readonly string[], env: Environment): GivenSettings {
@@ -108,7 +121,7 @@ function* brokenPromises(minio: MinioVariables): Iterable<string> {
   }
   for (const name of minio.unread()) {
     const [, why] = PROMISES.find(([names]) => names.test(name)) ?? [];
-    if (why !== undefined && !minio.isOff(name)) yield `${name}: ${why}`;
+    if (why !== undefined && !OF_OPEN_ID.test(name) && !minio.isOff(name)) yield `${name}: ${why}`;
   }
 }
 

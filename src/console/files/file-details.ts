@@ -141,6 +141,7 @@ async function copy({ context, req, res }: FileExchange, from: Place, to: Place,
   const [caller, signal] = [access.callerOf(req), closeSignal(res)];
   checkBucket(to.bucket);
   checkName(to.name);
+  await access.prepare(to.bucket);
   const may = (action: Action, acl?: string) =>
     access.may(withFacts(caller, { acl }), { action, bucket: to.bucket, scope: to.name, isNew: true });
   if (!may("s3:PutObject")) {

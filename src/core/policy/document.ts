@@ -61,7 +61,7 @@ export function readPolicy(text: string, source: string, checkOfBucket?: (statem
 
 /** Stands for a policy that is missing or can't be read, because that may have had a Deny. */
 export function denyAll(label: string): Statement {
-  return { label, denies: true, actions: new Set(OF_S3), resources: [Pattern.prefix("")] };
+  return { label, denies: true, actions: new Set(ACTIONS), resources: [Pattern.prefix("")] };
 }
 
 function parsed(text: string): unknown {

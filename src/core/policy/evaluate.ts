@@ -34,6 +34,8 @@ export interface Statement {
   readonly conditions?: readonly Condition[];
   /** The others say what IAM can't. This one allows only names below a prefix, and lists show only those. */
   readonly prefix?: string | undefined;
+  /** It allows no change of the settings of these buckets. */
+  readonly fixedBuckets?: readonly string[] | undefined;
   /** It allows only what replaces nothing. */
   readonly onlyAdds?: boolean;
   /** It allows only files whose own ACL is known, and is `public-read`, or is not `private`. */
@@ -87,6 +89,8 @@ function applies(statement: Statement, question: Question, facts: Facts): boolea
   if (!statement.actions.has(question.action)) return false;
   const { prefix, onlyAdds, fileAcl, conditions } = statement;
   const { scope, isNew, isWhole, file } = question;
+  if (statement.fixedBuckets?.includes(question.bucket ?? "") && groupOf(question.action).right === "configure")
+    return false;
   if (onlyAdds && !isNew) return false;
   if (prefix && (isWhole || (typeof scope === "string" && !isBelow(prefix, scope)))) return false;
   if (fileAcl && (!file || (fileAcl === "public" ? file.acl !== "public-read" : file.acl === "private"))) return false;

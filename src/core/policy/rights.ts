@@ -26,23 +26,25 @@ export function statementsOfRights(key: AccessKey, cacheSpaces: readonly string[
   const statements = grantsOf(key).flatMap((grant): Statement[] => {
     const { bucket, prefix, right } = grant;
     // Outside contributors hold the keys of spaces, and must not remove their limits.
-    const isLimited = key.buckets !== null && cacheSpaces.includes(bucket ?? "");
-    const actions = new Set(ACTIONS.filter((action) => includes(grant, action, isLimited)));
+    const fixedBuckets = key.buckets !== null && right !== "admin" ? cacheSpaces : undefined;
+    const actions = new Set(ACTIONS.filter((action) => includes(grant, action)));
     if (isAnonymous) actions.delete("cask:Inspect");
     const resources = bucket === null ? [Pattern.prefix("")] : [Pattern.prefix(`${bucket}/`), Pattern.exact(bucket)];
-    const statement = { label: `the right ${right} of ${key.name} in ${placeOf(grant)}`, actions, resources, prefix };
+    const statement = {
+      label: `the right ${right} of ${key.name} in ${placeOf(grant)}`,
+      actions,
+      resources,
+      prefix,
+      fixedBuckets,
+    };
     return right === "add" ? [statement, { ...statement, actions: ADDING, onlyAdds: true }] : [statement];
   });
-  if (key.grants?.some(({ bucket, right }) => bucket === null && right === "write")) {
-    const actions = new Set(ACTIONS.filter((action) => groupOf(action).right === "configure"));
-    statements.push({ label: "CASK_CACHE_SPACES", denies: true, actions, resources: cacheSpaces.map(Pattern.exact) });
-  }
   return isAnonymous ? statements : [...statements, LIST_BUCKETS];
 }
 
-function includes(grant: Grant, action: Action, isLimited: boolean): boolean {
+function includes(grant: Grant, action: Action): boolean {
   const { right, on } = groupOf(action);
-  const needed = right !== "configure" ? right : isLimited ? "admin" : "write";
+  const needed = right === "configure" ? "write" : right;
   return (
     GRANTED_RIGHTS.indexOf(grant.right) >= GRANTED_RIGHTS.indexOf(needed) && (on !== "bucket" || grant.prefix === "")
   );

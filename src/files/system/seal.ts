@@ -44,3 +44,25 @@ export class Seal {
     }
   }
 }
+
+/** A text, by the ids of the seals that encrypted it. */
+export type Sealed = Readonly<Record<string, string>>;
+
+/** Those of the cluster secret and, during a rotation, the other one. */
+export class Seals {
+  readonly all: readonly Seal[];
+  private readonly random: Pick<Random, "hex">;
+
+  constructor(secrets: readonly string[], random: Pick<Random, "hex">) {
+    this.all = secrets.map((secret) => new Seal(secret));
+    this.random = random;
+  }
+
+  encrypt(text: string, context: string): Sealed {
+    return Object.fromEntries(this.all.map((seal) => [seal.id, seal.encrypt(text, context, this.random)]));
+  }
+
+  decrypt(sealed: Sealed, context: string): string | null {
+    return this.all.reduce<string | null>((text, seal) => text ?? seal.decrypt(sealed[seal.id] ?? "", context), null);
+  }
+}

@@ -28,13 +28,13 @@ function dateIn(header: string): string {
 }
 
 /** Reads the header `Authorization`. Returns null if it has no credentials of this kind. */
-export function signedInHeader({ http }: S3Request): Signed | null {
+export function signedInHeader({ http }: S3Request, service = "s3"): Signed | null {
   const header = http.headers.authorization;
   if (header === undefined || /^(bearer|basic) /i.test(header)) return null;
   const [credential = "", headers = "", signature = ""] = USUAL.exec(header)?.slice(1) ?? componentsIn(header);
   const date = dateIn(http.headers["x-amz-date"]?.toString() ?? http.headers.date ?? "");
   if (!ISO_DATE.test(date)) throw new S3Error(403, "AccessDenied", "x-amz-date or Date is missing or malformed");
-  const { accessKey, region } = parseCredential(credential, date, malformedHeader);
+  const { accessKey, region } = parseCredential(credential, date, malformedHeader, service);
   return { accessKey, region, date, headers: headers.split(";"), signature, expiresSeconds: null };
 }
 
@@ -67,10 +67,11 @@ export function signedInUrl({ query }: S3Request): Signed | null {
   };
 }
 
-export function parseCredential(text: string, date: string, malformed: (what: string) => S3Error) {
-  const [, accessKey, day, region] = /^(.+)\/(\d{8})\/([^/]+)\/s3\/aws4_request$/.exec(text) ?? [];
-  if (accessKey === undefined || region === undefined) {
-    throw malformed("the credential must have the form KEY/YYYYMMDD/REGION/s3/aws4_request");
+/** `mc admin` signs with an empty region. */
+export function parseCredential(text: string, date: string, malformed: (what: string) => S3Error, service = "s3") {
+  const [, accessKey, day, region, named] = /^(.+)\/(\d{8})\/([^/]*)\/(\w+)\/aws4_request$/.exec(text) ?? [];
+  if (accessKey === undefined || region === undefined || named !== service) {
+    throw malformed(`the credential must have the form KEY/YYYYMMDD/REGION/${service}/aws4_request`);
   }
   if (day !== date.slice(0, 8)) throw malformed("the credential has another date than the signature");
   return { accessKey, region };

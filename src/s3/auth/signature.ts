@@ -13,7 +13,6 @@ import { SigningKeys } from "./signing-key.ts";
 
 const CLOCK_DIFFERENCE_MAX_MS = 15 * 60_000;
 const PRESIGNED_MAX_SECONDS = 604_800;
-const TOKEN = "x-amz-security-token";
 /** Proxies and SDKs add these after a request is signed. They change nothing. */
 const MAY_BE_UNSIGNED = namesOf([...HINTS, "x-amz-cf-id", "x-amz-te", "x-amz-user-agent"]);
 const KEYS = new SigningKeys();
@@ -39,6 +38,7 @@ export function verifySignature(
   request: S3Request,
   secretOf: (accessKey: string) => string,
   nowMs: number,
+  service = "s3",
 ): Signature | null {
   const old = signUrlV2(request, secretOf, nowMs);
   if (old) {
@@ -47,17 +47,16 @@ export function verifySignature(
     throw wrongSignature({ accessKey, signature }, { StringToSign: textOf(text) });
   }
   if (request.http.headers.authorization?.startsWith("AWS ")) return verifyHeaderV2(request, secretOf, nowMs);
-  const signed = signedInHeader(request) ?? signedInUrl(request);
+  const signed = signedInHeader(request, service) ?? signedInUrl(request);
   if (!signed) return null;
   hashIn(request.headers[CONTENT_HASH]?.toString() ?? "UNSIGNED-PAYLOAD");
   const { date, region, accessKey, signature } = signed;
   checkTime(signed, timeOf(date), nowMs);
   const day = date.slice(0, 8);
-  const sign = KEYS.of(secretOf(accessKey), day, region);
+  const sign = KEYS.of(secretOf(accessKey), day, region, service);
   checkHeaders(request, signed);
-  refuseToken(request);
   checkBodyIsSigned(request, signed);
-  const scope = `${date}\n${day}/${region}/s3/aws4_request`;
+  const scope = `${date}\n${day}/${region}/${service}/aws4_request`;
   const attempt = (path: string, host?: string) => {
     const canonical = canonicalRequest(request, signed, path, host);
     const text = `AWS4-HMAC-SHA256\n${scope}\n${hash("sha256", Buffer.from(canonical, "latin1"))}`;
@@ -80,7 +79,6 @@ function verifyHeaderV2(request: S3Request, secretOf: (accessKey: string) => str
   const signedMs = parseDate(date);
   if (Number.isNaN(signedMs)) throw new S3Error(403, "AccessDenied", "x-amz-date or Date is missing or malformed");
   checkTime({ date, expiresSeconds: null }, signedMs, nowMs);
-  refuseToken(request);
   const sign = (rawPath: string) => signV2({ ...request, rawPath }, amzDate ? "" : httpDate, secretOf(accessKey));
   // Some clients sign the path of a bucket with a slash that they don't send.
   const paths =
@@ -128,12 +126,6 @@ function checkHeaders({ http, query }: S3Request, { headers }: Signed): void {
     throw denied(`There were headers present in the request which were not signed: ${HeadersNotSigned}`, {
       HeadersNotSigned,
     });
-  }
-}
-
-function refuseToken({ headers, query }: S3Request): void {
-  if (headers[TOKEN] !== undefined || query.get("X-Amz-Security-Token")) {
-    throw new S3Error(400, "InvalidToken", "this node has no session tokens: unset AWS_SESSION_TOKEN");
   }
 }
 

@@ -12,15 +12,15 @@ const SHORT_CHARS = 256;
 /** Returns the signature of a text in hexadecimal. */
 export type Sign = (text: string) => string;
 
-/** Derives the key with which a client signs during one day, for one region. */
+/** Derives the key with which a client signs during one day, for one region and service. */
 export class SigningKeys {
   private readonly keys = new Map<string, Sign>();
 
-  of(secret: string, day: string, region: string): Sign {
-    const id = `${day}/${region}/${secret}`;
+  of(secret: string, day: string, region: string, service = "s3"): Sign {
+    const id = `${day}/${region}/${service}/${secret}`;
     const known = this.keys.get(id);
     if (known) return known;
-    const key = [day, region, "s3", "aws4_request"].reduce(
+    const key = [day, region, service, "aws4_request"].reduce(
       (key, text) => createHmac("sha256", key).update(text).digest(),
       Buffer.from(`AWS4${secret}`),
     );

@@ -202,6 +202,7 @@ describe("the keys of a single node", () => {
     jest.spyOn(Seal.prototype, "id", "get").mockReturnValue("seal");
     jest.spyOn(Seal.prototype, "encrypt").mockReturnValue("sealed");
     jest.spyOn(Seal.prototype, "decrypt").mockReturnValue("secret");
+    jest.spyOn(KeyRows.prototype, "policies").mockReturnValue(new Map());
     const all = jest.spyOn(KeyRows.prototype, "all").mockReturnValue(rows);
     const clock = new ManualClock();
     const agreement = agreementOf(steps);

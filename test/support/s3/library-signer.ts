@@ -24,11 +24,11 @@ class Sha256 {
 }
 
 /** The library with which the SDK for JavaScript signs. */
-export function librarySigner({ name, secret }: Credentials): SignatureV4 {
+export function librarySigner({ name, secret }: Credentials, service = "s3"): SignatureV4 {
   return new SignatureV4({
     credentials: { accessKeyId: name, secretAccessKey: secret },
     region: "us-east-1",
-    service: "s3",
+    service,
     sha256: Sha256,
     uriEscapePath: false,
     applyChecksum: false,

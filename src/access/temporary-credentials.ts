@@ -1,0 +1,138 @@
+import { hash } from "node:crypto";
+import { LRUCache } from "lru-cache";
+import * as v from "valibot";
+import type { AccessKey } from "../core/access-key.ts";
+import type { Clock } from "../core/async/clock.ts";
+import { CaskError } from "../core/errors.ts";
+import { integer, type Parsed, text } from "../core/json.ts";
+import { readPolicy } from "../core/policy/document.ts";
+import type { Random } from "../core/random.ts";
+import type { Seals } from "../files/system/seal.ts";
+import { type StoredKeys, uncertainKeys } from "../files/system/stored-keys.ts";
+import type { Access } from "./access.ts";
+import type { Caller, Session } from "./caller.ts";
+import type { Identity } from "./web-identity.ts";
+
+const CONTEXT = "session token 1";
+const SOURCE = "the session policy";
+
+/** As in S3. The token must also fit into the headers of a request. */
+const [POLICY_MAX_CHARS, TOKEN_MAX_CHARS] = [2_048, 6_000];
+const OPENED_MAX_COUNT = 1_000;
+
+/** The first line of a decrypted token. The session policy follows. */
+const CLAIMS = v.strictObject({
+  id: text,
+  secret: text,
+  endsMs: integer,
+  /** The name of the parent key, or the subject of the web identity. */
+  name: text,
+  /** A digest of the parent's id and secret, or of the settings for web identities. */
+  origin: text,
+  /** Only for a web identity. */
+  policies: v.optional(v.array(text)),
+});
+
+interface Opened {
+  readonly claims: Parsed<typeof CLAIMS>;
+  readonly session: Session;
+  readonly seals: Seals;
+  /** Stands for a web identity. */
+  readonly key: AccessKey | undefined;
+}
+
+export interface Credentials {
+  readonly id: string;
+  readonly secret: string;
+  readonly token: string;
+  readonly endsMs: number;
+}
+
+export interface TemporaryOptions {
+  readonly access: Pick<Access, "keyOf">;
+  readonly stored: Pick<StoredKeys, "seals" | "idOf" | "isCertain">;
+  /** `WebIdentities.digest`, if they are set up. */
+  readonly webDigest: string | undefined;
+  readonly clock: Pick<Clock, "wallMs">;
+  readonly random: Pick<Random, "hex">;
+}
+
+/** Makes and reads session tokens. They are stored nowhere: each is encrypted with the cluster secret. */
+export class TemporaryCredentials {
+  private readonly options: TemporaryOptions;
+  private opened: LRUCache<string, Opened> | undefined;
+
+  constructor(options: TemporaryOptions) {
+    this.options = options;
+  }
+
+  /** Throws BAD_REQUEST for a wrong policy, TOO_LARGE, or NOT_BUILT without a cluster secret. */
+  issue(parent: AccessKey | Identity, wantedEndMs: number, policy: string | undefined): Credentials {
+    const { stored, random, webDigest } = this.options;
+    const [seal] = stored.seals.all;
+    if (!seal) throw new CaskError("NOT_BUILT", "temporary credentials need CASK_CLUSTER_SECRET");
+    if ((policy?.length ?? 0) > POLICY_MAX_CHARS)
+      throw new CaskError("TOO_LARGE", `a session policy has at most ${POLICY_MAX_CHARS} characters`);
+    if (policy !== undefined) readPolicy(policy, SOURCE);
+    const isKey = "secret" in parent;
+    const endsMs = Math.floor(Math.min(wantedEndMs, (isKey && parent.endsMs) || wantedEndMs));
+    const own = { id: `ASIA${random.hex(8).toUpperCase()}`, secret: random.hex(20), endsMs };
+    const from = isKey
+      ? { name: parent.name, origin: this.originOf(parent) }
+      : { name: parent.subject, origin: webDigest, policies: parent.policies };
+    const sealed = seal.encrypt(`${JSON.stringify({ ...own, ...from })}\n${policy ?? ""}`, CONTEXT, random);
+    if (sealed.length > TOKEN_MAX_CHARS) throw new CaskError("TOO_LARGE", "the policies are too large for a token");
+    return { ...own, token: Buffer.from(sealed, "base64").toString("base64url") };
+  }
+
+  /** The parent is looked up for each request, so a session loses what its parent loses. Throws DONT_KNOW. */
+  find(token: string): { key: AccessKey; session: Session; secret: string } | "invalid" | "expired" | "revoked" {
+    const { access, stored, clock, webDigest } = this.options;
+    const opened = this.open(token);
+    if (!opened) return "invalid";
+    const { claims, session } = opened;
+    if (claims.endsMs <= clock.wallMs()) return "expired";
+    if (opened.key && !stored.isCertain) throw uncertainKeys();
+    const key = opened.key ?? access.keyOf(claims.name);
+    if (!key || claims.origin !== (opened.key ? webDigest : this.originOf(key))) return "revoked";
+    return { key, session, secret: claims.secret };
+  }
+
+  /** For long responses: the same caller with its rights of now, or null if its credentials have ended. Throws DONT_KNOW. */
+  callerAgain({ key, session, facts }: Caller): Caller | null {
+    if (session) {
+      const found = this.find(session.token);
+      return typeof found === "string" ? null : { key: found.key, session, facts };
+    }
+    const now = key && this.options.access.keyOf(key.name);
+    return now?.secret === key?.secret ? { key: now, facts } : null;
+  }
+
+  private originOf({ name, secret }: AccessKey): string {
+    return hash("sha256", `${this.options.stored.idOf(name) ?? ""} ${secret}`, "base64url");
+  }
+
+  private open(token: string): Opened | null {
+    const { seals } = this.options.stored;
+    this.opened ??= new LRUCache({ max: OPENED_MAX_COUNT });
+    const known = this.opened.get(token);
+    if (known?.seals === seals) return known;
+    if (Buffer.from(token, "base64url").toString("base64url") !== token) return null; // each token has one spelling
+    const plain = seals.all.map((seal) => seal.decrypt(token, CONTEXT)).find((each) => each !== null);
+    if (plain === undefined) return null;
+    const at = plain.indexOf("\n");
+    const [claims, policy] = [v.parse(CLAIMS, JSON.parse(plain.slice(0, at))), plain.slice(at + 1)];
+    const { id, name, policies } = claims;
+    const session = { id, token, statements: policy === "" ? undefined : readPolicy(policy, SOURCE) };
+    // No other key can have a name with a colon.
+    const key: AccessKey | undefined = policies && {
+      name: `web:${name}`,
+      secret: claims.secret,
+      right: "read",
+      buckets: [],
+      policies,
+    };
+    this.opened.set(token, { claims, session, seals, key });
+    return { claims, session, seals, key };
+  }
+}

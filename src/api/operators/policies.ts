@@ -1,0 +1,101 @@
+import { type Request, type Response, Router } from "express";
+import { reasonOf } from "../../access/caller.ts";
+import { decisionPage } from "../../console/policies-page.ts";
+import { ANONYMOUS } from "../../core/access-key.ts";
+import { checkBucket } from "../../core/bucket-name.ts";
+import { CaskError } from "../../core/errors.ts";
+import { ACTIONS, groupOf, LISTS } from "../../core/policy/actions.ts";
+import type { Question } from "../../core/policy/evaluate.ts";
+import { noSuchKey } from "../../files/system/stored-keys.ts";
+import { assertKnown, sendJson, wantsPage } from "../../http/transfer/responses.ts";
+import type { KeyDecision, PolicyList } from "../../protocol/keys.ts";
+import { expressPath, pathTo } from "../../protocol/routes.ts";
+import { authorize } from "../../serving/authorize.ts";
+import type { HttpContext } from "../../serving/context.ts";
+import { namesIn, sendKeysPage, textIn } from "./keys.ts";
+import { operation } from "./operation.ts";
+
+type Given = Record<string, unknown>;
+
+/** Policies, and what they mean for keys: for `cask key` and browsers. */
+export function policyRoutes(context: HttpContext): Router {
+  const [router, { policies }] = [Router(), context];
+  /** `change` returns what it has done. */
+  const changing =
+    (fields: readonly string[], change: (name: string, given: Given) => Promise<string>) =>
+    async (req: Request, res: Response) => {
+      const given = await operation(context, req, res);
+      assertKnown("field", Object.keys(given), ["name", "secret", ...fields]);
+      const done = await change(textIn(given, "name"), given);
+      context.log.warn({}, `an operator ${done}`);
+      if (wantsPage(req)) res.redirect(303, pathTo("keys"));
+      else sendJson(res, 200, { name: given["name"], done });
+    };
+  router.get(expressPath("policies"), async (req, res) => {
+    authorize(context, req, {});
+    const all = [...(await policies.list())].map(([name, policy]) => ({ name, policy }));
+    sendJson(res, 200, { policies: all } satisfies PolicyList);
+  });
+  const put = async (name: string, given: Given) => {
+    await policies.put(name, textIn(given, "policy"));
+    return `stored the policy ${name}`;
+  };
+  const remove = async (name: string) => `${(await policies.remove(name)) ? "removed the" : "found no"} policy ${name}`;
+  router.post(expressPath("policies"), changing(["policy"], put));
+  router.post(expressPath("remove-policy"), changing([], remove));
+  router.post(
+    expressPath("change-key"),
+    changing(["change", "policies"], (name, given) => changeKey(context, name, given)),
+  );
+  router.get(expressPath("key-can"), async (req, res) => {
+    authorize(context, req, {});
+    const decision = await explain(context, { place: "", ...req.query });
+    if (wantsPage(req)) sendKeysPage(context, res, decisionPage(decision));
+    else sendJson(res, 200, decision);
+  });
+  return router;
+}
+
+async function changeKey({ storedKeys, policies }: HttpContext, name: string, given: Given): Promise<string> {
+  const [{ change }, names] = [given, namesIn(given)];
+  if (change === "enable" || change === "disable") {
+    await storedKeys.setDisabled(name, change === "disable");
+    return `${change}d the access key ${name}`;
+  }
+  if ((change !== "attach" && change !== "detach") || names.length === 0) {
+    throw new CaskError("BAD_REQUEST", "change: expected enable or disable, or attach or detach with policies");
+  }
+  await policies.attach(name, names, change);
+  return `${change}ed ${names.join(", ")} ${change === "attach" ? "to" : "from"} the access key ${name}`;
+}
+
+/** Asks the evaluator as a request would. `place`: a bucket, with the name of a file or the prefix of a list. */
+async function explain({ access, storedKeys, files }: HttpContext, given: Given): Promise<KeyDecision> {
+  assertKnown("parameter", Object.keys(given), ["name", "action", "place", "tls"]);
+  const [name, wanted, place] = [textIn(given, "name"), textIn(given, "action").toLowerCase(), textIn(given, "place")];
+  const action = ACTIONS.find((each) => [wanted, `s3:${wanted}`].includes(each.toLowerCase()));
+  if (!action) throw new CaskError("BAD_REQUEST", `action: expected one of ${ACTIONS.join(", ")}`);
+  const answer = (allowed: boolean, reason: string) => ({ name, action, place, allowed, reason });
+  const listed = (await storedKeys.list()).find((each) => each.name === name);
+  const key = access.keyOf(name);
+  if (!key && listed) return answer(false, listed.problem ?? "the key is disabled");
+  if (!key && name !== ANONYMOUS) throw noSuchKey(name);
+  const [, bucket = null, rest = ""] = /^([^/]+)\/?(.*)$/s.exec(place) ?? [];
+  if (bucket !== null) checkBucket(bucket);
+  const scope = (groupOf(action).on === "file" && rest) || undefined;
+  const current = bucket && scope ? files.current(bucket, scope) : null;
+  const without = /ObjectVersion|Versions/.test(action) ? "everybody" : undefined;
+  const question: Question = {
+    action,
+    bucket,
+    scope,
+    without,
+    isNew: action === "s3:PutObject" && !current,
+    file: { acl: current?.details.acl },
+  };
+  const caller = { key, facts: { isSecure: given["tls"] !== "false", prefix: rest } };
+  const decision = access.decide(caller, { ...question, isWhole: action === "s3:CreateBucket" });
+  const visible = decision.isAllowed && LISTS.has(action) ? access.visibleNames(caller, question) : null;
+  if (!visible || visible.has(rest)) return answer(decision.isAllowed, reasonOf(decision));
+  return answer(visible.overlaps(rest), `lists show only ${visible.prefixes.join(", ")}`);
+}

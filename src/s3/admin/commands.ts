@@ -1,0 +1,103 @@
+import * as v from "valibot";
+import { CaskError } from "../../core/errors.ts";
+import { parserOf, text } from "../../core/json.ts";
+import { type ListedKey, noSuchKey } from "../../files/system/stored-keys.ts";
+import { noSuchPolicy } from "../../files/system/stored-policies.ts";
+import { parseJsonObject } from "../../peer/protocol.ts";
+import type { HttpContext } from "../../serving/context.ts";
+
+export interface Command {
+  /** Its body and its result are in an envelope. */
+  readonly isEncrypted?: true;
+  /** `given` returns a parameter of the URL, or "". The result is sent as JSON. */
+  readonly run: (context: HttpContext, given: (name: string) => string, body: string) => Promise<unknown>;
+}
+
+const STATUS = v.picklist(["enabled", "disabled"]);
+const explain = (field: string, why: string) => `${field || "status"}: ${why}`;
+const statusIn = parserOf(STATUS, explain);
+const userIn = parserOf(
+  v.object({ secretKey: text, status: v.optional(STATUS), policy: v.optional(v.literal("")) }),
+  (field) => `${field}: the value is missing or not supported`,
+);
+const attachmentIn = parserOf(
+  v.object({ policies: v.pipe(v.array(text), v.nonEmpty()), user: v.optional(text, ""), group: v.optional(text) }),
+  explain,
+);
+
+/** The routes of MinIO's admin API that cask has. Each can be repeated. */
+export const COMMANDS: Readonly<Record<string, Command | undefined>> = {
+  "PUT add-user": {
+    isEncrypted: true,
+    run({ storedKeys }, given, body) {
+      const { secretKey, status } = userIn(parseJsonObject(body));
+      return storedKeys.putUser(given("accessKey"), secretKey, status === "disabled");
+    },
+  },
+  "DELETE remove-user": { run: async ({ storedKeys }, given) => void (await storedKeys.remove(given("accessKey"))) },
+  "PUT set-user-status": {
+    run: ({ storedKeys }, given) =>
+      storedKeys.setDisabled(given("accessKey"), statusIn(given("status")) === "disabled"),
+  },
+  "GET user-info": {
+    async run(context, given) {
+      const user = (await usersOf(context)).get(given("accessKey"));
+      if (user) return user;
+      throw noSuchKey(given("accessKey"));
+    },
+  },
+  "GET list-users": { isEncrypted: true, run: async (context) => Object.fromEntries(await usersOf(context)) },
+  "PUT add-canned-policy": { run: ({ policies }, given, body) => policies.put(given("name"), body) },
+  "DELETE remove-canned-policy": { run: async ({ policies }, given) => void (await policies.remove(given("name"))) },
+  "GET info-canned-policy": {
+    async run({ policies }, given) {
+      const found = (await policies.list()).get(given("name"));
+      if (found === undefined) throw noSuchPolicy(given("name"));
+      return given("v") === "2"
+        ? { PolicyName: given("name"), Policy: parseJsonObject(found) }
+        : parseJsonObject(found);
+    },
+  },
+  "GET list-canned-policies": {
+    run: async ({ policies }) =>
+      Object.fromEntries([...(await policies.list())].map(([name, each]) => [name, parseJsonObject(each)])),
+  },
+  "POST idp/builtin/policy/attach": attaching("attach", "policiesAttached"),
+  "POST idp/builtin/policy/detach": attaching("detach", "policiesDetached"),
+  // `mc admin policy set` of older clients
+  "PUT set-user-or-group-policy": {
+    run({ policies }, given) {
+      if (given("isGroup") === "true") throw noGroups();
+      return policies.attach(given("userOrGroup"), namesIn([given("policyName")]), "only");
+    },
+  },
+};
+
+function attaching(how: "attach" | "detach", field: string): Command {
+  const run: Command["run"] = async (context, _given, body) => {
+    const { policies, user, group } = attachmentIn(parseJsonObject(body));
+    if (group) throw noGroups();
+    await context.policies.attach(user, namesIn(policies), how);
+    return { [field]: namesIn(policies), updatedAt: new Date(context.clock.wallMs()).toISOString() };
+  };
+  return { isEncrypted: true, run };
+}
+
+function namesIn(lists: readonly string[]): string[] {
+  return [...new Set(lists.join().match(/[^\s,]+/g))];
+}
+
+async function usersOf({ storedKeys }: HttpContext) {
+  const shown = ({ policies, isDisabled, createdMs }: ListedKey) => ({
+    policyName: policies?.join(),
+    status: isDisabled ? "disabled" : "enabled",
+    updatedAt: new Date(createdMs ?? 0).toISOString(),
+  });
+  return new Map(
+    (await storedKeys.list()).filter(({ createdMs }) => createdMs !== null).map((key) => [key.name, shown(key)]),
+  );
+}
+
+function noGroups(): CaskError {
+  return new CaskError("NOT_BUILT", "cask has no groups: attach the policy to each user");
+}

@@ -1,0 +1,78 @@
+/**
+ * How MinIO's clients encrypt messages with the secret of their key: a salt, a byte for the algorithms, a nonce, and
+ * fragments in the format of github.com/secure-io/sio-go.
+ */
+import { createCipheriv, createDecipheriv, pbkdf2Sync } from "node:crypto";
+import { Semaphore } from "../../core/async/semaphore.ts";
+import { CaskError } from "../../core/errors.ts";
+import type { Random } from "../../core/random.ts";
+import { programBeside, Thread } from "../../core/threads/thread.ts";
+
+const [SALT_BYTES, NONCE_BYTES, TAG_BYTES, FRAGMENT_BYTES] = [32, 8, 16, 16_384];
+const HEAD_BYTES = SALT_BYTES + 1 + NONCE_BYTES;
+const [ARGON_AES, ARGON_CHACHA, PBKDF_AES] = [0, 1, 2];
+
+/** Each takes 64 MiB, which only the end of its thread frees. */
+const DERIVATIONS = new Semaphore("encrypted requests of mc admin", 1, 64);
+
+export async function sealEnvelope(text: string, password: string, random: Pick<Random, "hex">): Promise<Buffer> {
+  const head = Buffer.from(random.hex(HEAD_BYTES), "hex");
+  head[SALT_BYTES] = ARGON_AES;
+  const fragments = fragmentsOf(Buffer.from(text), FRAGMENT_BYTES, head, await keyOf(head, password));
+  const sealed = fragments.flatMap(({ bytes, parameters, context }) => {
+    const cipher = createCipheriv(...parameters).setAAD(context);
+    return [cipher.update(bytes), cipher.final(), cipher.getAuthTag()];
+  });
+  return Buffer.concat([head, ...sealed]);
+}
+
+/** Rejects with BAD_REQUEST. */
+export async function openEnvelope(envelope: Buffer, password: string): Promise<string> {
+  const wrong = (cause?: unknown) =>
+    new CaskError("BAD_REQUEST", "the body is not encrypted with the secret of the key", cause);
+  if (envelope.length < HEAD_BYTES + TAG_BYTES || (envelope[SALT_BYTES] as number) > PBKDF_AES) throw wrong();
+  const fragments = fragmentsOf(
+    envelope.subarray(HEAD_BYTES),
+    FRAGMENT_BYTES + TAG_BYTES,
+    envelope,
+    await keyOf(envelope, password),
+  );
+  try {
+    const opened = fragments.flatMap(({ bytes, parameters, context }) => {
+      const cipher = createDecipheriv(...parameters)
+        .setAAD(context)
+        .setAuthTag(bytes.subarray(-TAG_BYTES));
+      return [cipher.update(bytes.subarray(0, -TAG_BYTES)), cipher.final()];
+    });
+    return Buffer.concat(opened).toString();
+  } catch (error) {
+    throw wrong(error);
+  }
+}
+
+function fragmentsOf(all: Buffer, sizeBytes: number, head: Buffer, key: Uint8Array) {
+  // Both ciphers have the same methods.
+  const algorithm = (head[SALT_BYTES] === ARGON_CHACHA ? "chacha20-poly1305" : "aes-256-gcm") as "aes-256-gcm";
+  const parametersOf = (number: number) => {
+    const nonce = Buffer.concat([head.subarray(SALT_BYTES + 1, HEAD_BYTES)], NONCE_BYTES + 4);
+    nonce.writeUInt32LE(number, NONCE_BYTES);
+    return [algorithm, key, nonce, { authTagLength: TAG_BYTES }] as const;
+  };
+  const empty = createCipheriv(...parametersOf(0));
+  empty.final();
+  const [tag, length] = [empty.getAuthTag(), Math.max(1, Math.ceil(all.length / sizeBytes))];
+  return Array.from({ length }, (_, i) => ({
+    bytes: all.subarray(i * sizeBytes, (i + 1) * sizeBytes),
+    parameters: parametersOf(i + 1),
+    context: Buffer.concat([Buffer.of(i === length - 1 ? 0x80 : 0), tag]),
+  }));
+}
+
+async function keyOf(head: Buffer, password: string): Promise<Uint8Array> {
+  const salt = Uint8Array.from(head.subarray(0, SALT_BYTES));
+  if (head[SALT_BYTES] === PBKDF_AES) return pbkdf2Sync(password, salt, 8_192, 32, "sha256");
+  return DERIVATIONS.run(() => {
+    const thread = new Thread<object, Uint8Array>(programBeside(import.meta.url, "argon-thread-entry"));
+    return thread.ask({ password, salt }).finally(() => thread.close());
+  });
+}

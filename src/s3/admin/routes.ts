@@ -1,0 +1,81 @@
+import { hash } from "node:crypto";
+import type { ServerResponse } from "node:http";
+import { CaskError } from "../../core/errors.ts";
+import { SMALL_BODY_MAX_BYTES } from "../../core/limits.ts";
+import { noSuchKey } from "../../files/system/stored-keys.ts";
+import { noSuchPolicy } from "../../files/system/stored-policies.ts";
+import { readBytes } from "../../http/transfer/read-body.ts";
+import { closeAfter, sendJson } from "../../http/transfer/responses.ts";
+import type { HttpContext } from "../../serving/context.ts";
+import { senderOf } from "../auth/authenticate.ts";
+import { CONTENT_HASH } from "../auth/canonical-request.ts";
+import { asS3Error, S3Error } from "../errors.ts";
+import type { S3Request } from "../request.ts";
+import { COMMANDS } from "./commands.ts";
+import { openEnvelope, sealEnvelope } from "./envelope.ts";
+
+const PATH = /^admin\/v[34]\//;
+
+/** Programs compare these codes. */
+const MISSING = { XMinioAdminNoSuchUser: noSuchKey, XMinioAdminNoSuchPolicy: noSuchPolicy };
+
+/** A bucket `minio` keeps all other paths. It must not take these, or `mc admin user disable` would store a file. */
+export function asksForAdmin({ files }: HttpContext, request: S3Request): boolean {
+  if (request.bucket !== "minio" || request.isInHost || !PATH.test(request.key)) return false;
+  return nameOf(request) in COMMANDS || !files.buckets.exists(request.bucket);
+}
+
+function nameOf({ method, key }: S3Request): string {
+  return `${method} ${key.replace(PATH, "")}`;
+}
+
+/** Answers `mc admin`. */
+export async function answerAdmin(context: HttpContext, request: S3Request, response: ServerResponse): Promise<void> {
+  try {
+    const body = await carryOut(context, request);
+    response
+      .writeHead(200, { "content-type": "application/json", "content-length": Buffer.byteLength(body) })
+      .end(body);
+  } catch (error) {
+    const { status, code, message, advice } = asS3Error(error);
+    if (status === 500) throw error;
+    const [missing] = Object.entries(MISSING).find(([, make]) => advice.startsWith(make("").message)) ?? [];
+    if (!request.http.complete) closeAfter(request.http, response, context.clock);
+    sendJson(response, missing ? 404 : status, {
+      Code: missing ?? code,
+      Message: status === 403 ? message : advice || message,
+    });
+  }
+}
+
+async function carryOut(context: HttpContext, request: S3Request): Promise<string | Buffer> {
+  const { http, query } = request;
+  const { key, session, signature } = senderOf(context, request);
+  // Version 2 does not sign the parameters, and a URL does not sign the body.
+  if (!key?.secret || session || !signature?.chunks || query.has("X-Amz-Signature")) {
+    throw new CaskError("FORBIDDEN", "sign this request in its headers, with a key that administers all buckets");
+  }
+  context.access.admit(http, { key, facts: {} }, { action: "cask:Administer", bucket: null, without: "everybody" });
+  const name = nameOf(request);
+  const command = COMMANDS[name];
+  if (!command)
+    throw new CaskError(
+      "NOT_BUILT",
+      `cask does not support ${name.slice(0, 100)} of mc admin, only users and policies`,
+    );
+  const bytes = await readBytes(http, SMALL_BODY_MAX_BYTES, context);
+  if (bytes.length > 0 && request.headers[CONTENT_HASH] !== hash("sha256", bytes))
+    throw new S3Error(400, "XAmzContentSHA256Mismatch");
+  const body =
+    command.isEncrypted && bytes.length > 0 ? await openEnvelope(bytes, key.secret) : new TextDecoder().decode(bytes);
+  const result = await command.run(context, (parameter) => query.get(parameter) ?? "", body);
+  if (request.method !== "GET")
+    context.log.warn(
+      { of: query.get("accessKey") ?? query.get("name") },
+      `${key.name} changed keys or policies: ${name}`,
+    );
+  if (result === undefined) return "";
+  return command.isEncrypted
+    ? sealEnvelope(JSON.stringify(result), key.secret, context.random)
+    : JSON.stringify(result);
+}

@@ -1,0 +1,46 @@
+import type { IncomingMessage } from "node:http";
+import type { HttpContext } from "../../serving/context.ts";
+import type { S3Exchange } from "../context.ts";
+import { S3Error } from "../errors.ts";
+import { TOKEN } from "../headers.ts";
+import type { S3Request } from "../request.ts";
+import { type Signature, secretFor, verifySignature } from "./signature.ts";
+
+type Sender = Pick<S3Exchange, "key" | "session" | "signature">;
+
+/** Returns who has signed a request in its headers or its URL. */
+export function senderOf(context: HttpContext, request: S3Request, service?: "sts"): Sender {
+  const { headers, query, http } = request;
+  const token = headers[TOKEN]?.toString() ?? query.get("X-Amz-Security-Token") ?? query.get(TOKEN);
+  return authenticate(context, http, token, (secretOf) =>
+    verifySignature(request, secretOf, context.clock.wallMs(), service),
+  );
+}
+
+/** Finds the key for every kind of signature. `verify` throws for a wrong one, and returns null if there is none. */
+export function authenticate(
+  { access, temporary }: HttpContext,
+  http: IncomingMessage,
+  token: string | undefined,
+  verify: (secretOf: (accessKey: string) => string) => Signature | null,
+): Sender {
+  let ofToken: Pick<Sender, "key" | "session"> | undefined;
+  const secretInToken = (accessKey: string) => {
+    const found = temporary.find(token as string);
+    if (found === "expired") throw new S3Error(400, "ExpiredToken", "The provided token has expired.");
+    if (found === "revoked") throw new S3Error(403, "InvalidAccessKeyId", "these temporary credentials were revoked");
+    if (found === "invalid" || found.session.id !== accessKey) {
+      throw new S3Error(
+        400,
+        "InvalidToken",
+        "it does not belong to this access key: correct or unset AWS_SESSION_TOKEN",
+      );
+    }
+    ofToken = found;
+    return found.secret;
+  };
+  // Without access keys every credential is valid, and its secret is unknown.
+  const signature = access.isOpen ? null : verify(token ? secretInToken : secretFor(access));
+  if (!signature) return { signature, key: access.keyFor(http), session: undefined };
+  return { signature, key: ofToken ? ofToken.key : access.keyOf(signature.accessKey), session: ofToken?.session };
+}

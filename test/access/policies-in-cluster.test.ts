@@ -1,0 +1,123 @@
+import { Access } from "../../src/access/access.ts";
+import { TemporaryCredentials } from "../../src/access/temporary-credentials.ts";
+import { type AccessKey, readAccessKeys } from "../../src/core/access-key.ts";
+import { settingsOfPolicy } from "../../src/core/policy/bucket-policy.ts";
+import { BucketRequests } from "../../src/files/bucket-requests.ts";
+import { BucketStatements } from "../../src/files/bucket-statements.ts";
+import { Buckets } from "../../src/files/buckets.ts";
+import { StoredKeys } from "../../src/files/system/stored-keys.ts";
+import { StoredPolicies } from "../../src/files/system/stored-policies.ts";
+import { allow, deny, forEverybody, policy } from "../support/access/policies.ts";
+import { outcomeOf, stub } from "../support/fakes/stub.ts";
+import { LinkedNodes } from "../support/files/linked-nodes.ts";
+
+const configured = readAccessKeys("boss:secret-of-boss:admin");
+const READ = { action: "s3:GetObject", bucket: "docs", scope: "a" } as const;
+const DENYING = settingsOfPolicy(forEverybody(deny("*", "docs/*")), "docs");
+
+/** Three nodes, and a session of the user `app`, which may read. */
+async function openCluster() {
+  const network = await LinkedNodes.open(["a", "b", "c"] as const, 2);
+  const { clock, parts } = network;
+  const open = (self: "a" | "b" | "c") => {
+    const [directory, agreement] = [network.directories[self], network.agreements[self]];
+    const own = { ...parts, directory, agreement, buckets: new Buckets(directory), view: () => network.viewOf(self) };
+    const stored = new StoredKeys({ ...own, configured, secrets: ["old"] });
+    agreement.exchange.onSettings = () => stored.renewIfEnded();
+    const policies = new StoredPolicies(stored);
+    const access = new Access(
+      stub({ keys: configured, stored, policies, cacheSpaces: [], buckets: new BucketStatements(own) }),
+    );
+    return {
+      ...own,
+      stored,
+      policies,
+      access,
+      temporary: new TemporaryCredentials({ ...parts, access, stored, webDigest: undefined }),
+    };
+  };
+  const [a, b, c] = [open("a"), open("b"), open("c")];
+  await clock.advance(20_000);
+  jest.spyOn(clock, "sleep").mockImplementation((ms) => clock.advance(ms));
+  await a.policies.put("reader", policy(allow("GetObject", "docs/*")));
+  await a.stored.putUser("app", "secret-of-app", false);
+  await a.policies.attach("app", ["reader"], "attach");
+  const { token } = a.temporary.issue(a.access.keyOf("app") as AccessKey, clock.wallMs() + 3_600_000, undefined);
+  const answers = () =>
+    [a, b, c].map(({ temporary, access }) =>
+      outcomeOf(() => {
+        const found = temporary.find(token);
+        return typeof found !== "string" && access.may({ ...found, facts: {} }, READ);
+      }),
+    );
+  return { network, open, a, b, c, answers };
+}
+
+type Node = Awaited<ReturnType<typeof openCluster>>["a"];
+
+test.each<[string, (node: Node) => Promise<unknown>]>([
+  ["a removed key", ({ stored }) => stored.remove("app")],
+  ["a disabled key", ({ stored }) => stored.setDisabled("app", true)],
+  ["another secret", ({ stored }) => stored.putUser("app", "another-secret", false)],
+  ["a changed policy", ({ policies }) => policies.put("reader", policy(allow("GetObject", "other/*")))],
+])("%s has ended its sessions when the request returns, also on a node that is cut off", async (_what, change) => {
+  const { network, a, b, c, answers } = await openCluster();
+  network.apart = "c";
+  expect(answers()).toEqual([true, true, true]);
+  await change(a);
+  expect(answers()).not.toContain(true);
+  network.apart = "";
+  await network.round();
+  for (const { stored } of [a, b, c]) await stored.step();
+  expect(answers()).toEqual([false, false, false]);
+});
+
+test("a node that is cut off accepts sessions for at most 10 seconds", async () => {
+  const { network, answers } = await openCluster();
+  network.apart = "c";
+  await network.clock.advance(10_000);
+  expect(answers()[2]).toBe("DONT_KNOW");
+});
+
+test("a session outlives a repeated script and a rotation, but not the removal of its user", async () => {
+  const { a, b, answers } = await openCluster();
+  await b.stored.putUser("app", "secret-of-app", false);
+  b.stored.renew({ configured, secrets: ["new", "old"] });
+  expect(answers()).toEqual([true, true, true]);
+  await a.stored.remove("app");
+  await a.stored.putUser("app", "secret-of-app", false);
+  await Promise.all([a.policies.attach("app", ["reader"], "attach"), b.policies.attach("app", ["readonly"], "attach")]);
+  expect([a.access.keyOf("app")?.policies, answers()]).toEqual([
+    ["reader", "readonly"],
+    [false, false, false],
+  ]);
+});
+
+test("older nodes can't decrypt a key that gets a policy, and keep buckets from getting a Deny", async () => {
+  const { a } = await openCluster();
+  const { secret } = await a.stored.add({ name: "old", right: "read", buckets: null });
+  const asOlder = async () =>
+    a.stored.seals.decrypt((await a.stored.current())[1]?.sealed ?? {}, '["old","read",null]');
+  expect(await asOlder()).toBe(secret);
+  await a.policies.attach("old", ["reader"], "attach");
+  expect([await asOlder(), a.access.keyOf("old")?.secret]).toEqual([null, secret]);
+  await expect(new BucketRequests(stub(a)).set("docs", DENYING)).rejects.toThrow("upgrade them first");
+});
+
+test("a node that missed the Deny of a bucket, or has a new disk, fetches it before it decides", async () => {
+  const { network, open, a, b, c } = await openCluster();
+  for (const { buckets } of [a, b]) await buckets.set("docs", DENYING);
+  await network.clock.advance(20_000);
+  const beforeAndAfter = async ({ access }: Node) => {
+    const may = () => access.may({ key: access.keyOf("boss"), facts: {} }, READ);
+    return [may(), await access.prepare("docs")?.then(may)];
+  };
+  expect(await beforeAndAfter(c)).toEqual([true, false]);
+  await network.replaceDisk("c");
+  const fresh = open("c");
+  jest.spyOn(fresh.agreement, "read").mockImplementation(async (_query, options) => {
+    const { bucket = "", prefix = "" } = options?.elsewhere?.question ?? {};
+    return options?.elsewhere?.resultOf(stub({ files: [a.directory.find(bucket, prefix)] }));
+  });
+  expect(await beforeAndAfter(fresh)).toEqual([true, false]);
+});
