@@ -7,7 +7,9 @@ nodes: 1
 # False lets nodes share a machine, for tests. Their replicas would be lost together.
 oneNodePerMachine: true
 
-# The disk of each node. Kubernetes can't change these after the installation.
+# The disks of each pod. With several, a pod runs a node for each, and is their zone.
+# Kubernetes can't change these values after the installation.
+disks: 1
 storage:
   size: 100Gi
   className: ""

@@ -1,4 +1,5 @@
 import type { RequestListener } from "node:http";
+import type { Socket } from "node:net";
 import { Identity } from "../cluster/identity.ts";
 import type { Config } from "../config/config.ts";
 import { readCertificate } from "../config/rules.ts";
@@ -15,6 +16,7 @@ import { batched } from "../http/server/batched.ts";
 import { requestLog } from "../http/server/request-log.ts";
 import { HttpServer } from "../http/server/server.ts";
 import { s3Handler } from "../s3/handler.ts";
+import { notReadyBecause } from "../serving/status/readiness.ts";
 import { openBackend } from "../storage/open.ts";
 import { buildAccess } from "./access.ts";
 import { renewCertificates } from "./certificates.ts";
@@ -45,6 +47,10 @@ const ALONE_SCRUB_WAIT_MS = 600_000;
 export interface CaskNode {
   readonly uuid: string;
   start(): Promise<{ readonly port: number; readonly s3ApiPort: number | undefined }>;
+  /** Serves S3 on a connection that another process has accepted. Browsers are led to `consolePort`. */
+  adopt(socket: Socket, consolePort: number): void;
+  /** Whether `/readyz` succeeds, the list of names is complete, and the disk takes uploads. */
+  isReady(): boolean;
   /** Has no effect if the bucket exists. Needs no access key. */
   createBucket(name: string): Promise<void>;
   /** Reads certificates again (SIGHUP) and, with `read`, secrets and rates. */
@@ -112,6 +118,15 @@ function withServers(built: NodeParts): CaskNode {
   return {
     uuid: built.replicas.identity.uuid,
     start: () => start(parts, servers),
+    adopt(socket, consolePort) {
+      parts.bound.port = consolePort;
+      servers.s3?.adopt(socket);
+    },
+    isReady() {
+      const { writes } = built.replicas;
+      const facts = { cluster, writes, join: gossip?.join ?? null, put: built.blobs.put, declaredBuckets };
+      return notReadyBecause(facts) === null && built.named.agreement.isReady && writes.isWriteable;
+    },
     async createBucket(name) {
       const { files } = built.named;
       await files.bucketRequests.set(name, {

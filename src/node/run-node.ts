@@ -5,9 +5,10 @@ import { CaskError } from "../core/errors.ts";
 import { createLogger, LogRing } from "../core/log.ts";
 import { readInThread } from "../core/threads/read-thread.ts";
 import { createNode } from "./node.ts";
+import { serveSupervisor } from "./supervised.ts";
 
 /** `refused`: another live node has the same UUID, or uses the same prefix on S3. */
-const EXIT = { stopped: 0, failed: 1, badConfig: 2, refused: 3 } as const;
+export const EXIT = { stopped: 0, failed: 1, badConfig: 2, refused: 3 } as const;
 
 /**
  * Lets the heap grow to four times its live size before a full collection. V8 counts buffers as growth, and by
@@ -27,7 +28,7 @@ function loadOrExit(read: () => GivenSettings) {
   }
 }
 
-async function main(read: () => GivenSettings): Promise<void> {
+async function main(read: () => GivenSettings, isSupervised: boolean): Promise<void> {
   const { env, config, warnings } = loadOrExit(read);
   setDiskThreads(config);
   readInThread();
@@ -43,7 +44,8 @@ async function main(read: () => GivenSettings): Promise<void> {
     process.exit(code);
   };
   const node = await createNode({
-    config,
+    // The supervisor listens at the address of S3.
+    config: isSupervised ? { ...config, CASK_S3_API_HOST: "127.0.0.1", CASK_S3_API_PORT: 0 } : config,
     log,
     logRing,
     onFatal: (error) => {
@@ -60,11 +62,20 @@ async function main(read: () => GivenSettings): Promise<void> {
   const again = hasSettingFiles(env) ? () => loadConfig(env).config : undefined;
   process.on("SIGHUP", () => void node.renew(again));
   await node.start();
+  if (isSupervised)
+    serveSupervisor(
+      node,
+      () => stopping,
+      () => void stopAndExit(EXIT.stopped),
+    );
 }
 
 /** Makes this process a node, until a signal ends it. `read` may throw BAD_CONFIG. */
-export function runNode(read = (): GivenSettings => ({ env: environment(), warnings: [] })): Promise<void> {
-  return main(read).catch((error: unknown) => {
+export function runNode(
+  read = (): GivenSettings => ({ env: environment(), warnings: [] }),
+  isSupervised = false,
+): Promise<void> {
+  return main(read, isSupervised).catch((error: unknown) => {
     const message = error instanceof CaskError ? error.message : String(error instanceof Error ? error.stack : error);
     console.error(`cask cannot start: ${message}`);
     process.exit(EXIT.failed);

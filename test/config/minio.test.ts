@@ -83,7 +83,10 @@ test.each<[Environment, string, string]>([
   [{ MINIO_SCHEME: "https" }, "-S /no/such/folder", "MINIO_SCHEME"],
   [{}, "--address 9000", "--address"],
   [{}, "--sftp=a", "--sftp"],
-  [{}, "second", "one folder"],
+  [{}, "http://other/data", "CASK_NEIGHBORS"],
+  [{}, "d{1..4}", "{1...4}"],
+  [{}, "d{1...9}/{1...9}", "at most 64"],
+  [{}, "d1 d{1...2}", "named twice"],
 ])("refuses %j %s by name, and writes nothing", (env, flags, text) => {
   expect(() => load(env, flags)).toThrow(text);
   expect(readdirSync(dir)).toEqual([]);

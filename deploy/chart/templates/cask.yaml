@@ -1,11 +1,16 @@
 {{- $nodes := int .Values.nodes }}
 {{- if lt $nodes 1 }}{{ fail "nodes must be 1 or more" }}{{ end }}
-{{- $replication := get .Values.settings "CASK_REPLICATION" | default (min 3 $nodes) }}
+{{- $disks := int (.Values.disks | default 1) }}
+{{- $several := gt $disks 1 }}
+{{- if and $several .Values.open }}{{ fail "several disks need keys: set open to false" }}{{ end }}
+{{- $replication := get .Values.settings "CASK_REPLICATION" | default (min 3 (mul $nodes $disks)) }}
 {{- $env := dict "CASK_REPLICATION" $replication "CASK_S3_API_PORT" 9000 "CASK_DISK_BACKEND_ROOT" "/data/node" }}
 {{- /* More than half of the nodes keeps reads consistent. The default is all replicas. */}}
 {{- $majority := add1 (div $nodes 2) }}
 {{- if lt $majority (int $replication | default $nodes) }}{{ $_ := set $env "CASK_WRITE_QUORUM" $majority }}{{ end }}
 {{- if and (gt $nodes 3) (gt $majority (int $replication)) }}{{ $_ := set $env "CASK_NAMES_QUORUM" "majority" }}{{ end }}
+{{- /* `cask server` runs a node for each disk, and sets the quorums. */}}
+{{- if $several }}{{ $env = dict "CASK_REPLICATION" $replication "CASK_PORT" 8080 "CASK_HISTORY_GIVES_WAY" "false" "CASK_PUBLIC_METRICS" "main" }}{{ end }}
 {{- /* A node with neighbors is not ready until it has met one. */}}
 {{- if gt $nodes 1 }}{{ $_ := set $env "CASK_NEIGHBORS" (printf "%s-nodes:7946" .Release.Name) }}{{ end }}
 {{- with .Values.buckets }}{{ $_ := set $env "CASK_BUCKETS" (join "," .) }}{{ end }}
@@ -99,6 +104,9 @@ spec:
       containers:
         - name: cask
           image: {{ quote .Values.image }}
+          {{- if $several }}
+          args: [server, "/disk{1...{{ $disks }}}"]
+          {{- end }}
           ports:
             - { name: http, containerPort: 8080 }
             - { containerPort: 9000 }
@@ -107,6 +115,9 @@ spec:
           env:
             - name: CASK_UUID # the name of the pod, which never changes
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            {{- if and $several (gt $nodes 1) }}
+            - { name: CASK_ZONE, value: $(CASK_UUID) }
+            {{- end }}
             - name: CASK_BASE_URL
               value: http://$(CASK_UUID).{{ .Release.Name }}-nodes:8080
             - name: POD_IP
@@ -128,27 +139,31 @@ spec:
           lifecycle: { preStop: { exec: { command: [sleep, "5"] } } }
           # A node with many files lists them before it responds. It is not restarted for 30 minutes.
           startupProbe:
-            httpGet: { path: /healthz, port: 8080 }
+            httpGet: { path: {{ ternary "/minio/health/live, port: 9000" "/healthz, port: 8080" $several }} }
             periodSeconds: 5
             failureThreshold: 360
           livenessProbe:
-            httpGet: { path: /healthz, port: 8080 }
+            httpGet: { path: {{ ternary "/minio/health/live, port: 9000" "/healthz, port: 8080" $several }} }
             periodSeconds: 10
             failureThreshold: 6
           readinessProbe:
-            httpGet: { path: /readyz, port: 8080 }
+            httpGet: { path: {{ ternary "/minio/health/ready, port: 9000" "/readyz, port: 8080" $several }} }
             periodSeconds: 5
           volumeMounts:
-            - { name: data, mountPath: /data }
+            {{- range $i := until $disks }}
+            - { name: data{{ if $several }}{{ add1 $i }}{{ end }}, mountPath: {{ ternary (print "/disk" (add1 $i)) "/data" $several }} }
+            {{- end }}
             - { name: secrets, mountPath: /run/secrets/cask, readOnly: true }
       volumes:
         - name: secrets
           secret: { secretName: {{ include "cask.secret" . }} }
   volumeClaimTemplates:
-    - metadata: { name: data }
+    {{- range $i := until $disks }}
+    - metadata: { name: data{{ if $several }}{{ add1 $i }}{{ end }} }
       spec:
         accessModes: [ReadWriteOnce]
-        resources: { requests: { storage: {{ .Values.storage.size }} } }
-        {{- with .Values.storage.className }}
+        resources: { requests: { storage: {{ $.Values.storage.size }} } }
+        {{- with $.Values.storage.className }}
         storageClassName: {{ quote . }}
         {{- end }}
+    {{- end }}

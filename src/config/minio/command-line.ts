@@ -2,9 +2,10 @@ import { parseArgs } from "node:util";
 import { messageOf } from "../../core/errors.ts";
 import { cannotStart } from "./variables.ts";
 
-export const USAGE = `Usage: cask server [options] DIR
+export const USAGE = `Usage: cask server [options] DIR...
 
 Starts one node with the command line and the variables of MinIO (see docs/moving.md).
+Several folders, also as /disk{1...4}, get a node each, behind one address (see docs/clusters.md).
 
   --address [HOST]:PORT          of the S3 API (default :9000)
   --console-address [HOST]:PORT  of the console (default :9001; any free port if S3 is not at 9000)

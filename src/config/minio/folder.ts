@@ -7,13 +7,35 @@ import { cannotStart } from "./variables.ts";
 /** The data folder within DIR. No bucket can have this name. */
 export const OWN_FOLDER = ".cask";
 
-/** Returns the one folder of a server. Throws BAD_CONFIG, and changes nothing, if it belongs to MinIO. */
-export function folderIn(given: readonly string[]): string {
-  const [folder] = given;
-  if (folder === undefined) throw cannotStart("name the folder for the files: cask server /data");
-  if (given.length > 1 || /\{.+\.\.\..+\}|^https?:/.test(folder)) {
-    throw cannotStart("`cask server` takes one folder. For several disks or machines, see docs/clusters.md");
+const FOLDERS_MAX_COUNT = 64;
+
+/** Returns the folders of a server. Throws BAD_CONFIG, and changes nothing, if one belongs to MinIO. */
+export function foldersIn(given: readonly string[]): [string, ...string[]] {
+  if (given.some((word) => /^https?:/.test(word))) {
+    throw cannotStart("name only the folders of this machine, and other machines in CASK_NEIGHBORS (docs/clusters.md)");
   }
+  const folders = given.flatMap(expanded).map(unlessOfMinio);
+  const [first, ...others] = folders;
+  if (first === undefined) throw cannotStart("name the folder for the files: cask server /data");
+  if (new Set(folders).size < folders.length) throw cannotStart("a folder is named twice");
+  if (folders.length > FOLDERS_MAX_COUNT) throw cannotStart(`name at most ${FOLDERS_MAX_COUNT} folders`);
+  return [first, ...others];
+}
+
+/** `/disk{1...4}` stands for four folders. Zeros before the first number stay. */
+function expanded(word: string): string[] {
+  const [range, from = "", to = ""] = /\{([^{}.]*)\.{2,}([^{}.]*)\}/.exec(word) ?? [];
+  if (range === undefined) return [word];
+  const length = /^\{\d+\.{3}\d+\}$/.test(range) ? Number(to) - Number(from) + 1 : 0;
+  const rest = length > 0 ? expanded(word.slice(word.indexOf(range) + range.length)) : [];
+  if (rest.length === 0 || length * rest.length > FOLDERS_MAX_COUNT) {
+    throw cannotStart(`${word}: expected a range such as {1...4}, of at most ${FOLDERS_MAX_COUNT} folders`);
+  }
+  const numbers = Array.from({ length }, (_, i) => String(Number(from) + i).padStart(from.length, "0"));
+  return numbers.flatMap((number) => rest.map((end) => word.slice(0, word.indexOf(range)) + number + end));
+}
+
+function unlessOfMinio(folder: string): string {
   if (!fs.existsSync(path.join(folder, ".minio.sys"))) return path.resolve(folder);
   throw cannotStart(`${folder} has data of MinIO (.minio.sys), which cask can't read. Nothing was changed.
 Give cask an empty folder, run MinIO beside it, and copy each bucket (see docs/moving.md):
@@ -59,11 +81,11 @@ function isBucket(name: string): boolean {
 }
 
 /** Returns the cluster secret of the folder. The first call makes it. Stored keys are unreadable without it. */
-export function keptSecret(folder: string): string {
-  const file = path.join(folder, OWN_FOLDER, "cluster-secret");
+export function keptSecret(folder: string, first = new SystemRandom().hex(24)): string {
+  const file = secretFileIn(folder);
   if (!fs.existsSync(file)) {
     fs.mkdirSync(path.dirname(file), { recursive: true });
-    fs.writeFileSync(`${file}.new`, `${new SystemRandom().hex(24)}\n`, { mode: 0o600, flush: true });
+    fs.writeFileSync(`${file}.new`, `${first}\n`, { mode: 0o600, flush: true });
     fs.renameSync(`${file}.new`, file);
     const parent = fs.openSync(path.dirname(file), "r");
     fs.fsyncSync(parent);
@@ -72,6 +94,10 @@ export function keptSecret(folder: string): string {
   const secret = fs.readFileSync(file, "utf8").trim();
   if (secret === "") throw cannotStart(`${file} is empty. Restore it, or delete it and add the stored keys again`);
   return secret;
+}
+
+export function secretFileIn(folder: string): string {
+  return path.join(folder, OWN_FOLDER, "cluster-secret");
 }
 
 /** The size of the disk on which the folder is, or will be. */

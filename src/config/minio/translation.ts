@@ -5,7 +5,7 @@ import { CaskError, messageOf, systemCode } from "../../core/errors.ts";
 import type { Environment, GivenSettings } from "../config.ts";
 import type { SETTINGS } from "../settings.ts";
 import { type Address, type Flags, readAddress, readCommandLine } from "./command-line.ts";
-import { bucketsIn, dataFolderIn, diskBytes, folderIn, keptSecret, knowsMembers } from "./folder.ts";
+import { bucketsIn, dataFolderIn, diskBytes, foldersIn, keptSecret, knowsMembers } from "./folder.ts";
 import { cannotStart, MinioVariables } from "./variables.ts";
 
 type Name = keyof typeof SETTINGS;
@@ -78,11 +78,23 @@ function openId(minio: MinioVariables, name: string): string | undefined {
   return minio.isOff("MINIO_IDENTITY_OPENID_ENABLE") ? undefined : minio.get(`MINIO_IDENTITY_OPENID_${name}`);
 }
 
-/** Translates MinIO's command line and variables into settings. `words`: those after `server`. Throws BAD_CONFIG. */
-export function serverSettings(words: readonly string[], env: Environment): GivenSettings {
+/** `words`: those after `server`. Throws BAD_CONFIG. */
+export function readStart(words: readonly string[], env: Environment) {
   const { values: flags, positionals } = readCommandLine(words);
   const minio = new MinioVariables(env);
-  const folder = folderIn(positionals.length > 0 ? positionals : listIn(minio.get("MINIO_VOLUMES")));
+  const folders = foldersIn(positionals.length > 0 ? positionals : listIn(minio.get("MINIO_VOLUMES")));
+  return { env, minio, flags, folders, ...addressesOf(flags, minio) };
+}
+
+/** What a setting is for this start, as given or translated. */
+export function settingOf(start: ReturnType<typeof readStart>, name: Name): string | undefined {
+  return start.env[name]?.trim() || TABLE[name]?.({ ...start, folder: start.folders[0], warn: () => undefined });
+}
+
+/** Translates MinIO's command line and variables into the settings of one node. Throws BAD_CONFIG. */
+export function serverSettings(words: readonly string[], env: Environment): GivenSettings {
+  const start = readStart(words, env);
+  const { minio } = start;
   const broken = [...brokenPromises(minio)];
   if (broken.length > 0) {
     throw cannotStart(
@@ -90,7 +102,7 @@ export function serverSettings(words: readonly string[], env: Environment): Give
     );
   }
   const warnings = new Set<string>();
-  const made = apply({ env, minio, flags, folder, ...addressesOf(flags, minio), warn: (text) => warnings.add(text) });
+  const made = apply({ ...start, folder: start.folders[0], warn: (text) => warnings.add(text) });
   const ignored = minio.unread();
   if (ignored.length > 0) warnings.add(`these variables are ignored (see docs/moving.md): ${ignored.join(", ")}`);
   return { env: { ...env, ...made }, warnings: [...warnings] };
@@ -117,7 +129,7 @@ function gossipPort({ env, folder }: Start): string | undefined {
 function* brokenPromises(minio: MinioVariables): Iterable<string> {
   if (minio.isOff("MINIO_API_ROOT_ACCESS")) yield "MINIO_API_ROOT_ACCESS: the admin key of cask always works";
   if (/[1-9]/.test(minio.get("MINIO_STORAGE_CLASS_STANDARD") ?? "")) {
-    yield "MINIO_STORAGE_CLASS_STANDARD: one node of cask stores one replica, without parity";
+    yield "MINIO_STORAGE_CLASS_STANDARD: cask stores whole replicas (CASK_REPLICATION), without parity";
   }
   for (const name of minio.unread()) {
     const [, why] = PROMISES.find(([names]) => names.test(name)) ?? [];
@@ -184,6 +196,6 @@ function listIn(text = ""): string[] {
   return text.match(/[^\s,;]+/g) ?? [];
 }
 
-function isSet(env: Environment, name: Name): boolean {
+export function isSet(env: Environment, name: Name): boolean {
   return Boolean(env[name]?.trim() || env[`${name}_FILE`]?.trim());
 }

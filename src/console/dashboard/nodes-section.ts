@@ -12,24 +12,35 @@ const STATE_CLASS: Record<MemberStatus["state"], string> = { alive: "good", susp
 
 export function nodesSection({ status, nodes }: Snapshot): Html {
   const hasZones = nodes.some(({ zone }) => zone !== null);
+  const zones = [...Map.groupBy(nodes, ({ zone }) => zone ?? "")].sort(([a], [b]) =>
+    a.localeCompare(b, "en", { numeric: true }),
+  );
   return html`
 <section id="nodes">
 <h2>Nodes</h2>
 <table class="cards">
-<thead><tr><th>Node</th><th>State</th>${hasZones && html`<th>Zone</th>`}<th>Disk</th><th class="number">Replicas</th><th class="number">Requests per minute</th><th class="number">Median time</th></tr></thead>
-<tbody>${nodes.map((node) => {
-    const member = status.members.find(({ uuid }) => uuid === node.uuid);
-    const free = node.overview?.freeBytes ?? member?.free_bytes ?? null;
-    return html`<tr>
-<th scope="row"><a href="${!node.isSelf && node.baseUrl}/">${node.name}</a> <small>${new URL(node.baseUrl).host}${node.isSelf && ", this node"}</small></th>
+<thead><tr><th>Node</th><th>State</th><th>Disk</th><th class="number">Replicas</th><th class="number">Requests per minute</th><th class="number">Median time</th></tr></thead>
+${zones.map(([zone, own]) => html`<tbody>${hasZones && zoneRow(zone, own)}${own.map((node) => nodeRow(node, status))}</tbody>`)}
+</table>
+</section>`;
+}
+
+function zoneRow(zone: string, nodes: readonly ShownNode[]): Html {
+  const count = nodes.filter(({ overview }) => overview).length;
+  return html`<tr><th scope="rowgroup" colspan="6">${zone ? `Zone ${zone}` : "Without a zone"} <small>nodes that respond: ${count} of ${nodes.length}</small></th></tr>`;
+}
+
+function nodeRow(node: ShownNode, status: Snapshot["status"]): Html {
+  const member = status.members.find(({ uuid }) => uuid === node.uuid);
+  const free = node.overview?.freeBytes ?? member?.free_bytes ?? null;
+  const { learners } = status.names;
+  const role = learners.length > 0 && !learners.includes(node.uuid) && ", voter";
+  return html`<tr>
+<th scope="row"><a href="${!node.isSelf && node.baseUrl}/">${node.name}</a> <small>${new URL(node.baseUrl).host}${role}${node.isSelf && ", this node"}</small></th>
 <td data-label="State">${member ? stateOf(member, status.node.version) : ownState(status.node)}</td>
-${hasZones && html`<td data-label="Zone">${node.zone ?? "none"}</td>`}
 <td data-label="Disk" class="wide">${member?.state === "dead" ? "" : disk(free, node.overview)}</td>
 ${figures(node)}
 </tr>`;
-  })}</tbody>
-</table>
-</section>`;
 }
 
 function ownState({ writeable, incomplete }: Pick<MemberStatus, "writeable" | "incomplete">): Html {

@@ -1,5 +1,5 @@
 import { once } from "node:events";
-import { type AddressInfo, createServer, type ListenOptions, Server, type ServerOpts } from "node:net";
+import { type AddressInfo, createServer, type ListenOptions, Server, type ServerOpts, type Socket } from "node:net";
 
 /**
  * Node.js accepts one connection of each queue in a turn of its event loop. With one queue, the last
@@ -11,6 +11,8 @@ const QUEUES_COUNT = 16;
 export class Acceptors {
   private readonly server: Server;
   private readonly others: Server[] = [];
+  /** The ends of connections that no queue counts. */
+  private readonly adopted = new Set<Promise<unknown>>();
 
   constructor(server: Server) {
     this.server = server;
@@ -37,11 +39,26 @@ export class Acceptors {
     return free;
   }
 
+  adopt(socket: Socket): void {
+    const { server, others, adopted } = this;
+    if (!server.listening || adopted.size >= server.maxConnections * (others.length + 1)) {
+      socket.destroy();
+      return;
+    }
+    const end: Promise<unknown> = new Promise((resolve) => socket.once("close", resolve)).then(() =>
+      adopted.delete(end),
+    );
+    adopted.add(end);
+    socket.allowHalfOpen = (server as Server & ServerOpts).allowHalfOpen === true;
+    server.emit("connection", socket);
+  }
+
   /** Resolves when all connections have ended. */
   async close(): Promise<void> {
     const servers = [this.server, ...this.others];
     // http.Server's own `close` would close connections to which the fast path still sends
     await Promise.all(servers.map((each) => new Promise((resolve) => Server.prototype.close.call(each, resolve))));
+    await Promise.all(this.adopted);
   }
 }
 

@@ -97,6 +97,11 @@ export class HttpServer {
     });
   }
 
+  /** Serves a connection that another process has accepted. */
+  adopt(socket: Socket): void {
+    this.acceptors.adopt(socket);
+  }
+
   /** Discards the rest for a moment: a reset would reach the client before the response. */
   private refuse(error: NodeJS.ErrnoException, socket: Duplex): void {
     if (!socket.writable) {
