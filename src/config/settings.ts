@@ -93,7 +93,7 @@ export const SETTINGS = {
   )({
     default: "write-quorum",
     example: "majority",
-    desc: "`majority`: a named file also needs more than half of all nodes, and replicas in two zones",
+    desc: "`majority`: a named file also needs most of up to five voting nodes, and replicas in two zones",
   }),
   CASK_MAX_REPLICATION: v.replicas({
     shown: "replication + 1",

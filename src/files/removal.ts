@@ -25,7 +25,8 @@ const CATCH_UP_RETRY_MS = 1_000;
 /** A member that lacks changes of this age probably can't write its list. */
 const STUCK_AFTER_MS = 30_000;
 
-const BATCH_COUNT = 1_000;
+/** Uploads wait for the transaction of one batch. */
+const BATCH_COUNT = 200;
 
 export interface RemovalOptions {
   readonly directory: Directory;

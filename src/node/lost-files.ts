@@ -7,7 +7,9 @@ import { LostFiles } from "../repair/lost-files.ts";
 import type { NodeParts } from "./parts.ts";
 
 const LOOK_EVERY_MS = 1_000;
-const PAGE_COUNT = 1_000;
+
+/** Requests wait for one page. */
+const PAGE_COUNT = 200;
 
 export function buildLostFiles({
   config,

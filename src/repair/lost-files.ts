@@ -11,6 +11,9 @@ const PAUSE_FACTOR = { soon: 20, always: 1_000 };
 const PAUSE_MIN_MS = { soon: 1_000, always: 600_000 };
 const PAUSE_MAX_MS = 86_400_000;
 
+/** After so many files, a search in the background rests between its pages, so that it does not slow down requests. */
+const [UNPACED_COUNT, REST_MS] = [10_000, 10];
+
 export interface NamedFile {
   readonly id: string;
   readonly bucket: string;
@@ -59,7 +62,11 @@ export class LostFiles {
     const pauseMs = Math.min(PAUSE_MAX_MS, Math.max(PAUSE_MIN_MS[when], PAUSE_FACTOR[when] * tookMs));
     if (clock.nowMs() - endedMs < pauseMs) return "idle";
     try {
-      for await (const _page of this.search(signal));
+      let count = 0;
+      for await (const { checked } of this.search(signal)) {
+        count += checked;
+        if (count > UNPACED_COUNT) await clock.sleep(REST_MS, signal);
+      }
     } catch (error) {
       if (!hasCode(error, "DONT_KNOW")) throw error; // names may be missing here, and the dashboard says so
       this.last = { state: "", endedMs: clock.nowMs(), tookMs };

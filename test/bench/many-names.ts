@@ -1,11 +1,12 @@
 /**
- * `npm run campaign bench-many-names [-- --files 100000] [--new-disk FOLDER]`: measures three nodes that know many
- * names. Shows the time to start, to fetch all names after the loss of a disk, and to end them all, and
+ * `npm run campaign bench-many-names [-- --files 100000] [--nodes 3] [--new-disk FOLDER]`: measures nodes that know many
+ * names. Shows the time to start, to list all names for a backup, to fetch all names after the loss of a disk, and to end them all, and
  * how long clients wait meanwhile. Needs Linux.
  *
  * All nodes share one disk and the cores. `--new-disk` comes closer to a machine for each: the node that
  * lost its disk gets this folder, and a lower priority than the others.
  */
+
 import { execFileSync } from "node:child_process";
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { setPriority, tmpdir } from "node:os";
@@ -13,20 +14,29 @@ import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
-import { type NodeProcess, ProcessCluster, until } from "../support/processes/processes.ts";
+import { SeededRandom } from "../../src/core/random.ts";
+import { type NodeProcess, ProcessCluster, SECRET, until } from "../support/processes/processes.ts";
 
 const { values } = parseArgs({
-  options: { files: { type: "string", default: "100000" }, "new-disk": { type: "string" } },
+  options: {
+    files: { type: "string", default: "100000" },
+    nodes: { type: "string", default: "3" },
+    "new-disk": { type: "string" },
+  },
 });
 const count = Number(values.files);
 const LONG_MS = 1_800_000;
-const LIST = "/files/docs/?limit=100&prefix=d99/";
+const random = new SeededRandom(1);
 const say = (line: string) => process.stdout.write(`${line}\n`);
 const listOf = (node: NodeProcess) => join(node.root, "files.sqlite");
 
 function processorSeconds({ pid }: NodeProcess): number {
   const fields = readFileSync(`/proc/${pid}/stat`, "utf8").split(" ");
   return (Number(fields[13]) + Number(fields[14])) / 100;
+}
+
+function memoryMib({ pid }: NodeProcess): number {
+  return Number(/VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]) >> 10;
 }
 
 /** Gives all nodes the same list, in which all files have the bytes of the first one. */
@@ -50,10 +60,20 @@ function multiply(first: NodeProcess, others: readonly NodeProcess[]): void {
 
 /** Returns the status, or "wrong". */
 async function ask(node: NodeProcess, kind: string): Promise<string> {
-  const path = { PUT: "/files/docs/new", GET: "/files/docs/d99/file0000099", list: LIST }[kind];
-  const response = await fetch(node.url + path, kind === "PUT" ? { method: kind, body: "new" } : {});
+  const i = 1 + Math.floor(random.next() * count * 0.9);
+  const [bucket, name] = ["/files/docs/", `d${String(i % 100).padStart(2, "0")}/file${String(i).padStart(7, "0")}`];
+  const path = {
+    PUT: `${bucket}${name}-new`,
+    GET: bucket + name,
+    list: `${bucket}?limit=100&prefix=${name.slice(0, -4)}`,
+    dashboard: "/",
+  }[kind];
+  const response = await fetch(
+    node.url + path,
+    kind === "PUT" ? { method: kind, body: "new" } : kind === "dashboard" ? { headers: { accept: "text/html" } } : {},
+  );
   const text = await response.text();
-  const isRight = () => (kind === "list" ? JSON.parse(text).files.length === 100 : kind === "PUT" || text === "first");
+  const isRight = () => (kind === "list" ? JSON.parse(text).files.length >= 99 : kind !== "GET" || text === "first");
   return response.ok && !isRight() ? "wrong" : String(response.status);
 }
 
@@ -64,10 +84,10 @@ async function client(node: NodeProcess, kind: string, isDone: () => boolean): P
     const answer = await ask(node, kind);
     times.push(performance.now() - begun);
     answers.set(answer, (answers.get(answer) ?? 0) + 1);
-    await sleep(200);
+    await sleep(kind === "dashboard" ? 2_000 : 150 + 100 * random.next());
   } while (!isDone());
   times.sort((a, b) => a - b);
-  const [median, slowest] = [times[times.length >> 1], times.at(-1)].map((ms) => ms?.toFixed(0));
+  const [median, slowest] = [times[times.length >> 1], times.at(-1)].map((ms) => ms?.toFixed(1));
   const shown = [...answers].map(([answer, times]) => `${times} × ${answer}`).join(", ");
   return `  ${kind} through ${node.name}: ${shown}; median ${median} ms, slowest ${slowest} ms`;
 }
@@ -75,11 +95,13 @@ async function client(node: NodeProcess, kind: string, isDone: () => boolean): P
 async function measure(what: string, kinds: readonly string[], work: () => Promise<unknown>): Promise<void> {
   const [begun, before] = [performance.now(), nodes.map(processorSeconds)];
   let isDone = false;
-  const clients = [first, last].flatMap((node) => kinds.map((kind) => client(node, kind, () => isDone)));
+  const clients = [...new Set([first, last])].flatMap((node) => kinds.map((kind) => client(node, kind, () => isDone)));
   await work();
   isDone = true;
   const used = nodes.map((node, i) => (processorSeconds(node) - (before[i] as number)).toFixed(1));
-  say(`${what}: ${((performance.now() - begun) / 1_000).toFixed(1)} s, processor time ${used.join(", ")} s`);
+  say(
+    `${what}: ${((performance.now() - begun) / 1_000).toFixed(1)} s, processor time ${used.join(", ")} s, memory ${nodes.map(memoryMib).join(", ")} MiB`,
+  );
   for (const line of await Promise.all(clients)) say(line);
 }
 
@@ -96,22 +118,7 @@ async function setBucket(settings: object): Promise<void> {
   if (!response.ok) throw new Error(text);
 }
 
-const cluster = await ProcessCluster.start(3, { CASK_WRITE_QUORUM: "2", CASK_GOSSIP_PROFILE: "lan" });
-const { nodes } = cluster;
-const [first, last] = [cluster.node(0), cluster.node(2)];
-const newDisk = mkdtempSync(join(values["new-disk"] ?? tmpdir(), "cask-new-disk-"));
-const isComplete = (status: string) => status.includes('"complete":true');
-try {
-  for (const node of nodes) await untilStatus(node, isComplete);
-  await fetch(`${first.url}/files/docs/first`, { method: "PUT", body: "first" });
-  await setBucket({ max_bytes: 2 ** 40 });
-  await Promise.all(nodes.map((node) => node.stop()));
-  multiply(first, nodes.slice(1));
-  execFileSync("sync"); // or the nodes would wait for these writes
-  for (const node of nodes) node.start();
-  await measure(`start with ${count} names`, [], () => cluster.untilMet());
-  await measure("with max_bytes", ["PUT", "GET", "list"], () => sleep(10_000));
-
+async function replaceDisk(): Promise<void> {
   await last.stop();
   rmSync(last.root, { recursive: true });
   symlinkSync(newDisk, last.root);
@@ -124,8 +131,40 @@ try {
   await last.stop(); // for its usual priority
   last.start();
   await cluster.untilMet();
+}
+
+async function listForBackup(): Promise<void> {
+  const response = await fetch(`${first.url}/backup/`, { headers: { "x-cask-cluster-secret": SECRET } });
+  let end = "";
+  for await (const bytes of response.body ?? []) end = end.slice(-100) + Buffer.from(bytes.subarray(-100));
+  if (!end.includes('"done":true')) throw new Error(`the list ends with ${end}`);
+}
+
+const size = Number(values.nodes);
+const cluster = await ProcessCluster.start(size, {
+  CASK_CLUSTER_SECRET: SECRET,
+  CASK_REPLICATION: String(Math.min(3, size)),
+  CASK_WRITE_QUORUM: size > 2 ? "2" : "1",
+  CASK_GOSSIP_PROFILE: "lan",
+});
+const { nodes } = cluster;
+const [first, last] = [cluster.node(0), cluster.node(size - 1)];
+const newDisk = mkdtempSync(join(values["new-disk"] ?? tmpdir(), "cask-new-disk-"));
+const isComplete = (status: string) => status.includes('"complete":true');
+try {
+  for (const node of nodes) await untilStatus(node, isComplete);
+  await fetch(`${first.url}/files/docs/first`, { method: "PUT", body: "first" });
+  await setBucket({ max_bytes: 2 ** 40 });
+  await Promise.all(nodes.map((node) => node.stop()));
+  multiply(first, nodes.slice(1));
+  execFileSync("sync"); // or the nodes would wait for these writes
+  for (const node of nodes) node.start();
+  await measure(`start with ${count} names`, [], () => cluster.untilMet());
+  await measure("with max_bytes", ["PUT", "GET", "list", "dashboard"], () => sleep(20_000));
+  await measure("the list for a backup", ["PUT", "GET"], listForBackup);
+  if (size > 1) await replaceDisk();
   await setBucket({ ttl: 1 });
-  await measure("all files expire", ["PUT"], () => setBucket({ ttl: null })); // ends those that have expired
+  await measure("all files expire", ["PUT", "dashboard"], () => setBucket({ ttl: null })); // ends those that have expired
 } finally {
   await cluster.stop();
   rmSync(newDisk, { recursive: true });

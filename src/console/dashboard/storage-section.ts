@@ -34,7 +34,7 @@ function historySpace({ status, buckets, ended }: Snapshot): Html | null {
   if (isFetchingNames(status) || files + (ended?.files ?? 0) === 0) return null;
   const old = html`<p><b>Old versions</b> take ${formatBytes(bytes)} in ${formatCount(files, "version")}, without replicas. A lifecycle rule for old versions deletes those that are not locked. <a href="${pathTo("buckets")}">Files</a> shows their buckets.</p>`;
   if (!ended?.files) return old;
-  return html`${files > 0 && old}<p><b>Replaced and deleted files</b> take ${!ended.isExact && "about "}${formatBytes(ended.bytes)} in ${formatCount(ended.files, "file")}, without replicas. They go after <code>CASK_FILES_KEEP</code>, or the period of their bucket. <code>cask purge</code> frees the space now, and then they can't be restored.</p>`;
+  return html`${files > 0 && old}<p><b>Replaced and deleted files</b> take ${ended.hasMore ? "more than " : !ended.isExact && "about "}${formatBytes(ended.bytes)} in ${ended.hasMore && "more than "}${formatCount(ended.files, "file")}, without replicas. They go after <code>CASK_FILES_KEEP</code>, or the period of their bucket. <code>cask purge</code> frees the space now, and then they can't be restored.</p>`;
 }
 
 function bucketShares({ status, buckets }: Snapshot): Html {

@@ -60,6 +60,13 @@ const ALL = {
     expect(config.CASK_NEIGHBORS).toHaveLength(nodes === 1 ? 0 : 1);
   });
 
+  test("gives a pod with several disks a volume for each, and its zone", () => {
+    const text = helm("template cask", { nodes: 3, disks: 2 });
+    for (const part of ['[server, "/disk{1...2}"]', "mountPath: /disk2", "metadata: { name: data2 }", "CASK_ZONE"])
+      expect(text).toContain(part);
+    expect(text).not.toContain("CASK_DISK_BACKEND_ROOT");
+  });
+
   test("passes buckets, keys and settings on", () => {
     expect(configOf(ALL)).toMatchObject({
       CASK_BUCKETS: ["uploads"],
