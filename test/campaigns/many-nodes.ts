@@ -1,7 +1,9 @@
 import { Stage } from "../support/sim/protocol/stage.ts";
 import { requestsPerUpload } from "../support/sim/protocol/staged-learners.ts";
 
-/** `npm run campaign many-nodes`: counts the requests about names in simulated clusters with three zones. */
+/**
+ * `npm run campaign many-nodes`: counts the requests about names in simulated clusters with three zones.
+ */
 
 for (const nodes of [6, 24, 100]) {
   const stage = await Stage.open({ nodes, quorum: 2, needsMajority: true, staleReads: "auto", zones: "abc" });

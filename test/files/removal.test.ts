@@ -253,14 +253,14 @@ describe("a step of the removal", () => {
       "catchUp removeReplica majority removeReplica correctPast all endAll endHidden shrink spread all beginRemoval endRemoval purge",
     );
     expect([table.ended.mock.lastCall, table.expired.mock.lastCall]).toEqual([
-      [NOW_MS, NOW_MS - DAY_MS, 1_000, expect.any(Function)],
-      ["docs", { untilMs: NOW_MS - 2_000, isForAll: true }, 1_000],
+      [NOW_MS, NOW_MS - DAY_MS, 200, expect.any(Function)],
+      ["docs", { untilMs: NOW_MS - 2_000, isForAll: true }, 200],
     ]);
     expect(steps.args).toMatchObject({
       endAll: [["old"]],
       shrink: ["docs", 9],
-      beginRemoval: [NOW_MS - 7, 1_000, 5, { a: 1 }],
-      purge: [NOW_MS - 7 - DAY_MS, { a: 1 }, 1_000],
+      beginRemoval: [NOW_MS - 7, 200, 5, { a: 1 }],
+      purge: [NOW_MS - 7 - DAY_MS, { a: 1 }, 200],
     });
   });
 
@@ -269,7 +269,7 @@ describe("a step of the removal", () => {
     table.hasOpenProposal.mockReturnValue(true);
     await step();
     expect([table.ended.mock.lastCall, steps.args["beginRemoval"]?.at(-1)]).toEqual([
-      [NOW_MS, 0, 1_000, expect.any(Function)],
+      [NOW_MS, 0, 200, expect.any(Function)],
       {},
     ]);
   });
@@ -301,9 +301,9 @@ describe("a step of the removal", () => {
   });
 
   it.each([
-    ["shrink", 998, "idle"],
-    ["shrink", 999, "busy"],
-    ["purge", 1_000, "busy"],
+    ["shrink", 198, "idle"],
+    ["shrink", 199, "busy"],
+    ["purge", 200, "busy"],
   ])("with one expired file and a %s of %i is %s", async (name, count, result) => {
     const { steps, step } = setUp();
     steps.answer(name, count);

@@ -26,7 +26,11 @@ function shown(section: (snapshot: Snapshot) => { text: string }, overview: Part
   ];
   const alive = { uuid: "b", state: "alive", version: "1", writeable: true, free_bytes: GIB, state_since_seconds: 300 };
   const own = { version: "1", writeable: true, incomplete: false };
-  const status = { node: own, members: [{ ...alive, ...other } as MemberStatus] } as Snapshot["status"];
+  const status = {
+    node: own,
+    names: { learners: ["a", "b"] },
+    members: [{ ...alive, ...other } as MemberStatus],
+  } as Snapshot["status"];
   const rows = section({ status, nodes, buckets: [] }).text.split("<tr>");
   const bars = (rows.at(-1) as string).replaceAll(
     /<svg class="([^"]*)".*?width="(\d+)" height="8"\/><\/svg>/g,
@@ -82,14 +86,17 @@ test.each([
   expect(bar(share).text).toMatch(new RegExp(`class="${name}".*class="part" width="${width}"`));
 });
 
-test("shows zones if a node has one, and marks this node", () => {
-  const nodes = ["rack", null].map((zone) => ({ baseUrl: "http://a", zone, isSelf: zone !== null }));
-  const { text } = nodesSection({ nodes, status: { members: [], node: { writeable: true } } } as unknown as Snapshot);
-  expect(text.match(/<th>Zone|"Zone">\w+|, this node|draining/g)).toEqual([
-    "<th>Zone",
-    ", this node",
-    '"Zone">rack',
-    '"Zone">none',
+test("groups nodes by their zones, and marks voters and this node", () => {
+  const nodes = ["rack", null, "rack"].map((zone, i) => ({ uuid: `${i}`, baseUrl: "http://a", zone, isSelf: i === 0 }));
+  const status = { members: [], node: { writeable: true }, names: { learners: ["0", "1"] } };
+  const { text } = nodesSection({ nodes, status } as unknown as Snapshot);
+  expect(text.match(/Zone \w+|Without a zone|\d of \d|this node|voter|draining/g)).toEqual([
+    "Without a zone",
+    "0 of 1",
+    "Zone rack",
+    "0 of 2",
+    "this node",
+    "voter",
   ]);
 });
 

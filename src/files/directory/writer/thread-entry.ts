@@ -7,6 +7,9 @@ import { callTable, type TableCall, type TableCalls, type TableQuestion, type Ta
 
 const SQLITE_FULL = 13;
 
+/** Each statement notes how to undo itself. In a file, that doubles the time of a large transaction. */
+const UNDO_IN_MEMORY = "PRAGMA temp_store = MEMORY";
+
 let opened: DirectoryTable | undefined;
 
 answerEach((question: TableQuestion): TableResult[] => {
@@ -19,6 +22,7 @@ answerEach((question: TableQuestion): TableResult[] => {
 function open({ path, series }: { readonly path: string; readonly series: string }): TableResult {
   try {
     opened = openTable(path, series);
+    opened.exec(UNDO_IN_MEMORY);
     return { value: undefined };
   } catch (error) {
     return failure(error);
@@ -26,11 +30,11 @@ function open({ path, series }: { readonly path: string; readonly series: string
 }
 
 function runInPlace(table: DirectoryTable, { calls, isSynced }: TableCalls): TableResult[] {
-  // Each statement notes how to undo itself. In a file, that doubles the time to store a long answer.
-  const isInMemory = calls.some(({ name }) => name === "apply");
-  if (isInMemory) table.exec("PRAGMA temp_store = MEMORY");
+  // A new index may not fit into the memory.
+  const needsFiles = calls.some(({ name }) => name === "restoreDamaged");
+  if (needsFiles) table.exec("PRAGMA temp_store = DEFAULT");
   const results = isSynced ? runAll(table, calls) : table.withoutSync(() => runAll(table, calls));
-  if (isInMemory) table.exec("PRAGMA temp_store = DEFAULT");
+  if (needsFiles) table.exec(UNDO_IN_MEMORY);
   if (table.isInPlace()) return results;
   return results.fill(
     failure(new Error("its file was deleted or replaced while the node was running: restart the node")),
