@@ -30,7 +30,7 @@ export interface GetOptions extends Services {
   readonly view: () => ClusterView;
   readonly cache: Pick<BlobCache, "get" | "put">;
   /** Returns a small local replica if one disk read is enough, else null. Never rejects. */
-  readonly readOwn: (key: Key, ms: number) => Promise<Buffer | null>;
+  readonly readOwn: (key: Key, ms: number, fingerprint?: string) => Promise<Buffer | null>;
   /** Whether this node probably has a replica. If not, the disk is checked later. */
   readonly mayBeHere: (key: Key) => boolean;
   readonly unknownMembers: Pick<UnknownMembers, "learn">;
@@ -85,8 +85,8 @@ export class Get {
   }
 
   /** Concurrent readers of a small blob share one read, which continues if some of them leave. */
-  async open(key: Key, signal?: AbortSignal): Promise<Opened> {
-    const tried = this.tried.get(key) ?? (await this.tryQuickRead(key));
+  async open(key: Key, signal?: AbortSignal, fingerprint?: string): Promise<Opened> {
+    const tried = this.tried.get(key) ?? (await this.tryQuickRead(key, fingerprint));
     this.tried.delete(key);
     if ("bytes" in tried) return tried;
     signal?.throwIfAborted();
@@ -146,9 +146,9 @@ export class Get {
     return opened.sizeBytes;
   }
 
-  private async tryQuickRead(key: Key): Promise<OpenedWhole | Tried> {
+  private async tryQuickRead(key: Key, fingerprint?: string): Promise<OpenedWhole | Tried> {
     const { mayBeHere, readOwn, cache, onFetched } = this.options;
-    const bytes = mayBeHere(key) ? await readOwn(key, GET_HEDGE_MS) : await this.readTogether(key);
+    const bytes = mayBeHere(key) ? await readOwn(key, GET_HEDGE_MS, fingerprint) : await this.readTogether(key);
     if (!Buffer.isBuffer(bytes)) return bytes ?? { slow: null };
     cache.put(key, bytes);
     onFetched(key);

@@ -51,7 +51,7 @@ export class FileContent {
   }
 
   private async openPart(part: FilePart, signal: AbortSignal): Promise<Opened> {
-    return withoutFooter(await this.reader.open(part.key, signal).catch(bytesMissing), part);
+    return withoutFooter(await this.reader.open(part.key, signal, part.fingerprint).catch(bytesMissing), part);
   }
 }
 

@@ -46,12 +46,19 @@ export function footerOf(file: NewFile, { id, name, sha1, sizeBytes, modifiedMs,
 export function rowOf(
   file: NewFile,
   description: Description,
-  { key, blobBytes }: Pick<FilePart, "key" | "blobBytes">,
+  { key, blobBytes, fingerprint }: Pick<FilePart, "key" | "blobBytes" | "fingerprint">,
 ): NewVersion {
   const { id, name, sha1, sizeBytes, digests, modifiedMs, deletion } = description;
   const { type, headers, metadata, acl, tags, retention, legalHold, copyOf, isFromBackup, nonce } = file;
   const given = { type, headers, metadata, acl, tags, retention, legalHold, copyOf, isFromBackup, nonce };
-  const details = { parts: [{ key, sizeBytes, blobBytes }], sha1, ...digests, ...given, modifiedMs, deletion };
+  const details = {
+    parts: [{ key, sizeBytes, blobBytes, fingerprint }],
+    sha1,
+    ...digests,
+    ...given,
+    modifiedMs,
+    deletion,
+  };
   return { id, bucket: file.bucket, name, expiresMs: file.expiresMs, sizeBytes, details: JSON.stringify(details) };
 }
 

@@ -10,6 +10,8 @@ export interface FilePart {
   readonly blobBytes: number;
   /** Of a part of an upload in parts, in base64. The checksum of the file has the same algorithm. */
   readonly checksum?: string | undefined;
+  /** Of the whole blob, if it is small. A replica that matches it need not be hashed. */
+  readonly fingerprint?: string | undefined;
 }
 
 /** Who may read a file by its name: those with an access key, or everybody. */

@@ -1,6 +1,7 @@
 import { type Put, type PutResult, tooFewReplicas, type Upload } from "../blobs/put.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import type { ConditionalChange } from "../peer/directory-protocol.ts";
+import { rowFingerprintOf } from "../replica/fingerprints.ts";
 import type { ReceivedBody } from "../replica/staged-upload.ts";
 import type { Agreement, Known } from "./agreement/agreement.ts";
 import type { Buckets } from "./buckets.ts";
@@ -103,7 +104,12 @@ export class Uploads {
       const footer = footerOf(file, description);
       const staged = await received.seal(footer);
       await body.checkStaged?.(staged.stage);
-      const row = rowOf(file, description, { key: staged.key, blobBytes: received.sizeBytes + footer.length });
+      const fingerprint = rowFingerprintOf(staged.stage.inMemory?.());
+      const row = rowOf(file, description, {
+        key: staged.key,
+        blobBytes: received.sizeBytes + footer.length,
+        fingerprint,
+      });
       if (file.modifiedMs === undefined) buckets.checkQuota(row, row.sizeBytes);
       // A part has no footer from which it could be found after a power cut.
       await directory.write(file.bucket === SYSTEM_BUCKET ? "begin" : "note", row);

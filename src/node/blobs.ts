@@ -27,7 +27,7 @@ export function buildBlobs(options: BlobsOptions) {
   const get = new Get({
     view,
     cache,
-    readOwn: (key, ms) => localPeer.tryReadSmall(key, ms),
+    readOwn: (key, ms, fingerprint) => localPeer.tryReadSmall(key, ms, undefined, fingerprint),
     mayBeHere: (key) => backend.mayBeHere(key),
     unknownMembers: new UnknownMembers({ view, meet: ({ baseUrl }) => heartbeat.meet(baseUrl) }),
     onFetched: (key, isMissing) => readRepair.fetched(key, isMissing),

@@ -196,6 +196,20 @@ export const FINGERPRINT_BYTES = 16;
 const KEY = createSecretKey("cask fingerprint", "ascii");
 const NONCE = Buffer.alloc(12);
 
+/** The fingerprint of a whole blob for the row of its file. SHA-1 is fast enough for smaller blobs, and larger ones have blocks. */
+export function rowFingerprintOf(blob: Uint8Array | undefined): string | undefined {
+  return blob && blob.length >= 32 * KIB && blob.length <= FINGERPRINTED_BLOB_MIN_BYTES
+    ? fingerprintOf(blob)
+    : undefined;
+}
+
+/** For the row of a file: 22 characters. */
+export function fingerprintOf(bytes: Uint8Array): string {
+  const fingerprinter = new Fingerprinter();
+  fingerprinter.update(bytes);
+  return fingerprinter.digest().toString("base64url");
+}
+
 /** GMAC (NIST SP 800-38D): 128 bits, and eight times as fast as SHA-1. */
 export class Fingerprinter {
   private readonly cipher: CipherGCM = createCipheriv("aes-128-gcm", KEY, NONCE);

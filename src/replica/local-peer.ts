@@ -19,7 +19,7 @@ import {
   type StoredBlob,
 } from "../storage/backend.ts";
 import type { Inventory } from "../storage/inventory.ts";
-import { Fingerprints } from "./fingerprints.ts";
+import { Fingerprints, fingerprintOf } from "./fingerprints.ts";
 import { FooterCheck } from "./footer.ts";
 import { LostReplica, statusOfError } from "./lost-replica.ts";
 import { ReplicaReader } from "./replica-reader.ts";
@@ -109,13 +109,15 @@ export class LocalPeer implements Peer {
    * Returns the verified bytes of a small replica if the backend can read it at once. Null: call
    * `get`. `ms`: the limit for the disk. The bytes may be pooled. Never rejects.
    */
-  async tryReadSmall(key: Key, ms: number, maxBytes?: number): Promise<Buffer | null> {
+  async tryReadSmall(key: Key, ms: number, maxBytes?: number, fingerprint?: string): Promise<Buffer | null> {
     const { backend, clock } = this.options;
     const slow = () => new CaskError("STORAGE_FAILED", "slow");
     try {
       const reading = backend.tryReadSmall?.(key, maxBytes);
       if (!reading) return null;
       const { bytes, generation } = await withTimeout(clock, ms, reading, slow);
+      // This does not count as a verification, and only a wrong hash condemns a replica.
+      if (fingerprint !== undefined && fingerprintOf(bytes) === fingerprint) return bytes;
       const isRight = keyOfBytes(bytes) === key;
       await this.hashed(key, generation, isRight ? "verified" : "corrupt");
       if (!isRight) releaseBuffer(bytes);

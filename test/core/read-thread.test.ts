@@ -311,3 +311,17 @@ describe("readBytes", () => {
     await last;
   });
 });
+
+test("a read into a borrowed buffer ends only when a slow thread has written it", async () => {
+  const slow = `({ reads }) => setTimeout(() => {
+    for (const { into } of reads) into.fill(7);
+    parentPort.postMessage({ done: reads.length, missing: [] });
+  }, 100)`;
+  const thread = new ReadThread(entryOf(slow));
+  const buffers = Array.from({ length: ENOUGH }, () => Buffer.from(new SharedArrayBuffer(131_072)));
+  await until("the thread reads", async () => {
+    const read = await Promise.all(buffers.map((into) => thread.read(handle, into.length, 0, ENOUGH, into)));
+    return read.every((bytes, i) => bytes === buffers[i]);
+  });
+  expect(buffers.map((bytes) => bytes.at(-1))).toEqual(buffers.map(() => 7));
+});

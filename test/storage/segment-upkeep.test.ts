@@ -183,7 +183,7 @@ describe("a start", () => {
 
   test("cuts off an interrupted write durably, and continues there", async () => {
     const { disk } = await withRecord();
-    disk.put(FIRST, Buffer.concat([disk.bytesOf(FIRST), Buffer.alloc(5)]));
+    disk.put(FIRST, Buffer.concat([disk.bytesOf(FIRST), Buffer.alloc(5, 1)]));
     const calls: string[] = [];
     disk.beforeCall = ({ name }) => void calls.push(name);
     const { segments, notices } = await open(disk);

@@ -26,7 +26,7 @@ function disk(...failing: string[]) {
   return { calls, handle, files: { open: call("open"), unlink: call("unlink") }, record: call("record") };
 }
 
-function writerOn({ calls, handle }: ReturnType<typeof disk>, maxSegmentBytes = 1e9) {
+function writerOn({ calls, handle }: ReturnType<typeof disk>, maxSegmentBytes = 1e9, areWritesSynced = false) {
   return new SegmentWriter(
     {
       create: async () => {
@@ -35,6 +35,7 @@ function writerOn({ calls, handle }: ReturnType<typeof disk>, maxSegmentBytes = 
       },
       isInPlace: async () => true,
       maxSegmentBytes,
+      areWritesSynced,
       nowSeconds: () => 0,
       onWritten: ({ length }) => void calls.push(`${length}`),
       onUncertain: () => void calls.push("uncertain"),
@@ -55,6 +56,14 @@ test.each([
   await expect(writer.append(blob(1))).rejects.toMatchObject({ code: "STORAGE_FAILED" });
   await Promise.all([writer.append(blob(1)), writer.close()]);
   expect(on.calls.join(" ")).toBe(`create write ${between} write datasync 1 close`);
+});
+
+test("a write that syncs itself gives up its segment when it fails", async () => {
+  const on = disk("write");
+  const writer = writerOn(on, 1e9, true);
+  await expect(writer.append(blob(1))).rejects.toMatchObject({ code: "STORAGE_FAILED" });
+  await writer.append(blob(1));
+  expect(on.calls.join(" ")).toBe("create write truncate sync close create write 1");
 });
 
 test("waiting records share a sync up to 1 MiB, and a full segment is closed", async () => {

@@ -146,6 +146,7 @@ describe("a process is killed before its upload was synced, and the power fails 
     const died = Promise.withResolvers<void>();
     disk.beforeCall = ({ name, path }) => {
       if (!path.startsWith(FOLDER)) return undefined;
+      if (name === "datasync" && disk.bytesOf(path).length <= SEGMENT_HEADER_BYTES) return undefined;
       if (name !== diesIn) return name === "datasync" ? simError("EIO", "fdatasync", path) : undefined;
       process.kill();
       died.resolve();
@@ -166,6 +167,45 @@ describe("a process is killed before its upload was synced, and the power fails 
     await killedIn(call, disk, bytes);
     await storeBlob(await open(disk), bytes);
     expect(await fetchBlob(await open(powerCut(disk)), keyOfBytes(bytes))).toEqual(bytes);
+  });
+});
+
+describe("the zeros after a run of small records", () => {
+  const blobs = Array.from({ length: 12 }, (_, i) => bytesOf(3_000, i + 1));
+
+  test("are cut off at a stop", async () => {
+    const disk = new SimDisk();
+    const backend = await open(disk);
+    for (const blob of blobs) await storeBlob(backend, blob);
+    expect(disk.bytesOf(FIRST).length).toBeGreaterThan(250_000);
+    await backend.close();
+    expect(disk.bytesOf(FIRST).length).toBeLessThan(40_000);
+  });
+
+  test("are left out on a disk that has room only for the records", async () => {
+    const disk = new SimDisk();
+    const backend = await open(disk);
+    disk.beforeCall = ({ name, path, bytes = 0 }) =>
+      name === "write" && bytes > 4_000 ? simError("ENOSPC", name, path) : undefined;
+    for (const blob of blobs) await storeBlob(backend, blob);
+    expect(await listKeys(await killed(disk))).toHaveLength(blobs.length);
+  });
+
+  test.each([8, 9, 11])("lose nothing if the power fails in the write after %i records", async (count) => {
+    for (let seed = 1; seed <= 8; seed++) {
+      const disk = new SimDisk();
+      const process = disk.start();
+      const backend = await open(disk, { process });
+      for (const blob of blobs.slice(0, count)) await storeBlob(backend, blob);
+      await new Promise<void>((died) => {
+        disk.beforeCall = ({ name }) => void (name === "datasync" && [process.kill(), died()]);
+        void storeBlob(backend, blobs[count] as Buffer);
+      });
+      const again = await open(disk.crash(new SeededRandom(seed)));
+      const keys = await listKeys(again);
+      expect([again.hasLost, keys]).toEqual([false, expect.arrayContaining(blobs.slice(0, count).map(keyOfBytes))]);
+      for (const key of keys) expect(keyOfBytes((await fetchBlob(again, key)) as Buffer)).toBe(key);
+    }
   });
 });
 

@@ -6,11 +6,14 @@ import { answerEach } from "./thread.ts";
 /** A slower batch is stopped, because its bytes are not in the page cache. */
 const READ_BATCH_MIN_SLOW_MS = 1;
 const READ_SLOW_MS = 0.05;
+const READ_SLOW_BYTES_PER_MS = 1_000_000;
 
 export interface BatchedRead {
   readonly fd: number;
   readonly length: number;
   readonly position: number;
+  /** Shared memory of its own, instead of a part of that of the batch. */
+  readonly into?: Buffer | undefined;
 }
 
 export interface ReadBatch {
@@ -33,16 +36,18 @@ answerEach(({ reads, memory }: ReadBatch): BatchAnswer => {
   const begunMs = clock.nowMs();
   let done = 0;
   let at = 0;
-  for (const { fd, length, position } of reads) {
+  let allowedMs = 0;
+  for (const { fd, length, position, into } of reads) {
     try {
-      if (readSync(fd, memory, at, length, position) < length) missing.push(done);
+      if (readSync(fd, into ?? memory, into ? 0 : at, length, position) < length) missing.push(done);
     } catch (_toldByWhoReadsItAgain) {
       missing.push(done);
     }
-    at += length;
+    if (!into) at += length;
+    allowedMs += READ_SLOW_MS + (into ? length / READ_SLOW_BYTES_PER_MS : 0);
     done++;
     const ms = clock.nowMs() - begunMs;
-    if (ms > READ_BATCH_MIN_SLOW_MS && ms > done * READ_SLOW_MS) break;
+    if (ms > READ_BATCH_MIN_SLOW_MS && ms > allowedMs) break;
   }
   return { done, missing };
 });

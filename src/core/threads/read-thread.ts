@@ -18,6 +18,8 @@ export const READ_BATCH_MIN_COUNT = 5;
 export const READ_COMPANY_COUNT = 8;
 export const READ_BATCH_MAX_COUNT = 32;
 const READ_BATCH_MAX_BYTES = 272 * KIB;
+/** A read into its own buffer counts like this, so that the main thread gets work before all are done. */
+const OWN_BUFFER_BYTES = READ_BATCH_MAX_BYTES / 8;
 
 const ENTRY = programBeside(import.meta.url, "read-thread-entry");
 
@@ -42,17 +44,24 @@ export class ReadThread {
   }
 
   /** Returns the bytes, or null if the caller must read them itself and handle any error. */
-  read({ fd }: Pick<FileHandle, "fd">, length: number, position: number, count: number): Promise<Buffer | null> | null {
+  read(
+    { fd }: Pick<FileHandle, "fd">,
+    length: number,
+    position: number,
+    count: number,
+    into?: Buffer,
+  ): Promise<Buffer | null> | null {
+    const bytes = into ? OWN_BUFFER_BYTES : length;
     if (this.company === 0 && count < READ_BATCH_MIN_COUNT) return null;
-    if (length > READ_BATCH_BLOB_MAX_BYTES || this.active >= READ_BATCHES_CONCURRENCY) return null;
+    if (bytes > READ_BATCH_BLOB_MAX_BYTES || this.active >= READ_BATCHES_CONCURRENCY) return null;
     if (this.resting > 0) {
       this.resting--;
       return null;
     }
-    if (this.waiting.length === READ_BATCH_MAX_COUNT || this.waitingBytes + length > READ_BATCH_MAX_BYTES) this.send();
+    if (this.waiting.length === READ_BATCH_MAX_COUNT || this.waitingBytes + bytes > READ_BATCH_MAX_BYTES) this.send();
     if (this.waiting.length === 0) setImmediate(() => this.send());
-    this.waitingBytes += length;
-    return new Promise((resolve) => this.waiting.push({ fd, length, position, resolve }));
+    this.waitingBytes += bytes;
+    return new Promise((resolve) => this.waiting.push({ fd, length, position, into, resolve }));
   }
 
   private send(): void {
@@ -72,7 +81,7 @@ export class ReadThread {
   private async carry(batch: readonly Waiting[]): Promise<void> {
     this.active++;
     const memory = this.memory.pop() ?? new Uint8Array(new SharedArrayBuffer(READ_BATCH_MAX_BYTES));
-    const reads = batch.map(({ fd, length, position }) => ({ fd, length, position }));
+    const reads = batch.map(({ fd, length, position, into }) => ({ fd, length, position, ...(into && { into }) }));
     const answer = await this.thread.ask({ reads, memory }).catch(() => null);
     this.active--;
     handOut(batch, memory, answer ?? { done: 0, missing: [] });
@@ -84,10 +93,10 @@ export class ReadThread {
 
 function handOut(batch: readonly Waiting[], memory: Uint8Array, { done, missing }: BatchAnswer): void {
   let at = 0;
-  batch.forEach(({ length, resolve }, index) => {
+  batch.forEach(({ length, into, resolve }, index) => {
     const isThere = index < done && !missing.includes(index);
-    resolve(isThere ? copyOf(memory, at, length) : null);
-    at += length;
+    resolve(isThere ? (into ?? copyOf(memory, at, length)) : null);
+    if (!into) at += length;
   });
 }
 
@@ -106,13 +115,13 @@ export function readInThread(): void {
 
 let active = 0;
 
-/** Reads `length` bytes, or fewer at the end of the file. Rejects with the system's error. */
-export async function readBytes(handle: FileHandle, length: number, position: number): Promise<Buffer> {
+/** Reads `length` bytes, or fewer at the end of the file. Rejects with the system's error. `into`: pooled memory. */
+export async function readBytes(handle: FileHandle, length: number, position: number, into?: Buffer): Promise<Buffer> {
   active++;
   try {
     return (
-      (await sharedThread.read(handle, length, position, active)) ??
-      (await readFully(handle, Buffer.allocUnsafeSlow(length), position))
+      (await sharedThread.read(handle, length, position, active, into)) ??
+      (await readFully(handle, into ?? Buffer.allocUnsafeSlow(length), position))
     );
   } finally {
     active--;

@@ -78,7 +78,7 @@ export class LostBytes {
       const footer = encodeFooter({ ...own, ...content });
       const stored = await put.store(await received.seal(footer), { signal });
       if (!stored.success) throw tooFewReplicas(stored);
-      return { ...part, key: stored.key, blobBytes: content.sizeBytes + footer.length };
+      return { ...part, key: stored.key, blobBytes: content.sizeBytes + footer.length, fingerprint: undefined };
     } finally {
       received.release();
     }

@@ -64,7 +64,7 @@ export async function readPooled(handle: FileHandle, length: number, position: n
   const buffer = length > READ_BATCH_BLOB_MAX_BYTES && length <= WHOLE_BLOB_MAX_BYTES ? WHOLE_BUFFERS.take() : null;
   if (!buffer) return readBytes(handle, length, position);
   try {
-    return await readFully(handle, buffer.subarray(0, length), position);
+    return await readBytes(handle, length, position, buffer.subarray(0, length));
   } catch (error) {
     releaseBuffer(buffer);
     throw error;

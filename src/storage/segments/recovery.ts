@@ -9,7 +9,7 @@ import { type RecordOf, type RecordTarget, recordBytes, SEGMENT_HEADER_BYTES, Se
 import { type ScannedRecord, scanSegment, scanWindow } from "./scan.ts";
 import type { SegmentFolder } from "./segment-folder.ts";
 import { SegmentFile, type SegmentSet } from "./segment-set.ts";
-import type { ActiveSegment } from "./writer.ts";
+import { type ActiveSegment, SYNCING_FLAG } from "./writer.ts";
 
 export interface LoadSegmentsOptions {
   readonly files: FileSystem;
@@ -206,10 +206,13 @@ class SegmentLoading {
 
   /** Removes bytes that were never acknowledged. New records must not follow them. */
   private async cut(segment: SegmentFile, sizeBytes: number): Promise<void> {
-    await withFile(this.options.files, segment.path, constants.O_RDWR, async (handle) => {
+    const wereZeros = await withFile(this.options.files, segment.path, constants.O_RDWR, async (handle) => {
+      const rest = await readFully(handle, this.window, segment.endBytes);
       await handle.truncate(segment.endBytes);
       await handle.sync();
+      return rest.length < this.window.length && !rest.some(Boolean);
     });
+    if (wereZeros) return; // see `ZerosAhead`
     this.options.onNotice(
       `${segment.path}: removed ${sizeBytes - segment.endBytes} bytes at the end, whose writing a ` +
         "crash interrupted",
@@ -220,7 +223,7 @@ class SegmentLoading {
     const { files, set, maxSegmentBytes } = this.options;
     const segment = set.all().at(-1);
     if (!segment || this.lostCount > 0 || segment.endBytes >= maxSegmentBytes) return undefined;
-    return { segment, handle: await files.open(segment.path, constants.O_RDWR) };
+    return { segment, handle: await files.open(segment.path, constants.O_RDWR | SYNCING_FLAG) };
   }
 
   private unread(path: string, error: unknown): void {

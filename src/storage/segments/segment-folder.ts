@@ -16,11 +16,11 @@ import {
   SegmentSalt,
 } from "./record-format.ts";
 import { SegmentFile } from "./segment-set.ts";
-import type { ActiveSegment } from "./writer.ts";
+import { type ActiveSegment, SYNCING_FLAG } from "./writer.ts";
 
 const SEGMENT_PATTERN = /^([0-9a-f]{8})\.seg$/;
 const GONE_PATTERN = /^([0-9a-f]{8})\.gone$/;
-const CREATE_FLAGS = constants.O_RDWR | constants.O_CREAT | constants.O_EXCL;
+const CREATE_FLAGS = constants.O_RDWR | constants.O_CREAT | constants.O_EXCL | SYNCING_FLAG;
 
 /** `0000002a.seg`. An empty `0000002a.gone` shows that it was compacted and not lost. */
 export class SegmentFolder {
@@ -28,6 +28,8 @@ export class SegmentFolder {
   readonly checkpoint: string;
   private readonly files: FileSystem;
   private readonly root: string;
+  /** The inode of an open file never changes. */
+  private readonly inodes = new WeakMap<FileHandle, { readonly ino: number; readonly dev: number }>();
 
   constructor(files: FileSystem, root: string) {
     this.files = files;
@@ -76,7 +78,11 @@ export class SegmentFolder {
   /** False if the segment was deleted or its folder replaced: new records would be lost. */
   async isInPlace({ segment, handle }: ActiveSegment): Promise<boolean> {
     try {
-      const [open, named] = await Promise.all([handle.stat(), this.files.stat(segment.path)]);
+      const [open, named] = await Promise.all([
+        this.inodes.get(handle) ?? handle.stat(),
+        this.files.stat(segment.path),
+      ]);
+      this.inodes.set(handle, open);
       return open.ino === named.ino && open.dev === named.dev;
     } catch (error) {
       if (isAbsent(error)) return false;

@@ -1,5 +1,6 @@
+import { constants } from "node:fs";
 import type { FileHandle } from "node:fs/promises";
-import { CaskError } from "../../core/errors.ts";
+import { CaskError, systemCode } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import { MIB } from "../../core/limits.ts";
 import { writeAll } from "../fs/file-system.ts";
@@ -13,9 +14,13 @@ import {
   recordBytes,
 } from "./record-format.ts";
 import type { SegmentFile } from "./segment-set.ts";
+import { ZerosAhead } from "./zeros-ahead.ts";
 
 /** Written and synced together. With larger batches, all clients would wait for the same sync. */
 const SEGMENT_BATCH_MAX_BYTES = MIB;
+
+/** Each write then syncs itself, which saves a turn in the thread pool. On macOS it would not flush the disk. */
+export const SYNCING_FLAG = process.platform === "linux" ? constants.O_DSYNC : 0;
 
 /** The clock is stored in 32 bits, which end in 2106. */
 const SECONDS_MAX = 2 ** 32 - 1;
@@ -39,6 +44,8 @@ export interface SegmentWriterOptions {
   readonly create: () => Promise<ActiveSegment>;
   /** Returns whether the path of the segment still leads to it. */
   readonly isInPlace: (active: ActiveSegment) => Promise<boolean>;
+  /** Whether segments are opened with SYNCING_FLAG. */
+  readonly areWritesSynced: boolean;
   readonly maxSegmentBytes: number;
   readonly nowSeconds: () => number;
   /** Called when a batch is durable, before the callers are notified. */
@@ -65,6 +72,7 @@ export class SegmentWriter {
   private misplaced: CaskError | undefined;
   /** The encoded batch. Reused, because only one is written at a time. */
   private memory = Buffer.alloc(0);
+  private zeros = new ZerosAhead();
 
   constructor(options: SegmentWriterOptions, active: ActiveSegment | undefined) {
     this.options = options;
@@ -94,8 +102,17 @@ export class SegmentWriter {
 
   async close(): Promise<void> {
     await this.running;
-    await this.active?.handle.close();
-    this.active = undefined;
+    await this.changeTo(undefined);
+  }
+
+  private async changeTo(next: ActiveSegment | undefined): Promise<void> {
+    const { active, zeros } = this;
+    [this.active, this.zeros] = [next, new ZerosAhead()];
+    if (!active) return;
+    const { handle, segment } = active;
+    // If this fails, the next start cuts the zeros off.
+    if (zeros.endBytes > segment.endBytes) await handle.truncate(segment.endBytes).catch(() => undefined);
+    await handle.close();
   }
 
   private async run(): Promise<void> {
@@ -128,15 +145,27 @@ export class SegmentWriter {
     const bytes = batch.reduce((sum, each) => sum + each.bytes, 0);
     const active = await this.segmentFor(bytes);
     const { segment, handle } = active;
-    if (this.memory.length < bytes) this.memory = Buffer.allocUnsafeSlow(bytes);
+    const length = this.zeros.lengthFor(segment.endBytes, bytes, this.options.maxSegmentBytes);
+    if (this.memory.length < length) this.memory = Buffer.allocUnsafeSlow(length);
+    this.memory.fill(0, bytes, length);
     const written = this.encode(batch, segment);
-    let syncing = false;
+    const { areWritesSynced } = this.options;
+    const writing = writeAll(handle, this.memory.subarray(0, length), segment.endBytes);
     try {
-      await writeAll(handle, this.memory.subarray(0, bytes), segment.endBytes);
-      syncing = true;
-      await Promise.all([handle.datasync(), this.assertInPlace(active)]);
+      await Promise.all([
+        areWritesSynced ? writing : writing.then(() => handle.datasync()),
+        this.assertInPlace(active),
+      ]);
     } catch (error) {
-      await this.takeBack(written, syncing);
+      // The write must end before the file is cut. If it syncs, any error but a full disk may be one of the sync.
+      const failure = await writing.then(
+        () => null,
+        (reason: unknown) => systemCode(reason) ?? "unknown",
+      );
+      const isFull = failure === "ENOSPC" || failure === "EDQUOT";
+      await this.takeBack(written, failure === null || (areWritesSynced && !isFull));
+      this.zeros = new ZerosAhead();
+      if (isFull && length > bytes && this.active) return this.write(batch); // it may fit without the zeros
       throw error;
     }
     segment.endBytes += bytes;
@@ -176,19 +205,13 @@ export class SegmentWriter {
 
   /** The new segment comes first: on a full disk, deletions may still fit into the former one. */
   private async replaceSegment(): Promise<void> {
-    const former = this.active;
-    if (former) await this.assertInPlace(former);
-    this.active = await this.options.create();
-    await former?.handle.close();
+    if (this.active) await this.assertInPlace(this.active);
+    await this.changeTo(await this.options.create());
   }
 
   private async segmentFor(bytes: number): Promise<ActiveSegment> {
     const { maxSegmentBytes } = this.options;
-    if (this.active && this.active.segment.endBytes + bytes > maxSegmentBytes) {
-      const { handle } = this.active;
-      this.active = undefined;
-      await handle.close();
-    }
+    if (this.active && this.active.segment.endBytes + bytes > maxSegmentBytes) await this.changeTo(undefined);
     this.active ??= await this.options.create();
     return this.active;
   }

@@ -7,7 +7,7 @@ export const PUT_NOWHERE = {
     sha1,
     sizeBytes: 1,
     digests: await complete?.(),
-    seal: async (footer: Uint8Array) => ({ key: keyOfBytes(footer) }),
+    seal: async (footer: Uint8Array) => ({ key: keyOfBytes(footer), stage: {} }),
     release: () => undefined,
   }),
   store: async ({ key }: { key: string }) => ({ success: true, key, copies: [], wanted: 0 }),

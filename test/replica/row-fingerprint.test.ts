@@ -1,0 +1,27 @@
+import { keyOfBytes } from "../../src/core/key.ts";
+import { silentLogger } from "../../src/core/log.ts";
+import { rowFingerprintOf } from "../../src/replica/fingerprints.ts";
+import { LocalPeer } from "../../src/replica/local-peer.ts";
+import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { stub } from "../support/fakes/stub.ts";
+
+const BYTES = Buffer.alloc(40_000, 1);
+const FLIPPED = Buffer.from(BYTES).fill(3, 20_000, 20_001);
+
+test.each([
+  ["nothing", BYTES, rowFingerprintOf(BYTES), true],
+  ["the row", BYTES, rowFingerprintOf(FLIPPED), true],
+  ["the replica", FLIPPED, rowFingerprintOf(BYTES), false],
+])("with damage to %s, only the hash decides about quarantine", async (_, bytes, fingerprint, isGood) => {
+  const backend = { tryReadSmall: async () => ({ bytes, generation: "1" }), quarantine: jest.fn(async () => true) };
+  const peer = new LocalPeer(
+    stub({ backend, clock: new ManualClock(), log: silentLogger(), onQuarantined: jest.fn() }),
+  );
+  const read = await peer.tryReadSmall(keyOfBytes(BYTES), 100, undefined, fingerprint);
+  expect(fingerprint).toHaveLength(22);
+  expect([read === BYTES, read === null, backend.quarantine.mock.calls.length]).toEqual([
+    isGood,
+    !isGood,
+    isGood ? 0 : 1,
+  ]);
+});
