@@ -111,7 +111,9 @@ test("every page that the source names exists, and so does every page that versi
 
 /** With quotes. */
 function metricNames(): ReadonlySet<string> {
-  const source = ["src/core/metrics.ts", "src/node/gauges.ts"].map((file) => readFileSync(file, "utf8")).join("");
+  const source = ["src/core/metrics.ts", "src/node/gauges.ts", "src/node/events.ts"]
+    .map((file) => readFileSync(file, "utf8"))
+    .join("");
   return new Set(source.match(/"cask_[a-z0-9_]+"/g));
 }
 

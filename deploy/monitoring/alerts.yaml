@@ -72,3 +72,25 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} repeats many requests to its S3 server"
           action: The server throttles this node, or the network is unreliable.
+      - alert: CaskEventsLate
+        expr: max by (job, target) (cask_events_backlog_age_seconds) > 900
+        for: 5m
+        annotations:
+          summary: Events have waited for the webhook {{ $labels.target }} for more than 15 minutes
+          action: Run `cask events` for the last error. Repair the target, or skip the event that it refuses.
+      - alert: CaskEventsExpired
+        expr: increase(cask_events_total{result="expired"}[1d]) > 0
+        annotations:
+          summary: Events for the webhook {{ $labels.target }} were given up after CASK_EVENTS_KEEP
+          action: Repair the target, and let it compare its data with a list of the bucket.
+      - alert: CaskAuditLinesDropped
+        expr: increase(cask_audit_dropped[1h]) > 0
+        annotations:
+          summary: "The audit log of {{ $labels.instance }} lacks lines"
+          action: Check the space and the speed of the disk of CASK_AUDIT_LOG.
+      - alert: CaskBackupFails
+        expr: max by (job) (cask_backup_overdue + cask_backup_problems) > 0
+        for: 15m
+        annotations:
+          summary: The last backup is overdue, or lacks files
+          action: Check the job that runs `cask backup`. Its output names what it can't save.

@@ -131,7 +131,11 @@ export class Access {
     if (closedBecause !== null) throw new CaskError("CLOSED", closedBecause);
     const { isAllowed, statement } = this.decide(caller, asked);
     if (asked.unlessDenied && !statement?.denies) return;
-    noteVerdict(req, { isAllowed, statement, caller, action: asked.action }, asked.file !== undefined);
+    noteVerdict(
+      req,
+      { isAllowed, statement, caller, action: asked.action, bucket: asked.bucket, scope: asked.scope },
+      asked.file !== undefined,
+    );
     if (!isAllowed) {
       if (!caller.key) this.assertUnknown(req);
       throw refusalOf(req, caller, asked);

@@ -1,7 +1,8 @@
 import type { IncomingMessage } from "node:http";
 import type { AccessKey } from "../core/access-key.ts";
+import { ANY_PREFIX } from "../core/grants.ts";
 import type { Action } from "../core/policy/actions.ts";
-import type { Decision, Facts, Statement } from "../core/policy/evaluate.ts";
+import type { Decision, Facts, Question, Statement } from "../core/policy/evaluate.ts";
 
 /** Temporary credentials. */
 export interface Session {
@@ -25,7 +26,7 @@ export function withFacts({ key, session, facts }: Caller, more: Facts): Caller 
 }
 
 /** Why a request was admitted or refused. */
-export interface Verdict extends Decision {
+export interface Verdict extends Decision, Pick<Question, "bucket" | "scope"> {
   readonly caller: Caller;
   readonly action: Action;
 }
@@ -34,14 +35,15 @@ const VERDICT = Symbol("verdict");
 
 type Judged = Pick<IncomingMessage, "headers"> & { [VERDICT]?: Verdict };
 
-/** Returns the last refusal of a request, or else its first admission. Undefined if the evaluator was not asked. */
+/** Returns the last refusal of a request, or else its first admission that is not for just any prefix. Undefined if the evaluator was not asked. */
 export function verdictOf(req: Judged): Verdict | undefined {
   return req[VERDICT];
 }
 
 /** `isFinal`: the request is admitted in spite of an earlier refusal. */
 export function noteVerdict(req: Judged, verdict: Verdict, isFinal = false): void {
-  if (isFinal || !verdict.isAllowed || !req[VERDICT]) req[VERDICT] = verdict;
+  if (isFinal || !verdict.isAllowed || !req[VERDICT] || (req[VERDICT].isAllowed && req[VERDICT].scope === ANY_PREFIX))
+    req[VERDICT] = verdict;
 }
 
 /** For operators. */

@@ -26,6 +26,7 @@ const OF_NEED = {
 
 /** Parameters of `/files/<bucket>/` that ask for something else than a list of files. */
 const OF_PARAMETER: ReadonlyArray<readonly [string, Action]> = [
+  ["events", "s3:ListBucketVersions"],
   ["archive", "s3:GetObject"],
   ["details", "s3:GetObject"],
   ["share", "s3:GetObject"],

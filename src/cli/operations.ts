@@ -112,7 +112,7 @@ export async function removeNode(cask: Cask, terminal: Terminal, uuid: string): 
   );
 }
 
-function post<T>(cask: Cask, path: string, form: Record<string, string>): Promise<T> {
+export function post<T>(cask: Cask, path: string, form: object): Promise<T> {
   const headers = { accept: "application/json", "content-type": "application/json" };
   const body = () => new Blob([JSON.stringify(form)]);
   // Another node must not be asked instead.

@@ -8,6 +8,7 @@ import { BUILD } from "../core/version.ts";
 import { HEADER } from "../peer/protocol.ts";
 import { checkConfig } from "./check-config.ts";
 import { completion } from "./completion.ts";
+import { addEventCommands } from "./events.ts";
 import { getFolder, makeBuckets, put, removeFolder, undeleteFolder } from "./folders.ts";
 import { listVersions, pastIn, rollBack } from "./history.ts";
 import { addKeyCommands } from "./keys.ts";
@@ -47,6 +48,7 @@ export function program(env: Environment = environment()): Command {
   addTransfers(cask, { terminal, client, admin });
   addOperations(cask, { terminal, client, admin });
   addKeyCommands(cask, admin, terminal);
+  addEventCommands(cask, { terminal, client, admin });
   addBackup(cask, { terminal, client, admin }, env["AWS_REGION"] || env["AWS_DEFAULT_REGION"] || undefined);
   cask
     .command("start [folders...]")

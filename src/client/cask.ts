@@ -5,9 +5,11 @@ import { NodeRequests, type NodesOptions } from "./node-requests.ts";
 import { type Content, sourceOf, type UploadOptions, upload, wasRead } from "./upload.ts";
 import { uploadInParts } from "./upload-in-parts.ts";
 import { verifiedDownload } from "./verified-download.ts";
+import { type ChangeEvent, cursorOfNow, type WatchOptions, watch } from "./watch.ts";
 
 // biome-ignore lint/performance/noBarrelFile: applications import only this file
 export { CaskError } from "../core/errors.ts";
+export type { ChangeEvent, WatchOptions };
 
 export interface DownloadRange {
   /** First byte. */
@@ -261,6 +263,16 @@ export class Bucket {
   /** Lists all that names have shown, as far as it is kept: of each name the latest first. */
   versions(options: ListOptions = {}): AsyncGenerator<VersionEntry> {
     return this.pages({ versions: "" }, options);
+  }
+
+  /** Yields each creation and deletion, and waits for more. If a node fails, the next one goes on at the same place. */
+  watch(options: WatchOptions = {}): AsyncGenerator<ChangeEvent> {
+    return watch(this.requests, this.path(""), options);
+  }
+
+  /** Returns a cursor for `watch`. It yields every change that a list begun afterwards lacks. */
+  cursor(options: ListOptions = {}): Promise<string> {
+    return cursorOfNow(this.requests, this.path(""), options);
   }
 
   /** Lists what `rollback` would undo. */

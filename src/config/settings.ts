@@ -353,6 +353,18 @@ export const SETTINGS = {
     example: "true",
     desc: "On a nearly full disk, deleted and replaced files lose their bytes, oldest first, down to one day",
   }),
+  CASK_WEBHOOKS: v.webhooks({
+    default: "",
+    example: "thumbnails=http://127.0.0.1:3000/",
+    desc: "Targets for the events of buckets, as `NAME=URL` (see docs/events.md)",
+    secret: true,
+  }),
+  CASK_EVENTS_KEEP: v.period({
+    default: "30d",
+    example: "7d",
+    desc: "Events are given up if their webhook still fails after this time",
+  }),
+  CASK_AUDIT_LOG: v.text({ example: "audit.log", desc: "File that gets a line for each request (see docs/events.md)" }),
   CASK_STALE_READS: v.choice(
     "auto",
     "always",

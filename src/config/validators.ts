@@ -6,6 +6,7 @@ import { type AccessKey, ANONYMOUS, readAccessKeys, SECRET_MIN_CHARS } from "../
 import { checkBucket } from "../core/bucket-name.ts";
 import { messageOf } from "../core/errors.ts";
 import { Pattern } from "../core/policy/pattern.ts";
+import { readWebhooks } from "../core/webhook.ts";
 import { ALL_NODES } from "../peer/protocol.ts";
 import { readPublicFolder } from "./public-folders.ts";
 
@@ -41,6 +42,7 @@ function validator<T extends NonNullable<unknown>>(read: (text: string) => T) {
 export const text = validator((value) => value);
 export const url = validator(readBaseUrl);
 export const neighbors = validator(readNeighbors);
+export const webhooks = validator(readWebhooks);
 export const hostPort = validator(readHostPort);
 
 export const whole = (min: number, max: number) => validator(readWhole(min, max));

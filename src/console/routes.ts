@@ -8,6 +8,7 @@ import type { Html } from "../http/html.ts";
 import { readBody } from "../http/transfer/read-body.ts";
 import { assertKnown, sendError, sendJson, wantsPage } from "../http/transfer/responses.ts";
 import { expressPath, pathOf, pathTo, routeAt } from "../protocol/routes.ts";
+import { noteForAudit } from "../serving/audit/audit.ts";
 import { store } from "../serving/blobs.ts";
 import type { HttpContext } from "../serving/context.ts";
 import { statusJson } from "../serving/status/status.ts";
@@ -69,6 +70,7 @@ async function logIn(context: HttpContext, req: Request, res: Response): Promise
   assertKnown("field", fields.keys(), ["name", "secret", "next"]);
   const [name, next] = [fields.get("name") ?? "", ownPath(fields.get("next"))];
   const cookie = context.logins.begin(req, name, fields.get("secret") ?? "");
+  if (cookie) noteForAudit(req, { key: name });
   if (cookie) return redirect(res.setHeader("set-cookie", [cookie, context.sessions.forget()]), next);
   context.log.warn({ from: req.socket.remoteAddress }, "refused a login: the access key or its secret is wrong");
   res.status(401).setHeader("www-authenticate", QUIET_CHALLENGE);

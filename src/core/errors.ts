@@ -31,6 +31,10 @@ export const ERROR_CODES = {
   NOT_FOUND: { retry: false, meaning: "There is no such blob, file, upload or route." },
   DELETED: { retry: false, meaning: "The blob or file was deleted." },
   NAME_DELETED: { retry: false, meaning: "A file of Cockatiel's clients was deleted. Its name can't be used again." },
+  CURSOR_EXPIRED: {
+    retry: false,
+    meaning: "Events after the cursor may be forgotten. Take a new cursor, then list the bucket.",
+  },
   NOT_CACHED: {
     retry: true,
     meaning: "A build cache could not store the entry. With this status, tools do not repeat the upload.",

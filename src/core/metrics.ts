@@ -32,6 +32,12 @@ export class Metrics {
     labelNames: ["result"],
     registers: this.registers,
   });
+  readonly events = new Counter({
+    name: "cask_events_total",
+    help: "Events for webhooks by result: delivered, failed (each attempt), expired",
+    labelNames: ["target", "result"],
+    registers: this.registers,
+  });
   readonly requests = new Histogram({
     name: "cask_http_request_duration_seconds",
     help: "Time from the headers of a request to the end of its response",

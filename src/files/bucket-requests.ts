@@ -4,12 +4,15 @@ import { isPlainPolicy } from "../core/policy/bucket-policy.ts";
 import { type Agreement, NO_CHANGE } from "./agreement/agreement.ts";
 import type { BucketSettings } from "./buckets.ts";
 import type { BucketTotals } from "./directory/lists.ts";
+import { assertAllHaveEvents } from "./events/older-nodes.ts";
+import type { EventReader } from "./events/reader.ts";
 import { type EndingParts, endExpired } from "./expiry.ts";
 import { COCKATIEL_BUCKET } from "./file-version.ts";
 import { shownTtl } from "./history/rules.ts";
 
 export interface BucketRequestsOptions extends EndingParts {
   readonly agreement: Agreement;
+  readonly events: Pick<EventReader, "decided">;
   readonly view: () => ClusterView;
 }
 
@@ -66,8 +69,11 @@ export class BucketRequests {
       if (changes.policy && !isPlainPolicy({ publicPrefixes: [], ...changes, policy: changes.policy }, bucket))
         checkVersions(this.options.view());
       if (changes.keep) agreement.assertUpgraded("keep files for their own period");
+      if (changes.eventRules) assertAllHaveEvents(this.options);
       if (changes.ttlSeconds !== undefined) await endExpired(this.options, bucket, changes.ttlSeconds);
       await buckets.set(bucket, changes);
+      // The changes of an open proposal are before the rules, so they must not appear after the answer.
+      if (changes.eventRules) await this.options.events.decided();
     };
     await agreement.write({ needs: "current", store });
   }

@@ -6,6 +6,7 @@ import { statementsOfAcl, statementsOfPolicy } from "../core/policy/bucket-polic
 import { denyAll } from "../core/policy/document.ts";
 import { evaluate, type Statement } from "../core/policy/evaluate.ts";
 import type { Directory } from "./directory/directory.ts";
+import type { EventRule } from "./directory/events/event.ts";
 import type { BucketTotals } from "./directory/lists.ts";
 import { uploadOf } from "./directory/schema.ts";
 import type { EndedTotals } from "./directory/versions/space.ts";
@@ -38,6 +39,8 @@ export interface BucketSettings extends Versioning {
   /** `BucketOwnerEnforced`: no ACL makes anything public. The others change nothing. */
   readonly ownership?: (typeof OWNERSHIPS)[number] | undefined;
   readonly lifecycle?: Lifecycle | undefined;
+  /** Which events go to which webhooks. Never empty. */
+  readonly eventRules?: readonly EventRule[] | undefined;
   /** Replaces CASK_FILES_KEEP, unless `seconds` is null. What ended before `sinceMs` may have been removed already. */
   readonly keep?: { readonly seconds: number | null; readonly sinceMs: number } | undefined;
 }
@@ -234,6 +237,7 @@ export class Buckets {
 
   /** Forgets the settings of a bucket, also those that only a node knows which is away. */
   async remove(bucket: string): Promise<void> {
+    await this.setEventRules(bucket, []);
     for (const [prefix] of [...OWN_ROWS, [PREFIX], ...MIRRORED_ROWS]) {
       if (!LASTING.includes(prefix))
         await this.directory.write("hide", SYSTEM_BUCKET, prefix + bucket, this.directory.newId());
@@ -366,7 +370,16 @@ export class Buckets {
       );
     }
     const settings = intact.map((row) => JSON.parse(row?.details.metadata["settings"] ?? "{}"));
-    return Object.assign({ ...DEFAULTS }, ...settings, { isForAll });
+    const eventRules = this.directory.table.eventRules(bucket);
+    return Object.assign({ ...DEFAULTS }, ...settings, eventRules.length > 0 && { eventRules }, { isForAll });
+  }
+
+  /** Their row outlives them while it has a backlog, so the common row makes the bucket exist. */
+  private async setEventRules(bucket: string, rules: readonly EventRule[]): Promise<void> {
+    const { directory } = this;
+    if (rules.length === 0 && directory.table.queuesOf(bucket)?.length === 0) return;
+    if (rules.length > 0 && !this.hasSettings(bucket)) await this.write(bucket, { createdMs: null });
+    await directory.write("setEventRules", bucket, rules, directory.newId());
   }
 
   private isDamaged(row: FileVersion | null): boolean {
@@ -414,5 +427,6 @@ export class Buckets {
     for (const row of OWN_ROWS) await add(row);
     await add([PREFIX, COMMON], { ttlFor: all.isForAll ? "all" : "new" });
     for (const row of MIRRORED_ROWS) await add(row); // last, or another node would take them for outdated
+    if ("eventRules" in changes) await this.setEventRules(bucket, changes.eventRules ?? []);
   }
 }

@@ -79,7 +79,7 @@ export async function endExpired(
 
 /** Adds to a change what its evaluation needs. */
 export function conditionOf(
-  { bucket, name, expected, id, markerId, ofVersion }: ConditionalChange,
+  { bucket, name, expected, id, markerId, ofVersion, by }: ConditionalChange,
   { directory, buckets }: Pick<EndingParts, "directory" | "buckets">,
 ): Condition {
   const { ttlSeconds, isForAll } = buckets.rule(bucket);
@@ -91,6 +91,7 @@ export function conditionOf(
     id: id ?? markerId ?? directory.newId(),
     isDeletion: id === null,
     ofVersion,
+    by,
   };
   return { ...change, rule, expiredMs, isOfHistory: buckets.hasVersioning(bucket) };
 }

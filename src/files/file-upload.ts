@@ -7,7 +7,7 @@ import type { FileDetails, FileFacts, FilePart, Lock } from "./file-version.ts";
 
 /** A file to store. `sha1`: the hash that the client expects, 40 hexadecimal digits. */
 export interface NewFile
-  extends Pick<FileDetails, "type" | "headers" | "metadata" | "copyOf" | "isFromBackup" | "nonce">,
+  extends Pick<FileDetails, "type" | "headers" | "metadata" | "copyOf" | "isFromBackup" | "nonce" | "uploader" | "via">,
     FileFacts,
     Lock {
   readonly bucket: string;
@@ -37,7 +37,7 @@ export interface Description
 }
 
 export function footerOf(file: NewFile, { id, name, sha1, sizeBytes, modifiedMs, history }: Description): Uint8Array {
-  const { sha1: _sha1, name: _name, modifiedMs: _given, expected, acl, tags, copyOf, ...kept } = file;
+  const { sha1: _sha1, name: _name, modifiedMs: _given, expected, acl, tags, copyOf, uploader, via, ...kept } = file;
   const { isFromBackup, retention } = file;
   const past = { ...(isFromBackup ? { isVersioned: true } : history), ...(retention && { retention }) };
   return encodeFooter({ id, part: 1, name, ...kept, ...past, sha1, sizeBytes, modifiedMs });
@@ -58,6 +58,8 @@ export function rowOf(
     ...given,
     modifiedMs,
     deletion,
+    uploader: file.uploader,
+    via: file.via,
   };
   return { id, bucket: file.bucket, name, expiresMs: file.expiresMs, sizeBytes, details: JSON.stringify(details) };
 }

@@ -77,8 +77,15 @@ export interface FileDetails extends FileFacts, Lock {
   readonly isFromBackup?: true | undefined;
   /** Of a version that got its id back from a backup. It makes the blob differ from the former, deleted one. */
   readonly nonce?: string | undefined;
-  /** Of an upload in parts: the name of the access key that began it. */
+  /** The name of the access key that began the upload, or made the delete marker. */
   readonly uploader?: string | undefined;
+  /** The kind of request, unless it was a plain upload or one in parts. */
+  readonly via?: "Copy" | "Post" | undefined;
+  /** The stamps of its events: see `directory/events/stamps.ts`. Older versions of cask set none. */
+  readonly born?: string | undefined;
+  readonly ended?: string | undefined;
+  /** The name of the access key that deleted it by its id. */
+  readonly endedBy?: string | undefined;
   /** Where names are used once: the deletion that the upload knew and replaces. */
   readonly deletion?: string | undefined;
 }

@@ -11,6 +11,8 @@ import { BucketRequests } from "./bucket-requests.ts";
 import type { Buckets } from "./buckets.ts";
 import type { Directory } from "./directory/directory.ts";
 import type { Listing, SavedVersion } from "./directory/lists.ts";
+import { Feed } from "./events/feed.ts";
+import { EventReader } from "./events/reader.ts";
 import { Expiry } from "./expiry.ts";
 import { FileContent } from "./file-content.ts";
 import { type ContentObserver, copyOf, type NewFile } from "./file-upload.ts";
@@ -41,6 +43,8 @@ export interface FilesOptions {
 
 interface Hiding extends Pick<FileVersion, "bucket" | "name">, Pick<NewFile, "expected"> {
   readonly isAlways: boolean;
+  /** The name of the access key, for the event. */
+  readonly by?: string | undefined;
 }
 
 /** What this node knows about its list. None of it sends a request. */
@@ -57,6 +61,8 @@ export class Files {
   readonly history: History;
   readonly uploads: Uploads;
   readonly lostBytes: LostBytes;
+  readonly events: EventReader;
+  readonly feed: Feed;
   private readonly options: FilesOptions;
   private readonly expiry: Expiry;
   private readonly lookup: Lookup;
@@ -65,7 +71,9 @@ export class Files {
     this.options = options;
     this.listStatus = options.agreement;
     this.buckets = options.buckets;
-    this.bucketRequests = new BucketRequests(options);
+    this.events = new EventReader(options);
+    this.feed = new Feed({ ...options, reader: this.events });
+    this.bucketRequests = new BucketRequests({ ...options, events: this.events });
     this.history = new History(options);
     this.lostBytes = new LostBytes(options);
     this.deletedBlobs = new DeletedBlobs({ ...options, history: this.history });
@@ -165,7 +173,7 @@ export class Files {
   /** Stores the content of a version, which may be deleted, under a name. */
   async copy(
     version: FileVersion,
-    to: Pick<NewFile, "bucket" | "name" | "expected" | "copyOf">,
+    to: Pick<NewFile, "bucket" | "name" | "expected" | "copyOf" | "uploader">,
     signal: AbortSignal,
   ): Promise<StoredFile> {
     const { expiresMs, details } = version;
@@ -182,7 +190,7 @@ export class Files {
     { signal, observer }: { readonly signal: AbortSignal; readonly observer?: ContentObserver | undefined },
   ): Promise<StoredFile> {
     try {
-      return await this.uploads.write(file, copyOf(opened, observer), signal);
+      return await this.uploads.write({ ...file, via: "Copy" }, copyOf(opened, observer), signal);
     } finally {
       closeOpened(opened);
     }
@@ -240,12 +248,12 @@ export class Files {
   }
 
   /** Returns false if there certainly was no such file. `expected`: see NewFile. */
-  async remove(bucket: string, name: string, expected?: string): Promise<boolean> {
-    return (await this.hide({ bucket, name, expected, isAlways: false })) !== null;
+  async remove(bucket: string, name: string, expected?: string, by?: string): Promise<boolean> {
+    return (await this.hide({ bucket, name, expected, isAlways: false, by })) !== null;
   }
 
   /** Returns the delete marker, or null if none is needed. `isAlways`: with versioning, it is. */
-  async hide({ bucket, name, expected, isAlways }: Hiding): Promise<Pick<FileVersion, "id" | "details"> | null> {
+  async hide({ bucket, name, expected, isAlways, by }: Hiding): Promise<Pick<FileVersion, "id" | "details"> | null> {
     checkBucket(bucket);
     checkName(name);
     const { directory, agreement } = this.options;
@@ -254,13 +262,13 @@ export class Files {
       const mayBeThere = silent.length > 0 || directory.table.find(bucket, name) !== null;
       if (!mayBeThere && !(isAlways && this.buckets.hasVersioning(bucket))) return;
       markerId = directory.newId();
-      await directory.write("hide", bucket, name, markerId);
+      await directory.write("hide", bucket, name, markerId, by);
     };
     if (expected === undefined) await agreement.write({ needs: "order", store });
     else {
       await agreement.admit(await agreement.begin({ needs: "decider" }));
       markerId = directory.newId();
-      await this.uploads.propose({ bucket, name, expected, id: null, markerId });
+      await this.uploads.propose({ bucket, name, expected, id: null, markerId, ...(by && { by }) });
     }
     if (markerId === null) return null;
     const marker = directory.table.version(markerId);

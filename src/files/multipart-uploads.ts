@@ -32,7 +32,17 @@ const STEP_COUNT = 500;
 export interface NewMultipartFile
   extends Pick<
       FileDetails,
-      "type" | "headers" | "metadata" | "checksums" | "acl" | "tags" | "copyOf" | "isFromBackup" | "uploader" | "nonce"
+      | "type"
+      | "headers"
+      | "metadata"
+      | "checksums"
+      | "acl"
+      | "tags"
+      | "copyOf"
+      | "isFromBackup"
+      | "uploader"
+      | "via"
+      | "nonce"
     >,
     Lock,
     Pick<FileVersion, "bucket" | "name"> {}

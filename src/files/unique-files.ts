@@ -46,13 +46,13 @@ export class UniqueFiles {
     sha1: string | undefined,
     body: Upload,
     signal: AbortSignal,
-    check?: (name: string) => void,
+    { check, uploader }: { readonly check?: (name: string) => void; readonly uploader?: string | undefined } = {},
   ): Promise<StoredFile> {
     const { bucket, files } = this.options;
     const asked = cleanPath(path);
     if (asked === "" || path.endsWith("/")) throw new CaskError("BAD_REQUEST", "the file name is missing");
     checkName(hashIn(asked) === null ? uniqueName(asked, "0".repeat(40), this.seconds()) : asked);
-    const file = { bucket, type: null, headers: {}, metadata: {}, expiresMs: null, sha1 };
+    const file = { bucket, type: null, headers: {}, metadata: {}, expiresMs: null, sha1, uploader };
     const name = (actual: string) => {
       const chosen = this.nameFor(asked, actual);
       check?.(chosen);
@@ -68,12 +68,15 @@ export class UniqueFiles {
   }
 
   /** Rejects with NOT_FOUND if no node has the file. */
-  async remove(name: string): Promise<void> {
+  async remove(name: string, by?: string): Promise<void> {
     const { bucket, agreement, directory } = this.options;
     await this.options.files.find(bucket, name).catch((error: unknown) => {
       if (hashIn(name) === null || !hasCode(error, "DONT_KNOW")) throw error;
     });
-    await agreement.write({ needs: "nothing", store: () => directory.write("hide", bucket, name, directory.newId()) });
+    await agreement.write({
+      needs: "nothing",
+      store: () => directory.write("hide", bucket, name, directory.newId(), by),
+    });
   }
 
   private nameFor(asked: string, sha1: string): string {

@@ -23,6 +23,7 @@ export function addGauges(metrics: Metrics, sources: MetricSources): void {
   metrics.gauge("cask_cache_misses", "Blobs not found in the memory cache", () => cache.figures().misses);
   metrics.gauge("cask_index_waiting", index, () => indexStatus()?.waiting ?? null);
   addFiles(metrics, sources);
+  addBackup(metrics, sources);
   addS3(metrics, sources);
   addRepair(metrics, sources);
   addGossip(metrics, sources);
@@ -37,6 +38,17 @@ function addFiles(metrics: Metrics, { lostFiles, files }: MetricSources): void {
     "Answers about names that may have been out of date",
     () => files.status().stale_reads,
   );
+}
+
+function addBackup(metrics: Metrics, { files }: MetricSources): void {
+  const gauge = (name: string, help: string, field: "age_seconds" | "overdue" | "problems") =>
+    metrics.gauge(name, help, () => {
+      const last = files.backups.last();
+      return last && Number(last[field]);
+    });
+  gauge("cask_backup_age_seconds", "Time since the last backup ended", "age_seconds");
+  gauge("cask_backup_overdue", "1 if a backup is later than `cask backup --every` has announced, else 0", "overdue");
+  gauge("cask_backup_problems", "Files and blobs that the last backup could not save", "problems");
 }
 
 function addS3(metrics: Metrics, { s3Figures: s3 }: MetricSources): void {

@@ -16,12 +16,14 @@ import { batched } from "../http/server/batched.ts";
 import { requestLog } from "../http/server/request-log.ts";
 import { HttpServer } from "../http/server/server.ts";
 import { s3Handler } from "../s3/handler.ts";
+import { audited } from "../serving/audit/audit.ts";
 import { notReadyBecause } from "../serving/status/readiness.ts";
 import { openBackend } from "../storage/open.ts";
 import { buildAccess } from "./access.ts";
 import { renewCertificates } from "./certificates.ts";
 import { DeclaredBuckets } from "./declared-buckets.ts";
 import type { NodeDependencies } from "./dependencies.ts";
+import { buildEvents } from "./events.ts";
 import { openDirectory } from "./files.ts";
 import { addGauges } from "./gauges.ts";
 import { buildLostFiles } from "./lost-files.ts";
@@ -53,7 +55,7 @@ export interface CaskNode {
   isReady(): boolean;
   /** Has no effect if the bucket exists. Needs no access key. */
   createBucket(name: string): Promise<void>;
-  /** Reads certificates again (SIGHUP) and, with `read`, secrets and rates. */
+  /** Opens the audit log and reads certificates again (SIGHUP) and, with `read`, secrets and rates. */
   renew(read?: () => Config): Promise<void>;
   /** Announces that the node leaves, completes active requests, and releases the data folder. */
   stop(): Promise<void>;
@@ -83,7 +85,7 @@ export async function createNode(dependencies: NodeDependencies): Promise<CaskNo
   }
 }
 
-interface Parts extends NodeParts {
+interface Parts extends NodeParts, ReturnType<typeof buildEvents> {
   readonly declaredBuckets: DeclaredBuckets;
   /** Known after the start, because CASK_PORT may be 0. */
   readonly bound: { port: number };
@@ -106,14 +108,27 @@ function withServers(built: NodeParts): CaskNode {
     // With CASK_AAE_INTERVAL, the worker also waits between two blobs.
     if (scrub && built.config.CASK_AAE_INTERVAL === 0) scrub.leastWaitMs = ALONE_SCRUB_WAIT_MS;
   }
-  const parts: Parts = { ...built, guards, lostFiles, declaredBuckets, workers, bound: { port: 0 } };
+  const parts: Parts = {
+    ...built,
+    ...buildEvents(built),
+    guards,
+    lostFiles,
+    declaredBuckets,
+    workers,
+    bound: { port: 0 },
+  };
   const servers = buildServers(parts);
-  guards.storedKeys.onRemoval = () => servers.dashboard.stop(); // its viewers are checked when they reconnect
+  const onKeysChange = () => {
+    servers.dashboard.stop(); // its viewers are checked when they reconnect
+    built.named.files.feed.recheck();
+  };
+  guards.storedKeys.onRemoval = onKeysChange;
   const renewSettings = settingsRenewal({
     ...built,
     ...built.named,
     ...guards,
-    onChange: () => servers.dashboard.stop(),
+    targets: parts.targets,
+    onChange: onKeysChange,
   });
   return {
     uuid: built.replicas.identity.uuid,
@@ -134,10 +149,16 @@ function withServers(built: NodeParts): CaskNode {
       });
     },
     async renew(read) {
+      parts.auditFile?.reopen();
       await renewCertificates({ ...built, servers: listening(servers) });
       if (read) renewSettings(read);
     },
-    stop: () => stopParts(parts, () => Promise.all(listening(servers).map((server) => server.stop()))),
+    async stop() {
+      await parts.stopWebhooks(); // before the node leaves, and another one goes on from its cursors
+      built.named.files.feed.stop();
+      await stopParts(parts, () => Promise.all(listening(servers).map((server) => server.stop())));
+      await parts.auditFile?.stop();
+    },
   };
 }
 
@@ -149,6 +170,7 @@ async function start(parts: Parts, { main, s3, cockatiel }: Servers) {
     declaredBuckets,
     members: { cluster, gossip },
   } = parts;
+  await parts.auditFile?.start();
   const [port, s3ApiPort] = await startParts(parts, async () => {
     // Scripts take an open port as the sign that the buckets exist. A cluster needs its ports to create them.
     if (!gossip && !declaredBuckets.isDone) {
@@ -159,6 +181,7 @@ async function start(parts: Parts, { main, s3, cockatiel }: Servers) {
     return Promise.all([main.start(), s3?.start(), cockatiel?.start()]);
   });
   parts.bound.port = port;
+  parts.webhooks.start();
   const url = config.CASK_BASE_URL.replace(/:0$/, `:${port}`);
   const { store } = replicas.backend;
   log.info({ uuid: cluster.uuid, port, s3ApiPort, store, version: BUILD }, `node ${cluster.uuid} serves ${url}`);
@@ -219,29 +242,35 @@ function builtAtFirstUse(build: () => RequestListener): RequestListener {
 }
 
 function buildServers(parts: Parts): Servers {
-  const { config, clock } = parts;
+  const { config, clock, auditFile } = parts;
   const shared = contextOf(parts);
   const dashboard = new Dashboard(shared);
   const context = { ...shared, dashboard };
   addGauges(parts.metrics, context);
   const { CASK_HOST: host, CASK_READ_TIMEOUT: headTimeoutMs } = config;
   const listening = { headTimeoutMs, host, tls: readCertificate(config), clock };
+  const wrapped = (port: string, handler: RequestListener) =>
+    auditFile ? audited(context, auditFile, port, batched(handler)) : batched(handler);
   const serve = (portSetting: "CASK_COCKATIEL_PORT" | "CASK_S3_API_PORT", handler: RequestListener, ownHost = host) => {
     const port = config[portSetting];
-    return port === undefined
-      ? undefined
-      : new HttpServer({ ...listening, host: ownHost, port, portSetting, handler: batched(handler) });
+    return port === undefined ? undefined : new HttpServer({ ...listening, host: ownHost, port, portSetting, handler });
   };
-  const handler = batched(builtAtFirstUse(() => mainApi().createRequestHandler(context)));
-  const fastPath = context.access.isPublic ? mainApi().fastPathOf(context) : undefined;
+  const handler = wrapped(
+    "main",
+    builtAtFirstUse(() => mainApi().createRequestHandler(context)),
+  );
+  const fastPath = context.access.isPublic && !auditFile ? mainApi().fastPathOf(context) : undefined;
   const onStop = () => dashboard.stop();
   return {
     dashboard,
     main: new HttpServer({ ...listening, port: config.CASK_PORT, handler, fastPath, onStop }),
     cockatiel: serve(
       "CASK_COCKATIEL_PORT",
-      builtAtFirstUse(() => cockatielApi().cockatielHandler(context)),
+      wrapped(
+        "cockatiel",
+        builtAtFirstUse(() => cockatielApi().cockatielHandler(context)),
+      ),
     ),
-    s3: serve("CASK_S3_API_PORT", s3Handler(context), config.CASK_S3_API_HOST),
+    s3: serve("CASK_S3_API_PORT", wrapped("s3", s3Handler(context)), config.CASK_S3_API_HOST),
   };
 }

@@ -7,6 +7,7 @@ import type { Worker } from "../core/async/worker.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import type { Logger } from "../core/log.ts";
 import type { Agreement } from "../files/agreement/agreement.ts";
+import type { Targets } from "../files/events/targets.ts";
 import type { StoredKeys } from "../files/system/stored-keys.ts";
 import type { AntiEntropy } from "../repair/anti-entropy.ts";
 import { type Members, secretsOf } from "./members.ts";
@@ -18,6 +19,7 @@ export interface Renewed {
   readonly agreement: Pick<Agreement, "staleReads">;
   readonly access: Pick<Access, "renew">;
   readonly storedKeys: Pick<StoredKeys, "renew">;
+  readonly targets: Pick<Targets, "renew">;
   readonly keysWorker: Pick<Worker, "wake">;
   readonly secrets: Pick<SecretCheck, "renew">;
   readonly sessions: Pick<AdminSessions, "end">;
@@ -27,7 +29,7 @@ export interface Renewed {
 }
 
 /**
- * Returns a function that changes cluster secrets, access keys, CASK_STALE_READS and the rates of repair and
+ * Returns a function that changes cluster secrets, access keys, webhooks, CASK_STALE_READS and the rates of repair and
  * scrub to those that `read` returns. If `read` throws, it logs that and keeps the former ones.
  */
 export function settingsRenewal(parts: Renewed) {
@@ -38,6 +40,7 @@ export function settingsRenewal(parts: Renewed) {
       const now = read();
       const { CASK_REPAIR_RATE: repair, CASK_SCRUB_RATE: scrub } = now;
       antiEntropy.changeRates({ repair, scrub });
+      parts.targets.renew(now.CASK_WEBHOOKS);
       parts.agreement.staleReads = now.CASK_STALE_READS;
       log.info({}, `the limit is ${repair} bytes a second for repair, and ${scrub} for the scrub`);
       if (isDeepStrictEqual(valuesOf(now), inUse)) {

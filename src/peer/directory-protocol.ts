@@ -70,6 +70,8 @@ const HEADER = v.object({
   /** The copies that its changes need, and the least number that a change of any member may have. */
   quorum: integer,
   leastQuorum: integer,
+  /** Its changes have stamps. */
+  hasEvents: v.optional(v.boolean()),
   /** Its CASK_FILES_KEEP. Version 0.3 sends none. */
   keepMs: v.optional(integer),
   /** The greatest one that it has heard of. */
@@ -202,6 +204,8 @@ const CONDITIONAL_CHANGE = v.object({
   markerId: v.exactOptional(versionId),
   /** It concerns the version with `id`. `expected` is an ETag that no file has, so older nodes refuse it. */
   ofVersion: v.exactOptional(VERSION_CHANGE),
+  /** For a deletion: the name of the access key. */
+  by: v.exactOptional(text),
   /** Another decider got it first, and has not evaluated it. */
   isPassedOn: v.exactOptional(v.literal(true)),
 });

@@ -5,6 +5,7 @@ import { CaskError, messageOf } from "../core/errors.ts";
 import { GRANTED_RIGHTS, type Grant } from "../core/grants.ts";
 import { count, listOf, mapOf, type Parsed, parserOf, text } from "../core/json.ts";
 import { BLOCKS, type BucketSettings, type CorsRule, EXPIRY_MAX_MS, OWNERSHIPS } from "../files/buckets.ts";
+import type { EventRule } from "../files/directory/events/event.ts";
 import { RETENTION_MODES } from "../files/file-version.ts";
 import type { LifecycleRule } from "../files/history/rules.ts";
 import type { RestoredFile, RestoredMarker, RestoredVersion } from "../files/restored-files.ts";
@@ -56,6 +57,15 @@ const LIFECYCLE_RULE = fields<LifecycleRule>({
   ...{ oldDays: maybeNumber, oldKeptCount: maybeNumber, uploadDays: maybeNumber },
 });
 
+const EVENT_RULE = fields<EventRule>({
+  id: text,
+  arn: text,
+  target: text,
+  events: array(text),
+  prefix: text,
+  suffix: text,
+});
+
 const headerValue = v.custom((value) => v.is(headers, { value }));
 
 const SETTINGS = fields<BucketSettings>({
@@ -73,6 +83,7 @@ const SETTINGS = fields<BucketSettings>({
   ownership: optional(picklist(OWNERSHIPS)),
   versioning: optional(picklist(["Enabled", "Suspended"])),
   objectLock: optional(fields({ byDefault: optional(fields({ mode, days: maybeNumber, years: maybeNumber })) })),
+  eventRules: optional(listOf(EVENT_RULE, 100)),
   keep: optional(fields({ seconds: nullable(number), sinceMs: number })),
   lifecycle: optional(fields({ rules: array(LIFECYCLE_RULE), minimumSize: optional(headerValue) })),
 });
@@ -140,7 +151,7 @@ function checked<T>(what: string, schema: v.GenericSchema<unknown, T>): (given: 
 }
 
 export function settingsIn(given: unknown): BucketSettings {
-  const unset = { publicAccessBlock: undefined, ownership: undefined, lifecycle: undefined };
+  const unset = { publicAccessBlock: undefined, ownership: undefined, lifecycle: undefined, eventRules: undefined };
   return { ...unset, ...checked("settings", SETTINGS)(given) };
 }
 

@@ -63,6 +63,7 @@ const TABLE = {
   },
   replica: { at: ["/local/<key>/"], methods: { GET: "node", PUT: "node" }, name: "local" },
   heartbeat: { at: [PATH.heartbeat], methods: { POST: "operate" } },
+  webhooks: { at: ["/webhooks/"], methods: { GET: "inspect", POST: "operate" } },
   drain: { at: ["/drain/"], methods: { POST: "operate" } },
   workers: { at: ["/workers/<name>/<action>/"], methods: { POST: "operate" } },
   "files-found": { at: ["/files-found/"], methods: { GET: "operate", POST: "operate" } },

@@ -1,4 +1,5 @@
 import { setImmediate as turn } from "node:timers/promises";
+import { verdictOf } from "../access/caller.ts";
 import { PAST } from "../access/route-questions.ts";
 import { hasCode } from "../core/errors.ts";
 import { ANY_PREFIX } from "../core/grants.ts";
@@ -6,6 +7,7 @@ import { withVersion } from "../core/policy/actions.ts";
 import { type FileVersion, isMarker, versionIdOf } from "../files/file-version.ts";
 import { parseDate } from "../http/transfer/dates.ts";
 import { type Conditions, expectedBy, isMeant, shownBy } from "../http/transfer/preconditions.ts";
+import { auditItem, isAudited, noteForAudit } from "../serving/audit/audit.ts";
 import { checkAccess } from "./auth/check-access.ts";
 import { bodyXml, mustExist } from "./buckets/buckets.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "./context.ts";
@@ -60,12 +62,12 @@ async function remove(exchange: S3Exchange, deletion: Deletion): Promise<string 
     if (!isMeant(conditions, isMarker(version) ? null : shownBy(version)) || !isDescribed(version)) {
       throw new S3Error(412, "PreconditionFailed", "the version does not fulfil the conditions");
     }
-    await files.history.change(version, { kind: "destroy", mayBypass: mayBypass(exchange, name) });
+    await files.history.change(version, { kind: "destroy", mayBypass: mayBypass(exchange, name) }, exchange.key?.name);
     return isMarker(version) ? versionId : undefined;
   }
   const more = size === undefined && time === undefined ? undefined : isDescribed;
   const marker = await expectedBy(files, { bucket, name }, conditions, more)
-    .then((expected) => files.hide({ bucket, name, expected, isAlways: true }))
+    .then((expected) => files.hide({ bucket, name, expected, isAlways: true, by: exchange.key?.name }))
     .catch(async (error: unknown) => {
       // As for uploads, If-Match for a name that shows nothing is NoSuchKey.
       if (hasCode(error, "PRECONDITION_FAILED") && conditions["if-match"] !== undefined)
@@ -89,6 +91,8 @@ export const deleteObjects: Answer = async (exchange) => {
   checkElements(body, ["Object", "Quiet"]);
   const deletions = listOf(body["Object"]).map(deletionIn);
   checkCount(deletions, DELETIONS_MAX_COUNT, "objects");
+  const { http } = exchange.request;
+  noteForAudit(http, { verdict: verdictOf(http) }); // not that of a refused name
   const isQuiet = body["Quiet"] === "true";
   const results: Awaited<ReturnType<typeof resultOf>>[] = [];
   for (let at = 0; at < deletions.length; at += STEP_COUNT) {
@@ -103,16 +107,19 @@ export const deleteObjects: Answer = async (exchange) => {
 
 async function resultOf(exchange: S3Exchange, deletion: Deletion) {
   const named = { Key: deletion.key, VersionId: deletion.versionId };
+  const { bucket, http } = exchange.request;
+  const asked = { action: withVersion("s3:DeleteObject", deletion.versionId), bucket, scope: deletion.key };
+  const verdict = isAudited(http)
+    ? { ...asked, ...exchange.context.access.decide(exchange, asked), caller: exchange }
+    : undefined;
   try {
-    checkAccess(exchange, {
-      action: withVersion("s3:DeleteObject", deletion.versionId),
-      bucket: exchange.request.bucket,
-      scope: deletion.key,
-    });
+    checkAccess(exchange, asked);
     const markerId = await remove(exchange, deletion);
+    auditItem(http, { verdict, version: markerId ?? deletion.versionId, status: 204 });
     return { Deleted: { ...named, ...(markerId && { DeleteMarker: true, DeleteMarkerVersionId: markerId }) } };
   } catch (error) {
-    const { code: Code, message: Message } = asS3Error(error);
+    const { code: Code, message: Message, status } = asS3Error(error);
+    auditItem(http, { verdict, version: deletion.versionId, status, error: Code });
     return { Error: { ...named, Code, Message } };
   }
 }

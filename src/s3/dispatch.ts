@@ -70,6 +70,7 @@ export function operationOf(request: S3Request): Operation {
 
 function isRefused({ method, key }: S3Request, rule: Rule | undefined, [name, value]: [string, string]): boolean {
   if (name === rule?.parameter || rule?.operation.parameters?.includes(name)) return false;
+  if (name === "events" && key !== "" && (value !== "" || !isChange(method))) return false; // S3 does not define it
   const isPlain = rule?.parameter === "";
   if (!isChange(method)) {
     const isDownload = isPlain && key !== "";

@@ -5,6 +5,7 @@ import { PUBLIC_READS } from "../core/policy/bucket-policy.ts";
 import { type FileVersion, versionIdOf } from "../files/file-version.ts";
 import { closeAfter, logUnavailable, RETRY_AFTER_SECONDS } from "../http/transfer/responses.ts";
 import { pathOf } from "../protocol/routes.ts";
+import { noteForAudit } from "../serving/audit/audit.ts";
 import { publicFile } from "../serving/authorize.ts";
 import type { HttpContext } from "../serving/context.ts";
 import { countUpload, measure } from "../serving/measure.ts";
@@ -12,6 +13,7 @@ import { sendMetrics } from "../serving/metrics-page.ts";
 import { answerAdmin, asksForAdmin } from "./admin/routes.ts";
 import { answerSts, asksForSts } from "./admin/sts.ts";
 import { checkEncryption, ENCRYPTION } from "./attributes/encryption.ts";
+import { auditRequest } from "./audit.ts";
 import { senderOf } from "./auth/authenticate.ts";
 import { checkAccess, checkNewFile, factsOf } from "./auth/check-access.ts";
 import { leadToConsole } from "./browser-redirect.ts";
@@ -86,6 +88,7 @@ async function answer(context: HttpContext, http: IncomingMessage, response: Ser
   }
   if (asksForSts(request)) return answerSts(context, request, response);
   if (asksForAdmin(context, request)) return answerAdmin(context, request, response);
+  auditRequest(request);
   const preparing = context.access.prepare(request.bucket);
   if (preparing) await preparing;
   if (isForm(request)) return countUpload(context, postObject(context, request, response));
@@ -143,6 +146,7 @@ function checkOwner({ headers }: S3Request, owner: string): void {
 
 function sendS3Error(context: HttpContext, req: IncomingMessage, res: ServerResponse, thrown: unknown): void {
   const { status, code, message, more } = asS3Error(thrown);
+  noteForAudit(req, { error: code });
   if (status === 500)
     context.log.error({ err: thrown }, `S3 API: ${req.method} ${pathOf(req).slice(0, 200)}: ${message}`);
   else if (status === 503) logUnavailable(context.log, message);

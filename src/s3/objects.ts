@@ -97,7 +97,7 @@ export function setDetails(exchange: S3Exchange, version: FileVersion): void {
 }
 
 /** The file that the headers of a request describe. */
-export function newFile({ request }: S3Exchange): NewFile & { readonly name: string } {
+export function newFile({ request, key, body }: S3Exchange): NewFile & { readonly name: string } {
   const { headers } = request;
   const kept = KEPT_HEADERS.flatMap((name) => {
     const value = String(headers[name] ?? "");
@@ -116,6 +116,8 @@ export function newFile({ request }: S3Exchange): NewFile & { readonly name: str
     acl: aclIn(request) === "public-read" ? "public-read" : undefined, // many clients always send "private"
     tags: tagsIn(request),
     expiresMs: null,
+    uploader: key?.name,
+    via: body && "Post",
   };
 }
 

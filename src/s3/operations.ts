@@ -11,6 +11,7 @@ import { BUCKET_OPERATIONS } from "./buckets/operations.ts";
 import type { Operation } from "./context.ts";
 import { copyObject } from "./copy-object.ts";
 import { deleteObject, deleteObjects } from "./delete-objects.ts";
+import { EVENT_OPERATIONS } from "./events/operations.ts";
 import { ACL, CHECKSUMS, COPY_SOURCE } from "./headers.ts";
 import { listObjects, listObjectsV2, listVersions } from "./lists/list-objects.ts";
 import { listParts, listUploads } from "./lists/list-uploads.ts";
@@ -34,6 +35,7 @@ const DIRECTIVES = ["x-amz-metadata-directive", "x-amz-tagging-directive"];
 export const OPERATIONS: readonly Operation[] = [
   ...BUCKET_OPERATIONS,
   ...HISTORY_OPERATIONS,
+  ...EVENT_OPERATIONS,
   {
     name: "ListObjects",
     request: "GET /bucket",

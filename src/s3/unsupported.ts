@@ -20,7 +20,6 @@ export const UNSUPPORTED_HEADERS: readonly string[] = [
   "x-amz-request-route",
   "x-amz-request-token",
   "x-amz-server-side-encryption-*",
-  "x-amz-skip-destination-validation",
   "x-amz-write-offset-bytes",
 ];
 
@@ -43,7 +42,6 @@ export const UNSUPPORTED_PARAMETERS: readonly string[] = [
   "metadataJournalTable",
   "metadataTable",
   "metrics",
-  "notification",
   "part",
   "renameObject",
   "restore",

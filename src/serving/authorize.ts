@@ -7,6 +7,7 @@ import type { Facts, Question } from "../core/policy/evaluate.ts";
 import { type Api, type FileVersion, SYSTEM_BUCKET } from "../files/file-version.ts";
 import { HEADER } from "../peer/protocol.ts";
 import { pathOf } from "../protocol/routes.ts";
+import { noteForAudit } from "./audit/audit.ts";
 import type { FileExchange, HttpContext } from "./context.ts";
 
 type Authorizing = Pick<HttpContext, "access" | "log">;
@@ -16,7 +17,10 @@ type Authorizing = Pick<HttpContext, "access" | "log">;
  * sent as a header or as a field. Browsers send it once, then a cookie.
  */
 export function authorize({ access, log }: Authorizing, req: IncomingMessage, given: Record<string, unknown>): void {
-  if (access.isOperator(req, given["secret"])) return;
+  const { secret, name, uuid } = given;
+  const ofForm = typeof secret === "string" ? access.keyFor({ headers: { authorization: `Bearer ${secret}` } }) : null;
+  noteForAudit(req, { action: "cask:Administer", key: (ofForm ?? access.keyFor(req))?.name, subject: name ?? uuid });
+  if (access.isOperator(req, secret)) return;
   // without the query, in which somebody may have sent the secret
   log.warn(
     { path: pathOf(req), from: req.socket.remoteAddress },

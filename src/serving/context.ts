@@ -24,6 +24,8 @@ import type { Comparison } from "../files/agreement/comparison.ts";
 import type { Decider } from "../files/agreement/decider.ts";
 import type { Exchange } from "../files/agreement/exchange.ts";
 import type { CacheFiles } from "../files/cache-files.ts";
+import type { Targets } from "../files/events/targets.ts";
+import type { Webhooks } from "../files/events/webhooks.ts";
 import type { Files } from "../files/files.ts";
 import type { FoundFiles } from "../files/found-files.ts";
 import type { MultipartUploads } from "../files/multipart-uploads.ts";
@@ -44,6 +46,7 @@ import type { IndexStatus } from "../sql-index/sql-index.ts";
 import type { Backend } from "../storage/backend.ts";
 import type { BlobCache } from "../storage/blob-cache.ts";
 import type { S3Figures } from "../storage/s3/usage.ts";
+import type { AuditFile } from "./audit/audit-file.ts";
 
 /** One request to an API for named files, and what is needed to answer it. */
 export interface FileExchange {
@@ -108,7 +111,11 @@ export interface HttpContext {
   readonly cache: BlobCache;
   readonly s3Figures: () => S3Figures | null;
   readonly browsers: BrowserCheck;
+  /** Undefined without CASK_AUDIT_LOG. */
+  readonly auditFile: Pick<AuditFile, "status"> | undefined;
   readonly uses: Uses;
+  readonly webhooks: Pick<Webhooks, "status" | "skip" | "replay">;
+  readonly targets: Pick<Targets, "names" | "test">;
   readonly cacheFiles: CacheFiles;
   readonly uniqueFiles: UniqueFiles;
   readonly multipart: MultipartUploads;

@@ -29,7 +29,12 @@ export async function restoreEarlier(
   const { files, maxUploadBytes } = context;
   checkRestoring({ context, req }, place);
   const source = { ...(await files.history.findKept({ ...place, id })), expiresMs: null };
-  const to = { ...place, expected: await expectedBy(files, place, req.headers), copyOf: source.details.copyOf ?? id };
+  const to = {
+    ...place,
+    expected: await expectedBy(files, place, req.headers),
+    copyOf: source.details.copyOf ?? id,
+    uploader: context.access.keyFor(req)?.name,
+  };
   if (source.sizeBytes <= maxUploadBytes) return files.copy(source, to, closeSignal(res));
   const isNew = files.current(place.bucket, place.name) === null;
   return { version: await restoreInParts(context, source, closeSignal(res), to), isNew };
@@ -50,12 +55,12 @@ export async function restoreInParts(
   { files, multipart, maxUploadBytes }: HttpContext,
   source: FileVersion,
   signal: AbortSignal,
-  { expected, copyOf }: Pick<NewFile, "expected" | "copyOf"> = { expected: "absent" },
+  { expected, copyOf, uploader }: Pick<NewFile, "expected" | "copyOf" | "uploader"> = { expected: "absent" },
 ): Promise<FileVersion> {
   const { bucket, name, sizeBytes } = source;
   const { type, headers, metadata, tags } = source.details;
   const acl = files.buckets.allowedAcl(bucket, source.details.acl);
-  const id = await multipart.begin({ bucket, name, type, headers, metadata, acl, tags, copyOf });
+  const id = await multipart.begin({ bucket, name, type, headers, metadata, acl, tags, copyOf, uploader, via: "Copy" });
   const parts: ChosenPart[] = [];
   try {
     for (let start = 0; start < sizeBytes; start += maxUploadBytes) {

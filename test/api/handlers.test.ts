@@ -122,7 +122,7 @@ test.each([
     stub({
       uniqueFiles,
       metrics: { uploads: { inc } },
-      access: { check, prepare: () => undefined },
+      access: { check, prepare: () => undefined, keyFor: () => null },
       foreground: { begin },
       clock: new ManualClock(),
       log: spyLog(),

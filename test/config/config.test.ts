@@ -135,6 +135,7 @@ describe("secrets", () => {
       const keys = await fileWith("a:secret-of-a:admin\nb:secret-of-b:read\n");
       const secrets = Object.entries<Setting>(SETTINGS).filter(([, { secret }]) => secret);
       const own: Record<string, string> = { CASK_ACCESS_KEYS: keys, CASK_ADMIN_KEY: await fileWith("a:secret-of-a\n") };
+      own["CASK_WEBHOOKS"] = await fileWith("a=http://a/ token=hunter22-hunter22\n");
       const variables = secrets.map(([name]) => [`${name}_FILE`, own[name] ?? file]);
       const { config, warnings } = loadConfig({
         ...Object.fromEntries(variables),
@@ -190,7 +191,9 @@ describe("secrets", () => {
       Object.fromEntries(
         secrets.map(([name]) => [
           name,
-          ["CASK_ACCESS_KEYS", "CASK_ADMIN_KEY"].includes(name) ? "a:hunter22-hunter22:admin" : "hunter22-hunter22",
+          ["CASK_ACCESS_KEYS", "CASK_ADMIN_KEY"].includes(name)
+            ? "a:hunter22-hunter22:admin"
+            : `${name === "CASK_WEBHOOKS" ? "a=http://a/" : ""}hunter22-hunter22`,
         ]),
       ),
     );

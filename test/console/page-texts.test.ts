@@ -249,6 +249,7 @@ const STATUS = {
   refused: [],
   workers: [],
   files_without_names: { found: 0 },
+  events: { queues: [], problems: [] },
   repair: {
     inventory: { keys: 1 },
     repair: { done: 1, waiting: 2, retries: 4, seconds_left: 5, sent_bytes: 0 },

@@ -91,6 +91,8 @@ test("a quota alone makes no bucket, and outlasts its removal", async () => {
 
 test("a file in a bucket above its quota may be replaced by one that is not larger", () => {
   const table = {
+    eventRules: () => [],
+    queuesOf: () => [],
     matchesChecksum: () => true,
     totals: () => [{ bucket: "photos", bytes: 9 }],
     find: () => ({ details: { metadata: { settings: '{"quotaBytes":5}' } } }),
@@ -109,7 +111,12 @@ test("the rows of a bucket are written one after the other", async () => {
     stub({
       ...steps.slow({ add: null, write: null }),
       newId: () => "2",
-      table: { matchesChecksum: () => true, find: () => ({ id: "1", details: { metadata: {} } }) },
+      table: {
+        eventRules: () => [],
+        queuesOf: () => [],
+        matchesChecksum: () => true,
+        find: () => ({ id: "1", details: { metadata: {} } }),
+      },
     }),
   );
   expect(await steps.of(() => buckets.set("photos", { acl: "private", ttlSeconds: 1 }))).toBe(
@@ -119,7 +126,12 @@ test("the rows of a bucket are written one after the other", async () => {
 });
 
 test("the settings of 10,000 buckets stay in memory", () => {
-  const buckets = new Buckets(stub({ settingsChanges: 0, table: { matchesChecksum: () => true, find: () => null } }));
+  const buckets = new Buckets(
+    stub({
+      settingsChanges: 0,
+      table: { eventRules: () => [], queuesOf: () => [], matchesChecksum: () => true, find: () => null },
+    }),
+  );
   const first = buckets.rule("0");
   for (let i = 1; i < 10_000; i++) buckets.rule(`${i}`);
   expect(buckets.rule("0")).toBe(first);

@@ -440,6 +440,7 @@ test("an access key exists only while its secrets do", async () => {
 
 test("settings of a bucket are written row by row, and have limits", async () => {
   const { directory, steps, table } = setUp();
+  Object.assign(table, { eventRules: () => [], queuesOf: () => [] });
   const buckets = new Buckets(stub(directory));
   const set = (changes: Partial<BucketSettings>, bucket = "docs") => steps.of(() => buckets.set(bucket, changes));
   for (const ttlSeconds of [0, 1.5, 31_557_600_001]) expect(await set({ ttlSeconds })).toBe("!BAD_REQUEST");

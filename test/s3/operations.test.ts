@@ -46,7 +46,9 @@ test("the SDK describes its operations", () => {
       { kind: "parameter", name: "uploadId" },
     ],
   });
-  expect([...SERVED].filter((name) => !OPERATIONS_OF_SDK.some((operation) => operation.name === name))).toEqual([]);
+  expect([...SERVED].filter((name) => !OPERATIONS_OF_SDK.some((operation) => operation.name === name))).toEqual([
+    "ListenBucketNotification",
+  ]); // of MinIO
 });
 
 test.each(OPERATIONS_OF_SDK)("$name is served, or refused by name", (operation) => {

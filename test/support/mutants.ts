@@ -1,3 +1,4 @@
+import { EVENT_MUTANTS } from "./sim/events/mutants.ts";
 import { PAST_MUTANTS } from "./sim/past/mutants.ts";
 import { PROTOCOL_MUTANTS } from "./sim/protocol/mutants.ts";
 
@@ -17,7 +18,7 @@ export interface Mutant {
   /** Only seeds of this kind can find it. */
   readonly seeds?: "names";
   /** The script that must find the defect. Default: the simulator of whole clusters. */
-  readonly hunter?: "trim-interleavings" | "protocol" | "past";
+  readonly hunter?: "trim-interleavings" | "protocol" | "past" | "events";
 }
 
 /**
@@ -431,6 +432,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   ...PROTOCOL_MUTANTS,
   ...PAST_MUTANTS,
+  ...EVENT_MUTANTS,
 ];
 
 /** Returns the file with the defect. Throws if the code to be replaced has changed. */

@@ -57,7 +57,7 @@ export async function answerCache(context: HttpContext, req: IncomingMessage, re
     throw new CaskError("BAD_METHOD", `an entry of a cache supports ${ENTRY_METHODS}, not ${req.method}`);
   }
   const expected = await expectedBy(context.files, { bucket, name: entry.name }, req.headers);
-  await context.files.remove(bucket, entry.name, expected);
+  await context.files.remove(bucket, entry.name, expected, context.access.keyFor(req)?.name);
   res.writeHead(204).end();
 }
 
@@ -111,7 +111,15 @@ async function putEntry(exchange: FileExchange, bucket: string, entry: Entry): P
   const { name, isImmutable = false, hash } = entry;
   const encoding = req.headers["content-encoding"];
   const headers: Record<string, string> = encoding === undefined ? {} : { "content-encoding": encoding };
-  const file = { bucket, name, type: null, headers, metadata: artifactMetadata(req.headers), expiresMs: null };
+  const file = {
+    bucket,
+    name,
+    type: null,
+    headers,
+    metadata: artifactMetadata(req.headers),
+    expiresMs: null,
+    uploader: context.access.keyFor(req)?.name,
+  };
   const store = async () => {
     const expected = isImmutable ? undefined : await expectedBy(context.files, file, req.headers);
     const received = rawUpload(req, context);

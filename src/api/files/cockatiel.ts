@@ -7,6 +7,7 @@ import { sendError, sendJson } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { rawUpload } from "../../http/transfer/upload.ts";
 import { decodePath, pathOf } from "../../protocol/routes.ts";
+import { noteForAudit } from "../../serving/audit/audit.ts";
 import type { FileExchange, HttpContext } from "../../serving/context.ts";
 import { countUpload, measure } from "../../serving/measure.ts";
 import { sendFile } from "./files.ts";
@@ -41,7 +42,7 @@ async function answer(context: HttpContext, req: IncomingMessage, res: ServerRes
   await checkNow(context.files, { bucket: COCKATIEL_BUCKET, name }, req.headers); // a name keeps its content
   if (req.method === "PUT") return putFile(exchange, name, check);
   if (req.method === "DELETE") {
-    await context.uniqueFiles.remove(name);
+    await context.uniqueFiles.remove(name, context.access.keyFor(req)?.name);
     return void res.writeHead(200, { "content-length": 0 }).end();
   }
   res.setHeader("allow", METHODS.join(", "));
@@ -55,8 +56,12 @@ async function putFile(
 ): Promise<void> {
   const body = rawUpload(req, context);
   const sha1 = req.headers["x-content-sha1"]?.toString().toLowerCase();
-  const stored = await context.uniqueFiles.put(name, sha1, body, closeSignal(res), check);
+  const stored = await context.uniqueFiles.put(name, sha1, body, closeSignal(res), {
+    check,
+    uploader: context.access.keyFor(req)?.name,
+  });
   const { version, isNew, copies, replicas, wanted } = stored;
+  noteForAudit(req, { name: version.name });
   const headers = {
     location: `/${version.name.split("/").map(encodeURIComponent).join("/")}`,
     "x-cask-copies": `${Math.min(copies, replicas)}/${wanted}`,

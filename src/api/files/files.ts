@@ -16,6 +16,7 @@ import { closeSignal, type Headers, STALE, serveContent } from "../../http/trans
 import { rawUpload } from "../../http/transfer/upload.ts";
 import { HEADER } from "../../peer/protocol.ts";
 import { decodePath, FILES_PATH, pathOf, pathTo } from "../../protocol/routes.ts";
+import { noteForAudit } from "../../serving/audit/audit.ts";
 import { publicFile } from "../../serving/authorize.ts";
 import type { FileExchange, HttpContext } from "../../serving/context.ts";
 import { checkRestoring, restoreEarlier, restoreInParts } from "../../serving/earlier-files.ts";
@@ -138,6 +139,7 @@ async function putFile({ context, req, res }: FileExchange, place: Place): Promi
   const file = {
     ...place,
     ...detailsIn(req),
+    uploader: context.access.keyFor(req)?.name,
     expiresMs: expiryIn(req, context.files),
     sha1: headers["x-content-sha1"]?.toString().toLowerCase(),
     expected: await expectedBy(context.files, place, headers),
@@ -164,6 +166,7 @@ function detailsIn(req: IncomingMessage) {
 
 function answerStored(res: ServerResponse, { version, isNew }: Pick<StoredFile, "version" | "isNew">): void {
   const { bucket, name, sizeBytes, details } = version;
+  if (details.isVersioned) noteForAudit(res.req, { version: version.id });
   res.setHeader("etag", `"${etagOf(version)}"`);
   sendJson(res, isNew ? 201 : 200, {
     bucket,
@@ -183,9 +186,9 @@ async function undelete({ context, req, res }: FileExchange, { bucket, name }: P
   const signal = closeSignal(res);
   await checkNow(context.files, { bucket, name }, req.headers);
   const deleted = await context.files.findDeleted(bucket, name);
-  if (deleted.sizeBytes <= context.maxUploadBytes)
-    answerStored(res, await context.files.copy(deleted, { bucket, name, expected: "absent" }, signal));
-  else answerStored(res, { version: await restoreInParts(context, deleted, signal), isNew: true });
+  const to = { bucket, name, expected: "absent", uploader: context.access.keyFor(req)?.name };
+  if (deleted.sizeBytes <= context.maxUploadBytes) answerStored(res, await context.files.copy(deleted, to, signal));
+  else answerStored(res, { version: await restoreInParts(context, deleted, signal, to), isNew: true });
 }
 
 /** `POST /files/<bucket>/<name>?restore=<version_id>` stores an earlier version again. */
@@ -195,7 +198,7 @@ async function restore(exchange: FileExchange, place: Place, id: string): Promis
 
 async function deleteFile({ context, req, res }: FileExchange, { bucket, name }: Place): Promise<void> {
   const expected = await expectedBy(context.files, { bucket, name }, req.headers);
-  if (!(await context.files.remove(bucket, name, expected))) throw noSuchFile(bucket);
+  if (!(await context.files.remove(bucket, name, expected, context.access.keyFor(req)?.name))) throw noSuchFile(bucket);
   res.writeHead(204).end();
 }
 

@@ -24,6 +24,7 @@ import { AS_OF } from "../../protocol/files.ts";
 import { admitList, authorize } from "../../serving/authorize.ts";
 import type { FileExchange } from "../../serving/context.ts";
 import { changeSettings, settingsJson } from "./bucket-settings.ts";
+import { answerFeed } from "./feed.ts";
 import { listHistory, shownVersion } from "./history.ts";
 import { answerShare } from "./share.ts";
 
@@ -46,6 +47,7 @@ export async function answerBucket(exchange: FileExchange, bucket: string, query
 
 function answerGet(exchange: FileExchange, bucket: string, query: URLSearchParams): Promise<void> {
   if (bucket === SYSTEM_BUCKET) return listBuckets(exchange, query);
+  if (query.has("events")) return answerFeed(exchange, bucket, query);
   if (query.has("archive")) return answerArchive(exchange, bucket, query);
   if (query.has("details")) return answerDetails(exchange, bucket, query);
   if (query.has("search") && wantsPage(exchange.req)) return showSearch(exchange, bucket, query);

@@ -45,7 +45,7 @@ export function checkLink(
     key && key.name !== ANONYMOUS && isEqualSecret(sign(key, place, until), query.get("signature") ?? "");
   const [caller, action] = [{ key, facts: { isSecure: access.isSecure(req) } }, "s3:GetObject"] as const;
   const decision = isSigned ? access.decide(caller, { action, bucket: place.bucket, scope: place.name }) : null;
-  if (decision) noteVerdict(req, { ...decision, caller, action }, true);
+  if (decision) noteVerdict(req, { ...decision, caller, action, bucket: place.bucket, scope: place.name }, true);
   if (!decision?.isAllowed) {
     throw new CaskError("FORBIDDEN", "the link is incomplete, or its access key was removed: ask for a new link");
   }

@@ -95,6 +95,10 @@ const bucket: Readonly<Record<string, object>> = {
         inQuery("after_version", "With `versions`: of the name `after`, only versions before this one"),
         inQuery("as_of", "List the files as they were at this time"),
         flag("changes", "With `as_of`: only names that show something else now"),
+        flag("events", "Instead of a list: `events` after `cursor`, the next `cursor`, and whether there are `more`"),
+        inQuery("cursor", "With `events`: `now`, a time, or the cursor of the last response"),
+        inQuery("wait", "With `events`: seconds to wait for one", { type: "integer", minimum: 0, maximum: 60 }),
+        inQuery("suffix", "With `events`: only names that end with this text"),
         flag("archive", "Instead of a list: the files of the folder `prefix` as ZIP"),
         inQuery("share", "Instead of a list: `path` and `expires` of a link to this file"),
         inQuery("for", "With `share`: how long the link is valid, such as `7d`"),
@@ -210,6 +214,14 @@ const operatorPaths = {
   [openApiPath("join")]: { post: operation("Join another cluster", words, form({ ...secret, url: text })) },
   [openApiPath("forget")]: {
     post: operation("Remove a dead node permanently", words, form({ ...secret, uuid: text })),
+  },
+  [openApiPath("webhooks")]: {
+    get: operation("Show the backlog and the last error of each webhook", { 200: "The targets and their queues" }),
+    post: operation(
+      "Test a webhook, skip events, or replay them",
+      { 200: "What was done" },
+      form({ action: { ...text, enum: ["test", "skip", "replay"] }, target: text, bucket: text, since: text }),
+    ),
   },
   [openApiPath("drain")]: {
     post: operation("Move all replicas to other nodes", words, form({ ...secret, cancel: text })),

@@ -26,6 +26,7 @@ import { answerLost } from "./lost-files.ts";
 import { openApi } from "./openapi.ts";
 import { fields, operation } from "./operation.ts";
 import { policyRoutes } from "./policies.ts";
+import { webhookRoutes } from "./webhooks.ts";
 
 /** Routes for members and operators. Those that change something require the cluster secret. */
 export function adminRoutes(context: HttpContext): Router {
@@ -52,7 +53,7 @@ export function adminRoutes(context: HttpContext): Router {
   router.get(expressPath("metrics"), (req, res) => sendMetrics({ context, req, res }, "main"));
   router.get(expressPath("healthz"), (_req, res) => void res.type("text/plain").send("ok\n"));
   router.get(expressPath("readyz"), (_req, res) => readyz(context, res));
-  router.use(backupRoutes(context), keyRoutes(context), policyRoutes(context));
+  router.use(backupRoutes(context), webhookRoutes(context), keyRoutes(context), policyRoutes(context));
   return router;
 }
 

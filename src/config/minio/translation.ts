@@ -7,6 +7,7 @@ import type { SETTINGS } from "../settings.ts";
 import { type Address, type Flags, readAddress, readCommandLine } from "./command-line.ts";
 import { bucketsIn, dataFolderIn, diskBytes, foldersIn, keptSecret, knowsMembers } from "./folder.ts";
 import { cannotStart, MinioVariables } from "./variables.ts";
+import { webhooksIn } from "./webhooks.ts";
 
 type Name = keyof typeof SETTINGS;
 
@@ -49,6 +50,7 @@ const TABLE: { readonly [name in Name]?: (start: Start) => string | undefined } 
   CASK_OPENID_URL: ({ minio }) => openId(minio, "CONFIG_URL"),
   CASK_OPENID_AUDIENCE: ({ minio }) => openId(minio, "CLIENT_ID"),
   CASK_OPENID_CLAIM: ({ minio }) => openId(minio, "CLAIM_NAME"),
+  CASK_WEBHOOKS: ({ minio }) => webhooksIn(minio),
   CASK_LOG_LEVEL: ({ flags }) => (flags.quiet ? "warn" : undefined),
   CASK_HISTORY_GIVES_WAY: () => "true",
   // With the usual 1 GiB, a small volume would be read-only from the start. Compaction needs some room to free any.
@@ -63,7 +65,7 @@ const PROMISES: ReadonlyArray<readonly [names: RegExp, why: string]> = [
   [/^MINIO_IDENTITY_OPENID_ROLE_POLICY/, "some issuers give everybody a token for any audience: use CASK_OPENID_RULES"],
   [/^MINIO_IDENTITY_OPENID_/, "cask has one issuer, and reads only its CONFIG_URL, CLIENT_ID and CLAIM_NAME"],
   [/^MINIO_(IDENTITY|POLICY|ACCESS_MANAGEMENT)_/, "cask asks no other service who may do what"],
-  [/^MINIO_AUDIT_/, "cask has no audit log"],
+  [/^MINIO_AUDIT_/, "cask writes its audit log only to a file: set CASK_AUDIT_LOG"],
   [/^MINIO_WORM$/, "cask locks files only by object lock"],
   [/^MINIO_CERT_PASSWD$/, "cask needs a private key without a password"],
   [/^MINIO_CONFIG$/, "cask does not read this file"],

@@ -3,12 +3,19 @@ import { UPLOADS_FAILING_COUNT } from "../../core/limits.ts";
 import type { Notice } from "../../peer/overview-protocol.ts";
 import { doubtAboutNames } from "../../serving/status/readiness.ts";
 import type { MemberStatus, Status } from "../../serving/status/status.ts";
+import { aboutAuditLog, aboutEvents } from "./event-notices.ts";
 
 const FAILED_UPLOADS_SHOWN_SECONDS = 3_600;
 
 /** What every node can see. */
 export function clusterNotices(status: Status): Notice[] {
-  return [...aboutWriters(status), ...aboutMembers(status), ...aboutZones(status), ...aboutBackup(status)];
+  return [
+    ...aboutWriters(status),
+    ...aboutMembers(status),
+    ...aboutZones(status),
+    ...aboutBackup(status),
+    ...aboutEvents(status),
+  ];
 }
 
 /** Until then, this node may know only some files, buckets and backups. */
@@ -30,6 +37,7 @@ export function ownNotices(status: Status): Notice[] {
     ...aboutUploads(status),
     ...aboutReplicas(status),
     ...aboutWorkers(status),
+    ...aboutAuditLog(status),
   ];
 }
 

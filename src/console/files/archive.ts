@@ -8,7 +8,8 @@ import { assertKnown, drainedOrClosed } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import { closeOpened, copiesOf } from "../../replica/opened.ts";
-import type { FileExchange, HttpContext } from "../../serving/context.ts";
+import { auditItem, noteForAudit } from "../../serving/audit/audit.ts";
+import type { FileExchange } from "../../serving/context.ts";
 import { ArchivePaths, safePath } from "./archive-paths.ts";
 import { type List, stepsOf } from "./long-lists.ts";
 
@@ -29,10 +30,11 @@ interface Selection {
 
 /** `/files/<bucket>/?archive&prefix=<folder>`: GET sends all files of the folder as ZIP, POST a selection. */
 export async function answerArchive(exchange: FileExchange, bucket: string, query: URLSearchParams): Promise<void> {
-  const { context, req, res } = exchange;
+  const { req, res } = exchange;
   assertKnown("parameter", query.keys(), ["archive", "prefix"]);
   const prefix = query.get("prefix") ?? "";
   if (!/^$|\/$/.test(prefix)) throw new CaskError("BAD_REQUEST", "prefix: expected a folder, with a slash at its end");
+  noteForAudit(req, { name: prefix });
   const signal = closeSignal(res);
   const chosen = req.method === "POST" ? await selectionIn(exchange) : { files: [], folders: [""] };
   const selection = { bucket, prefix, ...chosen };
@@ -46,7 +48,7 @@ export async function answerArchive(exchange: FileExchange, bucket: string, quer
       "cache-control": "no-store",
     });
     if (req.method === "HEAD") return void res.end();
-    const entries = entriesOf(context, selection, names, signal);
+    const entries = entriesOf(exchange, selection, names, signal);
     await send(exchange, makeZip(entries)).finally(() => entries.return());
   });
 }
@@ -99,7 +101,7 @@ async function namesIn(
 
 /** Rejects if a file can't be read: an archive that ends is complete. */
 async function* entriesOf(
-  { files, uses }: HttpContext,
+  { context: { files, uses }, req }: FileExchange,
   { bucket, prefix }: Selection,
   names: ReadonlySet<string>,
   signal: AbortSignal,
@@ -117,6 +119,7 @@ async function* entriesOf(
     }
     const path = paths.ofFile(wanted);
     uses.note([version]);
+    auditItem(req, { name, version: version.details.isVersioned ? version.id : undefined, status: 200 });
     const opened = await files.content(version).open(signal);
     try {
       yield { name: path, lastModified, input: copiesOf(opened.kind === "whole" ? [opened.bytes] : opened.chunks) };

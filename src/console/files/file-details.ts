@@ -13,6 +13,7 @@ import { assertKnown, STATUS_OF_CODE } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { OBJECT_TAGS_MAX_COUNT, problemOfTags } from "../../http/transfer/tag-rules.ts";
 import { pathTo } from "../../protocol/routes.ts";
+import { auditItem, noteForAudit } from "../../serving/audit/audit.ts";
 import { findReplicas } from "../../serving/blobs.ts";
 import type { FileExchange } from "../../serving/context.ts";
 import { restoreEarlier, restoreInParts } from "../../serving/earlier-files.ts";
@@ -41,6 +42,7 @@ type Place = Pick<FileVersion, "bucket" | "name">;
 export async function answerDetails(exchange: FileExchange, bucket: string, query: URLSearchParams): Promise<void> {
   const { context, req, res } = exchange;
   const place = { bucket, name: query.get("details") ?? "" };
+  noteForAudit(req, place);
   context.access.check(req, { action: "s3:GetObject", bucket, scope: place.name, ...PAST }); // tags are not for everybody
   assertKnown("parameter", query.keys(), ["details", "done"]);
   if (req.method !== "POST")
@@ -50,11 +52,12 @@ export async function answerDetails(exchange: FileExchange, bucket: string, quer
   const action = FILE_ACTIONS.find((each) => each === fields.get("action"));
   if (!action) throw new CaskError("BAD_REQUEST", `action: expected one of ${FILE_ACTIONS.join(", ")}`);
   const acl = action === "public" ? "public-read" : action === "private" ? action : undefined;
-  context.access.admit(req, withFacts(context.access.callerOf(req), { acl }), {
-    action: NEEDED[action],
-    bucket,
-    scope: place.name,
-  });
+  const [caller, asked] = [
+    withFacts(context.access.callerOf(req), { acl }),
+    { action: NEEDED[action], bucket, scope: place.name },
+  ];
+  noteForAudit(req, { operation: action, verdict: { ...asked, ...context.access.decide(caller, asked), caller } });
+  context.access.admit(req, caller, asked);
   const isCopy = action === "copy" || action === "move";
   const to = isCopy ? { bucket: fields.get("bucket") ?? "", name: fields.get("name") ?? "" } : place;
   try {
@@ -155,16 +158,20 @@ async function copy({ context, req, res }: FileExchange, from: Place, to: Place,
   const staysPublic = isMove && mayPublish && to.bucket === from.bucket && blocksPublicAcls(settings) === null;
   const acl = source.details.acl === "private" || staysPublic ? source.details.acl : undefined;
   const expiresMs = files.ownExpiryMs(source);
+  const file = { ...to, expected: "absent", uploader: caller.key?.name };
   const version = { ...source, ...to, expiresMs, details: { ...source.details, acl } };
   const store = async () =>
     source.sizeBytes <= maxUploadBytes
-      ? files.copy(version, { ...to, expected: "absent" }, signal)
-      : { version: await restoreInParts(context, version, signal), isNew: true };
+      ? files.copy(version, file, signal)
+      : { version: await restoreInParts(context, version, signal, file), isNew: true };
   await copyAs({ context, ...caller, signal }, source, { ...to, expected: "absent" }, store).catch((error: unknown) => {
     throw hasCode(error, "PRECONDITION_FAILED") ? exists() : error;
   });
+  const asked = { action: "s3:PutObject", bucket: to.bucket, scope: to.name, isNew: true } as const;
+  const verdict = { ...asked, ...access.decide(caller, asked), caller };
+  auditItem(req, { ...to, verdict, source: `${from.bucket}/${from.name}`, status: 201 });
   if (!isMove) return;
-  await files.remove(from.bucket, from.name, etagOf(source)).catch((error: unknown) => {
+  await files.remove(from.bucket, from.name, etagOf(source), file.uploader).catch((error: unknown) => {
     if (!(error instanceof CaskError)) throw error;
     throw new CaskError(error.code, `the copy exists, but the original may still be there: ${error.message}`, error);
   });

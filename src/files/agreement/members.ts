@@ -244,6 +244,7 @@ export class Members {
       quorum,
       leastQuorum,
       keepMs: this.options.keepMs,
+      hasEvents: true,
       ballot,
       roles: Object.fromEntries(roles),
       isComplete: isComplete && !this.isLearner,

@@ -1,6 +1,8 @@
 /** Changes that begin on this node. */
+
 import { hash } from "node:crypto";
 import { type FileDetails, type FileFacts, type FileVersion, HIDDEN, SYSTEM_BUCKET } from "../file-version.ts";
+import { newStamp } from "./events/stamps.ts";
 import { after, knownDeletion, lastRows, version, withoutParts } from "./lists.ts";
 import { end, kindOf, put, rowOf, update } from "./rows.ts";
 import {
@@ -30,6 +32,7 @@ import {
   timesFor,
   withTimes,
 } from "./stamp.ts";
+import { nextChange } from "./vectors.ts";
 import { arrange, greatestKept, isOfHistory } from "./versions/arranging.ts";
 import { fixedFor, isVersioned, versioningOf } from "./versions/versioning.ts";
 
@@ -58,9 +61,10 @@ export function publish(db: SqliteFile, id: string): Published | null {
   const { bucket, name } = upload;
   const [earlier, fixed] = [lastRows(db, bucket, name), fixedFor(db, upload)];
   const shownMs = Math.max(db.nowMs, latestMs(earlier) + 1); // clocks may be wrong
-  const details = stamped(upload, shownMs, { ...fixed, ...timesFor(db, shownMs) });
   if (earlier.length > 0 && !fixed.isVersioned) remove(db, bucket, name);
-  update(db, id, { state: LIVE, details });
+  const change = nextChange(db);
+  const details = stamped(upload, shownMs, { ...fixed, ...timesFor(db, shownMs), born: newStamp(db, bucket, change) });
+  update(db, id, { state: LIVE, details }, "TRUE", change);
   if (earlier.length > 0 || isOfHistory(details)) keepLatest(db, bucket, name);
   const shown = earlier.find(({ state }) => state === LIVE);
   const replaced =
@@ -128,13 +132,13 @@ export function remove(db: SqliteFile, bucket: string, name: string): number {
  * Publishes a delete marker. It hides the versions before it that this node does not know. Without versioning,
  * it ends when all members have seen it.
  */
-export function hide(db: SqliteFile, bucket: string, name: string, id: string): void {
-  begin(db, markerOf({ id, bucket, name }));
+export function hide(db: SqliteFile, bucket: string, name: string, id: string, by?: string): void {
+  begin(db, markerOf({ id, bucket, name }, by));
   publish(db, id);
 }
 
-export function markerOf({ id, bucket, name }: Pick<NewVersion, "id" | "bucket" | "name">): NewVersion {
-  return { id, bucket, name, expiresMs: null, sizeBytes: HIDDEN, details: '{"parts":[]}' };
+export function markerOf({ id, bucket, name }: Pick<NewVersion, "id" | "bucket" | "name">, by?: string): NewVersion {
+  return { id, bucket, name, expiresMs: null, sizeBytes: HIDDEN, details: JSON.stringify({ parts: [], uploader: by }) };
 }
 
 /** Ends an upload, or a file whose time is over. With versioning, a marker directly behind the file hides it. */
@@ -160,7 +164,7 @@ export function expire(db: SqliteFile, id: string): void {
     (version(db, marker.id)?.details.shownMs ?? 0) + 1,
   );
   const fixed = { order: [ms, tie, step + 1], isVersioned: versioned, ...timesFor(db, shownMs) };
-  show(db, { ...marker, details: stamped(marker, shownMs, fixed) });
+  show(db, { ...marker, details: stamped(marker, shownMs, { ...fixed, born: newStamp(db, bucket) }) });
 }
 
 function hasHistory(db: SqliteFile, bucket: string, name: string, live = liveRows(db, bucket, name)): boolean {

@@ -1,7 +1,9 @@
 /** Evaluates conditions and keeps the proposal, in the transaction that stores the result. */
+
 import { type Ballot, compareBallots, type VersionChange } from "../../peer/directory-protocol.ts";
 import { etagOf, type FileVersion, isExpired, isMarker, type Rule, SYSTEM_BUCKET } from "../file-version.ts";
 import { lastShownMs, markerOf, publishable, show } from "./changes.ts";
+import { newStamp } from "./events/stamps.ts";
 import { version } from "./lists.ts";
 import { put, update } from "./rows.ts";
 import { LIVE, liveVersionOf, type NewVersion } from "./schema.ts";
@@ -32,6 +34,8 @@ export interface Condition {
   readonly isDeletion: boolean;
   /** Instead of all that, the version with `id` is destroyed, or gets another lock. */
   readonly ofVersion?: VersionChange | undefined;
+  /** The name of the access key that deletes. */
+  readonly by?: string | undefined;
   /** Whether the bucket has versioning. */
   readonly isOfHistory?: boolean;
   /** The rule of the bucket, and the time until which files have certainly expired. */
@@ -71,6 +75,12 @@ export function hasOpenProposal(db: SqliteFile): boolean {
   return proposalIn(db)?.isChosen === false;
 }
 
+/** Returns the number of the open proposal, or null. */
+export function openSlot(db: SqliteFile): number | null {
+  const proposal = proposalIn(db);
+  return proposal && !proposal.isChosen ? proposal.slot : null;
+}
+
 /** Returns whose proposal was chosen in a slot, or undefined if this node does not know. */
 export function proposerOf(db: SqliteFile, slot: number): string | undefined {
   const last = proposalIn(db);
@@ -100,7 +110,7 @@ export function propose(db: SqliteFile, conditions: readonly Condition[], ballot
     const examined = () => shown.get(place) ?? shownBy(topOf(db, bucket, name));
     const isTaken = rows.some((row) => row.id === id);
     const result = ofVersion
-      ? amended(db, id, ofVersion, expiredMs)
+      ? amended(db, id, ofVersion, expiredMs, condition.by)
       : (refusalOf(condition, examined()) ?? (isTaken ? "ended" : rowFor(db, condition, examined(), ballot)));
     verdicts.push(isRow(result) ? "done" : result);
     if (!isRow(result)) continue;
@@ -138,12 +148,13 @@ function carryOut(db: SqliteFile, { rows, amended: changed = [] }: Pick<Proposal
 /** The row lies directly behind the examined one, so it hides no change that this node has not seen. */
 function rowFor(db: SqliteFile, condition: Condition, examined: Shown, ballot: Ballot | null): NewVersion | "ended" {
   const { id, bucket, name, isDeletion } = condition;
-  const row = isDeletion ? markerOf({ id, bucket, name }) : publishable(db, id);
+  const row = isDeletion ? markerOf({ id, bucket, name }, condition.by) : publishable(db, id);
   if (!row || row.bucket !== bucket || row.name !== name) return "ended";
   const [ms, tie, step] = examined.order;
   const order = ballot ? ([ms, tie, step + 1] as const) : undefined;
   const shownMs = Math.max(db.nowMs, examined.shownMs + 1, lastShownMs(db, bucket, name) + 1);
-  return { ...row, details: stamped(row, shownMs, { order, ...fixedFor(db, row), ...timesFor(db, shownMs) }) };
+  const born = newStamp(db, bucket); // here, because several deciders may choose the proposal
+  return { ...row, details: stamped(row, shownMs, { order, ...fixedFor(db, row), ...timesFor(db, shownMs), born }) };
 }
 
 /** Proposes the rows of the open proposal with another ballot. They may have been chosen already. */

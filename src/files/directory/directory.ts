@@ -53,6 +53,8 @@ export class Directory {
   table: Omit<DirectoryTable, WriteName>;
   /** Called when a change is durable. */
   onChange: () => void = () => undefined;
+  /** Like `onChange`, and `settingsChanges` counts the change already. They must not throw. */
+  readonly watchers = new Set<() => void>();
   /** Called when another node reveals that the folder of this one was put back from a copy. */
   onOldCopy: () => void = () => undefined;
   /** Counts the changes that may concern settings of buckets. */
@@ -200,6 +202,7 @@ export class Directory {
       if (changesSettings === "always" || (changesSettings === "system" && args[0] === SYSTEM_BUCKET)) {
         this.settingsChanges++;
       }
+      if (isShared) this.notifyWatchers();
       return result as ReturnType<DirectoryTable[K]>;
     } catch (error) {
       if (hasCode(error, "CORRUPT")) this.repairFile("it is damaged");
@@ -208,6 +211,10 @@ export class Directory {
     } finally {
       if (!isOfUploads) this.known = {};
     }
+  }
+
+  private notifyWatchers(): void {
+    for (const watcher of this.watchers) watcher();
   }
 
   /** Writes a version without bytes, and makes it what its name shows. */
@@ -276,6 +283,7 @@ export class Directory {
           if (wasComplete && !this.isComplete) this.onOldCopy();
           if (hasSettings || end.isComplete) this.settingsChanges++;
           if (end.isComplete) this.wholeAnswersCount++;
+          this.notifyWatchers();
           return changed;
         }
         if (!hasParts) this.longAnswers++;

@@ -1,9 +1,11 @@
 /** Ends files, knows whose bytes must be removed, and forgets rows. */
+
 import type { Key } from "../../core/key.ts";
 import type { Vector } from "../../peer/directory-protocol.ts";
 import { type FileVersion, HIDDEN, SYSTEM_BUCKET } from "../file-version.ts";
 import { correctTotals, endParts, expire, keepLatest } from "./changes.ts";
 import { hasOpenProposal } from "./decisions.ts";
+import { unneededRows } from "./events/purging.ts";
 import { after, find, list, version } from "./lists.ts";
 import { end, rowOf } from "./rows.ts";
 import {
@@ -240,18 +242,13 @@ export function hasEnded(db: SqliteFile, untilMs: number): boolean {
 }
 
 /**
- * Deletes versions that were gone by `untilMs`, whose bytes this node has removed, and which
+ * Deletes versions that were gone by `untilMs`, whose bytes this node has removed, whose events are sent, and which
  * every member has seen. `stable`: the changes that all members have. Returns their number.
  */
 export function purge(db: SqliteFile, untilMs: number, stable: Vector, limit: number): number {
   const seenByAll = expanded(db, stable);
   correctTotals(db); // for quotas: each node purges regularly, but only one shrinks buckets
-  const rows = db.all(
-    `SELECT versions.id, series.name, number FROM versions JOIN series ON series.id = series
-     WHERE state = ${GONE} AND removed = 1 AND changed_ms <= ? LIMIT ?`,
-    untilMs,
-    limit,
-  );
+  const rows = unneededRows(db, untilMs, limit);
   const known = rows.filter(({ id, name, number }) => {
     const isSeen = (seenByAll[name as string] ?? 0) >= (number as number);
     return isSeen && partsOf(db, id as string, GONE).length === 0; // they need it to know what to remove

@@ -192,6 +192,7 @@ function joinFacts(db: SqliteFile, version: VersionRecord): boolean {
   if (!row || !isIntact(row)) return false; // a new checksum would hide the damage
   if (shownMsOf(publishedIn(row)) !== shownMsOf(publishedIn({ id, details: theirs }))) return false;
   if (detailsOf(row.details).nonce !== detailsOf(theirs).nonce) return false;
+  if (detailsOf(row.details).born !== detailsOf(theirs).born) return false;
   const details = joined(row, theirs);
   if (details === row["details"]) return false;
   // If both nodes have changed facts, the result is a change of its own.

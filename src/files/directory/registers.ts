@@ -1,5 +1,7 @@
 /** Numbers that all nodes share, and of which the greatest counts. Each is one row of the system bucket. */
+
 import { hash } from "node:crypto";
+import { crc32 } from "node:zlib";
 import { SYSTEM_BUCKET } from "../file-version.ts";
 import { detailsOf, put, rowOf, update } from "./rows.ts";
 import { LIVE } from "./schema.ts";
@@ -29,11 +31,23 @@ export function reset(db: SqliteFile, name: string, value: number): void {
   store(db, name, value, 1);
 }
 
+/** Returns what `setNote` has stored, or undefined if that is missing or damaged. */
+export function noteIn<T>(db: SqliteFile, name: string): T | undefined {
+  const row = rowOf(db, idOf(name));
+  return row && isIntact(row) ? JSON.parse(detailsOf(row.details).metadata["note"] as string) : undefined;
+}
+
+/** Like `reset`, for any JSON. Unlike a setting, it leaves no row behind, so it may change often. */
+export function setNote(db: SqliteFile, name: string, note: unknown): void {
+  const text = JSON.stringify(note);
+  store(db, name, crc32(text), 1, { note: text });
+}
+
 /** `MERGE` compares `shownMs`, here the count of resets, and then `usedMs`, here the value. Older nodes do so too. */
-function store(db: SqliteFile, name: string, value: number, resets: number): void {
+function store(db: SqliteFile, name: string, value: number, resets: number, metadata = {}): void {
   const id = idOf(name);
   const former = rowOf(db, id);
-  const text = JSON.stringify({ parts: [], modifiedMs: 0, metadata: {}, usedMs: value });
+  const text = JSON.stringify({ parts: [], modifiedMs: 0, metadata, usedMs: value });
   const row = { id, bucket: SYSTEM_BUCKET, name: REGISTERS + name, expiresMs: null, sizeBytes: 0, details: text };
   const details = stamped(row, ((former && detailsOf(former.details).shownMs) ?? 1) + resets);
   if (former) update(db, id, { details });

@@ -1,5 +1,7 @@
 /** A row of `versions`, and how it is stored, changed and ended. Each change gets a number, by which other nodes fetch it. */
+
 import { type FileDetails, HIDDEN } from "../file-version.ts";
+import { newStamp } from "./events/stamps.ts";
 import { withoutParts } from "./lists.ts";
 import { GONE, MERGE, NEVER_SHOWN, type NewVersion, OPEN, STATES, UNFINISHED } from "./schema.ts";
 import type { Row, SqliteFile } from "./sqlite-file.ts";
@@ -60,7 +62,7 @@ export function update(db: SqliteFile, id: string, columns: Row, onlyIf = "TRUE"
   return db.run(sql, ...Object.values(all), ...change, id).changes === 1;
 }
 
-/** Why a row ends. `isDated`: no later row of its name says when, so its details do. */
+/** Why a row ends. `isDated`: no later row of its name says when, so its details do. Such an end is an event. */
 const REASONS = {
   /** A later row of its name takes its place. */
   replaced: { isDated: false },
@@ -82,8 +84,8 @@ export type Reason = keyof typeof REASONS;
 interface Ending {
   /** The number of the change, if it began on another node. */
   readonly change?: Change;
-  /** When a dated end took place. Default: now. */
-  readonly time?: Pick<FileDetails, "endedMs" | "endTimesMs">;
+  /** When a dated end took place, and its event. Default: now. */
+  readonly time?: Pick<FileDetails, "endedMs" | "endTimesMs" | "ended" | "endedBy">;
 }
 
 /** The only way to end a row. Returns false if it is missing, has ended, or is protected. */
@@ -93,6 +95,6 @@ export function end(db: SqliteFile, id: string, reason: Reason = "obsolete", { c
   if (!row || STATES[row.state] !== "live" || reason === "abandoned") return false;
   if (reason !== "destroyed" && isProtected(detailsOf(row.details))) return false;
   const isDated = REASONS[reason].isDated && isIntact(row); // a new checksum would hide the damage
-  const dated = isDated && { details: restamped(row, time ?? endingNow(db)) };
+  const dated = isDated && { details: restamped(row, time ?? { ...endingNow(db), ended: newStamp(db, row.bucket) }) };
   return update(db, id, { state: GONE, ...dated }, "TRUE", change);
 }

@@ -77,6 +77,16 @@ export const MODIFIED = "details ->> '$.modifiedMs'";
 /** When a file was last used, or stored. */
 export const LAST_USE = "ifnull(details ->> '$.usedMs', details ->> '$.modifiedMs')";
 
+/** See `events/stamps.ts`. Each has an index of its name. */
+export const STAMPS = ["born", "ended"] as const;
+export type StampName = (typeof STAMPS)[number];
+
+/** A damaged row must not keep an index from being made. */
+export const stampIn = (name: StampName) => `(CASE WHEN json_valid(details) THEN details ->> '$.${name}' END)`;
+
+export const hasEvent = (name: StampName) =>
+  `state ${name === "born" ? `<> ${OPEN}` : `= ${GONE}`} AND ${stampIn(name)} IS NOT NULL`;
+
 /** The columns of a new version that its upload determines. */
 export type NewVersion = Pick<VersionRecord, "id" | "bucket" | "name" | "expiresMs" | "sizeBytes" | "details">;
 
@@ -145,6 +155,8 @@ export const SCHEMA = `
   DROP INDEX IF EXISTS oldest;
   CREATE INDEX IF NOT EXISTS by_age ON versions (bucket, ${MODIFIED}) WHERE ${FOLLOWS_RULE};
   CREATE INDEX IF NOT EXISTS least_used ON versions (bucket, ${LAST_USE}) WHERE ${COUNTED};
+  CREATE INDEX IF NOT EXISTS born ON versions (bucket, ${stampIn("born")}) WHERE ${hasEvent("born")};
+  CREATE INDEX IF NOT EXISTS ended ON versions (bucket, ${stampIn("ended")}) WHERE ${hasEvent("ended")};
   CREATE TABLE IF NOT EXISTS incoming (
     answer INTEGER NOT NULL,
     id TEXT NOT NULL,
@@ -184,9 +196,12 @@ const nonce = (row: string) => `ifnull(${row}.details ->> '$.nonce', '')`;
 /** Of two ends, the earlier counts. */
 const endedMs = (row: string) => `iif(${row}.state = ${GONE}, -${row}.changed_ms, 0)`;
 
+/** Two nodes may publish or end a row in the same millisecond. All must keep the same stamp, or a cursor could miss both. */
+const stamp = (row: string, name: StampName) => `ifnull(${row}.details ->> '$.${name}', '')`;
+
 const progress = (row: string) =>
-  `${nonce(row)}, ${lockedMs(row)}, ${shownMs(row)}, iif(${row}.state = ${KEPT}, ${LIVE}, ${row}.state), ${describedMs(row)},
-   ${endedMs(row)}`;
+  `${nonce(row)}, ${lockedMs(row)}, ${shownMs(row)}, ${stamp(row, "born")},
+   iif(${row}.state = ${KEPT}, ${LIVE}, ${row}.state), ${describedMs(row)}, ${endedMs(row)}, ${stamp(row, "ended")}`;
 
 /** Orders the contents that an open upload got. The clock of the node where it began may be wrong. */
 const content = (row: string) =>

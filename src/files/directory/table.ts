@@ -1,5 +1,7 @@
 import * as decisions from "./decisions.ts";
 import * as ending from "./ending.ts";
+import * as pages from "./events/pages.ts";
+import * as queues from "./events/queues.ts";
 import * as lists from "./lists.ts";
 import * as merging from "./merging.ts";
 import * as ownState from "./own-state.ts";
@@ -24,7 +26,9 @@ const QUERIES = {
   ...pick(horizons, "horizonMs", "purgedMs", "knownSinceMs", "bornMs"),
   ...pick(merging, "answer", "changes", "page", "matchesChecksum", "isDamaged"),
   ...pick(ownState, "isComplete", "tokens", "recall"),
-  ...pick(decisions, "hasOpenProposal", "proposerOf"),
+  ...pick(decisions, "hasOpenProposal", "openSlot", "proposerOf"),
+  ...pick(pages, "eventPage", "countEvents", "joinCursors", "changedBuckets"),
+  ...pick(queues, "eventSources", "eventRules", "queuesOf", "isSpent", "isFinished", "areRulesSpent"),
   ...pick(versions, "listVersions", "listDeleted", "listReplaced", "nullVersion"),
   ...pick(past, "listAt", "listChanges"),
   ...pick(placing, "hasNullVersion"),

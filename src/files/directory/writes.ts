@@ -1,7 +1,9 @@
 /** All changes of the directory, each with what it needs. */
+
 import * as changes from "./changes.ts";
 import * as decisions from "./decisions.ts";
 import * as ending from "./ending.ts";
+import * as queues from "./events/queues.ts";
 import * as merging from "./merging.ts";
 import * as ownState from "./own-state.ts";
 import { end } from "./rows.ts";
@@ -65,6 +67,11 @@ export const WRITES = {
   propose: write(decisions.propose),
   proposeAgain: write(decisions.proposeAgain),
   choose: write(decisions.choose),
+
+  setEventRules: write(queues.setEventRules, { changesSettings: "always" }),
+  addReplay: write(queues.addReplay, { changesSettings: "always" }),
+  endSpentRules: write(queues.endSpentRules, { changesSettings: "always" }),
+  saveProgress: write(queues.saveProgress),
 
   beginRemoval: write(ending.beginRemoval, LONG, LOCAL),
   endRemoval: write(ending.endRemoval, LONG, LOCAL),

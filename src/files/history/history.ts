@@ -205,8 +205,8 @@ export class History {
   }
 
   /** Destroys a version, or changes its lock. Rejects with FORBIDDEN if its lock or `onlyIf` forbid that. */
-  async change({ bucket, name, id }: Version, ofVersion: VersionChange): Promise<void> {
-    const change = { bucket, name, id, expected: "version", ofVersion };
+  async change({ bucket, name, id }: Version, ofVersion: VersionChange, by?: string): Promise<void> {
+    const change = { bucket, name, id, expected: "version", ofVersion, ...(by && { by }) };
     await this.options.agreement.decide(change).catch((error: unknown) => {
       throw hasCode(error, "PRECONDITION_FAILED") ? new CaskError("FORBIDDEN", messageOf(error)) : error;
     });

@@ -6,6 +6,7 @@ import { noSuchKey } from "../../files/system/stored-keys.ts";
 import { noSuchPolicy } from "../../files/system/stored-policies.ts";
 import { readBytes } from "../../http/transfer/read-body.ts";
 import { closeAfter, sendJson } from "../../http/transfer/responses.ts";
+import { noteForAudit } from "../../serving/audit/audit.ts";
 import type { HttpContext } from "../../serving/context.ts";
 import { senderOf } from "../auth/authenticate.ts";
 import { CONTENT_HASH } from "../auth/canonical-request.ts";
@@ -56,6 +57,7 @@ async function carryOut(context: HttpContext, request: S3Request): Promise<strin
     throw new CaskError("FORBIDDEN", "sign this request in its headers, with a key that administers all buckets");
   }
   context.access.admit(http, { key, facts: {} }, { action: "cask:Administer", bucket: null, without: "everybody" });
+  noteForAudit(http, { subject: query.get("accessKey") ?? query.get("userOrGroup") ?? query.get("name") });
   const name = nameOf(request);
   const command = COMMANDS[name];
   if (!command)

@@ -1,4 +1,5 @@
 /** AssumeRole and AssumeRoleWithWebIdentity of Amazon's Security Token Service. */
+
 import { hash } from "node:crypto";
 import type { ServerResponse } from "node:http";
 import type { Identity } from "../../access/web-identity.ts";
@@ -6,6 +7,7 @@ import { type AccessKey, ANONYMOUS } from "../../core/access-key.ts";
 import { CaskError, type ErrorCode } from "../../core/errors.ts";
 import { KIB } from "../../core/limits.ts";
 import { readBytes } from "../../http/transfer/read-body.ts";
+import { noteForAudit } from "../../serving/audit/audit.ts";
 import type { HttpContext } from "../../serving/context.ts";
 import { senderOf } from "../auth/authenticate.ts";
 import { CONTENT_HASH } from "../auth/canonical-request.ts";
@@ -86,6 +88,7 @@ async function assume(
     seconds ? nowMs + 1_000 * seconds : usualEndMs,
     fields.get("Policy"),
   );
+  noteForAudit(request.http, { operation: action, subject: [id, identity?.subject ?? []].flat().join(" for ") });
   const Expiration = new Date(endsMs).toISOString().replace(/\.\d+/, "");
   return {
     Credentials: { AccessKeyId: id, SecretAccessKey: secret, SessionToken: token, Expiration },

@@ -1,4 +1,5 @@
 import type { IncomingMessage } from "node:http";
+import { noteForAudit } from "../../serving/audit/audit.ts";
 import type { HttpContext } from "../../serving/context.ts";
 import type { S3Exchange } from "../context.ts";
 import { S3Error } from "../errors.ts";
@@ -39,8 +40,14 @@ export function authenticate(
     ofToken = found;
     return found.secret;
   };
+  const secretOf = (accessKey: string) => {
+    const secret = token ? secretInToken(accessKey) : secretFor(access)(accessKey);
+    noteForAudit(http, { claimedKey: accessKey }); // only a known one: people mix up the name and the secret
+    return secret;
+  };
   // Without access keys every credential is valid, and its secret is unknown.
-  const signature = access.isOpen ? null : verify(token ? secretInToken : secretFor(access));
+  const signature = access.isOpen ? null : verify(secretOf);
   if (!signature) return { signature, key: access.keyFor(http), session: undefined };
+  noteForAudit(http, { claimedKey: undefined, key: ofToken?.key?.name ?? signature.accessKey });
   return { signature, key: ofToken ? ofToken.key : access.keyOf(signature.accessKey), session: ofToken?.session };
 }

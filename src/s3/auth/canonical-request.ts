@@ -8,13 +8,14 @@ const EMPTY_HASH = createHash("sha256").digest("hex");
 
 /**
  * Returns the text whose hash a client signs with version 4, in Latin-1. `path`, `host`: as the client
- * spells them when it signs.
+ * spells them when it signs. `keepsOrder`: MinIO's clients don't sort the values of a repeated parameter.
  */
 export function canonicalRequest(
   { method, query, parameters, headers, http }: S3Request,
   { headers: names, expiresSeconds }: Signed,
   path: string,
   host?: string,
+  keepsOrder = false,
 ): string {
   // Node.js drops repeated headers, or joins them with a space that the client did not sign.
   const sent = http.rawHeaders.length === 2 * Object.keys(http.headers).length ? http.headers : http.headersDistinct;
@@ -23,12 +24,12 @@ export function canonicalRequest(
     lines += `${name}:${String((name === "host" ? host : undefined) ?? sent[name] ?? "").replace(/[ \t]+/g, " ")}\n`;
   const isInUrl = query.has("X-Amz-Content-Sha256") || names.includes(CONTENT_HASH);
   const hash = expiresSeconds === null || isInUrl ? (headers[CONTENT_HASH] ?? EMPTY_HASH) : UNSIGNED;
-  return `${method}\n${path}\n${canonicalQuery(parameters)}\n${lines}\n${names.join(";")}\n${hash}`;
+  return `${method}\n${path}\n${canonicalQuery(parameters, keepsOrder)}\n${lines}\n${names.join(";")}\n${hash}`;
 }
 
-function canonicalQuery(parameters: S3Request["parameters"]): string {
+function canonicalQuery(parameters: S3Request["parameters"], keepsOrder: boolean): string {
   const pairs = parameters.filter(([name]) => name !== "X-Amz-Signature").map((pair) => pair.map(encoded));
-  pairs.sort(([a = "", x = ""], [b = "", y = ""]) => ((a === b ? x < y : a < b) ? -1 : 1));
+  pairs.sort(([a = "", x = ""], [b = "", y = ""]) => (a === b && keepsOrder ? 0 : (a === b ? x < y : a < b) ? -1 : 1));
   return pairs.map((pair) => pair.join("=")).join("&");
 }
 

@@ -8,7 +8,7 @@ import type { S3Request } from "../request.ts";
  * upload could append `legal-hold`. `list-type` only chooses the form of a list, and clients don't sign it.
  */
 export const SIGNED_PARAMETERS =
-  /^(accelerate|acl|attributes|cors|delete|encryption|legal-hold|lifecycle|location|logging|object-lock|ownershipControls|partNumber|policy|policyStatus|publicAccessBlock|replication|requestPayment|response-.+|retention|tagging|uploadId|uploads|versionId|versioning|versions|website)$/;
+  /^(accelerate|acl|attributes|cors|delete|encryption|events|legal-hold|lifecycle|location|logging|notification|object-lock|ownershipControls|partNumber|policy|policyStatus|publicAccessBlock|replication|requestPayment|response-.+|retention|tagging|uploadId|uploads|versionId|versioning|versions|website)$/;
 
 /**
  * Returns the signature that a URL of version 2 must have, or null if the URL is not signed that

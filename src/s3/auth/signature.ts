@@ -57,15 +57,16 @@ export function verifySignature(
   checkHeaders(request, signed);
   checkBodyIsSigned(request, signed);
   const scope = `${date}\n${day}/${region}/${service}/aws4_request`;
-  const attempt = (path: string, host?: string) => {
-    const canonical = canonicalRequest(request, signed, path, host);
+  const attempt = (path: string, host?: string, keepsOrder = false) => {
+    const canonical = canonicalRequest(request, signed, path, host, keepsOrder);
     const text = `AWS4-HMAC-SHA256\n${scope}\n${hash("sha256", Buffer.from(canonical, "latin1"))}`;
     return { canonical, text, isRight: isEqualSignature(sign(text), signature) };
   };
   const { canonical, text, isRight } = attempt(canonicalPath(request));
   const paths = () => [canonicalPath(request), request.rawPath];
   const isRespelled = () => hostSpellings(request).some((host) => paths().some((path) => attempt(path, host).isRight));
-  if (isRight || attempt(request.rawPath).isRight || isRespelled())
+  const isUnsorted = () => request.query.has("events") && attempt(canonicalPath(request), undefined, true).isRight;
+  if (isRight || attempt(request.rawPath).isRight || isRespelled() || isUnsorted())
     return { accessKey, chunks: { signature, scope, sign } };
   throw wrongSignature(signed, { StringToSign: text, CanonicalRequest: textOf(canonical) });
 }

@@ -40,6 +40,8 @@ export function statusJson(context: StatusContext) {
     })),
     names: context.files.status(),
     last_backup: context.files.backups.last(),
+    events: context.webhooks.status(),
+    audit_log: context.auditFile?.status() ?? null,
     files_without_names: context.foundFiles.lastCheck,
     files_without_bytes: context.lostFiles.counts,
     failed_uploads: context.put.outcomes.status(),

@@ -143,6 +143,8 @@ function statusOf({
     names,
     members: [...members],
     index: null,
+    events: { queues: [], problems: [] },
+    audit_log: null,
     last_backup: null,
     cache: { blobs: 0, bytes: 0, max_bytes: 0, hits: 0, misses: 0 },
     s3: null,

@@ -104,6 +104,7 @@ test("the dashboard asks the live members, and waits a second for them", async (
       workers: [],
       gossip: none,
       indexStatus: none,
+      webhooks: { status: () => status.events },
       s3Figures: none,
       cache: { figures: none },
       cluster: {

@@ -17,6 +17,8 @@ export interface ToSend {
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array;
+  /** Signs the parameters as they are, as MinIO's clients do with a repeated one. */
+  readonly keepsOrder?: boolean;
 }
 
 export interface Answered {
@@ -65,7 +67,7 @@ export function scopeOf(date: string): string {
 /** Returns the headers of a request, with `authorization`. */
 export function signedHeaders(
   url: string,
-  { method, path, headers = {}, body = "" }: ToSend,
+  { method, path, headers = {}, body = "", keepsOrder }: ToSend,
   { name, secret }: Credentials,
   atMs = Date.now(),
 ): Record<string, string> {
@@ -82,7 +84,7 @@ export function signedHeaders(
   const canonical = [
     method,
     rawPath,
-    parameters.sort().join("&"),
+    (keepsOrder ? parameters : parameters.sort()).join("&"),
     ...names.map((header) => `${header}:${(all[header] as string).trim()}`),
     "",
     names.join(";"),

@@ -1,6 +1,8 @@
 /** Decisions about a version that exists: they destroy it, or change its lock. */
+
 import type { VersionChange } from "../../../peer/directory-protocol.ts";
 import type { FileDetails } from "../../file-version.ts";
+import { newStamp } from "../events/stamps.ts";
 import { detailsOf, end, liveRowOf, update } from "../rows.ts";
 import { KEPT, LIVE, type NewVersion, recordOf } from "../schema.ts";
 import type { Row, SqliteFile } from "../sqlite-file.ts";
@@ -14,6 +16,7 @@ export function amended(
   id: string,
   change: VersionChange,
   certainMs: number,
+  by?: string,
 ): NewVersion | "repeated" | { readonly refusal: string } {
   const row = liveRowOf(db, id);
   if (!row) return change.kind === "destroy" ? "repeated" : { refusal: "the version was deleted" };
@@ -25,7 +28,8 @@ export function amended(
     change.kind === "retention"
       ? { retention: change.retention ?? undefined }
       : { legalHold: change.kind === "hold" && change.isOn };
-  const details = restamped(row, change.kind === "destroy" ? endingNow(db) : withTimes(lock, former, db.nowMs));
+  const ending = () => ({ ...endingNow(db), ended: newStamp(db, row.bucket), endedBy: by });
+  const details = restamped(row, change.kind === "destroy" ? ending() : withTimes(lock, former, db.nowMs));
   const { bucket, name, expiresMs, sizeBytes } = recordOf(row);
   return { id, bucket, name, expiresMs, sizeBytes, details };
 }
@@ -46,8 +50,8 @@ export function amend(db: SqliteFile, { id, bucket, name, details }: NewVersion)
   const own = liveRowOf(db, id);
   if (!own) return;
   if (!isIntact(own)) update(db, id, { details });
-  const { endedMs, endTimesMs } = detailsOf(details);
-  if (endedMs !== undefined) end(db, id, "destroyed", { time: { endedMs, endTimesMs } });
+  const { endedMs, endTimesMs, ended, endedBy } = detailsOf(details);
+  if (endedMs !== undefined) end(db, id, "destroyed", { time: { endedMs, endTimesMs, ended, endedBy } });
   else if (isIntact(own)) update(db, id, { details: joined(own, details) });
   arrange(db, bucket, name);
 }

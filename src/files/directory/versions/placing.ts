@@ -1,6 +1,8 @@
 /** Puts a version from a backup at its former place among the versions of its name. */
+
 import type { FileDetails } from "../../file-version.ts";
 import { show } from "../changes.ts";
+import { newStamp } from "../events/stamps.ts";
 import { detailsOf } from "../rows.ts";
 import { IS_NULL_VERSION, KEPT, LIVE, type NewVersion, OPEN } from "../schema.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
@@ -29,7 +31,7 @@ export function place(db: SqliteFile, row: NewVersion, { shownMs, timesMs, order
   const place = { order: hidesNewer ? FIRST : order, isVersioned: isVersioned ?? false };
   // A delete marker has no blob, and so no nonce yet. It needs one to win where its former row is not forgotten.
   const nonce = detailsOf(row.details).nonce === undefined ? idAt(db.nowMs) : undefined;
-  const fixed = { ...place, timesMs, restoredMs: db.timesMs, nonce };
+  const fixed = { ...place, timesMs, restoredMs: db.timesMs, nonce, born: newStamp(db, bucket) };
   show(db, { ...row, details: stamped(row, shownMs, fixed) });
   return true;
 }

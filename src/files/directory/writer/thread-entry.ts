@@ -53,6 +53,7 @@ function runAll(table: DirectoryTable, calls: readonly TableCall[]): TableResult
 
 function failure(error: unknown): TableResult {
   const { errcode } = error as { errcode?: number };
-  const code = hasCode(error, "CORRUPT") ? "CORRUPT" : errcode === SQLITE_FULL ? "NO_SPACE" : "STORAGE_FAILED";
+  const own = (["CORRUPT", "OVERLOADED"] as const).find((each) => hasCode(error, each));
+  const code = own ?? (errcode === SQLITE_FULL ? "NO_SPACE" : "STORAGE_FAILED");
   return { error: { message: messageOf(error), code } };
 }

@@ -24,7 +24,12 @@ export interface TableWriter {
 /** `error`: the message of SQLite, and what it means. */
 export type TableResult =
   | { readonly value: unknown }
-  | { readonly error: { readonly message: string; readonly code: "STORAGE_FAILED" | "NO_SPACE" | "CORRUPT" } };
+  | {
+      readonly error: {
+        readonly message: string;
+        readonly code: "STORAGE_FAILED" | "NO_SPACE" | "OVERLOADED" | "CORRUPT";
+      };
+    };
 
 /** Must be called within a transaction. */
 export function callTable(table: DirectoryTable, call: TableCall): unknown {

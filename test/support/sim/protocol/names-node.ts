@@ -88,7 +88,7 @@ export class NamesNode {
     return { call, close: async () => undefined };
   }
 
-  private view(): ClusterView {
+  view(): ClusterView {
     const { uuid: self, known, dead, quorum, hasJoined, gossipCount } = this.host;
     if (this.cached && this.gossipCount === gossipCount) return this.cached.view;
     this.gossipCount = gossipCount;

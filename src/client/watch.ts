@@ -1,0 +1,71 @@
+import { CaskError } from "../core/errors.ts";
+import type { NodeRequests } from "./node-requests.ts";
+
+/** Less than the time after which a node counts as silent. */
+const WAIT_SECONDS = 20;
+
+/** For answers that break off. `NodeRequests` repeats those that do not begin. */
+const ATTEMPTS_COUNT = 3;
+
+/** The creation or deletion of a file or a version. */
+export interface ChangeEvent {
+  readonly type: "created" | "deleted";
+  readonly name: string;
+  /** In ISO format. */
+  readonly time: string;
+  /** Only of a creation, like `etag`. */
+  readonly size?: number;
+  readonly etag?: string;
+  readonly version_id: string;
+  /** Its name in S3, such as `s3:ObjectCreated:Copy`. */
+  readonly kind: string;
+  /** Identifies the event. Of two events of a name, the later one has the greater text. */
+  readonly sequencer: string;
+}
+
+export interface ChangesAnswer {
+  readonly events: readonly ChangeEvent[];
+  readonly cursor: string;
+  /** Further events can be fetched at once. */
+  readonly more: boolean;
+}
+
+export interface WatchOptions {
+  /** Where to begin: a cursor, or a time. Default: now. */
+  readonly cursor?: string | Date | undefined;
+  readonly prefix?: string | undefined;
+  readonly suffix?: string | undefined;
+  /** False: end after the last event, instead of waiting for more. */
+  readonly follow?: boolean | undefined;
+  /** Called when the loop has handled all events before this cursor. Save it to resume later. */
+  readonly onCursor?: ((cursor: string) => unknown) | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+export async function cursorOfNow(requests: NodeRequests, path: string, { prefix = "", signal }: WatchOptions) {
+  return (await ask(requests, path, { cursor: "now", prefix }, signal)).cursor;
+}
+
+export async function* watch(requests: NodeRequests, path: string, options: WatchOptions): AsyncGenerator<ChangeEvent> {
+  const { cursor: from = "now", prefix = "", suffix = "", follow = true, onCursor, signal } = options;
+  let cursor = typeof from === "string" ? from : from.toISOString();
+  // The first request does not wait: if it were repeated, "now" would be later.
+  for (let wait = 0; ; wait = follow ? WAIT_SECONDS : 0) {
+    const answer = await ask(requests, path, { cursor, prefix, suffix, wait: String(wait) }, signal);
+    yield* answer.events;
+    if (answer.cursor !== cursor) await onCursor?.(answer.cursor);
+    if (!follow && !answer.more) return;
+    cursor = answer.cursor;
+  }
+}
+
+async function ask(requests: NodeRequests, path: string, query: Record<string, string>, signal?: AbortSignal) {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await requests.json<ChangesAnswer>(`${path}?events&${new URLSearchParams(query)}`, { signal });
+    } catch (error) {
+      if (error instanceof CaskError || signal?.aborted) throw error;
+      if (attempt === ATTEMPTS_COUNT) throw new CaskError("PEER_FAILED", "the answers with events break off", error);
+    }
+  }
+}

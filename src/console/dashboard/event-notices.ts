@@ -1,0 +1,30 @@
+import { formatCount, formatSeconds } from "../../core/format.ts";
+import type { Notice } from "../../peer/overview-protocol.ts";
+import type { Status } from "../../serving/status/status.ts";
+
+/** A backlog of this age is mentioned also without an error, and then counts as a problem. */
+const [LATE_SECONDS, STUCK_SECONDS] = [60, 900];
+
+/** One notice for each webhook that fails, or is behind. */
+export function aboutEvents({ events }: Status): Notice[] {
+  const late = events.queues
+    .filter(({ last_error, oldest_age_seconds: age }) => last_error !== null || age >= LATE_SECONDS)
+    .sort((a, b) => b.oldest_age_seconds - a.oldest_age_seconds);
+  const notices = [...Map.groupBy(late, ({ target }) => target)].map(([target, queues]): Notice => {
+    const [count, age] = [queues.reduce((sum, { backlog }) => sum + backlog, 0), queues[0]?.oldest_age_seconds ?? 0];
+    const buckets = queues.length === 1 ? queues[0]?.bucket : "several buckets";
+    const error = queues.find(({ last_error }) => last_error)?.last_error;
+    return {
+      level: age >= STUCK_SECONDS ? "bad" : "warn",
+      text: `The webhook ${target} has a backlog of ${formatCount(count, "event")} of ${buckets}, the oldest ${formatSeconds(age)} old. ${error ? `Last error: ${error.message}. ` : ""}See "cask events".`,
+    };
+  });
+  return [...notices, ...events.problems.map((problem): Notice => ({ level: "bad", text: `Webhooks: ${problem}.` }))];
+}
+
+export function aboutAuditLog({ audit_log: audit }: Status): Notice[] {
+  if (!audit || (audit.error === null && audit.dropped === 0)) return [];
+  const dropped = `has dropped ${formatCount(audit.dropped, "line")} since the start. Check the disk of CASK_AUDIT_LOG.`;
+  if (audit.error === null) return [{ level: "warn", text: `The audit log ${dropped}` }];
+  return [{ level: "bad", text: `The audit log can't be written: ${audit.error}. It ${dropped}` }];
+}

@@ -1,0 +1,19 @@
+import type { ClusterView } from "../../cluster/cluster-view.ts";
+import { CaskError } from "../../core/errors.ts";
+import type { Agreement } from "../agreement/agreement.ts";
+
+interface Nodes {
+  readonly agreement: Pick<Agreement, "exchange">;
+  readonly view: () => ClusterView;
+}
+
+/** Returns the nodes whose last answer came from a version that writes no stamps. */
+export function nodesWithoutEvents({ agreement, view }: Nodes): string[] {
+  const older = agreement.exchange.everyone.filter(({ answer }) => answer && !answer.header?.hasEvents);
+  return older.map(({ uuid }) => view().node(uuid)?.baseUrl ?? uuid);
+}
+
+export function assertAllHaveEvents(nodes: Nodes): void {
+  const older = nodesWithoutEvents(nodes).join(", ");
+  if (older !== "") throw new CaskError("NOT_BUILT", `these nodes would make no events: upgrade them first: ${older}`);
+}

@@ -1,0 +1,49 @@
+import type { IncomingMessage } from "node:http";
+import type { Access } from "../access/access.ts";
+import { type Caller, withFacts } from "../access/caller.ts";
+import { PAST } from "../access/route-questions.ts";
+import { CaskError } from "../core/errors.ts";
+import { isBelow } from "../core/grants.ts";
+import type { Action } from "../core/policy/actions.ts";
+import type { FileEvent } from "../files/directory/events/event.ts";
+
+export interface Watching {
+  readonly access: Access;
+  readonly req: IncomingMessage;
+  /** Looks the credentials up again. */
+  readonly caller: () => Caller;
+  readonly bucket: string;
+  readonly prefix: string;
+  /** What it needs beside the right to list. */
+  readonly action: Extract<Action, "s3:ListenBucketNotification" | "s3:ListBucketVersions">;
+}
+
+/** A request for events. It sees what a list with its prefix would show, by the rights that it has at each moment. */
+export class Watcher {
+  private readonly watching: Watching;
+
+  /** Throws as `visible` does. */
+  constructor(watching: Watching) {
+    this.watching = watching;
+    this.visible([]);
+  }
+
+  /** Throws if the request may see no name, for example because its key was removed. */
+  visible(events: readonly FileEvent[]): FileEvent[] {
+    const { access, req, bucket, prefix, action } = this.watching;
+    const caller = withFacts(this.watching.caller(), { prefix, delimiter: undefined });
+    const views = [action, "s3:ListBucket" as const].map((each) => {
+      const question = { action: each, bucket, ...PAST };
+      access.admit(req, caller, question);
+      const names = access.visibleNames(caller, question);
+      if (names.overlaps(prefix)) return names;
+      throw new CaskError("FORBIDDEN", `this request may list only ${names.prefixes.join(", ")}`);
+    });
+    const isShown = (name: string) => views.every((names) => names.isAll || (names.has(name) && isBelow("", name)));
+    return events.filter(({ version: { name } }) => name.startsWith(prefix) && isShown(name));
+  }
+
+  mayRead({ version: { bucket, name } }: FileEvent): boolean {
+    return this.watching.access.may(this.watching.caller(), { action: "s3:GetObject", bucket, scope: name, ...PAST });
+  }
+}

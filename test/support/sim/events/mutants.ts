@@ -1,0 +1,137 @@
+type Edit = readonly [file: string, from: string, to: string];
+
+const [PAGES, PURGING, QUEUES] = [
+  "directory/events/pages.ts",
+  "directory/events/purging.ts",
+  "directory/events/queues.ts",
+];
+
+/** Returns a placeholder as a template in the source has it. */
+const inTemplate = (code: string) => `$\{${code}}`;
+
+/** The rules of decision 113, each with what happens without it, and the edits that take it out. */
+const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[]]> = [
+  [
+    "only-stamps",
+    "a row that gets tags is an event again",
+    [
+      "directory/changes.ts",
+      "(details) => withTimes(facts, details, db.nowMs)",
+      '(details) => ({ ...withTimes(facts, details, db.nowMs), born: newStamp(db, "any") })',
+    ],
+  ],
+  [
+    "stamps-index",
+    "a row that has moved to another series counts as sent",
+    [PAGES, "AND bucket = ?1 AND", "AND bucket = ?1 AND instr(?2, (SELECT name FROM series WHERE id = series)) AND"],
+  ],
+  ["backlog-spared", "the rows of a backlog are forgotten", [PURGING, "if (isNeeded(row))", "if (false)"]],
+  [
+    "spared-by-stamps",
+    "a row is forgotten when the cursor has its last change",
+    [PURGING, "({ bucket, born, ended }: Row)", "({ bucket, name, number }: Row)"],
+    [PURGING, "[born, ended].filter", '[name + ":" + number.toString(16).padStart(10, "0")].filter'],
+  ],
+  [
+    "proposal-has-stamps",
+    "each decider stamps the rows that it chooses",
+    ["directory/decisions.ts", "import { type Order,", "import { columnsOf, restamped, type Order,"],
+    [
+      "directory/decisions.ts",
+      "of rows) show(db, row);",
+      "of rows) show(db, { ...row, details: restamped(columnsOf(row), { born: newStamp(db, row.bucket) }) });",
+    ],
+  ],
+  [
+    "page-awaits-proposal",
+    "a cursor passes the stamps of an open proposal",
+    ["events/reader.ts", "slot !== null &&", "false &&"],
+  ],
+  [
+    "born-breaks-ties",
+    "two nodes that publish one row each keep their stamp",
+    ["directory/schema.ts", inTemplate('stamp(row, "born")'), "0"],
+  ],
+  [
+    "ended-breaks-ties",
+    "two nodes that expire one row each keep their stamp",
+    ["directory/schema.ts", inTemplate('stamp(row, "ended")'), "0"],
+  ],
+  [
+    "own-copy-stamped",
+    "a node ends its copy of a destroyed version without the stamp",
+    [
+      "directory/versions/amendments.ts",
+      "time: { endedMs, endTimesMs, ended, endedBy }",
+      "time: { endedMs, endTimesMs }",
+    ],
+  ],
+  ["marks-expanded", "a page leaves out retired series", [PAGES, "expanded(db, end)]", "end]"]],
+  [
+    "mark-when-covered",
+    "a cursor takes a mark in the middle of its series",
+    [
+      PAGES,
+      "hasMore ? cursorAfter(cursor, events)",
+      "hasMore ? { ...cursorAfter(cursor, events), ...Object.fromEntries(marksIn(end).map((mark) => [mark, 1])) }",
+    ],
+  ],
+  [
+    "pages-settled",
+    "an event is sent while only one disk has its change",
+    ["events/reader.ts", "{ what, names }", "{ what }"],
+  ],
+  [
+    "page-ends-at-settled",
+    "a row that can't be settled holds up all earlier events",
+    ["events/reader.ts", "if (!settled) throw error;", "throw error;"],
+  ],
+  [
+    "cursor-after-delivery",
+    "a cursor is saved before its events are accepted",
+    ["events/delivery.ts", "doneCount === events.length", "true"],
+  ],
+  [
+    "sender-replaced",
+    "no node goes on for a dead sender",
+    ["events/turn.ts", "if (sender === self) return true;", 'if (sender !== "") return sender === self;'],
+  ],
+  ["one-sender", "all nodes send", ["events/turn.ts", "if (sender === self) return true;", "return true;"]],
+  [
+    "rule-keeps-cursor",
+    "a rule that is written again loses its backlog",
+    [QUEUES, "? span :", "? { ...span, since: span.until ? span.since : now } :"],
+  ],
+  [
+    "removed-rule-drains",
+    "a removed rule loses its backlog",
+    [QUEUES, "...span, until: now", "...span, until: span.since"],
+  ],
+  [
+    "removed-rule-ends",
+    "a removed rule gets later events",
+    ["events/delivery.ts", "(!until || hasStamp(until, event.stamp))", "true"],
+  ],
+  [
+    "sequencer-by-time",
+    "the sequencer follows the order of rows",
+    ["directory/events/event.ts", "idAt(shownMs)", "idAt(details.order?.[0] ?? shownMs)"],
+  ],
+  [
+    "replacing-is-silent",
+    "a replaced file is reported as deleted",
+    ["directory/rows.ts", "replaced: { isDated: false }", "replaced: { isDated: true }"],
+  ],
+  [
+    "marker-ends-silently",
+    "the end of a delete marker is reported",
+    ["directory/rows.ts", "obsolete: { isDated: false }", "obsolete: { isDated: true }"],
+  ],
+];
+
+export const EVENT_MUTANTS = RULES.map(([name, what, ...edits]) => ({
+  name,
+  what,
+  edits: edits.map(([file, from, to]) => ({ file: `src/files/${file}`, from, to })),
+  hunter: "events" as const,
+}));
