@@ -71,7 +71,7 @@ export class Pattern {
 
   private run(text: string): Outcome {
     this.automaton ??= automatonOf(this.rest, this.cost);
-    return run(this.automaton, text, this.head.length);
+    return run(this.automaton, text, [...this.head].length);
   }
 }
 
@@ -104,23 +104,32 @@ function automatonOf(tokens: readonly number[], wordCount: number): Automaton {
   return { masks, loops, lastBit: bit };
 }
 
+/** All patterns of a policy are tried on the same text. */
+let decoded = { text: "", codes: new Int32Array(), carries: new Uint8Array() };
+
+/** Computes one word of the state at a time. `start` counts code points. */
 function run({ masks, loops, lastBit }: Automaton, text: string, start: number): Outcome {
-  const state = new Int32Array(loops.length);
-  state[0] = 1;
-  for (let at = start; at < text.length; at++) {
-    const code = text.codePointAt(at) as number;
-    if (code > 0xffff) at++;
-    for (let word = 0, carry = 0; word < state.length; word++) {
-      const bits = state[word] as number;
-      const rows = word * ROW_COUNT;
+  if (decoded.text !== text) {
+    const codes = new Int32Array([...text].map((char) => char.codePointAt(0) as number));
+    decoded = { text, codes, carries: new Uint8Array(codes.length) };
+  }
+  const { codes, carries } = decoded;
+  carries.fill(0);
+  let [bits, isAlive] = [0, false];
+  for (let word = 0; word <= lastBit >> 5; word++) {
+    const [rows, loop] = [word * ROW_COUNT, loops[word] as number];
+    bits = word === 0 ? 1 : 0;
+    for (let at = start; at < codes.length; at++) {
+      const code = codes[at] as number;
       const mask =
         (masks[rows + (code & 127)] as number) &
         (masks[rows + DIGIT_COUNT + ((code >> 7) & 127)] as number) &
         (masks[rows + 2 * DIGIT_COUNT + (code >> 14)] as number);
-      state[word] = (((bits << 1) | carry) & mask) | (bits & (loops[word] as number));
-      carry = bits >>> 31;
+      const moved = (bits << 1) | (carries[at] as number);
+      carries[at] = bits >>> 31;
+      bits = (moved & mask) | (bits & loop);
     }
+    isAlive ||= bits !== 0;
   }
-  if ((state[lastBit >> 5] as number) & (1 << lastBit)) return "match";
-  return state.some((bits) => bits !== 0) ? "not yet" : "never";
+  return bits & (1 << lastBit) ? "match" : isAlive ? "not yet" : "never";
 }
