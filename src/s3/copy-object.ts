@@ -1,4 +1,5 @@
 import { copyAs, onlyAdds } from "../access/add-only.ts";
+import { tagsForCopy } from "../access/copies.ts";
 import { checkBucket } from "../core/bucket-name.ts";
 import { hasCode } from "../core/errors.ts";
 import { withVersion } from "../core/policy/actions.ts";
@@ -120,7 +121,9 @@ export const copyObject: Answer = async (exchange) => {
   const { [REDIRECT]: _redirect, ...sourceHeaders } = source.details.headers; // belongs to the name
   const copied = { ...source.details, headers: { ...sourceHeaders, ...redirectIn(described) } };
   const { type, headers, metadata } = replaces ? described : copied;
-  const tags = replacesTags ? described.tags : (described.tags ?? source.details.tags);
+  const tags = replacesTags
+    ? described.tags
+    : (described.tags ?? tagsForCopy(context.access, exchange, source, described));
   const file = { ...described, ...lock, type, headers, metadata, tags, expected: await expectedOf(exchange) };
   const uploader = uploaderOf(exchange);
   // A key that only adds may get an existing file with equal bytes instead.

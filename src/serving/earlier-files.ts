@@ -1,3 +1,4 @@
+import { restorable } from "../access/copies.ts";
 import { PAST } from "../access/route-questions.ts";
 import { CaskError } from "../core/errors.ts";
 import type { NewFile } from "../files/file-upload.ts";
@@ -28,7 +29,8 @@ export async function restoreEarlier(
 ): Promise<Pick<StoredFile, "version" | "isNew">> {
   const { files, maxUploadBytes } = context;
   checkRestoring({ context, req }, place);
-  const source = { ...(await files.history.findKept({ ...place, id })), expiresMs: null };
+  const kept = await files.history.findKept({ ...place, id });
+  const source = { ...restorable(context.access, context.access.callerOf(req), kept), expiresMs: null };
   const to = {
     ...place,
     expected: await expectedBy(files, place, req.headers),

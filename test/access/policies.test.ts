@@ -201,6 +201,24 @@ test("a condition on the ACL holds for each way to set one, and lets uploads in 
   ).toEqual([200, 403]);
 });
 
+test("a copy reveals no denied tags, and a restore publishes nothing without the action for that", async () => {
+  const key = await node.keyWith("app", ALL, deny("GetObjectTagging PutObjectAcl", "docs/tagged"));
+  const { headers } = await node.s3(BOSS, "PUT /docs/tagged", "x", {
+    "x-amz-tagging": "a=private",
+    "x-amz-acl": "public-read",
+  });
+  await node.s3(key, "PUT /docs/copied", "", { "x-amz-copy-source": "docs/tagged" });
+  expect(await node.s3(key, "GET /docs/copied?tagging")).toMatchObject({
+    status: 200,
+    body: expect.not.stringContaining("private"),
+  });
+  for (const query of ["undelete", `restore=${headers["x-amz-version-id"]}`]) {
+    await node.s3(BOSS, "DELETE /docs/tagged");
+    expect((await node.http(key, `POST /files/docs/tagged?${query}`)).status).toBe(201);
+    expect((await node.s3(null, "GET /docs/tagged")).status).toBe(403);
+  }
+});
+
 test("the console's form for public files keeps a Deny", async () => {
   await putPolicy(deny("GetObject", "docs/no/*"));
   await node.http(BOSS, "POST /files/docs/?settings=access", "public=some&prefixes=no/%0Ayes/", FORM);

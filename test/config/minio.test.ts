@@ -52,6 +52,16 @@ test.each<[string, Environment, object]>([
   ["", { MINIO_PROMETHEUS_AUTH_TYPE: "public" }, { CASK_PUBLIC_METRICS: "all" }],
   ["", { CASK_BASE_URL: "http://a:9001" }, { CASK_GOSSIP_PORT: 7946 }],
   ["", { MINIO_KMS_AUTO_ENCRYPTION: "off", MINIO_ROOT_USER_FILE: "access_key" }, { warnings: [] }],
+  [
+    "",
+    {
+      MINIO_IDENTITY_OPENID_CONFIG_URL: "https://a/b",
+      MINIO_IDENTITY_OPENID_CLIENT_ID: "c",
+      MINIO_IDENTITY_OPENID_CLAIM_NAME: "d",
+      MINIO_IDENTITY_OPENID_SCOPES: "e",
+    },
+    { CASK_OPENID_URL: "https://a/b", CASK_OPENID_AUDIENCE: "c", CASK_OPENID_CLAIM: "d" },
+  ],
   ["", { MINIO_OTHER: "a" }, { warnings: [expect.stringMatching(/ignored.*: MINIO_OTHER$/)] }],
 ])("translates %s %j", (flags, env, expected) => {
   expect(load({ ...ROOT, ...env }, flags)).toMatchObject(expected);
@@ -79,6 +89,8 @@ test.each<[Environment, string, string]>([
   [{ ...ROOT, MINIO_ROOT_PASSWORD: "short" }, "", "MINIO_ROOT_PASSWORD"],
   [{ MINIO_ROOT_USER_FILE: "access_key" }, "", "MINIO_ROOT_USER_FILE"],
   [{ MINIO_KMS_SECRET_KEY: "a:b" }, "", "MINIO_KMS_SECRET_KEY"],
+  [{ MINIO_IDENTITY_OPENID_ROLE_POLICY: "readwrite" }, "", "CASK_OPENID_RULES"],
+  [{ MINIO_IDENTITY_OPENID_CONFIG_URL_SECOND: "https://a" }, "", "one issuer"],
   [{ MINIO_API_ROOT_ACCESS: "off" }, "", "MINIO_API_ROOT_ACCESS"],
   [{ MINIO_SCHEME: "https" }, "-S /no/such/folder", "MINIO_SCHEME"],
   [{}, "--address 9000", "--address"],

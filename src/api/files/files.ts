@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { putAs } from "../../access/add-only.ts";
+import { restorable } from "../../access/copies.ts";
 import { loginCookie } from "../../access/logins.ts";
 import { queryIn } from "../../access/route-questions.ts";
 import { sendErrorPage } from "../../console/routes.ts";
@@ -185,7 +186,11 @@ async function undelete({ context, req, res }: FileExchange, { bucket, name }: P
   checkRestoring({ context, req }, { bucket, name });
   const signal = closeSignal(res);
   await checkNow(context.files, { bucket, name }, req.headers);
-  const deleted = await context.files.findDeleted(bucket, name);
+  const deleted = restorable(
+    context.access,
+    context.access.callerOf(req),
+    await context.files.findDeleted(bucket, name),
+  );
   const to = { bucket, name, expected: "absent", uploader: context.access.keyFor(req)?.name };
   if (deleted.sizeBytes <= context.maxUploadBytes) answerStored(res, await context.files.copy(deleted, to, signal));
   else answerStored(res, { version: await restoreInParts(context, deleted, signal, to), isNew: true });

@@ -1,5 +1,6 @@
 import { copyAs } from "../../access/add-only.ts";
 import { withFacts } from "../../access/caller.ts";
+import { mayPublish, tagsForCopy } from "../../access/copies.ts";
 import { PAST } from "../../access/route-questions.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
@@ -145,21 +146,24 @@ async function copy({ context, req, res }: FileExchange, from: Place, to: Place,
   checkBucket(to.bucket);
   checkName(to.name);
   await access.prepare(to.bucket);
-  const may = (action: Action, acl?: string) =>
-    access.may(withFacts(caller, { acl }), { action, bucket: to.bucket, scope: to.name, isNew: true });
-  if (!may("s3:PutObject")) {
+  if (!access.may(caller, { action: "s3:PutObject", bucket: to.bucket, scope: to.name, isNew: true })) {
     throw new CaskError("FORBIDDEN", `your access key may not add ${to.bucket}/${to.name}`);
   }
   const source = await files.findLatest(from.bucket, from.name);
   const exists = () => new CaskError("PRECONDITION_FAILED", `${to.bucket}/${to.name} exists: choose another name`);
   if (files.current(to.bucket, to.name)) throw exists();
   const settings = await files.bucketRequests.settings(from.bucket);
-  const mayPublish = may("s3:PutObject", "public-read") && may("s3:PutObjectAcl", "public-read");
-  const staysPublic = isMove && mayPublish && to.bucket === from.bucket && blocksPublicAcls(settings) === null;
+  const staysPublic =
+    isMove && mayPublish(access, caller, to) && to.bucket === from.bucket && blocksPublicAcls(settings) === null;
   const acl = source.details.acl === "private" || staysPublic ? source.details.acl : undefined;
   const expiresMs = files.ownExpiryMs(source);
   const file = { ...to, expected: "absent", uploader: caller.key?.name };
-  const version = { ...source, ...to, expiresMs, details: { ...source.details, acl } };
+  const version = {
+    ...source,
+    ...to,
+    expiresMs,
+    details: { ...source.details, acl, tags: tagsForCopy(access, caller, source, to) },
+  };
   const store = async () =>
     source.sizeBytes <= maxUploadBytes
       ? files.copy(version, file, signal)

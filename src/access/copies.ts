@@ -1,0 +1,32 @@
+/** What a copy or a restored version may take over. Otherwise it would pass a policy about ACLs or tags. */
+import type { Action } from "../core/policy/actions.ts";
+import type { FileVersion } from "../files/file-version.ts";
+import type { Access } from "./access.ts";
+import { type Caller, withFacts } from "./caller.ts";
+
+type Place = Pick<FileVersion, "bucket" | "name">;
+
+/** Whether the request could upload a file with the ACL `public-read`. */
+export function mayPublish(access: Access, caller: Caller, { bucket, name: scope }: Place): boolean {
+  const may = (action: Action) =>
+    access.may(withFacts(caller, { acl: "public-read" }), { action, bucket, scope, isNew: true });
+  return may("s3:PutObject") && may("s3:PutObjectAcl");
+}
+
+export function tagsForCopy(
+  access: Access,
+  caller: Caller,
+  source: FileVersion,
+  to: Place,
+): FileVersion["details"]["tags"] {
+  const may = (action: Action, { bucket, name: scope }: Place) =>
+    access.may(caller, { action, bucket, scope, unlessDenied: true });
+  const { tags } = source.details;
+  return tags && may("s3:GetObjectTagging", source) && may("s3:PutObjectTagging", to) ? tags : undefined;
+}
+
+/** Returns the version without a public ACL that the request could not set. */
+export function restorable(access: Access, caller: Caller, version: FileVersion): FileVersion {
+  if (version.details.acl !== "public-read" || mayPublish(access, caller, version)) return version;
+  return { ...version, details: { ...version.details, acl: undefined } };
+}
