@@ -5,7 +5,7 @@ import { hasStamp } from "../directory/events/stamps.ts";
 import { type Delivery, type DeliveryOptions, queuedMs, spanFinder } from "./delivery.ts";
 
 /** So many changes are compared with the filters. All later ones count, up to the second number. */
-const [EXACT_COUNT, BACKLOG_MAX_COUNT] = [500, 1_000_000];
+const [EXACT_COUNT, BACKLOG_MAX_COUNT] = [500, 100_000];
 
 /** Counting blocks requests, so its result is used this many times longer than it took. */
 const REUSE_FACTOR = 100;

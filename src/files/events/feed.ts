@@ -37,7 +37,7 @@ export type FeedCursor = Parsed<typeof CURSOR>;
 
 export interface FeedOptions {
   readonly directory: Directory;
-  readonly agreement: Pick<Agreement, "hear" | "exchange">;
+  readonly agreement: Pick<Agreement, "hear" | "exchange" | "status">;
   readonly reader: EventReader;
   readonly view: () => ClusterView;
   readonly clock: Clock;

@@ -3,14 +3,15 @@ import { CaskError } from "../../core/errors.ts";
 import type { Agreement } from "../agreement/agreement.ts";
 
 interface Nodes {
-  readonly agreement: Pick<Agreement, "exchange">;
+  readonly agreement: Pick<Agreement, "exchange" | "status">;
   readonly view: () => ClusterView;
 }
 
 /** Returns the nodes whose last answer came from a version that writes no stamps. */
 export function nodesWithoutEvents({ agreement, view }: Nodes): string[] {
   const older = agreement.exchange.everyone.filter(({ answer }) => answer && !answer.header?.hasEvents);
-  return older.map(({ uuid }) => view().node(uuid)?.baseUrl ?? uuid);
+  const urls = older.map(({ uuid }) => view().node(uuid)?.baseUrl ?? uuid);
+  return [...new Set([...urls, ...agreement.status().older_nodes])]; // these are also known while they are down
 }
 
 export function assertAllHaveEvents(nodes: Nodes): void {

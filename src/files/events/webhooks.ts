@@ -11,7 +11,7 @@ import { nodesWithoutEvents } from "./older-nodes.ts";
 const REPLAYS_MAX_COUNT = 10;
 
 export interface WebhooksOptions extends DeliveryOptions {
-  readonly agreement: DeliveryOptions["agreement"] & Pick<Agreement, "write">;
+  readonly agreement: DeliveryOptions["agreement"] & Pick<Agreement, "write" | "status">;
 }
 
 /** As `/status/` shows it. */
