@@ -220,7 +220,13 @@ const operatorPaths = {
     post: operation(
       "Test a webhook, skip events, or replay them",
       { 200: "What was done" },
-      form({ ...secret, action: { ...text, enum: ["test", "skip", "replay"] }, target: text, bucket: text, since: text }),
+      form({
+        ...secret,
+        action: { ...text, enum: ["test", "skip", "replay"] },
+        target: text,
+        bucket: text,
+        since: text,
+      }),
     ),
   },
   [openApiPath("drain")]: {

@@ -5,7 +5,7 @@ import { textOfCursor } from "../../../../src/files/events/feed.ts";
 import { BUCKET } from "../protocol/world.ts";
 import { Faults } from "./faults.ts";
 import { Breach, type Change, FEED } from "./judge.ts";
-import { SCENES } from "./scenes.ts";
+import { scenesFor } from "./scenes.ts";
 import { Site, TARGETS } from "./site.ts";
 
 const STEPS_COUNT = 20;
@@ -172,7 +172,7 @@ class Run {
 
   private async playScene(): Promise<void> {
     const { site, faults } = this;
-    await site.finish(site.setRules({ one: [""] }).then(() => site.pick(SCENES)(site, faults)));
+    await site.finish(site.setRules({ one: [""] }).then(() => site.pick(scenesFor(this.hasFeed))(site, faults)));
     site.modeOf = () => "up";
     await this.untilArrived();
   }

@@ -54,4 +54,7 @@ const twoDeciders: Scene = async (site, faults) => {
   await site.sleep(3_500);
 };
 
-export const SCENES = [lostSender, lostSender, clockAhead, twoDeciders];
+/** Only the feed must not repeat an event after a fault, and only runs without it forget rows. */
+export function scenesFor(hasFeed: boolean): Scene[] {
+  return hasFeed ? [lostSender, lostSender, twoDeciders] : [lostSender, clockAhead, clockAhead];
+}
