@@ -20,12 +20,12 @@ const lostSender: Scene = async (site, faults) => {
   await site.put("last", {}, nodeOf(site, sender === "1" ? 2 : 1));
 };
 
-/** Events of a clock that is ahead come last. So a cursor passes the end of a delete marker before its beginning. */
+/** Events of clocks that were ahead come last. So a cursor passes the end of a delete marker before its beginning. */
 const clockAhead: Scene = async (site) => {
   site.modeOf = () => "refusing";
   await site.put("first", {}, nodeOf(site, 1));
-  await site.sleep(200);
-  site.world.host(2).wallErrorMs = 6_000;
+  for (const host of site.world.hosts) host.wallErrorMs = 5_000; // one alone would be outvoted
+  await site.sleep(1_000);
   await site.put("ahead", {}, nodeOf(site, 2));
   await site.change(
     "delete",
@@ -33,11 +33,11 @@ const clockAhead: Scene = async (site) => {
     ({ files }, by) => files.remove(BUCKET, "ahead", undefined, by),
     nodeOf(site, 2),
   );
-  site.world.host(2).wallErrorMs = 0;
+  for (const host of site.world.hosts) host.wallErrorMs = 0;
   await site.sleep(3_000);
   await site.put("later", {}, nodeOf(site, 1));
   site.modeOf = (_target, _from, name) => (name === "ahead" ? "refusing" : "up");
-  await site.sleep(8_000);
+  await site.sleep(9_000);
 };
 
 /** A decider is cut off when it has chosen a proposal. The others choose it again. */
