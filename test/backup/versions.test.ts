@@ -182,11 +182,37 @@ test("a restore that failed after it stored the bytes keeps the ids when it is r
   expect(await to.backUp()).toMatchObject({ files: 2, blobs: 0 });
 });
 
-test("names a bucket that has no versioning, and restores its current files", async () => {
+test("gives a bucket that was only created again its versions", async () => {
+  const [from, to] = [await versioned(), await site()];
+  const first = await from.put("a", "first");
+  await from.put("a", "second");
+  await from.backUp();
+  await to.create();
+  expect(await to.restore()).toMatchObject({ restored: 2, problems: 0 });
+  expect([await to.text("a", first), await to.text("a")]).toEqual(["first", "second"]);
+});
+
+test("does not publish the files of a bucket that was created again", async () => {
+  const [from, to] = [await versioned(), await site()];
+  const Statement = [{ Effect: "Allow", Principal: "*", Action: "s3:GetObject", Resource: "arn:aws:s3:::docs/*" }];
+  await from.s3.send(new S3.PutBucketPolicyCommand({ Bucket, Policy: JSON.stringify({ Statement }) }));
+  await from.backUp();
+  await to.create();
+  await to.put("private", "text");
+  await to.restore();
+  expect(to.notes).toContainEqual(expect.stringContaining("docs keeps its policy"));
+  await expect(to.s3.send(new S3.GetBucketPolicyCommand({ Bucket }))).rejects.toHaveProperty(
+    "name",
+    "NoSuchBucketPolicy",
+  );
+});
+
+test("names a bucket whose own settings have no versioning, and restores its current files", async () => {
   const [from, to] = [await versioned(), await site()];
   for (const text of ["first", "second"]) await from.put("a", text);
   await from.backUp();
   await to.create();
+  await to.s3.send(new S3.PutBucketTaggingCommand({ Bucket, Tagging: { TagSet: [{ Key: "own", Value: "yes" }] } }));
   expect(await to.restore()).toMatchObject({ restored: 1, problems: 1 });
   expect(to.notes).toContainEqual(expect.stringContaining("docs has no versioning"));
   expect(await to.text("a")).toBe("second");

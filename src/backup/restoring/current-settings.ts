@@ -60,9 +60,11 @@ export class CurrentSettings {
     if (!replace) next.quotaBytes = now.quotaBytes ?? next.quotaBytes;
     if (isDeepStrictEqual(now, next)) return null;
     if (!replace && isOnlyCreatedAgain(now, next)) {
-      if (!hasStatementsOf(next.policy, now.policy)) {
-        if (next.policy !== null) onNote(`${saved.bucket} keeps its policy; --replace replaces it`);
-        Object.assign(next, policyOf(now));
+      // The files of a new bucket must not become public because a former bucket of that name was.
+      if (bucket.hasVersions || !hasStatementsOf(next.policy, now.policy)) {
+        const differs = (next.policy !== null && next.policy !== now.policy) || next.acl !== now.acl;
+        if (differs) onNote(`${saved.bucket} keeps its policy and ACL; --replace replaces them`);
+        Object.assign(next, policyOf(now), { acl: now.acl });
       }
     } else if (bucket.hasSettings && !replace) {
       onNote(`${saved.bucket} keeps its settings, which differ from those in the backup; --replace replaces them`);
