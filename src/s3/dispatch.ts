@@ -68,9 +68,13 @@ export function operationOf(request: S3Request): Operation {
   return rule.operation;
 }
 
-function isRefused({ method, key }: S3Request, rule: Rule | undefined, [name, value]: [string, string]): boolean {
+function isRefused(
+  { method, bucket, key }: S3Request,
+  rule: Rule | undefined,
+  [name, value]: [string, string],
+): boolean {
   if (name === rule?.parameter || rule?.operation.parameters?.includes(name)) return false;
-  if (name === "events" && key !== "" && (value !== "" || !isChange(method))) return false; // S3 does not define it
+  if (name === "events" && (isChange(method) ? key !== "" && value !== "" : bucket !== "")) return false; // S3 does not define it
   const isPlain = rule?.parameter === "";
   if (!isChange(method)) {
     const isDownload = isPlain && key !== "";

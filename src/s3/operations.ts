@@ -35,7 +35,6 @@ const DIRECTIVES = ["x-amz-metadata-directive", "x-amz-tagging-directive"];
 export const OPERATIONS: readonly Operation[] = [
   ...BUCKET_OPERATIONS,
   ...HISTORY_OPERATIONS,
-  ...EVENT_OPERATIONS,
   {
     name: "ListObjects",
     request: "GET /bucket",
@@ -195,4 +194,5 @@ export const OPERATIONS: readonly Operation[] = [
     answer: listParts,
     parameters: ["max-parts", "part-number-marker", "encoding-type"],
   },
+  ...EVENT_OPERATIONS, // last, because `events` beside another operation is ignored
 ];

@@ -243,7 +243,7 @@ const STATUS = {
   node: { zone: null, writeable: true, joined: true },
   members: [],
   replication: { wanted: 1 },
-  names: { complete: true, older_nodes: [] },
+  names: { complete: true, older_nodes: [], learners: [] },
   disagreements: [],
   access_keys: [],
   refused: [],

@@ -366,16 +366,16 @@ describe("removal", () => {
     expect(await step()).toBe(`catchUp removeReplica majority removeReplica ${rest}`);
     expect(await step()).toBe(`removeReplica majority ${rest}`);
     expect(steps.args).toMatchObject({
-      beginRemoval: [NOW_MS - 7, 1_000, 0, { a: 1 }],
+      beginRemoval: [NOW_MS - 7, 200, 0, { a: 1 }],
       endRemoval: [["id"]],
-      purge: [NOW_MS - 7 - DAY_MS, { a: 1 }, 1_000],
+      purge: [NOW_MS - 7 - DAY_MS, { a: 1 }, 200],
     });
-    expect(table.ended).toHaveBeenLastCalledWith(NOW_MS, NOW_MS - DAY_MS, 1_000, expect.any(Function));
+    expect(table.ended).toHaveBeenLastCalledWith(NOW_MS, NOW_MS - DAY_MS, 200, expect.any(Function));
   });
 
   test.each([
-    [998, "idle"],
-    [999, "busy"],
+    [198, "idle"],
+    [199, "busy"],
   ])("after %i expired files and one of a full bucket is %s", async (count, result) => {
     const { steps, step, table, buckets } = removing();
     buckets.rule.mockReturnValue({ ttlSeconds: 2 });

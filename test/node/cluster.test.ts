@@ -77,10 +77,10 @@ test("the page about the cluster shows the state, zone and figures of all nodes"
   expect(page).toContain("3 of 3 nodes are alive. Each blob has 2 replicas.");
   const rows = page.slice(page.indexOf('id="nodes"')).match(/<tr>\n<th scope="row">.*?<\/tr>/gs) ?? [];
   expect(rows).toHaveLength(3);
+  expect(page).toContain("Zone here <small>nodes that respond: 3 of 3</small>");
   for (const [i, row] of rows.entries()) {
     expect(row).toContain(`>node${i}</a>`);
     expect(row).toContain('<span class="state good">alive</span></td>');
-    expect(row).toContain(">here</td>");
     expect(row).toMatch(/data-label="Replicas">\d+</);
   }
 });
