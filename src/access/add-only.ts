@@ -1,12 +1,14 @@
 import { createHash } from "node:crypto";
-import type { Upload } from "../blobs/put.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
+import type { FileBody } from "../files/encryption/encrypted-upload.ts";
+import { hasClientKey } from "../files/encryption/hashes.ts";
 import type { NewFile } from "../files/file-upload.ts";
 import { etagOf, type FileVersion, isMarker, type Lock } from "../files/file-version.ts";
 import type { Files } from "../files/files.ts";
 import type { Completion, MultipartUploads } from "../files/multipart-uploads.ts";
 import type { StoredFile } from "../files/uploads.ts";
 import { observed } from "../http/transfer/upload.ts";
+import type { Cipher } from "../replica/cipher.ts";
 import { closeOpened } from "../replica/opened.ts";
 import type { BodyDigests } from "../replica/staged-upload.ts";
 import type { Access } from "./access.ts";
@@ -23,6 +25,8 @@ const RETRY_MAX_MS = 3_600_000;
 export interface Uploader extends Caller {
   readonly context: { readonly access: Access; readonly files: Files; readonly multipart: MultipartUploads };
   readonly signal: AbortSignal;
+  /** How the request wants the file to be encrypted. */
+  readonly wish?: FileBody["wish"];
 }
 
 export function onlyAdds(uploader: Omit<Uploader, "signal">, { bucket, name }: Place): boolean {
@@ -30,7 +34,7 @@ export function onlyAdds(uploader: Omit<Uploader, "signal">, { bucket, name }: P
 }
 
 /** Like `Files.put`, within the right of the key. */
-export async function putAs(uploader: Uploader, file: NewFile & Place, body: Upload): Promise<Stored> {
+export async function putAs(uploader: Uploader, file: NewFile & Place, body: FileBody): Promise<Stored> {
   const { context, signal } = uploader;
   if (!onlyAdds(uploader, file)) return context.files.put(file, body, signal);
   const hash = createHash("sha1");
@@ -125,7 +129,11 @@ interface Addition {
 }
 
 /** Stores a file only if its name is free. Equal bytes succeed and change nothing, because clients repeat requests. */
-async function add({ context: { files } }: Uploader, asked: Asked, { store, isEqual }: Addition): Promise<Stored> {
+async function add(
+  { context: { files }, wish }: Uploader,
+  asked: Asked,
+  { store, isEqual }: Addition,
+): Promise<Stored> {
   const { bucket, name, expected } = asked;
   if (expected !== undefined && expected !== "absent") throw refusal("its condition asks to replace one");
   await checkHarmless(files, asked);
@@ -137,6 +145,12 @@ async function add({ context: { files } }: Uploader, asked: Asked, { store, isEq
   const existing = await files.findLatest(bucket, name).catch((error: unknown) => {
     throw hasCode(error, "NOT_FOUND") ? new CaskError("DONT_KNOW", "the file changed meanwhile: try again") : error;
   });
+  if (
+    hasClientKey(existing)
+      ? typeof wish !== "object"
+      : typeof wish === "object" || (wish && !existing.details.encryption)
+  )
+    throw refusal("this name has a file with another encryption already");
   if (!(await isEqual(existing))) throw refusal("this name has other bytes already");
   if (!hasLock(existing.details, asked)) throw refusal("this name has a file without that lock already");
   if (!lasts(files, existing, asked)) throw refusal("this name has a file that expires earlier already");
@@ -158,12 +172,12 @@ async function hasContent(uploader: Uploader, file: FileVersion, pieces: readonl
 }
 
 /** Of the pieces, one after the other. A file that was uploaded in parts has no known SHA-1. */
-async function sha1Of({ context, signal }: Uploader, pieces: readonly FileVersion[]): Promise<string> {
+async function sha1Of({ context, signal, wish }: Uploader, pieces: readonly FileVersion[]): Promise<string> {
   const known = pieces.length === 1 && pieces[0]?.details.sha1;
   if (known) return known;
   const hash = createHash("sha1");
   for (const piece of pieces) {
-    const opened = await context.files.content(piece).open(signal);
+    const opened = await context.files.content(piece, hasClientKey(piece) ? (wish as Cipher) : undefined).open(signal);
     try {
       for await (const chunk of opened.kind === "whole" ? [opened.bytes] : opened.chunks) hash.update(chunk);
     } finally {

@@ -109,6 +109,11 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterFac
       const what = `WARNING: the cluster can't read ${formatCount(lost, "file")}; "cask lost" lists them`;
       onNote?.(`${what}. The snapshot has those that were saved earlier, and "cask restore" restores them`);
     }
+    if (header.encryptionKeys?.length) {
+      onNote?.(
+        `a restore needs these encryption keys, which are not in the backup: ${header.encryptionKeys.join(", ")}`,
+      );
+    }
     if (header.shrunk) {
       const isOwn = catalog.some(({ name, cluster }) => name === header.previous && cluster === header.cluster);
       onNote?.(lossAdvice(`${header.previous}${isOwn ? "" : " (from another cluster, or from lost disks)"}`));

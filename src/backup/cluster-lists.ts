@@ -49,7 +49,7 @@ export class ClusterLists {
 
   /** Returns access keys, the settings of all buckets, then all versions in order. They can be read several times. */
   names(): Promise<AsyncIterable<BackupLine>> {
-    return this.repeated(() => this.copy(requestList<BackupLine>(this.cask, `${pathTo("backup")}?versions`)));
+    return this.repeated(() => this.copy(requestList<BackupLine>(this.cask, `${pathTo("backup")}?versions&encrypted`)));
   }
 
   /** Reads all values into a temporary file, so that their source need not wait. They can be read several times. */
@@ -117,11 +117,15 @@ export async function* lostFiles(cask: Cask): AsyncGenerator<LostFile> {
 }
 
 /** Rejects if the list ends early. */
-async function* requestList<Line extends object>({ requests }: Cask, path: string): AsyncGenerator<Line> {
+export async function* requestList<Line extends object>(
+  { requests }: Cask,
+  path: string,
+  method = "GET",
+): AsyncGenerator<Line> {
   const late = () => new CaskError("PEER_SLOW", "the list of names made no progress");
   const idle = new IdleTimeout(requests.clock, STALL_MS, late);
   try {
-    const response = await requests.send(path, { signal: idle.signal });
+    const response = await requests.send(path, { method, signal: idle.signal });
     if (!response?.body) throw new CaskError("NOT_BUILT", `a node has no ${path}: upgrade all nodes`);
     for await (const text of linesOf(watched(Readable.fromWeb(response.body), idle), LINE_MAX_BYTES)) {
       const line = JSON.parse(text) as Line;

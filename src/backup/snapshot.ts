@@ -11,10 +11,12 @@ import { jsonLines } from "./streams/json-lines.ts";
 import type { Target } from "./target.ts";
 
 /** The version of the format, which docs/formats.md describes. */
-export const FORMAT = 3;
+export const FORMAT = 4;
 
-/** Snapshots without versions have it, so that older versions of cask read them. */
-const PLAIN_FORMAT = 2;
+/** A snapshot has the oldest format that can hold it, so that older versions of cask read it. */
+function formatOf(header: Header | undefined): number {
+  return header?.encryptionKeys ? FORMAT : header?.old === undefined ? 2 : 3;
+}
 
 export const SNAPSHOTS = "snapshots/";
 const END = ".jsonl.gz";
@@ -78,6 +80,8 @@ export interface Header {
   readonly blobs: number;
   /** The number of old versions and delete markers. Missing unless it has these, ids of versions, or locks. */
   readonly old?: number | undefined;
+  /** The ids of the master keys that a restore needs. Missing unless it has encrypted files. */
+  readonly encryptionKeys?: readonly string[] | undefined;
 }
 
 export function sizeOf({ contents }: Pick<SavedFile, "contents">): number {
@@ -119,7 +123,7 @@ export async function writeSnapshot(
   async function* lines() {
     let count = 0;
     yield {
-      format: header?.old === undefined ? PLAIN_FORMAT : FORMAT,
+      format: formatOf(header),
       time: new Date(snapshotMs(name)).toISOString(),
       ...header,
     };

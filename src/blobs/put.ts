@@ -70,12 +70,13 @@ export class Put {
     }
   }
 
-  /** The first half of `put`: reads the body. */
-  async receive(upload: Upload): Promise<ReceivedBody> {
+  /** The first half of `put`: reads the body. `encode` changes the bytes before they are staged, and limits them. */
+  async receive(upload: Upload, encode?: (maxBytes: number) => ReceivedUpload): Promise<ReceivedBody> {
     const { backend, maxUploadBytes, writes } = this.options;
     const maxBytes = Math.max(maxUploadBytes, (upload.isOfAnySize && upload.sizeBytes) || 0);
     await this.refuseEarly(upload.sizeBytes, maxBytes);
     await writes.admit(upload.sizeBytes);
+    if (encode) return receiveUpload({ ...encode(maxBytes), backend, maxBytes: Number.POSITIVE_INFINITY });
     return receiveUpload({ ...upload, backend, maxBytes });
   }
 

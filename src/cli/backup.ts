@@ -108,7 +108,17 @@ export async function runList(terminal: Terminal, from: string, options: Omit<Op
   const entries = await listBackup(target, (text) => terminal.note(text));
   if (entries.length === 0) throw new CaskError("NOT_FOUND", `${target.name} has no snapshots`);
   const shown = entries.map(
-    ({ name, cluster, files = null, bytes = null, blobs = null, shrunk = false, previous = null, error }) => ({
+    ({
+      name,
+      cluster,
+      files = null,
+      bytes = null,
+      blobs = null,
+      shrunk = false,
+      previous = null,
+      encryptionKeys,
+      error,
+    }) => ({
       snapshot: name,
       cluster,
       files,
@@ -116,6 +126,7 @@ export async function runList(terminal: Terminal, from: string, options: Omit<Op
       blobs,
       shrunk,
       previous,
+      encryption_keys: encryptionKeys,
       problem: error?.message ?? null,
     }),
   );
@@ -124,15 +135,16 @@ export async function runList(terminal: Terminal, from: string, options: Omit<Op
     for (const each of shown) await terminal.result(each, "");
     return;
   }
-  const rows = shown.map(({ snapshot, cluster, files, bytes, blobs, shrunk, previous, problem }) => [
+  const rows = shown.map(({ snapshot, cluster, files, bytes, blobs, shrunk, previous, problem, encryption_keys }) => [
     snapshot,
     cluster.slice(0, 8) || "-",
     String(files ?? "-"),
     bytes === null ? "-" : formatBytes(bytes),
     String(blobs ?? "-"),
     problem ?? (shrunk ? `lacks many files of ${previous}` : ""),
+    encryption_keys?.length ? `needs the keys ${encryption_keys.join(", ")}` : "",
   ]);
-  await terminal.result({}, table([["SNAPSHOT", "CLUSTER", "FILES", "SIZE", "BLOBS", ""], ...rows]));
+  await terminal.result({}, table([["SNAPSHOT", "CLUSTER", "FILES", "SIZE", "BLOBS", "", ""], ...rows]));
 }
 
 export interface CheckCommandOptions extends Options {

@@ -27,11 +27,16 @@ export async function showStatus(cask: Cask, terminal: Terminal): Promise<boolea
   const lines = notices.map(({ level, text, nodes }) => {
     return `${MARKS[level]}: ${nodes.length > 0 ? `${nodes.join(", ")}: ` : ""}${text}`;
   });
+  const keys = (status.names?.encryption_keys ?? []).map(({ id, versions, for_new_files }) => {
+    const need = versions > 0 ? `needed by ${formatCount(versions, "version")}` : "needed by no file";
+    return `encryption key ${id}: ${for_new_files ? "for new files, " : ""}${need}`;
+  });
   const text = [
     table([["NODE", "STATE", "ZONE", "FREE", "VERSION", "ADDRESS"], ...rows]),
     "",
     ...lines,
     ...outlook,
+    ...keys,
   ].join("\n");
   await terminal.result(status, text);
   return notices.every(({ level }) => level !== "bad");

@@ -233,6 +233,10 @@ function addBackup(cask: Command, { terminal, admin }: Parts, region: string | u
       (await commands()).runCheck(terminal(), target, { ...options, ...sharedWith("check") }),
     );
   cask
+    .command("encrypt [place]")
+    .description("encrypt all files, or <bucket>/<beginning of the name>, with the newest key (CASK_CLUSTER_SECRET)")
+    .action(async (place) => (await import("./encrypt.ts")).encrypt(admin(), terminal(), place));
+  cask
     .command("lost")
     .description("list files whose bytes no node has; the exit code is 1 if there are any (CASK_CLUSTER_SECRET)")
     .action(async () => (await import("./lost.ts")).listLost(admin(), terminal()));

@@ -40,6 +40,8 @@ export function* conflicts(values: Partial<Values>): Iterable<string> {
   }
   if (values.CASK_OPENID_URL && !values.CASK_OPENID_AUDIENCE)
     yield "CASK_OPENID_AUDIENCE: is required with CASK_OPENID_URL";
+  if (values.CASK_ENCRYPT_ALL && values.CASK_ENCRYPTION_KEYS?.length === 0)
+    yield "CASK_ENCRYPTION_KEYS: is required with CASK_ENCRYPT_ALL";
   yield* tlsConflicts(values);
   yield* metadataConflicts(values);
 }

@@ -294,6 +294,17 @@ export const SETTINGS = {
     example: "/storage",
     desc: "Path below which a proxy shows the S3 API (see docs/tls.md)",
   }),
+  CASK_ENCRYPTION_KEYS: v.encryptionKeys({
+    default: "",
+    example: "MAKE/YOUR/OWN/KEY/WITH/OPENSSL/RAND/BASE/64=",
+    desc: "Master keys of 32 bytes in Base64, the newest first, equal on all nodes (see docs/encryption.md)",
+    secret: true,
+  }),
+  CASK_ENCRYPT_ALL: v.flag({
+    default: "false",
+    example: "true",
+    desc: "Encrypt all new files of the cluster, and refuse blobs by their hash",
+  }),
   CASK_ENCRYPTED_DISKS: v.flag({
     default: "false",
     example: "true",

@@ -263,3 +263,14 @@ export const hostNames = validator((text): readonly string[] => {
   if (wrong === undefined) return names;
   throw new Error(`"${wrong}" is not a host name; expected names without port, such as files.example.com`);
 });
+
+/** Returns keys in Base64, and entries `lost:ID`. A name before a key, as MinIO has it, is ignored. */
+export const encryptionKeys = validator((given): readonly string[] => {
+  const entries = given.replaceAll(/^\s*#.*/gm, "").match(/[^\s,]+/g) ?? [];
+  return entries.map((entry, i) => {
+    if (/^lost:[0-9a-f]{16}$/.test(entry)) return entry;
+    const [, key] = /^(?:[^:]+:)?([A-Za-z0-9+/]{43})=?$/.exec(entry) ?? [];
+    if (key !== undefined && !/^A+$/.test(key)) return key;
+    throw new Error(`entry ${i + 1}: expected 32 random bytes in Base64, as from "openssl rand -base64 32"`);
+  });
+});

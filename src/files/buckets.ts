@@ -5,6 +5,7 @@ import { type Logger, silentLogger } from "../core/log.ts";
 import { statementsOfAcl, statementsOfPolicy } from "../core/policy/bucket-policy.ts";
 import { denyAll } from "../core/policy/document.ts";
 import { evaluate, type Statement } from "../core/policy/evaluate.ts";
+import { ENCRYPT_BUCKET_ROW } from "../peer/encryption-protocol.ts";
 import type { Directory } from "./directory/directory.ts";
 import type { EventRule } from "./directory/events/event.ts";
 import type { BucketTotals } from "./directory/lists.ts";
@@ -39,6 +40,8 @@ export interface BucketSettings extends Versioning {
   /** `BucketOwnerEnforced`: no ACL makes anything public. The others change nothing. */
   readonly ownership?: (typeof OWNERSHIPS)[number] | undefined;
   readonly lifecycle?: Lifecycle | undefined;
+  /** New files are encrypted with a master key, unless their client sends its own. */
+  readonly isEncrypted?: true | undefined;
   /** Which events go to which webhooks. Never empty. */
   readonly eventRules?: readonly EventRule[] | undefined;
   /** Replaces CASK_FILES_KEEP, unless `seconds` is null. What ended before `sinceMs` may have been removed already. */
@@ -132,6 +135,7 @@ const OWN_ROWS: readonly SettingsRow[] = [
   [VERSIONING_ROW, ["versioning"]],
   [LOCK_ROW, ["objectLock"]],
   ["bucket-lifecycle/", ["lifecycle"]],
+  [ENCRYPT_BUCKET_ROW, ["isEncrypted"]],
   ["bucket-tags/", ["tags"]],
   [QUOTA, ["quotaBytes"]],
   [KEEP, ["keep"]],
@@ -336,6 +340,11 @@ export class Buckets {
     return this.stored(bucket).maxBytes !== null;
   }
 
+  /** Each upload asks. */
+  encrypts(bucket: string): boolean {
+    return this.stored(bucket).isEncrypted === true;
+  }
+
   /** When the files of a bucket expire. */
   rule(bucket: string): Pick<StoredSettings, "ttlSeconds" | "isForAll"> {
     return this.stored(bucket);
@@ -370,6 +379,7 @@ export class Buckets {
       );
     }
     const settings = intact.map((row) => JSON.parse(row?.details.metadata["settings"] ?? "{}"));
+    if (this.isDamaged(this.row(ENCRYPT_BUCKET_ROW, bucket))) settings.push({ isEncrypted: true });
     const eventRules = this.directory.table.eventRules(bucket);
     return Object.assign({ ...DEFAULTS }, ...settings, eventRules.length > 0 && { eventRules }, { isForAll });
   }

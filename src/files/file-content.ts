@@ -1,7 +1,15 @@
 import type { Get } from "../blobs/get.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import type { ByteRange } from "../peer/peer.ts";
-import { closeOpened, firstBytes, type Opened } from "../replica/opened.ts";
+import {
+  type Cipher,
+  type Decrypting,
+  encryptedSize,
+  HEADER_BYTES,
+  SEGMENT_BYTES,
+  segmentsOf,
+} from "../replica/cipher.ts";
+import { bytesOf, closeOpened, firstBytes, type Opened } from "../replica/opened.ts";
 import type { FilePart } from "./file-version.ts";
 
 type Reader = Pick<Get, "getCached" | "open" | "openRange">;
@@ -11,11 +19,14 @@ export class FileContent {
   private readonly reader: Reader;
   private readonly parts: readonly FilePart[];
   private readonly sizeBytes: number;
+  private readonly cipher: Cipher | undefined;
 
   constructor(
     reader: Reader,
     { sizeBytes, parts }: { readonly sizeBytes: number; readonly parts: readonly FilePart[] },
+    cipher?: Cipher,
   ) {
+    this.cipher = cipher;
     this.reader = reader;
     this.sizeBytes = sizeBytes;
     this.parts = parts;
@@ -28,7 +39,7 @@ export class FileContent {
   getCached(): Opened | null {
     const [part, ...more] = this.parts;
     const opened = part && more.length === 0 ? this.reader.getCached(part.key) : null;
-    return opened && withoutFooter(opened, part as FilePart);
+    return opened && this.contentOf(opened, part as FilePart);
   }
 
   async open(signal: AbortSignal): Promise<Opened> {
@@ -47,12 +58,37 @@ export class FileContent {
   private async openPlace({ part, range }: Place, signal: AbortSignal): Promise<Opened> {
     const isWhole = range.start === 0 && range.end === part.sizeBytes - 1;
     if (isWhole) return this.openPart(part, signal);
-    return this.reader.openRange(part.key, part.blobBytes, range, signal).catch(bytesMissing);
+    const read = (bytes: ByteRange) =>
+      this.reader.openRange(part.key, part.blobBytes, bytes, signal).catch(bytesMissing);
+    if (!this.cipher) return read(range);
+    const segments = segmentsOf(range, part.sizeBytes);
+    const first = segments.start > 0 && (await read({ start: 0, end: HEADER_BYTES - 1 }));
+    const header = first ? await bytesOf({ ...first, sizeBytes: HEADER_BYTES }) : undefined;
+    return decrypted(await read(segments), this.cipher, { plainBytes: part.sizeBytes, range, header });
+  }
+
+  private contentOf(blob: Opened, part: FilePart): Opened {
+    const [{ cipher }, { sizeBytes }] = [this, part];
+    if (!cipher) return withoutFooter(blob, part);
+    const opened = withoutFooter(blob, { ...part, sizeBytes: encryptedSize(sizeBytes) });
+    if (opened.kind !== "whole" || opened.sizeBytes > SEGMENT_BYTES)
+      return decrypted(opened, cipher, { plainBytes: sizeBytes });
+    try {
+      return { kind: "whole", sizeBytes, bytes: cipher.decrypt(opened.bytes, "cask content") };
+    } finally {
+      closeOpened(opened);
+    }
   }
 
   private async openPart(part: FilePart, signal: AbortSignal): Promise<Opened> {
-    return withoutFooter(await this.reader.open(part.key, signal, part.fingerprint).catch(bytesMissing), part);
+    return this.contentOf(await this.reader.open(part.key, signal, part.fingerprint).catch(bytesMissing), part);
   }
+}
+
+function decrypted(opened: Opened, cipher: Cipher, what: Decrypting): Opened {
+  const sizeBytes = what.range ? what.range.end - what.range.start + 1 : what.plainBytes;
+  const chunks = cipher.decryptChunks(opened.kind === "whole" ? [opened.bytes] : opened.chunks, what);
+  return { kind: "stream", sizeBytes, chunks, close: () => closeOpened(opened) };
 }
 
 /** The name exists, so its content is not absent: the file may just have been replaced. */

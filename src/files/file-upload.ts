@@ -29,18 +29,19 @@ export interface NewFile
 /** What is known about an upload when its body is complete. */
 export interface Description
   extends Pick<ReceivedBody, "sha1" | "sizeBytes" | "digests">,
-    Pick<FileDetails, "modifiedMs" | "deletion"> {
+    Pick<FileDetails, "modifiedMs" | "deletion" | "encryption"> {
   readonly id: string;
   readonly name: string;
   /** What the bucket adds. Publishing decides that, but footers have it too. */
   readonly history: Pick<FileDetails, "isVersioned" | "retention">;
 }
 
-export function footerOf(file: NewFile, { id, name, sha1, sizeBytes, modifiedMs, history }: Description): Uint8Array {
+export function footerOf(file: NewFile, description: Description): Uint8Array {
+  const { id, name, sha1, sizeBytes, modifiedMs, history, encryption } = description;
   const { sha1: _sha1, name: _name, modifiedMs: _given, expected, acl, tags, copyOf, uploader, via, ...kept } = file;
   const { isFromBackup, retention } = file;
   const past = { ...(isFromBackup ? { isVersioned: true } : history), ...(retention && { retention }) };
-  return encodeFooter({ id, part: 1, name, ...kept, ...past, sha1, sizeBytes, modifiedMs });
+  return encodeFooter({ id, part: 1, name, ...kept, ...past, sha1, sizeBytes, modifiedMs, encryption });
 }
 
 export function rowOf(
@@ -55,6 +56,7 @@ export function rowOf(
     parts: [{ key, sizeBytes, blobBytes, fingerprint }],
     sha1,
     ...digests,
+    encryption: description.encryption,
     ...given,
     modifiedMs,
     deletion,

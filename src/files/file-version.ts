@@ -1,5 +1,6 @@
 import type { Key } from "../core/key.ts";
 import type { VersionRecord } from "../peer/directory-protocol.ts";
+import type { Encrypted } from "../replica/footer.ts";
 
 /** One blob of a file. Small files have one, files of multipart uploads have several. */
 export interface FilePart {
@@ -10,6 +11,8 @@ export interface FilePart {
   readonly blobBytes: number;
   /** Of a part of an upload in parts, in base64. The checksum of the file has the same algorithm. */
   readonly checksum?: string | undefined;
+  /** Only in the first part of an encrypted file: the `checksum` of each part, encrypted. */
+  readonly allChecksums?: string | undefined;
   /** Of the whole blob, if it is small. A replica that matches it need not be hashed. */
   readonly fingerprint?: string | undefined;
 }
@@ -47,6 +50,8 @@ export interface FileDetails extends FileFacts, Lock {
   readonly etag?: string;
   /** Checksums that the client sent, by the names of their headers. */
   readonly checksums?: Readonly<Record<string, string>>;
+  /** With it, the row has the hashes of the ciphertext, and `Keyring.reveal` returns those of the content. */
+  readonly encryption?: Encrypted | undefined;
   /** Null: derived from the name. */
   readonly type: string | null;
   readonly modifiedMs: number;
@@ -147,4 +152,12 @@ export const SYSTEM_BUCKET = "";
 /** The id that clients see. A name has at most one version with the id `null`. */
 export function versionIdOf({ id, details }: Pick<FileVersion, "id" | "details">): string {
   return details.isVersioned ? id : "null";
+}
+
+/**
+ * A value of `NewFile.expected` that only this version fulfils, with these tags, this ACL and this lock.
+ * Nodes that can't encrypt don't know it.
+ */
+export function exactly({ id, details }: Pick<FileVersion, "id" | "details">): string {
+  return `${id},${Object.values(details.setMs ?? {})}`; // no ETag in a header has a comma
 }

@@ -1,16 +1,21 @@
 import type { Get } from "../blobs/get.ts";
-import type { Upload } from "../blobs/put.ts";
 import type { ClusterView } from "../cluster/cluster-view.ts";
 import type { Clock } from "../core/async/clock.ts";
 import { checkBucket } from "../core/bucket-name.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
+import type { Random } from "../core/random.ts";
 import type { NamesAnswer, NamesQuery } from "../peer/names-protocol.ts";
+import type { Cipher } from "../replica/cipher.ts";
 import { closeOpened, type Opened } from "../replica/opened.ts";
 import { type Agreement, type Known, NO_CHANGE } from "./agreement/agreement.ts";
 import { BucketRequests } from "./bucket-requests.ts";
 import type { Buckets } from "./buckets.ts";
 import type { Directory } from "./directory/directory.ts";
 import type { Listing, SavedVersion } from "./directory/lists.ts";
+import type { Encrypting, FileBody } from "./encryption/encrypted-upload.ts";
+import { asStored, hasClientKey } from "./encryption/hashes.ts";
+import { KeyChoice } from "./encryption/key-choice.ts";
+import { Keyring } from "./encryption/keyring.ts";
 import { Feed } from "./events/feed.ts";
 import { EventReader } from "./events/reader.ts";
 import { Expiry } from "./expiry.ts";
@@ -34,6 +39,10 @@ export interface FilesOptions {
   readonly get: Pick<Get, "getCached" | "open" | "openRange">;
   readonly view: () => ClusterView;
   readonly clock: Clock;
+  readonly random: Random;
+  /** CASK_ENCRYPTION_KEYS and CASK_ENCRYPT_ALL. */
+  readonly encryptionKeys?: readonly string[] | undefined;
+  readonly encryptsAll?: boolean | undefined;
   /** CASK_FILES_KEEP. */
   readonly keepMs: number;
   /** Called when bytes must be removed now. */
@@ -63,11 +72,16 @@ export class Files {
   readonly lostBytes: LostBytes;
   readonly events: EventReader;
   readonly feed: Feed;
+  readonly keyring: Keyring;
+  readonly keyChoice: KeyChoice;
   private readonly options: FilesOptions;
   private readonly expiry: Expiry;
   private readonly lookup: Lookup;
 
-  constructor(options: FilesOptions) {
+  constructor(given: FilesOptions) {
+    this.keyring = new Keyring(given.encryptionKeys);
+    const options = { ...given, keyring: this.keyring };
+    this.keyChoice = new KeyChoice(options);
     this.options = options;
     this.listStatus = options.agreement;
     this.buckets = options.buckets;
@@ -80,11 +94,11 @@ export class Files {
     this.backups = new Backups(options.directory);
     this.expiry = new Expiry(options.buckets, options.directory.clock);
     this.lookup = new Lookup({ ...options, expiry: this.expiry });
-    this.uploads = new Uploads({ ...options, expiry: this.expiry, lookup: this.lookup });
+    this.uploads = new Uploads({ ...options, expiry: this.expiry, lookup: this.lookup, keyChoice: this.keyChoice });
   }
 
   /** Rejects as `Put.put` does, and with TOO_FEW_COPIES or PRECONDITION_FAILED. */
-  async put(file: NewFile, body: Upload, signal?: AbortSignal): Promise<StoredFile> {
+  async put(file: NewFile, body: FileBody, signal?: AbortSignal): Promise<StoredFile> {
     checkBucket(file.bucket);
     if (typeof file.name === "string") checkName(file.name);
     return this.uploads.write(file, body, signal);
@@ -96,7 +110,13 @@ export class Files {
     const { beginsInFuture, gaveWayUntilMs } = this.history;
     const keptMs = gaveWayUntilMs === 0 ? keepMs : directory.clock.wallMs() - gaveWayUntilMs;
     const shortened = keptMs < keepMs && { history_shortened_to_seconds: Math.round(keptMs / 1_000) };
-    return { ...agreement.status(), begins_in_future: beginsInFuture, ...shortened };
+    const keys = this.keyChoice.status();
+    return {
+      ...agreement.status(),
+      begins_in_future: beginsInFuture,
+      ...shortened,
+      ...(keys.length > 0 && { encryption_keys: keys }),
+    };
   }
 
   /** The time for files that expire. Throws DONT_KNOW if too few members respond to know it, or their clocks disagree. */
@@ -111,7 +131,7 @@ export class Files {
 
   /** Returns the file with the time at which it expires, which may follow from its bucket. */
   withExpiry(file: FileVersion): FileVersion {
-    return this.lookup.shown(file);
+    return this.lookup.withExpiry(file);
   }
 
   /** Returns the expiry that the upload of a file asked for, or null. Lists and `find` mix it with those of the bucket. */
@@ -142,6 +162,7 @@ export class Files {
       if (hasCode(error, "NOT_FOUND")) return null;
       throw error;
     });
+    if (file && !hasClientKey(file)) this.keyring.keyOf(file); // without the key, its ETag is unknown
     if (isMet(file)) return file === null ? "absent" : etagOf(file);
     throw new CaskError("PRECONDITION_FAILED", "nothing was changed, because the file does not fulfil the conditions");
   }
@@ -170,7 +191,7 @@ export class Files {
     return this.lookup.answer(query);
   }
 
-  /** Stores the content of a version, which may be deleted, under a name. */
+  /** Stores the content of a version, which may be deleted, under a name. With the key of a client, it must have one part. */
   async copy(
     version: FileVersion,
     to: Pick<NewFile, "bucket" | "name" | "expected" | "copyOf" | "uploader">,
@@ -179,18 +200,24 @@ export class Files {
     const { expiresMs, details } = version;
     const { type, headers, metadata, tags } = details;
     const acl = this.buckets.allowedAcl(to.bucket, details.acl);
-    const opened = await this.content(version).open(signal);
-    return this.writeOpened({ ...to, type, headers, metadata, acl, tags, expiresMs }, opened, { signal });
+    const encrypted = hasClientKey(version) && details.parts.length === 1 ? details.encryption : undefined;
+    const opened = await (encrypted ? this.storedContent(version) : this.content(version)).open(signal);
+    const how = { signal, encrypted, wish: details.encryption && ("master" as const) };
+    return this.writeOpened({ ...to, type, headers, metadata, acl, tags, expiresMs }, opened, how);
   }
 
   /** Stores what another file contains, and closes it. */
   async writeOpened(
     file: NewFile,
     opened: Opened,
-    { signal, observer }: { readonly signal: AbortSignal; readonly observer?: ContentObserver | undefined },
+    {
+      signal,
+      observer,
+      ...encrypting
+    }: Encrypting & { readonly signal: AbortSignal; readonly observer?: ContentObserver | undefined },
   ): Promise<StoredFile> {
     try {
-      return await this.uploads.write({ ...file, via: "Copy" }, copyOf(opened, observer), signal);
+      return await this.uploads.write({ ...file, via: "Copy" }, { ...copyOf(opened, observer), ...encrypting }, signal);
     } finally {
       closeOpened(opened);
     }
@@ -216,7 +243,7 @@ export class Files {
         "there is a newer file with this name: see `cask versions`, or ?versions",
       );
     }
-    return { ...version, expiresMs: null };
+    return { ...this.keyring.reveal(version), expiresMs: null };
   }
 
   /**
@@ -243,7 +270,15 @@ export class Files {
     return this.options.agreement.write({ needs: "nothing", quorum: 1, store: () => note(this.backups) });
   }
 
-  content({ sizeBytes, details }: Pick<FileVersion, "sizeBytes" | "details">): FileContent {
+  /** Throws as `Keyring.keyOf` does. */
+  content(file: Pick<FileVersion, "sizeBytes" | "details">, clientKey?: Cipher): FileContent {
+    const key = this.keyring.keyOf(file, clientKey);
+    return new FileContent(this.options.get, { sizeBytes: file.sizeBytes, parts: file.details.parts }, key?.cipher);
+  }
+
+  /** Like `content`, but it is not decrypted. */
+  storedContent(file: Pick<FileVersion, "sizeBytes" | "details">): FileContent {
+    const { sizeBytes, details } = asStored(file);
     return new FileContent(this.options.get, { sizeBytes, parts: details.parts });
   }
 

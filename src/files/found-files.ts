@@ -204,9 +204,9 @@ function versionOf(footer: Footer, key: Key, blobBytes: number): FoundVersion {
   const { id, bucket, name, expiresMs, sizeBytes, sha1, type, headers, metadata, modifiedMs } = footer;
   const parts = [{ key, sizeBytes, blobBytes }];
   // The footer does not say whether it was made private in a public bucket.
-  const { isVersioned, retention, legalHold } = footer;
-  const history = { isVersioned, retention, legalHold };
-  const details: FileDetails = { parts, sha1, type, headers, metadata, acl: "private", modifiedMs, ...history };
+  const { isVersioned, retention, legalHold, encryption } = footer;
+  const more = { isVersioned, retention, legalHold, encryption };
+  const details: FileDetails = { parts, sha1, type, headers, metadata, acl: "private", modifiedMs, ...more };
   return { id, bucket, name, expiresMs, sizeBytes, details: JSON.stringify(details), key, modifiedMs };
 }
 

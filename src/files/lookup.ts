@@ -7,12 +7,14 @@ import type { Buckets } from "./buckets.ts";
 import type { Directory } from "./directory/directory.ts";
 import type { Listing, ListOptions } from "./directory/lists.ts";
 import type { Names } from "./directory/vectors.ts";
+import type { Keyring } from "./encryption/keyring.ts";
 import type { Expiry } from "./expiry.ts";
 import type { Api, FileVersion } from "./file-version.ts";
 
 export interface LookupOptions {
   readonly directory: Pick<Directory, "table" | "find">;
   readonly expiry: Expiry;
+  readonly keyring: Keyring;
   readonly buckets: Pick<Buckets, "hasVersioning">;
   readonly agreement: Pick<Agreement, "read" | "isReady">;
 }
@@ -25,6 +27,9 @@ export class Lookup {
 
   private readonly hasHistory = (bucket: string) => this.options.buckets.hasVersioning(bucket);
 
+  /** The node that has answered may lack the key. */
+  private readonly firstOf = ({ files: [file] }: Listing) => (file ? this.options.keyring.reveal(file) : null);
+
   constructor(options: LookupOptions) {
     this.options = options;
   }
@@ -36,8 +41,12 @@ export class Lookup {
     return found === null || expiry.isOver(found) ? null : this.shown(found);
   }
 
-  /** With the time at which the file expires now. */
+  /** With the hashes of its content, and the time at which the file expires now. */
   shown(file: FileVersion): FileVersion {
+    return this.withExpiry(this.options.keyring.reveal(file));
+  }
+
+  withExpiry(file: FileVersion): FileVersion {
     const expiresMs = this.options.expiry.announced(file);
     return expiresMs === file.expiresMs ? file : { ...file, expiresMs };
   }
@@ -47,7 +56,7 @@ export class Lookup {
     const found = await this.options.agreement.read(() => this.current(bucket, name), {
       names: this.names({ bucket, name }),
       what: "the file",
-      elsewhere: { question: questionAbout(bucket, name), resultOf: firstOf },
+      elsewhere: { question: questionAbout(bucket, name), resultOf: this.firstOf },
       stale: api && { api, mark: markStale },
     });
     if (found) return found;
@@ -86,7 +95,8 @@ export class Lookup {
         inSteps: true,
       });
     const listing = await inSteps(step, query);
-    return kind === "deleted" ? listing : { ...listing, files: listing.files.map((file) => this.shown(file)) };
+    const files = await this.options.keyring.revealAll(listing.files);
+    return { ...listing, files: kind === "deleted" ? files : files.map((file) => this.withExpiry(file)) };
   }
 
   /** The settings are read late, when the list is current. */
@@ -132,10 +142,6 @@ export async function inSteps<File>(
     };
   }
   return listing;
-}
-
-function firstOf({ files }: Listing): FileVersion | null {
-  return files[0] ?? null;
 }
 
 function markStale(file: FileVersion): FileVersion {

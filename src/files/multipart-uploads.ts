@@ -1,4 +1,3 @@
-import { createHash } from "node:crypto";
 import { setImmediate as turn } from "node:timers/promises";
 import type { Upload } from "../blobs/put.ts";
 import type { Clock } from "../core/async/clock.ts";
@@ -6,14 +5,19 @@ import { KeyedMutex } from "../core/async/keyed-mutex.ts";
 import { withinLimit } from "../core/async/request-limit.ts";
 import { checkBucket } from "../core/bucket-name.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
+import type { Random } from "../core/random.ts";
 import type { ByteRange } from "../peer/peer.ts";
+import type { Cipher } from "../replica/cipher.ts";
 import { type Agreement, type Known, NO_CHANGE } from "./agreement/agreement.ts";
 import type { Directory } from "./directory/directory.ts";
 import { NEVER_SHOWN, partPrefix, UNFINISHED } from "./directory/schema.ts";
+import type { Encrypting } from "./encryption/encrypted-upload.ts";
+import { hasClientKey } from "./encryption/hashes.ts";
 import type { ContentObserver, NewFile } from "./file-upload.ts";
-import { etagOf, type FileDetails, type FilePart, type FileVersion, type Lock, SYSTEM_BUCKET } from "./file-version.ts";
+import { etagOf, type FileDetails, type FileVersion, type Lock, SYSTEM_BUCKET } from "./file-version.ts";
 import type { Files } from "./files.ts";
 import type { Sidecars } from "./history/sidecars.ts";
+import { contentOfParts, encryptedContent } from "./joined-parts.ts";
 import { checkName } from "./names.ts";
 import { UploadClaims } from "./upload-claims.ts";
 import type { Publication } from "./uploads.ts";
@@ -47,17 +51,25 @@ export interface NewMultipartFile
     Lock,
     Pick<FileVersion, "bucket" | "name"> {}
 
-export interface NewPart {
+interface Keyed {
+  /** The key that the client has sent for the upload (SSE-C). */
+  readonly clientKey?: Cipher | undefined;
+  /** The parts are ciphertext, as in a backup. */
+  readonly isEncrypted?: boolean | undefined;
+}
+
+export interface NewPart extends Keyed {
   readonly id: string;
   readonly number: number;
   /** It comes from a backup, so no quota refuses it. */
   readonly isRestored?: boolean;
 }
 
-export interface PartCopy {
+export interface PartCopy extends Keyed {
   readonly id: string;
   readonly number: number;
   readonly source: FileVersion;
+  readonly sourceKey?: Cipher | undefined;
   /** Null: the whole file. */
   readonly range: ByteRange | null;
   readonly observer?: ContentObserver;
@@ -68,7 +80,7 @@ export interface ChosenPart {
   readonly etag: string;
 }
 
-export interface Completion {
+export interface Completion extends Keyed {
   readonly id: string;
   readonly parts: readonly ChosenPart[];
   /** What the name must show: see NewFile. */
@@ -86,6 +98,7 @@ export interface MultipartUploadsOptions {
   readonly files: Files;
   readonly agreement: Agreement;
   readonly clock: Clock;
+  readonly random: Random;
   readonly sidecars?: Pick<Sidecars, "add">;
 }
 
@@ -104,12 +117,20 @@ export class MultipartUploads {
   }
 
   /** Returns the id of the upload. Only a restore chooses it. */
-  async begin({ bucket, name, ...file }: NewMultipartFile, reservedId?: string): Promise<string> {
+  async begin(
+    { bucket, name, ...file }: NewMultipartFile,
+    reservedId?: string,
+    { wish, encrypted }: Encrypting = {},
+  ): Promise<string> {
     checkBucket(bucket);
     checkName(name);
-    const { directory, agreement } = this.options;
+    const { directory, agreement, files } = this.options;
+    // Other nodes may know that the bucket encrypts.
+    if (!files.keyring.isEmpty) await agreement.hear("quorum");
+    if (encrypted) await files.keyChoice.assertShared(encrypted);
+    const encryption = encrypted ?? (await files.keyChoice.choose(bucket, wish))?.label;
     const id = reservedId ?? directory.newId();
-    const details: FileDetails = { ...file, parts: [], sha1: "", modifiedMs: directory.clock.wallMs() };
+    const details: FileDetails = { ...file, parts: [], sha1: "", encryption, modifiedMs: directory.clock.wallMs() };
     const version = { id, bucket, name, expiresMs: null, sizeBytes: UNFINISHED, details: JSON.stringify(details) };
     await agreement.write({ needs: "nothing", store: () => directory.write("begin", version) });
     return id;
@@ -169,7 +190,7 @@ export class MultipartUploads {
     if (found?.state !== "live" || found.details.parts.length === 0) return null;
     await agreement.write({ ...NO_CHANGE, quorum: isConditional ? "majority" : undefined });
     await this.endParts(id);
-    return found;
+    return this.options.files.keyring.reveal(found);
   }
 
   list(bucket: string): Promise<FileVersion[]> {
@@ -187,24 +208,38 @@ export class MultipartUploads {
     return this.options.agreement.read(() => this.parts(id, afterNumber, limit));
   }
 
-  async putPart({ id, number, isRestored }: NewPart, body: Upload, signal?: AbortSignal): Promise<FileVersion> {
+  async putPart(
+    { id, number, isRestored, ...keyed }: NewPart,
+    body: Upload,
+    signal?: AbortSignal,
+  ): Promise<FileVersion> {
     if (!Number.isInteger(number) || number < 1 || number > PARTS_MAX_COUNT) {
       throw new CaskError("BAD_REQUEST", `the part number must be from 1 to ${PARTS_MAX_COUNT}`);
     }
     const upload = await this.find(id);
     if (!isRestored) this.options.files.buckets.checkQuota(upload, body.sizeBytes ?? 0);
     const modifiedMs = isRestored ? this.options.directory.clock.wallMs() : undefined; // so no quota refuses it
-    return (await this.options.files.uploads.write({ ...partFile(id, number), modifiedMs }, body, signal)).version;
+    const bytes = { ...body, ...this.encrypting(upload, keyed) };
+    return (await this.options.files.uploads.write({ ...partFile(id, number), modifiedMs }, bytes, signal)).version;
+  }
+
+  /** All parts have the key with which the upload began. */
+  private encrypting(upload: FileVersion, { clientKey, isEncrypted }: Keyed): Encrypting {
+    const [{ keyring, keyChoice }, { encryption }] = [this.options.files, upload.details];
+    if (!encryption) keyChoice.assertOptional(upload.bucket);
+    else if (isEncrypted) return { encrypted: { ...encryption, hashes: undefined } };
+    return { key: keyring.keyOf(upload, clientKey) };
   }
 
   /** Copies a file, or a range of it, into a part. */
-  async copyPart({ id, number, source, range, observer }: PartCopy, signal: AbortSignal): Promise<FileVersion> {
-    await this.find(id);
+  async copyPart(copy: PartCopy, signal: AbortSignal): Promise<FileVersion> {
+    const { id, number, source, range, observer } = copy;
+    const encrypting = this.encrypting(await this.find(id), copy);
     const { files } = this.options;
-    const content = files.content(source);
+    const content = copy.isEncrypted ? files.storedContent(source) : files.content(source, copy.sourceKey);
     const opened = await (range ? content.openRange(source.sizeBytes, range, signal) : content.open(signal));
     const sized = range ? { ...opened, sizeBytes: range.end - range.start + 1 } : opened;
-    return (await files.writeOpened(partFile(id, number), sized, { signal, observer })).version;
+    return (await files.writeOpened(partFile(id, number), sized, { signal, observer, ...encrypting })).version;
   }
 
   /** Returns the parts after a number, in order. */
@@ -237,16 +272,18 @@ export class MultipartUploads {
     await this.endParts(id);
     const version = directory.table.version(id) as FileVersion;
     await this.options.sidecars?.add(version);
-    return version;
+    return files.keyring.reveal(version);
   }
 
   /** Gives an upload the content of the chosen parts. Returns false if it has ended. */
   private async finish(
     upload: FileVersion,
-    { id, parts: chosen, check, restored, expected }: Completion,
+    { id, parts: chosen, check, restored, expected, clientKey, isEncrypted }: Completion,
     { silent }: Known,
   ): Promise<boolean> {
-    const { directory, files } = this.options;
+    const { directory, files, random } = this.options;
+    // Clients send their key with this request only if it has checksums.
+    const { key } = hasClientKey(upload) && !clientKey ? {} : this.encrypting(upload, { clientKey, isEncrypted });
     const known = new Map<number, FileVersion>();
     for (let last: number | undefined = 0; last !== undefined; ) {
       const page = this.parts(id, last, STEP_COUNT);
@@ -254,8 +291,10 @@ export class MultipartUploads {
       last = page[STEP_COUNT - 1]?.number;
       if (last !== undefined) await turn();
     }
-    const parts = chosen.map(({ number, etag }) => {
-      const part = known.get(number);
+    const rows = chosen.flatMap(({ number }) => known.get(number) ?? []);
+    const revealed = await files.keyring.revealAll(rows, clientKey);
+    const parts = chosen.map(({ number, etag }, i) => {
+      const part = known.has(number) && revealed[i];
       if (part && etagOf(part) === etag) return part;
       if (silent.length === 0) throw new CaskError("BAD_REQUEST", `part ${number} does not exist, or has another ETag`);
       throw new CaskError("DONT_KNOW", `nodes that did not respond may know part ${number}: ${silent.join(", ")}`);
@@ -267,14 +306,12 @@ export class MultipartUploads {
     if (parts.length > STEP_COUNT) await turn();
     await this.claims.claim(id, expected !== undefined);
     const { bucket, name } = upload;
+    const content = contentOfParts(parts, checksums, restored?.etag);
     const details: UploadDetails = {
       ...kept,
       ...(uploadChecksums ? { uploadChecksums } : {}),
-      ...(checksums ? { checksums } : {}),
-      parts: parts.flatMap((part) => blobsOf(part, checksums)),
-      etag: etagOfParts(parts),
-      modifiedMs: files.uploads.modifiedMs(bucket),
-      ...restored,
+      ...(kept.encryption ? encryptedContent(content, rows, key, random) : content),
+      modifiedMs: restored?.modifiedMs ?? files.uploads.modifiedMs(bucket),
       deletion: directory.table.knownDeletion(bucket, name),
       acl: files.uploads.aclOf({ acl: kept.acl, bucket, name }),
     };
@@ -342,16 +379,4 @@ function unfinished(version: FileVersion | null): FileVersion | null {
   if (kept.sha1 !== "") return null; // an upload without parts
   const details = { ...kept, parts: [], ...(uploadChecksums ? { checksums: uploadChecksums } : {}) };
   return { ...version, sizeBytes: UNFINISHED, details };
-}
-
-/** Keeps the checksum of the part if the file has one of the same kind. */
-function blobsOf({ details }: FileVersion, ofFile: FileDetails["checksums"] = {}): FilePart[] {
-  const checksum = Object.entries(details.checksums ?? {}).find(([kind]) => kind in ofFile)?.[1];
-  return details.parts.map((blob) => ({ ...blob, checksum }));
-}
-
-/** As S3 computes it: the MD5 of the MD5s, and the number of parts. */
-function etagOfParts(parts: readonly FileVersion[]): string {
-  const hash = createHash("md5").update(parts.map(etagOf).join(""), "hex");
-  return `${hash.digest("hex")}-${parts.length}`;
 }

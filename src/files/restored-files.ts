@@ -2,16 +2,17 @@ import type { Upload } from "../blobs/put.ts";
 import { CaskError } from "../core/errors.ts";
 import { markerOf } from "./directory/changes.ts";
 import type { Placement } from "./directory/versions/placing.ts";
+import type { Wish } from "./encryption/key-choice.ts";
 import { type ContentObserver, observed } from "./file-upload.ts";
-import type { FileDetails, FileVersion, Lock } from "./file-version.ts";
+import { etagOf, type FileDetails, type FileVersion, type Lock } from "./file-version.ts";
 import type { Files } from "./files.ts";
 import type { Reservation } from "./history/restored-versions.ts";
 import type { MultipartUploads } from "./multipart-uploads.ts";
 import type { Publication } from "./uploads.ts";
 
-/** A file of a backup, as it was. */
+/** A file of a backup, as it was. With `encryption`, its bytes, sizes and hashes are those of the ciphertext. */
 export interface RestoredFile
-  extends Pick<FileDetails, "sha1" | "type" | "modifiedMs" | "headers" | "metadata" | "acl" | "tags">,
+  extends Pick<FileDetails, "sha1" | "type" | "modifiedMs" | "headers" | "metadata" | "acl" | "tags" | "encryption">,
     Lock {
   readonly etag?: string | undefined;
   readonly checksums?: FileDetails["checksums"] | undefined;
@@ -35,6 +36,8 @@ export interface Restoring {
   /** See NewFile. */
   readonly expected: string | undefined;
   readonly signal: AbortSignal;
+  readonly wish?: Wish;
+  readonly copyOf?: string;
   /** The delete marker that hides an old version. A lifecycle rule may have ended it while the bytes arrived. */
   readonly cover?: RestoredVersion | undefined;
   /** Computes the checksum of a part again, if the file has one. A backup does not keep those. */
@@ -51,11 +54,11 @@ export interface Body {
 
 /** Stores a new version with the times, the ETag and the parts of the file. Rejects as `Files.put` does. */
 export async function restoreFile(file: RestoredFile, body: Body, restoring: Restoring): Promise<void> {
-  const { files, expected, signal } = restoring;
+  const { files, expected, signal, wish, copyOf } = restoring;
   // The hash is unknown after an upload in parts.
   if (file.sha1 === "") return restoreParts(file, body, restoring);
   const { whole, upload } = wholeOf(file, body);
-  await files.put({ ...whole, ...originOf(file, files), expected }, upload, signal);
+  await files.put({ ...whole, ...originOf(file, files), expected, copyOf }, { ...upload, wish }, signal);
 }
 
 /** Stores a version with its former id, at its former place. Does nothing if the name has it. */
@@ -98,12 +101,13 @@ function originOf({ bucket }: RestoredFile, { buckets }: Files): Pick<FileDetail
   return buckets.hasVersioning(bucket) ? { isFromBackup: true } : {};
 }
 
-function wholeOf({ partBytes, etag, checksums, ...kept }: RestoredFile, body: Body) {
+function wholeOf({ partBytes, etag, checksums, encryption, ...kept }: RestoredFile, body: Body) {
   const [sizeBytes, ...others] = partBytes;
   if (sizeBytes === undefined || others.length > 0)
     throw new CaskError("BAD_REQUEST", "a file with a hash has one part");
   const digests = { ...(etag === undefined ? {} : { etag }), ...(checksums ? { checksums } : {}) };
-  return { whole: kept, upload: uploadOf(body.take(sizeBytes), sizeBytes, () => body.end().then(() => digests)) };
+  const upload = uploadOf(body.take(sizeBytes), sizeBytes, () => body.end().then(() => digests));
+  return { whole: kept, upload: { ...upload, encrypted: encryption } };
 }
 
 function uploadOf(chunks: AsyncIterable<Uint8Array>, sizeBytes: number, complete: Upload["complete"]): Upload {
@@ -121,9 +125,11 @@ async function restoreParts(
   const more = {
     retention: file.retention,
     legalHold: file.legalHold,
+    copyOf: restoring.copyOf,
     ...(reserved ? { nonce: reserved.nonce } : originOf(file, files)),
   };
-  const id = await multipart.begin({ bucket, name, type, headers, metadata, acl, tags, ...more }, reserved?.id);
+  const [how, isEncrypted] = [{ wish: restoring.wish, encrypted: file.encryption }, file.encryption !== undefined];
+  const id = await multipart.begin({ bucket, name, type, headers, metadata, acl, tags, ...more }, reserved?.id, how);
   try {
     const parts: FileVersion[] = [];
     for (const [i, sizeBytes] of partBytes.entries()) {
@@ -133,14 +139,22 @@ async function restoreParts(
         return observer?.end();
       };
       const chunks = observed(body.take(sizeBytes), observer ? [observer] : []);
-      const part = { id, number: i + 1, isRestored: true };
+      const part = { id, number: i + 1, isRestored: true, isEncrypted };
       parts.push(await multipart.putPart(part, uploadOf(chunks, sizeBytes, complete), signal));
     }
-    const chosen = parts.map(({ details: { sha1 } }, i) => ({ number: i + 1, etag: sha1 }));
+    const chosen = parts.map((part, i) => ({ number: i + 1, etag: etagOf(part) }));
     const restored = { modifiedMs, ...(etag === undefined ? {} : { etag }) };
     const place = reserved && publisherAt(reserved.placement, file, files);
     const publish = place && ((publication: Publication) => covered(file, restoring, () => place(publication)));
-    await multipart.complete({ id, parts: chosen, expected, check: async () => checksums, restored, publish });
+    await multipart.complete({
+      id,
+      parts: chosen,
+      expected,
+      check: async () => checksums,
+      restored,
+      publish,
+      isEncrypted,
+    });
   } catch (error) {
     // It ends after a day anyway. Until then, the next attempt can have a reserved id.
     if (!reserved) await multipart.abort(id).catch(() => undefined);

@@ -1,13 +1,24 @@
 import { type Put, type PutResult, tooFewReplicas, type Upload } from "../blobs/put.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
+import type { Random } from "../core/random.ts";
 import type { ConditionalChange } from "../peer/directory-protocol.ts";
+import { hasEncryption } from "../peer/encryption-protocol.ts";
+import { encryptedSize } from "../replica/cipher.ts";
 import { rowFingerprintOf } from "../replica/fingerprints.ts";
-import type { ReceivedBody } from "../replica/staged-upload.ts";
 import type { Agreement, Known } from "./agreement/agreement.ts";
 import type { Buckets } from "./buckets.ts";
 import type { Directory } from "./directory/directory.ts";
 import { liveVersionOf, type NewVersion } from "./directory/schema.ts";
 import { defaultRetention, isVersioned } from "./directory/versions/versioning.ts";
+import { proposeByPlainEtag } from "./encryption/conditions.ts";
+import {
+  type FileBody,
+  type ReceivedFile,
+  receiveCiphertext,
+  receiveEncrypted,
+} from "./encryption/encrypted-upload.ts";
+import type { KeyChoice } from "./encryption/key-choice.ts";
+import type { Keyring } from "./encryption/keyring.ts";
 import type { Expiry } from "./expiry.ts";
 import { type Description, footerOf, type NewFile, rowOf } from "./file-upload.ts";
 import { type Acl, type FileVersion, SYSTEM_BUCKET } from "./file-version.ts";
@@ -20,6 +31,9 @@ export interface UploadsOptions {
   readonly put: Pick<Put, "receive" | "store" | "noteFailure">;
   readonly lookup: Lookup;
   readonly expiry: Expiry;
+  readonly keyring: Keyring;
+  readonly keyChoice: KeyChoice;
+  readonly random: Random;
 }
 
 export interface StoredFile {
@@ -61,18 +75,24 @@ export class Uploads {
   }
 
   /** Like `Files.put`, also for the system bucket. */
-  async write(file: NewFile, body: Upload, signal?: AbortSignal): Promise<StoredFile> {
-    const { agreement, directory, lookup } = this.options;
+  async write(file: NewFile, body: FileBody, signal?: AbortSignal): Promise<StoredFile> {
+    const { agreement, directory, lookup, keyring, keyChoice } = this.options;
     const { name, expected } = file;
     const needs = expected !== undefined ? "decider" : typeof name === "string" ? "order" : "nothing";
 
     // Other nodes are asked for their changes while the bytes are stored.
     const begun = await agreement.begin({ needs, hasBytes: true });
+    // They may know that the bucket encrypts.
+    if (!keyring.isEmpty && !keyChoice.isRequired(file.bucket)) await begun.silent;
     const upload = this.prepare(file, body);
 
     const { row, blob } = await this.store(upload, body, signal);
 
     await agreement.admit(begun);
+    if (!hasEncryption(row.details) && keyChoice.isRequired(row.bucket)) {
+      await directory.write("abandon", row.id);
+      keyChoice.assertOptional(row.bucket);
+    }
     const { version, isNew, copies } = await this.commit(row, expected).catch(async (error: unknown) => {
       if (hasCode(error, "PRECONDITION_FAILED")) await directory.write("abandon", row.id).catch(() => undefined);
       throw error;
@@ -93,21 +113,21 @@ export class Uploads {
   }
 
   /** Stores the bytes on their owners, and an open row on this node. No name shows them yet. */
-  async store(upload: Prepared, body: Upload, signal?: AbortSignal): Promise<{ row: NewVersion; blob: PutResult }> {
+  async store(upload: Prepared, body: FileBody, signal?: AbortSignal): Promise<{ row: NewVersion; blob: PutResult }> {
     const { directory, agreement, buckets, put } = this.options;
     const { id, file } = upload;
-    let received: ReceivedBody | undefined;
+    let received: ReceivedFile | undefined;
     let blob: PutResult | undefined;
     try {
-      received = await put.receive(body);
+      received = await this.receive(file, body);
       const description = this.describe(upload, received);
       const footer = footerOf(file, description);
       const staged = await received.seal(footer);
-      await body.checkStaged?.(staged.stage);
+      await body.checkStaged?.(received.plainOf?.(staged.stage) ?? staged.stage);
       const fingerprint = rowFingerprintOf(staged.stage.inMemory?.());
       const row = rowOf(file, description, {
         key: staged.key,
-        blobBytes: received.sizeBytes + footer.length,
+        blobBytes: (received.encryption ? encryptedSize(received.sizeBytes) : received.sizeBytes) + footer.length,
         fingerprint,
       });
       if (file.modifiedMs === undefined) buckets.checkQuota(row, row.sizeBytes);
@@ -132,18 +152,30 @@ export class Uploads {
     }
   }
 
-  private describe({ id, file, history }: Prepared, { sha1, sizeBytes, digests }: ReceivedBody): Description {
-    const { directory, buckets } = this.options;
-    const modifiedMs = file.modifiedMs ?? (history ? directory.clock.wallMs() : this.modifiedMs(file.bucket));
-    if (file.sha1 !== undefined && file.sha1 !== sha1) {
-      throw new CaskError("KEY_MISMATCH", `the hash of the body is ${sha1}, not ${file.sha1}; nothing was stored`);
+  private async receive({ bucket }: NewFile, body: FileBody): Promise<ReceivedFile> {
+    const { put, keyChoice, random } = this.options;
+    if (body.encrypted) {
+      await keyChoice.assertShared(body.encrypted);
+      return receiveCiphertext(put, body, body.encrypted);
     }
-    const name = typeof file.name === "string" ? file.name : file.name(sha1);
-    if (history) return { id, name, sha1, sizeBytes, digests, modifiedMs, history };
+    const key = body.key ?? (await keyChoice.choose(bucket, body.wish));
+    return key ? receiveEncrypted(put, body, key, random) : put.receive(body);
+  }
+
+  private describe({ id, file, history }: Prepared, received: ReceivedFile): Description {
+    const { directory, buckets, keyChoice } = this.options;
+    const { sha1, sentSha1 = sha1, sizeBytes, digests, encryption } = received;
+    if (!encryption) keyChoice.assertOptional(file.bucket);
+    const modifiedMs = file.modifiedMs ?? (history ? directory.clock.wallMs() : this.modifiedMs(file.bucket));
+    if (file.sha1 !== undefined && file.sha1 !== sentSha1) {
+      throw new CaskError("KEY_MISMATCH", `the hash of the body is ${sentSha1}, not ${file.sha1}; nothing was stored`);
+    }
+    const name = typeof file.name === "string" ? file.name : file.name(sentSha1);
+    if (history) return { id, name, sha1, sizeBytes, digests, encryption, modifiedMs, history };
     const settings = buckets.history(file.bucket);
     const ofBucket = { isVersioned: isVersioned(settings), retention: defaultRetention(settings, modifiedMs) };
     const deletion = name === file.name ? directory.table.knownDeletion(file.bucket, name) : undefined; // other names are new
-    return { id, name, sha1, sizeBytes, digests, modifiedMs, history: ofBucket, deletion };
+    return { id, name, sha1, sizeBytes, digests, encryption, modifiedMs, history: ofBucket, deletion };
   }
 
   /** Makes the name show an admitted upload. `copies`: the nodes that know it. */
@@ -172,7 +204,7 @@ export class Uploads {
   /** Like `Agreement.propose`. With versioning, clients learn what the row has become, so this node must have it. */
   async propose(change: Omit<ConditionalChange, "from">): Promise<number> {
     const { agreement, buckets } = this.options;
-    const copies = await agreement.propose(change);
+    const copies = await proposeByPlainEtag(this.options, change);
     if (buckets.hasVersioning(change.bucket)) await agreement.read(() => undefined, { what: "the version" });
     return copies;
   }

@@ -46,7 +46,7 @@ interface NamedFilesOptions extends Services {
   readonly localPeer: Pick<Replicas["localPeer"], "remove">;
   readonly backend: Pick<Replicas["backend"], "mayBeHere">;
   readonly settings: Pick<Config, "CASK_FILES_KEEP" | "CASK_STALE_READS"> &
-    Partial<Pick<Config, "CASK_NAMES_QUORUM">> &
+    Partial<Pick<Config, "CASK_NAMES_QUORUM" | "CASK_ENCRYPTION_KEYS" | "CASK_ENCRYPT_ALL">> &
     Pick<RemovalOptions, "purgeAfterMs"> &
     Pick<AgreementOptions, "spareSeriesCount">;
   readonly identity: ListTokenOptions["identity"] & Pick<Replicas["identity"], "markIncomplete">;
@@ -85,7 +85,8 @@ export function buildFiles(options: NamedFilesOptions) {
   const isFirst = () => removal.isFirst();
   const sidecars: Sidecars = new Sidecars({ directory, agreement, files: () => files, isFirst, onRemoval, ...parts });
   const keepMs = settings.CASK_FILES_KEEP;
-  const files = new Files({ directory, buckets, agreement, ...blobs, view, clock, onRemoval, sidecars, keepMs });
+  const given = { keepMs, encryptionKeys: settings.CASK_ENCRYPTION_KEYS, encryptsAll: settings.CASK_ENCRYPT_ALL };
+  const files = new Files({ directory, buckets, agreement, ...blobs, ...parts, view, onRemoval, sidecars, ...given });
   const removal = new Removal({
     directory,
     buckets,
@@ -117,10 +118,11 @@ export function buildFiles(options: NamedFilesOptions) {
     new Worker({ name: "lifecycle", intervalMs: REMOVE_EVERY_MS, step: () => lifecycle.step(), ...parts }),
     new Worker({ name: "sidecars", intervalMs: SIDECARS_EVERY_MS, step: (signal) => sidecars.step(signal), ...parts }),
     new Worker({ name: "compare names", intervalMs: COMPARE_ALL_EVERY_MS, step: () => comparison.step(), ...parts }),
+    new Worker({ name: "encryption", intervalMs: REMOVE_EVERY_MS, step: () => files.keyChoice.step(), ...parts }),
   ];
   const uniqueFiles = new UniqueFiles({ files, agreement, directory, bucket: COCKATIEL_BUCKET, clock });
   const cacheFiles = new CacheFiles({ files, agreement, directory, view, clock });
-  const multipart = new MultipartUploads({ directory, files, agreement, clock, sidecars });
+  const multipart = new MultipartUploads({ directory, files, agreement, sidecars, ...parts });
   const listToken = new ListToken({ directory, identity, ...parts });
   const uses = new Uses({ directory, buckets, ...parts });
   const forClients = { files, uses, cacheFiles, uniqueFiles, multipart };

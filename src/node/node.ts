@@ -12,6 +12,7 @@ import { programBeside } from "../core/threads/thread.ts";
 import { Traffic } from "../core/traffic.ts";
 import { BUILD } from "../core/version.ts";
 import type { Directory } from "../files/directory/directory.ts";
+import { Keyring } from "../files/encryption/keyring.ts";
 import { batched } from "../http/server/batched.ts";
 import { requestLog } from "../http/server/request-log.ts";
 import { HttpServer } from "../http/server/server.ts";
@@ -77,6 +78,7 @@ export async function createNode(dependencies: NodeDependencies): Promise<CaskNo
   let directory: Directory | undefined;
   try {
     directory = await openDirectory(all);
+    new Keyring().renew(config.CASK_ENCRYPTION_KEYS, directory.table.keyUses().keys());
     return withServers(await buildParts(all, opened, directory));
   } catch (error) {
     await directory?.close();
@@ -128,6 +130,7 @@ function withServers(built: NodeParts): CaskNode {
     ...built.named,
     ...guards,
     targets: parts.targets,
+    renewEncryption: (keys) => built.named.files.keyChoice.renew(keys),
     onChange: onKeysChange,
   });
   return {

@@ -20,6 +20,7 @@ export interface Renewed {
   readonly access: Pick<Access, "renew">;
   readonly storedKeys: Pick<StoredKeys, "renew">;
   readonly targets: Pick<Targets, "renew">;
+  readonly renewEncryption: (keys: Config["CASK_ENCRYPTION_KEYS"]) => void;
   readonly keysWorker: Pick<Worker, "wake">;
   readonly secrets: Pick<SecretCheck, "renew">;
   readonly sessions: Pick<AdminSessions, "end">;
@@ -29,7 +30,7 @@ export interface Renewed {
 }
 
 /**
- * Returns a function that changes cluster secrets, access keys, webhooks, CASK_STALE_READS and the rates of repair and
+ * Returns a function that changes cluster secrets, keys, webhooks, CASK_STALE_READS and the rates of repair and
  * scrub to those that `read` returns. If `read` throws, it logs that and keeps the former ones.
  */
 export function settingsRenewal(parts: Renewed) {
@@ -38,6 +39,7 @@ export function settingsRenewal(parts: Renewed) {
   return (read: () => Config): void => {
     try {
       const now = read();
+      parts.renewEncryption(now.CASK_ENCRYPTION_KEYS);
       const { CASK_REPAIR_RATE: repair, CASK_SCRUB_RATE: scrub } = now;
       antiEntropy.changeRates({ repair, scrub });
       parts.targets.renew(now.CASK_WEBHOOKS);
@@ -65,5 +67,5 @@ export function settingsRenewal(parts: Renewed) {
 }
 
 function valuesOf(config: Config) {
-  return [secretsOf(config), config.CASK_ACCESS_KEYS];
+  return [secretsOf(config), config.CASK_ACCESS_KEYS, config.CASK_ENCRYPTION_KEYS];
 }

@@ -32,6 +32,7 @@ import {
   parseConfirmation,
   type VersionRecord,
 } from "./directory-protocol.ts";
+import { type EncryptionReport, parseEncryptionReport, sealed, unsealed } from "./encryption-protocol.ts";
 import { linesOf } from "./lines.ts";
 import {
   NAMES_ANSWER_MAX_BYTES,
@@ -240,7 +241,7 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
     try {
       for await (const line of linesOf(answer.body, CHANGES_LINE_MAX_BYTES)) {
         stall.pause(); // while this node stores them
-        yield parseChangesPart(this.jsonOf(PATH.changes, line));
+        yield parseChangesPart(unsealed(this.jsonOf(PATH.changes, line)));
         await turn(); // megabytes may have arrived, and other requests would wait for all of them
         stall.progress();
       }
@@ -250,9 +251,8 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
   }
 
   async announceChanges(announcement: Announcement, signal?: AbortSignal): Promise<Confirmation> {
-    return parseConfirmation(
-      await this.post(PATH.announce, announcement, { maxBytes: CHANGES_LINE_MAX_BYTES, signal }),
-    );
+    const sent = announcement.versions ? { ...announcement, versions: sealed(announcement.versions) } : announcement;
+    return parseConfirmation(await this.post(PATH.announce, sent, { maxBytes: CHANGES_LINE_MAX_BYTES, signal }));
   }
 
   async changeFile(change: ConditionalChange, signal?: AbortSignal): Promise<number> {
@@ -260,11 +260,17 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
   }
 
   async askNames(query: NamesQuery, signal?: AbortSignal): Promise<NamesAnswer> {
-    return parseNamesAnswer(await this.post(PATH.names, query, { maxBytes: NAMES_ANSWER_MAX_BYTES, signal }));
+    const answer = await this.post(PATH.names, query, { maxBytes: NAMES_ANSWER_MAX_BYTES, signal });
+    return parseNamesAnswer(unsealed(answer, "files"));
   }
 
   async compareNames(compared: NamesComparison, signal?: AbortSignal): Promise<readonly VersionRecord[] | null> {
-    return parseCompared(await this.post(PATH.compareNames, compared, { maxBytes: NAMES_ANSWER_MAX_BYTES, signal }));
+    const answer = await this.post(PATH.compareNames, compared, { maxBytes: NAMES_ANSWER_MAX_BYTES, signal });
+    return parseCompared(unsealed(answer));
+  }
+
+  async askEncryption(signal?: AbortSignal): Promise<EncryptionReport> {
+    return parseEncryptionReport(await this.post(PATH.encryption, {}, { signal }));
   }
 
   async fetchTable(signal?: AbortSignal): Promise<unknown> {

@@ -8,6 +8,7 @@ import type {
   Confirmation,
   VersionRecord,
 } from "./directory-protocol.ts";
+import type { EncryptionReport } from "./encryption-protocol.ts";
 import type { NamesAnswer, NamesComparison, NamesQuery } from "./names-protocol.ts";
 import type { NodeOverview } from "./overview-protocol.ts";
 
@@ -150,6 +151,8 @@ export interface MemberRequests {
   askNames(query: NamesQuery, signal?: AbortSignal): Promise<NamesAnswer>;
   /** Compares some names. Returns null if the peer has the same ones, or those of the peer. */
   compareNames(compared: NamesComparison, signal?: AbortSignal): Promise<readonly VersionRecord[] | null>;
+  /** Rejects if the node is too old to encrypt. */
+  askEncryption(signal?: AbortSignal): Promise<EncryptionReport>;
   /** Returns the peer's placement table as JSON, or null if it has none. */
   fetchTable(signal?: AbortSignal): Promise<unknown>;
   /** What the dashboards of other nodes show about the peer. */

@@ -35,6 +35,7 @@ export const PATH = {
   announce: "/local/announce/",
   changeFile: "/local/change-file/",
   names: "/local/names/",
+  encryption: "/local/encryption/",
   compareNames: "/local/compare-names/",
   table: "/local/placement/",
   overview: "/local/overview/",

@@ -80,6 +80,7 @@ const SETTINGS = fields<BucketSettings>({
   policy: nullable(text),
   tags: nullable(mapOf(text)),
   publicAccessBlock: optional(fields(v.entriesFromList(BLOCKS, flag))),
+  isEncrypted: optional(v.literal(true)),
   ownership: optional(picklist(OWNERSHIPS)),
   versioning: optional(picklist(["Enabled", "Suspended"])),
   objectLock: optional(fields({ byDefault: optional(fields({ mode, days: maybeNumber, years: maybeNumber })) })),
@@ -94,6 +95,9 @@ const FILE = fields<RestoredFile>({
   expiresMs: nullable(number),
   partBytes: array(number),
   sha1: v.pipe(text, v.regex(/^([0-9a-f]{40})?$/)),
+  encryption: optional(
+    fields({ key: v.pipe(text, v.regex(/^([0-9a-f]{16}|client)$/)), check: optional(text), hashes: optional(text) }),
+  ),
   etag: optional(text),
   checksums: optional(mapOf(text)),
   type: nullable(text),

@@ -39,7 +39,7 @@ const TABLE = {
   batch: { at: [PATH.batch, PATH.fetch], methods: { POST: "node" } },
   repair: { at: [PATH.vouch, PATH.digests, PATH.keys], methods: { POST: "node" } },
   directory: {
-    at: [PATH.changes, PATH.announce, PATH.changeFile, PATH.names, PATH.compareNames, PATH.table],
+    at: [PATH.changes, PATH.announce, PATH.changeFile, PATH.names, PATH.compareNames, PATH.encryption, PATH.table],
     methods: { POST: "node" },
   },
   buckets: {
@@ -68,6 +68,7 @@ const TABLE = {
   workers: { at: ["/workers/<name>/<action>/"], methods: { POST: "operate" } },
   "files-found": { at: ["/files-found/"], methods: { GET: "operate", POST: "operate" } },
   "files-lost": { at: ["/files-lost/"], methods: { GET: "operate" } },
+  encryption: { at: ["/encryption/"], methods: { POST: "operate" } },
   backup: { at: ["/backup/"], methods: { GET: "operate", POST: "operate" } },
   "backup-content": { at: ["/backup/<key>/"], methods: { GET: "operate" } },
   "backup-state": { at: ["/backup-state/"], methods: { GET: "operate", POST: "operate" } },

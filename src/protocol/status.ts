@@ -12,6 +12,13 @@ export interface ListedNode {
 export interface NodeStatus {
   readonly node: ListedNode;
   readonly members: ReadonlyArray<ListedNode & { readonly state: string }>;
+  readonly names?: {
+    readonly encryption_keys?: ReadonlyArray<{
+      readonly id: string;
+      readonly versions: number;
+      readonly for_new_files: boolean;
+    }>;
+  };
   readonly repair: { readonly drain: { readonly state: string; readonly text: string } };
 }
 

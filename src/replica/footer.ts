@@ -11,13 +11,23 @@ import { assertKnownFormat } from "../storage/fs/volume-record.ts";
 const MAGIC = Buffer.from("9d3c1a77e0425fb1a86e4bd90cf2635e", "hex");
 const LENGTH_BYTES = 4;
 
-/** Footers without a format have the first one. */
-const FORMAT = 1;
+/** Footers without a format have the first one. Only those of encrypted files have the second. */
+const FORMAT = 2;
 
 const REMEMBERED_MAX_COUNT = 10_000;
 
 /** Bytes behind the JSON. */
 const END_BYTES = LENGTH_BYTES + MAGIC.length;
+
+/** What a row and a footer say about the encryption of a file. Their other hashes are those of the ciphertext. */
+export interface Encrypted {
+  /** The id of a master key, or `client`. */
+  readonly key: string;
+  /** Only for the key of a client: a salt, and what the key derives from it. */
+  readonly check?: string | undefined;
+  /** The hashes of the plaintext, encrypted, in Base64. An unfinished upload has none. */
+  readonly hashes?: string | undefined;
+}
 
 export interface Footer {
   readonly id: string;
@@ -32,6 +42,7 @@ export interface Footer {
   readonly expiresMs: number | null;
   readonly sizeBytes: number;
   readonly sha1: string;
+  readonly encryption?: Encrypted | undefined;
   /** Only in buckets with versioning, as in the row at the time of the upload. */
   readonly isVersioned?: boolean | undefined;
   readonly retention?: { readonly mode: "GOVERNANCE" | "COMPLIANCE"; readonly untilMs: number } | undefined;
@@ -39,7 +50,7 @@ export interface Footer {
 }
 
 export function encodeFooter(footer: Footer): Buffer {
-  const json = Buffer.from(JSON.stringify({ format: FORMAT, ...footer }));
+  const json = Buffer.from(JSON.stringify({ format: footer.encryption ? FORMAT : 1, ...footer }));
   const length = Buffer.alloc(LENGTH_BYTES);
   length.writeUInt32BE(json.length);
   return Buffer.concat([json, length, MAGIC]);
@@ -81,7 +92,7 @@ export function readFooter(bytes: Buffer): Footer | null {
   const end = bytes.length - END_BYTES;
   const begin = end - bytes.readUInt32BE(end);
   if (begin < 0) return null;
-  const { format = FORMAT, ...footer } = JSON.parse(bytes.toString("utf8", begin, end)) as Footer & { format?: number };
+  const { format = 1, ...footer } = JSON.parse(bytes.toString("utf8", begin, end)) as Footer & { format?: number };
   assertKnownFormat(format, FORMAT, `the footer of ${footer.bucket}/${footer.name}`);
   return footer;
 }

@@ -100,7 +100,7 @@ export function firstBytes(opened: Opened, sizeBytes: number): Opened {
 }
 
 /** Holds the last chunk back until the stream ends, because the hash is verified only then. */
-async function* contentChunks(chunks: AsyncIterable<Uint8Array>, sizeBytes: number): AsyncGenerator<Uint8Array> {
+export async function* contentChunks(chunks: AsyncIterable<Uint8Array>, sizeBytes: number): AsyncGenerator<Uint8Array> {
   let left = sizeBytes;
   let held: Uint8Array | undefined;
   for await (const chunk of chunks) {

@@ -4,11 +4,19 @@ import { checkBucket } from "../core/bucket-name.ts";
 import { hasCode } from "../core/errors.ts";
 import { withVersion } from "../core/policy/actions.ts";
 import { isVersioned } from "../files/directory/versions/versioning.ts";
+import { hasClientKey } from "../files/encryption/hashes.ts";
 import type { ContentObserver } from "../files/file-upload.ts";
 import type { FileVersion } from "../files/file-version.ts";
 import { checkName } from "../files/names.ts";
 import { isWanted, shownBy } from "../http/transfer/preconditions.ts";
-import { confirmEncryption, ENCRYPTION } from "./attributes/encryption.ts";
+import {
+  CLIENT_KEY_HEADERS,
+  clientKeyIn,
+  confirmEncryption,
+  ENCRYPTION,
+  SOURCE_KEY_HEADERS,
+  unlocked,
+} from "./attributes/encryption.ts";
 import { checkAccess } from "./auth/check-access.ts";
 import { mustExist } from "./buckets/buckets.ts";
 import {
@@ -24,7 +32,7 @@ import {
 import { type Answer, type S3Exchange, shownDate } from "./context.ts";
 import { S3Error } from "./errors.ts";
 import { COPY_SOURCE as SOURCE, textOf } from "./headers.ts";
-import { confirmStored, expectedOf, newFile, noSuchKey, REDIRECT, uploaderOf } from "./objects.ts";
+import { confirmStored, confirmVersion, expectedOf, newFile, noSuchKey, REDIRECT, uploaderOf } from "./objects.ts";
 import { keepAlive, sendSlowResult } from "./slow-answer.ts";
 import { lockIn } from "./versions/object-lock.ts";
 import { findVersion, nameVersion } from "./versions/versioning.ts";
@@ -32,7 +40,7 @@ import { findVersion, nameVersion } from "./versions/versioning.ts";
 const COPY_TO_ITSELF =
   "This copy request is illegal because it is trying to copy an object to itself without changing the object's metadata, storage class, website redirect location or encryption attributes.";
 /** Headers that ask for a change of the object, also if it changes nothing in cask. */
-const CHANGES = ["x-amz-storage-class", ENCRYPTION, REDIRECT];
+const CHANGES = ["x-amz-storage-class", ENCRYPTION, REDIRECT, ...CLIENT_KEY_HEADERS, ...SOURCE_KEY_HEADERS];
 
 /** As in S3. */
 const COPY_MAX_BYTES = 5 * 2 ** 30;
@@ -66,7 +74,8 @@ export async function copySource(exchange: S3Exchange): Promise<FileVersion> {
     condition,
     headers[`${SOURCE}-${condition}`],
   ]);
-  if (isWanted(Object.fromEntries(conditions), shownBy(version), context.clock.wallMs())) return version;
+  const source = unlocked(exchange, version, SOURCE_KEY_HEADERS);
+  if (isWanted(Object.fromEntries(conditions), shownBy(version), context.clock.wallMs())) return source;
   throw new S3Error(412, "PreconditionFailed", "the source does not fulfil the conditions of the request");
 }
 
@@ -125,21 +134,28 @@ export const copyObject: Answer = async (exchange) => {
     ? described.tags
     : (described.tags ?? tagsForCopy(context.access, exchange, source, described));
   const file = { ...described, ...lock, type, headers, metadata, tags, expected: await expectedOf(exchange) };
-  const uploader = uploaderOf(exchange);
+  const asking = uploaderOf(exchange);
+  const hasMasterKey = source.details.encryption && !hasClientKey(source);
+  const uploader = { ...asking, wish: asking.wish ?? (hasMasterKey ? ("master" as const) : undefined) };
   // A key that only adds may get an existing file with equal bytes instead.
-  const confirm = (id: string) =>
-    onlyAdds(exchange, file) ? confirmEncryption(exchange) : confirmAhead(exchange, { ...source, ...file, id }, tags);
+  const confirm = (id: string) => {
+    confirmEncryption(exchange, hasMasterKey && !asking.wish ? source : undefined);
+    if (!onlyAdds(exchange, file)) confirmAhead(exchange, { ...source, ...file, id }, tags);
+  };
   const onBegin = (id: string) => keepAlive(exchange, () => confirm(id));
   const stored = copyAs(uploader, source, file, async (expected) => {
-    const { signal } = uploader;
-    const opened = await context.files.content(source).open(signal);
+    const { signal, wish } = uploader;
+    const opened = await context.files.content(source, clientKeyIn(exchange, SOURCE_KEY_HEADERS)).open(signal);
     return context.files.writeOpened({ ...file, expected, onBegin }, opened, {
       signal,
+      wish,
       observer: observerOf(algorithm, source),
     });
   });
   const { version } = await stored.catch((error: unknown) => noSuchKey(exchange, error));
-  sendSlowResult(exchange, "CopyObjectResult", copyResult(version), () => confirmStored(exchange, version));
+  sendSlowResult(exchange, "CopyObjectResult", copyResult(unlocked(exchange, version)), () =>
+    confirmStored(exchange, version),
+  );
 };
 
 /** Sets the headers for a copy that is not stored yet. `copy` has the details of its source. */
@@ -147,7 +163,7 @@ function confirmAhead(exchange: S3Exchange, copy: FileVersion, tags: FileVersion
   const { files, clock } = exchange.context;
   const nowMs = clock.wallMs();
   const own = { tags, modifiedMs: nowMs, shownMs: nowMs, isVersioned: isVersioned(files.buckets.history(copy.bucket)) };
-  confirmStored(exchange, files.withExpiry({ ...copy, details: { ...copy.details, ...own } }));
+  confirmVersion(exchange, files.withExpiry({ ...copy, details: { ...copy.details, ...own } }));
 }
 
 function redirectIn({ headers }: Pick<FileVersion["details"], "headers">): Readonly<Record<string, string>> {

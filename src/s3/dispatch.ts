@@ -1,4 +1,4 @@
-import { ENCRYPTION } from "./attributes/encryption.ts";
+import { checkContradictions, ENCRYPTION } from "./attributes/encryption.ts";
 import type { Operation } from "./context.ts";
 import { notImplemented, S3Error } from "./errors.ts";
 import { COPY_SOURCE, namesOf } from "./headers.ts";
@@ -104,6 +104,7 @@ function missing({ method, bucket, key }: S3Request, target: string): S3Error {
 }
 
 function checkHeaders({ method, headers }: S3Request, { headers: read }: Rule): void {
+  checkContradictions(headers);
   for (const name in headers) {
     const isRefused =
       UNSUPPORTED_HEADER.test(name) || (isChange(method) && RESTRICTING_HEADER.test(name) && !read.test(name));

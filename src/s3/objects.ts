@@ -5,7 +5,7 @@ import { etagOf, type FileVersion } from "../files/file-version.ts";
 import { expectedBy } from "../http/transfer/preconditions.ts";
 import { closeSignal } from "../http/transfer/serve-content.ts";
 import { aclIn } from "./attributes/acl.ts";
-import { confirmEncryption } from "./attributes/encryption.ts";
+import { confirmEncryption, unlocked, wishIn } from "./attributes/encryption.ts";
 import { tagsIn } from "./attributes/tags.ts";
 import { mustExist } from "./buckets/buckets.ts";
 import { bodyOf } from "./content/body.ts";
@@ -45,18 +45,20 @@ export async function storeObject(exchange: S3Exchange): Promise<FileVersion> {
     const digests = await upload.complete();
     return digests?.checksums ? { ...digests, checksums: { ...digests.checksums, ...FULL_OBJECT } } : digests;
   };
+  const uploader = uploaderOf(exchange);
   const stored = putAs(
-    uploaderOf(exchange),
+    uploader,
     { ...file, ...(await lockIn(exchange)), expected },
-    { ...upload, complete },
+    { ...upload, complete, wish: uploader.wish },
   );
   const { version } = await stored.catch((error: unknown) => noSuchKey(exchange, error));
   setDetails(exchange, version);
   return version;
 }
 
-export function uploaderOf({ context, key, session, facts, response }: S3Exchange): Uploader {
-  return { context, key, session, facts, signal: closeSignal(response) };
+export function uploaderOf(exchange: S3Exchange): Uploader {
+  const { context, key, session, facts, response } = exchange;
+  return { context, key, session, facts, signal: closeSignal(response), wish: wishIn(exchange) };
 }
 
 /** What a change expects of the object in its path. Like S3, it supports no other If-None-Match than `*`. */
@@ -83,7 +85,11 @@ export function bodyOfExchange({ context, request, signature, body }: S3Exchange
 
 /** Adds the headers that say how a new file is kept. */
 export function confirmStored(exchange: S3Exchange, version: FileVersion): void {
-  confirmEncryption(exchange);
+  confirmEncryption(exchange, version);
+  confirmVersion(exchange, version);
+}
+
+export function confirmVersion(exchange: S3Exchange, version: FileVersion): void {
   if (version.details.isVersioned) nameVersion(exchange, version);
   for (const [name, value] of Object.entries(expirationOf(exchange, version))) exchange.response.setHeader(name, value);
 }
@@ -93,7 +99,8 @@ export function setDetails(exchange: S3Exchange, version: FileVersion): void {
   const { response } = exchange;
   confirmStored(exchange, version);
   response.setHeader("etag", `"${etagOf(version)}"`);
-  for (const [name, value] of Object.entries(version.details.checksums ?? {})) response.setHeader(name, value);
+  const { checksums = {} } = unlocked(exchange, version).details;
+  for (const [name, value] of Object.entries(checksums)) response.setHeader(name, value);
 }
 
 /** The file that the headers of a request describe. */

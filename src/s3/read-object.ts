@@ -6,7 +6,7 @@ import { httpDate } from "../http/transfer/dates.ts";
 import { isWanted, shownBy } from "../http/transfer/preconditions.ts";
 import { type Headers, rangeApplies, STALE, serveContent } from "../http/transfer/serve-content.ts";
 import type { ByteRange } from "../peer/peer.ts";
-import { ALGORITHM, ENCRYPTION } from "./attributes/encryption.ts";
+import { clientKeyIn, confirmEncryption, unlocked } from "./attributes/encryption.ts";
 import { checksumsOfRange } from "./content/checksums.ts";
 import type { Answer, S3Exchange } from "./context.ts";
 import { S3Error } from "./errors.ts";
@@ -28,7 +28,8 @@ const NO_OVERRIDES = "Request specific response headers cannot be used for anony
 export const getObject: Answer = async (exchange) => {
   const { context, request, response } = exchange;
   const part = partNumberIn(request.query);
-  const version = await findObject(exchange);
+  const version = unlocked(exchange, await findObject(exchange));
+  confirmEncryption(exchange, version);
   const headers = headersOf(exchange, version);
   if (request.method === "GET") context.uses.note([version]);
   if (version.isStale) Object.assign(headers, STALE);
@@ -40,7 +41,7 @@ export const getObject: Answer = async (exchange) => {
   if (part !== null && etagOf(version).includes("-")) headers["x-amz-mp-parts-count"] = version.details.parts.length;
   if (request.method === "HEAD") return sendHead(exchange, headers, range, version.sizeBytes);
   const rangeHeader = range ? { range: `bytes=${range.start}-${range.end}` } : {};
-  const content = context.files.content(version);
+  const content = context.files.content(version, clientKeyIn(exchange));
   const stallMs = context.writeTimeoutMs;
   await serveContent({ method: "GET", headers: rangeHeader }, response, { content, headers, stallMs });
 };
@@ -98,7 +99,6 @@ function headersOf(exchange: S3Exchange, version: FileVersion) {
   };
   if (context.s3ApiPath !== "") Object.assign(headers, SANDBOXED);
   if (details.tags) headers["x-amz-tagging-count"] = Object.keys(details.tags).length;
-  if (context.hasEncryptedDisks) headers[ENCRYPTION] = ALGORITHM;
   if (expiresMs !== null) Object.assign(headers, expirationOf(exchange, version));
   if (details.retention || details.legalHold !== undefined) Object.assign(headers, headersOfLock(details));
   Object.assign(headers, details.headers);

@@ -11,7 +11,6 @@ export const UNSUPPORTED_HEADERS: readonly string[] = [
   "x-amz-bucket-namespace",
   "x-amz-bucket-object-lock-token",
   "x-amz-client-token",
-  "x-amz-copy-source-server-side-encryption-*",
   "x-amz-create-session-mode",
   "x-amz-fwd-*",
   "x-amz-object-if-match",
@@ -19,7 +18,9 @@ export const UNSUPPORTED_HEADERS: readonly string[] = [
   "x-amz-rename-source*",
   "x-amz-request-route",
   "x-amz-request-token",
-  "x-amz-server-side-encryption-*",
+  "x-amz-server-side-encryption-aws-kms-key-id",
+  "x-amz-server-side-encryption-bucket-key-enabled",
+  "x-amz-server-side-encryption-context",
   "x-amz-write-offset-bytes",
 ];
 

@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type PutResult, tooFewReplicas } from "../blobs/put.ts";
 import { askEverybody } from "../blobs/search.ts";
+import { CaskError } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
 import { logUnavailable } from "../http/transfer/responses.ts";
 import { closeSignal } from "../http/transfer/serve-content.ts";
@@ -14,6 +15,12 @@ export async function store(
   res: ServerResponse,
   named?: Key,
 ): Promise<PutResult> {
+  if (context.files.keyChoice.isForAll) {
+    throw new CaskError(
+      "BAD_REQUEST",
+      "a blob by its hash can't be encrypted (CASK_ENCRYPT_ALL): store it with a name",
+    );
+  }
   const upload = await uploadOf(req, context, named);
   const storing = context.put.put(upload, closeSignal(res));
   const result = await countUpload(context, storing, ({ success }) => (success ? "success" : "too_few_copies"));

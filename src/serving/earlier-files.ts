@@ -1,6 +1,7 @@
 import { restorable } from "../access/copies.ts";
 import { PAST } from "../access/route-questions.ts";
 import { CaskError } from "../core/errors.ts";
+import { asStored, hasClientKey } from "../files/encryption/hashes.ts";
 import type { NewFile } from "../files/file-upload.ts";
 import type { FileVersion } from "../files/file-version.ts";
 import { etagOf } from "../files/file-version.ts";
@@ -27,7 +28,7 @@ export async function restoreEarlier(
   place: Pick<FileVersion, "bucket" | "name">,
   id: string,
 ): Promise<Pick<StoredFile, "version" | "isNew">> {
-  const { files, maxUploadBytes } = context;
+  const { files } = context;
   checkRestoring({ context, req }, place);
   const kept = await files.history.findKept({ ...place, id });
   const source = { ...restorable(context.access, context.access.callerOf(req), kept), expiresMs: null };
@@ -37,7 +38,7 @@ export async function restoreEarlier(
     copyOf: source.details.copyOf ?? id,
     uploader: context.access.keyFor(req)?.name,
   };
-  if (source.sizeBytes <= maxUploadBytes) return files.copy(source, to, closeSignal(res));
+  if (isCopiedWhole(context, source)) return files.copy(source, to, closeSignal(res));
   const isNew = files.current(place.bucket, place.name) === null;
   return { version: await restoreInParts(context, source, closeSignal(res), to), isNew };
 }
@@ -52,26 +53,39 @@ export function timeIn(query: URLSearchParams): number {
   );
 }
 
-/** Restores or copies a file that is too large for one upload. `source` has the bucket and the name to use. */
+/** Without the key of its client, a file is copied as ciphertext, and keeps its parts. */
+export function isCopiedWhole({ maxUploadBytes }: HttpContext, source: FileVersion): boolean {
+  return hasClientKey(source) ? !etagOf(source).includes("-") : source.sizeBytes <= maxUploadBytes;
+}
+
+/** Restores or copies a file unless it `isCopiedWhole`. `source` has the bucket and the name to use. */
 export async function restoreInParts(
   { files, multipart, maxUploadBytes }: HttpContext,
   source: FileVersion,
   signal: AbortSignal,
   { expected, copyOf, uploader }: Pick<NewFile, "expected" | "copyOf" | "uploader"> = { expected: "absent" },
 ): Promise<FileVersion> {
-  const { bucket, name, sizeBytes } = source;
+  const isEncrypted = hasClientKey(source);
+  const { bucket, name, sizeBytes, details } = isEncrypted ? asStored(source) : source;
+  const how = isEncrypted ? { encrypted: details.encryption } : { wish: details.encryption && ("master" as const) };
   const { type, headers, metadata, tags } = source.details;
   const acl = files.buckets.allowedAcl(bucket, source.details.acl);
-  const id = await multipart.begin({ bucket, name, type, headers, metadata, acl, tags, copyOf, uploader, via: "Copy" });
+  const file = { bucket, name, type, headers, metadata, acl, tags, copyOf, uploader, via: "Copy" } as const;
+  const id = await multipart.begin(file, undefined, how);
   const parts: ChosenPart[] = [];
   try {
-    for (let start = 0; start < sizeBytes; start += maxUploadBytes) {
-      const [number, range] = [parts.length + 1, { start, end: Math.min(sizeBytes, start + maxUploadBytes) - 1 }];
-      parts.push({ number, etag: etagOf(await multipart.copyPart({ id, number, source, range }, signal)) });
+    for (let start = 0; start < sizeBytes; ) {
+      const partBytes = (isEncrypted && details.parts[parts.length]?.sizeBytes) || maxUploadBytes;
+      const [number, range] = [parts.length + 1, { start, end: Math.min(sizeBytes, start + partBytes) - 1 }];
+      parts.push({
+        number,
+        etag: etagOf(await multipart.copyPart({ id, number, source, range, isEncrypted }, signal)),
+      });
+      start += partBytes;
     }
   } catch (error) {
     await multipart.abort(id).catch(() => undefined); // it ends after a day anyway
     throw error;
   }
-  return multipart.complete({ id, parts, expected, check: async () => undefined });
+  return multipart.complete({ id, parts, expected, isEncrypted, check: async () => undefined });
 }

@@ -20,7 +20,7 @@ import { decodePath, FILES_PATH, pathOf, pathTo } from "../../protocol/routes.ts
 import { noteForAudit } from "../../serving/audit/audit.ts";
 import { publicFile } from "../../serving/authorize.ts";
 import type { FileExchange, HttpContext } from "../../serving/context.ts";
-import { checkRestoring, restoreEarlier, restoreInParts } from "../../serving/earlier-files.ts";
+import { checkRestoring, isCopiedWhole, restoreEarlier, restoreInParts } from "../../serving/earlier-files.ts";
 import { countUpload } from "../../serving/measure.ts";
 import { asksForHistory, findEarlier } from "./history.ts";
 import { answerBucket } from "./list-files.ts";
@@ -192,7 +192,7 @@ async function undelete({ context, req, res }: FileExchange, { bucket, name }: P
     await context.files.findDeleted(bucket, name),
   );
   const to = { bucket, name, expected: "absent", uploader: context.access.keyFor(req)?.name };
-  if (deleted.sizeBytes <= context.maxUploadBytes) answerStored(res, await context.files.copy(deleted, to, signal));
+  if (isCopiedWhole(context, deleted)) answerStored(res, await context.files.copy(deleted, to, signal));
   else answerStored(res, { version: await restoreInParts(context, deleted, signal, to), isNew: true });
 }
 

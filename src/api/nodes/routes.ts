@@ -15,6 +15,7 @@ import {
   parseChangesRequest,
   parseConditionalChange,
 } from "../../peer/directory-protocol.ts";
+import { sealed, unsealed } from "../../peer/encryption-protocol.ts";
 import { parseNamesComparison, parseNamesQuery } from "../../peer/names-protocol.ts";
 import { type ByteRange, withMembers } from "../../peer/peer.ts";
 import { HEADER, type Json, PATH, parseJsonObject } from "../../peer/protocol.ts";
@@ -54,7 +55,7 @@ export function localRoutes(context: HttpContext): Router {
     const request = parseChangesRequest(await readJson(req, context));
     // A node that stops reading would keep a transaction open, and the log of SQLite would grow.
     res.setTimeout(context.writeTimeoutMs, () => res.destroy());
-    const parts = await context.exchange.answerFetch(request);
+    const parts = sealedParts(await context.exchange.answerFetch(request));
     // Other members get no pauses: while many files change, they might never catch up.
     await sendLines(res, request.lacksNames ? withPauses(parts, context.clock) : parts);
   });
@@ -75,16 +76,27 @@ export function localRoutes(context: HttpContext): Router {
   });
   post(PATH.digests, async (json) => digestsJson(await localPeer.digests(parseRanges(json))));
   post(PATH.keys, (json) => localPeer.keysIn(parseRangeRequest(json)));
-  post(PATH.announce, (json) => context.exchange.answerAnnouncement(parseAnnouncement(json)));
+  post(PATH.announce, (json) => context.exchange.answerAnnouncement(parseAnnouncement(unsealed(json))));
   post(PATH.changeFile, async (json) => ({ copies: await context.decider.decide(parseConditionalChange(json)) }));
-  post(PATH.names, (json) => files.answer(parseNamesQuery(json)));
-  post(PATH.compareNames, (json) => ({ versions: context.comparison.answer(parseNamesComparison(json)) }));
+  post(PATH.names, async (json) => {
+    const answer = await files.answer(parseNamesQuery(json));
+    return { ...answer, files: sealed(answer.files) };
+  });
+  post(PATH.compareNames, (json) => {
+    const versions = context.comparison.answer(parseNamesComparison(json));
+    return { versions: versions && sealed(versions) };
+  });
+  post(PATH.encryption, () => files.keyChoice.report());
   post(PATH.table, () => ({ table: placements.table }));
   post(PATH.overview, () => dashboard.overview());
   router.post(PATH.local, (req, res) => postLocal(context, req, res));
   router.put(expressPath("replica"), (req, res) => putLocal(context, req, res, parseKey(String(req.params["key"]))));
   router.get(expressPath("replica"), (req, res) => getLocal(context, req, res, parseKey(String(req.params["key"]))));
   return router;
+}
+
+function* sealedParts(parts: Iterable<ChangesPart>) {
+  for (const part of parts) yield { ...part, versions: sealed(part.versions) };
 }
 
 /** An empty body counts as an empty object. A version vector may be longer than other requests. */

@@ -2,6 +2,7 @@ import { type Request, type Response, Router } from "express";
 import { allKeys } from "../../blobs/all-keys.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { parseKey } from "../../core/key.ts";
+import { asStored } from "../../files/encryption/hashes.ts";
 import { FileContent } from "../../files/file-content.ts";
 import { restoreFile, restoreMarker, restoreVersion } from "../../files/restored-files.ts";
 import { LineAndBytes } from "../../http/transfer/line-and-bytes.ts";
@@ -35,8 +36,7 @@ export function backupRoutes(context: HttpContext): Router {
   router.get(expressPath("backup"), async (req, res) => {
     authorize(context, req, {});
     const signal = closeSignal(res);
-    const lines =
-      req.query["blobs"] === undefined ? await names(context, "versions" in req.query) : blobs(context, signal);
+    const lines = req.query["blobs"] === undefined ? await names(context, req.query) : blobs(context, signal);
     await sendLines(res, toTheEnd(context, lines), WRITE_MIN_CHARS);
   });
   router.post(expressPath("backup"), (req, res) => restore(context, req, res));
@@ -64,8 +64,8 @@ async function* toTheEnd({ log }: HttpContext, lines: Iterable<BackupLine> | Asy
   }
 }
 
-async function names({ files, storedKeys, policies }: HttpContext, withOld: boolean): Promise<Iterable<BackupLine>> {
-  const all = await files.listAll(withOld);
+async function names({ files, storedKeys, policies }: HttpContext, query: object): Promise<Iterable<BackupLine>> {
+  const all = await files.listAll("versions" in query);
   function* lines(): Generator<BackupLine> {
     for (const accessPolicy of policies.sealed()) yield { accessPolicy };
     for (const accessKey of storedKeys.sealed()) yield { accessKey };
@@ -73,7 +73,10 @@ async function names({ files, storedKeys, policies }: HttpContext, withOld: bool
       yield { bucket, settings: files.buckets.settings(bucket), hasSettings: files.buckets.hasSettings(bucket) };
     }
     for (const { id, bucket, name, expiresMs, sizeBytes, details, isOld } of all) {
-      const file = { id, bucket, name, expiresMs, sizeBytes, details };
+      if (details.encryption && !("encrypted" in query)) {
+        throw new CaskError("NOT_BUILT", "the cluster has encrypted files: upgrade the cask command");
+      }
+      const file = asStored({ id, bucket, name, expiresMs, sizeBytes, details });
       yield isOld ? { old: file } : { file };
     }
   }

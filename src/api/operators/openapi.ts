@@ -158,6 +158,7 @@ const backupPaths = {
     get: operation("Fetch a part of a file, for `cask backup`", { 200: ["The bytes without the footer", bytes] }),
   },
   [openApiPath("files-lost")]: { get: operation("List files whose bytes no node has", lines) },
+  [openApiPath("encryption")]: { post: operation("Give files the newest master key, for `cask encrypt`", lines) },
   [openApiPath("backup-state")]: {
     get: operation("Show the time and the volumes of the cluster, for `cask backup`", state),
     post: operation("Note that a backup runs or has ended, for `cask backup`", state, upload),

@@ -20,6 +20,7 @@ import { placementJson } from "../../serving/status/placement.ts";
 import { doubtAboutNames, notReadyBecause } from "../../serving/status/readiness.ts";
 import { statusJson } from "../../serving/status/status.ts";
 import { backupRoutes } from "./backup.ts";
+import { answerEncryption } from "./encryption.ts";
 import { answerFound } from "./found-files.ts";
 import { keyRoutes } from "./keys.ts";
 import { answerLost } from "./lost-files.ts";
@@ -38,6 +39,7 @@ export function adminRoutes(context: HttpContext): Router {
   router.get(expressPath("files-found"), (req, res) => found(context, req, res, {}));
   router.post(expressPath("files-found"), async (req, res) => found(context, req, res, await fields(context, req)));
   router.get(expressPath("files-lost"), (req, res) => answerLost(context, req, res));
+  router.post(expressPath("encryption"), (req, res) => answerEncryption(context, req, res));
   router.post(expressPath("workers"), (req, res) => switchWorker(context, req, res));
   router.get(expressPath("placement"), async (req, res) => {
     const shown = await placementJson(context);

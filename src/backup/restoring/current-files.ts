@@ -7,8 +7,8 @@ export type ListedFile = Extract<BackupLine, { readonly file: unknown }>["file"]
 
 /** Returns what a snapshot keeps about a file. */
 export function savedFormOf({ bucket, name, expiresMs, details }: ListedFile): SavedFile["file"] {
-  const { sha1, etag, checksums, type, modifiedMs, headers, metadata, acl, tags } = details;
-  return { bucket, name, expiresMs, sha1, etag, checksums, type, modifiedMs, headers, metadata, acl, tags };
+  const { sha1, etag, checksums, type, modifiedMs, headers, metadata, acl, tags, encryption } = details;
+  return { bucket, name, expiresMs, sha1, etag, checksums, type, modifiedMs, headers, metadata, acl, tags, encryption };
 }
 
 /** Returns what a snapshot also keeps in a bucket with versioning. */

@@ -24,6 +24,7 @@ export class Totals {
   /** Old versions and delete markers. */
   old = 0;
   hasVersions = false;
+  readonly encryptionKeys = new Set<string>();
   readonly blobs = new KeyTable();
   readonly bucketBytes = new Map<string, number>();
 
@@ -32,6 +33,8 @@ export class Totals {
     if ("old" in saved) this.old++;
     const { isVersioned, retention, legalHold } = ("version" in saved && saved.version) || {};
     if (this.old > 0 || isVersioned || retention || legalHold) this.hasVersions = true;
+    const file = "file" in saved ? saved.file : "old" in saved && "sha1" in saved.old ? saved.old : null;
+    if (file?.encryption) this.encryptionKeys.add(file.encryption.key);
     if (!("file" in saved)) return;
     this.files++;
     this.bytes += sizeOf(saved);

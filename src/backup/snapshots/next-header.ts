@@ -1,4 +1,5 @@
 import { hasCode } from "../../core/errors.ts";
+import { CLIENT_KEY } from "../../files/encryption/hashes.ts";
 import { type Header, readSnapshot, snapshotName } from "../snapshot.ts";
 import type { Target } from "../target.ts";
 import { clusterWith, type Entry, hasOwnName } from "./catalog.ts";
@@ -27,6 +28,7 @@ export async function nextHeader(target: Target, catalog: readonly Entry[], next
   // A restore may be half done, and its next run must still take the snapshot from before the loss.
   const isRecovering = isOfOther || catalog.findLast((entry) => entry.cluster === cluster && !entry.error)?.shrunk;
   const hasShrunk = (isRecovering ? found?.isIncomplete : found?.hasShrunk) || (isOfOther && found.isUnlike);
+  const keys = [...totals.encryptionKeys].sort();
   return {
     number: 1 + catalog.reduce((last, { number }) => Math.max(last, number), 0),
     cluster,
@@ -39,6 +41,7 @@ export async function nextHeader(target: Target, catalog: readonly Entry[], next
     bytes: totals.bytes,
     blobs: totals.blobs.count,
     old: totals.hasVersions ? totals.old : undefined,
+    encryptionKeys: keys.length > 0 ? keys.filter((id) => id !== CLIENT_KEY) : undefined,
   };
 }
 

@@ -50,6 +50,9 @@ const TABLE: { readonly [name in Name]?: (start: Start) => string | undefined } 
   CASK_OPENID_URL: ({ minio }) => openId(minio, "CONFIG_URL"),
   CASK_OPENID_AUDIENCE: ({ minio }) => openId(minio, "CLIENT_ID"),
   CASK_OPENID_CLAIM: ({ minio }) => openId(minio, "CLAIM_NAME"),
+  CASK_ENCRYPTION_KEYS: ({ minio }) => minio.secret("MINIO_KMS_SECRET_KEY"),
+  CASK_ENCRYPT_ALL: ({ minio }) =>
+    minio.get("MINIO_KMS_AUTO_ENCRYPTION") && String(!minio.isOff("MINIO_KMS_AUTO_ENCRYPTION")),
   CASK_WEBHOOKS: ({ minio }) => webhooksIn(minio),
   CASK_LOG_LEVEL: ({ flags }) => (flags.quiet ? "warn" : undefined),
   CASK_HISTORY_GIVES_WAY: () => "true",
@@ -61,7 +64,7 @@ const TABLE: { readonly [name in Name]?: (start: Start) => string | undefined } 
 
 /** Variables that promise what cask does not do. They stop the start unless they are `off`. */
 const PROMISES: ReadonlyArray<readonly [names: RegExp, why: string]> = [
-  [/^MINIO_(KMS|SSE)_/, "cask does not encrypt files"],
+  [/^MINIO_(SSE_|KMS_(?!(SECRET_KEY(_FILE)?|AUTO_ENCRYPTION)$))/, "cask uses no KMS: set MINIO_KMS_SECRET_KEY"],
   [/^MINIO_IDENTITY_OPENID_ROLE_POLICY/, "some issuers give everybody a token for any audience: use CASK_OPENID_RULES"],
   [/^MINIO_IDENTITY_OPENID_/, "cask has one issuer, and reads only its CONFIG_URL, CLIENT_ID and CLAIM_NAME"],
   [/^MINIO_(IDENTITY|POLICY|ACCESS_MANAGEMENT)_/, "cask asks no other service who may do what"],

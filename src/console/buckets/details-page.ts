@@ -1,4 +1,5 @@
 import { formatBytes, formatCount, formatNumber } from "../../core/format.ts";
+import { hasClientKey } from "../../files/encryption/hashes.ts";
 import { etagOf, type FileVersion } from "../../files/file-version.ts";
 import { type Html, html } from "../../http/html.ts";
 import { typeOf } from "../../http/transfer/content-type.ts";
@@ -90,6 +91,14 @@ function facts(file: FileVersion): [title: string, value: Html | string][] {
     ["Modified", time(details.modifiedMs)],
     ["Expires", expiresMs === null ? "never" : time(expiresMs)],
     ...(lock ? [["Lock", lock] satisfies [string, Html]] : []),
+    ...(details.encryption
+      ? [
+          [
+            "Encrypted",
+            hasClientKey(file) ? "with the key of a client" : `with the key ${details.encryption.key}`,
+          ] satisfies [string, string],
+        ]
+      : []),
     ["ETag", html`<code>${etagOf(file)}</code>`],
     ["Tags", pairs(details.tags)],
     ["Metadata", pairs(decoded(details.metadata))],

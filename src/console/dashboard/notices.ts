@@ -3,6 +3,7 @@ import { UPLOADS_FAILING_COUNT } from "../../core/limits.ts";
 import type { Notice } from "../../peer/overview-protocol.ts";
 import { doubtAboutNames } from "../../serving/status/readiness.ts";
 import type { MemberStatus, Status } from "../../serving/status/status.ts";
+import { encryptionNotices } from "./encryption-notices.ts";
 import { aboutAuditLog, aboutEvents } from "./event-notices.ts";
 
 const FAILED_UPLOADS_SHOWN_SECONDS = 3_600;
@@ -135,6 +136,7 @@ function aboutNames(status: Status): Notice[] {
     const text = `The disk was nearly full, so the history gave way. Buckets can go back ${formatSeconds(keptSeconds)}. Add space to keep more (CASK_HISTORY_GIVES_WAY).`;
     notices.push({ level: "warn", text });
   }
+  notices.push(...encryptionNotices(status.names.encryption_keys));
   if (status.names.begins_in_future) {
     const text =
       'The history of this cluster begins in the future, so rollbacks delete no file. Correct the clocks. If they are right, run "cask purge".';

@@ -17,7 +17,7 @@ import { pathTo } from "../../protocol/routes.ts";
 import { auditItem, noteForAudit } from "../../serving/audit/audit.ts";
 import { findReplicas } from "../../serving/blobs.ts";
 import type { FileExchange } from "../../serving/context.ts";
-import { restoreEarlier, restoreInParts } from "../../serving/earlier-files.ts";
+import { isCopiedWhole, restoreEarlier, restoreInParts } from "../../serving/earlier-files.ts";
 import { type DetailsPage, deletedPage, detailsPage, FILE_ACTIONS, tagFields } from "../buckets/details-page.ts";
 import { detailsPath, type FileHistory } from "../buckets/history-page.ts";
 import { redirect, sendPage } from "../routes.ts";
@@ -141,7 +141,7 @@ async function setTags({ context: { files } }: FileExchange, { bucket, name }: P
 
 /** A move is a copy, and then a deletion if the file still has the copied content. */
 async function copy({ context, req, res }: FileExchange, from: Place, to: Place, isMove: boolean): Promise<void> {
-  const { access, files, maxUploadBytes } = context;
+  const { access, files } = context;
   const [caller, signal] = [access.callerOf(req), closeSignal(res)];
   checkBucket(to.bucket);
   checkName(to.name);
@@ -165,7 +165,7 @@ async function copy({ context, req, res }: FileExchange, from: Place, to: Place,
     details: { ...source.details, acl, tags: tagsForCopy(access, caller, source, to) },
   };
   const store = async () =>
-    source.sizeBytes <= maxUploadBytes
+    isCopiedWhole(context, source)
       ? files.copy(version, file, signal)
       : { version: await restoreInParts(context, version, signal, file), isNew: true };
   await copyAs({ context, ...caller, signal }, source, { ...to, expected: "absent" }, store).catch((error: unknown) => {

@@ -1,7 +1,7 @@
 /** Evaluates conditions and keeps the proposal, in the transaction that stores the result. */
 
 import { type Ballot, compareBallots, type VersionChange } from "../../peer/directory-protocol.ts";
-import { etagOf, type FileVersion, isExpired, isMarker, type Rule, SYSTEM_BUCKET } from "../file-version.ts";
+import { etagOf, exactly, type FileVersion, isExpired, isMarker, type Rule, SYSTEM_BUCKET } from "../file-version.ts";
 import { lastShownMs, markerOf, publishable, show } from "./changes.ts";
 import { newStamp } from "./events/stamps.ts";
 import { version } from "./lists.ts";
@@ -27,7 +27,7 @@ const PROPOSERS_MAX_COUNT = 16;
 export interface Condition {
   readonly bucket: string;
   readonly name: string;
-  /** `absent`, `present`, or the ETag of the file. */
+  /** `absent`, `present`, the ETag in the row of the file, or see `exactly`. */
   readonly expected: string;
   /** The upload that the name shall show, or a new id for a delete marker. */
   readonly id: string;
@@ -208,6 +208,6 @@ function refusalOf({ id, expected, rule, expiredMs }: Condition, shown: Shown): 
   const file = shown.file && !isExpired(shown.file, rule, expiredMs) ? shown.file : null;
   if (file?.id === id) return "repeated"; // the client repeats a request whose result it did not get
   const etag = file && etagOf(file);
-  const holds = expected === "absent" ? etag === null : etag !== null && [etag, "present"].includes(expected);
+  const holds = file ? [etag, "present", exactly(file)].includes(expected) : expected === "absent";
   return holds ? undefined : { etag };
 }

@@ -1,7 +1,9 @@
 /** A row of `versions`, and how it is stored, changed and ended. Each change gets a number, by which other nodes fetch it. */
 
+import { hasEncryption } from "../../peer/encryption-protocol.ts";
 import { type FileDetails, HIDDEN } from "../file-version.ts";
 import { newStamp } from "./events/stamps.ts";
+import { allowEncryption } from "./key-uses.ts";
 import { withoutParts } from "./lists.ts";
 import { GONE, MERGE, NEVER_SHOWN, type NewVersion, OPEN, STATES, UNFINISHED } from "./schema.ts";
 import type { Row, SqliteFile } from "./sqlite-file.ts";
@@ -52,6 +54,7 @@ export function isProtected({ isVersioned, legalHold, retention }: Omit<FileDeta
 /** Stores a row, unless this node has a later record of it. Returns whether it did. */
 export function put(db: SqliteFile, row: NewVersion, state: number, change = nextChange(db), ms = db.changedMs) {
   const { id, bucket, name, expiresMs, sizeBytes, details } = row;
+  if (hasEncryption(details)) allowEncryption(db);
   return db.run(MERGE, id, bucket, name, state, ms, expiresMs, sizeBytes, details, ...change).changes === 1;
 }
 

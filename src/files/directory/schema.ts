@@ -111,11 +111,11 @@ function counting(state: number, suffix: string, prefix: string): string {
 
 const TOTALS = "(bucket TEXT PRIMARY KEY, files INTEGER NOT NULL, bytes INTEGER NOT NULL) STRICT, WITHOUT ROWID";
 
-/** The version of the format. A file has the first one until it gets a row of a bucket with versioning. */
-export const FORMAT = 2;
+/** The latest format. A file gets the second with a row of a bucket with versioning, and the third with an encrypted one. */
+export const FORMAT = 3;
 
 /** Gives a file the second format. Until then, no change pays for these triggers. */
-export const WITH_HISTORY = `${counting(KEPT, "_kept", `'${KEPT_TOTALS}' || `)} PRAGMA user_version = ${FORMAT}`;
+export const WITH_HISTORY = `${counting(KEPT, "_kept", `'${KEPT_TOTALS}' || `)} PRAGMA user_version = 2`;
 
 /**
  * `series` numbers the changes: each start of a node begins a new one. `versions` is also the queue

@@ -2,6 +2,7 @@ import * as decisions from "./decisions.ts";
 import * as ending from "./ending.ts";
 import * as pages from "./events/pages.ts";
 import * as queues from "./events/queues.ts";
+import { keyUses } from "./key-uses.ts";
 import * as lists from "./lists.ts";
 import * as merging from "./merging.ts";
 import * as ownState from "./own-state.ts";
@@ -33,6 +34,7 @@ const QUERIES = {
   ...pick(past, "listAt", "listChanges"),
   ...pick(placing, "hasNullVersion"),
   ...pick(space, "endedTotals", "endOfOldest", "mayFree"),
+  keyUses,
 };
 
 function pick<Module, Name extends keyof Module>(module: Module, ...names: Name[]): Pick<Module, Name> {

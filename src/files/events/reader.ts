@@ -5,6 +5,7 @@ import { below, type Vector } from "../../peer/directory-protocol.ts";
 import type { Agreement } from "../agreement/agreement.ts";
 import type { Directory } from "../directory/directory.ts";
 import type { EventPage } from "../directory/events/pages.ts";
+import type { Keyring } from "../encryption/keyring.ts";
 import { SYSTEM_BUCKET } from "../file-version.ts";
 import { News } from "./news.ts";
 
@@ -14,6 +15,7 @@ const DECISION_WAIT_MS = 2_000;
 export interface ReaderOptions {
   readonly directory: Directory;
   readonly agreement: Pick<Agreement, "read" | "finishDecisions">;
+  readonly keyring: Keyring;
   readonly clock: Clock;
 }
 
@@ -43,7 +45,9 @@ export class EventReader {
     const { table } = directory;
     const { end, isHeldBack } = await this.settledEnd(bucket);
     if (table !== directory.table) throw new CaskError("DONT_KNOW", "the list of names was replaced meanwhile");
-    return { ...table.eventPage(bucket, cursor ?? end, end, limit), isHeldBack };
+    const page = table.eventPage(bucket, cursor ?? end, end, limit);
+    const events = page.events.map((event) => ({ ...event, version: this.options.keyring.reveal(event.version) }));
+    return { ...page, events, isHeldBack };
   }
 
   private async settledEnd(bucket: string): Promise<{ end: Vector; isHeldBack: boolean }> {

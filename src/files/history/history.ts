@@ -11,8 +11,9 @@ import type { Listing } from "../directory/lists.ts";
 import { PURGED_FILES } from "../directory/schema.ts";
 import type { ChangedFile, EarlierFile } from "../directory/versions/past.ts";
 import type { ListedVersion, VersionsOptions } from "../directory/versions/versions.ts";
+import type { Keyring } from "../encryption/keyring.ts";
 import { Expiry } from "../expiry.ts";
-import { type FileVersion, isMarker, SYSTEM_BUCKET } from "../file-version.ts";
+import { etagOf, type FileVersion, isMarker, SYSTEM_BUCKET } from "../file-version.ts";
 import { inSteps, type ListQuery } from "../lookup.ts";
 import { RestoredVersions } from "./restored-versions.ts";
 import type { Sidecars } from "./sidecars.ts";
@@ -22,6 +23,7 @@ const PAGE_COUNT = 200;
 export interface HistoryOptions {
   readonly directory: Directory;
   readonly buckets: Buckets;
+  readonly keyring: Keyring;
   readonly agreement: Pick<Agreement, "read" | "write" | "decide" | "compareClocks" | "othersKeepMs">;
   /** CASK_FILES_KEEP. */
   readonly keepMs: number;
@@ -50,12 +52,12 @@ export class History {
 
   /** Returns a version that S3 lists, or null. The id may be `null`, and the version a delete marker. */
   find({ bucket, name, id }: Version): Promise<FileVersion | null> {
-    const { directory, buckets } = this.options;
+    const { directory, buckets, keyring } = this.options;
     return this.read({ bucket, name }, () => {
       const found = id === "null" ? directory.table.nullVersion(bucket, name) : directory.table.version(id);
       if (found?.state !== "live" || found.bucket !== bucket || found.name !== name) return null;
-      if (id !== "null") return found.details.isVersioned ? found : null;
-      return buckets.hasVersioning(bucket) || !this.expiry.isOver(found) ? found : null;
+      if (id !== "null") return found.details.isVersioned ? keyring.reveal(found) : null;
+      return buckets.hasVersioning(bucket) || !this.expiry.isOver(found) ? keyring.reveal(found) : null;
     });
   }
 
@@ -66,7 +68,8 @@ export class History {
     const isFile = found?.bucket === bucket && found.name === name && found.state !== "open" && found.sizeBytes >= 0;
     const horizonMs = directory.table.horizonMs(bucket, directory.clock.wallMs());
     const isKept = isFile && (found.state === "live" || found.changedMs > horizonMs);
-    if (isKept && !found.details.parts.some(({ key }) => directory.isDeleted(key))) return found;
+    if (isKept && !found.details.parts.some(({ key }) => directory.isDeleted(key)))
+      return this.options.keyring.reveal(found);
     throw new CaskError("NOT_FOUND", "the file has no such version, or its bytes are not kept any more");
   }
 
@@ -86,7 +89,7 @@ export class History {
         "a clock was wrong when the file changed, so its version of that time is unknown: choose one by its id",
       );
     }
-    if (found?.name === name) return found;
+    if (found?.name === name) return this.options.keyring.reveal(found);
     const why = atMs < this.keptSinceMs(bucket) ? ", or its bytes are not kept any more" : "";
     throw new CaskError("NOT_FOUND", `${bucket} had no file with this name at that time${why}`);
   }
@@ -126,8 +129,17 @@ export class History {
     await agreement.compareClocks();
     return this.page(bucket, query, (rest) => {
       directory.clock.assertAgreedEverywhere(); // the decider dates the changes of a rollback
-      return directory.table.listChanges(bucket, { ...rest, ...this.at(bucket, atMs), isExpired });
+      const listing = directory.table.listChanges(bucket, { ...rest, ...this.at(bucket, atMs), isExpired });
+      return { ...listing, files: listing.files.map((file) => this.withPlainEtag(file)) };
     });
+  }
+
+  private withPlainEtag(changed: ChangedFile): ChangedFile {
+    const { directory, keyring } = this.options;
+    const current = keyring.isEmpty ? null : directory.table.find(changed.bucket, changed.name);
+    return current && etagOf(current) === changed.etag
+      ? { ...changed, etag: etagOf(keyring.reveal(current)) }
+      : changed;
   }
 
   /** How long the bytes of replaced and deleted files are kept. */
@@ -218,7 +230,7 @@ export class History {
     return { atMs, nowMs: this.options.directory.clock.wallMs(), isKept };
   }
 
-  private page<File>(bucket: string, query: ListQuery, step: (rest: ListQuery) => Listing<File>) {
+  private page<File extends FileVersion>(bucket: string, query: ListQuery, step: (rest: ListQuery) => Listing<File>) {
     return this.read({ bucket, prefix: query.prefix ?? "" }, async () => {
       let listing = await inSteps(step, query);
       // A step may have ended with the page, and only names without entries may follow.
@@ -226,7 +238,7 @@ export class History {
         const { files, folders } = await inSteps(step, { ...query, from: listing.next, limit: 1 });
         if (files.length + folders.length === 0) listing = { ...listing, next: null };
       }
-      return listing;
+      return { ...listing, files: await this.options.keyring.revealAll(listing.files) };
     });
   }
 

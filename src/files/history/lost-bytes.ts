@@ -2,6 +2,7 @@ import { createHash, hash } from "node:crypto";
 import type { Get } from "../../blobs/get.ts";
 import { type Put, tooFewReplicas } from "../../blobs/put.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
+import { encryptedSize } from "../../replica/cipher.ts";
 import { encodeFooter } from "../../replica/footer.ts";
 import { closeOpened } from "../../replica/opened.ts";
 import type { Agreement } from "../agreement/agreement.ts";
@@ -39,7 +40,7 @@ export class LostBytes {
     const parts: FilePart[] = [];
     for (const part of former) {
       const hashes = [createHash("md5"), createHash("sha1")];
-      const chunks = observed(take(part.sizeBytes), hashes);
+      const chunks = observed(take(storedSize(version, part)), hashes);
       const isThere = former.length > 1 && (await this.isReadable(part, signal));
       if (isThere) for await (const _chunk of chunks);
       parts.push(isThere ? part : await this.store(version, part, chunks, signal));
@@ -70,12 +71,12 @@ export class LostBytes {
     const facts = { id, part: 1, ...place, expiresMs, type, headers, metadata, modifiedMs, isVersioned, retention };
     const own = { ...facts, legalHold, nonce: hash("sha1", part.key) };
     const { put } = this.options;
-    const body = { chunks, sizeBytes: part.sizeBytes, expected: undefined, complete: async () => undefined };
+    const body = { chunks, sizeBytes: storedSize(version, part), expected: undefined, complete: async () => undefined };
     const received = await put.receive({ ...body, isOfAnySize: true });
     try {
       const content = { sha1: received.sha1, sizeBytes: received.sizeBytes };
       if (sha1 !== "" && sha1 !== content.sha1) throw otherBytes();
-      const footer = encodeFooter({ ...own, ...content });
+      const footer = encodeFooter({ ...own, ...content, sizeBytes: part.sizeBytes, encryption: details.encryption });
       const stored = await put.store(await received.seal(footer), { signal });
       if (!stored.success) throw tooFewReplicas(stored);
       return { ...part, key: stored.key, blobBytes: content.sizeBytes + footer.length, fingerprint: undefined };
@@ -83,6 +84,10 @@ export class LostBytes {
       received.release();
     }
   }
+}
+
+function storedSize({ details }: FileVersion, { sizeBytes }: FilePart): number {
+  return details.encryption ? encryptedSize(sizeBytes) : sizeBytes;
 }
 
 function ended(): CaskError {

@@ -67,8 +67,8 @@ export class Sidecars {
   /** Returns the row that a sidecar contains. */
   async read(sidecar: NewVersion, signal: AbortSignal): Promise<NewVersion> {
     const content = this.options.files().content({ ...sidecar, details: JSON.parse(sidecar.details) });
-    const row = JSON.parse((await bytesOf(await content.open(signal))).toString());
-    return { ...row, details: JSON.stringify(row.details) };
+    const { sealed, ...row } = JSON.parse((await bytesOf(await content.open(signal))).toString());
+    return { ...row, details: JSON.stringify(sealed ?? row.details) };
   }
 
   /** Adds what requests did not: for markers of rules, after failures, and for versions of older nodes. */
@@ -148,5 +148,14 @@ function rowOf({ id, bucket, name, expiresMs, sizeBytes, details }: FileVersion)
   const { shownMs, timesMs, isVersioned, retention, legalHold } = details;
   const content = { parts, sha1, etag, checksums, type, headers, metadata, modifiedMs };
   const history = { shownMs, timesMs, isVersioned, retention, legalHold };
-  return { id, bucket, name, expiresMs, sizeBytes, details: { ...content, ...history } };
+  const { encryption } = details;
+  // An older version of cask can't read `sealed`. It would serve the ciphertext.
+  return {
+    id,
+    bucket,
+    name,
+    expiresMs,
+    sizeBytes,
+    [encryption ? "sealed" : "details"]: { ...content, ...history, encryption },
+  };
 }

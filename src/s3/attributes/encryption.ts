@@ -1,20 +1,98 @@
+import { hash } from "node:crypto";
+import { hasClientKey } from "../../files/encryption/hashes.ts";
+import type { Wish } from "../../files/encryption/key-choice.ts";
+import type { FileVersion } from "../../files/file-version.ts";
+import { Cipher, KEY_BYTES } from "../../replica/cipher.ts";
 import type { HttpContext } from "../../serving/context.ts";
 import type { S3Exchange } from "../context.ts";
-import { notImplemented } from "../errors.ts";
+import { notImplemented, S3Error } from "../errors.ts";
 
 export const ALGORITHM = "AES256";
 
 /** The header that asks for encryption, and confirms it. */
 export const ENCRYPTION = "x-amz-server-side-encryption";
 
-/** The operator encrypts disks, not cask. Throws NotImplemented if that is not so. */
-export function checkEncryption(asked: unknown, { hasEncryptedDisks }: Pick<HttpContext, "hasEncryptedDisks">): void {
-  if (asked === undefined || (asked === ALGORITHM && hasEncryptedDisks)) return;
-  if (asked !== ALGORITHM) throw notImplemented(`the encryption ${asked}`);
-  throw notImplemented(`${ALGORITHM} here. If all disks are encrypted, set CASK_ENCRYPTED_DISKS=true on the nodes`);
+function keyHeaders(prefix: string) {
+  return [`${prefix}-customer-algorithm`, `${prefix}-customer-key`, `${prefix}-customer-key-md5`] as const;
 }
 
-/** For the responses to all steps of an upload. */
-export function confirmEncryption({ context, response }: Pick<S3Exchange, "context" | "response">): void {
-  if (context.hasEncryptedDisks) response.setHeader(ENCRYPTION, ALGORITHM);
+/** The headers with the key of a client (SSE-C): for the object, and for the source of a copy. */
+export const CLIENT_KEY_HEADERS = keyHeaders(ENCRYPTION);
+export const SOURCE_KEY_HEADERS = keyHeaders("x-amz-copy-source-server-side-encryption");
+
+const LOOPBACK = /^(::1$|(::ffff:)?127\.)/;
+
+type Exchange = Pick<S3Exchange, "context" | "request">;
+
+/** Returns whether cask must encrypt. Without keys, CASK_ENCRYPTED_DISKS says that the operator does. */
+export function checkEncryption(asked: unknown, { hasEncryptedDisks, files }: HttpContext): boolean {
+  if (asked === undefined) return false;
+  if (String(asked).startsWith("aws:")) throw notImplemented(`the encryption ${asked}`);
+  if (asked !== ALGORITHM) throw invalid(`the encryption ${asked} is unknown: use ${ALGORITHM}`);
+  if (!files.keyring.isEmpty || files.keyChoice.status().length > 0) return true;
+  if (hasEncryptedDisks) return false;
+  throw notImplemented(
+    `${ALGORITHM} without a key. Set CASK_ENCRYPTION_KEYS, or CASK_ENCRYPTED_DISKS=true if all disks are encrypted`,
+  );
+}
+
+/** Such headers are wrong in S3 too, so that is said before what cask lacks. */
+export function checkContradictions(headers: S3Exchange["request"]["headers"]): void {
+  const asked = headers[ENCRYPTION];
+  if (asked !== undefined && headers[CLIENT_KEY_HEADERS[0]] !== undefined) {
+    throw invalid(`send ${ENCRYPTION} or the key of a client, not both`);
+  }
+  if (headers["x-amz-server-side-encryption-aws-kms-key-id"] !== undefined && !String(asked).startsWith("aws:kms")) {
+    throw invalid(`${ENCRYPTION}-aws-kms-key-id is only for the encryption aws:kms`);
+  }
+}
+
+export function wishIn(exchange: Exchange): Wish {
+  return checkEncryption(exchange.request.headers[ENCRYPTION], exchange.context) ? "master" : clientKeyIn(exchange);
+}
+
+export function clientKeyIn(
+  { context, request: { headers, http } }: Exchange,
+  names = CLIENT_KEY_HEADERS,
+): Cipher | undefined {
+  const [algorithm, text, md5] = [headers[names[0]], headers[names[1]], headers[names[2]]];
+  if (algorithm === undefined && text === undefined && md5 === undefined) return undefined;
+  if (!context.access.isSecure(http) && !LOOPBACK.test(http.socket.remoteAddress ?? "")) {
+    throw new S3Error(
+      400,
+      "InvalidRequest",
+      "send the key of a client only with HTTPS. Behind a proxy, set CASK_TLS_PROXY",
+    );
+  }
+  if (algorithm !== ALGORITHM) throw invalid(`${names[0]} must be ${ALGORITHM}`);
+  const key = Buffer.from(String(text ?? ""), "base64");
+  if (key.length !== KEY_BYTES) throw invalid(`${names[1]} must be ${KEY_BYTES} bytes in Base64`);
+  if (md5 !== hash("md5", key, "base64")) throw invalid(`${names[2]} must be the MD5 of the key, in Base64`);
+  return new Cipher(key);
+}
+
+/** Returns a file with all its hashes. Throws unless this node or the request has its key. */
+export function unlocked(exchange: Exchange, file: FileVersion, names = CLIENT_KEY_HEADERS): FileVersion {
+  const [{ keyring }, key] = [exchange.context.files, clientKeyIn(exchange, names)];
+  keyring.keyOf(file, key);
+  return key ? keyring.reveal(file, key) : file;
+}
+
+/** For the responses to downloads, and to all steps of an upload. `file`: missing if it is not stored yet. */
+export function confirmEncryption(exchange: S3Exchange, file?: Pick<FileVersion, "details">): void {
+  const { context, request, response } = exchange;
+  const [algorithm, , md5] = CLIENT_KEY_HEADERS;
+  if (file ? hasClientKey(file) : request.headers[md5]) {
+    response.setHeader(algorithm, ALGORITHM);
+    if (request.headers[md5]) response.setHeader(md5, request.headers[md5]);
+    return;
+  }
+  const isEncrypted = file
+    ? file.details.encryption
+    : wishIn(exchange) || context.files.keyChoice.isRequired(request.bucket);
+  if (isEncrypted || context.hasEncryptedDisks) response.setHeader(ENCRYPTION, ALGORITHM);
+}
+
+function invalid(why: string): S3Error {
+  return new S3Error(400, "InvalidArgument", why);
 }

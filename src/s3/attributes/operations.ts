@@ -6,12 +6,12 @@ import { bodyXml, currentSettings, mustExist, ownerOf } from "../buckets/buckets
 import { checkPublicAcl } from "../buckets/public-access.ts";
 import { checksumElements, checksumsOfPart } from "../content/checksums.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
-import { S3Error } from "../errors.ts";
+import { notImplemented, S3Error } from "../errors.ts";
 import { findObject } from "../read-object.ts";
 import { countIn } from "../request.ts";
 import { listOf, malformed, type XmlElements } from "../xml.ts";
 import { aclIn, aclInXml, grantsOf } from "./acl.ts";
-import { ALGORITHM, checkEncryption } from "./encryption.ts";
+import { ALGORITHM, checkEncryption, unlocked } from "./encryption.ts";
 import { type Tags, tagsInXml } from "./tags.ts";
 
 /** Reads the ACL of a `PUT …?acl` from its headers or its body. */
@@ -108,24 +108,36 @@ export const deleteBucketTagging: Answer = async (exchange) => {
 
 export const getEncryption: Answer = async (exchange) => {
   await mustExist(exchange);
-  if (!exchange.context.hasEncryptedDisks) throw new S3Error(404, "ServerSideEncryptionConfigurationNotFoundError");
+  const { files, hasEncryptedDisks } = exchange.context;
+  const { isEncrypted } = await files.bucketRequests.settings(exchange.request.bucket);
+  if (!isEncrypted && !files.keyChoice.isForAll && !hasEncryptedDisks)
+    throw new S3Error(404, "ServerSideEncryptionConfigurationNotFoundError");
   const rule = { ApplyServerSideEncryptionByDefault: { SSEAlgorithm: ALGORITHM } };
   sendXml(exchange, "ServerSideEncryptionConfiguration", { Rule: rule });
 };
 
-/** Changes nothing: all objects are encrypted, or none. */
 export const putEncryption: Answer = async (exchange) => {
   await mustExist(exchange);
   const [rule] = listOf((await bodyXml(exchange, "ServerSideEncryptionConfiguration"))["Rule"]);
   const [byDefault] = listOf(rule?.["ApplyServerSideEncryptionByDefault"]);
   if (!byDefault) throw malformed();
-  checkEncryption(byDefault["SSEAlgorithm"], exchange.context);
+  const [{ files }, { bucket }] = [exchange.context, exchange.request];
+  if (checkEncryption(byDefault["SSEAlgorithm"] ?? "", exchange.context)) {
+    const [blocked] = listOf(rule?.["BlockedEncryptionTypes"]);
+    if (String(blocked?.["EncryptionType"] ?? "NONE") !== "NONE")
+      throw notImplemented("BlockedEncryptionTypes: use a policy");
+    if (byDefault["KMSMasterKeyID"]) throw new S3Error(400, "InvalidArgument", "KMSMasterKeyID is only for aws:kms");
+    await files.keyChoice.choose(bucket, "master"); // otherwise each upload would fail
+    await files.bucketRequests.set(bucket, { isEncrypted: true });
+  }
   sendEmpty(exchange, 200);
 };
 
-/** Changes nothing. As in S3, the objects of a bucket stay encrypted. */
+/** As in S3, the objects of a bucket stay encrypted. */
 export const deleteEncryption: Answer = async (exchange) => {
   await mustExist(exchange);
+  const [{ bucketRequests }, { bucket }] = [exchange.context.files, exchange.request];
+  if ((await bucketRequests.settings(bucket)).isEncrypted) await bucketRequests.set(bucket, { isEncrypted: undefined });
   sendEmpty(exchange, 204);
 };
 
@@ -136,7 +148,7 @@ export const getAttributes: Answer = async (exchange) => {
   const wanted = String(exchange.request.headers["x-amz-object-attributes"] ?? "").split(/ *, */);
   const other = wanted.find((name) => !ATTRIBUTES.some((known) => known === name));
   if (other !== undefined) throw new S3Error(400, "InvalidArgument", `x-amz-object-attributes: "${other}" is unknown`);
-  const version = await findObject(exchange);
+  const version = unlocked(exchange, await findObject(exchange));
   const { checksums, modifiedMs } = version.details;
   const etag = etagOf(version);
   const attributes = {

@@ -1,5 +1,6 @@
 import { etagOf, type FileVersion } from "../../files/file-version.ts";
 import { nameAfter } from "../../files/names.ts";
+import { clientKeyIn } from "../attributes/encryption.ts";
 import { mustExist, ownerOf } from "../buckets/buckets.ts";
 import { checksumElements, modeOf } from "../content/checksums.ts";
 import { type Answer, type S3Exchange, sendXml, shownDate } from "../context.ts";
@@ -17,6 +18,8 @@ export const listParts: Answer = async (exchange) => {
   const parts = await context.multipart.listParts(request.query.get("uploadId") ?? "", marker, limit + 1);
   const upload = await findUpload(exchange);
   const page = parts.slice(0, limit);
+  const rows = page.map(({ version }) => version);
+  const versions = await context.files.keyring.revealAll(rows, clientKeyIn(exchange));
   announceAbort(exchange, upload);
   sendXml(exchange, "ListPartsResult", {
     Bucket: request.bucket,
@@ -26,8 +29,8 @@ export const listParts: Answer = async (exchange) => {
     NextPartNumberMarker: page.at(-1)?.number ?? 0,
     MaxParts: limit,
     IsTruncated: parts.length > limit,
-    Part: page.map(({ number, version }) => ({
-      PartNumber: number,
+    Part: versions.map((version, i) => ({
+      PartNumber: page[i]?.number,
       LastModified: shownDate(version),
       ETag: `"${etagOf(version)}"`,
       Size: version.sizeBytes,

@@ -2,6 +2,7 @@ import { setImmediate as turn } from "node:timers/promises";
 import { completeAs, onlyAdds } from "../../access/add-only.ts";
 import { etagOf, type FileVersion } from "../../files/file-version.ts";
 import type { ChosenPart } from "../../files/multipart-uploads.ts";
+import { clientKeyIn } from "../attributes/encryption.ts";
 import { bodyXml } from "../buckets/buckets.ts";
 import {
   CHECKSUM_PREFIX,
@@ -61,6 +62,8 @@ async function completeNow(exchange: S3Exchange): Promise<FileVersion> {
   const upload = await findUpload(exchange);
   const mode = modeOf(upload);
   checkMode(exchange, mode);
+  const clientKey = clientKeyIn(exchange);
+  if (mode || clientKey) exchange.context.files.keyring.keyOf(upload, clientKey); // the checksums are encrypted
   const check = async (stored: readonly FileVersion[]) => {
     checkSizes(exchange, stored);
     if (!mode) return undefined;
@@ -74,6 +77,7 @@ async function completeNow(exchange: S3Exchange): Promise<FileVersion> {
     parts,
     expected: await expectedOf(exchange),
     check,
+    clientKey,
   }).catch((error: Error & { code?: string }) => {
     if (error.code === "BAD_REQUEST") throw new S3Error(400, "InvalidPart", error.message);
     if (error.code === "NOT_FOUND") throw noSuchUpload();
@@ -155,5 +159,6 @@ function sendResult(exchange: S3Exchange, version: FileVersion): void {
   const { bucket: Bucket, key: Key } = request;
   const result = { Location: locationOf(request, context), Bucket, Key, ETag: `"${etagOf(version)}"` };
   confirmStored(exchange, context.files.withExpiry(version));
-  sendXml(exchange, "CompleteMultipartUploadResult", { ...result, ...checksumElements(version.details.checksums) });
+  const { checksums } = context.files.keyring.reveal(version, clientKeyIn(exchange)).details;
+  sendXml(exchange, "CompleteMultipartUploadResult", { ...result, ...checksumElements(checksums) });
 }

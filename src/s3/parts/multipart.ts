@@ -5,7 +5,7 @@ import { parseRange } from "../../http/transfer/byte-range.ts";
 import { parseDate } from "../../http/transfer/dates.ts";
 import { checkNow } from "../../http/transfer/preconditions.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
-import { confirmEncryption } from "../attributes/encryption.ts";
+import { clientKeyIn, confirmEncryption, SOURCE_KEY_HEADERS, unlocked, wishIn } from "../attributes/encryption.ts";
 import { mustExist } from "../buckets/buckets.ts";
 import { keptMode, modeIn, modeOf } from "../content/checksums.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
@@ -23,7 +23,8 @@ export const createUpload: Answer = async (exchange) => {
   await mustExist(exchange);
   await checkNow(exchange.context.files, { bucket, name }, exchange.request.headers);
   const upload = { bucket, name, type, headers, metadata, acl, tags, checksums: mode, ...(await lockIn(exchange)) };
-  const UploadId = await exchange.context.multipart.begin({ ...upload, uploader: exchange.key?.name });
+  const how = { wish: wishIn(exchange) };
+  const UploadId = await exchange.context.multipart.begin({ ...upload, uploader: exchange.key?.name }, undefined, how);
   for (const [header, value] of Object.entries(mode)) exchange.response.setHeader(header, value);
   confirmEncryption(exchange);
   const { files, multipart } = exchange.context;
@@ -65,7 +66,8 @@ export const uploadPart: Answer = async (exchange) => {
   const found = await findUpload(exchange);
   checkUploader(exchange, found);
   const upload = bodyOfExchange(exchange, modeOf(found));
-  const part = await context.multipart.putPart({ id: found.id, number }, upload, closeSignal(response));
+  const clientKey = clientKeyIn(exchange);
+  const part = await context.multipart.putPart({ id: found.id, number, clientKey }, upload, closeSignal(response));
   setDetails(exchange, part);
   sendEmpty(exchange, 200);
 };
@@ -79,12 +81,13 @@ export const copyPart: Answer = async (exchange) => {
   const range = copyRange(request.headers["x-amz-copy-source-range"]?.toString(), source);
   checkCopySize(exchange, range ? range.end - range.start + 1 : source.sizeBytes);
   const mode = modeOf(upload);
-  const copy = { id: upload.id, number, source, range };
+  const keys = { clientKey: clientKeyIn(exchange), sourceKey: clientKeyIn(exchange, SOURCE_KEY_HEADERS) };
+  const copy = { id: upload.id, number, source, range, ...keys };
   const observer = mode ? { observer: checksumObserver(mode.algorithm) } : {};
-  const setHeaders = () => confirmEncryption(exchange);
+  const setHeaders = () => confirmEncryption(exchange, upload);
   keepAlive(exchange, setHeaders);
   const part = await context.multipart.copyPart({ ...copy, ...observer }, closeSignal(response));
-  sendSlowResult(exchange, "CopyPartResult", copyResult(part), setHeaders);
+  sendSlowResult(exchange, "CopyPartResult", copyResult(unlocked(exchange, part)), setHeaders);
 };
 
 function copyRange(header: string | undefined, { sizeBytes }: FileVersion) {

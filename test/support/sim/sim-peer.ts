@@ -156,6 +156,10 @@ export class SimPeer implements RemotePeer, MemberRequests {
     return this.call((node) => node.decider.decide(change), signal);
   }
 
+  askEncryption(signal?: AbortSignal) {
+    return this.call(async (node) => node.files.keyChoice.report(), signal);
+  }
+
   askNames(query: NamesQuery, signal?: AbortSignal): Promise<NamesAnswer> {
     return this.call((node) => node.files.answer(query), signal);
   }

@@ -3,7 +3,7 @@ import type { FileVersion } from "../../file-version.ts";
 import { HIDDEN } from "../../file-version.ts";
 import { top } from "../lists.ts";
 import { detailsOf, end, isProtected } from "../rows.ts";
-import { FORMAT, IS_NULL_VERSION, KEPT, LIVE, NAMED, RANK, versionOf, WITH_HISTORY } from "../schema.ts";
+import { IS_NULL_VERSION, KEPT, LIVE, NAMED, RANK, versionOf, WITH_HISTORY } from "../schema.ts";
 import type { Row, SqliteFile } from "../sqlite-file.ts";
 import { isIntact } from "../stamp.ts";
 
@@ -36,7 +36,7 @@ export function isOfHistory(details: string): boolean {
  */
 export function arrange(db: SqliteFile, bucket: string, name: string): void {
   // Older versions of cask would end all versions but one.
-  if (db.get("PRAGMA user_version")?.["user_version"] !== FORMAT) db.exec(WITH_HISTORY);
+  if (db.get("PRAGMA user_version")?.["user_version"] === 1) db.exec(WITH_HISTORY);
   const live = db.all(`${RANKED} WHERE ${NAMED}`, bucket, name).filter(isIntact);
   const keptNull = db.all(`${RANKED} INDEXED BY kept_null WHERE ${KEPT_NAMED} AND ${IS_NULL_VERSION}`, bucket, name);
   const superseded = [...live, ...keptNull.filter(isIntact)]

@@ -1,0 +1,51 @@
+import { CaskError, hasCode } from "../../core/errors.ts";
+import type { ConditionalChange } from "../../peer/directory-protocol.ts";
+import type { Agreement } from "../agreement/agreement.ts";
+import type { Directory } from "../directory/directory.ts";
+import { etagOf } from "../file-version.ts";
+import { hasClientKey } from "./hashes.ts";
+import type { Keyring } from "./keyring.ts";
+
+const ATTEMPTS_MAX_COUNT = 8;
+
+interface Parts {
+  readonly agreement: Pick<Agreement, "propose" | "read">;
+  readonly directory: Directory;
+  readonly keyring: Keyring;
+}
+
+/**
+ * Like `Agreement.propose`. A client knows the ETag of the plaintext, and the decider that of the ciphertext, which
+ * differs for each upload of equal bytes. So a refusal is final only if the current file explains it.
+ */
+export async function proposeByPlainEtag(
+  { agreement, directory, keyring }: Parts,
+  change: Omit<ConditionalChange, "from">,
+): Promise<number> {
+  const { bucket, name, expected: asked } = change;
+  if (asked === "absent" || asked === "present") return agreement.propose(change);
+  const inRow = () => {
+    const file = directory.find(bucket, name);
+    if (!file?.details.encryption || hasClientKey(file)) return asked;
+    keyring.keyOf(file); // without the key, the answer is unknown
+    return etagOf(keyring.reveal(file)) === asked ? etagOf(file) : asked;
+  };
+  let expected = inRow();
+  for (let attempt = 0; attempt < ATTEMPTS_MAX_COUNT; attempt++) {
+    try {
+      return await agreement.propose({ ...change, expected });
+    } catch (error) {
+      const mayBeEncrypted = () => !keyring.isEmpty || directory.table.keyUses().size > 0;
+      if (!hasCode(error, "PRECONDITION_FAILED") || !mayBeEncrypted()) throw error;
+      const refused = expected;
+      expected = await agreement.read(inRow, { what: "the file", names: { bucket, name, hasHistory: () => true } });
+      if (expected === refused) {
+        throw new CaskError(
+          "PRECONDITION_FAILED",
+          `nothing was changed, because the name has no file with the ETag "${asked}"`,
+        );
+      }
+    }
+  }
+  throw new CaskError("DONT_KNOW", "nothing was changed, because the file is replaced all the time: try again");
+}

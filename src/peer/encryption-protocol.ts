@@ -1,0 +1,51 @@
+/** What nodes say about their keys, and how rows about encryption are kept from older nodes. */
+import * as v from "valibot";
+import { listOf, type Parsed, parserOf, text } from "../core/json.ts";
+
+const KEYS_MAX_COUNT = 1_000;
+
+/** Names in the system bucket. They make all files encrypted, or those of one bucket. */
+export const ENCRYPT_ALL_ROW = "encryption-of-all";
+export const ENCRYPT_BUCKET_ROW = "bucket-encryption/";
+
+/** The ids of a node's master keys, and its CASK_ENCRYPT_ALL. */
+const REPORT = v.object({ keys: listOf(text, KEYS_MAX_COUNT), isForAll: v.boolean() });
+export type EncryptionReport = Parsed<typeof REPORT>;
+export const parseEncryptionReport = parserOf(REPORT, (field) => `encryption: ${field} is malformed`);
+
+interface SentRow {
+  readonly bucket: string;
+  readonly name: string;
+  readonly details: string;
+}
+
+/** Users' metadata can't look like this: its values are texts, in which quotes are escaped. */
+export function hasEncryption(details: string): boolean {
+  return details.includes('"encryption":{');
+}
+
+function needsEncryption({ bucket, name, details }: SentRow): boolean {
+  if (hasEncryption(details)) return true;
+  return (
+    bucket === "" &&
+    (name === ENCRYPT_ALL_ROW || (name.startsWith(ENCRYPT_BUCKET_ROW) && details.includes("isEncrypted")))
+  );
+}
+
+/**
+ * Returns rows as they are sent. An older node would serve ciphertext, or store plaintext. It refuses a whole message in
+ * which a row has `sealed` in place of `details`, and so it gets no later change either.
+ */
+export function sealed(rows: readonly SentRow[]): object[] {
+  return rows.map((row) => (needsEncryption(row) ? { ...row, details: undefined, sealed: row.details } : row));
+}
+
+/** Undoes `sealed` for the rows in one field of a message that was just parsed. */
+export function unsealed<Message extends Readonly<Record<string, unknown>>>(
+  message: Message,
+  field = "versions",
+): Message {
+  const rows = message[field];
+  for (const row of Array.isArray(rows) ? rows : []) if (row?.sealed !== undefined) row.details = row.sealed;
+  return message;
+}
