@@ -236,7 +236,7 @@ function absent(key: Key): CaskError {
 }
 
 /** Keeps uploads fast meanwhile: they take many turns of the event loop, and making a part blocks one. */
-async function* withPauses(parts: Iterable<ChangesPart>, clock: Clock): AsyncGenerator<ChangesPart> {
+async function* withPauses<Part>(parts: Iterable<Part>, clock: Clock): AsyncGenerator<Part> {
   for (const part of parts) {
     yield part;
     if (!part.end) await clock.sleep(PART_PAUSE_MS);
