@@ -236,7 +236,10 @@ function absent(key: Key): CaskError {
 }
 
 /** Keeps uploads fast meanwhile: they take many turns of the event loop, and making a part blocks one. */
-async function* withPauses<Part>(parts: Iterable<Part>, clock: Clock): AsyncGenerator<Part> {
+async function* withPauses<Part extends Pick<ChangesPart, "end">>(
+  parts: Iterable<Part>,
+  clock: Clock,
+): AsyncGenerator<Part> {
   for (const part of parts) {
     yield part;
     if (!part.end) await clock.sleep(PART_PAUSE_MS);
