@@ -1,3 +1,4 @@
+import { constants } from "node:fs";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { BufferPool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import { ByteBudget } from "../../src/core/memory/byte-budget.ts";
@@ -109,8 +110,13 @@ test("segments note a loss durably, and write a checkpoint when enough has chang
   );
   const store = () => steps.of(() => segments.store(KEY, BYTES, null));
   const ifDue = () => steps.of(() => segments.checkpointIfDue());
-  const [appended, checkpoint] = ["write datasync+stat+stat", `open write write write sync close rename ${SYNCED}`];
-  expect([await store(), await ifDue()]).toEqual([`open write sync ${SYNCED} onCreated ${appended}`, ""]);
+  const checkpoint = `open write write write sync close rename ${SYNCED}`;
+  const syncsItself = process.platform === "linux";
+  const [first, appended] = ["write+stat+stat", "write+stat"].map((each) => (syncsItself ? each : `${each}+datasync`));
+  const opened = jest.spyOn(options.files, "open");
+  expect([await store(), await ifDue()]).toEqual([`open write sync ${SYNCED} onCreated ${first}`, ""]);
+  const [, flags] = opened.mock.calls[0] as unknown[];
+  expect((Number(flags) & constants.O_DSYNC) !== 0).toBe(syncsItself);
   expect([await store(), await ifDue()]).toEqual([appended, checkpoint]);
   expect(await steps.of(() => segments.noteLoss())).toBe(`open close ${SYNCED} ${checkpoint} unlink`);
   expect(await steps.of(() => segments.deleteAgain([]))).toBe("");
