@@ -1,4 +1,5 @@
 import type { CaskError } from "../../src/core/errors.ts";
+import { SeededRandom } from "../../src/core/random.ts";
 import { MultipartUploads } from "../../src/files/multipart-uploads.ts";
 import { stub } from "../support/fakes/stub.ts";
 import { Stage } from "../support/sim/protocol/stage.ts";
@@ -10,7 +11,7 @@ async function staged() {
   const stage = await Stage.open({ nodes: 3, quorum: 2 });
   const at = (id: number) => {
     const { directory, files, agreement, process: clock } = stage.node(id);
-    return new MultipartUploads({ directory, files, agreement, clock });
+    return new MultipartUploads({ directory, files, agreement, random: new SeededRandom(1), clock });
   };
   /** Resolves with the code of the error, or with "done". */
   const run = async (work: Promise<unknown>) => {

@@ -112,11 +112,19 @@ export class Keyring {
     return { ...file, details: known };
   }
 
+  /** Like `reveal`, but it throws DONT_KNOW for a missing key. Files with a lost one must be listed, to be deleted. */
+  listed<File extends Described>(file: File, ofClient?: Cipher): File {
+    const id = file.details.encryption?.key ?? CLIENT_KEY;
+    if (id !== CLIENT_KEY && !this.lost.includes(id)) this.master(id);
+    return this.reveal(file, ofClient);
+  }
+
+  /** Like `listed`, in steps. */
   async revealAll<File extends Described>(files: readonly File[], ofClient?: Cipher): Promise<File[]> {
     const all: File[] = [];
     let count = 0;
     for (const file of files) {
-      all.push(this.reveal(file, ofClient));
+      all.push(this.listed(file, ofClient));
       if (file.details.encryption && ++count % STEP_COUNT === 0) await turn();
     }
     return all;

@@ -46,6 +46,7 @@ export class EventReader {
     const { end, isHeldBack } = await this.settledEnd(bucket);
     if (table !== directory.table) throw new CaskError("DONT_KNOW", "the list of names was replaced meanwhile");
     const page = table.eventPage(bucket, cursor ?? end, end, limit);
+    // A backlog may outlast a retired key, and must still be delivered.
     const events = page.events.map((event) => ({ ...event, version: this.options.keyring.reveal(event.version) }));
     return { ...page, events, isHeldBack };
   }

@@ -1,6 +1,7 @@
 import { SeededRandom } from "../../../src/core/random.ts";
 import type { Listing } from "../../../src/files/directory/lists.ts";
 import { openTable } from "../../../src/files/directory/table.ts";
+import { Keyring } from "../../../src/files/encryption/keyring.ts";
 import { versionIdOf } from "../../../src/files/file-version.ts";
 import { History } from "../../../src/files/history/history.ts";
 import { LifecycleWorker } from "../../../src/files/history/lifecycle.ts";
@@ -241,7 +242,7 @@ test("a longer period for keeping does not make the forgotten past look empty", 
   await run(async () => undefined);
   await put("a", "current");
   await after(1);
-  const restarted = new History({ ...options, onRemoval: jest.fn(), keepMs: 7 * DAY_MS });
+  const restarted = new History({ ...options, keyring: new Keyring(), onRemoval: jest.fn(), keepMs: 7 * DAY_MS });
   for (const history of [files.history, restarted]) {
     expect((await run(() => history.listChanges(bucket, { limit: 9 }, atMs))).files).toMatchObject([
       { change: "unknown" },

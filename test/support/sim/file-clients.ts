@@ -62,10 +62,13 @@ export class FileClients {
 
   /** Wraps the part of a node that stores blobs, to learn the bytes of those with a footer. */
   watch(receive: Blobs["put"]["receive"]): Blobs["put"]["receive"] {
-    return async (upload) => {
-      if (!("chunks" in upload)) return receive(upload);
+    return async (upload, encode) => {
+      if (!("chunks" in upload)) return receive(upload, encode);
       const parts: Uint8Array[] = [];
-      const received = await receive({ ...upload, chunks: collecting(upload.chunks, parts) });
+      const watched = (body: typeof upload) => ({ ...body, chunks: collecting(body.chunks, parts) });
+      const received = await (encode
+        ? receive(upload, (maxBytes) => watched(encode(maxBytes) as typeof upload))
+        : receive(watched(upload)));
       const seal = (footer?: Uint8Array) => {
         if (footer) this.uploaded(Buffer.concat([...parts, footer]));
         return received.seal(footer);

@@ -58,6 +58,8 @@ export interface SimSettings {
   readonly zoneOf?: (uuid: string) => string;
   /** Default: auto. */
   readonly staleReads?: StaleReads;
+  /** With these keys, all files are encrypted. */
+  readonly encryptionKeys?: readonly string[];
   /** CASK_PLACEMENT=table. */
   readonly usesTable: boolean;
   readonly segments: {
@@ -418,6 +420,7 @@ function configOf({ uuid, url, neighbors, settings }: NodeOptions) {
     CASK_PLACEMENT: settings.usesTable ? "table" : "ring",
     CASK_ZONE: settings.zoneOf?.(uuid) ?? "",
     CASK_STALE_READS: settings.staleReads ?? "auto",
+    ...(settings.encryptionKeys && { CASK_ENCRYPTION_KEYS: settings.encryptionKeys.join(), CASK_ENCRYPT_ALL: true }),
     CASK_VNODES: 16,
     CASK_KEEP_FREE: 100_000,
     CASK_CACHE_BYTES: 0,

@@ -3,6 +3,7 @@ import type { SimSettings } from "../node-run.ts";
 import { SimCluster } from "../sim-cluster.ts";
 import { NameClients } from "./clients.ts";
 import { DeletedBlobs } from "./deleted-blobs.ts";
+import { addKey, tryWrongKey } from "./encryption.ts";
 import { NameFaults } from "./faults.ts";
 import { deleteDuringAbsence } from "./long-absence.ts";
 import { BUCKET } from "./requests.ts";
@@ -65,11 +66,16 @@ export async function runNames({ seed, settings }: NamesOptions): Promise<SimClu
     faults.copyLists();
     void blobs.restore();
     await cluster.pass(2_000);
+    if (settings.encryptionKeys) addKey(cluster);
     await disturb(cluster, random, { faults, clients, uploads, unique, purges });
     faults.calm();
     if (i === ROUNDS_COUNT - 1) faults.correctClocks();
     await recover(cluster, { clients, uploads, unique });
     faults.recovered();
+  }
+  if (settings.encryptionKeys) {
+    await tryWrongKey(cluster);
+    await recover(cluster, { clients, uploads, unique });
   }
   if (seed % LONG_ABSENCE_EVERY_SEEDS === 2) await deleteDuringAbsence(cluster, clients);
   return cluster;
