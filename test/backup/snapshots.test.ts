@@ -68,7 +68,7 @@ test("a snapshot does not exist if its source fails", async () => {
 });
 
 test("refuses a snapshot of a later version, and a damaged one", async () => {
-  await putZipped('{"format":4}\n{"end":0}\n');
+  await putZipped('{"format":5}\n{"end":0}\n');
   await expect(all(readSnapshot(target, NAME))).rejects.toThrow("a later version of cask wrote snapshots/");
   for (const end of ["", '{"end":2}\n']) {
     await putZipped(`{"format":1}\n{"blob":"a"}\n${end}`);
@@ -258,7 +258,7 @@ test("the hashes of parts come from the last snapshot, unless it is damaged", as
   expect(await hashes()).toEqual(["a"]);
   await putZipped(`{"format":2}\n${JSON.stringify(line)}\n`);
   expect(await hashes()).toBeNull();
-  await putZipped('{"format":4}\n');
+  await putZipped('{"format":5}\n');
   await expect(hashes()).rejects.toThrow("a later version");
 });
 

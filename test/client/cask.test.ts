@@ -141,7 +141,7 @@ test("a node that does not respond is given up, and only given nodes are asked",
   const both = new NodeRequests({ nodes: [url, node.url], clock });
   expect((await both.send("/healthz"))?.status).toBe(200);
   expect([asked, both.node]).toEqual([1, node.url]);
-  clock.timer = (_ms, then) => SystemClock.prototype.timer.call(clock, 1_000, then);
+  clock.timer = (_ms, then) => SystemClock.prototype.timer.call(clock, 3_000, then);
   const more = Buffer.alloc(16 * 2 ** 20); // than fits into the buffers of a connection
   const { key } = await new Cask({ nodes: [url, node.url], clock }).store(more);
   expect([asked, await cask.has(key)]).toEqual([2, true]);

@@ -34,6 +34,7 @@ test.each(Object.keys(SETTINGS).filter((name) => !TLS_ROWS.includes(name)) as Ar
   "the example of %s is valid, and differs from the default",
   (name) => {
     const beside = { CASK_CLUSTER_SECRET: SECRET, CASK_BASE_URL: "http://node-a:8080", CASK_OPENID_AUDIENCE: "other" };
+    Object.assign(beside, { CASK_ENCRYPTION_KEYS: "k".repeat(43) });
     const { config } = loadConfig({ ...beside, [name]: SETTINGS[name].example });
     expect(config[name]).not.toEqual(loadConfig(beside).config[name]);
   },
@@ -135,6 +136,7 @@ describe("secrets", () => {
       const keys = await fileWith("a:secret-of-a:admin\nb:secret-of-b:read\n");
       const secrets = Object.entries<Setting>(SETTINGS).filter(([, { secret }]) => secret);
       const own: Record<string, string> = { CASK_ACCESS_KEYS: keys, CASK_ADMIN_KEY: await fileWith("a:secret-of-a\n") };
+      own["CASK_ENCRYPTION_KEYS"] = await fileWith(`# new\r\n${"a".repeat(43)}=\r\nold:${"b".repeat(43)}=\r\n`);
       own["CASK_WEBHOOKS"] = await fileWith("a=http://a/ token=hunter22-hunter22\n");
       const variables = secrets.map(([name]) => [`${name}_FILE`, own[name] ?? file]);
       const { config, warnings } = loadConfig({
@@ -193,7 +195,9 @@ describe("secrets", () => {
           name,
           ["CASK_ACCESS_KEYS", "CASK_ADMIN_KEY"].includes(name)
             ? "a:hunter22-hunter22:admin"
-            : `${name === "CASK_WEBHOOKS" ? "a=http://a/" : ""}hunter22-hunter22`,
+            : name === "CASK_ENCRYPTION_KEYS"
+              ? "hunter22".padEnd(43, "x")
+              : `${name === "CASK_WEBHOOKS" ? "a=http://a/" : ""}hunter22-hunter22`,
         ]),
       ),
     );

@@ -51,6 +51,11 @@ test.each<[string, Environment, object]>([
   ["", { MINIO_REGION_NAME: "home" }, { CASK_S3_API_REGION: "home" }],
   ["", { MINIO_PROMETHEUS_AUTH_TYPE: "public" }, { CASK_PUBLIC_METRICS: "all" }],
   ["", { CASK_BASE_URL: "http://a:9001" }, { CASK_GOSSIP_PORT: 7946 }],
+  [
+    "",
+    { MINIO_KMS_AUTO_ENCRYPTION: "on", MINIO_KMS_SECRET_KEY: `my-key:${"k".repeat(43)}=` },
+    { CASK_ENCRYPT_ALL: true, CASK_ENCRYPTION_KEYS: ["k".repeat(43)] },
+  ],
   ["", { MINIO_KMS_AUTO_ENCRYPTION: "off", MINIO_ROOT_USER_FILE: "access_key" }, { warnings: [] }],
   [
     "",
@@ -88,7 +93,7 @@ test.each<[Environment, string, string]>([
   [{ MINIO_ROOT_USER: "root" }, "", "MINIO_ROOT_PASSWORD"],
   [{ ...ROOT, MINIO_ROOT_PASSWORD: "short" }, "", "MINIO_ROOT_PASSWORD"],
   [{ MINIO_ROOT_USER_FILE: "access_key" }, "", "MINIO_ROOT_USER_FILE"],
-  [{ MINIO_KMS_SECRET_KEY: "a:b" }, "", "MINIO_KMS_SECRET_KEY"],
+  [{ MINIO_KMS_KES_ENDPOINT: "a:b" }, "", "MINIO_KMS_KES_ENDPOINT"],
   [{ MINIO_IDENTITY_OPENID_ROLE_POLICY: "readwrite" }, "", "CASK_OPENID_RULES"],
   [{ MINIO_IDENTITY_OPENID_CONFIG_URL_SECOND: "https://a" }, "", "one issuer"],
   [{ MINIO_API_ROOT_ACCESS: "off" }, "", "MINIO_API_ROOT_ACCESS"],

@@ -26,6 +26,7 @@ describe("the steps of a change", () => {
       isHidden: jest.fn(),
       knownDeletion: jest.fn(),
       expired: () => ["1"],
+      list: () => ({ files: [] }),
       listVersions: () => ({ files: [] }),
     };
     const clock = { exactMs: jest.fn().mockReturnValue(1), certainMs: () => 1 };
@@ -54,6 +55,7 @@ describe("the steps of a change", () => {
           settings: () => ({}),
           history: () => ({}),
           allowedAcl: () => undefined,
+          encrypts: () => false,
           hasVersioning: () => false,
         },
         put: { ...PUT_NOWHERE, ...steps.slow({ receive: PUT_NOWHERE.receive, store: PUT_NOWHERE.store }) },

@@ -2,6 +2,7 @@ import { SystemClock } from "../../src/core/async/clock.ts";
 import { silentLogger } from "../../src/core/log.ts";
 import { SystemRandom } from "../../src/core/random.ts";
 import { Directory } from "../../src/files/directory/directory.ts";
+import { Keyring } from "../../src/files/encryption/keyring.ts";
 import { Lookup } from "../../src/files/lookup.ts";
 import { Steps } from "../conformance/steps.ts";
 import { stub } from "../support/fakes/stub.ts";
@@ -22,7 +23,7 @@ test("a list of large and expired entries lets other requests go on, and still h
     announced: () => null,
     isOver: ({ name }: { name: string }) => name.endsWith("old"),
   };
-  const lookup = new Lookup(stub({ directory, expiry, agreement: agreementOf(new Steps()) }));
+  const lookup = new Lookup(stub({ directory, expiry, keyring: new Keyring(), agreement: agreementOf(new Steps()) }));
   const other = jest.fn();
   setImmediate(other);
   const page = await lookup.list("docs", { delimiter: "/", limit: 4 });

@@ -1,5 +1,6 @@
 import { hash } from "node:crypto";
 import { NEVER_SHOWN, UNFINISHED } from "../../src/files/directory/schema.ts";
+import { Keyring } from "../../src/files/encryption/keyring.ts";
 import { MultipartUploads } from "../../src/files/multipart-uploads.ts";
 import { restoreFile } from "../../src/files/restored-files.ts";
 import { Uploads } from "../../src/files/uploads.ts";
@@ -49,6 +50,8 @@ function setUp(partsCount = 1) {
       aclOf: jest.fn(),
     }),
     buckets: steps.instant("checkQuota"),
+    keyring: new Keyring(),
+    keyChoice: { choose: jest.fn(), assertOptional: jest.fn() },
     content: () => steps.slow({ openRange: {} }),
   };
   const uploads = new MultipartUploads(stub({ ...own, files }));

@@ -79,6 +79,7 @@ function setUp() {
     allowedAcl: () => undefined,
     ownKeepMs: () => new Map(),
     hasVersioning: () => false,
+    encrypts: () => false,
     isPublic: () => false,
     checkQuota: jest.fn(),
     ...steps.slow({ set: null, remove: null }),

@@ -190,7 +190,7 @@ it.each([
   ["x-amz-content-sha256", "0".repeat(64), "XAmzContentSHA256Mismatch"],
   ["x-amz-tagging", "a=%7B", "InvalidTag"],
   ["x-amz-server-side-encryption", "AES256", "NotImplemented"],
-  ["x-amz-server-side-encryption-customer-key", "x", "NotImplemented"],
+  ["x-amz-server-side-encryption-customer-key", "x", "InvalidArgument"],
 ])("rejects an upload with %s: %s, and stores nothing", async (header, value, code) => {
   const toSend = { method: "PUT", path: "/docs/rejected", headers: { [header]: value }, body: "content" };
   expect(await sendRaw(node.s3Url, toSend)).toMatchObject({ code });

@@ -70,7 +70,7 @@ test.each<[string, string, ToSend["headers"]]>([
   ["PUT", "/docs/a", { "x-amz-if-match-size": "1" }],
   ["PUT", "/docs/a", { "x-amz-object-lock-event-hold": "ON" }],
   ["PUT", "/docs/a", { "x-amz-copy-source-range": "bytes=0-1", "x-amz-copy-source": "/docs/a" }],
-  ["GET", "/docs/a", { "x-amz-server-side-encryption-customer-key": "a" }],
+  ["GET", "/docs/a", { "x-amz-server-side-encryption-context": "a" }],
   ["PUT", "/docs/a?versionId=1", {}],
   ["PUT", "/docs/a?restore=1", {}],
   ["DELETE", "/docs/a?acl", {}],

@@ -78,7 +78,7 @@ export class KeyChoice {
     if (!newest)
       throw new CaskError("DONT_KNOW", "the file must be encrypted, but this node has no key (CASK_ENCRYPTION_KEYS)");
     if (!this.inUse) await this.comparing.run();
-    else if (!this.reports && this.inUse !== newest) await this.comparing.run().catch(unlessUnsettled);
+    else if (!this.reports && this.changes([]).added.length > 0) await this.comparing.run().catch(unlessUnsettled);
     if (!this.inUse) throw this.notShared(newest);
     return keyring.master(this.inUse);
   }
@@ -175,7 +175,9 @@ export class KeyChoice {
     const [{ keyring, encryptsAll, directory }, { rows }] = [this.options, this];
     const own = [...keyring.ids, ...(this.wantsClientKeys ? [CLIENT_KEY] : [])];
     const shared = own.filter((id) => reports.every((report) => hasKey(report, id))).map((id) => KEY_ROWS + id);
-    const wanted = encryptsAll && shared.length > 0 ? [...shared, ENCRYPT_ALL_ROW] : shared;
+    const isForAll = encryptsAll || reports.some((report) => report?.isForAll);
+    const hasKeyInUse = shared.length > 0 || this.inUse !== undefined;
+    const wanted = isForAll && hasKeyInUse ? [ENCRYPT_ALL_ROW, ...shared] : shared;
     // A node with outdated settings must not use a key again that the others have given up.
     const kept = [CLIENT_KEY, ...own, ...directory.table.keyUses().keys()].map((id) => KEY_ROWS + id);
     if (encryptsAll || !reports.every((report) => report?.isForAll === false)) kept.push(ENCRYPT_ALL_ROW);

@@ -43,7 +43,7 @@ export function checkContradictions(headers: S3Exchange["request"]["headers"]): 
     throw invalid(`send ${ENCRYPTION} or the key of a client, not both`);
   }
   if (headers["x-amz-server-side-encryption-aws-kms-key-id"] !== undefined && !String(asked).startsWith("aws:kms")) {
-    throw invalid(`${ENCRYPTION}-aws-kms-key-id is only for the encryption aws:kms`);
+    throw invalid(`${ENCRYPTION}-aws-kms-key-id is not allowed without the encryption aws:kms`);
   }
 }
 

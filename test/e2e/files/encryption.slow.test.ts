@@ -42,7 +42,7 @@ test("no folder, bucket or backup has plaintext after all APIs, a kill, a new di
     const form = new FormData();
     form.append("key", "form");
     form.append("file", new Blob([body]));
-    expect((await fetch(`${s3Url}/docs`, { method: "POST", body: form })).status).toBe(204);
+    expect(await (await fetch(`${s3Url}/docs`, { method: "POST", body: form })).text()).toBe("");
     await put(`${first.url}/cache/entry`);
     await put(`http://127.0.0.1:${cockatielPort}/a.txt`);
     await new Cask(second.url).bucket("docs").put("stream", new Blob([body]).stream());

@@ -139,7 +139,7 @@ describe("in a file", () => {
   it("does not open a file that a later version of cask wrote", async () => {
     const path = await newPath();
     const later = new DatabaseSync(path);
-    later.exec("PRAGMA user_version = 3");
+    later.exec("PRAGMA user_version = 4");
     later.close();
     await expect(openDirectory(path)).rejects.toThrow("a later version of cask wrote it");
   });

@@ -44,7 +44,7 @@ async function stop() {
 async function start(CASK_ENCRYPTION_KEYS: string, more = {}) {
   await stop();
   const disk = { CASK_BACKEND: "disk", CASK_DISK_BACKEND_ROOT: root, CASK_STATE_DIR: root, CASK_KEEP_FREE: "1MiB" };
-  const CASK_ACCESS_KEYS = "boss:secret-of-boss:admin,camera:secret-of-camera:add:docs";
+  const CASK_ACCESS_KEYS = "boss:secret-of-boss:admin";
   node = await startNode({ ...disk, CASK_ACCESS_KEYS, CASK_S3_API_PORT: "0", CASK_ENCRYPTION_KEYS, ...more });
   s3 = clientOf("boss");
 }
@@ -136,6 +136,12 @@ test("conditions use the ETag of the plaintext, also while equal bytes replace t
 });
 
 test("a key that only adds may repeat an upload, but a plain file does not count as an encrypted one", async () => {
+  await start(OLD, { CASK_CLUSTER_SECRET: "a-cluster-secret", CASK_GOSSIP_PORT: "0" });
+  await http(
+    "POST",
+    "/keys/",
+    JSON.stringify({ name: "camera", buckets: "docs", right: "add", key_secret: "secret-of-camera" }),
+  );
   const add = (name: string, how: object) => codeOf(clientOf("camera").putObject({ ...at(name), Body, ...how }));
   for (const [name, how] of Object.entries({ SSE, OWN, plain: {} })) {
     expect([await add(name, how), await add(name, how), await add(name, { ...how, Body: "x" })]).toEqual([
