@@ -78,6 +78,8 @@ const HEADER = v.object({
   ballot: BALLOT,
   /** All nodes that it knows, except learners, by their UUIDs. */
   roles: v.optional(mapOf(v.picklist(ROLES)), {}),
+  /** The members that were removed or have resigned, and that it counts as silent until its next full round. */
+  removed: v.optional(v.array(text)),
   isComplete: isTrue,
   /** All of this is on its disk. In an answer, so is what the header of the request said. */
   isSaved: isTrue,

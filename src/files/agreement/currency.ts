@@ -131,7 +131,9 @@ export class Currency {
     const silent = links.filter((link) => !hasAnswered(link) || !link.answer?.isComplete);
     const ownCount = Number(!members.isComplete && members.isListed);
     const knowsMembers = members.isComplete || silent.length < links.length;
-    if (knowsMembers && silent.length + ownCount < this.tooManySilent(whom)) return [];
+    // A new node has never met a member that was just removed. A complete one has what that member confirmed.
+    const unlisted = members.isComplete ? [] : links.flatMap(({ answer }) => members.unlistedIn(answer?.header));
+    if (knowsMembers && silent.length + ownCount + new Set(unlisted).size < this.tooManySilent(whom)) return [];
     const unanswered = [...new Set([...links, ...this.linksFor(whom)])].filter((link) => !hasAnswered(link));
     return unanswered.map(({ uuid }) => view().node(uuid)?.baseUrl ?? `the removed node ${uuid}`);
   }

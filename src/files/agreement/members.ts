@@ -234,7 +234,7 @@ export class Members {
   }
 
   header(): Header {
-    const { life, quorum, leastQuorum, ballot, isComplete, state } = this;
+    const { life, quorum, leastQuorum, ballot, isComplete, removed, state } = this;
     const roleOf = (uuid: string): Role =>
       state.older.includes(uuid) ? "older" : state.members.includes(uuid) ? "member" : "candidate";
     const roles = [this.options.view().ownNode, ...this.nodes].map(({ uuid }) => [uuid, roleOf(uuid)]);
@@ -247,6 +247,7 @@ export class Members {
       hasEvents: true,
       ballot,
       roles: Object.fromEntries(roles),
+      ...(removed.length > 0 && { removed }),
       isComplete: isComplete && !this.isLearner,
       isSaved,
       seats: state.seats ?? {},
@@ -289,6 +290,13 @@ export class Members {
         toldQuorum: header.quorum,
       }),
     });
+  }
+
+  /** Returns the members that the sender still counts, and this node does not. They may have confirmed changes. */
+  unlistedIn(header: Header | undefined): string[] {
+    const { roles = {}, removed = [] } = header ?? {};
+    const counted = [...Object.keys(roles).filter((uuid) => roles[uuid] !== "candidate"), ...removed];
+    return counted.filter((uuid) => !this.lists(uuid));
   }
 
   /** Whether the sender knows this node, and no node that this one has never heard of. */

@@ -180,6 +180,11 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     ],
   ],
   [
+    "removed-for-new-nodes",
+    "a new node does not count a member that was just removed",
+    ["agreement/currency.ts", " + new Set(unlisted).size", ""],
+  ],
+  [
     "lower-quorum-after-round",
     "a lower quorum counts before all members know of it",
     ["agreement/members.ts", "return Math.max(this.quorum, this.state.toldQuorum);", "return this.quorum;"],

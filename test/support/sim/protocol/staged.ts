@@ -356,6 +356,22 @@ export const STAGED = {
     },
   ],
 
+  "a removed member counts as silent for a new node too": [
+    3,
+    2,
+    async ({ world, host, only, join, put, get, list, wait }) => {
+      only("13 24");
+      await put(1, "a", "v1");
+      world.remove(host(3));
+      await wait(2_500);
+      join();
+      await wait(2_500);
+      await get(4, "a");
+      await list(4, "a");
+    },
+    { staleReads: "auto" },
+  ],
+
   "a lower quorum counts when all members know of it": [
     3,
     3,
