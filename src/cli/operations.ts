@@ -9,6 +9,9 @@ import { type Terminal, table } from "./terminal.ts";
 const POLL_MS = 1_000;
 /** `cask drain --wait` prints every ten seconds what it waits for, if that has changed. */
 const POLLS_PER_NOTE = 10;
+/** Nodes before version 0.4 notice missing replicas only at their next comparison, by default within a minute. */
+const OLDER_NODES_WAIT_MS = 75_000;
+const OLDER_VERSION = /^0\.[0-3]\./;
 const MARKS = { bad: "PROBLEM", warn: "note", good: "ok" } as const;
 
 /** Prints the nodes, and what needs attention. Returns false if there is a problem. */
@@ -48,8 +51,15 @@ export async function waitForRecovery(cask: Cask, terminal: Terminal, timeout: s
   if (!count) throw new CaskError("BAD_REQUEST", "--timeout: expected a duration such as 90s, 10m or 2h");
   const clock = new SystemClock();
   const endMs = clock.nowMs() + Number(count) * (unit === "h" ? 3_600_000 : unit === "m" ? 60_000 : 1_000);
-  for (let noted = ""; ; await clock.sleep(POLL_MS)) {
-    const recovering = await recoveringNodes(cask);
+  for (let [noted, allRunSinceMs] = ["", clock.nowMs()]; ; await clock.sleep(POLL_MS)) {
+    const { recovering, members } = await askAboutRecovery(cask);
+    if (members.length === 0 || members.some(({ state, draining }) => state !== "alive" && !draining)) {
+      allRunSinceMs = clock.nowMs();
+    }
+    const hasOlder = members.some(({ state, version }) => state === "alive" && OLDER_VERSION.test(version));
+    if (hasOlder && clock.nowMs() < allRunSinceMs + OLDER_NODES_WAIT_MS) {
+      recovering.push(`nodes before version 0.4 get ${OLDER_NODES_WAIT_MS / 1_000} seconds to notice missing replicas`);
+    }
     const [isDone, text] = [recovering.length === 0, recovering.join("; ")];
     if (isDone || clock.nowMs() >= endMs) {
       await terminal.result(
@@ -63,14 +73,14 @@ export async function waitForRecovery(cask: Cask, terminal: Terminal, timeout: s
   }
 }
 
-async function recoveringNodes(cask: Cask): Promise<readonly string[]> {
-  const { recovering } = await cask.requests
+async function askAboutRecovery(cask: Cask): Promise<{ recovering: string[]; members: StatusOfAll["members"] }> {
+  const { recovering, members } = await cask.requests
     .json<StatusOfAll>(`${pathTo("status")}?notices`)
     .catch((error: unknown) => {
       if (hasCode(error, "UNAUTHORIZED") || hasCode(error, "FORBIDDEN")) throw error;
-      return { recovering: [messageOf(error)] }; // the node may be starting
+      return { recovering: [messageOf(error)], members: [] }; // the node may be starting
     });
-  if (recovering) return recovering;
+  if (recovering) return { recovering: [...recovering], members };
   throw new CaskError("NOT_BUILT", "this node is older than version 0.4: name an upgraded one with --node");
 }
 

@@ -11,7 +11,7 @@ export interface ListedNode {
 /** The part of `GET /status/` that the command reads. */
 export interface NodeStatus {
   readonly node: ListedNode;
-  readonly members: ReadonlyArray<ListedNode & { readonly state: string }>;
+  readonly members: ReadonlyArray<ListedNode & { readonly state: string; readonly draining?: boolean }>;
   readonly names?: {
     readonly encryption_keys?: ReadonlyArray<{
       readonly id: string;

@@ -1,4 +1,4 @@
-import { drain, purge, removeNode, showStatus } from "../../src/cli/operations.ts";
+import { drain, purge, removeNode, showStatus, waitForRecovery } from "../../src/cli/operations.ts";
 import { type Terminal, table } from "../../src/cli/terminal.ts";
 import type { Cask } from "../../src/client/cask-on-node.ts";
 import { SystemClock } from "../../src/core/async/clock.ts";
@@ -122,6 +122,25 @@ test("a drain is watched once a second, and reported every tenth time", async ()
   await drain(cask, terminal, { wait: true });
   expect([notes, sleep.mock.calls]).toEqual([["0", "10", "20"], Array(21).fill([1_000])]);
   sleep.mockRestore();
+});
+
+test.each([
+  ["0.4.0+abc", 10],
+  ["0.10.0", 10],
+  ["0.2.0+abc", 84],
+])("beside a node of version %s that returns after 10 s, the wait ends after %i s", async (version, seconds) => {
+  let nowMs = 0;
+  const now = jest.spyOn(SystemClock.prototype, "nowMs").mockImplementation(() => nowMs);
+  const sleep = jest.spyOn(SystemClock.prototype, "sleep").mockImplementation(async (ms) => {
+    nowMs += ms;
+  });
+  const { cask, terminal } = setUp([
+    ...Array(10).fill({ recovering: ["a waits for b"], members: [{ version, state: "dead" }] }),
+    ...Array(99).fill({ recovering: [], members: [{ version, state: "alive" }] }),
+  ]);
+  const isDone = await waitForRecovery(cask, terminal, "10m");
+  for (const spy of [now, sleep]) spy.mockRestore();
+  expect([isDone, nowMs]).toEqual([true, 1_000 * seconds]);
 });
 
 test("a command fails if its result can't be written", async () => {
