@@ -19,12 +19,14 @@ const PORTABLE = /^[ \t]*(?:'[^'\\\n]*'|"[^"\\$`\n]*"|[^'"\\$`#]*)\s*$/;
 export interface EnvFile {
   /** As a node with `--env-file` and `cask start` read it. */
   readonly env: Variables;
-  /** As `docker run --env-file` and systemd read it: a comment after a value is a part of it. */
+  /** As systemd reads it: a comment after a value is a part of it. */
   readonly verbatim: Variables;
   /** Lines in which they differ, and settings that are given twice. */
   readonly warnings: readonly string[];
   /** The numbers of the lines with variables that a node does not read. */
   readonly foreignLines: readonly number[];
+  /** The numbers of the lines with a setting in quotes. `docker run --env-file` keeps these in the value. */
+  readonly quotedLines: readonly number[];
 }
 
 /** Throws BAD_CONFIG with the numbers of all lines that are unclear. */
@@ -44,6 +46,7 @@ export function readEnvFile(content: string | Buffer, path = "the file"): EnvFil
   const [env, verbatim]: [Variables, Variables] = [{}, {}];
   const [warnings, problems]: [string[], string[]] = [[], []];
   const foreignLines: number[] = [];
+  const quotedLines: number[] = [];
   const numbers = new Map<string, number>();
   const seen = namesForSystemd(bytes);
   for (const { number, name, value, problem } of entriesIn(textOf(bytes).split("\n"))) {
@@ -64,12 +67,13 @@ export function readEnvFile(content: string | Buffer, path = "the file"): EnvFil
       if (!OF_RUNTIME.test(name)) foreignLines.push(number);
       continue;
     }
+    if (/^['"]/.test(value)) quotedLines.push(number);
     const how = seen.get(name);
     if (how !== undefined) verbatim[name] = PORTABLE.test(value) ? read : (value.split("\n")[0] as string);
     if (how === undefined) warnings.push(`line ${number}: ${ignored(name)}`);
     else if (how === "exported" || !PORTABLE.test(value)) warnings.push(`line ${number}: ${different(name)}`);
   }
-  if (problems.length === 0) return { env, verbatim, warnings, foreignLines };
+  if (problems.length === 0) return { env, verbatim, warnings, foreignLines, quotedLines };
   throw new CaskError("BAD_CONFIG", `cask cannot start, because ${path} has unclear lines:\n${problems.join("\n")}`);
 }
 

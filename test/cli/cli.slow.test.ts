@@ -161,6 +161,11 @@ test("checks settings", async () => {
     code: 1,
     error: expect.stringContaining("line 1: Node.js, Docker and systemd read CASK_PORT differently"),
   });
+  await writeFile(join(folder, "node.env"), "CASK_ZONE='a'\n");
+  expect(await cask(["config", "check", "node.env"])).toMatchObject({
+    code: 0,
+    error: expect.stringContaining('line 1: "docker run --env-file" keeps the quotes'),
+  });
   await writeFile(join(folder, "node.env"), "CASK_PORT=none\nCASK_REPLICATION=2\n");
   expect(await cask(["config", "check", "node.env"])).toMatchObject({
     code: 1,

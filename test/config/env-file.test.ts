@@ -98,6 +98,10 @@ test("finds the lines that neither cask nor Node.js reads, such as the rest of a
   expect(readEnvFile(content).foreignLines).toEqual([2, 5]);
 });
 
+test("finds the settings whose quotes docker run would keep", () => {
+  expect(readEnvFile(`CASK_ZONE='a'\nCASK_PORT=1\nCASK_UUID="b"\nTZ='UTC'`).quotedLines).toEqual([1, 3]);
+});
+
 test("warns about a setting that is given twice", () => {
   expect(readEnvFile("CASK_PORT=1\n\ncask_port=2")).toMatchObject({
     env: { CASK_PORT: "2" },
