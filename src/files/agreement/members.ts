@@ -4,6 +4,7 @@ import { withTimeout } from "../../core/async/deadlines.ts";
 import { SharedRun } from "../../core/async/shared-run.ts";
 import type { Random } from "../../core/random.ts";
 import { type Ballot, compareBallots, type Header, joinVectors, type Role } from "../../peer/directory-protocol.ts";
+import type { ClockView } from "../directory/cluster-clock.ts";
 import type { Directory } from "../directory/directory.ts";
 import { isLearnerIn, type Seats, VOTERS_MAX_COUNT } from "./voters.ts";
 
@@ -96,7 +97,7 @@ export class Members {
   }
 
   /** The nodes whose clocks count. */
-  get clockView(): Pick<ClusterView, "nodes" | "self" | "joined"> {
+  get clockView(): ClockView {
     return this.derived.clockView;
   }
 
@@ -381,9 +382,9 @@ function derive(view: ClusterView, state: Saved) {
   const { self, joined } = view;
   const learners = Object.keys(state.seats ?? {}).filter((uuid) => isLearnerIn(state.seats, uuid));
   const counts = ({ uuid }: ViewNode) =>
-    uuid === self || !isLearnerIn(state.seats, uuid) || state.members.includes(uuid);
+    !isLearnerIn(state.seats, uuid) || (uuid !== self && state.members.includes(uuid));
   const everyone = view.nodes.filter(({ peer }) => peer.member);
-  const clockView = { self, joined, nodes: view.nodes.filter(counts) };
+  const clockView = { self, joined, nodes: view.nodes.filter(counts), isLearner: isLearnerIn(state.seats, self) };
   return { view, state, learners, everyone, nodes: everyone.filter(counts), clockView };
 }
 

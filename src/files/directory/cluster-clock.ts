@@ -20,6 +20,12 @@ interface Offset {
   readonly maxMs: number;
 }
 
+/** The nodes whose clocks count. */
+export interface ClockView extends Pick<ClusterView, "nodes" | "self" | "joined"> {
+  /** This node is not among them. Together with two voters, it would give its machine half of the clocks. */
+  readonly isLearner?: boolean;
+}
+
 interface Compared extends Offset {
   readonly atMs: number;
 }
@@ -30,7 +36,7 @@ interface Compared extends Offset {
  */
 export class ClusterClock {
   /** Null without a cluster: then the clock of this node counts. */
-  view: (() => Pick<ClusterView, "nodes" | "self" | "joined">) | null = null;
+  view: (() => ClockView) | null = null;
   private readonly own: Pick<Clock, "wallMs" | "nowMs">;
   private readonly others = new Map<string, Compared>();
   /** The offsets of all compared clocks, when most were known. */
@@ -118,7 +124,8 @@ export class ClusterClock {
     if (!view) return;
     const ownMs = this.own.wallMs() - this.own.nowMs();
     const others = view.nodes.filter(({ uuid, live }) => live && uuid !== view.self);
-    const offsets = [{ minMs: ownMs, maxMs: ownMs }, ...others.flatMap(({ uuid }) => this.others.get(uuid) ?? [])];
+    const own = view.isLearner ? [] : [{ minMs: ownMs, maxMs: ownMs }];
+    const offsets = [...own, ...others.flatMap(({ uuid }) => this.others.get(uuid) ?? [])];
     const sorted = (bound: keyof Offset) => offsets.map((offset) => offset[bound]).sort((a, b) => a - b);
     const majority = Math.floor(view.nodes.length / 2) + 1;
     if (offsets.length < majority) return;
@@ -132,7 +139,7 @@ export class ClusterClock {
     if (this.view === null) return wallMs;
     const view = this.view();
     if (!view.joined) return null;
-    const offsets: Offset[] = [{ minMs: wallMs - nowMs, maxMs: wallMs - nowMs }];
+    const offsets: Offset[] = view.isLearner ? [] : [{ minMs: wallMs - nowMs, maxMs: wallMs - nowMs }];
     for (const { uuid } of view.nodes) {
       const other = uuid === view.self ? undefined : this.others.get(uuid);
       if (other && nowMs - other.atMs <= COMPARED_WITHIN_MS) offsets.push(other);

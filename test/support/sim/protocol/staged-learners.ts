@@ -19,8 +19,15 @@ export const WITH_LEARNERS = {
   "a learner's change waits for the leases between voters": [
     6,
     2,
-    async ({ only, put, get, expect }) => {
+    async ({ only, put, get, wait, until, node, expect }) => {
+      await wait(15_000);
       await put(6, "a", "v1");
+      await get(5, "a");
+      await wait(1_000);
+      const link = node(5).agreement.exchange.link("1");
+      const { answer } = link;
+      await until(() => link.answer !== answer); // its leases are new
+      await wait(20);
       only("12 13 14 23 24 34 16 26 36 46");
       expect((await put(6, "a", "v2")).answer === "done", "the upload fails");
       await get(5, "a");
@@ -103,6 +110,19 @@ export const WITH_LEARNERS = {
       expect((await putIf(5, "a", ["absent", "v1"])).answer === "done", "the upload fails");
     },
     { ...ZONED, zones: "aaaabc" },
+  ],
+
+  "a learner does not add its clock to those of the two voters on its machine": [
+    7,
+    2,
+    async ({ host, node, wait, expect }) => {
+      await wait(15_000);
+      for (const id of [1, 4, 7]) host(id).wallErrorMs = 86_400_000;
+      await wait(15_000);
+      const [{ clock }, right] = [node(7).directory, node(2).directory.clock];
+      expect(clock.isOwnWrong && Math.abs(clock.wallMs() - right.wallMs()) < 1_000, "the wrong clock is not outvoted");
+    },
+    ZONED,
   ],
 
   "no upload fails while the majority is switched on and off again": [
