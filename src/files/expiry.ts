@@ -70,7 +70,7 @@ export async function endExpired(
   const rule = { untilMs: nowMs - 1_000 * ttlSeconds, isForAll };
   do {
     const ids = directory.table.expired(bucket, rule, ENDED_BATCH_COUNT);
-    if (ids.length > 0) await withinLimit(clock, directory.write("endAll", ids));
+    if (ids.length > 0) await withinLimit(clock, directory.endFiles(ids));
     if (ids.length < ENDED_BATCH_COUNT) return;
     await agreement.write({ needs: "nothing", quorum: 1 }); // so that no node falls behind
   } while ((directory.clock.certainMs() ?? nowMs) < nowMs + ENDING_MAX_MS);

@@ -134,13 +134,16 @@ export class Removal {
     const hasRule = (upload: FileVersion) =>
       upload.details.sha1 === "" && endOfUpload(buckets.history(upload.bucket).lifecycle?.rules ?? [], upload) !== null;
     const ended = directory.table.ended(nowMs, isCurrent ? nowMs - ABANDONED_AFTER_MS : 0, BATCH_COUNT, hasRule);
+    if (ended.length > 0) await directory.write("endAll", ended);
+    let count = ended.length;
     for (const bucket of buckets.list()) {
       const { ttlSeconds, isForAll } = buckets.rule(bucket);
       if (ttlSeconds === null) continue;
-      ended.push(...directory.table.expired(bucket, { untilMs: nowMs - 1_000 * ttlSeconds, isForAll }, BATCH_COUNT));
+      const ids = directory.table.expired(bucket, { untilMs: nowMs - 1_000 * ttlSeconds, isForAll }, BATCH_COUNT);
+      await directory.endFiles(ids);
+      count += ids.length;
     }
-    if (ended.length > 0) await directory.write("endAll", ended);
-    return ended.length + (await directory.write("endHidden", agreement.stable()));
+    return count + (await directory.write("endHidden", agreement.stable()));
   }
 
   private async shrinkBuckets(): Promise<number> {

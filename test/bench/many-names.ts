@@ -5,12 +5,15 @@
  *
  * All nodes share one disk and the cores. `--new-disk` comes closer to a machine for each: the node that
  * lost its disk gets this folder, and a lower priority than the others.
+ *
+ * For millions of names: `--seconds N` ends the list and the expiry after this time. `--keep FOLDER` saves the filled
+ * nodes there, or starts from those that an earlier run with the same numbers has saved.
  */
 
 import { execFileSync } from "node:child_process";
-import { copyFileSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
+import { copyFileSync, cpSync, existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { setPriority, tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
@@ -22,9 +25,12 @@ const { values } = parseArgs({
     files: { type: "string", default: "100000" },
     nodes: { type: "string", default: "3" },
     "new-disk": { type: "string" },
+    seconds: { type: "string", default: "86400" },
+    keep: { type: "string" },
   },
 });
 const count = Number(values.files);
+const limitMs = 1_000 * Number(values.seconds);
 const LONG_MS = 1_800_000;
 const random = new SeededRandom(1);
 const say = (line: string) => process.stdout.write(`${line}\n`);
@@ -42,7 +48,7 @@ function memoryMib({ pid }: NodeProcess): number {
 /** Gives all nodes the same list, in which all files have the bytes of the first one. */
 function multiply(first: NodeProcess, others: readonly NodeProcess[]): void {
   const db = new DatabaseSync(listOf(first));
-  db.exec(`PRAGMA cache_size = -500000; PRAGMA synchronous = OFF;
+  db.exec(`PRAGMA cache_size = -500000; PRAGMA synchronous = OFF; PRAGMA journal_mode = MEMORY; PRAGMA temp_store = MEMORY;
     INSERT INTO series (id, name, seen) VALUES (1000, 'feedfeedfeed', ${count});
     WITH RECURSIVE numbers (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM numbers WHERE i < ${count})
     INSERT INTO versions SELECT substr(id, 1, 12) || printf('%020x', i), bucket, printf('d%02d/file%07d', i % 100, i),
@@ -135,9 +141,35 @@ async function replaceDisk(): Promise<void> {
 
 async function listForBackup(): Promise<void> {
   const response = await fetch(`${first.url}/backup/`, { headers: { "x-cask-cluster-secret": SECRET } });
-  let end = "";
-  for await (const bytes of response.body ?? []) end = end.slice(-100) + Buffer.from(bytes.subarray(-100));
+  const endMs = performance.now() + limitMs;
+  let [end, lines] = ["", 0];
+  for await (const bytes of response.body ?? []) {
+    end = end.slice(-100) + Buffer.from(bytes.subarray(-100));
+    for (let at = bytes.indexOf(10); at >= 0; at = bytes.indexOf(10, at + 1)) lines++;
+    if (performance.now() > endMs) return void say(`stopped after ${lines} lines of`);
+  }
   if (!end.includes('"done":true')) throw new Error(`the list ends with ${end}`);
+}
+
+async function fill(): Promise<void> {
+  for (const node of nodes) await untilStatus(node, isComplete);
+  await fetch(`${first.url}/files/docs/first`, { method: "PUT", body: "first" });
+  await setBucket({ max_bytes: 2 ** 40 });
+  await Promise.all(nodes.map((node) => node.stop()));
+  const [folder, kept] = [dirname(first.root), values.keep && join(values.keep, `${size}-${count}`)];
+  if (kept && existsSync(kept)) {
+    rmSync(folder, { recursive: true });
+    return cpSync(kept, folder, { recursive: true });
+  }
+  multiply(first, nodes.slice(1));
+  if (kept) cpSync(folder, kept, { recursive: true });
+}
+
+function endedCount(): number {
+  const db = new DatabaseSync(listOf(first), { readOnly: true });
+  const row = db.prepare("SELECT count(*) AS count FROM versions WHERE series = 1000").get();
+  db.close();
+  return count - Number(row?.["count"]);
 }
 
 const size = Number(values.nodes);
@@ -152,11 +184,7 @@ const [first, last] = [cluster.node(0), cluster.node(size - 1)];
 const newDisk = mkdtempSync(join(values["new-disk"] ?? tmpdir(), "cask-new-disk-"));
 const isComplete = (status: string) => status.includes('"complete":true');
 try {
-  for (const node of nodes) await untilStatus(node, isComplete);
-  await fetch(`${first.url}/files/docs/first`, { method: "PUT", body: "first" });
-  await setBucket({ max_bytes: 2 ** 40 });
-  await Promise.all(nodes.map((node) => node.stop()));
-  multiply(first, nodes.slice(1));
+  await fill();
   execFileSync("sync"); // or the nodes would wait for these writes
   for (const node of nodes) node.start();
   await measure(`start with ${count} names`, [], () => cluster.untilMet());
@@ -164,7 +192,10 @@ try {
   await measure("the list for a backup", ["PUT", "GET"], listForBackup);
   if (size > 1) await replaceDisk();
   await setBucket({ ttl: 1 });
-  await measure("all files expire", ["PUT", "dashboard"], () => setBucket({ ttl: null })); // ends those that have expired
+  // To take the ttl away ends the files that have expired.
+  const expire = () => Promise.race([setBucket({ ttl: null }), sleep(limitMs, null, { ref: false })]);
+  await measure("files expire", ["PUT", "dashboard"], expire);
+  say(`  ${endedCount()} files have ended`);
 } finally {
   await cluster.stop();
   rmSync(newDisk, { recursive: true });

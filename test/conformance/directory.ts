@@ -262,6 +262,16 @@ export function directoryConformance(open: () => Promise<Directory>): void {
     expect(names("").files).toEqual(["new", "with an expiry of its own"]);
   });
 
+  it("lets an upload pass while many files end", async () => {
+    const ids = await Promise.all(Array.from({ length: 100 }, (_, i) => put(`old/${i}`)));
+    const uploading = put("new");
+    const ending = directory.endFiles(ids);
+    await uploading;
+    expect(names("old/").files).not.toEqual([]);
+    await ending;
+    expect(names("").files).toEqual(["new"]);
+  });
+
   it("keeps a file that replaced one whose id is greater, because a clock was ahead", async () => {
     const other = await open();
     const former = newVersion("f".repeat(32), "docs", "a");

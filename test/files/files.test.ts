@@ -34,6 +34,7 @@ describe("the steps of a change", () => {
       ...steps.slow({ add: null }),
       write: (name: string, ...args: unknown[]) =>
         steps.take(name, args, name === "publish" ? { row: { ...VERSION, details: "{}" } } : true),
+      endFiles: (ids: string[]) => steps.take("endAll", [ids], undefined),
       newId: () => "1",
       find: jest.fn().mockReturnValue(null),
       table,

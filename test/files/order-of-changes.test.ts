@@ -69,6 +69,7 @@ function setUp() {
       isOwnWrong: false,
     },
     write: (name: string, ...args: unknown[]) => steps.take(name, args, name === "publish" ? PUBLISHED : true),
+    endFiles: (ids: string[]) => steps.take("endAll", [ids], undefined),
     ...steps.slow({ add: null }),
   };
   const buckets = {

@@ -233,7 +233,12 @@ describe("a step of the removal", () => {
         ...steps.slow({ removeReplica: null }),
         log,
         keepMs: 7,
-        directory: { table, clock, write: (name: string, ...args: unknown[]) => steps.take(name, args, 0) },
+        directory: {
+          table,
+          clock,
+          endFiles: (ids: string[]) => steps.take("endAll", [ids], undefined),
+          write: (name: string, ...args: unknown[]) => steps.take(name, args, 0),
+        },
         buckets: {
           list: () => ["docs"],
           ownKeepMs: () => new Map(),

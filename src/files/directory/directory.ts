@@ -27,6 +27,9 @@ const NO_SETTINGS = [PARTS, REGISTERS, SIDECARS];
 /** Parts of an answer. Copying them for the thread blocks the event loop. */
 const STAGE_CONCURRENCY = 10;
 
+/** For this time after a write of an upload, `endFiles` ends only so many files in one transaction. */
+const [UPLOADING_MS, SLICE_COUNT] = [1_000, 20];
+
 const SERIES_BYTES = 6;
 
 /** A client gets an error after this time. */
@@ -77,6 +80,7 @@ export class Directory {
   /** Answers of several parts that are being stored. Each is one transaction, for which other changes wait. */
   private longAnswers = 0;
   private lastMs = 0;
+  private readonly uploadWrites = { count: 0, lastMs: Number.NEGATIVE_INFINITY };
   /** What each upload asks. Any change except those of an upload makes it unknown. */
   private known: { hasDeletedBlobs?: boolean; greatestId?: string } = {};
 
@@ -137,7 +141,8 @@ export class Directory {
    */
   private repairFile(why: string): void {
     const { path, random, log } = this.options;
-    const hasOthers = (this.clock.view?.().nodes.length ?? 0) > 1;
+    const view = this.clock.view?.();
+    const hasOthers = view?.isLearner || (view?.nodes.length ?? 0) > 1;
     const isDeleted = this.table.isMissing();
     if (this.repairing || path === ":memory:" || !(isDeleted || hasOthers)) return;
     const repair = async () => {
@@ -191,6 +196,10 @@ export class Directory {
     ...args: Parameters<DirectoryTable[K]>
   ): Promise<ReturnType<DirectoryTable[K]>> {
     const { isShared, renewsToken, isOfUploads, changesSettings } = WRITES[name];
+    if (isOfUploads) {
+      this.uploadWrites.count++;
+      this.uploadWrites.lastMs = this.options.clock.nowMs();
+    }
     try {
       const { clock, owner } = this;
       const newMs = clock.newMs();
@@ -210,6 +219,17 @@ export class Directory {
       throw error;
     } finally {
       if (!isOfUploads) this.known = {};
+    }
+  }
+
+  /** Ends expired files. Uploads wait for each transaction, so these are short, but grow to keep up with many uploads. */
+  async endFiles(ids: readonly string[]): Promise<void> {
+    const [rest, { uploadWrites }] = [[...ids], this];
+    for (let before = uploadWrites.count; rest.length > 0; ) {
+      const isUploading = this.options.clock.nowMs() < uploadWrites.lastMs + UPLOADING_MS;
+      const count = isUploading ? SLICE_COUNT + 2 * (uploadWrites.count - before) : rest.length;
+      before = uploadWrites.count;
+      await this.write("endAll", rest.splice(0, count));
     }
   }
 
