@@ -30,7 +30,7 @@ process.exitCode = missed.length === 0 ? 0 : 1;
 function hunt(mutant: Mutant): string | null {
   const folder = mkdtempSync(path.join(tmpdir(), "cask-mutant-"));
   try {
-    for (const name of ["src", "test/support", "test/campaigns", "package.json"]) {
+    for (const name of ["src", "test", "package.json", "jest.config.json", "tsconfig.json"]) {
       cpSync(path.join(ROOT, name), path.join(folder, name), { recursive: true });
     }
     symlinkSync(path.join(ROOT, "node_modules"), path.join(folder, "node_modules"));
@@ -38,6 +38,7 @@ function hunt(mutant: Mutant): string | null {
       const file = path.join(folder, edit.file);
       writeFileSync(file, mutated(readFileSync(file, "utf8"), edit));
     }
+    if (mutant.test) return failureOf(mutant.test, folder);
     const args =
       mutant.hunter === undefined
         ? [
@@ -63,6 +64,12 @@ function hunt(mutant: Mutant): string | null {
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
+}
+
+function failureOf(test: string, cwd: string): string | null {
+  const { stderr } = spawnSync(process.execPath, ["node_modules/.bin/jest", "-i", test], { cwd, encoding: "utf8" });
+  const [, count] = /^Tests: +(\d+) failed, \d+ passed/m.exec(stderr) ?? [];
+  return count ? `found by ${count} of the tests in ${test}` : null;
 }
 
 function kindFor({ seeds, edits }: Mutant): string[] {

@@ -19,6 +19,8 @@ export interface Mutant {
   readonly seeds?: "names";
   /** The script that must find the defect. Default: the simulator of whole clusters. */
   readonly hunter?: "trim-interleavings" | "protocol" | "past" | "events";
+  /** The test file that must find the defect, if no simulator has the situation. */
+  readonly test?: string;
 }
 
 /**
@@ -26,6 +28,12 @@ export interface Mutant {
  * find it.
  */
 export const MUTANTS: readonly Mutant[] = [
+  {
+    name: "two-zones",
+    what: "an upload is acknowledged with all replicas on one machine",
+    edits: [{ file: "src/blobs/replicate.ts", from: "this.quorum && this.hasZones", to: "this.quorum" }],
+    test: "test/blobs/replicate.test.ts",
+  },
   {
     name: "blob not synced",
     what: "a blob's file is not synced before it gets its name",

@@ -32,3 +32,16 @@ test("with a majority for names, four of six nodes keep all promises", async () 
     (await send(i, "lock", { method: "PUT", body: `${i}`, headers: { "if-none-match": "*" } })).status;
   expect([await lock(0), await lock(4)]).toEqual([201, 412]);
 }, 180_000);
+
+test("refuses a named file whose replicas are all on one machine", async () => {
+  cluster = await ProcessCluster.prepare(3, {
+    CASK_REPLICATION: "3",
+    CASK_WRITE_QUORUM: "2",
+    CASK_NAMES_QUORUM: "majority",
+  });
+  for (const [i, node] of cluster.nodes.entries()) node.start({ CASK_ZONE: i < 2 ? "large" : "small" });
+  await runCask(cluster.node(0).url, "wait");
+  await cluster.node(2).stop();
+  const response = await fetch(`${cluster.node(0).url}/files/docs/a`, { method: "PUT", body: "a" });
+  expect([response.status, await response.text()]).toEqual([503, expect.stringContaining("all in one zone")]);
+}, 120_000);
