@@ -10,7 +10,7 @@ import { sourceFiles } from "./support/rules/source-files.ts";
 /** Pages beside the code. */
 const pages = ["src/storage", "src/gossip", "src/files", "src/repair", "test/support/sim"];
 const documents = [
-  ...["README.md", "CONTRIBUTING.md", "CHANGELOG.md", "deploy/README.md"],
+  ...["README.md", "CONTRIBUTING.md", "CHANGELOG.md", "SECURITY.md", "deploy/README.md"],
   ...["src/gossip/protocol.md", "test/api/files/cockatiel.md", "test/s3/public-suites.md"],
   ...pages.map((folder) => `${folder}/README.md`),
   ...readdirSync("docs", { recursive: true }).map((name) => `docs/${name}`),
@@ -103,10 +103,12 @@ test("every link to a section leads to an existing heading", () => {
   expect(broken).toEqual([]);
 });
 
-test("every page that the source names exists, and so does every page that version 0.2 printed", () => {
+test("every page that the source names exists, and every page that version 0.2 printed can be found", () => {
   const named = sourceFiles("src").flatMap(({ text }) => text.match(/(?<!\/)docs\/[\w-]+\.md/g) ?? []);
   const former = ["access", "build-cache", "cockatiel", "files", "index", "nginx", "placement", "s3"];
-  expect([...named, ...former.map((name) => `docs/${name}.md`)].filter((page) => !existsSync(page))).toEqual([]);
+  const moved = readFileSync("docs/index.md", "utf8");
+  const staying = former.filter((name) => !moved.includes(`| \`${name}.md\` |`));
+  expect([...named, ...staying.map((name) => `docs/${name}.md`)].filter((page) => !existsSync(page))).toEqual([]);
 });
 
 /** With quotes. */

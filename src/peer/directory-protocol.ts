@@ -8,15 +8,16 @@ export type Vector = Readonly<Record<string, number>>;
 
 /**
  * - `open`: the upload is not complete, and the name does not show it.
- * - `live`: the name may show it.
+ * - `live`: the name may show it. Old versions and delete markers are live, too.
  * - `gone`: replaced, deleted or expired. Its bytes are removed later.
  *
- * A version moves only forward through these states.
+ * A version usually moves forward through these states. A gone one can become live again, for example if another node
+ * has completed an upload that this one has ended. `files/directory/merging.ts` has the rules.
  */
 export const VERSION_STATES = ["open", "live", "gone"] as const;
 export type VersionState = (typeof VERSION_STATES)[number];
 
-/** More series than any cluster has. Each start of a node that changes files adds one. */
+/** More series than any cluster has. Each start of a node that changes files adds one, until it is retired. */
 const SERIES_MAX_COUNT = 100_000;
 
 /** A part ends at this number of versions, or of characters in their details. */
@@ -43,8 +44,8 @@ export const VERSION_RECORD = v.object({
 });
 
 /**
- * One upload of a file, as nodes exchange it. `id` begins with the time at which the upload began,
- * so of two versions of a name the newer one has the greater id.
+ * One upload of a file or a delete marker, as nodes exchange it. `id` begins with the time at which the upload began.
+ * `compareOrders` decides which of two versions of a name is the later one.
  */
 export type VersionRecord = Parsed<typeof VERSION_RECORD>;
 
