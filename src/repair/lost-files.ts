@@ -11,6 +11,9 @@ const PAUSE_FACTOR = { soon: 20, always: 1_000 };
 const PAUSE_MIN_MS = { soon: 1_000, always: 600_000 };
 const PAUSE_MAX_MS = 86_400_000;
 
+/** What a search with unavailable files takes beyond this time for each file, it has waited for silent nodes. */
+const FILE_MAX_MS = 10;
+
 /** After so many files, a search in the background rests between its pages, so that it does not slow down requests. */
 const [UNPACED_COUNT, REST_MS] = [10_000, 10];
 
@@ -79,6 +82,7 @@ export class LostFiles {
     const { pages, isCurrent, foreground, clock, log } = this.options;
     const [state, counts] = [this.state(), { lost: 0, unavailable: 0 }];
     let begunMs: number | undefined;
+    let checked = 0;
     for await (const page of pages()) {
       await foreground.yieldTo(signal);
       const suspects = (await this.lacking(await this.notAtOwners(page, signal), signal)).map(({ file }) => file);
@@ -86,6 +90,7 @@ export class LostFiles {
       const found = (await this.lacking(suspects, signal)).filter(({ file }) => isCurrent(file));
       begunMs ??= clock.nowMs(); // the first page may wait for silent nodes, which is no work
       for (const { lack } of found) counts[lack]++;
+      checked += page.length;
       yield { checked: page.length, found };
     }
     if (counts.lost > (this.counts?.lost ?? 0)) {
@@ -95,7 +100,9 @@ export class LostFiles {
       );
     }
     this.counts = counts;
-    this.last = { state, endedMs: clock.nowMs(), tookMs: clock.nowMs() - (begunMs ?? clock.nowMs()) };
+    const allMs = clock.nowMs() - (begunMs ?? clock.nowMs());
+    const tookMs = counts.unavailable > 0 ? Math.min(allMs, checked * FILE_MAX_MS) : allMs;
+    this.last = { state, endedMs: clock.nowMs(), tookMs };
   }
 
   /** Asks one owner for each key. A member without the replica would have to search its disk. */

@@ -92,6 +92,19 @@ test("searches every ten minutes, and soon after a member or a replica has faile
   expect(await searchesAfter(0)).toBe(4);
 });
 
+test("takes back its alarm soon, although each page has waited for a silent node", async () => {
+  const { counts, clock, pages, nodes } = setUp(["absent", "failing"]);
+  pages.mockImplementationOnce(async function* () {
+    yield [FILE];
+    await clock.advance(10_000);
+    yield [FILE];
+  });
+  expect(await counts()).toMatchObject({ unavailable: 2 });
+  nodes[1]?.peer.has.mockResolvedValue([STATUSES.present]);
+  await clock.advance(1_000);
+  expect(await counts()).toMatchObject({ unavailable: 0 });
+});
+
 test("has no counts while names may be missing", async () => {
   const { counts, pages } = setUp(["present"]);
   pages.mockImplementation(() => {
