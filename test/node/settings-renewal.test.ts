@@ -19,6 +19,7 @@ test.each([
       stub({
         config: configOf({ CASK_GOSSIP_ENCRYPTION }),
         agreement: {},
+        renewEncryption: jest.fn(),
         targets: { renew: jest.fn() },
         antiEntropy: { changeRates: jest.fn() },
         members: { renewSecrets: note("members") },

@@ -41,7 +41,7 @@ test("a footer is read as it was written, also one of older versions, which has 
 
 test("a footer of a later format is recognised, but not read", () => {
   expect(endsWithFooter(withFormat(2))).toBe(true);
-  expect(() => readFooter(withFormat(2))).toThrow("the footer of docs/a was written by a newer version of cask");
+  expect(() => readFooter(withFormat(3))).toThrow("the footer of docs/a was written by a newer version of cask");
 });
 
 test("a footer is read only if it is complete, and needs a length before its magic", () => {

@@ -43,13 +43,15 @@ it.each([
   [false, 0],
 ])("a node whose lacksNames is %s gets three parts of the list with %i pauses", async (lacksNames, pauses) => {
   const node = await startNode({ CASK_CLUSTER_SECRET: SECRET, CASK_GOSSIP_PORT: "0" });
-  jest.spyOn(Exchange.prototype, "answerFetch").mockResolvedValue(stub([{}, {}, { end: {} }]));
+  jest
+    .spyOn(Exchange.prototype, "answerFetch")
+    .mockResolvedValue(stub([{}, {}, { end: {} }].map((part) => ({ ...part, versions: [] }))));
   const sleep = jest.spyOn(SystemClock.prototype, "sleep");
   const body = JSON.stringify({ member: "other", seen: {}, wallMs: 0, lacksNames });
   const headers = { "x-cask-cluster-secret": SECRET };
   const text = await (await fetch(`${node.url}/local/changes/`, { method: "POST", headers, body })).text();
   await node.stop();
-  expect(text).toBe('{}\n{}\n{"end":{}}\n');
+  expect(text.replaceAll(/,?"versions":\[\]/g, "")).toBe('{}\n{}\n{"end":{}}\n');
   expect(sleep.mock.calls.filter(([ms, signal]) => ms === 1 && !signal)).toHaveLength(pauses);
 });
 
