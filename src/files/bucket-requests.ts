@@ -60,7 +60,7 @@ export class BucketRequests {
   }
 
   /** Changes some settings of a bucket. The others are written again, so they must be current. */
-  async set(bucket: string, asked: Partial<BucketSettings>): Promise<void> {
+  async set(bucket: string, asked: Partial<BucketSettings>, how?: { yields: boolean }): Promise<void> {
     const { agreement, buckets } = this.options;
     const store = async () => {
       const changes = withRule(buckets.settings(bucket), asked);
@@ -71,7 +71,7 @@ export class BucketRequests {
       if (changes.keep) agreement.assertUpgraded("keep files for their own period");
       if (changes.eventRules) assertAllHaveEvents(this.options);
       if (changes.ttlSeconds !== undefined) await endExpired(this.options, bucket, changes.ttlSeconds);
-      await buckets.set(bucket, changes);
+      await buckets.set(bucket, changes, how);
       // The changes of an open proposal are before the rules, so they must not appear after the answer.
       if (changes.eventRules) await this.options.events.decided();
     };

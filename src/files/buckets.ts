@@ -400,8 +400,8 @@ export class Buckets {
     return this.directory.table.find(SYSTEM_BUCKET, prefix + bucket);
   }
 
-  /** Changes some settings. Resolves when this node has stored them. */
-  async set(bucket: string, changes: Partial<BucketSettings>): Promise<void> {
+  /** Changes some settings. Resolves when this node has stored them. `yields`: as in `Directory.add`. */
+  async set(bucket: string, changes: Partial<BucketSettings>, { yields = false } = {}): Promise<void> {
     checkBucket(bucket);
     for (const name of ["ttlSeconds", "maxBytes", "quotaBytes", "createdMs"] as const) {
       const value = changes[name] ?? null;
@@ -412,10 +412,10 @@ export class Buckets {
       throw new CaskError("BAD_REQUEST", `ttlSeconds: expected at most ${TTL_MAX_SECONDS}, or null`);
     }
     // One after the other, because each writes all settings of a row.
-    await this.mutex.run(bucket, () => this.write(bucket, changes));
+    await this.mutex.run(bucket, () => this.write(bucket, changes, yields));
   }
 
-  private async write(bucket: string, changes: Partial<BucketSettings>): Promise<void> {
+  private async write(bucket: string, changes: Partial<BucketSettings>, yields = false): Promise<void> {
     const { directory } = this;
     const common = this.row(PREFIX, bucket);
     // The new row would replace the intact ones of other nodes.
@@ -429,7 +429,7 @@ export class Buckets {
     const add = async ([prefix, names]: SettingsRow, more = {}) => {
       if (!names.some((name) => name in changes)) return;
       const settings = JSON.stringify(Object.fromEntries(names.map((name) => [name, all[name]])));
-      await directory.add(SYSTEM_BUCKET, prefix + bucket, { settings, ...more });
+      await directory.add(SYSTEM_BUCKET, prefix + bucket, { settings, ...more }, yields);
     };
     const ignored = common?.details.metadata["ttlFor"] ? [] : MIRRORED_ROWS;
     const outdated = ignored.flatMap(([prefix]) => this.row(prefix, bucket)?.id ?? []);

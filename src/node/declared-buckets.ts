@@ -2,7 +2,7 @@ import type { Cluster } from "../cluster/cluster.ts";
 import { FOUND_WITHIN_MS } from "../cluster/join.ts";
 import type { Config } from "../config/config.ts";
 import type { StepResult } from "../core/async/worker.ts";
-import { messageOf } from "../core/errors.ts";
+import { hasCode, messageOf } from "../core/errors.ts";
 import type { Services } from "../core/services.ts";
 import type { Agreement } from "../files/agreement/agreement.ts";
 import { type BucketSettings, blocksPolicies } from "../files/buckets.ts";
@@ -51,13 +51,13 @@ export class DeclaredBuckets {
     for (const bucket of this.pending) {
       try {
         await this.complete(bucket);
+        this.pending.delete(bucket);
       } catch (error) {
         this.options.log.warn({ err: error }, `could not set up the declared bucket ${bucket}: ${messageOf(error)}`);
-        return { afterMs: RETRY_EVERY_MS };
+        if (hasCode(error, "DONT_KNOW") || hasCode(error, "TOO_FEW_COPIES")) break; // the others would fail too
       }
-      this.pending.delete(bucket);
     }
-    return "idle";
+    return this.isDone ? "idle" : { afterMs: RETRY_EVERY_MS };
   }
 
   private get ageMs(): number {
@@ -78,8 +78,17 @@ export class DeclaredBuckets {
     );
     const policy = this.missingPolicy(bucket, settings);
     if (exists && !policy) return;
-    // In one change, because other nodes may make the same one at the same time.
-    await files.bucketRequests.set(bucket, { ...(!exists && { createdMs: clock.wallMs() }), ...policy });
+    const created = exists ? {} : { createdMs: clock.wallMs() };
+    // Nodes with new disks may take themselves for a new cluster, while a node that is down has a policy with a Deny.
+    const how = { yields: !settings.policy };
+    try {
+      // In one change, because other nodes may make the same one at the same time.
+      await files.bucketRequests.set(bucket, { ...created, ...policy }, how);
+    } catch (error) {
+      // Only the policy waits for the upgrade of older nodes.
+      if (!exists && hasCode(error, "NOT_BUILT")) await files.bucketRequests.set(bucket, created, how);
+      throw error;
+    }
     log.info({}, exists ? `made the declared folders of ${bucket} public` : `created the declared bucket ${bucket}`);
   }
 

@@ -54,11 +54,11 @@ test("each node of a cluster has the buckets when it is ready", async () => {
   }
 });
 
-function member({ joined = true, isComplete = true, has_data = false, settings = {} }) {
+function member({ joined = true, isComplete = true, has_data = false, settings = {}, names = ["site"] }) {
   const [time, set, log] = [{ ms: 0 }, jest.fn(), spyLog()];
   const declared = new DeclaredBuckets(
     stub({
-      config: { CASK_BUCKETS: [], CASK_PUBLIC_FOLDERS: [{ bucket: "site", prefix: "", mode: "read" }] },
+      config: { CASK_BUCKETS: [], CASK_PUBLIC_FOLDERS: names.map((bucket) => ({ bucket, prefix: "", mode: "read" })) },
       cluster: { joined, nodeInfo: () => ({ has_data }) },
       hasGossip: true,
       agreement: { isComplete, read: async (query: () => unknown) => query() },
@@ -98,6 +98,14 @@ test("a bucket whose policy is refused is created, and stays private", async () 
     has_data: true,
     settings: { publicAccessBlock: { BlockPublicPolicy: true } },
   });
-  expect([await declared.step(), set.mock.calls]).toEqual(["idle", [["site", { createdMs: 1 }]]]);
+  expect([await declared.step(), set.mock.calls]).toEqual(["idle", [["site", { createdMs: 1 }, { yields: true }]]]);
   expect(log.warn).toHaveBeenCalledWith(expect.anything(), expect.stringContaining("BlockPublicPolicy"));
+});
+
+test("a policy that waits for older nodes holds up neither its bucket nor later ones", async () => {
+  const { declared, set } = member({ has_data: true, names: ["first", "second"] });
+  set.mockRejectedValueOnce(new CaskError("NOT_BUILT", "upgrade them first"));
+  await declared.step();
+  const calls = set.mock.calls.map(([bucket, changes]) => `${bucket} ${"policy" in changes}`);
+  expect([calls, declared.isDone]).toEqual([["first true", "first false", "second true"], false]);
 });

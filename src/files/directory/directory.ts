@@ -237,10 +237,11 @@ export class Directory {
     for (const watcher of this.watchers) watcher();
   }
 
-  /** Writes a version without bytes, and makes it what its name shows. */
-  async add(bucket: string, name: string, metadata: FileDetails["metadata"] = {}): Promise<void> {
-    const details: FileDetails = { parts: [], sha1: "", type: null, headers: {}, metadata, modifiedMs: 0 };
+  /** Writes a version without bytes, and makes it what its name shows. `yields`: any version that this node lacks wins. */
+  async add(bucket: string, name: string, metadata: FileDetails["metadata"] = {}, yields = false): Promise<void> {
     const id = this.newId();
+    const lowest: Pick<FileDetails, "order"> = yields ? { order: [0, id, 0] } : {};
+    const details: FileDetails = { parts: [], sha1: "", type: null, headers: {}, metadata, modifiedMs: 0, ...lowest };
     await this.write("begin", { id, bucket, name, expiresMs: null, sizeBytes: 0, details: JSON.stringify(details) });
     await this.write("publish", id);
     if (bucket !== SYSTEM_BUCKET) return;
