@@ -7,11 +7,13 @@ interface Nodes {
   readonly view: () => ClusterView;
 }
 
-/** Returns the nodes whose last answer came from a version that writes no stamps. */
+/** Returns the nodes whose version writes no stamps. */
 export function nodesWithoutEvents({ agreement, view }: Nodes): string[] {
   const older = agreement.exchange.everyone.filter(({ answer }) => answer && !answer.header?.hasEvents);
   const urls = older.map(({ uuid }) => view().node(uuid)?.baseUrl ?? uuid);
-  return [...new Set([...urls, ...agreement.status().older_nodes])]; // these are also known while they are down
+  // These are also known while they are down.
+  const byVersion = view().nodes.flatMap(({ version, baseUrl }) => (/^0\.[0-3]\./.test(version) ? baseUrl : []));
+  return [...new Set([...urls, ...byVersion, ...agreement.status().older_nodes])];
 }
 
 export function assertAllHaveEvents(nodes: Nodes): void {

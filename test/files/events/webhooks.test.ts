@@ -1,5 +1,7 @@
 import { textOfCursor } from "../../../src/files/events/feed.ts";
+import { nodesWithoutEvents } from "../../../src/files/events/older-nodes.ts";
 import type { Webhooks } from "../../../src/files/events/webhooks.ts";
+import { stub } from "../../support/fakes/stub.ts";
 import { Site, type SiteOptions } from "../../support/sim/events/site.ts";
 import type { NamesNode } from "../../support/sim/protocol/names-node.ts";
 import { BUCKET } from "../../support/sim/protocol/world.ts";
@@ -139,4 +141,10 @@ test("a file that max_bytes evicts is reported, and its row is forgotten only th
     "s3:ObjectRemoved:Delete",
   ]);
   expect(node.table.version(id)).toBeNull();
+});
+
+test("an older node is also named if it has not responded since the start", () => {
+  const nodes = ["0.2.0+abc", "0.3.0", "0.4.0"].map((version) => ({ version, baseUrl: version }));
+  const agreement = { exchange: { everyone: [] }, status: () => ({ older_nodes: [] }) };
+  expect(nodesWithoutEvents(stub({ agreement, view: () => ({ nodes }) }))).toEqual(["0.2.0+abc", "0.3.0"]);
 });
