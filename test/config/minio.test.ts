@@ -67,6 +67,7 @@ test.each<[string, Environment, object]>([
     },
     { CASK_OPENID_URL: "https://a/b", CASK_OPENID_AUDIENCE: "c", CASK_OPENID_CLAIM: "d" },
   ],
+  ["", { MINIO_AUDIT_WEBHOOK_ENABLE_A: "off", MINIO_AUDIT_WEBHOOK_ENDPOINT_A: "http://a" }, { CASK_PORT: 9001 }],
   ["", { MINIO_OTHER: "a" }, { warnings: [expect.stringMatching(/ignored.*: MINIO_OTHER$/)] }],
 ])("translates %s %j", (flags, env, expected) => {
   expect(load({ ...ROOT, ...env }, flags)).toMatchObject(expected);
@@ -97,6 +98,7 @@ test.each<[Environment, string, string]>([
   [{ MINIO_IDENTITY_OPENID_ROLE_POLICY: "readwrite" }, "", "CASK_OPENID_RULES"],
   [{ MINIO_IDENTITY_OPENID_CONFIG_URL_SECOND: "https://a" }, "", "one issuer"],
   [{ MINIO_API_ROOT_ACCESS: "off" }, "", "MINIO_API_ROOT_ACCESS"],
+  [{ MINIO_AUDIT_WEBHOOK_ENABLE: "off", MINIO_AUDIT_WEBHOOK_ENDPOINT_A: "http://a" }, "", "CASK_AUDIT_LOG"],
   [{ MINIO_SCHEME: "https" }, "-S /no/such/folder", "MINIO_SCHEME"],
   [{}, "--address 9000", "--address"],
   [{}, "--sftp=a", "--sftp"],

@@ -79,6 +79,9 @@ const PROMISES: ReadonlyArray<readonly [names: RegExp, why: string]> = [
 const OF_OPEN_ID =
   /^MINIO_IDENTITY_OPENID_(ENABLE|CONFIG_URL|CLIENT_(ID|SECRET)|CLAIM_NAME|SCOPES|REDIRECT_URI(_DYNAMIC)?|DISPLAY_NAME|COMMENT)$/;
 
+const OF_AUDIT_TARGET =
+  /^(MINIO_AUDIT_(?:WEBHOOK|KAFKA))_(?:ENDPOINT|AUTH_TOKEN|CLIENT_(?:CERT|KEY)|QUEUE_(?:DIR|SIZE)|BROKERS|TOPIC)(_.+)?$/;
+
 function openId(minio: MinioVariables, name: string): string | undefined {
   return minio.isOff("MINIO_IDENTITY_OPENID_ENABLE") ? undefined : minio.get(`MINIO_IDENTITY_OPENID_${name}`);
 }
@@ -138,8 +141,15 @@ function* brokenPromises(minio: MinioVariables): Iterable<string> {
   }
   for (const name of minio.unread()) {
     const [, why] = PROMISES.find(([names]) => names.test(name)) ?? [];
-    if (why !== undefined && !OF_OPEN_ID.test(name) && !minio.isOff(name)) yield `${name}: ${why}`;
+    if (why !== undefined && !OF_OPEN_ID.test(name) && !minio.isOff(name) && !isSwitchedOff(minio, name))
+      yield `${name}: ${why}`;
   }
+}
+
+/** Templates often keep `MINIO_AUDIT_WEBHOOK_ENDPOINT_ID` beside `MINIO_AUDIT_WEBHOOK_ENABLE_ID=off`. */
+function isSwitchedOff(minio: MinioVariables, name: string): boolean {
+  const [, target, id = ""] = OF_AUDIT_TARGET.exec(name) ?? [];
+  return target !== undefined && minio.isOff(`${target}_ENABLE${id}`);
 }
 
 function adminKey({ env, minio, warn }: Start): string | undefined {
