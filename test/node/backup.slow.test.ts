@@ -79,6 +79,7 @@ async function stateOf({ cask, node }: Running) {
     const { id: _new, details, ...file } = line.file;
     const {
       parts,
+      born: _ownEvent,
       shownMs: _shown,
       timesMs: _times,
       uploader: _key,
