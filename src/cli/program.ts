@@ -18,6 +18,8 @@ import { start } from "./start.ts";
 import { Terminal } from "./terminal.ts";
 import { get, list, putBlobs, remove, undelete } from "./transfers.ts";
 
+export const USUAL_NODE = "http://127.0.0.1:8080";
+
 interface GlobalOptions {
   readonly node: string;
   readonly token?: string;
@@ -29,11 +31,7 @@ export function program(env: Environment = environment()): Command {
   const cask = new Command("cask")
     .description("Stores files on several machines.")
     .version(BUILD)
-    .option(
-      "-n, --node <url>",
-      "a node, or several separated by commas (CASK_URL)",
-      env["CASK_URL"] ?? "http://127.0.0.1:8080",
-    )
+    .option("-n, --node <url>", "a node, or several separated by commas (CASK_URL)", env["CASK_URL"] ?? USUAL_NODE)
     .option("--token <secret>", "the secret of an access key (CASK_TOKEN)")
     .option("--json", "print results as JSON, one object for each line");
   const terminal = () => new Terminal(cask.opts<GlobalOptions>());

@@ -1,6 +1,6 @@
 import { environment } from "../config/config.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
-import { program } from "./program.ts";
+import { program, USUAL_NODE } from "./program.ts";
 
 export async function run(argv: readonly string[]): Promise<void> {
   process.stdout.on("error", (error: NodeJS.ErrnoException) => {
@@ -20,8 +20,10 @@ export async function run(argv: readonly string[]): Promise<void> {
   }
 }
 
-/** Nodes don't know how this command gets its credentials. */
+/** Nodes don't know how this command gets its address and credentials. */
 function explained({ code, message }: CaskError, hasToken: boolean): string {
+  if (message.startsWith(`${USUAL_NODE} did not respond`))
+    return `${message}. CASK_URL names another node, such as http://127.0.0.1:9001 for \`cask server\``;
   if (code === "UNAUTHORIZED" && hasToken)
     return "the node knows no access key with the secret in CASK_TOKEN or --token";
   if (code === "UNAUTHORIZED")

@@ -187,7 +187,7 @@ async function errorOf(response: Response, node: string): Promise<CaskError> {
   if (response.headers.has("x-amz-request-id") && response.status < 500) {
     return new CaskError(
       "BAD_REQUEST",
-      `${node} is the port of an S3 API: use the main port of the node (CASK_PORT), by default 8080`,
+      `${node} is the port of an S3 API: use the main port of the node (CASK_PORT), by default 8080, or 9001 with \`cask server\``,
     );
   }
   const isTemporary = response.status >= 500 || response.status === 429;
