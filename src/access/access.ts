@@ -99,9 +99,9 @@ export class Access {
     throw uncertainKeys();
   }
 
-  /** Returns a promise if a request for this bucket must wait for its current policy. */
-  prepare(bucket: string): Promise<void> | undefined {
-    return this.isOpen || bucket === "" ? undefined : this.options.buckets.refresh(bucket);
+  /** Returns a promise if a request for this bucket must wait for its current policy. It may reject with DONT_KNOW. */
+  prepare(bucket: string, mayBeStale = false): Promise<void> | undefined {
+    return this.isOpen || bucket === "" ? undefined : this.options.buckets.refresh(bucket, mayBeStale);
   }
 
   /** `route`: undefined for other paths, which may be spellings that only express accepts. */

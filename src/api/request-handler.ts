@@ -62,7 +62,7 @@ function guarded(answer: Answer): Answer {
 /** Requests for blobs bypass express, which would take most of the time of a small response. */
 export function createRequestHandler(context: HttpContext): RequestListener {
   const app = createApp(context);
-  const handle: RequestListener = (req, res) => {
+  const handle: (req: IncomingMessage, res: ServerResponse, doubt?: unknown) => void = (req, res, doubt) => {
     const url = req.url as string;
     const [, blobRoute, key] = BLOB_PATH.exec(url) ?? [];
     const found = blobRoute ? BLOB_ROUTES.get(blobRoute) : routeAt(pathOf(req));
@@ -78,8 +78,9 @@ export function createRequestHandler(context: HttpContext): RequestListener {
       if (leadsToFiles(context, req))
         return void res.writeHead(303, { location: pathTo("buckets"), "content-length": 0 }).end();
       if (route !== "files") return fail(refusal);
-      return void answerPublic(context, req, res, refusal).catch(fail);
+      if (!doubt) return void answerPublic(context, req, res, refusal).catch(fail);
     }
+    if (doubt) return fail(doubt);
     if (found && needOf(found, req) === undefined) return answerOtherMethod(found, req, res, fail);
     const posted = req.method === "POST" ? POSTS[url] : undefined;
     const answer = NAMED[route] ?? (blobRoute ? BLOBS[`${req.method} ${blobRoute}`] : posted);
@@ -87,11 +88,15 @@ export function createRequestHandler(context: HttpContext): RequestListener {
     answer(context, req, res, key as Key).catch(fail);
   };
   return (req, res) => {
-    const bucket = req.url?.startsWith("/files/") && FILES_PATH.exec(pathOf(req))?.[1];
-    const preparing = bucket && context.access.prepare(decoded(bucket));
+    const [, bucket, name] = (req.url?.startsWith("/files/") && FILES_PATH.exec(pathOf(req))) || [];
+    const isDownload = Boolean(name) && (req.method === "GET" || req.method === "HEAD");
+    const preparing = bucket && req.method !== "OPTIONS" && context.access.prepare(decoded(bucket), isDownload);
     if (preparing)
       preparing
-        .then(() => req.destroyed || handle(req, res))
+        .then(
+          () => req.destroyed || handle(req, res),
+          (doubt: unknown) => req.destroyed || handle(req, res, doubt),
+        )
         .catch((error: unknown) => sendRefusal(context, res, error));
     else handle(req, res);
   };

@@ -1,4 +1,4 @@
-import { messageOf } from "../core/errors.ts";
+import { CaskError, messageOf } from "../core/errors.ts";
 import { type StoredPolicy, statementsOfPolicy } from "../core/policy/bucket-policy.ts";
 import type { Statement } from "../core/policy/evaluate.ts";
 import type { Services } from "../core/services.ts";
@@ -14,12 +14,13 @@ const BUCKET_MAX_CHARS = 255;
 
 export interface BucketStatementsOptions extends Services {
   readonly buckets: Pick<Buckets, "statements">;
-  readonly agreement: Pick<Agreement, "isReady" | "read">;
+  readonly agreement: Pick<Agreement, "isComplete" | "isReady" | "read">;
 }
 
 interface Asked {
   untilMs: number;
-  pending?: Promise<void> | undefined;
+  pending?: Promise<Asked> | undefined;
+  hasFailed?: boolean;
   /** From another node, while the list of this one is not ready. */
   denials: readonly Statement[];
 }
@@ -43,18 +44,36 @@ export class BucketStatements {
     return denials?.length ? [...denials, ...own] : own;
   }
 
-  /** Returns a promise if the request must wait before it is decided. It never rejects. */
-  refresh(bucket: string): Promise<void> | undefined {
-    const { clock, log } = this.options;
+  /**
+   * Returns a promise if the request must wait before it is decided. It rejects with DONT_KNOW if this node is cut off:
+   * the others may be back a moment later, and the request would then succeed by a former policy.
+   * `mayBeStale`: the request may get a stale answer, so the last known policy is enough.
+   */
+  refresh(bucket: string, mayBeStale = false): Promise<void> | undefined {
+    if (bucket.length > BUCKET_MAX_CHARS) return undefined;
+    const { clock, agreement } = this.options;
     const asked = this.asked.get(bucket) ?? { untilMs: Number.NEGATIVE_INFINITY, denials: [] };
-    if (asked.pending || clock.nowMs() < asked.untilMs || bucket.length > BUCKET_MAX_CHARS) return asked.pending;
-    const remember = (denials: readonly Statement[]) => {
-      this.asked.set(bucket, { denials, untilMs: clock.nowMs() + TRUSTED_MS });
+    const isEnough = ({ hasFailed }: Asked) => !hasFailed || (mayBeStale && agreement.isComplete);
+    if (clock.nowMs() < asked.untilMs && isEnough(asked)) return undefined;
+    return (asked.pending ?? this.ask(bucket, asked)).then((answer) => {
+      if (isEnough(answer)) return;
+      throw new CaskError(
+        "DONT_KNOW",
+        "nodes that did not respond may know more about the bucket: /status/ names them",
+      );
+    });
+  }
+
+  private ask(bucket: string, asked: Asked): Promise<Asked> {
+    const { clock, log } = this.options;
+    const remember = (denials: readonly Statement[], hasFailed = false) => {
+      const answer = { denials, hasFailed, untilMs: clock.nowMs() + TRUSTED_MS };
+      this.asked.set(bucket, answer);
+      return answer;
     };
-    asked.pending = this.fetchDenials(bucket).then(remember, (error: unknown) => {
-      // CASK_STALE_READS and the quorum decide whether such a node answers.
+    asked.pending = this.fetchDenials(bucket, asked.denials).then(remember, (error: unknown) => {
       log.debug({ err: error }, `the policy of a bucket may be out of date: ${messageOf(error)}`);
-      remember(asked.denials);
+      return remember(asked.denials, true);
     });
     if (this.asked.size >= ASKED_MAX_COUNT) {
       for (const [name, { denials }] of this.asked) if (denials.length === 0) this.asked.delete(name);
@@ -64,7 +83,7 @@ export class BucketStatements {
   }
 
   /** Makes the list of this node current, or else asks another node. */
-  private fetchDenials(bucket: string): Promise<readonly Statement[]> {
+  private fetchDenials(bucket: string, former: readonly Statement[]): Promise<readonly Statement[]> {
     const question = {
       kind: "file",
       bucket: SYSTEM_BUCKET,
@@ -82,6 +101,7 @@ export class BucketStatements {
     return this.options.agreement.read<readonly Statement[]>(() => [], {
       what: "the bucket",
       elsewhere: { question, resultOf },
+      stale: { api: "s3", mark: () => former }, // a low quorum and CASK_STALE_READS=always keep the node serving
     });
   }
 }

@@ -121,3 +121,34 @@ test("a node that missed the Deny of a bucket, or has a new disk, fetches it bef
   });
   expect(await beforeAndAfter(fresh)).toEqual([true, false]);
 });
+
+test("a node that is cut off decides only stale downloads by its policy, and asks again at once", async () => {
+  const { network, open, a, b, c } = await openCluster();
+  network.apart = "c";
+  for (const { buckets } of [a, b]) await buckets.set("docs", DENYING);
+  await network.clock.advance(20_000);
+  await c.access.prepare("docs", true);
+  await expect(c.access.prepare("docs")).rejects.toMatchObject({ code: "DONT_KNOW" });
+  network.apart = "";
+  await c.access.prepare("docs");
+  expect(c.access.may({ key: c.access.keyOf("boss"), facts: {} }, READ)).toBe(false);
+
+  network.apart = "c";
+  await network.replaceDisk("c");
+  const fresh = open("c");
+  await expect(fresh.access.prepare("docs", true)).rejects.toMatchObject({ code: "DONT_KNOW" });
+  fresh.agreement.staleReads = "always";
+  await fresh.access.prepare("docs");
+});
+
+test("the policy of a declared bucket yields to an earlier one that its node did not know", async () => {
+  const { network, a, b, c } = await openCluster();
+  await a.buckets.set("docs", { createdMs: 1, ...DENYING });
+  await network.clock.advance(20_000);
+  const declared = { createdMs: 2, ...settingsOfPolicy(forEverybody(allow("GetObject", "docs/*")), "docs") };
+  await c.buckets.set("docs", declared, { yields: true });
+  expect(c.buckets.settings("docs").policy).toBe(declared.policy);
+  await network.round();
+  for (const { buckets } of [a, b, c])
+    expect(buckets.settings("docs")).toMatchObject({ createdMs: 1, policy: DENYING.policy });
+});

@@ -34,7 +34,7 @@ async function answer(context: HttpContext, req: IncomingMessage, res: ServerRes
   const check = (scope: string) =>
     context.access.check(req, { action, bucket: COCKATIEL_BUCKET, scope, ...FOR_WHOLE_KEYS });
   const name = decodePath(pathOf(req).slice(1));
-  await context.access.prepare(COCKATIEL_BUCKET);
+  await context.access.prepare(COCKATIEL_BUCKET, isRead);
   check(name);
   if (isRead && name === "_status") return sendJson(res, 200, statusOf(context));
   const exchange = { context, req, res };
