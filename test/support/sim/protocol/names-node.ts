@@ -96,7 +96,7 @@ export class NamesNode {
     if (this.cached?.text === text) return this.cached.view;
     const nodes = [self, ...known].map((uuid) => {
       const peer = uuid === self ? { isGo: false } : this.peerOf(uuid);
-      return { uuid, baseUrl: uuid, zone: this.world.zoneOf(uuid), version: "0.3.0", live: !dead.has(uuid), peer };
+      return { uuid, baseUrl: uuid, zone: this.world.zoneOf(uuid), version: "0.4.0", live: !dead.has(uuid), peer };
     });
     const node = (uuid: string) => nodes.find((each) => each.uuid === uuid);
     const facts = { self, nodes, node, ownNode: nodes[0], joined: hasJoined, writeQuorum: quorum };
