@@ -31,6 +31,7 @@ const { values } = parseArgs({
 });
 const count = Number(values.files);
 const limitMs = 1_000 * Number(values.seconds);
+const REQUESTS_COUNT = 1_000;
 const LONG_MS = 1_800_000;
 const random = new SeededRandom(1);
 const say = (line: string) => process.stdout.write(`${line}\n`);
@@ -111,6 +112,20 @@ async function measure(what: string, kinds: readonly string[], work: () => Promi
   for (const line of await Promise.all(clients)) say(line);
 }
 
+/** The processor time of single requests. It depends less on other programs than their duration does. */
+async function measureRequests(): Promise<void> {
+  for (const kind of ["GET", "list", "PUT"]) {
+    const [begun, before] = [performance.now(), processorSeconds(first)];
+    for (let i = 0; i < REQUESTS_COUNT; i++) {
+      const answer = await ask(first, kind);
+      if (!answer.startsWith("20")) throw new Error(`${kind}: ${answer}`);
+    }
+    const totals = [performance.now() - begun, 1_000 * (processorSeconds(first) - before)];
+    const [ms, usedMs] = totals.map((total) => (total / REQUESTS_COUNT).toFixed(2));
+    say(`one ${kind}: ${ms} ms, processor time ${usedMs} ms`);
+  }
+}
+
 async function untilStatus(node: NodeProcess, holds: (text: string) => boolean): Promise<void> {
   const look = async () => holds(JSON.stringify(await node.status())) || sleep(500, false);
   await until(`${node.name} has finished`, look, LONG_MS);
@@ -189,6 +204,7 @@ try {
   for (const node of nodes) node.start();
   await measure(`start with ${count} names`, [], () => cluster.untilMet());
   await measure("with max_bytes", ["PUT", "GET", "list", "dashboard"], () => sleep(20_000));
+  await measureRequests();
   await measure("the list for a backup", ["PUT", "GET"], listForBackup);
   if (size > 1) await replaceDisk();
   await setBucket({ ttl: 1 });
