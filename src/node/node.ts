@@ -131,6 +131,7 @@ function withServers(built: NodeParts): CaskNode {
     ...guards,
     targets: parts.targets,
     renewEncryption: (keys) => built.named.files.keyChoice.renew(keys),
+    encryptionWorker: built.named.workers.find(({ name }) => name === "encryption"),
     onChange: onKeysChange,
   });
   return {

@@ -21,6 +21,7 @@ export interface Renewed {
   readonly storedKeys: Pick<StoredKeys, "renew">;
   readonly targets: Pick<Targets, "renew">;
   readonly renewEncryption: (keys: Config["CASK_ENCRYPTION_KEYS"]) => void;
+  readonly encryptionWorker?: Pick<Worker, "wake"> | undefined;
   readonly keysWorker: Pick<Worker, "wake">;
   readonly secrets: Pick<SecretCheck, "renew">;
   readonly sessions: Pick<AdminSessions, "end">;
@@ -40,6 +41,7 @@ export function settingsRenewal(parts: Renewed) {
     try {
       const now = read();
       parts.renewEncryption(now.CASK_ENCRYPTION_KEYS);
+      parts.encryptionWorker?.wake();
       const { CASK_REPAIR_RATE: repair, CASK_SCRUB_RATE: scrub } = now;
       antiEntropy.changeRates({ repair, scrub });
       parts.targets.renew(now.CASK_WEBHOOKS);

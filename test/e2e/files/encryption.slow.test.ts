@@ -1,5 +1,5 @@
 import { randomBytes } from "node:crypto";
-import { rm } from "node:fs/promises";
+import { rm, writeFile } from "node:fs/promises";
 import { request } from "node:http";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -79,3 +79,21 @@ test("no folder, bucket or backup has plaintext after all APIs, a kill, a new di
     await backend.stop();
   }
 }, 240_000);
+
+test("after SIGHUP, the status shows the new key in use without an upload", async () => {
+  const cluster = await ProcessCluster.prepare(1, { CASK_REPLICATION: "1" });
+  const node = cluster.node(0);
+  const file = join(dirname(node.root), "keys");
+  const [former, next] = [newKey().CASK_ENCRYPTION_KEYS, newKey().CASK_ENCRYPTION_KEYS];
+  const shows = (pattern: RegExp) => async () => pattern.test(JSON.stringify(await node.status()));
+  try {
+    await writeFile(file, former);
+    node.start({ CASK_ENCRYPTION_KEYS_FILE: file });
+    await until("the first key is used", shows(/"for_new_files":true/));
+    await writeFile(file, `${next}\n${former}\n`);
+    node.signal("SIGHUP");
+    await until("the new key is used", shows(/"for_new_files":true.*"for_new_files":false/), 15_000);
+  } finally {
+    await cluster.stop();
+  }
+}, 120_000);
