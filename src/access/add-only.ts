@@ -50,7 +50,8 @@ export async function putAs(uploader: Uploader, file: NewFile & Place, body: Fil
     isEqual: async (existing) => hash.digest("hex") === (await sha1Of(uploader, [existing])),
   });
   // Clients compare the ETag and the checksums with their own, and the file may have other kinds.
-  return { version: isNew ? version : { ...version, details: { ...version.details, ...digests } }, isNew };
+  const etag = hasClientKey(version) && { etag: etagOf(version) }; // it is not the MD5
+  return { version: isNew ? version : { ...version, details: { ...version.details, ...digests, ...etag } }, isNew };
 }
 
 /** `store` copies `source` if the name shows what it expects. */

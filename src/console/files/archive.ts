@@ -3,6 +3,8 @@ import { withFacts } from "../../access/caller.ts";
 import { Semaphore } from "../../core/async/semaphore.ts";
 import { CaskError } from "../../core/errors.ts";
 import { formatNumber } from "../../core/format.ts";
+import { hasClientKey } from "../../files/encryption/hashes.ts";
+import type { FileVersion } from "../../files/file-version.ts";
 import { readBytes } from "../../http/transfer/read-body.ts";
 import { assertKnown, drainedOrClosed } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
@@ -74,8 +76,11 @@ async function namesIn(
   const names = new Set<string>();
   const caller = access.callerOf(req);
   let count = 0;
-  const add = ({ name }: { readonly name: string }) => {
+  const add = ({ name, details }: FileVersion) => {
     if (access.may(caller, { action: "s3:GetObject", bucket, scope: name })) names.add(name);
+    if (names.has(name) && hasClientKey({ details })) {
+      throw new CaskError("BAD_REQUEST", `${bucket}/${name} is encrypted with the key of a client: select other files`);
+    }
     if (++count <= FILES_MAX_COUNT) return;
     const limit = formatNumber(FILES_MAX_COUNT);
     throw new CaskError("TOO_LARGE", `an archive has at most ${limit} files: select fewer, or use a client of S3`);

@@ -150,6 +150,8 @@ test("a key that only adds may repeat an upload, but a plain file does not count
       "AccessDenied",
     ]);
   }
+  const repeated = await clientOf("camera").putObject({ ...at("OWN"), Body, ...OWN });
+  expect(repeated.ETag).toBe((await s3.headObject({ ...at("OWN"), ...OWN })).ETag);
   expect([await add("plain", SSE), await add("SSE", OWN), await add("OWN", {})]).toEqual(Array(3).fill("AccessDenied"));
 });
 
@@ -166,6 +168,13 @@ test("only the client's key reads its file, and undeleting needs none", async ()
   }
   expect(await codeOf(s3.putObject({ ...at("b"), Body, ...OWN, ...SSE }))).toBe("InvalidArgument");
   await expectHidden();
+});
+
+test("an archive with a file that has the key of a client is refused before it begins", async () => {
+  await s3.putObject({ ...at("a"), Body, ...SSE });
+  expect((await http("GET", "/files/docs/?archive")).text).toContain(Body);
+  await s3.putObject({ ...at("own"), Body, ...OWN });
+  expect(await http("GET", "/files/docs/?archive")).toEqual({ status: 400, text: expect.stringContaining("docs/own") });
 });
 
 test("an upload that began before the bucket's default takes no plain part", async () => {
