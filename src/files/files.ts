@@ -12,6 +12,7 @@ import { BucketRequests } from "./bucket-requests.ts";
 import type { Buckets } from "./buckets.ts";
 import type { Directory } from "./directory/directory.ts";
 import type { Listing, SavedVersion } from "./directory/lists.ts";
+import { wasRewritten } from "./encryption/conditions.ts";
 import type { Encrypting, FileBody } from "./encryption/encrypted-upload.ts";
 import { asStored, hasClientKey } from "./encryption/hashes.ts";
 import { KeyChoice } from "./encryption/key-choice.ts";
@@ -251,11 +252,21 @@ export class Files {
    * replaced. A cluster with a low quorum accepts that risk, except for the ACL `private`.
    */
   async setFacts(find: () => Promise<FileVersion>, facts: FileFacts): Promise<void> {
+    const changed = await this.storeFacts(find, facts);
+    const parts = { ...this.options, keyring: this.keyring };
+    if (changed && (await wasRewritten(parts, changed))) await this.storeFacts(find, facts);
+  }
+
+  /** Returns the version that it has changed, unless too many nodes are silent. */
+  private async storeFacts(find: () => Promise<FileVersion>, facts: FileFacts): Promise<FileVersion | undefined> {
     const { directory, agreement } = this.options;
+    let changed: FileVersion | undefined;
     const store = async ({ silent }: Known) => {
-      const { id, details } = await find();
+      const file = await find();
+      const { id, details } = file;
       const isSame = Object.entries(facts).every(([name, value]) => details[name as keyof FileFacts] === value);
       if (isSame && silent.length === 0) return;
+      if (silent.length === 0) changed = file;
       if (await directory.write("setFacts", id, facts)) return;
       throw new CaskError(
         "DONT_KNOW",
@@ -263,6 +274,7 @@ export class Files {
       );
     };
     await agreement.write({ needs: facts.acl === "private" ? "current" : "order", store });
+    return changed;
   }
 
   /** Needs no quorum: a backup matters most while nodes are down. Resolves with how many nodes know it. */

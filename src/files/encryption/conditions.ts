@@ -2,8 +2,8 @@ import { CaskError, hasCode } from "../../core/errors.ts";
 import type { ConditionalChange } from "../../peer/directory-protocol.ts";
 import type { Agreement } from "../agreement/agreement.ts";
 import type { Directory } from "../directory/directory.ts";
-import { etagOf } from "../file-version.ts";
-import { hasClientKey } from "./hashes.ts";
+import { etagOf, exactly, type FileVersion } from "../file-version.ts";
+import { hasClientKey, needsKey } from "./hashes.ts";
 import type { Keyring } from "./keyring.ts";
 
 const ATTEMPTS_MAX_COUNT = 8;
@@ -12,6 +12,24 @@ interface Parts {
   readonly agreement: Pick<Agreement, "propose" | "read">;
   readonly directory: Directory;
   readonly keyring: Keyring;
+}
+
+/**
+ * Whether `cask encrypt` has replaced a version whose tags or ACL were just changed. The decider may have examined it
+ * before that change, so this waits for the decider. Proposing a version in place of itself changes nothing.
+ */
+export async function wasRewritten({ agreement, directory, keyring }: Parts, file: FileVersion): Promise<boolean> {
+  const [{ id, bucket, name, details }, [newest]] = [file, keyring.ids];
+  if (!newest || !needsKey(file, newest)) return false;
+  try {
+    await agreement.propose({ bucket, name, id, expected: exactly(file) });
+    return false;
+  } catch (error) {
+    if (!hasCode(error, "PRECONDITION_FAILED")) throw error;
+  }
+  const names = { bucket, name, hasHistory: () => true };
+  const current = await agreement.read(() => directory.find(bucket, name), { what: "the file", names });
+  return current?.details.copyOf === (details.copyOf ?? id);
 }
 
 /**

@@ -12,6 +12,10 @@ export function hasClientKey({ details }: Pick<FileVersion, "details">): boolean
   return details.encryption?.key === CLIENT_KEY;
 }
 
+export function needsKey(file: FileVersion, id: string): boolean {
+  return file.sizeBytes >= 0 && !hasClientKey(file) && file.details.encryption?.key !== id;
+}
+
 export function encryptHashes(
   hashes: Hashes | readonly FilePart["checksum"][],
   cipher: Cipher,

@@ -2,15 +2,11 @@ import { hasCode } from "../../core/errors.ts";
 import { closeOpened, copiesOf } from "../../replica/opened.ts";
 import { exactly, type FileVersion } from "../file-version.ts";
 import { type Body, type Restoring, restoreFile } from "../restored-files.ts";
-import { hasClientKey } from "./hashes.ts";
+import { needsKey } from "./hashes.ts";
 
 const ATTEMPTS_MAX_COUNT = 3;
 
 export type Rewriting = Pick<Restoring, "files" | "multipart" | "signal" | "observerOf">;
-
-export function needsKey(file: FileVersion, id: string): boolean {
-  return file.sizeBytes >= 0 && !hasClientKey(file) && file.details.encryption?.key !== id;
-}
 
 /**
  * Replaces the file of a name by an equal one with this master key. It keeps its time, its ETag and its parts, so that
