@@ -17,6 +17,7 @@ import {
   receiveCiphertext,
   receiveEncrypted,
 } from "./encryption/encrypted-upload.ts";
+import { CLIENT_KEY } from "./encryption/hashes.ts";
 import type { KeyChoice } from "./encryption/key-choice.ts";
 import type { Keyring } from "./encryption/keyring.ts";
 import type { Expiry } from "./expiry.ts";
@@ -166,6 +167,8 @@ export class Uploads {
     const { directory, buckets, keyChoice } = this.options;
     const { sha1, sentSha1 = sha1, sizeBytes, digests, encryption } = received;
     if (!encryption) keyChoice.assertOptional(file.bucket);
+    // No row has counted for the key while the body arrived, so it may have been retired.
+    else if (encryption.key !== CLIENT_KEY) this.options.keyring.master(encryption.key);
     const modifiedMs = file.modifiedMs ?? (history ? directory.clock.wallMs() : this.modifiedMs(file.bucket));
     if (file.sha1 !== undefined && file.sha1 !== sentSha1) {
       throw new CaskError("KEY_MISMATCH", `the hash of the body is ${sentSha1}, not ${file.sha1}; nothing was stored`);

@@ -5,6 +5,7 @@ import { S3 } from "@aws-sdk/client-s3";
 import { blake3 } from "@noble/hashes/blake3.js";
 import { program } from "../../../src/cli/program.ts";
 import { Terminal } from "../../../src/cli/terminal.ts";
+import { KeyChoice } from "../../../src/files/encryption/key-choice.ts";
 import { Keyring } from "../../../src/files/encryption/keyring.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
 import { until } from "../../support/processes/processes.ts";
@@ -218,6 +219,15 @@ test("`cask encrypt` changes nothing that clients see, and frees the old key", a
   expect(await seen()).toEqual(before);
   expect((await s3.getObjectTagging(at("plain"))).TagSet).toEqual([{ Key: "a", Value: "b" }]);
   expect([await read("plain"), (await read("parts")) === LARGE + Body]).toEqual([Body, true]);
+});
+
+test("an upload fails if its key is retired while the body arrives", async () => {
+  const { choose } = KeyChoice.prototype;
+  jest.spyOn(KeyChoice.prototype, "choose").mockImplementationOnce(async function (this: KeyChoice, ...asked) {
+    return choose.apply(this, asked).finally(() => this.renew([NEW]));
+  });
+  expect(await codeOf(s3.putObject({ ...at("a"), Body, ...SSE }))).toBe("ServiceUnavailable");
+  expect(await codeOf(read("a"))).toBe("NoSuchKey");
 });
 
 test("files with a lost key can be listed and deleted, but not read", async () => {
