@@ -1,7 +1,7 @@
 /** The format "AES-GCM-HKDF Streaming" of Google's Tink, with SHA-256, keys of 32 bytes and segments of 64 KiB. */
-import { createCipheriv, createDecipheriv, createHmac } from "node:crypto";
+import { createCipheriv, createDecipheriv, createSecretKey, hkdfSync, type KeyObject } from "node:crypto";
 import { CaskError } from "../core/errors.ts";
-import { releaseBuffer } from "../core/memory/buffer-pool.ts";
+import { freeAlone, releaseBuffer } from "../core/memory/buffer-pool.ts";
 import type { Random } from "../core/random.ts";
 import type { ByteRange } from "../peer/peer.ts";
 
@@ -54,23 +54,21 @@ export interface Decrypting {
 
 /** A master key or the key of a client. Neither JSON nor a log shows its bytes. */
 export class Cipher {
-  readonly #secret: Uint8Array;
+  readonly #secret: KeyObject;
 
   constructor(secret: Uint8Array) {
-    this.#secret = secret;
+    this.#secret = createSecretKey(secret);
   }
 
-  /** HKDF for 32 bytes. `hkdfSync` gives the same, but first makes an object of the key each time. */
   derive(salt: Uint8Array | string, info: string): Buffer {
-    const extracted = createHmac("sha256", salt).update(this.#secret).digest();
-    return createHmac("sha256", extracted).update(`${info}\x01`).digest();
+    return Buffer.from(hkdfSync("sha256", this.#secret, salt, info, KEY_BYTES));
   }
 
   encrypt(bytes: Uint8Array, purpose: Purpose, random: Random): Buffer {
     const segments = this.begin(purpose, random);
     const cutter = new Cutter(PLAIN_BYTES, HEADER_BYTES);
     const first = cutter.add(bytes).flatMap((pieces) => segments.encrypt(pieces, false));
-    return Buffer.concat([segments.header, ...first, ...segments.encrypt(cutter.rest, true)]);
+    return merged([segments.header, ...first, ...segments.encrypt(cutter.rest, true)]);
   }
 
   /** Releases the chunks. */
@@ -81,9 +79,9 @@ export class Cipher {
     for await (const chunk of chunks) {
       for (const pieces of cutter.add(chunk)) ready.push(...segments.encrypt(pieces, false));
       cutter.release(chunk);
-      if (ready.length > 1) yield Buffer.concat(ready.splice(0));
+      if (ready.length > 1) yield merged(ready.splice(0));
     }
-    yield Buffer.concat([...ready, ...segments.encrypt(cutter.rest, true)]);
+    yield merged([...ready, ...segments.encrypt(cutter.rest, true)]);
   }
 
   /** Throws INTERNAL if the bytes were changed, or have another key. */
@@ -127,14 +125,15 @@ export class Cipher {
 /** The segments of one message, in their order. */
 class Segments {
   readonly header: Uint8Array;
-  private readonly key: Buffer;
+  /** With plain bytes as its key, each cipher takes several times as long to make. */
+  private readonly key: KeyObject;
   private readonly nonce = Buffer.alloc(NONCE_BYTES);
   private number: number;
 
   constructor(cipher: Cipher, header: Uint8Array, purpose: Purpose, number: number) {
     if (header.length !== HEADER_BYTES || header[0] !== HEADER_BYTES) throw notAuthentic();
     this.header = header;
-    this.key = cipher.derive(header.subarray(1, 1 + KEY_BYTES), purpose);
+    this.key = createSecretKey(cipher.derive(header.subarray(1, 1 + KEY_BYTES), purpose));
     this.nonce.set(header.subarray(1 + KEY_BYTES));
     this.number = number;
   }
@@ -197,6 +196,13 @@ class Cutter {
 
 function joined<Piece extends Uint8Array>(pieces: readonly Piece[]): Piece | Buffer {
   return pieces.length === 1 ? (pieces[0] as Piece) : Buffer.concat(pieces);
+}
+
+/** Frees the segments at once, so that the next ones reuse their memory. */
+function merged(encrypted: readonly Uint8Array[]): Buffer {
+  const all = Buffer.concat(encrypted);
+  for (const piece of encrypted) if (piece.length > SEGMENT_BYTES / 4) freeAlone(piece);
+  return all;
 }
 
 /** Not CORRUPT: the replica matches its hash, so no other one is better. */
