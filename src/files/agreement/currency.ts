@@ -83,9 +83,20 @@ export class Currency {
       await this.options.exchange.fetchUntil(() => !this.mayBeOldCopy, OLD_COPY_WAIT_MS);
       this.hasWaitedForAll = true;
     }
-    const silent = await this.hear("quorum");
+    let silent = await this.hear("quorum");
+    if (silent.length > 0 && (await this.outlastsRemoved(silent.length))) silent = await this.hear("quorum");
     this.failedMs = silent.length > 0 ? this.options.clock.nowMs() : Number.NEGATIVE_INFINITY;
     return silent;
+  }
+
+  /** If only removed members are silent, the next full round drops them. Returns whether it did so in time. */
+  private async outlastsRemoved(silentCount: number): Promise<boolean> {
+    const { members, view, clock } = this.options;
+    const removedCount = () => members.others.filter((uuid) => !view().node(uuid)).length;
+    if (members.delegates || silentCount !== removedCount()) return false;
+    const endMs = clock.nowMs() + this.patienceMs;
+    while (removedCount() > 0 && clock.nowMs() < endMs) await clock.sleep(CUT_OFF_PATIENCE_MS);
+    return removedCount() === 0;
   }
 
   /** Fetches from all nodes until enough have answered. No lease counts. Resolves as `lacking` does. */
