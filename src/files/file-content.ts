@@ -10,6 +10,7 @@ import {
   segmentsOf,
 } from "../replica/cipher.ts";
 import { bytesOf, closeOpened, firstBytes, type Opened } from "../replica/opened.ts";
+import { joinedPieces } from "../replica/upload-buffers.ts";
 import type { FilePart } from "./file-version.ts";
 
 type Reader = Pick<Get, "getCached" | "open" | "openRange">;
@@ -88,7 +89,7 @@ export class FileContent {
 function decrypted(opened: Opened, cipher: Cipher, what: Decrypting): Opened {
   const sizeBytes = what.range ? what.range.end - what.range.start + 1 : what.plainBytes;
   const chunks = cipher.decryptChunks(opened.kind === "whole" ? [opened.bytes] : opened.chunks, what);
-  return { kind: "stream", sizeBytes, chunks, close: () => closeOpened(opened) };
+  return { kind: "stream", sizeBytes, chunks: joinedPieces(chunks, "download"), close: () => closeOpened(opened) };
 }
 
 /** The name exists, so its content is not absent: the file may just have been replaced. */

@@ -1,7 +1,7 @@
 /** The format "AES-GCM-HKDF Streaming" of Google's Tink, with SHA-256, keys of 32 bytes and segments of 64 KiB. */
 import { createCipheriv, createDecipheriv, createSecretKey, hkdfSync, type KeyObject } from "node:crypto";
 import { CaskError } from "../core/errors.ts";
-import { freeAlone, releaseBuffer } from "../core/memory/buffer-pool.ts";
+import { releaseBuffer } from "../core/memory/buffer-pool.ts";
 import type { Random } from "../core/random.ts";
 import type { ByteRange } from "../peer/peer.ts";
 
@@ -68,20 +68,22 @@ export class Cipher {
     const segments = this.begin(purpose, random);
     const cutter = new Cutter(PLAIN_BYTES, HEADER_BYTES);
     const first = cutter.add(bytes).flatMap((pieces) => segments.encrypt(pieces, false));
-    return merged([segments.header, ...first, ...segments.encrypt(cutter.rest, true)]);
+    return Buffer.concat([segments.header, ...first, ...segments.encrypt(cutter.rest, true)]);
   }
 
-  /** Releases the chunks. */
+  /** Releases the chunks. Yields small pieces, which nobody else uses. */
   async *encryptChunks(chunks: Chunks, random: Random): AsyncGenerator<Uint8Array> {
     const segments = this.begin("cask content", random);
     const cutter = new Cutter(PLAIN_BYTES, HEADER_BYTES);
-    const ready = [segments.header];
+    const header = [segments.header];
     for await (const chunk of chunks) {
-      for (const pieces of cutter.add(chunk)) ready.push(...segments.encrypt(pieces, false));
-      cutter.release(chunk);
-      if (ready.length > 1) yield merged(ready.splice(0));
+      try {
+        for (const pieces of cutter.add(chunk)) yield* [...header.splice(0), ...segments.encrypt(pieces, false)];
+      } finally {
+        cutter.release(chunk);
+      }
     }
-    yield merged([...ready, ...segments.encrypt(cutter.rest, true)]);
+    yield Buffer.concat([...header, ...segments.encrypt(cutter.rest, true)]);
   }
 
   /** Throws INTERNAL if the bytes were changed, or have another key. */
@@ -196,13 +198,6 @@ class Cutter {
 
 function joined<Piece extends Uint8Array>(pieces: readonly Piece[]): Piece | Buffer {
   return pieces.length === 1 ? (pieces[0] as Piece) : Buffer.concat(pieces);
-}
-
-/** Frees the segments at once, so that the next ones reuse their memory. */
-function merged(encrypted: readonly Uint8Array[]): Buffer {
-  const all = Buffer.concat(encrypted);
-  for (const piece of encrypted) if (piece.length > SEGMENT_BYTES / 4) freeAlone(piece);
-  return all;
 }
 
 /** Not CORRUPT: the replica matches its hash, so no other one is better. */

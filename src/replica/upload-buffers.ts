@@ -1,4 +1,4 @@
-import { UPLOAD_BUFFER_BYTES, UPLOAD_BUFFERS_MAX_COUNT } from "../core/limits.ts";
+import { KIB, UPLOAD_BUFFER_BYTES, UPLOAD_BUFFERS_MAX_COUNT } from "../core/limits.ts";
 import { BufferPool, copyInto, freeAlone, releaseBuffer, retainBuffer } from "../core/memory/buffer-pool.ts";
 
 /** Reused, because each byte is overwritten before it is read. Aligned for direct writes. */
@@ -75,4 +75,14 @@ export async function* inBuffers(
   } finally {
     if (buffer) releaseBuffer(buffer);
   }
+}
+
+const PLAIN_BUFFERS = new BufferPool(512 * KIB, 32);
+
+/** Joins and frees the pieces that a cipher yields. Each would cost a write, and wait for the garbage collector. */
+export function joinedPieces(
+  pieces: AsyncIterable<Uint8Array>,
+  use: "upload" | "download",
+): AsyncGenerator<Uint8Array> {
+  return inBuffers(pieces, { chunksAreOwn: true, pool: use === "upload" ? UPLOAD_BUFFERS : PLAIN_BUFFERS });
 }

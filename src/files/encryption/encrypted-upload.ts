@@ -6,6 +6,7 @@ import { encryptedSize, plainSize } from "../../replica/cipher.ts";
 import type { Encrypted } from "../../replica/footer.ts";
 import { contentChunks } from "../../replica/opened.ts";
 import { type ReceivedBody, type ReceivedUpload, tooLarge } from "../../replica/staged-upload.ts";
+import { joinedPieces } from "../../replica/upload-buffers.ts";
 import { observed } from "../file-upload.ts";
 import { encryptHashes } from "./hashes.ts";
 import type { Wish } from "./key-choice.ts";
@@ -56,7 +57,7 @@ export async function receiveEncrypted(
     const bytes =
       "whole" in body
         ? { whole: async () => cipher.encrypt(update(await body.whole()), "cask content", random) }
-        : { chunks: cipher.encryptChunks(observed(body.chunks, [{ update }]), random) };
+        : { chunks: joinedPieces(cipher.encryptChunks(observed(body.chunks, [{ update }]), random), "upload") };
     const announced = body.sizeBytes === undefined ? undefined : encryptedSize(body.sizeBytes);
     return { ...bytes, sizeBytes: announced, expected: undefined, complete: body.complete };
   });
