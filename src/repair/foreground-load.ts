@@ -6,6 +6,7 @@ const FOREGROUND_YIELD_MS = 5;
 /** Counts active client requests. Background work waits for them, but only for a limited time. */
 export class ForegroundLoad {
   active = 0;
+  private endedMs = Number.NEGATIVE_INFINITY;
   private readonly clock: Clock;
 
   constructor(clock: Clock) {
@@ -19,11 +20,14 @@ export class ForegroundLoad {
       if (ended) return;
       ended = true;
       this.active--;
+      this.endedMs = this.clock.nowMs();
     };
   }
 
   /** Waits once before each unit of background work while clients are being served. */
-  async yieldTo(signal: AbortSignal): Promise<void> {
-    if (this.active > 0) await this.clock.sleep(FOREGROUND_YIELD_MS, signal);
+  async yieldTo(signal: AbortSignal, ms = FOREGROUND_YIELD_MS): Promise<void> {
+    // Background work gets its turn between requests, so it would seldom see a short one.
+    const isBusy = this.active > 0 || this.clock.nowMs() < this.endedMs + FOREGROUND_YIELD_MS;
+    if (isBusy) await this.clock.sleep(ms, signal);
   }
 }

@@ -15,7 +15,7 @@ const PAUSE_MAX_MS = 86_400_000;
 const FILE_MAX_MS = 10;
 
 /** After so many files, a search in the background rests between its pages, so that it does not slow down requests. */
-const [UNPACED_COUNT, REST_MS] = [10_000, 10];
+const [UNPACED_COUNT, REST_MS, BUSY_REST_MS] = [10_000, 10, 50];
 
 export interface NamedFile {
   readonly id: string;
@@ -58,7 +58,7 @@ export class LostFiles {
 
   /** Searches soon after members or disks have changed, and while files are lost. */
   async step(signal: AbortSignal): Promise<StepResult> {
-    const { clock } = this.options;
+    const { clock, foreground } = this.options;
     const { state, endedMs, tookMs } = this.last;
     const hasReason = this.state() !== state || !this.counts || this.counts.lost + this.counts.unavailable > 0;
     const when = hasReason ? "soon" : "always";
@@ -68,7 +68,9 @@ export class LostFiles {
       let count = 0;
       for await (const { checked } of this.search(signal)) {
         count += checked;
-        if (count > UNPACED_COUNT) await clock.sleep(REST_MS, signal);
+        if (count <= UNPACED_COUNT) continue;
+        await clock.sleep(REST_MS, signal);
+        await foreground.yieldTo(signal, BUSY_REST_MS);
       }
     } catch (error) {
       if (!hasCode(error, "DONT_KNOW")) throw error; // names may be missing here, and the dashboard says so

@@ -7,7 +7,8 @@
  * lost its disk gets this folder, and a lower priority than the others.
  *
  * For millions of names: `--seconds N` ends the list and the expiry after this time. `--keep FOLDER` saves the filled
- * nodes there, or starts from those that an earlier run with the same numbers has saved.
+ * nodes there, or starts from those that an earlier run with the same numbers has saved. With `--nodes 1`,
+ * `--join` adds an empty node, which fetches the names and then compares them, instead of ending them.
  */
 
 import { execFileSync } from "node:child_process";
@@ -18,7 +19,9 @@ import { DatabaseSync } from "node:sqlite";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { SeededRandom } from "../../src/core/random.ts";
-import { type NodeProcess, ProcessCluster, SECRET, until } from "../support/processes/processes.ts";
+import { freePorts } from "../support/processes/free-ports.ts";
+import { NodeProcess, ProcessCluster, SECRET, until } from "../support/processes/processes.ts";
+import { sendRaw } from "../support/s3/signed-request.ts";
 
 const { values } = parseArgs({
   options: {
@@ -26,6 +29,7 @@ const { values } = parseArgs({
     nodes: { type: "string", default: "3" },
     "new-disk": { type: "string" },
     seconds: { type: "string", default: "86400" },
+    join: { type: "boolean" },
     keep: { type: "string" },
   },
 });
@@ -42,8 +46,8 @@ function processorSeconds({ pid }: NodeProcess): number {
   return (Number(fields[13]) + Number(fields[14])) / 100;
 }
 
-function memoryMib({ pid }: NodeProcess): number {
-  return Number(/VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]) >> 10;
+function memoryMib({ pid }: NodeProcess, field = "VmRSS"): number {
+  return Number(new RegExp(`${field}:\\s*(\\d+)`).exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]) >> 10;
 }
 
 /** Gives all nodes the same list, in which all files have the bytes of the first one. */
@@ -107,7 +111,7 @@ async function measure(what: string, kinds: readonly string[], work: () => Promi
   isDone = true;
   const used = nodes.map((node, i) => (processorSeconds(node) - (before[i] as number)).toFixed(1));
   say(
-    `${what}: ${((performance.now() - begun) / 1_000).toFixed(1)} s, processor time ${used.join(", ")} s, memory ${nodes.map(memoryMib).join(", ")} MiB`,
+    `${what}: ${((performance.now() - begun) / 1_000).toFixed(1)} s, processor time ${used.join(", ")} s, memory ${nodes.map((node) => memoryMib(node)).join(", ")} MiB`,
   );
   for (const line of await Promise.all(clients)) say(line);
 }
@@ -180,11 +184,61 @@ async function fill(): Promise<void> {
   if (kept) cpSync(folder, kept, { recursive: true });
 }
 
+async function addNode(): Promise<void> {
+  const [port, gossipPort] = (await freePorts(2)).map(String) as [string, string];
+  const added = new NodeProcess("added", {
+    ...first.settings,
+    CASK_UUID: "added",
+    CASK_PORT: port,
+    CASK_BASE_URL: `http://127.0.0.1:${port}`,
+    CASK_GOSSIP_PORT: gossipPort,
+    CASK_NEIGHBORS: first.url,
+    CASK_DISK_BACKEND_ROOT: newDisk,
+  });
+  added.start();
+  nodes.push(added);
+  await measure("a new disk", ["PUT", "GET", "list"], () => untilStatus(added, isComplete));
+  say(`  the new node: at most ${memoryMib(added, "VmHWM")} MiB`);
+  const before = await comparedPages();
+  await measure("the comparison", ["PUT", "GET", "list"], () => sleep(Math.min(limitMs, 20_000)));
+  say(`  ${(await comparedPages()) - before} pages of 200 names were compared`);
+}
+
+async function comparedPages(): Promise<number> {
+  const { workers } = await first.json<{ workers: { name: string; steps: number }[] }>("/status/");
+  return workers.find(({ name }) => name === "compare names")?.steps as number;
+}
+
+/** The rule spares the uploads of the clients, which are smaller. */
+async function applyLifecycle(): Promise<void> {
+  const send = (method: string, body: string) =>
+    sendRaw(`http://127.0.0.1:${s3Port}`, { method, path: "/docs?lifecycle", body });
+  const filter = "<Filter><ObjectSizeGreaterThan>4</ObjectSizeGreaterThan></Filter>";
+  const rule = `<Status>Enabled</Status>${filter}<Expiration><Date>2020-01-01T00:00:00Z</Date></Expiration>`;
+  const answer = await send("PUT", `<LifecycleConfiguration><Rule>${rule}</Rule></LifecycleConfiguration>`);
+  if (answer.status !== 200) throw new Error(answer.body);
+  await until("the pass begins", async () => endedCount() > 0 || sleep(200, false), LONG_MS);
+  const before = endedCount();
+  await measure("a lifecycle rule", ["PUT", "dashboard"], () => sleep(Math.min(limitMs, 20_000)));
+  say(`  ${endedCount() - before} files have ended`);
+  await send("DELETE", "");
+}
+
+async function endFiles(): Promise<void> {
+  await applyLifecycle();
+  const before = endedCount();
+  await setBucket({ ttl: 1 });
+  // To take the ttl away ends the files that have expired.
+  const expire = () => Promise.race([setBucket({ ttl: null }), sleep(limitMs, null, { ref: false })]);
+  await measure("files expire", ["PUT", "dashboard"], expire);
+  say(`  ${endedCount() - before} files have ended`);
+}
+
 function endedCount(): number {
   const db = new DatabaseSync(listOf(first), { readOnly: true });
-  const row = db.prepare("SELECT count(*) AS count FROM versions WHERE series = 1000").get();
+  const row = db.prepare("SELECT count(*) AS count FROM versions WHERE state = 2 AND removed = 0").get();
   db.close();
-  return count - Number(row?.["count"]);
+  return Number(row?.["count"]);
 }
 
 const size = Number(values.nodes);
@@ -197,21 +251,18 @@ const cluster = await ProcessCluster.start(size, {
 const { nodes } = cluster;
 const [first, last] = [cluster.node(0), cluster.node(size - 1)];
 const newDisk = mkdtempSync(join(values["new-disk"] ?? tmpdir(), "cask-new-disk-"));
+const [s3Port] = await freePorts(1);
 const isComplete = (status: string) => status.includes('"complete":true');
 try {
   await fill();
   execFileSync("sync"); // or the nodes would wait for these writes
-  for (const node of nodes) node.start();
+  for (const node of nodes) node.start(node === first ? { CASK_S3_API_PORT: String(s3Port) } : {});
   await measure(`start with ${count} names`, [], () => cluster.untilMet());
   await measure("with max_bytes", ["PUT", "GET", "list", "dashboard"], () => sleep(20_000));
   await measureRequests();
   await measure("the list for a backup", ["PUT", "GET"], listForBackup);
   if (size > 1) await replaceDisk();
-  await setBucket({ ttl: 1 });
-  // To take the ttl away ends the files that have expired.
-  const expire = () => Promise.race([setBucket({ ttl: null }), sleep(limitMs, null, { ref: false })]);
-  await measure("files expire", ["PUT", "dashboard"], expire);
-  say(`  ${endedCount()} files have ended`);
+  await (values.join ? addNode() : endFiles());
 } finally {
   await cluster.stop();
   rmSync(newDisk, { recursive: true });

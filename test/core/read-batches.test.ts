@@ -59,10 +59,13 @@ test("batching ends after 8 single reads", async () => {
   expect(await read(1)).toBe(0);
 });
 
-test("1,000 reads bypass the thread after a slow batch, and its memory is used again", async () => {
+test("1,000 reads bypass the thread after two slow batches in a row, and its memory is used again", async () => {
   const { ask, read } = setUp();
-  ask.mockResolvedValueOnce({ done: 4, missing: [] });
-  expect([await read(5), await read(1_002)]).toEqual([5, 2]);
+  for (const done of [4, 5, 4, 4]) {
+    ask.mockResolvedValueOnce({ done, missing: [] });
+    expect(await read(5)).toBe(5);
+  }
+  expect(await read(1_002)).toBe(2);
   expect(new Set(ask.mock.calls.map(([{ memory }]) => memory)).size).toBe(1);
 });
 

@@ -202,7 +202,7 @@ test("batches as few as two concurrent reads after reads were concurrent before"
   }
 });
 
-test("pauses a thread that left reads undone, and tries it again after some reads", async () => {
+test("pauses a thread that left reads undone twice, and tries it again after some reads", async () => {
   const leaves = `({ reads, memory }) => {
     memory.set(Array.from({ length: 100 }, (_, i) => i));
     const isLarge = reads.length > ${ENOUGH};
@@ -211,7 +211,8 @@ test("pauses a thread that left reads undone, and tries it again after some read
   const thread = await running(leaves);
   const bytesFrom = (first: number) => Buffer.from(Array.from({ length: 10 }, (_, i) => first + i));
   const nulls = Array(ENOUGH).fill(null);
-  expect(await readAll(thread, same(ENOUGH + 3))).toEqual([bytesFrom(0), null, bytesFrom(20), ...nulls]);
+  for (let i = 0; i < 2; i++)
+    expect(await readAll(thread, same(ENOUGH + 3))).toEqual([bytesFrom(0), null, bytesFrom(20), ...nulls]);
   for (let i = 0; i < READ_SLOW_REST_COUNT; i++) expect(thread.read(handle, 10, 0, 100)).toBeNull();
   expect(await readAll(thread, same(ENOUGH))).not.toContain(null);
 });

@@ -198,12 +198,16 @@ test("a comparison reports its duration, and waits until its result is saved", a
 
 test("background work waits only while clients are served, and can be aborted then", async () => {
   const steps = new Steps();
-  const load = new ForegroundLoad(stub(steps.slow({ sleep: null })));
+  let nowMs = 0;
+  const load = new ForegroundLoad(stub({ ...steps.slow({ sleep: null }), nowMs: () => nowMs }));
   const [first, second] = [load.begin(), load.begin()];
   first();
   first();
+  nowMs = 100;
   expect([await steps.of(() => load.yieldTo(signal)), steps.args["sleep"]]).toEqual(["sleep", [5, signal]]);
   second();
+  expect([await steps.of(() => load.yieldTo(signal, 25)), steps.args["sleep"]]).toEqual(["sleep", [25, signal]]);
+  nowMs += 5;
   expect(await steps.of(() => load.yieldTo(signal))).toBe("");
 });
 

@@ -3,7 +3,7 @@ import { KIB } from "../limits.ts";
 import type { BatchAnswer, BatchedRead, ReadBatch } from "./read-thread-entry.ts";
 import { programBeside, Thread } from "./thread.ts";
 
-/** After that, this many reads bypass the thread before the next attempt. */
+/** After two slow batches in a row, this many reads bypass the thread before the next attempt. */
 export const READ_SLOW_REST_COUNT = 1_000;
 
 /** With this many batches waiting, further reads bypass the thread, because its disk may hang. */
@@ -38,6 +38,8 @@ export class ReadThread {
   /** While above 0, reads wait for others of the same event loop turn. */
   private company = 0;
   private resting = 0;
+  /** A single slow batch may only have lost its core. */
+  private wasSlow = false;
 
   constructor(entry = ENTRY) {
     this.thread = new Thread(entry);
@@ -87,7 +89,9 @@ export class ReadThread {
     handOut(batch, memory, answer ?? { done: 0, missing: [] });
     if (!answer) return; // the memory is not reused, because the thread may still write to it
     this.memory.push(memory);
-    if (answer.done < batch.length) this.resting = READ_SLOW_REST_COUNT;
+    const isSlow = answer.done < batch.length;
+    if (isSlow && this.wasSlow) this.resting = READ_SLOW_REST_COUNT;
+    this.wasSlow = isSlow;
   }
 }
 

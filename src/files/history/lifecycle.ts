@@ -82,7 +82,7 @@ export class LifecycleWorker {
     const { expired, old, markers } = sorted(page, pass, { rules, isDue, nowMs });
     if (done) expired.push(...(await this.uploadsOf(bucket, (upload) => isDue(endOfUpload(rules, upload)))));
     if (expired.length > 0) {
-      await directory.write("endAll", expired);
+      await directory.endFiles(expired);
       await agreement.write({ needs: "nothing", quorum: 1 }); // so that no node falls behind
     }
     await this.destroy(old, "old", nowMs);
