@@ -9,7 +9,9 @@ import { copiesOf } from "../replica/opened.ts";
 import type { Inventory } from "../storage/inventory.ts";
 import { type Agreement, NO_CHANGE } from "./agreement/agreement.ts";
 import type { Directory } from "./directory/directory.ts";
+import { detailsOf } from "./directory/rows.ts";
 import { type NewVersion, SIDECARS } from "./directory/schema.ts";
+import { UNNOTED_MAX_BYTES } from "./directory/unnoted-uploads.ts";
 import { type FileDetails, SYSTEM_BUCKET } from "./file-version.ts";
 import type { Sidecars } from "./history/sidecars.ts";
 
@@ -24,9 +26,18 @@ const LONG_TAIL_BYTES = 131_072;
 const ASK_COUNT = 5;
 const ASK_RETRY_MS = 1_000;
 
+/** More files in one batch are not explained by a few crashes. */
+const INTERRUPTED_MAX_COUNT = 20;
+
+/** A younger file may belong to an upload that is still running. */
+const DISCARD_AFTER_MS = 300_000;
+
 export interface FoundFile extends Pick<Footer, "id" | "bucket" | "name" | "sizeBytes" | "modifiedMs"> {
   /** Whether the name shows the file now. Missing if files are only listed. */
   readonly restored?: boolean;
+  readonly discarded?: boolean;
+  /** Why it was not discarded. */
+  readonly reason?: string;
 }
 
 export interface ScanPart {
@@ -42,6 +53,8 @@ export interface ScanPart {
 
 export interface ScanOptions {
   readonly restore: boolean;
+  /** Instead, looks only for the files with these ids, and lets all nodes remove their bytes. */
+  readonly discard?: readonly string[] | undefined;
   /** Null: all. */
   readonly bucket: string | null;
 }
@@ -60,8 +73,8 @@ export interface FoundFilesOptions extends Services {
  * footers and from sidecars. Most deletions leave no trace there, so an operator decides.
  */
 export class FoundFiles {
-  /** Files without names that the last `check` found. */
-  lastCheck = { found: 0, of: 0 };
+  /** Files without names that the last `check` found. `interrupted`: a crash during their uploads explains all. */
+  lastCheck: { found: number; of: number; interrupted?: true } = { found: 0, of: 0 };
   private readonly options: FoundFilesOptions;
 
   constructor(options: FoundFilesOptions) {
@@ -72,7 +85,10 @@ export class FoundFiles {
   async check(signal: AbortSignal): Promise<StepResult> {
     try {
       for await (const { found, checked } of this.scan({ restore: false, bucket: null }, signal)) {
-        this.lastCheck = { found: found.length, of: checked };
+        const areFew = found.length > 0 && found.length <= INTERRUPTED_MAX_COUNT;
+        const interrupted =
+          areFew && found.every((each) => each.sizeBytes <= UNNOTED_MAX_BYTES && !this.predatesList(each));
+        this.lastCheck = { found: found.length, of: checked, ...(interrupted && { interrupted }) };
         break;
       }
     } catch (error) {
@@ -100,7 +116,7 @@ export class FoundFiles {
   }
 
   /** Reads the footers of all replicas on this node. */
-  async *scan({ restore, bucket }: ScanOptions, signal: AbortSignal): AsyncGenerator<ScanPart> {
+  async *scan({ restore, discard, bucket }: ScanOptions, signal: AbortSignal): AsyncGenerator<ScanPart> {
     const { backend, foreground, agreement, log } = this.options;
     const sums = { checked: 0, unreadable: 0, uploadParts: 0 };
     let restored = 0;
@@ -110,7 +126,11 @@ export class FoundFiles {
       const versions = read.filter((each) => each !== null && each !== "unreadable");
       const unknown = await this.unknown(versions, signal);
       const chosen = unknown.filter((each) => each.bucket !== SYSTEM_BUCKET && [null, each.bucket].includes(bucket));
-      const found = restore ? await Promise.all(chosen.map((each) => this.restore(each))) : chosen.map(shown);
+      const found = await Promise.all(
+        discard
+          ? chosen.filter(({ id }) => discard.includes(id)).map((each) => this.discard(each))
+          : chosen.map((each) => (restore ? this.restore(each) : shown(each))),
+      );
       if (restore) await this.adoptSidecars(versions);
       restored += found.filter((each) => each.restored).length;
       sums.checked += keys.length;
@@ -118,9 +138,8 @@ export class FoundFiles {
       sums.uploadParts += unknown.filter((each) => each.bucket === SYSTEM_BUCKET).length;
       yield { ...sums, found, of: backend.ready ? backend.count : null };
     }
-    if (!restore) return;
-    log.warn({}, `an operator restored the names of ${restored} files from their footers`);
-    await agreement.write(NO_CHANGE);
+    if (restore) log.warn({}, `an operator restored the names of ${restored} files from their footers`);
+    if (restore || discard) await agreement.write(NO_CHANGE);
   }
 
   /** Replicas may arrive before their names, so all members are asked before a file is unknown. */
@@ -135,6 +154,29 @@ export class FoundFiles {
 
   private async restore(found: FoundVersion): Promise<FoundFile> {
     return { ...shown(found), restored: await this.options.directory.write("restore", found) };
+  }
+
+  private async discard(found: FoundVersion): Promise<FoundFile> {
+    const { directory, log } = this.options;
+    const reason = this.reasonToKeep(found);
+    if (reason) return { ...shown(found), discarded: false, reason };
+    const discarded = await directory.write("discardFound", found);
+    if (discarded) log.warn({ key: found.key }, `an operator discarded the interrupted upload ${found.id}`);
+    return { ...shown(found), discarded };
+  }
+
+  private reasonToKeep(found: FoundVersion): string | null {
+    const nowMs = this.options.directory.clock.certainMs();
+    const { legalHold, retention } = detailsOf(found.details);
+    if (nowMs === null) return "the time is in doubt: correct the clocks";
+    if (found.sidecar || this.predatesList(found)) return "its name may have been lost: restore it, and delete it then";
+    if (legalHold || (retention && retention.untilMs > nowMs)) return "it was uploaded with a lock";
+    return found.modifiedMs + DISCARD_AFTER_MS > nowMs ? "its upload may still be running: wait five minutes" : null;
+  }
+
+  private predatesList({ modifiedMs }: Pick<FoundFile, "modifiedMs">): boolean {
+    const { table, clock } = this.options.directory;
+    return modifiedMs < table.bornMs(clock.wallMs());
   }
 
   /** Without its row, a sidecar would outlast its version. */

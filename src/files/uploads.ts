@@ -9,6 +9,7 @@ import type { Agreement, Known } from "./agreement/agreement.ts";
 import type { Buckets } from "./buckets.ts";
 import type { Directory } from "./directory/directory.ts";
 import { liveVersionOf, type NewVersion } from "./directory/schema.ts";
+import { UnnotedUploads } from "./directory/unnoted-uploads.ts";
 import { defaultRetention, isVersioned } from "./directory/versions/versioning.ts";
 import { proposeByPlainEtag } from "./encryption/conditions.ts";
 import {
@@ -55,6 +56,8 @@ interface Prepared {
   readonly file: NewFile;
   /** Only for caches and restored versions, to which the rules of the bucket don't apply. */
   readonly history?: Description["history"];
+  /** Nothing but `commit` reads its open row. */
+  readonly maySkipNote?: boolean;
 }
 
 type OpenRow = Pick<FileVersion, "bucket" | "name" | "id">;
@@ -70,9 +73,11 @@ export interface Publication {
 /** The way of an upload: prepare, store, commit. */
 export class Uploads {
   private readonly options: UploadsOptions;
+  private readonly unnoted: UnnotedUploads;
 
   constructor(options: UploadsOptions) {
     this.options = options;
+    this.unnoted = new UnnotedUploads(options.directory);
   }
 
   /** Like `Files.put`, also for the system bucket. */
@@ -89,13 +94,17 @@ export class Uploads {
 
     const { row, blob } = await this.store(upload, body, signal);
 
-    await agreement.admit(begun);
-    if (!hasEncryption(row.details) && keyChoice.isRequired(row.bucket)) {
-      await directory.write("abandon", row.id);
-      keyChoice.assertOptional(row.bucket);
-    }
-    const { version, isNew, copies } = await this.commit(row, expected).catch(async (error: unknown) => {
-      if (hasCode(error, "PRECONDITION_FAILED")) await directory.write("abandon", row.id).catch(() => undefined);
+    let isRefused = false;
+    const admitted = async () => {
+      await agreement.admit(begun);
+      isRefused = !hasEncryption(row.details) && keyChoice.isRequired(row.bucket);
+      if (isRefused) keyChoice.assertOptional(row.bucket);
+      return this.commit(row, expected);
+    };
+    const { version, isNew, copies } = await admitted().catch(async (error: unknown) => {
+      this.unnoted.failed(row.id);
+      if (isRefused || hasCode(error, "PRECONDITION_FAILED"))
+        await directory.write("abandon", row.id).catch(() => undefined);
       throw error;
     });
     if (!version) throw new CaskError("DONT_KNOW", "the file was replaced and forgotten while this node was suspended");
@@ -110,7 +119,11 @@ export class Uploads {
     file.onBegin?.(id);
     this.modifiedMs(bucket);
     if (typeof name === "string" && file.modifiedMs === undefined) buckets.checkQuota({ bucket, name }, sizeBytes);
-    return { id, file: { ...file, acl: this.aclOf(file) } };
+    return {
+      id,
+      file: { ...file, acl: this.aclOf(file) },
+      maySkipNote: file.expected === undefined && file.nonce === undefined,
+    };
   }
 
   /** Stores the bytes on their owners, and an open row on this node. No name shows them yet. */
@@ -132,8 +145,9 @@ export class Uploads {
         fingerprint,
       });
       if (file.modifiedMs === undefined) buckets.checkQuota(row, row.sizeBytes);
+      const isUnnoted = upload.maySkipNote && this.unnoted.take(row);
       // A part has no footer from which it could be found after a power cut.
-      await directory.write(file.bucket === SYSTEM_BUCKET ? "begin" : "note", row);
+      if (!isUnnoted) await directory.write(file.bucket === SYSTEM_BUCKET ? "begin" : "note", row);
       blob = await put.store(staged, {
         quorum: body.quorum,
         needsTwoZones: agreement.needsMajority && body.quorum === undefined,
@@ -145,6 +159,7 @@ export class Uploads {
       return { row, blob };
     } catch (error) {
       if (!blob) put.noteFailure(error);
+      this.unnoted.failed(id);
       // A restored version stays open, so that the next attempt can have its id. Open rows end after a day anyway.
       if (file.nonce === undefined) directory.write("abandon", id).catch(() => undefined);
       throw error;
@@ -188,11 +203,12 @@ export class Uploads {
       const copies = await this.propose({ bucket, name, id, expected });
       return { version: directory.table.version(id), isNew: expected === "absent", copies };
     }
-    const published = await directory.write("publish", id);
+    const published = await directory.write("publish", id, this.unnoted.rowOf(id));
     if (!published) {
       if (!directory.table.isHidden(bucket, name)) throw new CaskError("INTERNAL", "the upload has ended");
       throw new CaskError("NAME_DELETED", "a file with this name was deleted meanwhile; upload it under another name");
     }
+    this.unnoted.published(id);
     const isNew = !published.replaced || expiry.isOver(published.replaced);
     const copies = await agreement.settle();
     return { version: liveVersionOf(published.row, published.changedMs), isNew, copies };

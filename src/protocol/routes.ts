@@ -66,7 +66,7 @@ const TABLE = {
   webhooks: { at: ["/webhooks/"], methods: { GET: "inspect", POST: "operate" } },
   drain: { at: ["/drain/"], methods: { POST: "operate" } },
   workers: { at: ["/workers/<name>/<action>/"], methods: { POST: "operate" } },
-  "files-found": { at: ["/files-found/"], methods: { GET: "operate", POST: "operate" } },
+  "files-found": { at: ["/files-found/"], methods: { GET: "operate", POST: "operate", DELETE: "operate" } },
   "files-lost": { at: ["/files-lost/"], methods: { GET: "operate" } },
   encryption: { at: ["/encryption/"], methods: { POST: "operate" } },
   backup: { at: ["/backup/"], methods: { GET: "operate", POST: "operate" } },

@@ -96,7 +96,7 @@ describe("the steps of a change", () => {
   it("check the quota and the time before the body is read", async () => {
     const { steps, files, directory } = setUp();
     const put = () => steps.of(() => files.put(FILE, stub({}), signal));
-    expect(await put()).toBe("catchUp+checkQuota+receive checkQuota note store publish spread");
+    expect(await put()).toBe("catchUp+checkQuota+receive checkQuota store publish spread");
     expect(steps.args).toMatchObject({ checkQuota: [{ bucket: "docs", name: "a" }, 1], store: [{}, { signal }] });
     directory.clock.exactMs.mockImplementation(() => {
       throw new CaskError("DONT_KNOW", "");

@@ -86,7 +86,12 @@ describe("the footers of replicas", () => {
         clock: steps.slow({ sleep: null }),
         rate: steps.slow({ take: null }),
         foreground: steps.slow({ yieldTo: null }),
-        directory: { ...steps.slow({ write: true }), table: { version: () => null }, isDeleted: () => false },
+        directory: {
+          ...steps.slow({ write: true }),
+          clock: { wallMs: () => 0 },
+          table: { version: () => null, bornMs: () => Number.MAX_VALUE },
+          isDeleted: () => false,
+        },
         agreement: { write: () => steps.take("acknowledged", []), ...steps.slow({ hear: [] }) },
         backend: { keys: () => streamOf(...blobs.keys()), get, ready: true, count: blobs.length },
       }),

@@ -143,12 +143,12 @@ describe("files", () => {
     expect(await steps.of(() => files.list("X", { limit: 1 }))).toBe("!BAD_REQUEST");
   });
 
-  test("an upload is noted before its replicas are made, and abandoned if its condition fails", async () => {
+  test("a small upload is noted first if it has a condition or the last one failed, and otherwise when it fails", async () => {
     const { steps, files, buckets } = setUp();
     const put = (more = {}) =>
       steps.of(() => files.put(stub({ ...NAME, ...more }), stub(steps.slow({ checkStaged: null })), signal));
     const stored = "catchUp+receive checkStaged note store";
-    expect(await put()).toBe(`${stored} publish spread`);
+    expect(await put()).toBe("catchUp+receive checkStaged store publish spread");
     expect(steps.result).toEqual({ version: FILE, isNew: true, copies: 2, replicas: 2, wanted: 3 });
     expect(steps.args["store"]?.[1]).toEqual({ signal });
     expect(buckets.checkQuota.mock.calls).toMatchObject([
@@ -158,6 +158,7 @@ describe("files", () => {
     steps.answer("decide", failure("PRECONDITION_FAILED"));
     expect(await put({ expected: "present" })).toBe(`${stored} decide abandon !PRECONDITION_FAILED`);
     steps.answer("publish", false);
+    expect(await put()).toContain("checkStaged store publish note !INTERNAL");
     expect(await put()).toBe(`${stored} publish !INTERNAL`);
     steps.answer("note", failure("NO_SPACE"));
     expect(await put()).toContain("checkStaged note abandon !NO_SPACE");
@@ -186,7 +187,7 @@ describe("files", () => {
     const { steps, files, table } = setUp();
     const restore = () => steps.of(() => files.undelete("docs", "a", signal));
     table.find.mockReturnValue({ ...FILE, expiresMs: NOW_MS });
-    expect(await restore()).toBe("catchUp endAll open catchUp+receive note store publish spread close");
+    expect(await restore()).toBe("catchUp endAll open catchUp+receive store publish spread close");
     expect([steps.args["open"]?.[1], steps.args["store"]?.[1]]).toEqual([signal, { signal }]);
     table.find.mockReturnValue({ ...FILE, expiresMs: NOW_MS + 1 });
     expect(await restore()).toBe("catchUp spread !PRECONDITION_FAILED");

@@ -43,7 +43,7 @@ async function* linesOf({ foundFiles, clock, log }: HttpContext, options: ScanOp
   }
 }
 
-function shown({ bucket, name, sizeBytes, modifiedMs, id, restored }: FoundFile) {
+function shown({ bucket, name, sizeBytes, modifiedMs, id, ...outcome }: FoundFile) {
   const content = isMarker({ sizeBytes }) ? { delete_marker: true } : { size: sizeBytes };
-  return { bucket, name, ...content, modified: new Date(modifiedMs).toISOString(), id, restored };
+  return { bucket, name, ...content, modified: new Date(modifiedMs).toISOString(), id, ...outcome };
 }

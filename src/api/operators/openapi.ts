@@ -283,6 +283,7 @@ export function openApi(version: string) {
       [openApiPath("files-found")]: {
         get: operation("List files whose names were lost", words),
         post: operation("Restore files whose names were lost", words, form({ ...secret, bucket: text })),
+        delete: operation("Discard the interrupted uploads that the parameter ids names", words),
       },
     },
     components: {

@@ -37,6 +37,7 @@ export function adminRoutes(context: HttpContext): Router {
   router.post(expressPath("forget"), (req, res) => forget(context, req, res));
   router.post(expressPath("drain"), (req, res) => drain(context, req, res));
   router.get(expressPath("files-found"), (req, res) => found(context, req, res, {}));
+  router.delete(expressPath("files-found"), (req, res) => found(context, req, res, {}));
   router.post(expressPath("files-found"), async (req, res) => found(context, req, res, await fields(context, req)));
   router.get(expressPath("files-lost"), (req, res) => answerLost(context, req, res));
   router.post(expressPath("encryption"), (req, res) => answerEncryption(context, req, res));
@@ -157,14 +158,18 @@ async function changeTable(context: HttpContext, req: Request, res: Response): P
 }
 
 /**
- * GET lists files that are not in the directory, POST restores them. Both support `bucket`. The
+ * GET lists files that are not in the directory, POST restores them, DELETE discards some. All support `bucket`. The
  * secret of a GET request is in a header, because addresses appear in logs.
  */
 async function found(context: HttpContext, req: Request, res: Response, given: Record<string, unknown>): Promise<void> {
   authorize(context, req, given);
   const bucket = given["bucket"] ?? req.query["bucket"] ?? null;
   if (bucket !== null) checkBucket(String(bucket));
-  await answerFound(context, res, { restore: req.method === "POST", bucket: bucket as string | null });
+  const discard = req.method === "DELETE" ? String(req.query["ids"]).split(",") : undefined;
+  if (discard?.some((id) => !/^[0-9a-f]{32}$/.test(id))) {
+    throw new CaskError("BAD_REQUEST", "ids: expected ids from GET /files-found/, separated by commas");
+  }
+  await answerFound(context, res, { restore: req.method === "POST", discard, bucket: bucket as string | null });
 }
 
 /** A browser is redirected back to its page; other clients get JSON or a line of text. */

@@ -125,7 +125,7 @@ function aboutWriters({ node, members, replication }: Status): Notice[] {
 }
 
 function aboutNames(status: Status): Notice[] {
-  const { found, of } = status.files_without_names;
+  const { found, of, interrupted } = status.files_without_names;
   const notices: Notice[] = [];
   if (status.names.clock_wrong) {
     const text = "The clock of this node differs from most others by more than a minute. Correct it.";
@@ -154,6 +154,12 @@ function aboutNames(status: Status): Notice[] {
     notices.push({ level: "warn", text });
   }
   if (found === 0) return notices;
+  if (interrupted) {
+    const text =
+      `${found} of ${formatCount(of, "replica")} that were checked have no name. A crash during their uploads leaves such bytes, which do no harm. ` +
+      "If an older copy of the list of names was put back, names were lost. GET /files-found/ lists them; docs/troubleshooting.md describes both.";
+    return [...notices, { level: "warn", text }];
+  }
   const text =
     `Lost names: ${found} of ${formatCount(of, "replica")} that were checked belong to files that no node lists. ` +
     "They are kept. POST /files-found/ restores their names; docs/troubleshooting.md describes it.";

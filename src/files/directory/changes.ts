@@ -53,10 +53,11 @@ export interface Published {
 
 /**
  * Makes an upload what its name shows. Without versioning, all other versions that this node knows are gone.
- * Returns null if the upload is unknown or has ended.
+ * Returns null if the upload is unknown or has ended. `unnoted`: its row, if `begin` was left out.
  */
-export function publish(db: SqliteFile, id: string): Published | null {
-  const upload = publishable(db, id);
+export function publish(db: SqliteFile, id: string, unnoted?: NewVersion): Published | null {
+  const isNew = unnoted && !rowOf(db, id);
+  const upload = isNew ? mayShow(db, unnoted.bucket, unnoted.name, unnoted) && unnoted : publishable(db, id);
   if (!upload) return null;
   const { bucket, name } = upload;
   const [earlier, fixed] = [lastRows(db, bucket, name), fixedFor(db, upload)];
@@ -64,7 +65,8 @@ export function publish(db: SqliteFile, id: string): Published | null {
   if (earlier.length > 0 && !fixed.isVersioned) remove(db, bucket, name);
   const change = nextChange(db);
   const details = stamped(upload, shownMs, { ...fixed, ...timesFor(db, shownMs), born: newStamp(db, bucket, change) });
-  update(db, id, { state: LIVE, details }, "TRUE", change);
+  if (isNew) put(db, { ...upload, details }, LIVE, change);
+  else update(db, id, { state: LIVE, details }, "TRUE", change);
   if (earlier.length > 0 || isOfHistory(details)) keepLatest(db, bucket, name);
   const shown = earlier.find(({ state }) => state === LIVE);
   const replaced =
@@ -120,6 +122,11 @@ export function restore(db: SqliteFile, found: NewVersion): boolean {
   update(db, id, { state: LIVE }); // without a stamp, it stays older than unknown versions
   if (!isLatest) end(db, id, "replaced");
   return isLatest;
+}
+
+/** Makes a version that was found without its row a failed upload. Returns false if it has a row by now. */
+export function discardFound(db: SqliteFile, found: NewVersion): boolean {
+  return !rowOf(db, found.id) && put(db, found, OPEN) && abandon(db, found.id);
 }
 
 /** Ends the live versions of a name, except protected ones. Returns how many. */

@@ -50,6 +50,7 @@ export const WRITES = {
   finish: write(changes.finish),
   publish: write(changes.publish, { isOfUploads: true }),
   restore: write(changes.restore),
+  discardFound: write(changes.discardFound),
   place: write(place),
   replaceParts: write(replaceParts),
   use: write(changes.use),

@@ -1,5 +1,9 @@
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
+import { Put } from "../../../src/blobs/put.ts";
+import { CaskError } from "../../../src/core/errors.ts";
+import { ClusterClock } from "../../../src/files/directory/cluster-clock.ts";
+import { Directory } from "../../../src/files/directory/directory.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
 import type { Status } from "../../../src/serving/status/status.ts";
 import { until } from "../../support/processes/processes.ts";
@@ -15,6 +19,7 @@ beforeEach(async () => {
   await start();
 });
 afterEach(async () => {
+  jest.restoreAllMocks();
   await node.stop();
   await folders.removeAll();
 });
@@ -24,6 +29,7 @@ async function start(): Promise<void> {
     CASK_BACKEND: "disk",
     CASK_DISK_BACKEND_ROOT: root,
     CASK_STATE_DIR: root,
+    CASK_FILES_KEEP: "60",
     CASK_KEEP_FREE: "1MiB",
     CASK_ACCESS_KEYS: "boss:secret-of-boss:admin,anonymous::write",
   });
@@ -47,7 +53,7 @@ async function read(place: string): Promise<string | number> {
   return status === 200 ? text : status;
 }
 
-async function ask(method: "GET" | "POST", query = "") {
+async function ask(method: "GET" | "POST" | "DELETE", query = "") {
   const { text } = await send(method, `/files-found/${query}`, { headers: OPERATOR });
   const lines = text.trimEnd().split("\n");
   return lines.map((line) => JSON.parse(line) as Record<string, unknown>);
@@ -108,5 +114,74 @@ it("finds nothing while the names are known", async () => {
 });
 
 it("admits only operators", async () => {
-  for (const method of ["GET", "POST"]) expect((await send(method, "/files-found/")).status).toBe(403);
+  for (const method of ["GET", "POST", "DELETE"]) expect((await send(method, "/files-found/")).status).toBe(403);
+});
+
+describe("small uploads without an open row", () => {
+  const status = async () => JSON.parse((await send("GET", "/status/", { headers: OPERATOR })).text);
+  const later = (minutes: number) =>
+    jest.spyOn(ClusterClock.prototype, "certainMs").mockReturnValue(Date.now() + minutes * 60_000);
+  const found = async () => (await ask("GET")).slice(0, -1);
+
+  async function expectRemoval() {
+    later(10);
+    await node.stop();
+    await start();
+    await until("only the first file has bytes", async () => (await ask("GET")).at(-1)?.["checked"] === 1, 4_000);
+    expect(await read("docs/a")).toBe("first");
+  }
+
+  /** For the disk, that is the same as a kill. */
+  async function putWithoutList(work: () => Promise<unknown>) {
+    const write = jest.spyOn(Directory.prototype, "write").mockRejectedValue(new CaskError("NO_SPACE", "full"));
+    await work();
+    write.mockRestore();
+  }
+
+  beforeEach(async () => {
+    await until("the list is complete", async () => (await status()).names.complete);
+    await put("docs/a", "first");
+  });
+
+  it("lose their bytes if the quorum is refused after these were stored", async () => {
+    const { store } = Put.prototype;
+    jest.spyOn(Put.prototype, "store").mockImplementationOnce(async function (this: Put, ...args) {
+      return { ...(await store.apply(this, args)), success: false };
+    });
+    expect((await put("docs/a", "second")).status).toBe(503);
+    await expectRemoval();
+  });
+
+  it("leave at most four blobs behind, however many fail", async () => {
+    await putWithoutList(async () => {
+      for (let round = 0; round < 5; round++)
+        await Promise.all([..."bcdefghijk"].map((name) => put(`docs/${name}`, name)));
+    });
+    expect([1, 2, 3, 4]).toContain((await found()).length);
+  });
+
+  it("are counted after a crash, and discarded by their id once they can't be running", async () => {
+    await putWithoutList(() => put("docs/a", "second"));
+    await node.stop();
+    await start();
+    await until("it is counted", async () => (await status()).files_without_names.found === 1);
+    expect((await status()).files_without_names.interrupted).toBe(true);
+    const query = `?ids=${(await found())[0]?.["id"]}`;
+    expect((await ask("DELETE", query))[0]).toMatchObject({
+      discarded: false,
+      reason: expect.stringContaining("running"),
+    });
+    later(6);
+    expect(await ask("DELETE")).toMatchObject([{ error: { code: "BAD_REQUEST" } }]);
+    expect(await ask("DELETE", `?ids=${"0".repeat(32)}`)).toMatchObject([{ found: 0, done: true }]);
+    expect(await ask("DELETE", query)).toMatchObject([{ name: "a", discarded: true }, { done: true }]);
+    await expectRemoval();
+  });
+
+  it("are not confused with files whose list was lost", async () => {
+    await loseNames();
+    later(6);
+    const [answer] = await ask("DELETE", `?ids=${(await found())[0]?.["id"]}`);
+    expect(answer).toMatchObject({ discarded: false, reason: expect.stringContaining("lost") });
+  });
 });

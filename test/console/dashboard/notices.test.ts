@@ -233,6 +233,12 @@ describe("notices", () => {
       "bad",
       /^http:\/\/b is alive, but does not respond.*Check CASK_BASE_URL of that node/,
     ],
+    [
+      "interrupted uploads",
+      { files_without_names: { found: 1, of: 5, interrupted: true } },
+      "warn",
+      /^1 of 5 replicas .* crash/,
+    ],
     ["lost names", { files_without_names: { found: 4, of: 5 } }, "bad", /^Lost names: 4 of 5 replicas/],
     ["lost files", { files_without_bytes: { lost: 2, unavailable: 0 } }, "bad", /^Lost files: .* of 2 files/],
     ["unavailable files", { files_without_bytes: { lost: 0, unavailable: 1 } }, "bad", /^Unavailable .* of 1 file/],

@@ -131,6 +131,7 @@ describe("on a single node whose clock was a year ahead", () => {
     host.wallErrorMs -= 365 * DAY_MS;
     await put("twice", "right");
     const atMs = directory.clock.wallMs();
+    host.wallErrorMs += 1; // an upload may take no simulated time
     await put("added", "later");
     expect(await changesSince(atMs)).toEqual(["added added", "once unknown"]);
     await expect(run(() => files.history.findAt(bucket, "once", atMs))).rejects.toMatchObject({ code: "DONT_KNOW" });

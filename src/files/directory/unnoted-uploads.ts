@@ -1,0 +1,48 @@
+import { KIB } from "../../core/limits.ts";
+import { hasEncryption } from "../../peer/encryption-protocol.ts";
+import { SYSTEM_BUCKET } from "../file-version.ts";
+import type { Directory } from "./directory.ts";
+import type { NewVersion } from "./schema.ts";
+
+export const UNNOTED_MAX_BYTES = 64 * KIB;
+
+/** A kill leaves the bytes of so many uploads behind. More uploads share their transactions anyway. 0 turns it off. */
+export const UNNOTED_MAX_COUNT = 4;
+
+/** Small uploads that store their bytes without an open row, which saves one of their two transactions. */
+export class UnnotedUploads {
+  private readonly directory: Pick<Directory, "write">;
+  private readonly rows = new Map<string, NewVersion>();
+  /** While the list can't be written, each attempt would leave its bytes behind. */
+  private isFailing = false;
+
+  constructor(directory: Pick<Directory, "write">) {
+    this.directory = directory;
+  }
+
+  /** If it returns true, `published` or `failed` must follow. An encrypted upload needs its row, which holds its key. */
+  take(row: NewVersion): boolean {
+    if (this.isFailing || this.rows.size >= UNNOTED_MAX_COUNT || row.sizeBytes > UNNOTED_MAX_BYTES) return false;
+    if (row.bucket === SYSTEM_BUCKET || hasEncryption(row.details)) return false;
+    this.rows.set(row.id, row);
+    return true;
+  }
+
+  rowOf(id: string): NewVersion | undefined {
+    return this.rows.get(id);
+  }
+
+  published(id: string): void {
+    this.rows.delete(id);
+    this.isFailing = false;
+  }
+
+  /** Writes the open row, so that the bytes are removed. That does not undo a publication that has only timed out. */
+  failed(id: string): void {
+    const row = this.rows.get(id);
+    if (!row) return;
+    this.rows.delete(id);
+    this.isFailing = true;
+    this.directory.write("note", row).catch(() => undefined); // the client gets the first error
+  }
+}
