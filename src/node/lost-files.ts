@@ -8,8 +8,8 @@ import type { NodeParts } from "./parts.ts";
 
 const LOOK_EVERY_MS = 1_000;
 
-/** Requests wait for one page. */
-const PAGE_COUNT = 200;
+/** Requests wait for one page, and each of its names may need a read from the disk. */
+const PAGE_COUNT = 100;
 
 export function buildLostFiles({
   config,

@@ -14,8 +14,8 @@ const PAUSE_MAX_MS = 86_400_000;
 /** What a search with unavailable files takes beyond this time for each file, it has waited for silent nodes. */
 const FILE_MAX_MS = 10;
 
-/** After so many files, a search in the background rests between its pages, so that it does not slow down requests. */
-const [UNPACED_COUNT, REST_MS, BUSY_REST_MS] = [10_000, 10, 50];
+/** A search in the background works for a slice, and then rests so many times as long. A list outside the cache is slow. */
+const [SLICE_MS, REST_FACTOR, REST_MAX_MS] = [5, 4, 500];
 
 export interface NamedFile {
   readonly id: string;
@@ -58,19 +58,20 @@ export class LostFiles {
 
   /** Searches soon after members or disks have changed, and while files are lost. */
   async step(signal: AbortSignal): Promise<StepResult> {
-    const { clock, foreground } = this.options;
+    const { clock } = this.options;
     const { state, endedMs, tookMs } = this.last;
     const hasReason = this.state() !== state || !this.counts || this.counts.lost + this.counts.unavailable > 0;
     const when = hasReason ? "soon" : "always";
     const pauseMs = Math.min(PAUSE_MAX_MS, Math.max(PAUSE_MIN_MS[when], PAUSE_FACTOR[when] * tookMs));
     if (clock.nowMs() - endedMs < pauseMs) return "idle";
     try {
-      let count = 0;
-      for await (const { checked } of this.search(signal)) {
-        count += checked;
-        if (count <= UNPACED_COUNT) continue;
-        await clock.sleep(REST_MS, signal);
-        await foreground.yieldTo(signal, BUSY_REST_MS);
+      let begunMs = clock.nowMs();
+      for await (const { found } of this.search(signal)) {
+        const workMs = clock.nowMs() - begunMs;
+        if (workMs < SLICE_MS) continue;
+        const hasWaited = found.some(({ lack }) => lack === "unavailable");
+        if (!hasWaited) await clock.sleep(Math.min(REST_MAX_MS, REST_FACTOR * workMs), signal);
+        begunMs = clock.nowMs();
       }
     } catch (error) {
       if (!hasCode(error, "DONT_KNOW")) throw error; // names may be missing here, and the dashboard says so
@@ -93,7 +94,9 @@ export class LostFiles {
       begunMs ??= clock.nowMs(); // the first page may wait for silent nodes, which is no work
       for (const { lack } of found) counts[lack]++;
       checked += page.length;
+      const pausedMs = clock.nowMs();
       yield { checked: page.length, found };
+      begunMs += clock.nowMs() - pausedMs;
     }
     if (counts.lost > (this.counts?.lost ?? 0)) {
       log.error(

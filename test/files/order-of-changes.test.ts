@@ -159,7 +159,7 @@ describe("files", () => {
     expect(await put({ expected: "present" })).toBe(`${stored} decide abandon !PRECONDITION_FAILED`);
     steps.answer("publish", false);
     expect(await put()).toContain("checkStaged store publish note !INTERNAL");
-    expect(await put()).toBe(`${stored} publish !INTERNAL`);
+    expect(await put()).toContain(`${stored} publish !INTERNAL`); // the late note is still running
     steps.answer("note", failure("NO_SPACE"));
     expect(await put()).toContain("checkStaged note abandon !NO_SPACE");
   });

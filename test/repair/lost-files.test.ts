@@ -105,6 +105,16 @@ test("takes back its alarm soon, although each page has waited for a silent node
   expect(await counts()).toMatchObject({ unavailable: 0 });
 });
 
+test("rests four times as long as its pages took, within a limit", async () => {
+  const { counts, clock, pages } = setUp(["present"]);
+  const sleep = jest.spyOn(clock, "sleep").mockResolvedValue();
+  pages.mockImplementationOnce(async function* () {
+    for (const ms of [3, 3, 100, 1_000]) yield await clock.advance(ms).then(() => [FILE]);
+  });
+  await counts();
+  expect(sleep.mock.calls.map(([ms]) => ms)).toEqual([24, 400, 500]);
+});
+
 test("has no counts while names may be missing", async () => {
   const { counts, pages } = setUp(["present"]);
   pages.mockImplementation(() => {
