@@ -120,6 +120,7 @@ export function groupOf(action: Action): Pick<Group, "right" | "on"> {
 }
 
 export const LISTS: ReadonlySet<Action> = new Set([
+  "s3:ListenBucketNotification",
   "s3:ListBucket",
   "s3:ListBucketVersions",
   "s3:ListBucketMultipartUploads",

@@ -54,13 +54,15 @@ test.each<[object, Facts, boolean]>([
   [{ Bool: { "aws:SecureTransport": false } }, {}, true],
   [{ Bool: { "aws:SecureTransport": "false" } }, { isSecure: true }, false],
 ])("the condition %j holds for %j: %s", (condition, facts, holds) => {
-  const may = (...statements: object[]) =>
-    evaluate(
-      { key: readPolicy(policy(...statements), "p"), anonymous: [], bucket: [] },
-      { action: "s3:ListBucket", bucket: "docs" },
-      facts,
-    ).isAllowed;
-  expect([may(allow("*", "*", condition)), may(ALL, deny("*", "*", condition))]).toEqual([holds, !holds]);
+  for (const action of ["s3:ListBucket", "s3:ListenBucketNotification"] as const) {
+    const may = (...statements: object[]) =>
+      evaluate(
+        { key: readPolicy(policy(...statements), "p"), anonymous: [], bucket: [] },
+        { action, bucket: "docs" },
+        facts,
+      ).isAllowed;
+    expect([may(allow("*", "*", condition)), may(ALL, deny("*", "*", condition))]).toEqual([holds, !holds]);
+  }
 });
 
 test("older versions find public prefixes only in a policy that they carry out", () => {
