@@ -143,7 +143,7 @@ describe("files", () => {
     expect(await steps.of(() => files.list("X", { limit: 1 }))).toBe("!BAD_REQUEST");
   });
 
-  test("a small upload is noted first if it has a condition or the last one failed, and otherwise when it fails", async () => {
+  test("a small upload is noted first if it has a condition, and otherwise when it fails", async () => {
     const { steps, files, buckets } = setUp();
     const put = (more = {}) =>
       steps.of(() => files.put(stub({ ...NAME, ...more }), stub(steps.slow({ checkStaged: null })), signal));
@@ -159,9 +159,8 @@ describe("files", () => {
     expect(await put({ expected: "present" })).toBe(`${stored} decide abandon !PRECONDITION_FAILED`);
     steps.answer("publish", false);
     expect(await put()).toContain("checkStaged store publish note !INTERNAL");
-    expect(await put()).toContain(`${stored} publish !INTERNAL`); // the late note is still running
     steps.answer("note", failure("NO_SPACE"));
-    expect(await put()).toContain("checkStaged note abandon !NO_SPACE");
+    expect(await put({ expected: "present" })).toContain("checkStaged note abandon !NO_SPACE");
   });
 
   test("the body of a file that expires is not read while the time is uncertain", async () => {

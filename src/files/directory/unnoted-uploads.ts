@@ -13,8 +13,8 @@ export const UNNOTED_MAX_COUNT = 4;
 export class UnnotedUploads {
   private readonly directory: Pick<Directory, "write">;
   private readonly rows = new Map<string, NewVersion>();
-  /** While the list can't be written, each attempt would leave its bytes behind. */
-  private isFailing = false;
+  /** Failed uploads whose row could not be written. They keep their place, so a full disk leaves no more bytes than a kill. */
+  private readonly owed: string[] = [];
 
   constructor(directory: Pick<Directory, "write">) {
     this.directory = directory;
@@ -22,7 +22,7 @@ export class UnnotedUploads {
 
   /** If it returns true, `published` or `failed` must follow. An encrypted upload needs its row, which holds its key. */
   take(row: NewVersion): boolean {
-    if (this.isFailing || this.rows.size >= UNNOTED_MAX_COUNT || row.sizeBytes > UNNOTED_MAX_BYTES) return false;
+    if (this.rows.size >= UNNOTED_MAX_COUNT || row.sizeBytes > UNNOTED_MAX_BYTES) return false;
     if (row.bucket === SYSTEM_BUCKET || hasEncryption(row.details)) return false;
     this.rows.set(row.id, row);
     return true;
@@ -34,15 +34,16 @@ export class UnnotedUploads {
 
   published(id: string): void {
     this.rows.delete(id);
-    this.isFailing = false;
+    for (const other of this.owed.splice(0)) this.failed(other);
   }
 
   /** Writes the open row, so that the bytes are removed. That does not undo a publication that has only timed out. */
   failed(id: string): void {
     const row = this.rows.get(id);
     if (!row) return;
-    this.rows.delete(id);
-    this.isFailing = true;
-    this.directory.write("note", row).catch(() => undefined); // the client gets the first error
+    this.directory.write("note", row).then(
+      () => this.rows.delete(id),
+      () => this.owed.push(id),
+    );
   }
 }

@@ -152,12 +152,14 @@ describe("small uploads without an open row", () => {
     await expectRemoval();
   });
 
-  it("leave at most four blobs behind, however many fail", async () => {
+  it("leave at most four blobs behind, however many fail, and only until the list works again", async () => {
     await putWithoutList(async () => {
       for (let round = 0; round < 5; round++)
         await Promise.all([..."bcdefghijk"].map((name) => put(`docs/${name}`, name)));
     });
-    expect([1, 2, 3, 4]).toContain((await found()).length);
+    expect(await found()).toHaveLength(4);
+    await put("docs/b", "b");
+    await until("all have a row", async () => (await found()).length === 0);
   });
 
   it("are counted after a crash, and discarded by their id once they can't be running", async () => {

@@ -11,6 +11,8 @@ import type { SimCluster } from "./sim-cluster.ts";
 const BUCKET = "files";
 /** After its start, a node tells all others what it knows within this time. */
 const TELL_MS = 5_000;
+/** As docs/troubleshooting.md promises, one process leaves the bytes of at most so many uploads without a row. */
+const LEFT_MAX_COUNT = 4;
 const NAMES = ["a", "b", "c/1", "c/2", "d", "e"];
 
 /** A change of a name by a client. `after`: what the name shows then; null after a deletion. */
@@ -41,6 +43,7 @@ export class FileClients {
   private readonly random: Random;
   private readonly changes = new Map<string, Change[]>(NAMES.map((name) => [name, []]));
   private readonly nameOf = new Map<KnownBlob, string>();
+  private readonly uploads = new Map<string, { readonly run: NodeRun; isAnswered: boolean }>();
   private made = 0;
 
   constructor(cluster: SimCluster) {
@@ -87,7 +90,9 @@ export class FileClients {
   private async put(run: NodeRun, name: string): Promise<void> {
     const bytes = Buffer.alloc(Math.floor(this.random.next() ** 3 * 5_000) + 10, `file ${++this.made} `);
     const change = this.begin(name, bytes);
-    const file = { bucket: BUCKET, name, type: null, headers: {}, metadata: {}, expiresMs: null };
+    const upload = { run, isAnswered: false };
+    const onBegin = (id: string) => void this.uploads.set(id, upload);
+    const file = { bucket: BUCKET, name, onBegin, type: null, headers: {}, metadata: {}, expiresMs: null };
     const body = { sizeBytes: bytes.length, expected: undefined, complete: async () => undefined };
     await this.attempt(run, `file put ${name} "${bytes.toString("latin1", 0, 8)}"`, async () => {
       const { version } = await run.files.put(file, { ...body, chunks: once(bytes) });
@@ -98,6 +103,7 @@ export class FileClients {
       // Faults may have destroyed every replica before the response.
       if (this.cluster.oracle.mayBeThere(blob)) blob.acknowledged = 1;
     });
+    upload.isAnswered = run.isAlive();
     change.settled = this.cluster.oracle.moment();
   }
 
@@ -234,15 +240,29 @@ export class FileClients {
     if (!run) return [];
     // With the disk of its node, a version may have been lost before others knew it.
     const mayLack = this.cluster.hosts.some(({ wasReplaced, restoredAtMs }) => wasReplaced || restoredAtMs > 0);
+    const blamed: NodeRun[] = [];
     return [...this.blobs.values()].flatMap(({ blob, versionId }) => {
       const state = run.stateOf(versionId);
       // An upload that a crash interrupted is abandoned after a day.
       if (state === "live" || state === "open" || (state === undefined && mayLack)) return [];
       const holders = this.cluster.oracle.knownReplicas(blob);
+      const at = state === undefined && holders.length > 0 && this.interruptedAt(versionId);
+      if (at && blamed.filter((each) => each === at).length < LEFT_MAX_COUNT) {
+        blamed.push(at);
+        return [];
+      }
       return holders.length === 0
         ? []
         : [`the file ${blob.key.slice(5, 13)} (${state ?? "no version"}) is still on ${holders.join(" ")}`];
     });
+  }
+
+  /** Returns the process of an upload, if its death or its disk kept it from ever writing the row. */
+  private interruptedAt(id: string): NodeRun | false {
+    const upload = this.uploads.get(id);
+    if (!upload) return false;
+    const row = upload.run.rows.get(id);
+    return (row === "tried" || (!row && !upload.isAnswered && !upload.run.isAlive())) && upload.run;
   }
 
   /** Every node shows every name as it must be. */

@@ -138,6 +138,8 @@ export class NodeRun implements ServingNode {
   /** The keys that the node knows it has. */
   known!: Pick<KeySet, "has">;
   store = "";
+  /** By the ids of uploads: whether this process has written their row, or only tried to write an open one. */
+  readonly rows = new Map<string, "tried" | "written">();
   private parts!: NodeParts;
   private sleeping: Array<() => void> = [];
 
@@ -358,16 +360,21 @@ export class NodeRun implements ServingNode {
     table.close = () => undefined; // `die` saves it
     let earlier: Promise<unknown> = Promise.resolve();
     return new Directory({ path: ":memory:", clock, random, log: silentLogger() }, table, {
-      call: (call) =>
-        this.through(`directory.${call.name}`, async () => {
+      call: (call) => {
+        const id =
+          call.name === "note" ? (call.args[0] as FileVersion).id : call.name === "publish" && String(call.args[0]);
+        if (id && call.name === "note" && !this.rows.has(id)) this.rows.set(id, "tried");
+        return this.through(`directory.${call.name}`, async () => {
           // The one thread that writes lets no call pass one that hangs.
           const turn = earlier.then(() => directory.beforeWrite());
           earlier = turn.catch(() => undefined);
           await turn;
           const result = table.transaction(() => callTable(table, call));
           if (!directory.isInPlace()) throw new CaskError("STORAGE_FAILED", "the directory's file was deleted");
+          if (id) this.rows.set(id, "written");
           return result;
-        }),
+        });
+      },
       close: async () => undefined,
     });
   }
