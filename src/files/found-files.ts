@@ -8,6 +8,7 @@ import { endsWithFooter, type Footer, readFooter } from "../replica/footer.ts";
 import { copiesOf } from "../replica/opened.ts";
 import type { Inventory } from "../storage/inventory.ts";
 import { type Agreement, NO_CHANGE } from "./agreement/agreement.ts";
+import type { Buckets } from "./buckets.ts";
 import type { Directory } from "./directory/directory.ts";
 import { detailsOf } from "./directory/rows.ts";
 import { type NewVersion, SIDECARS } from "./directory/schema.ts";
@@ -62,6 +63,7 @@ export interface ScanOptions {
 export interface FoundFilesOptions extends Services {
   readonly directory: Directory;
   readonly agreement: Pick<Agreement, "write" | "hear">;
+  readonly buckets: Pick<Buckets, "history">;
   readonly sidecars: Pick<Sidecars, "read">;
   readonly backend: Pick<Inventory, "get" | "keys" | "ready" | "count">;
   readonly rate: Pick<RateLimit, "take">;
@@ -167,10 +169,11 @@ export class FoundFiles {
 
   private reasonToKeep(found: FoundVersion): string | null {
     const nowMs = this.options.directory.clock.certainMs();
-    const { legalHold, retention } = detailsOf(found.details);
     if (nowMs === null) return "the time is in doubt: correct the clocks";
     if (found.sidecar || this.predatesList(found)) return "its name may have been lost: restore it, and delete it then";
-    if (legalHold || (retention && retention.untilMs > nowMs)) return "it was uploaded with a lock";
+    const { legalHold, retention } = detailsOf(found.details);
+    // A lock that was set later is only in the row, which an older copy of the list lacks.
+    if (legalHold || retention || this.options.buckets.history(found.bucket).objectLock) return "it may be locked";
     return found.modifiedMs + DISCARD_AFTER_MS > nowMs ? "its upload may still be running: wait five minutes" : null;
   }
 

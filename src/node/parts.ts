@@ -102,6 +102,7 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
   }
   const foreground = new ForegroundLoad(clock);
   const foundFiles = new FoundFiles({
+    buckets: named.files.buckets,
     directory,
     agreement: named.agreement,
     sidecars: named.sidecars,

@@ -4,7 +4,7 @@ import { hash } from "node:crypto";
 import { type FileDetails, type FileFacts, type FileVersion, HIDDEN, SYSTEM_BUCKET } from "../file-version.ts";
 import { newStamp } from "./events/stamps.ts";
 import { after, knownDeletion, lastRows, version, withoutParts } from "./lists.ts";
-import { end, kindOf, put, rowOf, update } from "./rows.ts";
+import { detailsOf, end, kindOf, put, rowOf, update, type VersionRow } from "./rows.ts";
 import {
   COUNTED,
   KEPT,
@@ -56,7 +56,7 @@ export interface Published {
  * Returns null if the upload is unknown or has ended. `unnoted`: its row, if `begin` was left out.
  */
 export function publish(db: SqliteFile, id: string, unnoted?: NewVersion): Published | null {
-  const isNew = unnoted && !rowOf(db, id);
+  const isNew = unnoted && isUnclaimed(rowOf(db, id));
   const upload = isNew ? mayShow(db, unnoted.bucket, unnoted.name, unnoted) && unnoted : publishable(db, id);
   if (!upload) return null;
   const { bucket, name } = upload;
@@ -72,6 +72,11 @@ export function publish(db: SqliteFile, id: string, unnoted?: NewVersion): Publi
   const replaced =
     shown && shown["size"] !== HIDDEN ? versionOf(shown, withoutParts(shown["details"] as string)) : null;
   return { row: { ...upload, details }, changedMs: db.changedMs, replaced };
+}
+
+/** While an upload without a row runs, `restore` may find its bytes. The upload then replaces what that has written. */
+function isUnclaimed(row: VersionRow | undefined): boolean {
+  return !row || (kindOf(row) === "file" && row.removed === 0 && detailsOf(row.details).shownMs === undefined);
 }
 
 /** Returns an upload that is complete and has not ended, or null. */

@@ -2,6 +2,7 @@ import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { Put } from "../../../src/blobs/put.ts";
 import { CaskError } from "../../../src/core/errors.ts";
+import { Buckets } from "../../../src/files/buckets.ts";
 import { ClusterClock } from "../../../src/files/directory/cluster-clock.ts";
 import { Directory } from "../../../src/files/directory/directory.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
@@ -127,7 +128,7 @@ describe("small uploads without an open row", () => {
     later(10);
     await node.stop();
     await start();
-    await until("only the first file has bytes", async () => (await ask("GET")).at(-1)?.["checked"] === 1, 4_000);
+    await until("only the first file has bytes", async () => (await ask("GET")).at(-1)?.["checked"] === 1);
     expect(await read("docs/a")).toBe("first");
   }
 
@@ -178,6 +179,34 @@ describe("small uploads without an open row", () => {
     expect(await ask("DELETE", `?ids=${"0".repeat(32)}`)).toMatchObject([{ found: 0, done: true }]);
     expect(await ask("DELETE", query)).toMatchObject([{ name: "a", discarded: true }, { done: true }]);
     await expectRemoval();
+  });
+
+  it("succeed if an operator restores names while they run", async () => {
+    const { store } = Put.prototype;
+    jest.spyOn(Put.prototype, "store").mockImplementationOnce(async function (this: Put, ...args) {
+      const stored = await store.apply(this, args);
+      expect((await ask("POST")).at(-1)).toMatchObject({ restored: 1 });
+      return stored;
+    });
+    expect((await put("docs/a", "first")).status).toBeLessThan(300);
+    await expectRemoval();
+  });
+
+  it("stay while they may be locked or the time is in doubt, also after a scrub", async () => {
+    await putWithoutList(() => put("docs/a", "second"));
+    const query = `?ids=${(await found())[0]?.["id"]}`;
+    later(6).mockReturnValue(null);
+    expect((await ask("DELETE", query))[0]).toMatchObject({ reason: expect.stringContaining("clocks") });
+    later(100_000);
+    jest.spyOn(Buckets.prototype, "history").mockReturnValue({ objectLock: {} });
+    expect((await ask("DELETE", query))[0]).toMatchObject({ reason: "it may be locked" });
+    await node.stop();
+    await start();
+    await until("a scrub has read both", async () => {
+      const { bytes, lastPassSeconds } = (await status()).repair.scrub;
+      return bytes > 0 && lastPassSeconds !== null;
+    });
+    expect(await found()).toHaveLength(1);
   });
 
   it("are not confused with files whose list was lost", async () => {
