@@ -12,7 +12,7 @@ import type { Buckets } from "./buckets.ts";
 import type { Directory } from "./directory/directory.ts";
 import { detailsOf } from "./directory/rows.ts";
 import { type NewVersion, SIDECARS } from "./directory/schema.ts";
-import { UNNOTED_MAX_BYTES } from "./directory/unnoted-uploads.ts";
+import { UNNOTED_MAX_BYTES, UNNOTED_MAX_COUNT } from "./directory/unnoted-uploads.ts";
 import { type FileDetails, SYSTEM_BUCKET } from "./file-version.ts";
 import type { Sidecars } from "./history/sidecars.ts";
 
@@ -26,9 +26,6 @@ const LONG_TAIL_BYTES = 131_072;
 /** How often and at which interval members that do not respond are asked again. */
 const ASK_COUNT = 5;
 const ASK_RETRY_MS = 1_000;
-
-/** More files in one batch are not explained by a few crashes. */
-const INTERRUPTED_MAX_COUNT = 20;
 
 /** A younger file may belong to an upload that is still running. */
 const DISCARD_AFTER_MS = 300_000;
@@ -87,7 +84,7 @@ export class FoundFiles {
   async check(signal: AbortSignal): Promise<StepResult> {
     try {
       for await (const { found, checked } of this.scan({ restore: false, bucket: null }, signal)) {
-        const areFew = found.length > 0 && found.length <= INTERRUPTED_MAX_COUNT;
+        const areFew = found.length > 0 && found.length <= UNNOTED_MAX_COUNT;
         const interrupted =
           areFew && found.every((each) => each.sizeBytes <= UNNOTED_MAX_BYTES && !this.predatesList(each));
         this.lastCheck = { found: found.length, of: checked, ...(interrupted && { interrupted }) };

@@ -110,7 +110,7 @@ async function carryOut(exchange: S3Exchange, operation: Operation): Promise<voi
   if (key) checkOwner(request, key.name);
   if (operation.upload) checkEncryption(request.headers[ENCRYPTION], context);
   if (operation.headers?.includes("x-amz-acl")) await checkAclHeaders(exchange);
-  await operation.answer({ ...exchange, publicFile: file });
+  await operation.answer(file ? { ...exchange, publicFile: file } : exchange);
 }
 
 /** Resolves with a file only if the request may read nothing else. */

@@ -217,7 +217,7 @@ async function applyLifecycle(): Promise<void> {
   const rule = `<Status>Enabled</Status>${filter}<Expiration><Date>2020-01-01T00:00:00Z</Date></Expiration>`;
   const answer = await send("PUT", `<LifecycleConfiguration><Rule>${rule}</Rule></LifecycleConfiguration>`);
   if (answer.status !== 200) throw new Error(answer.body);
-  await until("the pass begins", async () => endedCount() > 0 || sleep(200, false), LONG_MS);
+  await until("the pass begins", async () => endedCount() > 500 || sleep(200, false), LONG_MS);
   const before = endedCount();
   await measure("a lifecycle rule", ["PUT", "dashboard"], () => sleep(Math.min(limitMs, 20_000)));
   say(`  ${endedCount() - before} files have ended`);

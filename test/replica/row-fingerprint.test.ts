@@ -25,3 +25,13 @@ test.each([
     isGood ? 0 : 1,
   ]);
 });
+
+test("a matching fingerprint does not count as a verification", async () => {
+  const backend = { tryReadSmall: async () => ({ bytes: BYTES }), stat: async () => ({ sizeBytes: 1 }) };
+  const peer = new LocalPeer(stub({ backend, clock: new ManualClock() }));
+  const key = keyOfBytes(BYTES);
+  await peer.tryReadSmall(key, 100, undefined, rowFingerprintOf(BYTES));
+  expect(await peer.has([key])).toMatchObject([{ verifiedAtMs: null }]);
+  await peer.tryReadSmall(key, 100);
+  expect(await peer.has([key])).toMatchObject([{ verifiedAtMs: expect.any(Number) }]);
+});

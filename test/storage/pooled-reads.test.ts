@@ -4,9 +4,11 @@ import { keyOfBytes } from "../../src/core/key.ts";
 import { KIB } from "../../src/core/limits.ts";
 import { isPooled, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import { SystemRandom } from "../../src/core/random.ts";
+import { LocalPeer } from "../../src/replica/local-peer.ts";
 import { DiskBackend } from "../../src/storage/disk/disk-backend.ts";
 import { READ_WHOLE_BUFFERS_MAX_COUNT, readPooled } from "../../src/storage/fs/read-range.ts";
 import { RECORD_HEADER_BYTES } from "../../src/storage/segments/record-format.ts";
+import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { stub } from "../support/fakes/stub.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 import { bytesOf, storeBlob } from "../support/storage/store-blob.ts";
@@ -39,4 +41,12 @@ test("a failed read returns its buffer, and reads continue without free buffers"
   const all = await Promise.all(Array.from({ length: READ_WHOLE_BUFFERS_MAX_COUNT + 1 }, next));
   expect(all.filter((bytes) => !isPooled(bytes)).map(({ length }) => length)).toEqual([100 * KIB]);
   for (const bytes of all) releaseBuffer(bytes);
+});
+
+test("a read that hangs keeps its buffer after its caller has given up", async () => {
+  const [clock, read] = [new ManualClock(), jest.fn((_into: Buffer) => new Promise(() => undefined))];
+  const backend = { tryReadSmall: () => readPooled(stub({ read }), 100 * KIB, 0) };
+  const reading = new LocalPeer(stub({ backend, clock })).tryReadSmall(keyOfBytes(bytesOf(1)), 100);
+  await clock.advance(1_000);
+  expect([await reading, isPooled(read.mock.calls[0]?.[0] as Buffer)]).toEqual([null, true]);
 });

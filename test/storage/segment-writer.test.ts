@@ -26,14 +26,19 @@ function disk(...failing: string[]) {
   return { calls, handle, files: { open: call("open"), unlink: call("unlink") }, record: call("record") };
 }
 
-function writerOn({ calls, handle }: ReturnType<typeof disk>, maxSegmentBytes = 1e9, areWritesSynced = false) {
+function writerOn(
+  { calls, handle }: ReturnType<typeof disk>,
+  maxSegmentBytes = 1e9,
+  areWritesSynced = false,
+  isInPlace = true,
+) {
   return new SegmentWriter(
     {
       create: async () => {
         calls.push("create");
         return stub({ handle, segment: { id: 1, endBytes: 64, salt: SegmentSalt.make(new SeededRandom(1)) } });
       },
-      isInPlace: async () => true,
+      isInPlace: async () => isInPlace,
       maxSegmentBytes,
       areWritesSynced,
       nowSeconds: () => 0,
@@ -64,6 +69,12 @@ test("a write that syncs itself gives up its segment when it fails", async () =>
   await expect(writer.append(blob(1))).rejects.toMatchObject({ code: "STORAGE_FAILED" });
   await writer.append(blob(1));
   expect(on.calls.join(" ")).toBe("create write truncate sync close create write 1");
+});
+
+test("a segment that is out of place is cut only after its write has ended", async () => {
+  const on = disk();
+  await expect(writerOn(on, 1e9, true, false).append(blob(1))).rejects.toMatchObject({ code: "STORAGE_FAILED" });
+  expect(on.calls.join(" ")).toBe("create write truncate sync close");
 });
 
 test("waiting records share a sync up to 1 MiB, and a full segment is closed", async () => {

@@ -6,8 +6,8 @@ import type { NewVersion } from "./schema.ts";
 
 export const UNNOTED_MAX_BYTES = 64 * KIB;
 
-/** A kill leaves the bytes of so many uploads behind. More uploads share their transactions anyway. 0 turns it off. */
-export const UNNOTED_MAX_COUNT = 4;
+/** A kill leaves the bytes of at most so many uploads behind. 0 turns it off. */
+export const UNNOTED_MAX_COUNT = 32;
 
 /** Small uploads that store their bytes without an open row, which saves one of their two transactions. */
 export class UnnotedUploads {

@@ -15,8 +15,17 @@ export type Sign = (text: string) => string;
 /** Derives the key with which a client signs during one day, for one region and service. */
 export class SigningKeys {
   private readonly keys = new Map<string, Sign>();
+  private last: { secret: string; day: string; region: string; service: string; sign: Sign } | undefined;
 
   of(secret: string, day: string, region: string, service = "s3"): Sign {
+    const { last } = this;
+    if (last?.secret === secret && last.day === day && last.region === region && last.service === service)
+      return last.sign;
+    this.last = { secret, day, region, service, sign: this.find(secret, day, region, service) };
+    return this.last.sign;
+  }
+
+  private find(secret: string, day: string, region: string, service: string): Sign {
     const id = `${day}/${region}/${service}/${secret}`;
     const known = this.keys.get(id);
     if (known) return known;
@@ -39,7 +48,7 @@ export function hmacWith(key: Buffer): Sign {
   return (text) => {
     if (text.length > SHORT_CHARS) return createHmac("sha256", key).update(text).digest("hex");
     const end = BLOCK_BYTES + inner.write(text, BLOCK_BYTES);
-    outer.write(hash("sha256", inner.subarray(0, end)), BLOCK_BYTES, "hex");
+    outer.write(hash("sha256", inner.subarray(0, end), "binary"), BLOCK_BYTES, "binary");
     return hash("sha256", outer);
   };
 }

@@ -153,12 +153,12 @@ describe("small uploads without an open row", () => {
     await expectRemoval();
   });
 
-  it("leave at most four blobs behind, however many fail, and only until the list works again", async () => {
+  it("leave at most 32 blobs behind, however many fail, and only until the list works again", async () => {
     await putWithoutList(async () => {
       for (let round = 0; round < 5; round++)
         await Promise.all([..."bcdefghijk"].map((name) => put(`docs/${name}`, name)));
     });
-    expect(await found()).toHaveLength(4);
+    expect(await found()).toHaveLength(32);
     await put("docs/b", "b");
     await until("all have a row", async () => (await found()).length === 0);
   });

@@ -12,7 +12,7 @@ const BUCKET = "files";
 /** After its start, a node tells all others what it knows within this time. */
 const TELL_MS = 5_000;
 /** As docs/troubleshooting.md promises, one process leaves the bytes of at most so many uploads without a row. */
-const LEFT_MAX_COUNT = 4;
+const LEFT_MAX_COUNT = 32;
 const NAMES = ["a", "b", "c/1", "c/2", "d", "e"];
 
 /** A change of a name by a client. `after`: what the name shows then; null after a deletion. */
