@@ -20,7 +20,7 @@ export class UnnotedUploads {
     this.directory = directory;
   }
 
-  /** If it returns true, `published` or `failed` must follow. An encrypted upload needs its row, which holds its key. */
+  /** If it returns true, `published` or `failed` must follow. An encrypted upload needs its row, so that its key counts as in use. */
   take(row: NewVersion): boolean {
     if (this.rows.size >= UNNOTED_MAX_COUNT || row.sizeBytes > UNNOTED_MAX_BYTES) return false;
     if (row.bucket === SYSTEM_BUCKET || hasEncryption(row.details)) return false;
