@@ -12,6 +12,7 @@ import { BucketRequests } from "./bucket-requests.ts";
 import type { Buckets } from "./buckets.ts";
 import type { Directory } from "./directory/directory.ts";
 import type { Listing, SavedVersion } from "./directory/lists.ts";
+import { allPages } from "./directory/steps.ts";
 import { wasRewritten } from "./encryption/conditions.ts";
 import type { Encrypting, FileBody } from "./encryption/encrypted-upload.ts";
 import { asStored, hasClientKey } from "./encryption/hashes.ts";
@@ -179,8 +180,9 @@ export class Files {
   }
 
   /** Lists what this node knows, with parts, also while that is uncertain. It includes expired files. */
-  listKnown(bucket: string, query: ListQuery): Listing {
-    return this.options.directory.table.list(bucket, { ...query, withParts: true, inSteps: true });
+  known(bucket: string): AsyncGenerator<readonly FileVersion[]> {
+    const { directory } = this.options;
+    return allPages(directory, (rest) => directory.table.list(bucket, { ...rest, withParts: true, inSteps: true }));
   }
 
   listDeleted(bucket: string, query: ListQuery): Promise<Listing> {

@@ -1,4 +1,3 @@
-import { setImmediate as turn } from "node:timers/promises";
 import { checkBucket } from "../core/bucket-name.ts";
 import { CaskError } from "../core/errors.ts";
 import type { NamesAnswer, NamesQuery } from "../peer/names-protocol.ts";
@@ -6,13 +5,14 @@ import type { Agreement } from "./agreement/agreement.ts";
 import type { Buckets } from "./buckets.ts";
 import type { Directory } from "./directory/directory.ts";
 import type { Listing, ListOptions } from "./directory/lists.ts";
+import { inSteps } from "./directory/steps.ts";
 import type { Names } from "./directory/vectors.ts";
 import type { Keyring } from "./encryption/keyring.ts";
 import type { Expiry } from "./expiry.ts";
 import type { Api, FileVersion } from "./file-version.ts";
 
 export interface LookupOptions {
-  readonly directory: Pick<Directory, "table" | "find">;
+  readonly directory: Pick<Directory, "table" | "find" | "beginSlice">;
   readonly expiry: Expiry;
   readonly keyring: Keyring;
   readonly buckets: Pick<Buckets, "hasVersioning">;
@@ -94,7 +94,7 @@ export class Lookup {
         isExpired,
         inSteps: true,
       });
-    const listing = await inSteps(step, query);
+    const listing = await inSteps(directory, step, query);
     const files = await this.options.keyring.revealAll(listing.files);
     return { ...listing, files: kind === "deleted" ? files : files.map((file) => this.withExpiry(file)) };
   }
@@ -121,29 +121,6 @@ export class Lookup {
   }
 }
 
-/** Joins the steps of a list until the page is full. Other requests go on between them. */
-export async function inSteps<File>(
-  step: (rest: ListQuery) => Listing<File>,
-  query: ListQuery,
-): Promise<Listing<File>> {
-  let listing = step(query);
-  while (listing.next !== null && countOf(listing) < query.limit) {
-    await turn();
-    const { files, folders, next, last } = step({
-      ...query,
-      from: listing.next,
-      limit: query.limit - countOf(listing),
-    });
-    listing = {
-      files: [...listing.files, ...files],
-      folders: [...listing.folders, ...folders],
-      next,
-      last: last || listing.last,
-    };
-  }
-  return listing;
-}
-
 function markStale(file: FileVersion): FileVersion {
   return { ...file, isStale: true };
 }
@@ -160,10 +137,6 @@ export function answerOf(listing: Listing, { kind }: NamesQuery): NamesAnswer {
     return { ...file, details: JSON.stringify(details) };
   });
   return { ...listing, files };
-}
-
-function countOf({ files, folders }: Listing<unknown>): number {
-  return files.length + folders.length;
 }
 
 export function noSuchFile(bucket: string): CaskError {

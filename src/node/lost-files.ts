@@ -1,15 +1,11 @@
-import { setImmediate as turn } from "node:timers/promises";
 import { CACHE_BUCKET } from "../access/access.ts";
 import { Worker } from "../core/async/worker.ts";
 import { hasCode } from "../core/errors.ts";
 import type { Files } from "../files/files.ts";
-import { LostFiles, type NamedFile } from "../repair/lost-files.ts";
+import { LostFiles } from "../repair/lost-files.ts";
 import type { NodeParts } from "./parts.ts";
 
 const LOOK_EVERY_MS = 1_000;
-
-/** Requests wait for one step, and each of its names may need a read from the disk. */
-const [STEP_COUNT, PAGE_COUNT] = [10, 200];
 
 export function buildLostFiles({
   config,
@@ -44,14 +40,6 @@ async function* pagesOf(files: Files, leftOut: readonly string[]) {
   for (const bucket of buckets.filter((each) => !leftOut.includes(each))) {
     if (files.buckets.hasVersioning(bucket)) {
       for await (const page of files.history.known(bucket, true)) yield page.filter(({ sizeBytes }) => sizeBytes >= 0);
-      continue;
-    }
-    const page: NamedFile[] = [];
-    for (let from: string | null = ""; from !== null; ) {
-      const step = files.listKnown(bucket, { from, limit: STEP_COUNT });
-      if (page.push(...step.files) >= PAGE_COUNT || step.next === null) yield page.splice(0);
-      await turn(); // or requests would wait for the whole search
-      from = step.next;
-    }
+    } else yield* files.known(bucket);
   }
 }

@@ -9,15 +9,16 @@
  * For millions of names: `--seconds N` ends the list and the expiry after this time. `--keep FOLDER` saves the filled
  * nodes there, or starts from those that an earlier run with the same numbers has saved. With `--nodes 1`,
  * `--join` adds an empty node, which fetches the names and then compares them, instead of ending them.
+ * Work on all names begins with the list in the page cache, or with `--cold` on the disk.
  */
 
-import { execFileSync } from "node:child_process";
-import { copyFileSync, cpSync, existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
+import { execFile, execFileSync } from "node:child_process";
+import { copyFileSync, cpSync, existsSync, mkdtempSync, readFileSync, rmSync, statSync, symlinkSync } from "node:fs";
 import { setPriority, tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { setTimeout as sleep } from "node:timers/promises";
-import { parseArgs } from "node:util";
+import { parseArgs, promisify } from "node:util";
 import { SeededRandom } from "../../src/core/random.ts";
 import { freePorts } from "../support/processes/free-ports.ts";
 import { NodeProcess, ProcessCluster, SECRET, until } from "../support/processes/processes.ts";
@@ -29,6 +30,7 @@ const { values } = parseArgs({
     nodes: { type: "string", default: "3" },
     "new-disk": { type: "string" },
     seconds: { type: "string", default: "86400" },
+    cold: { type: "boolean" },
     join: { type: "boolean" },
     keep: { type: "string" },
   },
@@ -97,10 +99,11 @@ async function client(node: NodeProcess, kind: string, isDone: () => boolean): P
     answers.set(answer, (answers.get(answer) ?? 0) + 1);
     await sleep(kind === "dashboard" ? 2_000 : 150 + 100 * random.next());
   } while (!isDone());
+  const place = times.indexOf(Math.max(...times)) + 1;
   times.sort((a, b) => a - b);
   const [median, slowest] = [times[times.length >> 1], times.at(-1)].map((ms) => ms?.toFixed(1));
   const shown = [...answers].map(([answer, times]) => `${times} × ${answer}`).join(", ");
-  return `  ${kind} through ${node.name}: ${shown}; median ${median} ms, slowest ${slowest} ms`;
+  return `  ${kind} through ${node.name}: ${shown}; median ${median} ms, slowest ${slowest} ms (number ${place})`;
 }
 
 async function measure(what: string, kinds: readonly string[], work: () => Promise<unknown>): Promise<void> {
@@ -116,17 +119,28 @@ async function measure(what: string, kinds: readonly string[], work: () => Promi
   for (const line of await Promise.all(clients)) say(line);
 }
 
-/** The processor time of single requests. It depends less on other programs than their duration does. */
-async function measureRequests(): Promise<void> {
+/** Puts the whole list into the page cache, or takes it out. Left alone, the system would keep only a small list. */
+async function setCached(isCached: boolean): Promise<void> {
+  const how = isCached ? ["bs=1M"] : ["iflag=nocache", "count=0"];
+  for (const node of nodes) await promisify(execFile)("dd", [`if=${listOf(node)}`, "of=/dev/null", ...how]);
+}
+
+/** The processor time of single requests depends less on other programs than their duration does. */
+async function measureRequests(isCached: boolean): Promise<void> {
   for (const kind of ["GET", "list", "PUT"]) {
-    const [begun, before] = [performance.now(), processorSeconds(first)];
+    await setCached(isCached);
+    const before = processorSeconds(first);
+    let allMs = 0;
     for (let i = 0; i < REQUESTS_COUNT; i++) {
+      if (!isCached && i % 20 === 0) await setCached(false);
+      const begun = performance.now();
       const answer = await ask(first, kind);
+      allMs += performance.now() - begun;
       if (!answer.startsWith("20")) throw new Error(`${kind}: ${answer}`);
     }
-    const totals = [performance.now() - begun, 1_000 * (processorSeconds(first) - before)];
+    const totals = [allMs, 1_000 * (processorSeconds(first) - before)];
     const [ms, usedMs] = totals.map((total) => (total / REQUESTS_COUNT).toFixed(2));
-    say(`one ${kind}: ${ms} ms, processor time ${usedMs} ms`);
+    say(`one ${kind} from the ${isCached ? "page cache" : "disk"}: ${ms} ms, processor time ${usedMs} ms`);
   }
 }
 
@@ -198,7 +212,10 @@ async function addNode(): Promise<void> {
   added.start();
   nodes.push(added);
   await measure("a new disk", ["PUT", "GET", "list"], () => untilStatus(added, isComplete));
-  say(`  the new node: at most ${memoryMib(added, "VmHWM")} MiB`);
+  say(
+    `  the new node: at most ${memoryMib(added, "VmHWM")} MiB, a list of ${Math.round(statSync(listOf(added)).size / 2 ** 20)} MiB`,
+  );
+  await setCached(!values.cold);
   const before = await comparedPages();
   await measure("the comparison", ["PUT", "GET", "list"], () => sleep(Math.min(limitMs, 20_000)));
   say(`  ${(await comparedPages()) - before} pages of 200 names were compared`);
@@ -259,9 +276,11 @@ try {
   for (const node of nodes) node.start(node === first ? { CASK_S3_API_PORT: String(s3Port) } : {});
   await measure(`start with ${count} names`, [], () => cluster.untilMet());
   await measure("with max_bytes", ["PUT", "GET", "list", "dashboard"], () => sleep(20_000));
-  await measureRequests();
+  for (const isCached of [false, true]) await measureRequests(isCached);
+  await setCached(!values.cold);
   await measure("the list for a backup", ["PUT", "GET"], listForBackup);
   if (size > 1) await replaceDisk();
+  await setCached(!values.cold);
   await (values.join ? addNode() : endFiles());
 } finally {
   await cluster.stop();

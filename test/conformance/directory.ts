@@ -163,10 +163,10 @@ export function directoryConformance(open: () => Promise<Directory>): void {
   it("pages through all names, and knows which of another node's it lacks", async () => {
     const ids = [await put("a"), await put("b"), await put("a", "photos")];
     const start = { bucket: "", name: "" };
-    const all = directory.table.page(start, 9);
+    const all = directory.table.page(start, 9).versions;
     expect(all.map(({ id }) => id)).toEqual(ids);
-    expect(directory.table.page(all[0] as VersionRecord, 1)).toEqual([all[1]]);
-    expect(directory.table.page(start, 9, { bucket: "docs", name: "a" })).toEqual([all[0]]);
+    expect(directory.table.page(all[0] as VersionRecord, 1).versions).toEqual([all[1]]);
+    expect(directory.table.page(start, 9, { bucket: "docs", name: "a" }).versions).toEqual([all[0]]);
     const [first] = all as [VersionRecord];
     expect(directory.table.isDamaged(first)).toBe(false);
     const missing = { ...first, id: "0".repeat(32), details: '{"parts":[]}' };
@@ -245,9 +245,9 @@ export function directoryConformance(open: () => Promise<Directory>): void {
       left.push([...names("").files]);
     }
     expect(left).toEqual([["ac/1", "b", "cas/1", "cas/2"], ["ac/1", "b", "cas/1"], ["ac/1", "cas/1"], ["cas/1"]]);
-    expect(directory.table.isDamaged(directory.table.page({ bucket: "", name: "" }, 1)[0] as VersionRecord)).toBe(
-      false,
-    );
+    expect(
+      directory.table.isDamaged(directory.table.page({ bucket: "", name: "" }, 1).versions[0] as VersionRecord),
+    ).toBe(false);
   });
 
   it("finds files that are older than the rule of their bucket allows", async () => {

@@ -56,6 +56,7 @@ function setUp() {
     deletedBlobs: returning([]),
   };
   const directory = {
+    beginSlice: () => () => false,
     table,
     find: table.find,
     newId: () => "id",

@@ -82,8 +82,8 @@ export function localRoutes(context: HttpContext): Router {
     const answer = await files.answer(parseNamesQuery(json));
     return { ...answer, files: sealed(answer.files) };
   });
-  post(PATH.compareNames, (json) => {
-    const versions = context.comparison.answer(parseNamesComparison(json));
+  post(PATH.compareNames, async (json) => {
+    const versions = await context.comparison.answer(parseNamesComparison(json));
     return { versions: versions && sealed(versions) };
   });
   post(PATH.encryption, () => files.keyChoice.report());

@@ -1,5 +1,7 @@
+import { setImmediate as turn } from "node:timers/promises";
 import { type Request, type Response, Router } from "express";
 import { allKeys } from "../../blobs/all-keys.ts";
+import { beginSlice } from "../../core/async/slice.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { parseKey } from "../../core/key.ts";
 import { asStored } from "../../files/encryption/hashes.ts";
@@ -54,9 +56,15 @@ function clusterState({ cluster, backend, files }: HttpContext): ClusterState {
   return { time_ms: files.backups.wallMs(), volumes: [...new Set(volumes)].filter((volume) => volume !== "") };
 }
 
-async function* toTheEnd({ log }: HttpContext, lines: Iterable<BackupLine> | AsyncIterable<BackupLine>) {
+async function* toTheEnd({ log, clock }: HttpContext, lines: Iterable<BackupLine> | AsyncIterable<BackupLine>) {
   try {
-    yield* lines;
+    let mustPause = beginSlice(clock);
+    for await (const line of lines) {
+      yield line;
+      if (!mustPause()) continue;
+      await turn();
+      mustPause = beginSlice(clock);
+    }
     yield { done: true } satisfies BackupLine;
   } catch (error) {
     log.warn({ err: error }, `a list for a backup ended early: ${messageOf(error)}`);

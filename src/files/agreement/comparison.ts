@@ -1,4 +1,5 @@
 import { hash } from "node:crypto";
+import { setImmediate as turn } from "node:timers/promises";
 import { crc32 } from "node:zlib";
 import type { ClusterView } from "../../cluster/cluster-view.ts";
 import type { StepResult } from "../../core/async/worker.ts";
@@ -41,12 +42,12 @@ export class Comparison {
   }
 
   async step(): Promise<StepResult> {
-    const { directory, agreement, view, random } = this.options;
+    const { agreement, view, random } = this.options;
     const { nodes, self } = view();
     const others = nodes.filter(({ uuid, live, peer }) => uuid !== self && live && peer.member);
     const peer = others[Math.floor(random.next() * others.length)]?.peer;
     if (!agreement.isReady || !peer?.member) return { afterMs: RETRY_MS };
-    const page = directory.table.page(this.after, PAGE_COUNT);
+    const page = await this.page(this.after, PAGE_COUNT);
     const last = page.length === PAGE_COUNT ? (page.at(-1) as VersionRecord) : null;
     const until = last && { bucket: last.bucket, name: last.name };
     const compared = { after: this.after, until, digest: digestOf(page) };
@@ -65,11 +66,22 @@ export class Comparison {
   }
 
   /** Answers another node: null if both have the same names, or those of this node. */
-  answer({ after, until, digest }: NamesComparison): readonly VersionRecord[] | null {
-    const { directory, agreement } = this.options;
+  async answer({ after, until, digest }: NamesComparison): Promise<readonly VersionRecord[] | null> {
+    const { agreement } = this.options;
     if (!agreement.isReady) throw new CaskError("DONT_KNOW", "the list of names of this node is not complete");
-    const own = directory.table.page(after, COMPARED_MAX_COUNT, until);
+    const own = await this.page(after, COMPARED_MAX_COUNT, until);
     return digestOf(own) === digest ? null : own;
+  }
+
+  private async page(after: Place, limit: number, until: Place | null = null): Promise<VersionRecord[]> {
+    const { directory } = this.options;
+    const page: VersionRecord[] = [];
+    for (let place = after; ; await turn()) {
+      const { versions, pausedAfter } = directory.table.page(place, limit - page.length, until, directory.beginSlice());
+      page.push(...versions);
+      if (!pausedAfter) return page;
+      place = pausedAfter;
+    }
   }
 
   /** Changes that are on their way are no damage: this node has not seen their numbers. */

@@ -1,6 +1,7 @@
 import { rename } from "node:fs/promises";
 import type { Clock } from "../../core/async/clock.ts";
 import { withTimeout } from "../../core/async/deadlines.ts";
+import { beginSlice } from "../../core/async/slice.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import type { Logger } from "../../core/log.ts";
@@ -128,6 +129,11 @@ export class Directory {
   /** See `RecentNames`. */
   get revision(): number | undefined {
     return this.recent.revision;
+  }
+
+  /** For reads of many rows. Each may have to wait for the disk. */
+  beginSlice(): () => boolean {
+    return beginSlice(this.options.clock);
   }
 
   /** A faster `table.find`, for downloads. */

@@ -32,6 +32,8 @@ export interface ListOptions {
   readonly hasRule?: boolean;
   /** The list ends early after some milliseconds of work, such as for expired files or many parts. */
   readonly inSteps?: boolean;
+  /** Asked before each name until the page is full. If it returns true, the list ends early. See `beginSlice`. */
+  readonly mustPause?: () => boolean;
   readonly limit: number;
 }
 
@@ -142,6 +144,8 @@ function listSome(db: SqliteFile, bucket: string, from: string, options: ListOpt
   for (const [id, name, changed_ms, expires_ms, size, details] of rows) {
     if (name === last) continue; // an older version, which a concurrent change did not know
     last = name;
+    const isFull = into.files.length + into.folders.length === limit;
+    if (!isFull && options.mustPause?.()) into.charsLeft = 0;
     if (into.charsLeft <= 0) return name;
     into.charsLeft -= (details as string).length + ROW_CHARS;
     if (size === HIDDEN) continue;
@@ -150,7 +154,7 @@ function listSome(db: SqliteFile, bucket: string, from: string, options: ListOpt
       return versionOf(row, withParts ? (details as string) : withoutParts(details as string));
     };
     if ((hasRule || expires_ms !== null) && isExpired(file())) continue;
-    if (into.files.length + into.folders.length === limit) return name;
+    if (isFull) return name;
     const at = delimiter === "" ? -1 : name.indexOf(delimiter, prefix.length);
     if (at >= 0) {
       const folder = name.slice(0, at + delimiter.length);

@@ -1,4 +1,5 @@
 /** Sends rows to other nodes, and merges theirs. */
+
 import {
   CHANGES_PART_CHARS,
   CHANGES_PART_COUNT,
@@ -18,6 +19,7 @@ import { isComplete, markIncomplete } from "./own-state.ts";
 import { raise, valueIn } from "./registers.ts";
 import { detailsOf, end, isProtected, liveRowOf, put, rowOf, update } from "./rows.ts";
 import { GONE, KEPT, LIVE, NAMED, NEVER_SHOWN, OPEN, RANK, recordOf, STATES } from "./schema.ts";
+import { addTo, ChangedNames, clear, DROPPED_IDS, HELD_IDS, takeAll } from "./scratch.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import { columnsOf, hasSum, isIntact, isIntactRecord, isPlausible, joined, publishedIn, shownMsOf } from "./stamp.ts";
 import { changeOf, dropBareMarks, joinVector, marksIn, retire, seen, seenOf, vectorsFor } from "./vectors.ts";
@@ -74,13 +76,22 @@ export function discard(db: SqliteFile, answer: number): void {
   db.run("DELETE FROM incoming WHERE answer = ?", answer);
 }
 
+/** Deletes each part before it returns it, so that the rows can use its space in the file. */
+function* takeStaged(db: SqliteFile, answer: number): Generator<VersionRecord[]> {
+  const first = "SELECT id, version FROM incoming WHERE answer = ? AND id > ? ORDER BY id LIMIT 1";
+  for (let part = db.get(first, answer, ""); part; part = db.get(first, answer, part["id"] as string)) {
+    db.run("DELETE FROM incoming WHERE answer = ? AND id = ?", answer, part["id"] as string);
+    yield JSON.parse(part["version"] as string);
+  }
+}
+
 /** Applies an answer: the staged parts and the last one. Returns how many versions changed. */
 export function apply(db: SqliteFile, answer: number, versions: readonly VersionRecord[], end: ChangesEnd): number {
   const had: Record<string, number> = { ...seen(db) };
   // An empty list takes the other one as it is. Only which versions are old does not travel.
   const wasEmpty = !db.get(`SELECT 1 FROM versions WHERE state <> ${OPEN} LIMIT 1`);
   let changed = 0;
-  const shown = new Map<string, Pick<VersionRecord, "bucket" | "name">>();
+  const shown = new ChangedNames(db);
   const take = (version: VersionRecord) => {
     // A late answer must not bring back what was purged. But a new node may have bytes of deleted
     // files, and needs their rows to remove these.
@@ -89,19 +100,16 @@ export function apply(db: SqliteFile, answer: number, versions: readonly Version
     if (isLostOwn(db, version, had[version.series] as number)) markIncomplete(db);
     if (isLate || !merge(db, version)) return;
     changed++;
-    const { bucket, name, state, details } = version;
-    if (state !== "open" && (!wasEmpty || isOfHistory(details))) shown.set(`${bucket}/${name}`, { bucket, name });
+    if (version.state !== "open" && (!wasEmpty || isOfHistory(version.details))) shown.add(version);
   };
   if (end.isComplete) {
     stage(db, answer, versions);
-    for (const { bucket, name } of dropPurged(db, answer, end.seen)) {
+    for (const place of dropPurged(db, answer, end.seen)) {
       changed++;
-      shown.set(`${bucket}/${name}`, { bucket, name });
+      shown.add(place);
     }
   } else versions.forEach(take);
-  const staged = db.iterate("SELECT version FROM incoming WHERE answer = ?", answer);
-  for (const { version } of staged) JSON.parse(version as string).forEach(take);
-  discard(db, answer);
+  for (const part of takeStaged(db, answer)) part.forEach(take);
   joinVector(db, "seen", end.seen);
   joinVector(db, "purged", end.purged);
   for (const [mark, vector] of Object.entries(end.retired ?? {})) retire(db, mark, vector);
@@ -110,7 +118,7 @@ export function apply(db: SqliteFile, answer: number, versions: readonly Version
     marksIn(end.seen).filter((mark) => !(mark in had)),
   );
   // Only now, because an earlier version may have been ended by the same answer.
-  for (const { bucket, name } of shown.values()) keepLatest(db, bucket, name);
+  for (const { bucket, name } of shown.takeAll()) keepLatest(db, bucket, name);
   return changed;
 }
 
@@ -132,23 +140,26 @@ export function leaveTrace(db: SqliteFile): void {
  * This node has an older disk than others, or was away while they purged versions. Removes what
  * the other node has seen and no longer holds, except what says that bytes must be removed here.
  */
-function dropPurged(db: SqliteFile, answer: number, seen: Vector): Place[] {
-  const rows = db.all(
-    `SELECT versions.id, bucket, versions.name FROM json_each(?) AS theirs
-     CROSS JOIN series ON series.name = theirs.key
-     CROSS JOIN versions INDEXED BY changes ON versions.series = series.id AND number <= theirs.value
-     WHERE NOT (state = ${GONE} AND removed = 0)
-       AND versions.id NOT IN (SELECT value ->> 'id' FROM incoming, json_each(version) WHERE answer = ?)`,
-    JSON.stringify(seen),
-    answer,
-  );
-  for (const { id, bucket } of rows) {
+function* dropPurged(db: SqliteFile, answer: number, seen: Vector): Generator<Place> {
+  const seenRows = `json_each(?) AS theirs CROSS JOIN series ON series.name = theirs.key
+    CROSS JOIN versions INDEXED BY changes ON versions.series = series.id AND number <= theirs.value
+    WHERE NOT (state = ${GONE} AND removed = 0)`;
+  if (!db.get(`SELECT 1 FROM ${seenRows}`, JSON.stringify(seen))) return;
+  const held = "SELECT value ->> 'id' AS id FROM incoming, json_each(version) WHERE answer = ?";
+  for (const { id } of db.iterate(held, answer)) addTo(db, HELD_IDS, id as string);
+  const missing = `SELECT versions.id FROM ${seenRows}
+    AND NOT EXISTS (SELECT 1 FROM scratch WHERE kind = ${HELD_IDS} AND scratch.value = versions.id)`;
+  for (const { id } of db.iterate(missing, JSON.stringify(seen))) addTo(db, DROPPED_IDS, id as string);
+  clear(db, HELD_IDS);
+  for (const id of takeAll(db, DROPPED_IDS)) {
+    const row = rowOf(db, id);
+    if (!row) continue; // only a damaged index had it
     // The blobs of a part may belong to a file by now.
-    if (bucket !== SYSTEM_BUCKET) noteDeletedBlobs(db, id as string);
-    db.run(`UPDATE versions SET state = ${GONE}, removed = 1 WHERE id = ?`, id as string); // for the totals
-    db.run("DELETE FROM versions WHERE id = ?", id as string);
+    if (row.bucket !== SYSTEM_BUCKET) noteDeletedBlobs(db, id);
+    db.run(`UPDATE versions SET state = ${GONE}, removed = 1 WHERE id = ?`, id); // for the totals
+    db.run("DELETE FROM versions WHERE id = ?", id);
+    yield row;
   }
-  return rows as unknown as Place[];
 }
 
 /** Returns whether the record has changed the table. */
@@ -199,8 +210,8 @@ function joinFacts(db: SqliteFile, version: VersionRecord): boolean {
   return update(db, id, { details }, "TRUE", details === theirs ? changeOf(db, version) : undefined);
 }
 
-/** Returns versions in the order of their names, through the indexes of lookups. */
-export function page(db: SqliteFile, after: Place, limit: number, until: Place | null = null): VersionRecord[] {
+/** Returns versions in the order of their names, through the indexes of lookups. It pauses only between names. */
+export function page(db: SqliteFile, after: Place, limit: number, until: Place | null = null, mustPause = () => false) {
   const range = `(bucket, name) > (:bucket, :name) ${until ? "AND (bucket, name) <= (:lastBucket, :lastName)" : ""}`;
   const select = (index: string, state: number, rank: string) =>
     `SELECT *, (SELECT name FROM series WHERE id = series) AS series_name, ${rank} AS rank
@@ -212,7 +223,15 @@ export function page(db: SqliteFile, after: Place, limit: number, until: Place |
     limit,
     ...(until && { lastBucket: until.bucket, lastName: until.name }),
   };
-  return db.checked(() => [...db.iterate(sql, values)].map(recordOf));
+  return db.checked(() => {
+    const versions: VersionRecord[] = [];
+    for (const row of db.iterate(sql, values)) {
+      const last = versions.at(-1);
+      if (last && last.name !== row["name"] && mustPause()) return { versions, pausedAfter: last };
+      versions.push(recordOf(row));
+    }
+    return { versions, pausedAfter: null };
+  });
 }
 
 export function matchesChecksum(db: SqliteFile, id: string): boolean {

@@ -163,6 +163,7 @@ export const SCHEMA = `
     version TEXT NOT NULL,
     PRIMARY KEY (answer, id)
   ) STRICT, WITHOUT ROWID;
+  CREATE TABLE IF NOT EXISTS scratch (kind INTEGER, value TEXT, PRIMARY KEY (kind, value)) STRICT, WITHOUT ROWID;
   CREATE TABLE IF NOT EXISTS deleted_blobs (
     key TEXT PRIMARY KEY,
     since_ms INTEGER NOT NULL

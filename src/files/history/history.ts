@@ -1,4 +1,3 @@
-import { setImmediate as turn } from "node:timers/promises";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
@@ -9,16 +8,15 @@ import { DIFFERENCE_MAX_MS } from "../directory/cluster-clock.ts";
 import type { Directory } from "../directory/directory.ts";
 import type { Listing } from "../directory/lists.ts";
 import { PURGED_FILES } from "../directory/schema.ts";
+import { allPages, inSteps } from "../directory/steps.ts";
 import type { ChangedFile, EarlierFile } from "../directory/versions/past.ts";
 import type { ListedVersion, VersionsOptions } from "../directory/versions/versions.ts";
 import type { Keyring } from "../encryption/keyring.ts";
 import { Expiry } from "../expiry.ts";
 import { etagOf, type FileVersion, isMarker, SYSTEM_BUCKET } from "../file-version.ts";
-import { inSteps, type ListQuery } from "../lookup.ts";
+import type { ListQuery } from "../lookup.ts";
 import { RestoredVersions } from "./restored-versions.ts";
 import type { Sidecars } from "./sidecars.ts";
-
-const PAGE_COUNT = 200;
 
 export interface HistoryOptions {
   readonly directory: Directory;
@@ -187,18 +185,11 @@ export class History {
   }
 
   /** Returns all versions of a bucket that this node knows, page by page. */
-  async *known(bucket: string, withParts = false): AsyncGenerator<readonly ListedVersion[]> {
-    let below: ListedVersion | undefined;
-    for (let from: string | null = ""; from !== null; await turn()) {
-      const page: Listing<ListedVersion> = this.options.directory.table.listVersions(bucket, {
-        from,
-        below,
-        withParts,
-        limit: PAGE_COUNT,
-      });
-      yield page.files;
-      [from, below] = [page.next, page.files.at(-1)];
-    }
+  known(bucket: string, withParts = false): AsyncGenerator<readonly ListedVersion[]> {
+    const { directory } = this.options;
+    return allPages<ListedVersion>(directory, (rest, below) =>
+      directory.table.listVersions(bucket, { ...rest, below, withParts }),
+    );
   }
 
   /** Rejects with FORBIDDEN if a blob belongs to a version in a bucket with object lock. */
@@ -232,10 +223,11 @@ export class History {
 
   private page<File extends FileVersion>(bucket: string, query: ListQuery, step: (rest: ListQuery) => Listing<File>) {
     return this.read({ bucket, prefix: query.prefix ?? "" }, async () => {
-      let listing = await inSteps(step, query);
+      const { directory } = this.options;
+      let listing = await inSteps(directory, step, query);
       // A step may have ended with the page, and only names without entries may follow.
       if (listing.next !== null && listing.next !== listing.last) {
-        const { files, folders } = await inSteps(step, { ...query, from: listing.next, limit: 1 });
+        const { files, folders } = await inSteps(directory, step, { ...query, from: listing.next, limit: 1 });
         if (files.length + folders.length === 0) listing = { ...listing, next: null };
       }
       return { ...listing, files: await this.options.keyring.revealAll(listing.files) };

@@ -24,7 +24,7 @@ async function setUp(names: readonly string[]) {
   const compareNames = async (...[compared]: Parameters<Comparison["answer"]>) => {
     const failure = failures.pop();
     if (failure) throw failure;
-    const answer = answering.answer(compared);
+    const answer = await answering.answer(compared);
     asked.push(answer?.length ?? 0);
     return answer;
   };
@@ -101,7 +101,7 @@ test("a node whose list is out of date neither asks nor answers", async () => {
   options.agreement.isReady = false;
   expect([await comparison.step(), asked]).toEqual([{ afterMs: expect.any(Number) }, []]);
   const start = { bucket: "", name: "" };
-  expect(() => comparison.answer({ after: start, until: null, digest: "" })).toThrow("not complete");
+  await expect(comparison.answer({ after: start, until: null, digest: "" })).rejects.toThrow("not complete");
   await own.close();
 });
 
@@ -140,4 +140,13 @@ test("continues 50 ms later behind the last name of an answer that may lack the 
   );
   expect([await comparison.step(), await comparison.step()]).toEqual([{ afterMs: 50 }, "idle"]);
   expect(compareNames.mock.lastCall).toMatchObject([{ after: last }]);
+});
+
+test("on a slow disk, it pauses within a page, and still finds only real differences", async () => {
+  const { own, other, comparison, damage, asked } = await setUp([..."abcdefg"]);
+  const pauses = jest.spyOn(own, "beginSlice").mockReturnValue(() => true);
+  expect([await comparison.step(), asked, pauses.mock.calls.length]).toEqual(["idle", [0], 7]);
+  jest.spyOn(other, "beginSlice").mockReturnValue(() => true);
+  damage("size = 4", "f");
+  expect([await comparison.step(), asked, own.table.find("docs", "f")?.sizeBytes]).toEqual(["idle", [0, 7], 0]);
 });

@@ -150,7 +150,7 @@ describe("a row with a wrong checksum", () => {
 
   test("is dropped, not ended, if its id is damaged", () => {
     const table = fetch(filled(), undefined, { id: `${A.slice(0, -1)}1` });
-    table.restoreDamaged(filled().page({ bucket: "", name: "" }, 1));
+    table.restoreDamaged(filled().page({ bucket: "", name: "" }, 1).versions);
     expect([...table.changes({})]).toEqual([...filled().changes({})]);
   });
 

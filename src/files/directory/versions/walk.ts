@@ -44,7 +44,7 @@ export function listNames<T extends FileVersion>(
   db: SqliteFile,
   bucket: string,
   sets: readonly string[],
-  { prefix = "", delimiter = "", from = "", limit, withParts = false, inSteps = true }: ListOptions,
+  { prefix = "", delimiter = "", from = "", limit, withParts = false, inSteps = true, mustPause }: ListOptions,
   entriesOf: (name: string, parse: Parse) => Iterable<T>,
 ): Listing<T> {
   const range = "bucket = :bucket AND name >= :from AND name < :end ORDER BY name LIMIT 1";
@@ -52,6 +52,7 @@ export function listNames<T extends FileVersion>(
   const sql = `SELECT min(name) AS name FROM (${firsts.join(" UNION ALL ")})`;
   const end = after(prefix) ?? new Uint8Array(); // greater than any text
   const page = { files: [] as T[], folders: [] as string[], last: "" };
+  const isFull = () => page.files.length + page.folders.length === limit;
   let chars = 0;
   const parse: Parse = (row) => {
     const details = row["details"] as string;
@@ -62,7 +63,7 @@ export function listNames<T extends FileVersion>(
   const add = (name: string): string | null => {
     const at = delimiter === "" ? -1 : name.indexOf(delimiter, prefix.length);
     for (const entry of entriesOf(name, parse)) {
-      if (page.files.length + page.folders.length === limit) return name;
+      if (isFull()) return name;
       page.last = at < 0 ? name : name.slice(0, at + delimiter.length);
       if (at < 0) page.files.push(entry);
       else if (page.folders.push(page.last)) return after(page.last);
@@ -72,6 +73,7 @@ export function listNames<T extends FileVersion>(
   let next: string | null = Buffer.compare(Buffer.from(from), Buffer.from(prefix)) > 0 ? from : prefix;
   db.checked(() => {
     for (let count = 0; next !== null && (!inSteps || (count < STEP_COUNT && chars <= STEP_CHARS)); count++) {
+      if (!isFull() && mustPause?.()) break;
       const [first]: Iterable<Row> = db.iterate(sql, { bucket, from: next, end });
       const name = (first?.["name"] ?? null) as string | null;
       next = name === null ? null : add(name);
