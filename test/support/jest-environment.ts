@@ -12,6 +12,19 @@ const CONSTANTS = [
 // Threads and processes that tests start share their compiled code.
 process.env["NODE_COMPILE_CACHE"] ??= resolve("node_modules/.cache/node");
 
+// jest compiles each module again for each test file. A script keeps its code, and still runs anew in each sandbox.
+const scripts = new Map<string, { readonly source: string; readonly script: vm.Script }>();
+const { compileFunction } = vm;
+vm.compileFunction = (source, parameters = [], options = {}) => {
+  const { filename, parsingContext } = options;
+  if (!filename || !parsingContext || source.startsWith("#!")) return compileFunction(source, parameters, options);
+  if (scripts.get(filename)?.source !== source) {
+    const script = new vm.Script(`(function (${parameters.join()}) {\n${source}\n})`, { filename, lineOffset: -1 });
+    scripts.set(filename, { source, script });
+  }
+  return scripts.get(filename)?.script.runInContext(parsingContext);
+};
+
 /** jest's environment for Node.js, with less work for the processor. */
 class Environment extends TestEnvironment {
   override async setup(): Promise<void> {
