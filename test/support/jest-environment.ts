@@ -12,7 +12,8 @@ const CONSTANTS = [
 // Threads and processes that tests start share their compiled code.
 process.env["NODE_COMPILE_CACHE"] ??= resolve("node_modules/.cache/node");
 
-// jest compiles each module again for each test file. A script keeps its code, and still runs anew in each sandbox.
+// jest would compile each module again for each test file. With this cache, a worker compiles it once.
+// Each test file still gets its own instance of the module.
 const scripts = new Map<string, { readonly source: string; readonly script: vm.Script }>();
 const { compileFunction } = vm;
 vm.compileFunction = (source, parameters = [], options = {}) => {

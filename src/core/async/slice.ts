@@ -3,7 +3,7 @@ import type { Clock } from "./clock.ts";
 /** A request takes about ten turns of the event loop, and may wait for a slice in each. */
 const SLICE_MS = 3;
 
-/** The clock is read once for so many items. So each slice makes progress. */
+/** Only every fourth call reads the clock, so each slice handles at least three items. */
 const ITEMS_COUNT = 4;
 
 /**

@@ -153,7 +153,7 @@ function* dropPurged(db: SqliteFile, answer: number, seen: Vector): Generator<Pl
   clear(db, HELD_IDS);
   for (const id of takeAll(db, DROPPED_IDS)) {
     const row = rowOf(db, id);
-    if (!row) continue; // only a damaged index had it
+    if (!row) continue; // a damaged index may name a row that does not exist
     // The blobs of a part may belong to a file by now.
     if (row.bucket !== SYSTEM_BUCKET) noteDeletedBlobs(db, id);
     db.run(`UPDATE versions SET state = ${GONE}, removed = 1 WHERE id = ?`, id); // for the totals

@@ -2,7 +2,7 @@
 import type { Place } from "../../peer/names-protocol.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 
-/** Each is empty again before its transaction ends. */
+/** The values of the column `kind`. Each set is empty again before its transaction ends. */
 export const [HELD_IDS, DROPPED_IDS, CHANGED_NAMES] = [1, 2, 3];
 
 const IN_MEMORY_MAX_COUNT = 1_000;
@@ -37,7 +37,7 @@ export class ChangedNames {
     else addTo(this.db, CHANGED_NAMES, JSON.stringify({ bucket, name }));
   }
 
-  /** A name may come twice. */
+  /** May return a name twice. */
   *takeAll(): Generator<Place> {
     yield* this.first.values();
     if (this.first.size < IN_MEMORY_MAX_COUNT) return;
