@@ -57,6 +57,14 @@ describe("lists on a slow disk", () => {
     expect(pages.flat()).toEqual(table.listVersions("docs", { limit: 999, inSteps: false }).files);
   });
 
+  test("the comparison never pauses between two versions of a name", () => {
+    const table = tableWith("own", 0);
+    put(table, "bucket-versioning/docs", { metadata: { settings: '{"versioning":"Enabled"}' } }, "");
+    for (const name of "aaab") put(table, name);
+    const { versions, pausedAfter } = table.page({ bucket: "docs", name: "" }, 9, null, () => true);
+    expect([versions.map(({ name }) => name), pausedAfter?.name]).toEqual([["a", "a", "a"], "a"]);
+  });
+
   test("a page of files with many parts has few files", async () => {
     const table = tableWith("own", 7, { parts: Array(2_000).fill({ key: "" }) });
     const pages = await listOf(allPages(slow, (rest) => table.list("docs", { ...rest, withParts: true })));
