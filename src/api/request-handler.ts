@@ -23,7 +23,7 @@ import {
 import { endsWithFooter } from "../replica/footer.ts";
 import { closeOpened, type OpenedWhole } from "../replica/opened.ts";
 import type { HttpContext } from "../serving/context.ts";
-import { measure } from "../serving/measure.ts";
+import { countUpload, measure } from "../serving/measure.ts";
 import { createApp } from "./app.ts";
 import { getBlob, putBlob } from "./blobs/blobs.ts";
 import { answerCache, cacheError } from "./files/cache.ts";
@@ -90,9 +90,10 @@ export function createRequestHandler(context: HttpContext): RequestListener {
   return (req, res) => {
     const [, bucket, name] = (req.url?.startsWith("/files/") && FILES_PATH.exec(pathOf(req))) || [];
     const isDownload = Boolean(name) && (req.method === "GET" || req.method === "HEAD");
+    const isUpload = Boolean(name) && (req.method === "PUT" || req.method === "POST");
     const preparing = bucket && req.method !== "OPTIONS" && context.access.prepare(decoded(bucket), isDownload);
     if (preparing)
-      preparing
+      (isUpload ? countUpload(context, preparing, () => null) : preparing)
         .then(
           () => req.destroyed || handle(req, res),
           (doubt: unknown) => req.destroyed || handle(req, res, doubt),

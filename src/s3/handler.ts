@@ -90,7 +90,7 @@ async function answer(context: HttpContext, http: IncomingMessage, response: Ser
   if (asksForAdmin(context, request)) return answerAdmin(context, request, response);
   auditRequest(request);
   const preparing = context.access.prepare(request.bucket);
-  if (preparing) await preparing;
+  if (preparing) await (isUpload(request) ? countUpload(context, preparing, () => null) : preparing);
   if (isForm(request)) return countUpload(context, postObject(context, request, response));
   const { signature, key, session } = senderOf(context, request);
   const operation = operationOf(request);
@@ -101,6 +101,14 @@ async function answer(context: HttpContext, http: IncomingMessage, response: Ser
   );
   const { upload } = operation;
   return upload ? countUpload(context, answering, () => (upload === "bytes" ? "success" : null)) : answering;
+}
+
+function isUpload(request: S3Request): boolean {
+  try {
+    return isForm(request) || operationOf(request).upload !== undefined;
+  } catch (_refusedAfterItsSignatureIsChecked) {
+    return false;
+  }
 }
 
 async function carryOut(exchange: S3Exchange, operation: Operation): Promise<void> {

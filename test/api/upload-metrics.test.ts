@@ -48,3 +48,26 @@ test("counts uploads that fail before or after their bytes are stored, and no fa
     await node.stop();
   }
 });
+
+test("counts uploads that fail because the policy of their bucket is unknown", async () => {
+  const secret = "s".repeat(32);
+  const node = await startNode({
+    CASK_S3_API_PORT: "0",
+    CASK_REPLICATION: "3",
+    CASK_ACCESS_KEYS: `app:${secret}:admin`,
+  });
+  const headers = { authorization: `Bearer ${secret}` };
+  try {
+    for (const bucket of [`${node.url}/files/docs/`, `${node.s3Url}/docs/`]) {
+      const requests = ["PUT a", "POST a?uploads", "GET a", "DELETE a", "PUT ", "GET a?torrent"].map((each) =>
+        each.split(" "),
+      );
+      for (const [method = "", rest] of requests)
+        expect((await fetch(bucket + rest, { method, headers })).status).toBe(503);
+    }
+    const counted = (await (await fetch(`${node.url}/metrics`, { headers })).text()).match(/^cask_put_total.*$/gm);
+    expect(counted).toEqual(['cask_put_total{result="too_few_copies"} 4']);
+  } finally {
+    await node.stop();
+  }
+});
