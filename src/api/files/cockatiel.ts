@@ -1,7 +1,9 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import { changeBy, FOR_WHOLE_KEYS } from "../../access/route-questions.ts";
+import { SharedRun } from "../../core/async/shared-run.ts";
 import { CaskError } from "../../core/errors.ts";
 import { COCKATIEL_BUCKET } from "../../files/file-version.ts";
+import type { ListStatus } from "../../files/files.ts";
 import { checkNow } from "../../http/transfer/preconditions.ts";
 import { sendError, sendJson } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
@@ -36,7 +38,7 @@ async function answer(context: HttpContext, req: IncomingMessage, res: ServerRes
   const name = decodePath(pathOf(req).slice(1));
   await context.access.prepare(COCKATIEL_BUCKET, isRead);
   check(name);
-  if (isRead && name === "_status") return sendJson(res, 200, statusOf(context));
+  if (isRead && name === "_status") return sendJson(res, 200, await statusOf(context));
   const exchange = { context, req, res };
   if (isRead) return sendFile(exchange, await context.uniqueFiles.find(name), { "cache-control": CACHE_CONTROL });
   await checkNow(context.files, { bucket: COCKATIEL_BUCKET, name }, req.headers); // a name keeps its content
@@ -70,10 +72,13 @@ async function putFile(
   res.writeHead(isNew ? 201 : 302, headers).end();
 }
 
+/** To count may take long, so the requests to a node share the work. */
+const countings = new WeakMap<ListStatus, SharedRun<Awaited<ReturnType<ListStatus["missingChanges"]>>>>();
+
 /** The number of changes that each other node lacks. */
-function statusOf({ files }: HttpContext) {
-  const queues = files.listStatus
-    .missingChanges(COCKATIEL_BUCKET)
-    .map(({ baseUrl, count }) => [baseUrl, { length: count }]);
+async function statusOf({ files: { listStatus } }: HttpContext) {
+  const counting = countings.get(listStatus) ?? new SharedRun(() => listStatus.missingChanges(COCKATIEL_BUCKET));
+  countings.set(listStatus, counting);
+  const queues = (await counting.run()).map(({ baseUrl, count }) => [baseUrl, { length: count }]);
   return { queues: Object.fromEntries(queues) };
 }

@@ -39,8 +39,9 @@ export const PEER_PROCESSING_MAX_COUNT = 1_200;
 /** Must be well below PEER_ASK_TIMEOUT_MS. */
 export const PEER_PROCESSING_MS = 750;
 
-/** The pause between two parts of the list of names, for a node that has lost its list. */
+/** For a node that has lost its list, each part is followed by a pause: this time, plus what the part took. */
 const PART_PAUSE_MS = 1;
+const PART_PAUSE_MAX_MS = 100;
 
 /** Routes for other nodes. They never call another node, and require the cluster secret. */
 export function localRoutes(context: HttpContext): Router {
@@ -240,8 +241,11 @@ async function* withPauses<Part extends Pick<ChangesPart, "end">>(
   parts: Iterable<Part>,
   clock: Clock,
 ): AsyncGenerator<Part> {
+  let begunMs = clock.nowMs();
   for (const part of parts) {
+    const blockedMs = clock.nowMs() - begunMs;
     yield part;
-    if (!part.end) await clock.sleep(PART_PAUSE_MS);
+    if (!part.end) await clock.sleep(Math.min(PART_PAUSE_MS + blockedMs, PART_PAUSE_MAX_MS));
+    begunMs = clock.nowMs();
   }
 }

@@ -4,6 +4,7 @@ import { CaskError } from "../../core/errors.ts";
 import { type ConditionalChange, covers, type Vector } from "../../peer/directory-protocol.ts";
 import type { Directory } from "../directory/directory.ts";
 import type { Listing } from "../directory/lists.ts";
+import { sumInSteps } from "../directory/steps.ts";
 import type { StaleReads } from "../file-version.ts";
 import { Currency, type Heard, PATIENCE_MS } from "./currency.ts";
 import { Decider, type DeciderOptions } from "./decider.ts";
@@ -345,10 +346,12 @@ export class Agreement {
    * Returns how many changed files of a bucket each other node lacks. After a start of this node that is all of
    * them, until the other one responds.
    */
-  missingChanges(bucket: string): ReadonlyArray<{ readonly baseUrl: string; readonly count: number }> {
-    return this.members.nodes.map(({ uuid, baseUrl }) => {
-      return { baseUrl, count: this.options.directory.table.countChanges(bucket, this.exchange.link(uuid).seen) };
+  missingChanges(bucket: string): Promise<ReadonlyArray<{ readonly baseUrl: string; readonly count: number }>> {
+    const { table } = this.options.directory;
+    const counts = this.members.nodes.map(async ({ uuid, baseUrl }) => {
+      return { baseUrl, count: await sumInSteps(table.countChanges(bucket, this.exchange.link(uuid).seen)) };
     });
+    return Promise.all(counts);
   }
 
   /** For operators. */

@@ -195,8 +195,9 @@ export class Decider {
     const isOvertaken = verdicts.includes("done") && ballot && !(await this.choose(ballot));
     if (isOvertaken && !(await this.wasChosen(slot, (batch[0] as Waiting).endMs))) return batch;
     // A refusal rests on rows, too. One that can't be settled may never be seen again.
+    const canSettle = () => settling.isReachable("majority");
     const isSettled = verdicts.every(
-      (verdict, i) => verdict !== "done" && settled.has(namesOf(conditions[i] as Condition)),
+      (verdict, i) => verdict !== "done" && settled.has(namesOf(conditions[i] as Condition), canSettle),
     );
     const copies = isSettled ? members.quorum : await settling.settle("majority");
     for (const [i, verdict] of verdicts.entries()) answer(batch[i] as Waiting, verdict, copies);

@@ -53,9 +53,11 @@ export class Exchange {
   forLearners = { becomeCurrent: async (_isOften: boolean) => false, settle: async () => 0 };
   private readonly options: ExchangeOptions;
   private readonly links = new Map<string, Link>();
+  private readonly startedMs: number;
 
   constructor(options: ExchangeOptions) {
     this.options = options;
+    this.startedMs = options.clock.nowMs();
     this.incoming = new IncomingChanges(options);
   }
 
@@ -260,7 +262,10 @@ export class Exchange {
     // Before the table is read: the ballot is a promise about later rows.
     const header = { ...this.header(), ...(isInDoubt && { isComplete: false }) };
     const lacksNames = isInDoubt || !members.isComplete;
-    const hasLease = link?.life !== undefined && !members.isLearner && !members.learns(link.uuid) && link.giveLease();
+    const areVoters = link?.life !== undefined && !members.isLearner && !members.learns(link.uuid);
+    // An incomplete list can't use a lease, but changes would wait for it.
+    const hasLease = areVoters && link.isComplete && link.giveLease();
+    if (areVoters && !link.isComplete && !lacksNames) link.noteNewcomer(this.startedMs);
     let count = 0;
     for (const { versions, end } of directory.changes(seen)) {
       // It lets others answer for names meanwhile, so changes need not wait for it.

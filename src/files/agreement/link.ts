@@ -69,8 +69,9 @@ export class Link {
   /** The start of that node from which the last message came. */
   life: string | undefined;
   private readonly clock: Clock;
-  /** An earlier start of this node may have just given a lease. */
-  private givenMs: number;
+  private givenMs = Number.NEGATIVE_INFINITY;
+  /** It may have a lease from an earlier start of this node, or need none because it has not met this one yet. */
+  private assumedMs: number;
 
   constructor(uuid: string, clock: Clock, { fetch, announce, settle }: Requests) {
     this.uuid = uuid;
@@ -78,7 +79,7 @@ export class Link {
     this.fetch = fetch;
     this.announce = announce;
     this.settle = settle;
-    this.givenMs = clock.nowMs();
+    this.assumedMs = clock.nowMs();
   }
 
   get hasAnsweredLately(): boolean {
@@ -106,11 +107,17 @@ export class Link {
 
   takeLeaseBack(): void {
     this.givenMs = Number.NEGATIVE_INFINITY;
+    this.assumedMs = Number.NEGATIVE_INFINITY;
+  }
+
+  /** It lacks names and has met this node. An assumed lease can only be from before `startedMs`, the start of this node. */
+  noteNewcomer(startedMs: number): void {
+    this.assumedMs = Math.min(this.assumedMs, startedMs);
   }
 
   /** Until then, that node may read its list without asking this one. */
   get givenUntilMs(): number {
-    return this.givenMs + LEASE_MS * LEASE_MARGIN;
+    return Math.max(this.givenMs, this.assumedMs) + LEASE_MS * LEASE_MARGIN;
   }
 
   /** Whether this node has a lease from that one. The wall clock also counts the time in which the machine slept. */

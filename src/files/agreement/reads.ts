@@ -77,7 +77,8 @@ export class Reads {
   private async settle(names: Names | undefined): Promise<string | null> {
     const { settled, settling, members, staleReads } = this.options;
     if (!members.isComplete && staleReads() === "never") return "this node has not compared its names with all others";
-    if (!names || settled.has(names)) return null;
+    const canSettle = () => settling.isReachable("read");
+    if (!names || settled.has(names, canSettle)) return null;
     try {
       await settling.assertReachable("read");
       await settling.settle("read");

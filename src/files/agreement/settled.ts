@@ -3,6 +3,9 @@ import type { Directory } from "../directory/directory.ts";
 import type { Names } from "../directory/vectors.ts";
 import type { Members } from "./members.ts";
 
+/** It is faster to settle more changes than these than to search them. After a start, all may count as unsettled. */
+const SEARCHED_MAX_COUNT = 1_000;
+
 /** The changes that no current node can lack. To forget them is safe: they are then settled again. */
 export class Settled {
   private readonly directory: Directory;
@@ -55,12 +58,13 @@ export class Settled {
     if (entries.length < Object.keys(this.vector).length) this.vector = Object.fromEntries(entries);
   }
 
-  /** Whether all rows are settled on which an answer about these names rests. */
-  has(names: Names): boolean {
+  /** Whether all rows are settled on which an answer about these names rests. If `canSettle`, false may also mean unknown. */
+  has(names: Names, canSettle: () => boolean): boolean {
     const { revision, table } = this.directory;
     if ((revision !== undefined && revision === this.allAt) || this.isAssumed) return true;
-    if ("name" in names && revision === undefined) return table.areCovered(names, this.vector);
-    if (Object.keys(below(table.seen(), this.vector)).length > 0) return table.areCovered(names, this.vector);
+    if (("name" in names && revision === undefined) || Object.keys(below(table.seen(), this.vector)).length > 0) {
+      return table.areCovered(names, this.vector, (count) => count > SEARCHED_MAX_COUNT && canSettle());
+    }
     this.allAt = revision;
     return true;
   }

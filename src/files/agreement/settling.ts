@@ -8,6 +8,9 @@ import type { Link } from "./link.ts";
 /** A change is acknowledged when it is settled, and the other nodes had this time. */
 const OTHERS_WAIT_MS = 1_000;
 
+/** During that time, a node may begin to fetch many names. Then the change stops waiting for it. */
+const LATE_CHECK_EVERY_MS = 50;
+
 export interface SettlingOptions extends CurrencyOptions {
   /** CASK_STALE_READS=never, or CASK_NAMES_QUORUM=majority. */
   readonly isStrict: () => boolean;
@@ -102,7 +105,7 @@ export class Settling {
       throw tooFew(`${confirmed.size + 1} nodes noted the change, ${this.needed} are needed (${this.setting})`, others);
     }
     for (const { link, endMs } of leases) {
-      const restMs = () => (confirmed.has(link) ? 0 : endMs - clock.nowMs());
+      const restMs = () => (confirmed.has(link) ? 0 : Math.min(endMs, link.givenUntilMs) - clock.nowMs());
       if (restMs() <= 0 || (await until(() => confirmed.has(link), restMs()))) continue;
       link.isLate = true;
       while (restMs() > 0) await clock.sleep(restMs()); // also if its request has failed: it may still run
@@ -128,7 +131,9 @@ export class Settling {
     );
     const until = (isDone: () => boolean, ms: number) => untilAny(clock, ms, events, isDone);
     const untilPolite = async () => {
-      await until(() => [...open].every((link) => link.isLate || link.isSilent), OTHERS_WAIT_MS);
+      const isDone = () => [...open].every((link) => link.isLate || link.isSilent);
+      const endMs = clock.nowMs() + OTHERS_WAIT_MS;
+      while (!(await until(isDone, LATE_CHECK_EVERY_MS)) && clock.nowMs() < endMs);
       for (const link of open) link.isLate = true;
     };
     return { confirmed, until, untilPolite };

@@ -21,6 +21,7 @@ import { detailsOf, end, isProtected, liveRowOf, put, rowOf, update } from "./ro
 import { GONE, KEPT, LIVE, NAMED, NEVER_SHOWN, OPEN, RANK, recordOf, STATES } from "./schema.ts";
 import { addTo, ChangedNames, clear, DROPPED_IDS, HELD_IDS, takeAll } from "./scratch.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
+import { stage, stagedVersions } from "./staged.ts";
 import { columnsOf, hasSum, isIntact, isIntactRecord, isPlausible, joined, publishedIn, shownMsOf } from "./stamp.ts";
 import { changeOf, dropBareMarks, joinVector, marksIn, retire, seen, seenOf, vectorsFor } from "./vectors.ts";
 import { isOfHistory } from "./versions/arranging.ts";
@@ -66,25 +67,6 @@ export function* changes(db: SqliteFile, since: Vector, own = seen(db)): Generat
   }
 }
 
-/** Keeps a part of an answer until `apply`. */
-export function stage(db: SqliteFile, answer: number, versions: readonly VersionRecord[]): void {
-  const [first] = versions;
-  if (first) db.run("INSERT OR REPLACE INTO incoming VALUES (?, ?, ?)", answer, first.id, JSON.stringify(versions));
-}
-
-export function discard(db: SqliteFile, answer: number): void {
-  db.run("DELETE FROM incoming WHERE answer = ?", answer);
-}
-
-/** Deletes each part before it returns it, so that the rows can use its space in the file. */
-function* takeStaged(db: SqliteFile, answer: number): Generator<VersionRecord[]> {
-  const first = "SELECT id, version FROM incoming WHERE answer = ? AND id > ? ORDER BY id LIMIT 1";
-  for (let part = db.get(first, answer, ""); part; part = db.get(first, answer, part["id"] as string)) {
-    db.run("DELETE FROM incoming WHERE answer = ? AND id = ?", answer, part["id"] as string);
-    yield JSON.parse(part["version"] as string);
-  }
-}
-
 /** Applies an answer: the staged parts and the last one. Returns how many versions changed. */
 export function apply(db: SqliteFile, answer: number, versions: readonly VersionRecord[], end: ChangesEnd): number {
   const had: Record<string, number> = { ...seen(db) };
@@ -109,7 +91,7 @@ export function apply(db: SqliteFile, answer: number, versions: readonly Version
       shown.add(place);
     }
   } else versions.forEach(take);
-  for (const part of takeStaged(db, answer)) part.forEach(take);
+  for (const version of stagedVersions(db, answer, "take")) take(version);
   joinVector(db, "seen", end.seen);
   joinVector(db, "purged", end.purged);
   for (const [mark, vector] of Object.entries(end.retired ?? {})) retire(db, mark, vector);
@@ -145,8 +127,7 @@ function* dropPurged(db: SqliteFile, answer: number, seen: Vector): Generator<Pl
     CROSS JOIN versions INDEXED BY changes ON versions.series = series.id AND number <= theirs.value
     WHERE NOT (state = ${GONE} AND removed = 0)`;
   if (!db.get(`SELECT 1 FROM ${seenRows}`, JSON.stringify(seen))) return;
-  const held = "SELECT value ->> 'id' AS id FROM incoming, json_each(version) WHERE answer = ?";
-  for (const { id } of db.iterate(held, answer)) addTo(db, HELD_IDS, id as string);
+  for (const { id } of stagedVersions(db, answer, "keep")) addTo(db, HELD_IDS, id);
   const missing = `SELECT versions.id FROM ${seenRows}
     AND NOT EXISTS (SELECT 1 FROM scratch WHERE kind = ${HELD_IDS} AND scratch.value = versions.id)`;
   for (const { id } of db.iterate(missing, JSON.stringify(seen))) addTo(db, DROPPED_IDS, id as string);

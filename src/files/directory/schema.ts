@@ -120,6 +120,7 @@ export const WITH_HISTORY = `${counting(KEPT, "_kept", `'${KEPT_TOTALS}' || `)} 
 /**
  * `series` numbers the changes: each start of a node begins a new one. `versions` is also the queue
  * for replication: other nodes ask for the rows with higher numbers than they have seen.
+ * `staged` has a rowid, because a search would otherwise read each large row that it passes.
  * `totals_copy` reveals damage to `totals`, where older versions allow no column for a checksum.
  */
 export const SCHEMA = `
@@ -157,12 +158,13 @@ export const SCHEMA = `
   CREATE INDEX IF NOT EXISTS least_used ON versions (bucket, ${LAST_USE}) WHERE ${COUNTED};
   CREATE INDEX IF NOT EXISTS born ON versions (bucket, ${stampIn("born")}) WHERE ${hasEvent("born")};
   CREATE INDEX IF NOT EXISTS ended ON versions (bucket, ${stampIn("ended")}) WHERE ${hasEvent("ended")};
-  CREATE TABLE IF NOT EXISTS incoming (
+  DROP TABLE IF EXISTS incoming;
+  CREATE TABLE IF NOT EXISTS staged (
     answer INTEGER NOT NULL,
     id TEXT NOT NULL,
-    version TEXT NOT NULL,
-    PRIMARY KEY (answer, id)
-  ) STRICT, WITHOUT ROWID;
+    versions BLOB NOT NULL,
+    UNIQUE (answer, id)
+  ) STRICT;
   CREATE TABLE IF NOT EXISTS scratch (kind INTEGER, value TEXT, PRIMARY KEY (kind, value)) STRICT, WITHOUT ROWID;
   CREATE TABLE IF NOT EXISTS deleted_blobs (
     key TEXT PRIMARY KEY,

@@ -50,6 +50,12 @@ export async function* allPages<File extends FileVersion>(
   }
 }
 
+export async function sumInSteps(steps: Iterable<number>): Promise<number> {
+  let sum = 0;
+  for (const count of steps) sum += await turn(count);
+  return sum;
+}
+
 function countOf({ files, folders }: Listing<unknown>): number {
   return files.length + folders.length;
 }

@@ -73,6 +73,6 @@ function prepare(db: SqliteFile): void {
   db.exec(`PRAGMA journal_size_limit = ${LOG_KEPT_BYTES}`);
   db.exec(SCHEMA);
   if (format === 0) db.exec("PRAGMA user_version = 1");
-  db.exec("DELETE FROM incoming; DELETE FROM series WHERE seen = 0;");
+  db.exec("DELETE FROM staged; DELETE FROM series WHERE seen = 0;");
   vectors.dropBareMarks(db);
 }

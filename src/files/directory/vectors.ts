@@ -24,6 +24,9 @@ export function ownerOf(uuid: string): string {
 const RETIRED = `ALTER TABLE series ADD COLUMN retired INTEGER NOT NULL DEFAULT 0;
   CREATE INDEX unretired ON series (name) WHERE seen <> retired`;
 
+/** The rows that one step of `countChanges` reads. */
+const STEP_COUNT = 200;
+
 type Column = "seen" | "purged";
 
 /** One name, or all that begin with a text. `hasHistory`: the answer also rests on old and destroyed versions. */
@@ -135,8 +138,16 @@ export function nextChange(db: SqliteFile): Change {
   return db.getColumns("SELECT id, seen FROM series WHERE name = ?", db.series) as Change;
 }
 
-/** Whether a vector has the last change of each row that these names show, and of their delete markers. Retired ones count. */
-export function areCovered(db: SqliteFile, names: Names, vector: Vector): boolean {
+/**
+ * Whether a vector has the last change of each row that these names show, and of their delete markers. Retired ones count.
+ * For a list, that may read each change which the vector lacks. `isTooMuch` gets their number, and can make the result false.
+ */
+export function areCovered(
+  db: SqliteFile,
+  names: Names,
+  vector: Vector,
+  isTooMuch = (_count: number) => false,
+): boolean {
   const hasHistory = names.hasHistory?.(names.bucket);
   if ("name" in names && !hasHistory) {
     const sql = `SELECT (SELECT name FROM series WHERE id = series) AS series, number FROM versions WHERE ${NAMED}`;
@@ -147,16 +158,26 @@ export function areCovered(db: SqliteFile, names: Names, vector: Vector): boolea
     AND ${hasHistory ? `state > ${OPEN} AND size >= ${HIDDEN}` : `state = ${LIVE}`} AND bucket = ? AND name >= ? AND name < ? LIMIT 1`;
   const [from, end] = "name" in names ? [names.name, `${names.name}\0`] : [names.prefix, after(names.prefix)];
   const range = [names.bucket, from, end ?? new Uint8Array()];
-  const lacking = Object.entries(below(seen(db), vector));
-  return lacking.every(([series, number]) => !db.get(sql, series, Math.max(number, retiredOf(db, series)), ...range));
+  const own = seen(db);
+  const lacking = Object.entries(below(own, vector)).map(([series, number]) => ({
+    series,
+    since: Math.max(number, retiredOf(db, series)),
+  }));
+  if (isTooMuch(lacking.reduce((sum, { series, since }) => sum + (own[series] as number) - since, 0))) return false;
+  return lacking.every(({ series, since }) => !db.get(sql, series, since, ...range));
 }
 
-/** Returns how many files of a bucket changed after `seen`. */
-export function countChanges(db: SqliteFile, bucket: string, vector: Vector): number {
-  const seen = expanded(db, vector);
-  const count = `SELECT count(*) AS count FROM versions WHERE series = ? AND number > ? AND bucket = ? AND state > ${OPEN} AND size >= 0`;
-  return db.all("SELECT id, name FROM series").reduce((sum, { id, name }) => {
-    const row = db.get(count, id as number, seen[name as string] ?? 0, bucket);
-    return sum + Number(row?.["count"]);
-  }, 0);
+/** Counts the files of a bucket that changed after a vector. Yields the count of each step; the table may change between them. */
+export function* countChanges(db: SqliteFile, bucket: string, vector: Vector): Generator<number> {
+  const known = expanded(db, vector);
+  const sql = `SELECT max(number), total(bucket = ? AND state > ${OPEN} AND size >= 0) FROM (
+    SELECT number, bucket, state, size FROM versions INDEXED BY changes
+    WHERE series = (SELECT id FROM series WHERE name = ?) AND number > ? AND number <= ? ORDER BY number LIMIT ${STEP_COUNT})`;
+  for (const [series, newest] of Object.entries(vectorOf(db, "seen", false))) {
+    for (let since = known[series] ?? 0; since < newest; ) {
+      const [last, count] = db.getColumns(sql, bucket, series, since, newest) as [number | null, number];
+      yield count;
+      since = last ?? newest;
+    }
+  }
 }

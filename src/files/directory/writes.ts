@@ -8,6 +8,7 @@ import * as merging from "./merging.ts";
 import * as ownState from "./own-state.ts";
 import { end } from "./rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
+import * as staged from "./staged.ts";
 import { retire } from "./vectors.ts";
 import * as horizons from "./versions/horizons.ts";
 import { place } from "./versions/placing.ts";
@@ -80,8 +81,8 @@ export const WRITES = {
   correctPast: write(horizons.correctPast, LONG, LOCAL),
   noteBirth: write(horizons.noteBirth),
 
-  stage: write(merging.stage, LONG, LOCAL),
-  discard: write(merging.discard, LONG, LOCAL),
+  stage: write(staged.stage, LONG, LOCAL),
+  discard: write(staged.discard, LONG, LOCAL),
   apply: write(merging.apply, LONG, LOCAL),
   restoreDamaged: write(merging.restoreDamaged, LONG, { changesSettings: "always" }),
   leaveTrace: write(merging.leaveTrace),

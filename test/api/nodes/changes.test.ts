@@ -39,21 +39,33 @@ it("disconnects a node that stops reading the list of changed files", async () =
 }, 30_000);
 
 it.each([
-  [true, 2],
-  [false, 0],
-])("a node whose lacksNames is %s gets three parts of the list with %i pauses", async (lacksNames, pauses) => {
-  const node = await startNode({ CASK_CLUSTER_SECRET: SECRET, CASK_GOSSIP_PORT: "0" });
-  jest
-    .spyOn(Exchange.prototype, "answerFetch")
-    .mockResolvedValue(stub([{}, {}, { end: {} }].map((part) => ({ ...part, versions: [] }))));
-  const sleep = jest.spyOn(SystemClock.prototype, "sleep");
-  const body = JSON.stringify({ member: "other", seen: {}, wallMs: 0, lacksNames });
-  const headers = { "x-cask-cluster-secret": SECRET };
-  const text = await (await fetch(`${node.url}/local/changes/`, { method: "POST", headers, body })).text();
-  await node.stop();
-  expect(text.replaceAll(/,?"versions":\[\]/g, "")).toBe('{}\n{}\n{"end":{}}\n');
-  expect(sleep.mock.calls.filter(([ms, signal]) => ms === 1 && !signal)).toHaveLength(pauses);
-});
+  [true, [1, 8, 100]],
+  [false, []],
+])(
+  "a node whose lacksNames is %s gets pauses of %j ms after parts that took 0, 7 and 500 ms",
+  async (lacksNames, pauses) => {
+    const node = await startNode({ CASK_CLUSTER_SECRET: SECRET, CASK_GOSSIP_PORT: "0" });
+    let nowMs = Math.ceil(new SystemClock().nowMs());
+    const now = jest.spyOn(SystemClock.prototype, "nowMs").mockImplementation(() => nowMs);
+    function* parts() {
+      for (const ms of [0, 7, 500]) {
+        nowMs += ms;
+        yield { versions: [] };
+      }
+      yield { end: {}, versions: [] };
+    }
+    jest.spyOn(Exchange.prototype, "answerFetch").mockResolvedValue(stub(parts()));
+    const sleep = jest.spyOn(SystemClock.prototype, "sleep");
+    const body = JSON.stringify({ member: "other", seen: {}, wallMs: 0, lacksNames });
+    const headers = { "x-cask-cluster-secret": SECRET };
+    const text = await (await fetch(`${node.url}/local/changes/`, { method: "POST", headers, body })).text();
+    const slept = sleep.mock.calls.filter(([ms, signal]) => ms <= 100 && !signal).map(([ms]) => ms);
+    now.mockRestore();
+    await node.stop();
+    expect(text.replaceAll(/,?"versions":\[\]/g, "")).toBe('{}\n{}\n{}\n{"end":{}}\n');
+    expect(slept).toEqual(pauses);
+  },
+);
 
 it("stores no names of a member that responds from another cluster", async () => {
   const [a, b, gossipA, gossipB] = (await freePorts(4)).map(String) as [string, string, string, string];

@@ -86,3 +86,44 @@ test("neither shows nor removes settings and deletions while it may lack newer o
   const reason = { code: expect.stringMatching(/^(DONT_KNOW|TOO_FEW_COPIES)$/) };
   expect(await Promise.allSettled(requests)).toMatchObject(requests.map(() => ({ reason })));
 });
+
+test("a change stops waiting for a new node as soon as that begins to fetch many names", async () => {
+  const { network, clock, agreement, agreements, holdBack } = await setUp();
+  await agreement.hear("all");
+  await network.round();
+  await network.add("new" as never);
+  holdBack();
+  const settled = agreements.b.settle();
+  await clock.advance(50);
+  expect(await isPending(settled)).toBe(false);
+  expect(await settled).toBe(3);
+});
+
+test("a change waits for the lease that a node may have which has not asked this one yet", async () => {
+  const { network, clock, agreements } = await setUp();
+  network.apart = "new";
+  await network.add("new" as never);
+  const settled = agreements.b.settle();
+  await clock.advance(2_100);
+  expect(await isPending(settled)).toBe(true);
+  await clock.advance(200);
+  expect(await isPending(settled)).toBe(false);
+});
+
+test("a list settles many changes of other names once, and does not search them each time", async () => {
+  const { network, agreements } = await setUp();
+  network.apart = "a";
+  const announced = jest.spyOn(agreements.c.exchange, "answerAnnouncement");
+  const list = () => agreements.b.read(() => "empty", { names: { bucket: "other", prefix: "" } });
+  expect([await list(), await list(), announced.mock.calls.length]).toEqual(["empty", "empty", 1]);
+});
+
+test("the last running node lists a bucket although many changes of another can't be settled", async () => {
+  const network = await LinkedNodes.open(["a", "b"], 2);
+  network.apart = "a";
+  await network.clock.advance(5_000);
+  for (let i = 0; i < 1_100; i++) await network.directories.a.add("docs", `file ${i}`);
+  const list = (bucket: string) => network.agreements.a.read(() => "listed", { names: { bucket, prefix: "" } });
+  expect(await list("other")).toBe("listed");
+  await expect(list("docs")).rejects.toMatchObject({ code: "DONT_KNOW" });
+});

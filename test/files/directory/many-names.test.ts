@@ -1,7 +1,7 @@
 import { beginSlice } from "../../../src/core/async/slice.ts";
 import { SeededRandom } from "../../../src/core/random.ts";
 import type { ListOptions } from "../../../src/files/directory/lists.ts";
-import { allPages, inSteps } from "../../../src/files/directory/steps.ts";
+import { allPages, inSteps, sumInSteps } from "../../../src/files/directory/steps.ts";
 import { type DirectoryTable, openTable } from "../../../src/files/directory/table.ts";
 import { listOf } from "../../conformance/steps.ts";
 
@@ -77,7 +77,7 @@ describe("a long answer", () => {
     for (const { versions, end } of from.answer(to.seen(), 0)) {
       to.transaction(() => (end ? to.apply(1, versions, end) : to.stage(1, versions)));
     }
-    expect(to.all("SELECT 1 FROM incoming UNION ALL SELECT 1 FROM scratch")).toEqual([]);
+    expect(to.all("SELECT 1 FROM staged UNION ALL SELECT 1 FROM scratch")).toEqual([]);
   }
 
   test("leaves one version of each name that both nodes have written", () => {
@@ -104,4 +104,22 @@ describe("a long answer", () => {
     fetch(other, own);
     expect(own.serialize().length).toBeLessThan(1.1 * other.serialize().length);
   });
+});
+
+test("counts the changes that another node lacks in steps, and ends although more arrive", async () => {
+  const table = tableWith("own", 450);
+  put(table, "elsewhere", {}, "other");
+  const counts = [];
+  for (const count of table.countChanges("docs", { own: 10 })) put(table, `new ${counts.push(count)}`);
+  expect(counts).toEqual([200, 200, 40]);
+  expect(await sumInSteps(table.countChanges("docs", {}))).toBe(453);
+});
+
+test("opens a list in which an older version has left a part of an answer", () => {
+  const old = tableWith("own", 3);
+  old.exec(
+    "DROP TABLE staged; CREATE TABLE incoming (answer, id, version); INSERT INTO incoming VALUES (1, 'a', '[]')",
+  );
+  const table = openTable(":memory:", "next", old.serialize());
+  expect([table.defines("incoming"), table.defines("staged"), table.totals()]).toEqual([false, true, old.totals()]);
 });

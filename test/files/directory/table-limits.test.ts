@@ -100,8 +100,8 @@ test("empty files count for backups and for other nodes", () => {
   for (const id of "ab") put(id);
   expect([
     [...table.allShown()].length,
-    table.countChanges("docs", {}),
-    table.countChanges("docs", { own: 2 }),
+    ...table.countChanges("docs", {}),
+    ...table.countChanges("docs", { own: 2 }),
   ]).toEqual([2, 2, 1]);
 });
 
@@ -168,7 +168,7 @@ test("keeps two tokens, and forgets unfinished answers at a start", () => {
   const restarted = openTable(":memory:", "next", table.serialize());
   const apply = (at: DirectoryTable) => at.apply(1, [], stub({ seen: {}, purged: {} }));
   expect([table.tokens(), apply(restarted), apply(table)]).toEqual([["b", "c"], 0, 1]);
-  expect(table["db"].prepare("SELECT * FROM incoming").all()).toEqual([]);
+  expect(table["db"].prepare("SELECT * FROM staged").all()).toEqual([]);
   restarted.close();
 });
 

@@ -23,7 +23,7 @@ export class LinkedNodes<Name extends string> {
   send: (parts: Iterable<ChangesPart>, from: Name) => Iterable<ChangesPart> | AsyncIterable<ChangesPart> = (parts) => [
     ...parts,
   ];
-  private readonly names: readonly Name[];
+  private names: readonly Name[];
   private readonly quorum: number;
 
   private constructor(names: readonly Name[], quorum: number) {
@@ -37,6 +37,11 @@ export class LinkedNodes<Name extends string> {
     for (const name of names) await nodes.replaceDisk(name);
     for (let i = 0; i < 3; i++) await nodes.round();
     return nodes;
+  }
+
+  async add(name: Name): Promise<void> {
+    this.names = [...this.names, name];
+    await this.replaceDisk(name);
   }
 
   async replaceDisk(self: Name): Promise<void> {

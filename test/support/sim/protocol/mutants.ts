@@ -46,12 +46,12 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "settle-before-answer",
     "a read shows a row that is not settled",
-    ["agreement/reads.ts", "if (!names || settled.has(names)) return null;", "if (settled) return null;"],
+    ["agreement/reads.ts", "if (!names || settled.has(names, canSettle)) return null;", "if (settled) return null;"],
   ],
   [
     "settle-before-refusal",
     "a condition fails because of a row that is not settled",
-    ["agreement/decider.ts", " && settled.has(namesOf(conditions[i] as Condition))", ""],
+    ["agreement/decider.ts", " && settled.has(namesOf(conditions[i] as Condition), canSettle)", ""],
   ],
   [
     "wait-for-leases",
@@ -84,7 +84,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "lease-after-start",
     "a node forgets at its start that it gave leases",
-    ["agreement/link.ts", "    this.givenMs = clock.nowMs();", "    this.givenMs = -1e9;"],
+    ["agreement/link.ts", "    this.assumedMs = clock.nowMs();", "    this.assumedMs = -1e9;"],
   ],
   [
     "no-lease-if-late",
