@@ -1,11 +1,7 @@
 #!/bin/sh
-# The steps of `npm test`. The first one that fails ends the run. Slow tests belong to `npm run test:slow`.
+# The steps of `npm test`, or with the argument "slow" those of `npm run test:slow`. The first one that fails ends the run.
+# Clusters of real processes come last, so that the other tests do not make them miss their timeouts.
 set -eu
-
-# The build checks the types of the source. Tests with real processes start its output.
-npm run --silent build
-npm run --silent lint
-tsc -p tsconfig.browser.json
 
 slow='[.]slow[.]'
 
@@ -13,9 +9,19 @@ slow='[.]slow[.]'
 # The workers of Jest already use all cores, so more threads for collecting only cost time.
 heap='--min-semi-space-size=32 --max-semi-space-size=64 --initial-heap-size=512 --single-threaded-gc'
 
+if [ "${1-}" = slow ]; then
+  npm run --silent types
+  # The ways to install cask take minutes, and need no cores of their own.
+  node $heap node_modules/jest/bin/jest.js --testPathIgnorePatterns='test/e2e/(?!deploy/package)' -- "$slow"
+  exec jest --runInBand --testPathIgnorePatterns=test/e2e/deploy/package -- "test/e2e/.*$slow"
+fi
+
+# The build checks the types of the source. Tests with real processes start its output.
+npm run --silent build
+npm run --silent lint
+tsc -p tsconfig.browser.json
+
 # Three workers keep two cores busy, because some tests wait for timers and disks.
 node $heap node_modules/jest/bin/jest.js --maxWorkers=3 \
   --testPathIgnorePatterns=test/e2e --testPathIgnorePatterns="$slow"
-
-# Real processes run afterwards, so that the other tests do not make them miss their timeouts.
 jest --testPathIgnorePatterns="$slow" -- test/e2e

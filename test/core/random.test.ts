@@ -30,9 +30,9 @@ test.each([
   (_name, make) => {
     const random = make();
     const tenths = new Array<number>(10).fill(0);
-    for (let i = 0; i < 10_000; i++) {
-      const value = random.next();
-      expect(value >= 0 && value < 1).toBe(true);
+    const values = Array.from({ length: 10_000 }, () => random.next());
+    expect(values.filter((value) => !(value >= 0 && value < 1))).toEqual([]);
+    for (const value of values) {
       tenths[Math.floor(value * 10)] = (tenths[Math.floor(value * 10)] as number) + 1;
     }
     expect(Math.min(...tenths)).toBeGreaterThan(800);

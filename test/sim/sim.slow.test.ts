@@ -36,3 +36,12 @@ test.each([7, 8])(
   },
   180_000,
 );
+
+// 1 is for named files, 4 is for blobs.
+test.each([1, 4])(
+  "with all faults of seed %i, a cluster loses nothing, returns no wrong byte, and completes its repair",
+  async (seed) => {
+    expect((await runSeed({ seed })).breaches).toEqual([]);
+  },
+  180_000,
+);

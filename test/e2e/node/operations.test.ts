@@ -2,7 +2,7 @@ import { keyOfBytes } from "../../../src/core/key.ts";
 import { type NodeProcess, ProcessCluster, post, SECRET, until } from "../../support/processes/processes.ts";
 
 /**
- * The endpoints for operators and for repair over HTTP. bad-input.test.ts checks that they require
+ * The endpoints for operators and for repair over HTTP. bad-input.slow.test.ts checks that they require
  * the secret.
  */
 let cluster: ProcessCluster;
