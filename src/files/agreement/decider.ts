@@ -188,6 +188,7 @@ export class Decider {
   /** Answers the requests. Returns those that must be evaluated later. */
   private async decideBatch(batch: readonly Waiting[]): Promise<readonly Waiting[]> {
     const { directory, members, settling, settled, conditionOf } = this.options;
+    if (settled.needsLongSearch()) await settling.shortenSearch();
     const ballot = await this.prepare();
     if (ballot === "overtaken") return batch;
     const conditions = batch.map(({ change }) => conditionOf(change));
@@ -195,9 +196,8 @@ export class Decider {
     const isOvertaken = verdicts.includes("done") && ballot && !(await this.choose(ballot));
     if (isOvertaken && !(await this.wasChosen(slot, (batch[0] as Waiting).endMs))) return batch;
     // A refusal rests on rows, too. One that can't be settled may never be seen again.
-    const canSettle = () => settling.isReachable("majority");
     const isSettled = verdicts.every(
-      (verdict, i) => verdict !== "done" && settled.has(namesOf(conditions[i] as Condition), canSettle),
+      (verdict, i) => verdict !== "done" && settled.has(namesOf(conditions[i] as Condition)),
     );
     const copies = isSettled ? members.quorum : await settling.settle("majority");
     for (const [i, verdict] of verdicts.entries()) answer(batch[i] as Waiting, verdict, copies);

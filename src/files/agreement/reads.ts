@@ -43,8 +43,8 @@ export class Reads {
   }
 
   async read<T>(query: Query<T>, options: ReadOptions<T>): Promise<T> {
-    const { currency } = this.options;
-    const { elsewhere, what } = options;
+    const { currency, settled, settling } = this.options;
+    const { elsewhere, what, names } = options;
     const wasReady = this.isReady;
     let silent = !wasReady && elsewhere ? undefined : currency.isGiven ? [] : await currency.become();
     // It may have just learned that it lacks many changes, or can't store them.
@@ -54,6 +54,7 @@ export class Reads {
       silent = undefined;
     }
     silent ??= await currency.become();
+    if (silent.length === 0 && names && settled.needsLongSearch(names)) await settling.shortenSearch();
     const result = await query();
     if (silent.length > 0) {
       const why =
@@ -62,7 +63,7 @@ export class Reads {
           : `nodes that did not respond may know more about ${what}`;
       return this.uncertain(result, options, `${why}: ${silent.join(", ")}`);
     }
-    const problem = await this.settle(options.names);
+    const problem = await this.settle(names);
     return problem === null ? result : this.uncertain(result, options, problem);
   }
 
@@ -77,8 +78,7 @@ export class Reads {
   private async settle(names: Names | undefined): Promise<string | null> {
     const { settled, settling, members, staleReads } = this.options;
     if (!members.isComplete && staleReads() === "never") return "this node has not compared its names with all others";
-    const canSettle = () => settling.isReachable("read");
-    if (!names || settled.has(names, canSettle)) return null;
+    if (!names || settled.has(names)) return null;
     try {
       await settling.assertReachable("read");
       await settling.settle("read");

@@ -58,13 +58,22 @@ export class Settled {
     if (entries.length < Object.keys(this.vector).length) this.vector = Object.fromEntries(entries);
   }
 
-  /** Whether all rows are settled on which an answer about these names rests. If `canSettle`, false may also mean unknown. */
-  has(names: Names, canSettle: () => boolean): boolean {
+  /** Whether `has` may block the node for long. Default: for any names. See `Settling.shortenSearch`. */
+  needsLongSearch(names?: Names): boolean {
+    return !this.hasAll && this.directory.table.countSearched(this.vector, names) > SEARCHED_MAX_COUNT;
+  }
+
+  private get hasAll(): boolean {
+    const { revision } = this.directory;
+    return (revision !== undefined && revision === this.allAt) || this.isAssumed;
+  }
+
+  /** Whether all rows are settled on which an answer about these names rests. */
+  has(names: Names): boolean {
     const { revision, table } = this.directory;
-    if ((revision !== undefined && revision === this.allAt) || this.isAssumed) return true;
-    if (("name" in names && revision === undefined) || Object.keys(below(table.seen(), this.vector)).length > 0) {
-      return table.areCovered(names, this.vector, (count) => count > SEARCHED_MAX_COUNT && canSettle());
-    }
+    if (this.hasAll) return true;
+    if ("name" in names && revision === undefined) return table.areCovered(names, this.vector);
+    if (Object.keys(below(table.seen(), this.vector)).length > 0) return table.areCovered(names, this.vector);
     this.allAt = revision;
     return true;
   }

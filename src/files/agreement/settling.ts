@@ -89,6 +89,13 @@ export class Settling {
     return count + Number(members.isLearner);
   }
 
+  /** Settles all rows if enough nodes are ready for that. It only saves time, so no answer may depend on its success. */
+  async shortenSearch(): Promise<void> {
+    const { exchange, members } = this.options;
+    const ready = exchange.all.filter((link) => link.hasAnsweredLately && link.isComplete && !link.isLate);
+    if (members.delegates || this.areEnough(ready, "read")) await this.settle("read").catch(() => undefined);
+  }
+
   /** Returns null if this node has stopped voting meanwhile. Others then no longer ask it for leases. */
   private async settleAsVoter(copies: Copies): Promise<number | null> {
     const { directory, exchange, members, settled, clock } = this.options;

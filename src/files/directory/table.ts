@@ -22,7 +22,7 @@ const LOG_KEPT_BYTES = 128 * 2 ** 20;
 const QUERIES = {
   ...pick(lists, "find", "version", "list", "liveIds", "allShown", "uploads", "buckets", "totals", "greatestId"),
   ...pick(lists, "leastUsedMs", "deletedVersion", "endedBlobs", "isHidden", "knownDeletion", "unfinishedBytes"),
-  ...pick(vectors, "seen", "purged", "has", "expanded", "areCovered", "countChanges"),
+  ...pick(vectors, "seen", "purged", "has", "expanded", "areCovered", "countSearched", "countChanges"),
   ...pick(ending, "ended", "expired", "deletedBlobs", "deletedByKey", "isDeleted", "hasEnded"),
   ...pick(horizons, "horizonMs", "purgedMs", "knownSinceMs", "bornMs"),
   ...pick(merging, "answer", "changes", "page", "matchesChecksum", "isDamaged"),

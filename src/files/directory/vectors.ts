@@ -138,16 +138,8 @@ export function nextChange(db: SqliteFile): Change {
   return db.getColumns("SELECT id, seen FROM series WHERE name = ?", db.series) as Change;
 }
 
-/**
- * Whether a vector has the last change of each row that these names show, and of their delete markers. Retired ones count.
- * For a list, that may read each change which the vector lacks. `isTooMuch` gets their number, and can make the result false.
- */
-export function areCovered(
-  db: SqliteFile,
-  names: Names,
-  vector: Vector,
-  isTooMuch = (_count: number) => false,
-): boolean {
+/** Whether a vector has the last change of each row that these names show, and of their delete markers. Retired ones count. */
+export function areCovered(db: SqliteFile, names: Names, vector: Vector): boolean {
   const hasHistory = names.hasHistory?.(names.bucket);
   if ("name" in names && !hasHistory) {
     const sql = `SELECT (SELECT name FROM series WHERE id = series) AS series, number FROM versions WHERE ${NAMED}`;
@@ -158,13 +150,19 @@ export function areCovered(
     AND ${hasHistory ? `state > ${OPEN} AND size >= ${HIDDEN}` : `state = ${LIVE}`} AND bucket = ? AND name >= ? AND name < ? LIMIT 1`;
   const [from, end] = "name" in names ? [names.name, `${names.name}\0`] : [names.prefix, after(names.prefix)];
   const range = [names.bucket, from, end ?? new Uint8Array()];
+  const lacking = Object.entries(below(seen(db), vector));
+  return lacking.every(([series, number]) => !db.get(sql, series, Math.max(number, retiredOf(db, series)), ...range));
+}
+
+/** Returns how many changes `areCovered` may have to search. */
+export function countSearched(db: SqliteFile, vector: Vector, names?: Names): number {
+  if (names && "name" in names && !names.hasHistory?.(names.bucket)) return 0;
   const own = seen(db);
-  const lacking = Object.entries(below(own, vector)).map(([series, number]) => ({
-    series,
-    since: Math.max(number, retiredOf(db, series)),
-  }));
-  if (isTooMuch(lacking.reduce((sum, { series, since }) => sum + (own[series] as number) - since, 0))) return false;
-  return lacking.every(({ series, since }) => !db.get(sql, series, since, ...range));
+  const lacking = Object.entries(below(own, vector));
+  return lacking.reduce(
+    (sum, [name, number]) => sum + (own[name] as number) - Math.max(number, retiredOf(db, name)),
+    0,
+  );
 }
 
 /** Counts the files of a bucket that changed after a vector. Yields the count of each step; the table may change between them. */

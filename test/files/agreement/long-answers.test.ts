@@ -111,8 +111,10 @@ test("a change waits for the lease that a node may have which has not asked this
 });
 
 test("a list settles many changes of other names once, and does not search them each time", async () => {
-  const { network, agreements } = await setUp();
+  const { network, clock, agreements } = await setUp();
   network.apart = "a";
+  await agreements.c.hear("all"); // shows that it has caught up
+  await clock.advance(0);
   const announced = jest.spyOn(agreements.c.exchange, "answerAnnouncement");
   const list = () => agreements.b.read(() => "empty", { names: { bucket: "other", prefix: "" } });
   expect([await list(), await list(), announced.mock.calls.length]).toEqual(["empty", "empty", 1]);
@@ -126,4 +128,19 @@ test("the last running node lists a bucket although many changes of another can'
   const list = (bucket: string) => network.agreements.a.read(() => "listed", { names: { bucket, prefix: "" } });
   expect(await list("other")).toBe("listed");
   await expect(list("docs")).rejects.toMatchObject({ code: "DONT_KNOW" });
+});
+
+test.each([
+  ["has a new disk", true, 0],
+  ["fails to store them", false, 1],
+])("many unsettled changes don't hinder a list of other names while a node %s", async (_name, isNew, attempts) => {
+  const network = await LinkedNodes.open(["a", "b"], 2);
+  const { agreements, directories, clock } = network;
+  await clock.advance(5_000);
+  if (isNew) await network.replaceDisk("b");
+  await agreements.a.hear("all");
+  for (let i = 0; i < 1_100; i++) await directories.a.add("docs", `file ${i}`);
+  const announced = jest.spyOn(agreements.b.exchange, "answerAnnouncement").mockRejectedValue(new Error("busy"));
+  const listed = await agreements.a.read(() => "listed", { names: { bucket: "other", prefix: "" } });
+  expect([listed, announced.mock.calls.length]).toEqual(["listed", attempts]);
 });

@@ -46,12 +46,12 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "settle-before-answer",
     "a read shows a row that is not settled",
-    ["agreement/reads.ts", "if (!names || settled.has(names, canSettle)) return null;", "if (settled) return null;"],
+    ["agreement/reads.ts", "if (!names || settled.has(names)) return null;", "if (settled) return null;"],
   ],
   [
     "settle-before-refusal",
     "a condition fails because of a row that is not settled",
-    ["agreement/decider.ts", " && settled.has(namesOf(conditions[i] as Condition), canSettle)", ""],
+    ["agreement/decider.ts", " && settled.has(namesOf(conditions[i] as Condition))", ""],
   ],
   [
     "wait-for-leases",
