@@ -70,7 +70,7 @@ export class Link {
   life: string | undefined;
   private readonly clock: Clock;
   private givenMs = Number.NEGATIVE_INFINITY;
-  /** It may have a lease from an earlier start of this node, or need none because it has not met this one yet. */
+  /** Counts like `givenMs`: that node may have a lease from an earlier start of this one, or not know this one yet. */
   private assumedMs: number;
 
   constructor(uuid: string, clock: Clock, { fetch, announce, settle }: Requests) {
@@ -110,7 +110,7 @@ export class Link {
     this.assumedMs = Number.NEGATIVE_INFINITY;
   }
 
-  /** It lacks names and has met this node. An assumed lease can only be from before `startedMs`, the start of this node. */
+  /** Called when that node fetches with an incomplete list. Only a lease from before this node started is still assumed. */
   noteNewcomer(startedMs: number): void {
     this.assumedMs = Math.min(this.assumedMs, startedMs);
   }

@@ -3,7 +3,7 @@ import type { Directory } from "../directory/directory.ts";
 import type { Names } from "../directory/vectors.ts";
 import type { Members } from "./members.ts";
 
-/** It is faster to settle more changes than these than to search them. After a start, all may count as unsettled. */
+/** Above this number, unsettled changes are settled first instead of searched. After a start, all may count as unsettled. */
 const SEARCHED_MAX_COUNT = 1_000;
 
 /** The changes that no current node can lack. To forget them is safe: they are then settled again. */

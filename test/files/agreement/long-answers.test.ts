@@ -87,14 +87,17 @@ test("neither shows nor removes settings and deletions while it may lack newer o
   expect(await Promise.allSettled(requests)).toMatchObject(requests.map(() => ({ reason })));
 });
 
-test("a change stops waiting for a new node as soon as that begins to fetch many names", async () => {
+test.each([0, 120])("a change stops waiting for a new node that begins a long fetch after %i ms", async (ms) => {
   const { network, clock, agreement, agreements, holdBack } = await setUp();
   await agreement.hear("all");
   await network.round();
   await network.add("new" as never);
   holdBack();
+  const { exchange } = agreements.b;
+  const answerFetch = exchange.answerFetch.bind(exchange);
+  if (ms > 0) exchange.answerFetch = (request) => clock.sleep(ms).then(() => answerFetch(request));
   const settled = agreements.b.settle();
-  await clock.advance(50);
+  await clock.advance(ms + 50);
   expect(await isPending(settled)).toBe(false);
   expect(await settled).toBe(3);
 });
