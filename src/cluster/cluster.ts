@@ -28,12 +28,22 @@ export interface ClusterOptions extends Services {
   /** What this process announces about itself all the time. */
   readonly self: Pick<
     NodeInfo,
-    "uuid" | "base_url" | "store" | "version" | "start_nonce" | "started_ms" | "points" | "zone" | "gossip_address"
+    | "uuid"
+    | "base_url"
+    | "store"
+    | "version"
+    | "start_nonce"
+    | "started_ms"
+    | "points"
+    | "zone"
+    | "gossip_address"
+    | "machine"
+    | "mount_depth"
   >;
   /** Digests of the access keys, one for each cluster secret. The first one is announced. May change. */
   readonly accessKeys?: readonly string[];
   readonly state: () => Pick<NodeInfo, "writeable" | "incomplete" | "draining" | "free_bytes"> &
-    Partial<Pick<NodeInfo, "has_data">>;
+    Partial<Pick<NodeInfo, "has_data" | "layout">>;
   /** CASK_NEIGHBORS. */
   readonly seeds?: readonly string[];
   readonly settings: ReplicationSettings;
@@ -238,7 +248,8 @@ export class Cluster {
       access_keys: this.options.accessKeys?.[0] ?? "",
       seeds: this.options.seeds ?? [],
       neighbors: this.membership.all().map(({ nodeInfo: a, knownStore: store }) => {
-        return { uuid: a.uuid, base_url: a.base_url, store, replication: leastReplicasOf(a) };
+        const { uuid, base_url, machine, mount_depth } = a;
+        return { uuid, base_url, store, replication: leastReplicasOf(a), machine, mount_depth };
       }),
     };
   }

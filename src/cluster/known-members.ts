@@ -69,6 +69,7 @@ function parseMember(value: unknown): KnownMember {
   const { uuid, baseUrl, store, points, zone, replication, leastReplicas, accessKeys, version } = fieldsOf(value);
   // The validation for network data also fits this file.
   const placed = { points, zone, replication, least_replicas: leastReplicas, access_keys: accessKeys, version };
-  const nodeInfo = parseNodeInfo({ uuid, base_url: baseUrl, store, ...placed });
+  const { machine, mountDepth } = fieldsOf(value);
+  const nodeInfo = parseNodeInfo({ uuid, base_url: baseUrl, store, machine, mount_depth: mountDepth, ...placed });
   return knownMember({ nodeInfo, knownStore: nodeInfo.store });
 }

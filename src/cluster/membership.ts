@@ -28,6 +28,9 @@ export interface KnownMember {
   readonly accessKeys?: string;
   /** Of cask. Missing in files of version 0.1. */
   readonly version?: string;
+  /** See `Neighbor`. */
+  readonly machine?: string | undefined;
+  readonly mountDepth?: number | undefined;
 }
 
 export interface MembershipChange {
@@ -50,7 +53,10 @@ export class Membership {
     for (const member of known) {
       this.forgottenUuids.delete(member.uuid); // it came back
       const { baseUrl: base_url, leastReplicas: write_quorum, accessKeys: access_keys = "", ...same } = member;
-      this.table.set(member.uuid, notMet({ ...same, base_url, write_quorum, access_keys }, nowMs));
+      this.table.set(
+        member.uuid,
+        notMet({ ...same, base_url, write_quorum, access_keys, mount_depth: same.mountDepth }, nowMs),
+      );
     }
   }
 
@@ -100,10 +106,10 @@ export class Membership {
   }
 
   /** Returns whether the member was new. It counts as dead until gossip reports it. */
-  heardOf({ uuid, base_url, store, replication }: Neighbor, nowMs: number): boolean {
+  heardOf({ uuid, base_url, store, replication, machine, mount_depth }: Neighbor, nowMs: number): boolean {
     if (this.table.has(uuid) || this.forgottenUuids.has(uuid)) return false;
     this.refuseBeyondBound(uuid);
-    this.table.set(uuid, notMet({ uuid, base_url, store, replication }, nowMs));
+    this.table.set(uuid, notMet({ uuid, base_url, store, replication, machine, mount_depth }, nowMs));
     this.version++;
     return true;
   }
@@ -148,7 +154,11 @@ function knownStoreAfter(before: Member | undefined, { store, incomplete }: Node
 
 export function knownMember({ nodeInfo: a, knownStore }: Pick<Member, "nodeInfo" | "knownStore">): KnownMember {
   const { uuid, base_url: baseUrl, points, zone, replication, access_keys: accessKeys, version } = a;
-  const more = { ...(accessKeys === "" ? {} : { accessKeys }), ...(/^\d/.test(version) ? { version } : {}) };
+  const more = {
+    ...(accessKeys === "" ? {} : { accessKeys }),
+    ...(/^\d/.test(version) ? { version } : {}),
+    ...(a.machine && { machine: a.machine, mountDepth: a.mount_depth }),
+  };
   return { uuid, baseUrl, store: knownStore, points, zone, replication, leastReplicas: leastReplicasOf(a), ...more };
 }
 

@@ -21,6 +21,8 @@ const SHORT_NAMES = {
   access_keys: "k",
   has_data: "h",
   free_bytes: "f",
+  machine: "c",
+  mount_depth: "o",
 } as const satisfies Partial<Record<keyof NodeInfo, string>>;
 
 const NAMES = Object.entries(SHORT_NAMES) as ReadonlyArray<[keyof typeof SHORT_NAMES, string]>;
@@ -46,6 +48,9 @@ export function encodeMetadata(nodeInfo: NodeInfo, plainSecret: string | undefin
   const json = { uuid, base_url, writeable, neighbors: null, secret: plainSecret, ...short };
   const bytes = Buffer.from(JSON.stringify(json));
   if (bytes.length > GOSSIP_METADATA_BYTES) {
+    // The limit on the settings reserves no room for these two.
+    if (nodeInfo.machine)
+      return encodeMetadata({ ...nodeInfo, machine: undefined, mount_depth: undefined }, plainSecret);
     throw new CaskError(
       "BAD_CONFIG",
       `the gossip metadata of this node have ${bytes.length} bytes, the limit is ` +

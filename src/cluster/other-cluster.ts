@@ -20,8 +20,8 @@ export class OtherClusters {
   }
 
   /**
-   * Returns why a node is refused, or null. It belongs to another cluster if both nodes have data, no
-   * volume is known to both, and they do not name each other as neighbors. Members that have both lost
+   * Returns why a node is refused, or null. It belongs to another cluster if both nodes have data, they share
+   * neither a cluster id nor a volume, and they do not name each other as neighbors. Members that have both lost
    * their volumes, as those in memory do, stay together.
    */
   refusalOf(other: NodeInfo, own: NodeInfo): Refusal | null {
@@ -33,6 +33,7 @@ export class OtherClusters {
       );
     }
     if (!own.has_data || !other.has_data) return null;
+    if (own.layout?.cluster && own.layout.cluster === other.layout?.cluster) return null;
     const volumes = new Set(volumesOf(own));
     if (volumesOf(other).some((store) => volumes.has(store))) return null;
     if (hasNewVolume(own, other) && hasNewVolume(other, own)) return null;
@@ -84,6 +85,7 @@ function volumesOf({ store, neighbors }: NodeInfo): string[] {
   return [store, ...neighbors.map((neighbor) => neighbor.store)].filter((each) => each !== "");
 }
 
-function names({ seeds }: NodeInfo, { base_url: url, gossip_address: address }: NodeInfo): boolean {
+function names({ seeds, layout }: NodeInfo, { base_url: url, gossip_address: address }: NodeInfo): boolean {
+  if (layout?.may_merge === false) return false;
   return seeds.includes(url) || (address !== "" && seeds.includes(address));
 }

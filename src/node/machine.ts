@@ -11,6 +11,7 @@ import type { RemotePeer } from "../peer/peer.ts";
 import { isGoNode, type NodeInfo } from "../peer/protocol.ts";
 import { makeTablesInThread } from "../placement/table-thread.ts";
 import { type FileSystem, systemFiles } from "../storage/fs/file-system.ts";
+import type { OwnDrive } from "./own-drive.ts";
 
 /** The disk, the network and the threads of a node. The simulator has its own. */
 export interface Machine {
@@ -22,6 +23,8 @@ export interface Machine {
   readonly bindGossipPort: (config: Config) => Promise<GossipPort | null>;
   readonly makeClient: (parts: PeerParts) => Pick<NodeClient, "exchange" | "forget" | "close">;
   readonly makePeer: (info: NodeInfo, parts: PeerParts) => RemotePeer;
+  /** Only with `cask server`. */
+  readonly drive?: OwnDrive | undefined;
 }
 
 interface PeerParts {

@@ -53,7 +53,8 @@ export async function buildMembers(dependencies: Required<NodeDependencies>, inp
     const client = machine.makeClient({ ...dependencies, nodeSecret, authorities: input.authorities });
     const { identity, writes } = input.replicas;
     const onConflict = () => writes.noteConflict();
-    const heartbeat = new Heartbeat({ cluster, client, identity, onRefused: onFatal, onConflict, log });
+    const onClusterId = (id: string) => machine.drive?.noteClusterId(id);
+    const heartbeat = new Heartbeat({ cluster, client, identity, onRefused: onFatal, onConflict, onClusterId, log });
     const gossip = port && buildGossip(dependencies, { cluster, heartbeat, port });
     return {
       cluster,
@@ -103,6 +104,7 @@ function buildCluster(
 ): Cluster {
   const { config, clock, random, log } = dependencies;
   const { identity, writes, localPeer } = replicas;
+  const { drive } = dependencies.machine;
   return new Cluster({
     self: {
       uuid: identity.uuid,
@@ -114,6 +116,8 @@ function buildCluster(
       points: config.CASK_VNODES,
       zone: config.CASK_ZONE ?? "",
       gossip_address: port ? formatEndpoint(port.endpoint) : "",
+      machine: drive?.attributes.machine,
+      mount_depth: drive?.attributes.mountDepth,
     },
     accessKeys: keyDigests,
     state: () => ({
@@ -122,6 +126,7 @@ function buildCluster(
       draining: writes.isDraining,
       free_bytes: writes.freeBytes,
       has_data: hasData(),
+      layout: drive?.layout,
     }),
     placements,
     settings: {

@@ -108,6 +108,19 @@ const NEIGHBOR = v.object({
   store: shortText(64),
   /** Replicas of every acknowledged blob that the member may hold. 1 for Go nodes. */
   replication: replicas,
+  /** The id of its machine. Only nodes of `cask server` have one. */
+  machine: v.optional(v.pipe(text, v.maxLength(64))),
+  /** The number of folders in the path of its drive's mount point: 0 on the root file system. */
+  mount_depth: v.optional(count()),
+});
+
+/** What a node of `cask server` knows from the layout record of its drive. */
+const LAYOUT = v.object({
+  cluster: shortText(64),
+  /** The name of its default quorums, which a new machine adopts. */
+  quorums: shortText(64),
+  /** Whether an operator wrote its `seeds`, and so may have asked to merge two clusters. */
+  may_merge: isTrue,
 });
 
 export type Neighbor = Parsed<typeof NEIGHBOR>;
@@ -149,6 +162,10 @@ const NODE_INFO = v.object({
   access_keys: shortText(64),
   /** `host:port` of the gossip port, or "" if there is none or the node does not report it (Go). */
   gossip_address: shortText(300),
+  machine: NEIGHBOR.entries.machine,
+  mount_depth: NEIGHBOR.entries.mount_depth,
+  /** Only in heartbeats, not in gossip. */
+  layout: v.optional(LAYOUT),
 });
 
 function textsIn(value: unknown): readonly string[] {
