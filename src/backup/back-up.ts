@@ -59,6 +59,8 @@ export interface BackupResult {
   readonly problems: number;
   /** Whether it lacks much of an earlier snapshot. */
   readonly shrunk: boolean;
+  /** Why blobs that were stored by their hash may be missing. The list of objects is complete even then. */
+  readonly unverified?: string;
 }
 
 /** Saves everything that the cluster has now. May be interrupted and repeated at any time. */
@@ -94,11 +96,19 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterFac
     await backup.contents.load();
     let timeMs = clock.wallMs();
     while (catalog.some(({ name }) => name === snapshotName(timeMs))) timeMs++; // the clock may have been set back
+    let unverified: string | undefined;
     // The blobs of files that are stored after this are not in the list.
-    const blobs = await lists.blobs();
+    const blobs = await lists.blobs((reason) => {
+      unverified = reason;
+    });
     const { count: lost } = await lists.lost();
     const lines = await lists.copy(backup.saved(await lists.names(), blobs));
-    const next = { lines, totals: backup.totals, timeMs, volumes, isAccepted: options.acceptsLoss === true };
+    const isAccepted = options.acceptsLoss === true && unverified === undefined;
+    if (options.acceptsLoss && !isAccepted) {
+      onNote?.("--accept-loss was ignored, because too few nodes responded. Repeat it when they are back or removed");
+    }
+    const isPartial = !isAccepted && (unverified !== undefined || backup.result().problems > 0);
+    const next = { lines, totals: backup.totals, timeMs, volumes, isAccepted, isPartial };
     const [snapshot, header] = [snapshotName(timeMs), await nextHeader(target, catalog, next)];
     async function* whileLocked() {
       yield* lines;
@@ -118,7 +128,7 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterFac
       const isOwn = catalog.some(({ name, cluster }) => name === header.previous && cluster === header.cluster);
       onNote?.(lossAdvice(`${header.previous}${isOwn ? "" : " (from another cluster, or from lost disks)"}`));
     }
-    return { snapshot, ...backup.result(), shrunk: header.shrunk === true };
+    return { snapshot, ...backup.result(), shrunk: header.shrunk === true, ...(unverified && { unverified }) };
   });
 }
 

@@ -64,17 +64,23 @@ export class ClusterLists {
     return { [Symbol.asyncIterator]: () => linesIn<T>(file) };
   }
 
-  /** Returns the keys of all blobs, also of those that belong to files, unless these have ended. */
-  async blobs(): Promise<KeyTable> {
-    let keys = new KeyTable();
-    await this.repeated(async () => {
-      keys = new KeyTable();
+  /**
+   * Returns the hashes of all reachable blobs, including those of objects that are not deleted or overwritten.
+   * Calls `onUnverified` if nodes that do not respond may have more.
+   */
+  blobs(onUnverified?: (reason: string) => void): Promise<KeyTable> {
+    return this.repeated(async (isLastAttempt) => {
+      const keys = new KeyTable();
       for await (const line of requestList<BackupLine>(this.cask, `${pathTo("backup")}?blobs`)) {
         if ("keys" in line) for (const key of line.keys) keys.insert(key as Key);
         if ("ended" in line) for (const key of line.ended) keys.delete(key as Key);
+        if ("unverified" in line && isLastAttempt) {
+          onUnverified?.(line.unverified);
+          break;
+        }
       }
+      return keys;
     });
-    return keys;
   }
 
   /** Returns the files whose bytes can't be read. A node of version 0.2 knows of none. */
@@ -91,10 +97,10 @@ export class ClusterLists {
     });
   }
 
-  private async repeated<T>(work: () => Promise<T>): Promise<T> {
+  private async repeated<T>(work: (isLastAttempt: boolean) => Promise<T>): Promise<T> {
     for (let attempt = 1; ; attempt++) {
       try {
-        return await work();
+        return await work(attempt === ATTEMPTS);
       } catch (error) {
         if (error instanceof CaskError && !error.retry) throw error;
         if (attempt === ATTEMPTS) {

@@ -84,8 +84,8 @@ export interface RemovalOptions {
 
 /**
  * Removes old snapshots of one cluster, and the contents that none of the others names. Rejects with
- * PRECONDITION_FAILED while a backup runs or if the new snapshot is empty or has shrunk, and with CORRUPT if
- * a snapshot to keep is damaged.
+ * PRECONDITION_FAILED while a backup runs or if the new snapshot is empty, partial or has shrunk, and with
+ * CORRUPT if a snapshot to keep is damaged.
  */
 export function removeOld(
   target: Target,
@@ -132,14 +132,19 @@ async function oldSnapshots(
   const last = catalog[at];
   if (!last) return [];
   if (last.shrunk) throw new CaskError("PRECONDITION_FAILED", `${last.name} lacks many files of ${last.previous}`);
+  if (last.partial) throw new CaskError("PRECONDITION_FAILED", `${last.name} is partial`);
   const made = catalog.slice(0, at + 1).filter((entry) => hasOwnName(entry) && !entry.error);
   const own = made.filter(({ cluster }) => cluster === last.cluster);
   const losses = own.slice(own.findLastIndex(({ accepted }) => accepted) + 1).filter(({ shrunk }) => shrunk);
   const held = new Set([last, ...losses].flatMap(({ name, previous }) => [name, previous]));
+  for (const loss of losses) {
+    // A partial snapshot between a loss and its predecessor has the newest of the lost objects.
+    held.add(own.findLast(({ number, shrunk }) => !shrunk && number < loss.number)?.name);
+  }
   // One with a later time had a wrong clock, or the last one has. It stays, but stands for no period.
   const ageMs = (name: string) => snapshotMs(last.name) - snapshotMs(name);
-  const whole = own.flatMap(({ name, shrunk }) => (shrunk || ageMs(name) < 0 ? [] : name));
-  const kept = snapshotsToKeep(whole, rules);
+  const eligible = own.filter(({ name, shrunk }) => !shrunk && ageMs(name) >= 0);
+  const kept = keptByRules(eligible, rules);
   const old = own
     .map(({ name }) => name)
     .filter((name) => !kept.has(name) && !held.has(name) && ageMs(name) >= YOUNG_MS);
@@ -158,6 +163,13 @@ async function oldSnapshots(
     onNote?.(`the cluster has shrunk since ${larger[0]}, which stays until you run this command with --accept-loss`);
   }
   return old.filter((name) => !larger.includes(name));
+}
+
+/** A partial snapshot may stay beside the complete ones, but never takes the place of one. */
+function keptByRules(entries: readonly Entry[], rules: readonly KeepRule[]): Set<string> {
+  const all = entries.map(({ name }) => name);
+  const complete = entries.flatMap(({ name, partial }) => (partial ? [] : name));
+  return new Set([...snapshotsToKeep(all, rules), ...snapshotsToKeep(complete, rules)]);
 }
 
 /** A loss in many small steps marks no snapshot as shrunk. The totals keep the usual change of names from counting. */

@@ -73,6 +73,8 @@ export interface Header {
   readonly origin?: string | undefined;
   /** It lacks much of `previous`, and nobody has agreed. */
   readonly shrunk?: true | undefined;
+  /** The cluster may have had more: nodes did not respond, or objects could not be read. */
+  readonly partial?: true | undefined;
   /** A person has agreed to all that the cluster has lost until now. */
   readonly accepted?: true | undefined;
   readonly files: number;

@@ -4,8 +4,8 @@ import type { Key } from "../core/key.ts";
 import { FIRST_KEY, type KeyRange, keyAfter } from "../core/key-range.ts";
 
 /**
- * Returns the keys of all blobs in the cluster, in order. Rejects with DONT_KNOW if so many nodes do
- * not respond that an acknowledged blob may be missing.
+ * Returns the keys of all blobs in the cluster, in order. If so many nodes do not respond that an acknowledged blob
+ * may be missing, it returns all that the others have, and then rejects with DONT_KNOW.
  */
 export async function* allKeys(view: ClusterView, signal: AbortSignal): AsyncGenerator<Key[]> {
   const silent = new Map<string, string>();
@@ -27,7 +27,6 @@ export async function* allKeys(view: ClusterView, signal: AbortSignal): AsyncGen
       }
     });
     const pages = await Promise.all(asks);
-    if (silent.size > 0 && silent.size >= view.leastReplicas) throw mayLack(silent);
     // Behind the end of the shortest page, that node may have more keys.
     const ends = pages.flatMap(({ keys, more }) => (more ? (keys.at(-1) as Key) : []));
     const end = ends.sort()[0];
@@ -35,6 +34,7 @@ export async function* allKeys(view: ClusterView, signal: AbortSignal): AsyncGen
     yield [...known].sort();
     from = end && keyAfter(end);
   }
+  if (silent.size > 0 && silent.size >= view.leastReplicas) throw mayLack(silent);
 }
 
 function mayLack(silent: ReadonlyMap<string, string>): CaskError {

@@ -75,14 +75,21 @@ async function saveAndRemove(
       ...notesTo(terminal),
     }),
   );
-  const { snapshot, files, old, blobs, sent, sentBytes, problems } = result;
+  const { snapshot, files, old, blobs, sent, sentBytes, problems, unverified } = result;
   const versions = old ? ` (old versions and delete markers: ${formatNumber(old)})` : "";
   const what = `${formatCount(files, "file")}${versions} and ${formatCount(blobs, "blob")}`;
   const lines = [`${snapshot}: saved ${what}; sent ${formatCount(sent, "new content")}, ${formatBytes(sentBytes)}`];
   if (problems > 0) lines.push(`NOT saved, because their bytes could not be read: ${problems} (see above)`);
+  if (unverified) {
+    lines.push(
+      `NOT verified: ${unverified}`,
+      "This concerns only blobs that were stored by their hash. Back up again when these nodes are back or removed",
+    );
+  }
   await terminal.result(result, lines.join("\n"));
   if (problems > 0) process.exitCode = 1;
-  if (rules && problems > 0) terminal.note("old snapshots stay, because they may have what this one lacks");
+  if (rules && (problems > 0 || unverified))
+    terminal.note("old snapshots stay, because they may have what this one lacks");
   else if (rules) {
     const { clock } = await clusterFacts(cask, new SystemClock());
     await removeSnapshots(terminal, () =>
@@ -115,6 +122,7 @@ export async function runList(terminal: Terminal, from: string, options: Omit<Op
       bytes = null,
       blobs = null,
       shrunk = false,
+      partial,
       previous = null,
       encryptionKeys,
       error,
@@ -125,6 +133,7 @@ export async function runList(terminal: Terminal, from: string, options: Omit<Op
       bytes,
       blobs,
       shrunk,
+      partial,
       previous,
       encryption_keys: encryptionKeys,
       problem: error?.message ?? null,
@@ -135,15 +144,17 @@ export async function runList(terminal: Terminal, from: string, options: Omit<Op
     for (const each of shown) await terminal.result(each, "");
     return;
   }
-  const rows = shown.map(({ snapshot, cluster, files, bytes, blobs, shrunk, previous, problem, encryption_keys }) => [
-    snapshot,
-    cluster.slice(0, 8) || "-",
-    String(files ?? "-"),
-    bytes === null ? "-" : formatBytes(bytes),
-    String(blobs ?? "-"),
-    problem ?? (shrunk ? `lacks many files of ${previous}` : ""),
-    encryption_keys?.length ? `needs the keys ${encryption_keys.join(", ")}` : "",
-  ]);
+  const rows = shown.map(
+    ({ snapshot, cluster, files, bytes, blobs, shrunk, partial, previous, problem, encryption_keys }) => [
+      snapshot,
+      cluster.slice(0, 8) || "-",
+      String(files ?? "-"),
+      bytes === null ? "-" : formatBytes(bytes),
+      String(blobs ?? "-"),
+      problem ?? (shrunk ? `lacks many files of ${previous}` : partial ? "partial" : ""),
+      encryption_keys?.length ? `needs the keys ${encryption_keys.join(", ")}` : "",
+    ],
+  );
   await terminal.result({}, table([["SNAPSHOT", "CLUSTER", "FILES", "SIZE", "BLOBS", "", ""], ...rows]));
 }
 

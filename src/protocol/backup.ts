@@ -17,6 +17,8 @@ export type BackupLine =
   | { readonly keys: readonly string[] }
   /** Keys before this line that belong to replaced or deleted files. */
   | { readonly ended: readonly string[] }
+  /** All reachable blobs were listed, but others may exist. `error` follows, for clients that need them all. */
+  | { readonly unverified: string }
   | { readonly done: true }
   | { readonly error: string };
 

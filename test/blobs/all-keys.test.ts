@@ -44,6 +44,16 @@ test("fails only if so many nodes do not respond that a blob may be missing", as
   await expect(listed({ peers: [whole], leastReplicas: 1, unaware: ["a"] })).rejects.toThrow("its disk was replaced");
 });
 
+test("returns all reachable blobs before it reports that some may be missing", async () => {
+  const view = viewOf({ peers: [peer("a", [1, 2, 3, 4, 5]), peer("b", [6])], leastReplicas: 1, dead: ["b"] });
+  const found: Key[] = [];
+  const list = async () => {
+    for await (const keys of allKeys(view, new AbortController().signal)) found.push(...keys);
+  };
+  await expect(list()).rejects.toMatchObject({ code: "DONT_KNOW" });
+  expect(found).toEqual([1, 2, 3, 4, 5].map(keyOf));
+});
+
 test("asks a failed node only once, and does not blame it for an abort", async () => {
   const keysIn = jest.fn().mockRejectedValue(new Error("down"));
   const peers = [peer("a", [1, 2, 3, 4]), stub<Peer>({ uuid: "b", keysIn })];

@@ -2,7 +2,7 @@ import { setImmediate as turn } from "node:timers/promises";
 import { type Request, type Response, Router } from "express";
 import { allKeys } from "../../blobs/all-keys.ts";
 import { beginSlice } from "../../core/async/slice.ts";
-import { CaskError, messageOf } from "../../core/errors.ts";
+import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import { parseKey } from "../../core/key.ts";
 import { asStored } from "../../files/encryption/hashes.ts";
 import { FileContent } from "../../files/file-content.ts";
@@ -92,8 +92,17 @@ async function names({ files, storedKeys, policies }: HttpContext, query: object
 }
 
 async function* blobs({ cluster, files }: HttpContext, signal: AbortSignal): AsyncGenerator<BackupLine> {
-  for await (const keys of allKeys(cluster.view(), signal)) yield { keys };
+  let doubt: CaskError | undefined;
+  try {
+    for await (const keys of allKeys(cluster.view(), signal)) yield { keys };
+  } catch (error) {
+    if (!hasCode(error, "DONT_KNOW")) throw error;
+    doubt = error;
+  }
   for (const ended of files.history.endedBlobs()) yield { ended };
+  if (!doubt) return;
+  yield { unverified: doubt.message };
+  throw doubt;
 }
 
 /**

@@ -40,6 +40,8 @@ export async function findSnapshot<T>(target: Target, search: Search<T>): Promis
       if (entry.volumes?.length && volumes.length > 0 && entry.cluster !== own) {
         onNote(`${entry.name} is from another cluster, or from before this one lost all its disks`);
       }
+      if (entry.partial)
+        onNote(`${entry.name} is partial; if something stays missing, restore an earlier --snapshot too`);
       const larger = entry.name === wanted ? entry : sinceAccepted(entry, catalog).reduce(fuller, entry);
       if (larger !== entry) {
         onNote(`an earlier snapshot has more files or blobs; to restore them, add --snapshot ${larger.name}`);

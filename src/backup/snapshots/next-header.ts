@@ -9,6 +9,7 @@ export interface NextSnapshot extends NewSnapshot {
   readonly volumes: readonly string[];
   /** A person agrees that files are missing. */
   readonly isAccepted: boolean;
+  readonly isPartial?: boolean;
 }
 
 /**
@@ -20,7 +21,8 @@ export async function nextHeader(target: Target, catalog: readonly Entry[], next
   const known = clusterWith(volumes, catalog);
   const whole = catalog.filter((entry) => hasOwnName(entry) && !entry.error && !entry.shrunk);
   const own = whole.filter(({ cluster }) => cluster === known);
-  const found = await compareWithLast(target, own.length > 0 ? own : whole.filter(({ isEmpty }) => !isEmpty), next);
+  const filled = whole.filter(({ isEmpty }) => !isEmpty);
+  const found = await (own.length > 0 ? compareWithOwn(target, own, next) : compareWithLast(target, filled, next));
   const inherited = found?.isSameCluster ? found.previous.cluster : undefined;
   const cluster = known ?? inherited ?? volumes.toSorted()[0] ?? snapshotName(next.timeMs);
   const origin = found?.previous.cluster === cluster ? found.previous.origin : found?.previous.name;
@@ -36,6 +38,7 @@ export async function nextHeader(target: Target, catalog: readonly Entry[], next
     previous: found?.previous.name,
     origin: isOfOther && hasShrunk ? undefined : origin,
     shrunk: (hasShrunk && !isAccepted) || undefined,
+    partial: next.isPartial || undefined,
     accepted: isAccepted || undefined,
     files: totals.files,
     bytes: totals.bytes,
@@ -43,6 +46,15 @@ export async function nextHeader(target: Target, catalog: readonly Entry[], next
     old: totals.hasVersions ? totals.old : undefined,
     encryptionKeys: keys.length > 0 ? keys.filter((id) => id !== CLIENT_KEY) : undefined,
   };
+}
+
+/** A partial snapshot can reveal a loss, but must not hide one that the last complete snapshot reveals. */
+async function compareWithOwn(target: Target, own: readonly Entry[], next: NewSnapshot) {
+  const last = await compareWithLast(target, own, next);
+  if (!last?.previous.partial) return last;
+  const completeOnes = own.filter(({ partial }) => !partial);
+  const complete = await compareWithLast(target, completeOnes, next);
+  return complete && (complete.hasShrunk || !last.hasShrunk) ? complete : last;
 }
 
 /** Skips damaged snapshots. Returns null if there is no other. */
