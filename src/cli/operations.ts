@@ -3,7 +3,7 @@ import { SystemClock } from "../core/async/clock.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { formatBytes, formatCount } from "../core/format.ts";
 import { pathTo } from "../protocol/routes.ts";
-import type { ListedNode, NodeStatus, StatusOfAll } from "../protocol/status.ts";
+import type { ListedMachine, ListedNode, NodeStatus, StatusOfAll } from "../protocol/status.ts";
 import { type Terminal, table } from "./terminal.ts";
 
 const POLL_MS = 1_000;
@@ -47,12 +47,10 @@ export async function showStatus(cask: Cask, terminal: Terminal): Promise<boolea
 
 /** Waits until all nodes run and have their replicas, so that the next one may stop. Returns false after the timeout. */
 export async function waitForRecovery(cask: Cask, terminal: Terminal, timeout: string): Promise<boolean> {
-  const [, count, unit] = /^(\d+)([smh]?)$/.exec(timeout) ?? [];
-  if (!count) throw new CaskError("BAD_REQUEST", "--timeout: expected a duration such as 90s, 10m or 2h");
   const clock = new SystemClock();
-  const endMs = clock.nowMs() + Number(count) * (unit === "h" ? 3_600_000 : unit === "m" ? 60_000 : 1_000);
+  const endMs = clock.nowMs() + timeoutMsOf(timeout);
   for (let [noted, allRunSinceMs] = ["", clock.nowMs()]; ; await clock.sleep(POLL_MS)) {
-    const { recovering, members } = await askAboutRecovery(cask);
+    const { recovering, members, machines } = await askAboutRecovery(cask);
     if (members.length === 0 || members.some(({ state, draining }) => state !== "alive" && !draining)) {
       allRunSinceMs = clock.nowMs();
     }
@@ -62,10 +60,7 @@ export async function waitForRecovery(cask: Cask, terminal: Terminal, timeout: s
     }
     const [isDone, text] = [recovering.length === 0, recovering.join("; ")];
     if (isDone || clock.nowMs() >= endMs) {
-      await terminal.result(
-        { recovering },
-        isDone ? "all nodes run, and have their replicas" : `stop no node: ${text}`,
-      );
+      await terminal.result({ recovering, machines }, isDone ? goAheadFor(machines ?? []) : `stop no node: ${text}`);
       return isDone;
     }
     if (text !== noted) terminal.note(text);
@@ -73,14 +68,28 @@ export async function waitForRecovery(cask: Cask, terminal: Terminal, timeout: s
   }
 }
 
-async function askAboutRecovery(cask: Cask): Promise<{ recovering: string[]; members: StatusOfAll["members"] }> {
-  const { recovering, members } = await cask.requests
+export function timeoutMsOf(timeout: string): number {
+  const [, count, unit] = /^(\d+)([smh]?)$/.exec(timeout) ?? [];
+  if (!count) throw new CaskError("BAD_REQUEST", "--timeout: expected a duration such as 90s, 10m or 2h");
+  return Number(count) * (unit === "h" ? 3_600_000 : unit === "m" ? 60_000 : 1_000);
+}
+
+function goAheadFor(machines: readonly ListedMachine[]): string {
+  const needed = machines.filter(({ may_stop }) => !may_stop);
+  const warnings = [...Map.groupBy(needed, ({ effect }) => effect)].map(([effect, some]) => {
+    return `This cluster can't spare the machine at ${some.map(({ urls }) => urls[0]).join(" or ")}. Without it, ${effect}.`;
+  });
+  return ["all nodes run, and have their replicas", ...warnings].join("\n");
+}
+
+async function askAboutRecovery(cask: Cask) {
+  const { recovering, members, machines } = await cask.requests
     .json<StatusOfAll>(`${pathTo("status")}?notices`)
     .catch((error: unknown) => {
       if (hasCode(error, "UNAUTHORIZED") || hasCode(error, "FORBIDDEN")) throw error;
-      return { recovering: [messageOf(error)], members: [] }; // the node may be starting
+      return { recovering: [messageOf(error)], members: [], machines: undefined }; // the node may be starting
     });
-  if (recovering) return { recovering: [...recovering], members };
+  if (recovering) return { recovering: [...recovering], members, machines };
   throw new CaskError("NOT_BUILT", "this node is older than version 0.4: name an upgraded one with --node");
 }
 
@@ -119,7 +128,7 @@ export async function purge(cask: Cask, terminal: Terminal): Promise<void> {
 export async function removeNode(cask: Cask, terminal: Terminal, uuid: string): Promise<void> {
   type Result = { uuid: string; told: unknown[]; not_told: { base_url: string }[] };
   const result = await post<Result>(cask, pathTo("forget"), { uuid });
-  const repeat = `repeat "cask remove ${result.uuid}" when it is back`;
+  const repeat = `it learns of the removal later. If it runs an older version, repeat "cask remove ${result.uuid}" when it is back`;
   const missed = result.not_told.map(({ base_url }) => `; ${base_url} did not respond: ${repeat}`);
   await terminal.result(
     result,

@@ -13,6 +13,7 @@ import { getFolder, makeBuckets, put, removeFolder, undeleteFolder } from "./fol
 import { listVersions, pastIn, rollBack } from "./history.ts";
 import { addKeyCommands } from "./keys.ts";
 import { drain, purge, removeNode, showStatus, waitForRecovery } from "./operations.ts";
+import { retire } from "./retire.ts";
 import { share } from "./share.ts";
 import { start } from "./start.ts";
 import { Terminal } from "./terminal.ts";
@@ -184,6 +185,14 @@ function addOperations(cask: Command, { terminal, client, admin }: Parts): void 
       if (cask.opts<GlobalOptions>().node.includes(","))
         throw new CaskError("BAD_REQUEST", "name one node with --node");
       return drain(admin(), terminal(), options);
+    });
+  cask
+    .command("retire <machine>")
+    .description("take a machine out of the cluster for good; name its host, console URL or id (CASK_CLUSTER_SECRET)")
+    .option("--timeout <duration>", "then stop waiting, with the exit code 1; the drain goes on", "24h")
+    .option("--force", "remove its dead nodes even if that could lose data")
+    .action(async (machine, options) => {
+      if (!(await retire(admin(), terminal(), machine, options))) process.exitCode = 1;
     });
   cask
     .command("purge")

@@ -17,6 +17,7 @@ export interface ViewNode {
   readonly version: string;
   /** Empty if it has none. */
   readonly zone: string;
+  readonly machine?: string | undefined;
   readonly peer: Peer;
   readonly writeable: boolean;
   readonly live: boolean;
@@ -26,6 +27,11 @@ export interface ViewNode {
   readonly unaware: boolean;
   /** The volume that it had when it was last complete, or "" if unknown. */
   readonly knownStore: string;
+}
+
+/** Nodes of one failure domain may fail together. */
+export function failureDomainOf({ zone, machine, uuid }: Pick<ViewNode, "zone" | "machine" | "uuid">): string {
+  return zone || machine || uuid;
 }
 
 export interface ClusterViewOptions {

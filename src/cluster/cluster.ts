@@ -3,7 +3,7 @@ import { KeyedMutex } from "../core/async/keyed-mutex.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import type { Services } from "../core/services.ts";
 import type { Peer, RemotePeer } from "../peer/peer.ts";
-import { ALL_NODES, isGoNode, type Neighbor, type NodeInfo } from "../peer/protocol.ts";
+import { ALL_NODES, isGoNode, type Neighbor, type NodeInfo, type RemovalRecords } from "../peer/protocol.ts";
 import { type ClusterView, clusterView, type ReplicationSettings, replicasOf, type ViewNode } from "./cluster-view.ts";
 import { disagreementsOf } from "./disagreements.ts";
 import { compareKeys, type KeyComparison } from "./key-comparison.ts";
@@ -24,6 +24,9 @@ import { Placements } from "./placements.ts";
 /** A new member is accepted after this time even if the disk that should store it hangs. */
 export const REMEMBER_TIMEOUT_MS = 500;
 
+/** A member's last response outweighs only removals that are this much older, because the clocks of nodes differ. */
+const CLOCK_SKEW_MS = 60_000;
+
 export interface ClusterOptions extends Services {
   /** What this process announces about itself all the time. */
   readonly self: Pick<
@@ -43,7 +46,7 @@ export interface ClusterOptions extends Services {
   /** Digests of the access keys, one for each cluster secret. The first one is announced. May change. */
   readonly accessKeys?: readonly string[];
   readonly state: () => Pick<NodeInfo, "writeable" | "incomplete" | "draining" | "free_bytes"> &
-    Partial<Pick<NodeInfo, "has_data" | "layout">>;
+    Partial<Pick<NodeInfo, "has_data" | "layout" | "drained">>;
   /** CASK_NEIGHBORS. */
   readonly seeds?: readonly string[];
   readonly settings: ReplicationSettings;
@@ -66,6 +69,8 @@ export interface ClusterOptions extends Services {
 export class Cluster {
   onViewChange: () => void = () => undefined;
   onMeeting: () => void = () => undefined;
+  onSpreadChange: () => void = () => undefined;
+  private spread: number | undefined;
   private readonly options: ClusterOptions;
   private readonly membership: Membership;
   private readonly peers = new Map<string, RemotePeer>();
@@ -97,7 +102,7 @@ export class Cluster {
     // The data folder may have belonged to another node, which knew this one and its uploads.
     const others = options.known.members.filter(({ uuid }) => uuid !== options.self.uuid);
     const former = options.known.members.find(({ uuid }) => uuid === options.self.uuid);
-    this.membership = new Membership(others, options.clock.nowMs(), options.known.forgotten);
+    this.membership = new Membership(others, options.clock.nowMs(), options.known.forgotten, options.known.removals);
     this.keyComparison = this.compareKeys();
     // Older versions did not record it. Their nodes acknowledged an upload when all had all replicas.
     const acknowledged = others.length > 0 ? Math.min(...others.map((member) => member.leastReplicas)) : 1;
@@ -175,6 +180,15 @@ export class Cluster {
     await this.save(this.membership.known());
   }
 
+  /** See `NodeInfo.spread`. A comparison leaves out nodes that are down, but these still have their replicas. */
+  noteSpread(compared: number): void {
+    const isPartial = this.view().nodes.some(({ awaited, draining }) => awaited && !draining);
+    const spread = isPartial ? Math.max(compared, this.spread ?? 0) : compared;
+    if (spread === this.spread) return;
+    this.spread = spread;
+    this.onSpreadChange();
+  }
+
   get isWriteable(): boolean {
     return this.options.state().writeable;
   }
@@ -246,6 +260,8 @@ export class Cluster {
       max_replication: this.announced.maxReplication,
       placement: this.placements.reported,
       access_keys: this.options.accessKeys?.[0] ?? "",
+      spread: this.spread,
+      removals: this.membership.removals.records,
       seeds: this.options.seeds ?? [],
       neighbors: this.membership.all().map(({ nodeInfo: a, knownStore: store }) => {
         const { uuid, base_url, machine, mount_depth } = a;
@@ -262,11 +278,40 @@ export class Cluster {
       // This node may hold blobs that the member acknowledged.
       this.leastReplicas = Math.min(this.leastReplicas, nodeInfo.write_quorum);
       this.membersHaveData ||= nodeInfo.has_data;
-      await this.remember(this.membership.knownOnceObserved(nodeInfo));
+      const known = this.membership.knownOnceObserved(nodeInfo);
+      this.membership.removals.noteAlive(nodeInfo.uuid, this.lastAliveMs(nodeInfo, state));
+      await this.remember(known);
+      if (state !== "alive" && this.hasForgotten(nodeInfo.uuid)) return; // removed while it was saved
       const change = this.membership.observed(nodeInfo, state, this.options.clock.nowMs());
       if (change) this.tell(change);
       this.view(); // notices every change of the ring, however short
     });
+  }
+
+  /** No removal before this wall-clock time applies to the member. */
+  private lastAliveMs({ uuid, started_ms, drained }: NodeInfo, state: MemberState): number {
+    const { clock } = this.options;
+    const hasReturned = this.hasForgotten(uuid) || (this.member(uuid)?.nodeInfo.drained && !drained);
+    if (state === "alive") return Math.max(started_ms, hasReturned ? clock.wallMs() : 0);
+    const silentMs = clock.nowMs() - (this.peers.get(uuid)?.lastHeardMs ?? Number.NEGATIVE_INFINITY);
+    return Math.max(started_ms, clock.wallMs() - silentMs - CLOCK_SKEW_MS);
+  }
+
+  /** Applies the removals and returns that another node knows. Live members stay. */
+  async learnRemovals(records: RemovalRecords, neighbors: readonly Neighbor[]): Promise<void> {
+    const { membership } = this;
+    const returned = neighbors.filter(({ uuid }) => uuid !== this.uuid && this.hasForgotten(uuid));
+    membership.removals.merge(records, (uuid, atMs) => {
+      const member = this.member(uuid);
+      // A removal without a time may be older than the member's return.
+      return member ? atMs > 0 && !isLive(member) : uuid !== this.uuid;
+    });
+    for (const neighbor of returned) membership.heardOf(neighbor, this.options.clock.nowMs());
+    for (const { uuid } of membership.known().filter((member) => this.hasForgotten(member.uuid))) {
+      this.drop(uuid, 0);
+      this.options.log.warn({}, `removed member ${uuid}, as other nodes have`);
+    }
+    await this.save(this.membersToSave());
   }
 
   /** Adds members that another node knows, because they must be asked before a 404. */
@@ -296,11 +341,34 @@ export class Cluster {
     await this.save(this.membership.known());
   }
 
-  /** Resolves with whether the member was known, when the removal is on disk. */
-  async forget(uuid: string): Promise<boolean> {
-    const known = this.membership.forget(uuid);
-    if (known) this.leastReplicas = Math.max(1, this.leastReplicas - 1);
+  /**
+   * Resolves with whether the member was known, when the removal is on disk. `isSecondHand`: it was decided earlier or
+   * elsewhere, so it must not outweigh a return that only other nodes have seen.
+   */
+  async forget(uuid: string, isSecondHand = false): Promise<boolean> {
+    const known = this.drop(uuid, isSecondHand ? 0 : this.options.clock.wallMs());
     await this.saveNow(this.membership.known());
+    return known;
+  }
+
+  /** Records that these nodes must drain, and be removed when they have stopped. Heartbeats pass it on. */
+  async retire(uuids: readonly string[]): Promise<void> {
+    const stores = uuids.map((uuid) => this.storeOf(uuid)).filter((store) => store !== "");
+    for (const store of stores) this.membership.removals.retire(store, this.options.clock.wallMs());
+    await this.saveNow(this.membersToSave());
+  }
+
+  retiredMs(uuid: string): number | undefined {
+    return this.membership.removals.retiredMs(this.storeOf(uuid));
+  }
+
+  private storeOf(uuid: string): string {
+    return (uuid === this.uuid ? this.options.self : this.member(uuid)?.nodeInfo)?.store ?? "";
+  }
+
+  private drop(uuid: string, wallMs: number): boolean {
+    const known = this.membership.forget(uuid, wallMs);
+    if (known) this.leastReplicas = Math.max(1, this.leastReplicas - 1);
     return known;
   }
 
@@ -311,9 +379,13 @@ export class Cluster {
   /** Saved first: after a crash this node must still ask this member before it answers 404. */
   private async remember(member: KnownMember): Promise<void> {
     this.remembering.set(member.uuid, member);
-    const list = new Map([...this.membership.known(), ...this.remembering.values()].map((each) => [each.uuid, each]));
-    await this.save([...list.values()]);
+    await this.save(this.membersToSave());
     if (this.remembering.get(member.uuid) === member) this.remembering.delete(member.uuid);
+  }
+
+  private membersToSave(): KnownMember[] {
+    const list = new Map([...this.membership.known(), ...this.remembering.values()].map((each) => [each.uuid, each]));
+    return [...list.values()].filter(({ uuid }) => !this.hasForgotten(uuid));
   }
 
   /** Never rejects: a node whose disk is full or hangs stays a member, and saves again later. */
@@ -330,7 +402,8 @@ export class Cluster {
 
   private saveNow(members: readonly KnownMember[]): Promise<void> {
     const { membership, leastReplicas, membersHaveData: haveData } = this;
-    return this.options.save({ members, forgotten: membership.forgotten(), leastReplicas, haveData });
+    const removals = membership.removals.records;
+    return this.options.save({ members, forgotten: membership.forgotten(), leastReplicas, haveData, removals });
   }
 
   private tell(change: MembershipChange): void {
@@ -348,6 +421,7 @@ export class Cluster {
       baseUrl: this.baseUrl,
       version: this.nodeInfo().version,
       zone: this.nodeInfo().zone,
+      machine: this.options.self.machine,
       peer: this.options.ownPeer,
       writeable,
       live: true,
@@ -371,6 +445,7 @@ export class Cluster {
       baseUrl: base_url,
       version,
       zone: member.nodeInfo.zone,
+      machine: member.nodeInfo.machine,
       peer: this.peerOf(member.nodeInfo),
       writeable: writeable && live && !draining,
       live,

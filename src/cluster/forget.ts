@@ -42,7 +42,7 @@ export class Forget {
   async forget(uuid: string, forwarded: boolean, signal?: AbortSignal): Promise<Forgotten> {
     const { cluster, log } = this.options;
     this.refuse(uuid, forwarded);
-    await cluster.forget(uuid);
+    await cluster.forget(uuid, forwarded);
     log.warn({}, `removed member ${uuid} at an operator's request`);
     const result = { told: [cluster.baseUrl], notTold: [] as Array<{ base_url: string; reason: string }> };
     if (forwarded) return result;
@@ -73,7 +73,7 @@ export class Forget {
 
   /** Returns null if the member was notified, otherwise the reason. */
   private async tell(member: Member, uuid: string, signal?: AbortSignal): Promise<string | null> {
-    if (!isLive(member)) return `it is ${member.state}: repeat the request when it is back`;
+    if (!isLive(member)) return `it is ${member.state}, and learns of the removal when it is back`;
     try {
       await this.gate.run(() => this.options.client.forget(member.nodeInfo.base_url, uuid, signal), signal);
       return null;

@@ -36,6 +36,7 @@ export class Heartbeat {
       const answer = await this.exchange(baseUrl, signal);
       if (answer.uuid === cluster.uuid) return this.metOwnUuid(answer);
       const knownStore = await this.check(answer, signal);
+      if (answer.removals) await cluster.learnRemovals(answer.removals, answer.neighbors);
       // includes the other node itself, because gossip may report it later
       await cluster.learn([...answer.neighbors, answer]);
       if (knownStore !== undefined && isUnaware({ nodeInfo: answer, knownStore })) {
@@ -62,6 +63,7 @@ export class Heartbeat {
     const knownStore = await this.check(nodeInfo, signal);
     // An empty sender may still join the cluster of another neighbor, and take its members there.
     const isUndecided = own.has_data && !nodeInfo.has_data && nodeInfo.seeds.length > 1;
+    if (nodeInfo.removals && !isUndecided) await cluster.learnRemovals(nodeInfo.removals, nodeInfo.neighbors);
     await cluster.learn(isUndecided ? [] : nodeInfo.neighbors);
     return { ...own, ...(knownStore ? { known_store: knownStore } : {}) };
   }

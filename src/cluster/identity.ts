@@ -13,6 +13,10 @@ export interface IdentityState {
   readonly incomplete: boolean;
   /** When an operator started to drain the node (wall clock), or null. */
   readonly drainingSinceMs: number | null;
+  /** The drain has ended, so the cluster no longer needs this node. */
+  readonly drained?: true;
+  /** The time of the last `cask retire` that this node obeyed. It does not obey that one again after a cancellation. */
+  readonly retiredMs?: number;
   /** A text that the list of names has, too, unless it was put back from a backup. */
   readonly namesToken?: string;
 }
@@ -27,6 +31,8 @@ interface IdentityOptions {
 /** The UUID of this node, and whether its data folder is the one that other nodes know. */
 export class Identity {
   readonly isNew: boolean;
+  /** Called when a change that other nodes must learn is saved. */
+  onChange: () => void = () => undefined;
   private readonly file: StateFile;
   private state: IdentityState;
   private hasCopy = false;
@@ -63,7 +69,14 @@ export class Identity {
     const incomplete = replaced || fromElsewhere || (sameUuid && kept.incomplete);
     const drainingSinceMs = sameUuid ? kept.drainingSinceMs : null;
     const token = kept?.namesToken === undefined ? {} : { namesToken: kept.namesToken };
-    const state: IdentityState = { uuid, store: options.store, incomplete, drainingSinceMs, ...token };
+    const state: IdentityState = {
+      ...(sameUuid && kept),
+      uuid,
+      store: options.store,
+      incomplete,
+      drainingSinceMs,
+      ...token,
+    };
     // A node on a full disk must still be able to start.
     if (!isDeepStrictEqual(state, kept)) await file.write(state);
     return new Identity(file, state, kept === null);
@@ -79,6 +92,10 @@ export class Identity {
 
   get drainingSinceMs(): number | null {
     return this.state.drainingSinceMs;
+  }
+
+  get isDrained(): boolean {
+    return this.state.drained === true;
   }
 
   get namesToken(): string | null {
@@ -98,7 +115,21 @@ export class Identity {
 
   /** Resolves when it is saved. From then on this node vouches for nothing. `null` ends it. */
   async markDraining(sinceMs: number | null): Promise<void> {
-    if (this.state.drainingSinceMs === null || sinceMs === null) await this.change({ drainingSinceMs: sinceMs });
+    if (this.state.drainingSinceMs !== null && sinceMs !== null) return;
+    const { drained: _, ...state } = this.state;
+    this.state = state;
+    await this.change({ drainingSinceMs: sinceMs });
+  }
+
+  async markDrained(): Promise<void> {
+    if (this.drainingSinceMs !== null) await this.change({ drained: true });
+  }
+
+  /** Begins a drain. Resolves with false if this request was obeyed before. */
+  async markRetired(retiredMs: number): Promise<boolean> {
+    if (retiredMs <= (this.state.retiredMs ?? 0)) return false;
+    await this.change({ retiredMs, drainingSinceMs: this.drainingSinceMs ?? retiredMs });
+    return true;
   }
 
   /** Another member knows this UUID with another volume, or blobs were lost. */
@@ -109,6 +140,7 @@ export class Identity {
   private async change(what: Partial<IdentityState>): Promise<void> {
     this.state = { ...this.state, ...what };
     await this.file.write(this.state);
+    this.onChange();
   }
 }
 
@@ -120,12 +152,23 @@ async function read({ stateFolder, configuredUuid, random, files }: IdentityOpti
 
 function parseKept(value: object | null): IdentityState | null {
   if (value === null) return null;
-  const { uuid, store, incomplete, drainingSinceMs, namesToken } = value as Record<string, unknown>;
+  const { uuid, store, incomplete, drainingSinceMs, drained, retiredMs, namesToken } = value as Record<string, unknown>;
   try {
     if (typeof store !== "string" && store !== null) throw new Error("expected text as the store");
     const since = typeof drainingSinceMs === "number" ? drainingSinceMs : null;
     const token = typeof namesToken === "string" ? { namesToken } : {};
-    return { uuid: parseNodeId(uuid), store, incomplete: incomplete === true, drainingSinceMs: since, ...token };
+    const drain = {
+      ...(drained === true && ({ drained } as const)),
+      ...(typeof retiredMs === "number" && { retiredMs }),
+    };
+    return {
+      uuid: parseNodeId(uuid),
+      store,
+      incomplete: incomplete === true,
+      drainingSinceMs: since,
+      ...drain,
+      ...token,
+    };
   } catch (error) {
     const message = "node.json has no uuid or store; restore it, or move it away and set CASK_UUID";
     throw new CaskError("BAD_ROOT", message, error);

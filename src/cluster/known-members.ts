@@ -1,5 +1,6 @@
+import * as v from "valibot";
 import { CaskError } from "../core/errors.ts";
-import { fieldsOf, parseNodeId, parseNodeInfo } from "../peer/protocol.ts";
+import { fieldsOf, parseNodeId, parseNodeInfo, REMOVAL_RECORDS, type RemovalRecords } from "../peer/protocol.ts";
 import type { FileSystem } from "../storage/fs/file-system.ts";
 import { StateFile } from "../storage/fs/state-file.ts";
 import { type KnownMember, knownMember } from "./membership.ts";
@@ -12,6 +13,7 @@ export interface KnownCluster {
   readonly leastReplicas: number | null;
   /** Set once a member has reported data: this node belongs to that cluster, even while it is empty. */
   readonly haveData?: boolean;
+  readonly removals?: RemovalRecords | undefined;
 }
 
 export class KnownMembers {
@@ -36,9 +38,15 @@ export class KnownMembers {
     }
   }
 
-  async save({ members, forgotten, leastReplicas, haveData }: KnownCluster): Promise<void> {
+  async save({ members, forgotten, leastReplicas, haveData, removals }: KnownCluster): Promise<void> {
     const sorted = [...members].sort((a, b) => (a.uuid < b.uuid ? -1 : 1));
-    const content: KnownCluster = { members: sorted, forgotten, leastReplicas, ...(haveData ? { haveData } : {}) };
+    const content: KnownCluster = {
+      members: sorted,
+      forgotten,
+      leastReplicas,
+      ...(haveData ? { haveData } : {}),
+      removals,
+    };
     const text = JSON.stringify(content);
     if (text === this.written || this.isClosed) return;
     await this.file.write(content);
@@ -54,7 +62,12 @@ export class KnownMembers {
 
 /** Throws for anything unexpected. */
 function parseKnown(value: object): KnownCluster {
-  const { members, forgotten = [], leastReplicas = null } = value as { [name in keyof KnownCluster]?: unknown };
+  const {
+    members,
+    forgotten = [],
+    leastReplicas = null,
+    removals,
+  } = value as { [name in keyof KnownCluster]?: unknown };
   if (!Array.isArray(members) || !Array.isArray(forgotten)) throw new Error("expected lists of members");
   if (leastReplicas !== null && !Number.isSafeInteger(leastReplicas)) throw new Error("expected a number of replicas");
   return {
@@ -62,6 +75,7 @@ function parseKnown(value: object): KnownCluster {
     forgotten: forgotten.map(parseNodeId),
     leastReplicas: leastReplicas as number | null,
     ...(fieldsOf(value)["haveData"] === true ? { haveData: true } : {}),
+    ...(v.is(REMOVAL_RECORDS, removals) && { removals }),
   };
 }
 
@@ -69,7 +83,16 @@ function parseMember(value: unknown): KnownMember {
   const { uuid, baseUrl, store, points, zone, replication, leastReplicas, accessKeys, version } = fieldsOf(value);
   // The validation for network data also fits this file.
   const placed = { points, zone, replication, least_replicas: leastReplicas, access_keys: accessKeys, version };
-  const { machine, mountDepth } = fieldsOf(value);
-  const nodeInfo = parseNodeInfo({ uuid, base_url: baseUrl, store, machine, mount_depth: mountDepth, ...placed });
+  const { machine, mountDepth, drained, spread } = fieldsOf(value);
+  const nodeInfo = parseNodeInfo({
+    uuid,
+    base_url: baseUrl,
+    store,
+    machine,
+    mount_depth: mountDepth,
+    drained,
+    spread,
+    ...placed,
+  });
   return knownMember({ nodeInfo, knownStore: nodeInfo.store });
 }

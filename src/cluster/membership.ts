@@ -1,6 +1,7 @@
 import { CaskError } from "../core/errors.ts";
 import { MEMBERS_MAX_COUNT } from "../core/limits.ts";
-import { type Neighbor, type NodeInfo, parseNodeInfo } from "../peer/protocol.ts";
+import { type Neighbor, type NodeInfo, parseNodeInfo, type RemovalRecords } from "../peer/protocol.ts";
+import { RemovalLog } from "./removal-log.ts";
 
 export type MemberState = "alive" | "suspect" | "dead" | "left";
 
@@ -28,6 +29,9 @@ export interface KnownMember {
   readonly accessKeys?: string;
   /** Of cask. Missing in files of version 0.1. */
   readonly version?: string;
+  /** See `NodeInfo`. */
+  readonly drained?: boolean;
+  readonly spread?: number;
   /** See `Neighbor`. */
   readonly machine?: string | undefined;
   readonly mountDepth?: number | undefined;
@@ -43,15 +47,19 @@ export interface MembershipChange {
 /** All members that were ever in the cluster: "dead" after a start, until gossip reports them. */
 export class Membership {
   private readonly table = new Map<string, Member>();
-  /** UUIDs that an operator removed, the oldest first. Only the node itself can rejoin. */
-  private readonly forgottenUuids: Set<string>;
+  readonly removals: RemovalLog;
   /** Raised with each change that affects the view of the cluster. */
   version = 0;
 
-  constructor(known: readonly KnownMember[], nowMs: number, forgotten: readonly string[] = []) {
-    this.forgottenUuids = new Set(forgotten);
+  constructor(
+    known: readonly KnownMember[],
+    nowMs: number,
+    forgotten: readonly string[] = [],
+    records?: RemovalRecords,
+  ) {
+    this.removals = new RemovalLog(forgotten, records);
     for (const member of known) {
-      this.forgottenUuids.delete(member.uuid); // it came back
+      if (this.hasForgotten(member.uuid)) this.removals.noteAlive(member.uuid, 0); // it came back
       const { baseUrl: base_url, leastReplicas: write_quorum, accessKeys: access_keys = "", ...same } = member;
       this.table.set(
         member.uuid,
@@ -73,11 +81,11 @@ export class Membership {
   }
 
   forgotten(): string[] {
-    return [...this.forgottenUuids];
+    return this.removals.uuids;
   }
 
   hasForgotten(uuid: string): boolean {
-    return this.forgottenUuids.has(uuid);
+    return this.removals.isRemoved(uuid);
   }
 
   /** Returns what `known` will contain after `observed`. */
@@ -90,7 +98,7 @@ export class Membership {
   observed(nodeInfo: NodeInfo, state: MemberState, nowMs: number): MembershipChange | null {
     this.refuseBeyondBound(nodeInfo.uuid);
     const before = this.table.get(nodeInfo.uuid);
-    this.forgottenUuids.delete(nodeInfo.uuid);
+    this.removals.noteAlive(nodeInfo.uuid, nodeInfo.started_ms);
     const changed = before?.state !== state;
     if (changed || viewedPart(before.nodeInfo) !== viewedPart(nodeInfo)) this.version++;
     this.table.set(nodeInfo.uuid, {
@@ -107,7 +115,7 @@ export class Membership {
 
   /** Returns whether the member was new. It counts as dead until gossip reports it. */
   heardOf({ uuid, base_url, store, replication, machine, mount_depth }: Neighbor, nowMs: number): boolean {
-    if (this.table.has(uuid) || this.forgottenUuids.has(uuid)) return false;
+    if (this.table.has(uuid) || this.hasForgotten(uuid)) return false;
     this.refuseBeyondBound(uuid);
     this.table.set(uuid, notMet({ uuid, base_url, store, replication, machine, mount_depth }, nowMs));
     this.version++;
@@ -115,14 +123,9 @@ export class Membership {
   }
 
   /** Returns whether the member was known. The UUID is remembered as removed in any case. */
-  forget(uuid: string): boolean {
+  forget(uuid: string, wallMs = 0): boolean {
     this.version++;
-    this.forgottenUuids.delete(uuid);
-    this.forgottenUuids.add(uuid);
-    if (this.forgottenUuids.size > MEMBERS_MAX_COUNT) {
-      const [oldest] = this.forgottenUuids;
-      this.forgottenUuids.delete(oldest as string);
-    }
+    this.removals.remove(uuid, wallMs);
     return this.table.delete(uuid);
   }
 
@@ -143,7 +146,13 @@ export function isSameProcess(a: NodeInfo, b: NodeInfo): boolean {
 
 function notMet(known: Partial<NodeInfo>, nowMs: number): Member {
   // The default of `version` would mean a Go node.
-  const nodeInfo = parseNodeInfo({ version: "", joined: false, max_replication: known.replication, ...known });
+  const nodeInfo = parseNodeInfo({
+    version: "",
+    joined: false,
+    draining: known.drained,
+    max_replication: known.replication,
+    ...known,
+  });
   return { nodeInfo, state: "dead", isMet: false, stateSinceMs: nowMs, knownStore: nodeInfo.store };
 }
 
@@ -157,6 +166,8 @@ export function knownMember({ nodeInfo: a, knownStore }: Pick<Member, "nodeInfo"
   const more = {
     ...(accessKeys === "" ? {} : { accessKeys }),
     ...(/^\d/.test(version) ? { version } : {}),
+    ...(a.drained && { drained: true }),
+    ...(a.spread && { spread: a.spread }),
     ...(a.machine && { machine: a.machine, mountDepth: a.mount_depth }),
   };
   return { uuid, baseUrl, store: knownStore, points, zone, replication, leastReplicas: leastReplicasOf(a), ...more };
@@ -181,6 +192,7 @@ function viewedPart(a: NodeInfo): string {
     a.writeable,
     a.points,
     a.zone,
+    a.machine,
     a.placement === "",
     a.access_keys,
     a.replication,

@@ -11,6 +11,8 @@ const SHORT_NAMES = {
   joined: "j",
   incomplete: "i",
   draining: "d",
+  drained: "e",
+  spread: "s",
   replication: "r",
   write_quorum: "q",
   least_replicas: "l",
@@ -48,7 +50,8 @@ export function encodeMetadata(nodeInfo: NodeInfo, plainSecret: string | undefin
   const json = { uuid, base_url, writeable, neighbors: null, secret: plainSecret, ...short };
   const bytes = Buffer.from(JSON.stringify(json));
   if (bytes.length > GOSSIP_METADATA_BYTES) {
-    // The limit on the settings reserves no room for these two.
+    // The limit on the settings reserves no room for these.
+    if (nodeInfo.spread) return encodeMetadata({ ...nodeInfo, spread: undefined }, plainSecret);
     if (nodeInfo.machine)
       return encodeMetadata({ ...nodeInfo, machine: undefined, mount_depth: undefined }, plainSecret);
     throw new CaskError(

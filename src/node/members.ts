@@ -1,5 +1,6 @@
 import { Cluster } from "../cluster/cluster.ts";
 import { Coordinator } from "../cluster/coordinator.ts";
+import { Departures } from "../cluster/departures.ts";
 import { Forget } from "../cluster/forget.ts";
 import { GossipMembers } from "../cluster/gossip-members.ts";
 import { Heartbeat } from "../cluster/heartbeat.ts";
@@ -56,6 +57,7 @@ export async function buildMembers(dependencies: Required<NodeDependencies>, inp
     const onClusterId = (id: string) => machine.drive?.noteClusterId(id);
     const heartbeat = new Heartbeat({ cluster, client, identity, onRefused: onFatal, onConflict, onClusterId, log });
     const gossip = port && buildGossip(dependencies, { cluster, heartbeat, port });
+    const forget = new Forget({ cluster, client, log });
     return {
       cluster,
       placements,
@@ -68,7 +70,8 @@ export async function buildMembers(dependencies: Required<NodeDependencies>, inp
         log,
       }),
       heartbeat,
-      forget: new Forget({ cluster, client, log }),
+      forget,
+      departures: new Departures({ cluster, heartbeat, forget, identity, clock, log }),
       /** Null without CASK_CLUSTER_SECRET, or if CASK_GOSSIP_PORT is off: the node is on its own. */
       gossip,
       /** Sends and announces the new ones from now on. */
@@ -124,6 +127,7 @@ function buildCluster(
       writeable: writes.isWriteable,
       incomplete: identity.incomplete,
       draining: writes.isDraining,
+      drained: identity.isDrained || undefined,
       free_bytes: writes.freeBytes,
       has_data: hasData(),
       layout: drive?.layout,

@@ -1,3 +1,4 @@
+import { DEPARTURES_EVERY_MS } from "../cluster/departures.ts";
 import { KnownMembers } from "../cluster/known-members.ts";
 import { withTimeout } from "../core/async/deadlines.ts";
 import { RateLimit } from "../core/async/rate-limit.ts";
@@ -137,6 +138,7 @@ function buildAntiEntropy({ config, opened, metrics, replicas, members, ...parts
     ...parts,
     ...replicas,
     cluster: members.cluster,
+    pendingHandover: parts.named.agreement.pendingHandover,
     compact: segments ? (signal) => segments.compact(signal) : undefined,
     settings: config,
     scrubPlace: {
@@ -167,5 +169,13 @@ function buildWorkers({ config, replicas, members, foundFiles, clock, random, lo
     gossipMembers.announce();
     return "idle";
   });
-  return [...always, announce, worker("join", config.CASK_HEARTBEAT_INTERVAL, (signal) => join.step(signal))];
+  replicas.identity.onChange = () => announce.wake();
+  members.cluster.onSpreadChange = () => announce.wake();
+  const departures = worker("departures", DEPARTURES_EVERY_MS, (signal) => members.departures.step(signal));
+  return [
+    ...always,
+    announce,
+    departures,
+    worker("join", config.CASK_HEARTBEAT_INTERVAL, (signal) => join.step(signal)),
+  ];
 }

@@ -13,6 +13,28 @@ const NOTICE = v.object({ level: v.picklist(["bad", "warn", "good"]), text });
 export type Progress = Parsed<typeof PROGRESS>;
 const PROGRESS = v.object({ done: amount, of: amount, secondsLeft: v.nullable(amount) });
 
+/** What only the node itself knows about its part in the cluster, or what gossip reports too late. */
+export type NodeReport = Parsed<typeof REPORT>;
+const REPORT = v.object({
+  /** See `NodeState`. */
+  state: v.object({
+    acceptsBlobs: v.boolean(),
+    isFailing: v.boolean(),
+    isRebuilding: v.boolean(),
+    hasMetadata: v.boolean(),
+    isLearner: v.boolean(),
+    isDraining: v.boolean(),
+    isCaughtUp: v.boolean(),
+  }),
+  spread: v.optional(amount),
+  /** Equal on nodes that see the same live members in the same zones. */
+  ring: text,
+  voting: v.object({ voters: v.array(text), quorum: amount, leastQuorum: amount, isChanging: v.boolean() }),
+  drain: v.object({ state: text, text }),
+  /** The retired members that it removes as soon as they stop. */
+  removable: v.array(text),
+});
+
 /** The response of `POST /local/overview/`: what dashboards show about a node. Older versions lack optional fields. */
 export type NodeOverview = Parsed<typeof OVERVIEW>;
 const OVERVIEW = v.object({
@@ -32,6 +54,7 @@ const OVERVIEW = v.object({
   notices: v.array(NOTICE),
   /** Why no other node should stop now, or null. */
   recovering: v.nullish(text),
+  report: v.optional(REPORT),
 });
 
 /** Throws PEER_FAILED. */

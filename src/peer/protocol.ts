@@ -1,7 +1,7 @@
 import { hkdfSync } from "node:crypto";
 import * as v from "valibot";
 import { CaskError, hasCode } from "../core/errors.ts";
-import { count, isTrue, listOf, type Parsed, parserOf, text } from "../core/json.ts";
+import { count, isTrue, listOf, mapOf, type Parsed, parserOf, text } from "../core/json.ts";
 import type { Key } from "../core/key.ts";
 import { MEMBERS_MAX_COUNT } from "../core/limits.ts";
 
@@ -125,6 +125,19 @@ const LAYOUT = v.object({
 
 export type Neighbor = Parsed<typeof NEIGHBOR>;
 
+const times = mapOf(count(), MEMBERS_MAX_COUNT);
+
+/** What nodes exchange so that all learn of removals (decision 050). All values are wall-clock milliseconds. */
+export type RemovalRecords = Parsed<typeof REMOVAL_RECORDS>;
+export const REMOVAL_RECORDS = v.object({
+  /** When each node was removed, by UUID. 0 if that is unknown. */
+  removed: times,
+  /** The latest time at which each member is known to have run, by UUID. */
+  alive: times,
+  /** When `cask retire` was run, by volume. A new drive in the same machine is not retired. */
+  retired: times,
+});
+
 /** Body of `POST /heartbeat/` and its response. The first names are those of Go Cask. */
 const NODE_INFO = v.object({
   uuid: NEIGHBOR.entries.uuid,
@@ -141,6 +154,12 @@ const NODE_INFO = v.object({
   incomplete: isTrue,
   /** The node is being drained: its replicas do not count any more. */
   draining: isTrue,
+  /** Its drain has ended. */
+  drained: v.optional(v.boolean()),
+  /** Each of its blobs was in at least so many failure domains when it last compared them with their owners. */
+  spread: v.optional(count(1)),
+  /** Only in heartbeats. */
+  removals: v.optional(REMOVAL_RECORDS),
   replication: replicas,
   /** Replicas that the node makes durable before it acknowledges an upload. */
   write_quorum: replicas,

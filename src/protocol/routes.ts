@@ -65,6 +65,7 @@ const TABLE = {
   heartbeat: { at: [PATH.heartbeat], methods: { POST: "operate" } },
   webhooks: { at: ["/webhooks/"], methods: { GET: "inspect", POST: "operate" } },
   drain: { at: ["/drain/"], methods: { POST: "operate" } },
+  retire: { at: ["/retire/"], methods: { POST: "operate" } },
   workers: { at: ["/workers/<name>/<action>/"], methods: { POST: "operate" } },
   "files-found": { at: ["/files-found/"], methods: { GET: "operate", POST: "operate", DELETE: "operate" } },
   "files-lost": { at: ["/files-lost/"], methods: { GET: "operate" } },

@@ -29,4 +29,22 @@ export interface StatusOfAll extends NodeStatus {
   readonly outlook?: readonly string[];
   /** Why no node should stop now. Nodes before version 0.4 don't send it. */
   readonly recovering?: readonly string[];
+  readonly machines?: readonly ListedMachine[];
+}
+
+/** A machine, and what would happen without it. */
+export interface ListedMachine {
+  readonly id: string;
+  readonly nodes: readonly string[];
+  readonly urls: readonly string[];
+  readonly may_stop: boolean;
+  readonly may_lose_data: boolean;
+  readonly effect: string;
+}
+
+/** The response of `POST /retire/`. `waiting`: it is not known yet whether some nodes of the machine run. */
+export interface Retirement {
+  readonly machine: string;
+  readonly state: "waiting" | "draining" | "done";
+  readonly text: string;
 }

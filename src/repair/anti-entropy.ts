@@ -9,7 +9,7 @@ import type { Services } from "../core/services.ts";
 import type { LocalPeer } from "../replica/local-peer.ts";
 import type { Inventory } from "../storage/inventory.ts";
 import type { Compacted } from "../storage/segments/compaction.ts";
-import { Drain } from "./drain.ts";
+import { Drain, type DrainOptions } from "./drain.ts";
 import type { ForegroundLoad } from "./foreground-load.ts";
 import { Reconcile } from "./reconcile.ts";
 import { Repair, type RepairOutcome } from "./repair.ts";
@@ -17,14 +17,14 @@ import type { RepairQueue } from "./repair-queue.ts";
 import { Scrub, type ScrubPlace } from "./scrub.ts";
 import { Trim } from "./trim.ts";
 
-export interface AntiEntropyOptions extends Services {
+export interface AntiEntropyOptions extends Services, Pick<DrainOptions, "pendingHandover"> {
   readonly backend: Inventory;
   readonly localPeer: LocalPeer;
   readonly queue: RepairQueue;
   readonly foreground: ForegroundLoad;
   readonly compact?: ((signal: AbortSignal) => Promise<Compacted>) | undefined;
-  readonly identity: Pick<Identity, "incomplete" | "drainingSinceMs" | "markComplete" | "markDraining">;
-  readonly cluster: Pick<Cluster, "view" | "noteFullyReplicated" | "onViewChange">;
+  readonly identity: Pick<Identity, "incomplete" | "drainingSinceMs" | "markComplete" | "markDraining" | "markDrained">;
+  readonly cluster: Pick<Cluster, "view" | "noteFullyReplicated" | "noteSpread" | "onViewChange">;
   readonly settings: RepairSettings;
   readonly scrubPlace: { load(): Promise<ScrubPlace | null>; save(place: ScrubPlace): Promise<void> };
   readonly counters: RepairCounters;
@@ -132,6 +132,8 @@ export class AntiEntropy {
       isReady: () => backend.ready,
       queue,
       onSurplus,
+      isRebuilding: () => identity.incomplete,
+      onCaughtUp: (spread) => cluster.noteSpread(spread),
       onRebuilt: () => this.rebuilt(),
       onFullyReplicated: () => cluster.noteFullyReplicated(),
     });
@@ -156,6 +158,8 @@ export class AntiEntropy {
       repair,
       sinceMs: () => identity.drainingSinceMs,
       begin: (sinceMs) => identity.markDraining(sinceMs),
+      pendingHandover: this.options.pendingHandover,
+      markDrained: () => identity.markDrained(),
     });
     return { trim, repair, reconcile, scrub, drain };
   }

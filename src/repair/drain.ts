@@ -10,6 +10,7 @@ import type { Services } from "../core/services.ts";
 import type { LocalPeer } from "../replica/local-peer.ts";
 import type { Inventory } from "../storage/inventory.ts";
 import { askForVouches } from "./ask-nodes.ts";
+import { drainRefusal } from "./drain-refusal.ts";
 import type { Repair } from "./repair.ts";
 import { ownersOf } from "./repair-plan.ts";
 
@@ -18,6 +19,8 @@ export const DRAIN_RETRY_MS = 10_000;
 
 /** Wait of a drain that started during uploads. */
 const DRAIN_COMMITS_WAIT_MS = 500;
+
+const HANDOVER_POLL_MS = 1_000;
 
 export interface DrainOptions extends Services {
   readonly view: () => ClusterView;
@@ -28,13 +31,16 @@ export interface DrainOptions extends Services {
   /** The start of the drain, kept on disk; null if the node is not draining. */
   readonly sinceMs: () => number | null;
   readonly begin: (sinceMs: number | null) => Promise<void>;
+  /** Resolves with what the handover of the vote and the metadata waits for, or with null when it is complete. */
+  readonly pendingHandover: () => Promise<string | null>;
+  readonly markDrained: () => Promise<void>;
   readonly random: Random;
 }
 
 /**
  * Moves all blobs off a node before it is shut down. From the start the node is read-only and
- * vouches for nothing. Complete when CASK_REPLICATION other volumes have vouched for each blob.
- * Nothing is deleted.
+ * vouches for nothing. Complete when CASK_REPLICATION other volumes have vouched for each blob,
+ * and the node has handed over its vote and its metadata. Nothing is deleted.
  */
 export class Drain {
   private readonly options: DrainOptions;
@@ -43,6 +49,9 @@ export class Drain {
   private vouched = 0;
   private lacking = 0;
   private done = false;
+  private handover: string | null = null;
+  /** Tells a step that the drain was canceled or began again while it waited. */
+  private passCount = 0;
   /** Base URLs of nodes that did not confirm in this pass, with the reason. */
   private readonly refusals = new Map<string, string>();
   /** The ring at the start of this pass. Nodes that confirmed may be missing from another one. */
@@ -52,26 +61,13 @@ export class Drain {
     this.options = options;
   }
 
-  /** Rejects with BAD_REQUEST if the other nodes can't take the blobs. */
-  async begin(): Promise<void> {
+  /** Rejects with BAD_REQUEST if the other nodes can't take the blobs, or if the caller knows an `obstacle`. */
+  async begin(obstacle: string | null = null): Promise<void> {
     const { view: current, sinceMs, begin, clock, log } = this.options;
     if (sinceMs() !== null) return;
     const view = current();
-    const go = view.nodes.find((node) => node.live && node.peer.isGo);
-    if (go) {
-      const text =
-        `this node can't be drained while ${go.baseUrl} is in the cluster, because a Go Cask node ` +
-        "can't confirm its replicas. Replace that node first";
-      throw new CaskError("BAD_REQUEST", text);
-    }
-    const others = view.nodes.filter((node) => node.uuid !== view.self && node.writeable && !node.draining);
-    const needed = view.isEverywhere ? Math.max(1, view.replication - 1) : view.replication;
-    if (others.length < needed) {
-      throw new CaskError(
-        "BAD_REQUEST",
-        `this node can't be drained: ${others.length} other nodes accept blobs, but ${needed} replicas are required (CASK_REPLICATION). Add a node first`,
-      );
-    }
+    const refusal = drainRefusal(view, [view.self]) ?? obstacle;
+    if (refusal) throw new CaskError("BAD_REQUEST", `this node can't be drained: ${refusal}`);
     this.startOver();
     await begin(clock.wallMs());
     log.warn({}, "an operator started to drain this node. It is read-only and moves its blobs to other nodes");
@@ -96,6 +92,10 @@ export class Drain {
   }
 
   private waitingFor(): string {
+    const view = this.options.view();
+    const refusal = drainRefusal(view, [view.self]);
+    if (refusal) return `; the drain can't end: ${refusal}`;
+    if (this.handover) return `; the handover of its vote and metadata waits for ${this.handover}`;
     const reasons = [...this.refusals].map(([baseUrl, reason]) => `${baseUrl} (${reason})`);
     return reasons.length === 0 ? "" : `; waiting for ${reasons.join(", ")}`;
   }
@@ -134,11 +134,7 @@ export class Drain {
       this.startOver(); // confirmations from the start of this pass may be outdated
       return "busy";
     }
-    if (this.lacking === 0) {
-      this.done = true;
-      log.warn({}, this.status().text);
-      return "idle";
-    }
+    if (this.lacking === 0) return this.finish();
     log.warn(
       {},
       `drain: ${this.lacking} of ${inventory.count} blobs do not have enough replicas on other nodes yet${this.waitingFor()}`,
@@ -147,7 +143,22 @@ export class Drain {
     return { afterMs: DRAIN_RETRY_MS };
   }
 
+  private async finish(): Promise<StepResult> {
+    const { pendingHandover, markDrained, view, log } = this.options;
+    const { passCount } = this;
+    const isOutdated = () => passCount !== this.passCount || this.ring !== view().ringDigest;
+    this.handover = await pendingHandover();
+    if (this.handover !== null || isOutdated()) return { afterMs: HANDOVER_POLL_MS };
+    await markDrained();
+    if (isOutdated()) return "busy";
+    this.done = true;
+    log.warn({}, this.status().text);
+    return "idle";
+  }
+
   private startOver(): void {
+    this.passCount++;
+    this.handover = null;
     this.next = FIRST_KEY;
     this.vouched = 0;
     this.lacking = 0;

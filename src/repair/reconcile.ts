@@ -1,4 +1,4 @@
-import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
+import { type ClusterView, failureDomainOf, type ViewNode } from "../cluster/cluster-view.ts";
 import type { StepResult } from "../core/async/worker.ts";
 import { messageOf } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
@@ -16,6 +16,9 @@ import type { RepairQueue } from "./repair-queue.ts";
 /** Wait after a comparison that found missing replicas or a peer that did not respond. */
 export const RECONCILE_RETRY_MS = 2_000;
 
+/** A rebuilding node repeats so many passes at the short interval while its replicas arrive. */
+const HURRIED_PASSES_COUNT = 30;
+
 export interface ReconcileOptions extends Services {
   readonly view: () => ClusterView;
   readonly own: Pick<Peer, "digests" | "keysIn">;
@@ -27,6 +30,9 @@ export interface ReconcileOptions extends Services {
   readonly onRebuilt: () => Promise<void>;
   /** Called after such a pass that also found every blob of this node on all of its owners. */
   readonly onFullyReplicated: () => Promise<void>;
+  /** Called when the owners have the blobs of this node, with the least number of failure domains that hold each. */
+  readonly onCaughtUp?: (spread: number) => void;
+  readonly isRebuilding?: () => boolean;
   readonly random: Random;
 }
 
@@ -62,6 +68,8 @@ interface Pass {
   complete: boolean;
   unanswered: boolean;
   missing: number;
+  /** This node is being rebuilt, and expects replicas soon. */
+  expectsReplicas: boolean;
   /** The keys of missing replicas. Null if they are too many, or some may not have been found. */
   lacking: Set<Key> | null;
 }
@@ -81,6 +89,7 @@ export class Reconcile {
   private lastPass: Pass | null = null;
   private caughtUpWith: ClusterView | null = null;
   private passes = 0;
+  private hurriedCount = 0;
   private lastMissing: number | null = null;
   private lastPassSeconds: number | null = null;
   /** The digests of each complete part. While they are unchanged, it needs no comparison. */
@@ -118,7 +127,7 @@ export class Reconcile {
     if (pass.next < pass.parts.length) return "busy";
     await this.end(pass);
     // Replicas are being sent, or a peer has just started, so look again soon.
-    return pass.missing > 0 || pass.unanswered ? { afterMs: RECONCILE_RETRY_MS } : "idle";
+    return pass.missing > 0 || pass.unanswered || pass.expectsReplicas ? { afterMs: RECONCILE_RETRY_MS } : "idle";
   }
 
   /** Starts a new pass, also if the cluster changed during the last one. */
@@ -138,6 +147,7 @@ export class Reconcile {
       complete: view.joined && view.nodes.every((node) => node.live),
       unanswered: false,
       missing: 0,
+      expectsReplicas: false,
       lacking: new Set(),
     };
     return this.pass;
@@ -145,6 +155,8 @@ export class Reconcile {
 
   private async end(pass: Pass): Promise<void> {
     this.caughtUpWith = hasCaughtUp(pass, this.lastPass) ? pass.view : null;
+    if (this.division && this.caughtUpWith === this.options.view()) this.options.onCaughtUp?.(this.division.spread);
+    this.hurriedCount = this.lastPass?.view === pass.view ? this.hurriedCount + Number(pass.expectsReplicas) : 0;
     this.lastPass = pass;
     this.passes++;
     this.pass = null;
@@ -227,7 +239,10 @@ export class Reconcile {
         inOrder = false;
         continue;
       }
-      if (part.isOwner && difference.missingHere > 0) pass.complete = false;
+      if (part.isOwner && difference.missingHere > 0) {
+        pass.complete = false;
+        if (this.isHurried) [pass.expectsReplicas, inOrder] = [true, false];
+      }
       if (difference.truncated) inOrder = false;
       if (!part.owners.has(node)) continue;
       for (const key of difference.missingThere) {
@@ -239,6 +254,10 @@ export class Reconcile {
     if (inOrder && !wanted && (!part.maybeSurplus || (await this.offerSurplus(part, signal)))) {
       this.settled.set(part.range.from, state);
     } else this.settled.delete(part.range.from);
+  }
+
+  private get isHurried(): boolean {
+    return this.hurriedCount < HURRIED_PASSES_COUNT && this.options.isRebuilding?.() === true;
   }
 
   /** Returns null if the peer failed in the meantime. */
@@ -299,6 +318,8 @@ interface NamedComparison {
 export class Division {
   readonly view: ClusterView;
   readonly parts: Part[] = [];
+  /** The least number of failure domains among this node and the writeable owners of a part. */
+  spread: number;
   private readonly segments: readonly Segment[];
   /** In a small cluster, thousands of segments have the same few orders of nodes. */
   private readonly comparisons = new Map<string, NamedComparison>();
@@ -308,6 +329,7 @@ export class Division {
 
   constructor(view: ClusterView) {
     this.view = view;
+    this.spread = view.nodes.length;
     this.segments = view.repairSegments();
   }
 
@@ -337,6 +359,8 @@ export class Division {
     const nodes = order.flatMap((uuid) => this.view.node(uuid) ?? []);
     const comparison = comparisonOf(nodes, this.view);
     const { peers, owners, isOwner, maybeSurplus } = comparison;
+    const holders = [this.view.ownNode, ...peers.filter((node) => owners.has(node) && node.writeable)];
+    this.spread = Math.min(this.spread, new Set(holders.map(failureDomainOf)).size);
     const named = peers.map((node) => `${node.uuid}${owners.has(node) ? "+" : ""}`).sort();
     const found = { comparison, text: [isOwner, maybeSurplus, ...named].join(" ") };
     if (this.comparisons.size < SHARED_COMPARISONS_MAX_COUNT) this.comparisons.set(id, found);

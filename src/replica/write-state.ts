@@ -74,6 +74,11 @@ export class WriteState {
     return this.failure ?? (this.isDraining ? "it is draining" : null);
   }
 
+  /** The drive refuses even small writes, so the node can't confirm metadata changes either. */
+  get isFailing(): boolean {
+    return this.failure !== null;
+  }
+
   get isDraining(): boolean {
     return this.options.isDraining?.() ?? false;
   }

@@ -2,17 +2,17 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { pathOf } from "../protocol/routes.ts";
 import type { HttpContext } from "../serving/context.ts";
 import { measure } from "../serving/measure.ts";
-import { notReadyBecause } from "../serving/status/readiness.ts";
+import { type Check, checkHealth } from "../serving/status/health-check.ts";
 import { parseRequest, type S3Request } from "./request.ts";
 
-/** For each path, a function that returns why the answer is 503, or null. */
-const PROBES = new Map<string, (context: HttpContext) => string | null>([
-  ["/healthz", () => null],
-  ["/readyz", notReadyBecause],
-  ["/minio/health/live", () => null],
-  ["/minio/health/ready", notReadyBecause],
-  ["/minio/health/cluster/read", notReadyBecause],
-  ["/minio/health/cluster", (context) => notReadyBecause(context) ?? noQuorumBecause(context, 0)],
+/** For each path, what must work for an answer of 200. */
+const PROBES = new Map<string, Check>([
+  ["/healthz", "process"],
+  ["/readyz", "node"],
+  ["/minio/health/live", "process"],
+  ["/minio/health/ready", "node"],
+  ["/minio/health/cluster/read", "downloads"],
+  ["/minio/health/cluster", "uploads"],
 ]);
 
 const METRICS = /^(v2\/metrics\/(cluster|node|bucket|resource)|metrics\/v3(\/.*)?|prometheus\/metrics)$/;
@@ -29,17 +29,16 @@ export function answerProbe(context: HttpContext, req: IncomingMessage, res: Ser
     PROBES.get(path) ?? (path.startsWith(context.s3ApiPath) && PROBES.get(path.slice(context.s3ApiPath.length)));
   if (!probe || (req.method !== "GET" && req.method !== "HEAD") || isForFiles(context, req)) return false;
   measure(context, "health", req, res);
-  // MinIO's way to ask whether the node may be stopped.
+  // MinIO's way to ask whether the machine may be stopped.
   const isStopping = /[?&]maintenance=true\b/.test(req.url as string);
-  const reason = probe(context);
-  const needed = reason === null && isStopping ? noQuorumBecause(context, 1) : null;
-  const text = `${reason ?? needed ?? "ok"}\n`;
-  const headers = {
-    "content-type": "text/plain",
-    "content-length": Buffer.byteLength(text),
-    "cache-control": "no-store",
-  };
-  res.writeHead(reason ? 503 : needed ? 412 : 200, headers).end(text);
+  void checkHealth(context, probe, isStopping).then(({ status, text }) => {
+    const headers = {
+      "content-type": "text/plain",
+      "content-length": Buffer.byteLength(text) + 1,
+      "cache-control": "no-store",
+    };
+    res.writeHead(status, headers).end(`${text}\n`);
+  });
   return true;
 }
 
@@ -59,11 +58,4 @@ function isForFiles(context: HttpContext, req: IncomingMessage): boolean {
     log.debug({ err: error }, "S3 API: cannot tell whether a file has the path of a health check");
     return false;
   }
-}
-
-/** `lessCount`: nodes that are about to stop. */
-function noQuorumBecause({ cluster }: HttpContext, lessCount: number): string | null {
-  const { nodes, writeQuorum } = cluster.view();
-  const count = nodes.filter(({ live, writeable }) => live && writeable).length - lessCount;
-  return count >= writeQuorum ? null : `uploads need ${writeQuorum} nodes (CASK_WRITE_QUORUM), and would have ${count}`;
 }

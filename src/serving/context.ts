@@ -10,6 +10,7 @@ import type { Get } from "../blobs/get.ts";
 import type { Put } from "../blobs/put.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { Coordinator } from "../cluster/coordinator.ts";
+import type { Departures } from "../cluster/departures.ts";
 import type { Forget } from "../cluster/forget.ts";
 import type { Heartbeat } from "../cluster/heartbeat.ts";
 import type { Join } from "../cluster/join.ts";
@@ -20,6 +21,7 @@ import type { Logger, LogRing } from "../core/log.ts";
 import type { Metrics } from "../core/metrics.ts";
 import type { Random } from "../core/random.ts";
 import type { Traffic } from "../core/traffic.ts";
+import type { Agreement } from "../files/agreement/agreement.ts";
 import type { Comparison } from "../files/agreement/comparison.ts";
 import type { Decider } from "../files/agreement/decider.ts";
 import type { Exchange } from "../files/agreement/exchange.ts";
@@ -71,6 +73,7 @@ export interface HttpContext {
   readonly get: Get;
   readonly put: Put;
   readonly files: Files;
+  readonly agreement: Agreement;
   readonly writes: WriteState;
   readonly localPeer: LocalPeer;
   readonly vouchServer: VouchServer;
@@ -96,6 +99,7 @@ export interface HttpContext {
   readonly settings: ReadonlyArray<{ readonly name: string; readonly value: string; readonly meaning: string }>;
   readonly maxUploadBytes: number;
   readonly heartbeat: Pick<Heartbeat, "receive">;
+  readonly departures: Pick<Departures, "retire" | "removable">;
   readonly forget: Pick<Forget, "find" | "forget">;
   /** Null if this node has no cluster secret, and so can't join a cluster. */
   readonly join: Pick<Join, "joinNow" | "hasTried"> | null;

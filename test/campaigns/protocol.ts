@@ -1,4 +1,5 @@
 import { parseArgs } from "node:util";
+import { runWithDrains } from "../support/sim/protocol/drains.ts";
 import { HistorySchedule } from "../support/sim/protocol/history.ts";
 import { runSchedule, runWithMajority, Schedule } from "../support/sim/protocol/schedules.ts";
 import { runStaged, STAGED } from "../support/sim/protocol/staged.ts";
@@ -9,6 +10,7 @@ import { runWithZones } from "../support/sim/protocol/zones.ts";
  * bytes, in staged and in random schedules, and checks that each name is linearizable. `--seed N` prints one
  * schedule. `--history`: the clients use versions, locks and lifecycle rules instead. `--majority`: larger clusters
  * with CASK_NAMES_QUORUM=majority. `--zones`: the same with up to 24 nodes, whose zones fail and whose voters change.
+ * `--drains`: voters drain, and are then destroyed.
  */
 
 Error.stackTraceLimit = 0; // thousands of errors are expected
@@ -20,12 +22,16 @@ const { values } = parseArgs({
     seed: { type: "string" },
     majority: { type: "boolean", default: false },
     zones: { type: "boolean", default: false },
+    drains: { type: "boolean", default: false },
     history: { type: "boolean", default: false },
     "until-breach": { type: "boolean", default: false },
   },
 });
 
-const run = values.zones ? runWithZones : values.majority ? runWithMajority : runSchedule;
+const run =
+  (values.drains && runWithDrains) ||
+  (values.zones && runWithZones) ||
+  (values.majority ? runWithMajority : runSchedule);
 const Kind = values.history ? HistorySchedule : Schedule;
 
 function report(where: string, problem: string | null): void {
@@ -36,8 +42,7 @@ function report(where: string, problem: string | null): void {
 }
 
 if (values.seed === undefined) {
-  const staged =
-    values.history || values.majority || values.zones ? [] : (Object.keys(STAGED) as (keyof typeof STAGED)[]);
+  const staged = values.history || run !== runSchedule ? [] : (Object.keys(STAGED) as (keyof typeof STAGED)[]);
   for (const name of staged) report(`"${name}"`, await runStaged(name));
   let [sent, answered, locked, refused] = [0, 0, 0, 0];
   for (let seed = Number(values.from); seed < Number(values.from) + Number(values.seeds); seed++) {

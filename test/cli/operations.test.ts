@@ -108,7 +108,7 @@ test("says which nodes did not learn that a node was removed", async () => {
   ]);
   await removeNode(cask, terminal, "nod");
   expect(printed).toEqual([
-    'removed node2 on 2 nodes; http://c did not respond: repeat "cask remove node2" when it is back',
+    'removed node2 on 2 nodes; http://c did not respond: it learns of the removal later. If it runs an older version, repeat "cask remove node2" when it is back',
   ]);
 });
 

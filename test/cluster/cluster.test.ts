@@ -1,4 +1,5 @@
 import { Cluster, type ClusterOptions } from "../../src/cluster/cluster.ts";
+import { Departures } from "../../src/cluster/departures.ts";
 import type { KnownCluster } from "../../src/cluster/known-members.ts";
 import type { KnownMember, MembershipChange } from "../../src/cluster/membership.ts";
 import { Placements } from "../../src/cluster/placements.ts";
@@ -9,6 +10,7 @@ import { ALL_NODES } from "../../src/peer/protocol.ts";
 import { StateFile } from "../../src/storage/fs/state-file.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
+import { spyLog, stub } from "../support/fakes/stub.ts";
 import { nodeInfoOf } from "../support/gossip/node-infos.ts";
 
 const REMEMBER_TIMEOUT_MS = 500;
@@ -284,6 +286,7 @@ describe("the node info", () => {
   test("describes the node", () => {
     const { cluster } = setUp();
     expect(cluster.nodeInfo()).toEqual({
+      removals: { removed: {}, alive: {}, retired: {} },
       uuid: "self",
       zone: "",
       has_data: false,
@@ -543,4 +546,65 @@ describe("a removed member", () => {
     for (let i = 0; i <= MEMBERS_MAX_COUNT; i++) await cluster.forget(`n${i}`);
     expect([cluster.hasForgotten("n0"), cluster.hasForgotten("n1")]).toEqual([false, true]);
   });
+});
+
+describe("a removal", () => {
+  const x = nodeInfoOf("x");
+  const tell = (from: Cluster, to: Cluster) => to.learnRemovals(from.nodeInfo().removals!, from.nodeInfo().neighbors);
+
+  async function removedOnOne() {
+    const [{ cluster: remover, clock }, { cluster: other }] = [setUp(), setUp()];
+    for (const cluster of [remover, other]) await cluster.observed(x, "dead");
+    await clock.advance(3_600_000); // clock skew
+    await remover.forget("x");
+    return { remover, other, clock };
+  }
+
+  test("reaches a node that missed it, and one that never knew the member", async () => {
+    const [{ remover, other }, { cluster: empty }] = [await removedOnOne(), setUp()];
+    await tell(other, remover);
+    await tell(remover, other);
+    await tell(other, empty);
+    for (const each of [remover, other, empty]) expect([each.members(), each.hasForgotten("x")]).toEqual([[], true]);
+  });
+
+  test.each([true, false])(
+    "gives way to a return, after which the member died (removal known: %s)",
+    async (isKnown) => {
+      const { remover, other, clock } = await removedOnOne();
+      if (isKnown) await tell(remover, other);
+      const returned = isKnown ? x : { ...x, started_ms: clock.wallMs() + 1 };
+      await other.observed(returned, "alive");
+      await other.observed(returned, "dead");
+      await tell(remover, other);
+      await tell(other, remover);
+      expect([other.member("x")?.state, remover.member("x")?.state]).toEqual(["dead", "dead"]);
+    },
+  );
+
+  test("spares a live member, and any member if its time is unknown", async () => {
+    const { remover, other } = await removedOnOne();
+    await other.observed(x, "alive");
+    await tell(remover, other);
+    const { cluster } = setUp({ members: [known()] });
+    await tell(setUp({ known: { ...noMembers, forgotten: ["b"] } }).cluster, cluster);
+    expect([other.members().length, cluster.members().length]).toEqual([1, 1]);
+  });
+
+  test.each([
+    [true, true, "dead", true],
+    [true, true, "alive", false],
+    [true, false, "dead", false],
+    [false, true, "dead", false],
+  ] as const)(
+    "of a node (retired: %s, drained: %s, %s) is automatic: %s",
+    async (retired, drained, state, expected) => {
+      const { cluster, clock } = setUp();
+      await cluster.observed({ ...x, drained }, state);
+      if (retired) await cluster.retire(["x"]);
+      const parts = { cluster, forget: cluster, identity: { markRetired: jest.fn() }, clock, log: spyLog() };
+      await new Departures(stub(parts)).step(new AbortController().signal);
+      expect(cluster.hasForgotten("x")).toBe(expected);
+    },
+  );
 });

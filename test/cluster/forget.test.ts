@@ -73,7 +73,7 @@ test("notifies each live member once, and returns the members that could not be 
   expect(notTold).toEqual(
     expect.arrayContaining([
       { base_url: "http://d:8080", reason: "answered 400: gone is alive" },
-      { base_url: "http://away:8080", reason: "it is left: repeat the request when it is back" },
+      { base_url: "http://away:8080", reason: "it is left, and learns of the removal when it is back" },
     ]),
   );
   expect(notTold).toHaveLength(2);

@@ -188,7 +188,15 @@ describe("the cluster", () => {
       expect(cluster.view().node("b")?.awaited).toBe(ms === 9);
     }
     expect(await steps.of(() => cluster.forget("b"))).toBe("save");
-    expect(steps.args["save"]).toEqual([{ members: [], forgotten: ["b"], leastReplicas: 1, haveData: false }]);
+    expect(steps.args["save"]).toEqual([
+      {
+        members: [],
+        forgotten: ["b"],
+        leastReplicas: 1,
+        haveData: false,
+        removals: { removed: { b: expect.any(Number) }, alive: {}, retired: {} },
+      },
+    ]);
     expect(await steps.of(() => cluster.stop())).toBe("close");
   });
 

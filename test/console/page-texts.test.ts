@@ -17,6 +17,7 @@ import type { Html } from "../../src/http/html.ts";
 import { html } from "../../src/http/html.ts";
 import type { Status } from "../../src/serving/status/status.ts";
 import { stub } from "../support/fakes/stub.ts";
+import { surveyOf } from "../support/fakes/surveys.ts";
 
 /** What people read and can use on a page, without layout. After a change, check the result of `jest -u`. */
 function textOf({ text }: Html): string {
@@ -292,13 +293,17 @@ const frame = (mayInspect: boolean) =>
 test.each<[string, () => Html]>([
   [
     "a healthy node",
-    () => healthSection(stub({ status: STATUS, nodes: [shownNode("a", { recovering: null })], buckets: [] })),
+    () =>
+      healthSection(
+        stub({ status: STATUS, survey: surveyOf(), nodes: [shownNode("a", { recovering: null })], buckets: [] }),
+      ),
   ],
   [
     "the notices and sums of all nodes",
     () =>
       healthSection(
         stub({
+          survey: surveyOf("abC", 2),
           status: {
             ...STATUS,
             members: [member("b", "alive"), member("c", "alive"), member("d", "left"), member("e", "suspect")],

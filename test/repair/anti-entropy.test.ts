@@ -51,14 +51,17 @@ async function setUp() {
     localPeer,
     queue,
     foreground: new ForegroundLoad(clock),
+    pendingHandover: async () => null,
     identity: {
       incomplete: false,
       drainingSinceMs: null,
       markComplete: async () => undefined,
+      markDrained: async () => undefined,
       markDraining: async () => undefined,
     },
     cluster: {
       view: () => viewOf({ peers: [localPeer, other], replication: 2, segments: [] }),
+      noteSpread: () => undefined,
       noteFullyReplicated: async () => undefined,
       onViewChange: () => undefined,
     },
@@ -166,7 +169,12 @@ describe("with parts that do nothing", () => {
     const [steps, clock, queue] = [new Steps(), new ManualClock(), new RepairQueue()];
     const own = Object.assign(new FakePeer("a"), { quarantinedCount: 1 }, steps.slow({ resolveTrims: null }));
     const view = viewOf({ peers: [own, new FakePeer("b"), Object.assign(new FakePeer("go"), { isGo: true })] });
-    const cluster = { view: () => view, noteFullyReplicated: jest.fn(), onViewChange: jest.fn() };
+    const cluster = {
+      view: () => view,
+      noteSpread: () => undefined,
+      noteFullyReplicated: jest.fn(),
+      onViewChange: jest.fn(),
+    };
     const backend = {
       ready: true,
       count: 9,

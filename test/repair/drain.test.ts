@@ -28,9 +28,11 @@ function setUp({ keys: count = 5, ...options }: { keys?: number } & Partial<View
     for (const key of batch) for (const peer of peers.slice(1, 3)) peer.blobs.set(key, Buffer.from("x"));
     return batch.map((key) => ({ key, result: "repaired", copies: 3, sentBytes: 1, error: null }));
   };
+  const handover = { pendingHandover: jest.fn().mockResolvedValue(null), markDrained: jest.fn() };
   const drain = () =>
     new Drain({
       view,
+      ...handover,
       inventory: {
         ready: true,
         get count() {
@@ -61,6 +63,7 @@ function setUp({ keys: count = 5, ...options }: { keys?: number } & Partial<View
     extra,
     handedOver,
     commits,
+    ...handover,
     drain,
   };
 }
@@ -116,6 +119,18 @@ test("is recorded on disk, sends replicas in batches, and completes when other n
 });
 
 describe("does not complete", () => {
+  test("before the vote is handed over, or if it is canceled meanwhile", async () => {
+    const { drain, pendingHandover, markDrained } = setUp();
+    const made = drain();
+    await made.begin();
+    pendingHandover.mockResolvedValueOnce("http://b");
+    await run(made);
+    expect(made.status()).toMatchObject({ state: "draining", text: expect.stringContaining("waits for http://b") });
+    pendingHandover.mockImplementationOnce(() => made.cancel().then(() => null));
+    await run(made);
+    expect(markDrained).not.toHaveBeenCalled();
+  });
+
   test("while other nodes have replicas but too few volumes have vouched for them", async () => {
     const { drain, peers, keys } = setUp();
     peers[2].onVouch = () => ({ vouched: false, reason: "its replica is corrupt" });

@@ -126,7 +126,7 @@ test("a drain tells the operator what is saved, what it waits for, and when it i
       inventory,
       sinceMs: () => steps.args["begin"]?.[0] ?? null,
       repair: steps.slow({ repair: [{ key: KEY, error: "full" }] }),
-      ...steps.slow({ begin: null }),
+      ...steps.slow({ begin: null, pendingHandover: null, markDrained: null }),
     }),
   );
   const step = () => steps.of(() => drain.step(signal));
@@ -139,7 +139,11 @@ test("a drain tells the operator what is saved, what it waits for, and when it i
   });
   expect([await step(), steps.result, await step()]).toEqual(["warn", { afterMs: 10_000 }, "repair has vouch"]);
   expect(drain.status().text).toMatch(/^1 of 1 .* nodes$/);
-  expect([await step(), await step(), parts.lastArgs("has")]).toEqual(["warn", "", [signal]]);
+  expect([await step(), await step(), parts.lastArgs("has")]).toEqual([
+    "pendingHandover markDrained warn",
+    "",
+    [signal],
+  ]);
   expect(await steps.of(() => drain.cancel())).toBe("begin warn");
   expect(drain.status()).toMatchObject({ state: "no", keys: 1, vouched: 0, lacking: 0 });
 });

@@ -44,6 +44,7 @@ function setUp(options: Partial<ViewOptions> & { order?: string[]; count?: numbe
   const queue = new RepairQueue();
   const surplus: Key[] = [];
   const clock = new ManualClock();
+  const hooks = { isRebuilding: jest.fn(), onCaughtUp: jest.fn() };
   const reconcile = new Reconcile({
     view: () => state.view,
     own: peers[0] as Peer,
@@ -53,6 +54,7 @@ function setUp(options: Partial<ViewOptions> & { order?: string[]; count?: numbe
       if (state.takesSurplus) surplus.push(key);
       return state.takesSurplus;
     },
+    ...hooks,
     onRebuilt: async () => {
       state.completed++;
     },
@@ -70,7 +72,17 @@ function setUp(options: Partial<ViewOptions> & { order?: string[]; count?: numbe
     }
     throw new Error("the pass does not end");
   };
-  return { peers: peers as [Peer, Peer, Peer, ...Peer[]], state, build, queue, surplus, reconcile, pass, clock };
+  return {
+    peers: peers as [Peer, Peer, Peer, ...Peer[]],
+    state,
+    build,
+    queue,
+    surplus,
+    reconcile,
+    pass,
+    clock,
+    ...hooks,
+  };
 }
 
 test("an owner compares its keys only with other owners, another node also with those ahead of it", () => {
@@ -359,4 +371,23 @@ test("has caught up when no replica is missing twice, and not after the members 
   peers[1].down = true;
   expect(await hasCaughtUp()).toBe(false);
   jest.restoreAllMocks();
+});
+
+test("a rebuilding node compares again soon, and ends the rebuild when its replicas have arrived", async () => {
+  const { peers, pass, state, isRebuilding } = setUp();
+  isRebuilding.mockReturnValue(true);
+  peers[1].hold(KEYS);
+  peers[2].hold(KEYS);
+  expect([await pass(), await pass(), state.completed]).toEqual([{ afterMs: 2_000 }, { afterMs: 2_000 }, 0]);
+  peers[0].hold(KEYS);
+  expect([await pass(), state.completed]).toEqual(["idle", 1]);
+});
+
+test("reports the spread only when the owners have its blobs, and leaves out read-only ones", async () => {
+  const { peers, pass, onCaughtUp } = setUp({ readOnly: ["c"] });
+  peers[0].hold(KEYS);
+  await pass();
+  peers[1].hold(KEYS);
+  await pass();
+  expect(onCaughtUp.mock.calls).toEqual([[2]]);
 });

@@ -233,6 +233,9 @@ const operatorPaths = {
   [openApiPath("drain")]: {
     post: operation("Move all replicas to other nodes", words, form({ ...secret, cancel: text })),
   },
+  [openApiPath("retire")]: {
+    post: operation("Drain or remove all nodes of a machine", words, form({ ...secret, machine: text, force: text })),
+  },
   [openApiPath("placement")]: {
     get: operation("Show which nodes have which part of the blobs, and what the next table would move", state),
     post: operation("Make the next placement table, or use a given one", words, {

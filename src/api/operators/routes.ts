@@ -19,6 +19,7 @@ import { sendMetrics } from "../../serving/metrics-page.ts";
 import { placementJson } from "../../serving/status/placement.ts";
 import { doubtAboutNames, notReadyBecause } from "../../serving/status/readiness.ts";
 import { statusJson } from "../../serving/status/status.ts";
+import { takeSurvey } from "../../serving/status/survey.ts";
 import { backupRoutes } from "./backup.ts";
 import { answerEncryption } from "./encryption.ts";
 import { answerFound } from "./found-files.ts";
@@ -27,6 +28,7 @@ import { answerLost } from "./lost-files.ts";
 import { openApi } from "./openapi.ts";
 import { fields, operation } from "./operation.ts";
 import { policyRoutes } from "./policies.ts";
+import { refusalToDrain, retireMachine } from "./retire.ts";
 import { webhookRoutes } from "./webhooks.ts";
 
 /** Routes for members and operators. Those that change something require the cluster secret. */
@@ -36,6 +38,7 @@ export function adminRoutes(context: HttpContext): Router {
   router.post(expressPath("join"), (req, res) => join(context, req, res));
   router.post(expressPath("forget"), (req, res) => forget(context, req, res));
   router.post(expressPath("drain"), (req, res) => drain(context, req, res));
+  router.post(expressPath("retire"), (req, res) => retire(context, req, res));
   router.get(expressPath("files-found"), (req, res) => found(context, req, res, {}));
   router.delete(expressPath("files-found"), (req, res) => found(context, req, res, {}));
   router.post(expressPath("files-found"), async (req, res) => found(context, req, res, await fields(context, req)));
@@ -129,8 +132,18 @@ async function drain(context: HttpContext, req: Request, res: Response): Promise
   const given = await operation(context, req, res);
   const cancels = String(given["cancel"] ?? "false") === "true";
   if (cancels) await context.antiEntropy.drain.cancel();
-  else await context.antiEntropy.drain.begin();
+  else
+    await context.antiEntropy.drain.begin(refusalToDrain(context, await takeSurvey(context), [context.cluster.uuid]));
   answerForm(req, res, { text: context.antiEntropy.drain.status().text, json: context.antiEntropy.drain.status() });
+}
+
+/** `machine`, `secret`, and `force=true` to accept a loss of data. Returns the progress. */
+async function retire(context: HttpContext, req: Request, res: Response): Promise<void> {
+  const { machine, force } = await operation(context, req, res);
+  if (typeof machine !== "string")
+    throw new CaskError("BAD_REQUEST", "machine: expected a host name, URL or machine id");
+  const progress = await retireMachine(context, await takeSurvey(context), machine, String(force) === "true");
+  answerForm(req, res, { text: progress.text, json: progress });
 }
 
 /** `POST /workers/<name>/pause/` or `…/resume/` with `secret`. */

@@ -2,6 +2,7 @@ import type { ServerResponse } from "node:http";
 import { type Html, html } from "../../http/html.ts";
 import type { NodeOverview } from "../../peer/overview-protocol.ts";
 import type { LivePage } from "../../serving/context.ts";
+import { ownReport } from "../../serving/status/report.ts";
 import { type StatusContext, statusJson } from "../../serving/status/status.ts";
 import { healthSection } from "./health-section.ts";
 import { nodesSection, workSection } from "./nodes-section.ts";
@@ -44,7 +45,7 @@ export class Dashboard implements LivePage {
   }
 
   overview(): NodeOverview {
-    return overviewOf(statusJson(this.context), this.context.traffic);
+    return { ...overviewOf(statusJson(this.context), this.context.traffic), ...ownReport(this.context) };
   }
 
   watch(res: ServerResponse): void {

@@ -2,7 +2,9 @@ import { formatBytes, formatCount, formatNumber, formatSeconds } from "../../cor
 import { type Html, html } from "../../http/html.ts";
 import type { Notice } from "../../peer/overview-protocol.ts";
 import type { StatusOfAll } from "../../protocol/status.ts";
-import { outlookOf } from "../../serving/status/outlook.ts";
+import { impactOf } from "../../serving/status/impact.ts";
+import { describe, outlookOf } from "../../serving/status/outlook.ts";
+import { reasonsToWait } from "../../serving/status/recovery.ts";
 import type { Status } from "../../serving/status/status.ts";
 import { time } from "../time.ts";
 import { allIsWell, bySeverity, clusterNotices, isFetchingNames } from "./notices.ts";
@@ -28,7 +30,7 @@ export function healthSection(snapshot: Snapshot): Html {
 <section id="health" data-level="${level}">
 <h1 aria-live="polite">${HEADLINES[level]}</h1>
 <p class="lead">${alive} of ${formatCount(count, "node")} ${count === 1 ? "is" : "are"} alive. Each blob has ${formatCount(replication.wanted, "replica")}.</p>
-<ul class="notices">${notices.map(noticeItem)}</ul>${outlookOf(snapshot.status).map((line) => html`<p>${line}</p>`)}
+<ul class="notices">${notices.map(noticeItem)}</ul>${outlookOf(snapshot.survey).map((line) => html`<p>${line}</p>`)}
 ${facts(snapshot)}
 </section>`;
 }
@@ -42,9 +44,26 @@ export function statusOfAll(snapshot: Snapshot): StatusOfAll {
   return {
     ...snapshot.status,
     notices,
-    outlook: outlookOf(snapshot.status),
-    recovering: snapshot.nodes.flatMap(recoveryOf),
+    outlook: outlookOf(snapshot.survey),
+    recovering: recoveryOfAll(snapshot),
+    machines: snapshot.survey.machines.map((machine) => {
+      const impact = impactOf(snapshot.survey, machine.nodes);
+      return { ...machine, may_stop: impact.isHarmless, may_lose_data: impact.mayLoseData, effect: describe(impact) };
+    }),
   };
+}
+
+function recoveryOfAll({ nodes, survey }: Snapshot): string[] {
+  const gone = survey.nodes.flatMap(({ uuid, isUp, isDrained }) => (isDrained && !isUp ? uuid : []));
+  const ofNodes = nodes.filter(({ uuid }) => !gone.includes(uuid)).flatMap(recoveryOf);
+  return ofNodes.length > 0 ? ofNodes : reasonsToWait(survey, survey.machines);
+}
+
+function aboutOutage({ survey }: Snapshot): Notice[] {
+  const now = impactOf(survey);
+  if (now.uploads && now.lists && now.downloads) return [];
+  const text = `Right now, ${describe(now)}. Start the nodes that are down, and check those that are read-only.`;
+  return [{ level: "bad", text }];
 }
 
 function recoveryOf({ name, overview }: ShownNode): string[] {
@@ -56,15 +75,17 @@ function recoveryOf({ name, overview }: ShownNode): string[] {
 }
 
 /** Returns the most severe first, or one good notice if there is nothing to report. */
-function allNotices({ status, nodes }: Pick<Snapshot, "status" | "nodes">): ShownNotice[] {
+function allNotices(snapshot: Snapshot): ShownNotice[] {
+  const { status, nodes } = snapshot;
   const alive = status.members.filter(({ state }) => state === "alive").map(({ uuid }) => uuid);
   const silent = nodes
     .filter(({ uuid, overview }) => overview === null && alive.includes(uuid))
     .map((node) => ({ level: "warn" as const, text: SILENT, from: [node] }));
-  const common = [...clusterNotices(status).map((notice) => ({ ...notice, from: [] })), ...silent];
+  const ofCluster = [...aboutOutage(snapshot), ...clusterNotices(status)];
+  const common = [...ofCluster.map((notice) => ({ ...notice, from: [] })), ...silent];
   const own = nodes.flatMap((from) => (from.overview?.notices ?? []).map((notice) => ({ ...notice, from: [from] })));
   const all = [...common, ...grouped(own)];
-  return all.length === 0 ? [{ ...allIsWell(status, nodes.flatMap(recoveryOf)), from: [] }] : bySeverity(all);
+  return all.length === 0 ? [{ ...allIsWell(status, recoveryOfAll(snapshot)), from: [] }] : bySeverity(all);
 }
 
 /** Combines what several nodes report, with other numbers. */

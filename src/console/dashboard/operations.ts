@@ -8,6 +8,7 @@ import { repairSection } from "./repair-section.ts";
 const WORK: Readonly<Record<string, string>> = {
   space: "measures the free space",
   announce: "announces changes of this node",
+  departures: "fetches missed removals, and removes retired nodes",
   join: "joins neighbors and lost members",
   placement: "fetches later placement tables, or makes the next one",
   inventory: "lists the blobs on this node",

@@ -1,15 +1,11 @@
-import { withTimeout } from "../../core/async/deadlines.ts";
-import { CaskError } from "../../core/errors.ts";
 import type { Traffic } from "../../core/traffic.ts";
 import type { BucketTotals } from "../../files/directory/lists.ts";
 import type { EndedTotals } from "../../files/directory/versions/space.ts";
 import type { NodeOverview } from "../../peer/overview-protocol.ts";
-import { recoveringBecause } from "../../serving/status/recovery.ts";
+import { ownReport } from "../../serving/status/report.ts";
 import { type Status, type StatusContext, statusJson } from "../../serving/status/status.ts";
+import { type Survey, takeSurvey } from "../../serving/status/survey.ts";
 import { hasName, ownNotices } from "./notices.ts";
-
-/** A page does not wait longer for the other nodes. */
-const ASK_TIMEOUT_MS = 1_000;
 
 export interface ShownNode {
   readonly uuid: string;
@@ -24,6 +20,7 @@ export interface ShownNode {
 /** Everything that the dashboard shows at one moment. */
 export interface Snapshot {
   readonly status: Status;
+  readonly survey: Survey;
   readonly nodes: readonly ShownNode[];
   readonly buckets: readonly BucketTotals[];
   readonly ended?: EndedTotals;
@@ -32,20 +29,31 @@ export interface Snapshot {
 /** Asks all live nodes. */
 export async function takeSnapshot(context: StatusContext): Promise<Snapshot> {
   const status = statusJson(context);
+  const survey = await takeSurvey(context);
   const { node, members } = status;
-  const own = { ...shown(node), isSelf: true, overview: overviewOf(status, context.traffic) };
+  const own = {
+    ...shown(node),
+    isSelf: true,
+    overview: { ...overviewOf(status, context.traffic), ...ownReport(context) },
+  };
   const others = members
     .filter(({ state }) => state !== "left")
-    .map(async (member) => ({
+    .map((member) => ({
       ...shown(member),
       isSelf: false,
-      overview: member.state === "dead" ? null : await ask(context, member.uuid),
+      overview: survey.overviews.get(member.uuid) ?? null,
     }));
-  const nodes = [own, ...(await Promise.all(others))].sort((a, b) => (a.name < b.name ? -1 : 1));
+  const nodes = [own, ...others].sort((a, b) => (a.name < b.name ? -1 : 1));
   const versions = new Map(nodes.map(({ uuid, overview }) => [uuid, overview?.version]));
   const built = members.map((member) => ({ ...member, version: versions.get(member.uuid) ?? member.version }));
   const { buckets } = context.files;
-  return { status: { ...status, members: built }, nodes, buckets: buckets.totals(), ended: buckets.endedTotals() };
+  return {
+    status: { ...status, members: built },
+    survey,
+    nodes,
+    buckets: buckets.totals(),
+    ended: buckets.endedTotals(),
+  };
 }
 
 /** What this node tells the dashboards of others about itself. */
@@ -63,20 +71,7 @@ export function overviewOf(status: Status, traffic: Traffic): NodeOverview {
     scrub: { done: visited, of: Math.max(visited, of ?? 0), secondsLeft },
     traffic: traffic.lastHour(),
     notices: ownNotices(status),
-    recovering: recoveringBecause(status),
   };
-}
-
-async function ask({ cluster, clock, log }: StatusContext, uuid: string): Promise<NodeOverview | null> {
-  const member = cluster.view().node(uuid)?.peer.member;
-  if (!member) return null;
-  const late = () => new CaskError("PEER_SLOW", `no overview within ${ASK_TIMEOUT_MS} ms`);
-  try {
-    return await withTimeout(clock, ASK_TIMEOUT_MS, member.overview(), late);
-  } catch (error) {
-    log.debug({ err: error }, `the dashboard got no overview from ${uuid}`);
-    return null;
-  }
 }
 
 function shown({ uuid, base_url, zone }: Pick<Status["node"], "uuid" | "base_url" | "zone">) {

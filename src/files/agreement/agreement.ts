@@ -10,6 +10,7 @@ import { Currency, type Heard, PATIENCE_MS } from "./currency.ts";
 import { Decider, type DeciderOptions } from "./decider.ts";
 import { Delegation } from "./delegation.ts";
 import { Exchange } from "./exchange.ts";
+import { pendingHandover } from "./handover.ts";
 import type { IncomingOptions } from "./incoming-changes.ts";
 import type { Link } from "./link.ts";
 import { Members, type MembersOptions } from "./members.ts";
@@ -78,6 +79,8 @@ export class Agreement {
   readonly exchange: Exchange;
   readonly decider: Decider;
   readonly rounds: Rounds;
+  /** Resolves with what a drain of this node waits for, or null. */
+  readonly pendingHandover: () => Promise<string | null>;
   private readonly options: AgreementOptions;
   private readonly members: Members;
   private readonly currency: Currency;
@@ -107,6 +110,7 @@ export class Agreement {
       },
       settle: () => settling.settle("majority"),
     };
+    this.pendingHandover = () => pendingHandover(below);
     this.delegation = delegation;
     const elsewhere = new NamesElsewhere(options);
     this.decider = new Decider({ ...below, currency, settling });
@@ -352,6 +356,12 @@ export class Agreement {
       return { baseUrl, count: await sumInSteps(table.countChanges(bucket, this.exchange.link(uuid).seen)) };
     });
     return Promise.all(counts);
+  }
+
+  /** How this node counts quorums. */
+  voting() {
+    const { voters, quorum, leastQuorum } = this.members;
+    return { voters, quorum, leastQuorum, isChanging: this.rounds.seating.isChanging };
   }
 
   /** For operators. */

@@ -165,6 +165,11 @@ export class Members {
     return this.state.members.filter((uuid) => uuid !== view.self && !view.node(uuid)?.peer.isGo);
   }
 
+  /** The nodes of which a quorum is counted, including those that have resigned since the last full round. */
+  get voters(): string[] {
+    return this.count > this.others.length ? [this.options.view().self, ...this.others] : this.others;
+  }
+
   /** Whether this node is a member, and no candidate. */
   get isListed(): boolean {
     return this.state.members.includes(this.options.view().self);

@@ -41,8 +41,8 @@ export interface RoundsOptions extends SeatingOptions {
 
 /** Fetches from all nodes while there is a reason. A round is *full* when all have answered. */
 export class Rounds {
+  readonly seating: Seating;
   private readonly options: RoundsOptions;
-  private readonly seating: Seating;
   private usedMs: number;
   private surveyedMs: number;
   /** `Members.seat` when the round began. */
@@ -99,9 +99,10 @@ export class Rounds {
   }
 
   private hasReason(): boolean {
-    const { directory, exchange, members, clock } = this.options;
-    const liveNodes = members.nodes.flatMap(({ uuid, live }) => (live && !members.learns(uuid) ? uuid : [])).join();
-    if (liveNodes !== this.liveNodes) this.noteUse(); // a node that is back may know more
+    const { directory, exchange, members, view, clock } = this.options;
+    const voting = [view().ownNode, ...members.nodes].filter(({ uuid, live }) => live && !members.learns(uuid));
+    const liveNodes = voting.map(({ uuid, draining }) => `${uuid} ${draining}`).join();
+    if (liveNodes !== this.liveNodes) this.noteUse(); // a node that is back may know more, and a draining one resigns
     this.liveNodes = liveNodes;
     if (!members.isComplete) return true;
     const isUnsure = () => directory.clock.newMs() === null || exchange.incoming.mayBeNewer();

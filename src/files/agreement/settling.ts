@@ -159,10 +159,11 @@ export class Settling {
   private areEnough(links: readonly Link[], copies: Copies, headers?: Confirmed): boolean {
     const { members, exchange, isStrict } = this.options;
     const own = Number(members.isComplete && !members.isLearner);
-    const complete = links.filter((link) => link.isComplete && !members.learns(link.uuid));
+    const voting = links.filter((link) => !members.learns(link.uuid));
+    const complete = voting.filter((link) => link.isComplete);
     // With any other quorum than a bare majority, a node that was added beside a dead one must restore uploads.
     const isLenient = 2 * members.quorum !== members.count + 1 || links.length === exchange.all.length;
-    const count = isLenient && !isStrict() ? links.length + 1 : complete.length + own;
+    const count = isLenient && !isStrict() ? voting.length + 1 : complete.length + own;
     if (count < (copies === "read" ? Math.min(this.needed, members.count) : this.needed)) return false;
     if (copies === "majority") return count >= members.majority;
     const voters = complete.filter((link) => !headers || headers.get(link)?.isSaved);

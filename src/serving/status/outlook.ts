@@ -1,59 +1,38 @@
-import type { Status } from "./status.ts";
+import { type ClusterState, type Impact, impactOf } from "./impact.ts";
 
-type Facts = Pick<Status, "node" | "members" | "replication" | "names">;
-
-interface Member {
-  /** A node without a zone is its own. */
-  readonly zone: string;
-  readonly isUp: boolean;
-  readonly writeable: boolean;
-  readonly votes: boolean;
-}
-
-/** Answers "what happens if this machine fails now?" for each zone, in sentences. Equal answers are joined. */
-export function outlookOf(facts: Facts): string[] {
-  if (facts.members.length === 0 || !facts.names.complete) return [];
-  const all = [{ ...facts.node, state: "alive" }, ...facts.members].map(({ zone, uuid, state, writeable }) => ({
-    zone: zone ?? uuid,
-    isUp: state === "alive" || state === "suspect",
-    writeable,
-    votes: !facts.names.learners.includes(uuid),
-  }));
-  const byEffect = Map.groupBy(zonesOf(all.filter(({ isUp }) => isUp)), (zone) => effectOf(zone, all, facts));
-  const any = facts.node.zone === null ? "any one node" : "any one zone";
+/** Answers "what happens if this zone fails now?" for each one, in sentences. Equal answers are joined. */
+export function outlookOf(cluster: ClusterState): string[] {
+  const { nodes } = cluster;
+  if (nodes.length === 1) return [];
+  const domains = [...new Set(nodes.flatMap(({ isUp, domain }) => (isUp ? domain : [])))].sort();
+  const byEffect = Map.groupBy(domains, (failed) => {
+    const without = nodes.flatMap(({ uuid, domain }) => (domain === failed ? uuid : []));
+    return domains.length === 1 ? "no node is left" : describe(impactOf(cluster, without));
+  });
+  const any = nodes.every(({ uuid, domain }) => domain === uuid) ? "any one node" : "any one zone";
   const lines = [...byEffect].map(
     ([effect, zones]) => `If ${byEffect.size === 1 ? any : zones.join(" or ")} fails now, ${effect}.`,
   );
   const advice =
     "Set CASK_NAMES_QUORUM=majority on all nodes, so that lists and conditional writes survive the loss of a zone.";
-  return wouldMajorityHelp(all, facts) ? [...lines, advice] : lines;
+  return wouldMajorityHelp(cluster) ? [...lines, advice] : lines;
 }
 
-function zonesOf(members: readonly Member[]): string[] {
-  return [...new Set(members.map(({ zone }) => zone))].sort();
-}
-
-function effectOf(failed: string, all: readonly Member[], { replication, names }: Facts): string {
-  const left = all.filter(({ zone, isUp }) => isUp && zone !== failed);
-  const writers = left.filter(({ writeable }) => writeable);
-  const hasZones = !names.majority || zonesOf(writers).length >= Math.min(2, replication.wanted);
-  const [votersCount, leftCount] = [all.filter(({ votes }) => votes).length, left.filter(({ votes }) => votes).length];
-  const uploads = leftCount >= names.quorum && writers.length >= replication.needed && hasZones;
-  const lists = votersCount - leftCount < names.least_quorum;
-  const works = {
-    "some downloads": zonesOf(all.filter((member) => !left.includes(member))).length < replication.wanted,
-    uploads,
-    lists,
-    "conditional writes": uploads && lists && 2 * leftCount > votersCount,
-  };
+/** Continues a sentence such as "Without this machine, ". */
+export function describe({ uploads, lists, conditionalWrites, blobs, mayLoseData, isHarmless }: Impact): string {
+  if (isHarmless) return "clients are still served";
+  const works = { "some downloads": blobs !== "lost", uploads, lists, "conditional writes": conditionalWrites };
   const failing = Object.entries(works).flatMap(([what, isWorking]) => (isWorking ? [] : what));
-  if (left.length === 0) return "no node is left";
-  if (failing.length === 0) return "clients are still served";
-  return `these get 503: ${failing.join(", ")}${lists ? "" : ". Downloads are stale or refused"}`;
+  const doubt = blobs === "safe" ? "requests may fail, because the voters are changing" : "some downloads may fail";
+  return [
+    failing.length > 0 ? `these get 503: ${failing.join(", ")}` : doubt,
+    ...(lists ? [] : ["Downloads are stale or refused"]),
+    ...(mayLoseData ? [`Data ${blobs === "lost" ? "is" : "may be"} lost if the missing nodes never return`] : []),
+  ].join(". ");
 }
 
 /** Not with a quorum of 1, or with fewer than three zones: uploads that succeed now would fail. */
-function wouldMajorityHelp(all: readonly Member[], { names, replication }: Facts): boolean {
-  const sizes = [...Map.groupBy(all, ({ zone }) => zone).values()].map(({ length }) => length).sort((a, b) => b - a);
-  return !names.majority && replication.needed > 1 && sizes.length >= 3 && (sizes[0] as number) >= names.least_quorum;
+function wouldMajorityHelp({ nodes, needsMajority, writeQuorum, leastQuorum }: ClusterState): boolean {
+  const sizes = [...Map.groupBy(nodes, ({ domain }) => domain).values()].map(({ length }) => length);
+  return !needsMajority && writeQuorum > 1 && sizes.length >= 3 && Math.max(...sizes) >= leastQuorum;
 }

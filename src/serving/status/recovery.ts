@@ -1,14 +1,25 @@
-import { formatCount } from "../../core/format.ts";
-import type { Status } from "./status.ts";
+import { type ClusterState, impactOf } from "./impact.ts";
+import type { Machine } from "./machines.ts";
+import { describe } from "./outlook.ts";
 
-/** Why no other node should stop now, as far as this node knows. Null if one may. */
-export function recoveringBecause({ node, members, names, repair }: Status): string | null {
-  if (!node.joined) return "has not joined its neighbors yet";
-  const absent = members.filter(({ state, draining }) => state !== "alive" && !draining);
-  if (absent.length > 0) return `waits for ${absent.map(({ base_url }) => base_url).join(", ")}`;
-  if (!names.complete) return "fetches the names of files";
-  if (node.incomplete) return "is being rebuilt";
-  if (!repair.reconcile.caughtUp) return "compares its replicas with other nodes, and sends what they lack";
-  const { retries } = repair.repair;
-  return retries > 0 ? `will try again to repair ${formatCount(retries, "blob")}` : null;
+/**
+ * Returns why no machine should stop yet, although no node has unfinished work. A cluster that could not spare a
+ * machine even at its best has nothing to wait for.
+ */
+export function reasonsToWait(cluster: ClusterState, machines: readonly Machine[]): string[] {
+  if (cluster.areVotersChanging) return ["the voters are changing"];
+  if (cluster.nodes.some(({ isUp, isCaughtUp }) => isUp && !isCaughtUp)) return ["nodes compare their replicas"];
+  const now = impactOf(cluster);
+  const readOnly = cluster.nodes.filter(({ acceptsBlobs, isDraining }) => !acceptsBlobs && !isDraining);
+  if (readOnly.length === 0) return now.isHarmless ? [] : [describe(now)];
+  const atBest = {
+    ...cluster,
+    nodes: cluster.nodes.map((node) => ({ ...node, acceptsBlobs: !node.isDraining, isFailing: false })),
+  };
+  const isWorse = (without: readonly string[]) => {
+    const [actual, best] = [impactOf(cluster, without), impactOf(atBest, without)];
+    return actual.uploads !== best.uploads || actual.isHarmless !== best.isHarmless;
+  };
+  if (!isWorse([]) && !machines.some(({ nodes }) => isWorse(nodes))) return [];
+  return [`uploads depend on nodes that are read-only: ${readOnly.map(({ uuid }) => uuid).join(", ")}`];
 }

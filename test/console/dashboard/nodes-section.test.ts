@@ -2,6 +2,7 @@ import { bar, nodesSection, workSection } from "../../../src/console/dashboard/n
 import type { ShownNode, Snapshot } from "../../../src/console/dashboard/overview.ts";
 import type { NodeOverview } from "../../../src/peer/overview-protocol.ts";
 import type { MemberStatus } from "../../../src/serving/status/status.ts";
+import { surveyOf } from "../../support/fakes/surveys.ts";
 
 const GIB = 2 ** 30;
 /** Only the last minute is shown: four requests that took up to a millisecond. */
@@ -31,7 +32,7 @@ function shown(section: (snapshot: Snapshot) => { text: string }, overview: Part
     names: { learners: ["a", "b"] },
     members: [{ ...alive, ...other } as MemberStatus],
   } as Snapshot["status"];
-  const rows = section({ status, nodes, buckets: [] }).text.split("<tr>");
+  const rows = section({ status, nodes, survey: surveyOf(), buckets: [] }).text.split("<tr>");
   const bars = (rows.at(-1) as string).replaceAll(
     /<svg class="([^"]*)".*?width="(\d+)" height="8"\/><\/svg>/g,
     " [$1 $2]",

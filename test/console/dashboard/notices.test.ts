@@ -6,6 +6,7 @@ import { repairSection } from "../../../src/console/dashboard/repair-section.ts"
 import { Traffic } from "../../../src/core/traffic.ts";
 import type { MemberStatus, Status } from "../../../src/serving/status/status.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
+import { surveyOf } from "../../support/fakes/surveys.ts";
 
 const NAMES: Status["names"] = {
   complete: true,
@@ -32,7 +33,12 @@ function shownNode(name: string, status: Status, isSelf = false): ShownNode {
 
 /** Those of a cluster in which only this node reports its state. */
 function noticesOf(status: Status) {
-  const { notices } = statusOfAll({ status, nodes: [shownNode("self", status, true)], buckets: [] });
+  const { notices } = statusOfAll({
+    status,
+    nodes: [shownNode("self", status, true)],
+    survey: surveyOf(),
+    buckets: [],
+  });
   return notices.map(({ level, text }) => ({ level, text }));
 }
 
@@ -273,7 +279,7 @@ describe("notices", () => {
   test("combines what several nodes report about themselves, with their names", () => {
     const missing = (missingCopies: number) => statusOf({ repair: { reconcile: { missingCopies } } });
     const nodes = [shownNode("self", missing(3), true), shownNode("b", missing(5)), shownNode("c", statusOf())];
-    const { text } = healthSection({ status: missing(3), nodes, buckets: [] });
+    const { text } = healthSection({ status: missing(3), nodes, survey: surveyOf(), buckets: [] });
     expect(text).toContain("Needs attention");
     expect(text.match(/<li/g)).toHaveLength(1);
     expect(text).toMatch(/>self<\/a>, <a href="http:\/\/b\/">b<\/a>: <strong>Under-replicated: 3 replicas/);

@@ -8,6 +8,7 @@ import { startNode } from "../../../src/node/start-node.ts";
 import type { Status } from "../../../src/serving/status/status.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { isPending, spyLog, stub } from "../../support/fakes/stub.ts";
+import { surveyOf } from "../../support/fakes/surveys.ts";
 import { nodeInfoOf } from "../../support/gossip/node-infos.ts";
 
 let status: Status;
@@ -26,7 +27,7 @@ test("shows the largest buckets and nodes first, and sums up the other buckets",
     { name: "small", overview: { storedBytes: 1_024, replicas: 9 } },
     { name: "large", overview: { storedBytes: 2_048, replicas: 1 } },
   ] as ShownNode[];
-  const text = words(storageSection({ status, nodes, buckets }));
+  const text = words(storageSection({ status, nodes, survey: surveyOf(), buckets }));
   expect(text).toMatch(/replicas h 17 bytes in 1 file g .* c 12 bytes in 1 file 2 other buckets 21 bytes in 2 files/);
   expect(text).toContain("large about 2 KiB in 1 replica small about 1 KiB in 9 replicas silent unknown");
 });
@@ -34,14 +35,20 @@ test("shows the largest buckets and nodes first, and sums up the other buckets",
 test("says how much the history takes, and when that is an estimate", () => {
   const buckets = [{ bucket: "a", files: 0, bytes: 0, old: { files: 2, bytes: 2_048 } }];
   const text = words(
-    storageSection({ status, nodes: [], buckets, ended: { files: 9_000, bytes: 1_024, isExact: false } }),
+    storageSection({
+      status,
+      nodes: [],
+      survey: surveyOf(),
+      buckets,
+      ended: { files: 9_000, bytes: 1_024, isExact: false },
+    }),
   );
   expect(text).toMatch(/Old versions take 2 KiB in 2 versions.* take about 1 KiB in 9,000 files.* cask purge/);
 });
 
 test("shows buckets and backups as unknown while the node fetches names", () => {
   const fetching = { ...status, names: { complete: false }, members: [{ state: "left" }] } as Status;
-  const snapshot = { status: fetching, nodes: [], buckets: [] };
+  const snapshot = { status: fetching, nodes: [], survey: surveyOf(), buckets: [] };
   expect(words(storageSection(snapshot))).toContain("Unknown until");
   expect(words(healthSection(snapshot))).toMatch(/Files unknown .* Last backup unknown/);
   expect(words(healthSection({ ...snapshot, status }))).toContain("Last backup none known");
@@ -57,7 +64,7 @@ test("shows the age of the last backup, and a notice if it is overdue or lacks f
   };
   const notices = (more: object) =>
     clusterNotices({ ...status, last_backup: { ...last, ...more } }).map(({ text }) => text);
-  const snapshot = { status: { ...status, last_backup: last }, nodes: [], buckets: [] };
+  const snapshot = { status: { ...status, last_backup: last }, nodes: [], survey: surveyOf(), buckets: [] };
   expect(words(healthSection(snapshot))).toContain("Last backup 3 d ago 2026-01-02 03:04 UTC");
   expect(notices({})).toEqual([]);
   expect(notices({ overdue: true })).toEqual([expect.stringContaining("3 d old, but one is expected every 24 h")]);
@@ -70,7 +77,7 @@ test("names a node after its UUID unless a person has named it", () => {
 
 test("shows each share of the total, by replicas while a size is unknown", () => {
   const widths = (nodes: object[], buckets: object[] = []) =>
-    storageSection(stub({ status, nodes, buckets }))
+    storageSection(stub({ status, nodes, survey: surveyOf(), buckets }))
       .text.match(/(?<="part" width=")\w+/g)
       ?.join();
   const [one, three] = [{ overview: { replicas: 1, storedBytes: 9 } }, { overview: { replicas: 3 } }];
@@ -89,16 +96,24 @@ test("the dashboard asks the live members, and waits a second for them", async (
     stateSinceMs: -1_500,
     nodeInfo: nodeInfoOf(state, { zone: "rack" }),
   }));
-  const overviewAt = async (uuid: string) => (uuid === "suspect" ? clock.sleep(5_000) : { version: "0.1.0+abc" });
-  const view = {
-    nodes: [{ uuid: "suspect", peer: { unreachableBecause: "refused" } }],
-    node: (uuid: string) => ({ peer: { member: { overview: () => overviewAt(uuid) } } }),
-  };
+  const overviewAt = async (uuid: string) =>
+    uuid === "suspect" ? clock.sleep(5_000) : { version: "0.1.0+abc", notices: [] };
+  const nodes = ["own", "suspect", "alive", "dead", "left"].map((uuid) => ({
+    uuid,
+    live: uuid !== "dead" && uuid !== "left",
+    peer: {
+      unreachableBecause: uuid === "suspect" ? "refused" : null,
+      member: uuid !== "own" && { overview: () => overviewAt(uuid) },
+    },
+  }));
+  const view = { nodes, ringDigest: "", node: (uuid: string) => nodes.find((node) => node.uuid === uuid) };
   const taken = takeSnapshot(
     stub({
       clock,
       log,
       traffic: new Traffic(clock),
+      agreement: { voting: () => ({ voters: [] }), status: () => status.names },
+      departures: { removable: [] },
       writes: {},
       backend: {},
       workers: [],

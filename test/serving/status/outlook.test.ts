@@ -1,18 +1,7 @@
 import { outlookOf } from "../../../src/serving/status/outlook.ts";
-import { stub } from "../../support/fakes/stub.ts";
+import { surveyOf } from "../../support/fakes/surveys.ts";
 
-/** `zones`: a letter for each node. A capital one is down. `learners`: their positions. */
-function outlook(zones: string, needed: number, majority = false, learners: string[] = []): string {
-  const [node, ...members] = [...zones].map((zone, i) => ({
-    uuid: String(i),
-    zone: zone.toLowerCase(),
-    state: zone < "a" ? "dead" : "alive",
-    writeable: true,
-  }));
-  const quorum = majority ? Math.floor((zones.length - learners.length) / 2) + 1 : needed;
-  const names = { complete: true, majority, learners, quorum, least_quorum: quorum };
-  return outlookOf(stub({ node, members, names, replication: { wanted: 3, needed } })).join("\n");
-}
+const outlook = (...cluster: Parameters<typeof surveyOf>) => outlookOf(surveyOf(...cluster)).join("\n");
 
 test.each([
   ["abc", 2, false, /^If any one zone fails now, clients are still served.$/],

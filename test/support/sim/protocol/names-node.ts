@@ -89,14 +89,22 @@ export class NamesNode {
   }
 
   view(): ClusterView {
-    const { uuid: self, known, dead, quorum, hasJoined, gossipCount } = this.host;
+    const { uuid: self, known, dead, draining, quorum, hasJoined, gossipCount } = this.host;
     if (this.cached && this.gossipCount === gossipCount) return this.cached.view;
     this.gossipCount = gossipCount;
-    const text = `${[...known]} ${[...dead]} ${hasJoined}`;
+    const text = `${[...known]} ${[...dead]} ${[...draining]} ${hasJoined}`;
     if (this.cached?.text === text) return this.cached.view;
     const nodes = [self, ...known].map((uuid) => {
       const peer = uuid === self ? { isGo: false } : this.peerOf(uuid);
-      return { uuid, baseUrl: uuid, zone: this.world.zoneOf(uuid), version: "0.4.0", live: !dead.has(uuid), peer };
+      return {
+        uuid,
+        baseUrl: uuid,
+        zone: this.world.zoneOf(uuid),
+        version: "0.4.0",
+        live: !dead.has(uuid),
+        draining: draining.has(uuid),
+        peer,
+      };
     });
     const node = (uuid: string) => nodes.find((each) => each.uuid === uuid);
     const facts = { self, nodes, node, ownNode: nodes[0], joined: hasJoined, writeQuorum: quorum };

@@ -29,6 +29,8 @@ export interface Host {
   readonly known: Set<string>;
   readonly dead: Set<string>;
   readonly removed: Set<string>;
+  /** The nodes of whose drain it has heard. */
+  readonly draining: Set<string>;
 }
 
 export type Method = "fetch" | "announce" | "decide" | "ask" | "gossip";
@@ -131,7 +133,12 @@ export class World {
 
   /** Adds a machine. It learns of the others when it runs. */
   add(quorum: number): Host {
-    const sets = { known: new Set<string>(), dead: new Set<string>(), removed: new Set<string>() };
+    const sets = {
+      known: new Set<string>(),
+      dead: new Set<string>(),
+      removed: new Set<string>(),
+      draining: new Set<string>(),
+    };
     const state = {
       node: null,
       disk: undefined,
@@ -189,6 +196,7 @@ export class World {
         for (const uuid of [other.uuid, ...other.known])
           if (uuid !== host.uuid && !host.removed.has(uuid)) host.known.add(uuid);
         for (const uuid of other.removed) this.forget(host, uuid);
+        for (const uuid of other.draining) host.draining.add(uuid);
         other.known.add(host.uuid);
         host.hasJoined = true;
         this.heardMs.set(`${host.uuid} ${other.uuid}`, this.time.nowMs);

@@ -1,0 +1,77 @@
+import { CaskError } from "../../core/errors.ts";
+import type { Retirement } from "../../protocol/status.ts";
+import { drainRefusal } from "../../repair/drain-refusal.ts";
+import type { HttpContext } from "../../serving/context.ts";
+import { impactOf } from "../../serving/status/impact.ts";
+import { findMachine } from "../../serving/status/machines.ts";
+import type { Survey } from "../../serving/status/survey.ts";
+
+type Context = Pick<HttpContext, "cluster" | "departures" | "forget">;
+
+/** Takes the next step to retire a machine: removes its dead nodes, and drains the others. It is safe to repeat. */
+export async function retireMachine(
+  context: Context,
+  survey: Survey,
+  name: string,
+  force: boolean,
+): Promise<Retirement> {
+  const { cluster, departures, forget } = context;
+  const { id: machine, nodes: uuids } = findMachine(survey.machines, name);
+  const nodes = survey.nodes.filter(({ uuid }) => uuids.includes(uuid));
+  const running = nodes.flatMap(({ uuid, isUp }) => (isUp ? uuid : []));
+  const down = uuids.filter((uuid) => !running.includes(uuid));
+  const silent = down.filter((uuid) => cluster.view().node(uuid)?.live);
+  if (silent.length > 0) {
+    return { machine, state: "waiting", text: `waiting until ${urlsOf(context, silent)} responds or counts as dead` };
+  }
+  const pending = nodes.flatMap(({ uuid, isDraining }) => (isDraining && cluster.retiredMs(uuid) ? [] : uuid));
+  if (running.some((uuid) => pending.includes(uuid))) {
+    const refusal = upgradeRefusal(context, survey) ?? refusalToDrain(context, survey, uuids);
+    if (refusal) throw new CaskError("BAD_REQUEST", `${name} can't be retired: ${refusal}`);
+  }
+  if (!force && nodes.some(({ isUp, isDrained }) => !isUp && !isDrained) && impactOf(survey).mayLoseData) {
+    const missing = survey.nodes.flatMap(({ uuid, isUp }) => (isUp ? [] : uuid));
+    throw new CaskError(
+      "BAD_REQUEST",
+      `retiring ${name} could lose data that only these nodes have: ${urlsOf(context, missing)}. Start them, or accept the loss with --force. "cask lost" lists the objects that are known to be affected`,
+    );
+  }
+  await departures.retire(pending);
+  // Also on a running machine, because no vote can be handed over while a voter is down.
+  for (const uuid of down) await forget.forget(uuid, false);
+  if (running.length === 0)
+    return { machine, state: "done", text: "the machine is retired, and its nodes are removed" };
+  const waits = running.flatMap((uuid) => waitOf(context, survey, uuid) ?? []);
+  if (waits.length > 0) return { machine, state: "draining", text: waits.join("\n") };
+  return { machine, state: "done", text: "the machine is retired. Switch it off, and the cluster removes its nodes" };
+}
+
+/** Returns why a drain of these nodes could never end, or null. */
+export function refusalToDrain(context: Context, survey: Survey, uuids: readonly string[]): string | null {
+  const view = context.cluster.view();
+  const failing = uuids.filter((uuid) => survey.reports.get(uuid)?.state.isFailing);
+  if (failing.length > 0) {
+    return `the drive of ${urlsOf(context, failing)} refuses writes, so it can't record a drain. Stop it, and then run "cask retire" or "cask remove"`;
+  }
+  // Gossip may not have reported a drain that has just begun.
+  const leaving = survey.nodes.flatMap(({ uuid, isDraining }) => (isDraining || uuids.includes(uuid) ? uuid : []));
+  return drainRefusal(view, leaving) ?? view.disagreements[0] ?? null;
+}
+
+function upgradeRefusal(context: Context, { nodes, reports }: Survey): string | null {
+  const older = nodes.flatMap(({ uuid, isUp }) => (isUp && !reports.has(uuid) ? uuid : []));
+  return older.length === 0 ? null : `upgrade ${urlsOf(context, older)} first, or use "cask drain" and "cask remove"`;
+}
+
+/** Returns why a retired node must keep running, or null. */
+function waitOf(context: Context, { reports }: Survey, uuid: string): string | null {
+  const [url, drain] = [urlsOf(context, [uuid]), reports.get(uuid)?.drain];
+  if (drain?.state !== "done") return `${url}: ${drain?.state === "draining" ? drain.text : "the drain begins"}`;
+  const staying = [...reports.values()].filter(({ state }) => !state.isDraining);
+  const isKnown = staying.length > 0 && staying.every(({ removable }) => removable.includes(uuid));
+  return isKnown ? null : `${url}: drained, but not all nodes know that yet`;
+}
+
+function urlsOf({ cluster }: Context, uuids: readonly string[]): string {
+  return uuids.map((uuid) => cluster.view().node(uuid)?.baseUrl ?? uuid).join(", ");
+}

@@ -1,0 +1,125 @@
+/** What the answer needs to know about a node. */
+export interface NodeState {
+  readonly uuid: string;
+  /** Empty if it has none. */
+  readonly zone: string;
+  /** See `failureDomainOf`. */
+  readonly domain: string;
+  /** It has just responded. */
+  readonly isUp: boolean;
+  readonly acceptsBlobs: boolean;
+  /** Its drive refuses all writes. It still serves what it has. */
+  readonly isFailing: boolean;
+  readonly isRebuilding: boolean;
+  readonly hasMetadata: boolean;
+  readonly isLearner: boolean;
+  readonly isDraining: boolean;
+  readonly isDrained: boolean;
+  /** The owners have all blobs that it had when the cluster last changed. */
+  readonly isCaughtUp: boolean;
+  /** See `NodeInfo.spread`. Undefined if it is unknown. */
+  readonly spread: number | undefined;
+}
+
+export interface ClusterState {
+  readonly nodes: readonly NodeState[];
+  readonly replication: number;
+  readonly writeQuorum: number;
+  /** Every acknowledged blob has at least so many replicas. */
+  readonly leastReplicas: number;
+  /** Includes voters that have resigned or were removed, as long as they are counted. */
+  readonly voters: readonly string[];
+  /** The voters that must confirm a metadata change. */
+  readonly quorum: number;
+  /** Every acknowledged metadata change is on at least so many voters. */
+  readonly leastQuorum: number;
+  /** CASK_NAMES_QUORUM=majority. */
+  readonly needsMajority: boolean;
+  /** CASK_STALE_READS. */
+  readonly staleReads: "always" | "auto" | "never";
+  readonly areVotersChanging: boolean;
+}
+
+export interface Impact {
+  readonly uploads: boolean;
+  readonly lists: boolean;
+  readonly conditionalWrites: boolean;
+  /** No object is known to be unreadable. Without `lists`, downloads may be stale. */
+  readonly downloads: boolean;
+  /** What happens to blobs if the missing nodes never return. `lost`: some key ranges have no replica elsewhere. */
+  readonly blobs: "safe" | "unknown" | "lost";
+  /** Whether acknowledged blobs or metadata may exist only on the missing nodes. */
+  readonly mayLoseData: boolean;
+  /** The go-ahead: everything works, nothing is lost, and nothing is unknown. */
+  readonly isHarmless: boolean;
+}
+
+/** Answers "what still works without these nodes?". Nodes that are down are missing in any case. */
+export function impactOf(cluster: ClusterState, without: readonly string[] = []): Impact {
+  const left = cluster.nodes.filter(({ uuid, isUp }) => isUp && !without.includes(uuid));
+  const { writes, lists, decides, staleReads, isSafe } = metadataOn(left, cluster);
+  const blobs = blobsOn(left, cluster);
+  const uploads = writes && canStoreBlobs(left, cluster);
+  const conditionalWrites = uploads && lists && decides;
+  const mayLoseData = blobs !== "safe" || !isSafe;
+  return {
+    uploads,
+    lists,
+    conditionalWrites,
+    downloads: (lists || staleReads) && blobs !== "lost",
+    blobs,
+    mayLoseData,
+    isHarmless: conditionalWrites && !mayLoseData && !cluster.areVotersChanging,
+  };
+}
+
+/** Counts as `Currency` and `Settling` do. */
+function metadataOn(left: readonly NodeState[], cluster: ClusterState) {
+  const { nodes, voters, quorum, leastQuorum, needsMajority, staleReads } = cluster;
+  const responding = left.filter(({ uuid }) => voters.includes(uuid));
+  const holders = responding.filter(({ hasMetadata }) => hasMetadata);
+  const witnesses = holders.filter(({ isLearner }) => !isLearner);
+  const confirmingCount = witnesses.filter(({ isFailing }) => !isFailing).length;
+  const allRespond = nodes.every((node) => left.includes(node) || (node.isLearner && !voters.includes(node.uuid)));
+  const overlaps = ({ length }: readonly NodeState[]) => length > 0 && voters.length - length < leastQuorum;
+  const lists = allRespond || overlaps(witnesses);
+  const isStrict = needsMajority || staleReads === "never";
+  const countsNewNodes = !isStrict && (allRespond || 2 * quorum !== voters.length + 1);
+  const copies = countsNewNodes ? left.filter((node) => !node.isLearner && !node.isFailing).length : confirmingCount;
+  const isQuorumLow = !isStrict && 2 * leastQuorum <= voters.length;
+  const writes = copies >= quorum && (lists || isQuorumLow);
+  return {
+    writes,
+    lists,
+    decides: 2 * confirmingCount > voters.length,
+    staleReads: staleReads === "always" ? left.length > 0 : isQuorumLow && writes,
+    isSafe: allRespond || overlaps(holders),
+  };
+}
+
+/** Counts as `blobs/replicate.ts` does. */
+function canStoreBlobs(left: readonly NodeState[], cluster: ClusterState): boolean {
+  const zonesOf = (nodes: readonly NodeState[]) => new Set(nodes.map(({ zone, uuid }) => zone || uuid)).size;
+  const writers = left.filter(({ acceptsBlobs }) => acceptsBlobs);
+  const staying = cluster.nodes.filter(({ isDraining }) => !isDraining);
+  const zonesNeeded = cluster.needsMajority ? Math.min(2, cluster.replication, zonesOf(staying)) : 1;
+  return writers.length >= cluster.writeQuorum && zonesOf(writers) >= zonesNeeded;
+}
+
+function blobsOn(left: readonly NodeState[], cluster: ClusterState): Impact["blobs"] {
+  const nodes = cluster.nodes.filter(({ isDrained }) => !isDrained);
+  const missing = nodes.filter((node) => !left.includes(node));
+  const unusable = nodes.filter((node) => missing.includes(node) || node.isRebuilding);
+  if (left.length === 0) return "lost";
+  if (missing.length === 0 || unusable.length < cluster.leastReplicas) return "safe";
+  const isCaughtUp = missing.every((node) => node.isCaughtUp);
+  const writersCount = nodes.filter(({ isUp, acceptsBlobs }) => isUp && acceptsBlobs).length;
+  if (isCaughtUp && unusable.length < Math.min(cluster.replication, writersCount)) return "safe";
+  const domainsOf = (some: readonly NodeState[]) => new Set(some.map(({ domain }) => domain)).size;
+  if (missing.some(({ spread }) => spread !== undefined && spread <= domainsOf(missing))) return "lost";
+  const areOlderSafe = missing.every(({ spread = 0 }) => spread > domainsOf(unusable));
+  // Blobs that arrived after a node's last comparison have only the replicas that an acknowledgement requires.
+  const isOneZone = domainsOf(unusable) === 1 && unusable.every(({ zone }) => zone !== "");
+  const areNewerSafe = unusable.length < cluster.writeQuorum || (cluster.needsMajority && isOneZone);
+  return areOlderSafe && (isCaughtUp || areNewerSafe) ? "safe" : "unknown";
+}

@@ -1,0 +1,102 @@
+import { failureDomainOf, type ViewNode } from "../../cluster/cluster-view.ts";
+import { withTimeout } from "../../core/async/deadlines.ts";
+import { CaskError } from "../../core/errors.ts";
+import type { NodeOverview, NodeReport } from "../../peer/overview-protocol.ts";
+import type { NodeInfo } from "../../peer/protocol.ts";
+import type { ClusterState, NodeState } from "./impact.ts";
+import { type Machine, machinesOf } from "./machines.ts";
+import { ownReport } from "./report.ts";
+import type { StatusContext } from "./status.ts";
+
+/** A node that takes longer counts as down. */
+const ASK_TIMEOUT_MS = 1_000;
+
+/** A node that has announced no spread this long after its start may have no room for it in its gossip metadata. */
+const SPREAD_WAIT_MS = 60_000;
+
+/** The state of the cluster, as all live nodes have just reported it. */
+export interface Survey extends ClusterState {
+  readonly machines: readonly Machine[];
+  /** By UUID. Older versions send none. */
+  readonly reports: ReadonlyMap<string, NodeReport>;
+  /** Of the other nodes that responded, by UUID. */
+  readonly overviews: ReadonlyMap<string, NodeOverview>;
+}
+
+export async function takeSurvey(context: StatusContext): Promise<Survey> {
+  const { cluster, agreement } = context;
+  const answers = await Promise.all(cluster.view().nodes.map((node) => ask(context, node)));
+  const overviews = new Map(answers.flat());
+  const { report: own } = ownReport(context);
+  const reports = new Map<string, NodeReport>([[cluster.uuid, own]]);
+  for (const [uuid, { report }] of overviews) if (report) reports.set(uuid, report);
+  const infos = [cluster.nodeInfo(), ...cluster.members().map(({ nodeInfo }) => nodeInfo)];
+  const { learners } = agreement.status();
+  const nodes = infos.map((info) => {
+    const assumed = assumedState(context, info, learners, overviews.get(info.uuid));
+    const report = reports.get(info.uuid);
+    if (!report) return assumed;
+    // Gossip must have delivered the spread, because it is needed when that node is down.
+    const isOmitted = !info.spread && context.clock.wallMs() > info.started_ms + SPREAD_WAIT_MS;
+    const isCaughtUp =
+      report.state.isCaughtUp && report.ring === own.ring && (report.spread === info.spread || isOmitted);
+    return { ...assumed, ...report.state, isUp: true, isCaughtUp, spread: report.spread };
+  });
+  const { replication, writeQuorum, leastReplicas } = cluster.view();
+  const { needsMajority, staleReads } = agreement;
+  const settings = { replication, writeQuorum, leastReplicas, needsMajority, staleReads };
+  return { nodes, ...settings, ...votingOf(own, reports), machines: machinesOf(infos), reports, overviews };
+}
+
+/** Voters do the counting for all nodes. Where they differ, the worst case holds. */
+function votingOf(own: NodeReport, reports: ReadonlyMap<string, NodeReport>) {
+  const ofVoters = [...reports.values()].filter(({ state }) => state.hasMetadata && !state.isLearner);
+  const views = (ofVoters.length > 0 ? ofVoters : [own]).map(({ voting }) => voting);
+  const voters = [...new Set(views.flatMap((view) => view.voters))];
+  const quorum = Math.max(...views.map((view) => view.quorum));
+  const leastQuorum = Math.min(...views.map((view) => view.leastQuorum));
+  const isQuorumRising = leastQuorum < quorum && voters.every((uuid) => reports.get(uuid)?.voting.quorum === quorum);
+  const areVotersChanging =
+    isQuorumRising || views.some((view) => view.isChanging || view.voters.length < voters.length);
+  return { voters, quorum, leastQuorum, areVotersChanging };
+}
+
+/** For a node that is down or has an older version. */
+function assumedState(
+  { cluster }: StatusContext,
+  info: NodeInfo,
+  learners: readonly string[],
+  overview: NodeOverview | undefined,
+): NodeState {
+  const view = cluster.view();
+  const { live, writeable, unaware, peer } = view.node(info.uuid) as ViewNode;
+  const isCaughtUp = overview !== undefined && !overview.recovering;
+  const zones = new Set(view.nodes.flatMap((node) => (node.writeable ? node.zone : [])));
+  const placedSpread = view.nodes.every(({ zone }) => zone) ? Math.min(view.replication, zones.size) : 1;
+  return {
+    uuid: info.uuid,
+    zone: info.zone,
+    domain: failureDomainOf(info),
+    isUp: overview !== undefined || (live && peer.isGo === true),
+    acceptsBlobs: writeable,
+    isFailing: !writeable && !info.draining,
+    isRebuilding: info.incomplete || unaware,
+    hasMetadata: !overview?.notices.some(({ text }) => text.startsWith("This node fetches the names")),
+    isLearner: learners.includes(info.uuid) || peer.isGo === true,
+    isDraining: info.draining,
+    isDrained: info.drained === true,
+    isCaughtUp,
+    spread: info.spread ?? (isCaughtUp ? placedSpread : undefined),
+  };
+}
+
+async function ask({ clock, log }: StatusContext, { uuid, live, peer }: ViewNode): Promise<[string, NodeOverview][]> {
+  if (!live || !peer.member) return [];
+  const late = () => new CaskError("PEER_SLOW", `no overview within ${ASK_TIMEOUT_MS} ms`);
+  try {
+    return [[uuid, await withTimeout(clock, ASK_TIMEOUT_MS, peer.member.overview(), late)]];
+  } catch (error) {
+    log.debug({ err: error }, `got no overview from ${uuid}`);
+    return [];
+  }
+}

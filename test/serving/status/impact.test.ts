@@ -1,0 +1,68 @@
+import { SeededRandom } from "../../../src/core/random.ts";
+import { impactOf } from "../../../src/serving/status/impact.ts";
+import { reasonsToWait } from "../../../src/serving/status/recovery.ts";
+import { changed, surveyOf } from "../../support/fakes/surveys.ts";
+
+const THREE = surveyOf("aabbcc", 2, true, ["5"]);
+const ALL = "012345";
+
+test.each([
+  ["nothing is wrong", THREE, { isHarmless: true }],
+  ["a voter's drive fails", changed(THREE, "2", { isFailing: true }), { uploads: false, lists: true }],
+  ["a voter's drive is only full", changed(THREE, "2", { acceptsBlobs: false }), { isHarmless: true }],
+  ["a voter lacks metadata", changed(THREE, "2", { hasMetadata: false }), { lists: false, mayLoseData: true }],
+  ["the voters change", { ...THREE, areVotersChanging: true }, { uploads: true, isHarmless: false }],
+  [
+    "replicas have not moved",
+    changed(THREE, ALL, { spread: 1, isCaughtUp: false }),
+    { blobs: "lost", downloads: false },
+  ],
+  [
+    "the spread is unknown",
+    changed(THREE, "0", { spread: undefined, isCaughtUp: false }),
+    { blobs: "unknown", isHarmless: false },
+  ],
+  ["it has just died", surveyOf("AAbbcc", 2, true, ["5"]), { isHarmless: true }],
+])("judges the loss of a machine when %s", (_, cluster, expected) => {
+  expect(impactOf(cluster, ["0", "1"])).toMatchObject(expected);
+});
+
+test.each([
+  ["one machine", surveyOf("aaa", 2), 0],
+  ["two machines", surveyOf("aabb", 2, true), 0],
+  ["a quorum of all", surveyOf("abc", 3), 0],
+  ["a spare read-only node", changed(surveyOf("abcd", 2), "0", { acceptsBlobs: false }), 0],
+  ["a needed read-only node", changed(surveyOf("abc", 2), "0", { acceptsBlobs: false }), 1],
+  ["changing voters", { ...THREE, areVotersChanging: true }, 1],
+])("waits only for what can improve: %s", (_, cluster, count) => {
+  expect(reasonsToWait(cluster, cluster.machines)).toHaveLength(count);
+});
+
+test("in random clusters, safe means that every possible set of holders keeps a node", () => {
+  const random = new SeededRandom(69);
+  const below = (count: number) => Math.floor(random.next() * count);
+  const subsetsOf = <T>(items: readonly T[]) =>
+    Array.from({ length: 2 ** items.length }, (_, bits) => items.filter((_, i) => bits & (1 << i)));
+  let safeCount = 0;
+  for (let run = 0; run < 1_000; run++) {
+    const zones = Array.from({ length: 3 + below(4) }, () => "abcd"[below(4)]).join("");
+    const [spread, isCaughtUp] = [Math.min(1 + below(3), new Set(zones).size), below(2) === 0];
+    const atRest = changed(surveyOf(zones, 1 + below(3), below(2) === 0), ALL, { spread, isCaughtUp });
+    const cluster = changed(atRest, String(below(10)), { isRebuilding: true, hasMetadata: false });
+    const without = [0, 1, 2].slice(below(3)).map(() => String(below(zones.length)));
+    const impact = impactOf(cluster, without);
+    const worse = impactOf(cluster, [...without, String(below(zones.length))]);
+    if (worse.isHarmless) expect(impact.isHarmless).toBe(true);
+    if (impact.mayLoseData) continue;
+    safeCount++;
+    const gone = cluster.nodes.filter(({ uuid, isRebuilding }) => isRebuilding || without.includes(uuid));
+    const soleHolders = subsetsOf(gone).filter((holders) => {
+      const zonesCount = new Set(holders.map(({ zone }) => zone)).size;
+      const isOld = holders.length >= (isCaughtUp ? 3 : cluster.leastReplicas) && zonesCount >= spread;
+      const isNew = !isCaughtUp && holders.length >= cluster.writeQuorum && zonesCount > Number(cluster.needsMajority);
+      return isOld || isNew || holders.length >= cluster.leastQuorum;
+    });
+    expect({ run, soleHolders }).toEqual({ run, soleHolders: [] });
+  }
+  expect(safeCount).toBeGreaterThan(200);
+});

@@ -1,0 +1,34 @@
+import type { NodeState } from "../../../src/serving/status/impact.ts";
+import type { Survey } from "../../../src/serving/status/survey.ts";
+
+/** A cluster at rest. `zones`: a letter for each node's machine. A capital one is down. `learners`: their positions. */
+export function surveyOf(zones = "a", writeQuorum = 1, needsMajority = false, learners: string[] = []): Survey {
+  const nodes = [...zones.toLowerCase()].map((zone, i, all) => ({
+    uuid: String(i),
+    zone,
+    domain: zone,
+    isUp: zone === zones[i],
+    isCaughtUp: zone === zones[i],
+    acceptsBlobs: true,
+    isFailing: false,
+    isRebuilding: false,
+    hasMetadata: true,
+    isLearner: learners.includes(String(i)),
+    isDraining: false,
+    isDrained: false,
+    spread: Math.min(3, new Set(all).size),
+  }));
+  const voters = nodes.flatMap(({ uuid, isLearner }) => (isLearner ? [] : uuid));
+  const quorum = needsMajority ? Math.max(writeQuorum, Math.floor(voters.length / 2) + 1) : writeQuorum;
+  const machines = [...Map.groupBy(nodes, ({ zone }) => zone)].map(([id, own]) => {
+    return { id, nodes: own.map(({ uuid }) => uuid), urls: [`http://${id}`] };
+  });
+  const blobs = { replication: 3, writeQuorum, leastReplicas: writeQuorum };
+  const voting = { voters, quorum, leastQuorum: quorum, needsMajority, areVotersChanging: false };
+  return { nodes, machines, ...blobs, ...voting, staleReads: "auto", reports: new Map(), overviews: new Map() };
+}
+
+/** `uuids`: a digit for each node that changes. */
+export function changed(survey: Survey, uuids: string, change: Partial<NodeState>): Survey {
+  return { ...survey, nodes: survey.nodes.map((node) => (uuids.includes(node.uuid) ? { ...node, ...change } : node)) };
+}
