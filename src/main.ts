@@ -2,4 +2,5 @@ import "./core/check-node.ts";
 
 // Imported only now: an old Node.js can't load the modules.
 const { runNode } = await import("./node/run-node.ts");
-await runNode();
+const { SUPERVISED } = await import("./node/supervised.ts");
+await runNode({ isSupervised: process.argv[2] === SUPERVISED });

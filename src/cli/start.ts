@@ -2,7 +2,8 @@ import { Cask } from "../client/cask-on-node.ts";
 import type { Environment } from "../config/config.ts";
 import { CaskError } from "../core/errors.ts";
 import { formatCount } from "../core/format.ts";
-import { LocalCluster, type LocalNode, lastLines, settingsOf } from "./local-cluster.ts";
+import { settingsOf } from "../launch/start-plan.ts";
+import { LocalCluster, type LocalNode, lastLines } from "./local-cluster.ts";
 import type { Terminal } from "./terminal.ts";
 
 const SAMPLE = "Hello from cask\n";

@@ -19,6 +19,7 @@ const SECONDS_BUCKETS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5
 export class Metrics {
   private readonly registry = new Registry();
   private readonly registers = [this.registry];
+  readonly contentType: string = this.registry.contentType;
   readonly rebalances = this.counter("cask_rebalance_total", "Keys whose replicas were compared with their owners");
   readonly rebalanceFailures = this.counter("cask_rebalance_failure_total", "Repairs that could not make all replicas");
   readonly rebalanceNoops = this.counter("cask_rebalance_noop_total", "Repairs that found all replicas in place");
@@ -81,7 +82,7 @@ export class Metrics {
   }
 
   async page(): Promise<{ readonly contentType: string; readonly text: string }> {
-    return { contentType: this.registry.contentType, text: await this.registry.metrics() };
+    return { contentType: this.contentType, text: await this.registry.metrics() };
   }
 
   private counter(name: string, help: string): client.Counter {

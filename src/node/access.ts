@@ -32,6 +32,7 @@ export function buildAccess({
   directory,
   agreement,
   named,
+  machine,
   clock,
   random,
   log,
@@ -49,6 +50,7 @@ export function buildAccess({
     view: () => members.cluster.view(),
     configured: keys,
     secrets: secretsOf(config),
+    formerSecrets: machine.drive?.attributes.formerSecrets,
   });
   agreement.exchange.onSettings = () => stored.renewIfEnded();
   const buckets = new BucketStatements({ ...services, buckets: named.files.buckets, agreement });

@@ -11,6 +11,7 @@ import type { RemotePeer } from "../peer/peer.ts";
 import { isGoNode, type NodeInfo } from "../peer/protocol.ts";
 import { makeTablesInThread } from "../placement/table-thread.ts";
 import { type FileSystem, systemFiles } from "../storage/fs/file-system.ts";
+import type { MachineAddress } from "./machine-address.ts";
 import type { OwnDrive } from "./own-drive.ts";
 
 /** The disk, the network and the threads of a node. The simulator has its own. */
@@ -25,6 +26,8 @@ export interface Machine {
   readonly makePeer: (info: NodeInfo, parts: PeerParts) => RemotePeer;
   /** Only with `cask server`. */
   readonly drive?: OwnDrive | undefined;
+  /** Only with `cask server` and several drives. */
+  readonly address?: MachineAddress | undefined;
 }
 
 interface PeerParts {

@@ -1,5 +1,4 @@
 import type { RequestListener } from "node:http";
-import type { Socket } from "node:net";
 import { Identity } from "../cluster/identity.ts";
 import type { Config } from "../config/config.ts";
 import { readCertificate } from "../config/rules.ts";
@@ -31,6 +30,7 @@ import { buildLostFiles } from "./lost-files.ts";
 import { thisMachine } from "./machine.ts";
 import { buildParts, type NodeParts, startParts, stopParts } from "./parts.ts";
 import { settingsRenewal } from "./renewal.ts";
+import type { Condition, Supervisable } from "./supervised.ts";
 
 const mainApi = late<typeof import("../api/request-handler.ts")>(
   programBeside(import.meta.url, "../api/request-handler"),
@@ -38,6 +38,9 @@ const mainApi = late<typeof import("../api/request-handler.ts")>(
 const cockatielApi = late<typeof import("../api/files/cockatiel.ts")>(
   programBeside(import.meta.url, "../api/files/cockatiel"),
 );
+
+/** Where a server listens whose real address belongs to the supervisor. */
+const BEHIND_SUPERVISOR = { host: "127.0.0.1", port: 0 };
 
 const DAY_MS = 86_400_000;
 
@@ -47,13 +50,9 @@ const ALONE_WAIT_MS = 60_000;
 /** Between two passes of the scrub. Even a pass without blobs takes 40 ms of processor time. */
 const ALONE_SCRUB_WAIT_MS = 600_000;
 
-export interface CaskNode {
+export interface CaskNode extends Supervisable {
   readonly uuid: string;
   start(): Promise<{ readonly port: number; readonly s3ApiPort: number | undefined }>;
-  /** Serves S3 on a connection that another process has accepted. Browsers are led to `consolePort`. */
-  adopt(socket: Socket, consolePort: number): void;
-  /** Whether `/readyz` succeeds, the list of names is complete, and the disk takes uploads. */
-  isReady(): boolean;
   /** Has no effect if the bucket exists. Needs no access key. */
   createBucket(name: string): Promise<void>;
   /** Opens the audit log and reads certificates again (SIGHUP) and, with `read`, secrets and rates. */
@@ -137,15 +136,12 @@ function withServers(built: NodeParts): CaskNode {
   return {
     uuid: built.replicas.identity.uuid,
     start: () => start(parts, servers),
-    adopt(socket, consolePort) {
-      parts.bound.port = consolePort;
-      servers.s3?.adopt(socket);
+    adopt(socket, { api, firstNode }) {
+      if (built.machine.address) built.machine.address.firstNode = firstNode;
+      servers[api]?.adopt(socket);
     },
-    isReady() {
-      const { writes } = built.replicas;
-      const facts = { cluster, writes, join: gossip?.join ?? null, put: built.blobs.put, declaredBuckets };
-      return notReadyBecause(facts) === null && built.named.agreement.isReady && writes.isWriteable;
-    },
+    condition: () => conditionOf(parts),
+    metrics: async () => (await built.metrics.page()).text,
     async createBucket(name) {
       const { files } = built.named;
       await files.bucketRequests.set(name, {
@@ -163,6 +159,23 @@ function withServers(built: NodeParts): CaskNode {
       await stopParts(parts, () => Promise.all(listening(servers).map((server) => server.stop())));
       await parts.auditFile?.stop();
     },
+  };
+}
+
+function conditionOf({
+  members: { cluster, gossip },
+  replicas: { writes },
+  blobs,
+  named,
+  declaredBuckets,
+}: Parts): Condition {
+  const isReady =
+    notReadyBecause({ cluster, writes, join: gossip?.join ?? null, put: blobs.put, declaredBuckets }) === null;
+  return {
+    isReady,
+    isHealthy: isReady && named.agreement.isReady && writes.isWriteable,
+    hasDriveFailed: writes.isFailing,
+    liveCount: cluster.view().nodes.filter(({ live }) => live).length,
   };
 }
 
@@ -188,7 +201,8 @@ async function start(parts: Parts, { main, s3, cockatiel }: Servers) {
   parts.webhooks.start();
   const url = config.CASK_BASE_URL.replace(/:0$/, `:${port}`);
   const { store } = replicas.backend;
-  log.info({ uuid: cluster.uuid, port, s3ApiPort, store, version: BUILD }, `node ${cluster.uuid} serves ${url}`);
+  const ports = { port: config.CASK_PORT || port, s3ApiPort: config.CASK_S3_API_PORT || s3ApiPort };
+  log.info({ uuid: cluster.uuid, ...ports, store, version: BUILD }, `node ${cluster.uuid} serves ${url}`);
   return { port, s3ApiPort };
 }
 
@@ -228,7 +242,8 @@ function contextOf({ config, replicas, members, blobs, opened, clock, random, lo
     s3Region: config.CASK_S3_API_REGION,
     s3Origins: config.CASK_S3_API_ORIGINS,
     consoleUrl: config.CASK_CONSOLE_URL,
-    mainPort: () => parts.bound.port,
+    mainPort: () => parts.machine.address?.port ?? parts.bound.port,
+    machineAddress: parts.machine.address,
     publicMetrics: config.CASK_PUBLIC_METRICS,
     hasEncryptedDisks: config.CASK_ENCRYPTED_DISKS,
     hosts: [new URL(config.CASK_BASE_URL).hostname, "localhost", ...config.CASK_ALLOWED_HOSTS],
@@ -247,6 +262,7 @@ function builtAtFirstUse(build: () => RequestListener): RequestListener {
 
 function buildServers(parts: Parts): Servers {
   const { config, clock, auditFile } = parts;
+  const { address } = parts.machine;
   const shared = contextOf(parts);
   const dashboard = new Dashboard(shared);
   const context = { ...shared, dashboard };
@@ -257,7 +273,9 @@ function buildServers(parts: Parts): Servers {
     auditFile ? audited(context, auditFile, port, batched(handler)) : batched(handler);
   const serve = (portSetting: "CASK_COCKATIEL_PORT" | "CASK_S3_API_PORT", handler: RequestListener, ownHost = host) => {
     const port = config[portSetting];
-    return port === undefined ? undefined : new HttpServer({ ...listening, host: ownHost, port, portSetting, handler });
+    return port === undefined
+      ? undefined
+      : new HttpServer({ ...listening, host: ownHost, port, portSetting, handler, ...(address && BEHIND_SUPERVISOR) });
   };
   const handler = wrapped(
     "main",
@@ -267,7 +285,14 @@ function buildServers(parts: Parts): Servers {
   const onStop = () => dashboard.stop();
   return {
     dashboard,
-    main: new HttpServer({ ...listening, port: config.CASK_PORT, handler, fastPath, onStop }),
+    main: new HttpServer({
+      ...listening,
+      port: config.CASK_PORT,
+      ...(address?.isOwn && BEHIND_SUPERVISOR),
+      handler: address?.wrap(handler, () => context.writes.isFailing) ?? handler,
+      fastPath,
+      onStop,
+    }),
     cockatiel: serve(
       "CASK_COCKATIEL_PORT",
       wrapped(

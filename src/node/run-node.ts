@@ -4,6 +4,7 @@ import { hasSettingFiles } from "../config/setting-files.ts";
 import { CaskError } from "../core/errors.ts";
 import { createLogger, LogRing } from "../core/log.ts";
 import { readInThread } from "../core/threads/read-thread.ts";
+import { type Machine, thisMachine } from "./machine.ts";
 import { createNode } from "./node.ts";
 import { serveSupervisor } from "./supervised.ts";
 
@@ -15,6 +16,15 @@ export const EXIT = { stopped: 0, failed: 1, badConfig: 2, refused: 3 } as const
  * default would collect after about each 8 MiB of them.
  */
 const HEAP_GROWTH = "--heap-growing-percent=300";
+
+export interface RunOptions extends Pick<Machine, "drive" | "address"> {
+  /** Returns the settings. May throw BAD_CONFIG. */
+  readonly read?: () => GivenSettings;
+  /** Whether a `Supervisor` has started this process. */
+  readonly isSupervised?: boolean;
+}
+
+const fromEnvironment = (): GivenSettings => ({ env: environment(), warnings: [] });
 
 function loadOrExit(read: () => GivenSettings) {
   try {
@@ -28,7 +38,7 @@ function loadOrExit(read: () => GivenSettings) {
   }
 }
 
-async function main(read: () => GivenSettings, isSupervised: boolean): Promise<void> {
+async function main({ read = fromEnvironment, isSupervised, drive, address }: RunOptions): Promise<void> {
   const { env, config, warnings } = loadOrExit(read);
   setDiskThreads(config);
   readInThread();
@@ -44,8 +54,8 @@ async function main(read: () => GivenSettings, isSupervised: boolean): Promise<v
     process.exit(code);
   };
   const node = await createNode({
-    // The supervisor listens at the address of S3.
-    config: isSupervised ? { ...config, CASK_S3_API_HOST: "127.0.0.1", CASK_S3_API_PORT: 0 } : config,
+    config,
+    machine: { ...thisMachine, drive, address },
     log,
     logRing,
     onFatal: (error) => {
@@ -61,21 +71,19 @@ async function main(read: () => GivenSettings, isSupervised: boolean): Promise<v
   }
   const again = hasSettingFiles(env) ? () => loadConfig(env).config : undefined;
   process.on("SIGHUP", () => void node.renew(again));
-  await node.start();
+  const { port } = await node.start();
   if (isSupervised)
     serveSupervisor(
       node,
+      port,
       () => stopping,
       () => void stopAndExit(EXIT.stopped),
     );
 }
 
-/** Makes this process a node, until a signal ends it. `read` may throw BAD_CONFIG. */
-export function runNode(
-  read = (): GivenSettings => ({ env: environment(), warnings: [] }),
-  isSupervised = false,
-): Promise<void> {
-  return main(read, isSupervised).catch((error: unknown) => {
+/** Makes this process a node, until a signal ends it. */
+export function runNode(options: RunOptions = {}): Promise<void> {
+  return main(options).catch((error: unknown) => {
     const message = error instanceof CaskError ? error.message : String(error instanceof Error ? error.stack : error);
     console.error(`cask cannot start: ${message}`);
     process.exit(EXIT.failed);

@@ -2,6 +2,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { loadConfig } from "../config/config.ts";
+import { START_DEFAULTS } from "../config/start-defaults.ts";
 import { type Clock, SystemClock } from "../core/async/clock.ts";
 import { type Logger, LogRing, silentLogger } from "../core/log.ts";
 import { createNode } from "./node.ts";
@@ -37,7 +38,7 @@ export async function startNode(
   const { buckets, ...settings } = given as StartSettings;
   const folder = await mkdtemp(join(tmpdir(), "cask-"));
   const removeFolder = () => rm(folder, { recursive: true, force: true });
-  const defaults = { CASK_BACKEND: "memory", CASK_HOST: "127.0.0.1", CASK_PORT: "0", CASK_STATE_DIR: folder };
+  const defaults = { ...START_DEFAULTS.embedded, CASK_STATE_DIR: folder };
   try {
     const { config, warnings } = loadConfig({ ...defaults, ...(buckets && { CASK_S3_API_PORT: "0" }), ...settings });
     for (const warning of warnings) log.warn({}, warning);

@@ -1,31 +1,84 @@
+/** The messages between a node and the process that has started it, and the node's side of them. */
+import type { ChildProcess } from "node:child_process";
 import type { Socket } from "node:net";
-import { SystemClock } from "../core/async/clock.ts";
-import type { CaskNode } from "./node.ts";
+import { type Clock, SystemClock } from "../core/async/clock.ts";
+
+/** The first argument of a node that a supervisor starts. */
+export const SUPERVISED = "--supervised";
 
 export const REPORT_EVERY_MS = 500;
 
-/** What a node tells its `Supervisor`. */
-export interface Report {
+export interface Condition {
+  /** `/readyz` succeeds. */
   readonly isReady: boolean;
+  /** The node is ready, its metadata is complete, and it accepts uploads. */
+  readonly isHealthy: boolean;
+  /** Writes fail or hang. A drive that is only short of space or draining has not failed. */
+  readonly hasDriveFailed: boolean;
+  /** Live nodes of the cluster, with this one. */
+  readonly liveCount: number;
+}
+
+export interface Report extends Condition {
+  readonly kind: "report";
+  /** Where the node itself listens for cask's own API. */
+  readonly port: number;
 }
 
 /** Comes with each connection. */
 export interface Handover {
-  readonly consolePort: number;
+  readonly kind: "connection";
+  readonly api: "s3" | "main";
+  /** Null while the node of the machine's first drive does not run. */
+  readonly firstNode: { readonly port: number; readonly isResponsive: boolean } | null;
 }
 
-/** Takes connections from the process that has started this one, and reports to it. `stop`: that process has ended. */
-export function serveSupervisor(node: CaskNode, isStopping: () => boolean, stop: () => void): void {
+/** A node asks for the metrics of the machine, and the supervisor for those of a node. */
+type AboutMetrics = { readonly kind: "ask metrics" } | { readonly kind: "metrics"; readonly text: string | null };
+
+export type FromNode = Report | AboutMetrics | { readonly kind: "cluster id"; readonly id: string };
+
+export interface Supervisable {
+  /** Serves a connection that another process has accepted. */
+  adopt(socket: Socket, handover: Handover): void;
+  condition(): Condition;
+  /** The metrics of this node alone. */
+  metrics(): Promise<string>;
+}
+
+type Channel = NodeJS.EventEmitter & Partial<Pick<ChildProcess, "send">>;
+
+/** Does nothing if the other process has ended. */
+export function send(channel: Channel, message: FromNode): void {
+  channel.send?.(message, undefined, undefined, () => undefined);
+}
+
+/** Resolves with null if the other process does not answer in time. */
+export function requestMetrics(channel: Channel, clock: Clock, waitMs: number): Promise<string | null> {
+  return new Promise((resolve) => {
+    const end = (text: string | null) => {
+      channel.off("message", onMessage);
+      cancel();
+      resolve(text);
+    };
+    const onMessage = (message: FromNode) => message.kind === "metrics" && end(message.text);
+    const cancel = clock.timer(waitMs, () => end(null));
+    channel.on("message", onMessage);
+    send(channel, { kind: "ask metrics" });
+  });
+}
+
+/** Takes connections from the supervisor, and reports to it. `stop` is called when the supervisor has ended. */
+export function serveSupervisor(node: Supervisable, port: number, isStopping: () => boolean, stop: () => void): void {
   const clock = new SystemClock();
-  process.on("message", ({ consolePort }: Handover, socket) => socket && node.adopt(socket as Socket, consolePort));
+  process.on("message", async (message: Handover | AboutMetrics, socket) => {
+    if (message.kind === "connection" && socket) node.adopt(socket as Socket, message);
+    if (message.kind === "ask metrics")
+      send(process, { kind: "metrics", text: await node.metrics().catch(() => null) });
+  });
   const report = () => {
     if (!process.connected) return stop();
-    process.send?.(
-      { isReady: !isStopping() && node.isReady() } satisfies Report,
-      undefined,
-      undefined,
-      () => undefined,
-    );
+    send(process, { kind: "report", port, ...node.condition(), ...(isStopping() && { isHealthy: false }) });
     clock.timer(REPORT_EVERY_MS, report);
   };
   report();

@@ -77,16 +77,16 @@ export class NodeClient {
   }
 
   /** The timeout covers the whole exchange, so that slow bytes do not extend it. */
-  private async post(baseUrl: string, path: string, body: object, signal: AbortSignal | undefined) {
+  async post(baseUrl: string, path: string, body: object, signal: AbortSignal | undefined) {
     const late = () => new CaskError("PEER_FAILED", `${baseUrl} did not respond within ${PEER_ASK_TIMEOUT_MS} ms`);
     const deadline = new IdleTimeout(this.clock, PEER_ASK_TIMEOUT_MS, late, signal);
-    const { origin, pathname } = new URL(baseUrl + path);
+    const { origin, pathname, search } = new URL(baseUrl + path);
     const headers = {
       "content-type": "application/json",
       accept: "application/json",
       [HEADER.secret]: this.nodeSecret(),
     };
-    const request = { origin, path: pathname, method: "POST", headers, body: JSON.stringify(body) } as const;
+    const request = { origin, path: pathname + search, method: "POST", headers, body: JSON.stringify(body) } as const;
     try {
       if (this.isClosed) throw new Error("the client is destroyed");
       this.agent ??= new (undici().Agent)({ connections: 4, ...agentOptions(this.authorities) });

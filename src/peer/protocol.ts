@@ -101,7 +101,7 @@ const shortText = (maxChars: number, fallback = "") => v.optional(v.pipe(text, v
 const replicas = v.optional(count(1, ALL_NODES), GO_REPLICATION);
 
 /** A missing UUID or address is refused like an empty one, with the same advice. */
-const NEIGHBOR = v.object({
+export const NEIGHBOR = v.object({
   uuid: v.optional(v.pipe(v.unknown(), v.transform(parseNodeId)), ""),
   base_url: v.optional(v.pipe(v.unknown(), v.transform(parseBaseUrl)), ""),
   /** Its volume, or the former one while it does not know that its disk was replaced. */

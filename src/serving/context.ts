@@ -140,6 +140,8 @@ export interface HttpContext {
   /** CASK_CONSOLE_URL */
   readonly consoleUrl: string | undefined;
   readonly mainPort: () => number;
+  /** On a machine with several drives: its console port, and the metrics of all its nodes. */
+  readonly machineAddress?: { readonly port: number; metrics(): Promise<string | null> } | undefined;
   /** CASK_PUBLIC_METRICS */
   readonly publicMetrics: "main" | "all" | "none";
   readonly declaredBuckets: { readonly areAwaited: boolean };

@@ -23,6 +23,10 @@ class Child extends EventEmitter {
   readonly stderr = { pipe: jest.fn(), resume: jest.fn() };
   readonly kill = jest.fn();
 
+  report(liveCount: number, isReady = true): void {
+    this.emit("message", { kind: "report", isReady, liveCount });
+  }
+
   exit(): void {
     this.exitCode = 0;
     this.emit("exit");
@@ -34,30 +38,36 @@ const folders = new TemporaryFolders();
 const listeners = new Map<unknown, () => void>();
 let children: Child[];
 let root: string;
+/** Whether new nodes report that they are ready, and have met one other. */
+let becomeReady: boolean;
 beforeEach(async () => {
-  [children, root] = [[], await folders.make()];
+  [children, root, becomeReady] = [[], await folders.make(), true];
   jest.mocked(spawn).mockImplementation(() => {
-    children.push(new Child());
-    return stub(children.at(-1)!);
+    const child = new Child();
+    children.push(child);
+    process.nextTick(() => child.report(2, becomeReady));
+    return stub(child);
   });
   jest.spyOn(process, "once").mockImplementation((event, listener) => {
     listeners.set(event, listener as () => void);
     return process;
   });
-  jest.spyOn(globalThis, "fetch").mockImplementation(async () => new Response("cask_cluster_total 2"));
 });
 afterEach(() => jest.restoreAllMocks());
 afterAll(() => folders.removeAll());
 
-const clusterOf = (...names: string[]) =>
-  new LocalCluster(
+async function clusterOf(...names: string[]) {
+  const cluster = new LocalCluster(
     names.map((name) => ({ CASK_DISK_BACKEND_ROOT: `${root}/new/data/${name}/`, CASK_BASE_URL: name })),
     { HOME: "home", CASK_ZONE: "a" },
     jest.fn(),
   );
+  await settle();
+  return cluster;
+}
 
 test("a node has its own settings, a log, and a file with its process id until it has stopped", async () => {
-  const cluster = clusterOf("a");
+  const cluster = await clusterOf("a");
   const [child, pid] = [children[0]!, `${root}/new/data/a.pid`];
   expect(Object.keys(jest.mocked(spawn).mock.lastCall![2].env!)).toEqual([
     "HOME",
@@ -83,16 +93,15 @@ test("nodes may need minutes to meet, which is reported once after 30 seconds", 
   jest.spyOn(SystemClock.prototype, "nowMs").mockImplementation(() => nowMs);
   jest.spyOn(SystemClock.prototype, "sleep").mockImplementation(async () => {
     nowMs += 10_000;
+    for (const child of children) child.report(nowMs < 300_000 ? 2 : 3);
   });
-  jest.mocked(fetch).mockImplementation(async () => new Response(`cask_cluster_total ${nowMs < 300_000 ? 2 : 3}`));
   const slow: unknown[] = [];
-  await clusterOf("a", "b", "c").ready(({ url }) => slow.push([url, nowMs]));
+  await (await clusterOf("a", "b", "c")).ready(({ url }) => slow.push([url, nowMs]));
   expect([slow, nowMs]).toEqual([[["a", 30_000]], 300_000]);
 });
 
 test("any node that ends while the nodes start is an error with the end of its log", async () => {
-  jest.mocked(fetch).mockRejectedValue(new Error("refused"));
-  const cluster = clusterOf("a", "b", "c");
+  const cluster = await clusterOf("a", "b", "c");
   writeFileSync(cluster.nodes[2]!.log, "1\n2\n3\n4\n5\n6\n");
   children[2]!.exit();
   await expect(cluster.ready()).rejects.toThrow("the node at c did not start (exit code 0):\n2\n3\n4\n5\n6");
@@ -102,7 +111,7 @@ test("any node that ends while the nodes start is an error with the end of its l
 });
 
 test("the wait for nodes ends when they are stopped", async () => {
-  const cluster = clusterOf("a", "b", "c");
+  const cluster = await clusterOf("a", "b", "c");
   const [ready, stopped] = [cluster.ready(), cluster.stop()];
   for (const child of children) child.exit();
   await expect(Promise.all([ready, stopped])).resolves.toHaveLength(2);
@@ -197,7 +206,7 @@ describe("cask start", () => {
   });
 
   test("prints no instructions after Ctrl-C while it waits for the nodes", async () => {
-    jest.mocked(fetch).mockResolvedValue(new Response(null, { status: 503 }));
+    becomeReady = false;
     const sleep = jest
       .spyOn(SystemClock.prototype, "sleep")
       .mockImplementation(() => new Promise(() => listeners.get("SIGINT")!()));
@@ -207,8 +216,8 @@ describe("cask start", () => {
   });
 });
 
-test("a node continues if its log can't be written", () => {
-  clusterOf("a");
+test("a node continues if its log can't be written", async () => {
+  await clusterOf("a");
   const { stdout, stderr } = children[0]!;
   stdout.pipe.mock.lastCall![0].emit("error", new Error("ENOSPC"));
   expect([stdout.resume.mock.calls, stderr.resume.mock.calls]).toEqual([[[]], [[]]]);

@@ -1,4 +1,4 @@
-import { mkdirSync, readdirSync, statSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type Environment, loadConfig } from "../../src/config/config.ts";
 import { serverSettings } from "../../src/config/minio/translation.ts";
@@ -102,7 +102,6 @@ test.each<[Environment, string, string]>([
   [{ MINIO_SCHEME: "https" }, "-S /no/such/folder", "MINIO_SCHEME"],
   [{}, "--address 9000", "--address"],
   [{}, "--sftp=a", "--sftp"],
-  [{}, "http://other/data", "CASK_NEIGHBORS"],
   [{}, "d{1..4}", "{1...4}"],
   [{}, "d{1...9}/{1...9}", "at most 64"],
   [{}, "d1 d{1...2}", "named twice"],
@@ -135,12 +134,6 @@ test("declares the buckets of folders and of MINIO_DEFAULT_BUCKETS", () => {
     CASK_PUBLIC_FOLDERS: [{ bucket: "two", mode: "download" }],
     warnings: [expect.stringContaining("not in the bucket filled")],
   });
-});
-
-test("keeps its cluster secret in a file that only its user can read", () => {
-  expect(load().CASK_CLUSTER_SECRET).toMatch(/^\w{48}$/);
-  expect(load().CASK_CLUSTER_SECRET).toBe(load().CASK_CLUSTER_SECRET);
-  expect(statSync(join(dir, ".cask/cluster-secret")).mode & 0o777).toBe(0o600);
 });
 
 test("other ways to start warn if MINIO_ROOT_USER leaves the node open", () => {

@@ -3,14 +3,17 @@ import { messageOf } from "../../core/errors.ts";
 import { cannotStart } from "./variables.ts";
 
 export const USAGE = `Usage: cask server [options] DIR...
+       cask server [options] http://HOST{1...4}/DIR{1...2}...
 
-Starts one node with the command line and the variables of MinIO (see docs/moving.md).
-Several folders, also as /disk{1...4}, get a node each, behind one address (see docs/clusters.md).
+Starts a server with the command line and the variables of MinIO (see docs/moving.md).
+Name one folder on each drive, also as /disk{1...4}. For a cluster, name the drives of all
+machines by URL, and run the same line on each (see docs/clusters.md).
 
   --address [HOST]:PORT          of the S3 API (default :9000)
   --console-address [HOST]:PORT  of the console (default :9001; any free port if S3 is not at 9000)
   -S, --certs-dir DIR            has public.crt and private.key (default ~/.minio/certs)
   -q, --quiet                    log only warnings and errors
+  --new-cluster                  found a cluster although some machines do not answer
 
 MINIO_ROOT_USER and MINIO_ROOT_PASSWORD are the admin key. CASK_… variables work too, and win.
 `;
@@ -21,6 +24,7 @@ const OPTIONS = {
   "certs-dir": { type: "string", short: "S" },
   "config-dir": { type: "string", short: "C" },
   quiet: { type: "boolean", short: "q" },
+  "new-cluster": { type: "boolean" },
   // The rest has no effect. Outside a terminal the log is JSON anyway, and it never has secrets.
   json: { type: "boolean" },
   anonymous: { type: "boolean" },
@@ -38,6 +42,11 @@ export function readCommandLine(words: readonly string[]) {
   } catch (error) {
     throw cannotStart(`${messageOf(error).split(". ")[0]}\n\n${USAGE}`);
   }
+}
+
+/** The words from which `readCommandLine` reads these flags again. */
+export function flagWords(flags: Flags): string[] {
+  return Object.entries(flags).map(([name, value]) => (value === true ? `--${name}` : `--${name}=${value}`));
 }
 
 export interface Address {

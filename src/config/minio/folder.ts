@@ -1,7 +1,6 @@
 import * as fs from "node:fs";
 import path from "node:path";
 import { checkBucket } from "../../core/bucket-name.ts";
-import { SystemRandom } from "../../core/random.ts";
 import { cannotStart } from "./variables.ts";
 
 /** The data folder within DIR. No bucket can have this name. */
@@ -11,10 +10,7 @@ const FOLDERS_MAX_COUNT = 64;
 
 /** Returns the folders of a server. Throws BAD_CONFIG, and changes nothing, if one belongs to MinIO. */
 export function foldersIn(given: readonly string[]): [string, ...string[]] {
-  if (given.some((word) => /^https?:/.test(word))) {
-    throw cannotStart("name only the folders of this machine, and other machines in CASK_NEIGHBORS (docs/clusters.md)");
-  }
-  const folders = given.flatMap(expanded).map(unlessOfMinio);
+  const folders = given.flatMap((word) => expanded(word, FOLDERS_MAX_COUNT)).map(unlessOfMinio);
   const [first, ...others] = folders;
   if (first === undefined) throw cannotStart("name the folder for the files: cask server /data");
   if (new Set(folders).size < folders.length) throw cannotStart("a folder is named twice");
@@ -23,13 +19,13 @@ export function foldersIn(given: readonly string[]): [string, ...string[]] {
 }
 
 /** `/disk{1...4}` stands for four folders. Zeros before the first number stay. */
-function expanded(word: string): string[] {
+export function expanded(word: string, maxCount: number): string[] {
   const [range, from = "", to = ""] = /\{([^{}.]*)\.{2,}([^{}.]*)\}/.exec(word) ?? [];
   if (range === undefined) return [word];
   const length = /^\{\d+\.{3}\d+\}$/.test(range) ? Number(to) - Number(from) + 1 : 0;
-  const rest = length > 0 ? expanded(word.slice(word.indexOf(range) + range.length)) : [];
-  if (rest.length === 0 || length * rest.length > FOLDERS_MAX_COUNT) {
-    throw cannotStart(`${word}: expected a range such as {1...4}, of at most ${FOLDERS_MAX_COUNT} folders`);
+  const rest = length > 0 ? expanded(word.slice(word.indexOf(range) + range.length), maxCount) : [];
+  if (rest.length === 0 || length * rest.length > maxCount) {
+    throw cannotStart(`${word}: expected a range such as {1...4}, of at most ${maxCount} folders`);
   }
   const numbers = Array.from({ length }, (_, i) => String(Number(from) + i).padStart(from.length, "0"));
   return numbers.flatMap((number) => rest.map((end) => word.slice(0, word.indexOf(range)) + number + end));
@@ -78,26 +74,6 @@ function isBucket(name: string): boolean {
   } catch (_otherName) {
     return false;
   }
-}
-
-/** Returns the cluster secret of the folder. The first call makes it. Stored keys are unreadable without it. */
-export function keptSecret(folder: string, first = new SystemRandom().hex(24)): string {
-  const file = secretFileIn(folder);
-  if (!fs.existsSync(file)) {
-    fs.mkdirSync(path.dirname(file), { recursive: true });
-    fs.writeFileSync(`${file}.new`, `${first}\n`, { mode: 0o600, flush: true });
-    fs.renameSync(`${file}.new`, file);
-    const parent = fs.openSync(path.dirname(file), "r");
-    fs.fsyncSync(parent);
-    fs.closeSync(parent);
-  }
-  const secret = fs.readFileSync(file, "utf8").trim();
-  if (secret === "") throw cannotStart(`${file} is empty. Restore it, or delete it and add the stored keys again`);
-  return secret;
-}
-
-export function secretFileIn(folder: string): string {
-  return path.join(folder, OWN_FOLDER, "cluster-secret");
 }
 
 /** The size of the disk on which the folder is, or will be. */

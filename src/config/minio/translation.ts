@@ -5,14 +5,18 @@ import { CaskError, messageOf, systemCode } from "../../core/errors.ts";
 import type { Environment, GivenSettings } from "../config.ts";
 import type { SETTINGS } from "../settings.ts";
 import { type Address, type Flags, readAddress, readCommandLine } from "./command-line.ts";
-import { bucketsIn, dataFolderIn, diskBytes, foldersIn, keptSecret, knowsMembers } from "./folder.ts";
+import { bucketsIn, dataFolderIn, diskBytes, foldersIn, knowsMembers } from "./folder.ts";
 import { cannotStart, MinioVariables } from "./variables.ts";
 import { webhooksIn } from "./webhooks.ts";
 
 type Name = keyof typeof SETTINGS;
 
 /** What `cask server` was started with. */
-interface Start {
+export type Line = ReturnType<typeof readLine>;
+export type Start = ReturnType<typeof readStart>;
+
+/** What the settings of one node are made from. */
+interface Source {
   readonly env: Environment;
   readonly minio: MinioVariables;
   readonly flags: Flags;
@@ -22,8 +26,8 @@ interface Start {
   readonly warn: (text: string) => void;
 }
 
-/** All that `cask server` does. A row counts only if its setting is not set. */
-const TABLE: { readonly [name in Name]?: (start: Start) => string | undefined } = {
+/** What MinIO's flags and variables mean. A row counts only if its setting is not set. */
+const TABLE: { readonly [name in Name]?: (start: Source) => string | undefined } = {
   CASK_ADMIN_KEY: adminKey,
   CASK_DISK_BACKEND_ROOT: ({ folder }) => dataFolderIn(folder),
   CASK_S3_API_PORT: ({ s3 }) => s3.port,
@@ -59,7 +63,6 @@ const TABLE: { readonly [name in Name]?: (start: Start) => string | undefined } 
   // With the usual 1 GiB, a small volume would be read-only from the start. Compaction needs some room to free any.
   CASK_KEEP_FREE: ({ folder }) => String(Math.min(2 ** 30, Math.max(2 ** 24, Math.floor(diskBytes(folder) / 20)))),
   CASK_GOSSIP_PORT: gossipPort,
-  CASK_CLUSTER_SECRET: ({ folder }) => keptSecret(folder), // last, because it writes
 };
 
 /** Variables that promise what cask does not do. They stop the start unless they are `off`. */
@@ -72,7 +75,7 @@ const PROMISES: ReadonlyArray<readonly [names: RegExp, why: string]> = [
   [/^MINIO_WORM$/, "cask locks files only by object lock"],
   [/^MINIO_CERT_PASSWD$/, "cask needs a private key without a password"],
   [/^MINIO_CONFIG$/, "cask does not read this file"],
-  [/^MINIO_DISTRIBUTED_/, "clusters of cask have their own settings"],
+  [/^MINIO_DISTRIBUTED_/, "name the machines in the command line: cask server http://host{1...4}/data"],
 ];
 
 /** These are translated, or concern only the login to MinIO's console. */
@@ -87,16 +90,22 @@ function openId(minio: MinioVariables, name: string): string | undefined {
 }
 
 /** `words`: those after `server`. Throws BAD_CONFIG. */
-export function readStart(words: readonly string[], env: Environment) {
+export function readLine(words: readonly string[], env: Environment) {
   const { values: flags, positionals } = readCommandLine(words);
   const minio = new MinioVariables(env);
-  const folders = foldersIn(positionals.length > 0 ? positionals : listIn(minio.get("MINIO_VOLUMES")));
-  return { env, minio, flags, folders, ...addressesOf(flags, minio) };
+  const listed = listIn(minio.get("MINIO_VOLUMES"));
+  return { env, minio, flags, volumes: positionals.length > 0 ? positionals : listed, ...addressesOf(flags, minio) };
 }
 
-/** What a setting is for this start, as given or translated. */
-export function settingOf(start: ReturnType<typeof readStart>, name: Name): string | undefined {
-  return start.env[name]?.trim() || TABLE[name]?.({ ...start, folder: start.folders[0], warn: () => undefined });
+/** Like `readLine`, for a command line that names only folders of this machine. */
+export function readStart(words: readonly string[], env: Environment) {
+  const line = readLine(words, env);
+  return { ...line, folders: foldersIn(line.volumes) };
+}
+
+/** The given or translated value of a setting that is the same for all folders. */
+export function settingOf(line: Line, name: Name): string | undefined {
+  return line.env[name]?.trim() || TABLE[name]?.({ ...line, folder: "", warn: () => undefined });
 }
 
 /** Translates MinIO's command line and variables into the settings of one node. Throws BAD_CONFIG. */
@@ -116,7 +125,7 @@ export function serverSettings(words: readonly string[], env: Environment): Give
   return { env: { ...env, ...made }, warnings: [...warnings] };
 }
 
-function apply(start: Start): Environment {
+function apply(start: Source): Environment {
   try {
     const rows = Object.entries(TABLE).filter(([name]) => !isSet(start.env, name as Name));
     return Object.fromEntries(rows.map(([name, translate]) => [name, translate(start)]));
@@ -128,10 +137,12 @@ function apply(start: Start): Environment {
   }
 }
 
-function gossipPort({ env, folder }: Start): string | undefined {
+function gossipPort({ env, folder }: Source): string | undefined {
   if (isSet(env, "CASK_NEIGHBORS") || isSet(env, "CASK_BASE_URL")) return undefined;
   if (!knowsMembers(env["CASK_STATE_DIR"] || env["CASK_DISK_BACKEND_ROOT"] || dataFolderIn(folder))) return "off";
-  throw cannotStart(`${folder} belongs to a cluster. Set CASK_BASE_URL, or name all its folders, as at the last start`);
+  throw cannotStart(
+    `${folder} belongs to a cluster. Set CASK_BASE_URL, or name all its machines and folders, as at the last start`,
+  );
 }
 
 function* brokenPromises(minio: MinioVariables): Iterable<string> {
@@ -152,7 +163,7 @@ function isSwitchedOff(minio: MinioVariables, name: string): boolean {
   return target !== undefined && minio.isOff(`${target}_ENABLE${id}`);
 }
 
-function adminKey({ env, minio, warn }: Start): string | undefined {
+function adminKey({ env, minio, warn }: Source): string | undefined {
   const pairs = [
     ["MINIO_ROOT_USER", "MINIO_ROOT_PASSWORD"],
     ["MINIO_ACCESS_KEY", "MINIO_SECRET_KEY"],
@@ -172,14 +183,15 @@ function adminKey({ env, minio, warn }: Start): string | undefined {
 }
 
 /** The variables with `NUMBER` are those of Bitnami's image. */
-function addressesOf(flags: Flags, minio: MinioVariables): Pick<Start, "s3" | "pages"> {
+function addressesOf(flags: Flags, minio: MinioVariables) {
   const ofS3 = flags.address ?? minio.get("MINIO_ADDRESS") ?? `:${minio.get("MINIO_API_PORT_NUMBER") ?? 9000}`;
   const s3 = readAddress(ofS3, "--address");
   const ofPages = flags["console-address"] ?? minio.get("MINIO_CONSOLE_ADDRESS");
-  if (ofPages !== undefined) return { s3, pages: readAddress(ofPages, "--console-address") };
+  if (ofPages !== undefined) return { s3, pages: readAddress(ofPages, "--console-address"), isConsolePortSet: true };
+  const given = minio.get("MINIO_CONSOLE_PORT_NUMBER");
   // Another port for S3 often means several servers on one machine.
-  const port = minio.get("MINIO_CONSOLE_PORT_NUMBER") ?? (s3.port === "9000" ? "9001" : "0");
-  return { s3, pages: { host: s3.host, port } };
+  const port = given ?? (s3.port === "9000" ? "9001" : "0");
+  return { s3, pages: { host: s3.host, port }, isConsolePortSet: given !== undefined };
 }
 
 /** Clients may resolve `localhost` to ::1. Linux lacks this file if it has no IPv6. */
@@ -187,7 +199,7 @@ function allInterfaces(): string {
   return process.platform !== "linux" || existsSync("/proc/net/if_inet6") ? "::" : "0.0.0.0";
 }
 
-function tlsFile({ env, flags, minio, warn }: Start, name: string): string | undefined {
+function tlsFile({ env, flags, minio, warn }: Source, name: string): string | undefined {
   const isRequired = minio.get("MINIO_SCHEME") === "https";
   const named = flags["certs-dir"] ?? minio.get("MINIO_CERTS_DIR") ?? (isRequired ? "/certs" : undefined);
   const folder = named ?? path.join(flags["config-dir"] ?? path.join(env["HOME"] ?? "/", ".minio"), "certs");

@@ -51,9 +51,12 @@ export type Sealed = Readonly<Record<string, string>>;
 /** Those of the cluster secret and, during a rotation, the other one. */
 export class Seals {
   readonly all: readonly Seal[];
+  private readonly former: readonly Seal[];
   private readonly random: Pick<Random, "hex">;
 
-  constructor(secrets: readonly string[], random: Pick<Random, "hex">) {
+  /** `former`: secrets that only `decrypt` uses, for texts that were not encrypted anew yet. */
+  constructor(secrets: readonly string[], random: Pick<Random, "hex">, former: readonly string[] = []) {
+    this.former = former.map((secret) => new Seal(secret));
     this.all = secrets.map((secret) => new Seal(secret));
     this.random = random;
   }
@@ -63,6 +66,7 @@ export class Seals {
   }
 
   decrypt(sealed: Sealed, context: string): string | null {
-    return this.all.reduce<string | null>((text, seal) => text ?? seal.decrypt(sealed[seal.id] ?? "", context), null);
+    const seals = [...this.all, ...this.former];
+    return seals.reduce<string | null>((text, seal) => text ?? seal.decrypt(sealed[seal.id] ?? "", context), null);
   }
 }

@@ -36,6 +36,8 @@ export interface KeySettings {
 }
 
 export interface StoredKeysOptions extends Services, KeySettings {
+  /** See `Seals`. */
+  readonly formerSecrets?: readonly string[] | undefined;
   readonly directory: Directory;
   readonly agreement: Pick<Agreement, "isReady" | "hear" | "hasHeardKeysWithin" | "areMostLive" | "write">;
   readonly view: () => ClusterView;
@@ -93,7 +95,7 @@ export class StoredKeys {
   renew({ configured, secrets }: KeySettings): void {
     this.configured = configured;
     this.secrets = secrets;
-    this.seals = new Seals(secrets, this.options.random);
+    this.seals = new Seals(secrets, this.options.random, this.options.formerSecrets);
     this.known = { ...this.known, asOf: -1 };
   }
 

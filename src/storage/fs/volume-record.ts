@@ -11,10 +11,13 @@ export interface VolumeRecord {
   readonly store: string;
 }
 
+/** Unlike a damaged file, such a file must never be written anew. */
+export class NewerFormat extends CaskError {}
+
 /** Throws BAD_ROOT if a later version of cask wrote this. `instead`: what else to do than to run it. */
 export function assertKnownFormat(format: unknown, newest: number, name: string, instead = ""): void {
   if (!(Number(format) > newest)) return;
-  throw new CaskError(
+  throw new NewerFormat(
     "BAD_ROOT",
     `${name} was written by a newer version of cask (format ${format}, this version supports up to ${newest}): ` +
       `run that version${instead && `, or ${instead}`}`,

@@ -1,6 +1,6 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { freePorts } from "../../support/processes/free-ports.ts";
 import { until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
@@ -39,10 +39,12 @@ test("one address serves the files of three disks, also without the first, and u
   await start();
   expect((await send("PUT", "/docs/d", "d")).status).toBe(200);
   for (const name of "abcd") expect((await send("GET", `/docs/${name}`)).body).toBe(name);
-  expect(log).toContain("disk1 has ended");
+  expect(log).toContain("disk1 can't be used");
 
   log = "";
   rmSync(`${folder}/disk1`);
+  await until("the missing drive is reported", async () => log.includes("disk1 is missing"), 60_000);
+  mkdirSync(`${folder}/disk1`);
   await until("the new disk has the node of the old one", async () => log.includes(greeting), 60_000);
   for (const name of "abcd") expect((await send("GET", `/docs/${name}`)).body).toBe(name);
 }, 180_000);

@@ -8,6 +8,7 @@ import type { SourceFile } from "./source-files.ts";
 const LAYERS: Readonly<Record<string, ReadonlyArray<readonly string[]>>> = {
   src: [
     ["main.ts", "cli"],
+    ["launch"],
     ["node", "backup"],
     ["api"],
     ["s3", "console"],

@@ -2,8 +2,8 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { Server } from "node:net";
 import { join } from "node:path";
 import { parseEnv } from "node:util";
-import { settingsOf } from "../../src/cli/local-cluster.ts";
 import { loadConfig } from "../../src/config/config.ts";
+import { settingsOf } from "../../src/launch/start-plan.ts";
 
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 

@@ -1,0 +1,156 @@
+/** MinIO's distributed command line, such as `http://host{1...4}/data{1...2}`, which is the same on each machine. */
+import { networkInterfaces } from "node:os";
+import type { Environment } from "../config/config.ts";
+import { expanded } from "../config/minio/folder.ts";
+import { isSet, type Line, settingOf } from "../config/minio/translation.ts";
+import { cannotStart } from "../config/minio/variables.ts";
+import { FIRST_PORTS } from "../config/start-defaults.ts";
+import { MEMBERS_MAX_COUNT } from "../core/limits.ts";
+import type { Services } from "../core/services.ts";
+import { resolveHost } from "../gossip/own-endpoint.ts";
+import { addrOf, hostOf } from "../gossip/wire/endpoint.ts";
+import { parsePort, withDefaults } from "./planner.ts";
+
+/** The name of a new container or pod may take a while to resolve. */
+const [RESOLVE_WITHIN_MS, RESOLVE_EVERY_MS] = [120_000, 1_000];
+
+const ALL_INTERFACES = ["::", "0.0.0.0"];
+
+interface Host {
+  readonly scheme: string;
+  /** As in a URL. */
+  readonly name: string;
+  /** Of S3. */
+  readonly port: number;
+  readonly folders: string[];
+}
+
+export interface Network extends Services {
+  readonly signal: AbortSignal;
+  /** Returns the IP addresses of a host, or none. */
+  readonly resolve?: (name: string) => Promise<readonly string[]>;
+  readonly ownAddresses?: readonly string[];
+}
+
+export function isDistributed({ volumes }: Line): boolean {
+  return volumes.some((word) => /^https?:/i.test(word));
+}
+
+/** Returns this machine's folders, and the variables that stand for the rest of the line. Rejects with BAD_CONFIG. */
+export async function ownPartOf(line: Line, network: Network): Promise<{ folders: string[]; env: Environment }> {
+  const { env, pages } = line;
+  const hosts = hostsIn(line);
+  const own = await findSelf(line, hosts, network);
+  if ((own.scheme === "https") !== Boolean(settingOf(line, "CASK_SSL_KEY"))) {
+    throw cannotStart("write https:// if the machines have certificates (--certs-dir), and http:// otherwise");
+  }
+  const consolePort =
+    parsePort("CASK_PORT", env["CASK_PORT"]?.trim() || (line.isConsolePortSet ? pages.port : "0")) || own.port + 1;
+  const urlOf = ({ scheme, name, port }: Host) => `${scheme}://${name}:${port + consolePort - own.port}`;
+  const sharing = hosts.filter(({ name }) => name === own.name);
+  if (
+    sharing.some(
+      (host) => host !== own && Math.abs(host.port - own.port) <= Math.max(own.folders.length, host.folders.length),
+    )
+  ) {
+    throw cannotStart(
+      `each drive needs a port too: choose ports that are further apart for the servers on ${own.name}`,
+    );
+  }
+  const listensAt = env["CASK_HOST"]?.trim() || (pages.host ?? (settingOf(line, "CASK_S3_API_HOST") as string));
+  if (line.minio.isOff("MINIO_BROWSER")) {
+    network.log.warn({}, "MINIO_BROWSER is off, but the console port stays open, because the other machines need it");
+  }
+  const derived = withDefaults(env, {
+    CASK_S3_API_HOST: settingOf(line, "CASK_S3_API_HOST"),
+    CASK_S3_API_PORT: String(own.port),
+    ...(line.minio.isOff("MINIO_BROWSER") && { CASK_HOST: listensAt }),
+    CASK_PORT: String(consolePort),
+    CASK_GOSSIP_PORT: String(FIRST_PORTS.CASK_GOSSIP_PORT + own.port - Math.min(...sharing.map(({ port }) => port))),
+    CASK_BASE_URL: urlOf(own),
+    ...(hosts.length > 1 && sharing.length === hosts.length && { CASK_ZONE: `port-${own.port}` }),
+  });
+  const neighbors = [...hosts.filter((host) => host !== own).map(urlOf), ...(env["CASK_NEIGHBORS"]?.split(",") ?? [])];
+  return { folders: own.folders, env: { ...derived, CASK_NEIGHBORS: neighbors.join() } };
+}
+
+function hostsIn(line: Line): Host[] {
+  const hosts = new Map<string, Host>();
+  const words = line.volumes.flatMap((word) => expanded(word, MEMBERS_MAX_COUNT));
+  if (words.length > MEMBERS_MAX_COUNT) throw cannotStart(`name at most ${MEMBERS_MAX_COUNT} drives`);
+  for (const word of words) {
+    const [, origin = "", portText, folder] = /^(https?:\/\/(?:\[.+?\]|[^/:@?#]+))(?::(\d+))?(\/.+)$/i.exec(word) ?? [];
+    const url = URL.parse(origin);
+    if (!url || !folder) throw cannotStart(`${word}: expected http://HOST/FOLDER. Name all drives by URL, or none`);
+    const port = parsePort("CASK_S3_API_PORT", portText ?? settingOf(line, "CASK_S3_API_PORT"));
+    const host = hosts.get(`${url.hostname}:${port}`) ?? {
+      scheme: url.protocol.slice(0, -1),
+      name: url.hostname,
+      port,
+      folders: [],
+    };
+    hosts.set(`${url.hostname}:${port}`, host);
+    host.folders.push(folder);
+  }
+  if (new Set(words.map((word) => /^https/i.test(word))).size > 1)
+    throw cannotStart("write http:// or https:// for all machines");
+  return [...hosts.values()];
+}
+
+async function findSelf(line: Line, hosts: readonly Host[], network: Network): Promise<Host> {
+  const { clock, log, signal, resolve = addressesOf, ownAddresses = interfaceAddresses() } = network;
+  const bound = settingOf(line, "CASK_S3_API_HOST") as string;
+  const named = URL.parse(line.env["CASK_BASE_URL"] ?? "")?.hostname ?? (ALL_INTERFACES.includes(bound) ? null : bound);
+  const port = Number(settingOf(line, "CASK_S3_API_PORT"));
+  const endMs = clock.nowMs() + RESOLVE_WITHIN_MS;
+  for (let isFirst = true; ; isFirst = false) {
+    const mine = named ? await resolve(named) : ownAddresses;
+    const resolved = await Promise.all(hosts.map(async (host) => ({ host, addresses: await resolve(host.name) })));
+    const exact = resolved.filter(
+      ({ host, addresses }) => host.name === named || addresses.some((each) => mine.includes(each)),
+    );
+    const local = exact.length > 0 || named ? exact : resolved.filter(({ addresses }) => addresses.some(isLoopback));
+    const isPortSet = local.length > 1 || port !== FIRST_PORTS.CASK_S3_API_PORT;
+    const [own, second] = local.filter(({ host }) => !isPortSet || host.port === port);
+    if (own && !second) {
+      if (resolved.some(({ addresses }) => !addresses.every(isLoopback))) refuseLoopback(line, own.host, own.addresses);
+      return own.host;
+    }
+    const unresolved = resolved.filter(({ addresses }) => addresses.length === 0).map(({ host }) => host.name);
+    if (local.length > 0 || unresolved.length === 0 || clock.nowMs() > endMs) {
+      const all = hosts.map((host) => `${host.name}:${host.port}`).join(", ");
+      throw cannotStart(
+        `exactly one of ${all} must be this machine. Correct the line, or name it with --address HOST:PORT`,
+      );
+    }
+    if (isFirst)
+      log.warn({}, `no host in the command line is this machine: waiting for ${unresolved.join(", ")} to resolve`);
+    await clock.sleep(RESOLVE_EVERY_MS, signal);
+  }
+}
+
+/** Debian, for one, resolves a machine's own name to 127.0.1.1, which gossip would announce to the others. */
+function refuseLoopback({ env, pages }: Line, { name }: Host, [address = ""]: readonly string[]): void {
+  const listensAt = env["CASK_HOST"]?.trim() || pages.host || "::";
+  if (isLoopback(listensAt))
+    throw cannotStart("the other machines need the console port: don't bind it to a loopback address");
+  if (!isLoopback(address) || ![...ALL_INTERFACES, name].includes(listensAt) || isSet(env, "CASK_GOSSIP_ADVERTISE"))
+    return;
+  throw cannotStart(
+    `${name} resolves to ${address} here, which other machines can't reach. Correct /etc/hosts, or set CASK_GOSSIP_ADVERTISE`,
+  );
+}
+
+function isLoopback(address: string): boolean {
+  return /^(127\.|::1$|localhost$)/.test(address);
+}
+
+async function addressesOf(name: string): Promise<string[]> {
+  return (await resolveHost(name.replace(/^\[|\]$/g, "")).catch(() => [])).map(hostOf);
+}
+
+function interfaceAddresses(): string[] {
+  return Object.values(networkInterfaces())
+    .flatMap((list = []) => list.flatMap(({ address }) => addrOf(address) ?? []))
+    .map(hostOf);
+}

@@ -1,0 +1,73 @@
+import type { RequestListener } from "node:http";
+import { SecretCheck } from "../../access/secret-check.ts";
+import type { Config } from "../../config/config.ts";
+import { readCertificate } from "../../config/rules.ts";
+import type { Clock } from "../../core/async/clock.ts";
+import { HttpServer } from "../../http/server/server.ts";
+import { RETRY_AFTER_SECONDS, sendJson } from "../../http/transfer/responses.ts";
+import { secretsOf } from "../../node/members.ts";
+import { HEADER } from "../../peer/protocol.ts";
+import { pathOf } from "../../protocol/routes.ts";
+import { type Founder, SURVEY_PATH } from "./survey.ts";
+
+const LIVENESS_PATHS = ["/healthz", "/minio/health/live"];
+
+const S3_REFUSAL =
+  '<?xml version="1.0" encoding="UTF-8"?>\n<Error><Code>ServiceUnavailable</Code>' +
+  "<Message>This server waits for the other machines of its cluster. Its log names them.</Message></Error>";
+
+/** Answers at the ports of a machine that has no cluster yet: other machines learn that, and clients get 503. */
+export class WaitingRoom {
+  /** Shown by `cask status`, and in a browser. */
+  reason = "this machine looks for its cluster";
+  private readonly servers: readonly HttpServer[];
+
+  /** `founder`: null if this machine must not count as empty. */
+  constructor(config: Config, founder: Founder | null, clock: Clock) {
+    const secrets = new SecretCheck(secretsOf(config));
+    const main: RequestListener = (req, res) => {
+      if (req.url !== SURVEY_PATH || !founder)
+        sendJson(res, 503, { error: { code: "DONT_KNOW", message: this.reason } });
+      else if (secrets.accepts(req.headers[HEADER.secret])) sendJson(res, 200, { founder });
+      else sendJson(res, 403, { error: { code: "FORBIDDEN", message: "the cluster secret is missing or wrong" } });
+    };
+    const s3: RequestListener = (_req, res) =>
+      res.writeHead(503, { "content-type": "application/xml" }).end(S3_REFUSAL);
+    const shared = { tls: readCertificate(config), headTimeoutMs: config.CASK_READ_TIMEOUT, clock };
+    const serve = (
+      portSetting: "CASK_PORT" | "CASK_GOSSIP_PORT" | "CASK_S3_API_PORT",
+      handler: RequestListener,
+      host = config.CASK_HOST,
+    ) =>
+      new HttpServer({
+        ...shared,
+        host,
+        port: Number(config[portSetting]),
+        portSetting,
+        handler: withLiveness(handler),
+      });
+    this.servers = [
+      serve("CASK_PORT", main),
+      serve("CASK_GOSSIP_PORT", main),
+      serve("CASK_S3_API_PORT", s3, config.CASK_S3_API_HOST),
+    ];
+  }
+
+  /** Rejects with BAD_CONFIG. */
+  async open(): Promise<void> {
+    for (const server of this.servers) await server.start();
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.servers.map((server) => server.stop()));
+  }
+}
+
+/** A container that waits must not be restarted as dead. */
+function withLiveness(handler: RequestListener): RequestListener {
+  return (req, res) => {
+    res.shouldKeepAlive = false;
+    if (LIVENESS_PATHS.includes(pathOf(req))) res.end("ok\n");
+    else handler(req, res.setHeader("retry-after", RETRY_AFTER_SECONDS));
+  };
+}

@@ -1,0 +1,94 @@
+import { access, constants, readdir } from "node:fs/promises";
+import path from "node:path";
+import { type KnownCluster, KnownMembers } from "../../cluster/known-members.ts";
+import { dataFolderIn, OWN_FOLDER } from "../../config/minio/folder.ts";
+import { CaskError, messageOf, systemCode } from "../../core/errors.ts";
+import { fieldsOf } from "../../peer/protocol.ts";
+import { StateFile } from "../../storage/fs/state-file.ts";
+import { type Mount, mountOf } from "./mount.ts";
+import { type LayoutRecord, readRecord } from "./record.ts";
+import { readSecrets, type StoredSecrets } from "./secrets.ts";
+
+/** With this file, an operator says that an empty folder is meant to replace a drive. */
+export const REBUILD_MARKER = "cask-rebuild";
+
+export interface Place {
+  /** As the command line names it. */
+  readonly folder: string;
+  /** `.cask` in that folder, unless a setting names another one. */
+  readonly stateFolder: string;
+  /** The base URL of its node. */
+  readonly url: string;
+}
+
+/** What was found at a place. Each part may be missing or damaged on its own. */
+export interface Drive extends Place {
+  /** `unwritable`: it has no data, and can't get any. `unreadable`: it may have data. */
+  readonly state: "used" | "empty" | "unwritable" | "unreadable";
+  /** Why it is unwritable or unreadable. */
+  readonly problem?: string;
+  readonly mount?: Mount;
+  /** An operator has confirmed that the folder is the right one. */
+  readonly isConfirmed?: boolean;
+  readonly record?: LayoutRecord | undefined;
+  readonly isRecordDamaged?: boolean;
+  /** The name of its node. */
+  readonly node?: string | undefined;
+  /** Its volume id, once its node has run. */
+  readonly store?: string | undefined;
+  readonly known?: KnownCluster | undefined;
+  readonly secrets?: StoredSecrets;
+}
+
+/** Changes nothing, and never rejects. */
+export async function inspectDrive({ folder, stateFolder, url }: Place): Promise<Drive> {
+  const place = { folder, stateFolder, url };
+  let mayHaveData = true;
+  try {
+    // If a setting names the state folder, `folder` need not hold anything, and a backend may leave only node.json.
+    const isElsewhere = stateFolder !== path.join(folder, OWN_FOLDER);
+    const outer = await namesIn(folder);
+    mayHaveData = isElsewhere || outer.includes(OWN_FOLDER);
+    const inner = mayHaveData ? await namesIn(stateFolder) : [];
+    // A node whose drive was unmounted under it may have written node.json below the mount point.
+    const signs = ["layout.json", "cask.json", "files.sqlite", ...(isElsewhere ? ["node.json"] : [])];
+    const mount = await mountOf(isElsewhere ? stateFolder : folder);
+    const found = { ...place, mount, secrets: await readSecrets(folder) };
+    if (signs.some((name) => inner.includes(name)))
+      return { ...found, state: "used", ...(await readState(stateFolder)) };
+    mayHaveData = false;
+    if (!isElsewhere) dataFolderIn(folder);
+    await access(outer.includes(OWN_FOLDER) && !isElsewhere ? stateFolder : mount.existing, constants.W_OK);
+    return { ...found, state: "empty", isConfirmed: isElsewhere || outer.includes(REBUILD_MARKER) };
+  } catch (error) {
+    const state = mayHaveData && systemCode(error) !== "ENOTDIR" ? "unreadable" : "unwritable";
+    return { ...place, state, problem: cannotUse(folder, error) };
+  }
+}
+
+export function cannotUse(folder: string, error: unknown): string {
+  if (error instanceof CaskError && error.cause === undefined) return error.message.replace("cask cannot start: ", "");
+  const advice = `Check the drive, and let the user ${process.getuid?.()} write to it`;
+  return `${folder} can't be used: ${messageOf(error)}. ${advice}`;
+}
+
+/** Damaged files of the node are left to the node, which reports them. */
+async function readState(stateFolder: string) {
+  const [read, identity, known] = await Promise.all([
+    readRecord(stateFolder),
+    new StateFile(stateFolder, "node.json").read().catch(() => null),
+    new KnownMembers(stateFolder).load().catch(() => undefined),
+  ]);
+  const record = read === "damaged" ? undefined : (read ?? undefined);
+  const [uuid, store] = ["uuid", "store"]
+    .map((name) => fieldsOf(identity)[name])
+    .map((value) => (typeof value === "string" ? value : undefined));
+  return { record, isRecordDamaged: read === "damaged", node: record?.node ?? uuid, store, known };
+}
+
+function namesIn(folder: string): Promise<string[]> {
+  return readdir(folder).catch((error: unknown) => {
+    if (systemCode(error) !== "ENOENT") throw error;
+    return [];
+  });
+}

@@ -1,0 +1,198 @@
+import { mkdir, rm } from "node:fs/promises";
+import path from "node:path";
+import { isDeepStrictEqual } from "node:util";
+import { type KnownCluster, KnownMembers } from "../../cluster/known-members.ts";
+import { knownMember } from "../../cluster/membership.ts";
+import { withTimeout } from "../../core/async/deadlines.ts";
+import { KeyedMutex } from "../../core/async/keyed-mutex.ts";
+import { CaskError, messageOf } from "../../core/errors.ts";
+import type { Services } from "../../core/services.ts";
+import { parseNodeInfo } from "../../peer/protocol.ts";
+import { type Arrangement, arrange, ownDrives, type Situation, type Verdict } from "./arrange.ts";
+import { cannotUse, type Drive, inspectDrive, type Place, REBUILD_MARKER } from "./drive.ts";
+import { type Layout, type LayoutRecord, writeRecord } from "./record.ts";
+import { type StoredSecrets, saveSecrets } from "./secrets.ts";
+
+/** A drive that takes longer is left out until it answers. */
+const DRIVE_WAIT_MS = 10_000;
+
+/** What a machine has decided at its start, besides what its drives know. */
+export interface Enrollment extends Pick<Situation, "fresh" | "newName"> {
+  /** The cluster as other machines know it now. Undefined if none was asked, or none answers. */
+  readonly cluster: KnownCluster | undefined;
+  readonly secrets: StoredSecrets;
+  /** CASK_UUID on a machine with one drive. */
+  readonly fixedName?: string | undefined;
+}
+
+/** The drives of a machine. Only this class writes their layout records. */
+export class MachineLayout {
+  drives: readonly Drive[] = [];
+  private readonly places: readonly Place[];
+  private readonly address: string;
+  private readonly services: Services;
+  private readonly mutex = new KeyedMutex();
+  /** Folders with unfinished I/O. They get no more, or a hanging drive would use up the thread pool. */
+  private readonly busy = new Set<string>();
+  /** Drives whose nodes were started. */
+  private readonly started = new Set<number>();
+  private enrollment: Enrollment | undefined;
+  private arrangement: Arrangement | undefined;
+  private clusterId: string | undefined;
+
+  constructor(places: readonly Place[], address: string, services: Services) {
+    this.places = places;
+    this.address = address;
+    this.services = services;
+  }
+
+  /** See `ownDrives`. */
+  get own(): Drive[] {
+    return ownDrives(this.drives, this.address);
+  }
+
+  async inspect(): Promise<void> {
+    this.drives = await Promise.all(this.places.map((place) => this.inspectOne(place)));
+  }
+
+  /** Arranges the inspected drives, and records the result on each that can be used. */
+  async enroll(enrollment: Enrollment): Promise<readonly Verdict[]> {
+    this.enrollment = enrollment;
+    const { verdicts, dropped } = await this.apply(() => true);
+    this.enrollment = { ...enrollment, cluster: undefined }; // from now on, the drives know better
+    for (const { node, path: folder } of dropped.filter((slot) => slot.node !== null)) {
+      const advice = `Unless it has moved to another machine, name it again, or run "cask remove ${node}"`;
+      this.services.log.warn({}, `the command line no longer names the drive ${folder || node}. ${advice}`);
+    }
+    return verdicts;
+  }
+
+  /** Must be called before each start of a node, because its drive may have changed. Rejects with BAD_ROOT. */
+  prepare(index: number): Promise<{ readonly node: string; readonly layout: Layout; readonly mountDepth: number }> {
+    return this.mutex.run("", async () => {
+      if (this.started.has(index)) {
+        const drive = await this.inspectOne(this.places[index] as Place);
+        const isSame = isDeepStrictEqual(drive, this.drives[index]);
+        if (!isSame || this.arrange().verdicts[index]?.node) await this.update((i) => i === index);
+      }
+      this.started.add(index);
+      const { verdicts, layout } = this.arrangement as Arrangement;
+      const { node, problem } = verdicts[index] as Verdict;
+      if (node === undefined) throw new CaskError("BAD_ROOT", problem);
+      return { node, layout, mountDepth: this.drives[index]?.mount?.depth ?? 0 };
+    });
+  }
+
+  /** Records the id on which the nodes of the cluster agree, which is the lowest. */
+  async noteClusterId(id: string): Promise<void> {
+    if (id >= (this.clusterId ?? "")) return;
+    this.clusterId = id;
+    await this.mutex.run("", () => this.update(() => false));
+  }
+
+  private async update(mayFormat: (index: number) => boolean): Promise<void> {
+    const before = this.drives;
+    await this.inspect();
+    // Without any record, empty folders would look like those of a new machine.
+    if (this.own.some(({ record }) => record)) await this.apply(mayFormat);
+    else {
+      const verdicts = this.drives.map(({ folder, node, problem }) =>
+        node ? { node } : { problem: problem ?? `the drive ${folder} is missing, like all others. Mount them` },
+      );
+      [this.drives, this.arrangement] = [before, { ...(this.arrangement as Arrangement), verdicts }];
+    }
+  }
+
+  private arrange(): Arrangement {
+    const { fresh, newName, fixedName } = this.enrollment as Enrollment;
+    const drives = fixedName ? this.drives.map((drive) => ({ ...drive, node: fixedName })) : this.drives;
+    const arrangement = arrange({
+      drives,
+      address: this.address,
+      members: this.knownCluster().members,
+      fresh,
+      newName,
+    });
+    if (!fixedName || !arrangement.verdicts[0]?.node) return arrangement;
+    const slots = arrangement.layout.drives.map((slot) => ({ ...slot, node: fixedName }));
+    return { layout: { ...arrangement.layout, drives: slots }, verdicts: [{ node: fixedName }], dropped: [] };
+  }
+
+  /** `mayFormat`: whether no node runs on the drive, so that it may become a new one. */
+  private async apply(mayFormat: (index: number) => boolean): Promise<Arrangement> {
+    const arranged = this.arrange();
+    this.clusterId ??= arranged.layout.cluster;
+    const layout = { ...arranged.layout, cluster: this.clusterId };
+    const isFormatted = (drive: Drive, i: number) =>
+      drive.state === "empty" && arranged.verdicts[i]?.node && mayFormat(i);
+    const hasChanged = this.drives.some(isFormatted) || !isDeepStrictEqual(layout, this.own[0]?.record?.layout);
+    const revision = Math.max(0, ...this.own.map(({ record }) => record?.revision ?? 0)) + Number(hasChanged);
+    const known = this.knownCluster();
+    const verdicts = this.drives.map(async (drive, i): Promise<Verdict> => {
+      const verdict = arranged.verdicts[i] as Verdict;
+      if (!verdict.node || (drive.state === "empty" && !mayFormat(i))) return verdict;
+      const record = { node: verdict.node, revision, layout };
+      try {
+        await this.bounded(drive, () => this.write(drive, record, known));
+      } catch (error) {
+        if (drive.state === "empty") return { problem: cannotUse(drive.folder, error) };
+        // A full drive must still serve what it has.
+        this.services.log.warn(
+          { err: error },
+          `could not update the layout record of ${drive.folder}: ${messageOf(error)}`,
+        );
+      }
+      return verdict;
+    });
+    this.arrangement = { ...arranged, layout, verdicts: await Promise.all(verdicts) };
+    return this.arrangement;
+  }
+
+  private async write(drive: Drive, record: LayoutRecord, known: KnownCluster): Promise<void> {
+    const [{ folder, stateFolder }, { log }] = [drive, this.services];
+    if (drive.isRecordDamaged) log.warn({}, `the layout record of ${folder} is damaged, and is written anew`);
+    if (drive.node && drive.node !== record.node)
+      log.warn({}, `the node ${drive.node} of ${folder} is now ${record.node}`);
+    if (drive.state === "empty") {
+      const isReplacement = known.members.some(({ uuid, store }) => uuid === record.node && store !== "");
+      if (isReplacement) log.warn({}, `the drive ${folder} is empty, and is rebuilt as the node ${record.node}`);
+      await mkdir(stateFolder, { recursive: true });
+      // Before the record: a node that knows these members can never found another cluster with other empty nodes.
+      if (known.members.length > 0) await new KnownMembers(stateFolder).save(known);
+    }
+    await saveSecrets(folder, (this.enrollment as Enrollment).secrets);
+    if (!isDeepStrictEqual(record, drive.record)) await writeRecord(stateFolder, record);
+    if (drive.isConfirmed) await rm(path.join(folder, REBUILD_MARKER), { force: true });
+  }
+
+  /** All nodes of the cluster, with those of this machine that have run before. */
+  private knownCluster(): KnownCluster {
+    const ofDrives = this.own.find(({ known }) => known?.members.length)?.known;
+    const { members = [], ...rest } = { ...ofDrives, ...this.enrollment?.cluster };
+    const forgotten = ofDrives?.forgotten ?? [];
+    const siblings = this.own.flatMap(({ node, url, store, known }) => {
+      if (!node || !store || forgotten.includes(node) || members.some(({ uuid }) => uuid === node)) return [];
+      const nodeInfo = parseNodeInfo({ uuid: node, base_url: url, store, replication: known?.leastReplicas ?? 1 });
+      return knownMember({ nodeInfo, knownStore: store });
+    });
+    return { ...rest, members: [...members, ...siblings], forgotten, leastReplicas: null };
+  }
+
+  private inspectOne(place: Place): Promise<Drive> {
+    return this.bounded(place, () => inspectDrive(place)).catch((error: unknown) => {
+      return { ...place, state: "unreadable", problem: messageOf(error) };
+    });
+  }
+
+  private async bounded<T>({ folder }: Place, work: () => Promise<T>): Promise<T> {
+    const late = () => new CaskError("STORAGE_FAILED", `the drive ${folder} does not respond. Check or replace it`);
+    if (this.busy.has(folder)) throw late();
+    this.busy.add(folder);
+    return withTimeout(
+      this.services.clock,
+      DRIVE_WAIT_MS,
+      work().finally(() => this.busy.delete(folder)),
+      late,
+    );
+  }
+}

@@ -1,0 +1,205 @@
+import path from "node:path";
+import { nameOf } from "../cluster/join.ts";
+import { type Config, type Environment, loadConfig } from "../config/config.ts";
+import { flagWords } from "../config/minio/command-line.ts";
+import { OWN_FOLDER } from "../config/minio/folder.ts";
+import { isSet, readLine, readStart, type Start, serverSettings } from "../config/minio/translation.ts";
+import { cannotStart } from "../config/minio/variables.ts";
+import type { Random } from "../core/random.ts";
+import type { DriveAttributes } from "../node/own-drive.ts";
+import { baseUrlOf } from "../peer/protocol.ts";
+import { isDistributed, type Network, ownPartOf } from "./distributed-line.ts";
+import type { FoundCluster } from "./founding/decision.ts";
+import { lookForCluster, waitForCluster } from "./founding/find-cluster.ts";
+import type { Founder } from "./founding/survey.ts";
+import { foreignDrive } from "./layout/arrange.ts";
+import type { Drive, Place } from "./layout/drive.ts";
+import { MachineLayout } from "./layout/machine-layout.ts";
+import { damagedSecret, deriveSecret, joinSecrets, saveSecrets } from "./layout/secrets.ts";
+import { withDefaults } from "./planner.ts";
+import { nameFrom, planAddresses, replicationDefaults } from "./server-plan.ts";
+
+export interface Surroundings extends Network {
+  readonly random: Random;
+}
+
+/** How to start the node of one drive: as `cask server` with these words and variables. */
+export interface DriveStart {
+  readonly words: readonly string[];
+  readonly env: Environment;
+  readonly drive: DriveAttributes;
+}
+
+export interface OpenMachine {
+  readonly folders: readonly string[];
+  /** The settings that all nodes share, with the ports of the first. */
+  readonly config: Config;
+  /** Rejects with the reason while the drive can't be used. */
+  prepare(index: number): Promise<DriveStart>;
+  noteClusterId(id: string): Promise<void>;
+}
+
+/** What the steps of `openMachine` share. */
+interface Opening extends Surroundings {
+  readonly start: Start;
+  readonly config: Config;
+  /** See `Layout`. */
+  readonly address: string;
+  readonly layout: MachineLayout;
+}
+
+/**
+ * Does all that `cask server` must do before its first node starts: reads the drives, finds the cluster, and records
+ * the layout. `words`: those after `server`. Rejects with BAD_CONFIG, or with the reason of the signal.
+ */
+export async function openMachine(
+  words: readonly string[],
+  env: Environment,
+  surroundings: Surroundings,
+): Promise<OpenMachine> {
+  const line = readLine(words, env);
+  const ownPart = isDistributed(line) ? await ownPartOf(line, surroundings) : null;
+  const start = ownPart
+    ? readStart([...flagWords(line.flags), ...ownPart.folders], ownPart.env)
+    : readStart(words, env);
+  const { folders } = start;
+  const nodes = await planAddresses(start);
+  const { config: checked, address, layout } = await inspectMachine(start, nodes, surroundings);
+  const secrets = await chooseSecrets({ ...surroundings, start, config: checked, address, layout }, ownPart !== null);
+  const config = { ...checked, CASK_CLUSTER_SECRET: secrets.current };
+  const opening = { ...surroundings, start, config, address, layout };
+  const { founder, newName } = introduce(opening);
+  const found = await findCluster(opening, founder);
+  const fresh = {
+    machine: founder.machine,
+    cluster: found?.cluster ?? founder.cluster,
+    quorums: found?.quorums ?? "majority",
+  };
+  const fixedName = folders.length === 1 ? config.CASK_UUID : undefined;
+  const verdicts = await layout.enroll({ fresh, newName, fixedName, cluster: found?.known, secrets });
+  if (verdicts.every(({ problem }) => problem)) throw cannotStart(verdicts.map(({ problem }) => problem).join("\n"));
+  return {
+    folders,
+    config,
+    noteClusterId: (id) => layout.noteClusterId(id),
+    async prepare(index) {
+      const { node, layout: recorded, mountDepth } = await layout.prepare(index);
+      const { machine, cluster, quorums } = recorded;
+      const defaults = { ...replicationDefaults(recorded, folders.length), CASK_CLUSTER_SECRET: secrets.current };
+      const announced = { cluster, quorums, may_merge: isSet(env, "CASK_NEIGHBORS") };
+      return {
+        words: [...flagWords(start.flags), folders[index] as string],
+        env: { ...withDefaults(nodes[index] as Environment, defaults), CASK_UUID: node },
+        drive: { machine, mountDepth, layout: announced, formerSecrets: secrets.former },
+      };
+    },
+  };
+}
+
+/** Reads the drives and checks the settings, so that a mistake is reported before anything is written. */
+async function inspectMachine(start: Start, nodes: readonly Environment[], services: Surroundings) {
+  const { env, flags, folders } = start;
+  const address = baseUrlOf(env["CASK_BASE_URL"]?.trim() ?? "") ?? "";
+  const defaults = {
+    ...replicationDefaults({ address, quorums: "majority" }, folders.length),
+    CASK_CLUSTER_SECRET: "not chosen yet",
+  };
+  const configAt = (folder: string) =>
+    loadConfig(serverSettings([...flagWords(flags), folder], withDefaults(nodes[0] as Environment, defaults)).env)
+      .config;
+  const only = folders.length === 1 ? configAt(folders[0]) : null;
+  const places = folders.map(
+    (folder, i): Place => ({
+      folder,
+      stateFolder: only?.CASK_STATE_DIR ?? path.join(folder, OWN_FOLDER),
+      url: only?.CASK_BASE_URL ?? (baseUrlOf(nodes[i]?.["CASK_BASE_URL"] as string) as string),
+    }),
+  );
+  const layout = new MachineLayout(places, address, services);
+  await layout.inspect();
+  const { drives, own } = layout;
+  const usable = own[0] ?? drives.find(({ problem }) => !problem);
+  if (!usable) throw cannotStart(drives.map(({ problem }) => problem).join("\n"));
+  // With as many drives of one server as of another, neither is obviously the mistake.
+  const foreign = drives.filter((drive) => drive.state === "used" && !own.includes(drive));
+  const isAtHome = ({ record }: Drive) => record?.layout.address === address;
+  const isClear = foreign.length < own.length || (own.some(isAtHome) && !foreign.some(isAtHome));
+  if (foreign[0] && !isClear) throw cannotStart(foreignDrive(foreign[0], own));
+  return { config: only ?? configAt(usable.folder), address, layout };
+}
+
+/** The operator's secret wins. A distributed command line derives one, and a lone server generates one. */
+async function chooseSecrets({ start, config, layout, random }: Opening, derives: boolean) {
+  const drives = [...layout.own, ...layout.drives.filter(({ state }) => state === "empty")];
+  const given = isSet(start.env, "CASK_CLUSTER_SECRET") ? config.CASK_CLUSTER_SECRET : undefined;
+  const root = derives && !given ? config.CASK_ADMIN_KEY : undefined;
+  const derived = root && deriveSecret(`${root.name}:${root.secret}`);
+  const stored = joinSecrets(
+    drives.flatMap(({ secrets }) => secrets ?? []),
+    derived,
+  );
+  let current = given ?? derived ?? stored.generated;
+  if (current === undefined) {
+    const damaged = drives.find(({ secrets }) => secrets?.isDamaged);
+    if (damaged) throw damagedSecret(damaged.folder);
+    const hasNeighbors = isSet(start.env, "CASK_NEIGHBORS");
+    if (hasNeighbors && (derives || start.folders.length > 1))
+      throw cannotStart("set the same CASK_CLUSTER_SECRET on all machines");
+    current = stored.generated = random.hex(24);
+    // The operator must copy it to the machines for which this one is about to wait.
+    if (hasNeighbors) await saveSecrets(start.folders[0], stored);
+  }
+  return { ...stored, current, former: [...stored.variants, ...stored.derived].filter((secret) => secret !== current) };
+}
+
+/** Makes the ids and names for whatever turns out to be new. */
+function introduce({ start, config, address, layout, clock, random }: Opening) {
+  const machine = random.hex(6);
+  const prefix = config.CASK_UUID ?? URL.parse(address)?.hostname ?? "";
+  // Host and folder are only there for people. The random part makes the name unique.
+  const newName = (folder: string) =>
+    nameFrom(`${prefix.slice(0, 30)}-${path.basename(folder).slice(0, 20)}-${random.hex(4)}`);
+  const nodes = layout.drives
+    .filter(({ state }) => state === "empty")
+    .map(({ folder, url }) => {
+      const uuid = (start.folders.length === 1 && config.CASK_UUID) || newName(folder);
+      return { uuid, base_url: url, store: "", replication: config.CASK_WRITE_QUORUM ?? 1, machine };
+    });
+  // It begins with the time, so that the older cluster keeps its id when two are merged.
+  const cluster = clock.wallMs().toString(16).padStart(12, "0") + random.hex(10);
+  const isOwn = (name: string) => layout.drives.some(({ url }) => url === name);
+  const neighbors = config.CASK_NEIGHBORS.map(nameOf).filter((name) => !isOwn(name));
+  return { newName, founder: { machine, cluster, neighbors, nodes } };
+}
+
+/** Returns null if the drives know all that is needed, or if nobody else can say more. */
+async function findCluster(opening: Opening, founder: Founder): Promise<FoundCluster | null> {
+  const { start, address, layout } = opening;
+  const isForced = start.flags["new-cluster"] === true;
+  const hasPeers = founder.neighbors.length > 0;
+  if (layout.own.length > 0) {
+    const hasChanged = layout.drives.some(({ record }) => record?.layout.address !== address);
+    const found = hasPeers && hasChanged ? await lookForCluster({ ...opening, founder }) : null;
+    // A wrong address may lead to another cluster with the same secret.
+    const volumes = layout.own.flatMap(({ store, known }) => [
+      store,
+      ...(known?.members.map((member) => member.store) ?? []),
+    ]);
+    return found?.known.members.some(({ store }) => store !== "" && volumes.includes(store)) ? found : null;
+  }
+  const unreadable = layout.drives.filter(({ state }) => state === "unreadable");
+  if (hasPeers) {
+    const found = await waitForCluster({
+      ...opening,
+      founder,
+      isForced,
+      unreadable: unreadable.map(({ folder }) => folder),
+    });
+    await layout.inspect(); // a drive may have been mounted meanwhile
+    return found;
+  }
+  if (!unreadable[0] || isForced) return null;
+  throw cannotStart(
+    `${unreadable[0].problem}. The other drives are empty. If this one has no data either, start once with --new-cluster`,
+  );
+}

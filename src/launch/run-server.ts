@@ -1,0 +1,99 @@
+import { type Environment, setDiskThreads } from "../config/config.ts";
+import { serverSettings } from "../config/minio/translation.ts";
+import { SystemClock } from "../core/async/clock.ts";
+import { SharedRun } from "../core/async/shared-run.ts";
+import type { Logger } from "../core/log.ts";
+import { SystemRandom } from "../core/random.ts";
+import type { Services } from "../core/services.ts";
+import { MachineAddress } from "../node/machine-address.ts";
+import { type DriveAttributes, OwnDrive } from "../node/own-drive.ts";
+import { runNode } from "../node/run-node.ts";
+import { SUPERVISED, send } from "../node/supervised.ts";
+import { Gateway } from "./gateway.ts";
+import { gatherMetrics } from "./machine-metrics.ts";
+import { type OpenMachine, openMachine } from "./open-machine.ts";
+import { type PlannedNode, Supervisor } from "./supervisor.ts";
+
+/** The variable in which a node's process gets its `Assignment`. Arguments would show the secrets to all users. */
+const ASSIGNMENT = "SUPERVISED_BY_CASK";
+
+interface Assignment {
+  readonly drive: DriveAttributes;
+  readonly address: Pick<MachineAddress, "port" | "isOwn">;
+}
+
+const STOP_SIGNALS = ["SIGTERM", "SIGINT"] as const;
+
+/** Runs `cask server` until a signal ends it. `words`: those after `server`. Rejects with BAD_CONFIG. */
+export async function runServer(words: readonly string[], env: Environment, log: Logger): Promise<void> {
+  setDiskThreads({ CASK_MAX_PROCS: Number(env["CASK_MAX_PROCS"]) || undefined });
+  const [services, stopper] = [{ clock: new SystemClock(), log }, new AbortController()];
+  const [{ signal }, stop] = [stopper, () => stopper.abort()];
+  for (const name of STOP_SIGNALS) process.on(name, stop);
+  process.on("SIGHUP", () => undefined); // a reload must not end a machine that waits for its cluster
+  const machine = await openMachine(words, env, { ...services, random: new SystemRandom(), signal }).catch(
+    (error: unknown) => {
+      if (!signal.aborted) throw error;
+    },
+  );
+  for (const name of STOP_SIGNALS) process.off(name, stop);
+  if (!machine || signal.aborted) return;
+  if (machine.folders.length > 1) return supervise(machine, services);
+  // The only node runs in this process, which saves the memory and the start of a second one.
+  const only = await machine.prepare(0);
+  const drive = new OwnDrive(only.drive, (id) => void machine.noteClusterId(id));
+  return runNode({ read: () => serverSettings(only.words, only.env), drive });
+}
+
+/** Runs the node of one drive, in a process that `runServer` has started. */
+export function runDrive(words: readonly string[], env: Environment): Promise<void> {
+  const { drive, address } = JSON.parse(env[ASSIGNMENT] as string) as Assignment;
+  return runNode({
+    read: () => serverSettings(words, env),
+    isSupervised: true,
+    drive: new OwnDrive(drive, (id) => send(process, { kind: "cluster id", id })),
+    address: new MachineAddress(address, new SystemClock()),
+  });
+}
+
+async function supervise(machine: OpenMachine, services: Services): Promise<void> {
+  const {
+    CASK_HOST: host,
+    CASK_PORT: port,
+    CASK_S3_API_HOST: s3Host = host,
+    CASK_S3_API_PORT: s3Port = 0,
+  } = machine.config;
+  const nodes = machine.folders.map(
+    (folder, index): PlannedNode => ({
+      folder,
+      async command() {
+        const { words, env, drive } = await machine.prepare(index);
+        const assignment: Assignment = { drive, address: { port, isOwn: index === 0 } };
+        const args = [...process.execArgv, process.argv[1] as string, "server", SUPERVISED, ...words];
+        return { args, env: { ...env, [ASSIGNMENT]: JSON.stringify(assignment) } };
+      },
+    }),
+  );
+  const supervisor: Supervisor = new Supervisor(nodes, {
+    ...services,
+    restarts: true,
+    onEnd: (child) => gateway.release(child),
+    async onMessage({ process: sender }, message) {
+      if (message.kind === "cluster id") await machine.noteClusterId(message.id);
+      if (message.kind === "ask metrics" && sender) send(sender, { kind: "metrics", text: await gathering.run() });
+    },
+  });
+  const gateway = new Gateway(supervisor, services);
+  const gathering = new SharedRun(() => gatherMetrics(supervisor, services.clock));
+  for (const name of STOP_SIGNALS) process.on(name, () => supervisor.stop());
+  process.on("SIGHUP", () => supervisor.signal("SIGHUP"));
+  try {
+    [process.exitCode] = await Promise.all([
+      supervisor.run(),
+      gateway.open({ main: { host, port }, s3: { host: s3Host, port: s3Port } }),
+    ]);
+  } finally {
+    supervisor.stop();
+    for (const child of supervisor.children) gateway.release(child);
+  }
+}

@@ -1,0 +1,78 @@
+import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
+import { pipeline } from "node:stream";
+import type { Clock } from "../core/async/clock.ts";
+import { SharedRun } from "../core/async/shared-run.ts";
+import { sendJson } from "../http/transfer/responses.ts";
+import { PATH } from "../peer/protocol.ts";
+import { pathOf, pathTo, routeAt } from "../protocol/routes.ts";
+import { type Handover, requestMetrics } from "./supervised.ts";
+
+const METRICS_WAIT_MS = 5_000;
+
+/** A forwarded request fails if no byte moves for this time. */
+const FORWARD_IDLE_MS = 120_000;
+
+/** Routes with which an operator means one node, and not the cluster. */
+const NODE_ROUTES = ["drain", "workers", "files-found"];
+
+/**
+ * The console address of a machine with several drives, as one of its nodes sees it. It is also the address of the
+ * first drive's node. While that drive fails, another node stands in: it serves clients, and forwards the rest.
+ */
+export class MachineAddress {
+  readonly port: number;
+  /** Whether this is the node of the first drive. */
+  readonly isOwn: boolean;
+  firstNode: Handover["firstNode"] = null;
+  private readonly gathering: SharedRun<string | null>;
+
+  constructor({ port, isOwn }: Pick<MachineAddress, "port" | "isOwn">, clock: Clock) {
+    this.port = port;
+    this.isOwn = isOwn;
+    this.gathering = new SharedRun(() => requestMetrics(process, clock, METRICS_WAIT_MS));
+  }
+
+  /** The metrics of all drives, or null if the supervisor does not answer. */
+  metrics(): Promise<string | null> {
+    return this.gathering.run();
+  }
+
+  /** Wraps the handler of the main port. `hasDriveFailed` is about this node. */
+  wrap(handler: RequestListener, hasDriveFailed: () => boolean): RequestListener {
+    return (req, res) => {
+      const standsIn = !this.isOwn && req.socket.localPort === this.port;
+      // The supervisor chooses a node for each connection, so a new one reaches whichever is best by then.
+      if (standsIn || (this.isOwn && hasDriveFailed())) res.shouldKeepAlive = false;
+      if (standsIn) this.standIn(handler, req, res);
+      else handler(req, res);
+    };
+  }
+
+  private standIn(handler: RequestListener, req: IncomingMessage, res: ServerResponse): void {
+    const { firstNode } = this;
+    const isFromPeer = req.url === PATH.heartbeat || req.url?.startsWith(PATH.local);
+    const isNodeStatus = req.url === pathTo("status") && firstNode?.isResponsive;
+    if (!isFromPeer && !isNodeStatus && !NODE_ROUTES.includes(routeAt(pathOf(req))?.name ?? "")) handler(req, res);
+    else if (firstNode) forward(req, res, firstNode.port);
+    else if (isFromPeer) res.destroy();
+    else {
+      const message = "the node of this machine's first drive is down. The log of the machine says why";
+      sendJson(res, 503, { error: { code: "DONT_KNOW", message } });
+    }
+  }
+}
+
+function forward(req: IncomingMessage, res: ServerResponse, port: number): void {
+  const { request } =
+    "encrypted" in req.socket ? process.getBuiltinModule("node:https") : process.getBuiltinModule("node:http");
+  // The port is on the loopback interface, for which the certificate is not made.
+  const target = { host: "127.0.0.1", port, rejectUnauthorized: false, agent: false, timeout: FORWARD_IDLE_MS };
+  const forwarded = request({ ...target, method: req.method, path: req.url, headers: req.headers }, (answer) => {
+    res.writeHead(answer.statusCode as number, { ...answer.headers, connection: "close" });
+    pipeline(answer, res, () => undefined);
+  });
+  forwarded.on("information", ({ statusCode }) => statusCode === 102 && res.writeProcessing());
+  forwarded.on("error", () => res.destroy()).on("timeout", () => res.destroy());
+  res.on("close", () => forwarded.destroy());
+  req.pipe(forwarded);
+}
