@@ -1,4 +1,4 @@
-import { withTimeout } from "../core/async/deadlines.ts";
+import { untilAny, withTimeout } from "../core/async/deadlines.ts";
 import { asCaskError, CaskError, hasCode, messageOf, SPACE_ADVICE, systemCode } from "../core/errors.ts";
 import { PEER_SYNC_MIN_BYTES_PER_MS, STAGE_RESERVE_BYTES, WHOLE_BLOB_MAX_BYTES } from "../core/limits.ts";
 import type { Services } from "../core/services.ts";
@@ -15,6 +15,10 @@ export const DISK_STALL_MS = 5_000;
 
 /** Before an upload, free space is checked again if the last check is older. */
 const SPACE_LOOK_MAX_AGE_MS = 1_000;
+
+/** `testDrive` trusts a write for this time, and waits for its own at most for the second one. */
+const WRITE_TRUSTED_MS = 1_000;
+const TEST_WAIT_MS = 200;
 
 /** A node that became read-only accepts blobs again with this many times CASK_KEEP_FREE. */
 const HYSTERESIS = 1.1;
@@ -40,6 +44,7 @@ export class WriteState {
   private probing: Promise<void> | undefined;
   private begunSinceCommit = false;
   private committedMs = Number.NEGATIVE_INFINITY;
+  private testedMs = Number.NEGATIVE_INFINITY;
   private conflictUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: WriteStateOptions) {
@@ -150,10 +155,20 @@ export class WriteState {
     else log.info({ freeBytes: free }, "enough space is free again: this node accepts new blobs");
   }
 
-  /** Does nothing while blobs become durable, or none are written, unless the last one failed. */
-  async probe(): Promise<void> {
+  /** Brings `isFailing` up to date. An idle node would notice a failed drive only at the next upload. */
+  async testDrive(): Promise<void> {
+    const { clock, writeable } = this.options;
+    // A backend without free space figures is no drive, and may charge for each write.
+    if (!writeable || this.freeBytes === null) return;
+    if (clock.nowMs() < Math.max(this.testedMs, this.committedMs) + WRITE_TRUSTED_MS) return;
+    this.testedMs = clock.nowMs();
+    await untilAny(clock, TEST_WAIT_MS, [this.probe(true)], () => false);
+  }
+
+  /** Unless forced, does nothing while blobs become durable, or none are written, unless the last one failed. */
+  async probe(isForced = false): Promise<void> {
     const { backend, clock } = this.options;
-    if (!backend.probe || (this.failure === null && !this.begunSinceCommit)) return;
+    if (!backend.probe || (this.failure === null && !this.begunSinceCommit && !isForced)) return;
     this.probing ??= backend.probe().finally(() => {
       this.probing = undefined;
     });

@@ -292,3 +292,15 @@ test("a conflict ends after 30 s", async () => {
   await clock.advance(30_000);
   expect(writes.isWriteable).toBe(true);
 });
+
+test("an idle node finds a failed drive when it is asked, with at most one write per second", async () => {
+  const { clock, disk, watch, look } = setUp();
+  await look(10 * KEEP);
+  await watch.testDrive();
+  disk.probe = () => Promise.reject(new Error("read-only file system"));
+  await watch.testDrive();
+  expect(watch.isFailing).toBe(false);
+  await clock.advance(1_000);
+  await watch.testDrive();
+  expect(watch.isFailing).toBe(true);
+});

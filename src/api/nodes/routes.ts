@@ -89,7 +89,7 @@ export function localRoutes(context: HttpContext): Router {
   });
   post(PATH.encryption, () => files.keyChoice.report());
   post(PATH.table, () => ({ table: placements.table }));
-  post(PATH.overview, () => dashboard.overview());
+  post(PATH.overview, () => context.writes.testDrive().then(() => dashboard.overview()));
   router.post(PATH.local, (req, res) => postLocal(context, req, res));
   router.put(expressPath("replica"), (req, res) => putLocal(context, req, res, parseKey(String(req.params["key"]))));
   router.get(expressPath("replica"), (req, res) => getLocal(context, req, res, parseKey(String(req.params["key"]))));

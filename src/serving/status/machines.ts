@@ -23,7 +23,7 @@ export function machinesOf(nodes: readonly Located[]): Machine[] {
   }));
 }
 
-/** `name`: a machine id, a host name, or the URL of one of its nodes. Throws NOT_FOUND or BAD_REQUEST. */
+/** `name`: a machine id, a host name, or the URL of one of its nodes. Throws BAD_REQUEST. */
 export function findMachine(machines: readonly Machine[], name: string): Machine {
   const isNamed = (url: string) =>
     url === baseUrlOf(name) || [hostOf(url), new URL(url).host].includes(name.toLowerCase());
@@ -31,7 +31,7 @@ export function findMachine(machines: readonly Machine[], name: string): Machine
   const [found, ...others] = exact ? [exact] : machines.filter(({ urls }) => urls.some(isNamed));
   const list = (some: readonly Machine[]) =>
     some.map(({ id, nodes, urls }) => `${id} (node ${nodes[0]} at ${urls[0]})`).join(", ");
-  if (!found) throw new CaskError("NOT_FOUND", `the cluster has no machine "${name}". It has ${list(machines)}`);
+  if (!found) throw new CaskError("BAD_REQUEST", `the cluster has no machine "${name}". It has ${list(machines)}`);
   if (others.length === 0) return found;
   throw new CaskError("BAD_REQUEST", `"${name}" names several machines. Use an id: ${list([found, ...others])}`);
 }

@@ -25,7 +25,8 @@ export interface Survey extends ClusterState {
 
 export async function takeSurvey(context: StatusContext): Promise<Survey> {
   const { cluster, agreement } = context;
-  const answers = await Promise.all(cluster.view().nodes.map((node) => ask(context, node)));
+  const asking = Promise.all(cluster.view().nodes.map((node) => ask(context, node)));
+  const [answers] = await Promise.all([asking, context.writes.testDrive()]);
   const overviews = new Map(answers.flat());
   const { report: own } = ownReport(context);
   const reports = new Map<string, NodeReport>([[cluster.uuid, own]]);

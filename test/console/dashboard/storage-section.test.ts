@@ -114,7 +114,7 @@ test("the dashboard asks the live members, and waits a second for them", async (
       traffic: new Traffic(clock),
       agreement: { voting: () => ({ voters: [] }), status: () => status.names },
       departures: { removable: [] },
-      writes: {},
+      writes: { testDrive: none },
       backend: {},
       workers: [],
       gossip: none,
