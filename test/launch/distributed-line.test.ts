@@ -1,0 +1,61 @@
+import type { Environment } from "../../src/config/config.ts";
+import { readLine } from "../../src/config/minio/translation.ts";
+import { ownPartOf } from "../../src/launch/distributed-line.ts";
+import { deriveSecret } from "../../src/launch/layout/secrets.ts";
+import { surroundings } from "../support/machines/opened.ts";
+
+const NAMED: Record<string, string> = { localhost: "127.0.0.1", debian: "127.0.1.1" };
+
+/** On the machine host2. No name is looked up, and nothing is sent. */
+function ownPart(line: string, env: Environment = {}) {
+  const resolve = async (name: string) => [NAMED[name] ?? name.replace("host", "192.0.2.")];
+  const network = { ...surroundings(), resolve, ownAddresses: ["127.0.0.1", "192.0.2.2"] };
+  return ownPartOf(readLine(line.match(/\S+/g) ?? [], env), network);
+}
+
+test.each<[string, Environment, string[], string, string]>([
+  ["http://host{1...3}/d{1...2}", {}, ["/d1", "/d2"], "http://host2:9001", "http://host1:9001,http://host3:9001"],
+  ["http://host1/d{1...3} http://host2/only", {}, ["/only"], "http://host2:9001", "http://host1:9001"],
+  ["http://host{1...2}:7000/d", {}, ["/d"], "http://host2:7001", "http://host1:7001"],
+  [
+    "http://host{1...2}/d --address :7000 --console-address :8000",
+    {},
+    ["/d"],
+    "http://host2:8000",
+    "http://host1:8000",
+  ],
+  ["", { MINIO_VOLUMES: "http://host{1...2}:9000/d" }, ["/d"], "http://host2:9001", "http://host1:9001"],
+  ["http://127.0.0.{1...2}/d --address 127.0.0.2:9000", {}, ["/d"], "http://127.0.0.2:9001", "http://127.0.0.1:9001"],
+  ["http://host{3...4}/d", { CASK_BASE_URL: "http://host4:9001" }, ["/d"], "http://host4:9001", "http://host3:9001"],
+])("finds this machine in %s %j", async (line, env, folders, CASK_BASE_URL, CASK_NEIGHBORS) => {
+  expect(await ownPart(line, env)).toMatchObject({ folders, env: { CASK_BASE_URL, CASK_NEIGHBORS } });
+});
+
+test("servers on one host get ports and zones of their own", async () => {
+  const { env } = await ownPart("http://localhost:9000/a http://localhost:9010/b --address :9010");
+  expect(env).toMatchObject({
+    CASK_PORT: "9011",
+    CASK_GOSSIP_PORT: "7956",
+    CASK_ZONE: "port-9010",
+    CASK_NEIGHBORS: "http://localhost:9001",
+  });
+});
+
+test.each([
+  ["http://host{3...4}/d", "must be this machine"],
+  ["http://host{1...2}:9000/d --address :7000", "must be this machine"],
+  ["http://host2/d /local", "all drives by URL, or none"],
+  ["http://host{1...2}", "expected http://HOST/FOLDER"],
+  ["http://host{1...999}/d{1...2}", "at most 1000"],
+  ["https://host1/d http://host2/d", "for all machines"],
+  ["https://host{1...2}/d", "certificates"],
+  ["http://localhost:{9000...9003}/d", "further apart"],
+  ["http://host{1...2}/d --console-address 127.0.0.1:9001", "loopback"],
+  ["http://debian/d http://host3/d", "/etc/hosts"],
+])("refuses %s", async (line, advice) => {
+  await expect(ownPart(line)).rejects.toThrow(advice);
+});
+
+test("the derived cluster secret is fixed, so that machines of different versions agree on it", () => {
+  expect(deriveSecret("admin:a-long-password")).toBe("c29266768cdd23f29beb338225ad6e06edd09467f05cf888");
+});
