@@ -113,7 +113,7 @@ test("every page that the source names exists, and every page that version 0.2 p
 
 /** With quotes. */
 function metricNames(): ReadonlySet<string> {
-  const source = ["src/core/metrics.ts", "src/node/gauges.ts", "src/node/events.ts"]
+  const source = ["src/core/metrics.ts", "src/node/gauges.ts", "src/node/events.ts", "src/launch/machine-metrics.ts"]
     .map((file) => readFileSync(file, "utf8"))
     .join("");
   return new Set(source.match(/"cask_[a-z0-9_]+"/g));

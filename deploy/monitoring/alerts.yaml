@@ -8,6 +8,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not respond"
           action: Start it again. If it will never return, remove it with `cask remove`.
+      - alert: CaskDriveDown
+        expr: cask_drive_up == 0
+        for: 5m
+        annotations:
+          summary: "The drive {{ $labels.drive }} of {{ $labels.instance }} is missing or has failed"
+          action: Read the log of this machine. Mount the drive, or an empty one in its place.
       - alert: CaskClusterSplit
         expr: max(cask_cluster_total) != min(cask_cluster_total)
         for: 5m

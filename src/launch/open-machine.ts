@@ -8,6 +8,7 @@ import { cannotStart } from "../config/minio/variables.ts";
 import type { Random } from "../core/random.ts";
 import type { DriveAttributes } from "../node/own-drive.ts";
 import { baseUrlOf } from "../peer/protocol.ts";
+import { chooseSecrets } from "./cluster-secret.ts";
 import { isDistributed, type Network, ownPartOf } from "./distributed-line.ts";
 import type { FoundCluster } from "./founding/decision.ts";
 import { lookForCluster, waitForCluster } from "./founding/find-cluster.ts";
@@ -15,7 +16,6 @@ import type { Founder } from "./founding/survey.ts";
 import { foreignDrive } from "./layout/arrange.ts";
 import type { Drive, Place } from "./layout/drive.ts";
 import { MachineLayout } from "./layout/machine-layout.ts";
-import { damagedSecret, deriveSecret, joinSecrets, saveSecrets } from "./layout/secrets.ts";
 import { withDefaults } from "./planner.ts";
 import { nameFrom, planAddresses, replicationDefaults } from "./server-plan.ts";
 
@@ -65,7 +65,7 @@ export async function openMachine(
   const { folders } = start;
   const nodes = await planAddresses(start);
   const { config: checked, address, layout } = await inspectMachine(start, nodes, surroundings);
-  const secrets = await chooseSecrets({ ...surroundings, start, config: checked, address, layout }, ownPart !== null);
+  const secrets = await chooseSecrets({ ...surroundings, start, config: checked, layout, derives: ownPart !== null });
   const config = { ...checked, CASK_CLUSTER_SECRET: secrets.current };
   const opening = { ...surroundings, start, config, address, layout };
   const { founder, newName } = introduce(opening);
@@ -74,6 +74,7 @@ export async function openMachine(
     machine: founder.machine,
     cluster: found?.cluster ?? founder.cluster,
     quorums: found?.quorums ?? "majority",
+    isSecretGiven: isSet(env, "CASK_CLUSTER_SECRET"),
   };
   const fixedName = folders.length === 1 ? config.CASK_UUID : undefined;
   const verdicts = await layout.enroll({ fresh, newName, fixedName, cluster: found?.known, secrets });
@@ -126,30 +127,6 @@ async function inspectMachine(start: Start, nodes: readonly Environment[], servi
   const isClear = foreign.length < own.length || (own.some(isAtHome) && !foreign.some(isAtHome));
   if (foreign[0] && !isClear) throw cannotStart(foreignDrive(foreign[0], own));
   return { config: only ?? configAt(usable.folder), address, layout };
-}
-
-/** The operator's secret wins. A distributed command line derives one, and a lone server generates one. */
-async function chooseSecrets({ start, config, layout, random }: Opening, derives: boolean) {
-  const drives = [...layout.own, ...layout.drives.filter(({ state }) => state === "empty")];
-  const given = isSet(start.env, "CASK_CLUSTER_SECRET") ? config.CASK_CLUSTER_SECRET : undefined;
-  const root = derives && !given ? config.CASK_ADMIN_KEY : undefined;
-  const derived = root && deriveSecret(`${root.name}:${root.secret}`);
-  const stored = joinSecrets(
-    drives.flatMap(({ secrets }) => secrets ?? []),
-    derived,
-  );
-  let current = given ?? derived ?? stored.generated;
-  if (current === undefined) {
-    const damaged = drives.find(({ secrets }) => secrets?.isDamaged);
-    if (damaged) throw damagedSecret(damaged.folder);
-    const hasNeighbors = isSet(start.env, "CASK_NEIGHBORS");
-    if (hasNeighbors && (derives || start.folders.length > 1))
-      throw cannotStart("set the same CASK_CLUSTER_SECRET on all machines");
-    current = stored.generated = random.hex(24);
-    // The operator must copy it to the machines for which this one is about to wait.
-    if (hasNeighbors) await saveSecrets(start.folders[0], stored);
-  }
-  return { ...stored, current, former: [...stored.variants, ...stored.derived].filter((secret) => secret !== current) };
 }
 
 /** Makes the ids and names for whatever turns out to be new. */

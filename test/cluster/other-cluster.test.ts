@@ -5,6 +5,7 @@ import { nodeInfoOf } from "../support/gossip/node-infos.ts";
 const production = { uuid: "p", base_url: "http://p", store: "volume p", has_data: true };
 const test = { uuid: "t", base_url: "http://t", store: "volume t", has_data: true };
 const neighborWith = (store: string) => [{ uuid: "n", base_url: "http://n", store, replication: 1 }];
+const inCluster = (cluster: string) => ({ layout: { cluster, quorums: "majority", may_merge: false } });
 
 it.each([
   ["refuses a cluster with other volumes", {}, {}, true],
@@ -18,6 +19,13 @@ it.each([
   ],
   ["refuses a node that only names this one as its neighbor", {}, { seeds: ["http://p"] }, true],
   ["accepts a node if both name each other", { seeds: ["http://t"] }, { seeds: ["http://p"] }, false],
+  ["accepts a node with the same cluster id", inCluster("a"), inCluster("a"), false],
+  [
+    "refuses another cluster that only a distributed command line names",
+    { seeds: ["http://t"], ...inCluster("a") },
+    { seeds: ["http://p"], ...inCluster("b") },
+    true,
+  ],
 ])("%s", (_, own, other, isRefused) => {
   const clusters = new OtherClusters(new ManualClock());
   const refusal = clusters.refusalOf(

@@ -4,7 +4,7 @@ import type { Drive } from "../../src/launch/layout/drive.ts";
 import { stub } from "../support/fakes/stub.ts";
 
 const [ADDRESS, FOLDER] = ["http://m1:9001", "/mnt/disk/data"];
-const FRESH = { cluster: "c", machine: "m1", quorums: "majority" } as const;
+const FRESH = { cluster: "c", machine: "m1", quorums: "majority", isSecretGiven: false } as const;
 const MOUNTED = { existing: FOLDER, isMountPoint: false, depth: 2 };
 const EMPTY: Drive = { folder: FOLDER, stateFolder: "", url: ADDRESS, state: "empty", mount: MOUNTED };
 const MEMBER = stub<KnownMember>({ uuid: "old", baseUrl: ADDRESS, store: "s", machine: "m1", mountDepth: 2 });

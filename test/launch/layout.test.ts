@@ -232,3 +232,11 @@ describe("the generated cluster secret", () => {
     ]);
   });
 });
+
+test("a distributed command line does not replace the operator's cluster secret silently", async () => {
+  const distributed = (env: Environment) => opened([`http://127.0.0.1${at("d")}`], env);
+  await open("d", { CASK_CLUSTER_SECRET: "of-the-operator" });
+  await expect(distributed({})).rejects.toThrow("last ran with CASK_CLUSTER_SECRET");
+  await distributed({ CASK_CLUSTER_SECRET_OLD: "of-the-operator" });
+  expect((await distributed({})).nodes).toMatchObject([{ CASK_CLUSTER_SECRET: expect.stringMatching(/^\w{48}$/) }]);
+});

@@ -13,6 +13,10 @@
 {{- if $several }}{{ $env = dict "CASK_REPLICATION" $replication "CASK_PORT" 8080 "CASK_HISTORY_GIVES_WAY" "false" "CASK_PUBLIC_METRICS" "main" }}{{ end }}
 {{- /* A node with neighbors is not ready until it has met one. */}}
 {{- if gt $nodes 1 }}{{ $_ := set $env "CASK_NEIGHBORS" (printf "%s-nodes:7946" .Release.Name) }}{{ end }}
+{{- /* The name of the service lists only running pods. Empty ones must wait for all others before they found a cluster. */}}
+{{- if and $several (gt $nodes 1) }}{{ range $i := until $nodes }}
+{{- $_ := set $env "CASK_NEIGHBORS" (printf "%s,http://%s-%d.%s-nodes:8080" $env.CASK_NEIGHBORS $.Release.Name $i $.Release.Name) }}
+{{- end }}{{ end }}
 {{- with .Values.buckets }}{{ $_ := set $env "CASK_BUCKETS" (join "," .) }}{{ end }}
 {{- with .Values.publicFolders }}{{ $_ := set $env "CASK_PUBLIC_FOLDERS" (join "," .) }}{{ end }}
 {{- with .Values.ingress }}

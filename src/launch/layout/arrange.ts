@@ -11,7 +11,7 @@ export interface Situation {
   /** The nodes of the cluster, as another machine or a drive of this one knows them. */
   readonly members: readonly KnownMember[];
   /** What applies unless a drive has recorded something else. */
-  readonly fresh: Pick<Layout, "cluster" | "machine" | "quorums">;
+  readonly fresh: Pick<Layout, "cluster" | "machine" | "quorums" | "isSecretGiven">;
   /** Returns a name that no node has. */
   readonly newName: (folder: string) => string;
 }
@@ -54,7 +54,11 @@ export function arrange(situation: Situation): Arrangement {
     return slot ? [{ ...slot, path: drive.folder }] : [];
   });
   const [cluster, machine] = [recorded?.cluster ?? fresh.cluster, isSameMachine ? recorded.machine : fresh.machine];
-  return { layout: { cluster, machine, address, quorums: quorumsOf(situation, own), drives: kept }, verdicts, dropped };
+  return {
+    layout: { ...fresh, cluster, machine, address, quorums: quorumsOf(situation, own), drives: kept },
+    verdicts,
+    dropped,
+  };
 }
 
 /** The used drives without those of other clusters. The first one has the record that counts. */

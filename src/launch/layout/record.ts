@@ -22,6 +22,8 @@ const LAYOUT = v.object({
   address: text,
   /** `plain`: the default quorums of a plain node. */
   quorums: v.picklist(["majority", "plain"]),
+  /** Whether the operator has set CASK_CLUSTER_SECRET, which no drive stores. */
+  isSecretGiven: v.boolean(),
   drives: v.array(SLOT),
 });
 

@@ -64,6 +64,7 @@ const ALL = {
     const text = helm("template cask", { nodes: 3, disks: 2 });
     for (const part of ['[server, "/disk{1...2}"]', "mountPath: /disk2", "metadata: { name: data2 }", "CASK_ZONE"])
       expect(text).toContain(part);
+    for (const pod of [0, 1, 2]) expect(text).toContain(`,http://cask-${pod}.cask-nodes:8080`);
     expect(text).not.toContain("CASK_DISK_BACKEND_ROOT");
   });
 

@@ -1,0 +1,114 @@
+import { execFileSync, spawnSync } from "node:child_process";
+import { readdirSync, writeFileSync } from "node:fs";
+import { alone, withUrls } from "../../support/machines/commands.ts";
+import { Fleet } from "../../support/machines/fleet.ts";
+import { type Machine, ROOT, whyNoMachines } from "../../support/machines/machine.ts";
+import { until } from "../../support/processes/processes.ts";
+import { whyNoLoopDisk } from "../../support/storage/loop-disk.ts";
+
+const reason = whyNoMachines();
+const whyNoMounts = reason ?? whyNoLoopDisk();
+if (whyNoMounts) console.log(`drives: ${reason ? "all tests" : "mounts"} skipped, ${whyNoMounts}`);
+
+jest.setTimeout(240_000);
+
+let fleet: Fleet;
+beforeEach(() => {
+  fleet = new Fleet();
+});
+afterEach(() => fleet.remove());
+
+const soon = (what: string, holds: () => Promise<boolean>) => until(what, holds, 60_000);
+const request = (machine: Machine, path: string, init: RequestInit = {}) =>
+  fetch(machine.url() + path, {
+    headers: { authorization: `Bearer ${ROOT.secret}`, connection: "close" },
+    signal: AbortSignal.timeout(8_000),
+    ...init,
+  });
+const upload = async (machine: Machine) => (await request(machine, "/files/docs/a", { method: "PUT", body: "a" })).ok;
+
+async function recovered(machine: Machine, nodeCount: number): Promise<void> {
+  await soon(`${nodeCount} nodes have recovered`, async () => {
+    const { members, recovering } = await machine.status();
+    return members.length === nodeCount - 1 && recovering?.length === 0;
+  });
+}
+
+(reason ? test.skip : test)(
+  "the console address serves while the first drive hangs, refuses writes, or is gone",
+  async () => {
+    const machine = fleet.add(3);
+    machine.start(alone(machine));
+    await recovered(machine, 3);
+    const metrics = async () => (await request(machine, "/metrics")).text();
+    const drivesUp = async () => (await metrics()).match(/(?<=^cask_drive_up.* )\d/gm)?.join("");
+    const servesWithoutFirst = async () => {
+      await soon("another node stands in", async () => (await upload(machine)) && (await drivesUp()) === "011");
+      expect((await machine.cask("ls", "docs")).code).toBe(0);
+    };
+    expect((await metrics()).match(/^cask_writeable.* 1$/gm)).toHaveLength(3);
+    const pid = Number(/"pid":(\d+)[^\n]*serves http:\S+:29001/.exec(machine.log())?.[1]);
+    const { node: first } = await machine.status();
+
+    process.kill(pid, "SIGSTOP");
+    await servesWithoutFirst();
+    process.kill(pid, "SIGCONT");
+    await recovered(machine, 3);
+
+    execFileSync("prlimit", [`--pid=${pid}`, "--fsize=0"]);
+    await servesWithoutFirst();
+    expect(await machine.api("/status/")).toMatchObject({ node: { uuid: first.uuid, writeable: false } });
+
+    machine.unmount(1);
+    process.kill(pid, "SIGKILL");
+    await soon("the drive is reported", async () => machine.log().includes("drive1/data is missing"));
+    await servesWithoutFirst();
+    await expect(machine.api("/drain/", { form: {} })).rejects.toThrow("first drive is down");
+    expect(readdirSync(machine.mountPoint(1))).toEqual([]);
+
+    machine.replaceDrive(1);
+    await recovered(machine, 3);
+    expect([(await machine.status()).node.uuid, await drivesUp()]).toEqual([first.uuid, "111"]);
+  },
+);
+
+(whyNoMounts ? test.skip : test)(
+  "a machine's only drive is rebuilt below its mount point only if the operator says so",
+  async () => {
+    const [first, second] = [fleet.add(1), fleet.add(1)];
+    const [command, folder] = [withUrls(fleet.machines), `${second.mountPoint(1)}/data`];
+    execFileSync("mount", ["-t", "tmpfs", "-o", "size=200m", "none", folder]);
+    try {
+      for (const machine of fleet.machines) machine.start(command);
+      await recovered(first, 2);
+      await soon("an upload succeeds", () => upload(first));
+    } finally {
+      await second.stop();
+      spawnSync("umount", [folder]);
+    }
+    second.start(command);
+    await soon("the start is refused", async () => !second.isRunning);
+    expect([second.log(), readdirSync(folder)]).toEqual([expect.stringContaining("is not mounted"), []]);
+    writeFileSync(`${folder}/cask-rebuild`, "");
+    second.start(command);
+    await recovered(first, 2);
+    expect(readdirSync(folder)).toEqual([".cask"]);
+  },
+);
+
+(reason ? test.skip : test)("a stored access key survives growth into a cluster, and a new root password", async () => {
+  const [first, app] = [fleet.add(1), { name: "app", secret: "the-secret-of-app" }];
+  const statusAt = async (machine: Machine, key = app) =>
+    (await machine.s3({ method: "GET", path: "/docs/a" }, key)).status;
+  first.start(alone(first));
+  await soon("an upload succeeds", () => upload(first));
+  await first.api("/keys/", { form: { name: app.name, buckets: "docs", right: "read", key_secret: app.secret } });
+  for (const password of [ROOT.secret, "a-changed-password"]) {
+    await Promise.all(fleet.machines.map((machine) => machine.stop()));
+    const added = fleet.add(1);
+    const { words, env } = withUrls(fleet.machines);
+    for (const machine of fleet.machines) machine.start({ words, env: { ...env, MINIO_ROOT_PASSWORD: password } });
+    await soon("the new machine accepts the key", async () => (await statusAt(added)) === 200);
+  }
+  expect(await statusAt(first, ROOT)).toBe(403);
+});
