@@ -97,7 +97,7 @@ class Draft {
   /** The successors come first, because the replicas need somewhere to go. */
   private retire(): void {
     const before = this.machines;
-    const names = Array.from({ length: pick(this.random, [1, 2, 2]) }, () => this.takeMachine());
+    const names = Array.from({ length: pick(this.random, [1, 2, 3]) }, () => this.takeMachine());
     const successors = this.missingZones();
     this.checkSize([...before, ...successors]);
     this.addMachines(successors);
