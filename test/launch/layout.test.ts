@@ -105,7 +105,7 @@ test("a missing folder is reported and not created, also before a restart of its
   expect((await prepare(0)).CASK_UUID).toBe(running.names[0]);
 });
 
-test("a running machine that loses all drives does not begin anew in their folders", async () => {
+test("a running machine that loses all drives founds no new cluster in their folders", async () => {
   const { prepare } = await open("d{1...2}");
   for (const drive of ["d1", "d2"]) remove(`${drive}/.cask`);
   expect((await prepare(0)).problem).toContain("is missing");
@@ -138,7 +138,7 @@ test("an added drive knows the nodes that have the data before it starts", async
   ]);
 });
 
-test("a damaged record is written anew, and a later format stops only its own drive", async () => {
+test("a damaged record is rewritten, and a later format stops only its own drive", async () => {
   const { names } = await open("d{1...3}");
   const text = readFileSync(at("d1/.cask/layout.json"), "utf8");
   for (const file of ["layout.json", "layout.json.copy"]) write(`d1/.cask/${file}`, text.replace("d1-", "d9-"));

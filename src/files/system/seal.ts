@@ -54,7 +54,7 @@ export class Seals {
   private readonly former: readonly Seal[];
   private readonly random: Pick<Random, "hex">;
 
-  /** `former`: secrets that only `decrypt` uses, for texts that were not encrypted anew yet. */
+  /** `former`: secrets that only `decrypt` uses, for texts that were not re-encrypted yet. */
   constructor(secrets: readonly string[], random: Pick<Random, "hex">, former: readonly string[] = []) {
     this.former = former.map((secret) => new Seal(secret));
     this.all = secrets.map((secret) => new Seal(secret));

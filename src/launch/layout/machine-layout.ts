@@ -150,7 +150,7 @@ export class MachineLayout {
 
   private async write(drive: Drive, record: LayoutRecord, known: KnownCluster): Promise<void> {
     const [{ folder, stateFolder }, { log }] = [drive, this.services];
-    if (drive.isRecordDamaged) log.warn({}, `the layout record of ${folder} is damaged, and is written anew`);
+    if (drive.isRecordDamaged) log.warn({}, `the layout record of ${folder} is damaged, and is rewritten`);
     if (drive.node && drive.node !== record.node)
       log.warn({}, `the node ${drive.node} of ${folder} is now ${record.node}`);
     if (drive.state === "empty") {

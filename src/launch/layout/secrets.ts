@@ -8,7 +8,7 @@ import { replaceFile, systemFiles } from "../../storage/fs/file-system.ts";
 
 const [GENERATED_FILE, DERIVED_FILE] = ["cluster-secret", "derived-secrets"];
 
-/** Stored access keys are encrypted anew within seconds of a change, so few former secrets are ever needed. */
+/** Stored access keys are re-encrypted within seconds of a change, so few former secrets are ever needed. */
 const DERIVED_MAX_COUNT = 8;
 
 /** One of OWASP's settings for scrypt: 32 MiB of memory. All machines of a cluster must use the same. */

@@ -11,7 +11,7 @@ export interface VolumeRecord {
   readonly store: string;
 }
 
-/** Unlike a damaged file, such a file must never be written anew. */
+/** Unlike a damaged file, such a file must never be rewritten. */
 export class NewerFormat extends CaskError {}
 
 /** Throws BAD_ROOT if a later version of cask wrote this. `instead`: what else to do than to run it. */
