@@ -16,6 +16,7 @@ beforeEach(() => {
   jest.resetAllMocks();
   jest.doMock("../../src/core/errors.ts", () => mockErrors); // each run has its own modules, but must know this class
   mockCreateNode.mockResolvedValue(mockNode);
+  mockNode.start.mockResolvedValue({ port: 8080 });
   mockConfig.environment.mockReturnValue({});
   mockConfig.loadConfig.mockReturnValue({ config: CONFIG, warnings: ["a warning"] });
 });

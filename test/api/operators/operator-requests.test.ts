@@ -9,6 +9,7 @@ import { BufferPool } from "../../../src/core/memory/buffer-pool.ts";
 import { Currency } from "../../../src/files/agreement/currency.ts";
 import { Exchange } from "../../../src/files/agreement/exchange.ts";
 import { BucketRequests } from "../../../src/files/bucket-requests.ts";
+import { BucketStatements } from "../../../src/files/bucket-statements.ts";
 import { DEFAULTS } from "../../../src/files/buckets.ts";
 import { Directory } from "../../../src/files/directory/directory.ts";
 import { Files } from "../../../src/files/files.ts";
@@ -107,6 +108,8 @@ test.each([
   "POST /files/docs/?settings=expiry",
   "POST /files/docs/b?undelete",
 ])("%s fails while silent nodes may know other names", async (request) => {
+  // Once the cached bucket policy expires, its refresh would refuse the request before the handler does.
+  jest.spyOn(BucketStatements.prototype, "refresh").mockReturnValue(undefined);
   jest.spyOn(Currency.prototype, "isGiven", "get").mockReturnValue(false);
   jest.spyOn(Currency.prototype, "become").mockResolvedValue(["x", "y"]);
   expect(await send(request, null, PAGE)).toMatchObject({ status: 503, text: expect.stringContaining("x, y") });
