@@ -156,7 +156,9 @@ async function findCluster(opening: Opening, founder: Founder): Promise<FoundClu
   const hasPeers = founder.neighbors.length > 0;
   if (layout.own.length > 0) {
     const hasChanged = layout.drives.some(({ record }) => record?.layout.address !== address);
-    const found = hasPeers && hasChanged ? await lookForCluster({ ...opening, founder }) : null;
+    // Only other machines can tell a single drive that its name is taken.
+    const found =
+      hasPeers && (hasChanged || layout.own.length === 1) ? await lookForCluster({ ...opening, founder }) : null;
     // A wrong address may lead to another cluster with the same secret.
     const volumes = layout.own.flatMap(({ store, known }) => [
       store,

@@ -190,11 +190,15 @@ async function start(parts: Parts, { main, s3, cockatiel }: Servers) {
   await parts.auditFile?.start();
   const [port, s3ApiPort] = await startParts(parts, async () => {
     // Scripts take an open port as the sign that the buckets exist. A cluster needs its ports to create them.
-    if (!gossip && !declaredBuckets.isDone) {
+    const createsBuckets = !gossip && !declaredBuckets.isDone;
+    // With a majority quorum, a node confirms no write until its metadata is complete.
+    const isOnlyVoter =
+      parts.named.agreement.needsMajority && config.CASK_NEIGHBORS.length + cluster.members().length === 0;
+    if (createsBuckets || isOnlyVoter) {
       // These rounds complete a new list of names. After an error, their worker repeats them and logs it.
       while ((await parts.named.agreement.rounds.step().catch(() => "idle")) === "busy");
-      await declaredBuckets.step();
     }
+    if (createsBuckets) await declaredBuckets.step();
     return Promise.all([main.start(), s3?.start(), cockatiel?.start()]);
   });
   parts.bound.port = port;

@@ -62,3 +62,9 @@ test("a renamed machine keeps its names, unless a replacement at its former addr
   expect(verdictOf([drive], { ...MEMBER, baseUrl, store: "of old" })).toBe("old");
   expect(verdictOf([drive], { ...MEMBER, baseUrl, store: "of the replacement" })).toBe("new");
 });
+
+test("a drive gets a new name if a different drive of another machine runs under its name", () => {
+  const [drive, holder] = [used("old", ADDRESS, ["old"]), { ...MEMBER, baseUrl: "http://m2:9002", machine: "m2" }];
+  expect(verdictOf([drive], holder)).toBe("new");
+  expect(verdictOf([drive], { ...holder, store: "of old" })).toBe("old");
+});

@@ -240,3 +240,16 @@ test("a distributed command line does not replace the operator's cluster secret 
   await distributed({ CASK_CLUSTER_SECRET_OLD: "of-the-operator" });
   expect((await distributed({})).nodes).toMatchObject([{ CASK_CLUSTER_SECRET: expect.stringMatching(/^\w{48}$/) }]);
 });
+
+test("servers that start at once on empty drives run only with the names and the secret that are stored", async () => {
+  const results = await Promise.allSettled([open("d{1...2}", M1), open("d{1...2}", M1)]);
+  const stored = (await open("d{1...2}", M1)).nodes.map(({ CASK_UUID, CASK_CLUSTER_SECRET }) => ({
+    CASK_UUID,
+    CASK_CLUSTER_SECRET,
+  }));
+  expect(results.map(({ status }) => status)).toContain("fulfilled");
+  for (const result of results) {
+    if (result.status === "fulfilled") expect(result.value.nodes).toMatchObject(stored);
+    else expect(result.reason.message).toContain("another server is starting");
+  }
+});

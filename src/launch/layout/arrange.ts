@@ -79,14 +79,16 @@ function areOfOneCluster(a: Drive, b: Drive): boolean {
   return !a.secrets?.generated || !b.secrets?.generated || a.secrets.generated === b.secrets.generated;
 }
 
-/** A used drive keeps its name wherever it is mounted, unless a replacement has inherited that name meanwhile. */
+/** A used drive keeps its name wherever it is mounted, unless another drive runs under that name by now. */
 function namesOfUsed(situation: Situation, own: readonly Drive[]): Map<Drive, string> {
   const names = new Map<Drive, string>();
   for (const drive of own) {
     if (!drive.node || originalOf(drive, own)) continue;
     const holder = memberElsewhere(situation, drive.node);
     const hasMoved = drive.record && drive.record.layout.address !== situation.address;
-    const isTakenElsewhere = hasMoved && holder?.store && drive.store && holder.store !== drive.store;
+    const isOnOtherMachine = drive.record && holder?.machine && holder.machine !== drive.record.layout.machine;
+    const isTakenElsewhere =
+      (hasMoved || isOnOtherMachine) && holder?.store && drive.store && holder.store !== drive.store;
     const isTaken = isTakenElsewhere || [...names.values()].includes(drive.node);
     names.set(drive, isTaken ? situation.newName(drive.folder) : drive.node);
   }

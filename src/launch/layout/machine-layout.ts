@@ -3,11 +3,13 @@ import path from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { type KnownCluster, KnownMembers } from "../../cluster/known-members.ts";
 import { knownMember } from "../../cluster/membership.ts";
+import { cannotStart } from "../../config/minio/variables.ts";
 import { withTimeout } from "../../core/async/deadlines.ts";
 import { KeyedMutex } from "../../core/async/keyed-mutex.ts";
-import { CaskError, messageOf } from "../../core/errors.ts";
+import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Services } from "../../core/services.ts";
 import { parseNodeInfo } from "../../peer/protocol.ts";
+import { type HeldLock, lockFolder } from "../../storage/fs/folder-lock.ts";
 import { type Arrangement, arrange, ownDrives, type Situation, type Verdict } from "./arrange.ts";
 import { cannotUse, type Drive, inspectDrive, type Place, REBUILD_MARKER } from "./drive.ts";
 import { type Layout, type LayoutRecord, writeRecord } from "./record.ts";
@@ -58,7 +60,7 @@ export class MachineLayout {
   /** Arranges the inspected drives, and records the result on each that can be used. */
   async enroll(enrollment: Enrollment): Promise<readonly Verdict[]> {
     this.enrollment = enrollment;
-    const { verdicts, dropped } = await this.apply(() => true);
+    const { verdicts, dropped } = await this.exclusively(() => this.apply(() => true));
     this.enrollment = { ...enrollment, cluster: undefined }; // from now on, the drives know better
     for (const { node, path: folder } of dropped.filter((slot) => slot.node !== null)) {
       const advice = `Unless it has moved to another machine, name it again, or run "cask remove ${node}"`;
@@ -88,6 +90,25 @@ export class MachineLayout {
     if (id >= (this.clusterId ?? "")) return;
     this.clusterId = id;
     await this.mutex.run("", () => this.update(() => false));
+  }
+
+  /** Two servers that start at once would give the same empty drives different names and secrets. */
+  private async exclusively<T>(work: () => Promise<T>): Promise<T> {
+    const { verdicts } = this.arrange();
+    const locks: HeldLock[] = [];
+    try {
+      for (const drive of this.drives.filter(({ record }, i) => !record && verdicts[i]?.node)) {
+        const isTaken = await this.bounded(drive, async () => {
+          await mkdir(drive.stateFolder, { recursive: true });
+          locks.push(lockFolder(path.join(drive.stateFolder, "layout.lock"), drive.folder));
+          return (await inspectDrive(drive)).record !== undefined;
+        }).catch((error: unknown) => hasCode(error, "ROOT_IN_USE")); // the first write reports other errors
+        if (isTaken) throw cannotStart(`another server is starting on ${drive.folder}. Run only one`);
+      }
+      return await work();
+    } finally {
+      for (const lock of locks) lock.release();
+    }
   }
 
   private async update(mayFormat: (index: number) => boolean): Promise<void> {
@@ -172,6 +193,9 @@ export class MachineLayout {
     const forgotten = ofDrives?.forgotten ?? [];
     const siblings = this.own.flatMap(({ node, url, store, known }) => {
       if (!node || !store || forgotten.includes(node) || members.some(({ uuid }) => uuid === node)) return [];
+      // No drive lists its own node, but another one may know that a different machine uses this name.
+      const listed = this.own.flatMap((drive) => drive.known?.members ?? []).find(({ uuid }) => uuid === node);
+      if (listed?.store) return listed;
       const nodeInfo = parseNodeInfo({ uuid: node, base_url: url, store, replication: known?.leastReplicas ?? 1 });
       return knownMember({ nodeInfo, knownStore: store });
     });
