@@ -26,11 +26,11 @@ export async function startNodes(
       }),
     ),
   );
-  for (const { url } of nodes) while ((await aliveAt(url)) < count - 1) await sleep(10);
+  for (const { url } of nodes) while (!(await hasJoined(url, count - 1))) await sleep(10);
   return nodes;
 }
 
-async function aliveAt(url: string): Promise<number> {
-  const { members } = (await (await fetch(`${url}/status/`)).json()) as Status;
-  return members.filter(({ state }) => state === "alive").length;
+async function hasJoined(url: string, othersCount: number): Promise<boolean> {
+  const { node, members } = (await (await fetch(`${url}/status/`)).json()) as Status;
+  return node.joined && members.filter(({ state }) => state === "alive").length >= othersCount;
 }
