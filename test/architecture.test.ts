@@ -22,8 +22,8 @@ test("only storage, replicas and transfers know pooled buffers", () => {
 
 test("only the directory knows how a delete marker is stored", () => {
   const knowing = sourceFiles("src").filter(({ text }) => /\bHIDDEN\b/.test(text));
-  expect(knowing.map(({ path }) => path).filter((path) => !path.startsWith("src/files/directory/"))).toEqual([
-    "src/files/file-version.ts",
+  expect(knowing.map(({ path }) => path).filter((path) => !path.startsWith("src/metadata/store/"))).toEqual([
+    "src/metadata/object-version.ts",
   ]);
 });
 
@@ -54,13 +54,17 @@ describe("the rules detect", () => {
       "higher layer",
     ],
     [
-      "the network in the directory",
-      "src/files/directory/a.ts",
-      'import { a } from "../agreement/agreement.ts";',
-      "floors",
+      "the network in the metadata store",
+      "src/metadata/store/a.ts",
+      'import { a } from "../replication/a.ts";',
+      "higher layer",
     ],
-    ["buckets in the agreement", "src/files/agreement/a.ts", 'import { a } from "../buckets.ts";', "floors"],
-    ["a way around the verbs", "src/files/a.ts", 'import { a } from "./agreement/currency.ts";', "floors"],
+    [
+      "buckets in replication",
+      "src/metadata/replication/a.ts",
+      'import { a } from "../../buckets/a.ts";',
+      "higher layer",
+    ],
     ["a page in the command", "src/cli/a.ts", 'import type { A } from "../console/a.ts";', "only for the server"],
     ["HTML in the backup", "src/backup/b/a.ts", 'import { a } from "../../http/html.ts";', "only for the server"],
     ["a re-export", "src/core/a.ts", 'export { x } from "../http/app.ts";', "higher layer"],
@@ -80,9 +84,9 @@ describe("the rules detect", () => {
   });
 });
 
-test("requests use the list of names only through read, write and decide", () => {
-  const others = sourceFiles("src").filter(({ path }) => !/^src\/(files\/agreement|node)\//.test(path));
-  const insiders = others.filter(({ text }) => /from "[^"]*agreement\/(?!agreement\.ts)/.test(text));
+test("requests use the metadata only through read, write and decide", () => {
+  const others = sourceFiles("src").filter(({ path }) => !/^src\/(metadata\/replication|node)\//.test(path));
+  const insiders = others.filter(({ text }) => /from "[^"]*replication\/(?!replicator\.ts)/.test(text));
   expect(insiders.map(({ path }) => path).sort()).toEqual([
     // The types of what answers other nodes.
     "src/serving/context.ts",
@@ -91,6 +95,6 @@ test("requests use the list of names only through read, write and decide", () =>
     ({ path }) =>
       /^src\/(api|s3|console|serving|access|http)\//.test(path) && !/^src\/(serving\/context|api\/nodes\/)/.test(path),
   );
-  const choosing = handlers.filter(({ text }) => /agreement\/|context\.(exchange|decider)\b/.test(text));
+  const choosing = handlers.filter(({ text }) => /replication\/|context\.(exchange|decider)\b/.test(text));
   expect(choosing.map(({ path }) => path)).toEqual([]);
 });

@@ -8,7 +8,7 @@ import { STATUS_OF_CODE } from "../src/http/transfer/responses.ts";
 import { sourceFiles } from "./support/rules/source-files.ts";
 
 /** Pages beside the code. */
-const pages = ["src/storage", "src/gossip", "src/files", "src/repair", "test/support/sim"];
+const pages = ["src/storage", "src/gossip", "src/metadata", "src/repair", "test/support/sim"];
 const documents = [
   ...["README.md", "CONTRIBUTING.md", "CHANGELOG.md", "SECURITY.md", "deploy/README.md"],
   ...["src/gossip/protocol.md", "test/api/files/cockatiel.md", "test/s3/public-suites.md"],

@@ -1,22 +1,22 @@
 import type { IncomingMessage } from "node:http";
+import type { BucketStatements } from "../buckets/bucket-statements.ts";
 import { type AccessKey, ANONYMOUS, administersAll } from "../core/access-key.ts";
 import { CaskError } from "../core/errors.ts";
 import { ANY_PREFIX, grantsOf } from "../core/grants.ts";
-import { type Action, groupOf } from "../core/policy/actions.ts";
-import { type Decision, evaluate, type Question, type Sources, type Statement } from "../core/policy/evaluate.ts";
-import { statementsOfRights } from "../core/policy/rights.ts";
-import type { BucketStatements } from "../files/bucket-statements.ts";
-import { STORED_SECRET, type StoredKeys, uncertainKeys } from "../files/system/stored-keys.ts";
-import type { StoredPolicies } from "../files/system/stored-policies.ts";
 import { protocolOf } from "../http/server/protocol.ts";
+import { type Action, groupOf } from "../iam/policy/actions.ts";
+import { type Decision, evaluate, type Question, type Sources, type Statement } from "../iam/policy/evaluate.ts";
+import { statementsOfRights } from "../iam/policy/permissions.ts";
+import { STORED_SECRET, type StoredKeys, uncertainKeys } from "../iam/stored-keys.ts";
+import type { StoredPolicies } from "../iam/stored-policies.ts";
 import { HEADER } from "../peer/protocol.ts";
 import { needOf, type Route } from "../protocol/routes.ts";
 import type { AdminSessions } from "./admin-sessions.ts";
 import type { BrowserCheck } from "./browser-check.ts";
 import { type Caller, noteVerdict } from "./caller.ts";
+import { VisibleNames } from "./list-filter.ts";
 import { questionOf } from "./route-questions.ts";
 import { isEqualSecret, type SecretCheck } from "./secret-check.ts";
-import { VisibleNames } from "./visible-names.ts";
 
 /** The bucket of the common build cache. */
 export const CACHE_BUCKET = "cache";

@@ -1,8 +1,8 @@
 import type { IncomingMessage } from "node:http";
 import type { AccessKey } from "../core/access-key.ts";
 import { ANY_PREFIX } from "../core/grants.ts";
-import type { Action } from "../core/policy/actions.ts";
-import type { Decision, Facts, Question, Statement } from "../core/policy/evaluate.ts";
+import type { Action } from "../iam/policy/actions.ts";
+import type { Decision, Facts, Question, Statement } from "../iam/policy/evaluate.ts";
 
 /** Temporary credentials. */
 export interface Session {

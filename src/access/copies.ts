@@ -1,6 +1,6 @@
 /** What a copy or a restored version may take over. Otherwise it would pass a policy about ACLs or tags. */
-import type { Action } from "../core/policy/actions.ts";
-import type { FileVersion } from "../files/file-version.ts";
+import type { Action } from "../iam/policy/actions.ts";
+import type { FileVersion } from "../metadata/object-version.ts";
 import type { Access } from "./access.ts";
 import { type Caller, withFacts } from "./caller.ts";
 

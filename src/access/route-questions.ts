@@ -1,8 +1,8 @@
 import type { IncomingMessage } from "node:http";
 import { ANY_PREFIX } from "../core/grants.ts";
-import type { Action } from "../core/policy/actions.ts";
-import type { Question } from "../core/policy/evaluate.ts";
 import { wantsPage } from "../http/transfer/responses.ts";
+import type { Action } from "../iam/policy/actions.ts";
+import type { Question } from "../iam/policy/evaluate.ts";
 import { AS_OF, VERSION_ID } from "../protocol/files.ts";
 import { decodePath, FILES_PATH, type Need, pathOf, type Route } from "../protocol/routes.ts";
 

@@ -4,10 +4,10 @@ import * as v from "valibot";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { text } from "../core/json.ts";
 import { MIB } from "../core/limits.ts";
-import { Pattern } from "../core/policy/pattern.ts";
 import type { Services } from "../core/services.ts";
-import { type StoredKeys, uncertainKeys } from "../files/system/stored-keys.ts";
-import { ATTACHED_MAX_COUNT, type StoredPolicies } from "../files/system/stored-policies.ts";
+import { Pattern } from "../iam/policy/pattern.ts";
+import { type StoredKeys, uncertainKeys } from "../iam/stored-keys.ts";
+import { ATTACHED_MAX_COUNT, type StoredPolicies } from "../iam/stored-policies.ts";
 
 const FETCH_TIMEOUT_MS = 5_000;
 

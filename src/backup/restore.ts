@@ -5,7 +5,7 @@ import { RateLimit } from "../core/async/rate-limit.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { formatCount } from "../core/format.ts";
 import { keyOfHex } from "../core/key.ts";
-import { etagOf } from "../files/file-version.ts";
+import { etagOf } from "../metadata/object-version.ts";
 import type { RestoreLine } from "../protocol/backup.ts";
 import { pathTo } from "../protocol/routes.ts";
 import type { KeyTable } from "../storage/key-table.ts";

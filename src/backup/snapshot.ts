@@ -1,11 +1,11 @@
 import { Readable } from "node:stream";
 import { createGunzip, createGzip } from "node:zlib";
+import type { BucketSettings } from "../buckets/buckets.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
-import type { BucketSettings } from "../files/buckets.ts";
-import type { Placement } from "../files/directory/versions/placing.ts";
-import type { Lock } from "../files/file-version.ts";
-import type { RestoredFile, RestoredMarker } from "../files/restored-files.ts";
-import type { SealedKey, SealedPolicy } from "../files/system/key-rows.ts";
+import type { SealedKey, SealedPolicy } from "../iam/iam-records.ts";
+import type { Lock } from "../metadata/object-version.ts";
+import type { Placement } from "../metadata/store/versions/placing.ts";
+import type { RestoredFile, RestoredMarker } from "../objects/restore.ts";
 import { linesOf } from "../peer/lines.ts";
 import { jsonLines } from "./streams/json-lines.ts";
 import type { Target } from "./target.ts";

@@ -5,8 +5,8 @@ import { readBaseUrl, readHostPort, readNeighbors } from "../cluster/neighbor-ad
 import { type AccessKey, ANONYMOUS, readAccessKeys, SECRET_MIN_CHARS } from "../core/access-key.ts";
 import { checkBucket } from "../core/bucket-name.ts";
 import { messageOf } from "../core/errors.ts";
-import { Pattern } from "../core/policy/pattern.ts";
 import { readWebhooks } from "../core/webhook.ts";
+import { Pattern } from "../iam/policy/pattern.ts";
 import { ALL_NODES } from "../peer/protocol.ts";
 import { readPublicFolder } from "./public-folders.ts";
 

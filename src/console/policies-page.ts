@@ -1,5 +1,5 @@
-import { ACTIONS } from "../core/policy/actions.ts";
 import { type Html, html } from "../http/html.ts";
+import { ACTIONS } from "../iam/policy/actions.ts";
 import type { KeyDecision } from "../protocol/keys.ts";
 import { pathTo } from "../protocol/routes.ts";
 

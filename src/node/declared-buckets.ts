@@ -1,13 +1,13 @@
+import { type BucketSettings, blocksPolicies } from "../buckets/buckets.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { FOUND_WITHIN_MS } from "../cluster/join.ts";
 import type { Config } from "../config/config.ts";
 import type { StepResult } from "../core/async/worker.ts";
 import { hasCode, messageOf } from "../core/errors.ts";
 import type { Services } from "../core/services.ts";
-import type { Agreement } from "../files/agreement/agreement.ts";
-import { type BucketSettings, blocksPolicies } from "../files/buckets.ts";
-import type { Files } from "../files/files.ts";
-import { withPublicFolders } from "../s3/buckets/public-folders.ts";
+import type { Agreement } from "../metadata/replication/replicator.ts";
+import type { Files } from "../objects/objects.ts";
+import { withPublicFolders } from "../s3/buckets/public-prefixes.ts";
 
 const LOOK_EVERY_MS = 250;
 const RETRY_EVERY_MS = 2_000;

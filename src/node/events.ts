@@ -2,9 +2,9 @@ import type { Config } from "../config/config.ts";
 import { untilAny } from "../core/async/deadlines.ts";
 import type { Metrics } from "../core/metrics.ts";
 import type { Services } from "../core/services.ts";
-import type { QueueStatus } from "../files/events/backlogs.ts";
-import { Targets } from "../files/events/targets.ts";
-import { Webhooks } from "../files/events/webhooks.ts";
+import type { QueueStatus } from "../notifications/backlogs.ts";
+import { Targets } from "../notifications/targets.ts";
+import { Webhooks } from "../notifications/webhooks.ts";
 import { AuditFile } from "../serving/audit/audit-file.ts";
 import type { NodeParts } from "./parts.ts";
 

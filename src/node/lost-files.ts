@@ -1,7 +1,7 @@
 import { CACHE_BUCKET } from "../access/access.ts";
 import { Worker } from "../core/async/worker.ts";
 import { hasCode } from "../core/errors.ts";
-import type { Files } from "../files/files.ts";
+import type { Files } from "../objects/objects.ts";
 import { LostFiles } from "../repair/lost-files.ts";
 import type { NodeParts } from "./parts.ts";
 

@@ -6,9 +6,9 @@ import type { Config } from "../config/config.ts";
 import type { Worker } from "../core/async/worker.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import type { Logger } from "../core/log.ts";
-import type { Agreement } from "../files/agreement/agreement.ts";
-import type { Targets } from "../files/events/targets.ts";
-import type { StoredKeys } from "../files/system/stored-keys.ts";
+import type { StoredKeys } from "../iam/stored-keys.ts";
+import type { Agreement } from "../metadata/replication/replicator.ts";
+import type { Targets } from "../notifications/targets.ts";
 import type { AntiEntropy } from "../repair/anti-entropy.ts";
 import { type Members, secretsOf } from "./members.ts";
 

@@ -1,7 +1,7 @@
 import { Identity } from "../cluster/identity.ts";
 import { messageOf } from "../core/errors.ts";
 import type { Metrics } from "../core/metrics.ts";
-import type { Directory } from "../files/directory/directory.ts";
+import type { Directory } from "../metadata/store/metadata-store.ts";
 import { RepairQueue } from "../repair/repair-queue.ts";
 import { LocalPeer } from "../replica/local-peer.ts";
 import { WriteState } from "../replica/write-state.ts";

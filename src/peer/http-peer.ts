@@ -21,17 +21,6 @@ import {
   parseOutcomes,
 } from "./batch-protocol.ts";
 import { Batches } from "./batches.ts";
-import {
-  type Announcement,
-  CHANGES_LINE_MAX_BYTES,
-  type ChangesPart,
-  type ChangesRequest,
-  type ConditionalChange,
-  type Confirmation,
-  parseChangesPart,
-  parseConfirmation,
-  type VersionRecord,
-} from "./directory-protocol.ts";
 import { type EncryptionReport, parseEncryptionReport, sealed, unsealed } from "./encryption-protocol.ts";
 import { linesOf } from "./lines.ts";
 import {
@@ -41,7 +30,7 @@ import {
   type NamesQuery,
   parseCompared,
   parseNamesAnswer,
-} from "./names-protocol.ts";
+} from "./metadata-protocol.ts";
 import { type NodeOverview, parseOverview } from "./overview-protocol.ts";
 import {
   type BlobBody,
@@ -75,6 +64,17 @@ import {
   rangesJson,
   vouchJson,
 } from "./repair-protocol.ts";
+import {
+  type Announcement,
+  CHANGES_LINE_MAX_BYTES,
+  type ChangesPart,
+  type ChangesRequest,
+  type ConditionalChange,
+  type Confirmation,
+  parseChangesPart,
+  parseConfirmation,
+  type VersionRecord,
+} from "./replication-protocol.ts";
 import type { WholeAnswer } from "./whole-response.ts";
 
 /** Time until a node that did not support batches is asked again. */

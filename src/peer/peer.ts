@@ -1,5 +1,8 @@
 import type { Key } from "../core/key.ts";
 import type { KeyDigest, KeyRange } from "../core/key-range.ts";
+import type { EncryptionReport } from "./encryption-protocol.ts";
+import type { NamesAnswer, NamesComparison, NamesQuery } from "./metadata-protocol.ts";
+import type { NodeOverview } from "./overview-protocol.ts";
 import type {
   Announcement,
   ChangesPart,
@@ -7,10 +10,7 @@ import type {
   ConditionalChange,
   Confirmation,
   VersionRecord,
-} from "./directory-protocol.ts";
-import type { EncryptionReport } from "./encryption-protocol.ts";
-import type { NamesAnswer, NamesComparison, NamesQuery } from "./names-protocol.ts";
-import type { NodeOverview } from "./overview-protocol.ts";
+} from "./replication-protocol.ts";
 
 /** The bytes from `start` to `end`, both inclusive, as in HTTP. */
 export interface ByteRange {

@@ -1,7 +1,7 @@
-import type { BucketSettings } from "../files/buckets.ts";
-import type { FileVersion } from "../files/file-version.ts";
-import type { RestoredFile, RestoredMarker, RestoredVersion } from "../files/restored-files.ts";
-import type { SealedKey, SealedPolicy } from "../files/system/key-rows.ts";
+import type { BucketSettings } from "../buckets/buckets.ts";
+import type { SealedKey, SealedPolicy } from "../iam/iam-records.ts";
+import type { FileVersion } from "../metadata/object-version.ts";
+import type { RestoredFile, RestoredMarker, RestoredVersion } from "../objects/restore.ts";
 import type { Lack } from "../repair/lost-files.ts";
 
 type Listed = Pick<FileVersion, "id" | "bucket" | "name" | "expiresMs" | "sizeBytes" | "details">;

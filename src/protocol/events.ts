@@ -1,4 +1,4 @@
-import type { EventsStatus } from "../files/events/webhooks.ts";
+import type { EventsStatus } from "../notifications/webhooks.ts";
 
 /** The response of `GET /webhooks/`. `targets`: the names in CASK_WEBHOOKS of this node. */
 export interface WebhooksStatus extends EventsStatus {

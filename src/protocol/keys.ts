@@ -1,6 +1,6 @@
 import type { AccessKey } from "../core/access-key.ts";
 import { placesByRight } from "../core/grants.ts";
-import type { ListedKey } from "../files/system/stored-keys.ts";
+import type { ListedKey } from "../iam/stored-keys.ts";
 
 /** `ends`: missing if the key works until it is removed. */
 type WithEnd<Key> = Omit<Key, "endsMs"> & { readonly ends?: string };

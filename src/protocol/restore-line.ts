@@ -1,15 +1,15 @@
 import { validateHeaderName, validateHeaderValue } from "node:http";
 import * as v from "valibot";
+import { BLOCKS, type BucketSettings, type CorsRule, EXPIRY_MAX_MS, OWNERSHIPS } from "../buckets/buckets.ts";
+import type { LifecycleRule } from "../buckets/lifecycle-rules.ts";
 import { RIGHTS } from "../core/access-key.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { GRANTED_RIGHTS, type Grant } from "../core/grants.ts";
 import { count, listOf, mapOf, type Parsed, parserOf, text } from "../core/json.ts";
-import { BLOCKS, type BucketSettings, type CorsRule, EXPIRY_MAX_MS, OWNERSHIPS } from "../files/buckets.ts";
-import type { EventRule } from "../files/directory/events/event.ts";
-import { RETENTION_MODES } from "../files/file-version.ts";
-import type { LifecycleRule } from "../files/history/rules.ts";
-import type { RestoredFile, RestoredMarker, RestoredVersion } from "../files/restored-files.ts";
-import type { SealedKey, SealedPolicy } from "../files/system/key-rows.ts";
+import type { SealedKey, SealedPolicy } from "../iam/iam-records.ts";
+import { RETENTION_MODES } from "../metadata/object-version.ts";
+import type { EventRule } from "../metadata/store/events/event.ts";
+import type { RestoredFile, RestoredMarker, RestoredVersion } from "../objects/restore.ts";
 
 const { optional, nullable, array, picklist } = v;
 const [number, flag, acl] = [count(), v.boolean(), picklist(["private", "public-read"])];

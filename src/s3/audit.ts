@@ -1,4 +1,4 @@
-import { withVersion } from "../core/policy/actions.ts";
+import { withVersion } from "../iam/policy/actions.ts";
 import { type AuditNote, isAudited, noteForAudit } from "../serving/audit/audit.ts";
 import { operationOf } from "./dispatch.ts";
 import { COPY_SOURCE } from "./headers.ts";

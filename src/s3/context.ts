@@ -1,9 +1,9 @@
 import type { ServerResponse } from "node:http";
 import type { Caller } from "../access/caller.ts";
 import type { Upload } from "../blobs/put.ts";
-import type { Action } from "../core/policy/actions.ts";
-import type { FileVersion } from "../files/file-version.ts";
 import { isoDate } from "../http/transfer/dates.ts";
+import type { Action } from "../iam/policy/actions.ts";
+import type { FileVersion } from "../metadata/object-version.ts";
 import type { HttpContext } from "../serving/context.ts";
 import type { Signature } from "./auth/signature.ts";
 import type { S3Request } from "./request.ts";

@@ -2,13 +2,13 @@ import { copyAs, onlyAdds } from "../access/add-only.ts";
 import { tagsForCopy } from "../access/copies.ts";
 import { checkBucket } from "../core/bucket-name.ts";
 import { hasCode } from "../core/errors.ts";
-import { withVersion } from "../core/policy/actions.ts";
-import { isVersioned } from "../files/directory/versions/versioning.ts";
-import { hasClientKey } from "../files/encryption/hashes.ts";
-import type { ContentObserver } from "../files/file-upload.ts";
-import type { FileVersion } from "../files/file-version.ts";
-import { checkName } from "../files/names.ts";
+import { hasClientKey } from "../encryption/hashes.ts";
 import { isWanted, shownBy } from "../http/transfer/preconditions.ts";
+import { withVersion } from "../iam/policy/actions.ts";
+import { checkName } from "../metadata/object-key.ts";
+import type { FileVersion } from "../metadata/object-version.ts";
+import { isVersioned } from "../metadata/store/versions/versioning.ts";
+import type { ContentObserver } from "../objects/new-object.ts";
 import {
   CLIENT_KEY_HEADERS,
   clientKeyIn,

@@ -1,9 +1,9 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import { PAST } from "../access/route-questions.ts";
-import { withVersion } from "../core/policy/actions.ts";
-import { PUBLIC_READS } from "../core/policy/bucket-policy.ts";
-import { type FileVersion, versionIdOf } from "../files/file-version.ts";
 import { closeAfter, logUnavailable, RETRY_AFTER_SECONDS } from "../http/transfer/responses.ts";
+import { withVersion } from "../iam/policy/actions.ts";
+import { PUBLIC_READS } from "../iam/policy/bucket-policy.ts";
+import { type FileVersion, versionIdOf } from "../metadata/object-version.ts";
 import { pathOf } from "../protocol/routes.ts";
 import { noteForAudit } from "../serving/audit/audit.ts";
 import { publicFile } from "../serving/authorize.ts";

@@ -1,9 +1,9 @@
 import { putAs, type Uploader } from "../access/add-only.ts";
 import { CaskError } from "../core/errors.ts";
-import type { NewFile } from "../files/file-upload.ts";
-import { etagOf, type FileVersion } from "../files/file-version.ts";
 import { expectedBy } from "../http/transfer/preconditions.ts";
 import { closeSignal } from "../http/transfer/serve-content.ts";
+import { etagOf, type FileVersion } from "../metadata/object-version.ts";
+import type { NewFile } from "../objects/new-object.ts";
 import { aclIn } from "./attributes/acl.ts";
 import { confirmEncryption, unlocked, wishIn } from "./attributes/encryption.ts";
 import { tagsIn } from "./attributes/tags.ts";

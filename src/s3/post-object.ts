@@ -1,8 +1,8 @@
 import type { IncomingHttpHeaders, ServerResponse } from "node:http";
 import type { Upload } from "../blobs/put.ts";
-import { etagOf, type FileVersion } from "../files/file-version.ts";
 import { type Form, readForm } from "../http/transfer/form-upload.ts";
 import { observed } from "../http/transfer/upload.ts";
+import { etagOf, type FileVersion } from "../metadata/object-version.ts";
 import type { HttpContext } from "../serving/context.ts";
 import { checkEncryption, ENCRYPTION } from "./attributes/encryption.ts";
 import { tagsInXml } from "./attributes/tags.ts";

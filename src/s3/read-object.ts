@@ -1,10 +1,10 @@
 import { messageOf } from "../core/errors.ts";
-import { etagOf, type FileVersion } from "../files/file-version.ts";
 import { parseRange } from "../http/transfer/byte-range.ts";
 import { typeOf } from "../http/transfer/content-type.ts";
 import { httpDate } from "../http/transfer/dates.ts";
 import { isWanted, shownBy } from "../http/transfer/preconditions.ts";
 import { type Headers, rangeApplies, STALE, serveContent } from "../http/transfer/serve-content.ts";
+import { etagOf, type FileVersion } from "../metadata/object-version.ts";
 import type { ByteRange } from "../peer/peer.ts";
 import { clientKeyIn, confirmEncryption, unlocked } from "./attributes/encryption.ts";
 import { checksumsOfRange } from "./content/checksums.ts";

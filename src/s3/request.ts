@@ -1,7 +1,7 @@
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
-import { PARTS_MAX_COUNT } from "../files/multipart-uploads.ts";
-import { NAME_MAX_BYTES } from "../files/names.ts";
 import { protocolOf } from "../http/server/protocol.ts";
+import { NAME_MAX_BYTES } from "../metadata/object-key.ts";
+import { PARTS_MAX_COUNT } from "../objects/multipart/multipart-uploads.ts";
 import type { HttpContext } from "../serving/context.ts";
 import { S3Error } from "./errors.ts";
 import { headersIn } from "./headers.ts";

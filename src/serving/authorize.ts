@@ -1,10 +1,10 @@
 import type { IncomingMessage } from "node:http";
 import { type Caller, withFacts } from "../access/caller.ts";
+import type { VisibleNames } from "../access/list-filter.ts";
 import { PAST } from "../access/route-questions.ts";
-import type { VisibleNames } from "../access/visible-names.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
-import type { Facts, Question } from "../core/policy/evaluate.ts";
-import { type Api, type FileVersion, SYSTEM_BUCKET } from "../files/file-version.ts";
+import type { Facts, Question } from "../iam/policy/evaluate.ts";
+import { type Api, type FileVersion, SYSTEM_BUCKET } from "../metadata/object-version.ts";
 import { HEADER } from "../peer/protocol.ts";
 import { pathOf } from "../protocol/routes.ts";
 import { noteForAudit } from "./audit/audit.ts";

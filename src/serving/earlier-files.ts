@@ -1,15 +1,15 @@
 import { restorable } from "../access/copies.ts";
 import { PAST } from "../access/route-questions.ts";
 import { CaskError } from "../core/errors.ts";
-import { asStored, hasClientKey } from "../files/encryption/hashes.ts";
-import type { NewFile } from "../files/file-upload.ts";
-import type { FileVersion } from "../files/file-version.ts";
-import { etagOf } from "../files/file-version.ts";
-import type { ChosenPart } from "../files/multipart-uploads.ts";
-import type { StoredFile } from "../files/uploads.ts";
+import { asStored, hasClientKey } from "../encryption/hashes.ts";
 import { parseDate } from "../http/transfer/dates.ts";
 import { expectedBy } from "../http/transfer/preconditions.ts";
 import { closeSignal } from "../http/transfer/serve-content.ts";
+import type { FileVersion } from "../metadata/object-version.ts";
+import { etagOf } from "../metadata/object-version.ts";
+import type { ChosenPart } from "../objects/multipart/multipart-uploads.ts";
+import type { NewFile } from "../objects/new-object.ts";
+import type { StoredFile } from "../objects/uploads.ts";
 import { AS_OF } from "../protocol/files.ts";
 import type { FileExchange, HttpContext } from "./context.ts";
 

@@ -4,8 +4,8 @@ import { type Caller, withFacts } from "../access/caller.ts";
 import { PAST } from "../access/route-questions.ts";
 import { CaskError } from "../core/errors.ts";
 import { isBelow } from "../core/grants.ts";
-import type { Action } from "../core/policy/actions.ts";
-import type { FileEvent } from "../files/directory/events/event.ts";
+import type { Action } from "../iam/policy/actions.ts";
+import type { FileEvent } from "../metadata/store/events/event.ts";
 
 export interface Watching {
   readonly access: Access;

@@ -1,7 +1,7 @@
 import { Access } from "../../src/access/access.ts";
 import { readAccessKeys } from "../../src/core/access-key.ts";
 import { CaskError } from "../../src/core/errors.ts";
-import { SYSTEM_BUCKET } from "../../src/files/file-version.ts";
+import { SYSTEM_BUCKET } from "../../src/metadata/object-version.ts";
 import { routeAt } from "../../src/protocol/routes.ts";
 import { authorizeNode, publicFile } from "../../src/serving/authorize.ts";
 import { outcomeOf, spyLog, stub } from "../support/fakes/stub.ts";

@@ -1,15 +1,15 @@
 import { Access } from "../../src/access/access.ts";
 import { TemporaryCredentials } from "../../src/access/temporary-credentials.ts";
+import { BucketRequests } from "../../src/buckets/bucket-requests.ts";
+import { BucketStatements } from "../../src/buckets/bucket-statements.ts";
+import { Buckets } from "../../src/buckets/buckets.ts";
 import { type AccessKey, readAccessKeys } from "../../src/core/access-key.ts";
-import { settingsOfPolicy } from "../../src/core/policy/bucket-policy.ts";
-import { BucketRequests } from "../../src/files/bucket-requests.ts";
-import { BucketStatements } from "../../src/files/bucket-statements.ts";
-import { Buckets } from "../../src/files/buckets.ts";
-import { StoredKeys } from "../../src/files/system/stored-keys.ts";
-import { StoredPolicies } from "../../src/files/system/stored-policies.ts";
+import { settingsOfPolicy } from "../../src/iam/policy/bucket-policy.ts";
+import { StoredKeys } from "../../src/iam/stored-keys.ts";
+import { StoredPolicies } from "../../src/iam/stored-policies.ts";
 import { allow, deny, forEverybody, policy } from "../support/access/policies.ts";
 import { outcomeOf, stub } from "../support/fakes/stub.ts";
-import { LinkedNodes } from "../support/files/linked-nodes.ts";
+import { LinkedNodes } from "../support/metadata/linked-nodes.ts";
 
 const configured = readAccessKeys("boss:secret-of-boss:admin");
 const READ = { action: "s3:GetObject", bucket: "docs", scope: "a" } as const;

@@ -1,12 +1,12 @@
 import { hash } from "node:crypto";
+import { BucketRequests } from "../../src/buckets/bucket-requests.ts";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { hexOf, keyOfBytes } from "../../src/core/key.ts";
-import { Agreement } from "../../src/files/agreement/agreement.ts";
-import { BucketRequests } from "../../src/files/bucket-requests.ts";
-import { Files } from "../../src/files/files.ts";
-import { MultipartUploads } from "../../src/files/multipart-uploads.ts";
+import { Agreement } from "../../src/metadata/replication/replicator.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
+import { MultipartUploads } from "../../src/objects/multipart/multipart-uploads.ts";
+import { Files } from "../../src/objects/objects.ts";
 import { spyLog } from "../support/fakes/stub.ts";
 import { sendRaw } from "../support/s3/signed-request.ts";
 

@@ -1,8 +1,8 @@
 import { connect } from "node:net";
 import { CaskError } from "../../src/core/errors.ts";
-import { Files } from "../../src/files/files.ts";
 import { expectedBy, isWanted } from "../../src/http/transfer/preconditions.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
+import { Files } from "../../src/objects/objects.ts";
 import { PATH } from "../../src/peer/protocol.ts";
 import { methodsOf, ROUTES } from "../../src/protocol/routes.ts";
 import { stub } from "../support/fakes/stub.ts";

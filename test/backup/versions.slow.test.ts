@@ -6,8 +6,8 @@ import { type RestoreOptions, restore } from "../../src/backup/restore.ts";
 import { readBeginning } from "../../src/backup/snapshot.ts";
 import { Cask } from "../../src/client/cask-on-node.ts";
 import { CaskError } from "../../src/core/errors.ts";
-import { RestoredVersions } from "../../src/files/history/restored-versions.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
+import { RestoredVersions } from "../../src/objects/versions/restored-versions.ts";
 import { MemoryTarget } from "../support/backup/memory-target.ts";
 import { codeOf, s3ClientFor } from "../support/s3/s3-client.ts";
 

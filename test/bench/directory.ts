@@ -10,8 +10,8 @@ import { SystemClock } from "../../src/core/async/clock.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { silentLogger } from "../../src/core/log.ts";
 import { SystemRandom } from "../../src/core/random.ts";
-import { Directory } from "../../src/files/directory/directory.ts";
-import { type ChangesPart, parseChangesPart } from "../../src/peer/directory-protocol.ts";
+import { Directory } from "../../src/metadata/store/metadata-store.ts";
+import { type ChangesPart, parseChangesPart } from "../../src/peer/replication-protocol.ts";
 
 const { values } = parseArgs({ options: { files: { type: "string", default: "100000" } } });
 const count = Number(values.files);

@@ -7,8 +7,8 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { partPrefix } from "../../src/files/directory/schema.ts";
-import { openTable } from "../../src/files/directory/table.ts";
+import { partPrefix } from "../../src/metadata/store/schema.ts";
+import { openTable } from "../../src/metadata/store/table.ts";
 import { startNode } from "../../src/node/start-node.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "cask-stalls-"));

@@ -74,5 +74,5 @@ function failureOf(test: string, cwd: string): string | null {
 
 function kindFor({ seeds, edits }: Mutant): string[] {
   if (seeds) return ["--only", seeds];
-  return edits.some(({ file }) => file.startsWith("src/files/")) ? [] : ["--only", "blobs"];
+  return edits.some(({ file }) => /^src\/(metadata|objects|buckets)\//.test(file)) ? [] : ["--only", "blobs"];
 }

@@ -1,5 +1,5 @@
 import { KnownMembers } from "../../src/cluster/known-members.ts";
-import { IncomingChanges } from "../../src/files/agreement/incoming-changes.ts";
+import { IncomingChanges } from "../../src/metadata/replication/incoming-changes.ts";
 import { stub } from "../support/fakes/stub.ts";
 import { ClusterNetwork, type NetworkNode, statesSeenBy } from "../support/gossip/cluster-network.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";

@@ -1,9 +1,9 @@
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { silentLogger } from "../../src/core/log.ts";
 import { SystemRandom } from "../../src/core/random.ts";
-import { Directory } from "../../src/files/directory/directory.ts";
-import type { NewVersion } from "../../src/files/directory/schema.ts";
-import type { ChangesPart, VersionRecord } from "../../src/peer/directory-protocol.ts";
+import { Directory } from "../../src/metadata/store/metadata-store.ts";
+import type { NewVersion } from "../../src/metadata/store/schema.ts";
+import type { ChangesPart, VersionRecord } from "../../src/peer/replication-protocol.ts";
 
 /** What every directory must do. `open`: returns an empty one. */
 export function directoryConformance(open: () => Promise<Directory>): void {

@@ -1,3 +1,4 @@
+import { DEFAULTS } from "../../src/buckets/buckets.ts";
 import { fileTable } from "../../src/console/buckets/file-table.ts";
 import { blobPage, bucketsPage, type FilesPage, filesPage, searchPage } from "../../src/console/buckets/files-page.ts";
 import { type SettingsPage, settingsPage } from "../../src/console/buckets/settings-page.ts";
@@ -12,7 +13,6 @@ import { layout } from "../../src/console/layout.ts";
 import { logPage } from "../../src/console/log-page.ts";
 import { nodePage } from "../../src/console/node-page.ts";
 import { placementPage } from "../../src/console/placement-page.ts";
-import { DEFAULTS } from "../../src/files/buckets.ts";
 import type { Html } from "../../src/http/html.ts";
 import { html } from "../../src/http/html.ts";
 import type { Status } from "../../src/serving/status/status.ts";

@@ -1,4 +1,4 @@
-import { VisibleNames } from "../../src/access/visible-names.ts";
+import { VisibleNames } from "../../src/access/list-filter.ts";
 import { answerArchive } from "../../src/console/files/archive.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { FakeResponse } from "../support/fakes/fake-response.ts";

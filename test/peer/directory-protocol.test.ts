@@ -1,11 +1,11 @@
+import { parseOverview } from "../../src/peer/overview-protocol.ts";
 import {
   covers,
   parseChangesPart,
   parseChangesRequest,
   parseConditionalChange,
   parseVersion,
-} from "../../src/peer/directory-protocol.ts";
-import { parseOverview } from "../../src/peer/overview-protocol.ts";
+} from "../../src/peer/replication-protocol.ts";
 
 const VERSION = {
   id: "a".repeat(32),

@@ -1,5 +1,5 @@
-import { parseChangesPart } from "../../src/peer/directory-protocol.ts";
 import { sealed, unsealed } from "../../src/peer/encryption-protocol.ts";
+import { parseChangesPart } from "../../src/peer/replication-protocol.ts";
 
 const ROW = { id: "a".repeat(32), state: "live", expiresMs: null, sizeBytes: 1, series: "s", number: 1 };
 

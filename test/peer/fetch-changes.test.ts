@@ -1,6 +1,6 @@
 import type { ServerResponse } from "node:http";
 import { PEER_STALL_TIMEOUT_MS } from "../../src/core/limits.ts";
-import type { ChangesPart } from "../../src/peer/directory-protocol.ts";
+import type { ChangesPart } from "../../src/peer/replication-protocol.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { answer, error, OtherNode, UUID, until } from "../support/processes/other-node.ts";
 

@@ -3,7 +3,7 @@ import {
   parseNamesAnswer,
   parseNamesComparison,
   parseNamesQuery,
-} from "../../src/peer/names-protocol.ts";
+} from "../../src/peer/metadata-protocol.ts";
 import type { Json } from "../../src/peer/protocol.ts";
 
 const NAMES_MAX_COUNT = 1_001;

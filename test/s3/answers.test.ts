@@ -11,7 +11,7 @@ import {
   type S3Client,
   UploadPartCommand,
 } from "@aws-sdk/client-s3";
-import { Buckets } from "../../src/files/buckets.ts";
+import { Buckets } from "../../src/buckets/buckets.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { s3ClientFor } from "../support/s3/s3-client.ts";
 import { dateOf, scopeOf, sendRaw, sendSigned, sha256, signerOf, type ToSend } from "../support/s3/signed-request.ts";

@@ -1,9 +1,9 @@
 import * as S3 from "@aws-sdk/client-s3";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { CaskError } from "../../src/core/errors.ts";
-import { Files } from "../../src/files/files.ts";
-import { Uploads } from "../../src/files/uploads.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
+import { Files } from "../../src/objects/objects.ts";
+import { Uploads } from "../../src/objects/uploads.ts";
 import { codeOf, s3ClientFor } from "../support/s3/s3-client.ts";
 
 const Bucket = "docs";

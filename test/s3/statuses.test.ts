@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { silentLogger } from "../../src/core/log.ts";
-import { Files } from "../../src/files/files.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
+import { Files } from "../../src/objects/objects.ts";
 import { s3Handler } from "../../src/s3/handler.ts";
 import { FakeResponse } from "../support/fakes/fake-response.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";

@@ -319,7 +319,7 @@ export const MUTANTS: readonly Mutant[] = [
     what: "a node applies a part of the changes of another one, and remembers them all as seen",
     edits: [
       {
-        file: "src/files/directory/merging.ts",
+        file: "src/metadata/store/merge.ts",
         from: "} else versions.forEach(take);",
         to: "} else versions.slice(0, 1).forEach(take);",
       },
@@ -331,7 +331,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: "names",
     edits: [
       {
-        file: "src/files/directory/ending.ts",
+        file: "src/metadata/store/gc.ts",
         from: "const isSeen = (seenByAll[name as string] ?? 0) >= (number as number);",
         to: "const isSeen = true;",
       },
@@ -343,7 +343,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: "names",
     edits: [
       {
-        file: "src/files/directory/cluster-clock.ts",
+        file: "src/metadata/store/cluster-clock.ts",
         from: "return offsetMs === undefined ? null : Math.round(nowMs + offsetMs);",
         to: "return offsetMs === undefined ? null : this.own.wallMs();",
       },
@@ -355,7 +355,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: "names",
     edits: [
       {
-        file: "src/files/removal.ts",
+        file: "src/objects/gc/garbage-collector.ts",
         from: "    if (!(await this.catchUp())) return { afterMs: CATCH_UP_RETRY_MS };\n",
         to: "",
       },
@@ -367,7 +367,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: "names",
     edits: [
       {
-        file: "src/files/files.ts",
+        file: "src/objects/objects.ts",
         from: "let markerId: string | null = null;",
         to: "let markerId: string | null = null; if (directory.table.isHidden(bucket, name)) return { id: name, details: {} };",
       },
@@ -379,7 +379,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: "names",
     edits: [
       {
-        file: "src/files/multipart-uploads.ts",
+        file: "src/objects/multipart/multipart-uploads.ts",
         from: '    await agreement.write({ ...NO_CHANGE, quorum: isConditional ? "majority" : undefined });\n',
         to: "",
       },
@@ -391,7 +391,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: "names",
     edits: [
       {
-        file: "src/files/agreement/list-token.ts",
+        file: "src/metadata/replication/generation-token.ts",
         from: "!directory.table.tokens().includes(saved)",
         to: 'directory.table.tokens().includes("")',
       },
@@ -403,7 +403,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: "names",
     edits: [
       {
-        file: "src/files/directory/stamp.ts",
+        file: "src/metadata/store/codec.ts",
         from: "return details.shownMs ?? Number",
         to: "return details.shownMs === -1 ? 0 : Number",
       },
@@ -415,7 +415,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: "names",
     edits: [
       {
-        file: "src/files/multipart-uploads.ts",
+        file: "src/objects/multipart/multipart-uploads.ts",
         from: "publish({ expected, upload })",
         to: 'publish({ expected, upload }).finally(() => directory.write("endParts", id))',
       },
@@ -427,7 +427,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: "names",
     edits: [
       {
-        file: "src/files/directory/changes.ts",
+        file: "src/metadata/store/changes.ts",
         from: "return known === undefined ||",
         to: 'return known !== "" ||',
       },

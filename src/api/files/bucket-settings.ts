@@ -1,6 +1,6 @@
+import { type BucketSettings, TTL_MAX_SECONDS } from "../../buckets/buckets.ts";
+import { shownTtl } from "../../buckets/lifecycle-rules.ts";
 import { CaskError } from "../../core/errors.ts";
-import { type BucketSettings, TTL_MAX_SECONDS } from "../../files/buckets.ts";
-import { shownTtl } from "../../files/history/rules.ts";
 import { assertKnown } from "../../http/transfer/responses.ts";
 import type { FileExchange, HttpContext } from "../../serving/context.ts";
 

@@ -2,12 +2,12 @@ import type { IncomingMessage, RequestListener, ServerResponse } from "node:http
 import { changeBy, FOR_WHOLE_KEYS } from "../../access/route-questions.ts";
 import { SharedRun } from "../../core/async/shared-run.ts";
 import { CaskError } from "../../core/errors.ts";
-import { COCKATIEL_BUCKET } from "../../files/file-version.ts";
-import type { ListStatus } from "../../files/files.ts";
 import { checkNow } from "../../http/transfer/preconditions.ts";
 import { sendError, sendJson } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { rawUpload } from "../../http/transfer/upload.ts";
+import { COCKATIEL_BUCKET } from "../../metadata/object-version.ts";
+import type { ListStatus } from "../../objects/objects.ts";
 import { decodePath, pathOf } from "../../protocol/routes.ts";
 import { noteForAudit } from "../../serving/audit/audit.ts";
 import type { FileExchange, HttpContext } from "../../serving/context.ts";

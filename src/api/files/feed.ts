@@ -1,11 +1,11 @@
 import type { ChangeEvent, ChangesAnswer } from "../../client/watch.ts";
 import { CaskError } from "../../core/errors.ts";
-import { type FileEvent, isCreation } from "../../files/directory/events/event.ts";
-import { FEED_PAGE_MAX_COUNT, textOfCursor } from "../../files/events/feed.ts";
-import { etagOf } from "../../files/file-version.ts";
 import { parseDate } from "../../http/transfer/dates.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { etagOf } from "../../metadata/object-version.ts";
+import { type FileEvent, isCreation } from "../../metadata/store/events/event.ts";
+import { FEED_PAGE_MAX_COUNT, textOfCursor } from "../../notifications/change-feed.ts";
 import type { FileExchange } from "../../serving/context.ts";
 import { Watcher } from "../../serving/watcher.ts";
 

@@ -1,12 +1,12 @@
 import { checkUploader, completeAs, onlyAdds } from "../../access/add-only.ts";
 import { CaskError } from "../../core/errors.ts";
-import { etagOf, type FileVersion } from "../../files/file-version.ts";
-import { type ChosenPart, PARTS_MAX_COUNT } from "../../files/multipart-uploads.ts";
 import { expectedBy } from "../../http/transfer/preconditions.ts";
 import { readBytes } from "../../http/transfer/read-body.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { rawUpload } from "../../http/transfer/upload.ts";
+import { etagOf, type FileVersion } from "../../metadata/object-version.ts";
+import { type ChosenPart, PARTS_MAX_COUNT } from "../../objects/multipart/multipart-uploads.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import type { FileExchange } from "../../serving/context.ts";
 

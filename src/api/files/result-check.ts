@@ -1,5 +1,5 @@
 import { MIB } from "../../core/limits.ts";
-import type { FileVersion } from "../../files/file-version.ts";
+import type { FileVersion } from "../../metadata/object-version.ts";
 import { bytesOf } from "../../replica/opened.ts";
 import type { HttpContext } from "../../serving/context.ts";
 import { blobsOf } from "./action-result.ts";

@@ -1,9 +1,9 @@
 import type { IncomingHttpHeaders } from "node:http";
 import { CaskError } from "../../core/errors.ts";
-import type { FileVersion } from "../../files/file-version.ts";
 import { readBody } from "../../http/transfer/read-body.ts";
 import { sendJson } from "../../http/transfer/responses.ts";
 import type { Headers } from "../../http/transfer/serve-content.ts";
+import type { FileVersion } from "../../metadata/object-version.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import type { FileExchange } from "../../serving/context.ts";
 

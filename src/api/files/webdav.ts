@@ -1,7 +1,7 @@
 import { CaskError } from "../../core/errors.ts";
-import type { FileVersion } from "../../files/file-version.ts";
-import { noSuchFile } from "../../files/lookup.ts";
 import { escapeHtml } from "../../http/html.ts";
+import type { FileVersion } from "../../metadata/object-version.ts";
+import { noSuchFile } from "../../objects/lookup.ts";
 import { pathOf } from "../../protocol/routes.ts";
 import type { FileExchange } from "../../serving/context.ts";
 

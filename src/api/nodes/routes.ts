@@ -8,15 +8,8 @@ import { readBytes } from "../../http/transfer/read-body.ts";
 import { sendJson, sendLines } from "../../http/transfer/responses.ts";
 import { type Content, closeSignal, serveBlob } from "../../http/transfer/serve-content.ts";
 import { uploadOf } from "../../http/transfer/upload.ts";
-import {
-  CHANGES_LINE_MAX_BYTES,
-  type ChangesPart,
-  parseAnnouncement,
-  parseChangesRequest,
-  parseConditionalChange,
-} from "../../peer/directory-protocol.ts";
 import { sealed, unsealed } from "../../peer/encryption-protocol.ts";
-import { parseNamesComparison, parseNamesQuery } from "../../peer/names-protocol.ts";
+import { parseNamesComparison, parseNamesQuery } from "../../peer/metadata-protocol.ts";
 import { type ByteRange, withMembers } from "../../peer/peer.ts";
 import { HEADER, type Json, PATH, parseJsonObject } from "../../peer/protocol.ts";
 import {
@@ -26,6 +19,13 @@ import {
   parseRanges,
   parseVouchRequest,
 } from "../../peer/repair-protocol.ts";
+import {
+  CHANGES_LINE_MAX_BYTES,
+  type ChangesPart,
+  parseAnnouncement,
+  parseChangesRequest,
+  parseConditionalChange,
+} from "../../peer/replication-protocol.ts";
 import { expressPath } from "../../protocol/routes.ts";
 import type { Opened } from "../../replica/opened.ts";
 import { type StagedUpload, stageUpload } from "../../replica/staged-upload.ts";

@@ -4,13 +4,13 @@ import { allKeys } from "../../blobs/all-keys.ts";
 import { beginSlice } from "../../core/async/slice.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import { parseKey } from "../../core/key.ts";
-import { asStored } from "../../files/encryption/hashes.ts";
-import { FileContent } from "../../files/file-content.ts";
-import { restoreFile, restoreMarker, restoreVersion } from "../../files/restored-files.ts";
+import { asStored } from "../../encryption/hashes.ts";
 import { LineAndBytes } from "../../http/transfer/line-and-bytes.ts";
 import { receivedChunks } from "../../http/transfer/read-body.ts";
 import { sendJson, sendLines } from "../../http/transfer/responses.ts";
 import { closeSignal, serveContent } from "../../http/transfer/serve-content.ts";
+import { FileContent } from "../../objects/object-content.ts";
+import { restoreFile, restoreMarker, restoreVersion } from "../../objects/restore.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import type { BackupLine, ClusterState } from "../../protocol/backup.ts";
 import {

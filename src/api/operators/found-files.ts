@@ -1,9 +1,9 @@
 import type { Response } from "express";
 import { messageOf } from "../../core/errors.ts";
-import { isMarker } from "../../files/file-version.ts";
-import type { FoundFile, ScanOptions, ScanPart } from "../../files/found-files.ts";
 import { sendLines } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { isMarker } from "../../metadata/object-version.ts";
+import type { FoundFile, ScanOptions, ScanPart } from "../../objects/gc/orphans.ts";
 import type { HttpContext } from "../../serving/context.ts";
 
 const PROGRESS_EVERY_MS = 1_000;

@@ -1,5 +1,5 @@
-import { DIFFERENCE_MAX_MS } from "../../files/directory/cluster-clock.ts";
-import { shownMsOf, timesOf } from "../../files/directory/stamp.ts";
+import { DIFFERENCE_MAX_MS } from "../../metadata/store/cluster-clock.ts";
+import { shownMsOf, timesOf } from "../../metadata/store/codec.ts";
 import type { BackupLine } from "../../protocol/backup.ts";
 import type { SavedFile, SavedOld } from "../snapshot.ts";
 

@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from "node:util";
-import { type BucketSettings, DEFAULTS } from "../../files/buckets.ts";
-import type { FileDetails } from "../../files/file-version.ts";
-import { expiryByRules } from "../../files/history/rules.ts";
-import type { SealedKey } from "../../files/system/key-rows.ts";
+import { type BucketSettings, DEFAULTS } from "../../buckets/buckets.ts";
+import { expiryByRules } from "../../buckets/lifecycle-rules.ts";
+import type { SealedKey } from "../../iam/iam-records.ts";
+import type { FileDetails } from "../../metadata/object-version.ts";
 import type { BackupLine } from "../../protocol/backup.ts";
 import { type SavedBucket, type SavedFile, sizeOf } from "../snapshot.ts";
 

@@ -1,6 +1,6 @@
-import type { BucketSettings } from "../../files/buckets.ts";
-import { compareOrders, shownMsOf, stemOf } from "../../files/directory/stamp.ts";
-import type { RestoredFile, RestoredVersion } from "../../files/restored-files.ts";
+import type { BucketSettings } from "../../buckets/buckets.ts";
+import { compareOrders, shownMsOf, stemOf } from "../../metadata/store/codec.ts";
+import type { RestoredFile, RestoredVersion } from "../../objects/restore.ts";
 import type { BackupLine, RestoreLine } from "../../protocol/backup.ts";
 import { hashesIn } from "../keep.ts";
 import type { Saved, SavedFile, SavedOld } from "../snapshot.ts";

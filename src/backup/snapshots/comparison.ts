@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
+import type { BucketSettings } from "../../buckets/buckets.ts";
+import { expiryByRules } from "../../buckets/lifecycle-rules.ts";
 import { keyOfHex } from "../../core/key.ts";
-import type { BucketSettings } from "../../files/buckets.ts";
-import { expiryByRules } from "../../files/history/rules.ts";
 import { KeyTable } from "../../storage/key-table.ts";
 import { CurrentFiles } from "../restoring/current-files.ts";
 import { type Saved, sizeOf } from "../snapshot.ts";

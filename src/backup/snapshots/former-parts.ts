@@ -1,5 +1,5 @@
 import { CaskError } from "../../core/errors.ts";
-import type { FileVersion } from "../../files/file-version.ts";
+import type { FileVersion } from "../../metadata/object-version.ts";
 import { readSnapshot } from "../snapshot.ts";
 import type { Target } from "../target.ts";
 

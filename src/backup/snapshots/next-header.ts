@@ -1,5 +1,5 @@
 import { hasCode } from "../../core/errors.ts";
-import { CLIENT_KEY } from "../../files/encryption/hashes.ts";
+import { CLIENT_KEY } from "../../encryption/hashes.ts";
 import { type Header, readSnapshot, snapshotName } from "../snapshot.ts";
 import type { Target } from "../target.ts";
 import { clusterWith, type Entry, hasOwnName } from "./catalog.ts";

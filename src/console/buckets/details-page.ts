@@ -1,9 +1,9 @@
 import { formatBytes, formatCount, formatNumber } from "../../core/format.ts";
-import { hasClientKey } from "../../files/encryption/hashes.ts";
-import { etagOf, type FileVersion } from "../../files/file-version.ts";
+import { hasClientKey } from "../../encryption/hashes.ts";
 import { type Html, html } from "../../http/html.ts";
 import { typeOf } from "../../http/transfer/content-type.ts";
 import { OBJECT_TAGS_MAX_COUNT } from "../../http/transfer/tag-rules.ts";
+import { etagOf, type FileVersion } from "../../metadata/object-version.ts";
 import { pathOfFile, pathTo } from "../../protocol/routes.ts";
 import type { FoundReplicas } from "../../serving/blobs.ts";
 import { time } from "../time.ts";

@@ -1,8 +1,8 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { lookup } from "mime-types";
 import { formatBytes } from "../../core/format.ts";
-import type { FileDetails, FileVersion } from "../../files/file-version.ts";
 import { type Html, html } from "../../http/html.ts";
+import type { FileDetails, FileVersion } from "../../metadata/object-version.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { time } from "../time.ts";
 

@@ -1,7 +1,7 @@
+import { type BucketSettings, isPublicBucket, publicParts } from "../../buckets/buckets.ts";
 import { formatBytes, formatCount, formatNumber, formatSeconds } from "../../core/format.ts";
-import { type BucketSettings, isPublicBucket, publicParts } from "../../files/buckets.ts";
-import type { BucketTotals } from "../../files/directory/lists.ts";
 import { type Html, html } from "../../http/html.ts";
+import type { BucketTotals } from "../../metadata/store/lists.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import type { FoundReplicas } from "../../serving/blobs.ts";
 import { time } from "../time.ts";

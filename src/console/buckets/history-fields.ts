@@ -1,8 +1,8 @@
+import type { BucketSettings } from "../../buckets/buckets.ts";
+import { DAYS_MAX_COUNT, type LifecycleRule, RULES_MAX_COUNT } from "../../buckets/lifecycle-rules.ts";
 import { CaskError } from "../../core/errors.ts";
-import type { BucketSettings } from "../../files/buckets.ts";
-import { DAYS_MAX_COUNT, type LifecycleRule, RULES_MAX_COUNT } from "../../files/history/rules.ts";
-import { NAME_MAX_BYTES } from "../../files/names.ts";
 import { assertKnown } from "../../http/transfer/responses.ts";
+import { NAME_MAX_BYTES } from "../../metadata/object-key.ts";
 
 export const HISTORY_TOPICS = ["versioning", "lifecycle"] as const;
 export type HistoryTopic = (typeof HISTORY_TOPICS)[number];

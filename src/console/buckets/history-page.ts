@@ -1,9 +1,9 @@
 import { formatBytes } from "../../core/format.ts";
-import { timesOf } from "../../files/directory/stamp.ts";
-import type { ListedVersion } from "../../files/directory/versions/versions.ts";
-import type { FileVersion, Lock } from "../../files/file-version.ts";
-import { isMarker } from "../../files/file-version.ts";
 import { type Html, html } from "../../http/html.ts";
+import type { FileVersion, Lock } from "../../metadata/object-version.ts";
+import { isMarker } from "../../metadata/object-version.ts";
+import { timesOf } from "../../metadata/store/codec.ts";
+import type { ListedVersion } from "../../metadata/store/versions/versions.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { time, utcText } from "../time.ts";
 

@@ -1,8 +1,8 @@
+import type { BucketSettings } from "../../buckets/buckets.ts";
+import type { LifecycleRule } from "../../buckets/lifecycle-rules.ts";
 import { formatBytes, formatCount, formatSeconds } from "../../core/format.ts";
-import type { BucketSettings } from "../../files/buckets.ts";
-import type { BucketTotals } from "../../files/directory/lists.ts";
-import type { LifecycleRule } from "../../files/history/rules.ts";
 import { type Html, html } from "../../http/html.ts";
+import type { BucketTotals } from "../../metadata/store/lists.ts";
 import { fieldOfRule, type HistoryTopic, RULE_PERIODS } from "./history-fields.ts";
 import type { Topic } from "./settings-fields.ts";
 

@@ -1,6 +1,6 @@
 import { formatBytes, formatCount } from "../../core/format.ts";
-import type { ChangedFile, EarlierFile } from "../../files/directory/versions/past.ts";
 import { type Html, html } from "../../http/html.ts";
+import type { ChangedFile, EarlierFile } from "../../metadata/store/versions/point-in-time.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { time } from "../time.ts";
 import { bucketTabs, crumbs, MESSAGE } from "./files-page.ts";

@@ -1,8 +1,8 @@
+import type { BucketSettings, CorsRule } from "../../buckets/buckets.ts";
 import { CaskError } from "../../core/errors.ts";
-import { POLICY_MAX_BYTES } from "../../core/policy/document.ts";
-import type { BucketSettings, CorsRule } from "../../files/buckets.ts";
 import { problemOfRules, RULES_MAX_COUNT } from "../../http/transfer/cors-rules.ts";
 import { assertKnown } from "../../http/transfer/responses.ts";
+import { POLICY_MAX_BYTES } from "../../iam/policy/document.ts";
 
 /** Each has a form of its own, so that saving one leaves the others as they are. */
 export const TOPICS = ["access", "expiry", "quota", "cache", "cors"] as const;

@@ -1,9 +1,9 @@
+import { ignoresPublicAcls, publicParts } from "../../buckets/buckets.ts";
 import { formatBytes, formatCount } from "../../core/format.ts";
-import { isPlainPolicy } from "../../core/policy/bucket-policy.ts";
-import { ignoresPublicAcls, publicParts } from "../../files/buckets.ts";
-import type { BucketTotals } from "../../files/directory/lists.ts";
 import { type Html, html } from "../../http/html.ts";
 import { CORS_METHODS } from "../../http/transfer/cors-rules.ts";
+import { isPlainPolicy } from "../../iam/policy/bucket-policy.ts";
+import type { BucketTotals } from "../../metadata/store/lists.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { bar } from "../dashboard/nodes-section.ts";
 import { bucketTabs } from "./files-page.ts";

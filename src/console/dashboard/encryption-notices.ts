@@ -1,5 +1,5 @@
 import { formatCount } from "../../core/format.ts";
-import type { KeyChoice } from "../../files/encryption/key-choice.ts";
+import type { KeyChoice } from "../../encryption/key-selector.ts";
 import type { Notice } from "../../peer/overview-protocol.ts";
 
 export function encryptionNotices(keys: ReturnType<KeyChoice["status"]> = []): Notice[] {

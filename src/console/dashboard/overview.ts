@@ -1,6 +1,6 @@
 import type { Traffic } from "../../core/traffic.ts";
-import type { BucketTotals } from "../../files/directory/lists.ts";
-import type { EndedTotals } from "../../files/directory/versions/space.ts";
+import type { BucketTotals } from "../../metadata/store/lists.ts";
+import type { EndedTotals } from "../../metadata/store/versions/space.ts";
 import type { NodeOverview } from "../../peer/overview-protocol.ts";
 import { ownReport } from "../../serving/status/report.ts";
 import { type Status, type StatusContext, statusJson } from "../../serving/status/status.ts";

@@ -1,11 +1,11 @@
 import { withFacts } from "../../access/caller.ts";
+import { type BucketSettings, blocksPolicies, blocksPublicAcls } from "../../buckets/buckets.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError } from "../../core/errors.ts";
-import type { Action } from "../../core/policy/actions.ts";
-import { settingsOfPolicy } from "../../core/policy/bucket-policy.ts";
-import { type BucketSettings, blocksPolicies, blocksPublicAcls } from "../../files/buckets.ts";
 import { readBody } from "../../http/transfer/read-body.ts";
 import { assertKnown, STATUS_OF_CODE, sendJson } from "../../http/transfer/responses.ts";
+import type { Action } from "../../iam/policy/actions.ts";
+import { settingsOfPolicy } from "../../iam/policy/bucket-policy.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import type { FileExchange } from "../../serving/context.ts";
 import { HISTORY_TOPICS, type HistoryTopic, lifecycleIn, versioningIn } from "../buckets/history-fields.ts";

@@ -1,8 +1,8 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { CaskError } from "../../core/errors.ts";
 import { formatNumber } from "../../core/format.ts";
-import type { Listing } from "../../files/directory/lists.ts";
-import type { ListQuery } from "../../files/lookup.ts";
+import type { Listing } from "../../metadata/store/lists.ts";
+import type { ListQuery } from "../../objects/lookup.ts";
 import { type Entry, entryOf, type Order } from "../buckets/file-table.ts";
 
 /** Entries that are read at once. Other requests go on after that. */

@@ -1,9 +1,9 @@
 import { setImmediate as turn } from "node:timers/promises";
-import type { VisibleNames } from "../../access/visible-names.ts";
-import { timesOf } from "../../files/directory/stamp.ts";
-import type { FileVersion } from "../../files/file-version.ts";
-import type { History } from "../../files/history/history.ts";
-import type { ListQuery } from "../../files/lookup.ts";
+import type { VisibleNames } from "../../access/list-filter.ts";
+import type { FileVersion } from "../../metadata/object-version.ts";
+import { timesOf } from "../../metadata/store/codec.ts";
+import type { ListQuery } from "../../objects/lookup.ts";
+import type { History } from "../../objects/versions/history.ts";
 import type { Moment } from "../buckets/past-page.ts";
 
 /** Versions have no index by time, so the page reads all of a folder. */

@@ -1,9 +1,9 @@
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import { formatNumber } from "../../core/format.ts";
-import type { Listing } from "../../files/directory/lists.ts";
-import type { ChangedFile } from "../../files/directory/versions/past.ts";
-import type { ListQuery } from "../../files/lookup.ts";
-import { nameAfter } from "../../files/names.ts";
+import { nameAfter } from "../../metadata/object-key.ts";
+import type { Listing } from "../../metadata/store/lists.ts";
+import type { ChangedFile } from "../../metadata/store/versions/point-in-time.ts";
+import type { ListQuery } from "../../objects/lookup.ts";
 import { AS_OF } from "../../protocol/files.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { admitList } from "../../serving/authorize.ts";

@@ -1,7 +1,7 @@
 import type { IncomingHttpHeaders } from "node:http";
 import { CaskError } from "../../core/errors.ts";
-import { etagOf, type FileVersion } from "../../files/file-version.ts";
-import type { Files } from "../../files/files.ts";
+import { etagOf, type FileVersion } from "../../metadata/object-version.ts";
+import type { Files } from "../../objects/objects.ts";
 import { parseDate } from "./dates.ts";
 
 export type Conditions = Pick<IncomingHttpHeaders, "if-match" | "if-none-match" | "if-unmodified-since" | "expect">;

@@ -1,8 +1,8 @@
 import * as v from "valibot";
 import { CaskError } from "../../core/errors.ts";
 import { parserOf, text } from "../../core/json.ts";
-import { type ListedKey, noSuchKey } from "../../files/system/stored-keys.ts";
-import { noSuchPolicy } from "../../files/system/stored-policies.ts";
+import { type ListedKey, noSuchKey } from "../../iam/stored-keys.ts";
+import { noSuchPolicy } from "../../iam/stored-policies.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import type { HttpContext } from "../../serving/context.ts";
 

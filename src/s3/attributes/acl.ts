@@ -1,4 +1,4 @@
-import type { Acl } from "../../files/file-version.ts";
+import type { Acl } from "../../metadata/object-version.ts";
 import { notImplemented, S3Error } from "../errors.ts";
 import type { S3Request } from "../request.ts";
 import { checkElements, listOf, malformed, type XmlElements } from "../xml.ts";

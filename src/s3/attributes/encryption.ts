@@ -1,7 +1,7 @@
 import { hash } from "node:crypto";
-import { hasClientKey } from "../../files/encryption/hashes.ts";
-import type { Wish } from "../../files/encryption/key-choice.ts";
-import type { FileVersion } from "../../files/file-version.ts";
+import { hasClientKey } from "../../encryption/hashes.ts";
+import type { Wish } from "../../encryption/key-selector.ts";
+import type { FileVersion } from "../../metadata/object-version.ts";
 import { Cipher, KEY_BYTES } from "../../replica/cipher.ts";
 import type { HttpContext } from "../../serving/context.ts";
 import type { S3Exchange } from "../context.ts";

@@ -1,7 +1,7 @@
 import { withFacts } from "../../access/caller.ts";
-import { ignoresPublicAcls } from "../../files/buckets.ts";
-import { type Acl, etagOf, type FileFacts, type FileVersion } from "../../files/file-version.ts";
+import { ignoresPublicAcls } from "../../buckets/buckets.ts";
 import { OBJECT_TAGS_MAX_COUNT } from "../../http/transfer/tag-rules.ts";
+import { type Acl, etagOf, type FileFacts, type FileVersion } from "../../metadata/object-version.ts";
 import { bodyXml, currentSettings, mustExist, ownerOf } from "../buckets/buckets.ts";
 import { checkPublicAcl } from "../buckets/public-access.ts";
 import { checksumElements, checksumsOfPart } from "../content/checksums.ts";

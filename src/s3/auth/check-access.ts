@@ -1,6 +1,6 @@
 import type { Asked } from "../../access/access.ts";
 import { ANONYMOUS } from "../../core/access-key.ts";
-import type { Facts } from "../../core/policy/evaluate.ts";
+import type { Facts } from "../../iam/policy/evaluate.ts";
 import type { HttpContext } from "../../serving/context.ts";
 import { asksForGroups } from "../attributes/acl.ts";
 import { ENCRYPTION } from "../attributes/encryption.ts";

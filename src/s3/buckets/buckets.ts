@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
+import { type BucketSettings, OWNERSHIPS } from "../../buckets/buckets.ts";
 import { CaskError } from "../../core/errors.ts";
-import { type BucketSettings, OWNERSHIPS } from "../../files/buckets.ts";
 import { isoDate } from "../../http/transfer/dates.ts";
 import { readBytes } from "../../http/transfer/read-body.ts";
 import { aclIn } from "../attributes/acl.ts";

@@ -1,5 +1,5 @@
 import type { ServerResponse } from "node:http";
-import type { CorsRule } from "../../files/buckets.ts";
+import type { CorsRule } from "../../buckets/buckets.ts";
 import { CORS_METHODS, HEADER_NAME, problemOfRules, RULES_MAX_COUNT } from "../../http/transfer/cors-rules.ts";
 import type { HttpContext } from "../../serving/context.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";

@@ -1,8 +1,8 @@
+import { blocksPolicies } from "../../buckets/buckets.ts";
 import { hasCode, messageOf } from "../../core/errors.ts";
-import { readBucketPolicy, settingsOfPolicy } from "../../core/policy/bucket-policy.ts";
-import { POLICY_MAX_BYTES } from "../../core/policy/document.ts";
-import type { Statement } from "../../core/policy/evaluate.ts";
-import { blocksPolicies } from "../../files/buckets.ts";
+import { readBucketPolicy, settingsOfPolicy } from "../../iam/policy/bucket-policy.ts";
+import { POLICY_MAX_BYTES } from "../../iam/policy/document.ts";
+import type { Statement } from "../../iam/policy/evaluate.ts";
 import { type Answer, type S3Exchange, sendEmpty } from "../context.ts";
 import { notImplemented, S3Error } from "../errors.ts";
 import { bodyText, currentSettings, mustExist } from "./buckets.ts";

@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { crc32 } from "node:zlib";
 import { late } from "../../core/late.ts";
-import type { FileDetails, FilePart, FileVersion } from "../../files/file-version.ts";
+import type { FileDetails, FilePart, FileVersion } from "../../metadata/object-version.ts";
 import type { ByteRange } from "../../peer/peer.ts";
 import { S3Error } from "../errors.ts";
 import { combineCrcs } from "./combine-crcs.ts";

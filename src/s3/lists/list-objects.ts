@@ -1,9 +1,9 @@
 import { PAST } from "../../access/route-questions.ts";
-import type { Listing } from "../../files/directory/lists.ts";
-import type { ListedVersion } from "../../files/directory/versions/versions.ts";
-import { etagOf, type FileVersion, isMarker, versionIdOf } from "../../files/file-version.ts";
-import type { ListQuery } from "../../files/lookup.ts";
-import { nameAfter } from "../../files/names.ts";
+import { nameAfter } from "../../metadata/object-key.ts";
+import { etagOf, type FileVersion, isMarker, versionIdOf } from "../../metadata/object-version.ts";
+import type { Listing } from "../../metadata/store/lists.ts";
+import type { ListedVersion } from "../../metadata/store/versions/versions.ts";
+import type { ListQuery } from "../../objects/lookup.ts";
 import { checkAccess } from "../auth/check-access.ts";
 import { mustExist, ownerOf } from "../buckets/buckets.ts";
 import { algorithmElements } from "../content/checksums.ts";

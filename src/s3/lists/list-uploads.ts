@@ -1,11 +1,11 @@
-import { etagOf, type FileVersion } from "../../files/file-version.ts";
-import { nameAfter } from "../../files/names.ts";
+import { nameAfter } from "../../metadata/object-key.ts";
+import { etagOf, type FileVersion } from "../../metadata/object-version.ts";
 import { clientKeyIn } from "../attributes/encryption.ts";
 import { mustExist, ownerOf } from "../buckets/buckets.ts";
 import { checksumElements, modeOf } from "../content/checksums.ts";
 import { type Answer, type S3Exchange, sendXml, shownDate } from "../context.ts";
 import { S3Error } from "../errors.ts";
-import { findUpload } from "../parts/multipart.ts";
+import { findUpload } from "../multipart/multipart.ts";
 import { countIn, isUrlEncoded, type Query } from "../request.ts";
 import { announceAbort } from "../versions/lifecycle.ts";
 

@@ -1,6 +1,5 @@
 import { hash } from "node:crypto";
-import type { BucketSettings } from "../../files/buckets.ts";
-import type { FileVersion } from "../../files/file-version.ts";
+import type { BucketSettings } from "../../buckets/buckets.ts";
 import {
   DAY_MS,
   DAYS_MAX_COUNT,
@@ -10,10 +9,11 @@ import {
   type LifecycleRule,
   RULES_MAX_COUNT,
   type RuleFilter,
-} from "../../files/history/rules.ts";
-import { NAME_MAX_BYTES } from "../../files/names.ts";
+} from "../../buckets/lifecycle-rules.ts";
 import { httpDate, isoDate, parseDate } from "../../http/transfer/dates.ts";
 import { KEY_MAX_CHARS, OBJECT_TAGS_MAX_COUNT, VALUE_MAX_CHARS } from "../../http/transfer/tag-rules.ts";
+import { NAME_MAX_BYTES } from "../../metadata/object-key.ts";
+import type { FileVersion } from "../../metadata/object-version.ts";
 import { bodyXml, currentSettings, mustExist } from "../buckets/buckets.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { notImplemented, S3Error } from "../errors.ts";

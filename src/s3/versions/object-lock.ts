@@ -1,7 +1,7 @@
-import { EXPIRY_MAX_MS } from "../../files/buckets.ts";
-import type { DefaultRetention } from "../../files/directory/versions/versioning.ts";
-import { type FileVersion, type Lock, RETENTION_MODES, type Retention } from "../../files/file-version.ts";
+import { EXPIRY_MAX_MS } from "../../buckets/buckets.ts";
 import { parseDate } from "../../http/transfer/dates.ts";
+import { type FileVersion, type Lock, RETENTION_MODES, type Retention } from "../../metadata/object-version.ts";
+import type { DefaultRetention } from "../../metadata/store/versions/versioning.ts";
 import { bodyXml, currentSettings, mustExist } from "../buckets/buckets.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { S3Error } from "../errors.ts";

@@ -1,8 +1,8 @@
 import { PAST } from "../../access/route-questions.ts";
+import type { BucketSettings } from "../../buckets/buckets.ts";
 import { hasCode, messageOf } from "../../core/errors.ts";
-import type { BucketSettings } from "../../files/buckets.ts";
-import { type FileVersion, isMarker, versionIdOf } from "../../files/file-version.ts";
 import { httpDate } from "../../http/transfer/dates.ts";
+import { type FileVersion, isMarker, versionIdOf } from "../../metadata/object-version.ts";
 import { checkAccess } from "../auth/check-access.ts";
 import { bodyXml, currentSettings, mustExist } from "../buckets/buckets.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";

@@ -2,7 +2,7 @@
 
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import { reasonOf, type Verdict, verdictOf } from "../../access/caller.ts";
-import type { Action } from "../../core/policy/actions.ts";
+import type { Action } from "../../iam/policy/actions.ts";
 import { needOf, pathOf, routeAt } from "../../protocol/routes.ts";
 import type { HttpContext } from "../context.ts";
 import type { AuditFile } from "./audit-file.ts";

@@ -1,7 +1,7 @@
 import { SystemClock } from "../../../src/core/async/clock.ts";
 import type { Key } from "../../../src/core/key.ts";
-import { Removal } from "../../../src/files/removal.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
+import { Removal } from "../../../src/objects/gc/garbage-collector.ts";
 import { HttpPeer } from "../../../src/peer/http-peer.ts";
 import { deriveNodeSecret } from "../../../src/peer/protocol.ts";
 import type { Status } from "../../../src/serving/status/status.ts";

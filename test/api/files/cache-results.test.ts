@@ -3,8 +3,8 @@ import { blake3 } from "@noble/hashes/blake3.js";
 import { blobsOf } from "../../../src/api/files/action-result.ts";
 import { checkedBlob } from "../../../src/api/files/cas-hash.ts";
 import { neededBlobs } from "../../../src/api/files/result-check.ts";
-import { Uses } from "../../../src/files/uses.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
+import { Uses } from "../../../src/objects/gc/access-times.ts";
 import { streamOf, stub } from "../../support/fakes/stub.ts";
 
 let node: StartedNode;

@@ -1,6 +1,6 @@
 import { CaskError } from "../../../src/core/errors.ts";
-import { Exchange, type ExchangeOptions } from "../../../src/files/agreement/exchange.ts";
-import { Directory } from "../../../src/files/directory/directory.ts";
+import { Exchange, type ExchangeOptions } from "../../../src/metadata/replication/exchange.ts";
+import { Directory } from "../../../src/metadata/store/metadata-store.ts";
 import type { StartedNode } from "../../../src/node/start-node.ts";
 import { SECRET, startNodes } from "../../support/processes/local-nodes.ts";
 import { until } from "../../support/processes/processes.ts";

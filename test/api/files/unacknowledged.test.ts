@@ -1,7 +1,7 @@
 import { CaskError } from "../../../src/core/errors.ts";
-import { Agreement } from "../../../src/files/agreement/agreement.ts";
-import { Settling } from "../../../src/files/agreement/settling.ts";
-import { Directory } from "../../../src/files/directory/directory.ts";
+import { Agreement } from "../../../src/metadata/replication/replicator.ts";
+import { Settling } from "../../../src/metadata/replication/settling.ts";
+import { Directory } from "../../../src/metadata/store/metadata-store.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
 import { sendRaw } from "../../support/s3/signed-request.ts";
 

@@ -1,10 +1,10 @@
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { Put } from "../../../src/blobs/put.ts";
+import { Buckets } from "../../../src/buckets/buckets.ts";
 import { CaskError } from "../../../src/core/errors.ts";
-import { Buckets } from "../../../src/files/buckets.ts";
-import { ClusterClock } from "../../../src/files/directory/cluster-clock.ts";
-import { Directory } from "../../../src/files/directory/directory.ts";
+import { ClusterClock } from "../../../src/metadata/store/cluster-clock.ts";
+import { Directory } from "../../../src/metadata/store/metadata-store.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
 import type { Status } from "../../../src/serving/status/status.ts";
 import { until } from "../../support/processes/processes.ts";

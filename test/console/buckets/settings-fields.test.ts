@@ -1,5 +1,5 @@
+import { DEFAULTS } from "../../../src/buckets/buckets.ts";
 import { changesIn, fieldsOf, type Topic } from "../../../src/console/buckets/settings-fields.ts";
-import { DEFAULTS } from "../../../src/files/buckets.ts";
 import { outcomeOf } from "../../support/fakes/stub.ts";
 
 const changes = (topic: Topic, form: string) => outcomeOf(() => changesIn(topic, new URLSearchParams(form), "docs"));

@@ -3,9 +3,9 @@ import { randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { SystemClock } from "../../../src/core/async/clock.ts";
-import type { FileVersion } from "../../../src/files/file-version.ts";
-import { Files } from "../../../src/files/files.ts";
+import type { FileVersion } from "../../../src/metadata/object-version.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
+import { Files } from "../../../src/objects/objects.ts";
 import type { SharedLink } from "../../../src/protocol/files.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 

@@ -1,4 +1,4 @@
-import { VisibleNames } from "../../../src/access/visible-names.ts";
+import { VisibleNames } from "../../../src/access/list-filter.ts";
 import { momentsIn } from "../../../src/console/files/moments.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
 import { stub } from "../../support/fakes/stub.ts";

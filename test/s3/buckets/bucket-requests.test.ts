@@ -1,11 +1,11 @@
 import { hash } from "node:crypto";
+import { BucketRequests } from "../../../src/buckets/bucket-requests.ts";
 import { CaskError } from "../../../src/core/errors.ts";
-import { Currency } from "../../../src/files/agreement/currency.ts";
-import { Settling } from "../../../src/files/agreement/settling.ts";
-import { BucketRequests } from "../../../src/files/bucket-requests.ts";
-import { Files } from "../../../src/files/files.ts";
-import { MultipartUploads } from "../../../src/files/multipart-uploads.ts";
+import { Currency } from "../../../src/metadata/replication/freshness.ts";
+import { Settling } from "../../../src/metadata/replication/settling.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
+import { MultipartUploads } from "../../../src/objects/multipart/multipart-uploads.ts";
+import { Files } from "../../../src/objects/objects.ts";
 import { sendRaw } from "../../support/s3/signed-request.ts";
 
 let node: StartedNode;

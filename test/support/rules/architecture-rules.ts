@@ -16,7 +16,11 @@ const LAYERS: Readonly<Record<string, ReadonlyArray<readonly string[]>>> = {
     ["access"],
     ["http"],
     ["protocol"],
-    ["files", "config"],
+    ["objects", "config"],
+    ["buckets"],
+    ["notifications"],
+    ["iam", "encryption"],
+    ["metadata"],
     ["blobs", "repair"],
     ["replica"],
     ["cluster"],
@@ -24,6 +28,7 @@ const LAYERS: Readonly<Record<string, ReadonlyArray<readonly string[]>>> = {
     ["gossip", "sql-index", "peer", "placement", "storage"],
     ["core"],
   ],
+  "src/metadata": [["replication", "records.ts", "object-key.ts"], ["store"], ["object-version.ts"]],
   "src/http": [["server"], ["transfer"], ["html.ts"]],
 };
 
@@ -59,20 +64,11 @@ function violation({ from, to }: Import): string[] {
   if (/^src\/(cli|backup)\//.test(from) && /^src\/(api|s3|console|serving|access|http)\//.test(to)) {
     return [`${from} imports ${to}, which is only for the server. Move what both need to protocol/`];
   }
-  if (skipsFloorOfNames({ from, to })) return [`${from} imports ${to}, against the floors in src/files/README.md`];
   const parent = Object.keys(LAYERS).findLast((each) => from.startsWith(`${each}/`) && to.startsWith(`${each}/`));
   if (parent === undefined || entryOf(from, parent) === entryOf(to, parent)) return [];
   const [own, other] = [layerOf(from, parent), layerOf(to, parent)];
   if (own < other) return [];
   return [`${from} imports ${to}, which is in ${own === other ? "the same" : "a higher"} layer`];
-}
-
-/** The directory knows no agreement, neither knows what is built on them, and that knows only the agreement's verbs. */
-function skipsFloorOfNames({ from, to }: Import): boolean {
-  if (!from.startsWith("src/files/") || !to.startsWith("src/files/") || to.endsWith("/file-version.ts")) return false;
-  const floorOf = (file: string) => ["agreement", "directory"].indexOf(entryOf(file, "src/files"));
-  const isPrivate = floorOf(to) === 0 && !to.endsWith("/agreement.ts");
-  return floorOf(to) < floorOf(from) || (isPrivate && floorOf(from) !== 0);
 }
 
 function hasLayer(file: string): boolean {

@@ -1,7 +1,7 @@
 import { CaskError } from "../../../src/core/errors.ts";
 import { type Key, keyOfBytes } from "../../../src/core/key.ts";
 import type { Random } from "../../../src/core/random.ts";
-import { SYSTEM_BUCKET } from "../../../src/files/file-version.ts";
+import { SYSTEM_BUCKET } from "../../../src/metadata/object-version.ts";
 import type { Blobs } from "../../../src/node/blobs.ts";
 import { type Footer, readFooter } from "../../../src/replica/footer.ts";
 import type { NodeRun } from "./node-run.ts";

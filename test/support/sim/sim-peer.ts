@@ -4,19 +4,11 @@ import { CaskError } from "../../../src/core/errors.ts";
 import type { Key } from "../../../src/core/key.ts";
 import type { KeyDigest, KeyRange } from "../../../src/core/key-range.ts";
 import { BATCHED_BLOB_MAX_BYTES, GET_HEDGE_MS, VOUCH_TIMEOUT_MS } from "../../../src/core/limits.ts";
-import type { Comparison } from "../../../src/files/agreement/comparison.ts";
-import type { Decider } from "../../../src/files/agreement/decider.ts";
-import type { Exchange } from "../../../src/files/agreement/exchange.ts";
-import type { Files } from "../../../src/files/files.ts";
-import type {
-  Announcement,
-  ChangesPart,
-  ChangesRequest,
-  ConditionalChange,
-  Confirmation,
-  VersionRecord,
-} from "../../../src/peer/directory-protocol.ts";
-import type { NamesAnswer, NamesComparison, NamesQuery } from "../../../src/peer/names-protocol.ts";
+import type { Comparison } from "../../../src/metadata/replication/anti-entropy.ts";
+import type { Decider } from "../../../src/metadata/replication/decider.ts";
+import type { Exchange } from "../../../src/metadata/replication/exchange.ts";
+import type { Files } from "../../../src/objects/objects.ts";
+import type { NamesAnswer, NamesComparison, NamesQuery } from "../../../src/peer/metadata-protocol.ts";
 import type { NodeOverview } from "../../../src/peer/overview-protocol.ts";
 import type {
   BlobBody,
@@ -31,6 +23,14 @@ import type {
   VouchRequest,
 } from "../../../src/peer/peer.ts";
 import { withMembers } from "../../../src/peer/peer.ts";
+import type {
+  Announcement,
+  ChangesPart,
+  ChangesRequest,
+  ConditionalChange,
+  Confirmation,
+  VersionRecord,
+} from "../../../src/peer/replication-protocol.ts";
 import type { LocalPeer } from "../../../src/replica/local-peer.ts";
 import { isSmall, readVerified, verifiedChunks } from "../../../src/replica/verify.ts";
 import type { VouchServer } from "../../../src/replica/vouch-server.ts";

@@ -1,4 +1,4 @@
-import type { FileEvent } from "../../../../src/files/directory/events/event.ts";
+import type { FileEvent } from "../../../../src/metadata/store/events/event.ts";
 
 /** A request of a client. Its id is also the name of its access key, so its event names it. */
 export interface Change {

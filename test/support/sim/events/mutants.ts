@@ -1,9 +1,9 @@
 type Edit = readonly [file: string, from: string, to: string];
 
 const [PAGES, PURGING, QUEUES] = [
-  "directory/events/pages.ts",
-  "directory/events/purging.ts",
-  "directory/events/queues.ts",
+  "metadata/store/events/pages.ts",
+  "metadata/store/events/purging.ts",
+  "metadata/store/events/queues.ts",
 ];
 
 /** Returns a placeholder as a template in the source has it. */
@@ -15,7 +15,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     "only-stamps",
     "a row that gets tags is an event again",
     [
-      "directory/changes.ts",
+      "metadata/store/changes.ts",
       "(details) => withTimes(facts, details, db.nowMs)",
       '(details) => ({ ...withTimes(facts, details, db.nowMs), born: newStamp(db, "any") })',
     ],
@@ -35,9 +35,9 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "proposal-has-stamps",
     "each decider stamps the rows that it chooses",
-    ["directory/decisions.ts", "import { type Order,", "import { columnsOf, restamped, type Order,"],
+    ["metadata/store/decisions.ts", "import { type Order,", "import { columnsOf, restamped, type Order,"],
     [
-      "directory/decisions.ts",
+      "metadata/store/decisions.ts",
       "of rows) show(db, row);",
       "of rows) show(db, { ...row, details: restamped(columnsOf(row), { born: newStamp(db, row.bucket) }) });",
     ],
@@ -45,23 +45,23 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "page-awaits-proposal",
     "a cursor passes the stamps of an open proposal",
-    ["events/reader.ts", "slot !== null &&", "false &&"],
+    ["notifications/reader.ts", "slot !== null &&", "false &&"],
   ],
   [
     "born-breaks-ties",
     "two nodes that publish one row each keep their stamp",
-    ["directory/schema.ts", inTemplate('stamp(row, "born")'), "0"],
+    ["metadata/store/schema.ts", inTemplate('stamp(row, "born")'), "0"],
   ],
   [
     "ended-breaks-ties",
     "two nodes that expire one row each keep their stamp",
-    ["directory/schema.ts", inTemplate('stamp(row, "ended")'), "0"],
+    ["metadata/store/schema.ts", inTemplate('stamp(row, "ended")'), "0"],
   ],
   [
     "own-copy-stamped",
     "a node ends its copy of a destroyed version without the stamp",
     [
-      "directory/versions/amendments.ts",
+      "metadata/store/versions/amendments.ts",
       "time: { endedMs, endTimesMs, ended, endedBy }",
       "time: { endedMs, endTimesMs }",
     ],
@@ -79,24 +79,32 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "pages-settled",
     "an event is sent while only one disk has its change",
-    ["events/reader.ts", "{ what, names }", "{ what }"],
+    ["notifications/reader.ts", "{ what, names }", "{ what }"],
   ],
   [
     "page-ends-at-settled",
     "a row that can't be settled holds up all earlier events",
-    ["events/reader.ts", "if (!settled) throw error;", "throw error;"],
+    ["notifications/reader.ts", "if (!settled) throw error;", "throw error;"],
   ],
   [
     "cursor-after-delivery",
     "a cursor is saved before its events are accepted",
-    ["events/delivery.ts", "doneCount === events.length", "true"],
+    ["notifications/delivery.ts", "doneCount === events.length", "true"],
   ],
   [
     "sender-replaced",
     "no node goes on for a dead sender",
-    ["events/turn.ts", "if (sender === self) return true;", 'if (sender !== "") return sender === self;'],
+    [
+      "notifications/sender-election.ts",
+      "if (sender === self) return true;",
+      'if (sender !== "") return sender === self;',
+    ],
   ],
-  ["one-sender", "all nodes send", ["events/turn.ts", "if (sender === self) return true;", "return true;"]],
+  [
+    "one-sender",
+    "all nodes send",
+    ["notifications/sender-election.ts", "if (sender === self) return true;", "return true;"],
+  ],
   [
     "rule-keeps-cursor",
     "a rule that is written again loses its backlog",
@@ -110,28 +118,28 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "removed-rule-ends",
     "a removed rule gets later events",
-    ["events/delivery.ts", "(!until || hasStamp(until, event.stamp))", "true"],
+    ["notifications/delivery.ts", "(!until || hasStamp(until, event.stamp))", "true"],
   ],
   [
     "sequencer-by-time",
     "the sequencer follows the order of rows",
-    ["directory/events/event.ts", "idAt(shownMs)", "idAt(details.order?.[0] ?? shownMs)"],
+    ["metadata/store/events/event.ts", "idAt(shownMs)", "idAt(details.order?.[0] ?? shownMs)"],
   ],
   [
     "replacing-is-silent",
     "a replaced file is reported as deleted",
-    ["directory/rows.ts", "replaced: { isDated: false }", "replaced: { isDated: true }"],
+    ["metadata/store/rows.ts", "replaced: { isDated: false }", "replaced: { isDated: true }"],
   ],
   [
     "marker-ends-silently",
     "the end of a delete marker is reported",
-    ["directory/rows.ts", "obsolete: { isDated: false }", "obsolete: { isDated: true }"],
+    ["metadata/store/rows.ts", "obsolete: { isDated: false }", "obsolete: { isDated: true }"],
   ],
 ];
 
 export const EVENT_MUTANTS = RULES.map(([name, what, ...edits]) => ({
   name,
   what,
-  edits: edits.map(([file, from, to]) => ({ file: `src/files/${file}`, from, to })),
+  edits: edits.map(([file, from, to]) => ({ file: `src/${file}`, from, to })),
   hunter: "events" as const,
 }));

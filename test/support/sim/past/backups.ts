@@ -1,10 +1,10 @@
 import { Readable } from "node:stream";
 import { savedVersionOf } from "../../../../src/backup/restoring/current-files.ts";
 import { CaskError } from "../../../../src/core/errors.ts";
-import type { SavedVersion } from "../../../../src/files/directory/lists.ts";
-import { stemOf } from "../../../../src/files/directory/stamp.ts";
-import { etagOf, isMarker } from "../../../../src/files/file-version.ts";
-import { type Restoring, restoreFile, restoreMarker, restoreVersion } from "../../../../src/files/restored-files.ts";
+import { etagOf, isMarker } from "../../../../src/metadata/object-version.ts";
+import { stemOf } from "../../../../src/metadata/store/codec.ts";
+import type { SavedVersion } from "../../../../src/metadata/store/lists.ts";
+import { type Restoring, restoreFile, restoreMarker, restoreVersion } from "../../../../src/objects/restore.ts";
 import type { NamesNode } from "../protocol/names-node.ts";
 import type { Host } from "../protocol/world.ts";
 import { versionOf } from "./clients.ts";

@@ -1,6 +1,6 @@
 import { CaskError } from "../../../../src/core/errors.ts";
-import type { NewFile } from "../../../../src/files/file-upload.ts";
-import { etagOf, type FileVersion, isMarker } from "../../../../src/files/file-version.ts";
+import { etagOf, type FileVersion, isMarker } from "../../../../src/metadata/object-version.ts";
+import type { NewFile } from "../../../../src/objects/new-object.ts";
 import type { NamesNode } from "../protocol/names-node.ts";
 import type { Host } from "../protocol/world.ts";
 import { type Machines, timeOf } from "./machines.ts";

@@ -1,5 +1,5 @@
 import { CaskError } from "../../../../src/core/errors.ts";
-import { etagOf } from "../../../../src/files/file-version.ts";
+import { etagOf } from "../../../../src/metadata/object-version.ts";
 import type { NamesNode } from "../protocol/names-node.ts";
 import type { Host } from "../protocol/world.ts";
 import { type Machines, timeOf } from "./machines.ts";

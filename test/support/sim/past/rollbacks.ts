@@ -1,6 +1,6 @@
 import { CaskError } from "../../../../src/core/errors.ts";
-import type { ChangedFile } from "../../../../src/files/directory/versions/past.ts";
-import { etagOf } from "../../../../src/files/file-version.ts";
+import { etagOf } from "../../../../src/metadata/object-version.ts";
+import type { ChangedFile } from "../../../../src/metadata/store/versions/point-in-time.ts";
 import type { NamesNode } from "../protocol/names-node.ts";
 import type { Host } from "../protocol/world.ts";
 import type { Clients } from "./clients.ts";

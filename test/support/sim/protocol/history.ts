@@ -1,7 +1,7 @@
 import { CaskError } from "../../../../src/core/errors.ts";
-import type { ListedVersion } from "../../../../src/files/directory/versions/versions.ts";
-import type { FileVersion } from "../../../../src/files/file-version.ts";
-import { LifecycleWorker } from "../../../../src/files/history/lifecycle.ts";
+import type { FileVersion } from "../../../../src/metadata/object-version.ts";
+import type { ListedVersion } from "../../../../src/metadata/store/versions/versions.ts";
+import { LifecycleWorker } from "../../../../src/objects/versions/lifecycle.ts";
 import type { NamesNode } from "./names-node.ts";
 import { Schedule } from "./schedules.ts";
 import type { Host, Sent } from "./world.ts";

@@ -1,5 +1,5 @@
-import { openTable } from "../../../../src/files/directory/table.ts";
-import type { ChangesPart } from "../../../../src/peer/directory-protocol.ts";
+import { openTable } from "../../../../src/metadata/store/table.ts";
+import type { ChangesPart } from "../../../../src/peer/replication-protocol.ts";
 import type { Script } from "./stage.ts";
 
 /** Schedules in which series are retired. */

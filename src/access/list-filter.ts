@@ -1,0 +1,79 @@
+import { CaskError } from "../core/errors.ts";
+import { isBelow } from "../core/grants.ts";
+import { nameAfter } from "../metadata/object-key.ts";
+import type { Listing } from "../metadata/store/lists.ts";
+import type { ListQuery } from "../objects/lookup.ts";
+
+/** The names of a bucket that a request may list: those that begin with one of some prefixes. */
+export class VisibleNames {
+  /** In the order of lists. None begins with another. */
+  readonly prefixes: readonly string[];
+  private readonly ofEverybody: readonly string[];
+
+  /** Names with a part `..` belong to no prefix of a key, but to those of a public list. */
+  constructor(ofKey: readonly string[], ofEverybody: readonly string[] = []) {
+    this.ofEverybody = ofEverybody;
+    const unique = [...new Set([...ofKey, ...ofEverybody])];
+    this.prefixes = unique
+      .filter((prefix) => !unique.some((other) => other !== prefix && prefix.startsWith(other)))
+      .sort((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b)));
+  }
+
+  get isAll(): boolean {
+    return this.prefixes[0] === "";
+  }
+
+  has(name: string): boolean {
+    return this.prefixes.some((prefix) => name.startsWith(prefix));
+  }
+
+  /** Whether a name with this prefix can be visible. */
+  overlaps(prefix: string): boolean {
+    return this.has(prefix) || this.prefixes.some((each) => each.startsWith(prefix));
+  }
+
+  /**
+   * Lists as if the bucket had no other files. Rejects with FORBIDDEN if no name with the prefix can be
+   * visible, because programs delete their copies of what an empty list lacks.
+   */
+  async list(all: (query: ListQuery) => Promise<Listing>, query: ListQuery): Promise<Listing> {
+    if (this.isAll) return all(query);
+    const { prefix = "", delimiter = "" } = query;
+    const isShown = (name: string) => isBelow("", name) || this.ofEverybody.some((each) => name.startsWith(each));
+    for (let rest = query; ; ) {
+      const page = await this.listBelowPrefixes(all, rest);
+      const [files, folders] = [page.files.filter(({ name }) => isShown(name)), page.folders.filter(isShown)];
+      const ends = [files.at(-1)?.name ?? "", folders.at(-1) ?? ""];
+      const last = ends.sort((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b)))[1] as string;
+      if (page.next === null || page.next === last) return { ...page, files, folders, last };
+      // The position of the next page must not reveal a name either.
+      if (last !== "") return { files, folders, last, next: nameAfter(last, prefix, delimiter) };
+      rest = { ...query, from: nameAfter(page.last, prefix, delimiter) || page.next };
+    }
+  }
+
+  private async listBelowPrefixes(all: (query: ListQuery) => Promise<Listing>, query: ListQuery): Promise<Listing> {
+    const { prefix = "", delimiter = "", limit } = query;
+    if (this.has(prefix)) return all(query);
+    if (!this.overlaps(prefix)) {
+      throw new CaskError(
+        "FORBIDDEN",
+        `this request may ${this.prefixes.length > 0 ? `list only ${this.prefixes.join(", ")}` : "not list these names"}`,
+      );
+    }
+    let page: Listing = { files: [], folders: [], next: null, last: "" };
+    for (const part of this.prefixes.filter((each) => each.startsWith(prefix))) {
+      const at = delimiter === "" ? -1 : part.indexOf(delimiter, prefix.length);
+      const folder = at < 0 ? null : part.slice(0, at + delimiter.length);
+      if (folder === page.last) continue;
+      const left = limit - page.files.length - page.folders.length;
+      const found = await all({ ...query, prefix: part, limit: folder === null ? Math.max(left, 1) : 1 });
+      if (found.files.length + found.folders.length === 0) continue;
+      if (left === 0) return { ...page, next: nameAfter(page.last, prefix, delimiter) };
+      const more = folder === null ? found : { files: [], folders: [folder], next: null, last: folder };
+      page = { ...more, files: [...page.files, ...more.files], folders: [...page.folders, ...more.folders] };
+      if (page.next !== null) break;
+    }
+    return page;
+  }
+}

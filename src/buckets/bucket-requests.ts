@@ -1,0 +1,128 @@
+import type { ClusterView } from "../cluster/cluster-view.ts";
+import { CaskError } from "../core/errors.ts";
+import { isPlainPolicy } from "../iam/policy/bucket-policy.ts";
+import { COCKATIEL_BUCKET } from "../metadata/object-version.ts";
+import { type Agreement, NO_CHANGE } from "../metadata/replication/replicator.ts";
+import type { BucketTotals } from "../metadata/store/lists.ts";
+import { assertAllHaveEvents } from "../notifications/older-nodes.ts";
+import type { EventReader } from "../notifications/reader.ts";
+import type { BucketSettings } from "./buckets.ts";
+import { type EndingParts, endExpired } from "./expiry.ts";
+import { shownTtl } from "./lifecycle-rules.ts";
+
+export interface BucketRequestsOptions extends EndingParts {
+  readonly agreement: Agreement;
+  readonly events: Pick<EventReader, "decided">;
+  readonly view: () => ClusterView;
+}
+
+/** Reads and changes buckets for clients. Each method rejects with DONT_KNOW if silent nodes may know better. */
+export class BucketRequests {
+  private readonly options: BucketRequestsOptions;
+
+  constructor(options: BucketRequestsOptions) {
+    this.options = options;
+  }
+
+  async exists(bucket: string): Promise<boolean> {
+    const { agreement, buckets } = this.options;
+    return buckets.exists(bucket) || agreement.read(() => buckets.exists(bucket), { what: "the bucket" });
+  }
+
+  list(): Promise<string[]> {
+    return this.options.agreement.read(() => this.options.buckets.list());
+  }
+
+  /** For the S3 API. */
+  settings(bucket: string): Promise<BucketSettings> {
+    const { agreement, buckets } = this.options;
+    return agreement.read(() => buckets.settings(bucket), { what: "the bucket", stale: { api: "s3" } });
+  }
+
+  describe(bucket: string): Promise<BucketTotals & { readonly settings: BucketSettings }> {
+    const { agreement, buckets } = this.options;
+    return agreement.read(() => {
+      const totals = buckets.totals().find((each) => each.bucket === bucket) ?? { bucket, files: 0, bytes: 0 };
+      const settings = buckets.settings(bucket);
+      return { ...totals, settings: { ...settings, ttlSeconds: shownTtl(settings) } };
+    });
+  }
+
+  /** Returns false if the bucket exists already. It keeps its settings then. */
+  async create(bucket: string, settings: Partial<BucketSettings>): Promise<boolean> {
+    // This node may have missed that the bucket was deleted.
+    const { agreement, buckets } = this.options;
+    const exists = () => buckets.exists(bucket) || null;
+    const isNew = !(await agreement.read(exists, { what: "the bucket", stale: { api: "s3" } }));
+    if (isNew) await this.set(bucket, { createdMs: this.options.clock.wallMs(), ...settings });
+    else await agreement.write(NO_CHANGE);
+    return isNew;
+  }
+
+  /** Changes some settings of a bucket. The others are written again, so they must be current. */
+  async set(bucket: string, asked: Partial<BucketSettings>, how?: { yields: boolean }): Promise<void> {
+    const { agreement, buckets } = this.options;
+    const store = async () => {
+      const changes = withRule(buckets.settings(bucket), asked);
+      checkHistory(bucket, buckets.settings(bucket), changes);
+      if (changes.versioning || changes.objectLock) agreement.assertUpgraded("delete old versions");
+      if (changes.policy && !isPlainPolicy({ publicPrefixes: [], ...changes, policy: changes.policy }, bucket))
+        checkVersions(this.options.view());
+      if (changes.keep) agreement.assertUpgraded("keep files for their own period");
+      if (changes.eventRules) assertAllHaveEvents(this.options);
+      if (changes.ttlSeconds !== undefined) await endExpired(this.options, bucket, changes.ttlSeconds);
+      await buckets.set(bucket, changes, how);
+      // The changes of an open proposal are before the rules, so they must not appear after the answer.
+      if (changes.eventRules) await this.options.events.decided();
+    };
+    await agreement.write({ needs: "current", store });
+  }
+
+  /** Forgets the settings of a bucket. Without files, it does not exist any more. */
+  async remove(bucket: string): Promise<void> {
+    const { agreement, buckets } = this.options;
+    const store = async () => {
+      const { files } = this.options.directory.table.listVersions(bucket, { limit: 1 });
+      if (buckets.hasVersioning(bucket) && files.length > 0) {
+        throw new CaskError("PRECONDITION_FAILED", `${bucket} has old versions or delete markers: delete them first`);
+      }
+      await endExpired(this.options, bucket, null);
+      await buckets.remove(bucket);
+    };
+    await agreement.write({ needs: "current", store }); // rows that this node lacks would stay
+  }
+}
+
+/** Throws unless a bucket can get these settings. PRECONDITION_FAILED: its present ones forbid that. */
+function checkHistory(bucket: string, former: BucketSettings, changes: Partial<BucketSettings>): void {
+  const { versioning, objectLock, maxBytes } = { ...former, ...changes };
+  const conflict = (why: string) => new CaskError("PRECONDITION_FAILED", why);
+  if ((former.versioning && !versioning) || (former.objectLock && !objectLock)) {
+    throw conflict(`${bucket} has versioning or object lock, which can't be switched off`);
+  }
+  if (objectLock && versioning !== "Enabled")
+    throw conflict("a bucket with object lock needs versioning to be enabled");
+  if (versioning && bucket === COCKATIEL_BUCKET) throw conflict(`${bucket} uses each name once, and has no versions`);
+  if (versioning && maxBytes !== null && (changes.versioning || changes.maxBytes)) {
+    throw conflict(
+      "a bucket can't have both versioning and max_bytes: use a quota, and a lifecycle rule for old versions",
+    );
+  }
+}
+
+/** Where `shownTtl` comes from a lifecycle rule, another time to live replaces that rule's days. */
+function withRule(former: BucketSettings, changes: Partial<BucketSettings>): Partial<BucketSettings> {
+  const [rule] = former.lifecycle?.rules ?? [];
+  const ofRule = former.ttlSeconds === null ? shownTtl(former) : null;
+  if (!rule || ofRule === null || changes.ttlSeconds === undefined || "lifecycle" in changes) return changes;
+  if (changes.ttlSeconds === ofRule) return { ...changes, ttlSeconds: null };
+  const hasMore = rule.oldDays !== undefined || rule.uploadDays !== undefined;
+  return { ...changes, lifecycle: hasMore ? { rules: [{ ...rule, days: undefined }] } : undefined };
+}
+
+/** Throws NOT_BUILT while a member would ignore a Deny. Go nodes have no files. */
+function checkVersions({ nodes }: ClusterView): void {
+  const older = nodes.filter(({ version }) => /^(0\.[0-3]\.|$)/.test(version)).map(({ baseUrl }) => baseUrl);
+  if (older.length > 0)
+    throw new CaskError("NOT_BUILT", `these nodes would ignore this policy: upgrade them first: ${older.join(", ")}`);
+}

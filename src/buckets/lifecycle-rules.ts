@@ -1,0 +1,110 @@
+/** Lifecycle rules, and the pure functions that evaluate them. */
+
+import type { FileVersion } from "../metadata/object-version.ts";
+import { isMarker } from "../metadata/object-version.ts";
+
+export const DAY_MS = 86_400_000;
+
+export const RULES_MAX_COUNT = 1_000;
+
+/** A thousand years. */
+export const DAYS_MAX_COUNT = 365_250;
+
+export interface RuleFilter {
+  readonly prefix?: string | undefined;
+  readonly tags?: readonly (readonly [key: string, value: string])[] | undefined;
+  readonly aboveBytes?: number | undefined;
+  readonly belowBytes?: number | undefined;
+}
+
+export interface LifecycleRule extends RuleFilter {
+  readonly id: string;
+  readonly isEnabled: boolean;
+  /** Where the client wrote the filter: in the rule itself, in `Filter`, or in `And` there. */
+  readonly form: "rule" | "filter" | "and";
+  /** The current version expires after so many days, or at a time. */
+  readonly days?: number | undefined;
+  readonly dateMs?: number | undefined;
+  /** A delete marker ends when it is the only version of its name. */
+  readonly endsMarkers?: boolean | undefined;
+  /** Old versions end so many days after the next one was stored, except for the newest `oldKeptCount`. */
+  readonly oldDays?: number | undefined;
+  readonly oldKeptCount?: number | undefined;
+  /** Unfinished uploads end so many days after their begin. */
+  readonly uploadDays?: number | undefined;
+}
+
+export interface Lifecycle {
+  readonly rules: readonly LifecycleRule[];
+  /** Changes nothing, but clients read it back. */
+  readonly minimumSize?: string | undefined;
+}
+
+/** When a rule ends something. */
+export interface Due {
+  readonly atMs: number;
+  readonly id: string;
+}
+
+type Subject = Pick<FileVersion, "name" | "sizeBytes" | "details">;
+
+/** When the current version of a name expires. */
+export function expiryByRules(rules: readonly LifecycleRule[], file: Subject): Due | null {
+  return earliest(rules, file, ({ days, dateMs }) => dateMs ?? daysAfter(file.details.modifiedMs, days));
+}
+
+/** When an old version is destroyed. `sinceMs`: when the next one was stored. `newerCount`: old versions after it. */
+export function endOfOld(rules: readonly LifecycleRule[], version: Subject, sinceMs: number, newerCount: number) {
+  return earliest(rules, version, ({ oldDays, oldKeptCount = 0 }) =>
+    newerCount >= oldKeptCount ? daysAfter(sinceMs, oldDays) : undefined,
+  );
+}
+
+/** When a delete marker ends that is the only version of its name. As in S3, a rule with days ends it too. */
+export function endOfMarker(rules: readonly LifecycleRule[], marker: Subject): Due | null {
+  return earliest(rules, marker, ({ endsMarkers, days }) =>
+    endsMarkers ? 0 : daysAfter(marker.details.timesMs?.at(-1) ?? marker.details.shownMs ?? 0, days),
+  );
+}
+
+export function endOfUpload(rules: readonly LifecycleRule[], upload: Subject): Due | null {
+  return earliest(rules, upload, ({ uploadDays }) => daysAfter(upload.details.modifiedMs, uploadDays));
+}
+
+/** The time to live that clients of `/files/` see. It may come from the only rule, if that lets all files expire. */
+export function shownTtl({ ttlSeconds, lifecycle }: { ttlSeconds: number | null; lifecycle?: Lifecycle | undefined }) {
+  const [rule, ...others] = lifecycle?.rules ?? [];
+  const isForAll = rule !== undefined && isForAllFiles(rule);
+  return ttlSeconds ?? (isForAll && others.length === 0 && rule.days ? (rule.days * DAY_MS) / 1_000 : null);
+}
+
+export function isForAllFiles({ isEnabled, prefix, tags, aboveBytes, belowBytes }: LifecycleRule): boolean {
+  return isEnabled && !prefix && !tags?.length && (aboveBytes ?? belowBytes) === undefined;
+}
+
+function earliest(
+  rules: readonly LifecycleRule[],
+  subject: Subject,
+  timeOf: (rule: LifecycleRule) => number | undefined,
+): Due | null {
+  let due: Due | null = null;
+  for (const rule of rules) {
+    const atMs = rule.isEnabled && matches(rule, subject) ? timeOf(rule) : undefined;
+    if (atMs !== undefined && (due === null || atMs < due.atMs)) due = { atMs, id: rule.id };
+  }
+  return due;
+}
+
+function matches(
+  { prefix = "", tags = [], aboveBytes, belowBytes }: RuleFilter,
+  { name, sizeBytes, details }: Subject,
+) {
+  const size = isMarker({ sizeBytes }) ? 0 : sizeBytes;
+  const isInRange = (aboveBytes === undefined || size > aboveBytes) && (belowBytes === undefined || size < belowBytes);
+  return name.startsWith(prefix) && isInRange && tags.every(([key, value]) => details.tags?.[key] === value);
+}
+
+/** Rounded up to midnight in UTC, as in S3. */
+function daysAfter(ms: number, days: number | undefined): number | undefined {
+  return days === undefined ? undefined : (Math.ceil(ms / DAY_MS) + days) * DAY_MS;
+}

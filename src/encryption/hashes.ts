@@ -1,0 +1,55 @@
+/** The hashes of an encrypted file are encrypted too, because they would let a thief guess a short one. */
+import type { Random } from "../core/random.ts";
+import { etagOf, type FileDetails, type FilePart, type FileVersion } from "../metadata/object-version.ts";
+import { type Cipher, encryptedSize } from "../replica/cipher.ts";
+
+/** Stands in place of the id of a master key. */
+export const CLIENT_KEY = "client";
+
+export type Hashes = Pick<FileDetails, "sha1" | "etag" | "checksums">;
+
+export function hasClientKey({ details }: Pick<FileVersion, "details">): boolean {
+  return details.encryption?.key === CLIENT_KEY;
+}
+
+export function needsKey(file: FileVersion, id: string): boolean {
+  return file.sizeBytes >= 0 && !hasClientKey(file) && file.details.encryption?.key !== id;
+}
+
+export function encryptHashes(
+  hashes: Hashes | readonly FilePart["checksum"][],
+  cipher: Cipher,
+  random: Random,
+): string {
+  return cipher.encrypt(Buffer.from(JSON.stringify(hashes)), "cask hashes", random).toString("base64");
+}
+
+/** Returns undefined for a damaged row, which must not keep its folder from being listed. */
+function decrypted<T>(text: string | undefined, cipher: Cipher | undefined): T | undefined {
+  if (text === undefined || !cipher) return undefined;
+  try {
+    return JSON.parse(cipher.decrypt(Buffer.from(text, "base64"), "cask hashes").toString());
+  } catch (_damaged) {
+    return undefined;
+  }
+}
+
+/** Without the key, the SHA-1 is unknown, and the ETag is that of the ciphertext. With that of a client, it always is. */
+export function withPlainHashes(details: FileDetails, cipher: Cipher | undefined): FileDetails {
+  const hashes = decrypted<Hashes>(details.encryption?.hashes, cipher);
+  if (!hashes) return { ...details, sha1: "", etag: etagOf({ details }) };
+  const ofParts = decrypted<(string | null)[]>(details.parts[0]?.allChecksums, cipher);
+  const parts = ofParts
+    ? details.parts.map((part, i) => ({ ...part, checksum: ofParts[i] ?? undefined }))
+    : details.parts;
+  const etag = hasClientKey({ details }) ? etagOf({ details }) : (hashes.etag ?? hashes.sha1);
+  return { ...details, ...hashes, etag, parts };
+}
+
+/** Returns a file with the sizes of its ciphertext, for work that needs no key. */
+export function asStored<File extends Pick<FileVersion, "sizeBytes" | "details">>(file: File): File {
+  if (!file.details.encryption) return file;
+  const parts = file.details.parts.map((part) => ({ ...part, sizeBytes: encryptedSize(part.sizeBytes) }));
+  const sizeBytes = parts.reduce((sum, part) => sum + part.sizeBytes, 0);
+  return { ...file, sizeBytes, details: { ...file.details, parts } };
+}

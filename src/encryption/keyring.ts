@@ -1,0 +1,132 @@
+import { timingSafeEqual } from "node:crypto";
+import { setImmediate as turn } from "node:timers/promises";
+import { CaskError } from "../core/errors.ts";
+import type { Random } from "../core/random.ts";
+import type { FileDetails } from "../metadata/object-version.ts";
+import { Cipher } from "../replica/cipher.ts";
+import type { Encrypted } from "../replica/footer.ts";
+import { CLIENT_KEY, withPlainHashes } from "./hashes.ts";
+
+const ID_BYTES = 8;
+const SALT_BYTES = 16;
+const LOST = "lost:";
+
+/** Files whose hashes are decrypted at once. Other requests go on after that. */
+const STEP_COUNT = 100;
+
+/** A key, and what rows say about it. */
+export interface ContentKey {
+  readonly cipher: Cipher;
+  readonly label: Pick<Encrypted, "key" | "check">;
+}
+
+interface Described {
+  readonly details: FileDetails;
+}
+
+export function keyOfClient(cipher: Cipher, random: Random): ContentKey {
+  return { cipher, label: { key: CLIENT_KEY, check: checkOf(cipher, random.hex(SALT_BYTES)) } };
+}
+
+function checkOf(cipher: Cipher, salt: string): string {
+  return salt + cipher.derive(salt, "cask key check").toString("hex");
+}
+
+/** The master keys of this node. */
+export class Keyring {
+  private keys = new Map<string, ContentKey>();
+  private lost: readonly string[] = [];
+  private readonly revealed = new WeakMap<FileDetails, FileDetails>();
+
+  /** `entries`: those of CASK_ENCRYPTION_KEYS. */
+  constructor(entries: readonly string[] = []) {
+    this.renew(entries);
+  }
+
+  /** Throws BAD_CONFIG, and changes nothing, if a needed key is neither among the entries nor declared lost. */
+  renew(entries: readonly string[], needed: Iterable<string> = []): void {
+    const lost = entries.filter((entry) => entry.startsWith(LOST)).map((entry) => entry.slice(LOST.length));
+    const keys = new Map<string, ContentKey>();
+    for (const entry of entries.filter((each) => !each.startsWith(LOST))) {
+      const cipher = new Cipher(Buffer.from(entry, "base64"));
+      const key = cipher.derive("", "cask key id").toString("hex", 0, ID_BYTES);
+      keys.set(key, { cipher, label: { key } });
+    }
+    const missing = [...needed].find((id) => id !== CLIENT_KEY && !keys.has(id) && !lost.includes(id));
+    if (missing !== undefined) {
+      throw new CaskError(
+        "BAD_CONFIG",
+        `files are encrypted with the key ${missing}, but this node has ${[...keys.keys()].join(", ") || "no key"}. Add that key to CASK_ENCRYPTION_KEYS. To run without these files, add ${LOST}${missing} instead`,
+      );
+    }
+    [this.keys, this.lost] = [keys, lost];
+  }
+
+  /** The newest first. */
+  get ids(): string[] {
+    return [...this.keys.keys()];
+  }
+
+  get isEmpty(): boolean {
+    return this.keys.size === 0;
+  }
+
+  stateOf(id: string): "present" | "lost" | "missing" {
+    return this.keys.has(id) ? "present" : this.lost.includes(id) ? "lost" : "missing";
+  }
+
+  /** Throws DONT_KNOW if this node lacks it. */
+  master(id: string): ContentKey {
+    const key = this.keys.get(id);
+    if (key) return key;
+    throw new CaskError(
+      "DONT_KNOW",
+      `the file is encrypted with the key ${id}, which this node lacks (CASK_ENCRYPTION_KEYS)`,
+    );
+  }
+
+  /** Returns the key of a file, if it has one. Throws BAD_REQUEST unless the client has sent just the needed key. */
+  keyOf({ details: { encryption } }: Described, ofClient?: Cipher): ContentKey | undefined {
+    if (encryption?.key !== CLIENT_KEY) {
+      if (ofClient) throw new CaskError("BAD_REQUEST", "the file is not encrypted with the key of a client: send none");
+      return encryption && this.master(encryption.key);
+    }
+    if (!ofClient) {
+      throw new CaskError("BAD_REQUEST", "the file is encrypted with the key of a client: send it through S3 (SSE-C)");
+    }
+    const { check = "" } = encryption;
+    const [kept, made] = [Buffer.from(check), Buffer.from(checkOf(ofClient, check.slice(0, 2 * SALT_BYTES)))];
+    if (kept.length === made.length && timingSafeEqual(kept, made))
+      return { cipher: ofClient, label: { key: CLIENT_KEY, check } };
+    throw new CaskError("BAD_REQUEST", "the file is encrypted with another key than the one in the request");
+  }
+
+  /** Returns a file with the hashes that clients see. The result must never be stored. */
+  reveal<File extends Described>(file: File, ofClient?: Cipher): File {
+    const { details } = file;
+    if (!details.encryption?.hashes) return file;
+    const master = this.keys.get(details.encryption.key);
+    if (!master) return { ...file, details: withPlainHashes(details, ofClient && this.keyOf(file, ofClient)?.cipher) };
+    const known = this.revealed.get(details) ?? withPlainHashes(details, master.cipher);
+    this.revealed.set(details, known);
+    return { ...file, details: known };
+  }
+
+  /** Like `reveal`, but it throws DONT_KNOW for a missing key. Files with a lost one must be listed, to be deleted. */
+  listed<File extends Described>(file: File, ofClient?: Cipher): File {
+    const id = file.details.encryption?.key ?? CLIENT_KEY;
+    if (id !== CLIENT_KEY && !this.lost.includes(id)) this.master(id);
+    return this.reveal(file, ofClient);
+  }
+
+  /** Like `listed`, in steps. */
+  async revealAll<File extends Described>(files: readonly File[], ofClient?: Cipher): Promise<File[]> {
+    const all: File[] = [];
+    let count = 0;
+    for (const file of files) {
+      all.push(this.listed(file, ofClient));
+      if (file.details.encryption && ++count % STEP_COUNT === 0) await turn();
+    }
+    return all;
+  }
+}

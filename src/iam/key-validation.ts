@@ -1,0 +1,73 @@
+/** What makes a stored key valid, and what the encryption of its secret vouches for. */
+import { type AccessKey, ANONYMOUS, SECRET_MIN_CHARS } from "../core/access-key.ts";
+import { checkBucket } from "../core/bucket-name.ts";
+import { CaskError } from "../core/errors.ts";
+import { grantsOf } from "../core/grants.ts";
+import { checkName } from "../metadata/object-key.ts";
+
+const BUCKETS_MAX_COUNT = 100;
+const SECRET_MAX_CHARS = 128;
+
+export type NewKey = Omit<AccessKey, "secret">;
+
+export function keyIn({ name, right, buckets, grants, endsMs, isUser, policies, isDisabled }: NewKey): NewKey {
+  const limits = { ...(grants && { grants }), ...(endsMs !== undefined && { endsMs }) };
+  return {
+    name,
+    right,
+    buckets,
+    ...limits,
+    ...(isUser && { isUser }),
+    ...(policies && { policies }),
+    ...(isDisabled && { isDisabled }),
+  };
+}
+
+/** Whether rows beside that of the key say what it may do. */
+export function hasState({ policies, isDisabled }: NewKey): boolean {
+  return policies !== undefined || isDisabled === true;
+}
+
+/**
+ * For the secret in the directory. A version of cask that does not know a limit of the key can't decrypt it.
+ * `isRestricted`: the key has or had policies, or was disabled.
+ */
+export function contextOf(key: NewKey, isRestricted = hasState(key)): string {
+  const { name, right, buckets, grants, endsMs, isUser } = key;
+  const limits = [grants?.map((grant) => [grant.bucket, grant.prefix, grant.right]), endsMs];
+  const context = JSON.stringify([name, right, buckets, ...(grants || endsMs !== undefined ? limits : [])]);
+  return context + (isUser ? " user" : isRestricted ? " restricted" : "");
+}
+
+/** Somebody who can write to a backup must not be able to give a key more rights. */
+export function contextInBackup(key: NewKey): string {
+  return contextOf(key) + (hasState(key) ? JSON.stringify([key.policies, key.isDisabled]) : "");
+}
+
+/** A bearer token must fit into the header of a request. */
+export function checkSecret(secret: string, { isUser }: NewKey): void {
+  const isPrintable = (isUser ? /^\P{Cc}+$/u : /^[!-~]+$/).test(secret);
+  if (isPrintable && secret.length >= SECRET_MIN_CHARS && secret.length <= SECRET_MAX_CHARS) return;
+  const what = isUser ? "characters" : "ASCII characters, without spaces";
+  throw new CaskError("BAD_REQUEST", `the secret needs ${SECRET_MIN_CHARS} to ${SECRET_MAX_CHARS} printable ${what}`);
+}
+
+export function checkKey(key: NewKey, needsRights: boolean): void {
+  const [{ name }, grants] = [key, grantsOf(key)];
+  if (!(key.isUser ? /^\w[\w.@+-]{0,63}$/ : /^\w[\w.-]{0,63}$/).test(name) || name === ANONYMOUS) {
+    throw new CaskError(
+      "BAD_REQUEST",
+      `name: expected up to 64 letters, digits, dots and dashes, and not ${ANONYMOUS}`,
+    );
+  }
+  if ((needsRights && grants.length === 0) || grants.length > BUCKETS_MAX_COUNT) {
+    throw new CaskError("BAD_REQUEST", `buckets: expected 1 to ${BUCKETS_MAX_COUNT} names, or * for all`);
+  }
+  if (key.grants?.some(({ right }) => right === "admin")) {
+    throw new CaskError("BAD_REQUEST", "admin is for whole buckets, and for keys without other rights");
+  }
+  for (const { bucket, prefix } of grants) {
+    if (bucket !== null) checkBucket(bucket);
+    if (prefix !== "") checkName(prefix);
+  }
+}

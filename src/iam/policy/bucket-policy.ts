@@ -1,0 +1,133 @@
+import { CaskError, messageOf } from "../../core/errors.ts";
+import { ACTIONS, type Action, groupOf } from "./actions.ts";
+import { denyAll, readPolicy } from "./document.ts";
+import type { Statement } from "./evaluate.ts";
+import { Pattern } from "./pattern.ts";
+
+/** A download can name the current version by its id. Old versions are never public. */
+const DOWNLOADS = new Set<Action>(["s3:GetObject", "s3:GetObjectVersion"]);
+
+/** The ACL `private` of a file overrides an Allow of these for everybody. */
+export const PUBLIC_READS: ReadonlySet<Action> = new Set([...DOWNLOADS, "s3:GetObjectTagging"]);
+
+const PLAIN = /^s3:(GetObject(Version)?(Attributes)?|ListBucket|GetBucketLocation)$/;
+const FOR_EVERYBODY = new Set<Action>([
+  ...ACTIONS.filter((action) => PLAIN.test(action)),
+  "s3:PutObject",
+  "s3:DeleteObject",
+  "s3:AbortMultipartUpload",
+  "s3:ListMultipartUploadParts",
+  "s3:ListBucketMultipartUploads",
+  "s3:GetObjectTagging",
+  "s3:PutObjectTagging",
+  "s3:DeleteObjectTagging",
+]);
+
+/** A policy is plain if it only makes prefixes readable or listable. Only then does it have the two lists, for older versions of cask. */
+export interface StoredPolicy {
+  readonly policy: string | null;
+  readonly publicPrefixes: readonly string[];
+  readonly publicLists?: readonly string[] | undefined;
+}
+
+/** Throws BAD_REQUEST. */
+export function readBucketPolicy(text: string, bucket: string): Statement[] {
+  const statements = readPolicy(text, `the policy of the bucket ${bucket}`, ({ actions, resources, denies }) => {
+    const isForFiles = (resource: Pattern) => resource.matchesSomeAfter(`${bucket}/`);
+    const isForBucket = (resource: Pattern) => resource.matches(bucket);
+    if (!resources.every((each) => isForFiles(each) || isForBucket(each)))
+      throw new Error(`a resource is not in ${bucket}`);
+    const fits = (action: Action) => resources.some(groupOf(action).on === "file" ? isForFiles : isForBucket);
+    const other = [...actions].find((action) => !denies && !FOR_EVERYBODY.has(action));
+    if (other) throw new Error(`everybody can only read, write and list files and their tags, not ${other}`);
+    if (![...actions].some(fits)) throw new Error("it has no known action that applies to its resources");
+    const unfit = [...actions].find((action) => !denies && !fits(action));
+    if (unfit) throw new Error(`${unfit} applies to none of its resources`);
+  });
+  const allowing = (action: Action) => statements.find(({ denies, actions }) => !denies && actions.has(action));
+  const ofVersions = !allowing("s3:GetObject") && allowing("s3:GetObjectVersion");
+  if (!ofVersions) return statements;
+  throw new CaskError("BAD_REQUEST", `${ofVersions.label}: old versions are never public, and s3:GetObject is missing`);
+}
+
+/** Returns what is stored for a policy. Throws BAD_REQUEST. */
+export function settingsOfPolicy(policy: string, bucket: string): StoredPolicy {
+  const statements = readBucketPolicy(policy, bucket);
+  if (!statements.every((each) => isPlain(each, bucket))) return { policy, publicPrefixes: [], publicLists: undefined };
+  const having = (action: Action) => statements.filter(({ actions }) => actions.has(action));
+  const files = having("s3:GetObject").flatMap(({ resources }) => resources.filter(({ isPrefix }) => isPrefix));
+  const lists = having("s3:ListBucket").flatMap((statement) => listedBy(statement) ?? [""]);
+  const publicPrefixes = files.map(({ head }) => head.slice(bucket.length + 1));
+  return { policy, publicPrefixes, publicLists: lists.length > 0 ? lists : undefined };
+}
+
+/** Whether versions of cask before 0.4 carry out the policy. */
+export function isPlainPolicy(stored: StoredPolicy, bucket: string): boolean {
+  return hasPrefixes(stored) || readStored(stored.policy, bucket).every((each) => isPlain(each, bucket));
+}
+
+function hasPrefixes({ publicPrefixes, publicLists = [] }: StoredPolicy): boolean {
+  return publicPrefixes.length + publicLists.length > 0;
+}
+
+function isPlain(statement: Statement, bucket: string): boolean {
+  const { denies, actions, resources, conditions = [] } = statement;
+  if (denies || (conditions.length > 0 && !listedBy(statement))) return false;
+  const isSimple = ({ head, isPrefix, isExact }: Pattern) =>
+    isPrefix ? head.startsWith(bucket) : isExact && head === bucket;
+  return resources.every(isSimple) && [...actions].every((action) => PLAIN.test(action));
+}
+
+/** A list with exactly this prefix shows all names that begin with it, so StringEquals and StringLike allow the same names. */
+function listedBy({ actions, conditions: [condition, ...more] = [] }: Statement): string[] | null {
+  if ([...actions].join() !== "s3:ListBucket" || more.length > 0) return null;
+  if (condition?.fact !== "prefix" || condition.test !== "matches") return null;
+  return condition.values.every(({ cost }) => cost === 0) ? condition.values.map(({ head }) => head) : null;
+}
+
+/** Older versions of cask accepted some texts that this one refuses, but none with a Deny. */
+function readStored(policy: string | null, bucket: string): Statement[] {
+  try {
+    return policy === null ? [] : readBucketPolicy(policy, bucket);
+  } catch (error) {
+    return policy?.includes('"Deny"')
+      ? [denyAll(`the policy of ${bucket}, which can't be read (${messageOf(error)})`)]
+      : [];
+  }
+}
+
+/** Compiles the policy of a bucket. */
+export function statementsOfPolicy(stored: StoredPolicy, bucket: string): Statement[] {
+  const statements = readStored(stored.policy, bucket);
+  if (statements.length > 0) return statements.flatMap((each) => (each.denies ? each : forEverybody(each)));
+  const label = `the policy of the bucket ${bucket}`;
+  const list: Statement = { label, actions: new Set(["s3:ListBucket"]), resources: [Pattern.exact(bucket)] };
+  return [
+    ...stored.publicPrefixes.map((prefix) => downloads(label, `${bucket}/${prefix}`, "not private")),
+    ...(stored.publicLists ?? []).map((prefix) => ({ ...list, prefix })),
+  ];
+}
+
+function forEverybody(statement: Statement): Statement[] {
+  const listed = listedBy(statement);
+  if (listed) return listed.map((prefix) => ({ ...statement, conditions: [], prefix }));
+  const { actions } = statement;
+  const reads = [...PUBLIC_READS].filter((action) => actions.has(DOWNLOADS.has(action) ? "s3:GetObject" : action));
+  const others = [...actions].filter((action) => !action.startsWith("s3:GetObject"));
+  return [
+    { ...statement, actions: new Set(reads), fileAcl: "not private" },
+    { ...statement, actions: new Set(others) },
+  ];
+}
+
+const PUBLIC_FILE = downloads("the ACL of the file", "", "public");
+const PUBLIC_BUCKET = downloads("the ACL of the bucket", "", "not private");
+
+/** Compiles the ACL of a bucket, and those of its files. */
+export function statementsOfAcl(acl: string): Statement[] {
+  return acl === "public-read" ? [PUBLIC_FILE, PUBLIC_BUCKET] : [PUBLIC_FILE];
+}
+
+function downloads(label: string, path: string, fileAcl: "public" | "not private"): Statement {
+  return { label, actions: DOWNLOADS, resources: [Pattern.prefix(path)], fileAcl };
+}

@@ -1,0 +1,51 @@
+import { type AccessKey, ANONYMOUS } from "../../core/access-key.ts";
+import { GRANTED_RIGHTS, type Grant, grantsOf, placeOf } from "../../core/grants.ts";
+import { ACTIONS, type Action, groupOf } from "./actions.ts";
+import type { Statement } from "./evaluate.ts";
+import { Pattern } from "./pattern.ts";
+
+/** What an upload may ask for. Programs such as rclone first create the bucket, and accept that it exists. */
+const ADDING = new Set<Action>([
+  "s3:PutObject",
+  "s3:PutObjectAcl",
+  "s3:PutObjectRetention",
+  "s3:PutObjectLegalHold",
+  "s3:CreateBucket",
+]);
+
+/** The list has only the buckets in which the request may read something. */
+export const LIST_BUCKETS: Statement = {
+  label: "the right of each key to list its buckets",
+  actions: new Set(["s3:ListAllMyBuckets"]),
+  resources: [Pattern.prefix("")],
+};
+
+/** Compiles the rights and prefixes of a key. */
+export function statementsOfRights(key: AccessKey, cacheSpaces: readonly string[]): Statement[] {
+  const isAnonymous = key.name === ANONYMOUS;
+  const statements = grantsOf(key).flatMap((grant): Statement[] => {
+    const { bucket, prefix, right } = grant;
+    // Outside contributors hold the keys of spaces, and must not remove their limits.
+    const fixedBuckets = key.buckets !== null && right !== "admin" ? cacheSpaces : undefined;
+    const actions = new Set(ACTIONS.filter((action) => includes(grant, action)));
+    if (isAnonymous) actions.delete("cask:Inspect");
+    const resources = bucket === null ? [Pattern.prefix("")] : [Pattern.prefix(`${bucket}/`), Pattern.exact(bucket)];
+    const statement = {
+      label: `the right ${right} of ${key.name} in ${placeOf(grant)}`,
+      actions,
+      resources,
+      prefix,
+      fixedBuckets,
+    };
+    return right === "add" ? [statement, { ...statement, actions: ADDING, onlyAdds: true }] : [statement];
+  });
+  return isAnonymous ? statements : [...statements, LIST_BUCKETS];
+}
+
+function includes(grant: Grant, action: Action): boolean {
+  const { right, on } = groupOf(action);
+  const needed = right === "configure" ? "write" : right;
+  return (
+    GRANTED_RIGHTS.indexOf(grant.right) >= GRANTED_RIGHTS.indexOf(needed) && (on !== "bucket" || grant.prefix === "")
+  );
+}

@@ -1,0 +1,72 @@
+import { createCipheriv, createDecipheriv, scryptSync } from "node:crypto";
+import type { Random } from "../core/random.ts";
+
+const CIPHER = "aes-256-gcm";
+const [KEY_BYTES, ID_BYTES, NONCE_BYTES, TAG_BYTES] = [32, 8, 12, 16];
+
+/** Encrypts texts with one cluster secret. */
+export class Seal {
+  private readonly secret: string;
+  private derived: Buffer | undefined;
+
+  constructor(secret: string) {
+    this.secret = secret;
+  }
+
+  /** Slow on purpose, because people choose the secret. Most nodes never need it. */
+  private get bytes(): Buffer {
+    this.derived ??= scryptSync(this.secret, "cask access keys", KEY_BYTES + ID_BYTES);
+    return this.derived;
+  }
+
+  /** The same on all nodes with this secret. */
+  get id(): string {
+    return this.bytes.toString("hex", KEY_BYTES);
+  }
+
+  /** The result can only be decrypted with the same `context`. */
+  encrypt(text: string, context: string, random: Pick<Random, "hex">): string {
+    const nonce = Buffer.from(random.hex(NONCE_BYTES), "hex");
+    const cipher = createCipheriv(CIPHER, this.bytes.subarray(0, KEY_BYTES), nonce).setAAD(Buffer.from(context));
+    return Buffer.concat([nonce, cipher.update(text), cipher.final(), cipher.getAuthTag()]).toString("base64");
+  }
+
+  /** Returns null if it was encrypted with another secret or context, or was changed. */
+  decrypt(sealed: string, context: string): string | null {
+    const bytes = Buffer.from(sealed, "base64");
+    const [key, nonce] = [this.bytes.subarray(0, KEY_BYTES), bytes.subarray(0, NONCE_BYTES)];
+    try {
+      const cipher = createDecipheriv(CIPHER, key, nonce, { authTagLength: TAG_BYTES });
+      cipher.setAAD(Buffer.from(context)).setAuthTag(bytes.subarray(-TAG_BYTES));
+      return Buffer.concat([cipher.update(bytes.subarray(NONCE_BYTES, -TAG_BYTES)), cipher.final()]).toString();
+    } catch (_notAuthentic) {
+      return null;
+    }
+  }
+}
+
+/** A text, by the ids of the seals that encrypted it. */
+export type Sealed = Readonly<Record<string, string>>;
+
+/** Those of the cluster secret and, during a rotation, the other one. */
+export class Seals {
+  readonly all: readonly Seal[];
+  private readonly former: readonly Seal[];
+  private readonly random: Pick<Random, "hex">;
+
+  /** `former`: secrets that only `decrypt` uses, for texts that were not re-encrypted yet. */
+  constructor(secrets: readonly string[], random: Pick<Random, "hex">, former: readonly string[] = []) {
+    this.former = former.map((secret) => new Seal(secret));
+    this.all = secrets.map((secret) => new Seal(secret));
+    this.random = random;
+  }
+
+  encrypt(text: string, context: string): Sealed {
+    return Object.fromEntries(this.all.map((seal) => [seal.id, seal.encrypt(text, context, this.random)]));
+  }
+
+  decrypt(sealed: Sealed, context: string): string | null {
+    const seals = [...this.all, ...this.former];
+    return seals.reduce<string | null>((text, seal) => text ?? seal.decrypt(sealed[seal.id] ?? "", context), null);
+  }
+}

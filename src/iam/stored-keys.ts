@@ -1,0 +1,426 @@
+import { hash } from "node:crypto";
+import type { ClusterView } from "../cluster/cluster-view.ts";
+import { type AccessKey, administersAll } from "../core/access-key.ts";
+import { KeyedMutex } from "../core/async/keyed-mutex.ts";
+import type { StepResult } from "../core/async/worker.ts";
+import { CaskError, messageOf } from "../core/errors.ts";
+import type { Random } from "../core/random.ts";
+import type { Services } from "../core/services.ts";
+import { type Agreement, NO_CHANGE } from "../metadata/replication/replicator.ts";
+import type { Directory } from "../metadata/store/metadata-store.ts";
+import { KeyRows, type SealedKey } from "./iam-records.ts";
+import { checkKey, checkSecret, contextInBackup, contextOf, hasState, keyIn, type NewKey } from "./key-validation.ts";
+import { type Seal, Seals } from "./seal.ts";
+
+const [SECRET_BYTES, ID_BYTES] = [20, 8];
+const KEYS_MAX_COUNT = 1_000;
+const RENEW_RETRY_MS = 250;
+
+/** Changes take turns, because each checks the rows of other keys and policies. */
+const ALL = "";
+
+/**
+ * A node trusts its stored keys for this time after it has asked enough others. A removal needs a majority and the
+ * quorum, and a renewal reaches one of these nodes. A removal that misses a node waits for this time.
+ */
+export const LEASE_MS = 10_000;
+
+/** The form of the secrets that cask makes. */
+export const STORED_SECRET = /^[0-9a-f]{40}$/;
+
+export interface KeySettings {
+  /** CASK_ACCESS_KEYS. */
+  readonly configured: readonly AccessKey[];
+  /** The cluster secret and, during a rotation, the other one. */
+  readonly secrets: readonly string[];
+}
+
+export interface StoredKeysOptions extends Services, KeySettings {
+  /** See `Seals`. */
+  readonly formerSecrets?: readonly string[] | undefined;
+  readonly directory: Directory;
+  readonly agreement: Pick<Agreement, "isReady" | "hear" | "hasHeardKeysWithin" | "areMostLive" | "write">;
+  readonly view: () => ClusterView;
+  readonly random: Random;
+}
+
+export interface ListedKey extends NewKey {
+  /** Null for a key of CASK_ACCESS_KEYS. */
+  readonly createdMs: number | null;
+  /** Why it does not work, or will stop working. */
+  readonly problem: string | null;
+}
+
+interface Known {
+  /** `Directory.settingsChanges` when the rows were read. */
+  readonly asOf: number;
+  /** When the next of the keys ends. */
+  readonly untilMs: number;
+  readonly rows: readonly SealedKey[];
+  readonly byName: ReadonlyMap<string, AccessKey>;
+  /** By hashes, so that the time of a lookup reveals nothing about secrets. */
+  readonly bySecret: ReadonlyMap<string, readonly AccessKey[]>;
+  readonly ids: ReadonlyMap<string, string>;
+  readonly policies: ReadonlyMap<string, string>;
+}
+
+/** Access keys that operators add and remove while the cluster runs. They spread like names. */
+export class StoredKeys {
+  /** Called when a key has stopped working. */
+  onRemoval: () => void = () => undefined;
+  /** Replaced when the cluster secrets change. */
+  seals: Seals;
+  private readonly options: StoredKeysOptions;
+  private readonly rows: KeyRows;
+  private readonly mutex = new KeyedMutex();
+  private configured: readonly AccessKey[] = [];
+  private secrets: readonly string[] = [];
+  private known: Known = {
+    asOf: -1,
+    untilMs: 0,
+    rows: [],
+    byName: new Map(),
+    bySecret: new Map(),
+    ids: new Map(),
+    policies: new Map(),
+  };
+
+  constructor(options: StoredKeysOptions) {
+    this.options = options;
+    this.rows = new KeyRows(options.directory);
+    this.seals = new Seals([], options.random);
+    this.renew(options);
+  }
+
+  renew({ configured, secrets }: KeySettings): void {
+    this.configured = configured;
+    this.secrets = secrets;
+    this.seals = new Seals(secrets, this.options.random, this.options.formerSecrets);
+    this.known = { ...this.known, asOf: -1 };
+  }
+
+  /** What must be set before keys can be added, or null. */
+  get missingSetting(): string | null {
+    // Without it, a node that lost its list would be open to everybody.
+    if (!this.configured.some(administersAll)) return "a key with the right admin in CASK_ACCESS_KEYS";
+    return this.secrets.length === 0 ? "CASK_CLUSTER_SECRET" : null;
+  }
+
+  get hasAny(): boolean {
+    this.refresh();
+    return this.known.rows.length > 0;
+  }
+
+  /** The stored policies by name, as far as this node knows. */
+  get policyTexts(): ReadonlyMap<string, string> {
+    this.refresh();
+    return this.known.policies;
+  }
+
+  private get needsLease(): boolean {
+    return this.hasAny || this.known.policies.size > 0;
+  }
+
+  /** False while this node may have missed a change. It finds no key then. */
+  get isCertain(): boolean {
+    const { agreement } = this.options;
+    if (!this.needsLease && this.missingSetting !== null) return true;
+    if (!this.refresh()) return false;
+    // Without keys, the lease is not renewed. Others announce the first one, and a node that returns fetches it.
+    return agreement.hasHeardKeysWithin(LEASE_MS) || (!this.needsLease && agreement.isReady && agreement.areMostLive);
+  }
+
+  /** Must resolve before this node confirms new keys, so that they work at once. */
+  async renewIfEnded(): Promise<void> {
+    if (this.needsLease && !this.isCertain) await this.renewLease();
+  }
+
+  named(name: string): AccessKey | null {
+    return (this.isCertain && this.known.byName.get(name)) || null;
+  }
+
+  /** Of the key that `named` has returned. A key that is added again has another one. */
+  idOf(name: string): string | undefined {
+    return this.known.ids.get(name);
+  }
+
+  /** Without a name, the secret is a bearer token. */
+  withSecret(secret: string, name?: string): AccessKey | null {
+    const isMeant = (key: AccessKey) => (name === undefined ? !key.isUser : key.name === name);
+    return (this.hasAny && this.isCertain && this.known.bySecret.get(hash("sha256", secret))?.find(isMeant)) || null;
+  }
+
+  /** Whether the secret was that of a key when this node last knew. It admits nobody. */
+  hadSecret(secret: string): boolean {
+    return this.known.bySecret.has(hash("sha256", secret));
+  }
+
+  /** Renews the lease, and encrypts secrets for a new cluster secret. */
+  async step(): Promise<StepResult> {
+    if (!this.needsLease) return "idle";
+    const isRenewed = await this.renewLease();
+    await this.sealAll().catch((error: unknown) => {
+      // The worker must not back off, or the lease would end.
+      const text = `could not encrypt the access keys for both cluster secrets, keep both: ${messageOf(error)}`;
+      this.options.log.warn({ err: error }, text);
+    });
+    return isRenewed ? "idle" : { afterMs: RENEW_RETRY_MS };
+  }
+
+  /** Also those of CASK_ACCESS_KEYS. Rejects with DONT_KNOW. */
+  async list(): Promise<ListedKey[]> {
+    const stored = (await this.current()).map((row) => {
+      return { ...keyIn(row), createdMs: row.createdMs, problem: this.problemOf(row) };
+    });
+    return [...this.configured.map(({ secret: _, ...key }) => ({ ...key, createdMs: null, problem: null })), ...stored];
+  }
+
+  /** Whether a key would stop working without CASK_CLUSTER_SECRET_OLD. Null if that is not set. */
+  needsOldSecret(): boolean | null {
+    const [own, old] = this.seals.all;
+    if (!own || !old) return null;
+    return this.rows.all().some(({ sealed }) => old.id in sealed && !(own.id in sealed));
+  }
+
+  /** For backups. */
+  sealed(): SealedKey[] {
+    return this.rows.all().map((row) => {
+      const key = (hasState(row) || this.seals.decrypt(row.sealed, contextOf(row)) === null) && this.open(row);
+      return key ? { ...row, sealed: this.seals.encrypt(key.secret, contextInBackup(row)) } : row;
+    });
+  }
+
+  /** Makes a key, by default with a random secret. Rejects with PRECONDITION_FAILED if the name is in use. */
+  async add(key: NewKey, secret?: string): Promise<AccessKey> {
+    const { random, directory } = this.options;
+    const made = { ...key, secret: secret ?? random.hex(SECRET_BYTES) };
+    await this.store(made, directory.clock.wallMs(), !key.policies);
+    return made;
+  }
+
+  /** Like `add`, for a key from a backup. */
+  async restore(row: SealedKey): Promise<void> {
+    const secret = this.seals.decrypt(row.sealed, contextInBackup(row));
+    if (secret !== null) return this.store({ ...keyIn(row), secret }, row.createdMs, false);
+    throw new CaskError("BAD_REQUEST", OTHER_SECRET);
+  }
+
+  /** Resolves when no node accepts the key, also none that is cut off. Returns false if there was none. */
+  async remove(name: string): Promise<boolean> {
+    const { view, clock } = this.options;
+    const isCurrent = await this.renewLease();
+    const row = this.rows.all().find((each) => each.name === name);
+    if (row)
+      await this.rows.remove(row); // also if too few respond: the key may be stolen
+    else if (this.isConfigured(name)) {
+      throw new CaskError("BAD_REQUEST", `${name} is in CASK_ACCESS_KEYS: remove it there, on all nodes`);
+    }
+    const copies = await this.acknowledged("Other nodes may still accept the key: repeat this when they are back");
+    if (!isCurrent) throw uncertainKeys();
+    if (copies < view().nodes.length) await clock.sleep(LEASE_MS);
+    return row !== undefined;
+  }
+
+  /** For `mc admin user add`. A key that exists keeps its rights and policies. With another secret, its sessions end. */
+  putUser(name: string, secret: string, isDisabled: boolean): Promise<void> {
+    return this.change(async (rows) => {
+      const all = rows.all();
+      const former = all.find((row) => row.name === name);
+      if (former && this.open(former)?.secret === secret && !this.isConfigured(name)) {
+        if (isDisabled) await this.hideFromOlderNodes(former);
+        return isDisabled === Boolean(former.isDisabled) ? undefined : rows.setDisabled(former.id, isDisabled);
+      }
+      const key = keyIn({
+        name,
+        right: "read",
+        buckets: [],
+        ...former,
+        isUser: true,
+        isDisabled: isDisabled || undefined,
+      });
+      checkKey(key, false);
+      checkSecret(secret, key);
+      await this.addRow(
+        { ...key, secret },
+        this.options.directory.clock.wallMs(),
+        all.filter((row) => row !== former),
+      );
+      if (former) await rows.removeParts(former);
+    });
+  }
+
+  setDisabled(name: string, isDisabled: boolean): Promise<void> {
+    return this.restrict(name, (rows, { id }) => rows.setDisabled(id, isDisabled));
+  }
+
+  /** Like `change`, for the status or the policies of a key. */
+  restrict(name: string, write: (rows: KeyRows, key: SealedKey) => Promise<void>): Promise<void> {
+    return this.change(async (rows) => {
+      if (this.isConfigured(name))
+        throw new CaskError("BAD_REQUEST", `${name} is in CASK_ACCESS_KEYS: change it there`);
+      const find = () => rows.all().find((row) => row.name === name);
+      const before = find();
+      if (!before) throw noSuchKey(name);
+      await write(rows, before);
+      const after = find();
+      if (after && hasState(after)) await this.hideFromOlderNodes(after);
+    });
+  }
+
+  /** Changes current rows. Resolves when no node decides by the former ones, also none that is cut off. */
+  async change<T>(write: (rows: KeyRows) => Promise<T>): Promise<T> {
+    const { view, clock } = this.options;
+    this.checkSettings();
+    const result = await this.mutex.run(ALL, () => this.current().then(() => write(this.rows)));
+    const copies = await this.acknowledged("Some nodes may have the change: repeat this when the others are back");
+    if (copies < view().nodes.length) await clock.sleep(LEASE_MS);
+    return result;
+  }
+
+  /** They would ignore its status and its policies. */
+  private async hideFromOlderNodes(row: SealedKey): Promise<void> {
+    const secret = row.isUser ? null : this.seals.decrypt(row.sealed, contextOf(row, false));
+    const sealed = secret === null ? {} : this.seals.encrypt(secret, contextOf(row, true));
+    for (const [sealId, text] of Object.entries(sealed)) await this.rows.addSecret(row.id, sealId, text);
+  }
+
+  private checkSettings(): void {
+    if (this.missingSetting) throw new CaskError("BAD_REQUEST", `to add keys, set ${this.missingSetting} on all nodes`);
+  }
+
+  private async addRow(
+    { secret, ...key }: AccessKey,
+    createdMs: number,
+    others: readonly SealedKey[],
+  ): Promise<SealedKey> {
+    if (this.isConfigured(key.name) || others.some(({ name }) => name === key.name)) {
+      throw new CaskError("PRECONDITION_FAILED", `there is a key ${key.name} already: choose another name`);
+    }
+    this.checkUnused({ ...key, secret }, others);
+    if (others.length >= KEYS_MAX_COUNT)
+      throw new CaskError("BAD_REQUEST", `there are ${others.length} keys: remove one`);
+    const sealed = this.seals.encrypt(secret, contextOf(key));
+    const row = { ...key, id: this.options.random.hex(ID_BYTES), createdMs, sealed };
+    await this.rows.add(row);
+    return row;
+  }
+
+  private async store(key: AccessKey, createdMs: number, needsRights: boolean): Promise<void> {
+    this.checkSettings();
+    checkKey(key, needsRights);
+    checkSecret(key.secret, key);
+    await this.mutex.run(ALL, async () => {
+      const row = await this.addRow(key, createdMs, await this.current());
+      await this.acknowledged("The key was not added").catch(async (error: unknown) => {
+        await this.rows.remove(row); // nobody learns its secret
+        throw error;
+      });
+    });
+  }
+
+  /** Its owner could use both, and a bearer token would not say which one is meant. */
+  private checkUnused({ secret, isUser }: AccessKey, rows: readonly SealedKey[]): void {
+    const keys = isUser ? [] : [...this.configured, ...rows.flatMap((row) => this.open(row) ?? [])];
+    if (!keys.some((key) => key.secret === secret && !key.isUser) && !this.secrets.includes(secret)) return;
+    throw new CaskError("BAD_REQUEST", "another key or the cluster has this secret: choose another one");
+  }
+
+  /** Returns how many nodes have all changes of this one. */
+  private async acknowledged(otherwise: string): Promise<number> {
+    const { agreement } = this.options;
+    try {
+      return await agreement.write({ ...NO_CHANGE, quorum: "majority" });
+    } catch (error) {
+      await agreement.write({ ...NO_CHANGE, quorum: 1 });
+      throw new CaskError("TOO_FEW_COPIES", `${messageOf(error)}. ${otherwise}`);
+    }
+  }
+
+  private async renewLease(): Promise<boolean> {
+    return (await this.options.agreement.hear("keys")).length === 0;
+  }
+
+  /** Returns the keys after all acknowledged changes. Rejects with DONT_KNOW. */
+  async current(): Promise<SealedKey[]> {
+    if (await this.renewLease()) return this.rows.all();
+    throw uncertainKeys();
+  }
+
+  private async sealAll(): Promise<void> {
+    this.refresh();
+    const writes = this.known.rows.flatMap((row) => {
+      const missing = this.seals.all.filter(({ id }) => !(id in row.sealed));
+      const key = missing.length > 0 && this.open(row);
+      if (!key) return [];
+      const encrypt = (seal: Seal) => seal.encrypt(key.secret, contextOf(key), this.options.random);
+      return missing.map((seal) => this.rows.addSecret(row.id, seal.id, encrypt(seal)));
+    });
+    await Promise.all(writes);
+    if (writes.length > 0) await this.options.agreement.write({ ...NO_CHANGE, quorum: 1 });
+  }
+
+  /** Reads the rows if they may have changed. Returns false if that fails: configured keys must still work. */
+  private refresh(): boolean {
+    const { directory, log } = this.options;
+    const [before, asOf] = [this.known, directory.settingsChanges];
+    if (before.asOf === asOf && !this.isOver(before.untilMs)) return true;
+    try {
+      const rows = this.rows.all();
+      const valid = rows.filter((row) => !this.isConfigured(row.name) && !this.isOver(endOf(row)) && !row.isDisabled);
+      const keys = valid.flatMap((row) => this.open(row) ?? []);
+      const untilMs = Math.min(...keys.map(endOf));
+      const bySecret = Map.groupBy(keys, (key) => hash("sha256", key.secret));
+      const [ids, policies] = [new Map(valid.map(({ name, id }) => [name, id])), this.rows.policies()];
+      this.known = {
+        asOf,
+        untilMs,
+        rows,
+        bySecret,
+        ids,
+        policies,
+        byName: new Map(keys.map((key) => [key.name, key])),
+      };
+    } catch (error) {
+      log.error({ err: error }, `could not read the stored access keys: ${messageOf(error)}`);
+      return false;
+    }
+    if ([...before.byName].some(([name, { secret }]) => this.known.byName.get(name)?.secret !== secret))
+      this.onRemoval();
+    return true;
+  }
+
+  private open(row: SealedKey): AccessKey | null {
+    const decrypt = (isRestricted: boolean) => this.seals.decrypt(row.sealed, contextOf(row, isRestricted));
+    const secret = decrypt(hasState(row)) ?? decrypt(!hasState(row));
+    return secret === null ? null : { ...keyIn(row), secret };
+  }
+
+  private problemOf(row: SealedKey): string | null {
+    if (this.isConfigured(row.name)) return "CASK_ACCESS_KEYS has a key with this name, which is used instead";
+    if (this.isOver(endOf(row))) return "the key has ended: remove it";
+    return this.open(row) ? null : OTHER_SECRET;
+  }
+
+  private isOver(endMs: number): boolean {
+    return Number.isFinite(endMs) && endMs <= this.options.directory.clock.wallMs();
+  }
+
+  private isConfigured(name: string): boolean {
+    return this.configured.some((key) => key.name === name);
+  }
+}
+
+const OTHER_SECRET = "the key is encrypted with another cluster secret: set that as CASK_CLUSTER_SECRET_OLD";
+
+export function uncertainKeys(): CaskError {
+  return new CaskError("DONT_KNOW", "this node may have missed changes of access keys: try again, or use another node");
+}
+
+/** Not NOT_FOUND: clients take a 404 of these routes for a node that lacks the route. */
+export function noSuchKey(name: string): CaskError {
+  return new CaskError("BAD_REQUEST", `there is no stored access key ${name.slice(0, 100)}`);
+}
+
+function endOf({ endsMs }: NewKey): number {
+  return endsMs ?? Number.POSITIVE_INFINITY;
+}

@@ -1,0 +1,146 @@
+import { administersAll } from "../core/access-key.ts";
+import { CaskError, messageOf } from "../core/errors.ts";
+import type { SealedPolicy } from "./iam-records.ts";
+import { denyAll, readPolicy } from "./policy/document.ts";
+import type { Statement } from "./policy/evaluate.ts";
+import type { StoredKeys } from "./stored-keys.ts";
+
+const POLICIES_MAX_COUNT = 1_000;
+
+/** For one key, or one web identity. */
+export const ATTACHED_MAX_COUNT = 20;
+
+/** MinIO's. A stored policy of the same name replaces one. */
+const BUILT_IN = new Map(
+  Object.entries({
+    readwrite: ["s3:*"],
+    readonly: ["s3:GetBucketLocation", "s3:GetObject"],
+    writeonly: ["s3:PutObject"],
+  }).map(([name, Action]) => [
+    name,
+    JSON.stringify({ Version: "2012-10-17", Statement: [{ Effect: "Allow", Action, Resource: ["arn:aws:s3:::*"] }] }),
+  ]),
+);
+
+/** Policies with names, and the keys that they are attached to. The lease of the stored keys covers them. */
+export class StoredPolicies {
+  private readonly keys: StoredKeys;
+  private readonly compiled = new Map<string, { readonly text: string; readonly statements: readonly Statement[] }>();
+
+  constructor(keys: StoredKeys) {
+    this.keys = keys;
+  }
+
+  /** As far as this node knows: ask `StoredKeys.isCertain` first. */
+  has(name: string): boolean {
+    return this.textOf(name) !== undefined;
+  }
+
+  /** A policy that is missing denies everything. */
+  statementsOf(name: string): readonly Statement[] {
+    const [text, known] = [this.textOf(name), this.compiled.get(name)];
+    if (text === undefined) return [denyAll(`the missing policy ${name}`)];
+    const statements = known?.text === text ? known.statements : compile(name, text);
+    if (this.compiled.size > 2 * POLICIES_MAX_COUNT) this.compiled.clear();
+    this.compiled.set(name, { text, statements }); // the same string is compared faster than an equal one
+    return statements;
+  }
+
+  /** Returns their texts by name. Rejects with DONT_KNOW. */
+  async list(): Promise<Map<string, string>> {
+    await this.keys.current();
+    return new Map([...BUILT_IN, ...this.keys.policyTexts]);
+  }
+
+  /** Adds or replaces a policy. Like each change, it resolves when no node decides as before. */
+  async put(name: string, text: string): Promise<void> {
+    checkPolicy(name, text);
+    await this.keys.change(async (rows) => {
+      const { policyTexts: stored } = this.keys;
+      if (!stored.has(name) && stored.size >= POLICIES_MAX_COUNT)
+        throw new CaskError("BAD_REQUEST", `there are ${stored.size} policies: remove one`);
+      if (stored.get(name) !== text) await rows.setPolicy(name, text);
+    });
+  }
+
+  /** Returns false if there was none. */
+  remove(name: string): Promise<boolean> {
+    return this.keys.change(async (rows) => {
+      if (!this.has(name)) return false;
+      if (!this.keys.policyTexts.has(name)) throw new CaskError("BAD_REQUEST", `the policy ${name} is built in`);
+      const user = rows.all().find(({ policies }) => policies?.includes(name));
+      if (user)
+        throw new CaskError("PRECONDITION_FAILED", `the policy ${name} is attached to ${user.name}: detach it first`);
+      await rows.setPolicy(name, null);
+      return true;
+    });
+  }
+
+  /** `only`: also detaches all others. */
+  attach(key: string, names: readonly string[], how: "attach" | "detach" | "only"): Promise<void> {
+    return this.keys.restrict(key, async (rows, row) => {
+      const former = row.policies ?? [];
+      const added = how === "detach" ? [] : names.filter((name) => !former.includes(name));
+      const removed = how === "attach" ? [] : former.filter((name) => names.includes(name) === (how === "detach"));
+      this.checkAttachable(row, added, former.length - removed.length);
+      // At no moment does the key have an Allow without the Deny that comes with it.
+      const denies = (name: string) => Number(this.statementsOf(name).some((each) => each.denies));
+      for (const name of added.sort((a, b) => denies(b) - denies(a))) await rows.setAttached(row.id, name, true);
+      for (const name of removed.sort((a, b) => denies(a) - denies(b))) await rows.setAttached(row.id, name, false);
+    });
+  }
+
+  /** Throws BAD_REQUEST. */
+  checkAttachable(key: Parameters<typeof administersAll>[0], names: readonly string[], keptCount = 0): void {
+    const unknown = names.find((name) => !this.has(name));
+    if (unknown !== undefined) throw noSuchPolicy(unknown);
+    if (names.length + keptCount > ATTACHED_MAX_COUNT)
+      throw new CaskError("BAD_REQUEST", `a key has at most ${ATTACHED_MAX_COUNT} policies`);
+    if (names.length > 0 && administersAll(key))
+      throw new CaskError("BAD_REQUEST", `${key.name} administers the cluster, so no policy can limit it`);
+  }
+
+  /** For backups. Somebody who can write to one must not be able to change a policy. */
+  sealed(): SealedPolicy[] {
+    return [...this.keys.policyTexts].map(([name, text]) => ({
+      name,
+      sealed: this.keys.seals.encrypt(text, `policy ${name}`),
+    }));
+  }
+
+  /** Rejects with PRECONDITION_FAILED if another policy has this name. */
+  async restore({ name, sealed }: SealedPolicy): Promise<void> {
+    const text = this.keys.seals.decrypt(sealed, `policy ${name}`);
+    if (text === null)
+      throw new CaskError(
+        "BAD_REQUEST",
+        "the policy is encrypted with another cluster secret: set that as CASK_CLUSTER_SECRET_OLD",
+      );
+    await this.keys.current();
+    if ((this.keys.policyTexts.get(name) ?? text) !== text)
+      throw new CaskError("PRECONDITION_FAILED", `there is another policy ${name} already`);
+    await this.put(name, text);
+  }
+
+  private textOf(name: string): string | undefined {
+    return this.keys.policyTexts.get(name) ?? BUILT_IN.get(name);
+  }
+}
+
+export function noSuchPolicy(name: string): CaskError {
+  return new CaskError("BAD_REQUEST", `there is no policy ${name.slice(0, 128)}`);
+}
+
+function checkPolicy(name: string, text: string): void {
+  if (!/^\w[\w+=.@:-]{0,127}$/.test(name))
+    throw new CaskError("BAD_REQUEST", "name: expected up to 128 letters, digits and signs of _+=.@:-");
+  readPolicy(text, name);
+}
+
+function compile(name: string, text: string): readonly Statement[] {
+  try {
+    return readPolicy(text, `the policy ${name}`);
+  } catch (error) {
+    return [denyAll(`the policy ${name}, which can't be read (${messageOf(error)})`)];
+  }
+}

@@ -1,0 +1,111 @@
+import { hash } from "node:crypto";
+import { setImmediate as turn } from "node:timers/promises";
+import { crc32 } from "node:zlib";
+import type { ClusterView } from "../../cluster/cluster-view.ts";
+import type { StepResult } from "../../core/async/worker.ts";
+import { CaskError, hasCode } from "../../core/errors.ts";
+import type { Logger } from "../../core/log.ts";
+import type { Random } from "../../core/random.ts";
+import { COMPARED_MAX_COUNT, type NamesComparison, type Place } from "../../peer/metadata-protocol.ts";
+import type { VersionRecord } from "../../peer/replication-protocol.ts";
+import { isIntactRecord } from "../store/codec.ts";
+import type { Directory } from "../store/metadata-store.ts";
+import type { Agreement } from "./replicator.ts";
+
+const PAGE_COUNT = 200;
+
+/** Keeps a comparison of many names from slowing down requests. */
+const PAUSE_MS = 50;
+
+const RETRY_MS = 2_000;
+
+const START: Place = { bucket: "", name: "" };
+
+export interface ComparisonOptions {
+  readonly directory: Directory;
+  readonly agreement: Pick<Agreement, "isReady">;
+  readonly view: () => ClusterView;
+  readonly random: Random;
+  readonly log: Logger;
+}
+
+/**
+ * Compares all names with those of other nodes, page by page, and replaces entries that a disk has
+ * damaged. It reads through the same index as lookups do, so it also finds damage there.
+ */
+export class Comparison {
+  private readonly options: ComparisonOptions;
+  private after = START;
+
+  constructor(options: ComparisonOptions) {
+    this.options = options;
+  }
+
+  async step(): Promise<StepResult> {
+    const { agreement, view, random } = this.options;
+    const { nodes, self } = view();
+    const others = nodes.filter(({ uuid, live, peer }) => uuid !== self && live && peer.member);
+    const peer = others[Math.floor(random.next() * others.length)]?.peer;
+    if (!agreement.isReady || !peer?.member) return { afterMs: RETRY_MS };
+    const page = await this.page(this.after, PAGE_COUNT);
+    const last = page.length === PAGE_COUNT ? (page.at(-1) as VersionRecord) : null;
+    const until = last && { bucket: last.bucket, name: last.name };
+    const compared = { after: this.after, until, digest: digestOf(page) };
+    const theirs = await peer.member.compareNames(compared).catch(unlessPeerFailed);
+    if (theirs === undefined) return { afterMs: RETRY_MS };
+    if (theirs) await this.repair(theirs);
+    // One of the two may have copied its list from the other, with the damage.
+    if (!(theirs ?? page).every(isIntactRecord)) {
+      for (const other of others.filter((node) => node.peer !== peer)) {
+        const third = await other.peer.member?.compareNames(compared).catch(unlessPeerFailed);
+        if (third) await this.repair(third);
+      }
+    }
+    this.after = (theirs?.length === COMPARED_MAX_COUNT ? theirs.at(-1) : until) ?? START;
+    return this.after === START ? "idle" : { afterMs: PAUSE_MS };
+  }
+
+  /** Answers another node: null if both have the same names, or those of this node. */
+  async answer({ after, until, digest }: NamesComparison): Promise<readonly VersionRecord[] | null> {
+    const { agreement } = this.options;
+    if (!agreement.isReady) throw new CaskError("DONT_KNOW", "the list of names of this node is not complete");
+    const own = await this.page(after, COMPARED_MAX_COUNT, until);
+    return digestOf(own) === digest ? null : own;
+  }
+
+  private async page(after: Place, limit: number, until: Place | null = null): Promise<VersionRecord[]> {
+    const { directory } = this.options;
+    const page: VersionRecord[] = [];
+    for (let place = after; ; await turn()) {
+      const { versions, pausedAfter } = directory.table.page(place, limit - page.length, until, directory.beginSlice());
+      page.push(...versions);
+      if (!pausedAfter) return page;
+      place = pausedAfter;
+    }
+  }
+
+  /** Changes that are on their way are no damage: this node has not seen their numbers. */
+  private async repair(theirs: readonly VersionRecord[]): Promise<void> {
+    const { directory, log } = this.options;
+    const seen = directory.table.expanded(directory.table.seen());
+    const expected = theirs.filter(({ series, number }) => number <= (seen[series] ?? 0));
+    const damaged = expected.filter((version) => directory.table.isDamaged(version));
+    if (damaged.length === 0) return;
+    const names = damaged.slice(0, 3).map(({ bucket, name }) => `${bucket}/${name}`);
+    log.error({ names }, `the disk has damaged ${damaged.length} entries of the list of names: they are restored`);
+    await directory.write("restoreDamaged", damaged);
+  }
+}
+
+/** After its start a node can't compare names yet. That is no problem: another one is asked next. */
+function unlessPeerFailed(error: unknown): undefined {
+  if (!hasCode(error, "PEER_FAILED")) throw error;
+}
+
+function digestOf(versions: readonly VersionRecord[]): string {
+  const lines = versions.map(
+    ({ id, bucket, name, expiresMs, sizeBytes, details }) =>
+      `${bucket}/${name} ${id} ${expiresMs} ${sizeBytes} ${crc32(details)}`,
+  );
+  return hash("sha1", lines.join("\n"));
+}

@@ -1,0 +1,267 @@
+import type { ViewNode } from "../../cluster/cluster-view.ts";
+import { untilAny } from "../../core/async/deadlines.ts";
+import { WAIT_MAX_MS, withinLimit } from "../../core/async/request-limit.ts";
+import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
+import { keyOfBytes } from "../../core/key.ts";
+import type { Ballot, ConditionalChange } from "../../peer/replication-protocol.ts";
+import type { Condition, Verdict } from "../store/decisions.ts";
+import type { Names } from "../store/version-vectors.ts";
+import { type Currency, type CurrencyOptions, PATIENCE_MS } from "./freshness.ts";
+import { DOUBT_MS, type Link } from "./link.ts";
+import type { Settling } from "./settling.ts";
+
+/** Changes that share one proposal, and those that may wait for the next ones. */
+const [BATCH_MAX_COUNT, WAITING_MAX_COUNT] = [200, 10_000];
+
+/** The longest pause after another node has taken a greater ballot. It doubles each time, up to the second value. */
+const [PAUSE_MS, PAUSE_MAX_MS] = [100, 800];
+
+/** While a node waits for the decider, it checks at this interval that the decider still answers. */
+const PROBE_EVERY_MS = 200;
+
+export interface DeciderOptions extends CurrencyOptions {
+  readonly currency: Currency;
+  readonly settling: Settling;
+  /** Adds what the thread that writes can't know. */
+  readonly conditionOf: (change: ConditionalChange) => Condition;
+}
+
+type Place = Pick<ConditionalChange, "bucket" | "name">;
+
+interface Waiting extends PromiseWithResolvers<number> {
+  readonly change: ConditionalChange;
+  readonly endMs: number;
+}
+
+/**
+ * Decides about changes with a condition, by Paxos. Any node can do that, but all send their changes to the same
+ * one, which is faster than competing for ballots.
+ */
+export class Decider {
+  private readonly options: DeciderOptions;
+  private readonly waiting: Waiting[] = [];
+  private running: Promise<void> | undefined;
+  private pauseMs = PAUSE_MS;
+
+  constructor(options: DeciderOptions) {
+    this.options = options;
+  }
+
+  /**
+   * Resolves with the number of nodes that have the change. Rejects with PRECONDITION_FAILED. After any other
+   * error the change may take effect later, so it is never sent a second time.
+   */
+  async make(asked: Omit<ConditionalChange, "from">): Promise<number> {
+    const { view } = this.options;
+    await this.assertReachable();
+    if (this.options.members.isLearner) await this.meetVoters();
+    const [change, node] = [{ ...asked, from: view().self }, await this.respondingDecider(asked)];
+    return node.uuid === view().self ? this.decide(change) : this.forward(change, node);
+  }
+
+  /** A learner usually hears only one voter, but must choose the same decider as all others. */
+  private async meetVoters(): Promise<void> {
+    const { exchange } = this.options;
+    const areKnown = () => exchange.all.every((link) => link.hasAnsweredLately || link.isDoubtful);
+    if (!areKnown()) await exchange.fetchUntil(areKnown, DOUBT_MS);
+  }
+
+  /** The nodes of a new cluster need a moment until their lists are complete. */
+  private async assertReachable(): Promise<void> {
+    const { settling, exchange, members, clock } = this.options;
+    for (const endMs = clock.nowMs() + PATIENCE_MS; ; await clock.sleep(PAUSE_MS)) {
+      try {
+        return await settling.assertReachable("ballot");
+      } catch (error) {
+        const isBeginning = exchange.all.every((link) => link.hasAnsweredLately) && members.count >= members.quorum;
+        if (!isBeginning || clock.nowMs() > endMs) throw error;
+      }
+    }
+  }
+
+  /** A request that was sent to a failed node can't be sent to another one, so the node must have just answered. */
+  private async respondingDecider(place: Place): Promise<ViewNode> {
+    const { exchange, view, clock } = this.options;
+    for (const endMs = clock.nowMs() + PATIENCE_MS; ; ) {
+      const node = this.deciderOf(place);
+      if (node.uuid === view().self || clock.nowMs() > endMs) return node;
+      const link = exchange.link(node.uuid);
+      const hasAnswered = () => clock.nowMs() < link.answeredMs + DOUBT_MS;
+      if (hasAnswered()) return node;
+      const probe = link.fetch.run().catch(() => clock.sleep(PAUSE_MS));
+      await untilAny(clock, PAUSE_MS, [probe], hasAnswered);
+    }
+  }
+
+  /** The first node by UUID among those that have the fewest broken connections. */
+  private deciderOf({ bucket, name }: Place): ViewNode {
+    const { members, exchange } = this.options;
+    const view = this.options.view();
+    // Older nodes know no ballots, and let this node decide.
+    if (members.older.length > 0) return view.order(keyOfBytes(Buffer.from(`${bucket}/${name}`)))[0] ?? view.ownNode;
+    const answering = exchange.all.filter((link) => link.hasAnsweredLately);
+    const own = { uuid: view.self, answers: exchange.answers };
+    const reports = [own, ...answering];
+    // Connections to a failed node don't count. Nodes notice a failure at different times, and would disagree meanwhile.
+    const running = [view.self, ...members.others].filter((uuid) => reports.some(({ answers }) => answers[uuid]));
+    const brokenCount = ({ uuid, answers }: Pick<Link, "uuid" | "answers">) =>
+      running.filter((other) => answers[other] === false).length +
+      reports.filter((report) => report.answers[uuid] === false).length;
+    const isAble = members.isComplete && !members.isLearner && !exchange.incoming.mayBeNewer();
+    const able = [...answering.filter((link) => link.isComplete && !link.isLate), ...(isAble ? [own] : [])];
+    const [first = own] = able.sort((a, b) => brokenCount(a) - brokenCount(b) || (a.uuid < b.uuid ? -1 : 1));
+    return view.node(first.uuid) as ViewNode;
+  }
+
+  private async forward(change: ConditionalChange, { uuid, baseUrl, peer }: ViewNode): Promise<number> {
+    const { exchange, clock } = this.options;
+    if (!peer.member) throw new CaskError("NOT_BUILT", `${baseUrl} has no named files: upgrade that node`);
+    const [link, begunMs] = [exchange.link(uuid), clock.nowMs()];
+    const unknown = (why: string) => new CaskError("DONT_KNOW", `${baseUrl} decides about conditions, but ${why}`);
+    let hasEnded = false;
+    const asking = peer.member.changeFile(change).finally(() => {
+      hasEnded = true;
+    });
+    while (!(await untilAny(clock, PROBE_EVERY_MS, [asking], () => hasEnded))) {
+      if (clock.nowMs() > Math.max(begunMs, link.answeredMs) + PATIENCE_MS) throw unknown("does not respond");
+      link.fetch.run().catch(() => undefined);
+    }
+    return asking.catch((error: unknown) => {
+      throw hasCode(error, "PRECONDITION_FAILED") ? error : unknown(`has failed: ${messageOf(error)}`);
+    });
+  }
+
+  /** Decides on this node. Resolves as `make` does. */
+  async decide(change: ConditionalChange): Promise<number> {
+    const { exchange, view, clock } = this.options;
+    if (change.id !== null && change.from !== view().self) await exchange.fetchFrom(change.from); // the upload
+    if (this.waiting.length >= WAITING_MAX_COUNT) throw new CaskError("OVERLOADED", "too many conditions are waiting");
+    const waiting = { change, endMs: clock.nowMs() + WAIT_MAX_MS / 2, ...Promise.withResolvers<number>() };
+    this.waiting.push(waiting);
+    this.running ??= this.decideAll();
+    return withinLimit(clock, waiting.promise);
+  }
+
+  /** Finishes the proposal of a decider that has failed. */
+  async finishProposal(): Promise<void> {
+    if (!this.options.directory.table.hasOpenProposal()) return;
+    this.running ??= this.decideAll();
+    await this.running;
+  }
+
+  private async decideAll(): Promise<void> {
+    const { clock } = this.options;
+    do {
+      const batch = this.waiting.splice(0, BATCH_MAX_COUNT);
+      const untouched = await this.decideBatch(batch).catch((error: unknown) => {
+        for (const { reject } of batch) reject(error);
+        return [];
+      });
+      const isLate = ({ endMs }: Waiting) => clock.nowMs() > endMs;
+      for (const { reject } of untouched.filter(isLate)) reject(overtaken());
+      this.waiting.unshift(...untouched.filter((each) => !isLate(each)));
+      if (untouched.length < batch.length) this.pauseMs = PAUSE_MS;
+      else if (batch.length > 0) await this.giveWay();
+    } while (this.waiting.length > 0);
+    this.running = undefined;
+  }
+
+  /** Called after another node took a greater ballot. Forwards waiting changes if this node should no longer decide. */
+  private async giveWay(): Promise<void> {
+    const { self } = this.options.view();
+    const [first] = this.waiting;
+    const node = first && this.deciderOf(first.change);
+    for (const each of node && node.uuid !== self ? this.waiting.splice(0) : []) {
+      if (each.change.isPassedOn) this.waiting.push(each);
+      else each.resolve(this.forward({ ...each.change, from: self, isPassedOn: true }, node as ViewNode));
+    }
+    if (this.waiting.length > 0) await this.pause();
+  }
+
+  /** Lets another decider finish. */
+  private async pause(): Promise<void> {
+    const { clock, random } = this.options;
+    await clock.sleep(random.next() * this.pauseMs);
+    this.pauseMs = Math.min(2 * this.pauseMs, PAUSE_MAX_MS);
+  }
+
+  /** Answers the requests. Returns those that must be evaluated later. */
+  private async decideBatch(batch: readonly Waiting[]): Promise<readonly Waiting[]> {
+    const { directory, members, settling, settled, conditionOf } = this.options;
+    if (settled.needsLongSearch()) await settling.shortenSearch();
+    const ballot = await this.prepare();
+    if (ballot === "overtaken") return batch;
+    const conditions = batch.map(({ change }) => conditionOf(change));
+    const { verdicts, slot } = await directory.write("propose", conditions, ballot);
+    const isOvertaken = verdicts.includes("done") && ballot && !(await this.choose(ballot));
+    if (isOvertaken && !(await this.wasChosen(slot, (batch[0] as Waiting).endMs))) return batch;
+    // A refusal rests on rows, too. One that can't be settled may never be seen again.
+    const isSettled = verdicts.every(
+      (verdict, i) => verdict !== "done" && settled.has(namesOf(conditions[i] as Condition)),
+    );
+    const copies = isSettled ? members.quorum : await settling.settle("majority");
+    for (const [i, verdict] of verdicts.entries()) answer(batch[i] as Waiting, verdict, copies);
+    return batch.slice(verdicts.length);
+  }
+
+  /** Another decider may have finished the proposal of this node, or replaced it for good. Rejects if that is unknown. */
+  private async wasChosen(slot: number, endMs: number): Promise<boolean> {
+    const { directory, members, clock } = this.options;
+    while (clock.nowMs() < endMs) {
+      await this.pause();
+      const isFinished = directory.table.proposerOf(slot) !== undefined || (await this.prepare()) !== "overtaken";
+      const proposer = directory.table.proposerOf(slot);
+      if (proposer !== undefined) return proposer === members.life;
+      if (isFinished) break;
+    }
+    throw overtaken();
+  }
+
+  /**
+   * Lets a majority promise to confirm no proposal with a lower ballot, and finishes an open one. Returns null if
+   * no ballot is of use, because there is no other node, or there are older ones.
+   */
+  private async prepare(): Promise<Ballot | null | "overtaken"> {
+    const { directory, members, currency, settling } = this.options;
+    if (members.isLearner) return "overtaken";
+    const { seat } = members;
+    const isPlain = members.nodes.length === 0 || members.older.length > 0;
+    if (!isPlain && !members.isComplete) throw new CaskError("DONT_KNOW", "this node lacks names: use another one");
+    await settling.assertReachable(isPlain ? "majority" : "ballot");
+    const ballot = isPlain ? null : await members.takeBallot();
+    const silent = await currency.hear("deciding", ({ answer }) => isPlain || answer?.header?.isSaved === true);
+    if (silent.length > 0) {
+      throw new CaskError("DONT_KNOW", `too few nodes respond to decide; these do not: ${silent.join(", ")}`);
+    }
+    if (seat !== members.seat || members.delegates || (ballot && ballot !== members.ballot)) return "overtaken";
+    if (!directory.table.hasOpenProposal()) return ballot;
+    if (ballot) await directory.write("proposeAgain", ballot);
+    else await directory.write("choose", null);
+    return !ballot || (await this.choose(ballot)) ? ballot : "overtaken";
+  }
+
+  /** The proposal is chosen if a majority has stored it, and none of them knew a greater ballot by then. */
+  private async choose(ballot: Ballot): Promise<boolean> {
+    const { directory, members, settling } = this.options;
+    await settling.settle("ballot");
+    return ballot === members.ballot && directory.write("choose", ballot);
+  }
+}
+
+function answer({ resolve, reject }: Waiting, verdict: Verdict, copies: number): void {
+  if (verdict === "done" || verdict === "repeated") resolve(copies);
+  else if (verdict === "ended") reject(new CaskError("DONT_KNOW", "the upload is not known any more"));
+  else if ("refusal" in verdict) reject(new CaskError("PRECONDITION_FAILED", verdict.refusal));
+  else {
+    const shown = verdict.etag === null ? "there is no such file" : `the file has the ETag "${verdict.etag}"`;
+    reject(new CaskError("PRECONDITION_FAILED", `nothing was changed, because ${shown}`));
+  }
+}
+
+function namesOf({ bucket, name, isOfHistory = false }: Condition): Names {
+  return { bucket, name, hasHistory: () => isOfHistory };
+}
+
+function overtaken(): CaskError {
+  return new CaskError("DONT_KNOW", "another node began to decide about conditions at the same time: try again");
+}

@@ -1,0 +1,198 @@
+import type { Clock } from "../../core/async/clock.ts";
+import { untilAny, withTimeout } from "../../core/async/deadlines.ts";
+import { WAIT_MAX_MS } from "../../core/async/request-limit.ts";
+import { CaskError, hasCode } from "../../core/errors.ts";
+import type { ChangesEnd, ChangesPart, VersionRecord } from "../../peer/replication-protocol.ts";
+import { SYSTEM_BUCKET } from "../object-version.ts";
+import type { Directory } from "../store/metadata-store.ts";
+import { DELETED_BLOBS, PURGED_FILES, SIDECARS } from "../store/schema.ts";
+
+/** A node that needs longer to store changes does not know them meanwhile. */
+const APPLY_SLOW_MS = 500;
+
+/** Names of changes that are remembered while they can't be stored. */
+const UNSTORED_MAX_COUNT = 10_000;
+
+/** An answer with so many parts is for a node that was away, or has lost its list. */
+export const LONG_ANSWER_PARTS_COUNT = 5;
+
+const ASK_RETRY_MS = 1_000;
+
+export interface IncomingOptions {
+  readonly directory: Pick<Directory, "apply" | "table">;
+  /** Called when another node reports that an operator deleted a blob, or purged deleted files. */
+  readonly onRemoval: () => void;
+  /** Called before an answer is stored. Rejects if the member's address leads to another cluster. */
+  readonly assertSameCluster?: (uuid: string) => Promise<void>;
+  readonly clock: Clock;
+}
+
+/** Stores an answer. `onEnd` is called when all of it has arrived. */
+type Use = (parts: AsyncIterable<ChangesPart>, onEnd: (end: ChangesEnd) => void) => Promise<unknown>;
+
+/** Stores the changes that other members send, and knows which of them are not stored yet. */
+export class IncomingChanges {
+  private readonly options: IncomingOptions;
+  /** For each member, its changes that this node has received and not stored yet. */
+  private readonly unstored = new Map<string, ReceivedNames>();
+  /** Members that have announced changes after this node last asked them. */
+  private readonly withNews = new Set<string>();
+  /** All members would send the same names, so one long answer is stored at a time. */
+  private long: ({ readonly uuid: string } & PromiseWithResolvers<void>) | undefined;
+
+  constructor(options: IncomingOptions) {
+    this.options = options;
+  }
+
+  /** Whether a change of this name is not stored. Default: of any name. */
+  mayBeNewer(bucket?: string, name?: string): boolean {
+    if (this.long) return true;
+    if (this.unstored.size === 0) return false;
+    const has = (names: Names) =>
+      names === null || (name === undefined ? names.size > 0 : names.has(`${bucket}/${name}`));
+    return [...this.unstored.values()].some(({ names, earlier }) => has(names) || has(earlier));
+  }
+
+  /**
+   * Resolves with null when no long answer is being stored, or with what `askOthers` finds meanwhile. Rejects
+   * with DONT_KNOW if that takes too long.
+   */
+  async afterLongAnswers<T>(fetchRest: () => Promise<unknown>, askOthers?: () => Promise<T | null>): Promise<T | null> {
+    const { clock } = this.options;
+    const endMs = clock.nowMs() + WAIT_MAX_MS;
+    while (this.long) {
+      if (clock.nowMs() >= endMs) throw stillFetching();
+      await withTimeout(clock, ASK_RETRY_MS, this.long.promise, stillFetching).catch(() => undefined);
+      const answer = this.long && (await askOthers?.());
+      if (answer) return answer;
+      if (!this.long) await fetchRest(); // what has changed since, or all names again if their sender has failed
+    }
+    return null;
+  }
+
+  noteAnnouncement(uuid: string): void {
+    this.withNews.add(uuid);
+    const stuck = this.unstored.get(uuid);
+    if (stuck) stuck.names = null; // it has further changes, of unknown names
+  }
+
+  keepOnly(isMember: (uuid: string) => boolean): void {
+    for (const uuid of this.unstored.keys()) if (!isMember(uuid)) this.unstored.delete(uuid);
+  }
+
+  /** `ask` requests what this node lacks now. Must not run twice at the same time for one member. */
+  async store(uuid: string, ask: (use: Use) => Promise<unknown>): Promise<void> {
+    const received = new ReceivedNames(this.unstored.get(uuid));
+    try {
+      await this.receive(uuid, received, ask);
+    } catch (error) {
+      if (!received.waitsFor) {
+        const left = this.unstored.get(uuid);
+        if (left) left.isBroken = !isOfDisk(error);
+        throw error;
+      }
+      received.names = null; // it has sent only some of them
+      await received.waitsFor;
+      return this.store(uuid, ask);
+    }
+    // Stop waiting for the changes of members that failed: what this member lacks too, only they have.
+    for (const [other, { isBroken }] of this.unstored) if (isBroken) this.unstored.delete(other);
+    if (received.hasRemovals) this.options.onRemoval(); // the directory names them only now
+  }
+
+  /** Stores the rows of an announcement. If the disk fails or is slow, the caller fetches them, which notes that. */
+  async storeCarried(part: ChangesPart): Promise<void> {
+    const { directory, clock, onRemoval } = this.options;
+    const storing = directory.apply([part]).then(() => part.versions.some(isRemoval) && onRemoval());
+    await untilAny(clock, APPLY_SLOW_MS, [storing], () => false);
+  }
+
+  private async receive(uuid: string, received: ReceivedNames, ask: (use: Use) => Promise<unknown>): Promise<void> {
+    const { directory, clock } = this.options;
+    const { table } = directory;
+    this.withNews.delete(uuid);
+    const noteUnstored = () => {
+      if (this.withNews.has(uuid)) received.names = null;
+      this.unstored.set(uuid, received);
+    };
+    let cancel: (() => void) | undefined;
+    try {
+      await ask((parts, onEnd) => {
+        cancel = clock.timer(APPLY_SLOW_MS, noteUnstored); // only now: a node that can't be reached is merely silent
+        return directory.apply(this.noted(uuid, received, parts, onEnd), table);
+      });
+      // Changes that were announced while the disk was slow need another run, which has begun.
+      if (this.unstored.has(uuid) && this.withNews.has(uuid)) noteUnstored();
+      else this.unstored.delete(uuid);
+    } catch (error) {
+      if (isOfDisk(error)) noteUnstored();
+      throw error;
+    } finally {
+      cancel?.();
+      if (this.long?.uuid === uuid) {
+        this.long.resolve();
+        this.long = undefined;
+      }
+    }
+  }
+
+  private async *noted(uuid: string, received: ReceivedNames, ...[parts, onEnd]: Parameters<Use>) {
+    let count = 0;
+    for await (const part of parts) {
+      // Inside the loop, a rejection closes the response.
+      if (count === 0) await this.options.assertSameCluster?.(uuid);
+      received.add(part);
+      if (part.end) onEnd(part.end);
+      else this.unstored.set(uuid, received);
+      if (++count === LONG_ANSWER_PARTS_COUNT) this.beginLong(uuid, received);
+      yield part;
+    }
+  }
+
+  private beginLong(uuid: string, received: ReceivedNames): void {
+    received.waitsFor = this.long?.promise;
+    if (this.long) throw new CaskError("DONT_KNOW", "another node is sending the same names");
+    this.long = { uuid, ...Promise.withResolvers<void>() };
+  }
+}
+
+function stillFetching(): CaskError {
+  return new CaskError("DONT_KNOW", "this node is fetching many names: use another one, or try again later");
+}
+
+function isRemoval({ bucket, name, state }: VersionRecord): boolean {
+  const isEndedSidecar = state === "gone" && name.startsWith(SIDECARS);
+  return bucket === SYSTEM_BUCKET && (isEndedSidecar || name.startsWith(DELETED_BLOBS) || name === PURGED_FILES);
+}
+
+function isOfDisk(error: unknown): boolean {
+  return hasCode(error, "STORAGE_FAILED") || hasCode(error, "NO_SPACE");
+}
+
+/** Null: too many, or unknown ones. */
+type Names = Set<string> | null;
+
+/** What an answer contains so far. */
+class ReceivedNames {
+  hasRemovals = false;
+  /** The member failed before these changes were stored. */
+  isBroken = false;
+  /** The end of the long answer for which this one was given up. */
+  waitsFor: Promise<void> | undefined;
+  names: Names = new Set();
+  /** The names of earlier answers that were not stored. They count until this answer is complete. */
+  earlier: Names = new Set();
+
+  constructor(unstored: ReceivedNames | undefined) {
+    if (!unstored || unstored.isBroken) return;
+    const { earlier, names } = unstored;
+    this.earlier = earlier && names && new Set([...earlier, ...names]);
+  }
+
+  add({ versions, end }: ChangesPart): void {
+    if (end) this.earlier = new Set();
+    this.hasRemovals ||= versions.some(isRemoval);
+    for (const { bucket, name } of versions) this.names?.add(`${bucket}/${name}`);
+    if ((this.names?.size ?? 0) > UNSTORED_MAX_COUNT) this.names = null;
+  }
+}

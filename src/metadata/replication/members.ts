@@ -1,0 +1,398 @@
+import type { ClusterView, ViewNode } from "../../cluster/cluster-view.ts";
+import type { Clock } from "../../core/async/clock.ts";
+import { withTimeout } from "../../core/async/deadlines.ts";
+import { SharedRun } from "../../core/async/shared-run.ts";
+import type { Random } from "../../core/random.ts";
+import { type Ballot, compareBallots, type Header, joinVectors, type Role } from "../../peer/replication-protocol.ts";
+import type { ClockView } from "../store/cluster-clock.ts";
+import type { Directory } from "../store/metadata-store.ts";
+import { isLearnerIn, type Seats, VOTERS_MAX_COUNT } from "./voters.ts";
+
+/** An answer waits so long for the disk. After that, it says that the header is not saved. */
+const SAVE_WAIT_MS = 500;
+
+const LIFE_BYTES = 6;
+
+export interface MembersOptions {
+  readonly directory: Directory;
+  readonly view: () => ClusterView;
+  /** Whether an operator has removed the node. */
+  readonly isRemoved: (uuid: string) => boolean;
+  /** CASK_FILES_KEEP. */
+  readonly keepMs?: number | undefined;
+  /** CASK_NAMES_QUORUM=majority. */
+  readonly needsMajority?: boolean | undefined;
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+/** What survives a restart. */
+interface Saved {
+  /** The nodes that may have confirmed changes. Only a full round takes a removed one off this list. */
+  readonly members: readonly string[];
+  /** The members that were not seen with version 0.3 yet. */
+  readonly older: readonly string[];
+  /** Each acknowledged change is on so many members. */
+  readonly leastQuorum: number;
+  /** The quorum of this node that all members have stored. */
+  readonly toldQuorum: number;
+  readonly ballot: Ballot;
+  /** CASK_FILES_KEEP of the other nodes, by UUID. */
+  readonly keepMs?: Readonly<Record<string, number>>;
+  readonly seats?: Seats;
+  /** This node was a learner, and has not finished the rounds that make it a voter. */
+  readonly isJoining?: boolean;
+}
+
+/** How a full round began. */
+export interface RoundStart {
+  readonly removed: readonly string[];
+  readonly quorum: number;
+  readonly isListed: boolean;
+  readonly seats: Seats;
+}
+
+/** Who the members are, their quorums, and the greatest ballot. These travel in the header of each message. */
+export class Members {
+  /** Distinguishes this start of the node from all others. */
+  readonly life: string;
+  private readonly options: MembersOptions;
+  private readonly saving = new SharedRun(() => this.saveNow());
+  private state: Saved;
+  private onDisk: Saved;
+  private cached: Derived | undefined;
+  private unsavedSinceMs = 0;
+  /** The least quorum in any header since the full round began. */
+  private heardQuorum = Number.POSITIVE_INFINITY;
+
+  constructor(options: MembersOptions) {
+    this.options = options;
+    this.life = options.random.hex(LIFE_BYTES);
+    this.state = options.directory.table.recall<Saved>("members") ?? this.firstState();
+    this.onDisk = this.state;
+  }
+
+  /** A list that is complete by now was written by an older version, whose members were all known nodes. */
+  private firstState(): Saved {
+    const { writeQuorum, leastReplicas, self } = this.options.view();
+    const fresh = { leastQuorum: writeQuorum, toldQuorum: writeQuorum, ballot: { number: 0, life: "" } };
+    if (!this.options.directory.isComplete) return { ...fresh, members: [], older: [] };
+    const older = this.options.view().nodes.flatMap(({ uuid, peer }) => (peer.member ? uuid : []));
+    return { ...fresh, members: [self, ...older], older, leastQuorum: leastReplicas };
+  }
+
+  /** False while the list of this node may lack what it has confirmed: it is new, was lost, or was put back. */
+  get isComplete(): boolean {
+    return this.options.directory.isComplete && !this.state.isJoining;
+  }
+
+  /** The other nodes that have names. Go nodes have none. */
+  get everyone(): readonly ViewNode[] {
+    return this.derived.everyone;
+  }
+
+  /** The other members and candidates. A member that has resigned stays one until a full round. */
+  get nodes(): readonly ViewNode[] {
+    return this.derived.nodes;
+  }
+
+  /** The nodes whose clocks count. */
+  get clockView(): ClockView {
+    return this.derived.clockView;
+  }
+
+  /** Each request asks several times. */
+  private get derived(): Derived {
+    const [view, { state }] = [this.options.view(), this];
+    if (this.cached?.view !== view || this.cached.state !== state) this.cached = derive(view, state);
+    return this.cached;
+  }
+
+  /** Changes when this node resigns, or applies again. What it has counted before is void then. */
+  get seat(): number {
+    return this.state.seats?.[this.options.view().self] ?? 0;
+  }
+
+  get isLearner(): boolean {
+    return this.seat % 2 === 1;
+  }
+
+  learns(uuid: string): boolean {
+    return isLearnerIn(this.state.seats, uuid);
+  }
+
+  lists(uuid: string): boolean {
+    return this.state.members.includes(uuid);
+  }
+
+  /** Whether a voter must count for this node. An incomplete one does not know the members that have just resigned. */
+  get delegates(): boolean {
+    return this.isLearner || (this.derived.learners.length > 0 && !this.isComplete);
+  }
+
+  /** Also those that gossip has not reported yet. */
+  get learners(): string[] {
+    return this.derived.learners.filter((uuid) => !this.options.isRemoved(uuid));
+  }
+
+  get allowsLearners(): boolean {
+    return this.needsMajority && 2 * this.writeQuorum <= VOTERS_MAX_COUNT + 1;
+  }
+
+  changeSeat(): void {
+    this.noteSeats({ [this.options.view().self]: this.seat + 1 });
+  }
+
+  private noteSeats(told: Seats): void {
+    const [{ seats: known = {} }, { view, isRemoved }] = [this.state, this.options];
+    const joined = joinVectors(known, told);
+    if (joined === known) return;
+    const seats = Object.fromEntries(Object.entries(joined).filter(([uuid]) => !isRemoved(uuid)));
+    const { self } = view();
+    this.change({ seats, ...(seats[self] !== known[self] && { isJoining: !isLearnerIn(seats, self) }) });
+  }
+
+  async markComplete(): Promise<void> {
+    const { directory } = this.options;
+    if (this.state.isJoining) this.change({ isJoining: false });
+    if (!directory.isComplete) await Promise.all([directory.write("noteBirth"), directory.write("markComplete")]);
+  }
+
+  /** The other members, also removed ones that still count. All nodes, as long as no member is known. */
+  get others(): string[] {
+    const view = this.options.view();
+    if (this.state.members.length === 0) return this.nodes.map(({ uuid }) => uuid);
+    return this.state.members.filter((uuid) => uuid !== view.self && !view.node(uuid)?.peer.isGo);
+  }
+
+  /** The nodes of which a quorum is counted, including those that have resigned since the last full round. */
+  get voters(): string[] {
+    return this.count > this.others.length ? [this.options.view().self, ...this.others] : this.others;
+  }
+
+  /** Whether this node is a member, and no candidate. */
+  get isListed(): boolean {
+    return this.state.members.includes(this.options.view().self);
+  }
+
+  get count(): number {
+    return this.others.length + Number(this.isListed || this.state.members.length === 0);
+  }
+
+  get majority(): number {
+    return Math.floor(this.count / 2) + 1;
+  }
+
+  /** False while a new node has met too few others to know the members. */
+  get areKnown(): boolean {
+    const { joined, nodes, leastReplicas } = this.options.view();
+    return this.isComplete ? joined || this.others.length > 0 : joined && nodes.length >= leastReplicas;
+  }
+
+  /** Whether gossip says that more than half of the nodes run. */
+  get areMostLive(): boolean {
+    return this.areKnown && 2 * (this.nodes.filter(({ live }) => live).length + 1) > this.nodes.length + 1;
+  }
+
+  /** Whether two changes can be acknowledged by groups of nodes that have no node in common. */
+  get isQuorumLow(): boolean {
+    if (this.needsMajority && this.derived.learners.length > 0) return false;
+    return !this.areKnown || 2 * this.leastQuorum <= Math.max(this.count, this.nodes.length + 1);
+  }
+
+  /** Members that may run a version before 0.3. They know neither leases nor ballots. */
+  get older(): string[] {
+    const { older } = this.state;
+    return older.length === 0 ? [] : this.others.filter((uuid) => older.includes(uuid));
+  }
+
+  get needsMajority(): boolean {
+    return this.options.needsMajority === true;
+  }
+
+  /** CASK_WRITE_QUORUM. */
+  get writeQuorum(): number {
+    return this.options.view().writeQuorum;
+  }
+
+  /** The nodes that must have a change. */
+  get quorum(): number {
+    return this.needsMajority ? Math.max(this.writeQuorum, this.majority) : this.writeQuorum;
+  }
+
+  /** Like `quorum`, but a lower one counts only when all members know of it. */
+  get toldQuorum(): number {
+    return Math.max(this.quorum, this.state.toldQuorum);
+  }
+
+  get leastQuorum(): number {
+    const [{ quorum }, { leastReplicas }] = [this, this.options.view()];
+    return Math.min(this.state.leastQuorum, quorum, this.older.length > 0 ? leastReplicas : quorum);
+  }
+
+  get ballot(): Ballot {
+    return this.state.ballot;
+  }
+
+  /** The longest CASK_FILES_KEEP of the other nodes, as they last said. */
+  get othersKeepMs(): number {
+    return Math.max(0, ...this.everyone.map(({ uuid }) => this.state.keepMs?.[uuid] ?? 0));
+  }
+
+  header(): Header {
+    const { life, quorum, leastQuorum, ballot, isComplete, removed, state } = this;
+    const roleOf = (uuid: string): Role =>
+      state.older.includes(uuid) ? "older" : state.members.includes(uuid) ? "member" : "candidate";
+    const roles = [this.options.view().ownNode, ...this.nodes].map(({ uuid }) => [uuid, roleOf(uuid)]);
+    const isSaved = state === this.onDisk;
+    return {
+      life,
+      quorum,
+      leastQuorum,
+      keepMs: this.options.keepMs,
+      hasEvents: true,
+      ballot,
+      roles: Object.fromEntries(roles),
+      ...(removed.length > 0 && { removed }),
+      isComplete: isComplete && !this.isLearner,
+      isSaved,
+      seats: state.seats ?? {},
+      allowsLearners: this.allowsLearners,
+    };
+  }
+
+  /** Takes what a message says. `saved` tells when that is on disk. */
+  note(from: string, header: Header | undefined): void {
+    // A learner that went back to an older version takes itself for a voter.
+    this.noteSeats(header?.seats ?? (this.learns(from) ? { [from]: (this.state.seats?.[from] ?? 0) + 1 } : {}));
+    const { members, older, leastQuorum, ballot, seats, keepMs } = this.state;
+    if (!header) {
+      this.change({ members: union(members, [from]), older: union(older, [from]) });
+      return;
+    }
+    if (header.keepMs !== undefined && header.keepMs !== keepMs?.[from]) {
+      this.change({ keepMs: { ...keepMs, [from]: header.keepMs } });
+    }
+    if (this.learns(from) && !this.lists(from)) return;
+    const { self } = this.options.view();
+    const isThere = (uuid: string) => !this.options.isRemoved(uuid) && !this.learns(uuid);
+    const isUpToDate = (uuid: string) => !header.seats || header.seats[uuid] === seats?.[uuid];
+    const withRole = (role: Role) =>
+      Object.keys(header.roles).filter((uuid) => header.roles[uuid] === role && isThere(uuid) && isUpToDate(uuid));
+    const [upgraded, unknown] = [withRole("member"), withRole("older").filter((uuid) => !members.includes(uuid))];
+    const stillOlder = union(older, unknown).filter((uuid) => ![self, from, ...upgraded].includes(uuid));
+    const quorum = this.learns(from) ? Number.POSITIVE_INFINITY : header.quorum;
+    this.heardQuorum = Math.min(this.heardQuorum, quorum);
+    const all = union(members, [...upgraded, ...unknown]);
+    this.change({
+      members: all,
+      older: stillOlder,
+      leastQuorum: Math.min(leastQuorum, quorum, this.isComplete ? leastQuorum : header.leastQuorum),
+      ballot: compareBallots(header.ballot, ballot) > 0 ? header.ballot : ballot,
+      // A learner counts nothing, so it need not wait for a full round.
+      ...(this.isLearner && {
+        members: all.filter(isThere),
+        leastQuorum: header.leastQuorum,
+        toldQuorum: header.quorum,
+      }),
+    });
+  }
+
+  /** Returns the members that the sender still counts, and this node does not. They may have confirmed changes. */
+  unlistedIn(header: Header | undefined): string[] {
+    const { roles = {}, removed = [] } = header ?? {};
+    const counted = [...Object.keys(roles).filter((uuid) => roles[uuid] !== "candidate"), ...removed];
+    return counted.filter((uuid) => !this.lists(uuid));
+  }
+
+  /** Whether the sender knows this node, and no node that this one has never heard of. */
+  knowsSameAs({ roles }: Header): boolean {
+    const view = this.options.view();
+    return (
+      (view.self in roles || this.isLearner) &&
+      Object.keys(roles).every((uuid) => view.node(uuid) || this.options.isRemoved(uuid))
+    );
+  }
+
+  /** Resolves when what was noted is on disk, or if the disk fails or is slow. */
+  async saved(): Promise<void> {
+    if (this.state === this.onDisk) return;
+    const { clock } = this.options;
+    const waitMs = this.unsavedSinceMs + SAVE_WAIT_MS - clock.nowMs();
+    const saving = this.saving.run().catch(() => undefined);
+    if (waitMs > 0) await withTimeout(clock, waitMs, saving, () => new Error("late")).catch(() => undefined);
+  }
+
+  /** Must resolve before a change is stored. A later start may have a higher quorum, and must know of this one. */
+  async saveOwnQuorum(): Promise<void> {
+    if (this.onDisk.leastQuorum <= this.quorum) return;
+    this.change({ leastQuorum: this.leastQuorum });
+    await this.saving.run();
+  }
+
+  /** Returns a ballot of this start that is greater than all that it has heard of, when that is on disk. */
+  async takeBallot(): Promise<Ballot> {
+    const { life } = this;
+    if (this.ballot.life !== life) this.change({ ballot: { number: this.ballot.number + 1, life } });
+    const { ballot } = this;
+    if (this.onDisk.ballot !== ballot) await this.saving.run();
+    return ballot;
+  }
+
+  /** Whether something waits for a full round. */
+  get needsRound(): boolean {
+    const { leastQuorum, toldQuorum } = this.state;
+    const hasQuorumChanged = toldQuorum !== this.quorum || leastQuorum < Math.min(this.quorum, this.heardQuorum);
+    return !this.isComplete || this.removed.length > 0 || hasQuorumChanged;
+  }
+
+  private get removed(): string[] {
+    return this.others.filter((uuid) => !this.options.view().node(uuid) || this.learns(uuid));
+  }
+
+  beginRound(): RoundStart {
+    this.heardQuorum = this.quorum;
+    return { removed: this.removed, quorum: this.quorum, isListed: this.isListed, seats: this.state.seats ?? {} };
+  }
+
+  /** All nodes have answered since the round began. Only here does a node become less careful. */
+  async endRound({ removed, quorum, isListed, seats }: RoundStart): Promise<void> {
+    const isGone = (uuid: string) => removed.includes(uuid) && seats[uuid] === this.state.seats?.[uuid];
+    const members = union(this.others, [this.options.view().self]).filter((uuid) => !isGone(uuid));
+    const older = this.state.older.filter((uuid) => members.includes(uuid));
+    const leastQuorum = Math.min(this.heardQuorum, this.older.length > 0 ? this.leastQuorum : this.quorum);
+    this.change({ members: members.sort(), older, leastQuorum, toldQuorum: quorum });
+    if (!isListed || !this.isComplete || this.state !== this.onDisk) await this.saving.run();
+  }
+
+  private change(changes: Partial<Saved>): void {
+    const former = Object.keys(changes).map((name) => this.state[name as keyof Saved]);
+    if (JSON.stringify(Object.values(changes)) === JSON.stringify(former)) return;
+    const state = { ...this.state, ...changes };
+    if (this.state === this.onDisk) this.unsavedSinceMs = this.options.clock.nowMs();
+    this.state = state;
+    this.saving.run().catch(() => undefined); // `saved` tries again
+  }
+
+  private async saveNow(): Promise<void> {
+    const { state } = this;
+    await this.options.directory.write("remember", "members", state);
+    this.onDisk = state;
+  }
+}
+
+type Derived = ReturnType<typeof derive>;
+
+function derive(view: ClusterView, state: Saved) {
+  const { self, joined } = view;
+  const learners = Object.keys(state.seats ?? {}).filter((uuid) => isLearnerIn(state.seats, uuid));
+  const counts = ({ uuid }: ViewNode) =>
+    !isLearnerIn(state.seats, uuid) || (uuid !== self && state.members.includes(uuid));
+  const everyone = view.nodes.filter(({ peer }) => peer.member);
+  const clockView = { self, joined, nodes: view.nodes.filter(counts), isLearner: isLearnerIn(state.seats, self) };
+  return { view, state, learners, everyone, nodes: everyone.filter(counts), clockView };
+}
+
+function union(a: readonly string[], b: readonly string[]): string[] {
+  return [...new Set([...a, ...b])];
+}

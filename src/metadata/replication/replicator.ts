@@ -1,0 +1,384 @@
+import type { ViewNode } from "../../cluster/cluster-view.ts";
+import { untilAny } from "../../core/async/deadlines.ts";
+import { CaskError } from "../../core/errors.ts";
+import { type ConditionalChange, covers, type Vector } from "../../peer/replication-protocol.ts";
+import type { StaleReads } from "../object-version.ts";
+import type { Listing } from "../store/lists.ts";
+import type { Directory } from "../store/metadata-store.ts";
+import { sumInSteps } from "../store/steps.ts";
+import { Decider, type DeciderOptions } from "./decider.ts";
+import { Delegation } from "./delegation.ts";
+import { Exchange } from "./exchange.ts";
+import { Currency, type Heard, PATIENCE_MS } from "./freshness.ts";
+import { pendingHandover } from "./handover.ts";
+import type { IncomingOptions } from "./incoming-changes.ts";
+import type { Link } from "./link.ts";
+import { Members, type MembersOptions } from "./members.ts";
+import { type Query, type ReadOptions, Reads } from "./reads.ts";
+import { NamesElsewhere, type Question } from "./remote-reads.ts";
+import { Rounds, type RoundsOptions } from "./rounds.ts";
+import { Settled } from "./settled.ts";
+import { Settling } from "./settling.ts";
+
+/** The dashboard and `/readyz` mention stale answers for this time. */
+const STALE_SHOWN_MS = 60_000;
+
+export interface AgreementOptions
+  extends MembersOptions,
+    IncomingOptions,
+    Pick<DeciderOptions, "conditionOf">,
+    Pick<RoundsOptions, "spareSeriesCount"> {
+  readonly directory: Directory;
+  readonly staleReads: StaleReads;
+}
+
+/** What must happen before a change is stored. */
+export interface Preparation {
+  /**
+   * - `current`: this node has every acknowledged change. Otherwise the change is refused with DONT_KNOW.
+   * - `order`: the same, except with a low quorum. There the change goes on, and clocks order it.
+   * - `nothing`: no earlier change can matter, as for a new name.
+   *
+   * With CASK_STALE_READS=never, these three mean `current`. `decider` is for a change with a condition.
+   */
+  readonly needs: "current" | "order" | "nothing" | "decider";
+  /** Replicas are stored between `begin` and `admit`, which may take long. */
+  readonly hasBytes?: boolean;
+}
+
+/** A change for which other nodes are being asked. */
+export interface Begun extends Preparation {
+  readonly begunMs: number;
+  readonly silent: Promise<readonly string[]>;
+}
+
+/** What a change may rely on. */
+export interface Known {
+  /** Nodes that may have acknowledged changes which this one lacks. */
+  readonly silent: readonly string[];
+}
+
+export interface Write extends Pick<Preparation, "needs"> {
+  /** Stores the rows on this node. */
+  readonly store?: (known: Known) => Promise<unknown>;
+  /** Default: CASK_WRITE_QUORUM. `majority`: also more than half of the members. 1: the change is not settled. */
+  readonly quorum?: 1 | "majority" | undefined;
+}
+
+/**
+ * For an answer that rests on a row, such as "it exists already". The request that stored the row may have
+ * failed, so the row may be on too few nodes.
+ */
+export const NO_CHANGE: Write = { needs: "nothing" };
+
+/** The three verbs by which requests use the list of names, and `hear`. They decide which nodes are asked. */
+export class Agreement {
+  /** CASK_STALE_READS, which may change. */
+  staleReads: StaleReads;
+  /** These three are for the node's routes and workers. */
+  readonly exchange: Exchange;
+  readonly decider: Decider;
+  readonly rounds: Rounds;
+  /** Resolves with what a drain of this node waits for, or null. */
+  readonly pendingHandover: () => Promise<string | null>;
+  private readonly options: AgreementOptions;
+  private readonly members: Members;
+  private readonly currency: Currency;
+  private readonly delegation: Delegation;
+  private readonly settling: Settling;
+  private readonly elsewhere: NamesElsewhere;
+  private readonly reads: Reads;
+  private started: Promise<unknown> | undefined;
+
+  constructor(options: AgreementOptions) {
+    this.options = options;
+    this.staleReads = options.staleReads;
+    const members = new Members(options);
+    options.directory.clock.view = () => members.clockView;
+    const settled = new Settled(options.directory, members);
+    const exchange = new Exchange({ ...options, members, settled });
+    const delegation = new Delegation({ ...options, members, settled, exchange });
+    const below = { ...options, members, settled, exchange, delegation };
+    const currency = new Currency(below);
+    const settling = new Settling({ ...below, isStrict: () => this.staleReads === "never" || members.needsMajority });
+    const rounds = new Rounds({ ...below, currency, settling });
+    delegation.isBusy = () => rounds.isBusy;
+    exchange.forLearners = {
+      async becomeCurrent(isOften) {
+        if (isOften) rounds.noteUse();
+        return (await currency.become()).length === 0;
+      },
+      settle: () => settling.settle("majority"),
+    };
+    this.pendingHandover = () => pendingHandover(below);
+    this.delegation = delegation;
+    const elsewhere = new NamesElsewhere(options);
+    this.decider = new Decider({ ...below, currency, settling });
+    this.reads = new Reads({ ...below, currency, settling, elsewhere, staleReads: () => this.staleReads });
+    this.members = members;
+    this.exchange = exchange;
+    this.currency = currency;
+    this.settling = settling;
+    this.rounds = rounds;
+    this.elsewhere = elsewhere;
+  }
+
+  /** Runs a query on a list that has every acknowledged change. Rejects with DONT_KNOW. */
+  read<T>(query: Query<T>, options: ReadOptions<T> = {}): Promise<T> {
+    this.rounds.noteUse();
+    return this.reads.read(query, options);
+  }
+
+  /**
+   * Resolves with the number of nodes that have the change, when it is settled. Rejects with TOO_FEW_COPIES or
+   * DONT_KNOW; the change may then take effect later.
+   */
+  async write({ store, quorum, needs }: Write): Promise<number> {
+    const { members, exchange } = this;
+    const { directory } = this.options;
+    // Nodes read settings, keys and the build cache without asking others, so learners must be told.
+    const { settingsChanges } = directory;
+    const isForAll = () => (store ? settingsChanges !== directory.settingsChanges : quorum !== undefined);
+    if (quorum === 1) {
+      await store?.({ silent: [] });
+      return this.settling.spread(isForAll() ? exchange.everyone : exchange.all);
+    }
+    if (store) await store(await this.admit(await this.begin({ needs }), quorum));
+    else {
+      await this.settling.assertReachable(quorum ?? "quorum");
+      this.assertOrdered({ silent: [] }, { needs });
+      await this.members.saveOwnQuorum();
+    }
+    const copies = await this.settle(quorum);
+    if (members.learners.length === 0 || !isForAll()) return copies;
+    return Math.max(copies, await this.settling.spread(exchange.everyone));
+  }
+
+  /** Like `write`, but only if the name shows what is expected. Rejects with PRECONDITION_FAILED otherwise. */
+  async decide(change: Omit<ConditionalChange, "from">): Promise<number> {
+    await this.admit(await this.begin({ needs: "decider" }));
+    return this.propose(change);
+  }
+
+  /** The first step of `write` and `decide`. An upload takes the steps itself, and stores its bytes after this one. */
+  async begin({ needs, hasBytes = false }: Preparation): Promise<Begun> {
+    const { exchange, rounds, currency } = this;
+    const { directory, clock } = this.options;
+    rounds.noteUse();
+    // A change needs the settings of its bucket, and the time.
+    this.started ??= currency.become();
+    await this.started;
+    await exchange.incoming.afterLongAnswers(() => currency.hear("all"));
+    const knowsTime = () => directory.clock.newMs() !== null;
+    if (!knowsTime() && !this.members.isQuorumLow) await exchange.fetchUntil(knowsTime, currency.patienceMs);
+    if (directory.clock.disagreeingMs()) await this.compareClocks();
+    const silent = this.ask(needs);
+    silent.catch(() => undefined); // `admit` rejects with it
+    return { needs, hasBytes, begunMs: clock.nowMs(), silent };
+  }
+
+  /** The second step. Rejects unless the change may be stored now. */
+  async admit(begun: Begun, quorum?: "majority"): Promise<Known> {
+    const { members, settling, exchange, currency } = this;
+    const { needs, hasBytes, begunMs } = begun;
+    let silent = await begun.silent;
+    if (silent.length > 0 || (hasBytes && this.options.clock.nowMs() > begunMs + PATIENCE_MS)) {
+      await exchange.incoming.afterLongAnswers(() => currency.hear("all"));
+      silent = await this.ask(needs);
+    }
+    if (needs === "decider") return { silent };
+    // An upload has just reached as many nodes with its bytes.
+    await settling.assertReachable(quorum ?? "quorum", !hasBytes && members.leastQuorum >= members.count);
+    this.assertOrdered({ silent }, begun);
+    await members.saveOwnQuorum();
+    return { silent };
+  }
+
+  /** The last step of `write`, when the rows are stored on this node. */
+  settle(quorum?: "majority"): Promise<number> {
+    return this.settling.settle(quorum ?? "quorum");
+  }
+
+  /** The last step of `decide`. The upload of the change must be stored on this node. */
+  propose(change: Omit<ConditionalChange, "from">): Promise<number> {
+    return this.decider.make(change);
+  }
+
+  private async ask(needs: Preparation["needs"]): Promise<readonly string[]> {
+    return needs === "nothing" && this.staleReads !== "never" ? [] : this.currency.become();
+  }
+
+  private assertOrdered({ silent }: Known, { needs }: Preparation): void {
+    const isStrict = this.staleReads === "never";
+    if (isStrict && !this.members.isComplete)
+      throw new CaskError("DONT_KNOW", "this node lacks names: use another one");
+    if (silent.length === 0 || (needs === "order" && this.members.isQuorumLow && !isStrict)) return;
+    const why = "nothing was changed, because these nodes did not respond, and may know of other changes";
+    throw new CaskError("DONT_KNOW", `${why}: ${silent.join(", ")}`);
+  }
+
+  /**
+   * For workers and access keys: fetches changes from other nodes. Resolves with an empty list if enough of them
+   * answered, and otherwise with those that did not. Unlike the verbs, it does not make the node renew leases.
+   */
+  hear(whom: Exclude<Heard, "deciding">): Promise<readonly string[]> {
+    return whom === "quorum" ? this.currency.become() : this.currency.hear(whom);
+  }
+
+  /**
+   * Lets a node store the changes of this one, and then fetches its changes. If it was removed or has lost its list,
+   * any node may have these, so all are heard. Resolves with the nodes that did not answer.
+   */
+  async exchangeWith(uuid: string): Promise<readonly string[]> {
+    if (uuid === this.self) return this.isComplete ? [] : this.hear("all");
+    const node = this.members.everyone.find((each) => each.uuid === uuid);
+    if (!node) return this.hear("all");
+    const link = this.exchange.link(uuid);
+    let hasAnswered = false;
+    const exchanging = link.announce.run().then(async () => {
+      await link.fetch.run();
+      hasAnswered = true;
+    });
+    if (!(await untilAny(this.options.clock, PATIENCE_MS, [exchanging], () => hasAnswered))) return [node.baseUrl];
+    return link.answer?.hasNames ? [] : this.hear("all");
+  }
+
+  /** Lets further nodes outvote a wrong clock, if there are any that may respond. */
+  async compareClocks(): Promise<void> {
+    const { exchange, currency } = this;
+    const isAsked = (link: Link) => link.isSilent || (link.answer !== undefined && link.hasAnsweredLately);
+    const isDone = () => !this.options.directory.clock.disagreeingMs() || exchange.all.every(isAsked);
+    if (!isDone()) await exchange.fetchUntil(isDone, currency.patienceMs);
+  }
+
+  /** Whether the quorum responds. Workers end no file otherwise: a row that can't be settled makes its folder unreadable. */
+  canSettle(): Promise<boolean> {
+    return this.settling.assertReachable("quorum").then(
+      () => true,
+      () => false,
+    );
+  }
+
+  /** Finishes what a decider that failed has left. Until then, no delete marker ends. */
+  finishDecisions(): Promise<void> {
+    return this.decider.finishProposal();
+  }
+
+  // The rest is what this node knows about its list. None of it waits for a quorum.
+
+  /** The UUID of this node. */
+  get self(): string {
+    return this.options.view().self;
+  }
+
+  /** CASK_NAMES_QUORUM=majority. */
+  get needsMajority(): boolean {
+    return this.members.needsMajority;
+  }
+
+  /** A learner has all names, but gets them only when it asks a voter. */
+  get isLearner(): boolean {
+    return this.members.isLearner;
+  }
+
+  /** Whether no other node has names. */
+  get isAlone(): boolean {
+    return this.members.isComplete && this.members.everyone.length === 0 && this.members.others.length === 0;
+  }
+
+  /** False while the list is new, was lost, or was put back. */
+  get isComplete(): boolean {
+    return this.members.isComplete;
+  }
+
+  /** False also while this node knows of changes that it has not stored. */
+  get isReady(): boolean {
+    return this.reads.isReady;
+  }
+
+  /** Whether `hear("keys")` would have succeeded within this time. */
+  hasHeardKeysWithin(ms: number): boolean {
+    const sinceMs = this.options.clock.nowMs() - ms;
+    if (this.delegation.currentMs > sinceMs) return true;
+    if (this.members.delegates) return this.currency.keysHeardMs > sinceMs;
+    return this.currency.lacking("keys", ({ answer }) => answer !== undefined && answer.askedMs > sinceMs).length === 0;
+  }
+
+  /** See `Members`. */
+  get othersKeepMs(): number {
+    return this.members.othersKeepMs;
+  }
+
+  /** Whether gossip says that more than half of the nodes run. */
+  get areMostLive(): boolean {
+    return this.members.areMostLive;
+  }
+
+  /** Whether this node knows of a change of this name that it has not stored. Default: of any name. */
+  mayBeNewer(bucket?: string, name?: string): boolean {
+    return this.exchange.incoming.mayBeNewer(bucket, name);
+  }
+
+  /** Throws NOT_BUILT if members are from before versioning. `harm`: what they would do. */
+  assertUpgraded(harm: string): void {
+    const older = this.status().older_nodes.join(", ");
+    if (older !== "") throw new CaskError("NOT_BUILT", `these nodes would ${harm}: upgrade them first: ${older}`);
+  }
+
+  /** Returns null if no other node can answer. */
+  askOthers(question: Question): Promise<Listing | null> {
+    return this.elsewhere.ask(question);
+  }
+
+  /** Whether a node is fetching many names, or did not store the last changes in time. */
+  readonly isLate = (node: ViewNode): boolean =>
+    (!this.isLearner && !this.members.learns(node.uuid) && this.exchange.link(node.uuid).isLate) || this.isSilent(node);
+
+  readonly isSilent = ({ uuid }: ViewNode): boolean => !this.members.learns(uuid) && this.exchange.link(uuid).isSilent;
+
+  /** See `Rounds`. */
+  stable(): Vector {
+    return this.rounds.stable();
+  }
+
+  /** Returns the other voters that had these changes when they last said so. */
+  nodesWith(changes: Vector): ViewNode[] {
+    return this.members.nodes.filter(({ uuid }) => covers(this.exchange.link(uuid).seen, changes));
+  }
+
+  /**
+   * Returns how many changed files of a bucket each other node lacks. After a start of this node that is all of
+   * them, until the other one responds.
+   */
+  missingChanges(bucket: string): Promise<ReadonlyArray<{ readonly baseUrl: string; readonly count: number }>> {
+    const { table } = this.options.directory;
+    const counts = this.members.nodes.map(async ({ uuid, baseUrl }) => {
+      return { baseUrl, count: await sumInSteps(table.countChanges(bucket, this.exchange.link(uuid).seen)) };
+    });
+    return Promise.all(counts);
+  }
+
+  /** How this node counts quorums. */
+  voting() {
+    const { voters, quorum, leastQuorum } = this.members;
+    return { voters, quorum, leastQuorum, isChanging: this.rounds.seating.isChanging };
+  }
+
+  /** For operators. */
+  status() {
+    const { members, currency, reads } = this;
+    const { directory, view, clock } = this.options;
+    return {
+      complete: members.isComplete,
+      majority: members.needsMajority,
+      learners: members.learners.toSorted(),
+      quorum: members.quorum,
+      least_quorum: members.leastQuorum,
+      clock_wrong: directory.clock.isOwnWrong,
+      cut_off: currency.isCutOff,
+      stale_reads: reads.stale.count,
+      serves_stale: clock.nowMs() < reads.stale.lastMs + STALE_SHOWN_MS,
+      older_nodes: members.older.map((uuid) => view().node(uuid)?.baseUrl ?? uuid),
+    };
+  }
+}

@@ -1,0 +1,203 @@
+import type { StepResult } from "../../core/async/worker.ts";
+import { covers, type Vector } from "../../peer/replication-protocol.ts";
+import { MARK } from "../store/version-vectors.ts";
+import type { Link } from "./link.ts";
+import type { RoundStart } from "./members.ts";
+import { Seating, type SeatingOptions } from "./reconfiguration.ts";
+import type { Settling } from "./settling.ts";
+
+/** Rounds renew the leases. */
+export const ROUND_EVERY_MS = 600;
+
+/** A node makes rounds for this time after its start and after each request of a client. */
+const BUSY_MS = 10_000;
+
+/** An idle node fetches from one other node at this interval, so that names reach all disks without any client. */
+const IDLE_FETCH_EVERY_MS = 60_000;
+
+/** A learner fetches from one voter at this interval, because uploads are not announced to it. */
+const LEARNER_FETCH_EVERY_MS = 2_500;
+
+/** While the time of the cluster is unknown, or the list is behind, an idle node asks all others at this interval. */
+const RETRY_EVERY_MS = 5_000;
+
+/**
+ * The full rounds after which the list of a member is complete. With fewer, a row could move from a node that was
+ * not asked yet to one that was.
+ */
+const COMPLETING_ROUNDS_COUNT = 3;
+
+/** Series are retired when the version vector has so many more entries than there are nodes. */
+const SPARE_SERIES_COUNT = 20;
+
+/** While names change, a node makes a change of its own at this interval. It reveals an older copy of its folder. */
+const TRACE_EVERY_MS = 60_000;
+
+export interface RoundsOptions extends SeatingOptions {
+  /** Default: SPARE_SERIES_COUNT. */
+  readonly spareSeriesCount?: number | undefined;
+  readonly settling: Pick<Settling, "spread" | "count">;
+}
+
+/** Fetches from all nodes while there is a reason. A round is *full* when all have answered. */
+export class Rounds {
+  readonly seating: Seating;
+  private readonly options: RoundsOptions;
+  private usedMs: number;
+  private surveyedMs: number;
+  /** `Members.seat` when the round began. */
+  private seat = 0;
+  private askedMs = Number.NEGATIVE_INFINITY;
+  private idleCount = 0;
+  private liveNodes = "";
+  /** It lasts until all nodes have answered. */
+  private round: (RoundStart & { readonly turn: number }) | undefined;
+  private completingCount = 0;
+  private retiredCount = 0;
+  private traced = { newsCount: 0, atMs: Number.NEGATIVE_INFINITY };
+  /** At the last step: the changes that began on this node, and `Settling.count`. */
+  private last = { ownCount: 0, spreadCount: 0, isSpread: true };
+
+  constructor(options: RoundsOptions) {
+    this.options = options;
+    this.seating = new Seating(options);
+    this.usedMs = options.clock.nowMs();
+    this.surveyedMs = this.usedMs;
+  }
+
+  get isBusy(): boolean {
+    return this.options.clock.nowMs() < this.usedMs + BUSY_MS;
+  }
+
+  /** Called for each request of a client. */
+  noteUse(): void {
+    this.usedMs = this.options.clock.nowMs();
+  }
+
+  async step(): Promise<StepResult> {
+    const { exchange, members, view, clock } = this.options;
+    const begunMs = clock.nowMs();
+    exchange.incoming.keepOnly((uuid) => Boolean(view().node(uuid)));
+    this.leaveTrace();
+    this.spreadOwnRows();
+    this.survey();
+    if (members.isLearner) await this.seating.fillVacancy();
+    if (this.hasReason()) {
+      const isFull = await this.makeRound();
+      if (isFull && !members.isComplete) return "busy";
+    } else if (begunMs >= this.askedMs + (members.isLearner ? LEARNER_FETCH_EVERY_MS : IDLE_FETCH_EVERY_MS)) {
+      const live = members.nodes.filter((node) => node.live);
+      const node = live[this.idleCount++ % live.length];
+      this.askedMs = begunMs;
+      if (node)
+        exchange
+          .link(node.uuid)
+          .fetch.run()
+          .catch(() => undefined); // gossip finds out about dead nodes
+    }
+    return { afterMs: Math.max(0, begunMs + ROUND_EVERY_MS - clock.nowMs()) };
+  }
+
+  private hasReason(): boolean {
+    const { directory, exchange, members, view, clock } = this.options;
+    const voting = [view().ownNode, ...members.nodes].filter(({ uuid, live }) => live && !members.learns(uuid));
+    const liveNodes = voting.map(({ uuid, draining }) => `${uuid} ${draining}`).join();
+    if (liveNodes !== this.liveNodes) this.noteUse(); // a node that is back may know more, and a draining one resigns
+    this.liveNodes = liveNodes;
+    if (!members.isComplete) return true;
+    const isUnsure = () => directory.clock.newMs() === null || exchange.incoming.mayBeNewer();
+    if (members.isLearner) return clock.nowMs() >= this.askedMs + LEARNER_FETCH_EVERY_MS && isUnsure();
+    if (this.isBusy) return true;
+    const isWaiting = members.needsRound || isUnsure() || !this.seating.isWanted;
+    return isWaiting && clock.nowMs() >= this.askedMs + RETRY_EVERY_MS;
+  }
+
+  /** Rounds leave learners out, but `stable` needs their answers. */
+  private survey(): void {
+    const { directory, exchange, members, clock } = this.options;
+    if (clock.nowMs() < this.surveyedMs + IDLE_FETCH_EVERY_MS) return;
+    this.surveyedMs = clock.nowMs();
+    const seen = directory.table.seen();
+    for (const { uuid, answer, fetch } of exchange.everyone) {
+      if (members.learns(uuid) && !covers(shownBy(answer), seen)) fetch.run().catch(() => undefined);
+    }
+  }
+
+  private leaveTrace(): void {
+    const { directory, members, clock } = this.options;
+    const { newsCount, atMs } = this.traced;
+    if (newsCount === directory.newsCount || clock.nowMs() < atMs + TRACE_EVERY_MS || !members.isComplete) return;
+    this.traced = { newsCount: directory.newsCount, atMs: clock.nowMs() };
+    directory.write("leaveTrace").catch(() => undefined); // the disk may be full
+  }
+
+  /** Workers write rows, too. Those that no request has announced by the next step are announced here. */
+  private spreadOwnRows(): void {
+    const { directory, settling } = this.options;
+    const { last } = this;
+    if (!last.isSpread && settling.count === last.spreadCount) void settling.spread();
+    const { ownCount } = directory;
+    this.last = { ownCount, spreadCount: settling.count, isSpread: ownCount === last.ownCount };
+  }
+
+  private async makeRound(): Promise<boolean> {
+    const { directory, exchange, members, settled, clock } = this.options;
+    this.askedMs = clock.nowMs();
+    if (this.seat !== members.seat) [this.seat, this.round, this.completingCount] = [members.seat, undefined, 0];
+    this.round ??= { ...members.beginRound(), turn: exchange.turn + 1 };
+    const { round } = this;
+    const turn = exchange.turn + 1;
+    const hasAnswered = () => exchange.all.every(({ answer }) => (answer?.turn ?? 0) >= turn);
+    await exchange.fetchUntil(hasAnswered, ROUND_EVERY_MS);
+    if (this.seat !== members.seat || !this.isFull(round.turn)) return false;
+    this.round = undefined;
+    if (this.seating.resignIfSurplus()) return true;
+    const seen = directory.table.seen();
+    if (!members.isLearner) await members.endRound(round);
+    const stable = this.stable();
+    await settled.add(stable);
+    await this.retireSeries(seen, stable);
+    if (members.isComplete || this.seat !== members.seat || !(round.isListed || members.isLearner)) return true;
+    const isUnused = directory.table.greatestId() === null && Object.keys(directory.table.purged()).length === 0;
+    if (++this.completingCount < COMPLETING_ROUNDS_COUNT && !isUnused) return true;
+    await members.markComplete();
+    this.completingCount = 0;
+    return true;
+  }
+
+  /** Only the node with the lowest UUID retires series, and only if all nodes run a version that understands it. */
+  private async retireSeries(seen: Vector, stable: Vector): Promise<void> {
+    const { directory, exchange, members, settled, view, spareSeriesCount = SPARE_SERIES_COUNT } = this.options;
+    settled.shorten();
+    const seenByAll = Object.entries(stable).filter(([series, number]) => number === seen[series]);
+    if (members.isLearner || seenByAll.length <= members.everyone.length + 1 + spareSeriesCount) return;
+    if (!exchange.all.every(({ uuid, answer }) => uuid > view().self && answer?.header?.answers)) return;
+    const mark = `${MARK}${members.life}-${++this.retiredCount}`;
+    await directory.write("retire", mark, Object.fromEntries(seenByAll)).catch(() => undefined); // the disk may be full
+  }
+
+  private isFull(turn: number): boolean {
+    const { exchange, members } = this.options;
+    const counts = ({ answer }: Link) => answer?.knowsSame && answer.turn >= turn && (answer.header?.isSaved ?? true);
+    return members.areKnown && exchange.all.every(counts);
+  }
+
+  /**
+   * Returns the changes that all nodes had when they last answered. This node has stored those answers, so it also
+   * has all that any node did without knowing these changes.
+   */
+  stable(): Vector {
+    const { directory, exchange, members } = this.options;
+    const answers = exchange.everyone.map(({ answer }) => shownBy(answer));
+    if (!members.isComplete || [...members.others, ...members.learners].some((uuid) => !this.options.view().node(uuid)))
+      return {};
+    const own = Object.entries(directory.table.seen());
+    return Object.fromEntries(
+      own.map(([series, number]) => [series, Math.min(number, ...answers.map((seen) => seen[series] ?? 0))]),
+    );
+  }
+}
+
+function shownBy(answer: Link["answer"]): Vector {
+  return answer?.hasNames && answer.knowsSame ? answer.seen : {};
+}

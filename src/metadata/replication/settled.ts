@@ -1,0 +1,80 @@
+import { below, joinVectors, type Vector } from "../../peer/replication-protocol.ts";
+import type { Directory } from "../store/metadata-store.ts";
+import type { Names } from "../store/version-vectors.ts";
+import type { Members } from "./members.ts";
+
+/** Above this number, unsettled changes are settled first instead of searched. After a start, all may count as unsettled. */
+const SEARCHED_MAX_COUNT = 1_000;
+
+/** The changes that no current node can lack. To forget them is safe: they are then settled again. */
+export class Settled {
+  private readonly directory: Directory;
+  private readonly members: Members;
+  private vector: Vector;
+  private onDisk: Vector | undefined;
+  /** `Directory.revision` at which all rows were settled. */
+  private allAt: number | undefined;
+
+  constructor(directory: Directory, members: Members) {
+    this.directory = directory;
+    this.members = members;
+    this.onDisk = directory.table.recall<Vector>("settled");
+    this.vector = this.onDisk ?? {};
+  }
+
+  /**
+   * Whether a node can be current while too few respond to settle a row, as with the default quorum. The last
+   * running node can then serve only what it knows to be settled. So nodes tell each other, and store it.
+   */
+  get mustBeKnown(): boolean {
+    return 2 * this.members.writeQuorum > this.members.count + 1;
+  }
+
+  /** Older nodes don't say what is settled, so rows count as settled until the last of them is upgraded. */
+  private get isAssumed(): boolean {
+    const { members } = this;
+    return members.older.length > 0 || (members.isComplete && members.others.length === 0 && !members.isLearner);
+  }
+
+  /** For a message that has `seen`. */
+  below(seen: Vector): Vector {
+    if (this.isAssumed) this.vector = joinVectors(this.vector, seen);
+    return below(seen, this.vector);
+  }
+
+  /** Resolves when the next start will know it too, if that matters. */
+  async add(vector: Vector): Promise<void> {
+    this.vector = joinVectors(this.vector, vector);
+    if (this.vector === this.onDisk || !this.mustBeKnown || this.members.others.length === 0) return;
+    const adding = this.vector;
+    await this.directory.write("noteSettled", adding).catch(() => undefined);
+    this.onDisk = adding;
+  }
+
+  /** Forgets retired series. */
+  shorten(): void {
+    const seen = this.directory.table.seen();
+    const entries = Object.entries(this.vector).filter(([series]) => series in seen);
+    if (entries.length < Object.keys(this.vector).length) this.vector = Object.fromEntries(entries);
+  }
+
+  /** Whether `has` may block the node for long. Default: for any names. See `Settling.shortenSearch`. */
+  needsLongSearch(names?: Names): boolean {
+    return !this.hasAll && this.directory.table.countSearched(this.vector, names) > SEARCHED_MAX_COUNT;
+  }
+
+  private get hasAll(): boolean {
+    const { revision } = this.directory;
+    return (revision !== undefined && revision === this.allAt) || this.isAssumed;
+  }
+
+  /** Whether all rows are settled on which an answer about these names rests. */
+  has(names: Names): boolean {
+    const { revision, table } = this.directory;
+    if (this.hasAll) return true;
+    if ("name" in names && revision === undefined) return table.areCovered(names, this.vector);
+    if (Object.keys(below(table.seen(), this.vector)).length > 0) return table.areCovered(names, this.vector);
+    this.allAt = revision;
+    return true;
+  }
+}

@@ -1,0 +1,162 @@
+import { crc32 } from "node:zlib";
+import type { VersionRecord } from "../../peer/replication-protocol.ts";
+import type { FileDetails, FileFacts, Lock } from "../object-version.ts";
+import { NEVER_SHOWN, type NewVersion } from "./schema.ts";
+import type { Row, SqliteFile } from "./sqlite-file.ts";
+
+/** `,"sum":"` and eight hexadecimal digits and `"}`. */
+const SUM = /,"sum":"([0-9a-f]{8})"\}$/;
+const SUM_CHARS = 18;
+
+const FACTS = ["acl", "tags", "retention", "legalHold"] as const;
+
+/**
+ * Returns the details of a row, with the time when its name begins to show it, and a checksum of the
+ * row. Older nodes pass both on unchanged.
+ */
+export function stamped(version: NewVersion, shownMs: number, fixed: Readonly<Record<string, unknown>> = {}): string {
+  const { details } = version;
+  const more = JSON.stringify({ shownMs, ...fixed }).slice(1, -1);
+  const text = `${details === "{}" ? "{" : `${details.slice(0, -1)},`}${more}`;
+  return `${text},"sum":"${sumOf(columnsOf(version), text)}"}`;
+}
+
+/** Returns the details of a published row with other facts. Equal facts give equal texts. */
+export function restamped(row: Row, facts: Partial<FileDetails>): string {
+  const { sum: _former, ...former } = JSON.parse(row["details"] as string);
+  const { acl, tags, retention, legalHold, setMs, usedMs, ...details } = { ...former, ...facts };
+  const times = setMs && Object.fromEntries(FACTS.map((fact) => [fact, setMs[fact]]));
+  // The order of these fields is part of the format: nodes compare the texts.
+  const text = JSON.stringify({ ...details, acl, tags, retention, legalHold, setMs: times, usedMs }).slice(0, -1);
+  return `${text},"sum":"${sumOf(row, text)}"}`;
+}
+
+/** Joins a published row with the details that another node has: of each fact, the later change counts. */
+export function joined(row: Row, theirs: string): string {
+  const [own, other] = [row["details"] as string, theirs].map((text) => JSON.parse(text)) as [FileDetails, FileDetails];
+  const later = FACTS.map((fact) => [fact, laterOf(fact, own, other)] as const);
+  const facts = Object.fromEntries(later.map(([fact, details]) => [fact, details[fact]]));
+  const setMs = Object.fromEntries(later.map(([fact, details]) => [fact, details.setMs?.[fact]]));
+  const usedMs = Math.max(own.usedMs ?? 0, other.usedMs ?? 0) || undefined;
+  return restamped(row, { ...facts, setMs, usedMs } as Partial<FileDetails>);
+}
+
+/** Returns the change of details that sets facts now. */
+export function withTimes(facts: FileFacts | Lock, { setMs }: FileDetails, nowMs: number): Partial<FileDetails> {
+  const lastMs = Math.max(0, ...FACTS.map((fact) => setMs?.[fact] ?? 0));
+  const times = FACTS.filter((fact) => fact in facts).map((fact) => [fact, Math.max(nowMs, lastMs + 1)]);
+  return { ...facts, setMs: { ...setMs, ...Object.fromEntries(times) } };
+}
+
+function laterOf(fact: (typeof FACTS)[number], a: FileDetails, b: FileDetails): FileDetails {
+  const difference = (a.setMs?.[fact] ?? 0) - (b.setMs?.[fact] ?? 0);
+  const isSame = difference === 0 && String(JSON.stringify(a[fact])) >= String(JSON.stringify(b[fact]));
+  return difference > 0 || isSame ? a : b;
+}
+
+export function hasSum(details: string): boolean {
+  return SUM.test(details.slice(-SUM_CHARS));
+}
+
+/** Returns false if the row was damaged on a disk. Uploads and rows of older versions have no checksum. */
+export function isIntact(row: Row): boolean {
+  const details = row["details"] as string;
+  const sum = SUM.exec(details.slice(-SUM_CHARS))?.[1];
+  return sum === undefined ? detailsIn(details) !== null : sum === sumOf(row, details.slice(0, -SUM_CHARS));
+}
+
+/** Like `isIntact`, for what nodes exchange. */
+export function isIntactRecord(record: VersionRecord): boolean {
+  // The details of an upload may be a copy, with the checksum of another row.
+  const isPublished = record.state !== "open" && record.sizeBytes !== NEVER_SHOWN;
+  return isPublished ? isIntact(columnsOf(record)) : detailsIn(record.details) !== null;
+}
+
+/** Returns the columns that the checksum covers. */
+export function columnsOf({ id, bucket, name, details, expiresMs, sizeBytes }: NewVersion): Row {
+  return { id, bucket, name, details, expires_ms: expiresMs, size: sizeBytes };
+}
+
+/** Whether a damaged record is safe to store. A wrong size would make a bucket with `max_bytes` shrink. */
+export function isPlausible({ details, sizeBytes }: VersionRecord): boolean {
+  const parts = detailsIn(details)?.parts;
+  return Array.isArray(parts) && sizeBytes <= parts.reduce((sum, part) => sum + part.sizeBytes, 0);
+}
+
+/** Returns null if the text is no JSON. */
+function detailsIn(text: string): Partial<FileDetails> | null {
+  try {
+    return JSON.parse(text);
+  } catch (_malformed) {
+    return null;
+  }
+}
+
+interface Published {
+  readonly id: string;
+  readonly details: Pick<FileDetails, "shownMs" | "order">;
+}
+
+export function publishedIn(row: Row): Published {
+  return { id: row["id"] as string, details: JSON.parse(row["details"] as string) };
+}
+
+/** The time by which a version is ordered. After a wrong clock, it is ahead of `timesOf`. */
+export function shownMsOf({ id, details }: Published): number {
+  return details.shownMs ?? Number.parseInt(id.slice(0, ID_TIME_CHARS), 16);
+}
+
+type Timed = Published & { readonly details: Pick<FileDetails, "timesMs"> };
+
+/** What the clocks showed when the name began to show a version, ascending. */
+export function timesOf(version: Timed): readonly number[] {
+  return version.details.timesMs ?? [shownMsOf(version)];
+}
+
+/** The latest of `timesOf` that does not lie in the future, if there is one. */
+export function sinceMsOf(version: Timed, nowMs: number): number {
+  const times = timesOf(version);
+  return times.findLast((ms) => ms <= nowMs) ?? (times[0] as number);
+}
+
+/** Returns `timesMs` for a row that is published now. */
+export function timesFor({ timesMs }: SqliteFile, shownMs: number): Pick<FileDetails, "timesMs"> {
+  return timesMs.length === 1 && timesMs[0] === shownMs ? {} : { timesMs };
+}
+
+export function endingNow({ timesMs, disagreeingMs }: SqliteFile): Pick<FileDetails, "endedMs" | "endTimesMs"> {
+  return { endedMs: timesMs[0], endTimesMs: disagreeingMs };
+}
+
+/** A restored version whose id has ended gets one that begins with the same characters. */
+const STEM_CHARS = 24;
+
+/** Equal for a version and for what a restore has made of it. */
+export function stemOf(id: string): string {
+  return id.slice(0, STEM_CHARS);
+}
+
+export type Order = NonNullable<FileDetails["order"]>;
+
+/** A name shows the version with the greatest order. That of a plain change is its time. */
+export function orderOf(version: Published): Order {
+  return version.details.order ?? [shownMsOf(version), version.id, 0];
+}
+
+export function compareOrders(a: Published, b: Published): number {
+  const [[aMs, aTie, aStep], [bMs, bTie, bStep]] = [orderOf(a), orderOf(b)];
+  const byText = (x: string, y: string) => (x < y ? -1 : Number(x > y));
+  return aMs - bMs || byText(aTie, bTie) || aStep - bStep || byText(a.id, b.id);
+}
+
+/** Characters of an id that are its time, in milliseconds. */
+export const ID_TIME_CHARS = 12;
+
+/** Returns the beginning of the ids of uploads that begin at this time. */
+export function idAt(ms: number): string {
+  return Math.max(0, Math.floor(ms)).toString(16).padStart(ID_TIME_CHARS, "0");
+}
+
+function sumOf({ id, bucket, name, expires_ms, size }: Row, details: string): string {
+  return crc32(`${id} ${bucket}/${name} ${expires_ms} ${size} ${details}`).toString(16).padStart(8, "0");
+}

@@ -1,0 +1,213 @@
+/** Evaluates conditions and keeps the proposal, in the transaction that stores the result. */
+
+import { type Ballot, compareBallots, type VersionChange } from "../../peer/replication-protocol.ts";
+import { etagOf, exactly, type FileVersion, isExpired, isMarker, type Rule, SYSTEM_BUCKET } from "../object-version.ts";
+import { lastShownMs, markerOf, publishable, show } from "./changes.ts";
+import { type Order, orderOf, shownMsOf, stamped, timesFor } from "./codec.ts";
+import { newStamp } from "./events/stamps.ts";
+import { version } from "./lists.ts";
+import { put, update } from "./rows.ts";
+import { LIVE, liveVersionOf, type NewVersion } from "./schema.ts";
+import type { SqliteFile } from "./sqlite-file.ts";
+import type { Change } from "./version-vectors.ts";
+import { amend, amended } from "./versions/amendments.ts";
+import { topOf } from "./versions/current-version.ts";
+import { fixedFor } from "./versions/versioning.ts";
+
+/** The one row that holds the proposal. Nodes keep the greatest of its contents. */
+export const PROPOSAL_ID = "00000000000070726f706f73616c0000";
+
+/** A proposal takes no further changes when their details have so many characters. */
+const PROPOSAL_MAX_CHARS = 2 ** 20;
+
+/** A decider that was overtaken can learn what became of its proposal until so many later ones are made. */
+const PROPOSERS_MAX_COUNT = 16;
+
+/** A change that is made only if its name shows what is expected. */
+export interface Condition {
+  readonly bucket: string;
+  readonly name: string;
+  /** `absent`, `present`, the ETag in the row of the file, or see `exactly`. */
+  readonly expected: string;
+  /** The upload that the name shall show, or a new id for a delete marker. */
+  readonly id: string;
+  readonly isDeletion: boolean;
+  /** Instead of all that, the version with `id` is destroyed, or gets another lock. */
+  readonly ofVersion?: VersionChange | undefined;
+  /** The name of the access key that deletes. */
+  readonly by?: string | undefined;
+  /** Whether the bucket has versioning. */
+  readonly isOfHistory?: boolean;
+  /** The rule of the bucket, and the time until which files have certainly expired. */
+  readonly rule: Rule;
+  readonly expiredMs: number;
+}
+
+/** `repeated`: the name shows this upload already. `ended`: it can't any more. An object: the condition fails. */
+export type Verdict = "done" | "repeated" | "ended" | { readonly etag: string | null } | { readonly refusal: string };
+
+/** Rows that no name shows until they are chosen. */
+interface Proposal {
+  /** Counts the proposals that were chosen before this one. */
+  readonly slot: number;
+  readonly isChosen: boolean;
+  readonly ballot: Ballot;
+  /** `Ballot.life` of the deciders that made this proposal and the last ones before it, the latest first. */
+  readonly proposers?: readonly string[] | undefined;
+  readonly rows: readonly NewVersion[];
+  /** Versions that exist, as they shall be. */
+  readonly amended?: readonly NewVersion[];
+}
+
+interface Proposed {
+  readonly verdicts: readonly Verdict[];
+  readonly slot: number;
+}
+
+/** What a name shows, with the changes of the proposal that is being made. */
+interface Shown {
+  readonly file: FileVersion | null;
+  readonly order: Order;
+  readonly shownMs: number;
+}
+
+export function hasOpenProposal(db: SqliteFile): boolean {
+  return proposalIn(db)?.isChosen === false;
+}
+
+/** Returns the number of the open proposal, or null. */
+export function openSlot(db: SqliteFile): number | null {
+  const proposal = proposalIn(db);
+  return proposal && !proposal.isChosen ? proposal.slot : null;
+}
+
+/** Returns whose proposal was chosen in a slot, or undefined if this node does not know. */
+export function proposerOf(db: SqliteFile, slot: number): string | undefined {
+  const last = proposalIn(db);
+  return last && (last.slot > slot || last.isChosen) ? last.proposers?.[last.slot - slot] : undefined;
+}
+
+function proposalIn(db: SqliteFile): Proposal | undefined {
+  const row = version(db, PROPOSAL_ID);
+  return row ? JSON.parse(row.details.metadata["proposal"] as string) : undefined;
+}
+
+/**
+ * Evaluates the first conditions in turn, and proposes the changes of those that hold. Evaluates none while
+ * another proposal is open. Without a ballot, the changes are made at once.
+ */
+export function propose(db: SqliteFile, conditions: readonly Condition[], ballot: Ballot | null): Proposed {
+  const last = proposalIn(db);
+  const slot = (last?.slot ?? -1) + 1;
+  if (last?.isChosen === false) return { verdicts: [], slot };
+  const shown = new Map<string, Shown>();
+  const [verdicts, rows, changed]: [Verdict[], NewVersion[], NewVersion[]] = [[], [], []];
+  let chars = 0;
+  for (const condition of conditions) {
+    const { id, bucket, name, ofVersion, expiredMs } = condition;
+    const place = `${bucket}/${name}`;
+    if (chars > PROPOSAL_MAX_CHARS || mustWait(condition, conditions.slice(0, verdicts.length))) break;
+    const examined = () => shown.get(place) ?? shownBy(topOf(db, bucket, name));
+    const isTaken = rows.some((row) => row.id === id);
+    const result = ofVersion
+      ? amended(db, id, ofVersion, expiredMs, condition.by)
+      : (refusalOf(condition, examined()) ?? (isTaken ? "ended" : rowFor(db, condition, examined(), ballot)));
+    verdicts.push(isRow(result) ? "done" : result);
+    if (!isRow(result)) continue;
+    (ofVersion ? changed : rows).push(result);
+    chars += result.details.length;
+    if (!ofVersion) shown.set(place, shownBy(liveVersionOf(result, db.nowMs)));
+  }
+  const changes = { rows, ...(changed.length > 0 && { amended: changed }) };
+  if (!ballot) carryOut(db, changes);
+  else if (verdicts.includes("done")) {
+    const proposers = [ballot.life, ...(last?.proposers ?? [])].slice(0, PROPOSERS_MAX_COUNT);
+    storeProposal(db, { slot, isChosen: false, ballot, proposers, ...changes });
+  }
+  return { verdicts, slot };
+}
+
+/**
+ * Whether a change could depend on an earlier one of the same proposal, which the table does not show yet. Destroying
+ * old versions makes no other one current, so lifecycle rules need not wait for each other.
+ */
+function mustWait(condition: Condition, earlier: readonly Condition[]): boolean {
+  const onlyIf = ({ ofVersion }: Condition) => (ofVersion?.kind === "destroy" ? ofVersion.onlyIf : undefined);
+  return earlier.some((other) => {
+    if (other.bucket !== condition.bucket || other.name !== condition.name) return false;
+    if (!other.ofVersion || !condition.ofVersion) return other.ofVersion !== condition.ofVersion;
+    return other.id === condition.id || onlyIf(other) !== onlyIf(condition);
+  });
+}
+
+function carryOut(db: SqliteFile, { rows, amended: changed = [] }: Pick<Proposal, "rows" | "amended">): void {
+  for (const row of rows) show(db, row);
+  for (const row of changed) amend(db, row);
+}
+
+/** The row lies directly behind the examined one, so it hides no change that this node has not seen. */
+function rowFor(db: SqliteFile, condition: Condition, examined: Shown, ballot: Ballot | null): NewVersion | "ended" {
+  const { id, bucket, name, isDeletion } = condition;
+  const row = isDeletion ? markerOf({ id, bucket, name }, condition.by) : publishable(db, id);
+  if (!row || row.bucket !== bucket || row.name !== name) return "ended";
+  const [ms, tie, step] = examined.order;
+  const order = ballot ? ([ms, tie, step + 1] as const) : undefined;
+  const shownMs = Math.max(db.nowMs, examined.shownMs + 1, lastShownMs(db, bucket, name) + 1);
+  const born = newStamp(db, bucket); // here, because several deciders may choose the proposal
+  return { ...row, details: stamped(row, shownMs, { order, ...fixedFor(db, row), ...timesFor(db, shownMs), born }) };
+}
+
+/** Proposes the rows of the open proposal with another ballot. They may have been chosen already. */
+export function proposeAgain(db: SqliteFile, ballot: Ballot): void {
+  const proposal = proposalIn(db);
+  if (proposal?.isChosen === false) storeProposal(db, { ...proposal, ballot });
+}
+
+/**
+ * Lets names show the rows of the proposal that a majority has confirmed. Returns false if another one has
+ * replaced it. Without a ballot, any open proposal counts.
+ */
+export function choose(db: SqliteFile, ballot: Ballot | null): boolean {
+  const proposal = proposalIn(db);
+  if (!proposal || proposal.isChosen || (ballot && compareBallots(ballot, proposal.ballot) !== 0)) return false;
+  carryOut(db, proposal);
+  const { slot, proposers } = proposal;
+  storeProposal(db, { slot, isChosen: true, ballot: proposal.ballot, proposers, rows: [] });
+  return true;
+}
+
+/** Stores the row of a proposal, if that is greater than the one that this node has. Returns whether it is. */
+export function mergeProposal(db: SqliteFile, row: NewVersion, change?: Change): boolean {
+  const [own, { details }] = [proposalIn(db), row];
+  if (!isGreater(JSON.parse(JSON.parse(details).metadata.proposal), own)) return false;
+  return own ? update(db, row.id, { details }, "TRUE", change) : put(db, row, LIVE, change);
+}
+
+function storeProposal(db: SqliteFile, proposal: Proposal): void {
+  const details = JSON.stringify({ parts: [], modifiedMs: 0, metadata: { proposal: JSON.stringify(proposal) } });
+  const row = { id: PROPOSAL_ID, bucket: SYSTEM_BUCKET, name: "proposal", expiresMs: null, sizeBytes: 0, details };
+  mergeProposal(db, { ...row, details: stamped(row, db.nowMs) });
+}
+
+function isGreater(a: Proposal, b: Proposal | undefined): boolean {
+  return !b || (a.slot - b.slot || Number(a.isChosen) - Number(b.isChosen) || compareBallots(a.ballot, b.ballot)) > 0;
+}
+
+function isRow(result: Verdict | NewVersion): result is NewVersion {
+  return typeof result === "object" && "id" in result;
+}
+
+/** A name without a row is behind all that was deleted and forgotten, and before all that may still arrive. */
+function shownBy(top: FileVersion | null): Shown {
+  if (!top) return { file: null, order: [0, "", 0], shownMs: 0 };
+  return { file: isMarker(top) ? null : top, order: orderOf(top), shownMs: shownMsOf(top) };
+}
+
+/** Returns undefined if the condition holds. */
+function refusalOf({ id, expected, rule, expiredMs }: Condition, shown: Shown): Verdict | undefined {
+  const file = shown.file && !isExpired(shown.file, rule, expiredMs) ? shown.file : null;
+  if (file?.id === id) return "repeated"; // the client repeats a request whose result it did not get
+  const etag = file && etagOf(file);
+  const holds = file ? [etag, "present", exactly(file)].includes(expected) : expected === "absent";
+  return holds ? undefined : { etag };
+}

@@ -1,0 +1,49 @@
+import { KIB } from "../../core/limits.ts";
+import { hasEncryption } from "../../peer/encryption-protocol.ts";
+import { SYSTEM_BUCKET } from "../object-version.ts";
+import type { Directory } from "./metadata-store.ts";
+import type { NewVersion } from "./schema.ts";
+
+export const UNNOTED_MAX_BYTES = 64 * KIB;
+
+/** A kill leaves the bytes of at most so many uploads behind. 0 turns it off. */
+export const UNNOTED_MAX_COUNT = 32;
+
+/** Small uploads that store their bytes without an open row, which saves one of their two transactions. */
+export class UnnotedUploads {
+  private readonly directory: Pick<Directory, "write">;
+  private readonly rows = new Map<string, NewVersion>();
+  /** Failed uploads whose row could not be written. They keep their place, so a full disk leaves no more bytes than a kill. */
+  private readonly owed: string[] = [];
+
+  constructor(directory: Pick<Directory, "write">) {
+    this.directory = directory;
+  }
+
+  /** If it returns true, `published` or `failed` must follow. An encrypted upload needs its row, so that its key counts as in use. */
+  take(row: NewVersion): boolean {
+    if (this.rows.size >= UNNOTED_MAX_COUNT || row.sizeBytes > UNNOTED_MAX_BYTES) return false;
+    if (row.bucket === SYSTEM_BUCKET || hasEncryption(row.details)) return false;
+    this.rows.set(row.id, row);
+    return true;
+  }
+
+  rowOf(id: string): NewVersion | undefined {
+    return this.rows.get(id);
+  }
+
+  published(id: string): void {
+    this.rows.delete(id);
+    for (const other of this.owed.splice(0)) this.failed(other);
+  }
+
+  /** Writes the open row, so that the bytes are removed. That does not undo a publication that has only timed out. */
+  failed(id: string): void {
+    const row = this.rows.get(id);
+    if (!row) return;
+    this.directory.write("note", row).then(
+      () => this.rows.delete(id),
+      () => this.owed.push(id),
+    );
+  }
+}

@@ -1,0 +1,81 @@
+/** What an event is, and which ones a filter selects. */
+
+import { type FileVersion, isMarker } from "../../object-version.ts";
+import { idAt, shownMsOf, timesOf } from "../codec.ts";
+
+export const EVENT_KINDS = [
+  "s3:ObjectCreated:Put",
+  "s3:ObjectCreated:Post",
+  "s3:ObjectCreated:Copy",
+  "s3:ObjectCreated:CompleteMultipartUpload",
+  "s3:ObjectRemoved:Delete",
+  "s3:ObjectRemoved:DeleteMarkerCreated",
+] as const;
+
+export type EventKind = (typeof EVENT_KINDS)[number];
+
+export interface FileEvent {
+  readonly kind: EventKind;
+  /** The file or delete marker, without its parts. */
+  readonly version: FileVersion;
+  readonly stamp: string;
+  readonly timeMs: number;
+  /** Like `timeMs`, but later than the earlier versions of the name, also after a wrong clock. */
+  readonly orderMs: number;
+  /** Identifies the event. Of two events of a name, the later one has the greater text. */
+  readonly sequencer: string;
+  /** The name of the access key. Undefined without one, and for what a rule of the bucket did. */
+  readonly by: string | undefined;
+}
+
+export interface EventFilter {
+  /** Kinds, which may end with `*`. */
+  readonly events: readonly string[];
+  readonly prefix: string;
+  readonly suffix: string;
+}
+
+export interface EventRule extends EventFilter {
+  /** Chosen by the client. May be empty. */
+  readonly id: string;
+  /** As the client spelled it. */
+  readonly arn: string;
+  /** A name in CASK_WEBHOOKS. */
+  readonly target: string;
+}
+
+export function eventOf(version: FileVersion, stamp: string): FileEvent {
+  const { id, details } = version;
+  const [isEnd, shownMs] = [stamp === details.ended, shownMsOf(version)];
+  const sequencer = `${idAt(shownMs)}${id}${Number(isEnd)}`.toUpperCase();
+  if (isEnd) {
+    const timeMs = details.endTimesMs?.at(-1) ?? details.endedMs ?? shownMs;
+    const orderMs = Math.max(timeMs, shownMs + 0.5);
+    return { kind: "s3:ObjectRemoved:Delete", version, stamp, timeMs, orderMs, sequencer, by: details.endedBy };
+  }
+  const timeMs = (details.restoredMs ?? timesOf(version)).at(-1) as number;
+  return { kind: kindOf(version), version, stamp, timeMs, orderMs: shownMs, sequencer, by: details.uploader };
+}
+
+function kindOf(version: FileVersion): EventKind {
+  const { isVersioned, via, sha1 } = version.details;
+  if (isMarker(version)) return `s3:ObjectRemoved:${isVersioned === undefined ? "Delete" : "DeleteMarkerCreated"}`;
+  return `s3:ObjectCreated:${via ?? (sha1 === "" ? "CompleteMultipartUpload" : "Put")}`;
+}
+
+export function isCreation({ kind }: FileEvent): boolean {
+  return kind.startsWith("s3:ObjectCreated:");
+}
+
+export function isOfKind(pattern: string, kind: EventKind): boolean {
+  return pattern === kind || pattern === `${kind.slice(0, kind.lastIndexOf(":"))}:*`;
+}
+
+export function matches({ events, prefix, suffix }: EventFilter, { kind, version: { name } }: FileEvent): boolean {
+  return name.startsWith(prefix) && name.endsWith(suffix) && events.some((pattern) => isOfKind(pattern, kind));
+}
+
+/** Equal for equal rules. */
+export function textOfRule({ id, arn, events, prefix, suffix }: EventRule): string {
+  return JSON.stringify([id, arn, events.toSorted(), prefix, suffix]);
+}

@@ -1,0 +1,30 @@
+/**
+ * A row moves to a later number with each change. Its *stamps* never move: `born` is the change that published it,
+ * and `ended` the one that expired, evicted or destroyed it. Each stamp is one event.
+ */
+import type { Vector } from "../../../peer/replication-protocol.ts";
+import { SYSTEM_BUCKET } from "../../object-version.ts";
+import type { SqliteFile } from "../sqlite-file.ts";
+import { type Change, nextChange } from "../version-vectors.ts";
+
+/** Hexadecimal, and of fixed width, so that the stamps of a series sort as texts. */
+const NUMBER_CHARS = 10;
+
+export function stampAt(series: string, number: number): string {
+  return `${series}:${number.toString(16).padStart(NUMBER_CHARS, "0")}`;
+}
+
+export function placeOf(stamp: string): [series: string, number: number] {
+  return [stamp.slice(0, -NUMBER_CHARS - 1), Number.parseInt(stamp.slice(-NUMBER_CHARS), 16)];
+}
+
+/** `change` must have begun on this node. Default: a number that no row has. The system bucket has no events. */
+export function newStamp(db: SqliteFile, bucket: string, change?: Change): string | undefined {
+  return bucket === SYSTEM_BUCKET ? undefined : stampAt(db.series, (change ?? nextChange(db))[1]);
+}
+
+/** The marks of the vector must be expanded. */
+export function hasStamp(vector: Vector, stamp: string): boolean {
+  const [series, number] = placeOf(stamp);
+  return number <= (vector[series] ?? 0);
+}

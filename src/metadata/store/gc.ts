@@ -1,0 +1,266 @@
+/** Ends files, knows whose bytes must be removed, and forgets rows. */
+
+import type { Key } from "../../core/key.ts";
+import type { Vector } from "../../peer/replication-protocol.ts";
+import { type FileVersion, HIDDEN, SYSTEM_BUCKET } from "../object-version.ts";
+import { correctTotals, endParts, expire, keepLatest } from "./changes.ts";
+import { idAt, isIntact, isIntactRecord } from "./codec.ts";
+import { hasOpenProposal } from "./decisions.ts";
+import { unneededRows } from "./events/purging.ts";
+import { after, find, list, version } from "./lists.ts";
+import { end, rowOf } from "./rows.ts";
+import {
+  DELETED_BLOBS,
+  deletedBlobName,
+  FOLLOWS_RULE,
+  GONE,
+  LIVE,
+  MODIFIED,
+  NEVER_SHOWN,
+  OPEN,
+  PARTS,
+  partPrefix,
+  recordOf,
+  SIDECARS,
+  uploadOf,
+  versionOf,
+} from "./schema.ts";
+import type { Row, SqliteFile } from "./sqlite-file.ts";
+import { expanded, joinVector } from "./version-vectors.ts";
+import { horizonMs, raiseHorizon } from "./versions/horizons.ts";
+
+/** Versions are forgotten this much later than their bytes, when every node has removed these. */
+export const PURGE_AFTER_MS = 86_400_000;
+
+/** After damage to a disk, deleted replicas may appear again. Until this time they are removed. */
+const DELETED_BLOBS_KEEP_MS = 90 * 86_400_000;
+
+/** We assume that no client repeats the completion of an upload in parts later than this. */
+const COMPLETION_RETRY_MAX_MS = 86_400_000;
+
+/**
+ * An upload in parts that has ended, but may need its bytes again. A node that does not know of its end may have
+ * completed it before it was aborted, or may complete it a second time. Takes two values: since when a completion
+ * may be repeated, and the changes that no member can undo.
+ */
+const mayReturn = (row: string) => `(${row}.state = ${GONE} AND ${row}.details ->> '$.sha1' IS ''
+  AND (${row}.size = ${NEVER_SHOWN} OR (${row}.size > 0 AND ifnull(${row}.details ->> '$.shownMs', 0) > ?))
+  AND NOT EXISTS (SELECT 1 FROM json_each(?) JOIN series ON series.name = key
+    WHERE series.id = ${row}.series AND value >= ${row}.number))`;
+
+/** A part of an upload that may still become a file. Takes the values of `mayReturn`. */
+const IS_NEEDED_PART = `(bucket = '${SYSTEM_BUCKET}' AND name GLOB '${PARTS}*' AND EXISTS (SELECT 1 FROM versions AS upload
+  WHERE upload.id = substr(versions.name, ${PARTS.length + 1}, 32)
+    AND (upload.state = ${OPEN} OR (upload.size = ${NEVER_SHOWN} AND ${mayReturn("upload")}))))`;
+
+/** They are not kept: a rebuild would bring back a delete marker that a user has removed. */
+const ENDED_SIDECARS = `SELECT * FROM versions INDEXED BY deleted_names WHERE state = ${GONE} AND removed = 0
+  AND bucket = '${SYSTEM_BUCKET}' AND name >= '${SIDECARS}' AND name < '${after(SIDECARS)}' AND changed_ms > ? LIMIT ?`;
+
+/** A damaged row may name other blobs, or none. Its own stay on the disk. */
+function withIntactParts(row: Row): FileVersion {
+  return isIntactRecord(recordOf(row)) ? versionOf(row) : versionOf(row, '{"parts":[]}');
+}
+
+/** Markers that end in one transaction. */
+const BATCH_COUNT = 1_000;
+
+/**
+ * Returns live versions that have expired, uploads without progress since `abandonedMs`, and
+ * parts that a crash left when their upload ended. `isSpared`: a lifecycle rule says when the upload ends.
+ */
+export function ended(
+  db: SqliteFile,
+  nowMs: number,
+  abandonedMs: number,
+  limit: number,
+  isSpared: (upload: FileVersion) => boolean = () => false,
+): string[] {
+  const expired = `SELECT * FROM versions WHERE state = ${LIVE} AND expires_ms <= ?`;
+  const abandoned = `SELECT * FROM versions WHERE state = ${OPEN} AND changed_ms <= ?`;
+  const ids = (rows: Row[]) => rows.map(({ id }) => id as string);
+  const isIdle = (id: string) => !partsOf(db, id, LIVE).some(({ changedMs }) => changedMs > abandonedMs);
+  const left = `SELECT id FROM versions AS part WHERE state = ${LIVE} AND bucket = ? AND name >= ? AND name < ?
+    AND changed_ms <= ? AND EXISTS (SELECT 1 FROM versions WHERE id = substr(part.name, ${PARTS.length + 1}, 32) AND state <> ${OPEN}) LIMIT ?`;
+  return [
+    ...idsOf(db, expired, [nowMs], limit, isIntact), // a damaged time would end the file on all nodes
+    ...idsOf(db, abandoned, [abandonedMs], limit, (row) => !isSpared(versionOf(row))).filter(isIdle),
+    ...ids(db.all(left, SYSTEM_BUCKET, PARTS, after(PARTS), abandonedMs, limit)),
+  ];
+}
+
+/** Returns files without an expiry of their own that are older than `untilMs`. `isForAll`: see Buckets. */
+export function expired(
+  db: SqliteFile,
+  bucket: string,
+  { untilMs, isForAll }: { readonly untilMs: number; readonly isForAll: boolean },
+  limit: number,
+): string[] {
+  const isIncluded = isForAll ? "TRUE" : "details ->> '$.shownMs' IS NOT NULL";
+  const sql = `SELECT * FROM versions WHERE ${FOLLOWS_RULE} AND bucket = ? AND ${MODIFIED} <= ? AND ${isIncluded}
+    ORDER BY ${MODIFIED}`;
+  // The time in the id confirms the age, except after a restore or a wrong clock.
+  const firstNewer = idAt(untilMs + 1);
+  return idsOf(db, sql, [bucket, untilMs], limit, (row) => (row["id"] as string) < firstNewer || isIntact(row));
+}
+
+/** Reads one row at a time, because each may have 10,000 parts. */
+function idsOf(
+  db: SqliteFile,
+  sql: string,
+  values: readonly (string | number)[],
+  limit: number,
+  isWanted: (row: Row) => boolean,
+): string[] {
+  const ids: string[] = [];
+  db.checked(() => {
+    for (const row of db.iterate(sql, ...values)) {
+      if (ids.length === limit) break;
+      if (isWanted(row)) ids.push(row["id"] as string);
+    }
+  });
+  return ids;
+}
+
+/** Ends files, and uploads with their parts. */
+export function endAll(db: SqliteFile, ids: readonly string[]): void {
+  for (const id of ids) {
+    expire(db, id);
+    while (!endParts(db, id));
+  }
+}
+
+function partsOf(db: SqliteFile, uploadId: string, state: number): FileVersion[] {
+  const prefix = partPrefix(uploadId);
+  const select = `SELECT * FROM versions WHERE state = ${state} AND removed = 0 AND bucket = ? AND name >= ? AND name < ?`;
+  return db.all(select, SYSTEM_BUCKET, prefix, after(prefix)).map((row) => versionOf(row));
+}
+
+/**
+ * Returns versions whose bytes this node must remove. From then on, `isDeleted` is true for their blobs. These are the
+ * ones that were gone by a time, which some buckets have of their own, and the files that were gone by the horizon of their
+ * bucket or by `purgedMs`. Markers last their whole time, because they keep late uploads hidden. `settled`: changes that
+ * no member can undo.
+ */
+export function beginRemoval(
+  db: SqliteFile,
+  until: number | { readonly ms: number; readonly byBucket: ReadonlyMap<string, number> },
+  limit: number,
+  purgedMs = 0,
+  settled: Vector = {},
+): FileVersion[] {
+  const { nowMs } = db;
+  const unremoved = `state = ${GONE} AND removed = 0`;
+  const isDue = `changed_ms <= ? AND (changed_ms <= ? OR size <> ${HIDDEN})`;
+  const limits = [nowMs - COMPLETION_RETRY_MAX_MS, JSON.stringify(expanded(db, settled))];
+  const select = `SELECT * FROM versions INDEXED BY unremoved WHERE ${unremoved} AND bucket = ? AND ${isDue}
+    AND NOT ${IS_NEEDED_PART} AND NOT ${mayReturn("versions")} LIMIT ?`;
+  const next = (after: string) =>
+    `SELECT min(bucket) AS bucket FROM versions INDEXED BY unremoved WHERE ${unremoved} AND ${after}`;
+  const rows: Row[] = [];
+  let bucket = db.get(next("TRUE"))?.["bucket"];
+  while (typeof bucket === "string" && rows.length < limit) {
+    const untilMs = typeof until === "number" ? until : (until.byBucket.get(bucket) ?? until.ms);
+    const filesMs = Math.max(untilMs, purgedMs, horizonMs(db, bucket, db.timesMs[0] as number));
+    const due = db.all(select, bucket, filesMs, untilMs, ...limits, ...limits, limit - rows.length);
+    raiseHorizon(db, bucket, Math.max(0, ...due.map((row) => row["changed_ms"] as number)));
+    rows.push(...due);
+    if (bucket === SYSTEM_BUCKET) rows.push(...db.all(ENDED_SIDECARS, filesMs, limit - rows.length));
+    bucket = db.get(next("bucket > ?"), bucket)?.["bucket"];
+  }
+  const versions = rows.flatMap((row) => withRemovable(db, withIntactParts(row)));
+  for (const version of versions) noteBlobsOf(db, version);
+  db.run("DELETE FROM deleted_blobs WHERE since_ms < ?", nowMs - DELETED_BLOBS_KEEP_MS);
+  return versions;
+}
+
+/** For a row that is deleted or overwritten before its bytes were removed. */
+export function noteDeletedBlobs(db: SqliteFile, id: string): void {
+  const row = rowOf(db, id);
+  if (row && row.removed === 0) noteBlobsOf(db, withIntactParts(row));
+}
+
+function noteBlobsOf(db: SqliteFile, { details }: FileVersion): void {
+  for (const { key } of details.parts ?? []) db.run("INSERT OR IGNORE INTO deleted_blobs VALUES (?, ?)", key, db.nowMs);
+}
+
+/** The blobs of a finished upload in parts belong to the file, and are removed with it. */
+function withRemovable(db: SqliteFile, ended: FileVersion): FileVersion[] {
+  const uploadId = ended.bucket === SYSTEM_BUCKET ? uploadOf(ended.name) : null;
+  if (uploadId === null) return [ended];
+  const upload = version(db, uploadId);
+  if (!upload || upload.state === "open") return [];
+  const used = new Set(upload.details.parts.map(({ key }) => key));
+  const parts = ended.details.parts.filter(({ key }) => !used.has(key));
+  return [{ ...ended, details: { ...ended.details, parts } }];
+}
+
+export function endRemoval(db: SqliteFile, ids: readonly string[]): void {
+  for (const id of ids) db.run("UPDATE versions SET removed = 1 WHERE id = ?", id);
+}
+
+export function* deletedBlobs(db: SqliteFile): Generator<Key> {
+  const next = "SELECT key FROM deleted_blobs WHERE key > ? ORDER BY key LIMIT 1000";
+  for (let keys = [""]; keys.length > 0; ) {
+    keys = db.all(next, keys.at(-1) as string).map(({ key }) => key as string);
+    yield* keys as Key[];
+  }
+  yield* deletedByKey(db);
+}
+
+/** Blobs that an operator deleted. */
+export function* deletedByKey(db: SqliteFile): Generator<Key> {
+  for (let next: string | null = ""; next !== null; ) {
+    const page = list(db, SYSTEM_BUCKET, { prefix: DELETED_BLOBS, from: next, limit: 1_000 });
+    for (const { name } of page.files) yield name.slice(DELETED_BLOBS.length) as Key;
+    next = page.next;
+  }
+}
+
+export function isDeleted(db: SqliteFile, key: Key): boolean {
+  const isRemoved = db.getColumns("SELECT 1 FROM deleted_blobs WHERE key = ?", key) !== undefined;
+  return isRemoved || find(db, SYSTEM_BUCKET, deletedBlobName(key)) !== null;
+}
+
+/** Ends what `hide` made and all members have seen. Returns how many. */
+export function endHidden(db: SqliteFile, stable: Vector): number {
+  const seenByAll = expanded(db, stable);
+  if (hasOpenProposal(db)) return 0; // it may still put a row behind one that a marker has replaced
+  const hidden = db.all(
+    `SELECT versions.id, bucket, versions.name, number, series.name AS series_name
+     FROM versions JOIN series ON series.id = series WHERE state = ${LIVE} AND size < 0 LIMIT ${BATCH_COUNT}`,
+  ) as { id: string; bucket: string; name: string; number: number; series_name: string }[];
+  const seen = hidden.filter(({ series_name, number }) => (seenByAll[series_name] ?? 0) >= number);
+  for (const { id, bucket, name } of seen) {
+    keepLatest(db, bucket, name);
+    if (rowOf(db, id)?.state === LIVE) end(db, id); // otherwise it has become a version
+  }
+  return seen.length;
+}
+
+/** Whether there are rows that were gone by this time and are not forgotten yet. */
+export function hasEnded(db: SqliteFile, untilMs: number): boolean {
+  const gone = `SELECT 1 FROM versions WHERE state = ${GONE} AND removed IN (0, 1) AND changed_ms <= ? LIMIT 1`;
+  return db.get(gone, untilMs) !== undefined;
+}
+
+/**
+ * Deletes versions that were gone by `untilMs`, whose bytes this node has removed, whose events are sent, and which
+ * every member has seen. `stable`: the changes that all members have. Returns their number.
+ */
+export function purge(db: SqliteFile, untilMs: number, stable: Vector, limit: number): number {
+  const seenByAll = expanded(db, stable);
+  correctTotals(db); // for quotas: each node purges regularly, but only one shrinks buckets
+  const rows = unneededRows(db, untilMs, limit);
+  const known = rows.filter(({ id, name, number }) => {
+    const isSeen = (seenByAll[name as string] ?? 0) >= (number as number);
+    return isSeen && partsOf(db, id as string, GONE).length === 0; // they need it to know what to remove
+  });
+  const purged: Record<string, number> = {};
+  for (const { id, name, number } of known as { id: string; name: string; number: number }[]) {
+    db.run("DELETE FROM versions WHERE id = ?", id);
+    purged[name] = Math.max(number, purged[name] ?? 0);
+  }
+  joinVector(db, "purged", purged);
+  return known.length;
+}

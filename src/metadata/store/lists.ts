@@ -1,0 +1,343 @@
+/** Finds and lists what names show. */
+import { CaskError } from "../../core/errors.ts";
+import type { Key } from "../../core/key.ts";
+import { COCKATIEL_BUCKET, type FileVersion, HIDDEN, SYSTEM_BUCKET } from "../object-version.ts";
+import {
+  COUNTED,
+  GONE,
+  HAS_ENDED,
+  KEPT,
+  KEPT_TOTALS,
+  LAST_USE,
+  LIVE,
+  NAMED,
+  OPEN,
+  PARTS,
+  RANK,
+  versionOf,
+} from "./schema.ts";
+import type { Row, SqliteFile } from "./sqlite-file.ts";
+
+export interface ListOptions {
+  readonly prefix?: string;
+  /** Names that contain it after the prefix are combined to one folder. */
+  readonly delimiter?: string;
+  /** The first name that may be in the list. */
+  readonly from?: string;
+  /** Without it, `details.parts` is empty, because a file may have 10,000. */
+  readonly withParts?: boolean;
+  /** Such files are left out. It is only called for files with an expiry, unless `hasRule` is true. */
+  readonly isExpired?: (file: FileVersion) => boolean;
+  /** The bucket says when its files expire. */
+  readonly hasRule?: boolean;
+  /** The list ends early after some milliseconds of work, such as for expired files or many parts. */
+  readonly inSteps?: boolean;
+  /** Asked before each name until the page is full. If it returns true, the list ends early. See `beginSlice`. */
+  readonly mustPause?: () => boolean;
+  readonly limit: number;
+}
+
+export interface Listing<File = FileVersion> {
+  readonly files: readonly File[];
+  /** Common prefixes, up to and including the delimiter. */
+  readonly folders: readonly string[];
+  /** `from` for the rest of the list, or null at its end. */
+  readonly next: string | null;
+  /** The last file or folder in the list, or "". */
+  readonly last: string;
+}
+
+interface Listed {
+  readonly files: FileVersion[];
+  readonly folders: string[];
+  last: string;
+  charsLeft: number;
+}
+
+export interface BucketTotals {
+  readonly bucket: string;
+  readonly files: number;
+  readonly bytes: number;
+  /** Versions that their names do not show. Missing if there are none. */
+  readonly old?: { readonly files: number; readonly bytes: number };
+}
+
+export interface SavedVersion extends FileVersion {
+  readonly isOld?: true;
+}
+
+export function find(db: SqliteFile, bucket: string, name: string): FileVersion | null {
+  const found = top(db, bucket, name);
+  return found?.sizeBytes === HIDDEN ? null : found;
+}
+
+/** Like `find`, but it may be a delete marker. */
+export function top(db: SqliteFile, bucket: string, name: string): FileVersion | null {
+  const columns = db.getColumns(FIND, bucket, name);
+  if (!columns) return null;
+  const [id, changed_ms, expires_ms, size, details] = columns;
+  return parsed(db, { id, bucket, name, state: LIVE, changed_ms, expires_ms, size, details } as Row);
+}
+
+export function version(db: SqliteFile, id: string): FileVersion | null {
+  const row = db.get("SELECT * FROM versions WHERE id = ?", id);
+  return row ? parsed(db, row) : null;
+}
+
+/** Returns the live rows of a name as `find` orders them, the last one that has ended, and the greatest old one. */
+export function lastRows(db: SqliteFile, bucket: string, name: string): Row[] {
+  return db.all(LAST_ROWS, bucket, name, bucket, name, bucket, name);
+}
+
+function parsed(db: SqliteFile, row: Row): FileVersion {
+  return db.checked(() => versionOf(row));
+}
+
+/** Returns when the file was used that was not used for longest, or null. */
+export function leastUsedMs(db: SqliteFile, bucket: string): number | null {
+  const sql = `SELECT ${LAST_USE} AS ms FROM versions WHERE ${COUNTED} AND bucket = ? ORDER BY ${LAST_USE} LIMIT 1`;
+  return (db.get(sql, bucket)?.["ms"] ?? null) as number | null;
+}
+
+/** Returns the first ids after `after` of versions that names show. */
+export function liveIds(db: SqliteFile, after: string, limit: number): string[] {
+  const sql = `SELECT id FROM versions WHERE ${SHOWN} AND id > ? ORDER BY id LIMIT ?`;
+  return db.all(sql, after, limit).map(({ id }) => id as string);
+}
+
+/** The time to list a folder does not depend on the number of files elsewhere. */
+export function list(db: SqliteFile, bucket: string, options: ListOptions): Listing {
+  const { prefix = "", from = "", inSteps = false, limit } = options;
+  const listed: Listed = {
+    files: [],
+    folders: [],
+    last: "",
+    charsLeft: inSteps ? STEP_CHARS : Number.POSITIVE_INFINITY,
+  };
+  const { files, folders } = listed;
+  let next: string | null = Buffer.compare(Buffer.from(from), Buffer.from(prefix)) > 0 ? from : prefix;
+  db.checked(() => {
+    while (next !== null && files.length + folders.length < limit && listed.charsLeft > 0) {
+      next = listSome(db, bucket, next, options, listed);
+    }
+  });
+  // After a folder at the end of the page, it is not known yet whether more follows.
+  return {
+    files,
+    folders,
+    next: next !== null && hasMore(db, bucket, prefix, next) ? next : null,
+    last: listed.last,
+  };
+}
+
+function hasMore(db: SqliteFile, bucket: string, prefix: string, from: string): boolean {
+  const sql = `SELECT 1 FROM versions WHERE state = ${LIVE} AND bucket = ? AND name >= ? AND name < ? AND size != ${HIDDEN} LIMIT 1`;
+  return db.all(sql, bucket, from, after(prefix) ?? new Uint8Array()).length > 0;
+}
+
+/** Returns where to continue: after a folder, or at the first name that is left. */
+function listSome(db: SqliteFile, bucket: string, from: string, options: ListOptions, into: Listed): string | null {
+  const { prefix = "", delimiter = "", isExpired = never, hasRule = false, withParts = false, limit } = options;
+  const end = after(prefix) ?? new Uint8Array(); // greater than any text
+  const rows = db.iterateColumns(LIST, bucket, from, end) as Iterable<[string, string, ...unknown[]]>;
+  let last: string | undefined;
+  for (const [id, name, changed_ms, expires_ms, size, details] of rows) {
+    if (name === last) continue; // an older version, which a concurrent change did not know
+    last = name;
+    const isFull = into.files.length + into.folders.length === limit;
+    if (!isFull && options.mustPause?.()) into.charsLeft = 0;
+    if (into.charsLeft <= 0) return name;
+    into.charsLeft -= (details as string).length + ROW_CHARS;
+    if (size === HIDDEN) continue;
+    const file = () => {
+      const row = { id, bucket, name, state: LIVE, changed_ms, expires_ms, size } as Row;
+      return versionOf(row, withParts ? (details as string) : withoutParts(details as string));
+    };
+    if ((hasRule || expires_ms !== null) && isExpired(file())) continue;
+    if (isFull) return name;
+    const at = delimiter === "" ? -1 : name.indexOf(delimiter, prefix.length);
+    if (at >= 0) {
+      const folder = name.slice(0, at + delimiter.length);
+      into.folders.push(folder);
+      into.last = folder;
+      return after(folder);
+    }
+    into.files.push(file());
+    into.last = name;
+  }
+  return null;
+}
+
+/** Returns what a name showed last before it was deleted, if the bytes are still kept. */
+export function deletedVersion(db: SqliteFile, bucket: string, name: string): FileVersion | null {
+  const deleted = `state = ${GONE} AND removed = 0 AND size >= 0`;
+  const sql = `SELECT * FROM versions WHERE ${deleted} AND bucket = ? AND name = ? ORDER BY ${SHOWN_AT} DESC LIMIT 1`;
+  const kept = `SELECT * FROM versions WHERE state = ${KEPT} AND bucket = ? AND name = ? AND size >= 0 ORDER BY ${RANK} DESC`;
+  const row = db.get(kept, bucket, name) ?? db.get(sql, bucket, name);
+  return row ? parsed(db, row) : null;
+}
+
+/** Returns the keys of the blobs that are kept for versions which their names do not show, in steps. */
+export function* endedBlobs(db: SqliteFile): Generator<Key[]> {
+  const sets = [
+    ["id", `deleted_names WHERE state = ${GONE} AND removed = 0`],
+    [RANK, `kept WHERE state = ${KEPT}`],
+  ];
+  for (const [order, set] of sets) {
+    const sql = `SELECT *, ${order} AS place FROM versions INDEXED BY ${set}
+      AND (bucket, name, ${order}) > (?, ?, ?) ORDER BY bucket, name, ${order} LIMIT 20`;
+    for (let last: Row | undefined = { bucket: "", name: "", place: "" }; last; ) {
+      const rows: Row[] = db.all(sql, last["bucket"] as string, last["name"] as string, last["place"] as string);
+      for (const row of rows) yield parsed(db, row).details.parts.map(({ key }) => key);
+      last = rows.at(-1);
+    }
+  }
+}
+
+/** Returns whether `hide` ended what a name showed last, and its bytes are still kept. */
+export function isHidden(db: SqliteFile, bucket: string, name: string): boolean {
+  return find(db, bucket, name) === null && deletionOf(db, bucket, name) !== undefined;
+}
+
+/** What an upload notes as `deletion`: see FileDetails. */
+export function knownDeletion(db: SqliteFile, bucket: string, name: string): string | undefined {
+  return bucket === COCKATIEL_BUCKET ? deletionOf(db, bucket, name) : undefined;
+}
+
+/** Returns the id of the latest deletion by `hide`, as far as bytes from that time are still kept. */
+function deletionOf(db: SqliteFile, bucket: string, name: string): string | undefined {
+  const states = [`state = ${LIVE}`, `state = ${GONE} AND removed = 0`];
+  const ids = states.flatMap((state) => {
+    const select = `SELECT max(id) AS id FROM versions WHERE ${state} AND size = ${HIDDEN} AND bucket = ? AND name = ?`;
+    return (db.get(select, bucket, name)?.["id"] ?? []) as string | [];
+  });
+  return ids.sort().at(-1);
+}
+
+/** Uploads in parts that have no file yet, in the order of their begin. */
+export function uploads(db: SqliteFile, bucket: string): FileVersion[] {
+  const sql = `SELECT * FROM versions WHERE state = ${OPEN} AND bucket = ? ORDER BY id`;
+  return db.all(sql, bucket).map((row) => parsed(db, row));
+}
+
+/** Returns the greatest id, which begins with the latest time that any node has used. Ids without a time don't count. */
+export function greatestId(db: SqliteFile): string | null {
+  return (db.getColumns("SELECT max(id) FROM versions WHERE id >= '000000000001'")?.[0] ?? null) as string | null;
+}
+
+/** Returns the names of all buckets with files or versions. */
+export function buckets(db: SqliteFile): string[] {
+  const names = new Set<string>();
+  for (const set of [`live WHERE ${COUNTED}`, `kept WHERE state = ${KEPT}`]) {
+    const next = `SELECT bucket FROM versions INDEXED BY ${set} AND bucket > ? ORDER BY bucket LIMIT 1`;
+    for (let row = db.get(next, ""); row; row = db.get(next, row["bucket"] as string))
+      names.add(row["bucket"] as string);
+  }
+  return [...names].sort();
+}
+
+/**
+ * Returns what all names show, in their order, as it is at the first call of `next`. The table must
+ * not be used for anything else until the end. Throws CORRUPT if names are missing.
+ * `withOld`: the old versions and delete markers of each name follow it, the latest first.
+ */
+export function allShown(db: SqliteFile, withOld = false): Generator<SavedVersion> {
+  return db.atOneMoment(shownVersions(db, withOld));
+}
+
+function* shownVersions(db: SqliteFile, withOld: boolean): Generator<SavedVersion> {
+  let count = 0;
+  let last: Row = {};
+  for (const row of db.iterate(withOld ? ALL_WITH_OLD : ALL)) {
+    if ((row["size"] as number) >= 0) count++;
+    const isOlder = row["bucket"] === last["bucket"] && row["name"] === last["name"];
+    last = row;
+    if (row["state"] === KEPT) yield { ...versionOf(row), isOld: true };
+    else if (!isOlder && row["bucket"] !== SYSTEM_BUCKET && row["size"] !== HIDDEN) yield versionOf(row);
+  }
+  const kept = `SELECT count(*) AS count FROM versions WHERE state = ${KEPT} AND size >= 0`;
+  if (!withOld) count += db.get(kept)?.["count"] as number;
+  if (count !== countFiles(db)) throw new CaskError("CORRUPT", "the list of names is damaged");
+}
+
+/** As the triggers count them, also in the system bucket. */
+export function countFiles(db: SqliteFile): number {
+  return (db.get("SELECT ifnull(sum(files), 0) AS files FROM totals") as Row)["files"] as number;
+}
+
+/** Returns the number and size of the files in each bucket. */
+export function totals(db: SqliteFile): BucketTotals[] {
+  const rows = db.all("SELECT * FROM totals WHERE files > 0 AND bucket != ?", SYSTEM_BUCKET);
+  const found = new Map<string, BucketTotals>();
+  for (const { bucket: key, files, bytes } of rows as unknown as BucketTotals[]) {
+    const isOld = key.startsWith(KEPT_TOTALS);
+    const bucket = isOld ? key.slice(KEPT_TOTALS.length) : key;
+    found.set(bucket, {
+      bucket,
+      files: 0,
+      bytes: 0,
+      ...found.get(bucket),
+      ...(isOld ? { old: { files, bytes } } : { files, bytes }),
+    });
+  }
+  return [...found.keys()].sort().map((bucket) => found.get(bucket) as BucketTotals);
+}
+
+/** Deletions and settings of the cluster are rows, too. */
+const SHOWN = `state = ${LIVE} AND size >= 0 AND bucket != '${SYSTEM_BUCKET}'`;
+const FIND = `SELECT id, changed_ms, expires_ms, size, details FROM versions WHERE ${NAMED} ORDER BY id DESC LIMIT 1`;
+
+const LAST_ROWS = [
+  `live WHERE ${NAMED} ORDER BY id DESC`,
+  `deleted_names WHERE ${HAS_ENDED} AND bucket = ? AND name = ? ORDER BY id DESC LIMIT 1`,
+  `kept WHERE state = ${KEPT} AND bucket = ? AND name = ? ORDER BY ${RANK} DESC LIMIT 1`,
+]
+  .map((rows) => `SELECT * FROM (SELECT * FROM versions INDEXED BY ${rows})`)
+  .join(" UNION ALL ");
+
+/** Orders ended versions of a name by the time when it began to show them. */
+const SHOWN_AT = "printf('%015d', ifnull(details ->> '$.shownMs', 0)) || id";
+
+const ALL = `SELECT * FROM versions INDEXED BY live WHERE state = ${LIVE} ORDER BY bucket, name, id DESC`;
+
+const ALL_WITH_OLD = `SELECT *, '~' || id AS rank FROM versions INDEXED BY live WHERE state = ${LIVE} UNION ALL
+  SELECT *, ${RANK} AS rank FROM versions INDEXED BY kept WHERE state = ${KEPT} ORDER BY bucket, name, rank DESC`;
+
+const LIST = `SELECT id, name, changed_ms, expires_ms, size, details FROM versions
+  WHERE state = ${LIVE} AND bucket = ? AND name >= ? AND name < ? ORDER BY name, id DESC`;
+
+/** One step of a list reads so much. Each row counts as `ROW_CHARS` more than it has. */
+export const STEP_CHARS = 750_000;
+export const ROW_CHARS = 1_000;
+
+const never = () => false;
+
+/** Parts contain no brackets, and no other array has this name. */
+export function withoutParts(details: string): string {
+  const begin = details.indexOf(PARTS_BEGIN) + PARTS_BEGIN.length;
+  if (begin < PARTS_BEGIN.length) return details;
+  return details.slice(0, begin) + details.slice(details.indexOf("]", begin));
+}
+
+const PARTS_BEGIN = '"parts":[';
+
+/** Returns the first text that does not begin with `prefix`, in the order of the database. */
+export function after(prefix: string): string | null {
+  const points = [...prefix];
+  while (points.length > 0) {
+    const last = (points.pop() as string).codePointAt(0) as number;
+    if (last === 0x10ffff) continue;
+    return points.join("") + String.fromCodePoint(last === 0xd7ff ? 0xe000 : last + 1);
+  }
+  return null;
+}
+
+/** Returns the size of the parts of a bucket's unfinished uploads, by the names of their files. `except`: a part. */
+export function unfinishedBytes(db: SqliteFile, bucket: string, except: string): Map<string, number> {
+  const sql = `SELECT upload.name AS name, total(part.size) AS bytes
+    FROM versions AS upload INDEXED BY open CROSS JOIN versions AS part INDEXED BY live
+    WHERE upload.state = ${OPEN} AND upload.bucket = ? AND part.state = ${LIVE} AND part.bucket = '${SYSTEM_BUCKET}'
+      AND part.name > '${PARTS}' || upload.id || '/' AND part.name < '${PARTS}' || upload.id || '0' AND part.name <> ?
+    GROUP BY upload.name`;
+  return new Map(db.all(sql, bucket, except).map(({ name, bytes }) => [name as string, bytes as number]));
+}

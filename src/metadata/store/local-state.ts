@@ -1,0 +1,47 @@
+/** What a node knows about its own list. No other node gets it. */
+import { crc32 } from "node:zlib";
+import type { Vector } from "../../peer/replication-protocol.ts";
+import type { SqliteFile } from "./sqlite-file.ts";
+
+/** False until this table was compared with all members: it may lack what was on a lost disk. */
+export function isComplete(db: SqliteFile): boolean {
+  return db.get("SELECT 1 FROM state") !== undefined;
+}
+
+export function markComplete(db: SqliteFile): void {
+  if (!isComplete(db)) db.run("INSERT INTO state VALUES (1)");
+}
+
+/** The file was put back from a backup. */
+export function markIncomplete(db: SqliteFile): void {
+  db.run("DELETE FROM state");
+}
+
+/** Random texts. The node keeps one of them elsewhere, so it recognises an older file. */
+export function tokens(db: SqliteFile): string[] {
+  return db.all("SELECT value FROM tokens").map(({ value }) => value as string);
+}
+
+/** `former` stays until `token` is saved elsewhere. */
+export function renewToken(db: SqliteFile, token: string, former: string | null): void {
+  db.run("DELETE FROM tokens WHERE value IS NOT ?", former);
+  db.run("INSERT INTO tokens VALUES (?)", token);
+}
+
+/** Stores what this node has promised to others. */
+export function remember(db: SqliteFile, name: string, value: unknown): void {
+  const text = JSON.stringify(value);
+  db.run("INSERT OR REPLACE INTO agreement VALUES (?, ?, ?)", name, text, crc32(text));
+}
+
+/** Like `remember`, but a power cut may undo it. */
+export function noteSettled(db: SqliteFile, vector: Vector): void {
+  remember(db, "settled", vector);
+}
+
+/** Returns undefined if nothing was remembered, or it is damaged. */
+export function recall<T>(db: SqliteFile, name: string): T | undefined {
+  if (!db.defines("agreement")) return undefined;
+  const { value, sum } = db.get("SELECT * FROM agreement WHERE name = ?", name) ?? {};
+  return typeof value === "string" && crc32(value) === sum ? JSON.parse(value) : undefined;
+}

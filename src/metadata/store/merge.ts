@@ -1,0 +1,249 @@
+/** Sends rows to other nodes, and merges theirs. */
+
+import type { Place } from "../../peer/metadata-protocol.ts";
+import {
+  CHANGES_PART_CHARS,
+  CHANGES_PART_COUNT,
+  type ChangesEnd,
+  type ChangesPart,
+  covers,
+  type Vector,
+  type VersionRecord,
+} from "../../peer/replication-protocol.ts";
+import { SYSTEM_BUCKET } from "../object-version.ts";
+import { keepLatest, recount } from "./changes.ts";
+import { columnsOf, hasSum, isIntact, isIntactRecord, isPlausible, joined, publishedIn, shownMsOf } from "./codec.ts";
+import { mergeProposal, PROPOSAL_ID } from "./decisions.ts";
+import { noteDeletedBlobs } from "./gc.ts";
+import { countFiles } from "./lists.ts";
+import { isComplete, markIncomplete } from "./local-state.ts";
+import { raise, valueIn } from "./registers.ts";
+import { detailsOf, end, isProtected, liveRowOf, put, rowOf, update } from "./rows.ts";
+import { GONE, KEPT, LIVE, NAMED, NEVER_SHOWN, OPEN, RANK, recordOf, STATES } from "./schema.ts";
+import { addTo, ChangedNames, clear, DROPPED_IDS, HELD_IDS, takeAll } from "./scratch.ts";
+import type { SqliteFile } from "./sqlite-file.ts";
+import { stage, stagedVersions } from "./staged.ts";
+import { changeOf, dropBareMarks, joinVector, marksIn, retire, seen, seenOf, vectorsFor } from "./version-vectors.ts";
+import { isOfHistory } from "./versions/current-version.ts";
+
+/**
+ * Returns what a node that has seen these changes lacks, as it is at the first call of `next`.
+ * The table must not be used for anything else meanwhile. A damaged list has no part with `end`.
+ */
+export function answer(db: SqliteFile, asked: Vector, wallMs: number): Generator<ChangesPart> {
+  return db.atOneMoment(partsFor(db, asked, wallMs));
+}
+
+function* partsFor(db: SqliteFile, asked: Vector, wallMs: number): Generator<ChangesPart> {
+  const { since, ...own } = vectorsFor(db, asked);
+  const isWhole = !covers(since, own.purged);
+  let versions: VersionRecord[] = [];
+  let [chars, files] = [0, 0];
+  for (const version of changes(db, isWhole ? {} : since, own.seen)) {
+    if (version.state === "live" && version.sizeBytes >= 0) files++;
+    if (versions.length === CHANGES_PART_COUNT || chars > CHANGES_PART_CHARS) {
+      yield { versions };
+      [versions, chars] = [[], 0];
+    }
+    versions.push(version);
+    chars += version.details.length;
+  }
+  // The other node deletes what is missing here, so nothing may be missing by damage.
+  if (isWhole && files !== countFiles(db)) return;
+  yield { versions, end: { ...own, isComplete: isWhole, wallMs, lacksNames: !isComplete(db) } };
+}
+
+/** Returns the versions that changed after `since`. */
+export function* changes(db: SqliteFile, since: Vector, own = seen(db)): Generator<VersionRecord> {
+  const select = `SELECT *, ? AS series_name FROM versions
+    WHERE series = (SELECT id FROM series WHERE name = ?) AND number > ? ORDER BY number`;
+  for (const [name, newest] of Object.entries(own)) {
+    const known = since[name] ?? 0;
+    if (known >= newest) continue;
+    // Other nodes would refuse the whole answer for one damaged state.
+    for (const row of db.iterate(select, name, name, known)) {
+      if (STATES[row["state"] as number]) yield recordOf(row);
+    }
+  }
+}
+
+/** Applies an answer: the staged parts and the last one. Returns how many versions changed. */
+export function apply(db: SqliteFile, answer: number, versions: readonly VersionRecord[], end: ChangesEnd): number {
+  const had: Record<string, number> = { ...seen(db) };
+  // An empty list takes the other one as it is. Only which versions are old does not travel.
+  const wasEmpty = !db.get(`SELECT 1 FROM versions WHERE state <> ${OPEN} LIMIT 1`);
+  let changed = 0;
+  const shown = new ChangedNames(db);
+  const take = (version: VersionRecord) => {
+    // A late answer must not bring back what was purged. But a new node may have bytes of deleted
+    // files, and needs their rows to remove these.
+    had[version.series] ??= seenOf(db, version.series);
+    const isLate = version.number <= (had[version.series] as number) && version.state !== "gone";
+    if (isLostOwn(db, version, had[version.series] as number)) markIncomplete(db);
+    if (isLate || !merge(db, version)) return;
+    changed++;
+    if (version.state !== "open" && (!wasEmpty || isOfHistory(version.details))) shown.add(version);
+  };
+  if (end.isComplete) {
+    stage(db, answer, versions);
+    for (const place of dropPurged(db, answer, end.seen)) {
+      changed++;
+      shown.add(place);
+    }
+  } else versions.forEach(take);
+  for (const version of stagedVersions(db, answer, "take")) take(version);
+  joinVector(db, "seen", end.seen);
+  joinVector(db, "purged", end.purged);
+  for (const [mark, vector] of Object.entries(end.retired ?? {})) retire(db, mark, vector);
+  dropBareMarks(
+    db,
+    marksIn(end.seen).filter((mark) => !(mark in had)),
+  );
+  // Only now, because an earlier version may have been ended by the same answer.
+  for (const { bucket, name } of shown.takeAll()) keepLatest(db, bucket, name);
+  return changed;
+}
+
+/**
+ * Whether this node has made a change that it no longer has. Its folder was then put back from a copy, and may also lack
+ * what it has confirmed to others. A power cut can undo the begin of an upload, so that does not count.
+ */
+function isLostOwn(db: SqliteFile, { series, number, state }: VersionRecord, seen: number): boolean {
+  return db.owner !== "" && series.startsWith(db.owner) && state !== "open" && number > seen;
+}
+
+/** Makes a change whose only purpose is `isLostOwn`, for a node that only stores the changes of others. */
+export function leaveTrace(db: SqliteFile): void {
+  const name = `trace/${db.owner}`;
+  raise(db, name, (valueIn(db, name) ?? 0) + 1);
+}
+
+/**
+ * This node has an older disk than others, or was away while they purged versions. Removes what
+ * the other node has seen and no longer holds, except what says that bytes must be removed here.
+ */
+function* dropPurged(db: SqliteFile, answer: number, seen: Vector): Generator<Place> {
+  const seenRows = `json_each(?) AS theirs CROSS JOIN series ON series.name = theirs.key
+    CROSS JOIN versions INDEXED BY changes ON versions.series = series.id AND number <= theirs.value
+    WHERE NOT (state = ${GONE} AND removed = 0)`;
+  if (!db.get(`SELECT 1 FROM ${seenRows}`, JSON.stringify(seen))) return;
+  for (const { id } of stagedVersions(db, answer, "keep")) addTo(db, HELD_IDS, id);
+  const missing = `SELECT versions.id FROM ${seenRows}
+    AND NOT EXISTS (SELECT 1 FROM scratch WHERE kind = ${HELD_IDS} AND scratch.value = versions.id)`;
+  for (const { id } of db.iterate(missing, JSON.stringify(seen))) addTo(db, DROPPED_IDS, id as string);
+  clear(db, HELD_IDS);
+  for (const id of takeAll(db, DROPPED_IDS)) {
+    const row = rowOf(db, id);
+    if (!row) continue; // a damaged index may name a row that does not exist
+    // The blobs of a part may belong to a file by now.
+    if (row.bucket !== SYSTEM_BUCKET) noteDeletedBlobs(db, id);
+    db.run(`UPDATE versions SET state = ${GONE}, removed = 1 WHERE id = ?`, id); // for the totals
+    db.run("DELETE FROM versions WHERE id = ?", id);
+    yield row;
+  }
+}
+
+/** Returns whether the record has changed the table. */
+function merge(db: SqliteFile, version: VersionRecord): boolean {
+  const { id, state, sizeBytes, details } = version;
+  const change = changeOf(db, version);
+  if (id === PROPOSAL_ID) return isIntactRecord(version) && mergeProposal(db, version, change);
+  if (!isIntactRecord(version)) {
+    // A damaged record never replaces a published row, but a deletion still counts. Without such a row, it is better
+    // than "absent" until the comparison restores it.
+    if (db.get(`SELECT 1 FROM versions WHERE id = ? AND state <> ${OPEN}`, id)) {
+      const isDeletion = state === "gone" && sizeBytes !== NEVER_SHOWN;
+      return isDeletion && end(db, id, "reported", { change });
+    }
+    if (!isPlausible(version)) return false;
+  }
+  const believed = isEndedByOlderNode(version) ? "live" : state;
+  if (believed === "live" && details.includes('"setMs":') && joinFacts(db, version)) return true;
+  if (details.includes("nonce")) removeFormerLife(db, version);
+  return put(db, version, STATES.indexOf(believed), change, believed === "gone" ? version.goneMs : undefined);
+}
+
+/** A restored version takes the place of its former row, which this node may still need to remove the bytes. */
+function removeFormerLife(db: SqliteFile, { id, details }: VersionRecord): void {
+  const former = rowOf(db, id);
+  if (former?.state !== GONE || former.removed === 1) return;
+  if ((detailsOf(details).nonce ?? "") > (detailsOf(former.details).nonce ?? "")) noteDeletedBlobs(db, id);
+}
+
+/** A node without versioning that joins the cluster ends all old versions. Nobody believes it. */
+function isEndedByOlderNode({ state, sizeBytes, details }: VersionRecord): boolean {
+  if (state !== "gone" || sizeBytes === NEVER_SHOWN) return false;
+  const parsed = detailsOf(details);
+  return isProtected(parsed) && parsed.endedMs === undefined;
+}
+
+/** Of each fact about a file, the later change counts. Returns whether that changes the row. */
+function joinFacts(db: SqliteFile, version: VersionRecord): boolean {
+  const { id, details: theirs } = version;
+  const row = liveRowOf(db, id);
+  if (!row || !isIntact(row)) return false; // a new checksum would hide the damage
+  if (shownMsOf(publishedIn(row)) !== shownMsOf(publishedIn({ id, details: theirs }))) return false;
+  if (detailsOf(row.details).nonce !== detailsOf(theirs).nonce) return false;
+  if (detailsOf(row.details).born !== detailsOf(theirs).born) return false;
+  const details = joined(row, theirs);
+  if (details === row["details"]) return false;
+  // If both nodes have changed facts, the result is a change of its own.
+  return update(db, id, { details }, "TRUE", details === theirs ? changeOf(db, version) : undefined);
+}
+
+/** Returns versions in the order of their names, through the indexes of lookups. It pauses only between names. */
+export function page(db: SqliteFile, after: Place, limit: number, until: Place | null = null, mustPause = () => false) {
+  const range = `(bucket, name) > (:bucket, :name) ${until ? "AND (bucket, name) <= (:lastBucket, :lastName)" : ""}`;
+  const select = (index: string, state: number, rank: string) =>
+    `SELECT *, (SELECT name FROM series WHERE id = series) AS series_name, ${rank} AS rank
+     FROM versions INDEXED BY ${index} WHERE state = ${state} AND ${range}`;
+  const sql = `${select("live", LIVE, "''")} UNION ALL ${select("kept", KEPT, RANK)} ORDER BY bucket, name, rank LIMIT :limit`;
+  const values = {
+    bucket: after.bucket,
+    name: after.name,
+    limit,
+    ...(until && { lastBucket: until.bucket, lastName: until.name }),
+  };
+  return db.checked(() => {
+    const versions: VersionRecord[] = [];
+    for (const row of db.iterate(sql, values)) {
+      const last = versions.at(-1);
+      if (last && last.name !== row["name"] && mustPause()) return { versions, pausedAfter: last };
+      versions.push(recordOf(row));
+    }
+    return { versions, pausedAfter: null };
+  });
+}
+
+export function matchesChecksum(db: SqliteFile, id: string): boolean {
+  return db.all("SELECT * FROM versions WHERE id = ?", id).every(isIntact);
+}
+
+/** Whether a live version of another node is missing or damaged here, or not found by its name. */
+export function isDamaged(db: SqliteFile, theirs: VersionRecord): boolean {
+  const { id, bucket, name, details } = theirs;
+  const other = columnsOf(theirs);
+  const row = db.get("SELECT * FROM versions WHERE id = ?", id);
+  if (row?.["state"] === GONE && row["size"] !== NEVER_SHOWN) return false;
+  // Only a version that was published has a checksum.
+  if (row && STATES[row["state"] as number] !== "live") return hasSum(details) && isIntact(other);
+  const isSame = Object.entries(other).every(([column, value]) => row?.[column] === value);
+  const index =
+    row?.["state"] === KEPT ? `kept WHERE state = ${KEPT} AND bucket = ? AND name = ?` : `live WHERE ${NAMED}`;
+  if (isSame) return db.get(`SELECT 1 FROM versions INDEXED BY ${index}`, bucket, name) === undefined;
+  return (!row || !isIntact(row)) && isIntact(other);
+}
+
+/** Replaces damaged versions by those of another node. */
+export function restoreDamaged(db: SqliteFile, versions: readonly VersionRecord[]): void {
+  db.exec("REINDEX versions"); // a row can't be deleted while an index lacks it
+  for (const version of versions) {
+    db.run("DELETE FROM versions WHERE id = ?", version.id);
+    // The same row under a damaged id. If it ended, the bytes of the file would be removed.
+    const { bucket, name, details } = version;
+    if (hasSum(details)) db.run(`DELETE FROM versions WHERE ${NAMED} AND details = ?`, bucket, name, details);
+    merge(db, version);
+    keepLatest(db, bucket, name);
+  }
+  recount(db); // the triggers did not see what the disk changed
+}

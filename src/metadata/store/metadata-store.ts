@@ -1,0 +1,380 @@
+import { rename } from "node:fs/promises";
+import type { Clock } from "../../core/async/clock.ts";
+import { withTimeout } from "../../core/async/deadlines.ts";
+import { beginSlice } from "../../core/async/slice.ts";
+import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
+import type { Key } from "../../core/key.ts";
+import type { Logger } from "../../core/log.ts";
+import type { Random } from "../../core/random.ts";
+import { type ChangesEnd, type ChangesPart, covers, type Vector } from "../../peer/replication-protocol.ts";
+import { type FileDetails, type FileVersion, SYSTEM_BUCKET } from "../object-version.ts";
+import { ClusterClock } from "./cluster-clock.ts";
+import { ID_TIME_CHARS, idAt } from "./codec.ts";
+import { PROPOSAL_ID } from "./decisions.ts";
+import type { SavedVersion } from "./lists.ts";
+import { REGISTERS } from "./registers.ts";
+import { PARTS, SIDECARS } from "./schema.ts";
+import { type DirectoryTable, openTable } from "./table.ts";
+import { ownerOf } from "./version-vectors.ts";
+import { RecentNames } from "./writer/lookup-cache.ts";
+import { callTable, DirectoryThread, LateWriter, type TableWriter } from "./writer/thread.ts";
+import { WRITES, type WriteName } from "./writes.ts";
+
+const ID_RANDOM_BYTES = 10;
+
+/** The folders of the system bucket that hold no settings. */
+const NO_SETTINGS = [PARTS, REGISTERS, SIDECARS];
+
+/** Parts of an answer. Copying them for the thread blocks the event loop. */
+const STAGE_CONCURRENCY = 10;
+
+/** For this time after a write of an upload, `endFiles` ends only so many files in one transaction. */
+const [UPLOADING_MS, SLICE_COUNT] = [1_000, 20];
+
+const SERIES_BYTES = 6;
+
+/** A client gets an error after this time. */
+const WRITE_TIMEOUT_MS = 10_000;
+
+const NOT_A_DATABASE = /malformed|not a database/;
+
+export interface DirectoryOptions {
+  /** The file, or ":memory:". */
+  readonly path: string;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Logger;
+}
+
+/**
+ * The list of all versions of all files, which every node has.
+ *
+ * Reads run on the calling thread and take microseconds. Writes wait for the disk, so they run in a
+ * thread, which syncs all that arrived during the last sync together.
+ */
+export class Directory {
+  /** For reads. Another one after the file was damaged or deleted. */
+  table: Omit<DirectoryTable, WriteName>;
+  /** Called when a change is durable. */
+  onChange: () => void = () => undefined;
+  /** Like `onChange`, and `settingsChanges` counts the change already. They must not throw. */
+  readonly watchers = new Set<() => void>();
+  /** Called when another node reveals that the folder of this one was put back from a copy. */
+  onOldCopy: () => void = () => undefined;
+  /** Counts the changes that may concern settings of buckets. */
+  settingsChanges = 0;
+  /** Counts the calls that may have made a change which other nodes lack. */
+  ownCount = 0;
+  /** Counts the parts of answers that had other rows than registers. */
+  newsCount = 0;
+  /** Counts the answers that had a whole list. They may name deleted blobs that no row has any more. */
+  wholeAnswersCount = 0;
+  /** For all times in the directory. */
+  readonly clock: ClusterClock;
+  private readonly options: DirectoryOptions;
+  private readonly recent = new RecentNames();
+  private writer: TableWriter;
+  private repairing: Promise<void> | undefined;
+  private hasAllNames = false;
+  private ownPrefix = "";
+  private answers = 0;
+  /** Answers of several parts that are being stored. Each is one transaction, for which other changes wait. */
+  private longAnswers = 0;
+  private lastMs = 0;
+  private readonly uploadWrites = { count: 0, lastMs: Number.NEGATIVE_INFINITY };
+  /** What each upload asks. Any change except those of an upload makes it unknown. */
+  private known: { hasDeletedBlobs?: boolean; greatestId?: string } = {};
+
+  constructor(options: DirectoryOptions, table: DirectoryTable, writer?: TableWriter) {
+    this.options = options;
+    this.clock = new ClusterClock(options.clock);
+    this.table = table;
+    this.writer = writer ? this.guarded(writer) : this.recent.watching(writerInPlace(table));
+    table.onDamaged = () => this.repairFile("it is damaged");
+  }
+
+  static async open(options: DirectoryOptions): Promise<Directory> {
+    const { path, random, log } = options;
+    const series = random.hex(SERIES_BYTES);
+    if (path === ":memory:") return new Directory(options, openTable(path, series));
+    const writer: TableWriter = await DirectoryThread.start(path, series).catch(async (error: unknown) => {
+      if (hasCode(error, "NO_SPACE") && hasTables(path))
+        return new LateWriter(() => DirectoryThread.start(path, series));
+      if (!NOT_A_DATABASE.test(messageOf(error))) throw error;
+      await setAside(path);
+      log.error({}, `the list of names is damaged: ${path} was renamed, and is restored from the other nodes`);
+      return DirectoryThread.start(path, series);
+    });
+    return new Directory(options, openTable(path), writer);
+  }
+
+  private guarded(writer: TableWriter): TableWriter {
+    return withLimit(this.recent.watching(writer), this.options.clock, () =>
+      this.longAnswers > 0
+        ? new CaskError(
+            "DONT_KNOW",
+            "this node is storing the names that it has fetched: use another one, or try again later",
+          )
+        : new CaskError("STORAGE_FAILED", `the list of names: not written in ${WRITE_TIMEOUT_MS} ms`),
+    );
+  }
+
+  /** See `ownerOf`. Empty without a cluster. */
+  get owner(): string {
+    const self = this.ownPrefix === "" ? this.clock.view?.().self : undefined;
+    if (self) this.ownPrefix = ownerOf(self);
+    return this.ownPrefix;
+  }
+
+  /** See `RecentNames`. */
+  get revision(): number | undefined {
+    return this.recent.revision;
+  }
+
+  /** For reads of many rows. Each may have to wait for the disk. */
+  beginSlice(): () => boolean {
+    return beginSlice(this.options.clock);
+  }
+
+  /** A faster `table.find`, for downloads. */
+  find(bucket: string, name: string): FileVersion | null {
+    return this.recent.find(this.table, bucket, name);
+  }
+
+  /**
+   * Replaces the file while the node is running. Names that were damaged come from other nodes. What
+   * was only deleted can still be read.
+   */
+  private repairFile(why: string): void {
+    const { path, random, log } = this.options;
+    const view = this.clock.view?.();
+    const hasOthers = view?.isLearner || (view?.nodes.length ?? 0) > 1;
+    const isDeleted = this.table.isMissing();
+    if (this.repairing || path === ":memory:" || !(isDeleted || hasOthers)) return;
+    const repair = async () => {
+      log.error({}, `recreates the list of names, because ${why}: ${path}`);
+      const { table } = this;
+      await this.writer.close();
+      if (isDeleted) await table.copyTo(path);
+      else await setAside(path);
+      this.writer = this.guarded(await DirectoryThread.start(path, random.hex(SERIES_BYTES)));
+      this.table = openTable(path);
+      this.table.onDamaged = table.onDamaged;
+      this.recent.clear();
+      this.hasAllNames = false;
+      this.settingsChanges++;
+      table.close();
+    };
+    this.repairing = repair()
+      .catch((error: unknown) => log.error({ err: error }, `could not recreate the list of names: ${messageOf(error)}`))
+      .finally(() => {
+        this.repairing = undefined;
+      });
+  }
+
+  async close(): Promise<void> {
+    // The last one to close is read only, so SQLite keeps its extra files. A start on a full disk
+    // needs them.
+    await this.writer.close();
+    this.table.close();
+  }
+
+  /** False until this list was compared with those of other nodes: it is new, or was lost or put back. */
+  get isComplete(): boolean {
+    this.hasAllNames ||= this.table.isComplete();
+    return this.hasAllNames;
+  }
+
+  /** Returns an id for a new version, greater than all that this node has seen. */
+  newId(): string {
+    this.known.greatestId ??= this.table.greatestId() ?? idAt(0);
+    const seenMs = Number.parseInt(this.known.greatestId.slice(0, ID_TIME_CHARS), 16);
+    this.lastMs = Math.max(this.clock.wallMs(), seenMs + 1, this.lastMs + 1);
+    return idAt(this.lastMs) + this.options.random.hex(ID_RANDOM_BYTES);
+  }
+
+  /**
+   * Calls a method of the table. Resolves when the change is durable on this node. Rejects with
+   * STORAGE_FAILED or NO_SPACE. After a time-out the change may still be made.
+   */
+  async write<K extends WriteName>(
+    name: K,
+    ...args: Parameters<DirectoryTable[K]>
+  ): Promise<ReturnType<DirectoryTable[K]>> {
+    const { isShared, renewsToken, isOfUploads, changesSettings } = WRITES[name];
+    if (isOfUploads) {
+      this.uploadWrites.count++;
+      this.uploadWrites.lastMs = this.options.clock.nowMs();
+    }
+    try {
+      const { clock, owner } = this;
+      const newMs = clock.newMs();
+      const time = { nowMs: newMs ?? clock.wallMs(), isCertain: newMs !== null, disagreeingMs: clock.disagreeingMs() };
+      const result = await this.writer.call({ name, args, owner, ...time });
+      if (renewsToken) this.onChange();
+      if (isShared) this.ownCount++;
+      if (name === "markIncomplete" || name === "apply") this.hasAllNames = false;
+      if (changesSettings === "always" || (changesSettings === "system" && args[0] === SYSTEM_BUCKET)) {
+        this.settingsChanges++;
+      }
+      if (isShared) this.notifyWatchers();
+      return result as ReturnType<DirectoryTable[K]>;
+    } catch (error) {
+      if (hasCode(error, "CORRUPT")) this.repairFile("it is damaged");
+      else if (hasCode(error, "STORAGE_FAILED") && this.table.isMissing()) this.repairFile("it was deleted");
+      throw error;
+    } finally {
+      if (!isOfUploads) this.known = {};
+    }
+  }
+
+  /** Ends expired files. Uploads wait for each transaction, so these are short, but grow to keep up with many uploads. */
+  async endFiles(ids: readonly string[]): Promise<void> {
+    const [rest, { uploadWrites }] = [[...ids], this];
+    for (let before = uploadWrites.count; rest.length > 0; ) {
+      const isUploading = this.options.clock.nowMs() < uploadWrites.lastMs + UPLOADING_MS;
+      const count = isUploading ? SLICE_COUNT + 2 * (uploadWrites.count - before) : rest.length;
+      before = uploadWrites.count;
+      await this.write("endAll", rest.splice(0, count));
+    }
+  }
+
+  private notifyWatchers(): void {
+    for (const watcher of this.watchers) watcher();
+  }
+
+  /** Writes a version without bytes, and makes it what its name shows. `yields`: any version that this node lacks wins. */
+  async add(bucket: string, name: string, metadata: FileDetails["metadata"] = {}, yields = false): Promise<void> {
+    const id = this.newId();
+    const lowest: Pick<FileDetails, "order"> = yields ? { order: [0, id, 0] } : {};
+    const details: FileDetails = { parts: [], sha1: "", type: null, headers: {}, metadata, modifiedMs: 0, ...lowest };
+    await this.write("begin", { id, bucket, name, expiresMs: null, sizeBytes: 0, details: JSON.stringify(details) });
+    await this.write("publish", id);
+    if (bucket !== SYSTEM_BUCKET) return;
+    this.settingsChanges++;
+    this.known = {};
+  }
+
+  /** Returns what a node that has seen these changes lacks, from one moment. Throws CORRUPT. */
+  *changes(seen: Vector): Generator<ChangesPart> {
+    const answer = (table: Directory["table"]) => table.answer(seen, this.options.clock.wallMs());
+    // Opening a connection blocks this thread while the disk hangs, so only a long answer gets one.
+    const [first] = answer(this.table);
+    for (const part of first?.end ? [first] : this.onOwnConnection(answer)) {
+      yield part;
+      if (part.end) return;
+    }
+    throw new CaskError("CORRUPT", "the list of names is damaged");
+  }
+
+  /** Returns what all names show at one moment, in their order. */
+  allShown(withOld = false): Generator<SavedVersion> {
+    return this.onOwnConnection((table) => table.allShown(withOld));
+  }
+
+  private *onOwnConnection<T>(read: (table: Directory["table"]) => Generator<T>): Generator<T> {
+    const { path } = this.options;
+    if (path === ":memory:") return yield* [...read(this.table)];
+    const table = openTable(path); // holds the moment while the answer is sent
+    try {
+      yield* read(table);
+    } finally {
+      table.close();
+    }
+  }
+
+  /**
+   * Applies an answer of another node's `changes`, or nothing if it is interrupted. Returns how
+   * many versions changed. `askedFor`: the table whose vector that node got.
+   */
+  async apply(parts: AsyncIterable<ChangesPart> | Iterable<ChangesPart>, askedFor = this.table): Promise<number> {
+    const answer = ++this.answers;
+    let hasSettings = false;
+    let hasParts = false;
+    const staging: Array<Promise<void>> = [];
+    try {
+      for await (const { versions, end } of parts) {
+        hasSettings ||= versions.some(
+          ({ id, bucket, name }) =>
+            bucket === SYSTEM_BUCKET && !NO_SETTINGS.some((prefix) => name.startsWith(prefix)) && id !== PROPOSAL_ID,
+        );
+        if (versions.some(({ bucket, name }) => bucket !== SYSTEM_BUCKET || !name.startsWith(REGISTERS)))
+          this.newsCount++;
+        if (end) {
+          if (versions.length === 0 && !hasParts && this.knows(end)) return 0;
+          await Promise.all(staging);
+          // The new file would claim all changes of the former one, without their rows.
+          if (askedFor !== this.table) throw new CaskError("DONT_KNOW", "the list of names was replaced meanwhile");
+          const wasComplete = this.isComplete;
+          const changed = await this.write("apply", answer, versions, end);
+          if (wasComplete && !this.isComplete) this.onOldCopy();
+          if (hasSettings || end.isComplete) this.settingsChanges++;
+          if (end.isComplete) this.wholeAnswersCount++;
+          this.notifyWatchers();
+          return changed;
+        }
+        if (!hasParts) this.longAnswers++;
+        hasParts = true;
+        // Several at the same time share one sync.
+        staging.push(this.write("stage", answer, versions));
+        staging.at(-1)?.catch(() => undefined); // it is awaited later
+        if (staging.length === STAGE_CONCURRENCY) await Promise.all(staging.splice(0));
+      }
+      throw new CaskError("PEER_FAILED", "the list of changed files ended early");
+    } catch (error) {
+      await Promise.allSettled(staging);
+      await this.write("discard", answer);
+      throw error;
+    } finally {
+      if (hasParts) this.longAnswers--;
+    }
+  }
+
+  /** Most answers have nothing new, and should cause no write. */
+  private knows({ isComplete, seen, purged }: ChangesEnd): boolean {
+    return !isComplete && this.table.has(seen) && covers(this.table.purged(), purged);
+  }
+
+  isDeleted(key: Key): boolean {
+    this.known.hasDeletedBlobs ??= !this.table.deletedBlobs().next().done;
+    return this.known.hasDeletedBlobs && this.table.isDeleted(key);
+  }
+}
+
+async function setAside(path: string): Promise<void> {
+  for (const end of ["", "-wal", "-shm"]) await rename(path + end, `${path}.damaged${end}`).catch(() => undefined);
+}
+
+/** A disk that hangs must not let clients wait for ever. */
+function withLimit(writer: TableWriter, clock: Clock, late: () => Error): TableWriter {
+  return {
+    call: (call) => {
+      const writing = writer.call(call);
+      return WRITES[call.name].isLimited ? withTimeout(clock, WRITE_TIMEOUT_MS, writing, late) : writing;
+    },
+    close: () => writer.close(),
+  };
+}
+
+/** Without a thread, for nodes that store nothing on disk. */
+function writerInPlace(table: DirectoryTable): TableWriter {
+  return {
+    call: async (call) => table.transaction(() => callTable(table, call)),
+    close: async () => undefined,
+  };
+}
+
+/** Returns false if the file was never completely created. */
+function hasTables(path: string): boolean {
+  try {
+    const table = openTable(path);
+    try {
+      table.isComplete();
+      return true;
+    } finally {
+      table.close();
+    }
+  } catch (_noTables) {
+    return false;
+  }
+}

@@ -1,0 +1,55 @@
+/** Numbers that all nodes share, and of which the greatest counts. Each is one row of the system bucket. */
+
+import { hash } from "node:crypto";
+import { crc32 } from "node:zlib";
+import { SYSTEM_BUCKET } from "../object-version.ts";
+import { idAt, isIntact, stamped } from "./codec.ts";
+import { detailsOf, put, rowOf, update } from "./rows.ts";
+import { LIVE } from "./schema.ts";
+import type { SqliteFile } from "./sqlite-file.ts";
+
+export const REGISTERS = "registers/";
+
+/** All nodes choose the same id, so the row never ends. Its time is 0, so it is no sign of data. */
+function idOf(name: string): string {
+  return (idAt(0) + hash("sha1", REGISTERS + name)).slice(0, 32);
+}
+
+/** Returns 0 if nobody has set it, and null if its row is damaged. */
+export function valueIn(db: SqliteFile, name: string): number | null {
+  const row = rowOf(db, idOf(name));
+  if (!row) return 0;
+  return isIntact(row) ? (detailsOf(row.details).usedMs ?? 0) : null;
+}
+
+export function raise(db: SqliteFile, name: string, value: number): void {
+  if (value > (valueIn(db, name) ?? Number.POSITIVE_INFINITY)) store(db, name, value, 0);
+}
+
+/** Sets a value that wins against all that this node knows, also against greater ones. */
+export function reset(db: SqliteFile, name: string, value: number): void {
+  store(db, name, value, 1);
+}
+
+/** Returns what `setNote` has stored, or undefined if that is missing or damaged. */
+export function noteIn<T>(db: SqliteFile, name: string): T | undefined {
+  const row = rowOf(db, idOf(name));
+  return row && isIntact(row) ? JSON.parse(detailsOf(row.details).metadata["note"] as string) : undefined;
+}
+
+/** Like `reset`, for any JSON. Unlike a setting, it leaves no row behind, so it may change often. */
+export function setNote(db: SqliteFile, name: string, note: unknown): void {
+  const text = JSON.stringify(note);
+  store(db, name, crc32(text), 1, { note: text });
+}
+
+/** `MERGE` compares `shownMs`, here the count of resets, and then `usedMs`, here the value. Older nodes do so too. */
+function store(db: SqliteFile, name: string, value: number, resets: number, metadata = {}): void {
+  const id = idOf(name);
+  const former = rowOf(db, id);
+  const text = JSON.stringify({ parts: [], modifiedMs: 0, metadata, usedMs: value });
+  const row = { id, bucket: SYSTEM_BUCKET, name: REGISTERS + name, expiresMs: null, sizeBytes: 0, details: text };
+  const details = stamped(row, ((former && detailsOf(former.details).shownMs) ?? 1) + resets);
+  if (former) update(db, id, { details });
+  else put(db, { ...row, details }, LIVE);
+}

@@ -1,0 +1,259 @@
+import type { Key } from "../../core/key.ts";
+import type { VersionRecord, VersionState } from "../../peer/replication-protocol.ts";
+import { type FileVersion, HIDDEN } from "../object-version.ts";
+import type { Row } from "./sqlite-file.ts";
+
+export const OPEN = 0;
+export const LIVE = 1;
+export const GONE = 2;
+
+/**
+ * A version that its name does not show, or a delete marker that is a version. Other nodes get it as live:
+ * each computes from the orders which version a name shows. No flipped bit turns another state into this one.
+ */
+export const KEPT = 7;
+
+export const STATES: readonly VersionState[] = Object.assign(["open", "live", "gone"] as const, { [KEPT]: "live" });
+
+export const LIVE_OR_KEPT = `state IN (${LIVE}, ${KEPT})`;
+
+/** A text that sorts the published rows of a name as `compareOrders` does. */
+export const RANK = `(CASE
+  WHEN details ->> '$.order' IS NOT NULL
+    THEN printf('%012x%-32s%08x', details ->> '$.order[0]', details ->> '$.order[1]', details ->> '$.order[2]')
+  WHEN details ->> '$.shownMs' IS NOT NULL THEN printf('%012x%s00000000', details ->> '$.shownMs', id)
+  ELSE substr(id, 1, 12) || id || '00000000' END || id)`;
+
+export const IS_NULL_VERSION = "details ->> '$.isVersioned' IS NOT 1";
+
+/** `totals` has the kept versions of a bucket under this text and its name. */
+export const KEPT_TOTALS = "/";
+
+/** The size of an upload that ended before its name showed it, so it can't be restored. */
+export const NEVER_SHOWN = -3;
+
+/** The size of an upload in parts that is not finished. */
+export const UNFINISHED = -2;
+
+/** The parts of an upload are files in the system bucket, so they spread like all others. */
+export const PARTS = "parts/";
+
+export function partPrefix(uploadId: string): string {
+  return `${PARTS}${uploadId}/`;
+}
+
+/** The sidecar of a version is the file in the system bucket with this prefix and its id. */
+export const SIDECARS = "sidecars/";
+
+export const DELETED_BLOBS = "blobs/";
+
+/** The name in the system bucket that says when an operator purged deleted files. */
+export const PURGED_FILES = "purged-files";
+
+/** The name in the system bucket that says that a blob was deleted by its key. */
+export function deletedBlobName(key: Key): string {
+  return DELETED_BLOBS + key;
+}
+
+/** Returns the upload to which a file in the system bucket belongs, or null. */
+export function uploadOf(name: string): string | null {
+  return /^parts\/([0-9a-f]+)\//.exec(name)?.[1] ?? null;
+}
+
+/** A live version of a name. */
+export const NAMED = `state = ${LIVE} AND bucket = ? AND name = ?`;
+
+/** A file that its name shows, not a deletion. */
+export const COUNTED = `state = ${LIVE} AND size >= 0`;
+
+/** A file or delete marker that was replaced, deleted or destroyed, as long as its bytes are kept. */
+export const HAS_ENDED = `state = ${GONE} AND removed = 0 AND size >= ${HIDDEN}`;
+
+/** A file that expires by the rule of its bucket. */
+export const FOLLOWS_RULE = `${COUNTED} AND expires_ms IS NULL`;
+
+export const MODIFIED = "details ->> '$.modifiedMs'";
+
+/** When a file was last used, or stored. */
+export const LAST_USE = "ifnull(details ->> '$.usedMs', details ->> '$.modifiedMs')";
+
+/** See `events/stamps.ts`. Each has an index of its name. */
+export const STAMPS = ["born", "ended"] as const;
+export type StampName = (typeof STAMPS)[number];
+
+/** A damaged row must not keep an index from being made. */
+export const stampIn = (name: StampName) => `(CASE WHEN json_valid(details) THEN details ->> '$.${name}' END)`;
+
+export const hasEvent = (name: StampName) =>
+  `state ${name === "born" ? `<> ${OPEN}` : `= ${GONE}`} AND ${stampIn(name)} IS NOT NULL`;
+
+/** The columns of a new version that its upload determines. */
+export type NewVersion = Pick<VersionRecord, "id" | "bucket" | "name" | "expiresMs" | "sizeBytes" | "details">;
+
+/**
+ * Triggers count the files and bytes of each bucket, because counting them would take seconds. A file
+ * ends before its row is deleted, so the count reveals a row that was lost in any other way.
+ */
+function counting(state: number, suffix: string, prefix: string): string {
+  const triggers = Object.entries({ count: "totals", copy: "totals_copy" }).map(([name, table]) => {
+    const add = `INSERT INTO ${table} VALUES (${prefix}new.bucket, 1, new.size)
+      ON CONFLICT DO UPDATE SET files = files + 1, bytes = bytes + excluded.bytes`;
+    const subtract = `UPDATE ${table} SET files = files - 1, bytes = bytes - old.size WHERE bucket = ${prefix}old.bucket`;
+    const trigger = (kind: string, event: string, row: string, then: string) =>
+      `CREATE TRIGGER IF NOT EXISTS ${name}${suffix}_${kind} AFTER ${event} ON versions
+        WHEN ${row}.state = ${state} AND ${row}.size >= 0 BEGIN ${then}; END;`;
+    return `${trigger("new", "INSERT", "new", add)}
+      ${trigger("before", "UPDATE OF state, size", "old", subtract)}
+      ${trigger("after", "UPDATE OF state, size", "new", add)}`;
+  });
+  return triggers.join("\n");
+}
+
+const TOTALS = "(bucket TEXT PRIMARY KEY, files INTEGER NOT NULL, bytes INTEGER NOT NULL) STRICT, WITHOUT ROWID";
+
+/** The latest format. A file gets the second with a row of a bucket with versioning, and the third with an encrypted one. */
+export const FORMAT = 3;
+
+/** Gives a file the second format. Until then, no change pays for these triggers. */
+export const WITH_HISTORY = `${counting(KEPT, "_kept", `'${KEPT_TOTALS}' || `)} PRAGMA user_version = 2`;
+
+/**
+ * `series` numbers the changes: each start of a node begins a new one. `versions` is also the queue
+ * for replication: other nodes ask for the rows with higher numbers than they have seen.
+ * `staged` has a rowid, because a search would otherwise read each large row that it passes.
+ * `totals_copy` reveals damage to `totals`, where older versions allow no column for a checksum.
+ */
+export const SCHEMA = `
+  CREATE TABLE IF NOT EXISTS series (
+    id INTEGER PRIMARY KEY,
+    name TEXT NOT NULL UNIQUE,
+    seen INTEGER NOT NULL DEFAULT 0,
+    purged INTEGER NOT NULL DEFAULT 0
+  ) STRICT;
+  CREATE TABLE IF NOT EXISTS versions (
+    id TEXT PRIMARY KEY,
+    bucket TEXT NOT NULL,
+    name TEXT NOT NULL,
+    state INTEGER NOT NULL,
+    changed_ms INTEGER NOT NULL,
+    expires_ms INTEGER,
+    size INTEGER NOT NULL,
+    details TEXT NOT NULL,
+    series INTEGER NOT NULL,
+    number INTEGER NOT NULL,
+    removed INTEGER NOT NULL DEFAULT 0
+  ) STRICT, WITHOUT ROWID;
+  CREATE INDEX IF NOT EXISTS live ON versions (bucket, name, id DESC) WHERE state = ${LIVE};
+  CREATE INDEX IF NOT EXISTS changes ON versions (series, number);
+  CREATE INDEX IF NOT EXISTS open ON versions (changed_ms) WHERE state = ${OPEN};
+  CREATE INDEX IF NOT EXISTS expiring ON versions (expires_ms) WHERE state = ${LIVE} AND expires_ms IS NOT NULL;
+  CREATE INDEX IF NOT EXISTS deleted_names ON versions (bucket, name, id) WHERE state = ${GONE} AND removed = 0;
+  CREATE INDEX IF NOT EXISTS hidden ON versions (id) WHERE state = ${LIVE} AND size < 0;
+  CREATE INDEX IF NOT EXISTS gone ON versions (removed, changed_ms) WHERE state = ${GONE};
+  CREATE INDEX IF NOT EXISTS kept ON versions (bucket, name, ${RANK}) WHERE state = ${KEPT};
+  CREATE INDEX IF NOT EXISTS kept_null ON versions (bucket, name) WHERE state = ${KEPT} AND ${IS_NULL_VERSION};
+  CREATE INDEX IF NOT EXISTS unremoved ON versions (bucket, changed_ms) WHERE state = ${GONE} AND removed = 0;
+  DROP INDEX IF EXISTS oldest;
+  CREATE INDEX IF NOT EXISTS by_age ON versions (bucket, ${MODIFIED}) WHERE ${FOLLOWS_RULE};
+  CREATE INDEX IF NOT EXISTS least_used ON versions (bucket, ${LAST_USE}) WHERE ${COUNTED};
+  CREATE INDEX IF NOT EXISTS born ON versions (bucket, ${stampIn("born")}) WHERE ${hasEvent("born")};
+  CREATE INDEX IF NOT EXISTS ended ON versions (bucket, ${stampIn("ended")}) WHERE ${hasEvent("ended")};
+  DROP TABLE IF EXISTS incoming;
+  CREATE TABLE IF NOT EXISTS staged (
+    answer INTEGER NOT NULL,
+    id TEXT NOT NULL,
+    versions BLOB NOT NULL,
+    UNIQUE (answer, id)
+  ) STRICT;
+  CREATE TABLE IF NOT EXISTS scratch (kind INTEGER, value TEXT, PRIMARY KEY (kind, value)) STRICT, WITHOUT ROWID;
+  CREATE TABLE IF NOT EXISTS deleted_blobs (
+    key TEXT PRIMARY KEY,
+    since_ms INTEGER NOT NULL
+  ) STRICT, WITHOUT ROWID;
+  CREATE INDEX IF NOT EXISTS deleted_since ON deleted_blobs (since_ms);
+  CREATE TABLE IF NOT EXISTS state (is_complete INTEGER NOT NULL) STRICT;
+  CREATE TABLE IF NOT EXISTS tokens (value TEXT PRIMARY KEY) STRICT, WITHOUT ROWID;
+  CREATE TABLE IF NOT EXISTS agreement (name TEXT PRIMARY KEY, value TEXT NOT NULL, sum INTEGER NOT NULL) STRICT, WITHOUT ROWID;
+  DROP TRIGGER IF EXISTS count_deleted;
+  CREATE TABLE IF NOT EXISTS totals ${TOTALS};
+  CREATE TABLE IF NOT EXISTS totals_copy ${TOTALS};
+  ${counting(LIVE, "", "")}
+  INSERT INTO totals_copy SELECT * FROM totals WHERE NOT EXISTS (SELECT 1 FROM totals_copy);
+`;
+
+/** When the name began to show a version. 0: never. 1: an older version of cask published it. */
+const shownMs = (row: string) =>
+  `CASE WHEN ${row}.state = ${OPEN} OR ${row}.size = ${NEVER_SHOWN} THEN 0 ELSE ifnull(${row}.details ->> '$.shownMs', 1) END`;
+
+/** When facts about a published version were last changed. */
+const describedMs = (row: string) =>
+  ["setMs.acl", "setMs.tags", "usedMs"].map((at) => `ifnull(${row}.details ->> '$.${at}', 0)`).join();
+
+/** When its lock was last changed. Nothing undoes that, not even a second completion of an upload in parts. */
+const lockedMs = (row: string) =>
+  `max(ifnull(${row}.details ->> '$.setMs.retention', 0), ifnull(${row}.details ->> '$.setMs.legalHold', 0))`;
+
+/** A restore may reuse the id of a deleted version. The restored row has a greater nonce, so it wins. */
+const nonce = (row: string) => `ifnull(${row}.details ->> '$.nonce', '')`;
+
+/** Of two ends, the earlier counts. */
+const endedMs = (row: string) => `iif(${row}.state = ${GONE}, -${row}.changed_ms, 0)`;
+
+/** Two nodes may publish or end a row in the same millisecond. All must keep the same stamp, or a cursor could miss both. */
+const stamp = (row: string, name: StampName) => `ifnull(${row}.details ->> '$.${name}', '')`;
+
+const progress = (row: string) =>
+  `${nonce(row)}, ${lockedMs(row)}, ${shownMs(row)}, ${stamp(row, "born")},
+   iif(${row}.state = ${KEPT}, ${LIVE}, ${row}.state), ${describedMs(row)}, ${endedMs(row)}, ${stamp(row, "ended")}`;
+
+/** Orders the contents that an open upload got. The clock of the node where it began may be wrong. */
+const content = (row: string) =>
+  `${row}.size <> ${UNFINISHED}, ifnull(${row}.details ->> '$.modifiedMs', 0), ${row}.size`;
+
+/**
+ * Of two records of a version, the one that was published later wins, then the one with the later
+ * state. So a node that ended a version wins only if it knew the latest publication, and a new
+ * fact about a file never brings it back. An open upload may get its content several times.
+ */
+export const MERGE = `
+  INSERT INTO versions (id, bucket, name, state, changed_ms, expires_ms, size, details, series, number)
+  VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)
+  ON CONFLICT DO UPDATE SET state = excluded.state, changed_ms = excluded.changed_ms, expires_ms = excluded.expires_ms,
+    size = excluded.size, details = excluded.details, series = excluded.series, number = excluded.number,
+    removed = iif(${nonce("excluded")} = ${nonce("versions")}, removed, 0)
+  WHERE (${progress("excluded")}) > (${progress("versions")})
+    OR (excluded.state = ${OPEN} AND versions.state = ${OPEN}
+      AND (${content("excluded")}) > (${content("versions")}))`;
+
+export function versionOf(row: Row, details = row["details"] as string): FileVersion {
+  return {
+    id: row["id"] as string,
+    bucket: row["bucket"] as string,
+    name: row["name"] as string,
+    state: STATES[row["state"] as number] as VersionState,
+    changedMs: row["changed_ms"] as number,
+    expiresMs: row["expires_ms"] as number | null,
+    sizeBytes: row["size"] as number,
+    details: JSON.parse(details),
+  };
+}
+
+export function recordOf(row: Row): VersionRecord {
+  return {
+    id: row["id"] as string,
+    bucket: row["bucket"] as string,
+    name: row["name"] as string,
+    state: STATES[row["state"] as number] as VersionState,
+    expiresMs: row["expires_ms"] as number | null,
+    sizeBytes: row["size"] as number,
+    details: row["details"] as string,
+    series: row["series_name"] as string,
+    number: row["number"] as number,
+    goneMs:
+      row["state"] === GONE && Number.isSafeInteger(row["changed_ms"]) ? (row["changed_ms"] as number) : undefined,
+  };
+}
+
+export function liveVersionOf(row: NewVersion, changedMs: number): FileVersion {
+  return { ...row, state: "live", changedMs, details: JSON.parse(row.details) };
+}

@@ -1,0 +1,46 @@
+/** Sets that one transaction needs, and that may hold all names. They lie in the table `scratch`, not in memory. */
+import type { Place } from "../../peer/metadata-protocol.ts";
+import type { SqliteFile } from "./sqlite-file.ts";
+
+/** The values of the column `kind`. Each set is empty again before its transaction ends. */
+export const [HELD_IDS, DROPPED_IDS, CHANGED_NAMES] = [1, 2, 3];
+
+const IN_MEMORY_MAX_COUNT = 1_000;
+
+export function addTo(db: SqliteFile, kind: number, value: string): void {
+  db.run("INSERT OR IGNORE INTO scratch VALUES (?, ?)", kind, value);
+}
+
+/** Returns the values of a set, and then clears it. */
+export function* takeAll(db: SqliteFile, kind: number): Generator<string> {
+  for (const { value } of db.iterate("SELECT value FROM scratch WHERE kind = ?", kind)) yield value as string;
+  clear(db, kind);
+}
+
+/** In steps, because a statement keeps in memory what it would need to undo itself. */
+export function clear(db: SqliteFile, kind: number): void {
+  const some = `SELECT value FROM scratch WHERE kind = ? LIMIT ${IN_MEMORY_MAX_COUNT}`;
+  while (db.run(`DELETE FROM scratch WHERE kind = ? AND value IN (${some})`, kind, kind).changes > 0);
+}
+
+/** The names whose rows an answer has changed. Most answers have few, and write nothing here. */
+export class ChangedNames {
+  private readonly db: SqliteFile;
+  private readonly first = new Map<string, Place>();
+
+  constructor(db: SqliteFile) {
+    this.db = db;
+  }
+
+  add({ bucket, name }: Place): void {
+    if (this.first.size < IN_MEMORY_MAX_COUNT) this.first.set(`${bucket}/${name}`, { bucket, name });
+    else addTo(this.db, CHANGED_NAMES, JSON.stringify({ bucket, name }));
+  }
+
+  /** May return a name twice. */
+  *takeAll(): Generator<Place> {
+    yield* this.first.values();
+    if (this.first.size < IN_MEMORY_MAX_COUNT) return;
+    for (const place of takeAll(this.db, CHANGED_NAMES)) yield JSON.parse(place);
+  }
+}

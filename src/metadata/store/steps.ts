@@ -1,0 +1,61 @@
+/** Reads long lists in steps of some milliseconds. Other requests go on between them. */
+import { setImmediate as turn } from "node:timers/promises";
+import type { FileVersion } from "../object-version.ts";
+import type { Listing, ListOptions } from "./lists.ts";
+import type { Directory } from "./metadata-store.ts";
+
+type Timed = Pick<Directory, "beginSlice">;
+
+/** A page of `allPages` is full with so many files, or so many parts. */
+const [PAGE_COUNT, PAGE_PARTS_COUNT] = [200, 5_000];
+
+/** Joins steps until the page is full. */
+export async function inSteps<File>(
+  directory: Timed,
+  step: (rest: ListOptions) => Listing<File>,
+  query: ListOptions,
+): Promise<Listing<File>> {
+  let listing = step({ ...query, mustPause: directory.beginSlice() });
+  while (listing.next !== null && countOf(listing) < query.limit) {
+    await turn();
+    const { files, folders, next, last } = step({
+      ...query,
+      from: listing.next,
+      limit: query.limit - countOf(listing),
+      mustPause: directory.beginSlice(),
+    });
+    listing = {
+      files: [...listing.files, ...files],
+      folders: [...listing.folders, ...folders],
+      next,
+      last: last || listing.last,
+    };
+  }
+  return listing;
+}
+
+/** Returns a whole list, for work in the background. `step` also gets the last file so far. */
+export async function* allPages<File extends FileVersion>(
+  directory: Timed,
+  step: (rest: ListOptions, last: File | undefined) => Listing<File>,
+): AsyncGenerator<readonly File[]> {
+  const page: File[] = [];
+  let last: File | undefined;
+  for (let from: string | null = ""; from !== null; await turn()) {
+    const { files, next } = step({ from, limit: PAGE_COUNT - page.length, mustPause: directory.beginSlice() }, last);
+    [from, last] = [next, files.at(-1)];
+    page.push(...files);
+    const partsCount = page.reduce((sum, { details }) => sum + (details.parts?.length ?? 0), 0);
+    if (next === null || page.length === PAGE_COUNT || partsCount >= PAGE_PARTS_COUNT) yield page.splice(0);
+  }
+}
+
+export async function sumInSteps(steps: Iterable<number>): Promise<number> {
+  let sum = 0;
+  for (const count of steps) sum += await turn(count);
+  return sum;
+}
+
+function countOf({ files, folders }: Listing<unknown>): number {
+  return files.length + folders.length;
+}

@@ -1,0 +1,78 @@
+import * as decisions from "./decisions.ts";
+import * as pages from "./events/pages.ts";
+import * as queues from "./events/queues.ts";
+import * as ending from "./gc.ts";
+import { keyUses } from "./key-uses.ts";
+import * as lists from "./lists.ts";
+import * as ownState from "./local-state.ts";
+import * as merging from "./merge.ts";
+import { FORMAT, SCHEMA } from "./schema.ts";
+import { SqliteFile } from "./sqlite-file.ts";
+import * as vectors from "./version-vectors.ts";
+import * as horizons from "./versions/horizons.ts";
+import * as placing from "./versions/placing.ts";
+import * as past from "./versions/point-in-time.ts";
+import * as space from "./versions/space.ts";
+import * as versions from "./versions/versions.ts";
+import { WRITES, type WriteName } from "./writes.ts";
+
+/** After a node has fetched all names, the log of SQLite would stay as large as the list. */
+const LOG_KEPT_BYTES = 128 * 2 ** 20;
+
+const QUERIES = {
+  ...pick(lists, "find", "version", "list", "liveIds", "allShown", "uploads", "buckets", "totals", "greatestId"),
+  ...pick(lists, "leastUsedMs", "deletedVersion", "endedBlobs", "isHidden", "knownDeletion", "unfinishedBytes"),
+  ...pick(vectors, "seen", "purged", "has", "expanded", "areCovered", "countSearched", "countChanges"),
+  ...pick(ending, "ended", "expired", "deletedBlobs", "deletedByKey", "isDeleted", "hasEnded"),
+  ...pick(horizons, "horizonMs", "purgedMs", "knownSinceMs", "bornMs"),
+  ...pick(merging, "answer", "changes", "page", "matchesChecksum", "isDamaged"),
+  ...pick(ownState, "isComplete", "tokens", "recall"),
+  ...pick(decisions, "hasOpenProposal", "openSlot", "proposerOf"),
+  ...pick(pages, "eventPage", "countEvents", "joinCursors", "changedBuckets"),
+  ...pick(queues, "eventSources", "eventRules", "queuesOf", "isSpent", "isFinished", "areRulesSpent"),
+  ...pick(versions, "listVersions", "listDeleted", "listReplaced", "nullVersion"),
+  ...pick(past, "listAt", "listChanges"),
+  ...pick(placing, "hasNullVersion"),
+  ...pick(space, "endedTotals", "endOfOldest", "mayFree"),
+  keyUses,
+};
+
+function pick<Module, Name extends keyof Module>(module: Module, ...names: Name[]): Pick<Module, Name> {
+  return Object.fromEntries(names.map((name) => [name, module[name]])) as Pick<Module, Name>;
+}
+
+type Functions = typeof QUERIES & { [Name in WriteName]: (typeof WRITES)[Name]["run"] };
+
+type Bound<F> = F extends (db: SqliteFile, ...rest: infer Rest) => infer Result ? (...rest: Rest) => Result : never;
+
+/** The directory of one node: its SQLite file, and the functions that read and change it. All are synchronous. */
+export type DirectoryTable = SqliteFile & { [Name in Exclude<keyof Functions, "recall">]: Bound<Functions[Name]> } & {
+  recall<T>(name: string): T | undefined;
+};
+
+/**
+ * `series`: a name that no process used before. Without it, the table is read only. `image`: the content of a table
+ * in memory.
+ */
+export function openTable(path: string, series?: string, image?: Uint8Array): DirectoryTable {
+  const db = new SqliteFile(path, { series, image });
+  if (series !== undefined) prepare(db);
+  const writes = Object.entries(WRITES).map(([name, { run }]) => [name, run] as const);
+  const bound = [...Object.entries(QUERIES), ...writes].map(([name, work]) => [
+    name,
+    (work as (db: SqliteFile) => unknown).bind(null, db),
+  ]);
+  return Object.assign(db, Object.fromEntries(bound));
+}
+
+function prepare(db: SqliteFile): void {
+  const format = db.get("PRAGMA user_version")?.["user_version"] as number;
+  if (format > FORMAT) throw new Error(`a later version of cask wrote it (format ${format}): upgrade this node again`);
+  // Without fullfsync, macOS leaves changes in the memory of the disk.
+  db.exec("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON;");
+  db.exec(`PRAGMA journal_size_limit = ${LOG_KEPT_BYTES}`);
+  db.exec(SCHEMA);
+  if (format === 0) db.exec("PRAGMA user_version = 1");
+  db.exec("DELETE FROM staged; DELETE FROM series WHERE seen = 0;");
+  vectors.dropBareMarks(db);
+}

@@ -1,0 +1,57 @@
+/** Decisions about a version that exists: they destroy it, or change its lock. */
+
+import type { VersionChange } from "../../../peer/replication-protocol.ts";
+import type { FileDetails } from "../../object-version.ts";
+import { endingNow, isIntact, joined, restamped, withTimes } from "../codec.ts";
+import { newStamp } from "../events/stamps.ts";
+import { detailsOf, end, liveRowOf, update } from "../rows.ts";
+import { KEPT, LIVE, type NewVersion, recordOf } from "../schema.ts";
+import type { Row, SqliteFile } from "../sqlite-file.ts";
+import { arrange, greatestKept } from "./current-version.ts";
+import { refusalByLock } from "./locks.ts";
+
+/** Returns the row as it is after the change. `repeated`: there is nothing to destroy. */
+export function amended(
+  db: SqliteFile,
+  id: string,
+  change: VersionChange,
+  certainMs: number,
+  by?: string,
+): NewVersion | "repeated" | { readonly refusal: string } {
+  const row = liveRowOf(db, id);
+  if (!row) return change.kind === "destroy" ? "repeated" : { refusal: "the version was deleted" };
+  if (!isIntact(row)) return { refusal: "the entry of the version is damaged, so its lock is unknown" };
+  const former: FileDetails = JSON.parse(row.details);
+  const refusal = refusalByLock(former, change, certainMs) ?? refusalByPlace(db, row, change);
+  if (refusal !== null) return { refusal };
+  const lock =
+    change.kind === "retention"
+      ? { retention: change.retention ?? undefined }
+      : { legalHold: change.kind === "hold" && change.isOn };
+  const ending = () => ({ ...endingNow(db), ended: newStamp(db, row.bucket), endedBy: by });
+  const details = restamped(row, change.kind === "destroy" ? ending() : withTimes(lock, former, db.nowMs));
+  const { bucket, name, expiresMs, sizeBytes } = recordOf(row);
+  return { id, bucket, name, expiresMs, sizeBytes, details };
+}
+
+/** A lifecycle rule chose the version a moment ago. A client may have deleted the later ones since. */
+function refusalByPlace(db: SqliteFile, row: Row, change: VersionChange): string | null {
+  if (change.kind !== "destroy" || change.onlyIf === undefined) return null;
+  const { id, bucket, name } = recordOf(row);
+  const other = (state: number) =>
+    db.get(`SELECT 1 FROM versions WHERE state = ${state} AND bucket = ? AND name = ? AND id <> ?`, bucket, name, id);
+  if (change.onlyIf === "alone") return other(LIVE) || other(KEPT) ? "the name has other versions" : null;
+  const isOld = row["state"] === KEPT && (other(LIVE) || greatestKept(db, bucket, name)?.["id"] !== id);
+  return isOld ? null : "the version is the current one";
+}
+
+/** Stores a result of `amended`. Tags that were set meanwhile stay, and so does a second completion, also to end. */
+export function amend(db: SqliteFile, { id, bucket, name, details }: NewVersion): void {
+  const own = liveRowOf(db, id);
+  if (!own) return;
+  if (!isIntact(own)) update(db, id, { details });
+  const { endedMs, endTimesMs, ended, endedBy } = detailsOf(details);
+  if (endedMs !== undefined) end(db, id, "destroyed", { time: { endedMs, endTimesMs, ended, endedBy } });
+  else if (isIntact(own)) update(db, id, { details: joined(own, details) });
+  arrange(db, bucket, name);
+}

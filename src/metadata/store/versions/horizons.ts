@@ -1,0 +1,116 @@
+/** Since when the cluster knows its past. All nodes share these times, so a new disk knows them too. */
+import { SYSTEM_BUCKET } from "../../object-version.ts";
+import { DIFFERENCE_MAX_MS } from "../cluster-clock.ts";
+import { idAt, isIntact, timesOf } from "../codec.ts";
+import { after, find, list } from "../lists.ts";
+import { recall } from "../local-state.ts";
+import { REGISTERS, raise, reset, valueIn } from "../registers.ts";
+import { end, update } from "../rows.ts";
+import { GONE, LIVE, OPEN, PARTS, PURGED_FILES } from "../schema.ts";
+import type { SqliteFile } from "../sqlite-file.ts";
+
+/** The *horizon* of a bucket: a node has removed the bytes of a version that ended then, so all nodes do. */
+const HORIZON = "removed/";
+
+/** Versions of a bucket that ended before this time may be missing. It removes nothing. */
+const KNOWN = "known/";
+
+/** The *birth* of the list of names. It is stored as the time until LAST_MS, so the earliest counts. */
+const BORN = "born";
+const LAST_MS = 2 ** 48;
+
+/** All nodes remove the bytes of the files that had ended by this time. One in the future removes nothing. */
+export function horizonMs(db: SqliteFile, bucket: string, nowMs: number): number {
+  return unlessFuture(valueIn(db, HORIZON + bucket) ?? 0, nowMs);
+}
+
+/** Must be called in the transaction that begins to remove a version which ended at this time. */
+export function raiseHorizon(db: SqliteFile, bucket: string, endedMs: number): void {
+  if (bucket !== SYSTEM_BUCKET) raise(db, HORIZON + bucket, endedMs);
+}
+
+/** When an operator last purged the deleted files, or 0. */
+export function purgedMs(db: SqliteFile, nowMs: number): number {
+  return unlessFuture(lastPurge(db)?.atMs ?? 0, nowMs);
+}
+
+function lastPurge(db: SqliteFile) {
+  const purge = find(db, SYSTEM_BUCKET, PURGED_FILES);
+  const isUsable = purge && db.all("SELECT * FROM versions WHERE id = ?", purge.id).every(isIntact);
+  return isUsable ? { id: purge.id, atMs: timesOf(purge)[0] as number } : null;
+}
+
+function unlessFuture(ms: number, nowMs: number): number {
+  return ms > nowMs + DIFFERENCE_MAX_MS ? 0 : Math.min(ms, nowMs);
+}
+
+/** This node has each version of the bucket that a name showed after the result. It may lie in the future. */
+export function knownSinceMs(db: SqliteFile, bucket: string, nowMs: number): number {
+  const shared = [HORIZON, KNOWN].map((prefix) => valueIn(db, prefix + bucket) ?? nowMs);
+  const ownBefore = recall<number>(db, HORIZON + bucket) ?? 0; // see `shareOwnHorizons`
+  return Math.max(bornMs(db, nowMs), purgedMs(db, nowMs), ownBefore, ...shared);
+}
+
+/** A list without a birth is as old as its first row that was not restored at a former time. */
+export function bornMs(db: SqliteFile, nowMs: number): number {
+  const value = valueIn(db, BORN);
+  if (value) return LAST_MS - value;
+  const first = `SELECT details ->> '$.shownMs' AS ms FROM versions
+    WHERE id > ? AND ms IS NOT NULL AND details ->> '$.isVersioned' IS NULL ORDER BY id LIMIT 1`;
+  return Math.min(nowMs, (db.get(first, idAt(1))?.["ms"] ?? nowMs) as number);
+}
+
+/** Does nothing if the list has a birth, or while the time is in doubt. */
+export function noteBirth(db: SqliteFile): void {
+  if (db.hasExactTime && valueIn(db, BORN) === 0) raise(db, BORN, LAST_MS - bornMs(db, db.nowMs));
+}
+
+/**
+ * Replaces times in the future, which a wrong clock has left, by the present.
+ *
+ * - `regular`: those that keep bytes from being removed, or would remove them too early.
+ * - `all`: also when this node learned of each version, which bounds when its name began to show it.
+ * - `operator`: also the birth. Otherwise a clock that is before the birth corrects nothing: it may be the wrong one.
+ */
+export function correctPast(db: SqliteFile, which: "regular" | "all" | "operator"): void {
+  const { nowMs } = db;
+  const futureMs = nowMs + DIFFERENCE_MAX_MS;
+  if (!db.isCertain) return;
+  noteBirth(db);
+  if (bornMs(db, nowMs) > futureMs) {
+    if (which !== "operator") return;
+    raise(db, BORN, LAST_MS - nowMs);
+  }
+  const ended = `SELECT id FROM versions INDEXED BY gone WHERE state = ${GONE} AND removed = 0 AND changed_ms > ?`;
+  for (const { id } of db.all(ended, futureMs)) update(db, id as string, { changed_ms: nowMs });
+  const isPart = `state = ${LIVE} AND bucket = '${SYSTEM_BUCKET}' AND name >= '${PARTS}' AND name < '${after(PARTS)}'`;
+  const sets = [`state = ${OPEN}`, isPart, `state = ${GONE} AND removed = 1`];
+  for (const set of sets) db.run(`UPDATE versions SET changed_ms = ? WHERE ${set} AND changed_ms > ?`, nowMs, futureMs);
+  if (which !== "regular") {
+    db.run("UPDATE versions SET changed_ms = ? WHERE id > ? AND changed_ms > ?", nowMs, idAt(futureMs), futureMs);
+  }
+  const purge = lastPurge(db);
+  if (purge && purge.atMs > futureMs) end(db, purge.id);
+  shareOwnHorizons(db);
+  const isFuture = (prefix: string) => (bucket: string) => (valueIn(db, prefix + bucket) ?? 0) > futureMs;
+  for (const bucket of bucketsWith(db, KNOWN).filter(isFuture(KNOWN))) reset(db, KNOWN + bucket, nowMs);
+  for (const bucket of bucketsWith(db, HORIZON).filter(isFuture(HORIZON))) {
+    raise(db, KNOWN + bucket, nowMs);
+    reset(db, HORIZON + bucket, 0);
+  }
+}
+
+/** Version 0.3 noted what it had removed only on its own disk, and by its own period for keeping. */
+function shareOwnHorizons(db: SqliteFile): void {
+  for (const { name } of db.all("SELECT name FROM agreement WHERE name >= ? AND name < ?", HORIZON, after(HORIZON))) {
+    const [bucket, ms] = [(name as string).slice(HORIZON.length), recall<number>(db, name as string) ?? db.nowMs];
+    if (bucket !== SYSTEM_BUCKET) raise(db, KNOWN + bucket, Math.min(ms, db.nowMs));
+    db.run("DELETE FROM agreement WHERE name = ?", name as string);
+  }
+}
+
+function bucketsWith(db: SqliteFile, register: string): string[] {
+  const prefix = REGISTERS + register;
+  const { files } = list(db, SYSTEM_BUCKET, { prefix, limit: Number.MAX_SAFE_INTEGER });
+  return files.map(({ name }) => name.slice(prefix.length));
+}

@@ -1,0 +1,76 @@
+import { SYSTEM_BUCKET } from "../../object-version.ts";
+import { GONE } from "../schema.ts";
+import type { Row, SqliteFile } from "../sqlite-file.ts";
+
+/** Rows that are read of all buckets together, and at least of each. */
+const [SAMPLE_COUNT, SAMPLE_MIN_COUNT] = [5_000, 20];
+
+/** Requests wait while rows are counted. */
+const COUNTED_MAX_COUNT = 200_000;
+
+const ENDED = `FROM versions INDEXED BY deleted_names WHERE state = ${GONE} AND removed = 0`;
+
+export interface EndedTotals {
+  readonly files: number;
+  readonly bytes: number;
+  /** False: estimated from the first names of large buckets. */
+  readonly isExact: boolean;
+  /** There are too many to count: the figures are those of the first ones. */
+  readonly hasMore?: boolean;
+}
+
+/** Returns how many replaced, deleted and destroyed versions still have their bytes. */
+export function endedTotals(db: SqliteFile, maxCount = COUNTED_MAX_COUNT): EndedTotals {
+  const last = db.get(
+    `SELECT bucket ${ENDED} AND bucket > ? ORDER BY bucket LIMIT 1 OFFSET ?`,
+    SYSTEM_BUCKET,
+    maxCount,
+  );
+  const counting = `SELECT bucket, count(*) AS count ${ENDED} AND bucket > ? ${last ? "AND bucket < ?" : ""} GROUP BY bucket`;
+  const buckets = db.all(counting, SYSTEM_BUCKET, ...(last ? [last["bucket"] as string] : []));
+  if (last) buckets.push({ ...last, count: buckets.reduce((rest, { count }) => rest - (count as number), maxCount) });
+  const limit = Math.max(SAMPLE_MIN_COUNT, Math.ceil(SAMPLE_COUNT / Math.max(1, buckets.length)));
+  const sql = `SELECT total(size >= 0) AS files, total(max(size, 0)) AS bytes FROM (SELECT size ${ENDED} AND bucket = ? LIMIT ?)`;
+  const totals = { files: 0, bytes: 0, isExact: true };
+  for (const { bucket, count } of buckets) {
+    const [sample, factor] = [
+      db.get(sql, bucket as string, Math.min(limit, count as number)) as Row,
+      Math.max(1, (count as number) / limit),
+    ];
+    totals.files += Math.round((sample["files"] as number) * factor);
+    totals.bytes += Math.round((sample["bytes"] as number) * factor);
+    totals.isExact &&= factor === 1;
+  }
+  return last ? { ...totals, isExact: false, hasMore: true } : totals;
+}
+
+/** Rows that `endOfOldest` reads at most. */
+const OLDEST_MAX_COUNT = 20_000;
+
+/** Returns when the oldest ended files that have so many bytes had all ended, or null if none ended by `untilMs`. */
+export function endOfOldest(
+  db: SqliteFile,
+  sizeBytes: number,
+  untilMs: number,
+  spared: readonly string[],
+): number | null {
+  const rows = oldestEnded(db, untilMs, spared);
+  let foundBytes = 0;
+  for (const row of rows) {
+    foundBytes += row["size"] as number;
+    if (foundBytes >= sizeBytes || row === rows.at(-1)) return row["changed_ms"] as number;
+  }
+  return null;
+}
+
+/** False if the files that had ended by `untilMs` certainly have fewer bytes. */
+export function mayFree(db: SqliteFile, sizeBytes: number, untilMs: number, spared: readonly string[]): boolean {
+  const rows = oldestEnded(db, untilMs, spared);
+  return rows.length === OLDEST_MAX_COUNT || rows.reduce((sum, row) => sum + (row["size"] as number), 0) >= sizeBytes;
+}
+
+function oldestEnded(db: SqliteFile, untilMs: number, spared: readonly string[]): Row[] {
+  const oldest = `SELECT changed_ms, size FROM versions INDEXED BY gone WHERE state = ${GONE} AND removed = 0
+    AND changed_ms <= ? AND size > 0 AND bucket NOT IN (SELECT value FROM json_each(?)) ORDER BY changed_ms LIMIT ?`;
+  return db.all(oldest, untilMs, JSON.stringify([SYSTEM_BUCKET, ...spared]), OLDEST_MAX_COUNT);
+}

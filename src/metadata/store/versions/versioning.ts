@@ -1,0 +1,62 @@
+/** What the settings of its bucket mean for a row. They are read in the transaction that publishes it. */
+import { type FileDetails, type Retention, SYSTEM_BUCKET } from "../../object-version.ts";
+import { isIntact } from "../codec.ts";
+import { detailsOf } from "../rows.ts";
+import { NAMED, type NewVersion } from "../schema.ts";
+import type { SqliteFile } from "../sqlite-file.ts";
+
+export const VERSIONING_ROW = "bucket-versioning/";
+export const LOCK_ROW = "bucket-lock/";
+
+const SETTING = `SELECT * FROM versions INDEXED BY live WHERE ${NAMED} AND size >= 0`;
+
+const DAY_MS = 86_400_000;
+
+export interface DefaultRetention extends Pick<Retention, "mode"> {
+  readonly days?: number | undefined;
+  readonly years?: number | undefined;
+}
+
+export interface Versioning {
+  readonly versioning?: "Enabled" | "Suspended" | undefined;
+  /** Versions can be locked. It can't be switched off, and keeps versioning enabled. */
+  readonly objectLock?: { readonly byDefault?: DefaultRetention | undefined } | undefined;
+}
+
+/** See `FileDetails.isVersioned`. */
+export function isVersioned({ versioning, objectLock }: Versioning): boolean | undefined {
+  return objectLock ? true : versioning && versioning === "Enabled";
+}
+
+export function defaultRetention({ objectLock }: Versioning, nowMs: number): Retention | undefined {
+  if (!objectLock?.byDefault) return undefined;
+  const { mode, days = 0, years = 0 } = objectLock.byDefault;
+  const until = new Date(nowMs + days * DAY_MS);
+  return { mode, untilMs: until.setUTCFullYear(until.getUTCFullYear() + years) };
+}
+
+/** With damaged settings, versions are kept. */
+export function versioningOf(db: SqliteFile, bucket: string): Versioning {
+  if (bucket === SYSTEM_BUCKET) return {};
+  const names = [SYSTEM_BUCKET, LOCK_ROW + bucket, SYSTEM_BUCKET, VERSIONING_ROW + bucket];
+  const settings = db.all(`${SETTING} UNION ALL ${SETTING}`, ...names).map((row) => {
+    return isIntact(row)
+      ? JSON.parse(JSON.parse(row["details"] as string).metadata.settings)
+      : { versioning: "Enabled" };
+  });
+  return Object.assign({}, ...settings);
+}
+
+/** Returns the details that a row gets when it is published now. */
+export function fixedFor(db: SqliteFile, row: NewVersion): Pick<FileDetails, "isVersioned" | "retention"> {
+  const settings = versioningOf(db, row.bucket);
+  const { isFromBackup, retention, modifiedMs } = detailsOf(row.details);
+  if (isFromBackup) return { isVersioned: true };
+  // The node that received the upload knew the exact time.
+  const nowMs = db.hasExactTime ? db.nowMs : modifiedMs;
+  const takesDefault = row.sizeBytes >= 0 && !retention;
+  return {
+    isVersioned: isVersioned(settings),
+    retention: takesDefault ? defaultRetention(settings, nowMs) : undefined,
+  };
+}

@@ -1,0 +1,84 @@
+/** Walks through names and their rows, for the lists of versions and of the past. */
+import type { FileVersion } from "../../object-version.ts";
+import { after, type Listing, type ListOptions, ROW_CHARS, STEP_CHARS, withoutParts } from "../lists.ts";
+import { HAS_ENDED, KEPT, LIVE, RANK, versionOf } from "../schema.ts";
+import type { Row, SqliteFile } from "../sqlite-file.ts";
+
+/** The most names that one step of a list reads. Other requests run between steps. */
+const STEP_COUNT = 200;
+
+/** Parses a row, and adds its size to the work of the current step. */
+export type Parse = (row: Row) => FileVersion;
+
+export type Named = Pick<FileVersion, "bucket" | "name">;
+
+/** Sorts after every rank. */
+export const TOP = "~";
+
+/** Sets of rows, each with its index. */
+export const [SHOWN, OLD] = [`INDEXED BY live WHERE state = ${LIVE}`, `INDEXED BY kept WHERE state = ${KEPT}`];
+export const ENDED = `INDEXED BY deleted_names WHERE ${HAS_ENDED}`;
+
+/**
+ * Sorts rows that have ended among the others. A condition on a free name gives the lowest of all orders, so there
+ * the time counts. Old versions keep the order of their index.
+ */
+export const PAST_RANK = `iif(state <> ${KEPT} AND details ->> '$.order[0]' IS 0,
+  printf('%012x%s00000000', details ->> '$.shownMs', id) || id, ${RANK})`;
+
+/** Returns the rows of a name that are below a rank, the greatest first. */
+export function rowsOf(db: SqliteFile, sets: readonly string[], { bucket, name }: Named, below = TOP): Iterable<Row> {
+  const hasEnded = sets.some((set) => set.startsWith(ENDED));
+  const selects = sets.map((set) => {
+    const rank = hasEnded && !set.startsWith(OLD) ? PAST_RANK : RANK;
+    return `SELECT *, ${rank} AS rank FROM versions ${set} AND bucket = :bucket AND name = :name AND ${rank} < :below`;
+  });
+  return db.iterate(`${selects.join(" UNION ALL ")} ORDER BY rank DESC`, { bucket, name, below });
+}
+
+/**
+ * Lists one step. If it stops because it has read enough, `next` is behind the last name. If the page is full before
+ * all entries of a name are listed, `next` is that name.
+ */
+export function listNames<T extends FileVersion>(
+  db: SqliteFile,
+  bucket: string,
+  sets: readonly string[],
+  { prefix = "", delimiter = "", from = "", limit, withParts = false, inSteps = true, mustPause }: ListOptions,
+  entriesOf: (name: string, parse: Parse) => Iterable<T>,
+): Listing<T> {
+  const range = "bucket = :bucket AND name >= :from AND name < :end ORDER BY name LIMIT 1";
+  const firsts = sets.map((set) => `SELECT * FROM (SELECT name FROM versions ${set} AND ${range})`);
+  const sql = `SELECT min(name) AS name FROM (${firsts.join(" UNION ALL ")})`;
+  const end = after(prefix) ?? new Uint8Array(); // greater than any text
+  const page = { files: [] as T[], folders: [] as string[], last: "" };
+  const isFull = () => page.files.length + page.folders.length === limit;
+  let chars = 0;
+  const parse: Parse = (row) => {
+    const details = row["details"] as string;
+    chars += details.length + ROW_CHARS;
+    return versionOf(row, withParts ? details : withoutParts(details));
+  };
+  /** Returns where to continue. */
+  const add = (name: string): string | null => {
+    const at = delimiter === "" ? -1 : name.indexOf(delimiter, prefix.length);
+    for (const entry of entriesOf(name, parse)) {
+      if (isFull()) return name;
+      page.last = at < 0 ? name : name.slice(0, at + delimiter.length);
+      if (at < 0) page.files.push(entry);
+      else if (page.folders.push(page.last)) return after(page.last);
+    }
+    return `${name}\0`;
+  };
+  let next: string | null = Buffer.compare(Buffer.from(from), Buffer.from(prefix)) > 0 ? from : prefix;
+  db.checked(() => {
+    for (let count = 0; next !== null && (!inSteps || (count < STEP_COUNT && chars <= STEP_CHARS)); count++) {
+      if (!isFull() && mustPause?.()) break;
+      const [first]: Iterable<Row> = db.iterate(sql, { bucket, from: next, end });
+      const name = (first?.["name"] ?? null) as string | null;
+      next = name === null ? null : add(name);
+      if (next === name) break;
+    }
+  });
+  return { ...page, next };
+}

@@ -1,0 +1,50 @@
+import { LRUCache } from "lru-cache";
+import type { FileVersion } from "../../object-version.ts";
+import type { TableWriter } from "./thread.ts";
+
+/** A file counts once, and once more for each hundred parts. */
+const FILES_MAX_COUNT = 2_000;
+
+/** Remembers what names show between two changes of the list. A lookup in SQLite takes a lock, and parses all parts. */
+export class RecentNames {
+  private readonly files = new LRUCache<string, { readonly file: FileVersion; readonly writes: number }>({
+    maxSize: FILES_MAX_COUNT,
+    sizeCalculation: ({ file }) => 1 + Math.floor(file.details.parts.length / 100),
+  });
+  private begunCount = 0;
+  private endedCount = 0;
+
+  /** All changes must go through the result. Readers may see a change before its call resolves. */
+  watching(writer: TableWriter): TableWriter {
+    return {
+      call: (call) => {
+        this.begunCount++;
+        return writer.call(call).finally(() => this.endedCount++);
+      },
+      close: () => writer.close(),
+    };
+  }
+
+  /** Equal only while the list is unchanged. Undefined while a change is being made. */
+  get revision(): number | undefined {
+    return this.begunCount > this.endedCount ? undefined : this.begunCount;
+  }
+
+  find(table: { find(bucket: string, name: string): FileVersion | null }, bucket: string, name: string) {
+    const writes = this.revision;
+    if (writes === undefined) return table.find(bucket, name);
+    const id = `${bucket.length}/${bucket}/${name}`;
+    const known = this.files.get(id);
+    if (known?.writes === writes) return known.file;
+    const found = table.find(bucket, name);
+    if (!found) return null;
+    // A copy. If the original lived long, V8 would allocate all versions in its old generation, also those of lists.
+    const file = { ...found };
+    this.files.set(id, { file, writes });
+    return file;
+  }
+
+  clear(): void {
+    this.files.clear();
+  }
+}

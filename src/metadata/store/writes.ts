@@ -1,0 +1,98 @@
+/** All changes of the directory, each with what it needs. */
+
+import * as changes from "./changes.ts";
+import * as decisions from "./decisions.ts";
+import * as queues from "./events/queues.ts";
+import * as ending from "./gc.ts";
+import * as ownState from "./local-state.ts";
+import * as merging from "./merge.ts";
+import { end } from "./rows.ts";
+import type { SqliteFile } from "./sqlite-file.ts";
+import * as staged from "./staged.ts";
+import { retire } from "./version-vectors.ts";
+import * as horizons from "./versions/horizons.ts";
+import { place } from "./versions/placing.ts";
+import { replaceParts } from "./versions/replacing.ts";
+
+interface Needs {
+  /** False: a power cut may undo it, until a later change is synced. */
+  readonly isSynced: boolean;
+  /** A client waits for it, so it has a time limit. The others may concern many files. */
+  readonly isLimited: boolean;
+  /** Other nodes must learn of it. */
+  readonly isShared: boolean;
+  /** It renews the token that reveals an older copy of the list. */
+  readonly renewsToken: boolean;
+  /** It is part of each upload, and leaves valid what `Directory` remembers for uploads. */
+  readonly isOfUploads: boolean;
+  /** When it may change settings. `system`: if its first argument is the system bucket. */
+  readonly changesSettings: "never" | "system" | "always";
+}
+
+const PLAIN: Needs = {
+  isSynced: true,
+  isLimited: true,
+  isShared: true,
+  renewsToken: true,
+  isOfUploads: false,
+  changesSettings: "never",
+};
+const LONG = { isLimited: false };
+const LOCAL = { isShared: false };
+
+function write<Run extends (db: SqliteFile, ...rest: never[]) => unknown>(run: Run, ...needs: Partial<Needs>[]) {
+  return Object.assign({ run }, PLAIN, ...needs) as Needs & { readonly run: Run };
+}
+
+/** Each must run within `SqliteFile.transaction`. */
+export const WRITES = {
+  begin: write(changes.begin),
+  note: write(changes.begin, LOCAL, { isSynced: false, isOfUploads: true }),
+  finish: write(changes.finish),
+  publish: write(changes.publish, { isOfUploads: true }),
+  restore: write(changes.restore),
+  discardFound: write(changes.discardFound),
+  place: write(place),
+  replaceParts: write(replaceParts),
+  use: write(changes.use),
+  setFacts: write(changes.setFacts),
+
+  hide: write(changes.hide, { changesSettings: "system" }),
+  remove: write(changes.remove, { changesSettings: "system" }),
+  end: write(end),
+  abandon: write(changes.abandon),
+  endParts: write(changes.endParts),
+  endAll: write(ending.endAll, LONG),
+  endHidden: write(ending.endHidden, LONG),
+  shrink: write(changes.shrink, LONG),
+
+  propose: write(decisions.propose),
+  proposeAgain: write(decisions.proposeAgain),
+  choose: write(decisions.choose),
+
+  setEventRules: write(queues.setEventRules, { changesSettings: "always" }),
+  addReplay: write(queues.addReplay, { changesSettings: "always" }),
+  endSpentRules: write(queues.endSpentRules, { changesSettings: "always" }),
+  saveProgress: write(queues.saveProgress),
+
+  beginRemoval: write(ending.beginRemoval, LONG, LOCAL),
+  endRemoval: write(ending.endRemoval, LONG, LOCAL),
+  purge: write(ending.purge, LONG, LOCAL),
+  correctPast: write(horizons.correctPast, LONG, LOCAL),
+  noteBirth: write(horizons.noteBirth),
+
+  stage: write(staged.stage, LONG, LOCAL),
+  discard: write(staged.discard, LONG, LOCAL),
+  apply: write(merging.apply, LONG, LOCAL),
+  restoreDamaged: write(merging.restoreDamaged, LONG, { changesSettings: "always" }),
+  leaveTrace: write(merging.leaveTrace),
+  retire: write(retire),
+
+  markComplete: write(ownState.markComplete, LOCAL),
+  markIncomplete: write(ownState.markIncomplete, LOCAL),
+  remember: write(ownState.remember, LOCAL),
+  renewToken: write(ownState.renewToken, LOCAL, { renewsToken: false }),
+  noteSettled: write(ownState.noteSettled, LOCAL, { isSynced: false, renewsToken: false, isOfUploads: true }),
+};
+
+export type WriteName = keyof typeof WRITES;

@@ -1,0 +1,130 @@
+import { mkdir } from "node:fs/promises";
+import { join } from "node:path";
+import { Buckets } from "../buckets/buckets.ts";
+import { conditionOf } from "../buckets/expiry.ts";
+import type { Config } from "../config/config.ts";
+import { Worker } from "../core/async/worker.ts";
+import { messageOf } from "../core/errors.ts";
+import type { Random } from "../core/random.ts";
+import type { Services } from "../core/services.ts";
+import { COCKATIEL_BUCKET } from "../metadata/object-version.ts";
+import { Comparison } from "../metadata/replication/anti-entropy.ts";
+import { ListToken, type ListTokenOptions } from "../metadata/replication/generation-token.ts";
+import { Agreement, type AgreementOptions } from "../metadata/replication/replicator.ts";
+import { ROUND_EVERY_MS } from "../metadata/replication/rounds.ts";
+import { Directory } from "../metadata/store/metadata-store.ts";
+import { CacheFiles } from "../objects/cache-objects.ts";
+import { Uses } from "../objects/gc/access-times.ts";
+import { Removal, type RemovalOptions } from "../objects/gc/garbage-collector.ts";
+import { MultipartUploads } from "../objects/multipart/multipart-uploads.ts";
+import { Files } from "../objects/objects.ts";
+import { UniqueFiles } from "../objects/unique-objects.ts";
+import { LifecycleWorker } from "../objects/versions/lifecycle.ts";
+import { Sidecars } from "../objects/versions/sidecars.ts";
+import type { Blobs } from "./blobs.ts";
+import type { NodeDependencies } from "./dependencies.ts";
+import type { Members } from "./members.ts";
+import type { Replicas } from "./replicas.ts";
+
+const COMPARE_ALL_EVERY_MS = 86_400_000;
+
+const REMOVE_EVERY_MS = 60_000;
+
+const SIDECARS_EVERY_MS = 6 * 3_600_000;
+
+export async function openDirectory({ config, ...parts }: Required<NodeDependencies>): Promise<Directory> {
+  if (config.CASK_BACKEND === "memory") return Directory.open({ path: ":memory:", ...parts });
+  await mkdir(config.CASK_STATE_DIR, { recursive: true });
+  return Directory.open({ path: join(config.CASK_STATE_DIR, "files.sqlite"), ...parts });
+}
+
+interface NamedFilesOptions extends Services {
+  readonly directory: Directory;
+  readonly cluster: Pick<Members["cluster"], "view" | "hasForgotten" | "onMeeting">;
+  readonly heartbeat: Pick<Members["heartbeat"], "assertSameCluster">;
+  readonly blobs: Pick<Blobs, "put" | "get" | "cache">;
+  readonly localPeer: Pick<Replicas["localPeer"], "remove">;
+  readonly backend: Pick<Replicas["backend"], "mayBeHere">;
+  readonly settings: Pick<Config, "CASK_FILES_KEEP" | "CASK_STALE_READS"> &
+    Partial<Pick<Config, "CASK_NAMES_QUORUM" | "CASK_ENCRYPTION_KEYS" | "CASK_ENCRYPT_ALL">> &
+    Pick<RemovalOptions, "purgeAfterMs"> &
+    Pick<AgreementOptions, "spareSeriesCount">;
+  readonly identity: ListTokenOptions["identity"] & Pick<Replicas["identity"], "markIncomplete">;
+  readonly random: Random;
+}
+
+/** An older copy of the data folder also lacks blobs, so "absent" from this node must not count. */
+function rebuildOldCopy({ identity, log }: NamedFilesOptions): void {
+  log.warn({}, "the data folder was put back from an older copy: this node is compared with all others");
+  identity.markIncomplete().catch((error: unknown) => {
+    log.error({ err: error }, `could not save that blobs are missing: ${messageOf(error)}`);
+  });
+}
+
+export function buildFiles(options: NamedFilesOptions) {
+  const { directory, cluster, heartbeat, blobs, localPeer, backend, settings, identity, ...parts } = options;
+  const { clock } = parts;
+  const view = () => cluster.view();
+  const onRemoval = () => removing.wake();
+  directory.onOldCopy = () => rebuildOldCopy(options);
+  const buckets = new Buckets(directory, parts.log);
+  const agreement = new Agreement({
+    directory,
+    view,
+    onRemoval,
+    isRemoved: (uuid) => cluster.hasForgotten(uuid),
+    assertSameCluster: (uuid) => heartbeat.assertSameCluster(uuid),
+    conditionOf: (change) => conditionOf(change, { directory, buckets }),
+    keepMs: settings.CASK_FILES_KEEP,
+    staleReads: settings.CASK_STALE_READS,
+    needsMajority: settings.CASK_NAMES_QUORUM === "majority",
+    spareSeriesCount: settings.spareSeriesCount,
+    ...parts,
+  });
+  const { exchange, decider, rounds } = agreement;
+  const isFirst = () => removal.isFirst();
+  const sidecars: Sidecars = new Sidecars({ directory, agreement, files: () => files, isFirst, onRemoval, ...parts });
+  const keepMs = settings.CASK_FILES_KEEP;
+  const given = { keepMs, encryptionKeys: settings.CASK_ENCRYPTION_KEYS, encryptsAll: settings.CASK_ENCRYPT_ALL };
+  const files = new Files({ directory, buckets, agreement, ...blobs, ...parts, view, onRemoval, sidecars, ...given });
+  const removal = new Removal({
+    directory,
+    buckets,
+    agreement,
+    view,
+    removeReplica: async (key) => {
+      blobs.cache.delete(key);
+      if (backend.mayBeHere(key)) await localPeer.remove(key);
+    },
+    keepMs,
+    purgeAfterMs: settings.purgeAfterMs,
+    ...parts,
+  });
+  const removing = new Worker({
+    name: "removal",
+    intervalMs: REMOVE_EVERY_MS,
+    step: (signal) => removal.step(signal),
+    ...parts,
+  });
+  const lifecycle = new LifecycleWorker({ directory, buckets, agreement, history: files.history, isFirst });
+  const comparison = new Comparison({ directory, agreement, view, ...parts });
+  const fetching = new Worker({ name: "names", intervalMs: ROUND_EVERY_MS, step: () => rounds.step(), ...parts });
+  // Without delay: if a node fails while all lists are still new, the others can't list files.
+  cluster.onMeeting = () => agreement.isComplete || fetching.wake();
+  exchange.onNews = cluster.onMeeting;
+  const workers = [
+    fetching,
+    removing,
+    new Worker({ name: "lifecycle", intervalMs: REMOVE_EVERY_MS, step: () => lifecycle.step(), ...parts }),
+    new Worker({ name: "sidecars", intervalMs: SIDECARS_EVERY_MS, step: (signal) => sidecars.step(signal), ...parts }),
+    new Worker({ name: "compare names", intervalMs: COMPARE_ALL_EVERY_MS, step: () => comparison.step(), ...parts }),
+    new Worker({ name: "encryption", intervalMs: REMOVE_EVERY_MS, step: () => files.keyChoice.step(), ...parts }),
+  ];
+  const uniqueFiles = new UniqueFiles({ files, agreement, directory, bucket: COCKATIEL_BUCKET, clock });
+  const cacheFiles = new CacheFiles({ files, agreement, directory, view, clock });
+  const multipart = new MultipartUploads({ directory, files, agreement, sidecars, ...parts });
+  const listToken = new ListToken({ directory, identity, ...parts });
+  const uses = new Uses({ directory, buckets, ...parts });
+  const forClients = { files, uses, cacheFiles, uniqueFiles, multipart };
+  return { ...forClients, listToken, agreement, exchange, decider, comparison, sidecars, removal, workers };
+}

@@ -1,0 +1,79 @@
+import type { Failure, Queue, Span } from "../metadata/store/events/queues.ts";
+import { hasStamp } from "../metadata/store/events/stamps.ts";
+import type { Directory } from "../metadata/store/metadata-store.ts";
+import { joinVectors } from "../peer/replication-protocol.ts";
+import { type Delivery, type DeliveryOptions, queuedMs, spanFinder } from "./delivery.ts";
+
+/** So many changes are compared with the filters. All later ones count, up to the second number. */
+const [EXACT_COUNT, BACKLOG_MAX_COUNT] = [500, 100_000];
+
+/** Counting blocks requests, so its result is used this many times longer than it took. */
+const REUSE_FACTOR = 100;
+
+export interface QueueStatus {
+  readonly bucket: string;
+  readonly target: string;
+  /** `removed`: only its backlog is still sent. */
+  readonly state: "active" | "removed" | "replay";
+  readonly backlog: number;
+  readonly oldest_age_seconds: number;
+  readonly sender: string | null;
+  /** `name`: the file of the event that has failed. */
+  readonly last_error: { readonly message: string; readonly time: string; readonly name: string | null } | null;
+}
+
+interface Counted {
+  readonly count: number;
+  readonly oldestMs: number | undefined;
+}
+
+/** The saved failure, unless its event was delivered or skipped since. */
+export function failureOf({ table }: Directory, { failure, cursor }: Queue): Failure | undefined {
+  return failure && !hasStamp(table.expanded(cursor), failure.stamp) ? failure : undefined;
+}
+
+/** Describes queues for operators. */
+export class Backlogs {
+  private readonly options: Pick<DeliveryOptions, "directory" | "clock" | "view">;
+  private readonly counted = new WeakMap<Delivery, Counted & { readonly untilMs: number }>();
+
+  constructor(options: Backlogs["options"]) {
+    this.options = options;
+  }
+
+  /** Returns null if the queue has ended. */
+  of(delivery: Delivery): QueueStatus | null {
+    const { directory, clock, view } = this.options;
+    const [queue, begunMs, nowMs] = [delivery.queue(), clock.nowMs(), directory.clock.wallMs()];
+    if (!queue || directory.table.isFinished(queue)) return null;
+    let counted = this.counted.get(delivery);
+    if (!counted || counted.untilMs <= begunMs || counted.count < EXACT_COUNT) {
+      counted = { ...this.count(queue), untilMs: begunMs + REUSE_FACTOR * (clock.nowMs() - begunMs) };
+      this.counted.set(delivery, counted);
+    }
+    const { bucket, source, target, spans, sender } = queue;
+    const error = delivery.problem
+      ? { message: delivery.problem, atMs: nowMs, name: null }
+      : failureOf(directory, queue);
+    return {
+      bucket,
+      target,
+      state: source !== bucket ? "replay" : spans.every(({ until }) => until) ? "removed" : "active",
+      backlog: counted.count,
+      oldest_age_seconds: Math.max(0, Math.round((nowMs - (counted.oldestMs ?? nowMs)) / 1_000)),
+      sender: sender === undefined ? null : (view().node(sender)?.baseUrl ?? sender),
+      last_error: error ? { message: error.message, time: new Date(error.atMs).toISOString(), name: error.name } : null,
+    };
+  }
+
+  private count(queue: Queue): Counted {
+    const [{ directory }, { bucket, spans }] = [this.options, queue];
+    const [{ table }, seen] = [directory, directory.table.seen()];
+    const end = spans.map(({ until }) => until ?? seen).reduce(joinVectors);
+    const { events, cursor, hasMore } = table.eventPage(bucket, queue.cursor, end, EXACT_COUNT);
+    const wanted = events.filter(spanFinder(directory, queue));
+    const oldest = wanted[0] ?? (hasMore ? events.at(-1) : undefined);
+    const restCount = hasMore ? table.countEvents(bucket, cursor, BACKLOG_MAX_COUNT - wanted.length, end) : 0;
+    return { count: wanted.length + restCount, oldestMs: oldest && queuedMs(oldest, spans[0] as Span) };
+  }
+}

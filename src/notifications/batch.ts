@@ -1,0 +1,86 @@
+import type { Clock } from "../core/async/clock.ts";
+import type { FileEvent } from "../metadata/store/events/event.ts";
+import type { Failure } from "../metadata/store/events/queues.ts";
+
+/** Requests of one queue at the same time. Those for one name go one after the other. */
+const LANES_COUNT = 8;
+
+const [RETRY_MIN_MS, RETRY_MAX_MS] = [250, 10_000];
+
+/** A pause between two attempts ends within this time if the event is skipped. */
+const LOOK_EVERY_MS = 1_000;
+
+/** Why a target has not accepted an event. It names neither the URL nor a secret. */
+export interface Refusal {
+  readonly message: string;
+  /** False if the target was not reached. Another node may reach it. */
+  readonly isAnswer: boolean;
+}
+
+export interface BatchOptions {
+  readonly events: readonly FileEvent[];
+  /** One attempt. Resolves with null if the event needs no further one. */
+  readonly send: (event: FileEvent) => Promise<Refusal | null>;
+  /** Whether an event is given up. Asked only after an attempt of this batch has failed. */
+  readonly givesUp: (event: FileEvent) => boolean;
+  readonly clock: Clock;
+}
+
+/** Sends one page, and repeats each event until it is accepted. */
+export class Batch {
+  /** So many events at the beginning of the page are done. */
+  doneCount = 0;
+  private readonly options: BatchOptions;
+  private readonly done = new Set<number>();
+  private readonly failures = new Map<number, Failure & Refusal>();
+  private readonly lastOfName = new Map<string, Promise<boolean>>();
+  private readonly stopping = new AbortController();
+  private takenCount = 0;
+
+  constructor(options: BatchOptions) {
+    this.options = options;
+  }
+
+  /** Of the first event that is not done. */
+  get failure(): (Failure & Refusal) | undefined {
+    return this.failures.get(this.doneCount);
+  }
+
+  async run(): Promise<void> {
+    await Promise.all(Array.from({ length: LANES_COUNT }, () => this.runLane()));
+  }
+
+  /** Events that were taken still get their first attempt. So a healthy target has none beyond `doneCount`. */
+  stop(): void {
+    this.stopping.abort("stopped");
+  }
+
+  private async runLane(): Promise<void> {
+    const { events } = this.options;
+    while (this.takenCount < events.length && !this.stopping.signal.aborted) {
+      const at = this.takenCount++;
+      const { name } = (events[at] as FileEvent).version;
+      const sending = this.lastOfName.get(name)?.then((isDone) => isDone && this.deliver(at)) ?? this.deliver(at);
+      this.lastOfName.set(name, sending);
+      if (await sending) this.done.add(at);
+      while (this.done.delete(this.doneCount)) this.doneCount++;
+    }
+  }
+
+  /** Resolves with false if the batch stops first. */
+  private async deliver(at: number): Promise<boolean> {
+    const { events, send, givesUp, clock } = this.options;
+    const [event, { signal }] = [events[at] as FileEvent, this.stopping];
+    if (this.failures.size > 0 && givesUp(event)) return true;
+    for (let pauseMs = RETRY_MIN_MS; ; pauseMs = Math.min(2 * pauseMs, RETRY_MAX_MS)) {
+      const refusal = await send(event);
+      if (!refusal) return true;
+      this.failures.set(at, { ...refusal, atMs: clock.wallMs(), stamp: event.stamp, name: event.version.name });
+      for (let restMs = pauseMs; restMs > 0; restMs -= LOOK_EVERY_MS) {
+        await clock.sleep(Math.min(restMs, LOOK_EVERY_MS), signal).catch(() => undefined);
+        if (signal.aborted) return false;
+        if (givesUp(event)) return true;
+      }
+    }
+  }
+}

@@ -1,0 +1,197 @@
+import * as v from "valibot";
+import type { ClusterView } from "../cluster/cluster-view.ts";
+import type { Clock } from "../core/async/clock.ts";
+import { checkBucket } from "../core/bucket-name.ts";
+import { CaskError } from "../core/errors.ts";
+import { integer, type Parsed, text } from "../core/json.ts";
+import type { Agreement } from "../metadata/replication/replicator.ts";
+import type { FileEvent } from "../metadata/store/events/event.ts";
+import { PURGE_AFTER_MS } from "../metadata/store/gc.ts";
+import type { Directory } from "../metadata/store/metadata-store.ts";
+import { MARK } from "../metadata/store/version-vectors.ts";
+import { vector } from "../peer/replication-protocol.ts";
+import { PACE_MS } from "./change-signal.ts";
+import { assertAllHaveEvents } from "./older-nodes.ts";
+import type { EventReader } from "./reader.ts";
+
+/** Requests that read events on one node at the same time. */
+const READERS_MAX_COUNT = 2_000;
+
+export const FEED_PAGE_MAX_COUNT = 1_000;
+
+/** A request that does not wait still passes unwanted events for this time. */
+const SEARCH_MS = 1_000;
+
+const HELD_BACK_RETRY_MS = 1_000;
+
+const CURSOR = v.object({
+  bucket: text,
+  passed: vector,
+  /** It has passed all events before this time. */
+  completeMs: integer,
+  /** Earlier events are left out. */
+  fromMs: v.optional(integer),
+});
+
+export type FeedCursor = Parsed<typeof CURSOR>;
+
+export interface FeedOptions {
+  readonly directory: Directory;
+  readonly agreement: Pick<Agreement, "hear" | "exchange" | "status">;
+  readonly reader: EventReader;
+  readonly view: () => ClusterView;
+  readonly clock: Clock;
+  /** CASK_FILES_KEEP. */
+  readonly keepMs: number;
+}
+
+export interface FeedQuery {
+  readonly limit: number;
+  readonly waitMs: number;
+  readonly signal: AbortSignal;
+  /** Returns the events that the client wants and may see. Called after each wait, so it can throw for a removed key. */
+  readonly select: (events: readonly FileEvent[]) => readonly FileEvent[];
+}
+
+export interface FeedPage {
+  readonly events: readonly FileEvent[];
+  readonly cursor: FeedCursor;
+  readonly hasMore: boolean;
+}
+
+/** Events for clients that keep their own cursor. The cluster stores nothing for them. */
+export class Feed {
+  /** True once the node stops. No request waits then. */
+  isStopped = false;
+  private readonly options: FeedOptions;
+  private readersCount = 0;
+
+  constructor(options: FeedOptions) {
+    this.options = options;
+  }
+
+  stop(): void {
+    this.isStopped = true;
+    this.recheck();
+  }
+
+  /** Makes all waiting requests call `select`. */
+  recheck(): void {
+    this.options.reader.news.wake();
+  }
+
+  /** `from`: `now`, a time, or a result of `textOfCursor`. Rejects with BAD_REQUEST, CURSOR_EXPIRED or DONT_KNOW. */
+  async open(bucket: string, from: string | number): Promise<FeedCursor> {
+    const { directory, reader } = this.options;
+    checkBucket(bucket);
+    this.assertRoom();
+    const nowMs = Math.floor(directory.clock.wallMs());
+    if (from === "now") {
+      const { cursor: passed } = await reader.page(bucket, null, 0);
+      assertAllHaveEvents(this.options);
+      return { bucket, passed, completeMs: nowMs };
+    }
+    if (typeof from === "number") return { bucket, passed: {}, completeMs: Math.min(from, nowMs), fromMs: from };
+    const cursor = cursorIn(from);
+    if (cursor?.bucket !== bucket) {
+      throw new CaskError("BAD_REQUEST", "cursor: expected now, a time, or the cursor of an answer for this bucket");
+    }
+    await this.assertKnown(cursor);
+    return cursor;
+  }
+
+  /** Resolves with the next selected events, or with none after the wait. */
+  async next(cursor: FeedCursor, query: FeedQuery): Promise<FeedPage> {
+    this.assertRoom();
+    this.readersCount++;
+    try {
+      return await this.search(cursor, query);
+    } finally {
+      this.readersCount--;
+    }
+  }
+
+  private async search(from: FeedCursor, { limit, waitMs, signal, select }: FeedQuery): Promise<FeedPage> {
+    const { reader, clock } = this.options;
+    const begunMs = clock.nowMs();
+    const restMs = (ms: number) => (signal.aborted || this.isStopped ? 0 : begunMs + ms - clock.nowMs());
+    for (let cursor = from, isFirst = true; ; isFirst = false) {
+      const isDue = () => reader.hasNews(cursor.bucket, cursor.passed) || (isFirst && this.needsPage(cursor, waitMs));
+      while (!isDue()) {
+        if (restMs(waitMs) <= 0) return { events: [], cursor, hasMore: false };
+        await reader.news.next(cursor.bucket, restMs(waitMs) + 1, signal);
+        select([]);
+      }
+      const { isHeldBack, ...page } = await this.page(cursor, limit);
+      const events = select(page.events);
+      if (events.length > 0 || restMs(Math.max(waitMs, page.hasMore ? SEARCH_MS : 0)) <= 0) return { ...page, events };
+      cursor = page.cursor;
+      if (isHeldBack && !page.hasMore) await reader.news.next(cursor.bucket, HELD_BACK_RETRY_MS, signal);
+      else await clock.sleep(page.hasMore ? 0 : PACE_MS);
+    }
+  }
+
+  /**
+   * A page asks other nodes, so waiting clients would keep an idle cluster busy. Without news, it is needed only to
+   * answer at once, to renew a cursor, and to find out whether this node is cut off.
+   */
+  private needsPage({ completeMs }: FeedCursor, waitMs: number): boolean {
+    const { directory, view } = this.options;
+    const isAging = directory.clock.wallMs() - completeMs > PURGE_AFTER_MS / 24;
+    return waitMs === 0 || isAging || !directory.isComplete || view().nodes.some(({ live }) => !live);
+  }
+
+  private async page({ bucket, passed, completeMs, fromMs }: FeedCursor, limit: number) {
+    const { directory, reader, keepMs } = this.options;
+    const nowMs = Math.floor(directory.clock.wallMs());
+    const { events, cursor, hasMore, isHeldBack } = await reader.page(bucket, passed, limit);
+    assertAllHaveEvents(this.options);
+    if (directory.clock.wallMs() - completeMs > keepMs + PURGE_AFTER_MS / 2) {
+      throw expired("events of that time may be forgotten (CASK_FILES_KEEP)");
+    }
+    const times =
+      hasMore || isHeldBack ? { completeMs, fromMs } : { completeMs: nowMs, ...((fromMs ?? 0) > nowMs && { fromMs }) };
+    const wanted = events.filter(({ timeMs }) => timeMs >= (fromMs ?? 0)).sort((a, b) => a.orderMs - b.orderMs);
+    return { events: wanted, cursor: { bucket, passed: cursor, ...times }, hasMore, isHeldBack };
+  }
+
+  /** A mark that this node can't expand would repeat old events. */
+  private async assertKnown({ passed }: FeedCursor): Promise<void> {
+    const { directory, agreement } = this.options;
+    const names = Object.keys(passed);
+    const isKnown = () => {
+      const own = directory.table.expanded(directory.table.seen());
+      const unknown = names.filter((name) => !Object.hasOwn(own, name));
+      return unknown.length === 0 || (unknown.length < names.length && !unknown.some((name) => name.startsWith(MARK)));
+    };
+    const silent = isKnown() ? [] : await agreement.hear("all");
+    if (isKnown()) return;
+    if (silent.length === 0) throw expired("it is of another cluster, or the list of names was rebuilt");
+    throw new CaskError("DONT_KNOW", `only nodes that did not respond may know the cursor: ${silent.join(", ")}`);
+  }
+
+  private assertRoom(): void {
+    if (this.isStopped) throw new CaskError("STOPPING", "this node stops: use another one");
+    if (this.readersCount < READERS_MAX_COUNT) return;
+    throw new CaskError("OVERLOADED", `${READERS_MAX_COUNT} clients wait for events on this node: use another one`);
+  }
+}
+
+function expired(why: string): CaskError {
+  return new CaskError(
+    "CURSOR_EXPIRED",
+    `the cursor can't be used, because ${why}: take a new one, then list the bucket`,
+  );
+}
+
+export function textOfCursor(cursor: FeedCursor): string {
+  return Buffer.from(JSON.stringify(cursor)).toString("base64url");
+}
+
+function cursorIn(given: string): FeedCursor | null {
+  try {
+    return v.parse(CURSOR, JSON.parse(Buffer.from(given, "base64url").toString()));
+  } catch (_malformed) {
+    return null;
+  }
+}

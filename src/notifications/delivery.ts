@@ -1,0 +1,233 @@
+import type { ClusterView } from "../cluster/cluster-view.ts";
+import { messageOf } from "../core/errors.ts";
+import type { Services } from "../core/services.ts";
+import type { Agreement } from "../metadata/replication/replicator.ts";
+import { type EventRule, type FileEvent, matches } from "../metadata/store/events/event.ts";
+import { cursorAfter } from "../metadata/store/events/pages.ts";
+import type { Failure, Queue, QueueName, Span } from "../metadata/store/events/queues.ts";
+import { hasStamp } from "../metadata/store/events/stamps.ts";
+import type { Directory } from "../metadata/store/metadata-store.ts";
+import type { Vector } from "../peer/replication-protocol.ts";
+import { Batch, type Refusal } from "./batch.ts";
+import { PACE_MS } from "./change-signal.ts";
+import type { EventReader, SettledPage } from "./reader.ts";
+import { Turn } from "./sender-election.ts";
+
+/** The events of a queue that are in memory. */
+const PAGE_COUNT = 250;
+
+/** The sender saves its cursor at this interval, and the other nodes look at it while there is a backlog. */
+const TICK_MS = 1_000;
+
+const IDLE_MS = 600_000;
+
+export type Outcome = "delivered" | "failed" | "expired";
+
+export interface DeliveryOptions extends Services {
+  readonly directory: Directory;
+  readonly agreement: Pick<Agreement, "stable" | "isLearner" | "exchange">;
+  readonly reader: EventReader;
+  readonly view: () => ClusterView;
+  /** One attempt, with a time limit. Resolves with null if the target has accepted the event. Never rejects. */
+  readonly send: (event: FileEvent, rule: EventRule) => Promise<Refusal | null>;
+  readonly count: (target: string, outcome: Outcome) => void;
+  /** CASK_EVENTS_KEEP. */
+  readonly keepMs: number;
+  /** Default: PAGE_COUNT. */
+  readonly pageCount?: number;
+}
+
+/** Returns a function that finds the first rule of a queue that wants an event. */
+export function spanFinder({ table }: Directory, { spans }: Queue): (event: FileEvent) => Span | undefined {
+  const all = spans.map((span) => ({
+    ...span,
+    since: table.expanded(span.since),
+    ...(span.until && { until: table.expanded(span.until) }),
+  }));
+  return (event) =>
+    all.find(({ rule, since, until, replay }) => {
+      const isWithin = !hasStamp(since, event.stamp) && (!until || hasStamp(until, event.stamp));
+      return isWithin && event.timeMs >= (replay?.fromMs ?? 0) && matches(rule, event);
+    });
+}
+
+/** Since when an event waits. */
+export function queuedMs({ timeMs }: FileEvent, { replay }: Span): number {
+  return replay?.askedMs ?? timeMs;
+}
+
+/** The loop for one queue. It runs on every node, and sends on one. */
+export class Delivery {
+  /** Why this node can't read or save the queue. */
+  problem: string | null = null;
+  private readonly options: DeliveryOptions;
+  private readonly name: QueueName;
+  private readonly turn: Turn;
+  private readonly stopping = new AbortController();
+  private batch: Batch | undefined;
+  /** What this node has sent. It may be ahead of the saved cursor. */
+  private cursor: Vector = {};
+  private failure: Failure | undefined;
+  private isSaved = true;
+  private savedMs = Number.NEGATIVE_INFINITY;
+  private expiredCount = 0;
+
+  constructor(options: DeliveryOptions, name: QueueName) {
+    this.options = options;
+    this.name = name;
+    this.turn = new Turn(options);
+  }
+
+  /** The queue as it is now. Undefined if it has no rules any more. */
+  queue(): Queue | undefined {
+    const { table } = this.options.directory;
+    const saved = table.queuesOf(this.name.source)?.find(({ target }) => target === this.name.target);
+    return saved && { ...saved, cursor: table.joinCursors(saved.cursor, this.cursor) };
+  }
+
+  /** Resolves after `stop`, when the cursor is saved. */
+  async run(): Promise<void> {
+    while (!this.stopping.signal.aborted) {
+      try {
+        await this.step();
+      } catch (error) {
+        this.report(error);
+        await this.pause(TICK_MS);
+      }
+    }
+    await this.save(0);
+  }
+
+  stop(): void {
+    this.stopping.abort("stopped");
+    this.batch?.stop();
+  }
+
+  private async step(): Promise<void> {
+    const { directory, reader, view, clock, pageCount = PAGE_COUNT } = this.options;
+    await this.save();
+    const [before, begunMs] = [this.queue(), clock.nowMs()];
+    if (!before) return this.pause(TICK_MS);
+    if (!this.hasWork(before)) return this.rest(before);
+    if (!this.turn.isMine(before)) return this.pause(TICK_MS);
+    const page = await reader.page(before.bucket, before.cursor, pageCount);
+    // Only now does this node have each rule that was set before an event of the page.
+    const queue = this.queue();
+    if (!queue || queue.sender !== before.sender || this.stopping.signal.aborted) return;
+    if (queue.sender !== view().self) {
+      await directory.write("saveProgress", "sent", this.name, { cursor: queue.cursor, sender: view().self });
+      this.failure = undefined;
+    }
+    this.problem = null;
+    await this.send(queue, page);
+    await this.pause(page.hasMore ? 0 : page.isHeldBack ? TICK_MS : begunMs + PACE_MS - clock.nowMs());
+  }
+
+  private hasWork(queue: Queue): boolean {
+    const [{ directory, reader }, { bucket, spans, cursor }] = [this.options, queue];
+    if (spans.some((span) => span.until && !directory.table.isSpent(span, cursor))) return true;
+    return spans.some(({ until }) => !until) && reader.hasNews(bucket, cursor);
+  }
+
+  private async rest({ source, bucket, spans }: Queue): Promise<void> {
+    const { directory, agreement, reader } = this.options;
+    this.turn.noteIdle();
+    if (this.isSaved) this.problem = null;
+    const stable = spans.every(({ until }) => until) && agreement.stable();
+    if (stable && directory.table.areRulesSpent(source, stable)) await directory.write("endSpentRules", source, stable);
+    else await reader.news.next(bucket, this.isSaved ? IDLE_MS : TICK_MS, this.stopping.signal);
+  }
+
+  private async send(queue: Queue, { events, cursor }: SettledPage): Promise<void> {
+    const { directory, clock, view } = this.options;
+    const spanOf = spanFinder(directory, queue);
+    let passed = directory.table.expanded(queue.cursor);
+    const wanting = (event: FileEvent) => (hasStamp(passed, event.stamp) ? undefined : spanOf(event));
+    const batch = new Batch({
+      events,
+      clock,
+      send: (event) => this.attempt(event, wanting(event)),
+      givesUp: (event) => this.givesUp(event, wanting(event)),
+    });
+    this.batch = batch;
+    const ended = new AbortController();
+    const running = batch.run().finally(() => ended.abort("ended"));
+    const tick = () => clock.sleep(TICK_MS, ended.signal).catch(() => undefined);
+    const note = () => {
+      const { doneCount, failure } = batch;
+      this.note(doneCount === events.length ? cursor : cursorAfter(queue.cursor, events.slice(0, doneCount)), failure);
+    };
+    try {
+      for (await tick(); !ended.signal.aborted; await tick()) {
+        note();
+        await this.save();
+        const now = this.queue();
+        if (now?.sender !== view().self || this.stopping.signal.aborted) break;
+        passed = directory.table.expanded(now.cursor); // an operator may have skipped events
+      }
+    } finally {
+      batch.stop();
+      await running;
+      this.batch = undefined;
+      note();
+    }
+  }
+
+  private async attempt(event: FileEvent, span: Span | undefined): Promise<Refusal | null> {
+    if (!span) return null;
+    const refusal = await this.options.send(event, span.rule);
+    this.options.count(this.name.target, refusal ? "failed" : "delivered");
+    return refusal;
+  }
+
+  private givesUp(event: FileEvent, span: Span | undefined): boolean {
+    const { directory, keepMs, count } = this.options;
+    if (!span) return true;
+    if (queuedMs(event, span) + keepMs >= (directory.clock.certainMs() ?? 0)) return false;
+    count(this.name.target, "expired");
+    this.expiredCount++;
+    return true;
+  }
+
+  private note(cursor: Vector, failure: (Failure & Refusal) | undefined): void {
+    const [{ log }, { source, target }, former] = [this.options, this.name, this.failure];
+    const isSame = failure?.message === former?.message && failure?.stamp === former?.stamp;
+    if (failure && failure.message !== former?.message) {
+      log.warn({ target }, `events of ${source} wait for the webhook ${target}, and are repeated: ${failure.message}`);
+    }
+    if (this.expiredCount > 0) {
+      const why = `the webhook ${target} has not accepted them within CASK_EVENTS_KEEP`;
+      log.error({ target }, `gave up ${this.expiredCount} events of ${source}: ${why}`);
+      this.expiredCount = 0;
+    }
+    // Each answer is saved, so that this node stays the sender. Without answers, the next node tries.
+    if (!isSame || failure?.isAnswer) this.failure = failure;
+    this.isSaved &&= this.failure === former && JSON.stringify(cursor) === JSON.stringify(this.cursor);
+    this.cursor = cursor;
+  }
+
+  private async save(intervalMs = TICK_MS): Promise<void> {
+    const { directory, clock } = this.options;
+    if (this.isSaved || clock.nowMs() < this.savedMs + intervalMs) return;
+    this.savedMs = clock.nowMs();
+    try {
+      await directory.write("saveProgress", "sent", this.name, {
+        cursor: this.cursor,
+        ...(this.failure && { failure: this.failure }),
+      });
+      this.isSaved = true;
+    } catch (error) {
+      this.report(error);
+    }
+  }
+
+  private report(error: unknown): void {
+    const [{ source, target }, isNew] = [this.name, this.problem === null];
+    this.problem = messageOf(error);
+    if (isNew) this.options.log.warn({ err: error }, `events of ${source} for ${target} wait: ${this.problem}`);
+  }
+
+  private pause(ms: number): Promise<void> {
+    return this.options.clock.sleep(Math.max(0, ms), this.stopping.signal).catch(() => undefined);
+  }
+}

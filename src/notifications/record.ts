@@ -1,0 +1,59 @@
+/** An event in the form of MinIO, which is that of Amazon S3 with a few more fields. */
+
+import { etagOf, versionIdOf } from "../metadata/object-version.ts";
+import { type FileEvent, isCreation } from "../metadata/store/events/event.ts";
+
+export interface RecordOptions {
+  readonly region: string;
+  readonly ruleId: string;
+  /** Webhooks get names as in a form, and listeners as they are. */
+  readonly isEncoded: boolean;
+  /** False for a client that may list the file, but not read it. */
+  readonly hasMetadata: boolean;
+}
+
+/** Parsers demand an address, but rows have none. */
+const UNKNOWN_ADDRESS = "0.0.0.0";
+
+export function recordOf(event: FileEvent, { region, ruleId, isEncoded, hasMetadata }: RecordOptions) {
+  const { kind, version, timeMs, sequencer, by = "" } = event;
+  const { bucket, name, sizeBytes, details } = version;
+  const object = {
+    key: isEncoded ? formEncoded(name) : name,
+    ...(isCreation(event) && { size: sizeBytes, eTag: etagOf(version), ...(hasMetadata && metadataOf(event)) }),
+    versionId: details.isVersioned === undefined ? undefined : versionIdOf(version),
+    sequencer,
+  };
+  return {
+    eventVersion: "2.0",
+    eventSource: "minio:s3",
+    awsRegion: region,
+    eventTime: new Date(timeMs).toISOString(),
+    eventName: kind,
+    userIdentity: { principalId: by },
+    requestParameters: { principalId: by, region, sourceIPAddress: UNKNOWN_ADDRESS },
+    responseElements: { "x-amz-id-2": "", "x-amz-request-id": "" },
+    s3: {
+      s3SchemaVersion: "1.0",
+      configurationId: ruleId || "Config",
+      bucket: { name: bucket, ownerIdentity: { principalId: by }, arn: `arn:aws:s3:::${bucket}` },
+      object,
+    },
+    source: { host: "", port: "", userAgent: "" },
+  };
+}
+
+function metadataOf({ version: { details } }: FileEvent) {
+  const contentType = details.type ?? "application/octet-stream";
+  const own = Object.entries(details.metadata ?? {}).map(([name, value]) => [
+    `x-amz-meta-${name}`.replaceAll(/(?<=^|-)[a-z]/g, (letter) => letter.toUpperCase()),
+    value,
+  ]);
+  return { contentType, userMetadata: { ...details.headers, "content-type": contentType, ...Object.fromEntries(own) } };
+}
+
+/** As `url.QueryEscape` in Go. */
+function formEncoded(name: string): string {
+  const escaped = (sign: string) => (sign === "%20" ? "+" : `%${sign.charCodeAt(0).toString(16).toUpperCase()}`);
+  return encodeURIComponent(name.toWellFormed()).replaceAll(/[!'()*]|%20/g, escaped);
+}

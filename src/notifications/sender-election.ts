@@ -1,0 +1,49 @@
+import type { ClusterView } from "../cluster/cluster-view.ts";
+import type { Clock } from "../core/async/clock.ts";
+import type { Agreement } from "../metadata/replication/replicator.ts";
+import type { Progress } from "../metadata/store/events/queues.ts";
+
+/** Longer than an attempt and the longest pause after it. */
+const STALLED_MS = 30_000;
+
+/** A node that has just started may take a running sender for dead. */
+const DEAD_SENDER_MS = 2_000;
+
+interface TurnOptions {
+  readonly agreement: Pick<Agreement, "isLearner" | "exchange">;
+  readonly view: () => ClusterView;
+  readonly clock: Clock;
+}
+
+/**
+ * Decides whether this node sends a queue. The sender stays until it is dead, or reports nothing for a while: it may
+ * lack the target, or not reach it. Then the next voter by UUID takes over. If two nodes send, events are only repeated.
+ */
+export class Turn {
+  private readonly options: TurnOptions;
+  private last: { readonly text: string; readonly sinceMs: number } | undefined;
+
+  constructor(options: TurnOptions) {
+    this.options = options;
+  }
+
+  noteIdle(): void {
+    this.last = undefined;
+  }
+
+  /** Must be called regularly while the queue has a backlog. */
+  isMine({ sender = "", cursor, failure }: Progress): boolean {
+    const { agreement, view, clock } = this.options;
+    if (agreement.isLearner) return false; // it hears of changes seconds later
+    const { self } = view();
+    const [text, nowMs] = [JSON.stringify([sender, cursor, failure]), clock.nowMs()];
+    if (this.last?.text !== text) this.last = { text, sinceMs: nowMs };
+    if (sender === self) return true;
+    const running = [
+      self,
+      ...agreement.exchange.all.flatMap(({ uuid }) => (view().node(uuid)?.live ? uuid : [])),
+    ].sort();
+    const rank = [...running.filter((uuid) => uuid >= sender), ...running].indexOf(self);
+    return nowMs - this.last.sinceMs >= rank * STALLED_MS + (sender === "" ? 0 : DEAD_SENDER_MS);
+  }
+}

@@ -1,0 +1,141 @@
+import { CaskError, messageOf } from "../core/errors.ts";
+import type { Agreement } from "../metadata/replication/replicator.ts";
+import { cursorAfter } from "../metadata/store/events/pages.ts";
+import { bucketOf, type Queue } from "../metadata/store/events/queues.ts";
+import type { Directory } from "../metadata/store/metadata-store.ts";
+import { Backlogs, failureOf, type QueueStatus } from "./backlogs.ts";
+import { Delivery, type DeliveryOptions } from "./delivery.ts";
+import { nodesWithoutEvents } from "./older-nodes.ts";
+
+/** Of one bucket at the same time. */
+const REPLAYS_MAX_COUNT = 10;
+
+export interface WebhooksOptions extends DeliveryOptions {
+  readonly agreement: DeliveryOptions["agreement"] & Pick<Agreement, "write" | "status">;
+}
+
+/** As `/status/` shows it. */
+export interface EventsStatus {
+  readonly queues: readonly QueueStatus[];
+  /** What keeps changes from becoming events. */
+  readonly problems: readonly string[];
+}
+
+/** Without a target, all of the bucket. */
+export interface Selection {
+  readonly bucket: string;
+  readonly target?: string | undefined;
+}
+
+/** Runs a `Delivery` for each queue, and carries out what operators ask. */
+export class Webhooks {
+  private readonly options: WebhooksOptions;
+  private readonly backlogs: Backlogs;
+  private readonly deliveries = new Map<string, Delivery>();
+  private readonly running = new Set<Promise<void>>();
+  /** `Directory.settingsChanges` for which the deliveries were made. */
+  private asOf = -1;
+  private problems: string[] = [];
+
+  constructor(options: WebhooksOptions) {
+    this.options = options;
+    this.backlogs = new Backlogs(options);
+  }
+
+  start(): void {
+    this.options.directory.watchers.add(this.onChange);
+    this.onChange();
+  }
+
+  /** Resolves when the running attempts have ended, and other nodes could fetch the cursors. */
+  async stop(): Promise<void> {
+    const { directory, agreement } = this.options;
+    directory.watchers.delete(this.onChange);
+    if (this.running.size === 0) return;
+    for (const delivery of this.deliveries.values()) delivery.stop();
+    await Promise.all(this.running);
+    await agreement.write({ needs: "nothing", quorum: 1 });
+  }
+
+  private readonly onChange = (): void => {
+    const { settingsChanges, table } = this.options.directory;
+    if (this.asOf === settingsChanges) return;
+    try {
+      this.follow(table);
+      this.asOf = settingsChanges;
+    } catch (error) {
+      this.problems = [`the rules for events can't be read: ${messageOf(error)}`];
+    }
+  };
+
+  private follow(table: Directory["table"]): void {
+    const sources = table.eventSources().map((source) => ({ source, queues: table.queuesOf(source) }));
+    const damaged = sources.filter(({ queues }) => !queues).map(({ source }) => bucketOf(source));
+    this.problems = damaged.map((bucket) => `the disk has damaged the rules for events of ${bucket}: set them again`);
+    const wanted = new Map(sources.flatMap(({ queues }) => queues ?? []).map((q) => [`${q.target}/${q.source}`, q]));
+    for (const [id, delivery] of this.deliveries) {
+      if (wanted.has(id)) continue;
+      delivery.stop();
+      this.deliveries.delete(id);
+    }
+    for (const [id, { source, target, bucket }] of wanted) {
+      this.options.reader.news.wake([bucket]);
+      if (this.deliveries.has(id)) continue;
+      const delivery = new Delivery(this.options, { source, target });
+      const run = delivery.run().finally(() => this.running.delete(run));
+      this.deliveries.set(id, delivery);
+      this.running.add(run);
+    }
+  }
+
+  /** What this node knows. It sends no request. */
+  status(): EventsStatus {
+    const older = this.deliveries.size > 0 ? nodesWithoutEvents(this.options) : [];
+    const problems = [...this.problems, ...older.map((url) => `changes through ${url} make no events: upgrade it`)];
+    try {
+      return { queues: [...this.deliveries.values()].flatMap((each) => this.backlogs.of(each) ?? []), problems };
+    } catch (error) {
+      return { queues: [], problems: [...problems, `events can't be read: ${messageOf(error)}`] };
+    }
+  }
+
+  /** Gives up the event at which each selected queue is stuck, or its whole backlog. Resolves with these queues. */
+  async skip({ bucket, target }: Selection, isAll: boolean): Promise<Queue[]> {
+    const { directory, agreement } = this.options;
+    const skipped: Queue[] = [];
+    const store = async () => {
+      for (const queue of this.sourcesOf(bucket).flatMap((source) => directory.table.queuesOf(source) ?? [])) {
+        const failure = failureOf(directory, queue);
+        const cursor = isAll ? directory.table.seen() : failure && cursorAfter({}, [failure]);
+        if (!cursor || (target ?? queue.target) !== queue.target) continue;
+        await directory.write("saveProgress", "skipped", { source: queue.source, target: queue.target }, { cursor });
+        skipped.push(queue);
+      }
+    };
+    await agreement.write({ needs: "current", store });
+    if (skipped.length > 0) return skipped;
+    throw new CaskError(
+      "PRECONDITION_FAILED",
+      `no event of ${bucket} has failed at ${target ?? "any webhook"}: see \`cask events\``,
+    );
+  }
+
+  /** Sends the events since a time again, by today's rules, as far as their rows are kept. */
+  async replay({ bucket, target }: Selection, fromMs: number): Promise<void> {
+    const { directory, agreement } = this.options;
+    const store = async () => {
+      const rules = directory.table.eventRules(bucket).filter((rule) => (target ?? rule.target) === rule.target);
+      if (rules.length === 0)
+        throw new CaskError("PRECONDITION_FAILED", `${bucket} has no rule for ${target ?? "any webhook"}`);
+      if (this.sourcesOf(bucket).length > REPLAYS_MAX_COUNT) {
+        throw new CaskError("OVERLOADED", `${bucket} has ${REPLAYS_MAX_COUNT} replays: wait until one has ended`);
+      }
+      await directory.write("addReplay", bucket, rules, fromMs, directory.newId());
+    };
+    await agreement.write({ needs: "current", store });
+  }
+
+  private sourcesOf(bucket: string): string[] {
+    return this.options.directory.table.eventSources().filter((source) => bucketOf(source) === bucket);
+  }
+}

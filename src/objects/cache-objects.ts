@@ -1,0 +1,130 @@
+import type { Upload } from "../blobs/put.ts";
+import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
+import type { Clock } from "../core/async/clock.ts";
+import { withTimeout } from "../core/async/deadlines.ts";
+import { CaskError, hasCode } from "../core/errors.ts";
+import type { Key } from "../core/key.ts";
+import { HAS_KEYS_MAX_COUNT } from "../core/limits.ts";
+import { checkName } from "../metadata/object-key.ts";
+import type { FileVersion } from "../metadata/object-version.ts";
+import type { Agreement } from "../metadata/replication/replicator.ts";
+import type { Directory } from "../metadata/store/metadata-store.ts";
+import type { NewVersion } from "../metadata/store/schema.ts";
+import type { NewFile } from "./new-object.ts";
+import type { Files } from "./objects.ts";
+
+/** Time for other nodes to say what they know. */
+const OTHERS_WAIT_MS = 500;
+
+/** After a node was silent, requests don't wait for others for this time: a build sends thousands. */
+const HURRY_MS = 10_000;
+
+export interface CacheFilesOptions {
+  readonly directory: Directory;
+  readonly clock: Clock;
+  readonly files: Pick<Files, "find" | "current" | "uploads">;
+  readonly agreement: Pick<Agreement, "write" | "decide" | "read" | "staleReads">;
+  readonly view: () => ClusterView;
+}
+
+/**
+ * Files that can be made again, such as the entries of a build cache. One replica is enough, and what
+ * is uncertain counts as missing, so that silent nodes delay nobody for long.
+ */
+export class CacheFiles {
+  private readonly options: CacheFilesOptions;
+  private hurryUntilMs = 0;
+
+  constructor(options: CacheFilesOptions) {
+    this.options = options;
+  }
+
+  /** Returns null also if it is uncertain whether the file exists. */
+  async find(bucket: string, name: string): Promise<FileVersion | null> {
+    const { files, agreement } = this.options;
+    const known = () => (agreement.staleReads === "never" ? null : files.current(bucket, name));
+    return known() ?? this.inTime(() => files.find(bucket, name)).catch(known);
+  }
+
+  /** Whether nodes that respond have the bytes of all these files. */
+  async areReadable(versions: Iterable<FileVersion>): Promise<boolean> {
+    const { nodes, ownNode } = this.options.view();
+    const missing = new Set([...versions].flatMap(({ details }) => details.parts.map(({ key }) => key)));
+    await removeKnown(missing, ownNode);
+    const others = nodes.filter((node) => node !== ownNode && node.live);
+    if (missing.size === 0 || others.length === 0) return missing.size === 0;
+    const asked = new Promise<void>((resolve) => {
+      let open = others.length;
+      const answered = () => (--open === 0 || missing.size === 0) && resolve();
+      for (const node of others) removeKnown(missing, node).then(answered, answered);
+    });
+    await this.inTime(() => asked).catch(() => undefined);
+    return missing.size === 0;
+  }
+
+  /**
+   * Rejects as `Files.put` does. `isOnce`: with PRECONDITION_FAILED if the file exists. While nodes
+   * are silent, two uploads at the same time can both succeed; the later one counts.
+   */
+  async put(file: NewFile & { readonly name: string }, isOnce: boolean, body: Upload, signal: AbortSignal) {
+    const { files, directory, agreement } = this.options;
+    const { bucket, name } = file;
+    checkName(name);
+    if (agreement.staleReads === "never") await agreement.read(() => undefined);
+    if (isOnce && (await this.find(bucket, name))) throw exists();
+    const { row } = await files.uploads.store(
+      { id: directory.newId(), file, history: {} },
+      { ...body, quorum: 1 },
+      signal,
+    );
+    if (isOnce) await this.publishOnce(row);
+    else await this.publish(row);
+  }
+
+  private async publishOnce(upload: NewVersion): Promise<void> {
+    const { files, directory, agreement } = this.options;
+    const { bucket, name, id } = upload;
+    const change = { bucket, name, expected: "absent", id };
+    try {
+      await this.inTime(() => agreement.decide(change));
+    } catch (error) {
+      const found = files.current(bucket, name);
+      if (!hasCode(error, "PRECONDITION_FAILED") && (found === null || found.id === id)) return this.publish(upload);
+      await directory.write("abandon", id);
+      throw exists();
+    }
+  }
+
+  private async publish({ id }: NewVersion): Promise<void> {
+    const { directory, agreement } = this.options;
+    const isShown = (await directory.write("publish", id)) || directory.table.version(id)?.state === "live";
+    if (!isShown) throw new CaskError("INTERNAL", "the upload has ended");
+    const spreading = agreement.write({ needs: "nothing", quorum: 1 }).catch(() => undefined); // so that other nodes find the entry
+    await this.inTime(() => spreading).catch(() => undefined);
+  }
+
+  /** Rejects if other nodes do not respond in time, or were silent a moment ago. */
+  private inTime<T>(work: () => Promise<T>): Promise<T> {
+    const { clock } = this.options;
+    const late = () => new CaskError("DONT_KNOW", "other nodes did not respond in time");
+    if (clock.nowMs() < this.hurryUntilMs) return Promise.reject(late());
+    return withTimeout(clock, OTHERS_WAIT_MS, work(), () => {
+      this.hurryUntilMs = clock.nowMs() + HURRY_MS;
+      return late();
+    });
+  }
+}
+
+function exists(): CaskError {
+  return new CaskError("PRECONDITION_FAILED", "the entry exists already");
+}
+
+/** Removes the keys of which the node has a replica. */
+async function removeKnown(keys: Set<Key>, { peer }: ViewNode): Promise<void> {
+  const all = [...keys];
+  for (let i = 0; i < all.length; i += HAS_KEYS_MAX_COUNT) {
+    const asked = all.slice(i, i + HAS_KEYS_MAX_COUNT);
+    const statuses = await peer.has(asked);
+    for (const [at, key] of asked.entries()) if (statuses[at]?.state === "present") keys.delete(key);
+  }
+}

@@ -1,0 +1,71 @@
+import { createHash } from "node:crypto";
+import type { Put, Upload } from "../blobs/put.ts";
+import type { Random } from "../core/random.ts";
+import { encryptHashes } from "../encryption/hashes.ts";
+import type { Wish } from "../encryption/key-selector.ts";
+import type { ContentKey } from "../encryption/keyring.ts";
+import type { BlobSource } from "../peer/peer.ts";
+import { encryptedSize, plainSize } from "../replica/cipher.ts";
+import type { Encrypted } from "../replica/footer.ts";
+import { contentChunks } from "../replica/opened.ts";
+import { type ReceivedBody, type ReceivedUpload, tooLarge } from "../replica/staged-upload.ts";
+import { joinedPieces } from "../replica/upload-buffers.ts";
+import { observed } from "./new-object.ts";
+
+/** How a body is encrypted. Keys travel with the body, because the fields of a file reach the disk. */
+export interface Encrypting {
+  readonly wish?: Wish;
+  /** The key is chosen already, as for a part. */
+  readonly key?: ContentKey | undefined;
+  /** The body is ciphertext, as in a backup. */
+  readonly encrypted?: Encrypted | undefined;
+}
+
+export type FileBody = Upload & Encrypting;
+
+/** `sizeBytes` is that of the plaintext. `sha1` and `digests` may be stored. */
+export interface ReceivedFile extends ReceivedBody {
+  readonly encryption?: Encrypted;
+  /** Of what the client has sent, if other bytes are stored. */
+  readonly sentSha1?: string;
+  readonly plainOf?: (blob: BlobSource) => BlobSource;
+}
+
+type Receiver = Pick<Put, "receive">;
+
+export async function receiveCiphertext(put: Receiver, body: Upload, encryption: Encrypted): Promise<ReceivedFile> {
+  const sizeBytes = plainSize(body.sizeBytes ?? 0);
+  return { ...(await put.receive(body)), sizeBytes, digests: undefined, encryption };
+}
+
+/** Like `Put.receive`, but only ciphertext reaches the stage. */
+export async function receiveEncrypted(
+  put: Receiver,
+  body: Upload,
+  { cipher, label }: ContentKey,
+  random: Random,
+): Promise<ReceivedFile> {
+  const hash = createHash("sha1");
+  let sizeBytes = 0;
+  const received = await put.receive(body, (maxBytes): ReceivedUpload => {
+    const update = (bytes: Uint8Array) => {
+      sizeBytes += bytes.length;
+      if (sizeBytes > maxBytes) throw tooLarge(maxBytes);
+      hash.update(bytes);
+      return bytes;
+    };
+    const bytes =
+      "whole" in body
+        ? { whole: async () => cipher.encrypt(update(await body.whole()), "cask content", random) }
+        : { chunks: joinedPieces(cipher.encryptChunks(observed(body.chunks, [{ update }]), random), "upload") };
+    const announced = body.sizeBytes === undefined ? undefined : encryptedSize(body.sizeBytes);
+    return { ...bytes, sizeBytes: announced, expected: undefined, complete: body.complete };
+  });
+  const sentSha1 = hash.digest("hex");
+  const encryption = { ...label, hashes: encryptHashes({ sha1: sentSha1, ...received.digests }, cipher, random) };
+  const plainOf = (blob: BlobSource) => ({
+    sizeBytes,
+    read: () => cipher.decryptChunks(contentChunks(blob.read(), received.sizeBytes), { plainBytes: sizeBytes }),
+  });
+  return { ...received, sizeBytes, digests: undefined, encryption, sentSha1, plainOf };
+}

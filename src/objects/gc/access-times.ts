@@ -1,0 +1,84 @@
+import type { Buckets } from "../../buckets/buckets.ts";
+import type { Clock } from "../../core/async/clock.ts";
+import { messageOf } from "../../core/errors.ts";
+import type { Logger } from "../../core/log.ts";
+import type { FileVersion } from "../../metadata/object-version.ts";
+import type { Directory } from "../../metadata/store/metadata-store.ts";
+
+/** Uses are written together after this time. */
+const WRITE_AFTER_MS = 1_000;
+
+/** More uses within that time are not noted. */
+const MAX_COUNT = 10_000;
+
+export interface UsesOptions {
+  readonly directory: Directory;
+  readonly buckets: Pick<Buckets, "evicts">;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+/**
+ * Notes in the directory when files were used, so that a bucket with a limit keeps those. A use is
+ * only written if the last one belongs to the older half of the time that the bucket covers. So a
+ * file that is always in use causes few writes, and stays.
+ */
+export class Uses {
+  private readonly options: UsesOptions;
+  private readonly unwritten = new Map<string, number>();
+  private readonly leastUsed = new Map<string, { readonly usedMs: number; readonly readMs: number }>();
+
+  constructor(options: UsesOptions) {
+    this.options = options;
+  }
+
+  /** Every download calls it. Several files are of use only together. */
+  note(files: readonly FileVersion[]): void {
+    if (!files.some(({ bucket }) => this.hasLimit(bucket))) return;
+    const nowMs = this.options.directory.clock.wallMs();
+    if (files.some((file) => this.isInOlderHalf(file, nowMs))) for (const { id } of files) this.add(id, nowMs);
+  }
+
+  /** Lets a file that needs others be removed before them. */
+  noteNeeded(file: FileVersion, others: readonly FileVersion[]): void {
+    const usedMs = Math.min(...others.map(lastUseOf));
+    if (usedMs < lastUseOf(file)) this.add(file.id, usedMs);
+  }
+
+  /** Without a limit, no use is written. */
+  hasLimit(bucket: string): boolean {
+    return this.options.buckets.evicts(bucket);
+  }
+
+  private isInOlderHalf(file: FileVersion, nowMs: number): boolean {
+    if (!this.hasLimit(file.bucket)) return false;
+    return 2 * (nowMs - lastUseOf(file)) >= nowMs - this.leastUsedMs(file.bucket, nowMs);
+  }
+
+  private leastUsedMs(bucket: string, nowMs: number): number {
+    const known = this.leastUsed.get(bucket);
+    if (known && Math.abs(nowMs - known.readMs) < WRITE_AFTER_MS) return known.usedMs;
+    const usedMs = this.options.directory.table.leastUsedMs(bucket) ?? nowMs;
+    this.leastUsed.set(bucket, { usedMs, readMs: nowMs });
+    return usedMs;
+  }
+
+  private add(id: string, usedMs: number): void {
+    const { unwritten } = this;
+    if (unwritten.size === 0) this.options.clock.timer(WRITE_AFTER_MS, () => this.write());
+    if (unwritten.size < MAX_COUNT) unwritten.set(id, usedMs);
+  }
+
+  private write(): void {
+    const { directory, log } = this.options;
+    const uses = new Map(this.unwritten);
+    this.unwritten.clear();
+    directory.write("use", uses).catch((error: unknown) => {
+      log.debug({ err: error }, `could not note which files were used: ${messageOf(error)}`);
+    });
+  }
+}
+
+function lastUseOf({ details }: FileVersion): number {
+  return details.usedMs ?? details.modifiedMs;
+}

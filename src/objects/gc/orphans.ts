@@ -1,0 +1,267 @@
+import type { Buckets } from "../../buckets/buckets.ts";
+import type { RateLimit } from "../../core/async/rate-limit.ts";
+import type { StepResult } from "../../core/async/worker.ts";
+import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
+import type { Key } from "../../core/key.ts";
+import type { Services } from "../../core/services.ts";
+import { type FileDetails, SYSTEM_BUCKET } from "../../metadata/object-version.ts";
+import { type Agreement, NO_CHANGE } from "../../metadata/replication/replicator.ts";
+import { UNNOTED_MAX_BYTES, UNNOTED_MAX_COUNT } from "../../metadata/store/deferred-rows.ts";
+import type { Directory } from "../../metadata/store/metadata-store.ts";
+import { detailsOf } from "../../metadata/store/rows.ts";
+import { type NewVersion, SIDECARS } from "../../metadata/store/schema.ts";
+import type { ForegroundLoad } from "../../repair/foreground-load.ts";
+import { endsWithFooter, type Footer, readFooter } from "../../replica/footer.ts";
+import { copiesOf } from "../../replica/opened.ts";
+import type { Inventory } from "../../storage/inventory.ts";
+import type { Sidecars } from "../versions/sidecars.ts";
+
+const BATCH_COUNT = 200;
+const CHECK_RETRY_MS = 60_000;
+
+/** Most footers fit into the first, all into the second. */
+const TAIL_BYTES = 4_096;
+const LONG_TAIL_BYTES = 131_072;
+
+/** How often and at which interval members that do not respond are asked again. */
+const ASK_COUNT = 5;
+const ASK_RETRY_MS = 1_000;
+
+/** A younger file may belong to an upload that is still running. */
+const DISCARD_AFTER_MS = 300_000;
+
+export interface FoundFile extends Pick<Footer, "id" | "bucket" | "name" | "sizeBytes" | "modifiedMs"> {
+  /** Whether the name shows the file now. Missing if files are only listed. */
+  readonly restored?: boolean;
+  readonly discarded?: boolean;
+  /** Why it was not discarded. */
+  readonly reason?: string;
+}
+
+export interface ScanPart {
+  readonly found: readonly FoundFile[];
+  /** Replicas that were read until now. */
+  readonly checked: number;
+  /** Replicas on this node, or null while they are being counted. */
+  readonly of: number | null;
+  readonly unreadable: number;
+  /** Parts of uploads. Their file is only restored if it has a sidecar. */
+  readonly uploadParts: number;
+}
+
+export interface ScanOptions {
+  readonly restore: boolean;
+  /** Instead, looks only for the files with these ids, and lets all nodes remove their bytes. */
+  readonly discard?: readonly string[] | undefined;
+  /** Null: all. */
+  readonly bucket: string | null;
+}
+
+export interface FoundFilesOptions extends Services {
+  readonly directory: Directory;
+  readonly agreement: Pick<Agreement, "write" | "hear">;
+  readonly buckets: Pick<Buckets, "history">;
+  readonly sidecars: Pick<Sidecars, "read">;
+  readonly backend: Pick<Inventory, "get" | "keys" | "ready" | "count">;
+  readonly rate: Pick<RateLimit, "take">;
+  readonly foreground: Pick<ForegroundLoad, "yieldTo">;
+}
+
+/**
+ * Finds replicas of files that the directory does not know, and restores their names from their
+ * footers and from sidecars. Most deletions leave no trace there, so an operator decides.
+ */
+export class FoundFiles {
+  /** Files without names that the last `check` found. `interrupted`: a crash during their uploads explains all. */
+  lastCheck: { found: number; of: number; interrupted?: true } = { found: 0, of: 0 };
+  private readonly options: FoundFilesOptions;
+
+  constructor(options: FoundFilesOptions) {
+    this.options = options;
+  }
+
+  /** Looks at the first replicas, so that operators learn that names were lost. */
+  async check(signal: AbortSignal): Promise<StepResult> {
+    try {
+      for await (const { found, checked } of this.scan({ restore: false, bucket: null }, signal)) {
+        const areFew = found.length > 0 && found.length <= UNNOTED_MAX_COUNT;
+        const interrupted =
+          areFew && found.every((each) => each.sizeBytes <= UNNOTED_MAX_BYTES && !this.predatesList(each));
+        this.lastCheck = { found: found.length, of: checked, ...(interrupted && { interrupted }) };
+        break;
+      }
+    } catch (error) {
+      if (!hasCode(error, "DONT_KNOW")) throw error;
+      return { afterMs: CHECK_RETRY_MS }; // other nodes may know the names
+    }
+    return this.lastCheck.found > 0 ? { afterMs: CHECK_RETRY_MS } : "idle";
+  }
+
+  /** Fetches the changes of all members. Rejects with DONT_KNOW if one may know more files. */
+  async askAll(signal: AbortSignal): Promise<void> {
+    const { agreement, clock } = this.options;
+    for (let asked = 1; ; asked++) {
+      const silent = await agreement.hear("all");
+      if (silent.length === 0) return;
+      if (asked === ASK_COUNT) {
+        const names = silent.join(", ");
+        throw new CaskError(
+          "DONT_KNOW",
+          `${names} did not respond, but may have the list of files. Start all nodes, or remove those that are lost with "cask remove"`,
+        );
+      }
+      await clock.sleep(ASK_RETRY_MS, signal);
+    }
+  }
+
+  /** Reads the footers of all replicas on this node. */
+  async *scan({ restore, discard, bucket }: ScanOptions, signal: AbortSignal): AsyncGenerator<ScanPart> {
+    const { backend, foreground, agreement, log } = this.options;
+    const sums = { checked: 0, unreadable: 0, uploadParts: 0 };
+    let restored = 0;
+    for await (const keys of batches(backend.keys())) {
+      await foreground.yieldTo(signal);
+      const read = await Promise.all(keys.map((key) => this.read(key, signal)));
+      const versions = read.filter((each) => each !== null && each !== "unreadable");
+      const unknown = await this.unknown(versions, signal);
+      const chosen = unknown.filter((each) => each.bucket !== SYSTEM_BUCKET && [null, each.bucket].includes(bucket));
+      const found = await Promise.all(
+        discard
+          ? chosen.filter(({ id }) => discard.includes(id)).map((each) => this.discard(each))
+          : chosen.map((each) => (restore ? this.restore(each) : shown(each))),
+      );
+      if (restore) await this.adoptSidecars(versions);
+      restored += found.filter((each) => each.restored).length;
+      sums.checked += keys.length;
+      sums.unreadable += read.filter((each) => each === "unreadable").length;
+      sums.uploadParts += unknown.filter((each) => each.bucket === SYSTEM_BUCKET).length;
+      yield { ...sums, found, of: backend.ready ? backend.count : null };
+    }
+    if (restore) log.warn({}, `an operator restored the names of ${restored} files from their footers`);
+    if (restore || discard) await agreement.write(NO_CHANGE);
+  }
+
+  /** Replicas may arrive before their names, so all members are asked before a file is unknown. */
+  private async unknown(read: readonly FoundVersion[], signal: AbortSignal): Promise<FoundVersion[]> {
+    const { directory } = this.options;
+    const isUnknown = ({ id, key }: FoundVersion) => directory.table.version(id) === null && !directory.isDeleted(key);
+    const unknown = read.filter(isUnknown);
+    if (unknown.length === 0) return [];
+    await this.askAll(signal);
+    return unknown.filter(isUnknown);
+  }
+
+  private async restore(found: FoundVersion): Promise<FoundFile> {
+    return { ...shown(found), restored: await this.options.directory.write("restore", found) };
+  }
+
+  private async discard(found: FoundVersion): Promise<FoundFile> {
+    const { directory, log } = this.options;
+    const reason = this.reasonToKeep(found);
+    if (reason) return { ...shown(found), discarded: false, reason };
+    const discarded = await directory.write("discardFound", found);
+    if (discarded) log.warn({ key: found.key }, `an operator discarded the interrupted upload ${found.id}`);
+    return { ...shown(found), discarded };
+  }
+
+  private reasonToKeep(found: FoundVersion): string | null {
+    const nowMs = this.options.directory.clock.certainMs();
+    if (nowMs === null) return "the time is in doubt: correct the clocks";
+    if (found.sidecar || this.predatesList(found)) return "its name may have been lost: restore it, and delete it then";
+    const { legalHold, retention } = detailsOf(found.details);
+    // A lock that was set later is only in the row, which an older copy of the list lacks.
+    if (legalHold || retention || this.options.buckets.history(found.bucket).objectLock) return "it may be locked";
+    return found.modifiedMs + DISCARD_AFTER_MS > nowMs ? "its upload may still be running: wait five minutes" : null;
+  }
+
+  private predatesList({ modifiedMs }: Pick<FoundFile, "modifiedMs">): boolean {
+    const { table, clock } = this.options.directory;
+    return modifiedMs < table.bornMs(clock.wallMs());
+  }
+
+  /** Without its row, a sidecar would outlast its version. */
+  private async adoptSidecars(versions: readonly FoundVersion[]): Promise<void> {
+    const { directory } = this.options;
+    const adopt = async ({ id, key, sidecar }: FoundVersion) => {
+      if (sidecar && directory.table.version(id) && !directory.isDeleted(key))
+        await directory.write("restore", sidecar);
+    };
+    await Promise.all(versions.map(adopt));
+  }
+
+  /** Returns null if the replica has no footer, or was deleted in the meantime. */
+  private async read(key: Key, signal: AbortSignal): Promise<FoundVersion | null | "unreadable"> {
+    try {
+      const found = await this.readTail(key, TAIL_BYTES, signal);
+      const isSidecar = found?.bucket === SYSTEM_BUCKET && found.name.startsWith(SIDECARS);
+      return isSidecar ? await this.readSidecar(found, signal) : found;
+    } catch (error) {
+      signal.throwIfAborted();
+      this.options.log.warn({ key, err: error }, `can't read the footer of ${key}: ${messageOf(error)}`);
+      return "unreadable";
+    }
+  }
+
+  /** Returns the version that a sidecar stands for, or null if the directory knows the sidecar. */
+  private async readSidecar(sidecar: FoundVersion, signal: AbortSignal): Promise<FoundVersion | null> {
+    const { directory, sidecars, rate } = this.options;
+    if (directory.table.version(sidecar.id) || directory.isDeleted(sidecar.key)) return null;
+    await rate.take(sidecar.sizeBytes, signal);
+    const row = await sidecars.read(sidecar, signal);
+    // Like a footer, it does not say whether the file was made private in a public bucket.
+    const details: FileDetails = { ...JSON.parse(row.details), acl: "private" };
+    const modifiedMs = details.modifiedMs ?? details.shownMs; // a delete marker has only the second
+    return { ...row, details: JSON.stringify(details), key: sidecar.key, modifiedMs, sidecar };
+  }
+
+  private async readTail(key: Key, length: number, signal: AbortSignal): Promise<FoundVersion | null> {
+    const { backend, rate } = this.options;
+    await rate.take(length, signal);
+    const blob = await backend.get(key);
+    if (!blob) return null;
+    const { sizeBytes } = blob;
+    const parts: Uint8Array[] = [];
+    try {
+      for await (const chunk of copiesOf(blob.chunks(Math.max(0, sizeBytes - length)))) parts.push(chunk);
+    } finally {
+      blob.close();
+    }
+    const tail = Buffer.concat(parts);
+    if (!endsWithFooter(tail)) return null;
+    const footer = readFooter(tail);
+    if (footer) return versionOf(footer, key, sizeBytes);
+    if (length === TAIL_BYTES) return this.readTail(key, LONG_TAIL_BYTES, signal);
+    throw new CaskError("CORRUPT", "the footer is damaged");
+  }
+}
+
+interface FoundVersion extends NewVersion {
+  readonly key: Key;
+  readonly modifiedMs: number;
+  /** The file in which the version was found, unless it has a footer. */
+  readonly sidecar?: NewVersion;
+}
+
+function versionOf(footer: Footer, key: Key, blobBytes: number): FoundVersion {
+  const { id, bucket, name, expiresMs, sizeBytes, sha1, type, headers, metadata, modifiedMs } = footer;
+  const parts = [{ key, sizeBytes, blobBytes }];
+  // The footer does not say whether it was made private in a public bucket.
+  const { isVersioned, retention, legalHold, encryption } = footer;
+  const more = { isVersioned, retention, legalHold, encryption };
+  const details: FileDetails = { parts, sha1, type, headers, metadata, acl: "private", modifiedMs, ...more };
+  return { id, bucket, name, expiresMs, sizeBytes, details: JSON.stringify(details), key, modifiedMs };
+}
+
+function shown({ id, bucket, name, sizeBytes, modifiedMs }: FoundVersion): FoundFile {
+  return { id, bucket, name, sizeBytes, modifiedMs };
+}
+
+async function* batches(keys: AsyncIterable<Key>): AsyncGenerator<Key[]> {
+  let batch: Key[] = [];
+  for await (const key of keys) {
+    if (batch.push(key) < BATCH_COUNT) continue;
+    yield batch;
+    batch = [];
+  }
+  if (batch.length > 0) yield batch;
+}

@@ -1,0 +1,95 @@
+import type { Buckets } from "../../buckets/buckets.ts";
+import { untilAny } from "../../core/async/deadlines.ts";
+import { messageOf } from "../../core/errors.ts";
+import { MIB } from "../../core/limits.ts";
+import type { Services } from "../../core/services.ts";
+import type { Directory } from "../../metadata/store/metadata-store.ts";
+import type { WriteState } from "../../replica/write-state.ts";
+import type { History } from "../versions/history.ts";
+import type { Removal } from "./garbage-collector.ts";
+
+/** This much of the past stays, however full the disk is. */
+export const KEPT_MIN_MS = 86_400_000;
+
+/** Room is made this much earlier than it is needed: for replicas from other nodes, and uploads of unknown size. */
+const [AHEAD_SHARE, AHEAD_MAX_BYTES] = [0.05, 1_024 * MIB];
+
+/** Small files free their space when their segment is compacted, which begins within this time. */
+const COMPACTION_MS = 6_000;
+
+const UPLOAD_WAIT_MS = 20_000;
+
+/** After a search that removed nothing, uploads don't repeat it for this time. */
+const PAUSE_MS = 1_000;
+
+export interface GivingWayOptions extends Services {
+  readonly directory: Directory;
+  readonly buckets: Pick<Buckets, "ownKeepMs">;
+  readonly removal: Pick<Removal, "removeEarly">;
+  readonly history: Pick<History, "gaveWayUntilMs">;
+  readonly writes: Pick<WriteState, "lackingBytes" | "look" | "totalBytes">;
+}
+
+/** CASK_HISTORY_GIVES_WAY: removes the oldest deleted and replaced files when the disk is nearly full. */
+export class GivingWay {
+  private readonly options: GivingWayOptions;
+  private round: Promise<void> | undefined;
+  private compactedMs = Number.NEGATIVE_INFINITY;
+  private pausedUntilMs = Number.NEGATIVE_INFINITY;
+
+  constructor(options: GivingWayOptions) {
+    this.options = options;
+  }
+
+  /** Waits only while an upload of this size does not fit, and the history can still give way. Never rejects. */
+  async makeRoom(sizeBytes: number): Promise<void> {
+    const { writes, clock } = this.options;
+    const wantedBytes = sizeBytes + Math.min(AHEAD_SHARE * (writes.totalBytes ?? 0), AHEAD_MAX_BYTES);
+    const endMs = clock.nowMs() + UPLOAD_WAIT_MS;
+    await writes.look();
+    while (writes.lackingBytes(wantedBytes) > 0 && clock.nowMs() >= this.pausedUntilMs && clock.nowMs() < endMs) {
+      if (this.isHopeless(sizeBytes)) return;
+      this.round ??= this.giveWay(wantedBytes).finally(() => {
+        this.round = undefined;
+      });
+      if (writes.lackingBytes(sizeBytes) <= 0) return;
+      await untilAny(clock, endMs - clock.nowMs(), [this.round], () => false);
+    }
+  }
+
+  /** An upload that would not fit even then must not cost the history. */
+  private isHopeless(sizeBytes: number): boolean {
+    const { directory, buckets, writes, clock } = this.options;
+    const lackingBytes = writes.lackingBytes(sizeBytes) - Math.max(0, writes.lackingBytes(0));
+    if (lackingBytes <= MIB || this.round || clock.nowMs() < this.compactedMs) return false;
+    const untilMs = (directory.clock.certainMs() ?? 0) - KEPT_MIN_MS;
+    return !directory.table.mayFree(lackingBytes, untilMs, [...buckets.ownKeepMs().keys()]);
+  }
+
+  private async giveWay(wantedBytes: number): Promise<void> {
+    const { writes, clock, log } = this.options;
+    try {
+      // The last round may have removed enough.
+      if (clock.nowMs() < this.compactedMs) await clock.sleep(PAUSE_MS);
+      else if (await this.removeOldest(wantedBytes)) this.compactedMs = clock.nowMs() + COMPACTION_MS;
+      else this.pausedUntilMs = clock.nowMs() + PAUSE_MS;
+      await writes.look(0);
+    } catch (error) {
+      this.pausedUntilMs = clock.nowMs() + PAUSE_MS;
+      log.warn({ err: error }, `could not remove deleted files to make room, will try again: ${messageOf(error)}`);
+    }
+  }
+
+  /** Returns whether it removed any file. */
+  private async removeOldest(wantedBytes: number): Promise<boolean> {
+    const { directory, buckets, removal, history, writes, log } = this.options;
+    const [nowMs, sizeBytes] = [directory.clock.certainMs(), writes.lackingBytes(wantedBytes)];
+    if (nowMs === null) return false;
+    const untilMs = directory.table.endOfOldest(sizeBytes, nowMs - KEPT_MIN_MS, [...buckets.ownKeepMs().keys()]);
+    if (untilMs === null || (await removal.removeEarly(untilMs)) === 0) return false;
+    history.gaveWayUntilMs = Math.max(history.gaveWayUntilMs, untilMs);
+    const until = new Date(untilMs).toISOString();
+    log.warn({}, `the disk is nearly full: removed files that were deleted or replaced until ${until}. Add space`);
+    return true;
+  }
+}

@@ -1,0 +1,46 @@
+/** What the row of a file says about the content of its parts. */
+import { createHash } from "node:crypto";
+import type { Random } from "../../core/random.ts";
+import { encryptHashes } from "../../encryption/hashes.ts";
+import type { ContentKey } from "../../encryption/keyring.ts";
+import { etagOf, type FileDetails, type FilePart, type FileVersion } from "../../metadata/object-version.ts";
+
+type Content = Pick<FileDetails, "parts" | "etag" | "checksums" | "encryption">;
+
+export function contentOfParts(
+  parts: readonly FileVersion[],
+  checksums: FileDetails["checksums"],
+  etag = etagOfParts(parts),
+): Content {
+  return { ...(checksums && { checksums }), parts: parts.flatMap((part) => blobsOf(part, checksums)), etag };
+}
+
+/** `rows`: the parts with the hashes of their ciphertext. Without a key, the file keeps the hashes of its upload. */
+export function encryptedContent(
+  { parts, ...hashes }: Content,
+  rows: readonly FileVersion[],
+  key: ContentKey | undefined,
+  random: Random,
+): Content {
+  const stored = contentOfParts(rows, undefined);
+  if (!key) return stored;
+  const ofParts = parts.map(({ checksum }) => checksum);
+  const allChecksums = hashes.checksums && encryptHashes(ofParts, key.cipher, random);
+  return {
+    ...stored,
+    parts: stored.parts.map((part, i) => (i === 0 ? { ...part, allChecksums } : part)),
+    encryption: { ...key.label, hashes: encryptHashes({ sha1: "", ...hashes }, key.cipher, random) },
+  };
+}
+
+/** Keeps the checksum of the part if the file has one of the same kind. */
+function blobsOf({ details }: FileVersion, ofFile: FileDetails["checksums"] = {}): FilePart[] {
+  const checksum = Object.entries(details.checksums ?? {}).find(([kind]) => kind in ofFile)?.[1];
+  return details.parts.map((blob) => ({ ...blob, checksum }));
+}
+
+/** As S3 computes it: the MD5 of the MD5s, and the number of parts. */
+function etagOfParts(parts: readonly FileVersion[]): string {
+  const hash = createHash("md5").update(parts.map(etagOf).join(""), "hex");
+  return `${hash.digest("hex")}-${parts.length}`;
+}

@@ -1,0 +1,92 @@
+import { createHash } from "node:crypto";
+import type { FileDetails, FileFacts, FilePart, Lock } from "../metadata/object-version.ts";
+import type { NewVersion } from "../metadata/store/schema.ts";
+import { encodeFooter } from "../replica/footer.ts";
+import type { Opened } from "../replica/opened.ts";
+import type { ReceivedBody } from "../replica/staged-upload.ts";
+
+/** A file to store. `sha1`: the hash that the client expects, 40 hexadecimal digits. */
+export interface NewFile
+  extends Pick<FileDetails, "type" | "headers" | "metadata" | "copyOf" | "isFromBackup" | "nonce" | "uploader" | "via">,
+    FileFacts,
+    Lock {
+  readonly bucket: string;
+  /**
+   * A function receives the hash of the content. Its result must be unique to this content, so
+   * other nodes are not asked for versions. If it throws, nothing is stored.
+   */
+  readonly name: string | ((sha1: string) => string);
+  readonly expiresMs: number | null;
+  /** Only for a file from a backup, which no quota refuses. Default: now. */
+  readonly modifiedMs?: number | undefined;
+  readonly sha1?: string | undefined;
+  /** What the name must show: `absent`, `present`, or an ETag. */
+  readonly expected?: string | undefined;
+  /** Called with the id of the version before the body is read. */
+  readonly onBegin?: (id: string) => void;
+}
+
+/** What is known about an upload when its body is complete. */
+export interface Description
+  extends Pick<ReceivedBody, "sha1" | "sizeBytes" | "digests">,
+    Pick<FileDetails, "modifiedMs" | "deletion" | "encryption"> {
+  readonly id: string;
+  readonly name: string;
+  /** What the bucket adds. Publishing decides that, but footers have it too. */
+  readonly history: Pick<FileDetails, "isVersioned" | "retention">;
+}
+
+export function footerOf(file: NewFile, description: Description): Uint8Array {
+  const { id, name, sha1, sizeBytes, modifiedMs, history, encryption } = description;
+  const { sha1: _sha1, name: _name, modifiedMs: _given, expected, acl, tags, copyOf, uploader, via, ...kept } = file;
+  const { isFromBackup, retention } = file;
+  const past = { ...(isFromBackup ? { isVersioned: true } : history), ...(retention && { retention }) };
+  return encodeFooter({ id, part: 1, name, ...kept, ...past, sha1, sizeBytes, modifiedMs, encryption });
+}
+
+export function rowOf(
+  file: NewFile,
+  description: Description,
+  { key, blobBytes, fingerprint }: Pick<FilePart, "key" | "blobBytes" | "fingerprint">,
+): NewVersion {
+  const { id, name, sha1, sizeBytes, digests, modifiedMs, deletion } = description;
+  const { type, headers, metadata, acl, tags, retention, legalHold, copyOf, isFromBackup, nonce } = file;
+  const given = { type, headers, metadata, acl, tags, retention, legalHold, copyOf, isFromBackup, nonce };
+  const details = {
+    parts: [{ key, sizeBytes, blobBytes, fingerprint }],
+    sha1,
+    ...digests,
+    encryption: description.encryption,
+    ...given,
+    modifiedMs,
+    deletion,
+    uploader: file.uploader,
+    via: file.via,
+  };
+  return { id, bucket: file.bucket, name, expiresMs: file.expiresMs, sizeBytes, details: JSON.stringify(details) };
+}
+
+/** Sees the content of a copy while it is stored. */
+export interface ContentObserver {
+  update(bytes: Uint8Array): void;
+  /** Called after the last byte. */
+  end(): Promise<Pick<FileDetails, "checksums">>;
+}
+
+/** Returns the content of another file as an upload. */
+export function copyOf(opened: Opened, observer: ContentObserver | undefined) {
+  const md5 = createHash("md5");
+  const chunks = observed(opened.kind === "whole" ? [opened.bytes] : opened.chunks, observer ? [md5, observer] : [md5]);
+  const complete = async () => ({ etag: md5.digest("hex"), ...(await observer?.end()) });
+  return { sizeBytes: opened.sizeBytes, expected: undefined, complete, chunks, isOfAnySize: true };
+}
+
+export async function* observed(
+  chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
+  observers: readonly { update(bytes: Uint8Array): unknown }[],
+) {
+  for await (const chunk of chunks) {
+    for (const observer of observers) observer.update(chunk);
+    yield chunk;
+  }
+}

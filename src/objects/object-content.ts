@@ -1,0 +1,144 @@
+import type { Get } from "../blobs/get.ts";
+import { CaskError, hasCode } from "../core/errors.ts";
+import type { FilePart } from "../metadata/object-version.ts";
+import type { ByteRange } from "../peer/peer.ts";
+import {
+  type Cipher,
+  type Decrypting,
+  encryptedSize,
+  HEADER_BYTES,
+  SEGMENT_BYTES,
+  segmentsOf,
+} from "../replica/cipher.ts";
+import { bytesOf, closeOpened, firstBytes, type Opened } from "../replica/opened.ts";
+import { joinedPieces } from "../replica/upload-buffers.ts";
+
+type Reader = Pick<Get, "getCached" | "open" | "openRange">;
+
+/** The bytes of a file, which are verified like those of its blobs. Footers are left out. */
+export class FileContent {
+  private readonly reader: Reader;
+  private readonly parts: readonly FilePart[];
+  private readonly sizeBytes: number;
+  private readonly cipher: Cipher | undefined;
+
+  constructor(
+    reader: Reader,
+    { sizeBytes, parts }: { readonly sizeBytes: number; readonly parts: readonly FilePart[] },
+    cipher?: Cipher,
+  ) {
+    this.cipher = cipher;
+    this.reader = reader;
+    this.sizeBytes = sizeBytes;
+    this.parts = parts;
+  }
+
+  async size(): Promise<number> {
+    return this.sizeBytes;
+  }
+
+  getCached(): Opened | null {
+    const [part, ...more] = this.parts;
+    const opened = part && more.length === 0 ? this.reader.getCached(part.key) : null;
+    return opened && this.contentOf(opened, part as FilePart);
+  }
+
+  async open(signal: AbortSignal): Promise<Opened> {
+    const [part, ...more] = this.parts;
+    if (part && more.length === 0) return this.openPart(part, signal);
+    return this.openRange(this.sizeBytes, { start: 0, end: this.sizeBytes - 1 }, signal);
+  }
+
+  async openRange(_sizeBytes: number, range: ByteRange, signal: AbortSignal): Promise<Opened> {
+    const places = placesOf(this.parts, range);
+    const [place, ...more] = places;
+    if (place && more.length === 0) return this.openPlace(place, signal);
+    return joined(places, (each) => this.openPlace(each, signal));
+  }
+
+  private async openPlace({ part, range }: Place, signal: AbortSignal): Promise<Opened> {
+    const isWhole = range.start === 0 && range.end === part.sizeBytes - 1;
+    if (isWhole) return this.openPart(part, signal);
+    const read = (bytes: ByteRange) =>
+      this.reader.openRange(part.key, part.blobBytes, bytes, signal).catch(bytesMissing);
+    if (!this.cipher) return read(range);
+    const segments = segmentsOf(range, part.sizeBytes);
+    const first = segments.start > 0 && (await read({ start: 0, end: HEADER_BYTES - 1 }));
+    const header = first ? await bytesOf({ ...first, sizeBytes: HEADER_BYTES }) : undefined;
+    return decrypted(await read(segments), this.cipher, { plainBytes: part.sizeBytes, range, header });
+  }
+
+  private contentOf(blob: Opened, part: FilePart): Opened {
+    const [{ cipher }, { sizeBytes }] = [this, part];
+    if (!cipher) return withoutFooter(blob, part);
+    const opened = withoutFooter(blob, { ...part, sizeBytes: encryptedSize(sizeBytes) });
+    if (opened.kind !== "whole" || opened.sizeBytes > SEGMENT_BYTES)
+      return decrypted(opened, cipher, { plainBytes: sizeBytes });
+    try {
+      return { kind: "whole", sizeBytes, bytes: cipher.decrypt(opened.bytes, "cask content") };
+    } finally {
+      closeOpened(opened);
+    }
+  }
+
+  private async openPart(part: FilePart, signal: AbortSignal): Promise<Opened> {
+    return this.contentOf(await this.reader.open(part.key, signal, part.fingerprint).catch(bytesMissing), part);
+  }
+}
+
+function decrypted(opened: Opened, cipher: Cipher, what: Decrypting): Opened {
+  const sizeBytes = what.range ? what.range.end - what.range.start + 1 : what.plainBytes;
+  const chunks = cipher.decryptChunks(opened.kind === "whole" ? [opened.bytes] : opened.chunks, what);
+  return { kind: "stream", sizeBytes, chunks: joinedPieces(chunks, "download"), close: () => closeOpened(opened) };
+}
+
+/** The name exists, so its content is not absent: the file may just have been replaced. */
+function bytesMissing(error: unknown): never {
+  if (!hasCode(error, "NOT_FOUND")) throw error;
+  throw new CaskError("DONT_KNOW", "the file exists, but no node has the bytes of the version known here", error);
+}
+
+/** A range of the bytes of one part. */
+interface Place {
+  readonly part: FilePart;
+  readonly range: ByteRange;
+}
+
+function placesOf(parts: readonly FilePart[], { start, end }: ByteRange): Place[] {
+  const places: Place[] = [];
+  let begin = 0;
+  for (const part of parts) {
+    const range = { start: Math.max(0, start - begin), end: Math.min(part.sizeBytes - 1, end - begin) };
+    if (range.start <= range.end) places.push({ part, range });
+    begin += part.sizeBytes;
+  }
+  return places;
+}
+
+/** Opens the first part now, so that a missing file is reported before the response begins. */
+async function joined(places: readonly Place[], open: (place: Place) => Promise<Opened>): Promise<Opened> {
+  const [first, ...rest] = places;
+  let current = first && (await open(first));
+  async function* chunks() {
+    for (const place of [null, ...rest]) {
+      if (place) current = await open(place);
+      if (current?.kind === "whole") yield current.bytes;
+      else if (current) yield* current.chunks;
+      current = undefined;
+    }
+  }
+  const close = () => {
+    if (current) closeOpened(current);
+    current = undefined;
+  };
+  const sizeBytes = places.reduce((sum, { range }) => sum + range.end - range.start + 1, 0);
+  return { kind: "stream", sizeBytes, chunks: chunks(), close };
+}
+
+function withoutFooter(opened: Opened, { key, sizeBytes, blobBytes }: FilePart): Opened {
+  if (opened.sizeBytes !== blobBytes) {
+    closeOpened(opened);
+    throw new CaskError("INTERNAL", `${key} has ${opened.sizeBytes} bytes, not ${blobBytes}`);
+  }
+  return firstBytes(opened, sizeBytes);
+}

@@ -1,0 +1,125 @@
+import { posix } from "node:path";
+import type { Upload } from "../blobs/put.ts";
+import type { Clock } from "../core/async/clock.ts";
+import { CaskError, hasCode } from "../core/errors.ts";
+import { checkName } from "../metadata/object-key.ts";
+import type { FileVersion } from "../metadata/object-version.ts";
+import type { Agreement } from "../metadata/replication/replicator.ts";
+import type { Directory } from "../metadata/store/metadata-store.ts";
+import type { Files } from "./objects.ts";
+import type { StoredFile } from "./uploads.ts";
+
+/** Ends with the hash of the content. In names that this node made, the time is before it. */
+const UNIQUE_STEM = /_([0-9a-f]{40})$/;
+
+const ACCENTS = /\p{M}+/gu;
+
+/** Some clients encode names a second time, so these have no characters that this changes. */
+const NOT_PLAIN = /[^A-Za-z0-9._~/-]+/g;
+
+export interface UniqueFilesOptions {
+  readonly bucket: string;
+  readonly files: Pick<Files, "put" | "find">;
+  readonly agreement: Pick<Agreement, "write">;
+  readonly directory: Directory;
+  readonly clock: Clock;
+}
+
+/**
+ * Files whose names contain the time and the hash of their content, so each name is used once. A
+ * deletion also applies to a file that only an unreachable node knows.
+ */
+export class UniqueFiles {
+  private readonly options: UniqueFilesOptions;
+
+  constructor(options: UniqueFilesOptions) {
+    this.options = options;
+  }
+
+  /**
+   * Stores a file under a new name, or under `path` if that contains the hash already. `sha1`: the
+   * hash that the client expects. Rejects as `Files.put` does, and with NAME_DELETED. `check` throws if the
+   * new name is not allowed.
+   */
+  async put(
+    path: string,
+    sha1: string | undefined,
+    body: Upload,
+    signal: AbortSignal,
+    { check, uploader }: { readonly check?: (name: string) => void; readonly uploader?: string | undefined } = {},
+  ): Promise<StoredFile> {
+    const { bucket, files } = this.options;
+    const asked = cleanPath(path);
+    if (asked === "" || path.endsWith("/")) throw new CaskError("BAD_REQUEST", "the file name is missing");
+    checkName(hashIn(asked) === null ? uniqueName(asked, "0".repeat(40), this.seconds()) : asked);
+    const file = { bucket, type: null, headers: {}, metadata: {}, expiresMs: null, sha1, uploader };
+    const name = (actual: string) => {
+      const chosen = this.nameFor(asked, actual);
+      check?.(chosen);
+      return chosen;
+    };
+    return files.put({ ...file, name }, body, signal);
+  }
+
+  /** Rejects with NOT_FOUND, or with DONT_KNOW if that is uncertain. */
+  async find(name: string): Promise<FileVersion> {
+    if (this.isDeleted(name)) throw new CaskError("NOT_FOUND", "the file was deleted");
+    return this.options.files.find(this.options.bucket, name);
+  }
+
+  /** Rejects with NOT_FOUND if no node has the file. */
+  async remove(name: string, by?: string): Promise<void> {
+    const { bucket, agreement, directory } = this.options;
+    await this.options.files.find(bucket, name).catch((error: unknown) => {
+      if (hashIn(name) === null || !hasCode(error, "DONT_KNOW")) throw error;
+    });
+    await agreement.write({
+      needs: "nothing",
+      store: () => directory.write("hide", bucket, name, directory.newId(), by),
+    });
+  }
+
+  private nameFor(asked: string, sha1: string): string {
+    if (hashIn(asked) === sha1) {
+      if (!this.isDeleted(asked)) return asked;
+      throw new CaskError("NAME_DELETED", "a file with this name was deleted; upload it under another name");
+    }
+    for (let seconds = this.seconds(); ; seconds++) {
+      const name = uniqueName(asked, sha1, seconds);
+      if (!this.isDeleted(name)) return name;
+    }
+  }
+
+  private isDeleted(name: string): boolean {
+    return this.options.directory.table.isHidden(this.options.bucket, name);
+  }
+
+  private seconds(): number {
+    return Math.floor(this.options.clock.wallMs() / 1_000);
+  }
+}
+
+/** Returns the hash in a name that can be used only once, or null. */
+function hashIn(name: string): string | null {
+  return UNIQUE_STEM.exec(split(name).stem)?.[1] ?? null;
+}
+
+/** Returns a name for new content: `docs/a.txt` becomes `docs/a_SECONDS_SHA1.txt`. */
+function uniqueName(name: string, sha1: string, seconds: number): string {
+  const plain = name.normalize("NFKD").replace(ACCENTS, "").replace(NOT_PLAIN, "_");
+  const { stem, extension } = split(plain);
+  return `${stem}_${seconds}_${sha1}${extension}`;
+}
+
+/** Without empty and relative folders, so that clients can use the name as a path. */
+function cleanPath(path: string): string {
+  return path
+    .split("/")
+    .filter((part) => !["", ".", ".."].includes(part))
+    .join("/");
+}
+
+function split(name: string) {
+  const extension = posix.extname(name);
+  return { stem: name.slice(0, name.length - extension.length), extension };
+}

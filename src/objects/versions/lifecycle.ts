@@ -1,0 +1,141 @@
+import type { Buckets } from "../../buckets/buckets.ts";
+import {
+  DAY_MS,
+  type Due,
+  endOfMarker,
+  endOfOld,
+  endOfUpload,
+  expiryByRules,
+  type LifecycleRule,
+} from "../../buckets/lifecycle-rules.ts";
+import type { StepResult } from "../../core/async/worker.ts";
+import { hasCode } from "../../core/errors.ts";
+import { isMarker } from "../../metadata/object-version.ts";
+import type { Agreement } from "../../metadata/replication/replicator.ts";
+import { sinceMsOf } from "../../metadata/store/codec.ts";
+import type { Directory } from "../../metadata/store/metadata-store.ts";
+import { refusalByLock } from "../../metadata/store/versions/locks.ts";
+import type { ListedVersion } from "../../metadata/store/versions/versions.ts";
+import type { History } from "./history.ts";
+
+/** Days end at midnight, but tags, locks and markers change at any time. */
+const PASS_EVERY_MS = DAY_MS / 4;
+
+/** Keeps a pass over many names from slowing down requests. */
+const PAUSE_MS = 20;
+
+export interface LifecycleOptions {
+  readonly directory: Directory;
+  readonly buckets: Buckets;
+  readonly history: Pick<History, "known" | "change">;
+  readonly agreement: Pick<Agreement, "write" | "hear" | "isComplete" | "canSettle">;
+  /** Whether this node ends files for all. */
+  readonly isFirst: () => boolean;
+}
+
+/** One walk through all versions of a bucket. */
+interface Pass {
+  /** The rules, and the part of the day, for which it was begun. */
+  readonly key: string;
+  pages: AsyncIterator<readonly ListedVersion[]> | null;
+  /** The last version that was seen, and how many old ones its name had until then. */
+  previous?: ListedVersion;
+  oldCount: number;
+}
+
+/** Applies the lifecycle rules of all buckets, one page of each per step. */
+export class LifecycleWorker {
+  private readonly options: LifecycleOptions;
+  private passes = new Map<string, Pass>();
+
+  constructor(options: LifecycleOptions) {
+    this.options = options;
+  }
+
+  async step(): Promise<StepResult> {
+    const { directory, buckets, agreement, isFirst } = this.options;
+    const ruled = buckets.list().filter((bucket) => buckets.history(bucket).lifecycle);
+    if (ruled.length === 0 || !agreement.isComplete || !isFirst()) return "idle";
+    // A majority must say that the rules are still in force.
+    const nowMs = (await agreement.hear("majority")).length === 0 ? directory.clock.certainMs() : null;
+    if (nowMs === null || !(await agreement.canSettle())) return "idle";
+    this.passes = new Map(ruled.map((bucket) => [bucket, this.passOf(bucket, nowMs)]));
+    // A page that fails is seen again in the next pass, and holds up no other.
+    const errors: unknown[] = [];
+    for (const [bucket, pass] of this.passes)
+      await this.advance(bucket, pass, nowMs).catch((error) => errors.push(error));
+    if (errors.length > 0) throw errors[0];
+    return [...this.passes.values()].some(({ pages }) => pages) ? { afterMs: PAUSE_MS } : "idle";
+  }
+
+  /** A pass that takes long is finished first, unless the rules have changed. */
+  private passOf(bucket: string, nowMs: number): Pass {
+    const rules = JSON.stringify(this.rulesOf(bucket));
+    const [key, last] = [`${rules} ${Math.floor(nowMs / PASS_EVERY_MS)}`, this.passes.get(bucket)];
+    if (last?.key === key || (last?.pages && last.key.startsWith(rules))) return last;
+    return { key, pages: this.options.history.known(bucket), oldCount: 0 };
+  }
+
+  private rulesOf(bucket: string): readonly LifecycleRule[] {
+    return this.options.buckets.history(bucket).lifecycle?.rules ?? [];
+  }
+
+  private async advance(bucket: string, pass: Pass, nowMs: number): Promise<void> {
+    const { directory, agreement } = this.options;
+    if (!pass.pages) return;
+    const { done, value: page = [] } = await pass.pages.next();
+    if (done) pass.pages = null;
+    const rules = this.rulesOf(bucket);
+    const isDue = (due: Due | null) => due !== null && due.atMs <= nowMs;
+    const { expired, old, markers } = sorted(page, pass, { rules, isDue, nowMs });
+    if (done) expired.push(...(await this.uploadsOf(bucket, (upload) => isDue(endOfUpload(rules, upload)))));
+    if (expired.length > 0) {
+      await directory.endFiles(expired);
+      await agreement.write({ needs: "nothing", quorum: 1 }); // so that no node falls behind
+    }
+    await this.destroy(old, "old", nowMs);
+    await this.destroy(markers, "alone", nowMs);
+  }
+
+  /** An upload may have completed on a node that does not respond. */
+  private async uploadsOf(bucket: string, isOver: (upload: Parameters<typeof endOfUpload>[1]) => boolean) {
+    const { directory, agreement } = this.options;
+    const over = () => directory.table.uploads(bucket).filter(isOver);
+    if (over().length === 0 || (await agreement.hear("all")).length > 0) return [];
+    return directory.table.hasOpenProposal() ? [] : over().map(({ id }) => id);
+  }
+
+  private async destroy(versions: readonly ListedVersion[], onlyIf: "old" | "alone", nowMs: number): Promise<void> {
+    const change = { kind: "destroy", mayBypass: false, onlyIf } as const;
+    const unlocked = versions.filter(({ details }) => refusalByLock(details, change, nowMs) === null);
+    await Promise.all(unlocked.map((version) => this.options.history.change(version, change).catch(unlessRefused)));
+  }
+}
+
+interface Judging {
+  readonly rules: readonly LifecycleRule[];
+  readonly isDue: (due: Due | null) => boolean;
+  readonly nowMs: number;
+}
+
+/** Sorts out what the rules end. The decision checks again whether a marker is alone. */
+function sorted(page: readonly ListedVersion[], pass: Pass, { rules, isDue, nowMs }: Judging) {
+  const found = { expired: [] as string[], old: [] as ListedVersion[], markers: [] as ListedVersion[] };
+  for (const [i, version] of page.entries()) {
+    const { previous } = pass;
+    const isOld = !version.isLatest && previous?.name === version.name;
+    pass.oldCount = isOld ? pass.oldCount + 1 : 0;
+    pass.previous = version;
+    if (isOld && isDue(endOfOld(rules, version, sinceMsOf(previous, nowMs), pass.oldCount - 1)))
+      found.old.push(version);
+    if (!version.isLatest) continue;
+    if (!isMarker(version) && isDue(expiryByRules(rules, version))) found.expired.push(version.id);
+    const mayBeAlone = isMarker(version) && page[i + 1]?.name !== version.name;
+    if (mayBeAlone && isDue(endOfMarker(rules, version))) found.markers.push(version);
+  }
+  return found;
+}
+
+function unlessRefused(error: unknown): void {
+  if (!hasCode(error, "FORBIDDEN")) throw error;
+}

@@ -1,0 +1,99 @@
+import { createHash, hash } from "node:crypto";
+import type { Get } from "../../blobs/get.ts";
+import { type Put, tooFewReplicas } from "../../blobs/put.ts";
+import { CaskError, hasCode } from "../../core/errors.ts";
+import { type FilePart, type FileVersion, SYSTEM_BUCKET } from "../../metadata/object-version.ts";
+import type { Agreement } from "../../metadata/replication/replicator.ts";
+import type { Directory } from "../../metadata/store/metadata-store.ts";
+import { partPrefix } from "../../metadata/store/schema.ts";
+import { encryptedSize } from "../../replica/cipher.ts";
+import { encodeFooter } from "../../replica/footer.ts";
+import { closeOpened } from "../../replica/opened.ts";
+import { observed } from "../new-object.ts";
+
+export interface LostBytesOptions {
+  readonly directory: Directory;
+  readonly agreement: Pick<Agreement, "read" | "write">;
+  readonly put: Pick<Put, "receive" | "store">;
+  readonly get: Pick<Get, "openRange">;
+}
+
+/** Returns the next bytes of the file. */
+type Take = (bytes: number) => AsyncIterable<Uint8Array>;
+
+/** Gives a version new blobs for lost ones. It keeps its id, its place and its lock, so the bytes must be equal. */
+export class LostBytes {
+  private readonly options: LostBytesOptions;
+
+  constructor(options: LostBytesOptions) {
+    this.options = options;
+  }
+
+  /** Rejects with KEY_MISMATCH if the version had other bytes, and with PRECONDITION_FAILED if it has ended. */
+  async restore(id: string, take: Take, signal: AbortSignal): Promise<void> {
+    const { directory, agreement } = this.options;
+    const version = await agreement.read(() => directory.table.version(id), { what: "the version" });
+    if (version?.state !== "live") throw ended();
+    const { parts: former, sha1, etag = "" } = version.details;
+    // The ETag of an upload in parts is made from the MD5s of its parts, or through /files/ from their SHA-1s.
+    const ofParts = [createHash("md5"), createHash("md5")];
+    const parts: FilePart[] = [];
+    for (const part of former) {
+      const hashes = [createHash("md5"), createHash("sha1")];
+      const chunks = observed(take(storedSize(version, part)), hashes);
+      const isThere = former.length > 1 && (await this.isReadable(part, signal));
+      if (isThere) for await (const _chunk of chunks);
+      parts.push(isThere ? part : await this.store(version, part, chunks, signal));
+      for (const [i, each] of hashes.entries()) ofParts[i]?.update(each.digest());
+    }
+    if (sha1 === "" && !ofParts.some((each) => etag.startsWith(`${each.digest("hex")}-`))) throw otherBytes();
+    const store = async () => {
+      if (!(await directory.write("replaceParts", id, former, parts))) throw ended();
+    };
+    await agreement.write({ needs: "current", store });
+  }
+
+  private async isReadable({ key, sizeBytes, blobBytes }: FilePart, signal: AbortSignal): Promise<boolean> {
+    try {
+      closeOpened(await this.options.get.openRange(key, blobBytes, { start: sizeBytes, end: blobBytes - 1 }, signal));
+      return true;
+    } catch (error) {
+      if ((["NOT_FOUND", "DONT_KNOW", "CORRUPT"] as const).some((code) => hasCode(error, code))) return false;
+      throw error;
+    }
+  }
+
+  /** The footer follows from the row, so a second attempt leaves no second blob. */
+  private async store(version: FileVersion, part: FilePart, chunks: AsyncIterable<Uint8Array>, signal: AbortSignal) {
+    const { id, bucket, name, expiresMs, details } = version;
+    const { sha1, type, headers, metadata, modifiedMs, isVersioned, retention, legalHold } = details;
+    const place = sha1 === "" ? { bucket: SYSTEM_BUCKET, name: partPrefix(id) } : { bucket, name };
+    const facts = { id, part: 1, ...place, expiresMs, type, headers, metadata, modifiedMs, isVersioned, retention };
+    const own = { ...facts, legalHold, nonce: hash("sha1", part.key) };
+    const { put } = this.options;
+    const body = { chunks, sizeBytes: storedSize(version, part), expected: undefined, complete: async () => undefined };
+    const received = await put.receive({ ...body, isOfAnySize: true });
+    try {
+      const content = { sha1: received.sha1, sizeBytes: received.sizeBytes };
+      if (sha1 !== "" && sha1 !== content.sha1) throw otherBytes();
+      const footer = encodeFooter({ ...own, ...content, sizeBytes: part.sizeBytes, encryption: details.encryption });
+      const stored = await put.store(await received.seal(footer), { signal });
+      if (!stored.success) throw tooFewReplicas(stored);
+      return { ...part, key: stored.key, blobBytes: content.sizeBytes + footer.length, fingerprint: undefined };
+    } finally {
+      received.release();
+    }
+  }
+}
+
+function storedSize({ details }: FileVersion, { sizeBytes }: FilePart): number {
+  return details.encryption ? encryptedSize(sizeBytes) : sizeBytes;
+}
+
+function ended(): CaskError {
+  return new CaskError("PRECONDITION_FAILED", "the version was deleted or has changed meanwhile");
+}
+
+function otherBytes(): CaskError {
+  return new CaskError("KEY_MISMATCH", "the lost version had other bytes than the saved one");
+}

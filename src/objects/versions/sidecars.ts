@@ -1,0 +1,161 @@
+import type { Upload } from "../../blobs/put.ts";
+import type { Buckets } from "../../buckets/buckets.ts";
+import { withTimeout } from "../../core/async/deadlines.ts";
+import type { StepResult } from "../../core/async/worker.ts";
+import { CaskError, messageOf } from "../../core/errors.ts";
+import type { Services } from "../../core/services.ts";
+import { type FileVersion, isMarker, SYSTEM_BUCKET } from "../../metadata/object-version.ts";
+import type { Agreement } from "../../metadata/replication/replicator.ts";
+import type { Directory } from "../../metadata/store/metadata-store.ts";
+import { type NewVersion, SIDECARS } from "../../metadata/store/schema.ts";
+import { bytesOf, copiesOf } from "../../replica/opened.ts";
+import type { NewFile } from "../new-object.ts";
+import type { FileContent } from "../object-content.ts";
+
+/** A request waits this long for its sidecar. The work goes on. */
+const WAIT_MAX_MS = 2_000;
+
+const RETRY_MS = 60_000;
+
+/** Keeps a pass over many names from slowing down requests. */
+const PAUSE_MS = 20;
+
+const PAGE_COUNT = 200;
+
+/** See `Files`. */
+interface FileStore {
+  readonly buckets: Buckets;
+  readonly history: { known(bucket: string): AsyncIterable<readonly FileVersion[]> };
+  readonly uploads: { write(file: NewFile, body: Upload): Promise<unknown> };
+  content(version: Pick<FileVersion, "sizeBytes" | "details">): FileContent;
+}
+
+export interface SidecarsOptions extends Services {
+  readonly directory: Directory;
+  readonly agreement: Pick<Agreement, "write" | "hear" | "isComplete">;
+  /** A function, because `Files` needs the sidecars too. */
+  readonly files: () => FileStore;
+  /** Whether this node does the work for all. */
+  readonly isFirst: () => boolean;
+  /** Called when bytes must be removed now. */
+  readonly onRemoval: () => void;
+}
+
+/**
+ * Delete markers and files in parts have no footer with their name. With versioning, the versions before them stay
+ * on the disks, and a rebuild of the directory would make one of these current. So each gets a sidecar: a small file
+ * in the system bucket that contains its row. Only a rebuild reads sidecars, so no request fails because of one.
+ */
+export class Sidecars {
+  private readonly options: SidecarsOptions;
+  private pass: AsyncIterator<void> | null = null;
+
+  constructor(options: SidecarsOptions) {
+    this.options = options;
+  }
+
+  /** Stores the sidecar of a version, if it needs one. Never rejects: `step` makes up for a failure. */
+  async add(version: FileVersion): Promise<void> {
+    if (needsSidecar(version)) await this.attempt(version.id, () => this.store(version.id));
+  }
+
+  /** Deletes the sidecar of a version that was destroyed. Never rejects. */
+  async remove(id: string): Promise<void> {
+    await this.attempt(id, () => this.end(this.find(id) ? [id] : []));
+  }
+
+  /** Returns the row that a sidecar contains. */
+  async read(sidecar: NewVersion, signal: AbortSignal): Promise<NewVersion> {
+    const content = this.options.files().content({ ...sidecar, details: JSON.parse(sidecar.details) });
+    const { sealed, ...row } = JSON.parse((await bytesOf(await content.open(signal))).toString());
+    return { ...row, details: JSON.stringify(sealed ?? row.details) };
+  }
+
+  /** Adds what requests did not: for markers of rules, after failures, and for versions of older nodes. */
+  async step(signal: AbortSignal): Promise<StepResult> {
+    const { agreement, isFirst } = this.options;
+    if (!this.pass) {
+      if (!agreement.isComplete || (await agreement.hear("majority")).length > 0) return { afterMs: RETRY_MS };
+      if (!isFirst()) return "idle";
+      this.pass = this.pages(signal);
+    }
+    const { pass } = this;
+    this.pass = null; // after an error, the next step begins again
+    if ((await pass.next()).done) return "idle";
+    this.pass = pass;
+    return { afterMs: PAUSE_MS };
+  }
+
+  private async *pages(signal: AbortSignal): AsyncGenerator<void> {
+    const { directory } = this.options;
+    const { buckets, history } = this.options.files();
+    for (let from: string | null = ""; from !== null; yield) {
+      const page = directory.table.list(SYSTEM_BUCKET, { prefix: SIDECARS, from, limit: PAGE_COUNT });
+      const ids = page.files.map(({ name }) => name.slice(SIDECARS.length));
+      await this.end(ids.filter((id) => directory.table.version(id)?.state !== "live"));
+      from = page.next;
+    }
+    for (const bucket of buckets.list().filter((each) => buckets.hasVersioning(each))) {
+      for await (const page of history.known(bucket)) {
+        for (const { id } of page.filter(needsSidecar)) if (!signal.aborted) await this.store(id);
+        yield;
+      }
+    }
+  }
+
+  private find(id: string): FileVersion | null {
+    return this.options.directory.table.find(SYSTEM_BUCKET, SIDECARS + id);
+  }
+
+  private async store(id: string): Promise<void> {
+    const version = this.options.directory.table.version(id);
+    if (version?.state !== "live" || !needsSidecar(version)) return;
+    // A version that gets other parts is published again.
+    const metadata = { shownMs: String(version.details.shownMs) };
+    if (this.find(id)?.details.metadata["shownMs"] === metadata.shownMs) return;
+    const bytes = Buffer.from(JSON.stringify(rowOf(version)));
+    const file = { bucket: SYSTEM_BUCKET, name: SIDECARS + id, type: null, headers: {}, metadata, expiresMs: null };
+    const body = { chunks: copiesOf([bytes]), sizeBytes: bytes.length, expected: undefined, isOfAnySize: true };
+    await this.options.files().uploads.write(file, { ...body, complete: async () => undefined });
+  }
+
+  private async end(ids: readonly string[]): Promise<void> {
+    const { directory, agreement, onRemoval } = this.options;
+    if (ids.length === 0) return;
+    const store = () => Promise.all(ids.map((id) => directory.write("remove", SYSTEM_BUCKET, SIDECARS + id)));
+    await agreement.write({ needs: "nothing", quorum: 1, store: () => store().then(onRemoval) });
+  }
+
+  private async attempt(id: string, work: () => Promise<void>): Promise<void> {
+    const { clock, log } = this.options;
+    const late = () => new CaskError("DONT_KNOW", "a node is slow");
+    await withTimeout(clock, WAIT_MAX_MS, work(), late).catch((error: unknown) =>
+      log.debug({ id, err: error }, `the sidecar of version ${id} is updated later: ${messageOf(error)}`),
+    );
+  }
+}
+
+function needsSidecar(version: FileVersion): boolean {
+  return version.details.isVersioned !== undefined && (isMarker(version) || version.details.sha1 === "");
+}
+
+/**
+ * Leaves out tags and the ACL, as footers do, because they may change. Footers have no `order` either, so all
+ * versions of a rebuilt name are sorted by their times.
+ */
+function rowOf({ id, bucket, name, expiresMs, sizeBytes, details }: FileVersion) {
+  const { parts, sha1, etag, checksums, type, headers, metadata, modifiedMs } = details;
+  const { shownMs, timesMs, isVersioned, retention, legalHold } = details;
+  const content = { parts, sha1, etag, checksums, type, headers, metadata, modifiedMs };
+  const history = { shownMs, timesMs, isVersioned, retention, legalHold };
+  const { encryption } = details;
+  // An older version of cask can't read `sealed`. It would serve the ciphertext.
+  return {
+    id,
+    bucket,
+    name,
+    expiresMs,
+    sizeBytes,
+    [encryption ? "sealed" : "details"]: { ...content, ...history, encryption },
+  };
+}

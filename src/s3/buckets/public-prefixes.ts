@@ -1,0 +1,53 @@
+import { isDeepStrictEqual } from "node:util";
+import type { BucketSettings } from "../../buckets/buckets.ts";
+import type { PublicFolder } from "../../config/public-folders.ts";
+import { settingsOfPolicy } from "../../iam/policy/bucket-policy.ts";
+
+interface Statement {
+  readonly Effect: string;
+  readonly Action: string | readonly string[];
+  readonly Resource: string | readonly string[];
+  readonly Condition?: unknown;
+}
+
+const WRITING = ["s3:AbortMultipartUpload", "s3:DeleteObject", "s3:ListMultipartUploadParts", "s3:PutObject"];
+
+/** Returns the settings for a policy that also opens these folders, or null if `policy` does that already. */
+export function withPublicFolders(
+  bucket: string,
+  policy: string | null,
+  folders: readonly PublicFolder[],
+): Partial<BucketSettings> | null {
+  const document = JSON.parse(policy ?? '{"Version":"2012-10-17"}') as { Statement?: Statement | Statement[] };
+  const statements = [document.Statement ?? []].flat();
+  const formerCount = statements.length;
+  for (const wanted of folders.flatMap(statementsFor)) if (!isCovered(wanted, statements)) statements.push(wanted);
+  if (statements.length === formerCount) return null;
+  return settingsOfPolicy(JSON.stringify({ ...document, Statement: statements }), bucket);
+}
+
+/** These are the actions by which `mc anonymous get` recognises each mode. */
+function statementsFor({ bucket, prefix, mode }: PublicFolder): Statement[] {
+  const allow = (path: string, Action: readonly string[], more = {}) => {
+    return { Effect: "Allow", Principal: { AWS: ["*"] }, Action, Resource: [`arn:aws:s3:::${path}`], ...more };
+  };
+  const files = `${bucket}/${prefix}*`;
+  if (mode === "read") return [allow(files, ["s3:GetObject"])];
+  const [reads, writes] = [mode !== "upload", mode !== "download"];
+  const below = prefix === "" ? {} : { Condition: { StringEquals: { "s3:prefix": [prefix] } } };
+  return [
+    allow(bucket, ["s3:GetBucketLocation", ...(writes && prefix === "" ? ["s3:ListBucketMultipartUploads"] : [])]),
+    ...(reads ? [allow(bucket, ["s3:ListBucket"], below)] : []),
+    allow(files, [...(reads ? ["s3:GetObject"] : []), ...(writes ? WRITING : [])]),
+  ];
+}
+
+/** Compares single actions, because clients merge the statements of a policy when they change it. */
+function isCovered({ Action, Resource, Condition }: Statement, statements: readonly Statement[]): boolean {
+  const actions = statements
+    .filter((each) => each.Effect === "Allow")
+    .filter((each) => [Resource].flat().every((resource) => [each.Resource].flat().includes(resource)))
+    .filter((each) => each.Condition === undefined || isDeepStrictEqual(each.Condition, Condition))
+    .flatMap((each) => each.Action);
+  return [Action].flat().every((action) => actions.includes(action));
+}

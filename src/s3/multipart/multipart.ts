@@ -1,0 +1,120 @@
+import { checkUploader } from "../../access/add-only.ts";
+import { parseRange } from "../../http/transfer/byte-range.ts";
+import { parseDate } from "../../http/transfer/dates.ts";
+import { checkNow } from "../../http/transfer/preconditions.ts";
+import { closeSignal } from "../../http/transfer/serve-content.ts";
+import type { FileVersion } from "../../metadata/object-version.ts";
+import { PARTS_MAX_COUNT } from "../../objects/multipart/multipart-uploads.ts";
+import { clientKeyIn, confirmEncryption, SOURCE_KEY_HEADERS, unlocked, wishIn } from "../attributes/encryption.ts";
+import { mustExist } from "../buckets/buckets.ts";
+import { keptMode, modeIn, modeOf } from "../content/checksums.ts";
+import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
+import { checkCopySize, checksumObserver, copyResult, copySource } from "../copy-object.ts";
+import { S3Error } from "../errors.ts";
+import { bodyOfExchange, newFile, setDetails } from "../objects.ts";
+import { partNumberIn } from "../request.ts";
+import { keepAlive, sendSlowResult } from "../slow-answer.ts";
+import { announceAbort } from "../versions/lifecycle.ts";
+import { lockIn } from "../versions/object-lock.ts";
+
+export const createUpload: Answer = async (exchange) => {
+  const { bucket, name, type, headers, metadata, acl, tags } = newFile(exchange);
+  const mode = keptMode(modeIn(exchange.request.headers));
+  await mustExist(exchange);
+  await checkNow(exchange.context.files, { bucket, name }, exchange.request.headers);
+  const upload = { bucket, name, type, headers, metadata, acl, tags, checksums: mode, ...(await lockIn(exchange)) };
+  const how = { wish: wishIn(exchange) };
+  const UploadId = await exchange.context.multipart.begin({ ...upload, uploader: exchange.key?.name }, undefined, how);
+  for (const [header, value] of Object.entries(mode)) exchange.response.setHeader(header, value);
+  confirmEncryption(exchange);
+  const { files, multipart } = exchange.context;
+  if (files.buckets.history(bucket).lifecycle) announceAbort(exchange, await multipart.find(UploadId));
+  sendXml(exchange, "InitiateMultipartUploadResult", { Bucket: bucket, Key: name, UploadId });
+};
+
+/** Rejects with NoSuchUpload unless the upload is for the key in the path. */
+export async function findUpload(exchange: S3Exchange, how: "find" | "findAbortable" = "find"): Promise<FileVersion> {
+  const { context, request } = exchange;
+  try {
+    const upload = await context.multipart[how](uploadIdIn(exchange)).catch(asNoSuchUpload);
+    if (upload.bucket === request.bucket && upload.name === request.key) return upload;
+    throw noSuchUpload();
+  } catch (error) {
+    // Not earlier: a bucket without settings ends with its last file, but its uploads go on.
+    if (error instanceof S3Error) await mustExist(exchange);
+    throw error;
+  }
+}
+
+export function uploadIdIn({ request }: S3Exchange): string {
+  const id = request.query.get("uploadId") ?? "";
+  if (/^[0-9a-f]{32}$/.test(id)) return id;
+  throw noSuchUpload();
+}
+
+export function noSuchUpload(): S3Error {
+  return new S3Error(404, "NoSuchUpload");
+}
+
+function asNoSuchUpload(error: { code?: string }): never {
+  throw error.code === "NOT_FOUND" ? noSuchUpload() : error;
+}
+
+export const uploadPart: Answer = async (exchange) => {
+  const { context, response } = exchange;
+  const number = numberIn(exchange);
+  const found = await findUpload(exchange);
+  checkUploader(exchange, found);
+  const upload = bodyOfExchange(exchange, modeOf(found));
+  const clientKey = clientKeyIn(exchange);
+  const part = await context.multipart.putPart({ id: found.id, number, clientKey }, upload, closeSignal(response));
+  setDetails(exchange, part);
+  sendEmpty(exchange, 200);
+};
+
+export const copyPart: Answer = async (exchange) => {
+  const { context, request, response } = exchange;
+  const number = numberIn(exchange);
+  const source = await copySource(exchange);
+  const upload = await findUpload(exchange);
+  checkUploader(exchange, upload);
+  const range = copyRange(request.headers["x-amz-copy-source-range"]?.toString(), source);
+  checkCopySize(exchange, range ? range.end - range.start + 1 : source.sizeBytes);
+  const mode = modeOf(upload);
+  const keys = { clientKey: clientKeyIn(exchange), sourceKey: clientKeyIn(exchange, SOURCE_KEY_HEADERS) };
+  const copy = { id: upload.id, number, source, range, ...keys };
+  const observer = mode ? { observer: checksumObserver(mode.algorithm) } : {};
+  const setHeaders = () => confirmEncryption(exchange, upload);
+  keepAlive(exchange, setHeaders);
+  const part = await context.multipart.copyPart({ ...copy, ...observer }, closeSignal(response));
+  sendSlowResult(exchange, "CopyPartResult", copyResult(unlocked(exchange, part)), setHeaders);
+};
+
+function copyRange(header: string | undefined, { sizeBytes }: FileVersion) {
+  if (header === undefined) return null;
+  const [, first, last] = /^bytes=(\d+)-(\d+)$/.exec(header) ?? [];
+  if (first !== undefined && Number(first) <= Number(last) && Number(last) < sizeBytes) {
+    return parseRange(header, sizeBytes);
+  }
+  throw new S3Error(
+    400,
+    "InvalidArgument",
+    `x-amz-copy-source-range must be bytes=FIRST-LAST, within ${sizeBytes} bytes`,
+  );
+}
+
+function numberIn({ request }: S3Exchange): number {
+  const number = partNumberIn(request.query);
+  if (number !== null) return number;
+  throw new S3Error(400, "InvalidArgument", `the part number must be from 1 to ${PARTS_MAX_COUNT}`);
+}
+
+export const abortUpload: Answer = async (exchange) => {
+  const { id, details } = await findUpload(exchange, "findAbortable");
+  const time = parseDate(exchange.request.headers["x-amz-if-match-initiated-time"]?.toString() ?? "");
+  if (time < Math.floor(details.modifiedMs / 1_000) * 1_000) {
+    throw new S3Error(412, "PreconditionFailed", "the upload began at another time");
+  }
+  await exchange.context.multipart.abort(id).catch(asNoSuchUpload);
+  sendEmpty(exchange, 204);
+};

@@ -1,0 +1,23 @@
+import { EVENT_KINDS, isOfKind } from "../../metadata/store/events/event.ts";
+import { notImplemented, S3Error } from "../errors.ts";
+
+/** `mc` and MinIO's SDKs ask for reads by default, so these are accepted beside other kinds. They never occur. */
+const READS = /^s3:ObjectAccessed:(\*|Get|Head|GetRetention|GetLegalHold|Attributes)$/;
+
+/** What else Amazon S3 and MinIO define. */
+const OTHERS = [
+  /^s3:(ObjectRestore|ObjectTagging|ObjectAcl|ObjectTransition|ObjectAnnotation|Replication|LifecycleExpiration|LifecycleDelMarkerExpiration|Scanner):/,
+  /^s3:(ReducedRedundancyLostObject|LifecycleTransition|IntelligentTiering|BucketCreated|BucketRemoved)\b/,
+  /^s3:ObjectCreated:(PutRetention|PutLegalHold|PutTagging|DeleteTagging)$/,
+  /^s3:ObjectRemoved:(NoOP|DeleteAllVersions)$/,
+];
+
+/** Throws unless a client may ask for these kinds. Returns those of them that never occur. */
+export function checkKinds(asked: readonly string[]): string[] {
+  if (asked.length === 0) throw new S3Error(400, "InvalidArgument", "name an event, such as s3:ObjectCreated:*");
+  const silent = asked.filter((pattern) => !EVENT_KINDS.some((kind) => isOfKind(pattern, kind)));
+  const refused = silent.find((pattern) => !READS.test(pattern) || silent.length === asked.length)?.slice(0, 100);
+  if (refused === undefined) return silent;
+  if ([READS, ...OTHERS].some((defined) => defined.test(refused))) throw notImplemented(`the event ${refused}`);
+  throw new S3Error(400, "InvalidArgument", `A specified event is not supported for notifications: ${refused}`);
+}

@@ -1,0 +1,77 @@
+import { once } from "node:events";
+import { withTimeout } from "../../core/async/deadlines.ts";
+import { CaskError, hasCode } from "../../core/errors.ts";
+import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { type EventFilter, type FileEvent, matches } from "../../metadata/store/events/event.ts";
+import { recordOf } from "../../notifications/record.ts";
+import { Watcher } from "../../serving/watcher.ts";
+import { mustExist } from "../buckets/buckets.ts";
+import type { Answer, S3Exchange } from "../context.ts";
+import { S3Error } from "../errors.ts";
+import { countIn, type S3Request } from "../request.ts";
+import { checkKinds } from "./kinds.ts";
+
+const [PING_SECONDS, PING_MAX_SECONDS] = [10, 60];
+const PING = '{"Records":null}\n';
+
+/** The events that are in memory for one listener. */
+const PAGE_COUNT = 100;
+
+/** A client that connects again misses what happened meanwhile. So a node that is cut off tries for a while first. */
+const [RETRY_MS, RETRIES_MAX_COUNT] = [1_000, 30];
+
+/** MinIO's ListenBucketNotification: a line of JSON for each event, until the client leaves. */
+export const listen: Answer = async (exchange) => {
+  const { context, request, response } = exchange;
+  const [{ feed }, signal, filter] = [context.files, closeSignal(response), filterIn(request)];
+  const waitMs = 1_000 * Math.min(countIn(request.query, "ping") || PING_SECONDS, PING_MAX_SECONDS);
+  const watcher = new Watcher({
+    access: context.access,
+    req: request.http,
+    caller: () => context.temporary.callerAgain(exchange) ?? { key: null, facts: exchange.facts },
+    bucket: request.bucket,
+    prefix: filter.prefix,
+    action: "s3:ListenBucketNotification",
+  });
+  const select = (events: readonly FileEvent[]) => watcher.visible(events.filter((event) => matches(filter, event)));
+  const lineOf = (event: FileEvent) => {
+    const form = { region: context.s3Region, ruleId: "", isEncoded: false, hasMetadata: watcher.mayRead(event) };
+    return `${JSON.stringify({ Records: [recordOf(event, form)] })}\n`;
+  };
+  await mustExist(exchange);
+  let cursor = await feed.open(request.bucket, "now");
+  response.writeHead(200, {
+    "content-type": "text/event-stream",
+    "cache-control": "no-cache",
+    "x-accel-buffering": "no",
+  });
+  response.flushHeaders();
+  for (let failedCount = 0; !signal.aborted && !feed.isStopped; ) {
+    const page = await feed.next(cursor, { limit: PAGE_COUNT, waitMs, signal, select }).catch((error: unknown) => {
+      if (!hasCode(error, "DONT_KNOW") || ++failedCount > RETRIES_MAX_COUNT) throw error;
+      select([]);
+      return context.clock.sleep(RETRY_MS, signal).catch(() => undefined);
+    });
+    if (page) [cursor, failedCount] = [page.cursor, 0];
+    await write(exchange, page?.events.map(lineOf).join("") || PING, signal);
+  }
+  response.end();
+};
+
+async function write({ context, response }: S3Exchange, text: string, signal: AbortSignal): Promise<void> {
+  if (signal.aborted || response.write(text)) return;
+  const drained = once(response, "drain", { signal }).catch(() => undefined);
+  const stalled = () => new CaskError("STALLED", "the listener accepts no events");
+  await withTimeout(context.clock, context.writeTimeoutMs, drained, stalled);
+}
+
+function filterIn({ parameters }: S3Request): EventFilter {
+  const all = (wanted: string) => parameters.flatMap(([name, value]) => (name === wanted ? value : []));
+  const one = (name: string) => {
+    if (all(name).length > 1) throw new S3Error(400, "InvalidArgument", `Cannot specify more than one ${name} rule`);
+    return all(name)[0] ?? "";
+  };
+  const events = [...new Set(all("events"))];
+  checkKinds(events);
+  return { events, prefix: one("prefix"), suffix: one("suffix") };
+}

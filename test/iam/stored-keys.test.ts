@@ -1,0 +1,263 @@
+import { readAccessKeys } from "../../src/core/access-key.ts";
+import { CaskError } from "../../src/core/errors.ts";
+import { SystemRandom } from "../../src/core/random.ts";
+import type { SealedKey } from "../../src/iam/iam-records.ts";
+import { KeyRows } from "../../src/iam/iam-records.ts";
+import { Seal } from "../../src/iam/seal.ts";
+import { LEASE_MS, StoredKeys } from "../../src/iam/stored-keys.ts";
+import { Steps } from "../conformance/steps.ts";
+import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { spyLog, stub } from "../support/fakes/stub.ts";
+import { LinkedNodes } from "../support/metadata/linked-nodes.ts";
+import { agreementOf } from "../support/metadata/replicator.ts";
+
+const configured = readAccessKeys("boss:secret-of-boss:admin");
+const APP = { name: "app", right: "read", buckets: ["docs"] } as const;
+const NAMES = ["a", "b", "c"] as const;
+type Name = (typeof NAMES)[number];
+
+/** Three nodes with the key `app`. `network.apart` reaches no other one. */
+async function openCluster(writeQuorum: number) {
+  const network = await LinkedNodes.open(NAMES, writeQuorum);
+  const { clock, parts, directories, agreements } = network;
+  const keysOf = (self: Name) => {
+    const own = { directory: directories[self], agreement: agreements[self], view: () => network.viewOf(self) };
+    const keys = new StoredKeys({ ...parts, ...own, configured, secrets: ["old"] });
+    own.agreement.exchange.onSettings = () => keys.renewIfEnded();
+    return { keys };
+  };
+  const nodes = { a: keysOf("a"), b: keysOf("b"), c: keysOf("c") };
+  const open = (self: Name) => network.replaceDisk(self).then(() => keysOf(self));
+  const step = async () => {
+    await network.round();
+    for (const name of NAMES) await nodes[name].keys.step();
+  };
+  await clock.advance(2 * LEASE_MS); // the leases for names have ended, and there is none for keys
+  const key = await nodes.a.keys.add(APP);
+  const answers = () =>
+    Object.values(nodes).map(({ keys }) => {
+      if (keys.withSecret(key.secret) ?? keys.named("app")) return "present";
+      return keys.isCertain ? "absent" : "unknown";
+    });
+  /** The clock advances only while the removal waits. */
+  const remove = async () => {
+    const sleep = jest.spyOn(clock, "sleep").mockImplementation((ms) => clock.advance(ms));
+    await nodes.a.keys.remove("app").finally(() => sleep.mockRestore());
+  };
+  const setSecrets = (...secrets: string[]) => {
+    for (const name of NAMES) nodes[name].keys.renew({ configured, secrets });
+  };
+  return { clock, network, nodes, key, open, step, answers, remove, setSecrets };
+}
+
+test.each([1, 2])("a node that is cut off accepts no key after its removal, with a quorum of %i", async (quorum) => {
+  const { network, step, answers, remove } = await openCluster(quorum);
+  network.apart = "c";
+  expect(answers()).toEqual(["present", "present", "present"]);
+  await remove();
+  expect(answers()).not.toContain("present");
+  await step();
+  expect(answers()).toEqual(["absent", "absent", "unknown"]);
+  network.apart = "";
+  await step();
+  expect(answers()).toEqual(["absent", "absent", "absent"]);
+});
+
+describe("a key with limits", () => {
+  const LIMITED = { name: "part", right: "read", buckets: [] } as const;
+  const grants = [{ bucket: "docs", prefix: "a/", right: "add" }] as const;
+
+  test("works on no node after its end", async () => {
+    const { clock, nodes, step } = await openCluster(3);
+    const { secret } = await nodes.a.keys.add({ ...APP, name: "short", endsMs: clock.wallMs() + 1_000 });
+    const found = () => NAMES.map((name) => nodes[name].keys.withSecret(secret) ?? nodes[name].keys.named("short"));
+    nodes.b.keys.onRemoval = jest.fn();
+    await clock.advance(999);
+    expect(found()).not.toContain(null);
+    await clock.advance(1);
+    await step();
+    expect(nodes.b.keys.onRemoval).toHaveBeenCalledTimes(1);
+    expect(found()).toEqual([null, null, null]);
+    expect((await nodes.a.keys.list()).at(-1)?.problem).toContain("has ended");
+  });
+
+  test.each([
+    [{ ...LIMITED, grants }, { grants: undefined }],
+    [{ ...LIMITED, grants }, { grants: [{ ...grants[0], prefix: "" }] }],
+    [{ ...APP, name: "part", endsMs: 2 ** 45 }, { endsMs: undefined }],
+  ])("%j can't be decrypted with %j, as by an older version", async (key, change) => {
+    const { keys } = (await openCluster(3)).nodes.a;
+    const made = await keys.add(key);
+    const row = keys.sealed().at(-1) as SealedKey;
+    const seal = new Seal("old");
+    expect(seal.decrypt(row.sealed[seal.id] ?? "", JSON.stringify([row.name, row.right, row.buckets]))).toBeNull();
+    await keys.remove("part");
+    await expect(keys.restore({ ...row, ...change })).rejects.toThrow("encrypted with another");
+    await keys.restore(row);
+    expect(keys.named("part")).toEqual(made);
+  });
+});
+
+test("a minority acknowledges no change, and the majority keeps serving", async () => {
+  const { clock, network, nodes, step, answers, remove } = await openCluster(1);
+  network.apart = "a";
+  await expect(nodes.a.keys.add({ ...APP, name: "other" })).rejects.toMatchObject({ code: "DONT_KNOW" });
+  await expect(remove()).rejects.toThrow("may still accept the key");
+  await clock.advance(LEASE_MS);
+  await step();
+  expect(answers()).toEqual(["unknown", "present", "present"]);
+});
+
+test("the last node keeps serving if each change needs all nodes", async () => {
+  const { clock, network, nodes, answers, remove } = await openCluster(3);
+  network.apart = "c";
+  await expect(nodes.a.keys.add({ ...APP, name: "other" })).rejects.toThrow("was not added");
+  await expect(remove()).rejects.toThrow("may still accept the key");
+  await clock.advance(2 * LEASE_MS);
+  expect(answers()).toEqual(["absent", "absent", "present"]);
+  expect(nodes.a.keys.sealed()).toEqual([]);
+});
+
+test("a node with a new disk is no witness for one that missed a removal", async () => {
+  const { network, nodes, open, step, answers, remove } = await openCluster(2);
+  network.apart = "c";
+  await remove();
+  nodes.b = await open("b");
+  network.apart = "a";
+  await step();
+  expect(answers()).toEqual(["unknown", "unknown", "unknown"]);
+  network.apart = "";
+  await step();
+  expect(answers()).toEqual(["absent", "absent", "absent"]);
+});
+
+test("a rotation of the cluster secret keeps keys, and brings back no removed one", async () => {
+  const { network, nodes, step, answers, remove, setSecrets } = await openCluster(2);
+  const kept = await nodes.a.keys.add({ ...APP, name: "kept" });
+  network.apart = "c";
+  await remove();
+  setSecrets("new", "old");
+  expect(nodes.a.keys.needsOldSecret()).toBe(true);
+  await step();
+  expect(nodes.a.keys.needsOldSecret()).toBe(false);
+  network.apart = "";
+  setSecrets("new");
+  await step();
+  expect(answers()).toEqual(["absent", "absent", "absent"]);
+  expect(NAMES.map((name) => nodes[name].keys.named("kept"))).toEqual([kept, kept, kept]);
+  setSecrets("unrelated");
+  expect((await nodes.a.keys.list()).at(-1)?.problem).toContain("another cluster secret");
+});
+
+test("restores a sealed key only with the rights that it had", async () => {
+  const { nodes, key, remove } = await openCluster(2);
+  const saved = nodes.a.keys.sealed()[0] as SealedKey;
+  expect(JSON.stringify(saved)).not.toContain(key.secret);
+  await remove();
+  await expect(nodes.a.keys.restore({ ...saved, buckets: null })).rejects.toMatchObject({ code: "BAD_REQUEST" });
+  await nodes.a.keys.restore(saved);
+  expect(nodes.c.keys.named("app")).toEqual(key);
+});
+
+test("the format of sealed secrets stays the same, because backups have them", () => {
+  const seal = new Seal("old");
+  expect([seal.id, seal.decrypt("AQEBAQEBAQEBAQEBFDm+pkmderUL5uAHDSlmcjp9SoA=", "context")]).toEqual([
+    "9d5c2de15a450432",
+    "text",
+  ]);
+});
+
+test("a lease lasts 10 s from the beginning of its renewal", async () => {
+  const { clock, network, nodes } = await openCluster(2);
+  network.send = async function* (parts) {
+    await clock.sleep(1_000);
+    yield* parts;
+  };
+  await Promise.all([nodes.a.keys.step(), clock.advance(LEASE_MS - 1)]);
+  expect(nodes.a.keys.isCertain).toBe(true);
+  await clock.advance(1);
+  expect(nodes.a.keys.isCertain).toBe(false);
+});
+
+test("nodes without stored keys ask nobody, and refuse unknown ones unless they are cut off", async () => {
+  const { clock, network, nodes, answers, remove } = await openCluster(2);
+  await remove();
+  await clock.advance(2 * LEASE_MS);
+  const send = jest.spyOn(network, "send");
+  for (const name of NAMES) await nodes[name].keys.step();
+  network.apart = "c";
+  expect([send.mock.calls, answers()]).toEqual([[], ["absent", "absent", "unknown"]]);
+});
+
+describe("the keys of a single node", () => {
+  const ROW: SealedKey = { ...APP, id: "1", createdMs: 0, sealed: {} };
+  afterEach(() => jest.restoreAllMocks());
+
+  function setUp(rows: SealedKey[]) {
+    const [steps, log, view] = [
+      new Steps(),
+      spyLog(),
+      { joined: true, nodes: [{ version: "1" }], leastReplicas: 1, writeQuorum: 1 },
+    ];
+    jest.spyOn(Seal.prototype, "id", "get").mockReturnValue("seal");
+    jest.spyOn(Seal.prototype, "encrypt").mockReturnValue("sealed");
+    jest.spyOn(Seal.prototype, "decrypt").mockReturnValue("secret");
+    jest.spyOn(KeyRows.prototype, "policies").mockReturnValue(new Map());
+    const all = jest.spyOn(KeyRows.prototype, "all").mockReturnValue(rows);
+    const clock = new ManualClock();
+    const agreement = agreementOf(steps);
+    const keys = new StoredKeys(
+      stub({
+        configured,
+        secrets: ["old"],
+        log,
+        clock,
+        random: new SystemRandom(),
+        view: () => view,
+        directory: { ...steps.slow({ add: null, write: null }), clock, settingsChanges: 0 },
+        agreement,
+      }),
+    );
+    return { steps, log, agreement, all, keys };
+  }
+
+  test.each([
+    [999, 100, "add add spread"],
+    [1_000, 1, "!BAD_REQUEST"],
+    [0, 101, "!BAD_REQUEST"],
+  ])("beside %i keys, one for %i buckets: %s", async (count, buckets, expected) => {
+    const { steps, keys } = setUp(Array(count).fill(ROW));
+    expect(await steps.of(() => keys.add({ ...APP, name: "new", buckets: Array(buckets).fill("docs") }))).toBe(
+      expected,
+    );
+  });
+
+  test("are removed before that is spread, or when too few nodes have noted them", async () => {
+    const { steps, keys } = setUp([ROW]);
+    expect(await steps.of(() => keys.remove("app"))).toBe("write spread");
+    steps.answer("spread", new CaskError("TOO_FEW_COPIES", "too few"), 1);
+    expect(await steps.of(() => keys.add({ ...APP, name: "new" }))).toBe(
+      "add add spread spread write write !TOO_FEW_COPIES",
+    );
+  });
+
+  test("are sealed for a new secret, and a failure of that does not end the lease", async () => {
+    const { steps, log, agreement, keys } = setUp([ROW]);
+    expect(await steps.of(() => keys.step())).toBe("add spread");
+    steps.answer("add", new Error("full"));
+    expect([await keys.step(), log.warn.mock.calls.length]).toEqual(["idle", 1]);
+    agreement.hear = async () => ["b"];
+    expect(await keys.step()).toEqual({ afterMs: 250 });
+  });
+
+  test("are uncertain while their rows can't be read", async () => {
+    const { steps, log, all, keys } = setUp([{ ...ROW, sealed: { seal: "" } }]);
+    expect([await steps.of(() => keys.step()), keys.isCertain]).toEqual(["", true]);
+    all.mockImplementation(() => {
+      throw new Error("damaged");
+    });
+    keys.renew({ configured, secrets: ["new"] });
+    expect(keys.isCertain).toBe(false);
+    expect(log.error).toHaveBeenCalled();
+  });
+});

@@ -1,0 +1,152 @@
+import type { ClusterView } from "../../../src/cluster/cluster-view.ts";
+import { CaskError } from "../../../src/core/errors.ts";
+import { silentLogger } from "../../../src/core/log.ts";
+import { SeededRandom } from "../../../src/core/random.ts";
+import { Comparison } from "../../../src/metadata/replication/anti-entropy.ts";
+import type { Directory } from "../../../src/metadata/store/metadata-store.ts";
+import { openDirectory } from "../../conformance/directory.ts";
+import { stub } from "../../support/fakes/stub.ts";
+
+/** Two nodes with the same names. `damage` changes a row on the first one, as a disk would. */
+async function setUp(names: readonly string[]) {
+  const [own, other] = [await openDirectory(":memory:"), await openDirectory(":memory:")];
+  for (const name of names) await other.add("docs", name);
+  await own.apply(changesOf(other));
+  const log = silentLogger();
+  const logged = jest.spyOn(log, "error");
+  const asked: number[] = [];
+  const comparisonOf = (directory: Directory, nodes: unknown[]) => {
+    const view = () => ({ self: "own", nodes }) as unknown as ClusterView;
+    return new Comparison({ directory, agreement: { isReady: true }, view, random: new SeededRandom(1), log });
+  };
+  const answering = comparisonOf(other, []);
+  const failures: Error[] = [];
+  const compareNames = async (...[compared]: Parameters<Comparison["answer"]>) => {
+    const failure = failures.pop();
+    if (failure) throw failure;
+    const answer = await answering.answer(compared);
+    asked.push(answer?.length ?? 0);
+    return answer;
+  };
+  const comparison = comparisonOf(own, [{ uuid: "other", live: true, peer: { member: { compareNames } } }]);
+  const damage = (set: string, name: string) =>
+    (own.table as unknown as { run(sql: string, name: string): void }).run(
+      `UPDATE versions SET ${set} WHERE name = ?`,
+      name,
+    );
+  return { own, other, comparison, damage, logged, asked, failures };
+}
+
+const FLIPPED = "details = replace(details, 'parts', 'partr')";
+
+async function* changesOf(directory: Directory) {
+  yield* directory.changes({});
+}
+
+const idsOf = ({ table }: Directory, names: readonly string[]) => names.map((name) => table.find("docs", name)?.id);
+
+test("names that a disk has damaged are restored from another node, and reported", async () => {
+  const names = ["a", "b", "c", "d", "e"];
+  const { own, other, comparison, damage, logged, asked } = await setUp(names);
+  expect([await comparison.step(), asked]).toEqual(["idle", [0]]);
+  for (const name of ["a", "b", "c", "d"]) damage(FLIPPED, name);
+  await comparison.step();
+  expect(idsOf(own, names)).toEqual(idsOf(other, names));
+  expect(logged).toHaveBeenCalledWith(
+    { names: ["docs/a", "docs/b", "docs/c"] },
+    "the disk has damaged 4 entries of the list of names: they are restored",
+  );
+  await comparison.step();
+  expect([asked, logged.mock.calls.length]).toEqual([[0, 5, 0], 1]);
+});
+
+test("a list that has lost a row gives no backup until the row is restored", async () => {
+  const { own, comparison } = await setUp(["a", "b"]);
+  const { db } = own.table as unknown as { db: { exec(sql: string): void } };
+  db.exec("DELETE FROM versions WHERE name = 'a'; UPDATE totals SET files = 2"); // a disk fires no trigger
+  expect(() => [...own.allShown()]).toThrow("damaged");
+  await comparison.step();
+  expect([...own.allShown()].map(({ name }) => name)).toEqual(["a", "b"]);
+});
+
+test("a node that can't compare names yet is asked again soon, and that is no failure", async () => {
+  const { comparison, asked, failures } = await setUp(["a"]);
+  failures.push(new CaskError("PEER_FAILED", "answered 503: the list of names of this node is not complete"));
+  expect(await comparison.step()).toEqual({ afterMs: 2_000 });
+  expect([await comparison.step(), asked]).toEqual(["idle", [0]]);
+  failures.push(new CaskError("INTERNAL", "a defect"));
+  await expect(comparison.step()).rejects.toThrow("a defect");
+});
+
+test("changes that one node has not seen yet are no damage", async () => {
+  const { own, other, comparison, logged } = await setUp(["a"]);
+  await other.add("docs", "b");
+  await own.add("docs", "c");
+  await comparison.step();
+  expect([logged.mock.calls, own.table.find("docs", "b")]).toEqual([[], null]);
+});
+
+test("a long list is compared page by page", async () => {
+  const names = Array.from({ length: 201 }, (_, i) => `${1_000 + i}`);
+  const { own, other, comparison, damage, asked } = await setUp(names);
+  damage(FLIPPED, "1200");
+  expect([await comparison.step(), asked]).toEqual([{ afterMs: expect.any(Number) }, [0]]);
+  expect([await comparison.step(), asked]).toEqual(["idle", [0, 1]]);
+  expect(idsOf(own, names)).toEqual(idsOf(other, names));
+});
+
+test("a node whose list is out of date neither asks nor answers", async () => {
+  const { own, comparison, asked } = await setUp([]);
+  const options = (comparison as unknown as { options: { agreement: { isReady: boolean } } }).options;
+  options.agreement.isReady = false;
+  expect([await comparison.step(), asked]).toEqual([{ afterMs: expect.any(Number) }, []]);
+  const start = { bucket: "", name: "" };
+  await expect(comparison.answer({ after: start, until: null, digest: "" })).rejects.toThrow("not complete");
+  await own.close();
+});
+
+test.each(["expires_ms = 1", "size = 4", "state = 0", "state = 3"])(
+  "a row with the damage %s is restored, not ended",
+  async (set) => {
+    const { own, other, comparison, damage } = await setUp(["a"]);
+    damage(set, "a");
+    expect(own.table.ended(Date.now(), 0, 10)).toEqual([]);
+    await comparison.step();
+    expect(own.table.find("docs", "a")).toEqual({ ...other.table.find("docs", "a"), changedMs: expect.any(Number) });
+  },
+);
+
+test("a backup has the same name in each of two buckets", async () => {
+  const { own } = await setUp(["a"]);
+  await own.add("photos", "a");
+  expect([...own.allShown()].map(({ bucket, name }) => `${bucket}/${name}`)).toEqual(["docs/a", "photos/a"]);
+});
+
+test("continues 50 ms later behind the last name of an answer that may lack the rest, with a random live node", async () => {
+  const last = { bucket: "docs", name: "z", details: "{}", series: "unknown", number: 1 };
+  const compareNames = jest.fn().mockResolvedValueOnce(Array(2_000).fill(last)).mockResolvedValue(null);
+  const nodes = ["a", "b", "c", "own", "dead"].map((uuid) => ({
+    uuid,
+    live: uuid !== "dead",
+    peer: { member: uuid === "c" ? { compareNames } : {} },
+  }));
+  const comparison = new Comparison(
+    stub({
+      directory: await openDirectory(":memory:"),
+      agreement: { isReady: true },
+      view: () => ({ self: "own", nodes }),
+      random: { next: () => 0.9 },
+    }),
+  );
+  expect([await comparison.step(), await comparison.step()]).toEqual([{ afterMs: 50 }, "idle"]);
+  expect(compareNames.mock.lastCall).toMatchObject([{ after: last }]);
+});
+
+test("on a slow disk, it pauses within a page, and still finds only real differences", async () => {
+  const { own, other, comparison, damage, asked } = await setUp([..."abcdefg"]);
+  const pauses = jest.spyOn(own, "beginSlice").mockReturnValue(() => true);
+  expect([await comparison.step(), asked, pauses.mock.calls.length]).toEqual(["idle", [0], 7]);
+  jest.spyOn(other, "beginSlice").mockReturnValue(() => true);
+  damage("size = 4", "f");
+  expect([await comparison.step(), asked, own.table.find("docs", "f")?.sizeBytes]).toEqual(["idle", [0, 7], 0]);
+});

@@ -1,0 +1,32 @@
+import { NamesElsewhere } from "../../../src/metadata/replication/remote-reads.ts";
+import { answerOf } from "../../../src/objects/lookup.ts";
+import { ManualClock } from "../../support/fakes/manual-clock.ts";
+import { isPending, stub } from "../../support/fakes/stub.ts";
+
+const QUERY = { kind: "file", bucket: "docs", prefix: "a", delimiter: "", from: "", limit: 1 } as const;
+
+test("asks three other live nodes from a random one on, each for two seconds", async () => {
+  const [clock, asked] = [new ManualClock(), [] as string[]];
+  const nodes = ["a", "b", "c", "self", "dead", "d"].map((uuid) => {
+    const askNames = ({ lacksNames }: { lacksNames: boolean }) =>
+      new Promise(() => asked.push(`${uuid} ${lacksNames}`));
+    return { uuid, live: uuid !== "dead", peer: { member: { askNames } } };
+  });
+  const directory = { table: { seen: () => ({}) }, isComplete: false };
+  const answer = new NamesElsewhere(
+    stub({ directory, view: () => ({ nodes, self: "self" }), clock, random: { next: () => 0.5 } }),
+  ).ask(QUERY);
+  await clock.advance(6_000);
+  expect(asked).toEqual(["c true", "d true", "a true"]);
+  expect([await isPending(answer), clock.pendingTimers]).toEqual([false, 0]);
+  expect(await answer).toBeNull();
+});
+
+test.each([
+  ["file", '{"parts":[1]}'],
+  ["list", '{"parts":[]}'],
+])("the answer for a %s has %s", (kind, details) => {
+  expect(answerOf(stub({ files: [{ state: "live", details: { parts: [1] } }] }), stub({ kind })).files).toEqual([
+    { details },
+  ]);
+});

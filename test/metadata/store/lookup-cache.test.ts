@@ -1,0 +1,39 @@
+import type { FileVersion } from "../../../src/metadata/object-version.ts";
+import { RecentNames } from "../../../src/metadata/store/writer/lookup-cache.ts";
+import type { TableCall } from "../../../src/metadata/store/writer/thread.ts";
+import { stub } from "../../support/fakes/stub.ts";
+
+function setUp() {
+  const recent = new RecentNames();
+  let reads = 0;
+  const table = { find: () => ({ id: String(++reads), details: { parts: [] } }) as unknown as FileVersion };
+  return { recent, find: (bucket = "docs", name = "a") => recent.find(table, bucket, name)?.id };
+}
+
+test("reads each name once while the list does not change", () => {
+  const { find } = setUp();
+  expect([find(), find(), find("docs", "a/b"), find("docs/a", "b"), find()]).toEqual(["1", "1", "2", "3", "1"]);
+});
+
+test.each(["resolve", "reject"] as const)("remembers nothing from before or during a write: %s", async (end) => {
+  const { recent, find } = setUp();
+  const write = Promise.withResolvers<unknown>();
+  find();
+  const written = recent.watching({ call: () => write.promise, close: async () => undefined }).call({} as TableCall);
+  expect([find(), find()]).toEqual(["2", "3"]);
+  write[end](null);
+  await written.catch(() => undefined);
+  expect([find(), find()]).toEqual(["4", "4"]);
+});
+
+test.each([
+  [99, 2_000],
+  [100, 1_000],
+])("remembers files with %i parts up to a number of %i", (parts, count) => {
+  const [recent, details] = [new RecentNames(), { parts: Array(parts) }];
+  const find = (name: number) => recent.find({ find: () => stub({ details }) }, "docs", `${name}`);
+  const [first, second] = Array.from({ length: count + 1 }, (_, i) => find(i));
+  expect([find(1) === second, find(0) === first]).toEqual([true, false]);
+  recent.clear();
+  expect(find(1)).not.toBe(second);
+});

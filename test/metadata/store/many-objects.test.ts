@@ -1,0 +1,125 @@
+import { beginSlice } from "../../../src/core/async/slice.ts";
+import { SeededRandom } from "../../../src/core/random.ts";
+import type { ListOptions } from "../../../src/metadata/store/lists.ts";
+import { allPages, inSteps, sumInSteps } from "../../../src/metadata/store/steps.ts";
+import { type DirectoryTable, openTable } from "../../../src/metadata/store/table.ts";
+import { listOf } from "../../conformance/steps.ts";
+
+let nowMs = 1_000;
+const newId = (table: DirectoryTable) => {
+  table.nowMs = ++nowMs;
+  return nowMs.toString(16).padStart(12, "0").padEnd(32, "0");
+};
+
+function put(table: DirectoryTable, name: string, more = {}, bucket = "docs"): string {
+  const id = newId(table);
+  table.publish(id, {
+    id,
+    bucket,
+    name,
+    expiresMs: null,
+    sizeBytes: 1,
+    details: JSON.stringify({ parts: [], ...more }),
+  });
+  return id;
+}
+
+function tableWith(series: string, count: number, more = {}): DirectoryTable {
+  const table = openTable(":memory:", series);
+  for (let i = 0; i < count; i++) put(table, `${i}`, more);
+  return table;
+}
+
+describe("lists on a slow disk", () => {
+  let clockMs = 0;
+  const slow = { beginSlice: () => beginSlice({ nowMs: () => (clockMs += 10) }) };
+
+  test.each([1, 2, 3])("pause often, and have the same entries (seed %d)", async (seed) => {
+    const random = new SeededRandom(seed);
+    const below = (count: number) => Math.floor(random.next() * count);
+    const table = tableWith("own", 0);
+    put(table, "bucket-versioning/docs", { metadata: { settings: '{"versioning":"Enabled"}' } }, "");
+    for (let i = 0; i < 450; i++) {
+      const name = `${below(20)}${["", "/a", "/b"][below(3)]}`;
+      if (below(3) === 0) table.hide("docs", name, newId(table));
+      else put(table, name);
+    }
+    for (const kind of ["list", "listVersions", "listDeleted", "listReplaced"] as const) {
+      const step = jest.fn((rest: ListOptions) => table[kind]("docs", rest));
+      for (let i = 0; i < 20; i++) {
+        const query = { limit: 1 + below(60), delimiter: below(2) ? "/" : "", prefix: below(3) ? "" : "1" };
+        expect(await inSteps(slow, step, query)).toEqual(table[kind]("docs", query));
+      }
+      expect(step.mock.calls.length).toBeGreaterThan(30);
+    }
+    const pages = await listOf(allPages(slow, (rest, below) => table.listVersions("docs", { ...rest, below })));
+    expect(pages.map((page) => page.length)).toEqual([200, 200, 50]);
+    expect(pages.flat()).toEqual(table.listVersions("docs", { limit: 999, inSteps: false }).files);
+  });
+
+  test("the comparison never pauses between two versions of a name", () => {
+    const table = tableWith("own", 0);
+    put(table, "bucket-versioning/docs", { metadata: { settings: '{"versioning":"Enabled"}' } }, "");
+    for (const name of "aaab") put(table, name);
+    const { versions, pausedAfter } = table.page({ bucket: "docs", name: "" }, 9, null, () => true);
+    expect([versions.map(({ name }) => name), pausedAfter?.name]).toEqual([["a", "a", "a"], "a"]);
+  });
+
+  test("a page of files with many parts has few files", async () => {
+    const table = tableWith("own", 7, { parts: Array(2_000).fill({ key: "" }) });
+    const pages = await listOf(allPages(slow, (rest) => table.list("docs", { ...rest, withParts: true })));
+    expect(pages.map((page) => page.length)).toEqual([3, 3, 1]);
+  });
+});
+
+describe("a long answer", () => {
+  function fetch(from: DirectoryTable, to: DirectoryTable): void {
+    for (const { versions, end } of from.answer(to.seen(), 0)) {
+      to.transaction(() => (end ? to.apply(1, versions, end) : to.stage(1, versions)));
+    }
+    expect(to.all("SELECT 1 FROM staged UNION ALL SELECT 1 FROM scratch")).toEqual([]);
+  }
+
+  test("leaves one version of each name that both nodes have written", () => {
+    const [own, other] = [tableWith("own", 1_300), tableWith("other", 1_300)];
+    fetch(other, own);
+    expect(own.liveIds("", 9_999)).toEqual(other.liveIds("", 9_999));
+  });
+
+  test("drops exactly the rows that the other node has purged", () => {
+    const [own, other] = [tableWith("own", 0), tableWith("other", 2_400)];
+    fetch(other, own);
+    const ended = other.liveIds("", 9_999).filter((_id, i) => i % 2 === 0);
+    other.endAll(ended);
+    other.endRemoval(ended);
+    expect(other.purge(nowMs, other.seen(), 9_999)).toBe(1_200);
+    const unsent = put(own, "only here");
+    fetch(other, own);
+    expect(own.liveIds("", 9_999)).toEqual([...other.liveIds("", 9_999), unsent]);
+    expect(own.totals()).toEqual([{ bucket: "docs", files: 1_201, bytes: 1_201 }]);
+  });
+
+  test("makes a file that is about as large as that of its sender", () => {
+    const [own, other] = [tableWith("own", 0), tableWith("other", 2_000)];
+    fetch(other, own);
+    expect(own.serialize().length).toBeLessThan(1.1 * other.serialize().length);
+  });
+});
+
+test("counts the changes that another node lacks in steps, and ends although more arrive", async () => {
+  const table = tableWith("own", 450);
+  put(table, "elsewhere", {}, "other");
+  const counts = [];
+  for (const count of table.countChanges("docs", { own: 10 })) put(table, `new ${counts.push(count)}`);
+  expect(counts).toEqual([200, 200, 40]);
+  expect(await sumInSteps(table.countChanges("docs", {}))).toBe(453);
+});
+
+test("opens a list in which an older version has left a part of an answer", () => {
+  const old = tableWith("own", 3);
+  old.exec(
+    "DROP TABLE staged; CREATE TABLE incoming (answer, id, version); INSERT INTO incoming VALUES (1, 'a', '[]')",
+  );
+  const table = openTable(":memory:", "next", old.serialize());
+  expect([table.defines("incoming"), table.defines("staged"), table.totals()]).toEqual([false, true, old.totals()]);
+});

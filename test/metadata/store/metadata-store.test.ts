@@ -1,0 +1,150 @@
+import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { DatabaseSync } from "node:sqlite";
+import { openTable } from "../../../src/metadata/store/table.ts";
+import { CHANGES_PART_CHARS } from "../../../src/peer/replication-protocol.ts";
+import { directoryConformance, openDirectory } from "../../conformance/directory.ts";
+import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
+
+/** Repeats work until it succeeds. */
+async function until(work: () => Promise<void>): Promise<void> {
+  for (let tries = 0; ; tries++) {
+    try {
+      return await work();
+    } catch (error) {
+      if (tries === 100) throw error;
+      await new Promise((resolve) => setTimeout(resolve, 20));
+    }
+  }
+}
+
+describe("in memory", () => {
+  directoryConformance(() => openDirectory(":memory:"));
+
+  it("answers other nodes in parts whose lines are not too long", async () => {
+    const directory = await openDirectory(":memory:");
+    const filler = "x".repeat(CHANGES_PART_CHARS / 2);
+    for (const name of ["a", "b", "c", "d", "e"]) await directory.add("docs", name, { filler });
+    expect([...directory.changes({})].map(({ versions }) => versions.length)).toEqual([2, 2, 1]);
+  });
+
+  it("has all names after a comparison with all members, until it was put back from a backup", async () => {
+    const directory = await openDirectory(":memory:");
+    const seen = [directory.isComplete];
+    for (const name of ["markComplete", "markIncomplete"] as const) {
+      await directory.write(name);
+      seen.push(directory.isComplete);
+    }
+    expect(seen).toEqual([false, true, false]);
+  });
+});
+
+describe("in a file", () => {
+  const folders = new TemporaryFolders();
+  const newPath = async () => join(await folders.make(), "files.sqlite");
+  afterAll(() => folders.removeAll());
+  directoryConformance(async () => openDirectory(await newPath()));
+
+  it("keeps what was written, and begins a new series of changes", async () => {
+    const path = await newPath();
+    for (const name of ["a", "b"]) {
+      const directory = await openDirectory(path);
+      const version = { id: directory.newId(), bucket: "docs", name, expiresMs: null, sizeBytes: 0, details: "{}" };
+      await directory.write("begin", version);
+      await directory.write("publish", version.id);
+      await directory.close();
+    }
+    const directory = await openDirectory(path);
+    expect(directory.table.list("docs", { limit: 9 }).files.map(({ name }) => name)).toEqual(["a", "b"]);
+    expect(Object.values(directory.table.seen())).toEqual([2, 2]);
+    await directory.close();
+  });
+
+  it("lets macOS write changes to the disk itself", async () => {
+    const table = openTable(await newPath(), "a series");
+    expect(table["db"].prepare("PRAGMA fullfsync").get()).toEqual({ fullfsync: 1 });
+    table.close();
+  });
+
+  it("renames a damaged file and begins again", async () => {
+    const path = await newPath();
+    writeFileSync(path, "not a database, but long enough to look like one ".repeat(100));
+    const directory = await openDirectory(path);
+    expect(directory.table.buckets()).toEqual([]);
+    await directory.close();
+  });
+
+  it("acknowledges no change after its file was replaced by a copy", async () => {
+    const path = await newPath();
+    const directory = await openDirectory(path);
+    await directory.add("docs", "a");
+    cpSync(path, `${path}.copy`);
+    rmSync(path);
+    cpSync(`${path}.copy`, path);
+    await expect(directory.write("remove", "docs", "a")).rejects.toMatchObject({
+      code: "STORAGE_FAILED",
+      message: expect.stringContaining("deleted or replaced while the node was running: restart the node"),
+    });
+    await directory.close();
+  });
+
+  it("writes its content again after its file was deleted", async () => {
+    const path = await newPath();
+    const directory = await openDirectory(path);
+    await directory.add("docs", "a");
+    for (const end of ["", "-wal", "-shm"]) rmSync(path + end);
+    await expect(directory.add("docs", "b")).rejects.toMatchObject({ code: "STORAGE_FAILED" });
+    await until(() => directory.add("docs", "c"));
+    await directory.close();
+    const again = await openDirectory(path);
+    expect(again.table.find("docs", "a")).not.toBeNull();
+    expect(again.table.find("docs", "c")).not.toBeNull();
+    await again.close();
+  });
+
+  it("begins again if its file is damaged and other nodes have the names", async () => {
+    const path = await newPath();
+    const directory = await openDirectory(path);
+    for (let i = 0; i < 200; i++) await directory.add("docs", `file ${i}`);
+    await directory.write("markComplete");
+    await directory.close();
+    openTable(path, "checkpoint").close(); // moves all pages from the log into the file
+    const bytes = readFileSync(path);
+    const pageOfRows = Math.floor(bytes.lastIndexOf('"sum":') / 4_096) * 4_096;
+    writeFileSync(path, bytes.fill(0, pageOfRows, pageOfRows + 4_096));
+    const damaged = await openDirectory(path);
+    damaged.clock.view = () => ({ self: "a", joined: true, nodes: [{ uuid: "a" }, { uuid: "b" }] }) as never;
+    const readAll = () => [...damaged.changes({})];
+    expect(readAll).toThrow("is damaged on this node");
+    expect(() => damaged.table.list("docs", { limit: 1_000 })).toThrow("is damaged on this node");
+    await until(() => damaged.add("docs", "new"));
+    expect(damaged.isComplete).toBe(false);
+    expect(readAll().flatMap(({ versions }) => versions)).toHaveLength(1);
+    await damaged.close();
+  });
+
+  it("sends no list to a node that would delete files which are missing by damage", async () => {
+    const path = await newPath();
+    const directory = await openDirectory(path);
+    for (const name of ["a", "b"]) await directory.add("docs", name);
+    const disk = new DatabaseSync(path);
+    disk.exec("UPDATE series SET purged = 1");
+    expect([...directory.changes({})].flatMap(({ versions }) => versions)).toHaveLength(2);
+    disk.exec("DELETE FROM versions WHERE name = 'a'");
+    disk.close();
+    expect(() => [...directory.changes({})]).toThrow("the list of names is damaged");
+    await directory.close();
+  });
+
+  it("does not open a file that a later version of cask wrote", async () => {
+    const path = await newPath();
+    const later = new DatabaseSync(path);
+    later.exec("PRAGMA user_version = 4");
+    later.close();
+    await expect(openDirectory(path)).rejects.toThrow("a later version of cask wrote it");
+  });
+
+  it("rejects if the folder is missing", async () => {
+    await expect(openDirectory(join(await newPath(), "x"))).rejects.toMatchObject({ code: "STORAGE_FAILED" });
+  });
+});

@@ -1,0 +1,14 @@
+import { type Mistake, randomSchedule } from "../../support/metadata/schedules.ts";
+
+test("directories agree after random orders of changes, lost messages, purges and restored disks", () => {
+  // Continues after the seeds of directory-schedules.test.ts.
+  for (let seed = 41; seed <= 300; seed++) expect(randomSchedule(seed)).toBeNull();
+});
+
+test.each<[Mistake]>([["keep series"], ["purge early"], ["ignore purges"], ["apply in parts"]])(
+  "finds the mistake: %s",
+  (mistake) => {
+    const seeds = Array.from({ length: 500 }, (_, i) => i + 1);
+    expect(seeds.some((seed) => randomSchedule(seed, mistake) !== null)).toBe(true);
+  },
+);

@@ -1,0 +1,40 @@
+import { rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { SqliteFile } from "../../../src/metadata/store/sqlite-file.ts";
+import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
+
+const folders = new TemporaryFolders();
+afterAll(() => folders.removeAll());
+
+class Table extends SqliteFile {
+  readonly ask = (sql: string) => this.getColumns(sql)?.[0];
+  readonly explain = (errcode: number) => this["problem"]({ errcode });
+}
+
+test("a failed transaction changes nothing, and later ones are synced again", () => {
+  const table = new Table(":memory:", { series: "own" });
+  const fails = () => {
+    expect(table.ask("PRAGMA synchronous")).toBe(1);
+    table.ask("CREATE TABLE a (b)");
+    table.ask("nonsense");
+  };
+  expect(() => table.withoutSync(() => table.transaction(fails))).toThrow("syntax error");
+  expect([table.ask("SELECT count(*) FROM sqlite_schema"), table.ask("PRAGMA synchronous")]).toEqual([0, 2]);
+  table.close();
+  expect(() => table.ask("SELECT 1")).toThrow("not open");
+});
+
+test("notices that its file was deleted, replaced or damaged", async () => {
+  const path = join(await folders.make(), "a.sqlite");
+  const table = new Table(path, { series: "own" });
+  expect([table.isInPlace(), table.isMissing()]).toEqual([true, false]);
+  rmSync(path);
+  expect([table.isInPlace(), table.isMissing()]).toEqual([false, true]);
+  writeFileSync(path, "");
+  expect([table.isInPlace(), table.isMissing()]).toEqual([false, false]);
+  table.onDamaged = jest.fn();
+  for (const code of [11, 26, 779]) expect(table.explain(code)).toMatchObject({ code: "CORRUPT" });
+  expect(table.explain(5)).toEqual({ errcode: 5 });
+  expect(table.onDamaged).toHaveBeenCalledTimes(3);
+  table.close();
+});

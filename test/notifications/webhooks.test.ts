@@ -1,0 +1,150 @@
+import { textOfCursor } from "../../src/notifications/change-feed.ts";
+import { nodesWithoutEvents } from "../../src/notifications/older-nodes.ts";
+import type { Webhooks } from "../../src/notifications/webhooks.ts";
+import { stub } from "../support/fakes/stub.ts";
+import { Site, type SiteOptions } from "../support/sim/events/site.ts";
+import type { NamesNode } from "../support/sim/protocol/names-node.ts";
+import { BUCKET } from "../support/sim/protocol/world.ts";
+
+const QUERY = { limit: 10, waitMs: 0, signal: new AbortController().signal, select: <T>(all: T) => all };
+
+async function started(options: Partial<SiteOptions> = {}) {
+  const site = new Site({ nodes: 3, quorum: 2, ...options });
+  await site.untilComplete();
+  await site.finish(site.setRules({ one: [""] }));
+  const node = site.nodes.at(-1) as NamesNode; // not the sender, if there are several
+  const put = async (...names: string[]) => {
+    for (const name of names) await site.finish(site.put(name));
+    await site.world.pass(4_000);
+  };
+  const arrived = () => site.judge.arrived.map(({ event }) => event.version.name).sort();
+  return { site, node, put, arrived, world: site.world, webhooks: site.webhooks.get(node) as Webhooks };
+}
+
+test("every node shows a refused event, and skips only that one", async () => {
+  const { site, world, webhooks, put, arrived } = await started();
+  site.modeOf = (_target, _from, name) => (name === "bad" ? "refusing" : "up");
+  await put("a", "bad", "b");
+  await world.pass(60_000);
+  const stuck = { backlog: 2, sender: "1", last_error: { name: "bad", message: "refusing" } };
+  expect(webhooks.status().queues).toMatchObject([stuck]);
+  expect(webhooks.status().queues[0]?.oldest_age_seconds).toBeGreaterThan(60);
+  await site.finish(webhooks.skip({ bucket: BUCKET }, false));
+  await expect(site.finish(webhooks.skip({ bucket: BUCKET }, false))).rejects.toThrow("no event");
+  await put();
+  expect(arrived()).toEqual(["a", "b"]);
+  expect(webhooks.status().queues).toMatchObject([{ backlog: 0, last_error: null }]);
+});
+
+test("an operator can give up the backlog of a removed rule", async () => {
+  const { site, node, webhooks, put } = await started({ nodes: 1, quorum: 1 });
+  site.modeOf = () => "down";
+  await put("a", "b");
+  await site.finish(site.setRules({}));
+  await put("c");
+  expect(webhooks.status().queues).toMatchObject([{ state: "removed", backlog: 2 }]);
+  await site.finish(webhooks.skip({ bucket: BUCKET }, true));
+  await put();
+  expect(node.table.eventSources()).toEqual([]);
+});
+
+test("a replay sends the events since its time once more, and ends", async () => {
+  const { site, node, webhooks, put, arrived } = await started();
+  await put("a");
+  const sinceMs = node.process.wallMs() - 100;
+  await put("b");
+  await site.finish(webhooks.replay({ bucket: BUCKET }, sinceMs));
+  await put("c");
+  expect(arrived()).toEqual(["a", "b", "b", "c"]);
+  expect(node.table.eventSources()).toEqual([BUCKET]);
+});
+
+test("the node that reaches the target takes over", async () => {
+  const { site, world, put, arrived } = await started();
+  site.modeOf = (_target, { uuid }) => (uuid === "3" ? "up" : "down");
+  await put("a");
+  await world.pass(80_000);
+  expect(arrived()).toEqual(["a"]);
+});
+
+test("a sender that stops and returns repeats no event", async () => {
+  const { site, world, put, arrived } = await started();
+  await site.finish(site.put("a"));
+  await site.finish((site.webhooks.get(site.nodes[0] as NamesNode) as Webhooks).stop());
+  world.stop(world.host(1), 12_000);
+  for (const name of "bcde") await put(name);
+  expect(arrived()).toEqual([..."abcde"]);
+});
+
+test("events are given up and counted only after CASK_EVENTS_KEEP", async () => {
+  const { site, world, put, arrived } = await started({ nodes: 1, quorum: 1, eventsKeepMs: 60_000 });
+  site.modeOf = () => "down";
+  await put("a", "b");
+  await world.pass(40_000);
+  await put("c");
+  await world.pass(20_000);
+  site.modeOf = () => "up";
+  await world.pass(11_000);
+  expect([site.counts.expired, arrived()]).toEqual([2, ["c"]]);
+});
+
+test("a rule and a waiting reader leave an idle cluster idle", async () => {
+  const { site, world, node, put } = await started();
+  await put("a");
+  const { feed } = node.files;
+  const cursor = await site.finish(feed.open(BUCKET, "now"));
+  await world.pass(130_000);
+  const [requestsCount, seen] = [world.requestsCount, node.table.seen()];
+  for (const waitMs of [25_000, 25_000]) await site.finish(feed.next(cursor, { ...QUERY, waitMs }));
+  expect(world.requestsCount - requestsCount).toBeLessThanOrEqual(3); // each node fetches once a minute
+  expect(node.table.seen()).toEqual(seen);
+});
+
+test("a node without events is named, and keeps rules and the feed from beginning", async () => {
+  const { site, node, webhooks, put } = await started();
+  const { exchange } = (site.nodes[0] as NamesNode).agreement;
+  const answer = exchange.answerFetch.bind(exchange);
+  exchange.answerFetch = async (request) =>
+    JSON.parse(JSON.stringify([...(await answer(request))]).replaceAll('"hasEvents":true,', ""));
+  await put("a");
+  expect(webhooks.status().problems).toEqual(["changes through 1 make no events: upgrade it"]);
+  await expect(site.finish(node.files.feed.open(BUCKET, "now"))).rejects.toThrow("upgrade them first: 1");
+  const eventRules = node.table.eventRules(BUCKET);
+  await expect(site.finish(node.files.bucketRequests.set("other", { eventRules }))).rejects.toThrow("upgrade them");
+});
+
+test("the feed refuses a cursor that is too old, or of another cluster", async () => {
+  const { site, node, put } = await started({ nodes: 1, quorum: 1 });
+  const [{ feed }, expired] = [node.files, { code: "CURSOR_EXPIRED" }];
+  const cursor = await feed.open(BUCKET, "now");
+  await expect(feed.open(BUCKET, textOfCursor({ ...cursor, passed: { other: 1 } }))).rejects.toMatchObject(expired);
+  await put("a");
+  node.host.wallErrorMs = 11 * 3_600_000;
+  const { events, cursor: renewed } = await site.finish(feed.next(cursor, QUERY));
+  expect(events).toHaveLength(1);
+  node.host.wallErrorMs = 13 * 3_600_000;
+  await expect(site.finish(feed.next(cursor, QUERY))).rejects.toMatchObject(expired);
+  await expect(site.finish(feed.next(renewed, QUERY))).resolves.toMatchObject({ events: [] });
+});
+
+test("a file that max_bytes evicts is reported, and its row is forgotten only then", async () => {
+  const { site, world, node, put } = await started({ nodes: 1, quorum: 1, removeEveryMs: 500 });
+  site.modeOf = () => "down";
+  await put("a");
+  const { id } = node.table.find(BUCKET, "a") as { id: string };
+  await site.finish(node.directory.write("shrink", BUCKET, -1));
+  await put();
+  site.modeOf = () => "up";
+  await world.pass(15_000);
+  expect(site.judge.arrived.map(({ event }) => event.kind)).toEqual([
+    "s3:ObjectCreated:Put",
+    "s3:ObjectRemoved:Delete",
+  ]);
+  expect(node.table.version(id)).toBeNull();
+});
+
+test("an older node is also named if it has not responded since the start", () => {
+  const nodes = ["0.2.0+abc", "0.3.0", "0.4.0"].map((version) => ({ version, baseUrl: version }));
+  const agreement = { exchange: { everyone: [] }, status: () => ({ older_nodes: [] }) };
+  expect(nodesWithoutEvents(stub({ agreement, view: () => ({ nodes }) }))).toEqual(["0.2.0+abc", "0.3.0"]);
+});

@@ -1,0 +1,39 @@
+import { silentLogger } from "../../../src/core/log.ts";
+import { SystemRandom } from "../../../src/core/random.ts";
+import { Directory } from "../../../src/metadata/store/metadata-store.ts";
+import { Backups } from "../../../src/objects/gc/backups.ts";
+import { ManualClock } from "../../support/fakes/manual-clock.ts";
+
+describe("a backup", () => {
+  async function setUp() {
+    const clock = new ManualClock(1_000_000);
+    const directory = await Directory.open({
+      path: ":memory:",
+      clock,
+      random: new SystemRandom(),
+      log: silentLogger(),
+    });
+    return { clock, directory, backups: new Backups(directory) };
+  }
+
+  test("is overdue after one and a half intervals", async () => {
+    const { clock, backups } = await setUp();
+    await backups.noteSaved({ problems: 0, everySeconds: 100 });
+    expect(backups.last()?.age_seconds).toBe(0);
+    await clock.advance(150_000);
+    expect(backups.last()).toMatchObject({ age_seconds: 150, overdue: false });
+    await clock.advance(1_000);
+    expect(backups.last()?.overdue).toBe(true);
+  });
+
+  test("holds what ended a minute before it, for 15 minutes", async () => {
+    const { clock, directory, backups } = await setUp();
+    await backups.hold("a");
+    await clock.advance(899_999);
+    expect(backups.heldSinceMs()).toBe(940_000);
+    await clock.advance(1);
+    expect(backups.heldSinceMs()).toBe(Number.POSITIVE_INFINITY);
+    jest.spyOn(directory, "write").mockRejectedValue(new Error("full"));
+    await expect(backups.release("another")).rejects.toThrow("full");
+  });
+});

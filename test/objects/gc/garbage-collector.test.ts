@@ -1,0 +1,341 @@
+import { Buckets } from "../../../src/buckets/buckets.ts";
+import type { Key } from "../../../src/core/key.ts";
+import { Backups, HOLD_MS } from "../../../src/objects/gc/backups.ts";
+import { Removal } from "../../../src/objects/gc/garbage-collector.ts";
+import { Steps } from "../../conformance/steps.ts";
+import { spyLog, stub } from "../../support/fakes/stub.ts";
+import { LinkedNodes } from "../../support/metadata/linked-nodes.ts";
+import { agreementOf } from "../../support/metadata/replicator.ts";
+
+const TWO_DAYS_MS = 2 * 86_400_000;
+
+/** Two nodes with a quorum of one. The removal runs on the first. */
+async function openPair(removeReplica: (key: Key) => Promise<void> = async () => undefined) {
+  const network = await LinkedNodes.open(["a", "b"], 1);
+  const { clock, parts, directories, agreements } = network;
+  const own = { directory: directories.a, agreement: agreements.a, view: () => network.viewOf("a") };
+  const removal = new Removal({
+    ...parts,
+    ...own,
+    buckets: new Buckets(directories.a),
+    removeReplica,
+    keepMs: 7 * 86_400_000,
+  });
+  return { clock, network, directories, agreements, removal };
+}
+
+const { signal } = new AbortController();
+const upload = { bucket: "docs", name: "a", expiresMs: null, sizeBytes: 0, details: '{"parts":[]}' };
+
+it("keeps a file whose upload looks abandoned to a node that missed its end", async () => {
+  const { clock, network, directories, agreements, removal } = await openPair();
+  const id = directories.b.newId();
+  await directories.b.write("begin", { id, ...upload });
+  await agreements.a.hear("all");
+  network.apart = "b";
+  await directories.b.write("publish", id);
+  await clock.advance(TWO_DAYS_MS);
+  await removal.step(signal);
+  network.apart = "";
+  await agreements.a.hear("all");
+  await agreements.b.hear("all");
+  expect(directories.b.table.find("docs", "a")?.id).toBe(id);
+  expect(directories.a.table.find("docs", "a")?.id).toBe(id);
+});
+
+it("ends an abandoned upload when all members respond", async () => {
+  const { clock, directories, removal } = await openPair();
+  const id = directories.b.newId();
+  await directories.b.write("begin", { id, ...upload });
+  await removal.step(signal);
+  await clock.advance(TWO_DAYS_MS);
+  await removal.step(signal);
+  expect(directories.a.table.version(id)?.state).toBe("gone");
+});
+
+it("reports a blob that was deleted on another node when this node knows that", async () => {
+  const key = `sha1:${"0".repeat(40)}`;
+  const known: string[][] = [];
+  const onRemoval = () => void known.push([...pair.directories.a.table.deletedByKey()]);
+  const pair = await openPair();
+  pair.network.onRemoval = onRemoval;
+  await pair.directories.b.add("", `blobs/${key}`);
+  await pair.agreements.a.hear("all");
+  expect(known).toEqual([[key]]);
+});
+
+it("removes the other deleted blobs if the disk can't delete one, and tries it again", async () => {
+  const keys = [1, 2, 3].map((digit) => `sha1:${String(digit).repeat(40)}` as Key);
+  const [first] = keys;
+  const broken = new Set([first]);
+  const removed: Key[] = [];
+  const { directories, removal } = await openPair(async (key) => {
+    if (broken.has(key)) throw new Error("EIO");
+    removed.push(key);
+  });
+  for (const key of keys) await directories.a.add("", `blobs/${key}`);
+  await removal.step(signal);
+  expect(removed).toEqual(expect.arrayContaining(keys.slice(1)));
+  expect(removed).not.toContain(first);
+  broken.clear();
+  await removal.step(signal);
+  expect(removed).toContain(first);
+});
+
+it("removes the bytes of deleted files when an operator purges them, but not those of later ones", async () => {
+  const removed: Key[] = [];
+  const { clock, network, directories, agreements, removal } = await openPair(async (key) => {
+    removed.push(key);
+  });
+  const keys = [1, 2, 3].map((digit) => `sha1:${String(digit).repeat(40)}` as Key);
+  const deleteFile = async (key: Key | undefined) => {
+    const id = directories.b.newId();
+    const details = JSON.stringify({ parts: [{ key, sizeBytes: 1, blobBytes: 2 }] });
+    await directories.b.write("begin", { ...upload, id, sizeBytes: 1, details });
+    await directories.b.write("publish", id);
+    await directories.b.write("remove", "docs", "a");
+  };
+  const step = async () => {
+    await agreements.a.hear("all");
+    await removal.step(signal);
+    return removed;
+  };
+  await deleteFile(keys[0]);
+  expect(await step()).toEqual([]);
+  await directories.b.add("", "purged-files");
+  expect(await step()).toEqual(keys.slice(0, 1));
+  network.apart = "b";
+  await deleteFile(keys[1]);
+  await directories.b.add("", "purged-files");
+  await clock.advance(3_600_000);
+  await deleteFile(keys[2]);
+  network.apart = "";
+  expect(await step()).toEqual(keys.slice(0, 2));
+  await directories.b.add("", "purged-files");
+  expect(new Set(await step())).toEqual(new Set(keys));
+});
+
+it("knows after a purge which names were deleted, so that late uploads do not bring them back", async () => {
+  const { directories, removal } = await openPair();
+  const id = directories.a.newId();
+  await directories.a.write("hide", "docs", "b", id);
+  await directories.a.write("end", id);
+  await directories.a.add("", "purged-files");
+  await removal.step(signal);
+  expect(directories.a.table.isHidden("docs", "b")).toBe(true);
+});
+
+it("ends parts that a crash left after their upload was complete", async () => {
+  const { clock, directories, removal } = await openPair();
+  const { a } = directories;
+  const [complete, open] = [a.newId(), a.newId()];
+  await a.write("begin", { id: complete, ...upload });
+  await a.write("begin", { id: open, ...upload, name: "b" });
+  const parts: string[] = [];
+  for (const id of [complete, open]) {
+    const part = a.newId();
+    parts.push(part);
+    await a.write("begin", { ...upload, id: part, bucket: "", name: `parts/${id}/00001` });
+    await a.write("publish", part);
+  }
+  await a.write("publish", complete);
+  const states = () => parts.map((id) => a.table.version(id)?.state);
+  await removal.step(signal);
+  expect(states()).toEqual(["live", "live"]); // the node may be about to end them
+  await clock.advance(TWO_DAYS_MS);
+  await removal.step(signal);
+  expect(states()[0]).toBe("gone");
+  expect(a.table.version(complete)?.state).toBe("live");
+});
+
+it("removes nothing after its start before it has heard what the others have changed", async () => {
+  const removed: string[] = [];
+  const { clock, network, directories, agreements, removal } = await openPair(async (key) => void removed.push(key));
+  const key = `sha1:${"1".repeat(40)}`;
+  await directories.a.add("", `blobs/${key}`);
+  await agreements.b.hear("all");
+  network.apart = "b";
+  await directories.b.write("remove", "", `blobs/${key}`); // it is allowed again
+  await clock.advance(5_000);
+  expect(await removal.step(signal)).toMatchObject({ afterMs: expect.any(Number) });
+  network.apart = "";
+  await removal.step(signal);
+  expect(removed).toEqual([]);
+});
+
+it("ends expired files by the clocks of most nodes, and none while these are unknown", async () => {
+  const { clock, network, directories, removal } = await openPair();
+  const { a } = directories;
+  const id = a.newId();
+  await a.write("begin", { id, ...upload, expiresMs: clock.wallMs() + 1_000 });
+  await a.write("publish", id);
+  network.apart = "b";
+  await clock.advance(120_000);
+  await removal.step(signal);
+  expect(a.table.version(id)?.state).toBe("live");
+  network.apart = "";
+  await removal.step(signal);
+  expect(a.table.version(id)?.state).toBe("gone");
+});
+
+it("ends no file while too few nodes respond to say which rules are in force", async () => {
+  const { clock, directories, agreements, removal } = await openPair();
+  const { a } = directories;
+  const id = a.newId();
+  await a.write("begin", { id, ...upload, expiresMs: clock.wallMs() - 1_000 });
+  await a.write("publish", id);
+  jest.spyOn(agreements.a, "hear").mockResolvedValueOnce([]).mockResolvedValueOnce(["b"]); // the quorum, then a majority
+  await removal.step(signal);
+  expect(a.table.version(id)?.state).toBe("live");
+  await removal.step(signal);
+  expect(a.table.version(id)?.state).toBe("gone");
+});
+
+it.each(["ends", "is killed"])("keeps deleted bytes for a running backup until it %s", async (end) => {
+  const removed: Key[] = [];
+  const { clock, directories, removal } = await openPair(async (key) => void removed.push(key));
+  const [backups, id, key] = [new Backups(directories.a), directories.a.newId(), `sha1:${"1".repeat(40)}`];
+  await backups.hold("one");
+  const details = JSON.stringify({ parts: [{ key, sizeBytes: 1, blobBytes: 2 }] });
+  await directories.a.write("begin", { ...upload, id, sizeBytes: 1, details });
+  await directories.a.write("publish", id);
+  await directories.a.write("remove", "docs", "a");
+  await clock.advance(4 * TWO_DAYS_MS);
+  await backups.hold("one");
+  await backups.release("another");
+  await removal.step(signal);
+  expect(removed).toEqual([]);
+  await (end === "ends" ? backups.release("one") : clock.advance(HOLD_MS));
+  await removal.step(signal);
+  expect(removed).toEqual([key]);
+});
+
+describe("a step of the removal", () => {
+  const [DAY_MS, NOW_MS] = [86_400_000, 1e12];
+
+  function setUp(self = "b") {
+    const [steps, log] = [new Steps().answer("beginRemoval", []), spyLog()];
+    const table = {
+      seen: jest.fn(() => ({ a: 1 })),
+      hasEnded: () => true,
+      hasOpenProposal: jest.fn(() => false),
+      deletedByKey: () => ["k"],
+      deletedBlobs: () => ["k"],
+      ended: jest.fn((): string[] => []),
+      expired: jest.fn(() => ["old"]),
+      list: () => ({ files: [] }),
+      purgedMs: () => 5,
+    };
+    const clock = { certainMs: () => NOW_MS, wallMs: () => NOW_MS, isOwnWrong: false };
+    const others = [..."abc"].filter((uuid) => uuid !== self).map((uuid) => ({ uuid, live: uuid !== "a" }));
+    const removal = new Removal(
+      stub({
+        ...steps.slow({ removeReplica: null }),
+        log,
+        keepMs: 7,
+        directory: {
+          table,
+          clock,
+          endFiles: (ids: string[]) => steps.take("endAll", [ids], undefined),
+          write: (name: string, ...args: unknown[]) => steps.take(name, args, 0),
+        },
+        buckets: {
+          list: () => ["docs"],
+          ownKeepMs: () => new Map(),
+          rule: () => ({ ttlSeconds: 2, isForAll: true }),
+          settings: () => ({ maxBytes: 9 }),
+        },
+        agreement: { ...agreementOf(steps), nodesWith: ({ a = 0 }) => (a > 1 ? [] : others) },
+        view: () => ({ self }),
+      }),
+    );
+    return { steps, log, table, clock, step: (given = signal) => steps.of(() => removal.step(given)) };
+  }
+
+  it("abandons uploads after a day, and forgets versions a day after their bytes", async () => {
+    const { steps, table, step } = setUp();
+    expect(await step()).toBe(
+      "catchUp removeReplica majority removeReplica correctPast all endAll endHidden shrink spread all beginRemoval endRemoval purge",
+    );
+    expect([table.ended.mock.lastCall, table.expired.mock.lastCall]).toEqual([
+      [NOW_MS, NOW_MS - DAY_MS, 200, expect.any(Function)],
+      ["docs", { untilMs: NOW_MS - 2_000, isForAll: true }, 200],
+    ]);
+    expect(steps.args).toMatchObject({
+      endAll: [["old"]],
+      shrink: ["docs", 9],
+      beginRemoval: [NOW_MS - 7, 200, 5, { a: 1 }],
+      purge: [NOW_MS - 7 - DAY_MS, { a: 1 }, 200],
+    });
+  });
+
+  it("abandons no upload and removes no parts while a proposal may still publish them", async () => {
+    const { steps, table, step } = setUp();
+    table.hasOpenProposal.mockReturnValue(true);
+    await step();
+    expect([table.ended.mock.lastCall, steps.args["beginRemoval"]?.at(-1)]).toEqual([
+      [NOW_MS, 0, 200, expect.any(Function)],
+      {},
+    ]);
+  });
+
+  it("goes on at once after it has ended many marks of deletions", async () => {
+    const { steps, step } = setUp();
+    steps.answer("endHidden", 999);
+    await step();
+    expect(steps.result).toBe("busy");
+  });
+
+  it("ends files in place of a first node that lacks changes for 30 seconds", async () => {
+    const { table, clock, step } = setUp("c");
+    table.seen.mockReturnValue({ a: 2 });
+    const ends = [];
+    for (const ms of [0, 29_999, 30_000]) {
+      clock.wallMs = () => NOW_MS + ms;
+      ends.push((await step()).includes("endAll"));
+    }
+    expect(ends).toEqual([false, false, true]);
+  });
+
+  it("leaves it to the first live node to end files, and checks old deletions once", async () => {
+    const { steps, step } = setUp("c");
+    steps.answer("catchUp", ["b"], []);
+    expect([await step(), steps.result]).toEqual(["catchUp", { afterMs: 1_000 }]);
+    await step();
+    expect(await step()).toBe("removeReplica correctPast all beginRemoval endRemoval purge");
+  });
+
+  it.each([
+    ["shrink", 198, "idle"],
+    ["shrink", 199, "busy"],
+    ["purge", 200, "busy"],
+  ])("with one expired file and a %s of %i is %s", async (name, count, result) => {
+    const { steps, step } = setUp();
+    steps.answer(name, count);
+    await step();
+    expect(steps.result).toBe(result);
+  });
+
+  it("notes only the versions whose replicas are gone", async () => {
+    const { steps, log, step } = setUp();
+    steps.answer(
+      "beginRemoval",
+      [..."ab"].map((id) => ({ id, details: { parts: [{ key: id }] } })),
+    );
+    steps.answer("removeReplica", (key: string) => key === "a" && Promise.reject(new Error("EIO")));
+    await step();
+    expect([steps.args["endRemoval"], log.warn.mock.calls.length]).toEqual([[["b"]], 1]);
+    await step(AbortSignal.abort());
+    expect(steps.args["endRemoval"]).toEqual([[]]);
+  });
+
+  it("logs once each time that the clock becomes wrong", async () => {
+    const [{ clock, log, step }, counts] = [setUp(), [] as number[]];
+    for (const isWrong of [true, true, false, true]) {
+      clock.isOwnWrong = isWrong;
+      await step();
+      counts.push(log.error.mock.calls.length);
+    }
+    expect(counts).toEqual([1, 1, 1, 2]);
+  });
+});

@@ -1,0 +1,27 @@
+import { exactly } from "../../src/metadata/object-version.ts";
+import { stub } from "../support/fakes/stub.ts";
+import { keyOf } from "../support/sim/names/encryption.ts";
+import { Stage } from "../support/sim/protocol/stage.ts";
+
+test.each([1, 2, 3])("a file that node %i makes private while it is stored again stays private", async (setter) => {
+  const stage = await Stage.open({ nodes: 3, quorum: 2 });
+  const [rewriter, { files }] = [stage.node(2).files, stage.node(setter)];
+  files.keyring.renew([keyOf("first")]);
+  const succeeds = (work: Promise<unknown>) =>
+    Promise.allSettled([work]).then(([{ status }]) => status === "fulfilled");
+  let racesCount = 0;
+  for (let delayMs = 0; delayMs < 60; delayMs += 2) {
+    const name = `after-${delayMs}`;
+    const file = { bucket: "docs", name, type: null, headers: {}, metadata: {}, expiresMs: null };
+    const put = (more = {}) => rewriter.put({ ...file, ...more }, stub({ sha1: "a".repeat(40) }));
+    const [{ version }] = await Promise.all([put(), stage.wait(300)]);
+    const rewriting = succeeds(put({ expected: exactly(version), copyOf: version.id }));
+    await stage.wait(delayMs);
+    const setting = succeeds(files.setFacts(() => files.findLatest("docs", name), { acl: "private" }));
+    await stage.wait(500);
+    if (!(await setting)) continue;
+    if (await rewriting) racesCount++;
+    expect([name, rewriter.current("docs", name)?.details.acl]).toEqual([name, "private"]);
+  }
+  expect(racesCount).toBeGreaterThan(0);
+});

@@ -1,0 +1,284 @@
+import { DAY_MS, type LifecycleRule } from "../../../src/buckets/lifecycle-rules.ts";
+import { SeededRandom } from "../../../src/core/random.ts";
+import { Keyring } from "../../../src/encryption/keyring.ts";
+import { versionIdOf } from "../../../src/metadata/object-version.ts";
+import type { Listing } from "../../../src/metadata/store/lists.ts";
+import { openTable } from "../../../src/metadata/store/table.ts";
+import { History } from "../../../src/objects/versions/history.ts";
+import { LifecycleWorker } from "../../../src/objects/versions/lifecycle.ts";
+import type { NamesNode } from "../../support/sim/protocol/names-node.ts";
+import { World } from "../../support/sim/protocol/world.ts";
+
+const bucket = "docs";
+
+/** The first of some simulated nodes. If it is alone, its clock can skip days. */
+async function start(settings = {}, nodes = 1) {
+  const world = new World({ nodes, quorum: nodes });
+  await world.pass(3_000);
+  const host = world.host(1);
+  const node = host.node as NamesNode;
+  const { files, directory, agreement, table } = node;
+  async function run<T>(work: () => Promise<T>): Promise<T> {
+    const running = new Promise<T>((resolve) => node.process.timer(0, () => resolve(work())));
+    let isOver = false;
+    void running.catch(() => undefined).then(() => (isOver = true));
+    while (!isOver) await world.pass(50).then(() => new Promise(setImmediate));
+    return running;
+  }
+  await run(() => files.bucketRequests.set(bucket, { createdMs: 1, ...settings }));
+  const put = (name: string, etag: string, more = {}) => {
+    const file = {
+      bucket,
+      name,
+      type: null,
+      headers: {},
+      metadata: {},
+      expiresMs: null,
+      ...more,
+    };
+    return run(async () => (await files.put(file, { complete: async () => ({ etag }) } as never)).version);
+  };
+  const worker = new LifecycleWorker({
+    directory,
+    buckets: files.buckets,
+    agreement,
+    history: files.history,
+    isFirst: () => true,
+  });
+  /** Returns all versions after so many more days. */
+  const after = async (days: number) => {
+    host.wallErrorMs += days * DAY_MS;
+    while ((await run(() => worker.step())) !== "idle");
+    await run(() => node.removal.step(new AbortController().signal));
+    return table.listVersions(bucket, { limit: 1_000 }).files.map(({ name, details }) => details.etag ?? `no ${name}`);
+  };
+  return { host, options: { directory, agreement, buckets: files.buckets }, files, table, directory, run, put, after };
+}
+
+const rules = (...given: Partial<LifecycleRule>[]) => ({
+  lifecycle: { rules: given.map((rule, i) => ({ id: String(i), isEnabled: true, form: "filter", ...rule })) },
+});
+
+test("a rule ends the files that it names, after the midnight that follows their days", async () => {
+  const { put, after } = await start(
+    rules({ prefix: "logs/", days: 2 }, { tags: [["tmp", "1"]], days: 5 }, { isEnabled: false, days: 1 }),
+  );
+  await put("logs/a", "log");
+  await put("other", "other");
+  await put("tagged", "tagged", { tags: { tmp: "1" } });
+  expect([await after(1.9), await after(1.1), await after(3)]).toEqual([
+    ["log", "other", "tagged"],
+    ["other", "tagged"],
+    ["other"],
+  ]);
+});
+
+test("with versioning, rules add a marker, end old versions and then the marker, but no locked version", async () => {
+  const { put, after, directory } = await start({
+    versioning: "Enabled",
+    objectLock: {},
+    ...rules({ days: 10, oldDays: 2 }),
+  });
+  await put("a", "a1");
+  await put("a", "a2");
+  await put("b", "b1", { retention: { mode: "GOVERNANCE", untilMs: directory.clock.wallMs() + 100 * DAY_MS } });
+  expect(await after(3)).toEqual(["a2", "b1"]);
+  expect(await after(8)).toEqual(["no a", "a2", "no b", "b1"]);
+  expect(await after(3)).toEqual(["no a", "no b", "b1"]);
+  expect(await after(10)).toEqual(["no b", "b1"]);
+  expect([await after(100), await after(1)]).toEqual([["no b"], []]);
+});
+
+test("a rule keeps the newest old versions, also of a name that fills several pages", async () => {
+  const { put, after } = await start({ versioning: "Enabled", ...rules({ oldDays: 1, oldKeptCount: 2 }) });
+  for (let i = 0; i < 230; i++) await put("a", `v${i}`);
+  expect(await after(2)).toEqual(["v229", "v228", "v227"]);
+});
+
+test("a rule ends unfinished uploads", async () => {
+  const { run, after, directory, table } = await start(rules({ prefix: "tmp/", uploadDays: 1 }));
+  for (const name of ["tmp/a", "b"]) {
+    const details = JSON.stringify({ parts: [], sha1: "", modifiedMs: directory.clock.wallMs() - 2 * DAY_MS });
+    await run(() =>
+      directory.write("begin", { id: directory.newId(), bucket, name, expiresMs: null, sizeBytes: -2, details }),
+    );
+  }
+  await after(0);
+  expect(table.uploads(bucket).map(({ name }) => name)).toEqual(["b"]);
+});
+
+test("an unfinished upload lasts as long as its rule says, and otherwise a day", async () => {
+  const { run, after, directory, table } = await start(rules({ prefix: "slow/", uploadDays: 7 }));
+  for (const name of ["slow/a", "b"]) {
+    const details = JSON.stringify({ parts: [], sha1: "", modifiedMs: directory.clock.wallMs() });
+    await run(() =>
+      directory.write("begin", { id: directory.newId(), bucket, name, expiresMs: null, sizeBytes: -2, details }),
+    );
+  }
+  const left = () => table.uploads(bucket).map(({ name }) => name);
+  expect([await after(6.9).then(left), await after(1.2).then(left)]).toEqual([["slow/a"], []]);
+});
+
+describe("on a single node whose clock was a year ahead", () => {
+  const WEEK = { keep: { seconds: 7 * 86_400, sinceMs: 0 } };
+
+  test("a rollback leaves alone what was stored then, and knows what was stored afterwards", async () => {
+    const { host, files, put, run, after: skipDays, directory } = await start(WEEK);
+    host.wallErrorMs += 365 * DAY_MS;
+    for (const name of ["once", "twice"]) await put(name, "ahead");
+    const changesSince = async (ms: number) =>
+      (await run(() => files.history.listChanges(bucket, { limit: 9 }, ms))).files.map((f) => `${f.name} ${f.change}`);
+    host.wallErrorMs -= 365 * DAY_MS;
+    await put("twice", "right");
+    const atMs = directory.clock.wallMs();
+    host.wallErrorMs += 1; // an upload may take no simulated time
+    await put("added", "later");
+    expect(await changesSince(atMs)).toEqual(["added added", "once unknown"]);
+    await expect(run(() => files.history.findAt(bucket, "once", atMs))).rejects.toMatchObject({ code: "DONT_KNOW" });
+    await skipDays(0);
+    const correctedMs = directory.clock.wallMs();
+    await skipDays(1);
+    expect(await changesSince(correctedMs)).toEqual([]);
+  });
+
+  test("a purge of that time removes nothing that is deleted afterwards, also when its time comes", async () => {
+    const { host, files, put, run, after: skipDays, directory, table } = await start(WEEK);
+    const isKept = async (name: string) => {
+      const { details } = await put(name, "precious");
+      await run(() => files.remove(bucket, name));
+      return () => !table.isDeleted(details.parts[0]!.key);
+    };
+    const beforeMs = directory.clock.wallMs();
+    host.wallErrorMs += 365 * DAY_MS;
+    const purged = await isKept("purged");
+    await run(() => files.history.purgeDeleted());
+    await skipDays(0);
+    await skipDays(-365);
+    const soon = await isKept("soon");
+    await skipDays(1);
+    expect(files.history.keptSinceMs(bucket)).toBeGreaterThan(beforeMs);
+    expect(files.history.keptSinceMs(bucket)).toBeLessThan(beforeMs + 60_000);
+    expect([purged(), soon()]).toEqual([false, true]);
+    await skipDays(363);
+    const late = await isKept("late");
+    await skipDays(2);
+    expect(late()).toBe(true);
+  });
+
+  test("a clock that falls behind the birth makes no deleted file older", async () => {
+    const { files, put, run, after: skipDays, table } = await start(WEEK);
+    const { details } = await put("a", "precious");
+    await run(() => files.remove(bucket, "a"));
+    await skipDays(-365);
+    expect(files.status().begins_in_future).toBe(true);
+    await skipDays(366);
+    expect([files.status().begins_in_future, table.isDeleted(details.parts[0]!.key)]).toEqual([false, false]);
+  });
+});
+
+test("with versioning, a file whose time is over stays behind a marker", async () => {
+  const { put, after, directory } = await start({ versioning: "Enabled" });
+  await put("a", "old");
+  await put("a", "short", { expiresMs: directory.clock.wallMs() + DAY_MS });
+  expect(await after(2)).toEqual(["no a", "short", "old"]);
+});
+
+test.each([1, 2, 3, 4, 5, 6])(
+  "knows what a name showed at each time, and lists each version once, with seed %i",
+  async (seed) => {
+    const { files, put, run, after, directory, table } = await start({ keep: { seconds: 1e6, sinceMs: 0 } });
+    const random = new SeededRandom(seed);
+    const pick = <T>(list: readonly T[]) => list[Math.floor(random.next() * list.length)] as T;
+    const steps = {
+      put: (i: number) => put("a", `v${i}`),
+      putIf: (i: number) => put("a", `v${i}`, { expected: files.current(bucket, "a")?.details.etag ?? "absent" }),
+      delete: () => run(() => files.remove(bucket, "a")),
+      endMarkers: () => after(0),
+      destroy: async () => {
+        const version = pick(table.listVersions(bucket, { limit: 2 }).files);
+        if (version) await run(() => files.history.change(version, { kind: "destroy", mayBypass: false }));
+      },
+    };
+    const shown = new Map<number, string | undefined>();
+    for (let i = 0; i < 60; i++) {
+      if (i >= 30 && i % 10 === 0)
+        await run(() => files.bucketRequests.set(bucket, { versioning: pick(["Enabled", "Suspended"]) }));
+      await pick(Object.values(steps))(i);
+      shown.set(directory.clock.wallMs(), files.current(bucket, "a")?.details.etag);
+      await run(async () => undefined);
+      const all = table.listVersions(bucket, { limit: 99 }).files;
+      const behind = all.map(
+        (each) => table.listVersions(bucket, { limit: 1, below: { name: "a", id: versionIdOf(each) } }).files,
+      );
+      expect(behind.flat()).toEqual(all.slice(1));
+    }
+    const found = [...shown.keys()].map((atMs) => table.listAt(bucket, { limit: 9, atMs }).files[0]?.details.etag);
+    expect(found).toEqual([...shown.values()]);
+  },
+);
+
+test("a file that a condition creates after a deletion is the latest in the past of its name", async () => {
+  // A single node orders conditions by its clock.
+  const { files, put, run, after, directory, table } = await start({ keep: { seconds: 1e6, sinceMs: 0 } }, 3);
+  const remove = () => run(() => files.remove(bucket, "a")).then(() => after(0));
+  await put("a", "first");
+  await remove();
+  const { details } = await put("a", "second", { expected: "absent" });
+  expect(details.order?.[0]).toBe(0);
+  const atMs = directory.clock.wallMs();
+  const etags = ({ files: listed }: Listing) => listed.map((each) => each.details.etag);
+  expect(etags(table.listVersions(bucket, { limit: 9, withEnded: true }))).toEqual(["second", undefined, "first"]);
+  expect(etags(table.listVersions(bucket, { limit: 9, below: { name: "a", id: "null" } }))).toEqual([]);
+  expect(etags(table.listChanges(bucket, { limit: 9, atMs, isKept: true }))).toEqual([]);
+  await run(async () => undefined);
+  await remove();
+  expect(etags(table.listAt(bucket, { limit: 9, atMs }))).toEqual(["second"]);
+  expect(etags(table.listDeleted(bucket, { limit: 9 }))).toEqual(["second"]);
+});
+
+test("a longer period for keeping does not make the forgotten past look empty", async () => {
+  const { files, put, run, after, directory, options } = await start();
+  await put("a", "forgotten");
+  const atMs = directory.clock.wallMs();
+  await run(async () => undefined);
+  await put("a", "current");
+  await after(1);
+  const restarted = new History({ ...options, keyring: new Keyring(), onRemoval: jest.fn(), keepMs: 7 * DAY_MS });
+  for (const history of [files.history, restarted]) {
+    expect((await run(() => history.listChanges(bucket, { limit: 9 }, atMs))).files).toMatchObject([
+      { change: "unknown" },
+    ]);
+  }
+});
+
+test("a list gets the second format with its first version, and does not believe a node that ends old ones", async () => {
+  const { put, table, files, run } = await start();
+  await put("a", "null");
+  const format = () => table.get("PRAGMA user_version")?.["user_version"];
+  expect(format()).toBe(1);
+  await run(() => files.bucketRequests.set(bucket, { versioning: "Enabled" }));
+  const { id } = await put("a", "one");
+  await put("a", "two");
+  expect(format()).toBe(2);
+  const other = openTable(":memory:", "other");
+  const rows = [...table.changes({})].map((row) => (row.id === id ? { ...row, state: "gone" as const } : row));
+  other.transaction(() => other.apply(1, rows, { seen: table.seen(), purged: {}, isComplete: false } as never));
+  expect(other.listVersions(bucket, { limit: 9 }).files.map(({ details }) => details.etag)).toEqual([
+    "two",
+    "one",
+    "null",
+  ]);
+  expect(other.totals()).toEqual([{ bucket, files: 1, bytes: 1, old: { files: 2, bytes: 2 } }]);
+});
+
+test("a bucket keeps replaced files for its own period, also if it is deleted", async () => {
+  const { put, after, table, files, run } = await start({ keep: { seconds: 3 * 86_400, sinceMs: 0 } });
+  const replaced = [await put("a", "1"), await put("a", "1", { bucket: "other" })];
+  await run(() => Promise.all([files.remove(bucket, "a"), files.remove("other", "a")]));
+  await run(() => files.bucketRequests.remove(bucket));
+  const areRemoved = () => replaced.map(({ details }) => details.parts.every(({ key }) => table.isDeleted(key)));
+  expect([await after(2).then(areRemoved), await after(2).then(areRemoved)]).toEqual([
+    [false, true],
+    [true, true],
+  ]);
+});

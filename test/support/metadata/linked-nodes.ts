@@ -1,0 +1,81 @@
+import type { ClusterView } from "../../../src/cluster/cluster-view.ts";
+import { CaskError } from "../../../src/core/errors.ts";
+import { silentLogger } from "../../../src/core/log.ts";
+import { SystemRandom } from "../../../src/core/random.ts";
+import { Agreement } from "../../../src/metadata/replication/replicator.ts";
+import { Directory } from "../../../src/metadata/store/metadata-store.ts";
+import type { MemberRequests } from "../../../src/peer/peer.ts";
+import type { ChangesPart } from "../../../src/peer/replication-protocol.ts";
+import { ManualClock } from "../fakes/manual-clock.ts";
+import { stub } from "../fakes/stub.ts";
+
+/** Nodes with lists in memory, whose requests take no time. No worker runs: tests call `round`. */
+export class LinkedNodes<Name extends string> {
+  readonly clock = new ManualClock();
+  readonly parts = { clock: this.clock, random: new SystemRandom(), log: silentLogger() };
+  readonly directories = {} as Record<Name, Directory>;
+  readonly agreements = {} as Record<Name, Agreement>;
+  /** The node that reaches no other one. */
+  apart = "";
+  version = "0.3.0";
+  onRemoval: () => void = () => undefined;
+  /** Sends the answer of a node to a fetch. */
+  send: (parts: Iterable<ChangesPart>, from: Name) => Iterable<ChangesPart> | AsyncIterable<ChangesPart> = (parts) => [
+    ...parts,
+  ];
+  private names: readonly Name[];
+  private readonly quorum: number;
+
+  private constructor(names: readonly Name[], quorum: number) {
+    this.names = names;
+    this.quorum = quorum;
+  }
+
+  /** Resolves when all lists are complete. */
+  static async open<Name extends string>(names: readonly Name[], quorum: number): Promise<LinkedNodes<Name>> {
+    const nodes = new LinkedNodes(names, quorum);
+    for (const name of names) await nodes.replaceDisk(name);
+    for (let i = 0; i < 3; i++) await nodes.round();
+    return nodes;
+  }
+
+  async add(name: Name): Promise<void> {
+    this.names = [...this.names, name];
+    await this.replaceDisk(name);
+  }
+
+  async replaceDisk(self: Name): Promise<void> {
+    const directory = await Directory.open({ path: ":memory:", ...this.parts });
+    const view = () => this.viewOf(self);
+    const hooks = { isRemoved: () => false, onRemoval: () => this.onRemoval(), conditionOf: stub<never>({}) };
+    this.directories[self] = directory;
+    this.agreements[self] = new Agreement({ ...this.parts, ...hooks, directory, view, staleReads: "auto" });
+  }
+
+  /** Each node fetches from all that it reaches. */
+  async round(): Promise<void> {
+    for (const name of this.names) {
+      this.agreements[name].rounds.noteUse();
+      await this.agreements[name].rounds.step();
+    }
+  }
+
+  viewOf(self: Name): ClusterView {
+    const nodes = this.names.map((uuid) => {
+      const live = uuid === self || ![self, uuid].includes(this.apart as Name);
+      const reach = () => {
+        if ([self, uuid].includes(this.apart as Name)) throw new CaskError("PEER_FAILED", "the network is divided");
+        return this.agreements[uuid].exchange;
+      };
+      const member: Pick<MemberRequests, "fetchChanges" | "announceChanges" | "askNames"> = {
+        fetchChanges: async (request, use) => use(stub(this.send(await reach().answerFetch(request), uuid))),
+        announceChanges: async (announcement) => reach().answerAnnouncement(announcement),
+        askNames: () => Promise.reject(new CaskError("PEER_FAILED", "it answers for no other node")),
+      };
+      return { uuid, baseUrl: uuid, live, version: this.version, peer: uuid === self ? {} : { member } };
+    });
+    const node = (uuid: string) => nodes.find((each) => each.uuid === uuid);
+    const { quorum } = this;
+    return stub({ self, nodes, node, ownNode: node(self), joined: true, writeQuorum: quorum, leastReplicas: quorum });
+  }
+}

@@ -1,0 +1,54 @@
+import { CaskError } from "../../../src/core/errors.ts";
+import type { Preparation, Write } from "../../../src/metadata/replication/replicator.ts";
+import type { Steps } from "../../conformance/steps.ts";
+
+/**
+ * Stands for the three verbs in tests of what is above them. The step `catchUp` answers with the silent nodes, and
+ * `spread` and `decide` with the number of copies. `test/sim/protocol.test.ts` tests the real ones.
+ */
+export function agreementOf(steps: Steps) {
+  const catchUp = () => steps.take("catchUp", [], []) as Promise<string[]>;
+  const assertCurrent = (silent: readonly string[]) => {
+    if (silent.length > 0) throw new CaskError("DONT_KNOW", `silent: ${silent.join(", ")}`);
+  };
+  const begin = async ({ needs }: Preparation) => ({ needs, silent: needs === "nothing" ? [] : catchUp() });
+  const admit = async (begun: Awaited<ReturnType<typeof begin>>) => {
+    const silent = await begun.silent;
+    if (begun.needs === "current") assertCurrent(silent);
+    return { silent };
+  };
+  const settle = (quorum: Write["quorum"]) => steps.take("spread", [quorum], 2);
+  const propose = (change: object) => steps.take("decide", [change], 2);
+  return {
+    isReady: true,
+    isAlone: true,
+    isComplete: true,
+    staleReads: "auto",
+    mayBeNewer: jest.fn((_bucket?: string, _name?: string) => false),
+    askOthers: (question: unknown) => steps.take("ask", [question], null),
+    hear: async (whom: string) => (whom === "quorum" ? catchUp() : whom === "keys" ? [] : steps.take(whom, [], [])),
+    hasHeardKeysWithin: () => true,
+    finishDecisions: async () => undefined,
+    canSettle: jest.fn(async () => true),
+    compareClocks: async () => undefined,
+    othersKeepMs: 0,
+    stable: () => ({ a: 1 }),
+    nodesWith: (_changes: Record<string, number>): object[] => [],
+    async read(query: () => unknown) {
+      assertCurrent(await catchUp());
+      return query();
+    },
+    begin,
+    admit,
+    settle,
+    propose,
+    async write({ store, quorum, needs }: Write) {
+      await store?.(await admit(await begin({ needs })));
+      return settle(quorum);
+    },
+    async decide(change: object) {
+      await catchUp();
+      return propose(change);
+    },
+  };
+}
