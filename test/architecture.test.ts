@@ -21,7 +21,7 @@ test("only storage, replicas and transfers know pooled buffers", () => {
 });
 
 test("only the directory knows how a delete marker is stored", () => {
-  const knowing = sourceFiles("src").filter(({ text }) => /\bHIDDEN\b/.test(text));
+  const knowing = sourceFiles("src").filter(({ text }) => /\bMARKER_SIZE\b/.test(text));
   expect(knowing.map(({ path }) => path).filter((path) => !path.startsWith("src/metadata/store/"))).toEqual([
     "src/metadata/object-version.ts",
   ]);

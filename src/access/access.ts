@@ -6,7 +6,7 @@ import { ANY_PREFIX, grantsOf } from "../core/grants.ts";
 import { protocolOf } from "../http/server/protocol.ts";
 import { type Action, groupOf } from "../iam/policy/actions.ts";
 import { type Decision, evaluate, type Question, type Sources, type Statement } from "../iam/policy/evaluate.ts";
-import { statementsOfRights } from "../iam/policy/permissions.ts";
+import { statementsOfPermissions } from "../iam/policy/permissions.ts";
 import { STORED_SECRET, type StoredKeys, uncertainKeys } from "../iam/stored-keys.ts";
 import type { StoredPolicies } from "../iam/stored-policies.ts";
 import { HEADER } from "../peer/protocol.ts";
@@ -14,7 +14,7 @@ import { needOf, type Route } from "../protocol/routes.ts";
 import type { AdminSessions } from "./admin-sessions.ts";
 import type { BrowserCheck } from "./browser-check.ts";
 import { type Caller, noteVerdict } from "./caller.ts";
-import { VisibleNames } from "./list-filter.ts";
+import { ListFilter } from "./list-filter.ts";
 import { questionOf } from "./route-questions.ts";
 import { isEqualSecret, type SecretCheck } from "./secret-check.ts";
 
@@ -165,12 +165,12 @@ export class Access {
   }
 
   /** What a list shows. The result is only for the prefix and the delimiter in the facts of the caller. */
-  visibleNames(caller: Caller, asked: Question): VisibleNames {
+  listFilter(caller: Caller, asked: Question): ListFilter {
     const question: Question = this.options.buckets.areKnown()
       ? asked
       : { ...asked, without: asked.without ?? "bucket" };
-    if (this.may(caller, { ...question, isWhole: true })) return new VisibleNames([""]);
-    if (!this.may(caller, question)) return new VisibleNames([]);
+    if (this.may(caller, { ...question, isWhole: true })) return new ListFilter([""]);
+    if (!this.may(caller, question)) return new ListFilter([]);
     const sources = this.sourcesOf(caller, question);
     const prefixesOf = (source: "key" | "bucket", isCounted: boolean) =>
       (isCounted ? sources[source] : NONE).flatMap((each) => {
@@ -178,7 +178,7 @@ export class Access {
         return each.prefix && evaluate(alone, question, caller.facts).isAllowed ? each.prefix : [];
       });
     const byKey = this.may(caller, { ...question, without: "everybody" });
-    return new VisibleNames(prefixesOf("key", byKey), prefixesOf("bucket", question.without === undefined));
+    return new ListFilter(prefixesOf("key", byKey), prefixesOf("bucket", question.without === undefined));
   }
 
   /** Known keys may also do what `anonymous` may. */
@@ -197,7 +197,7 @@ export class Access {
     if (!key) return NONE;
     let rights = this.compiled.get(key);
     if (!rights) {
-      rights = statementsOfRights(key, this.options.cacheSpaces);
+      rights = statementsOfPermissions(key, this.options.cacheSpaces);
       this.compiled.set(key, rights);
     }
     return key.policies

@@ -1,32 +1,32 @@
 import { createHash } from "node:crypto";
 import { CaskError, hasCode } from "../core/errors.ts";
-import { hasClientKey } from "../encryption/hashes.ts";
+import { hasCustomerKey } from "../encryption/hashes.ts";
 import { observed } from "../http/transfer/upload.ts";
-import { etagOf, type FileVersion, isMarker, type Lock } from "../metadata/object-version.ts";
-import type { FileBody } from "../objects/encrypted-upload.ts";
+import { etagOf, isDeleteMarker, type Lock, type ObjectVersion } from "../metadata/object-version.ts";
+import type { ObjectBody } from "../objects/encrypted-upload.ts";
 import type { Completion, MultipartUploads } from "../objects/multipart/multipart-uploads.ts";
-import type { NewFile } from "../objects/new-object.ts";
-import type { Files } from "../objects/objects.ts";
-import type { StoredFile } from "../objects/uploads.ts";
+import type { NewObject } from "../objects/new-object.ts";
+import type { Objects } from "../objects/objects.ts";
+import type { StoredObject } from "../objects/uploads.ts";
 import type { Cipher } from "../replica/cipher.ts";
 import { closeOpened } from "../replica/opened.ts";
 import type { BodyDigests } from "../replica/staged-upload.ts";
 import type { Access } from "./access.ts";
 import type { Caller } from "./caller.ts";
 
-type Place = Pick<FileVersion, "bucket" | "name">;
-type Asked = Place & Lock & Partial<Pick<NewFile, "expected" | "expiresMs" | "tags">>;
-type Stored = Pick<StoredFile, "version" | "isNew">;
+type Place = Pick<ObjectVersion, "bucket" | "name">;
+type Asked = Place & Lock & Partial<Pick<NewObject, "expected" | "expiresMs" | "tags">>;
+type Stored = Pick<StoredObject, "version" | "isNew">;
 
 /** Clients repeat an upload within this time. */
 const RETRY_MAX_MS = 3_600_000;
 
 /** Who stores a file. The key has at least the right `add` for its name. */
 export interface Uploader extends Caller {
-  readonly context: { readonly access: Access; readonly files: Files; readonly multipart: MultipartUploads };
+  readonly context: { readonly access: Access; readonly objects: Objects; readonly multipart: MultipartUploads };
   readonly signal: AbortSignal;
   /** How the request wants the file to be encrypted. */
-  readonly wish?: FileBody["wish"];
+  readonly wish?: ObjectBody["wish"];
 }
 
 export function onlyAdds(uploader: Omit<Uploader, "signal">, { bucket, name }: Place): boolean {
@@ -34,30 +34,30 @@ export function onlyAdds(uploader: Omit<Uploader, "signal">, { bucket, name }: P
 }
 
 /** Like `Files.put`, within the right of the key. */
-export async function putAs(uploader: Uploader, file: NewFile & Place, body: FileBody): Promise<Stored> {
+export async function putAs(uploader: Uploader, object: NewObject & Place, body: ObjectBody): Promise<Stored> {
   const { context, signal } = uploader;
-  if (!onlyAdds(uploader, file)) return context.files.put(file, body, signal);
+  if (!onlyAdds(uploader, object)) return context.objects.put(object, body, signal);
   const hash = createHash("sha1");
   let digests: BodyDigests | undefined;
   const complete = async () => {
     digests = await body.complete();
-    await checkHarmless(context.files, file); // the settings may have changed during a slow upload
+    await checkHarmless(context.objects, object); // the settings may have changed during a slow upload
     return digests;
   };
   const hashed = { ...body, ...observed(body, (bytes) => hash.update(bytes)), complete };
-  const { version, isNew } = await add(uploader, file, {
-    store: (expected) => context.files.put({ ...file, expected }, hashed, signal),
+  const { version, isNew } = await add(uploader, object, {
+    store: (expected) => context.objects.put({ ...object, expected }, hashed, signal),
     isEqual: async (existing) => hash.digest("hex") === (await sha1Of(uploader, [existing])),
   });
   // Clients compare the ETag and the checksums with their own, and the file may have other kinds.
-  const etag = hasClientKey(version) && { etag: etagOf(version) }; // it is not the MD5
+  const etag = hasCustomerKey(version) && { etag: etagOf(version) }; // it is not the MD5
   return { version: isNew ? version : { ...version, details: { ...version.details, ...digests, ...etag } }, isNew };
 }
 
 /** `store` copies `source` if the name shows what it expects. */
 export async function copyAs(
   uploader: Uploader,
-  source: FileVersion,
+  source: ObjectVersion,
   to: Asked,
   store: (expected: string | undefined) => Promise<Stored>,
 ): Promise<Stored> {
@@ -66,11 +66,15 @@ export async function copyAs(
 }
 
 /** Like `MultipartUploads.complete`, within the right of the key. */
-export async function completeAs(uploader: Uploader, place: FileVersion, completion: Completion): Promise<FileVersion> {
+export async function completeAs(
+  uploader: Uploader,
+  place: ObjectVersion,
+  completion: Completion,
+): Promise<ObjectVersion> {
   const { multipart } = uploader.context;
   if (!onlyAdds(uploader, place)) return multipart.complete(completion);
   checkUploader(uploader, place);
-  let parts: readonly FileVersion[] = [];
+  let parts: readonly ObjectVersion[] = [];
   const check: Completion["check"] = (stored) => {
     parts = stored;
     return completion.check(stored);
@@ -92,7 +96,7 @@ export async function completeAs(uploader: Uploader, place: FileVersion, complet
 }
 
 /** Throws FORBIDDEN if a key that only adds did not begin this upload. Older versions of cask noted no key. */
-export function checkUploader(uploader: Omit<Uploader, "signal">, upload: FileVersion): void {
+export function checkUploader(uploader: Omit<Uploader, "signal">, upload: ObjectVersion): void {
   const { uploader: name } = upload.details;
   if (name !== undefined && name !== uploader.key?.name && onlyAdds(uploader, upload))
     throw refusal("another key began this upload");
@@ -103,19 +107,19 @@ function refusal(why: string): CaskError {
 }
 
 /** Rejects with FORBIDDEN if a new file with this name would destroy others. */
-async function checkHarmless(files: Files, { bucket, name }: Place): Promise<void> {
-  const { maxBytes, versioning } = await files.bucketRequests.settings(bucket);
+async function checkHarmless(objects: Objects, { bucket, name }: Place): Promise<void> {
+  const { maxBytes, versioning } = await objects.bucketRequests.settings(bucket);
   if (maxBytes !== null) throw refusal(`${bucket} deletes old files to make room for new ones (max_bytes)`);
-  const replaced = versioning === "Suspended" && (await files.history.find({ bucket, name, id: "null" }));
-  if (!replaced || isMarker(replaced) || files.current(bucket, name)) return;
+  const replaced = versioning === "Suspended" && (await objects.history.find({ bucket, name, id: "null" }));
+  if (!replaced || isDeleteMarker(replaced) || objects.current(bucket, name)) return;
   throw refusal("while versioning is suspended, it would replace the old version with the id null");
 }
 
 /** Whether a file stays as long as the asked one would. A repeated request asks for a slightly later end. */
-function lasts(files: Files, existing: FileVersion, { expiresMs = null, tags }: Asked): boolean {
+function lasts(objects: Objects, existing: ObjectVersion, { expiresMs = null, tags }: Asked): boolean {
   if (existing.expiresMs === null) return true;
   const slackMs = expiresMs === null ? 0 : Math.min(RETRY_MAX_MS, (expiresMs - existing.details.modifiedMs) / 10);
-  const asked = files.withExpiry({
+  const asked = objects.withExpiry({
     ...existing,
     expiresMs: expiresMs && expiresMs - slackMs,
     details: { ...existing.details, tags },
@@ -126,35 +130,35 @@ function lasts(files: Files, existing: FileVersion, { expiresMs = null, tags }: 
 interface Addition {
   readonly store: (expected: "absent") => Promise<Stored>;
   /** Called if the name is in use. */
-  readonly isEqual: (existing: FileVersion) => Promise<boolean>;
+  readonly isEqual: (existing: ObjectVersion) => Promise<boolean>;
 }
 
 /** Stores a file only if its name is free. Equal bytes succeed and change nothing, because clients repeat requests. */
 async function add(
-  { context: { files }, wish }: Uploader,
+  { context: { objects }, wish }: Uploader,
   asked: Asked,
   { store, isEqual }: Addition,
 ): Promise<Stored> {
   const { bucket, name, expected } = asked;
   if (expected !== undefined && expected !== "absent") throw refusal("its condition asks to replace one");
-  await checkHarmless(files, asked);
+  await checkHarmless(objects, asked);
   try {
     return await store("absent");
   } catch (error) {
     if (!hasCode(error, "PRECONDITION_FAILED") || expected !== undefined) throw error;
   }
-  const existing = await files.findLatest(bucket, name).catch((error: unknown) => {
+  const existing = await objects.findLatest(bucket, name).catch((error: unknown) => {
     throw hasCode(error, "NOT_FOUND") ? new CaskError("DONT_KNOW", "the file changed meanwhile: try again") : error;
   });
   if (
-    hasClientKey(existing)
+    hasCustomerKey(existing)
       ? typeof wish !== "object"
       : typeof wish === "object" || (wish && !existing.details.encryption)
   )
     throw refusal("this name has a file with another encryption already");
   if (!(await isEqual(existing))) throw refusal("this name has other bytes already");
   if (!hasLock(existing.details, asked)) throw refusal("this name has a file without that lock already");
-  if (!lasts(files, existing, asked)) throw refusal("this name has a file that expires earlier already");
+  if (!lasts(objects, existing, asked)) throw refusal("this name has a file that expires earlier already");
   return { version: existing, isNew: false };
 }
 
@@ -164,21 +168,27 @@ function hasLock(own: Lock, { retention, legalHold }: Lock): boolean {
   return isRetained && (!legalHold || own.legalHold === true);
 }
 
-async function hasContent(uploader: Uploader, file: FileVersion, pieces: readonly FileVersion[]): Promise<boolean> {
-  if (file.sizeBytes !== pieces.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)) return false;
+async function hasContent(
+  uploader: Uploader,
+  object: ObjectVersion,
+  pieces: readonly ObjectVersion[],
+): Promise<boolean> {
+  if (object.sizeBytes !== pieces.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)) return false;
   // The ETag of an upload in parts saves reading a large file twice.
   const ofParts = createHash("md5").update(pieces.map(etagOf).join(""), "hex").digest("hex");
-  if (etagOf(file) === `${ofParts}-${pieces.length}`) return true;
-  return (await sha1Of(uploader, [file])) === (await sha1Of(uploader, pieces));
+  if (etagOf(object) === `${ofParts}-${pieces.length}`) return true;
+  return (await sha1Of(uploader, [object])) === (await sha1Of(uploader, pieces));
 }
 
 /** Of the pieces, one after the other. A file that was uploaded in parts has no known SHA-1. */
-async function sha1Of({ context, signal, wish }: Uploader, pieces: readonly FileVersion[]): Promise<string> {
+async function sha1Of({ context, signal, wish }: Uploader, pieces: readonly ObjectVersion[]): Promise<string> {
   const known = pieces.length === 1 && pieces[0]?.details.sha1;
   if (known) return known;
   const hash = createHash("sha1");
   for (const piece of pieces) {
-    const opened = await context.files.content(piece, hasClientKey(piece) ? (wish as Cipher) : undefined).open(signal);
+    const opened = await context.objects
+      .content(piece, hasCustomerKey(piece) ? (wish as Cipher) : undefined)
+      .open(signal);
     try {
       for await (const chunk of opened.kind === "whole" ? [opened.bytes] : opened.chunks) hash.update(chunk);
     } finally {

@@ -2,7 +2,7 @@ import type { IncomingMessage } from "node:http";
 import type { AccessKey } from "../core/access-key.ts";
 import { ANY_PREFIX } from "../core/grants.ts";
 import type { Action } from "../iam/policy/actions.ts";
-import type { Decision, Facts, Question, Statement } from "../iam/policy/evaluate.ts";
+import type { ConditionValues, Decision, Question, Statement } from "../iam/policy/evaluate.ts";
 
 /** Temporary credentials. */
 export interface Session {
@@ -18,10 +18,10 @@ export interface Caller {
   /** For temporary credentials, their parent. Null for unknown credentials, or if the node has no access keys. */
   readonly key: AccessKey | null;
   readonly session?: Session | undefined;
-  readonly facts: Facts;
+  readonly facts: ConditionValues;
 }
 
-export function withFacts({ key, session, facts }: Caller, more: Facts): Caller {
+export function withConditions({ key, session, facts }: Caller, more: ConditionValues): Caller {
   return { key, session, facts: { ...facts, ...more } };
 }
 

@@ -1,24 +1,24 @@
 /** What a copy or a restored version may take over. Otherwise it would pass a policy about ACLs or tags. */
 import type { Action } from "../iam/policy/actions.ts";
-import type { FileVersion } from "../metadata/object-version.ts";
+import type { ObjectVersion } from "../metadata/object-version.ts";
 import type { Access } from "./access.ts";
-import { type Caller, withFacts } from "./caller.ts";
+import { type Caller, withConditions } from "./caller.ts";
 
-type Place = Pick<FileVersion, "bucket" | "name">;
+type Place = Pick<ObjectVersion, "bucket" | "name">;
 
 /** Whether the request could upload a file with the ACL `public-read`. */
 export function mayPublish(access: Access, caller: Caller, { bucket, name: scope }: Place): boolean {
   const may = (action: Action) =>
-    access.may(withFacts(caller, { acl: "public-read" }), { action, bucket, scope, isNew: true });
+    access.may(withConditions(caller, { acl: "public-read" }), { action, bucket, scope, isNew: true });
   return may("s3:PutObject") && may("s3:PutObjectAcl");
 }
 
 export function tagsForCopy(
   access: Access,
   caller: Caller,
-  source: FileVersion,
+  source: ObjectVersion,
   to: Place,
-): FileVersion["details"]["tags"] {
+): ObjectVersion["details"]["tags"] {
   const may = (action: Action, { bucket, name: scope }: Place) =>
     access.may(caller, { action, bucket, scope, unlessDenied: true });
   const { tags } = source.details;
@@ -26,7 +26,7 @@ export function tagsForCopy(
 }
 
 /** Returns the version without a public ACL that the request could not set. */
-export function restorable(access: Access, caller: Caller, version: FileVersion): FileVersion {
+export function restorable(access: Access, caller: Caller, version: ObjectVersion): ObjectVersion {
   if (version.details.acl !== "public-read" || mayPublish(access, caller, version)) return version;
   return { ...version, details: { ...version.details, acl: undefined } };
 }

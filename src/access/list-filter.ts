@@ -1,11 +1,11 @@
 import { CaskError } from "../core/errors.ts";
 import { isBelow } from "../core/grants.ts";
-import { nameAfter } from "../metadata/object-key.ts";
+import { keyAfter } from "../metadata/object-key.ts";
 import type { Listing } from "../metadata/store/lists.ts";
 import type { ListQuery } from "../objects/lookup.ts";
 
 /** The names of a bucket that a request may list: those that begin with one of some prefixes. */
-export class VisibleNames {
+export class ListFilter {
   /** In the order of lists. None begins with another. */
   readonly prefixes: readonly string[];
   private readonly ofEverybody: readonly string[];
@@ -47,8 +47,8 @@ export class VisibleNames {
       const last = ends.sort((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b)))[1] as string;
       if (page.next === null || page.next === last) return { ...page, files, folders, last };
       // The position of the next page must not reveal a name either.
-      if (last !== "") return { files, folders, last, next: nameAfter(last, prefix, delimiter) };
-      rest = { ...query, from: nameAfter(page.last, prefix, delimiter) || page.next };
+      if (last !== "") return { files, folders, last, next: keyAfter(last, prefix, delimiter) };
+      rest = { ...query, from: keyAfter(page.last, prefix, delimiter) || page.next };
     }
   }
 
@@ -69,7 +69,7 @@ export class VisibleNames {
       const left = limit - page.files.length - page.folders.length;
       const found = await all({ ...query, prefix: part, limit: folder === null ? Math.max(left, 1) : 1 });
       if (found.files.length + found.folders.length === 0) continue;
-      if (left === 0) return { ...page, next: nameAfter(page.last, prefix, delimiter) };
+      if (left === 0) return { ...page, next: keyAfter(page.last, prefix, delimiter) };
       const more = folder === null ? found : { files: [], folders: [folder], next: null, last: folder };
       page = { ...more, files: [...page.files, ...more.files], folders: [...page.folders, ...more.folders] };
       if (page.next !== null) break;

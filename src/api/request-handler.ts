@@ -128,8 +128,8 @@ function leadsToFiles({ access }: HttpContext, req: IncomingMessage): boolean {
 }
 
 /** Leaves what `getBlob` refuses to the other path. */
-function shown({ files }: HttpContext, key: Key, opened: OpenedWhole | null): Buffer | null {
-  if (opened && !endsWithFooter(opened.bytes) && !files.deletedBlobs.mayHave(key)) return opened.bytes;
+function shown({ objects }: HttpContext, key: Key, opened: OpenedWhole | null): Buffer | null {
+  if (opened && !endsWithFooter(opened.bytes) && !objects.deletedBlobs.mayHave(key)) return opened.bytes;
   if (opened) closeOpened(opened);
   return null;
 }

@@ -5,8 +5,8 @@ import { Semaphore } from "../core/async/semaphore.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { formatCount } from "../core/format.ts";
 import { hexOf, type Key } from "../core/key.ts";
-import type { FilePart } from "../metadata/object-version.ts";
-import { isMarker } from "../metadata/object-version.ts";
+import type { ObjectPart } from "../metadata/object-version.ts";
+import { isDeleteMarker } from "../metadata/object-version.ts";
 import type { BackupLine } from "../protocol/backup.ts";
 import { pathTo } from "../protocol/routes.ts";
 import type { KeyTable } from "../storage/key-table.ts";
@@ -196,7 +196,7 @@ class Backup {
 
   private async saveOld(listed: ListedFile, blobs: KeyTable): Promise<SavedOld | null> {
     const [{ id, bucket, name }, version] = [listed, savedVersionOf(listed)];
-    if (isMarker(listed)) return { old: { bucket, name }, id, contents: [], version };
+    if (isDeleteMarker(listed)) return { old: { bucket, name }, id, contents: [], version };
     const saved = await this.saveFile(listed, blobs, ` (version ${id})`);
     return saved && { old: saved.file, id, contents: saved.contents, version };
   }
@@ -207,7 +207,7 @@ class Backup {
     for (const { key } of details.parts) blobs.delete(key);
     try {
       const hashes = details.sha1 === "" ? await this.former.hashesOf(file) : [details.sha1];
-      const save = ([i, part]: [number, FilePart]) => {
+      const save = ([i, part]: [number, ObjectPart]) => {
         const work = () => this.savePart(part, hashes?.[i]);
         return weightOfSize(part.sizeBytes) > 1 ? this.large.run(work) : work();
       };
@@ -220,20 +220,20 @@ class Backup {
     }
   }
 
-  private async savePart(part: FilePart, known: string | undefined): Promise<SavedFile["contents"][number]> {
+  private async savePart(part: ObjectPart, known: string | undefined): Promise<SavedFile["contents"][number]> {
     const sha1 = known ?? (await this.hashOf(part));
     await this.contents.add(sha1, part.sizeBytes, () => this.readPart(part));
     return [sha1, part.sizeBytes];
   }
 
-  private async hashOf(part: FilePart): Promise<string> {
+  private async hashOf(part: ObjectPart): Promise<string> {
     const response = await this.options.cask.requests.send(pathOf(part), { method: "HEAD" });
     const hash = response?.headers.get("x-content-sha1");
     if (hash) return hash;
     throw new CaskError("NOT_FOUND", `no node has ${part.key}`);
   }
 
-  private async readPart(part: FilePart): Promise<AsyncIterable<Uint8Array>> {
+  private async readPart(part: ObjectPart): Promise<AsyncIterable<Uint8Array>> {
     const open = async (offset: number) => {
       const request = offset === 0 ? {} : { headers: { range: `bytes=${offset}-` } };
       const response = await this.options.cask.requests.send(pathOf(part), { ...request, fetch: plainFetch });
@@ -268,7 +268,7 @@ class Backup {
   }
 }
 
-function pathOf({ key, sizeBytes, blobBytes }: FilePart): string {
+function pathOf({ key, sizeBytes, blobBytes }: ObjectPart): string {
   return `${pathTo("backup-content", key)}?size=${sizeBytes}&blob=${blobBytes}`;
 }
 

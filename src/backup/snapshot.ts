@@ -5,7 +5,7 @@ import { CaskError, messageOf } from "../core/errors.ts";
 import type { SealedKey, SealedPolicy } from "../iam/iam-records.ts";
 import type { Lock } from "../metadata/object-version.ts";
 import type { Placement } from "../metadata/store/versions/placing.ts";
-import type { RestoredFile, RestoredMarker } from "../objects/restore.ts";
+import type { RestoredMarker, RestoredObject } from "../objects/restore.ts";
 import { linesOf } from "../peer/lines.ts";
 import { jsonLines } from "./streams/json-lines.ts";
 import type { Target } from "./target.ts";
@@ -30,7 +30,7 @@ export interface SavedBucket {
 }
 
 export interface SavedFile {
-  readonly file: Omit<RestoredFile, "partBytes" | keyof Lock>;
+  readonly file: Omit<RestoredObject, "partBytes" | keyof Lock>;
   /** Of the version in the cluster that was saved. */
   readonly id: string;
   /** The hash and the size of each part. */

@@ -2,16 +2,16 @@ import type { ClusterView } from "../cluster/cluster-view.ts";
 import { CaskError } from "../core/errors.ts";
 import { isPlainPolicy } from "../iam/policy/bucket-policy.ts";
 import { COCKATIEL_BUCKET } from "../metadata/object-version.ts";
-import { type Agreement, NO_CHANGE } from "../metadata/replication/replicator.ts";
+import { NO_CHANGE, type Replicator } from "../metadata/replication/replicator.ts";
 import type { BucketTotals } from "../metadata/store/lists.ts";
 import { assertAllHaveEvents } from "../notifications/older-nodes.ts";
 import type { EventReader } from "../notifications/reader.ts";
 import type { BucketSettings } from "./buckets.ts";
 import { type EndingParts, endExpired } from "./expiry.ts";
-import { shownTtl } from "./lifecycle-rules.ts";
+import { effectiveTtl } from "./lifecycle-rules.ts";
 
 export interface BucketRequestsOptions extends EndingParts {
-  readonly agreement: Agreement;
+  readonly replicator: Replicator;
   readonly events: Pick<EventReader, "decided">;
   readonly view: () => ClusterView;
 }
@@ -25,71 +25,71 @@ export class BucketRequests {
   }
 
   async exists(bucket: string): Promise<boolean> {
-    const { agreement, buckets } = this.options;
-    return buckets.exists(bucket) || agreement.read(() => buckets.exists(bucket), { what: "the bucket" });
+    const { replicator, buckets } = this.options;
+    return buckets.exists(bucket) || replicator.read(() => buckets.exists(bucket), { what: "the bucket" });
   }
 
   list(): Promise<string[]> {
-    return this.options.agreement.read(() => this.options.buckets.list());
+    return this.options.replicator.read(() => this.options.buckets.list());
   }
 
   /** For the S3 API. */
   settings(bucket: string): Promise<BucketSettings> {
-    const { agreement, buckets } = this.options;
-    return agreement.read(() => buckets.settings(bucket), { what: "the bucket", stale: { api: "s3" } });
+    const { replicator, buckets } = this.options;
+    return replicator.read(() => buckets.settings(bucket), { what: "the bucket", stale: { api: "s3" } });
   }
 
   describe(bucket: string): Promise<BucketTotals & { readonly settings: BucketSettings }> {
-    const { agreement, buckets } = this.options;
-    return agreement.read(() => {
+    const { replicator, buckets } = this.options;
+    return replicator.read(() => {
       const totals = buckets.totals().find((each) => each.bucket === bucket) ?? { bucket, files: 0, bytes: 0 };
       const settings = buckets.settings(bucket);
-      return { ...totals, settings: { ...settings, ttlSeconds: shownTtl(settings) } };
+      return { ...totals, settings: { ...settings, ttlSeconds: effectiveTtl(settings) } };
     });
   }
 
   /** Returns false if the bucket exists already. It keeps its settings then. */
   async create(bucket: string, settings: Partial<BucketSettings>): Promise<boolean> {
     // This node may have missed that the bucket was deleted.
-    const { agreement, buckets } = this.options;
+    const { replicator, buckets } = this.options;
     const exists = () => buckets.exists(bucket) || null;
-    const isNew = !(await agreement.read(exists, { what: "the bucket", stale: { api: "s3" } }));
+    const isNew = !(await replicator.read(exists, { what: "the bucket", stale: { api: "s3" } }));
     if (isNew) await this.set(bucket, { createdMs: this.options.clock.wallMs(), ...settings });
-    else await agreement.write(NO_CHANGE);
+    else await replicator.write(NO_CHANGE);
     return isNew;
   }
 
   /** Changes some settings of a bucket. The others are written again, so they must be current. */
   async set(bucket: string, asked: Partial<BucketSettings>, how?: { yields: boolean }): Promise<void> {
-    const { agreement, buckets } = this.options;
+    const { replicator, buckets } = this.options;
     const store = async () => {
       const changes = withRule(buckets.settings(bucket), asked);
       checkHistory(bucket, buckets.settings(bucket), changes);
-      if (changes.versioning || changes.objectLock) agreement.assertUpgraded("delete old versions");
+      if (changes.versioning || changes.objectLock) replicator.assertUpgraded("delete old versions");
       if (changes.policy && !isPlainPolicy({ publicPrefixes: [], ...changes, policy: changes.policy }, bucket))
         checkVersions(this.options.view());
-      if (changes.keep) agreement.assertUpgraded("keep files for their own period");
+      if (changes.keep) replicator.assertUpgraded("keep files for their own period");
       if (changes.eventRules) assertAllHaveEvents(this.options);
       if (changes.ttlSeconds !== undefined) await endExpired(this.options, bucket, changes.ttlSeconds);
       await buckets.set(bucket, changes, how);
       // The changes of an open proposal are before the rules, so they must not appear after the answer.
       if (changes.eventRules) await this.options.events.decided();
     };
-    await agreement.write({ needs: "current", store });
+    await replicator.write({ needs: "current", store });
   }
 
   /** Forgets the settings of a bucket. Without files, it does not exist any more. */
   async remove(bucket: string): Promise<void> {
-    const { agreement, buckets } = this.options;
+    const { replicator, buckets } = this.options;
     const store = async () => {
-      const { files } = this.options.directory.table.listVersions(bucket, { limit: 1 });
+      const { files } = this.options.metastore.table.listVersions(bucket, { limit: 1 });
       if (buckets.hasVersioning(bucket) && files.length > 0) {
         throw new CaskError("PRECONDITION_FAILED", `${bucket} has old versions or delete markers: delete them first`);
       }
       await endExpired(this.options, bucket, null);
       await buckets.remove(bucket);
     };
-    await agreement.write({ needs: "current", store }); // rows that this node lacks would stay
+    await replicator.write({ needs: "current", store }); // rows that this node lacks would stay
   }
 }
 
@@ -110,10 +110,10 @@ function checkHistory(bucket: string, former: BucketSettings, changes: Partial<B
   }
 }
 
-/** Where `shownTtl` comes from a lifecycle rule, another time to live replaces that rule's days. */
+/** Where `effectiveTtl` comes from a lifecycle rule, another time to live replaces that rule's days. */
 function withRule(former: BucketSettings, changes: Partial<BucketSettings>): Partial<BucketSettings> {
   const [rule] = former.lifecycle?.rules ?? [];
-  const ofRule = former.ttlSeconds === null ? shownTtl(former) : null;
+  const ofRule = former.ttlSeconds === null ? effectiveTtl(former) : null;
   if (!rule || ofRule === null || changes.ttlSeconds === undefined || "lifecycle" in changes) return changes;
   if (changes.ttlSeconds === ofRule) return { ...changes, ttlSeconds: null };
   const hasMore = rule.oldDays !== undefined || rule.uploadDays !== undefined;

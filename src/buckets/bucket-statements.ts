@@ -3,7 +3,7 @@ import type { Services } from "../core/services.ts";
 import { type StoredPolicy, statementsOfPolicy } from "../iam/policy/bucket-policy.ts";
 import type { Statement } from "../iam/policy/evaluate.ts";
 import { SYSTEM_BUCKET } from "../metadata/object-version.ts";
-import type { Agreement } from "../metadata/replication/replicator.ts";
+import type { Replicator } from "../metadata/replication/replicator.ts";
 import type { Listing } from "../metadata/store/lists.ts";
 import { type Buckets, POLICY_ROW } from "./buckets.ts";
 
@@ -14,7 +14,7 @@ const BUCKET_MAX_CHARS = 255;
 
 export interface BucketStatementsOptions extends Services {
   readonly buckets: Pick<Buckets, "statements">;
-  readonly agreement: Pick<Agreement, "isComplete" | "isReady" | "read">;
+  readonly replicator: Pick<Replicator, "isComplete" | "isReady" | "read">;
 }
 
 interface Asked {
@@ -36,7 +36,7 @@ export class BucketStatements {
 
   /** False while this node may lack changes of settings. */
   areKnown(): boolean {
-    return this.options.agreement.isReady;
+    return this.options.replicator.isReady;
   }
 
   statements(bucket: string): readonly Statement[] {
@@ -51,9 +51,9 @@ export class BucketStatements {
    */
   refresh(bucket: string, mayBeStale = false): Promise<void> | undefined {
     if (bucket.length > BUCKET_MAX_CHARS) return undefined;
-    const { clock, agreement } = this.options;
+    const { clock, replicator } = this.options;
     const asked = this.asked.get(bucket) ?? { untilMs: Number.NEGATIVE_INFINITY, denials: [] };
-    const isEnough = ({ hasFailed }: Asked) => !hasFailed || (mayBeStale && agreement.isComplete);
+    const isEnough = ({ hasFailed }: Asked) => !hasFailed || (mayBeStale && replicator.isComplete);
     if (clock.nowMs() < asked.untilMs && isEnough(asked)) return undefined;
     return (asked.pending ?? this.ask(bucket, asked)).then((answer) => {
       if (isEnough(answer)) return;
@@ -98,7 +98,7 @@ export class BucketStatements {
         ? statementsOfPolicy(JSON.parse(settings) as StoredPolicy, bucket).filter(({ denies }) => denies)
         : [];
     };
-    return this.options.agreement.read<readonly Statement[]>(() => [], {
+    return this.options.replicator.read<readonly Statement[]>(() => [], {
       what: "the bucket",
       elsewhere: { question, resultOf },
       stale: { api: "s3", mark: () => former }, // a low quorum and CASK_STALE_READS=always keep the node serving

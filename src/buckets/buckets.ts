@@ -5,10 +5,10 @@ import { type Logger, silentLogger } from "../core/log.ts";
 import { statementsOfAcl, statementsOfPolicy } from "../iam/policy/bucket-policy.ts";
 import { denyAll } from "../iam/policy/document.ts";
 import { evaluate, type Statement } from "../iam/policy/evaluate.ts";
-import { type Acl, type FileFacts, type FileVersion, SYSTEM_BUCKET } from "../metadata/object-version.ts";
+import { type Acl, type ObjectAttributes, type ObjectVersion, SYSTEM_BUCKET } from "../metadata/object-version.ts";
 import type { EventRule } from "../metadata/store/events/event.ts";
 import type { BucketTotals } from "../metadata/store/lists.ts";
-import type { Directory } from "../metadata/store/metadata-store.ts";
+import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { uploadOf } from "../metadata/store/schema.ts";
 import type { EndedTotals } from "../metadata/store/versions/space.ts";
 import { isVersioned, LOCK_ROW, VERSIONING_ROW, type Versioning } from "../metadata/store/versions/versioning.ts";
@@ -175,22 +175,22 @@ interface StoredSettings extends BucketSettings {
 
 /** Settings of buckets. They are versions of files without bytes, so they spread like names. */
 export class Buckets {
-  private readonly directory: Directory;
+  private readonly metastore: MetadataStore;
   private readonly log: Logger;
   /** As of the change of settings with this number, because each download needs them. */
   private known = { asOf: 0, settings: new Map<string, StoredSettings>() };
   private readonly compiled = new WeakMap<BucketSettings, readonly Statement[]>();
   private readonly mutex = new KeyedMutex();
 
-  constructor(directory: Directory, log: Logger = silentLogger()) {
-    this.directory = directory;
+  constructor(metastore: MetadataStore, log: Logger = silentLogger()) {
+    this.metastore = metastore;
     this.log = log;
   }
 
   /** Returns the names of all buckets that have files, versions or settings. */
   list(): string[] {
     const withSettings = OF_EXISTING.flatMap((prefix) => this.withRow(prefix));
-    return [...new Set([...this.directory.table.buckets(), ...withSettings])].sort();
+    return [...new Set([...this.metastore.table.buckets(), ...withSettings])].sort();
   }
 
   /** Like `list`, with the buckets that do not exist but have a quota. */
@@ -205,13 +205,13 @@ export class Buckets {
   }
 
   private withRow(prefix: string): string[] {
-    const { files } = this.directory.table.list(SYSTEM_BUCKET, { prefix, limit: Number.MAX_SAFE_INTEGER });
+    const { files } = this.metastore.table.list(SYSTEM_BUCKET, { prefix, limit: Number.MAX_SAFE_INTEGER });
     return files.map(({ name }) => name.slice(prefix.length));
   }
 
   /** The number and size of the files in each bucket that has some. */
   totals(): BucketTotals[] {
-    return this.directory.table.totals();
+    return this.metastore.table.totals();
   }
 
   /** Whether anybody has set anything except the quota, also if that was the default. */
@@ -222,7 +222,7 @@ export class Buckets {
   /** Whether `list` has the bucket. */
   exists(bucket: string): boolean {
     if (this.stored(bucket).createdMs !== null) return true; // known for most uploads through S3
-    const { table } = this.directory;
+    const { table } = this.metastore;
     if (this.row(PREFIX, bucket) !== null || table.list(bucket, { limit: 1 }).files.length > 0) return true;
     return this.hasSettings(bucket) || table.listVersions(bucket, { limit: 1, inSteps: false }).files.length > 0;
   }
@@ -234,9 +234,9 @@ export class Buckets {
     const rows = OF_EXISTING.map((prefix) => this.row(prefix, bucket));
     const times = [
       ...rows.map((row) => row && (row.details.shownMs ?? row.changedMs)),
-      this.directory.table.leastUsedMs(bucket),
+      this.metastore.table.leastUsedMs(bucket),
     ];
-    return Math.min(this.directory.clock.wallMs(), ...times.filter((ms) => ms !== null));
+    return Math.min(this.metastore.clock.wallMs(), ...times.filter((ms) => ms !== null));
   }
 
   /** Forgets the settings of a bucket, also those that only a node knows which is away. */
@@ -244,7 +244,7 @@ export class Buckets {
     await this.setEventRules(bucket, []);
     for (const [prefix] of [...OWN_ROWS, [PREFIX], ...MIRRORED_ROWS]) {
       if (!LASTING.includes(prefix))
-        await this.directory.write("hide", SYSTEM_BUCKET, prefix + bucket, this.directory.newId());
+        await this.metastore.write("putDeleteMarker", SYSTEM_BUCKET, prefix + bucket, this.metastore.newId());
     }
   }
 
@@ -254,7 +254,7 @@ export class Buckets {
   }
 
   /** Whether everybody may read the file by its name. */
-  isPublic({ bucket, name, acl }: Pick<FileVersion, "bucket" | "name"> & Pick<FileFacts, "acl">): boolean {
+  isPublic({ bucket, name, acl }: Pick<ObjectVersion, "bucket" | "name"> & Pick<ObjectAttributes, "acl">): boolean {
     const sources = { key: [], anonymous: [], bucket: this.statements(bucket) };
     return evaluate(sources, { action: "s3:GetObject", bucket, scope: name, file: { acl } }, { isSecure: true })
       .isAllowed;
@@ -279,8 +279,8 @@ export class Buckets {
    * Throws QUOTA_EXCEEDED unless the bucket has room for a file of this size. Old versions count. Without
    * versioning, a file may always be replaced by one that is not larger. A part counts together with all other parts in its bucket.
    */
-  checkQuota({ bucket, name }: Pick<FileVersion, "bucket" | "name">, sizeBytes: number): void {
-    const { table } = this.directory;
+  checkQuota({ bucket, name }: Pick<ObjectVersion, "bucket" | "name">, sizeBytes: number): void {
+    const { table } = this.metastore;
     const uploadId = bucket === SYSTEM_BUCKET ? uploadOf(name) : null;
     const upload = uploadId === null ? null : table.version(uploadId);
     if (!upload || this.stored(upload.bucket).quotaBytes === null) {
@@ -298,7 +298,7 @@ export class Buckets {
 
   /** `reservedBytes`: of unfinished uploads to other names. */
   private checkRoom(
-    { bucket, name }: Pick<FileVersion, "bucket" | "name">,
+    { bucket, name }: Pick<ObjectVersion, "bucket" | "name">,
     sizeBytes: number,
     reservedBytes: number,
   ): void {
@@ -306,7 +306,7 @@ export class Buckets {
     if (quotaBytes === null) return;
     const used = this.totals().find((each) => each.bucket === bucket);
     const usedBytes = (used?.bytes ?? 0) + (used?.old?.bytes ?? 0) + reservedBytes;
-    const replaced = isVersioned(this.stored(bucket)) ? null : this.directory.table.nullVersion(bucket, name);
+    const replaced = isVersioned(this.stored(bucket)) ? null : this.metastore.table.nullVersion(bucket, name);
     const addedBytes = sizeBytes - Math.max(0, replaced?.sizeBytes ?? 0);
     if (addedBytes <= 0 || usedBytes + addedBytes <= quotaBytes) return;
     throw new CaskError(
@@ -317,7 +317,7 @@ export class Buckets {
 
   /** Of all buckets. It reads an index of all these versions. */
   endedTotals(): EndedTotals {
-    return this.directory.table.endedTotals();
+    return this.metastore.table.endedTotals();
   }
 
   /** The ACL for a copy of a version. The bucket may have blocked public ones since. */
@@ -351,8 +351,8 @@ export class Buckets {
   }
 
   private stored(bucket: string): StoredSettings {
-    const { settingsChanges } = this.directory;
-    if (this.known.asOf !== settingsChanges) this.known = { asOf: settingsChanges, settings: new Map() };
+    const { recordChanges } = this.metastore;
+    if (this.known.asOf !== recordChanges) this.known = { asOf: recordChanges, settings: new Map() };
     const { settings } = this.known;
     const known = settings.get(bucket);
     if (known) return known;
@@ -380,27 +380,27 @@ export class Buckets {
     }
     const settings = intact.map((row) => JSON.parse(row?.details.metadata["settings"] ?? "{}"));
     if (this.isDamaged(this.row(ENCRYPT_BUCKET_ROW, bucket))) settings.push({ isEncrypted: true });
-    const eventRules = this.directory.table.eventRules(bucket);
+    const eventRules = this.metastore.table.eventRules(bucket);
     return Object.assign({ ...DEFAULTS }, ...settings, eventRules.length > 0 && { eventRules }, { isForAll });
   }
 
   /** Their row outlives them while it has a backlog, so the common row makes the bucket exist. */
   private async setEventRules(bucket: string, rules: readonly EventRule[]): Promise<void> {
-    const { directory } = this;
-    if (rules.length === 0 && directory.table.queuesOf(bucket)?.length === 0) return;
+    const { metastore } = this;
+    if (rules.length === 0 && metastore.table.queuesOf(bucket)?.length === 0) return;
     if (rules.length > 0 && !this.hasSettings(bucket)) await this.write(bucket, { createdMs: null });
-    await directory.write("setEventRules", bucket, rules, directory.newId());
+    await metastore.write("setEventRules", bucket, rules, metastore.newId());
   }
 
-  private isDamaged(row: FileVersion | null): boolean {
-    return row !== null && !this.directory.table.matchesChecksum(row.id);
+  private isDamaged(row: ObjectVersion | null): boolean {
+    return row !== null && !this.metastore.table.matchesChecksum(row.id);
   }
 
-  private row(prefix: string, bucket: string): FileVersion | null {
-    return this.directory.table.find(SYSTEM_BUCKET, prefix + bucket);
+  private row(prefix: string, bucket: string): ObjectVersion | null {
+    return this.metastore.table.find(SYSTEM_BUCKET, prefix + bucket);
   }
 
-  /** Changes some settings. Resolves when this node has stored them. `yields`: as in `Directory.add`. */
+  /** Changes some settings. Resolves when this node has stored them. `yields`: as in `MetadataStore.add`. */
   async set(bucket: string, changes: Partial<BucketSettings>, { yields = false } = {}): Promise<void> {
     checkBucket(bucket);
     for (const name of ["ttlSeconds", "maxBytes", "quotaBytes", "createdMs"] as const) {
@@ -416,7 +416,7 @@ export class Buckets {
   }
 
   private async write(bucket: string, changes: Partial<BucketSettings>, yields = false): Promise<void> {
-    const { directory } = this;
+    const { metastore } = this;
     const common = this.row(PREFIX, bucket);
     // The new row would replace the intact ones of other nodes.
     if (this.isDamaged(common) && !("ttlSeconds" in changes && "maxBytes" in changes)) {
@@ -429,11 +429,11 @@ export class Buckets {
     const add = async ([prefix, names]: SettingsRow, more = {}) => {
       if (!names.some((name) => name in changes)) return;
       const settings = JSON.stringify(Object.fromEntries(names.map((name) => [name, all[name]])));
-      await directory.add(SYSTEM_BUCKET, prefix + bucket, { settings, ...more }, yields);
+      await metastore.add(SYSTEM_BUCKET, prefix + bucket, { settings, ...more }, yields);
     };
     const ignored = common?.details.metadata["ttlFor"] ? [] : MIRRORED_ROWS;
     const outdated = ignored.flatMap(([prefix]) => this.row(prefix, bucket)?.id ?? []);
-    for (const id of outdated) await directory.write("end", id);
+    for (const id of outdated) await metastore.write("end", id);
     for (const row of OWN_ROWS) await add(row);
     await add([PREFIX, COMMON], { ttlFor: all.isForAll ? "all" : "new" });
     for (const row of MIRRORED_ROWS) await add(row); // last, or another node would take them for outdated

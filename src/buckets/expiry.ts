@@ -1,11 +1,11 @@
 import type { Clock } from "../core/async/clock.ts";
 import { withinLimit } from "../core/async/request-limit.ts";
 import { CaskError } from "../core/errors.ts";
-import { expiryOf, type FileVersion } from "../metadata/object-version.ts";
-import type { Agreement } from "../metadata/replication/replicator.ts";
+import { expiryOf, type ObjectVersion } from "../metadata/object-version.ts";
+import type { Replicator } from "../metadata/replication/replicator.ts";
 import type { ClusterClock } from "../metadata/store/cluster-clock.ts";
 import type { Condition } from "../metadata/store/decisions.ts";
-import type { Directory } from "../metadata/store/metadata-store.ts";
+import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import type { ConditionalChange } from "../peer/replication-protocol.ts";
 import type { Buckets } from "./buckets.ts";
 import { expiryByRules } from "./lifecycle-rules.ts";
@@ -30,28 +30,28 @@ export class Expiry {
   }
 
   /** Returns null for a file that stays. */
-  of(file: Pick<FileVersion, "bucket" | "expiresMs" | "details">): number | null {
-    return expiryOf(file, this.buckets.rule(file.bucket));
+  of(object: Pick<ObjectVersion, "bucket" | "expiresMs" | "details">): number | null {
+    return expiryOf(object, this.buckets.rule(object.bucket));
   }
 
   /** Like `of`, with the lifecycle rules. Those hide nothing: a worker applies them. */
-  announced(file: FileVersion): number | null {
-    const [exactMs, { lifecycle }] = [this.of(file), this.buckets.history(file.bucket)];
-    const due = lifecycle && expiryByRules(lifecycle.rules, file);
+  announced(object: ObjectVersion): number | null {
+    const [exactMs, { lifecycle }] = [this.of(object), this.buckets.history(object.bucket)];
+    const due = lifecycle && expiryByRules(lifecycle.rules, object);
     return due ? Math.min(due.atMs, exactMs ?? due.atMs) : exactMs;
   }
 
   /** False as long as the time is uncertain. */
-  isOver(file: Pick<FileVersion, "bucket" | "expiresMs" | "details">): boolean {
-    const atMs = this.of(file);
+  isOver(object: Pick<ObjectVersion, "bucket" | "expiresMs" | "details">): boolean {
+    const atMs = this.of(object);
     return atMs !== null && atMs <= (this.clock.certainMs() ?? 0);
   }
 }
 
 export interface EndingParts {
-  readonly directory: Directory;
+  readonly metastore: MetadataStore;
   readonly buckets: Buckets;
-  readonly agreement: Pick<Agreement, "write">;
+  readonly replicator: Pick<Replicator, "write">;
   readonly clock: Clock;
 }
 
@@ -60,35 +60,35 @@ export interface EndingParts {
  * are too many for one request.
  */
 export async function endExpired(
-  { directory, buckets, agreement, clock }: EndingParts,
+  { metastore, buckets, replicator, clock }: EndingParts,
   bucket: string,
   nextTtlSeconds: number | null,
 ): Promise<void> {
   const { ttlSeconds, isForAll } = buckets.rule(bucket);
-  const nowMs = directory.clock.certainMs();
+  const nowMs = metastore.clock.certainMs();
   if (ttlSeconds === null || nowMs === null || (nextTtlSeconds !== null && nextTtlSeconds <= ttlSeconds)) return;
   const rule = { untilMs: nowMs - 1_000 * ttlSeconds, isForAll };
   do {
-    const ids = directory.table.expired(bucket, rule, ENDED_BATCH_COUNT);
-    if (ids.length > 0) await withinLimit(clock, directory.endFiles(ids));
+    const ids = metastore.table.expired(bucket, rule, ENDED_BATCH_COUNT);
+    if (ids.length > 0) await withinLimit(clock, metastore.endObjects(ids));
     if (ids.length < ENDED_BATCH_COUNT) return;
-    await agreement.write({ needs: "nothing", quorum: 1 }); // so that no node falls behind
-  } while ((directory.clock.certainMs() ?? nowMs) < nowMs + ENDING_MAX_MS);
+    await replicator.write({ needs: "nothing", quorum: 1 }); // so that no node falls behind
+  } while ((metastore.clock.certainMs() ?? nowMs) < nowMs + ENDING_MAX_MS);
   throw new CaskError("DONT_KNOW", `${bucket} keeps its ttl until its expired files are deleted: try again later`);
 }
 
 /** Adds to a change what its evaluation needs. */
 export function conditionOf(
   { bucket, name, expected, id, markerId, ofVersion, by }: ConditionalChange,
-  { directory, buckets }: Pick<EndingParts, "directory" | "buckets">,
+  { metastore, buckets }: Pick<EndingParts, "metastore" | "buckets">,
 ): Condition {
   const { ttlSeconds, isForAll } = buckets.rule(bucket);
-  const [rule, expiredMs] = [{ ttlSeconds, isForAll }, directory.clock.certainMs() ?? 0];
+  const [rule, expiredMs] = [{ ttlSeconds, isForAll }, metastore.clock.certainMs() ?? 0];
   const change = {
     bucket,
     name,
     expected,
-    id: id ?? markerId ?? directory.newId(),
+    id: id ?? markerId ?? metastore.newId(),
     isDeletion: id === null,
     ofVersion,
     by,

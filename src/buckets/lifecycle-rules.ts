@@ -1,7 +1,7 @@
 /** Lifecycle rules, and the pure functions that evaluate them. */
 
-import type { FileVersion } from "../metadata/object-version.ts";
-import { isMarker } from "../metadata/object-version.ts";
+import type { ObjectVersion } from "../metadata/object-version.ts";
+import { isDeleteMarker } from "../metadata/object-version.ts";
 
 export const DAY_MS = 86_400_000;
 
@@ -46,11 +46,11 @@ export interface Due {
   readonly id: string;
 }
 
-type Subject = Pick<FileVersion, "name" | "sizeBytes" | "details">;
+type Subject = Pick<ObjectVersion, "name" | "sizeBytes" | "details">;
 
 /** When the current version of a name expires. */
-export function expiryByRules(rules: readonly LifecycleRule[], file: Subject): Due | null {
-  return earliest(rules, file, ({ days, dateMs }) => dateMs ?? daysAfter(file.details.modifiedMs, days));
+export function expiryByRules(rules: readonly LifecycleRule[], object: Subject): Due | null {
+  return earliest(rules, object, ({ days, dateMs }) => dateMs ?? daysAfter(object.details.modifiedMs, days));
 }
 
 /** When an old version is destroyed. `sinceMs`: when the next one was stored. `newerCount`: old versions after it. */
@@ -72,13 +72,19 @@ export function endOfUpload(rules: readonly LifecycleRule[], upload: Subject): D
 }
 
 /** The time to live that clients of `/files/` see. It may come from the only rule, if that lets all files expire. */
-export function shownTtl({ ttlSeconds, lifecycle }: { ttlSeconds: number | null; lifecycle?: Lifecycle | undefined }) {
+export function effectiveTtl({
+  ttlSeconds,
+  lifecycle,
+}: {
+  ttlSeconds: number | null;
+  lifecycle?: Lifecycle | undefined;
+}) {
   const [rule, ...others] = lifecycle?.rules ?? [];
-  const isForAll = rule !== undefined && isForAllFiles(rule);
+  const isForAll = rule !== undefined && isForAllObjects(rule);
   return ttlSeconds ?? (isForAll && others.length === 0 && rule.days ? (rule.days * DAY_MS) / 1_000 : null);
 }
 
-export function isForAllFiles({ isEnabled, prefix, tags, aboveBytes, belowBytes }: LifecycleRule): boolean {
+export function isForAllObjects({ isEnabled, prefix, tags, aboveBytes, belowBytes }: LifecycleRule): boolean {
   return isEnabled && !prefix && !tags?.length && (aboveBytes ?? belowBytes) === undefined;
 }
 
@@ -99,7 +105,7 @@ function matches(
   { prefix = "", tags = [], aboveBytes, belowBytes }: RuleFilter,
   { name, sizeBytes, details }: Subject,
 ) {
-  const size = isMarker({ sizeBytes }) ? 0 : sizeBytes;
+  const size = isDeleteMarker({ sizeBytes }) ? 0 : sizeBytes;
   const isInRange = (aboveBytes === undefined || size > aboveBytes) && (belowBytes === undefined || size < belowBytes);
   return name.startsWith(prefix) && isInRange && tags.every(([key, value]) => details.tags?.[key] === value);
 }

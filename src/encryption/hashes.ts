@@ -1,23 +1,23 @@
 /** The hashes of an encrypted file are encrypted too, because they would let a thief guess a short one. */
 import type { Random } from "../core/random.ts";
-import { etagOf, type FileDetails, type FilePart, type FileVersion } from "../metadata/object-version.ts";
+import { etagOf, type ObjectDetails, type ObjectPart, type ObjectVersion } from "../metadata/object-version.ts";
 import { type Cipher, encryptedSize } from "../replica/cipher.ts";
 
 /** Stands in place of the id of a master key. */
-export const CLIENT_KEY = "client";
+export const CUSTOMER_KEY = "client";
 
-export type Hashes = Pick<FileDetails, "sha1" | "etag" | "checksums">;
+export type Hashes = Pick<ObjectDetails, "sha1" | "etag" | "checksums">;
 
-export function hasClientKey({ details }: Pick<FileVersion, "details">): boolean {
-  return details.encryption?.key === CLIENT_KEY;
+export function hasCustomerKey({ details }: Pick<ObjectVersion, "details">): boolean {
+  return details.encryption?.key === CUSTOMER_KEY;
 }
 
-export function needsKey(file: FileVersion, id: string): boolean {
-  return file.sizeBytes >= 0 && !hasClientKey(file) && file.details.encryption?.key !== id;
+export function needsKey(object: ObjectVersion, id: string): boolean {
+  return object.sizeBytes >= 0 && !hasCustomerKey(object) && object.details.encryption?.key !== id;
 }
 
 export function encryptHashes(
-  hashes: Hashes | readonly FilePart["checksum"][],
+  hashes: Hashes | readonly ObjectPart["checksum"][],
   cipher: Cipher,
   random: Random,
 ): string {
@@ -35,21 +35,21 @@ function decrypted<T>(text: string | undefined, cipher: Cipher | undefined): T |
 }
 
 /** Without the key, the SHA-1 is unknown, and the ETag is that of the ciphertext. With that of a client, it always is. */
-export function withPlainHashes(details: FileDetails, cipher: Cipher | undefined): FileDetails {
+export function withPlainHashes(details: ObjectDetails, cipher: Cipher | undefined): ObjectDetails {
   const hashes = decrypted<Hashes>(details.encryption?.hashes, cipher);
   if (!hashes) return { ...details, sha1: "", etag: etagOf({ details }) };
   const ofParts = decrypted<(string | null)[]>(details.parts[0]?.allChecksums, cipher);
   const parts = ofParts
     ? details.parts.map((part, i) => ({ ...part, checksum: ofParts[i] ?? undefined }))
     : details.parts;
-  const etag = hasClientKey({ details }) ? etagOf({ details }) : (hashes.etag ?? hashes.sha1);
+  const etag = hasCustomerKey({ details }) ? etagOf({ details }) : (hashes.etag ?? hashes.sha1);
   return { ...details, ...hashes, etag, parts };
 }
 
 /** Returns a file with the sizes of its ciphertext, for work that needs no key. */
-export function asStored<File extends Pick<FileVersion, "sizeBytes" | "details">>(file: File): File {
-  if (!file.details.encryption) return file;
-  const parts = file.details.parts.map((part) => ({ ...part, sizeBytes: encryptedSize(part.sizeBytes) }));
+export function asStored<File extends Pick<ObjectVersion, "sizeBytes" | "details">>(object: File): File {
+  if (!object.details.encryption) return object;
+  const parts = object.details.parts.map((part) => ({ ...part, sizeBytes: encryptedSize(part.sizeBytes) }));
   const sizeBytes = parts.reduce((sum, part) => sum + part.sizeBytes, 0);
-  return { ...file, sizeBytes, details: { ...file.details, parts } };
+  return { ...object, sizeBytes, details: { ...object.details, parts } };
 }

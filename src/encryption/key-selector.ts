@@ -6,13 +6,13 @@ import type { StepResult } from "../core/async/worker.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import type { Random } from "../core/random.ts";
 import { SYSTEM_BUCKET } from "../metadata/object-version.ts";
-import type { Agreement } from "../metadata/replication/replicator.ts";
-import type { Directory } from "../metadata/store/metadata-store.ts";
+import type { Replicator } from "../metadata/replication/replicator.ts";
+import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { ENCRYPT_ALL_ROW, type EncryptionReport } from "../peer/encryption-protocol.ts";
 import type { Cipher } from "../replica/cipher.ts";
 import type { Encrypted } from "../replica/footer.ts";
-import { CLIENT_KEY } from "./hashes.ts";
-import { type ContentKey, type Keyring, keyOfClient } from "./keyring.ts";
+import { CUSTOMER_KEY } from "./hashes.ts";
+import { type ContentKey, type Keyring, keyOfCustomer } from "./keyring.ts";
 
 /** A key gets this row when all nodes have it. For `client` it says that all nodes can encrypt. */
 const KEY_ROWS = "encryption-keys/";
@@ -23,12 +23,12 @@ const POLL_MS = 50;
 const RETRY_MS = 5_000;
 
 /** What a request asks for: the key of its client, or a master key. Otherwise the bucket decides. */
-export type Wish = Cipher | "master" | undefined;
+export type EncryptionRequest = Cipher | "master" | undefined;
 
-export interface KeyChoiceOptions {
-  readonly directory: Directory;
+export interface KeySelectorOptions {
+  readonly metastore: MetadataStore;
   readonly buckets: { encrypts(bucket: string): boolean };
-  readonly agreement: Pick<Agreement, "write" | "isComplete">;
+  readonly replicator: Pick<Replicator, "write" | "isComplete">;
   readonly keyring: Keyring;
   /** CASK_ENCRYPT_ALL. */
   readonly encryptsAll?: boolean | undefined;
@@ -38,15 +38,15 @@ export interface KeyChoiceOptions {
 }
 
 /** Decides whether a new file is encrypted, and with which key. A key that one node has mistyped is never used. */
-export class KeyChoice {
-  private readonly options: KeyChoiceOptions;
+export class KeySelector {
+  private readonly options: KeySelectorOptions;
   private readonly comparing = new SharedRun(() => this.compare());
   private known = { asOf: -1, names: new Set<string>() };
   /** Of the other nodes, by their addresses. Null: it did not respond, or is older. */
   private reports: ReadonlyMap<string, EncryptionReport | null> | undefined;
-  private wantsClientKeys = false;
+  private wantsCustomerKeys = false;
 
-  constructor(options: KeyChoiceOptions) {
+  constructor(options: KeySelectorOptions) {
     this.options = options;
   }
 
@@ -66,11 +66,11 @@ export class KeyChoice {
   }
 
   /** Returns the key for a new file, if it needs one. Rejects with DONT_KNOW if other nodes may be unable to read it. */
-  async choose(bucket: string, wish: Wish): Promise<ContentKey | undefined> {
+  async choose(bucket: string, wish: EncryptionRequest): Promise<ContentKey | undefined> {
     const { keyring, random } = this.options;
     if (typeof wish === "object") {
-      await this.assertShared({ key: CLIENT_KEY });
-      return keyOfClient(wish, random);
+      await this.assertShared({ key: CUSTOMER_KEY });
+      return keyOfCustomer(wish, random);
     }
     if (!wish && !this.isRequired(bucket)) return undefined;
     const [newest] = keyring.ids;
@@ -84,7 +84,7 @@ export class KeyChoice {
 
   /** Rejects unless all nodes can read files with this key. */
   async assertShared({ key }: Encrypted): Promise<void> {
-    if (key === CLIENT_KEY) this.wantsClientKeys = true;
+    if (key === CUSTOMER_KEY) this.wantsCustomerKeys = true;
     else if (this.options.keyring.stateOf(key) !== "present") {
       throw new CaskError(
         "BAD_REQUEST",
@@ -97,8 +97,8 @@ export class KeyChoice {
 
   /** Takes another CASK_ENCRYPTION_KEYS. Throws as `Keyring.renew` does. */
   renew(entries: readonly string[]): void {
-    const { keyring, directory } = this.options;
-    const needed = [...directory.table.keyUses().keys()].filter((id) => keyring.stateOf(id) === "present");
+    const { keyring, metastore } = this.options;
+    const needed = [...metastore.table.keyUses().keys()].filter((id) => keyring.stateOf(id) === "present");
     keyring.renew(entries, needed);
     this.reports = undefined;
   }
@@ -111,15 +111,15 @@ export class KeyChoice {
   /** Sends requests only while the settings of this node differ from the rows. */
   async step(): Promise<StepResult> {
     const isDone = () => Object.values(this.changes([])).flat().length === 0;
-    if (!isDone() && this.options.agreement.isComplete) await this.comparing.run().catch(unlessUnsettled);
+    if (!isDone() && this.options.replicator.isComplete) await this.comparing.run().catch(unlessUnsettled);
     return isDone() ? "idle" : { afterMs: RETRY_MS };
   }
 
   /** For operators: the master keys that this node has, or that files need. */
   status() {
-    const { keyring, directory } = this.options;
-    const uses = directory.table.keyUses();
-    const ids = [...new Set([...keyring.ids, ...uses.keys()])].filter((id) => id !== CLIENT_KEY);
+    const { keyring, metastore } = this.options;
+    const uses = metastore.table.keyUses();
+    const ids = [...new Set([...keyring.ids, ...uses.keys()])].filter((id) => id !== CUSTOMER_KEY);
     return ids.map((id) => ({
       id,
       state: keyring.stateOf(id),
@@ -133,18 +133,18 @@ export class KeyChoice {
   }
 
   private get rows(): ReadonlySet<string> {
-    const { settingsChanges, table } = this.options.directory;
-    if (this.known.asOf !== settingsChanges) {
+    const { recordChanges, table } = this.options.metastore;
+    if (this.known.asOf !== recordChanges) {
       const { files } = table.list(SYSTEM_BUCKET, { prefix: "encryption-", limit: ROWS_MAX_COUNT });
-      this.known = { asOf: settingsChanges, names: new Set(files.map(({ name }) => name)) };
+      this.known = { asOf: recordChanges, names: new Set(files.map(({ name }) => name)) };
     }
     return this.known.names;
   }
 
   private async compare(): Promise<void> {
-    const { directory, agreement, view, clock } = this.options;
+    const { metastore, replicator, view, clock } = this.options;
     // A new node does not know all members yet.
-    for (let waitedMs = 0; !agreement.isComplete; waitedMs += POLL_MS) {
+    for (let waitedMs = 0; !replicator.isComplete; waitedMs += POLL_MS) {
       if (waitedMs >= WAIT_MS)
         throw new CaskError("DONT_KNOW", "this node has not met all others yet, so it can't encrypt");
       await clock.sleep(POLL_MS);
@@ -159,11 +159,11 @@ export class KeyChoice {
     const changes = () => this.changes(answers.map(([, report]) => report));
     const store = async () => {
       const { added, ended } = changes();
-      for (const name of added) await directory.add(SYSTEM_BUCKET, name);
-      for (const name of ended) await directory.write("hide", SYSTEM_BUCKET, name, directory.newId());
+      for (const name of added) await metastore.add(SYSTEM_BUCKET, name);
+      for (const name of ended) await metastore.write("putDeleteMarker", SYSTEM_BUCKET, name, metastore.newId());
     };
     try {
-      if (Object.values(changes()).flat().length > 0) await agreement.write({ needs: "current", store });
+      if (Object.values(changes()).flat().length > 0) await replicator.write({ needs: "current", store });
     } finally {
       this.reports = new Map(answers);
     }
@@ -171,14 +171,14 @@ export class KeyChoice {
 
   /** Returns the rows that must change, if the other nodes report this. */
   private changes(reports: ReadonlyArray<EncryptionReport | null>) {
-    const [{ keyring, encryptsAll, directory }, { rows }] = [this.options, this];
-    const own = [...keyring.ids, ...(this.wantsClientKeys ? [CLIENT_KEY] : [])];
+    const [{ keyring, encryptsAll, metastore }, { rows }] = [this.options, this];
+    const own = [...keyring.ids, ...(this.wantsCustomerKeys ? [CUSTOMER_KEY] : [])];
     const shared = own.filter((id) => reports.every((report) => hasKey(report, id))).map((id) => KEY_ROWS + id);
     const isForAll = encryptsAll || reports.some((report) => report?.isForAll);
     const hasKeyInUse = shared.length > 0 || this.inUse !== undefined;
     const wanted = isForAll && hasKeyInUse ? [ENCRYPT_ALL_ROW, ...shared] : shared;
     // A node with outdated settings must not use a key again that the others have given up.
-    const kept = [CLIENT_KEY, ...own, ...directory.table.keyUses().keys()].map((id) => KEY_ROWS + id);
+    const kept = [CUSTOMER_KEY, ...own, ...metastore.table.keyUses().keys()].map((id) => KEY_ROWS + id);
     if (encryptsAll || !reports.every((report) => report?.isForAll === false)) kept.push(ENCRYPT_ALL_ROW);
     return { added: wanted.filter((name) => !rows.has(name)), ended: [...rows].filter((name) => !kept.includes(name)) };
   }
@@ -186,13 +186,13 @@ export class KeyChoice {
   private notShared(id: string): CaskError {
     const lacking = [...(this.reports ?? [])].filter(([, report]) => !hasKey(report, id));
     const why = lacking.map(([url, report]) => `${url} ${report ? "lacks it" : "is down, or must be upgraded"}`);
-    const what = id === CLIENT_KEY ? "that they support keys of clients" : `the key ${id}`;
+    const what = id === CUSTOMER_KEY ? "that they support keys of clients" : `the key ${id}`;
     return new CaskError("DONT_KNOW", `all nodes must confirm ${what} once: ${why.join("; ")}`);
   }
 }
 
 function hasKey(report: EncryptionReport | null, id: string): boolean {
-  return report !== null && (id === CLIENT_KEY || report.keys.includes(id));
+  return report !== null && (id === CUSTOMER_KEY || report.keys.includes(id));
 }
 
 function unlessUnsettled(error: unknown): void {

@@ -2,10 +2,10 @@ import { timingSafeEqual } from "node:crypto";
 import { setImmediate as turn } from "node:timers/promises";
 import { CaskError } from "../core/errors.ts";
 import type { Random } from "../core/random.ts";
-import type { FileDetails } from "../metadata/object-version.ts";
+import type { ObjectDetails } from "../metadata/object-version.ts";
 import { Cipher } from "../replica/cipher.ts";
 import type { Encrypted } from "../replica/footer.ts";
-import { CLIENT_KEY, withPlainHashes } from "./hashes.ts";
+import { CUSTOMER_KEY, withPlainHashes } from "./hashes.ts";
 
 const ID_BYTES = 8;
 const SALT_BYTES = 16;
@@ -21,11 +21,11 @@ export interface ContentKey {
 }
 
 interface Described {
-  readonly details: FileDetails;
+  readonly details: ObjectDetails;
 }
 
-export function keyOfClient(cipher: Cipher, random: Random): ContentKey {
-  return { cipher, label: { key: CLIENT_KEY, check: checkOf(cipher, random.hex(SALT_BYTES)) } };
+export function keyOfCustomer(cipher: Cipher, random: Random): ContentKey {
+  return { cipher, label: { key: CUSTOMER_KEY, check: checkOf(cipher, random.hex(SALT_BYTES)) } };
 }
 
 function checkOf(cipher: Cipher, salt: string): string {
@@ -36,7 +36,7 @@ function checkOf(cipher: Cipher, salt: string): string {
 export class Keyring {
   private keys = new Map<string, ContentKey>();
   private lost: readonly string[] = [];
-  private readonly revealed = new WeakMap<FileDetails, FileDetails>();
+  private readonly revealed = new WeakMap<ObjectDetails, ObjectDetails>();
 
   /** `entries`: those of CASK_ENCRYPTION_KEYS. */
   constructor(entries: readonly string[] = []) {
@@ -52,7 +52,7 @@ export class Keyring {
       const key = cipher.derive("", "cask key id").toString("hex", 0, ID_BYTES);
       keys.set(key, { cipher, label: { key } });
     }
-    const missing = [...needed].find((id) => id !== CLIENT_KEY && !keys.has(id) && !lost.includes(id));
+    const missing = [...needed].find((id) => id !== CUSTOMER_KEY && !keys.has(id) && !lost.includes(id));
     if (missing !== undefined) {
       throw new CaskError(
         "BAD_CONFIG",
@@ -87,7 +87,7 @@ export class Keyring {
 
   /** Returns the key of a file, if it has one. Throws BAD_REQUEST unless the client has sent just the needed key. */
   keyOf({ details: { encryption } }: Described, ofClient?: Cipher): ContentKey | undefined {
-    if (encryption?.key !== CLIENT_KEY) {
+    if (encryption?.key !== CUSTOMER_KEY) {
       if (ofClient) throw new CaskError("BAD_REQUEST", "the file is not encrypted with the key of a client: send none");
       return encryption && this.master(encryption.key);
     }
@@ -97,35 +97,36 @@ export class Keyring {
     const { check = "" } = encryption;
     const [kept, made] = [Buffer.from(check), Buffer.from(checkOf(ofClient, check.slice(0, 2 * SALT_BYTES)))];
     if (kept.length === made.length && timingSafeEqual(kept, made))
-      return { cipher: ofClient, label: { key: CLIENT_KEY, check } };
+      return { cipher: ofClient, label: { key: CUSTOMER_KEY, check } };
     throw new CaskError("BAD_REQUEST", "the file is encrypted with another key than the one in the request");
   }
 
   /** Returns a file with the hashes that clients see. The result must never be stored. */
-  reveal<File extends Described>(file: File, ofClient?: Cipher): File {
-    const { details } = file;
-    if (!details.encryption?.hashes) return file;
+  reveal<File extends Described>(object: File, ofClient?: Cipher): File {
+    const { details } = object;
+    if (!details.encryption?.hashes) return object;
     const master = this.keys.get(details.encryption.key);
-    if (!master) return { ...file, details: withPlainHashes(details, ofClient && this.keyOf(file, ofClient)?.cipher) };
+    if (!master)
+      return { ...object, details: withPlainHashes(details, ofClient && this.keyOf(object, ofClient)?.cipher) };
     const known = this.revealed.get(details) ?? withPlainHashes(details, master.cipher);
     this.revealed.set(details, known);
-    return { ...file, details: known };
+    return { ...object, details: known };
   }
 
   /** Like `reveal`, but it throws DONT_KNOW for a missing key. Files with a lost one must be listed, to be deleted. */
-  listed<File extends Described>(file: File, ofClient?: Cipher): File {
-    const id = file.details.encryption?.key ?? CLIENT_KEY;
-    if (id !== CLIENT_KEY && !this.lost.includes(id)) this.master(id);
-    return this.reveal(file, ofClient);
+  listed<File extends Described>(object: File, ofClient?: Cipher): File {
+    const id = object.details.encryption?.key ?? CUSTOMER_KEY;
+    if (id !== CUSTOMER_KEY && !this.lost.includes(id)) this.master(id);
+    return this.reveal(object, ofClient);
   }
 
   /** Like `listed`, in steps. */
   async revealAll<File extends Described>(files: readonly File[], ofClient?: Cipher): Promise<File[]> {
     const all: File[] = [];
     let count = 0;
-    for (const file of files) {
-      all.push(this.listed(file, ofClient));
-      if (file.details.encryption && ++count % STEP_COUNT === 0) await turn();
+    for (const object of files) {
+      all.push(this.listed(object, ofClient));
+      if (object.details.encryption && ++count % STEP_COUNT === 0) await turn();
     }
     return all;
   }

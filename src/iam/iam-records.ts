@@ -1,6 +1,6 @@
 import type { AccessKey } from "../core/access-key.ts";
 import { SYSTEM_BUCKET } from "../metadata/object-version.ts";
-import type { Directory } from "../metadata/store/metadata-store.ts";
+import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import type { Sealed } from "./seal.ts";
 
 const KEYS = "keys/";
@@ -28,11 +28,11 @@ export interface SealedPolicy {
  * The rows of access keys and policies. That of a key is written once. Its encrypted secrets, its status and each of
  * its policies have their own. So changes through two nodes both count, and none brings back a removed key.
  */
-export class KeyRows {
-  private readonly directory: Directory;
+export class IamRecords {
+  private readonly metastore: MetadataStore;
 
-  constructor(directory: Directory) {
-    this.directory = directory;
+  constructor(metastore: MetadataStore) {
+    this.metastore = metastore;
   }
 
   /** In the order of their names. */
@@ -51,11 +51,11 @@ export class KeyRows {
     for (const policy of policies) await this.setAttached(key.id, policy, true);
     if (isDisabled) await this.setDisabled(key.id, true);
     for (const [sealId, text] of Object.entries(sealed)) await this.addSecret(key.id, sealId, text);
-    await this.directory.add(SYSTEM_BUCKET, KEYS + name, { value: JSON.stringify(key) });
+    await this.metastore.add(SYSTEM_BUCKET, KEYS + name, { value: JSON.stringify(key) });
   }
 
   addSecret(id: string, sealId: string, value: string): Promise<void> {
-    return this.directory.add(SYSTEM_BUCKET, `${SECRETS}${id}/${sealId}`, { value });
+    return this.metastore.add(SYSTEM_BUCKET, `${SECRETS}${id}/${sealId}`, { value });
   }
 
   async remove(key: SealedKey): Promise<void> {
@@ -89,12 +89,12 @@ export class KeyRows {
 
   private async set(name: string, value: string | null): Promise<void> {
     await (value === null
-      ? this.directory.write("remove", SYSTEM_BUCKET, name)
-      : this.directory.add(SYSTEM_BUCKET, name, { value }));
+      ? this.metastore.write("remove", SYSTEM_BUCKET, name)
+      : this.metastore.add(SYSTEM_BUCKET, name, { value }));
   }
 
   private below(prefix: string): [name: string, value: string][] {
-    const { files } = this.directory.table.list(SYSTEM_BUCKET, { prefix, limit: Number.MAX_SAFE_INTEGER });
+    const { files } = this.metastore.table.list(SYSTEM_BUCKET, { prefix, limit: Number.MAX_SAFE_INTEGER });
     return files.map(({ name, details }) => [name.slice(prefix.length), details.metadata["value"] as string]);
   }
 }

@@ -3,7 +3,7 @@ import { type AccessKey, ANONYMOUS, SECRET_MIN_CHARS } from "../core/access-key.
 import { checkBucket } from "../core/bucket-name.ts";
 import { CaskError } from "../core/errors.ts";
 import { grantsOf } from "../core/grants.ts";
-import { checkName } from "../metadata/object-key.ts";
+import { checkObjectKey } from "../metadata/object-key.ts";
 
 const BUCKETS_MAX_COUNT = 100;
 const SECRET_MAX_CHARS = 128;
@@ -68,6 +68,6 @@ export function checkKey(key: NewKey, needsRights: boolean): void {
   }
   for (const { bucket, prefix } of grants) {
     if (bucket !== null) checkBucket(bucket);
-    if (prefix !== "") checkName(prefix);
+    if (prefix !== "") checkObjectKey(prefix);
   }
 }

@@ -6,9 +6,9 @@ import type { StepResult } from "../core/async/worker.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import type { Random } from "../core/random.ts";
 import type { Services } from "../core/services.ts";
-import { type Agreement, NO_CHANGE } from "../metadata/replication/replicator.ts";
-import type { Directory } from "../metadata/store/metadata-store.ts";
-import { KeyRows, type SealedKey } from "./iam-records.ts";
+import { NO_CHANGE, type Replicator } from "../metadata/replication/replicator.ts";
+import type { MetadataStore } from "../metadata/store/metadata-store.ts";
+import { IamRecords, type SealedKey } from "./iam-records.ts";
 import { checkKey, checkSecret, contextInBackup, contextOf, hasState, keyIn, type NewKey } from "./key-validation.ts";
 import { type Seal, Seals } from "./seal.ts";
 
@@ -38,8 +38,8 @@ export interface KeySettings {
 export interface StoredKeysOptions extends Services, KeySettings {
   /** See `Seals`. */
   readonly formerSecrets?: readonly string[] | undefined;
-  readonly directory: Directory;
-  readonly agreement: Pick<Agreement, "isReady" | "hear" | "hasHeardKeysWithin" | "areMostLive" | "write">;
+  readonly metastore: MetadataStore;
+  readonly replicator: Pick<Replicator, "isReady" | "pull" | "hasPulledIamWithin" | "areMostLive" | "write">;
   readonly view: () => ClusterView;
   readonly random: Random;
 }
@@ -52,7 +52,7 @@ export interface ListedKey extends NewKey {
 }
 
 interface Known {
-  /** `Directory.settingsChanges` when the rows were read. */
+  /** `MetadataStore.recordChanges` when the rows were read. */
   readonly asOf: number;
   /** When the next of the keys ends. */
   readonly untilMs: number;
@@ -71,7 +71,7 @@ export class StoredKeys {
   /** Replaced when the cluster secrets change. */
   seals: Seals;
   private readonly options: StoredKeysOptions;
-  private readonly rows: KeyRows;
+  private readonly rows: IamRecords;
   private readonly mutex = new KeyedMutex();
   private configured: readonly AccessKey[] = [];
   private secrets: readonly string[] = [];
@@ -87,7 +87,7 @@ export class StoredKeys {
 
   constructor(options: StoredKeysOptions) {
     this.options = options;
-    this.rows = new KeyRows(options.directory);
+    this.rows = new IamRecords(options.metastore);
     this.seals = new Seals([], options.random);
     this.renew(options);
   }
@@ -123,11 +123,13 @@ export class StoredKeys {
 
   /** False while this node may have missed a change. It finds no key then. */
   get isCertain(): boolean {
-    const { agreement } = this.options;
+    const { replicator } = this.options;
     if (!this.needsLease && this.missingSetting !== null) return true;
     if (!this.refresh()) return false;
     // Without keys, the lease is not renewed. Others announce the first one, and a node that returns fetches it.
-    return agreement.hasHeardKeysWithin(LEASE_MS) || (!this.needsLease && agreement.isReady && agreement.areMostLive);
+    return (
+      replicator.hasPulledIamWithin(LEASE_MS) || (!this.needsLease && replicator.isReady && replicator.areMostLive)
+    );
   }
 
   /** Must resolve before this node confirms new keys, so that they work at once. */
@@ -192,9 +194,9 @@ export class StoredKeys {
 
   /** Makes a key, by default with a random secret. Rejects with PRECONDITION_FAILED if the name is in use. */
   async add(key: NewKey, secret?: string): Promise<AccessKey> {
-    const { random, directory } = this.options;
+    const { random, metastore } = this.options;
     const made = { ...key, secret: secret ?? random.hex(SECRET_BYTES) };
-    await this.store(made, directory.clock.wallMs(), !key.policies);
+    await this.store(made, metastore.clock.wallMs(), !key.policies);
     return made;
   }
 
@@ -242,7 +244,7 @@ export class StoredKeys {
       checkSecret(secret, key);
       await this.addRow(
         { ...key, secret },
-        this.options.directory.clock.wallMs(),
+        this.options.metastore.clock.wallMs(),
         all.filter((row) => row !== former),
       );
       if (former) await rows.removeParts(former);
@@ -254,13 +256,13 @@ export class StoredKeys {
   }
 
   /** Like `change`, for the status or the policies of a key. */
-  restrict(name: string, write: (rows: KeyRows, key: SealedKey) => Promise<void>): Promise<void> {
+  restrict(name: string, write: (rows: IamRecords, key: SealedKey) => Promise<void>): Promise<void> {
     return this.change(async (rows) => {
       if (this.isConfigured(name))
         throw new CaskError("BAD_REQUEST", `${name} is in CASK_ACCESS_KEYS: change it there`);
       const find = () => rows.all().find((row) => row.name === name);
       const before = find();
-      if (!before) throw noSuchKey(name);
+      if (!before) throw noSuchAccessKey(name);
       await write(rows, before);
       const after = find();
       if (after && hasState(after)) await this.hideFromOlderNodes(after);
@@ -268,7 +270,7 @@ export class StoredKeys {
   }
 
   /** Changes current rows. Resolves when no node decides by the former ones, also none that is cut off. */
-  async change<T>(write: (rows: KeyRows) => Promise<T>): Promise<T> {
+  async change<T>(write: (rows: IamRecords) => Promise<T>): Promise<T> {
     const { view, clock } = this.options;
     this.checkSettings();
     const result = await this.mutex.run(ALL, () => this.current().then(() => write(this.rows)));
@@ -327,17 +329,17 @@ export class StoredKeys {
 
   /** Returns how many nodes have all changes of this one. */
   private async acknowledged(otherwise: string): Promise<number> {
-    const { agreement } = this.options;
+    const { replicator } = this.options;
     try {
-      return await agreement.write({ ...NO_CHANGE, quorum: "majority" });
+      return await replicator.write({ ...NO_CHANGE, quorum: "majority" });
     } catch (error) {
-      await agreement.write({ ...NO_CHANGE, quorum: 1 });
+      await replicator.write({ ...NO_CHANGE, quorum: 1 });
       throw new CaskError("TOO_FEW_COPIES", `${messageOf(error)}. ${otherwise}`);
     }
   }
 
   private async renewLease(): Promise<boolean> {
-    return (await this.options.agreement.hear("keys")).length === 0;
+    return (await this.options.replicator.pull("keys")).length === 0;
   }
 
   /** Returns the keys after all acknowledged changes. Rejects with DONT_KNOW. */
@@ -356,13 +358,13 @@ export class StoredKeys {
       return missing.map((seal) => this.rows.addSecret(row.id, seal.id, encrypt(seal)));
     });
     await Promise.all(writes);
-    if (writes.length > 0) await this.options.agreement.write({ ...NO_CHANGE, quorum: 1 });
+    if (writes.length > 0) await this.options.replicator.write({ ...NO_CHANGE, quorum: 1 });
   }
 
   /** Reads the rows if they may have changed. Returns false if that fails: configured keys must still work. */
   private refresh(): boolean {
-    const { directory, log } = this.options;
-    const [before, asOf] = [this.known, directory.settingsChanges];
+    const { metastore, log } = this.options;
+    const [before, asOf] = [this.known, metastore.recordChanges];
     if (before.asOf === asOf && !this.isOver(before.untilMs)) return true;
     try {
       const rows = this.rows.all();
@@ -402,7 +404,7 @@ export class StoredKeys {
   }
 
   private isOver(endMs: number): boolean {
-    return Number.isFinite(endMs) && endMs <= this.options.directory.clock.wallMs();
+    return Number.isFinite(endMs) && endMs <= this.options.metastore.clock.wallMs();
   }
 
   private isConfigured(name: string): boolean {
@@ -417,7 +419,7 @@ export function uncertainKeys(): CaskError {
 }
 
 /** Not NOT_FOUND: clients take a 404 of these routes for a node that lacks the route. */
-export function noSuchKey(name: string): CaskError {
+export function noSuchAccessKey(name: string): CaskError {
   return new CaskError("BAD_REQUEST", `there is no stored access key ${name.slice(0, 100)}`);
 }
 

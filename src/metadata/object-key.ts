@@ -1,24 +1,24 @@
 import { CaskError } from "../core/errors.ts";
 import { after } from "./store/lists.ts";
 
-export const NAME_MAX_BYTES = 1_024;
+export const OBJECT_KEY_MAX_BYTES = 1_024;
 
 /** Longer than any name, and made of the last character. */
-const BEHIND_ALL = "\u{10ffff}".repeat(NAME_MAX_BYTES / 4 + 1);
+const BEHIND_ALL = "\u{10ffff}".repeat(OBJECT_KEY_MAX_BYTES / 4 + 1);
 
 /** XML can't express these, so lists would be unreadable. macOS makes files named `Icon\r`. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: these are rejected
 const CONTROL_CHARACTERS = /[\u0000-\u0008\u000b\u000c\u000e-\u001f\ufffe\uffff]/;
 
 /** Throws BAD_REQUEST for a name that no file can have. Names are never paths on this node. */
-export function checkName(name: string): void {
+export function checkObjectKey(name: string): void {
   const problem = problemOf(name);
   if (problem) throw new CaskError("BAD_REQUEST", `the file name ${problem}`);
 }
 
 function problemOf(name: string): string | null {
   if (name === "") return "is missing";
-  if (Buffer.byteLength(name) > NAME_MAX_BYTES) return `is longer than ${NAME_MAX_BYTES} bytes`;
+  if (Buffer.byteLength(name) > OBJECT_KEY_MAX_BYTES) return `is longer than ${OBJECT_KEY_MAX_BYTES} bytes`;
   if (CONTROL_CHARACTERS.test(name)) return "contains control characters";
   return isInBucket(name) ? null : "leaves its bucket or names no file in it: check its dots and slashes";
 }
@@ -38,7 +38,7 @@ function isInBucket(name: string): boolean {
  * Returns where a list continues after a name. If that is a folder in the list, or is in one, the whole
  * folder is left out. A file may have the name of the listed folder, which is the prefix.
  */
-export function nameAfter(last: string, prefix: string, delimiter: string): string {
+export function keyAfter(last: string, prefix: string, delimiter: string): string {
   if (last === "") return "";
   const at = delimiter === "" || !last.startsWith(prefix) ? -1 : last.indexOf(delimiter, prefix.length);
   return at < 0 ? `${last}\0` : (after(last.slice(0, at + delimiter.length)) ?? BEHIND_ALL);

@@ -3,7 +3,7 @@ import type { VersionRecord } from "../peer/replication-protocol.ts";
 import type { Encrypted } from "../replica/footer.ts";
 
 /** One blob of a file. Small files have one, files of multipart uploads have several. */
-export interface FilePart {
+export interface ObjectPart {
   readonly key: Key;
   /** Bytes of the file in this blob. */
   readonly sizeBytes: number;
@@ -21,7 +21,7 @@ export interface FilePart {
 export type Acl = "private" | "public-read";
 
 /** What can be changed without a new upload. */
-export interface FileFacts {
+export interface ObjectAttributes {
   /** Undefined: as the bucket. */
   readonly acl?: Acl | undefined;
   /** Tags of S3. */
@@ -42,8 +42,8 @@ export interface Lock {
 }
 
 /** Stored as JSON, because few queries filter by it. */
-export interface FileDetails extends FileFacts, Lock {
-  readonly parts: readonly FilePart[];
+export interface ObjectDetails extends ObjectAttributes, Lock {
+  readonly parts: readonly ObjectPart[];
   /** Hash of the content, 40 hexadecimal digits. */
   readonly sha1: string;
   /** If it is not the SHA-1: clients of S3 expect the MD5. */
@@ -70,7 +70,7 @@ export interface FileDetails extends FileFacts, Lock {
   /** When the entry of a build cache was last used, about. Missing if that was never noted. */
   readonly usedMs?: number;
   /** When each fact was last changed after the upload. */
-  readonly setMs?: Readonly<Partial<Record<keyof FileFacts | keyof Lock, number>>>;
+  readonly setMs?: Readonly<Partial<Record<keyof ObjectAttributes | keyof Lock, number>>>;
   /** True: versioning was enabled. Otherwise it is a *null version*. False: versioning was suspended. */
   readonly isVersioned?: boolean | undefined;
   /** When it expired, was evicted, or was deleted by its id. `endTimesMs` is like `timesMs`. */
@@ -96,19 +96,19 @@ export interface FileDetails extends FileFacts, Lock {
 }
 
 /** One upload of a file. */
-export interface FileVersion extends Omit<VersionRecord, "details" | "series" | "number" | "goneMs"> {
+export interface ObjectVersion extends Omit<VersionRecord, "details" | "series" | "number" | "goneMs"> {
   /** When this node learned of the state. All nodes have the same time for `gone`. */
   readonly changedMs: number;
-  readonly details: FileDetails;
+  readonly details: ObjectDetails;
   /** The node could not make sure that the name still shows it. */
   readonly isStale?: true;
 }
 
 /** Rows have no column for their kind. A delete marker has this size. */
-export const HIDDEN = -1;
+export const MARKER_SIZE = -1;
 
-export function isMarker({ sizeBytes }: Pick<FileVersion, "sizeBytes">): boolean {
-  return sizeBytes === HIDDEN;
+export function isDeleteMarker({ sizeBytes }: Pick<ObjectVersion, "sizeBytes">): boolean {
+  return sizeBytes === MARKER_SIZE;
 }
 
 /** CASK_STALE_READS. */
@@ -124,7 +124,7 @@ export interface Rule {
   readonly isForAll: boolean;
 }
 
-type Expiring = Pick<FileVersion, "expiresMs" | "details">;
+type Expiring = Pick<ObjectVersion, "expiresMs" | "details">;
 
 /** Returns when a file expires, as its upload said or by the rule. Null: never. */
 export function expiryOf({ expiresMs, details }: Expiring, { ttlSeconds, isForAll }: Rule): number | null {
@@ -134,15 +134,15 @@ export function expiryOf({ expiresMs, details }: Expiring, { ttlSeconds, isForAl
   return applies ? details.modifiedMs + 1_000 * ttlSeconds : null;
 }
 
-export function isExpired(file: Expiring, rule: Rule, nowMs: number): boolean {
-  return (expiryOf(file, rule) ?? Number.POSITIVE_INFINITY) <= nowMs;
+export function isExpired(object: Expiring, rule: Rule, nowMs: number): boolean {
+  return (expiryOf(object, rule) ?? Number.POSITIVE_INFINITY) <= nowMs;
 }
 
 /** The bucket of Cockatiel's clients. */
 export const COCKATIEL_BUCKET = "cockatiel";
 
 /** Identifies the content, without quotes. */
-export function etagOf({ details }: Pick<FileVersion, "details">): string {
+export function etagOf({ details }: Pick<ObjectVersion, "details">): string {
   return details.etag ?? details.sha1;
 }
 
@@ -150,14 +150,14 @@ export function etagOf({ details }: Pick<FileVersion, "details">): string {
 export const SYSTEM_BUCKET = "";
 
 /** The id that clients see. A name has at most one version with the id `null`. */
-export function versionIdOf({ id, details }: Pick<FileVersion, "id" | "details">): string {
+export function versionIdOf({ id, details }: Pick<ObjectVersion, "id" | "details">): string {
   return details.isVersioned ? id : "null";
 }
 
 /**
- * A value of `NewFile.expected` that only this version fulfils, with these tags, this ACL and this lock.
+ * A value of `NewObject.expected` that only this version fulfils, with these tags, this ACL and this lock.
  * Nodes that can't encrypt don't know it.
  */
-export function exactly({ id, details }: Pick<FileVersion, "id" | "details">): string {
+export function exactly({ id, details }: Pick<ObjectVersion, "id" | "details">): string {
   return `${id},${Object.values(details.setMs ?? {})}`; // no ETag in a header has a comma
 }

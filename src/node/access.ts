@@ -10,8 +10,8 @@ import type { Buckets } from "../buckets/buckets.ts";
 import { Worker } from "../core/async/worker.ts";
 import { LEASE_MS, StoredKeys } from "../iam/stored-keys.ts";
 import { StoredPolicies } from "../iam/stored-policies.ts";
-import type { Agreement } from "../metadata/replication/replicator.ts";
-import type { Directory } from "../metadata/store/metadata-store.ts";
+import type { Replicator } from "../metadata/replication/replicator.ts";
+import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import { type Members, secretsOf } from "./members.ts";
 import type { Replicas } from "./replicas.ts";
@@ -19,9 +19,9 @@ import type { Replicas } from "./replicas.ts";
 interface AccessParts extends Required<NodeDependencies> {
   readonly replicas: Pick<Replicas, "identity">;
   readonly members: Pick<Members, "cluster">;
-  readonly directory: Directory;
-  readonly agreement: Agreement;
-  readonly named: { readonly files: { readonly buckets: Buckets } };
+  readonly metastore: MetadataStore;
+  readonly replicator: Replicator;
+  readonly named: { readonly objects: { readonly buckets: Buckets } };
 }
 
 /** The parts that decide who may do what. */
@@ -29,8 +29,8 @@ export function buildAccess({
   config,
   replicas,
   members,
-  directory,
-  agreement,
+  metastore,
+  replicator,
   named,
   machine,
   clock,
@@ -45,15 +45,15 @@ export function buildAccess({
   const closedBecause = () => members.cluster.keyComparison.closedBecause;
   const stored = new StoredKeys({
     ...services,
-    directory,
-    agreement,
+    metastore,
+    replicator,
     view: () => members.cluster.view(),
     configured: keys,
     secrets: secretsOf(config),
     formerSecrets: machine.drive?.attributes.formerSecrets,
   });
-  agreement.exchange.onSettings = () => stored.renewIfEnded();
-  const buckets = new BucketStatements({ ...services, buckets: named.files.buckets, agreement });
+  replicator.exchange.onSettings = () => stored.renewIfEnded();
+  const buckets = new BucketStatements({ ...services, buckets: named.objects.buckets, replicator });
   const policies = new StoredPolicies(stored);
   const {
     CASK_OPENID_URL: url,

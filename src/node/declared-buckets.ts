@@ -5,9 +5,9 @@ import type { Config } from "../config/config.ts";
 import type { StepResult } from "../core/async/worker.ts";
 import { hasCode, messageOf } from "../core/errors.ts";
 import type { Services } from "../core/services.ts";
-import type { Agreement } from "../metadata/replication/replicator.ts";
-import type { Files } from "../objects/objects.ts";
-import { withPublicFolders } from "../s3/buckets/public-prefixes.ts";
+import type { Replicator } from "../metadata/replication/replicator.ts";
+import type { Objects } from "../objects/objects.ts";
+import { withPublicPrefixes } from "../s3/buckets/public-prefixes.ts";
 
 const LOOK_EVERY_MS = 250;
 const RETRY_EVERY_MS = 2_000;
@@ -19,8 +19,8 @@ interface DeclaredOptions extends Services {
   readonly config: Pick<Config, "CASK_BUCKETS" | "CASK_PUBLIC_FOLDERS">;
   readonly cluster: Pick<Cluster, "joined" | "nodeInfo">;
   readonly hasGossip: boolean;
-  readonly agreement: Pick<Agreement, "isComplete" | "read">;
-  readonly files: Pick<Files, "buckets" | "bucketRequests">;
+  readonly replicator: Pick<Replicator, "isComplete" | "read">;
+  readonly objects: Pick<Objects, "buckets" | "bucketRequests">;
 }
 
 /** Creates what CASK_BUCKETS and CASK_PUBLIC_FOLDERS name, once after each start. Deletes nothing. */
@@ -42,7 +42,7 @@ export class DeclaredBuckets {
 
   /** Whether clients should wait for a bucket that is missing. */
   get areAwaited(): boolean {
-    const { buckets } = this.options.files;
+    const { buckets } = this.options.objects;
     return this.ageMs < UNREADY_MAX_MS && [...this.pending].some((bucket) => !buckets.exists(bucket));
   }
 
@@ -66,15 +66,15 @@ export class DeclaredBuckets {
 
   /** An empty node may be a member with a new disk. With a bucket of its own, its cluster would refuse it. */
   private get knowsCluster(): boolean {
-    const { cluster, agreement, hasGossip } = this.options;
-    if (!cluster.joined || !agreement.isComplete) return false;
+    const { cluster, replicator, hasGossip } = this.options;
+    if (!cluster.joined || !replicator.isComplete) return false;
     return !hasGossip || cluster.nodeInfo().has_data || this.ageMs >= FOUND_WITHIN_MS;
   }
 
   private async complete(bucket: string): Promise<void> {
-    const { agreement, files, clock, log } = this.options;
-    const [exists, settings] = await agreement.read(
-      () => [files.buckets.exists(bucket), files.buckets.settings(bucket)] as const,
+    const { replicator, objects, clock, log } = this.options;
+    const [exists, settings] = await replicator.read(
+      () => [objects.buckets.exists(bucket), objects.buckets.settings(bucket)] as const,
     );
     const policy = this.missingPolicy(bucket, settings);
     if (exists && !policy) return;
@@ -83,10 +83,10 @@ export class DeclaredBuckets {
     const how = { yields: !settings.policy };
     try {
       // In one change, because other nodes may make the same one at the same time.
-      await files.bucketRequests.set(bucket, { ...created, ...policy }, how);
+      await objects.bucketRequests.set(bucket, { ...created, ...policy }, how);
     } catch (error) {
       // Only the policy waits for the upgrade of older nodes.
-      if (!exists && hasCode(error, "NOT_BUILT")) await files.bucketRequests.set(bucket, created, how);
+      if (!exists && hasCode(error, "NOT_BUILT")) await objects.bucketRequests.set(bucket, created, how);
       throw error;
     }
     log.info({}, exists ? `made the declared folders of ${bucket} public` : `created the declared bucket ${bucket}`);
@@ -95,7 +95,7 @@ export class DeclaredBuckets {
   private missingPolicy(bucket: string, settings: BucketSettings): Partial<BucketSettings> | null {
     const folders = this.options.config.CASK_PUBLIC_FOLDERS.filter((folder) => folder.bucket === bucket);
     try {
-      const policy = folders.length === 0 ? null : withPublicFolders(bucket, settings.policy, folders);
+      const policy = folders.length === 0 ? null : withPublicPrefixes(bucket, settings.policy, folders);
       const blocked = policy && blocksPolicies(settings);
       if (blocked) throw new Error(`${blocked}. Remove the block, or the entry of CASK_PUBLIC_FOLDERS`);
       return policy;

@@ -11,12 +11,12 @@ import type { NodeParts } from "./parts.ts";
 /** A node that stops waits so long for the answers of webhooks, and as long again to save its cursors. */
 const STOP_WAIT_MS = 3_000;
 
-interface EventsOptions extends Services, Pick<NodeParts, "directory" | "named" | "members" | "authorities"> {
+interface EventsOptions extends Services, Pick<NodeParts, "metastore" | "named" | "members" | "authorities"> {
   readonly config: Config;
   readonly metrics: Metrics;
 }
 
-export function buildEvents({ config, directory, named, members, authorities, metrics, clock, log }: EventsOptions) {
+export function buildEvents({ config, metastore, named, members, authorities, metrics, clock, log }: EventsOptions) {
   const targets = new Targets({
     webhooks: config.CASK_WEBHOOKS,
     region: config.CASK_S3_API_REGION,
@@ -24,9 +24,9 @@ export function buildEvents({ config, directory, named, members, authorities, me
     clock,
   });
   const webhooks = new Webhooks({
-    directory,
-    agreement: named.agreement,
-    reader: named.files.events,
+    metastore,
+    replicator: named.replicator,
+    reader: named.objects.events,
     view: () => members.cluster.view(),
     send: (event, rule) => targets.send(event, rule),
     count: (target, result) => metrics.events.inc({ target, result }),

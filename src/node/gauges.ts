@@ -7,7 +7,7 @@ type Repair = ReturnType<HttpContext["antiEntropy"]["status"]>;
 /** What the metrics show. Those of sources that are null are omitted. */
 export type MetricSources = Pick<
   HttpContext,
-  "cluster" | "writes" | "gossip" | "antiEntropy" | "indexStatus" | "cache" | "s3Figures" | "lostFiles" | "files"
+  "cluster" | "writes" | "gossip" | "antiEntropy" | "indexStatus" | "cache" | "s3Figures" | "lostFiles" | "objects"
 >;
 
 export function addGauges(metrics: Metrics, sources: MetricSources): void {
@@ -29,21 +29,21 @@ export function addGauges(metrics: Metrics, sources: MetricSources): void {
   addGossip(metrics, sources);
 }
 
-function addFiles(metrics: Metrics, { lostFiles, files }: MetricSources): void {
+function addFiles(metrics: Metrics, { lostFiles, objects }: MetricSources): void {
   const unavailable = "Files whose bytes only nodes that do not respond may have";
   metrics.gauge("cask_files_lost", "Files whose bytes no node has", () => lostFiles.counts?.lost ?? null);
   metrics.gauge("cask_files_unavailable", unavailable, () => lostFiles.counts?.unavailable ?? null);
   metrics.gauge(
     "cask_stale_reads",
     "Answers about names that may have been out of date",
-    () => files.status().stale_reads,
+    () => objects.status().stale_reads,
   );
 }
 
-function addBackup(metrics: Metrics, { files }: MetricSources): void {
+function addBackup(metrics: Metrics, { objects }: MetricSources): void {
   const gauge = (name: string, help: string, field: "age_seconds" | "overdue" | "problems") =>
     metrics.gauge(name, help, () => {
-      const last = files.backups.last();
+      const last = objects.backups.last();
       return last && Number(last[field]);
     });
   gauge("cask_backup_age_seconds", "Time since the last backup ended", "age_seconds");

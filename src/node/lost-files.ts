@@ -1,7 +1,7 @@
 import { CACHE_BUCKET } from "../access/access.ts";
 import { Worker } from "../core/async/worker.ts";
 import { hasCode } from "../core/errors.ts";
-import type { Files } from "../objects/objects.ts";
+import type { Objects } from "../objects/objects.ts";
 import { LostFiles } from "../repair/lost-files.ts";
 import type { NodeParts } from "./parts.ts";
 
@@ -9,7 +9,7 @@ const LOOK_EVERY_MS = 1_000;
 
 export function buildLostFiles({
   config,
-  named: { files },
+  named: { objects },
   members,
   replicas,
   foreground,
@@ -19,8 +19,8 @@ export function buildLostFiles({
 }: NodeParts) {
   const lostFiles = new LostFiles({
     // Builds make entries again, and one copy is enough for them.
-    pages: () => pagesOf(files, [CACHE_BUCKET, ...config.CASK_CACHE_SPACES]),
-    isCurrent: ({ bucket, name, id }) => files.current(bucket, name)?.id === id || files.history.isOld(id),
+    pages: () => pagesOf(objects, [CACHE_BUCKET, ...config.CASK_CACHE_SPACES]),
+    isCurrent: ({ bucket, name, id }) => objects.current(bucket, name)?.id === id || objects.history.isOld(id),
     view: () => members.cluster.view(),
     ownLosses: () => replicas.localPeer.quarantinedCount + replicas.backend.vanishedCount,
     foreground,
@@ -31,15 +31,16 @@ export function buildLostFiles({
   return { lostFiles, worker: new Worker({ name: "lost files", intervalMs: LOOK_EVERY_MS, step, clock, random, log }) };
 }
 
-async function* pagesOf(files: Files, leftOut: readonly string[]) {
+async function* pagesOf(objects: Objects, leftOut: readonly string[]) {
   // Lists are uncertain exactly when so many nodes are down that files may be unavailable.
-  const buckets = await files.bucketRequests.list().catch((error: unknown) => {
-    if (!hasCode(error, "DONT_KNOW") || !files.listStatus.isComplete) throw error;
-    return files.buckets.list();
+  const buckets = await objects.bucketRequests.list().catch((error: unknown) => {
+    if (!hasCode(error, "DONT_KNOW") || !objects.metadataStatus.isComplete) throw error;
+    return objects.buckets.list();
   });
   for (const bucket of buckets.filter((each) => !leftOut.includes(each))) {
-    if (files.buckets.hasVersioning(bucket)) {
-      for await (const page of files.history.known(bucket, true)) yield page.filter(({ sizeBytes }) => sizeBytes >= 0);
-    } else yield* files.known(bucket);
+    if (objects.buckets.hasVersioning(bucket)) {
+      for await (const page of objects.history.known(bucket, true))
+        yield page.filter(({ sizeBytes }) => sizeBytes >= 0);
+    } else yield* objects.known(bucket);
   }
 }

@@ -14,7 +14,7 @@ import { Keyring } from "../encryption/keyring.ts";
 import { batched } from "../http/server/batched.ts";
 import { requestLog } from "../http/server/request-log.ts";
 import { HttpServer } from "../http/server/server.ts";
-import type { Directory } from "../metadata/store/metadata-store.ts";
+import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { s3Handler } from "../s3/handler.ts";
 import { audited } from "../serving/audit/audit.ts";
 import { notReadyBecause } from "../serving/status/readiness.ts";
@@ -27,7 +27,7 @@ import { buildEvents } from "./events.ts";
 import { addGauges } from "./gauges.ts";
 import { buildLostFiles } from "./lost-files.ts";
 import { thisMachine } from "./machine.ts";
-import { openDirectory } from "./objects.ts";
+import { openMetadataStore } from "./objects.ts";
 import { buildParts, type NodeParts, startParts, stopParts } from "./parts.ts";
 import { settingsRenewal } from "./renewal.ts";
 import type { Condition, Supervisable } from "./supervised.ts";
@@ -74,13 +74,13 @@ export async function createNode(dependencies: NodeDependencies): Promise<CaskNo
     onNotice: (message) => log.warn({}, message),
     onLost: dependencies.onFatal,
   });
-  let directory: Directory | undefined;
+  let metastore: MetadataStore | undefined;
   try {
-    directory = await openDirectory(all);
-    new Keyring().renew(config.CASK_ENCRYPTION_KEYS, directory.table.keyUses().keys());
-    return withServers(await buildParts(all, opened, directory));
+    metastore = await openMetadataStore(all);
+    new Keyring().renew(config.CASK_ENCRYPTION_KEYS, metastore.table.keyUses().keys());
+    return withServers(await buildParts(all, opened, metastore));
   } catch (error) {
-    await directory?.close();
+    await metastore?.close();
     await opened.backend.close();
     throw error;
   }
@@ -95,7 +95,7 @@ interface Parts extends NodeParts, ReturnType<typeof buildEvents> {
 }
 
 function withServers(built: NodeParts): CaskNode {
-  const guards = buildAccess({ ...built, agreement: built.named.agreement });
+  const guards = buildAccess({ ...built, replicator: built.named.replicator });
   const { lostFiles, worker } = buildLostFiles(built);
   const { cluster, gossip } = built.members;
   const declaredBuckets = new DeclaredBuckets({ ...built, ...built.named, cluster, hasGossip: gossip !== null });
@@ -121,7 +121,7 @@ function withServers(built: NodeParts): CaskNode {
   const servers = buildServers(parts);
   const onKeysChange = () => {
     servers.dashboard.stop(); // its viewers are checked when they reconnect
-    built.named.files.feed.recheck();
+    built.named.objects.feed.recheck();
   };
   guards.storedKeys.onRemoval = onKeysChange;
   const renewSettings = settingsRenewal({
@@ -129,7 +129,7 @@ function withServers(built: NodeParts): CaskNode {
     ...built.named,
     ...guards,
     targets: parts.targets,
-    renewEncryption: (keys) => built.named.files.keyChoice.renew(keys),
+    renewEncryption: (keys) => built.named.objects.keySelector.renew(keys),
     encryptionWorker: built.named.workers.find(({ name }) => name === "encryption"),
     onChange: onKeysChange,
   });
@@ -143,9 +143,9 @@ function withServers(built: NodeParts): CaskNode {
     condition: () => conditionOf(parts),
     metrics: async () => (await built.metrics.page()).text,
     async createBucket(name) {
-      const { files } = built.named;
-      await files.bucketRequests.set(name, {
-        createdMs: files.buckets.settings(name).createdMs ?? built.clock.wallMs(),
+      const { objects } = built.named;
+      await objects.bucketRequests.set(name, {
+        createdMs: objects.buckets.settings(name).createdMs ?? built.clock.wallMs(),
       });
     },
     async renew(read) {
@@ -155,7 +155,7 @@ function withServers(built: NodeParts): CaskNode {
     },
     async stop() {
       await parts.stopWebhooks(); // before the node leaves, and another one goes on from its cursors
-      built.named.files.feed.stop();
+      built.named.objects.feed.stop();
       await stopParts(parts, () => Promise.all(listening(servers).map((server) => server.stop())));
       await parts.auditFile?.stop();
     },
@@ -173,7 +173,7 @@ function conditionOf({
     notReadyBecause({ cluster, writes, join: gossip?.join ?? null, put: blobs.put, declaredBuckets }) === null;
   return {
     isReady,
-    isHealthy: isReady && named.agreement.isReady && writes.isWriteable,
+    isHealthy: isReady && named.replicator.isReady && writes.isWriteable,
     hasDriveFailed: writes.isFailing,
     liveCount: cluster.view().nodes.filter(({ live }) => live).length,
   };
@@ -193,10 +193,10 @@ async function start(parts: Parts, { main, s3, cockatiel }: Servers) {
     const createsBuckets = !gossip && !declaredBuckets.isDone;
     // With a majority quorum, a node confirms no write until its metadata is complete.
     const isOnlyVoter =
-      parts.named.agreement.needsMajority && config.CASK_NEIGHBORS.length + cluster.members().length === 0;
+      parts.named.replicator.needsMajority && config.CASK_NEIGHBORS.length + cluster.members().length === 0;
     if (createsBuckets || isOnlyVoter) {
       // These rounds complete a new list of names. After an error, their worker repeats them and logs it.
-      while ((await parts.named.agreement.rounds.step().catch(() => "idle")) === "busy");
+      while ((await parts.named.replicator.rounds.step().catch(() => "idle")) === "busy");
     }
     if (createsBuckets) await declaredBuckets.step();
     return Promise.all([main.start(), s3?.start(), cockatiel?.start()]);

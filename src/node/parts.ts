@@ -6,9 +6,9 @@ import { type StepResult, Worker } from "../core/async/worker.ts";
 import { CaskError } from "../core/errors.ts";
 import { STOP_TIMEOUT_MS } from "../core/limits.ts";
 import { Metrics } from "../core/metrics.ts";
-import type { Directory } from "../metadata/store/metadata-store.ts";
-import { FoundFiles } from "../objects/gc/orphans.ts";
-import { GivingWay } from "../objects/gc/space-reclaimer.ts";
+import type { MetadataStore } from "../metadata/store/metadata-store.ts";
+import { Orphans } from "../objects/gc/orphans.ts";
+import { SpaceReclaimer } from "../objects/gc/space-reclaimer.ts";
 import { AntiEntropy } from "../repair/anti-entropy.ts";
 import { ForegroundLoad } from "../repair/foreground-load.ts";
 import { parseScrubPlace, type ScrubPlace } from "../repair/scrub.ts";
@@ -18,7 +18,7 @@ import { buildBlobs } from "./blobs.ts";
 import { readAuthorities } from "./certificates.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import { buildMembers } from "./members.ts";
-import { buildFiles } from "./objects.ts";
+import { buildObjects } from "./objects.ts";
 import { buildReplicas } from "./replicas.ts";
 import { buildIndex } from "./sql-index.ts";
 
@@ -35,9 +35,9 @@ export type NodeParts = Awaited<ReturnType<typeof buildParts>>;
 export async function buildParts(
   dependencies: Required<NodeDependencies>,
   opened: OpenedBackend,
-  directory: Directory,
+  metastore: MetadataStore,
 ) {
-  const built = await build(dependencies, opened, directory);
+  const built = await build(dependencies, opened, metastore);
   const antiEntropy = buildAntiEntropy(built);
   const index = buildIndex(built);
   const workers = [...buildWorkers(built), ...antiEntropy.workers, ...built.named.workers, ...(index?.workers ?? [])];
@@ -48,7 +48,7 @@ export async function buildParts(
 export async function startParts<T>({ members, named, workers }: NodeParts, listen: () => Promise<T>): Promise<T> {
   const { cluster, gossip } = members;
   await cluster.start();
-  await named.listToken.start();
+  await named.generationToken.start();
   const listening = await listen();
   gossip?.gossip.start((event) => gossip.gossipMembers.onEvent(event));
   for (const worker of workers) worker.start();
@@ -60,7 +60,7 @@ export async function stopParts(
   { clock, log, ...parts }: NodeParts,
   stopListening: () => Promise<unknown>,
 ): Promise<void> {
-  const { members, workers, antiEntropy, index, replicas, named, directory } = parts;
+  const { members, workers, antiEntropy, index, replicas, named, metastore } = parts;
   const late = () => new CaskError("STOPPING", `not complete after ${STOP_TIMEOUT_MS} ms`);
   // A hanging disk must not prevent the shutdown.
   const bounded = (what: string, work: Promise<unknown>) =>
@@ -76,36 +76,36 @@ export async function stopParts(
   await members.gossip?.gossip.stop();
   await members.close();
   await bounded("the list of members", parts.knownMembers.close());
-  await bounded("the token of the directory", named.listToken.stop());
-  await bounded("the list of names", directory.close());
+  await bounded("the token of the directory", named.generationToken.stop());
+  await bounded("the list of names", metastore.close());
   await bounded("the storage", replicas.backend.close());
   log.info({}, "stopped");
 }
 
 /** Each part is built from those before it. */
-async function build(dependencies: Required<NodeDependencies>, opened: OpenedBackend, directory: Directory) {
+async function build(dependencies: Required<NodeDependencies>, opened: OpenedBackend, metastore: MetadataStore) {
   const { config, machine, clock, log } = dependencies;
   const metrics = new Metrics();
   const knownMembers = new KnownMembers(config.CASK_STATE_DIR, machine.fileSystem);
   const known = await knownMembers.load();
   const isAlone = config.CASK_NEIGHBORS.length === 0 && known.members.length === 0;
-  const replicas = await buildReplicas(dependencies, opened, { isAlone, metrics, directory });
+  const replicas = await buildReplicas(dependencies, opened, { isAlone, metrics, metastore });
   const authorities = await readAuthorities(config.CASK_SSL_CA);
   const { backend } = replicas;
-  const hasData = () => (backend.ready && backend.count > 0) || directory.table.greatestId() !== null;
+  const hasData = () => (backend.ready && backend.count > 0) || metastore.table.greatestId() !== null;
   const members = await buildMembers(dependencies, { replicas, knownMembers, known, metrics, authorities, hasData });
   const blobs = buildBlobs({ ...replicas, ...members, config, metrics, clock, log });
-  const named = buildFiles({ ...dependencies, ...replicas, ...members, directory, blobs, settings: config });
+  const named = buildObjects({ ...dependencies, ...replicas, ...members, metastore, blobs, settings: config });
   if (config.CASK_HISTORY_GIVES_WAY) {
-    const [{ buckets, history }, { writes }] = [named.files, replicas];
-    const givingWay = new GivingWay({ directory, buckets, history, writes, removal: named.removal, clock, log });
-    writes.makeRoom = (sizeBytes) => givingWay.makeRoom(sizeBytes);
+    const [{ buckets, history }, { writes }] = [named.objects, replicas];
+    const reclaimer = new SpaceReclaimer({ metastore, buckets, history, writes, removal: named.removal, clock, log });
+    writes.makeRoom = (sizeBytes) => reclaimer.makeRoom(sizeBytes);
   }
   const foreground = new ForegroundLoad(clock);
-  const foundFiles = new FoundFiles({
-    buckets: named.files.buckets,
-    directory,
-    agreement: named.agreement,
+  const orphans = new Orphans({
+    buckets: named.objects.buckets,
+    metastore,
+    replicator: named.replicator,
     sidecars: named.sidecars,
     backend: replicas.backend,
     rate: new RateLimit(config.CASK_SCRUB_RATE, clock),
@@ -122,10 +122,10 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
     members,
     knownMembers,
     blobs,
-    directory,
+    metastore,
     named,
     foreground,
-    foundFiles,
+    orphans,
   };
 }
 
@@ -138,7 +138,7 @@ function buildAntiEntropy({ config, opened, metrics, replicas, members, ...parts
     ...parts,
     ...replicas,
     cluster: members.cluster,
-    pendingHandover: parts.named.agreement.pendingHandover,
+    pendingHandover: parts.named.replicator.pendingHandover,
     compact: segments ? (signal) => segments.compact(signal) : undefined,
     settings: config,
     scrubPlace: {
@@ -152,14 +152,14 @@ function buildAntiEntropy({ config, opened, metrics, replicas, members, ...parts
   });
 }
 
-function buildWorkers({ config, replicas, members, foundFiles, clock, random, log }: Built): Worker[] {
+function buildWorkers({ config, replicas, members, orphans, clock, random, log }: Built): Worker[] {
   const worker = (name: string, intervalMs: number, step: (signal: AbortSignal) => Promise<StepResult>) =>
     new Worker({ name, intervalMs, step, clock, random, log });
   const space = worker("space", SPACE_LOOK_EVERY_MS, async () => {
     await replicas.writes.check();
     return "idle";
   });
-  const names = worker("lost names", NAMES_LOOK_EVERY_MS, (signal) => foundFiles.check(signal));
+  const names = worker("lost names", NAMES_LOOK_EVERY_MS, (signal) => orphans.check(signal));
   if (config.CASK_CLUSTER_SECRET === undefined) return [space, names];
   const place = worker("placement", config.CASK_HEARTBEAT_INTERVAL, (signal) => members.coordinator.step(signal));
   const always = [space, names, place];

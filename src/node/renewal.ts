@@ -7,7 +7,7 @@ import type { Worker } from "../core/async/worker.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import type { Logger } from "../core/log.ts";
 import type { StoredKeys } from "../iam/stored-keys.ts";
-import type { Agreement } from "../metadata/replication/replicator.ts";
+import type { Replicator } from "../metadata/replication/replicator.ts";
 import type { Targets } from "../notifications/targets.ts";
 import type { AntiEntropy } from "../repair/anti-entropy.ts";
 import { type Members, secretsOf } from "./members.ts";
@@ -16,7 +16,7 @@ export interface Renewed {
   readonly config: Config;
   readonly antiEntropy: Pick<AntiEntropy, "changeRates">;
   readonly members: Pick<Members, "renewSecrets">;
-  readonly agreement: Pick<Agreement, "staleReads">;
+  readonly replicator: Pick<Replicator, "staleReads">;
   readonly access: Pick<Access, "renew">;
   readonly storedKeys: Pick<StoredKeys, "renew">;
   readonly targets: Pick<Targets, "renew">;
@@ -45,7 +45,7 @@ export function settingsRenewal(parts: Renewed) {
       const { CASK_REPAIR_RATE: repair, CASK_SCRUB_RATE: scrub } = now;
       antiEntropy.changeRates({ repair, scrub });
       parts.targets.renew(now.CASK_WEBHOOKS);
-      parts.agreement.staleReads = now.CASK_STALE_READS;
+      parts.replicator.staleReads = now.CASK_STALE_READS;
       log.info({}, `the limit is ${repair} bytes a second for repair, and ${scrub} for the scrub`);
       if (isDeepStrictEqual(valuesOf(now), inUse)) {
         log.info({}, "the secrets are still the same");

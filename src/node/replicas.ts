@@ -1,7 +1,7 @@
 import { Identity } from "../cluster/identity.ts";
 import { messageOf } from "../core/errors.ts";
 import type { Metrics } from "../core/metrics.ts";
-import type { Directory } from "../metadata/store/metadata-store.ts";
+import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { RepairQueue } from "../repair/repair-queue.ts";
 import { LocalPeer } from "../replica/local-peer.ts";
 import { WriteState } from "../replica/write-state.ts";
@@ -16,7 +16,7 @@ export type Replicas = Awaited<ReturnType<typeof buildReplicas>>;
 export async function buildReplicas(
   { config, machine, clock, random, log }: Required<NodeDependencies>,
   { backend: inner, segments }: OpenedBackend,
-  { isAlone, metrics, directory }: { isAlone: boolean; metrics: Metrics; directory: Pick<Directory, "isDeleted"> },
+  { isAlone, metrics, metastore }: { isAlone: boolean; metrics: Metrics; metastore: Pick<MetadataStore, "isDeleted"> },
 ) {
   const backend = new Inventory({ inner, known: segments?.known, pause: machine.pause });
   const identity = await Identity.load({
@@ -52,7 +52,7 @@ export async function buildReplicas(
       metrics.quarantines.inc();
       queue.add(key, 1); // the number of good replicas is unknown and may be low
     },
-    isDeleted: (key) => directory.isDeleted(key),
+    isDeleted: (key) => metastore.isDeleted(key),
     clock,
     log,
   });

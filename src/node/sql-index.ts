@@ -5,7 +5,7 @@ import { Worker } from "../core/async/worker.ts";
 import type { Key } from "../core/key.ts";
 import { FIRST_KEY, keyAfter } from "../core/key-range.ts";
 import { SYSTEM_BUCKET } from "../metadata/object-version.ts";
-import type { Directory } from "../metadata/store/metadata-store.ts";
+import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import type { ForegroundLoad } from "../repair/foreground-load.ts";
 import type { Source } from "../sql-index/feed.ts";
 import { isoTime, SqlIndex } from "../sql-index/sql-index.ts";
@@ -22,20 +22,20 @@ const MEET_WITHIN_MS = 60_000;
 export interface SqlIndexParts extends Required<NodeDependencies> {
   readonly replicas: Pick<Replicas, "backend">;
   readonly members: Pick<Members, "cluster">;
-  readonly directory: Directory;
+  readonly metastore: MetadataStore;
   readonly foreground: ForegroundLoad;
 }
 
 export type NodeIndex = NonNullable<ReturnType<typeof buildIndex>>;
 
 /** Connects the index with what it copies. Null without CASK_INDEX. */
-export function buildIndex({ config, members, replicas, directory, foreground, ...parts }: SqlIndexParts) {
+export function buildIndex({ config, members, replicas, metastore, foreground, ...parts }: SqlIndexParts) {
   if (config.CASK_INDEX === undefined) return null;
   const { cluster } = members;
   const index = new SqlIndex({
     url: config.CASK_INDEX,
     replicas: replicaSource(replicas.backend),
-    files: fileSource(directory),
+    files: fileSource(metastore),
     self: () => ({
       node: cluster.uuid,
       url: cluster.baseUrl,
@@ -48,11 +48,11 @@ export function buildIndex({ config, members, replicas, directory, foreground, .
     clock: parts.clock,
   });
   replicas.backend.onChange = (key) => index.noteReplica(key);
-  let seen = directory.table.seen();
+  let seen = metastore.table.versionVector();
   const noteFiles = async () => {
-    const now = directory.table.seen();
+    const now = metastore.table.versionVector();
     if (index.status().writes_files && !isDeepStrictEqual(seen, now)) {
-      for (const { versions } of directory.changes(seen)) {
+      for (const { versions } of metastore.changes(seen)) {
         for (const { id } of versions) index.noteFile(id);
         await turn();
       }
@@ -84,12 +84,12 @@ function replicaSource(backend: Inventory): Source {
   };
 }
 
-function fileSource(directory: Directory): Source {
+function fileSource(metastore: MetadataStore): Source {
   return {
-    isReady: () => directory.table.isComplete(),
-    list: (after, limit) => directory.table.liveIds(after, limit),
+    isReady: () => metastore.table.isComplete(),
+    list: (after, limit) => metastore.table.liveIds(after, limit),
     rows: async (id) => {
-      const version = directory.table.version(id);
+      const version = metastore.table.version(id);
       if (version?.state !== "live" || version.sizeBytes < 0 || version.bucket === SYSTEM_BUCKET) return [];
       const { bucket, name, details } = version;
       const modified = isoTime(details.modifiedMs);

@@ -1,6 +1,6 @@
 import type { Failure, Queue, Span } from "../metadata/store/events/queues.ts";
 import { hasStamp } from "../metadata/store/events/stamps.ts";
-import type { Directory } from "../metadata/store/metadata-store.ts";
+import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { joinVectors } from "../peer/replication-protocol.ts";
 import { type Delivery, type DeliveryOptions, queuedMs, spanFinder } from "./delivery.ts";
 
@@ -28,13 +28,13 @@ interface Counted {
 }
 
 /** The saved failure, unless its event was delivered or skipped since. */
-export function failureOf({ table }: Directory, { failure, cursor }: Queue): Failure | undefined {
+export function failureOf({ table }: MetadataStore, { failure, cursor }: Queue): Failure | undefined {
   return failure && !hasStamp(table.expanded(cursor), failure.stamp) ? failure : undefined;
 }
 
 /** Describes queues for operators. */
 export class Backlogs {
-  private readonly options: Pick<DeliveryOptions, "directory" | "clock" | "view">;
+  private readonly options: Pick<DeliveryOptions, "metastore" | "clock" | "view">;
   private readonly counted = new WeakMap<Delivery, Counted & { readonly untilMs: number }>();
 
   constructor(options: Backlogs["options"]) {
@@ -43,9 +43,9 @@ export class Backlogs {
 
   /** Returns null if the queue has ended. */
   of(delivery: Delivery): QueueStatus | null {
-    const { directory, clock, view } = this.options;
-    const [queue, begunMs, nowMs] = [delivery.queue(), clock.nowMs(), directory.clock.wallMs()];
-    if (!queue || directory.table.isFinished(queue)) return null;
+    const { metastore, clock, view } = this.options;
+    const [queue, begunMs, nowMs] = [delivery.queue(), clock.nowMs(), metastore.clock.wallMs()];
+    if (!queue || metastore.table.isFinished(queue)) return null;
     let counted = this.counted.get(delivery);
     if (!counted || counted.untilMs <= begunMs || counted.count < EXACT_COUNT) {
       counted = { ...this.count(queue), untilMs: begunMs + REUSE_FACTOR * (clock.nowMs() - begunMs) };
@@ -54,7 +54,7 @@ export class Backlogs {
     const { bucket, source, target, spans, sender } = queue;
     const error = delivery.problem
       ? { message: delivery.problem, atMs: nowMs, name: null }
-      : failureOf(directory, queue);
+      : failureOf(metastore, queue);
     return {
       bucket,
       target,
@@ -67,11 +67,11 @@ export class Backlogs {
   }
 
   private count(queue: Queue): Counted {
-    const [{ directory }, { bucket, spans }] = [this.options, queue];
-    const [{ table }, seen] = [directory, directory.table.seen()];
+    const [{ metastore }, { bucket, spans }] = [this.options, queue];
+    const [{ table }, seen] = [metastore, metastore.table.versionVector()];
     const end = spans.map(({ until }) => until ?? seen).reduce(joinVectors);
     const { events, cursor, hasMore } = table.eventPage(bucket, queue.cursor, end, EXACT_COUNT);
-    const wanted = events.filter(spanFinder(directory, queue));
+    const wanted = events.filter(spanFinder(metastore, queue));
     const oldest = wanted[0] ?? (hasMore ? events.at(-1) : undefined);
     const restCount = hasMore ? table.countEvents(bucket, cursor, BACKLOG_MAX_COUNT - wanted.length, end) : 0;
     return { count: wanted.length + restCount, oldestMs: oldest && queuedMs(oldest, spans[0] as Span) };

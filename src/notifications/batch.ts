@@ -1,5 +1,5 @@
 import type { Clock } from "../core/async/clock.ts";
-import type { FileEvent } from "../metadata/store/events/event.ts";
+import type { ObjectEvent } from "../metadata/store/events/event.ts";
 import type { Failure } from "../metadata/store/events/queues.ts";
 
 /** Requests of one queue at the same time. Those for one name go one after the other. */
@@ -18,11 +18,11 @@ export interface Refusal {
 }
 
 export interface BatchOptions {
-  readonly events: readonly FileEvent[];
+  readonly events: readonly ObjectEvent[];
   /** One attempt. Resolves with null if the event needs no further one. */
-  readonly send: (event: FileEvent) => Promise<Refusal | null>;
+  readonly send: (event: ObjectEvent) => Promise<Refusal | null>;
   /** Whether an event is given up. Asked only after an attempt of this batch has failed. */
-  readonly givesUp: (event: FileEvent) => boolean;
+  readonly givesUp: (event: ObjectEvent) => boolean;
   readonly clock: Clock;
 }
 
@@ -59,7 +59,7 @@ export class Batch {
     const { events } = this.options;
     while (this.takenCount < events.length && !this.stopping.signal.aborted) {
       const at = this.takenCount++;
-      const { name } = (events[at] as FileEvent).version;
+      const { name } = (events[at] as ObjectEvent).version;
       const sending = this.lastOfName.get(name)?.then((isDone) => isDone && this.deliver(at)) ?? this.deliver(at);
       this.lastOfName.set(name, sending);
       if (await sending) this.done.add(at);
@@ -70,7 +70,7 @@ export class Batch {
   /** Resolves with false if the batch stops first. */
   private async deliver(at: number): Promise<boolean> {
     const { events, send, givesUp, clock } = this.options;
-    const [event, { signal }] = [events[at] as FileEvent, this.stopping];
+    const [event, { signal }] = [events[at] as ObjectEvent, this.stopping];
     if (this.failures.size > 0 && givesUp(event)) return true;
     for (let pauseMs = RETRY_MIN_MS; ; pauseMs = Math.min(2 * pauseMs, RETRY_MAX_MS)) {
       const refusal = await send(event);

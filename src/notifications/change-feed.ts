@@ -4,10 +4,10 @@ import type { Clock } from "../core/async/clock.ts";
 import { checkBucket } from "../core/bucket-name.ts";
 import { CaskError } from "../core/errors.ts";
 import { integer, type Parsed, text } from "../core/json.ts";
-import type { Agreement } from "../metadata/replication/replicator.ts";
-import type { FileEvent } from "../metadata/store/events/event.ts";
+import type { Replicator } from "../metadata/replication/replicator.ts";
+import type { ObjectEvent } from "../metadata/store/events/event.ts";
 import { PURGE_AFTER_MS } from "../metadata/store/gc.ts";
-import type { Directory } from "../metadata/store/metadata-store.ts";
+import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { MARK } from "../metadata/store/version-vectors.ts";
 import { vector } from "../peer/replication-protocol.ts";
 import { PACE_MS } from "./change-signal.ts";
@@ -35,9 +35,9 @@ const CURSOR = v.object({
 
 export type FeedCursor = Parsed<typeof CURSOR>;
 
-export interface FeedOptions {
-  readonly directory: Directory;
-  readonly agreement: Pick<Agreement, "hear" | "exchange" | "status">;
+export interface ChangeFeedOptions {
+  readonly metastore: MetadataStore;
+  readonly replicator: Pick<Replicator, "pull" | "exchange" | "status">;
   readonly reader: EventReader;
   readonly view: () => ClusterView;
   readonly clock: Clock;
@@ -50,23 +50,23 @@ export interface FeedQuery {
   readonly waitMs: number;
   readonly signal: AbortSignal;
   /** Returns the events that the client wants and may see. Called after each wait, so it can throw for a removed key. */
-  readonly select: (events: readonly FileEvent[]) => readonly FileEvent[];
+  readonly select: (events: readonly ObjectEvent[]) => readonly ObjectEvent[];
 }
 
 export interface FeedPage {
-  readonly events: readonly FileEvent[];
+  readonly events: readonly ObjectEvent[];
   readonly cursor: FeedCursor;
   readonly hasMore: boolean;
 }
 
 /** Events for clients that keep their own cursor. The cluster stores nothing for them. */
-export class Feed {
+export class ChangeFeed {
   /** True once the node stops. No request waits then. */
   isStopped = false;
-  private readonly options: FeedOptions;
+  private readonly options: ChangeFeedOptions;
   private readersCount = 0;
 
-  constructor(options: FeedOptions) {
+  constructor(options: ChangeFeedOptions) {
     this.options = options;
   }
 
@@ -82,10 +82,10 @@ export class Feed {
 
   /** `from`: `now`, a time, or a result of `textOfCursor`. Rejects with BAD_REQUEST, CURSOR_EXPIRED or DONT_KNOW. */
   async open(bucket: string, from: string | number): Promise<FeedCursor> {
-    const { directory, reader } = this.options;
+    const { metastore, reader } = this.options;
     checkBucket(bucket);
     this.assertRoom();
-    const nowMs = Math.floor(directory.clock.wallMs());
+    const nowMs = Math.floor(metastore.clock.wallMs());
     if (from === "now") {
       const { cursor: passed } = await reader.page(bucket, null, 0);
       assertAllHaveEvents(this.options);
@@ -136,17 +136,17 @@ export class Feed {
    * answer at once, to renew a cursor, and to find out whether this node is cut off.
    */
   private needsPage({ completeMs }: FeedCursor, waitMs: number): boolean {
-    const { directory, view } = this.options;
-    const isAging = directory.clock.wallMs() - completeMs > PURGE_AFTER_MS / 24;
-    return waitMs === 0 || isAging || !directory.isComplete || view().nodes.some(({ live }) => !live);
+    const { metastore, view } = this.options;
+    const isAging = metastore.clock.wallMs() - completeMs > PURGE_AFTER_MS / 24;
+    return waitMs === 0 || isAging || !metastore.isComplete || view().nodes.some(({ live }) => !live);
   }
 
   private async page({ bucket, passed, completeMs, fromMs }: FeedCursor, limit: number) {
-    const { directory, reader, keepMs } = this.options;
-    const nowMs = Math.floor(directory.clock.wallMs());
+    const { metastore, reader, keepMs } = this.options;
+    const nowMs = Math.floor(metastore.clock.wallMs());
     const { events, cursor, hasMore, isHeldBack } = await reader.page(bucket, passed, limit);
     assertAllHaveEvents(this.options);
-    if (directory.clock.wallMs() - completeMs > keepMs + PURGE_AFTER_MS / 2) {
+    if (metastore.clock.wallMs() - completeMs > keepMs + PURGE_AFTER_MS / 2) {
       throw expired("events of that time may be forgotten (CASK_FILES_KEEP)");
     }
     const times =
@@ -157,14 +157,14 @@ export class Feed {
 
   /** A mark that this node can't expand would repeat old events. */
   private async assertKnown({ passed }: FeedCursor): Promise<void> {
-    const { directory, agreement } = this.options;
+    const { metastore, replicator } = this.options;
     const names = Object.keys(passed);
     const isKnown = () => {
-      const own = directory.table.expanded(directory.table.seen());
+      const own = metastore.table.expanded(metastore.table.versionVector());
       const unknown = names.filter((name) => !Object.hasOwn(own, name));
       return unknown.length === 0 || (unknown.length < names.length && !unknown.some((name) => name.startsWith(MARK)));
     };
-    const silent = isKnown() ? [] : await agreement.hear("all");
+    const silent = isKnown() ? [] : await replicator.pull("all");
     if (isKnown()) return;
     if (silent.length === 0) throw expired("it is of another cluster, or the list of names was rebuilt");
     throw new CaskError("DONT_KNOW", `only nodes that did not respond may know the cursor: ${silent.join(", ")}`);

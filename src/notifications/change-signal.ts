@@ -1,21 +1,21 @@
 import type { Clock } from "../core/async/clock.ts";
-import type { Directory } from "../metadata/store/metadata-store.ts";
+import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import type { Vector } from "../peer/replication-protocol.ts";
 
 /** Readers are woken at most this often, so that the changes of a busy bucket share a page. */
 export const PACE_MS = 25;
 
 /** Wakes readers when rows of their bucket change. It does nothing while the list is unchanged, or nobody waits. */
-export class News {
-  private readonly directory: Directory;
+export class ChangeSignal {
+  private readonly metastore: MetadataStore;
   private readonly clock: Clock;
   private readonly waiting = new Map<string, Set<() => void>>();
   private seen: Vector = {};
   private lookedMs = Number.NEGATIVE_INFINITY;
   private isDue = false;
 
-  constructor(directory: Directory, clock: Clock) {
-    this.directory = directory;
+  constructor(metastore: MetadataStore, clock: Clock) {
+    this.metastore = metastore;
     this.clock = clock;
   }
 
@@ -23,7 +23,7 @@ export class News {
   next(bucket: string, ms: number, signal?: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
       if (signal?.aborted) return resolve();
-      this.directory.watchers.add(this.onChange);
+      this.metastore.watchers.add(this.onChange);
       const all = this.waiting.get(bucket) ?? new Set();
       const wake = () => {
         cancel();
@@ -49,11 +49,11 @@ export class News {
   };
 
   private look(): void {
-    const [{ table }, before] = [this.directory, this.seen];
+    const [{ table }, before] = [this.metastore, this.seen];
     this.isDue = false;
     this.lookedMs = this.clock.nowMs();
     try {
-      this.seen = table.seen();
+      this.seen = table.versionVector();
       this.wake(table.changedBuckets(before, this.seen) ?? undefined);
     } catch (_reportedByEachReader) {
       this.wake();

@@ -1,17 +1,17 @@
 import type { ClusterView } from "../cluster/cluster-view.ts";
 import { messageOf } from "../core/errors.ts";
 import type { Services } from "../core/services.ts";
-import type { Agreement } from "../metadata/replication/replicator.ts";
-import { type EventRule, type FileEvent, matches } from "../metadata/store/events/event.ts";
+import type { Replicator } from "../metadata/replication/replicator.ts";
+import { type EventRule, matches, type ObjectEvent } from "../metadata/store/events/event.ts";
 import { cursorAfter } from "../metadata/store/events/pages.ts";
 import type { Failure, Queue, QueueName, Span } from "../metadata/store/events/queues.ts";
 import { hasStamp } from "../metadata/store/events/stamps.ts";
-import type { Directory } from "../metadata/store/metadata-store.ts";
+import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import type { Vector } from "../peer/replication-protocol.ts";
 import { Batch, type Refusal } from "./batch.ts";
 import { PACE_MS } from "./change-signal.ts";
 import type { EventReader, SettledPage } from "./reader.ts";
-import { Turn } from "./sender-election.ts";
+import { SenderElection } from "./sender-election.ts";
 
 /** The events of a queue that are in memory. */
 const PAGE_COUNT = 250;
@@ -24,12 +24,12 @@ const IDLE_MS = 600_000;
 export type Outcome = "delivered" | "failed" | "expired";
 
 export interface DeliveryOptions extends Services {
-  readonly directory: Directory;
-  readonly agreement: Pick<Agreement, "stable" | "isLearner" | "exchange">;
+  readonly metastore: MetadataStore;
+  readonly replicator: Pick<Replicator, "stable" | "isLearner" | "exchange">;
   readonly reader: EventReader;
   readonly view: () => ClusterView;
   /** One attempt, with a time limit. Resolves with null if the target has accepted the event. Never rejects. */
-  readonly send: (event: FileEvent, rule: EventRule) => Promise<Refusal | null>;
+  readonly send: (event: ObjectEvent, rule: EventRule) => Promise<Refusal | null>;
   readonly count: (target: string, outcome: Outcome) => void;
   /** CASK_EVENTS_KEEP. */
   readonly keepMs: number;
@@ -38,7 +38,7 @@ export interface DeliveryOptions extends Services {
 }
 
 /** Returns a function that finds the first rule of a queue that wants an event. */
-export function spanFinder({ table }: Directory, { spans }: Queue): (event: FileEvent) => Span | undefined {
+export function spanFinder({ table }: MetadataStore, { spans }: Queue): (event: ObjectEvent) => Span | undefined {
   const all = spans.map((span) => ({
     ...span,
     since: table.expanded(span.since),
@@ -52,7 +52,7 @@ export function spanFinder({ table }: Directory, { spans }: Queue): (event: File
 }
 
 /** Since when an event waits. */
-export function queuedMs({ timeMs }: FileEvent, { replay }: Span): number {
+export function queuedMs({ timeMs }: ObjectEvent, { replay }: Span): number {
   return replay?.askedMs ?? timeMs;
 }
 
@@ -62,7 +62,7 @@ export class Delivery {
   problem: string | null = null;
   private readonly options: DeliveryOptions;
   private readonly name: QueueName;
-  private readonly turn: Turn;
+  private readonly turn: SenderElection;
   private readonly stopping = new AbortController();
   private batch: Batch | undefined;
   /** What this node has sent. It may be ahead of the saved cursor. */
@@ -75,12 +75,12 @@ export class Delivery {
   constructor(options: DeliveryOptions, name: QueueName) {
     this.options = options;
     this.name = name;
-    this.turn = new Turn(options);
+    this.turn = new SenderElection(options);
   }
 
   /** The queue as it is now. Undefined if it has no rules any more. */
   queue(): Queue | undefined {
-    const { table } = this.options.directory;
+    const { table } = this.options.metastore;
     const saved = table.queuesOf(this.name.source)?.find(({ target }) => target === this.name.target);
     return saved && { ...saved, cursor: table.joinCursors(saved.cursor, this.cursor) };
   }
@@ -104,7 +104,7 @@ export class Delivery {
   }
 
   private async step(): Promise<void> {
-    const { directory, reader, view, clock, pageCount = PAGE_COUNT } = this.options;
+    const { metastore, reader, view, clock, pageCount = PAGE_COUNT } = this.options;
     await this.save();
     const [before, begunMs] = [this.queue(), clock.nowMs()];
     if (!before) return this.pause(TICK_MS);
@@ -115,7 +115,7 @@ export class Delivery {
     const queue = this.queue();
     if (!queue || queue.sender !== before.sender || this.stopping.signal.aborted) return;
     if (queue.sender !== view().self) {
-      await directory.write("saveProgress", "sent", this.name, { cursor: queue.cursor, sender: view().self });
+      await metastore.write("saveProgress", "sent", this.name, { cursor: queue.cursor, sender: view().self });
       this.failure = undefined;
     }
     this.problem = null;
@@ -124,25 +124,25 @@ export class Delivery {
   }
 
   private hasWork(queue: Queue): boolean {
-    const [{ directory, reader }, { bucket, spans, cursor }] = [this.options, queue];
-    if (spans.some((span) => span.until && !directory.table.isSpent(span, cursor))) return true;
+    const [{ metastore, reader }, { bucket, spans, cursor }] = [this.options, queue];
+    if (spans.some((span) => span.until && !metastore.table.isSpent(span, cursor))) return true;
     return spans.some(({ until }) => !until) && reader.hasNews(bucket, cursor);
   }
 
   private async rest({ source, bucket, spans }: Queue): Promise<void> {
-    const { directory, agreement, reader } = this.options;
+    const { metastore, replicator, reader } = this.options;
     this.turn.noteIdle();
     if (this.isSaved) this.problem = null;
-    const stable = spans.every(({ until }) => until) && agreement.stable();
-    if (stable && directory.table.areRulesSpent(source, stable)) await directory.write("endSpentRules", source, stable);
+    const stable = spans.every(({ until }) => until) && replicator.stable();
+    if (stable && metastore.table.areRulesSpent(source, stable)) await metastore.write("endSpentRules", source, stable);
     else await reader.news.next(bucket, this.isSaved ? IDLE_MS : TICK_MS, this.stopping.signal);
   }
 
   private async send(queue: Queue, { events, cursor }: SettledPage): Promise<void> {
-    const { directory, clock, view } = this.options;
-    const spanOf = spanFinder(directory, queue);
-    let passed = directory.table.expanded(queue.cursor);
-    const wanting = (event: FileEvent) => (hasStamp(passed, event.stamp) ? undefined : spanOf(event));
+    const { metastore, clock, view } = this.options;
+    const spanOf = spanFinder(metastore, queue);
+    let passed = metastore.table.expanded(queue.cursor);
+    const wanting = (event: ObjectEvent) => (hasStamp(passed, event.stamp) ? undefined : spanOf(event));
     const batch = new Batch({
       events,
       clock,
@@ -163,7 +163,7 @@ export class Delivery {
         await this.save();
         const now = this.queue();
         if (now?.sender !== view().self || this.stopping.signal.aborted) break;
-        passed = directory.table.expanded(now.cursor); // an operator may have skipped events
+        passed = metastore.table.expanded(now.cursor); // an operator may have skipped events
       }
     } finally {
       batch.stop();
@@ -173,17 +173,17 @@ export class Delivery {
     }
   }
 
-  private async attempt(event: FileEvent, span: Span | undefined): Promise<Refusal | null> {
+  private async attempt(event: ObjectEvent, span: Span | undefined): Promise<Refusal | null> {
     if (!span) return null;
     const refusal = await this.options.send(event, span.rule);
     this.options.count(this.name.target, refusal ? "failed" : "delivered");
     return refusal;
   }
 
-  private givesUp(event: FileEvent, span: Span | undefined): boolean {
-    const { directory, keepMs, count } = this.options;
+  private givesUp(event: ObjectEvent, span: Span | undefined): boolean {
+    const { metastore, keepMs, count } = this.options;
     if (!span) return true;
-    if (queuedMs(event, span) + keepMs >= (directory.clock.certainMs() ?? 0)) return false;
+    if (queuedMs(event, span) + keepMs >= (metastore.clock.certainMs() ?? 0)) return false;
     count(this.name.target, "expired");
     this.expiredCount++;
     return true;
@@ -207,11 +207,11 @@ export class Delivery {
   }
 
   private async save(intervalMs = TICK_MS): Promise<void> {
-    const { directory, clock } = this.options;
+    const { metastore, clock } = this.options;
     if (this.isSaved || clock.nowMs() < this.savedMs + intervalMs) return;
     this.savedMs = clock.nowMs();
     try {
-      await directory.write("saveProgress", "sent", this.name, {
+      await metastore.write("saveProgress", "sent", this.name, {
         cursor: this.cursor,
         ...(this.failure && { failure: this.failure }),
       });

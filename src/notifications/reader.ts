@@ -3,18 +3,18 @@ import { withinLimit } from "../core/async/request-limit.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import type { Keyring } from "../encryption/keyring.ts";
 import { SYSTEM_BUCKET } from "../metadata/object-version.ts";
-import type { Agreement } from "../metadata/replication/replicator.ts";
+import type { Replicator } from "../metadata/replication/replicator.ts";
 import type { EventPage } from "../metadata/store/events/pages.ts";
-import type { Directory } from "../metadata/store/metadata-store.ts";
+import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { below, type Vector } from "../peer/replication-protocol.ts";
-import { News } from "./change-signal.ts";
+import { ChangeSignal } from "./change-signal.ts";
 
 /** A proposal that stays open for this time has probably lost its decider. */
 const DECISION_WAIT_MS = 2_000;
 
 export interface ReaderOptions {
-  readonly directory: Directory;
-  readonly agreement: Pick<Agreement, "read" | "finishDecisions">;
+  readonly metastore: MetadataStore;
+  readonly replicator: Pick<Replicator, "read" | "finishDecisions">;
   readonly keyring: Keyring;
   readonly clock: Clock;
 }
@@ -26,25 +26,25 @@ export interface SettledPage extends EventPage {
 
 /** The one way in which webhooks, listeners and the feed read events. A cursor is valid on every node. */
 export class EventReader {
-  readonly news: News;
+  readonly news: ChangeSignal;
   private readonly options: ReaderOptions;
 
   constructor(options: ReaderOptions) {
     this.options = options;
-    this.news = new News(options.directory, options.clock);
+    this.news = new ChangeSignal(options.metastore, options.clock);
   }
 
   /** Whether `page` is worth calling. It sends no request. */
   hasNews(bucket: string, cursor: Vector): boolean {
-    return this.options.directory.table.countEvents(bucket, cursor, 1) > 0;
+    return this.options.metastore.table.countEvents(bucket, cursor, 1) > 0;
   }
 
   /** Returns the next settled events. Without a cursor, the page is empty and ends now. Rejects with DONT_KNOW. */
   async page(bucket: string, cursor: Vector | null, limit: number): Promise<SettledPage> {
-    const { directory } = this.options;
-    const { table } = directory;
+    const { metastore } = this.options;
+    const { table } = metastore;
     const { end, isHeldBack } = await this.settledEnd(bucket);
-    if (table !== directory.table) throw new CaskError("DONT_KNOW", "the list of names was replaced meanwhile");
+    if (table !== metastore.table) throw new CaskError("DONT_KNOW", "the list of names was replaced meanwhile");
     const page = table.eventPage(bucket, cursor ?? end, end, limit);
     // A backlog may outlast a retired key, and must still be delivered.
     const events = page.events.map((event) => ({ ...event, version: this.options.keyring.reveal(event.version) }));
@@ -52,16 +52,16 @@ export class EventReader {
   }
 
   private async settledEnd(bucket: string): Promise<{ end: Vector; isHeldBack: boolean }> {
-    const { agreement, directory } = this.options;
+    const { replicator, metastore } = this.options;
     const [what, names] = ["the events", { bucket, prefix: "", hasHistory: () => true }];
     try {
-      return { end: await agreement.read(() => this.decided(), { what, names }), isHeldBack: false };
+      return { end: await replicator.read(() => this.decided(), { what, names }), isHeldBack: false };
     } catch (error) {
       // Nodes store this vector if they can be current while too few respond to settle a row.
-      const settled = hasCode(error, "DONT_KNOW") && directory.table.recall<Vector>("settled");
+      const settled = hasCode(error, "DONT_KNOW") && metastore.table.recall<Vector>("settled");
       if (!settled) throw error;
-      const seen = await agreement.read(() => this.decided(), { what });
-      const [own, known] = [directory.table.expanded(seen), directory.table.expanded(settled)];
+      const seen = await replicator.read(() => this.decided(), { what });
+      const [own, known] = [metastore.table.expanded(seen), metastore.table.expanded(settled)];
       return { end: { ...own, ...below(own, known) }, isHeldBack: true };
     }
   }
@@ -71,12 +71,12 @@ export class EventReader {
    * its stamps before it is chosen.
    */
   async decided(): Promise<Vector> {
-    const { directory, agreement, clock } = this.options;
-    const [seen, slot] = [directory.table.seen(), directory.table.openSlot()];
-    const isOpen = () => slot !== null && directory.table.openSlot() === slot;
+    const { metastore, replicator, clock } = this.options;
+    const [seen, slot] = [metastore.table.versionVector(), metastore.table.openSlot()];
+    const isOpen = () => slot !== null && metastore.table.openSlot() === slot;
     const endMs = clock.nowMs() + DECISION_WAIT_MS;
     while (isOpen() && clock.nowMs() < endMs) await this.news.next(SYSTEM_BUCKET, endMs - clock.nowMs() + 1);
-    if (isOpen()) await withinLimit(clock, agreement.finishDecisions());
+    if (isOpen()) await withinLimit(clock, replicator.finishDecisions());
     if (isOpen()) throw new CaskError("DONT_KNOW", "too few nodes respond to decide a change with a condition");
     return seen;
   }

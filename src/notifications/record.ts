@@ -1,7 +1,7 @@
 /** An event in the form of MinIO, which is that of Amazon S3 with a few more fields. */
 
 import { etagOf, versionIdOf } from "../metadata/object-version.ts";
-import { type FileEvent, isCreation } from "../metadata/store/events/event.ts";
+import { isCreation, type ObjectEvent } from "../metadata/store/events/event.ts";
 
 export interface RecordOptions {
   readonly region: string;
@@ -15,7 +15,7 @@ export interface RecordOptions {
 /** Parsers demand an address, but rows have none. */
 const UNKNOWN_ADDRESS = "0.0.0.0";
 
-export function recordOf(event: FileEvent, { region, ruleId, isEncoded, hasMetadata }: RecordOptions) {
+export function recordOf(event: ObjectEvent, { region, ruleId, isEncoded, hasMetadata }: RecordOptions) {
   const { kind, version, timeMs, sequencer, by = "" } = event;
   const { bucket, name, sizeBytes, details } = version;
   const object = {
@@ -43,7 +43,7 @@ export function recordOf(event: FileEvent, { region, ruleId, isEncoded, hasMetad
   };
 }
 
-function metadataOf({ version: { details } }: FileEvent) {
+function metadataOf({ version: { details } }: ObjectEvent) {
   const contentType = details.type ?? "application/octet-stream";
   const own = Object.entries(details.metadata ?? {}).map(([name, value]) => [
     `x-amz-meta-${name}`.replaceAll(/(?<=^|-)[a-z]/g, (letter) => letter.toUpperCase()),

@@ -1,6 +1,6 @@
 import type { ClusterView } from "../cluster/cluster-view.ts";
 import type { Clock } from "../core/async/clock.ts";
-import type { Agreement } from "../metadata/replication/replicator.ts";
+import type { Replicator } from "../metadata/replication/replicator.ts";
 import type { Progress } from "../metadata/store/events/queues.ts";
 
 /** Longer than an attempt and the longest pause after it. */
@@ -10,7 +10,7 @@ const STALLED_MS = 30_000;
 const DEAD_SENDER_MS = 2_000;
 
 interface TurnOptions {
-  readonly agreement: Pick<Agreement, "isLearner" | "exchange">;
+  readonly replicator: Pick<Replicator, "isLearner" | "exchange">;
   readonly view: () => ClusterView;
   readonly clock: Clock;
 }
@@ -19,7 +19,7 @@ interface TurnOptions {
  * Decides whether this node sends a queue. The sender stays until it is dead, or reports nothing for a while: it may
  * lack the target, or not reach it. Then the next voter by UUID takes over. If two nodes send, events are only repeated.
  */
-export class Turn {
+export class SenderElection {
   private readonly options: TurnOptions;
   private last: { readonly text: string; readonly sinceMs: number } | undefined;
 
@@ -33,15 +33,15 @@ export class Turn {
 
   /** Must be called regularly while the queue has a backlog. */
   isMine({ sender = "", cursor, failure }: Progress): boolean {
-    const { agreement, view, clock } = this.options;
-    if (agreement.isLearner) return false; // it hears of changes seconds later
+    const { replicator, view, clock } = this.options;
+    if (replicator.isLearner) return false; // it hears of changes seconds later
     const { self } = view();
     const [text, nowMs] = [JSON.stringify([sender, cursor, failure]), clock.nowMs()];
     if (this.last?.text !== text) this.last = { text, sinceMs: nowMs };
     if (sender === self) return true;
     const running = [
       self,
-      ...agreement.exchange.all.flatMap(({ uuid }) => (view().node(uuid)?.live ? uuid : [])),
+      ...replicator.exchange.all.flatMap(({ uuid }) => (view().node(uuid)?.live ? uuid : [])),
     ].sort();
     const rank = [...running.filter((uuid) => uuid >= sender), ...running].indexOf(self);
     return nowMs - this.last.sinceMs >= rank * STALLED_MS + (sender === "" ? 0 : DEAD_SENDER_MS);

@@ -6,7 +6,7 @@ import type { Clock } from "../core/async/clock.ts";
 import { systemCode } from "../core/errors.ts";
 import { late } from "../core/late.ts";
 import type { Webhook } from "../core/webhook.ts";
-import type { EventRule, FileEvent } from "../metadata/store/events/event.ts";
+import type { EventRule, ObjectEvent } from "../metadata/store/events/event.ts";
 import type { Refusal } from "./batch.ts";
 import { recordOf } from "./record.ts";
 
@@ -61,7 +61,7 @@ export class Targets {
     this.renew([]);
   }
 
-  send(event: FileEvent, { id: ruleId, target }: EventRule): Promise<Refusal | null> {
+  send(event: ObjectEvent, { id: ruleId, target }: EventRule): Promise<Refusal | null> {
     const { kind, version, sequencer } = event;
     return this.post(target, sequencer, () => ({
       EventName: kind,

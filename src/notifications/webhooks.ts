@@ -1,8 +1,8 @@
 import { CaskError, messageOf } from "../core/errors.ts";
-import type { Agreement } from "../metadata/replication/replicator.ts";
+import type { Replicator } from "../metadata/replication/replicator.ts";
 import { cursorAfter } from "../metadata/store/events/pages.ts";
 import { bucketOf, type Queue } from "../metadata/store/events/queues.ts";
-import type { Directory } from "../metadata/store/metadata-store.ts";
+import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { Backlogs, failureOf, type QueueStatus } from "./backlogs.ts";
 import { Delivery, type DeliveryOptions } from "./delivery.ts";
 import { nodesWithoutEvents } from "./older-nodes.ts";
@@ -11,7 +11,7 @@ import { nodesWithoutEvents } from "./older-nodes.ts";
 const REPLAYS_MAX_COUNT = 10;
 
 export interface WebhooksOptions extends DeliveryOptions {
-  readonly agreement: DeliveryOptions["agreement"] & Pick<Agreement, "write" | "status">;
+  readonly replicator: DeliveryOptions["replicator"] & Pick<Replicator, "write" | "status">;
 }
 
 /** As `/status/` shows it. */
@@ -33,7 +33,7 @@ export class Webhooks {
   private readonly backlogs: Backlogs;
   private readonly deliveries = new Map<string, Delivery>();
   private readonly running = new Set<Promise<void>>();
-  /** `Directory.settingsChanges` for which the deliveries were made. */
+  /** `MetadataStore.recordChanges` for which the deliveries were made. */
   private asOf = -1;
   private problems: string[] = [];
 
@@ -43,32 +43,32 @@ export class Webhooks {
   }
 
   start(): void {
-    this.options.directory.watchers.add(this.onChange);
+    this.options.metastore.watchers.add(this.onChange);
     this.onChange();
   }
 
   /** Resolves when the running attempts have ended, and other nodes could fetch the cursors. */
   async stop(): Promise<void> {
-    const { directory, agreement } = this.options;
-    directory.watchers.delete(this.onChange);
+    const { metastore, replicator } = this.options;
+    metastore.watchers.delete(this.onChange);
     if (this.running.size === 0) return;
     for (const delivery of this.deliveries.values()) delivery.stop();
     await Promise.all(this.running);
-    await agreement.write({ needs: "nothing", quorum: 1 });
+    await replicator.write({ needs: "nothing", quorum: 1 });
   }
 
   private readonly onChange = (): void => {
-    const { settingsChanges, table } = this.options.directory;
-    if (this.asOf === settingsChanges) return;
+    const { recordChanges, table } = this.options.metastore;
+    if (this.asOf === recordChanges) return;
     try {
       this.follow(table);
-      this.asOf = settingsChanges;
+      this.asOf = recordChanges;
     } catch (error) {
       this.problems = [`the rules for events can't be read: ${messageOf(error)}`];
     }
   };
 
-  private follow(table: Directory["table"]): void {
+  private follow(table: MetadataStore["table"]): void {
     const sources = table.eventSources().map((source) => ({ source, queues: table.queuesOf(source) }));
     const damaged = sources.filter(({ queues }) => !queues).map(({ source }) => bucketOf(source));
     this.problems = damaged.map((bucket) => `the disk has damaged the rules for events of ${bucket}: set them again`);
@@ -101,18 +101,18 @@ export class Webhooks {
 
   /** Gives up the event at which each selected queue is stuck, or its whole backlog. Resolves with these queues. */
   async skip({ bucket, target }: Selection, isAll: boolean): Promise<Queue[]> {
-    const { directory, agreement } = this.options;
+    const { metastore, replicator } = this.options;
     const skipped: Queue[] = [];
     const store = async () => {
-      for (const queue of this.sourcesOf(bucket).flatMap((source) => directory.table.queuesOf(source) ?? [])) {
-        const failure = failureOf(directory, queue);
-        const cursor = isAll ? directory.table.seen() : failure && cursorAfter({}, [failure]);
+      for (const queue of this.sourcesOf(bucket).flatMap((source) => metastore.table.queuesOf(source) ?? [])) {
+        const failure = failureOf(metastore, queue);
+        const cursor = isAll ? metastore.table.versionVector() : failure && cursorAfter({}, [failure]);
         if (!cursor || (target ?? queue.target) !== queue.target) continue;
-        await directory.write("saveProgress", "skipped", { source: queue.source, target: queue.target }, { cursor });
+        await metastore.write("saveProgress", "skipped", { source: queue.source, target: queue.target }, { cursor });
         skipped.push(queue);
       }
     };
-    await agreement.write({ needs: "current", store });
+    await replicator.write({ needs: "current", store });
     if (skipped.length > 0) return skipped;
     throw new CaskError(
       "PRECONDITION_FAILED",
@@ -122,20 +122,20 @@ export class Webhooks {
 
   /** Sends the events since a time again, by today's rules, as far as their rows are kept. */
   async replay({ bucket, target }: Selection, fromMs: number): Promise<void> {
-    const { directory, agreement } = this.options;
+    const { metastore, replicator } = this.options;
     const store = async () => {
-      const rules = directory.table.eventRules(bucket).filter((rule) => (target ?? rule.target) === rule.target);
+      const rules = metastore.table.eventRules(bucket).filter((rule) => (target ?? rule.target) === rule.target);
       if (rules.length === 0)
         throw new CaskError("PRECONDITION_FAILED", `${bucket} has no rule for ${target ?? "any webhook"}`);
       if (this.sourcesOf(bucket).length > REPLAYS_MAX_COUNT) {
         throw new CaskError("OVERLOADED", `${bucket} has ${REPLAYS_MAX_COUNT} replays: wait until one has ended`);
       }
-      await directory.write("addReplay", bucket, rules, fromMs, directory.newId());
+      await metastore.write("addReplay", bucket, rules, fromMs, metastore.newId());
     };
-    await agreement.write({ needs: "current", store });
+    await replicator.write({ needs: "current", store });
   }
 
   private sourcesOf(bucket: string): string[] {
-    return this.options.directory.table.eventSources().filter((source) => bucketOf(source) === bucket);
+    return this.options.metastore.table.eventSources().filter((source) => bucketOf(source) === bucket);
   }
 }

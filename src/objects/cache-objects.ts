@@ -5,13 +5,13 @@ import { withTimeout } from "../core/async/deadlines.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
 import { HAS_KEYS_MAX_COUNT } from "../core/limits.ts";
-import { checkName } from "../metadata/object-key.ts";
-import type { FileVersion } from "../metadata/object-version.ts";
-import type { Agreement } from "../metadata/replication/replicator.ts";
-import type { Directory } from "../metadata/store/metadata-store.ts";
+import { checkObjectKey } from "../metadata/object-key.ts";
+import type { ObjectVersion } from "../metadata/object-version.ts";
+import type { Replicator } from "../metadata/replication/replicator.ts";
+import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import type { NewVersion } from "../metadata/store/schema.ts";
-import type { NewFile } from "./new-object.ts";
-import type { Files } from "./objects.ts";
+import type { NewObject } from "./new-object.ts";
+import type { Objects } from "./objects.ts";
 
 /** Time for other nodes to say what they know. */
 const OTHERS_WAIT_MS = 500;
@@ -19,11 +19,11 @@ const OTHERS_WAIT_MS = 500;
 /** After a node was silent, requests don't wait for others for this time: a build sends thousands. */
 const HURRY_MS = 10_000;
 
-export interface CacheFilesOptions {
-  readonly directory: Directory;
+export interface CacheObjectsOptions {
+  readonly metastore: MetadataStore;
   readonly clock: Clock;
-  readonly files: Pick<Files, "find" | "current" | "uploads">;
-  readonly agreement: Pick<Agreement, "write" | "decide" | "read" | "staleReads">;
+  readonly objects: Pick<Objects, "find" | "current" | "uploads">;
+  readonly replicator: Pick<Replicator, "write" | "decide" | "read" | "staleReads">;
   readonly view: () => ClusterView;
 }
 
@@ -31,23 +31,23 @@ export interface CacheFilesOptions {
  * Files that can be made again, such as the entries of a build cache. One replica is enough, and what
  * is uncertain counts as missing, so that silent nodes delay nobody for long.
  */
-export class CacheFiles {
-  private readonly options: CacheFilesOptions;
+export class CacheObjects {
+  private readonly options: CacheObjectsOptions;
   private hurryUntilMs = 0;
 
-  constructor(options: CacheFilesOptions) {
+  constructor(options: CacheObjectsOptions) {
     this.options = options;
   }
 
   /** Returns null also if it is uncertain whether the file exists. */
-  async find(bucket: string, name: string): Promise<FileVersion | null> {
-    const { files, agreement } = this.options;
-    const known = () => (agreement.staleReads === "never" ? null : files.current(bucket, name));
-    return known() ?? this.inTime(() => files.find(bucket, name)).catch(known);
+  async find(bucket: string, name: string): Promise<ObjectVersion | null> {
+    const { objects, replicator } = this.options;
+    const known = () => (replicator.staleReads === "never" ? null : objects.current(bucket, name));
+    return known() ?? this.inTime(() => objects.find(bucket, name)).catch(known);
   }
 
   /** Whether nodes that respond have the bytes of all these files. */
-  async areReadable(versions: Iterable<FileVersion>): Promise<boolean> {
+  async areReadable(versions: Iterable<ObjectVersion>): Promise<boolean> {
     const { nodes, ownNode } = this.options.view();
     const missing = new Set([...versions].flatMap(({ details }) => details.parts.map(({ key }) => key)));
     await removeKnown(missing, ownNode);
@@ -66,14 +66,14 @@ export class CacheFiles {
    * Rejects as `Files.put` does. `isOnce`: with PRECONDITION_FAILED if the file exists. While nodes
    * are silent, two uploads at the same time can both succeed; the later one counts.
    */
-  async put(file: NewFile & { readonly name: string }, isOnce: boolean, body: Upload, signal: AbortSignal) {
-    const { files, directory, agreement } = this.options;
+  async put(file: NewObject & { readonly name: string }, isOnce: boolean, body: Upload, signal: AbortSignal) {
+    const { objects, metastore, replicator } = this.options;
     const { bucket, name } = file;
-    checkName(name);
-    if (agreement.staleReads === "never") await agreement.read(() => undefined);
+    checkObjectKey(name);
+    if (replicator.staleReads === "never") await replicator.read(() => undefined);
     if (isOnce && (await this.find(bucket, name))) throw exists();
-    const { row } = await files.uploads.store(
-      { id: directory.newId(), file, history: {} },
+    const { row } = await objects.uploads.store(
+      { id: metastore.newId(), file, history: {} },
       { ...body, quorum: 1 },
       signal,
     );
@@ -82,24 +82,24 @@ export class CacheFiles {
   }
 
   private async publishOnce(upload: NewVersion): Promise<void> {
-    const { files, directory, agreement } = this.options;
+    const { objects, metastore, replicator } = this.options;
     const { bucket, name, id } = upload;
     const change = { bucket, name, expected: "absent", id };
     try {
-      await this.inTime(() => agreement.decide(change));
+      await this.inTime(() => replicator.decide(change));
     } catch (error) {
-      const found = files.current(bucket, name);
+      const found = objects.current(bucket, name);
       if (!hasCode(error, "PRECONDITION_FAILED") && (found === null || found.id === id)) return this.publish(upload);
-      await directory.write("abandon", id);
+      await metastore.write("abandon", id);
       throw exists();
     }
   }
 
   private async publish({ id }: NewVersion): Promise<void> {
-    const { directory, agreement } = this.options;
-    const isShown = (await directory.write("publish", id)) || directory.table.version(id)?.state === "live";
+    const { metastore, replicator } = this.options;
+    const isShown = (await metastore.write("publish", id)) || metastore.table.version(id)?.state === "live";
     if (!isShown) throw new CaskError("INTERNAL", "the upload has ended");
-    const spreading = agreement.write({ needs: "nothing", quorum: 1 }).catch(() => undefined); // so that other nodes find the entry
+    const spreading = replicator.write({ needs: "nothing", quorum: 1 }).catch(() => undefined); // so that other nodes find the entry
     await this.inTime(() => spreading).catch(() => undefined);
   }
 

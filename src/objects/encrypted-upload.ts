@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import type { Put, Upload } from "../blobs/put.ts";
 import type { Random } from "../core/random.ts";
 import { encryptHashes } from "../encryption/hashes.ts";
-import type { Wish } from "../encryption/key-selector.ts";
+import type { EncryptionRequest } from "../encryption/key-selector.ts";
 import type { ContentKey } from "../encryption/keyring.ts";
 import type { BlobSource } from "../peer/peer.ts";
 import { encryptedSize, plainSize } from "../replica/cipher.ts";
@@ -14,17 +14,17 @@ import { observed } from "./new-object.ts";
 
 /** How a body is encrypted. Keys travel with the body, because the fields of a file reach the disk. */
 export interface Encrypting {
-  readonly wish?: Wish;
+  readonly wish?: EncryptionRequest;
   /** The key is chosen already, as for a part. */
   readonly key?: ContentKey | undefined;
   /** The body is ciphertext, as in a backup. */
   readonly encrypted?: Encrypted | undefined;
 }
 
-export type FileBody = Upload & Encrypting;
+export type ObjectBody = Upload & Encrypting;
 
 /** `sizeBytes` is that of the plaintext. `sha1` and `digests` may be stored. */
-export interface ReceivedFile extends ReceivedBody {
+export interface ReceivedObject extends ReceivedBody {
   readonly encryption?: Encrypted;
   /** Of what the client has sent, if other bytes are stored. */
   readonly sentSha1?: string;
@@ -33,7 +33,7 @@ export interface ReceivedFile extends ReceivedBody {
 
 type Receiver = Pick<Put, "receive">;
 
-export async function receiveCiphertext(put: Receiver, body: Upload, encryption: Encrypted): Promise<ReceivedFile> {
+export async function receiveCiphertext(put: Receiver, body: Upload, encryption: Encrypted): Promise<ReceivedObject> {
   const sizeBytes = plainSize(body.sizeBytes ?? 0);
   return { ...(await put.receive(body)), sizeBytes, digests: undefined, encryption };
 }
@@ -44,7 +44,7 @@ export async function receiveEncrypted(
   body: Upload,
   { cipher, label }: ContentKey,
   random: Random,
-): Promise<ReceivedFile> {
+): Promise<ReceivedObject> {
   const hash = createHash("sha1");
   let sizeBytes = 0;
   const received = await put.receive(body, (maxBytes): ReceivedUpload => {

@@ -1,14 +1,17 @@
 import { createHash } from "node:crypto";
-import type { FileDetails, FileFacts, FilePart, Lock } from "../metadata/object-version.ts";
+import type { Lock, ObjectAttributes, ObjectDetails, ObjectPart } from "../metadata/object-version.ts";
 import type { NewVersion } from "../metadata/store/schema.ts";
 import { encodeFooter } from "../replica/footer.ts";
 import type { Opened } from "../replica/opened.ts";
 import type { ReceivedBody } from "../replica/staged-upload.ts";
 
 /** A file to store. `sha1`: the hash that the client expects, 40 hexadecimal digits. */
-export interface NewFile
-  extends Pick<FileDetails, "type" | "headers" | "metadata" | "copyOf" | "isFromBackup" | "nonce" | "uploader" | "via">,
-    FileFacts,
+export interface NewObject
+  extends Pick<
+      ObjectDetails,
+      "type" | "headers" | "metadata" | "copyOf" | "isFromBackup" | "nonce" | "uploader" | "via"
+    >,
+    ObjectAttributes,
     Lock {
   readonly bucket: string;
   /**
@@ -29,28 +32,28 @@ export interface NewFile
 /** What is known about an upload when its body is complete. */
 export interface Description
   extends Pick<ReceivedBody, "sha1" | "sizeBytes" | "digests">,
-    Pick<FileDetails, "modifiedMs" | "deletion" | "encryption"> {
+    Pick<ObjectDetails, "modifiedMs" | "deletion" | "encryption"> {
   readonly id: string;
   readonly name: string;
   /** What the bucket adds. Publishing decides that, but footers have it too. */
-  readonly history: Pick<FileDetails, "isVersioned" | "retention">;
+  readonly history: Pick<ObjectDetails, "isVersioned" | "retention">;
 }
 
-export function footerOf(file: NewFile, description: Description): Uint8Array {
+export function footerOf(object: NewObject, description: Description): Uint8Array {
   const { id, name, sha1, sizeBytes, modifiedMs, history, encryption } = description;
-  const { sha1: _sha1, name: _name, modifiedMs: _given, expected, acl, tags, copyOf, uploader, via, ...kept } = file;
-  const { isFromBackup, retention } = file;
+  const { sha1: _sha1, name: _name, modifiedMs: _given, expected, acl, tags, copyOf, uploader, via, ...kept } = object;
+  const { isFromBackup, retention } = object;
   const past = { ...(isFromBackup ? { isVersioned: true } : history), ...(retention && { retention }) };
   return encodeFooter({ id, part: 1, name, ...kept, ...past, sha1, sizeBytes, modifiedMs, encryption });
 }
 
 export function rowOf(
-  file: NewFile,
+  object: NewObject,
   description: Description,
-  { key, blobBytes, fingerprint }: Pick<FilePart, "key" | "blobBytes" | "fingerprint">,
+  { key, blobBytes, fingerprint }: Pick<ObjectPart, "key" | "blobBytes" | "fingerprint">,
 ): NewVersion {
   const { id, name, sha1, sizeBytes, digests, modifiedMs, deletion } = description;
-  const { type, headers, metadata, acl, tags, retention, legalHold, copyOf, isFromBackup, nonce } = file;
+  const { type, headers, metadata, acl, tags, retention, legalHold, copyOf, isFromBackup, nonce } = object;
   const given = { type, headers, metadata, acl, tags, retention, legalHold, copyOf, isFromBackup, nonce };
   const details = {
     parts: [{ key, sizeBytes, blobBytes, fingerprint }],
@@ -60,17 +63,17 @@ export function rowOf(
     ...given,
     modifiedMs,
     deletion,
-    uploader: file.uploader,
-    via: file.via,
+    uploader: object.uploader,
+    via: object.via,
   };
-  return { id, bucket: file.bucket, name, expiresMs: file.expiresMs, sizeBytes, details: JSON.stringify(details) };
+  return { id, bucket: object.bucket, name, expiresMs: object.expiresMs, sizeBytes, details: JSON.stringify(details) };
 }
 
 /** Sees the content of a copy while it is stored. */
 export interface ContentObserver {
   update(bytes: Uint8Array): void;
   /** Called after the last byte. */
-  end(): Promise<Pick<FileDetails, "checksums">>;
+  end(): Promise<Pick<ObjectDetails, "checksums">>;
 }
 
 /** Returns the content of another file as an upload. */

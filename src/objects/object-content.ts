@@ -1,6 +1,6 @@
 import type { Get } from "../blobs/get.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
-import type { FilePart } from "../metadata/object-version.ts";
+import type { ObjectPart } from "../metadata/object-version.ts";
 import type { ByteRange } from "../peer/peer.ts";
 import {
   type Cipher,
@@ -16,15 +16,15 @@ import { joinedPieces } from "../replica/upload-buffers.ts";
 type Reader = Pick<Get, "getCached" | "open" | "openRange">;
 
 /** The bytes of a file, which are verified like those of its blobs. Footers are left out. */
-export class FileContent {
+export class ObjectContent {
   private readonly reader: Reader;
-  private readonly parts: readonly FilePart[];
+  private readonly parts: readonly ObjectPart[];
   private readonly sizeBytes: number;
   private readonly cipher: Cipher | undefined;
 
   constructor(
     reader: Reader,
-    { sizeBytes, parts }: { readonly sizeBytes: number; readonly parts: readonly FilePart[] },
+    { sizeBytes, parts }: { readonly sizeBytes: number; readonly parts: readonly ObjectPart[] },
     cipher?: Cipher,
   ) {
     this.cipher = cipher;
@@ -40,7 +40,7 @@ export class FileContent {
   getCached(): Opened | null {
     const [part, ...more] = this.parts;
     const opened = part && more.length === 0 ? this.reader.getCached(part.key) : null;
-    return opened && this.contentOf(opened, part as FilePart);
+    return opened && this.contentOf(opened, part as ObjectPart);
   }
 
   async open(signal: AbortSignal): Promise<Opened> {
@@ -68,7 +68,7 @@ export class FileContent {
     return decrypted(await read(segments), this.cipher, { plainBytes: part.sizeBytes, range, header });
   }
 
-  private contentOf(blob: Opened, part: FilePart): Opened {
+  private contentOf(blob: Opened, part: ObjectPart): Opened {
     const [{ cipher }, { sizeBytes }] = [this, part];
     if (!cipher) return withoutFooter(blob, part);
     const opened = withoutFooter(blob, { ...part, sizeBytes: encryptedSize(sizeBytes) });
@@ -81,7 +81,7 @@ export class FileContent {
     }
   }
 
-  private async openPart(part: FilePart, signal: AbortSignal): Promise<Opened> {
+  private async openPart(part: ObjectPart, signal: AbortSignal): Promise<Opened> {
     return this.contentOf(await this.reader.open(part.key, signal, part.fingerprint).catch(bytesMissing), part);
   }
 }
@@ -100,11 +100,11 @@ function bytesMissing(error: unknown): never {
 
 /** A range of the bytes of one part. */
 interface Place {
-  readonly part: FilePart;
+  readonly part: ObjectPart;
   readonly range: ByteRange;
 }
 
-function placesOf(parts: readonly FilePart[], { start, end }: ByteRange): Place[] {
+function placesOf(parts: readonly ObjectPart[], { start, end }: ByteRange): Place[] {
   const places: Place[] = [];
   let begin = 0;
   for (const part of parts) {
@@ -135,7 +135,7 @@ async function joined(places: readonly Place[], open: (place: Place) => Promise<
   return { kind: "stream", sizeBytes, chunks: chunks(), close };
 }
 
-function withoutFooter(opened: Opened, { key, sizeBytes, blobBytes }: FilePart): Opened {
+function withoutFooter(opened: Opened, { key, sizeBytes, blobBytes }: ObjectPart): Opened {
   if (opened.sizeBytes !== blobBytes) {
     closeOpened(opened);
     throw new CaskError("INTERNAL", `${key} has ${opened.sizeBytes} bytes, not ${blobBytes}`);

@@ -8,35 +8,35 @@ import { checkBucket } from "../core/bucket-name.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import type { Random } from "../core/random.ts";
 import { wasRewritten } from "../encryption/conditions.ts";
-import { asStored, hasClientKey } from "../encryption/hashes.ts";
-import { KeyChoice } from "../encryption/key-selector.ts";
+import { asStored, hasCustomerKey } from "../encryption/hashes.ts";
+import { KeySelector } from "../encryption/key-selector.ts";
 import { Keyring } from "../encryption/keyring.ts";
-import { checkName } from "../metadata/object-key.ts";
-import { type Api, etagOf, type FileFacts, type FileVersion } from "../metadata/object-version.ts";
-import { type Agreement, type Known, NO_CHANGE } from "../metadata/replication/replicator.ts";
+import { checkObjectKey } from "../metadata/object-key.ts";
+import { type Api, etagOf, type ObjectAttributes, type ObjectVersion } from "../metadata/object-version.ts";
+import { type Known, NO_CHANGE, type Replicator } from "../metadata/replication/replicator.ts";
 import type { Listing, SavedVersion } from "../metadata/store/lists.ts";
-import type { Directory } from "../metadata/store/metadata-store.ts";
+import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { allPages } from "../metadata/store/steps.ts";
-import { Feed } from "../notifications/change-feed.ts";
+import { ChangeFeed } from "../notifications/change-feed.ts";
 import { EventReader } from "../notifications/reader.ts";
-import type { NamesAnswer, NamesQuery } from "../peer/metadata-protocol.ts";
+import type { MetadataAnswer, MetadataQuery } from "../peer/metadata-protocol.ts";
 import type { Cipher } from "../replica/cipher.ts";
 import { closeOpened, type Opened } from "../replica/opened.ts";
-import type { Encrypting, FileBody } from "./encrypted-upload.ts";
+import type { Encrypting, ObjectBody } from "./encrypted-upload.ts";
 import { Backups } from "./gc/backups.ts";
 import { DeletedBlobs } from "./gc/deleted-blobs.ts";
 import { type ListQuery, Lookup } from "./lookup.ts";
-import { type ContentObserver, copyOf, type NewFile } from "./new-object.ts";
-import { FileContent } from "./object-content.ts";
-import { type StoredFile, Uploads, type UploadsOptions } from "./uploads.ts";
+import { type ContentObserver, copyOf, type NewObject } from "./new-object.ts";
+import { ObjectContent } from "./object-content.ts";
+import { type StoredObject, Uploads, type UploadsOptions } from "./uploads.ts";
 import { History } from "./versions/history.ts";
-import { LostBytes } from "./versions/lost-data.ts";
+import { LostData } from "./versions/lost-data.ts";
 import type { Sidecars } from "./versions/sidecars.ts";
 
-export interface FilesOptions {
-  readonly directory: Directory;
+export interface ObjectsOptions {
+  readonly metastore: MetadataStore;
   readonly buckets: Buckets;
-  readonly agreement: Agreement;
+  readonly replicator: Replicator;
   readonly put: UploadsOptions["put"];
   readonly get: Pick<Get, "getCached" | "open" | "openRange">;
   readonly view: () => ClusterView;
@@ -52,18 +52,18 @@ export interface FilesOptions {
   readonly sidecars?: Pick<Sidecars, "add" | "remove">;
 }
 
-interface Hiding extends Pick<FileVersion, "bucket" | "name">, Pick<NewFile, "expected"> {
+interface Deletion extends Pick<ObjectVersion, "bucket" | "name">, Pick<NewObject, "expected"> {
   readonly isAlways: boolean;
   /** The name of the access key, for the event. */
   readonly by?: string | undefined;
 }
 
 /** What this node knows about its list. None of it sends a request. */
-export type ListStatus = Pick<Agreement, "isComplete" | "isReady" | "mayBeNewer" | "missingChanges">;
+export type MetadataStatus = Pick<Replicator, "isComplete" | "isReady" | "mayBeNewer" | "missingChanges">;
 
 /** Stores, finds, lists and deletes named files: the bytes in blobs, the names in the directory. */
-export class Files {
-  readonly listStatus: ListStatus;
+export class Objects {
+  readonly metadataStatus: MetadataStatus;
   /** What this node knows about buckets. Requests about them use `bucketRequests`. */
   readonly buckets: Buckets;
   readonly bucketRequests: BucketRequests;
@@ -71,50 +71,50 @@ export class Files {
   readonly backups: Backups;
   readonly history: History;
   readonly uploads: Uploads;
-  readonly lostBytes: LostBytes;
+  readonly lostData: LostData;
   readonly events: EventReader;
-  readonly feed: Feed;
+  readonly feed: ChangeFeed;
   readonly keyring: Keyring;
-  readonly keyChoice: KeyChoice;
-  private readonly options: FilesOptions;
+  readonly keySelector: KeySelector;
+  private readonly options: ObjectsOptions;
   private readonly expiry: Expiry;
   private readonly lookup: Lookup;
 
-  constructor(given: FilesOptions) {
+  constructor(given: ObjectsOptions) {
     this.keyring = new Keyring(given.encryptionKeys);
     const options = { ...given, keyring: this.keyring };
-    this.keyChoice = new KeyChoice(options);
+    this.keySelector = new KeySelector(options);
     this.options = options;
-    this.listStatus = options.agreement;
+    this.metadataStatus = options.replicator;
     this.buckets = options.buckets;
     this.events = new EventReader(options);
-    this.feed = new Feed({ ...options, reader: this.events });
+    this.feed = new ChangeFeed({ ...options, reader: this.events });
     this.bucketRequests = new BucketRequests({ ...options, events: this.events });
     this.history = new History(options);
-    this.lostBytes = new LostBytes(options);
+    this.lostData = new LostData(options);
     this.deletedBlobs = new DeletedBlobs({ ...options, history: this.history });
-    this.backups = new Backups(options.directory);
-    this.expiry = new Expiry(options.buckets, options.directory.clock);
+    this.backups = new Backups(options.metastore);
+    this.expiry = new Expiry(options.buckets, options.metastore.clock);
     this.lookup = new Lookup({ ...options, expiry: this.expiry });
-    this.uploads = new Uploads({ ...options, expiry: this.expiry, lookup: this.lookup, keyChoice: this.keyChoice });
+    this.uploads = new Uploads({ ...options, expiry: this.expiry, lookup: this.lookup, keySelector: this.keySelector });
   }
 
   /** Rejects as `Put.put` does, and with TOO_FEW_COPIES or PRECONDITION_FAILED. */
-  async put(file: NewFile, body: FileBody, signal?: AbortSignal): Promise<StoredFile> {
-    checkBucket(file.bucket);
-    if (typeof file.name === "string") checkName(file.name);
-    return this.uploads.write(file, body, signal);
+  async put(object: NewObject, body: ObjectBody, signal?: AbortSignal): Promise<StoredObject> {
+    checkBucket(object.bucket);
+    if (typeof object.name === "string") checkObjectKey(object.name);
+    return this.uploads.write(object, body, signal);
   }
 
   /** For operators. */
   status() {
-    const { agreement, directory, keepMs } = this.options;
-    const { beginsInFuture, gaveWayUntilMs } = this.history;
-    const keptMs = gaveWayUntilMs === 0 ? keepMs : directory.clock.wallMs() - gaveWayUntilMs;
+    const { replicator, metastore, keepMs } = this.options;
+    const { beginsInFuture, reclaimedUntilMs } = this.history;
+    const keptMs = reclaimedUntilMs === 0 ? keepMs : metastore.clock.wallMs() - reclaimedUntilMs;
     const shortened = keptMs < keepMs && { history_shortened_to_seconds: Math.round(keptMs / 1_000) };
-    const keys = this.keyChoice.status();
+    const keys = this.keySelector.status();
     return {
-      ...agreement.status(),
+      ...replicator.status(),
       begins_in_future: beginsInFuture,
       ...shortened,
       ...(keys.length > 0 && { encryption_keys: keys }),
@@ -123,22 +123,22 @@ export class Files {
 
   /** The time for files that expire. Throws DONT_KNOW if too few members respond to know it, or their clocks disagree. */
   certainMs(): number {
-    return this.options.directory.clock.exactMs();
+    return this.options.metastore.clock.exactMs();
   }
 
   /** Returns what a name shows as far as this node knows, or null. */
-  current(bucket: string, name: string): FileVersion | null {
+  current(bucket: string, name: string): ObjectVersion | null {
     return this.lookup.current(bucket, name);
   }
 
   /** Returns the file with the time at which it expires, which may follow from its bucket. */
-  withExpiry(file: FileVersion): FileVersion {
-    return this.lookup.withExpiry(file);
+  withExpiry(object: ObjectVersion): ObjectVersion {
+    return this.lookup.withExpiry(object);
   }
 
   /** Returns the expiry that the upload of a file asked for, or null. Lists and `find` mix it with those of the bucket. */
-  ownExpiryMs({ id, bucket, expiresMs }: FileVersion): number | null {
-    const row = expiresMs === null ? null : this.options.directory.table.version(id);
+  ownExpiryMs({ id, bucket, expiresMs }: ObjectVersion): number | null {
+    const row = expiresMs === null ? null : this.options.metastore.table.version(id);
     if (!row) return null;
     // Older versions of cask wrote the expiry by the `ttl` into the row.
     const byTtlMs = row.details.modifiedMs + 1_000 * (this.buckets.rule(bucket).ttlSeconds ?? Number.NaN);
@@ -146,32 +146,32 @@ export class Files {
   }
 
   /** See `Lookup`. CASK_STALE_READS says for each API whether an uncertain answer is better than none. */
-  find(bucket: string, name: string, api: Api = "other"): Promise<FileVersion> {
+  find(bucket: string, name: string, api: Api = "other"): Promise<ObjectVersion> {
     return this.lookup.find(bucket, name, api);
   }
 
   /** Like `find`, but never stale: for a file on which a condition rests. */
-  findLatest(bucket: string, name: string): Promise<FileVersion> {
+  findLatest(bucket: string, name: string): Promise<ObjectVersion> {
     return this.lookup.find(bucket, name);
   }
 
   /**
-   * Returns `NewFile.expected` for a change that is made only if the name still shows the same. Rejects with
+   * Returns `NewObject.expected` for a change that is made only if the name still shows the same. Rejects with
    * PRECONDITION_FAILED unless the file, or its absence, fulfils a condition.
    */
-  async expectation(bucket: string, name: string, isMet: (file: FileVersion | null) => boolean): Promise<string> {
-    const file = await this.findLatest(bucket, name).catch((error: unknown) => {
+  async expectation(bucket: string, name: string, isMet: (object: ObjectVersion | null) => boolean): Promise<string> {
+    const object = await this.findLatest(bucket, name).catch((error: unknown) => {
       if (hasCode(error, "NOT_FOUND")) return null;
       throw error;
     });
-    if (file && !hasClientKey(file)) this.keyring.keyOf(file); // without the key, its ETag is unknown
-    if (isMet(file)) return file === null ? "absent" : etagOf(file);
+    if (object && !hasCustomerKey(object)) this.keyring.keyOf(object); // without the key, its ETag is unknown
+    if (isMet(object)) return object === null ? "absent" : etagOf(object);
     throw new CaskError("PRECONDITION_FAILED", "nothing was changed, because the file does not fulfil the conditions");
   }
 
   /** Returns what all names show at one moment, in their order. Rejects with DONT_KNOW if some may be missing. */
   listAll(withOld = false): Promise<Iterable<SavedVersion>> {
-    return this.options.agreement.read(() => this.options.directory.allShown(withOld));
+    return this.options.replicator.read(() => this.options.metastore.allCurrent(withOld));
   }
 
   /** See `Lookup`. */
@@ -180,9 +180,9 @@ export class Files {
   }
 
   /** Lists what this node knows, with parts, also while that is uncertain. It includes expired files. */
-  known(bucket: string): AsyncGenerator<readonly FileVersion[]> {
-    const { directory } = this.options;
-    return allPages(directory, (rest) => directory.table.list(bucket, { ...rest, withParts: true, inSteps: true }));
+  known(bucket: string): AsyncGenerator<readonly ObjectVersion[]> {
+    const { metastore } = this.options;
+    return allPages(metastore, (rest) => metastore.table.list(bucket, { ...rest, withParts: true, inSteps: true }));
   }
 
   listDeleted(bucket: string, query: ListQuery): Promise<Listing> {
@@ -190,20 +190,20 @@ export class Files {
   }
 
   /** Answers another node's question about names. */
-  answer(query: NamesQuery): Promise<NamesAnswer> {
+  answer(query: MetadataQuery): Promise<MetadataAnswer> {
     return this.lookup.answer(query);
   }
 
   /** Stores the content of a version, which may be deleted, under a name. With the key of a client, it must have one part. */
   async copy(
-    version: FileVersion,
-    to: Pick<NewFile, "bucket" | "name" | "expected" | "copyOf" | "uploader">,
+    version: ObjectVersion,
+    to: Pick<NewObject, "bucket" | "name" | "expected" | "copyOf" | "uploader">,
     signal: AbortSignal,
-  ): Promise<StoredFile> {
+  ): Promise<StoredObject> {
     const { expiresMs, details } = version;
     const { type, headers, metadata, tags } = details;
     const acl = this.buckets.allowedAcl(to.bucket, details.acl);
-    const encrypted = hasClientKey(version) && details.parts.length === 1 ? details.encryption : undefined;
+    const encrypted = hasCustomerKey(version) && details.parts.length === 1 ? details.encryption : undefined;
     const opened = await (encrypted ? this.storedContent(version) : this.content(version)).open(signal);
     const how = { signal, encrypted, wish: details.encryption && ("master" as const) };
     return this.writeOpened({ ...to, type, headers, metadata, acl, tags, expiresMs }, opened, how);
@@ -211,36 +211,40 @@ export class Files {
 
   /** Stores what another file contains, and closes it. */
   async writeOpened(
-    file: NewFile,
+    object: NewObject,
     opened: Opened,
     {
       signal,
       observer,
       ...encrypting
     }: Encrypting & { readonly signal: AbortSignal; readonly observer?: ContentObserver | undefined },
-  ): Promise<StoredFile> {
+  ): Promise<StoredObject> {
     try {
-      return await this.uploads.write({ ...file, via: "Copy" }, { ...copyOf(opened, observer), ...encrypting }, signal);
+      return await this.uploads.write(
+        { ...object, via: "Copy" },
+        { ...copyOf(opened, observer), ...encrypting },
+        signal,
+      );
     } finally {
       closeOpened(opened);
     }
   }
 
   /** Restores the newest deleted version, if its bytes are still kept (CASK_FILES_KEEP). */
-  async undelete(bucket: string, name: string, signal: AbortSignal): Promise<StoredFile> {
+  async undelete(bucket: string, name: string, signal: AbortSignal): Promise<StoredObject> {
     return this.copy(await this.findDeleted(bucket, name), { bucket, name }, signal);
   }
 
   /** Returns what `undelete` restores. Rejects with NOT_FOUND or PRECONDITION_FAILED. */
-  async findDeleted(bucket: string, name: string): Promise<FileVersion> {
+  async findDeleted(bucket: string, name: string): Promise<ObjectVersion> {
     checkBucket(bucket);
-    const { directory, agreement } = this.options;
-    const last = await agreement.read(() => directory.table.find(bucket, name));
-    if (last && !this.lookup.current(bucket, name)) await directory.write("endAll", [last.id]); // it has expired
-    const version = directory.table.deletedVersion(bucket, name);
+    const { metastore, replicator } = this.options;
+    const last = await replicator.read(() => metastore.table.find(bucket, name));
+    if (last && !this.lookup.current(bucket, name)) await metastore.write("endAll", [last.id]); // it has expired
+    const version = metastore.table.deletedVersion(bucket, name);
     if (!version) throw new CaskError("NOT_FOUND", `${bucket} has no deleted file with this name`);
     if (this.lookup.current(bucket, name)) {
-      await agreement.write(NO_CHANGE);
+      await replicator.write(NO_CHANGE);
       throw new CaskError(
         "PRECONDITION_FAILED",
         "there is a newer file with this name: see `cask versions`, or ?versions",
@@ -253,75 +257,90 @@ export class Files {
    * Changes facts about the file that `find` returns. They have no effect on a version that silent nodes have
    * replaced. A cluster with a low quorum accepts that risk, except for the ACL `private`.
    */
-  async setFacts(find: () => Promise<FileVersion>, facts: FileFacts): Promise<void> {
-    const changed = await this.storeFacts(find, facts);
+  async setAttributes(find: () => Promise<ObjectVersion>, attributes: ObjectAttributes): Promise<void> {
+    const changed = await this.storeAttributes(find, attributes);
     const parts = { ...this.options, keyring: this.keyring };
-    if (changed && (await wasRewritten(parts, changed))) await this.storeFacts(find, facts);
+    if (changed && (await wasRewritten(parts, changed))) await this.storeAttributes(find, attributes);
   }
 
   /** Returns the version that it has changed, unless too many nodes are silent. */
-  private async storeFacts(find: () => Promise<FileVersion>, facts: FileFacts): Promise<FileVersion | undefined> {
-    const { directory, agreement } = this.options;
-    let changed: FileVersion | undefined;
+  private async storeAttributes(
+    find: () => Promise<ObjectVersion>,
+    attributes: ObjectAttributes,
+  ): Promise<ObjectVersion | undefined> {
+    const { metastore, replicator } = this.options;
+    let changed: ObjectVersion | undefined;
     const store = async ({ silent }: Known) => {
-      const file = await find();
-      const { id, details } = file;
-      const isSame = Object.entries(facts).every(([name, value]) => details[name as keyof FileFacts] === value);
+      const object = await find();
+      const { id, details } = object;
+      const isSame = Object.entries(attributes).every(
+        ([name, value]) => details[name as keyof ObjectAttributes] === value,
+      );
       if (isSame && silent.length === 0) return;
-      if (silent.length === 0) changed = file;
-      if (await directory.write("setFacts", id, facts)) return;
+      if (silent.length === 0) changed = object;
+      if (await metastore.write("setAttributes", id, attributes)) return;
       throw new CaskError(
         "DONT_KNOW",
         "the file was replaced or deleted meanwhile, or its entry is damaged: try again",
       );
     };
-    await agreement.write({ needs: facts.acl === "private" ? "current" : "order", store });
+    await replicator.write({ needs: attributes.acl === "private" ? "current" : "order", store });
     return changed;
   }
 
   /** Needs no quorum: a backup matters most while nodes are down. Resolves with how many nodes know it. */
   noteBackup(note: (backups: Backups) => Promise<void>): Promise<number> {
-    return this.options.agreement.write({ needs: "nothing", quorum: 1, store: () => note(this.backups) });
+    return this.options.replicator.write({ needs: "nothing", quorum: 1, store: () => note(this.backups) });
   }
 
   /** Throws as `Keyring.keyOf` does. */
-  content(file: Pick<FileVersion, "sizeBytes" | "details">, clientKey?: Cipher): FileContent {
-    const key = this.keyring.keyOf(file, clientKey);
-    return new FileContent(this.options.get, { sizeBytes: file.sizeBytes, parts: file.details.parts }, key?.cipher);
+  content(object: Pick<ObjectVersion, "sizeBytes" | "details">, customerKey?: Cipher): ObjectContent {
+    const key = this.keyring.keyOf(object, customerKey);
+    return new ObjectContent(
+      this.options.get,
+      { sizeBytes: object.sizeBytes, parts: object.details.parts },
+      key?.cipher,
+    );
   }
 
   /** Like `content`, but it is not decrypted. */
-  storedContent(file: Pick<FileVersion, "sizeBytes" | "details">): FileContent {
-    const { sizeBytes, details } = asStored(file);
-    return new FileContent(this.options.get, { sizeBytes, parts: details.parts });
+  storedContent(object: Pick<ObjectVersion, "sizeBytes" | "details">): ObjectContent {
+    const { sizeBytes, details } = asStored(object);
+    return new ObjectContent(this.options.get, { sizeBytes, parts: details.parts });
   }
 
-  /** Returns false if there certainly was no such file. `expected`: see NewFile. */
+  /** Returns false if there certainly was no such file. `expected`: see NewObject. */
   async remove(bucket: string, name: string, expected?: string, by?: string): Promise<boolean> {
-    return (await this.hide({ bucket, name, expected, isAlways: false, by })) !== null;
+    return (await this.putDeleteMarker({ bucket, name, expected, isAlways: false, by })) !== null;
   }
 
   /** Returns the delete marker, or null if none is needed. `isAlways`: with versioning, it is. */
-  async hide({ bucket, name, expected, isAlways, by }: Hiding): Promise<Pick<FileVersion, "id" | "details"> | null> {
+  async putDeleteMarker({
+    bucket,
+    name,
+    expected,
+    isAlways,
+    by,
+  }: Deletion): Promise<Pick<ObjectVersion, "id" | "details"> | null> {
     checkBucket(bucket);
-    checkName(name);
-    const { directory, agreement } = this.options;
+    checkObjectKey(name);
+    const { metastore, replicator } = this.options;
     let markerId: string | null = null;
     const store = async ({ silent }: Known) => {
-      const mayBeThere = silent.length > 0 || directory.table.find(bucket, name) !== null;
+      const mayBeThere = silent.length > 0 || metastore.table.find(bucket, name) !== null;
       if (!mayBeThere && !(isAlways && this.buckets.hasVersioning(bucket))) return;
-      markerId = directory.newId();
-      await directory.write("hide", bucket, name, markerId, by);
+      markerId = metastore.newId();
+      await metastore.write("putDeleteMarker", bucket, name, markerId, by);
     };
-    if (expected === undefined) await agreement.write({ needs: "order", store });
+    if (expected === undefined) await replicator.write({ needs: "order", store });
     else {
-      await agreement.admit(await agreement.begin({ needs: "decider" }));
-      markerId = directory.newId();
+      await replicator.admit(await replicator.begin({ needs: "decider" }));
+      markerId = metastore.newId();
       await this.uploads.propose({ bucket, name, expected, id: null, markerId, ...(by && { by }) });
     }
     if (markerId === null) return null;
-    const marker = directory.table.version(markerId);
+    const marker = metastore.table.version(markerId);
     if (marker) await this.options.sidecars?.add(marker);
-    return marker ?? { id: markerId, details: {} as FileVersion["details"] };
+    return marker ?? { id: markerId, details: {} as ObjectVersion["details"] };
   }
 }

@@ -1,21 +1,21 @@
 import type { Upload } from "../blobs/put.ts";
 import { CaskError } from "../core/errors.ts";
-import type { Wish } from "../encryption/key-selector.ts";
-import { etagOf, type FileDetails, type FileVersion, type Lock } from "../metadata/object-version.ts";
+import type { EncryptionRequest } from "../encryption/key-selector.ts";
+import { etagOf, type Lock, type ObjectDetails, type ObjectVersion } from "../metadata/object-version.ts";
 import { markerOf } from "../metadata/store/changes.ts";
 import type { Placement } from "../metadata/store/versions/placing.ts";
 import type { MultipartUploads } from "./multipart/multipart-uploads.ts";
 import { type ContentObserver, observed } from "./new-object.ts";
-import type { Files } from "./objects.ts";
+import type { Objects } from "./objects.ts";
 import type { Publication } from "./uploads.ts";
 import type { Reservation } from "./versions/restored-versions.ts";
 
 /** A file of a backup, as it was. With `encryption`, its bytes, sizes and hashes are those of the ciphertext. */
-export interface RestoredFile
-  extends Pick<FileDetails, "sha1" | "type" | "modifiedMs" | "headers" | "metadata" | "acl" | "tags" | "encryption">,
+export interface RestoredObject
+  extends Pick<ObjectDetails, "sha1" | "type" | "modifiedMs" | "headers" | "metadata" | "acl" | "tags" | "encryption">,
     Lock {
   readonly etag?: string | undefined;
-  readonly checksums?: FileDetails["checksums"] | undefined;
+  readonly checksums?: ObjectDetails["checksums"] | undefined;
   readonly bucket: string;
   readonly name: string;
   readonly expiresMs: number | null;
@@ -28,20 +28,20 @@ export interface RestoredVersion extends Placement {
   readonly id: string;
 }
 
-export type RestoredMarker = Pick<FileVersion, "bucket" | "name">;
+export type RestoredMarker = Pick<ObjectVersion, "bucket" | "name">;
 
 export interface Restoring {
-  readonly files: Files;
+  readonly objects: Objects;
   readonly multipart: MultipartUploads;
-  /** See NewFile. */
+  /** See NewObject. */
   readonly expected: string | undefined;
   readonly signal: AbortSignal;
-  readonly wish?: Wish;
+  readonly wish?: EncryptionRequest;
   readonly copyOf?: string;
   /** The delete marker that hides an old version. A lifecycle rule may have ended it while the bytes arrived. */
   readonly cover?: RestoredVersion | undefined;
   /** Computes the checksum of a part again, if the file has one. A backup does not keep those. */
-  readonly observerOf?: (file: RestoredFile) => ContentObserver | undefined;
+  readonly observerOf?: (object: RestoredObject) => ContentObserver | undefined;
 }
 
 /** Gives the next bytes of a request. */
@@ -53,55 +53,59 @@ export interface Body {
 }
 
 /** Stores a new version with the times, the ETag and the parts of the file. Rejects as `Files.put` does. */
-export async function restoreFile(file: RestoredFile, body: Body, restoring: Restoring): Promise<void> {
-  const { files, expected, signal, wish, copyOf } = restoring;
+export async function restoreObject(object: RestoredObject, body: Body, restoring: Restoring): Promise<void> {
+  const { objects, expected, signal, wish, copyOf } = restoring;
   // The hash is unknown after an upload in parts.
-  if (file.sha1 === "") return restoreParts(file, body, restoring);
-  const { whole, upload } = wholeOf(file, body);
-  await files.put({ ...whole, ...originOf(file, files), expected, copyOf }, { ...upload, wish }, signal);
+  if (object.sha1 === "") return restoreParts(object, body, restoring);
+  const { whole, upload } = wholeOf(object, body);
+  await objects.put({ ...whole, ...originOf(object, objects), expected, copyOf }, { ...upload, wish }, signal);
 }
 
 /** Stores a version with its former id, at its former place. Does nothing if the name has it. */
 export async function restoreVersion(
-  file: RestoredFile,
+  object: RestoredObject,
   { id, ...placement }: RestoredVersion,
   body: Body,
   restoring: Restoring,
 ): Promise<void> {
-  const { files, signal } = restoring;
-  const { restored } = files.history;
-  const reserved = await restored.reserve({ bucket: file.bucket, name: file.name, id, ...placement });
+  const { objects, signal } = restoring;
+  const { restored } = objects.history;
+  const reserved = await restored.reserve({ bucket: object.bucket, name: object.name, id, ...placement });
   if (!reserved) {
-    for (const sizeBytes of file.partBytes) for await (const _chunk of body.take(sizeBytes));
+    for (const sizeBytes of object.partBytes) for await (const _chunk of body.take(sizeBytes));
     return body.end();
   }
-  if (file.sha1 === "") return restoreParts(file, body, restoring, { ...reserved, placement });
-  const { whole, upload: bytes } = wholeOf(file, body);
+  if (object.sha1 === "") return restoreParts(object, body, restoring, { ...reserved, placement });
+  const { whole, upload: bytes } = wholeOf(object, body);
   const history = { isVersioned: placement.isVersioned ?? false };
   const upload = { id: reserved.id, file: { ...whole, nonce: reserved.nonce }, history };
-  const { row } = await files.uploads.store(upload, bytes, signal);
-  await covered(file, restoring, () => restored.publish(placement, async () => row));
+  const { row } = await objects.uploads.store(upload, bytes, signal);
+  await covered(object, restoring, () => restored.publish(placement, async () => row));
 }
 
 /** The marker comes first, so that the name never shows the file. It is alone until then, so it is checked again. */
-async function covered({ bucket, name }: RestoredFile, { cover, files }: Restoring, publish: () => Promise<unknown>) {
-  if (cover) await restoreMarker({ bucket, name }, cover, files);
+async function covered(
+  { bucket, name }: RestoredObject,
+  { cover, objects }: Restoring,
+  publish: () => Promise<unknown>,
+) {
+  if (cover) await restoreMarker({ bucket, name }, cover, objects);
   await publish();
-  if (cover) await restoreMarker({ bucket, name }, cover, files);
+  if (cover) await restoreMarker({ bucket, name }, cover, objects);
 }
 
 /** Like `restoreVersion`, for a delete marker. */
-export async function restoreMarker(marker: RestoredMarker, { id, ...placement }: RestoredVersion, files: Files) {
-  const { restored } = files.history;
+export async function restoreMarker(marker: RestoredMarker, { id, ...placement }: RestoredVersion, objects: Objects) {
+  const { restored } = objects.history;
   const reserved = await restored.reserve({ ...marker, id, ...placement });
   if (reserved) await restored.publish(placement, async () => markerOf({ ...marker, id: reserved.id }));
 }
 
-function originOf({ bucket }: RestoredFile, { buckets }: Files): Pick<FileDetails, "isFromBackup"> {
+function originOf({ bucket }: RestoredObject, { buckets }: Objects): Pick<ObjectDetails, "isFromBackup"> {
   return buckets.hasVersioning(bucket) ? { isFromBackup: true } : {};
 }
 
-function wholeOf({ partBytes, etag, checksums, encryption, ...kept }: RestoredFile, body: Body) {
+function wholeOf({ partBytes, etag, checksums, encryption, ...kept }: RestoredObject, body: Body) {
   const [sizeBytes, ...others] = partBytes;
   if (sizeBytes === undefined || others.length > 0)
     throw new CaskError("BAD_REQUEST", "a file with a hash has one part");
@@ -115,25 +119,25 @@ function uploadOf(chunks: AsyncIterable<Uint8Array>, sizeBytes: number, complete
 }
 
 async function restoreParts(
-  file: RestoredFile,
+  object: RestoredObject,
   body: Body,
   restoring: Restoring,
   reserved?: Reservation & { readonly placement: Placement },
 ): Promise<void> {
-  const { bucket, name, type, headers, metadata, acl, tags, etag, checksums, modifiedMs, partBytes } = file;
-  const { files, multipart, expected, signal } = restoring;
+  const { bucket, name, type, headers, metadata, acl, tags, etag, checksums, modifiedMs, partBytes } = object;
+  const { objects, multipart, expected, signal } = restoring;
   const more = {
-    retention: file.retention,
-    legalHold: file.legalHold,
+    retention: object.retention,
+    legalHold: object.legalHold,
     copyOf: restoring.copyOf,
-    ...(reserved ? { nonce: reserved.nonce } : originOf(file, files)),
+    ...(reserved ? { nonce: reserved.nonce } : originOf(object, objects)),
   };
-  const [how, isEncrypted] = [{ wish: restoring.wish, encrypted: file.encryption }, file.encryption !== undefined];
+  const [how, isEncrypted] = [{ wish: restoring.wish, encrypted: object.encryption }, object.encryption !== undefined];
   const id = await multipart.begin({ bucket, name, type, headers, metadata, acl, tags, ...more }, reserved?.id, how);
   try {
-    const parts: FileVersion[] = [];
+    const parts: ObjectVersion[] = [];
     for (const [i, sizeBytes] of partBytes.entries()) {
-      const observer = restoring.observerOf?.(file);
+      const observer = restoring.observerOf?.(object);
       const complete = async () => {
         if (i === partBytes.length - 1) await body.end();
         return observer?.end();
@@ -144,8 +148,8 @@ async function restoreParts(
     }
     const chosen = parts.map((part, i) => ({ number: i + 1, etag: etagOf(part) }));
     const restored = { modifiedMs, ...(etag === undefined ? {} : { etag }) };
-    const place = reserved && publisherAt(reserved.placement, file, files);
-    const publish = place && ((publication: Publication) => covered(file, restoring, () => place(publication)));
+    const place = reserved && publisherAt(reserved.placement, object, objects);
+    const publish = place && ((publication: Publication) => covered(object, restoring, () => place(publication)));
     await multipart.complete({
       id,
       parts: chosen,
@@ -163,7 +167,7 @@ async function restoreParts(
 }
 
 /** An old version does not inherit the ACL of the current one. */
-function publisherAt(placement: Placement, { acl }: RestoredFile, { history: { restored } }: Files) {
+function publisherAt(placement: Placement, { acl }: RestoredObject, { history: { restored } }: Objects) {
   return ({ upload }: Publication) =>
     restored.publish(placement, async (known) => {
       const { id, bucket, name, expiresMs, sizeBytes, details } = restored.finished((await upload(known)).id);

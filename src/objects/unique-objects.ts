@@ -2,12 +2,12 @@ import { posix } from "node:path";
 import type { Upload } from "../blobs/put.ts";
 import type { Clock } from "../core/async/clock.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
-import { checkName } from "../metadata/object-key.ts";
-import type { FileVersion } from "../metadata/object-version.ts";
-import type { Agreement } from "../metadata/replication/replicator.ts";
-import type { Directory } from "../metadata/store/metadata-store.ts";
-import type { Files } from "./objects.ts";
-import type { StoredFile } from "./uploads.ts";
+import { checkObjectKey } from "../metadata/object-key.ts";
+import type { ObjectVersion } from "../metadata/object-version.ts";
+import type { Replicator } from "../metadata/replication/replicator.ts";
+import type { MetadataStore } from "../metadata/store/metadata-store.ts";
+import type { Objects } from "./objects.ts";
+import type { StoredObject } from "./uploads.ts";
 
 /** Ends with the hash of the content. In names that this node made, the time is before it. */
 const UNIQUE_STEM = /_([0-9a-f]{40})$/;
@@ -17,11 +17,11 @@ const ACCENTS = /\p{M}+/gu;
 /** Some clients encode names a second time, so these have no characters that this changes. */
 const NOT_PLAIN = /[^A-Za-z0-9._~/-]+/g;
 
-export interface UniqueFilesOptions {
+export interface UniqueObjectsOptions {
   readonly bucket: string;
-  readonly files: Pick<Files, "put" | "find">;
-  readonly agreement: Pick<Agreement, "write">;
-  readonly directory: Directory;
+  readonly objects: Pick<Objects, "put" | "find">;
+  readonly replicator: Pick<Replicator, "write">;
+  readonly metastore: MetadataStore;
   readonly clock: Clock;
 }
 
@@ -29,10 +29,10 @@ export interface UniqueFilesOptions {
  * Files whose names contain the time and the hash of their content, so each name is used once. A
  * deletion also applies to a file that only an unreachable node knows.
  */
-export class UniqueFiles {
-  private readonly options: UniqueFilesOptions;
+export class UniqueObjects {
+  private readonly options: UniqueObjectsOptions;
 
-  constructor(options: UniqueFilesOptions) {
+  constructor(options: UniqueObjectsOptions) {
     this.options = options;
   }
 
@@ -47,35 +47,35 @@ export class UniqueFiles {
     body: Upload,
     signal: AbortSignal,
     { check, uploader }: { readonly check?: (name: string) => void; readonly uploader?: string | undefined } = {},
-  ): Promise<StoredFile> {
-    const { bucket, files } = this.options;
+  ): Promise<StoredObject> {
+    const { bucket, objects } = this.options;
     const asked = cleanPath(path);
     if (asked === "" || path.endsWith("/")) throw new CaskError("BAD_REQUEST", "the file name is missing");
-    checkName(hashIn(asked) === null ? uniqueName(asked, "0".repeat(40), this.seconds()) : asked);
-    const file = { bucket, type: null, headers: {}, metadata: {}, expiresMs: null, sha1, uploader };
+    checkObjectKey(hashIn(asked) === null ? uniqueName(asked, "0".repeat(40), this.seconds()) : asked);
+    const object = { bucket, type: null, headers: {}, metadata: {}, expiresMs: null, sha1, uploader };
     const name = (actual: string) => {
       const chosen = this.nameFor(asked, actual);
       check?.(chosen);
       return chosen;
     };
-    return files.put({ ...file, name }, body, signal);
+    return objects.put({ ...object, name }, body, signal);
   }
 
   /** Rejects with NOT_FOUND, or with DONT_KNOW if that is uncertain. */
-  async find(name: string): Promise<FileVersion> {
+  async find(name: string): Promise<ObjectVersion> {
     if (this.isDeleted(name)) throw new CaskError("NOT_FOUND", "the file was deleted");
-    return this.options.files.find(this.options.bucket, name);
+    return this.options.objects.find(this.options.bucket, name);
   }
 
   /** Rejects with NOT_FOUND if no node has the file. */
   async remove(name: string, by?: string): Promise<void> {
-    const { bucket, agreement, directory } = this.options;
-    await this.options.files.find(bucket, name).catch((error: unknown) => {
+    const { bucket, replicator, metastore } = this.options;
+    await this.options.objects.find(bucket, name).catch((error: unknown) => {
       if (hashIn(name) === null || !hasCode(error, "DONT_KNOW")) throw error;
     });
-    await agreement.write({
+    await replicator.write({
       needs: "nothing",
-      store: () => directory.write("hide", bucket, name, directory.newId(), by),
+      store: () => metastore.write("putDeleteMarker", bucket, name, metastore.newId(), by),
     });
   }
 
@@ -91,7 +91,7 @@ export class UniqueFiles {
   }
 
   private isDeleted(name: string): boolean {
-    return this.options.directory.table.isHidden(this.options.bucket, name);
+    return this.options.metastore.table.hasDeleteMarker(this.options.bucket, name);
   }
 
   private seconds(): number {

@@ -4,37 +4,37 @@ import type { Expiry } from "../buckets/expiry.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import type { Random } from "../core/random.ts";
 import { proposeByPlainEtag } from "../encryption/conditions.ts";
-import { CLIENT_KEY } from "../encryption/hashes.ts";
-import type { KeyChoice } from "../encryption/key-selector.ts";
+import { CUSTOMER_KEY } from "../encryption/hashes.ts";
+import type { KeySelector } from "../encryption/key-selector.ts";
 import type { Keyring } from "../encryption/keyring.ts";
-import { type Acl, type FileVersion, SYSTEM_BUCKET } from "../metadata/object-version.ts";
-import type { Agreement, Known } from "../metadata/replication/replicator.ts";
-import { UnnotedUploads } from "../metadata/store/deferred-rows.ts";
-import type { Directory } from "../metadata/store/metadata-store.ts";
+import { type Acl, type ObjectVersion, SYSTEM_BUCKET } from "../metadata/object-version.ts";
+import type { Known, Replicator } from "../metadata/replication/replicator.ts";
+import { DeferredRows } from "../metadata/store/deferred-rows.ts";
+import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { liveVersionOf, type NewVersion } from "../metadata/store/schema.ts";
 import { defaultRetention, isVersioned } from "../metadata/store/versions/versioning.ts";
 import { hasEncryption } from "../peer/encryption-protocol.ts";
 import type { ConditionalChange } from "../peer/replication-protocol.ts";
 import { encryptedSize } from "../replica/cipher.ts";
 import { rowFingerprintOf } from "../replica/fingerprints.ts";
-import { type FileBody, type ReceivedFile, receiveCiphertext, receiveEncrypted } from "./encrypted-upload.ts";
+import { type ObjectBody, type ReceivedObject, receiveCiphertext, receiveEncrypted } from "./encrypted-upload.ts";
 import type { Lookup } from "./lookup.ts";
-import { type Description, footerOf, type NewFile, rowOf } from "./new-object.ts";
+import { type Description, footerOf, type NewObject, rowOf } from "./new-object.ts";
 
 export interface UploadsOptions {
-  readonly directory: Directory;
+  readonly metastore: MetadataStore;
   readonly buckets: Buckets;
-  readonly agreement: Agreement;
+  readonly replicator: Replicator;
   readonly put: Pick<Put, "receive" | "store" | "noteFailure">;
   readonly lookup: Lookup;
   readonly expiry: Expiry;
   readonly keyring: Keyring;
-  readonly keyChoice: KeyChoice;
+  readonly keySelector: KeySelector;
   readonly random: Random;
 }
 
-export interface StoredFile {
-  readonly version: FileVersion;
+export interface StoredObject {
+  readonly version: ObjectVersion;
   /** False if the name showed another version before. */
   readonly isNew: boolean;
   /** Nodes that have the name. */
@@ -48,18 +48,18 @@ export interface StoredFile {
 /** An upload whose body has not been read. */
 interface Prepared {
   readonly id: string;
-  readonly file: NewFile;
+  readonly file: NewObject;
   /** Only for caches and restored versions, to which the rules of the bucket don't apply. */
   readonly history?: Description["history"];
   /** Nothing but `commit` reads its open row. */
-  readonly maySkipNote?: boolean;
+  readonly mayDeferRow?: boolean;
 }
 
-type OpenRow = Pick<FileVersion, "bucket" | "name" | "id">;
+type OpenRow = Pick<ObjectVersion, "bucket" | "name" | "id">;
 
 /** How a name comes to show an upload in parts. */
 export interface Publication {
-  /** See NewFile. */
+  /** See NewObject. */
   readonly expected: string | undefined;
   /** Completes the upload. */
   readonly upload: (known: Known) => Promise<OpenRow>;
@@ -68,64 +68,64 @@ export interface Publication {
 /** The way of an upload: prepare, store, commit. */
 export class Uploads {
   private readonly options: UploadsOptions;
-  private readonly unnoted: UnnotedUploads;
+  private readonly deferred: DeferredRows;
 
   constructor(options: UploadsOptions) {
     this.options = options;
-    this.unnoted = new UnnotedUploads(options.directory);
+    this.deferred = new DeferredRows(options.metastore);
   }
 
   /** Like `Files.put`, also for the system bucket. */
-  async write(file: NewFile, body: FileBody, signal?: AbortSignal): Promise<StoredFile> {
-    const { agreement, directory, lookup, keyring, keyChoice } = this.options;
-    const { name, expected } = file;
+  async write(object: NewObject, body: ObjectBody, signal?: AbortSignal): Promise<StoredObject> {
+    const { replicator, metastore, lookup, keyring, keySelector } = this.options;
+    const { name, expected } = object;
     const needs = expected !== undefined ? "decider" : typeof name === "string" ? "order" : "nothing";
 
     // Other nodes are asked for their changes while the bytes are stored.
-    const begun = await agreement.begin({ needs, hasBytes: true });
+    const begun = await replicator.begin({ needs, hasBytes: true });
     // They may know that the bucket encrypts.
-    if (!keyring.isEmpty && !keyChoice.isRequired(file.bucket)) await begun.silent;
-    const upload = this.prepare(file, body);
+    if (!keyring.isEmpty && !keySelector.isRequired(object.bucket)) await begun.silent;
+    const upload = this.prepare(object, body);
 
     const { row, blob } = await this.store(upload, body, signal);
 
     let isRefused = false;
     const admitted = async () => {
-      await agreement.admit(begun);
-      isRefused = !hasEncryption(row.details) && keyChoice.isRequired(row.bucket);
-      if (isRefused) keyChoice.assertOptional(row.bucket);
+      await replicator.admit(begun);
+      isRefused = !hasEncryption(row.details) && keySelector.isRequired(row.bucket);
+      if (isRefused) keySelector.assertOptional(row.bucket);
       return this.commit(row, expected);
     };
     const { version, isNew, copies } = await admitted().catch(async (error: unknown) => {
-      this.unnoted.failed(row.id);
+      this.deferred.failed(row.id);
       if (isRefused || hasCode(error, "PRECONDITION_FAILED"))
-        await directory.write("abandon", row.id).catch(() => undefined);
+        await metastore.write("abandon", row.id).catch(() => undefined);
       throw error;
     });
     if (!version) throw new CaskError("DONT_KNOW", "the file was replaced and forgotten while this node was suspended");
-    return { version: lookup.shown(version), isNew, copies, replicas: blob.copies.length, wanted: blob.wanted };
+    return { version: lookup.forClient(version), isNew, copies, replicas: blob.copies.length, wanted: blob.wanted };
   }
 
   /** Throws before the body is read if the file can't be stored. */
-  private prepare(file: NewFile, { sizeBytes = 0 }: Upload): Prepared {
-    const { directory, buckets } = this.options;
-    const { bucket, name } = file;
-    const id = directory.newId();
-    file.onBegin?.(id);
+  private prepare(object: NewObject, { sizeBytes = 0 }: Upload): Prepared {
+    const { metastore, buckets } = this.options;
+    const { bucket, name } = object;
+    const id = metastore.newId();
+    object.onBegin?.(id);
     this.modifiedMs(bucket);
-    if (typeof name === "string" && file.modifiedMs === undefined) buckets.checkQuota({ bucket, name }, sizeBytes);
+    if (typeof name === "string" && object.modifiedMs === undefined) buckets.checkQuota({ bucket, name }, sizeBytes);
     return {
       id,
-      file: { ...file, acl: this.aclOf(file) },
-      maySkipNote: file.expected === undefined && file.nonce === undefined,
+      file: { ...object, acl: this.aclOf(object) },
+      mayDeferRow: object.expected === undefined && object.nonce === undefined,
     };
   }
 
   /** Stores the bytes on their owners, and an open row on this node. No name shows them yet. */
-  async store(upload: Prepared, body: FileBody, signal?: AbortSignal): Promise<{ row: NewVersion; blob: PutResult }> {
-    const { directory, agreement, buckets, put } = this.options;
+  async store(upload: Prepared, body: ObjectBody, signal?: AbortSignal): Promise<{ row: NewVersion; blob: PutResult }> {
+    const { metastore, replicator, buckets, put } = this.options;
     const { id, file } = upload;
-    let received: ReceivedFile | undefined;
+    let received: ReceivedObject | undefined;
     let blob: PutResult | undefined;
     try {
       received = await this.receive(file, body);
@@ -140,46 +140,46 @@ export class Uploads {
         fingerprint,
       });
       if (file.modifiedMs === undefined) buckets.checkQuota(row, row.sizeBytes);
-      const isUnnoted = upload.maySkipNote && this.unnoted.take(row);
+      const isDeferred = upload.mayDeferRow && this.deferred.take(row);
       // A part has no footer from which it could be found after a power cut.
-      if (!isUnnoted) await directory.write(file.bucket === SYSTEM_BUCKET ? "begin" : "note", row);
+      if (!isDeferred) await metastore.write(file.bucket === SYSTEM_BUCKET ? "begin" : "note", row);
       blob = await put.store(staged, {
         quorum: body.quorum,
-        needsTwoZones: agreement.needsMajority && body.quorum === undefined,
-        isBusy: agreement.isLate,
-        isSilent: agreement.isSilent,
+        needsTwoZones: replicator.needsMajority && body.quorum === undefined,
+        isBusy: replicator.isLate,
+        isSilent: replicator.isSilent,
         signal,
       });
       if (!blob.success) throw tooFewReplicas(blob);
       return { row, blob };
     } catch (error) {
       if (!blob) put.noteFailure(error);
-      this.unnoted.failed(id);
+      this.deferred.failed(id);
       // A restored version stays open, so that the next attempt can have its id. Open rows end after a day anyway.
-      if (file.nonce === undefined) directory.write("abandon", id).catch(() => undefined);
+      if (file.nonce === undefined) metastore.write("abandon", id).catch(() => undefined);
       throw error;
     } finally {
       received?.release();
     }
   }
 
-  private async receive({ bucket }: NewFile, body: FileBody): Promise<ReceivedFile> {
-    const { put, keyChoice, random } = this.options;
+  private async receive({ bucket }: NewObject, body: ObjectBody): Promise<ReceivedObject> {
+    const { put, keySelector, random } = this.options;
     if (body.encrypted) {
-      await keyChoice.assertShared(body.encrypted);
+      await keySelector.assertShared(body.encrypted);
       return receiveCiphertext(put, body, body.encrypted);
     }
-    const key = body.key ?? (await keyChoice.choose(bucket, body.wish));
+    const key = body.key ?? (await keySelector.choose(bucket, body.wish));
     return key ? receiveEncrypted(put, body, key, random) : put.receive(body);
   }
 
-  private describe({ id, file, history }: Prepared, received: ReceivedFile): Description {
-    const { directory, buckets, keyChoice } = this.options;
+  private describe({ id, file, history }: Prepared, received: ReceivedObject): Description {
+    const { metastore, buckets, keySelector } = this.options;
     const { sha1, sentSha1 = sha1, sizeBytes, digests, encryption } = received;
-    if (!encryption) keyChoice.assertOptional(file.bucket);
+    if (!encryption) keySelector.assertOptional(file.bucket);
     // No row has counted for the key while the body arrived, so it may have been retired.
-    else if (encryption.key !== CLIENT_KEY) this.options.keyring.master(encryption.key);
-    const modifiedMs = file.modifiedMs ?? (history ? directory.clock.wallMs() : this.modifiedMs(file.bucket));
+    else if (encryption.key !== CUSTOMER_KEY) this.options.keyring.master(encryption.key);
+    const modifiedMs = file.modifiedMs ?? (history ? metastore.clock.wallMs() : this.modifiedMs(file.bucket));
     if (file.sha1 !== undefined && file.sha1 !== sentSha1) {
       throw new CaskError("KEY_MISMATCH", `the hash of the body is ${sentSha1}, not ${file.sha1}; nothing was stored`);
     }
@@ -187,44 +187,44 @@ export class Uploads {
     if (history) return { id, name, sha1, sizeBytes, digests, encryption, modifiedMs, history };
     const settings = buckets.history(file.bucket);
     const ofBucket = { isVersioned: isVersioned(settings), retention: defaultRetention(settings, modifiedMs) };
-    const deletion = name === file.name ? directory.table.knownDeletion(file.bucket, name) : undefined; // other names are new
+    const deletion = name === file.name ? metastore.table.knownDeletion(file.bucket, name) : undefined; // other names are new
     return { id, name, sha1, sizeBytes, digests, encryption, modifiedMs, history: ofBucket, deletion };
   }
 
   /** Makes the name show an admitted upload. `copies`: the nodes that know it. */
   private async commit({ bucket, name, id }: OpenRow, expected: string | undefined) {
-    const { directory, agreement, expiry } = this.options;
+    const { metastore, replicator, expiry } = this.options;
     if (expected !== undefined) {
       const copies = await this.propose({ bucket, name, id, expected });
-      return { version: directory.table.version(id), isNew: expected === "absent", copies };
+      return { version: metastore.table.version(id), isNew: expected === "absent", copies };
     }
-    const published = await directory.write("publish", id, this.unnoted.rowOf(id));
+    const published = await metastore.write("publish", id, this.deferred.rowOf(id));
     if (!published) {
-      if (!directory.table.isHidden(bucket, name)) throw new CaskError("INTERNAL", "the upload has ended");
+      if (!metastore.table.hasDeleteMarker(bucket, name)) throw new CaskError("INTERNAL", "the upload has ended");
       throw new CaskError("NAME_DELETED", "a file with this name was deleted meanwhile; upload it under another name");
     }
-    this.unnoted.published(id);
+    this.deferred.published(id);
     const isNew = !published.replaced || expiry.isOver(published.replaced);
-    const copies = await agreement.settle();
+    const copies = await replicator.settle();
     return { version: liveVersionOf(published.row, published.changedMs), isNew, copies };
   }
 
   async publish({ expected, upload }: Publication): Promise<void> {
-    const { agreement } = this.options;
-    const begun = await agreement.begin({ needs: expected === undefined ? "order" : "decider" });
-    await this.commit(await upload(await agreement.admit(begun)), expected);
+    const { replicator } = this.options;
+    const begun = await replicator.begin({ needs: expected === undefined ? "order" : "decider" });
+    await this.commit(await upload(await replicator.admit(begun)), expected);
   }
 
-  /** Like `Agreement.propose`. With versioning, clients learn what the row has become, so this node must have it. */
+  /** Like `Replicator.propose`. With versioning, clients learn what the row has become, so this node must have it. */
   async propose(change: Omit<ConditionalChange, "from">): Promise<number> {
-    const { agreement, buckets } = this.options;
+    const { replicator, buckets } = this.options;
     const copies = await proposeByPlainEtag(this.options, change);
-    if (buckets.hasVersioning(change.bucket)) await agreement.read(() => undefined, { what: "the version" });
+    if (buckets.hasVersioning(change.bucket)) await replicator.read(() => undefined, { what: "the version" });
     return copies;
   }
 
   /** The ACL of a new version. In a public bucket, a file that was made private stays so. */
-  aclOf({ acl, bucket, name }: Pick<NewFile, "acl" | "bucket" | "name">): Acl | undefined {
+  aclOf({ acl, bucket, name }: Pick<NewObject, "acl" | "bucket" | "name">): Acl | undefined {
     const { buckets, lookup } = this.options;
     if (acl !== undefined || typeof name !== "string" || !buckets.isPublic({ bucket, name })) return acl;
     return lookup.current(bucket, name)?.details.acl === "private" ? "private" : undefined;
@@ -232,9 +232,9 @@ export class Uploads {
 
   /** The time for a file that is stored now. Throws DONT_KNOW if its bucket needs the exact time. */
   modifiedMs(bucket: string): number {
-    const { buckets, directory } = this.options;
+    const { buckets, metastore } = this.options;
     const { objectLock, lifecycle } = buckets.history(bucket);
     const isExact = buckets.rule(bucket).ttlSeconds !== null || objectLock?.byDefault || lifecycle;
-    return isExact ? directory.clock.exactMs() : directory.clock.wallMs();
+    return isExact ? metastore.clock.exactMs() : metastore.clock.wallMs();
   }
 }

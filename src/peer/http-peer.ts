@@ -24,12 +24,12 @@ import { Batches } from "./batches.ts";
 import { type EncryptionReport, parseEncryptionReport, sealed, unsealed } from "./encryption-protocol.ts";
 import { linesOf } from "./lines.ts";
 import {
+  type MetadataAnswer,
+  type MetadataComparison,
+  type MetadataQuery,
   NAMES_ANSWER_MAX_BYTES,
-  type NamesAnswer,
-  type NamesComparison,
-  type NamesQuery,
   parseCompared,
-  parseNamesAnswer,
+  parseMetadataAnswer,
 } from "./metadata-protocol.ts";
 import { type NodeOverview, parseOverview } from "./overview-protocol.ts";
 import {
@@ -259,13 +259,13 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
     return Number((await this.post(PATH.changeFile, change, { signal }))["copies"]);
   }
 
-  async askNames(query: NamesQuery, signal?: AbortSignal): Promise<NamesAnswer> {
+  async queryMetadata(query: MetadataQuery, signal?: AbortSignal): Promise<MetadataAnswer> {
     const answer = await this.post(PATH.names, query, { maxBytes: NAMES_ANSWER_MAX_BYTES, signal });
-    return parseNamesAnswer(unsealed(answer, "files"));
+    return parseMetadataAnswer(unsealed(answer, "files"));
   }
 
-  async compareNames(compared: NamesComparison, signal?: AbortSignal): Promise<readonly VersionRecord[] | null> {
-    const answer = await this.post(PATH.compareNames, compared, { maxBytes: NAMES_ANSWER_MAX_BYTES, signal });
+  async compareMetadata(compared: MetadataComparison, signal?: AbortSignal): Promise<readonly VersionRecord[] | null> {
+    const answer = await this.post(PATH.compareMetadata, compared, { maxBytes: NAMES_ANSWER_MAX_BYTES, signal });
     return parseCompared(unsealed(answer));
   }
 

@@ -26,7 +26,7 @@ const NAMES_QUERY = v.object({
   limit: count(1, NAMES_MAX_COUNT),
 });
 
-export type NamesQuery = Parsed<typeof NAMES_QUERY>;
+export type MetadataQuery = Parsed<typeof NAMES_QUERY>;
 
 const NAMED_FILE = v.object({
   id: text,
@@ -35,7 +35,7 @@ const NAMED_FILE = v.object({
   changedMs: integer,
   expiresMs: v.nullable(integer),
   sizeBytes: integer,
-  /** JSON of FileDetails. */
+  /** JSON of ObjectDetails. */
   details: text,
 });
 
@@ -48,7 +48,7 @@ const NAMES_ANSWER = v.object({
   last: text,
 });
 
-export type NamesAnswer = Parsed<typeof NAMES_ANSWER>;
+export type MetadataAnswer = Parsed<typeof NAMES_ANSWER>;
 
 /** A file may have 8 KiB of metadata. */
 export const NAMES_ANSWER_MAX_BYTES = 16 * 2 ** 20;
@@ -65,16 +65,16 @@ const NAMES_COMPARISON = v.object({
   digest: text,
 });
 
-export type NamesComparison = Parsed<typeof NAMES_COMPARISON>;
+export type MetadataComparison = Parsed<typeof NAMES_COMPARISON>;
 
 /** An answer with so many versions may lack the rest. */
 export const COMPARED_MAX_COUNT = 2_000;
 
 const malformed = (field: string) => `names: ${field} is malformed`;
 
-export const parseNamesComparison = parserOf(NAMES_COMPARISON, malformed);
-export const parseNamesQuery = parserOf(NAMES_QUERY, malformed);
-export const parseNamesAnswer = parserOf(NAMES_ANSWER, malformed);
+export const parseMetadataComparison = parserOf(NAMES_COMPARISON, malformed);
+export const parseMetadataQuery = parserOf(NAMES_QUERY, malformed);
+export const parseMetadataAnswer = parserOf(NAMES_ANSWER, malformed);
 
 const COMPARED = v.object({ versions: v.nullable(listOf(VERSION_RECORD, COMPARED_MAX_COUNT)) });
 export const parseCompared = (json: Json) => parserOf(COMPARED, malformed)(json).versions;

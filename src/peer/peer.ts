@@ -1,7 +1,7 @@
 import type { Key } from "../core/key.ts";
 import type { KeyDigest, KeyRange } from "../core/key-range.ts";
 import type { EncryptionReport } from "./encryption-protocol.ts";
-import type { NamesAnswer, NamesComparison, NamesQuery } from "./metadata-protocol.ts";
+import type { MetadataAnswer, MetadataComparison, MetadataQuery } from "./metadata-protocol.ts";
 import type { NodeOverview } from "./overview-protocol.ts";
 import type {
   Announcement,
@@ -148,9 +148,9 @@ export interface MemberRequests {
    */
   changeFile(change: ConditionalChange, signal?: AbortSignal): Promise<number>;
   /** Answers a question about names from the peer's list. Rejects if that is not complete and current. */
-  askNames(query: NamesQuery, signal?: AbortSignal): Promise<NamesAnswer>;
+  queryMetadata(query: MetadataQuery, signal?: AbortSignal): Promise<MetadataAnswer>;
   /** Compares some names. Returns null if the peer has the same ones, or those of the peer. */
-  compareNames(compared: NamesComparison, signal?: AbortSignal): Promise<readonly VersionRecord[] | null>;
+  compareMetadata(compared: MetadataComparison, signal?: AbortSignal): Promise<readonly VersionRecord[] | null>;
   /** Rejects if the node is too old to encrypt. */
   askEncryption(signal?: AbortSignal): Promise<EncryptionReport>;
   /** Returns the peer's placement table as JSON, or null if it has none. */

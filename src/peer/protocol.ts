@@ -36,7 +36,7 @@ export const PATH = {
   changeFile: "/local/change-file/",
   names: "/local/names/",
   encryption: "/local/encryption/",
-  compareNames: "/local/compare-names/",
+  compareMetadata: "/local/compare-names/",
   table: "/local/placement/",
   overview: "/local/overview/",
   heartbeat: "/heartbeat/",

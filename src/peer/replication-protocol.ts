@@ -34,7 +34,7 @@ export const VERSION_RECORD = v.object({
   state: v.picklist(VERSION_STATES),
   expiresMs: v.nullable(integer),
   sizeBytes: integer,
-  /** JSON of FileDetails. */
+  /** JSON of ObjectDetails. */
   details: text,
   /** The series and the number of the last change. */
   series: text,

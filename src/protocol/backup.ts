@@ -1,10 +1,10 @@
 import type { BucketSettings } from "../buckets/buckets.ts";
 import type { SealedKey, SealedPolicy } from "../iam/iam-records.ts";
-import type { FileVersion } from "../metadata/object-version.ts";
-import type { RestoredFile, RestoredMarker, RestoredVersion } from "../objects/restore.ts";
+import type { ObjectVersion } from "../metadata/object-version.ts";
+import type { RestoredMarker, RestoredObject, RestoredVersion } from "../objects/restore.ts";
 import type { Lack } from "../repair/lost-files.ts";
 
-type Listed = Pick<FileVersion, "id" | "bucket" | "name" | "expiresMs" | "sizeBytes" | "details">;
+type Listed = Pick<ObjectVersion, "id" | "bucket" | "name" | "expiresMs" | "sizeBytes" | "details">;
 
 /** One line of `GET /backup/`. The last one has `done` or `error`. */
 export type BackupLine =
@@ -27,9 +27,9 @@ export type RestoreLine =
   | { readonly accessKey: SealedKey }
   | { readonly accessPolicy: SealedPolicy }
   | { readonly bucket: string; readonly settings: BucketSettings }
-  | { readonly file: RestoredFile; readonly expected?: string | undefined }
+  | { readonly file: RestoredObject; readonly expected?: string | undefined }
   /** `cover`: see `Restoring`. */
-  | { readonly file: RestoredFile; readonly version: RestoredVersion; readonly cover?: RestoredVersion }
+  | { readonly file: RestoredObject; readonly version: RestoredVersion; readonly cover?: RestoredVersion }
   /** The id of a version whose bytes are lost. Only these follow. */
   | { readonly lost: string }
   | { readonly marker: RestoredMarker; readonly version: RestoredVersion };

@@ -9,7 +9,7 @@ import { count, listOf, mapOf, type Parsed, parserOf, text } from "../core/json.
 import type { SealedKey, SealedPolicy } from "../iam/iam-records.ts";
 import { RETENTION_MODES } from "../metadata/object-version.ts";
 import type { EventRule } from "../metadata/store/events/event.ts";
-import type { RestoredFile, RestoredMarker, RestoredVersion } from "../objects/restore.ts";
+import type { RestoredMarker, RestoredObject, RestoredVersion } from "../objects/restore.ts";
 
 const { optional, nullable, array, picklist } = v;
 const [number, flag, acl] = [count(), v.boolean(), picklist(["private", "public-read"])];
@@ -89,7 +89,7 @@ const SETTINGS = fields<BucketSettings>({
   lifecycle: optional(fields({ rules: array(LIFECYCLE_RULE), minimumSize: optional(headerValue) })),
 });
 
-const FILE = fields<RestoredFile>({
+const FILE = fields<RestoredObject>({
   bucket: text,
   name: text,
   expiresMs: nullable(number),

@@ -39,7 +39,7 @@ const TABLE = {
   batch: { at: [PATH.batch, PATH.fetch], methods: { POST: "node" } },
   repair: { at: [PATH.vouch, PATH.digests, PATH.keys], methods: { POST: "node" } },
   directory: {
-    at: [PATH.changes, PATH.announce, PATH.changeFile, PATH.names, PATH.compareNames, PATH.encryption, PATH.table],
+    at: [PATH.changes, PATH.announce, PATH.changeFile, PATH.names, PATH.compareMetadata, PATH.encryption, PATH.table],
     methods: { POST: "node" },
   },
   buckets: {

@@ -3,7 +3,7 @@ import type { Caller } from "../access/caller.ts";
 import type { Upload } from "../blobs/put.ts";
 import { isoDate } from "../http/transfer/dates.ts";
 import type { Action } from "../iam/policy/actions.ts";
-import type { FileVersion } from "../metadata/object-version.ts";
+import type { ObjectVersion } from "../metadata/object-version.ts";
 import type { HttpContext } from "../serving/context.ts";
 import type { Signature } from "./auth/signature.ts";
 import type { S3Request } from "./request.ts";
@@ -19,7 +19,7 @@ export interface S3Exchange extends Caller {
   /** What admitted the request. */
   readonly action: Action;
   /** For a request that may read only this one, because it is public. */
-  readonly publicFile?: FileVersion | undefined;
+  readonly publicFile?: ObjectVersion | undefined;
   /** The file in an HTML form. By default, the body of the request is the file. */
   readonly body?: Upload;
 }
@@ -54,7 +54,7 @@ export function sendXml(
   response.end(request.method === "HEAD" ? undefined : body);
 }
 
-export function shownDate({ details }: Pick<FileVersion, "details">): string {
+export function formatDate({ details }: Pick<ObjectVersion, "details">): string {
   return isoDate(details.modifiedMs ?? details.timesMs?.[0] ?? details.shownMs); // a delete marker has only the second
 }
 

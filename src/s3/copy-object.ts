@@ -2,17 +2,17 @@ import { copyAs, onlyAdds } from "../access/add-only.ts";
 import { tagsForCopy } from "../access/copies.ts";
 import { checkBucket } from "../core/bucket-name.ts";
 import { hasCode } from "../core/errors.ts";
-import { hasClientKey } from "../encryption/hashes.ts";
+import { hasCustomerKey } from "../encryption/hashes.ts";
 import { isWanted, shownBy } from "../http/transfer/preconditions.ts";
 import { withVersion } from "../iam/policy/actions.ts";
-import { checkName } from "../metadata/object-key.ts";
-import type { FileVersion } from "../metadata/object-version.ts";
+import { checkObjectKey } from "../metadata/object-key.ts";
+import type { ObjectVersion } from "../metadata/object-version.ts";
 import { isVersioned } from "../metadata/store/versions/versioning.ts";
 import type { ContentObserver } from "../objects/new-object.ts";
 import {
-  CLIENT_KEY_HEADERS,
-  clientKeyIn,
+  CUSTOMER_KEY_HEADERS,
   confirmEncryption,
+  customerKeyIn,
   ENCRYPTION,
   SOURCE_KEY_HEADERS,
   unlocked,
@@ -27,12 +27,12 @@ import {
   checksumOf,
   FULL_OBJECT,
   hasherOf,
-  modeOfFile,
+  modeOfObject,
 } from "./content/checksums.ts";
-import { type Answer, type S3Exchange, shownDate } from "./context.ts";
+import { type Answer, formatDate, type S3Exchange } from "./context.ts";
 import { S3Error } from "./errors.ts";
 import { COPY_SOURCE as SOURCE, textOf } from "./headers.ts";
-import { confirmStored, confirmVersion, expectedOf, newFile, noSuchKey, REDIRECT, uploaderOf } from "./objects.ts";
+import { confirmStored, confirmVersion, expectedOf, newObject, noSuchKey, REDIRECT, uploaderOf } from "./objects.ts";
 import { keepAlive, sendSlowResult } from "./slow-answer.ts";
 import { lockIn } from "./versions/object-lock.ts";
 import { findVersion, nameVersion } from "./versions/versioning.ts";
@@ -40,7 +40,7 @@ import { findVersion, nameVersion } from "./versions/versioning.ts";
 const COPY_TO_ITSELF =
   "This copy request is illegal because it is trying to copy an object to itself without changing the object's metadata, storage class, website redirect location or encryption attributes.";
 /** Headers that ask for a change of the object, also if it changes nothing in cask. */
-const CHANGES = ["x-amz-storage-class", ENCRYPTION, REDIRECT, ...CLIENT_KEY_HEADERS, ...SOURCE_KEY_HEADERS];
+const CHANGES = ["x-amz-storage-class", ENCRYPTION, REDIRECT, ...CUSTOMER_KEY_HEADERS, ...SOURCE_KEY_HEADERS];
 
 /** As in S3. */
 const COPY_MAX_BYTES = 5 * 2 ** 30;
@@ -52,7 +52,7 @@ export function checkCopySize({ context }: S3Exchange, sizeBytes: number): void 
   throw new S3Error(400, "EntityTooLarge", `one request copies at most ${maxBytes} bytes: copy the file in parts`);
 }
 
-export async function copySource(exchange: S3Exchange): Promise<FileVersion> {
+export async function copySource(exchange: S3Exchange): Promise<ObjectVersion> {
   const { context, request } = exchange;
   const { headers } = request;
   const { bucket, name, versionId } = sourceIn(String(headers[SOURCE]));
@@ -86,7 +86,7 @@ function sourceIn(header: string) {
     const [bucket = "", ...rest] = decodeURIComponent(path).replace(/^\//, "").split("/");
     const name = rest.join("/");
     checkBucket(bucket);
-    checkName(name);
+    checkObjectKey(name);
     return { bucket, name, versionId };
   } catch (_malformed) {
     throw new S3Error(400, "InvalidArgument", `${SOURCE} must be BUCKET/KEY, with percent-encoding`);
@@ -106,7 +106,7 @@ export function partObserver({
 }: {
   readonly checksums?: Checksums | undefined;
 }): ContentObserver | undefined {
-  const mode = checksums && modeOfFile({ details: { checksums } });
+  const mode = checksums && modeOfObject({ details: { checksums } });
   return mode ? checksumObserver(mode.algorithm) : undefined;
 }
 
@@ -116,14 +116,14 @@ export const copyObject: Answer = async (exchange) => {
   const replacesTags = isReplaced(exchange, "x-amz-tagging-directive");
   const wanted = request.headers["x-amz-checksum-algorithm"];
   const algorithm = wanted === undefined ? null : checkAlgorithm(String(wanted), "x-amz-checksum-algorithm");
-  const described = newFile(exchange);
+  const described = newObject(exchange);
   await mustExist(exchange);
   const source = await copySource(exchange);
   checkCopySize(exchange, source.sizeBytes);
   const lock = await lockIn(exchange);
   // A copy of a version to its own name brings it back.
   const isBack =
-    context.files.buckets.hasVersioning(source.bucket) && sourceIn(String(request.headers[SOURCE])).versionId;
+    context.objects.buckets.hasVersioning(source.bucket) && sourceIn(String(request.headers[SOURCE])).versionId;
   const isSame = source.bucket === request.bucket && source.name === request.key && !isBack;
   const isChange = replaces || algorithm !== null || CHANGES.some((name) => request.headers[name] !== undefined);
   if (isSame && !isChange) throw new S3Error(400, "InvalidRequest", COPY_TO_ITSELF);
@@ -133,20 +133,20 @@ export const copyObject: Answer = async (exchange) => {
   const tags = replacesTags
     ? described.tags
     : (described.tags ?? tagsForCopy(context.access, exchange, source, described));
-  const file = { ...described, ...lock, type, headers, metadata, tags, expected: await expectedOf(exchange) };
+  const object = { ...described, ...lock, type, headers, metadata, tags, expected: await expectedOf(exchange) };
   const asking = uploaderOf(exchange);
-  const hasMasterKey = source.details.encryption && !hasClientKey(source);
+  const hasMasterKey = source.details.encryption && !hasCustomerKey(source);
   const uploader = { ...asking, wish: asking.wish ?? (hasMasterKey ? ("master" as const) : undefined) };
   // A key that only adds may get an existing file with equal bytes instead.
   const confirm = (id: string) => {
     confirmEncryption(exchange, hasMasterKey && !asking.wish ? source : undefined);
-    if (!onlyAdds(exchange, file)) confirmAhead(exchange, { ...source, ...file, id }, tags);
+    if (!onlyAdds(exchange, object)) confirmAhead(exchange, { ...source, ...object, id }, tags);
   };
   const onBegin = (id: string) => keepAlive(exchange, () => confirm(id));
-  const stored = copyAs(uploader, source, file, async (expected) => {
+  const stored = copyAs(uploader, source, object, async (expected) => {
     const { signal, wish } = uploader;
-    const opened = await context.files.content(source, clientKeyIn(exchange, SOURCE_KEY_HEADERS)).open(signal);
-    return context.files.writeOpened({ ...file, expected, onBegin }, opened, {
+    const opened = await context.objects.content(source, customerKeyIn(exchange, SOURCE_KEY_HEADERS)).open(signal);
+    return context.objects.writeOpened({ ...object, expected, onBegin }, opened, {
       signal,
       wish,
       observer: observerOf(algorithm, source),
@@ -159,21 +159,26 @@ export const copyObject: Answer = async (exchange) => {
 };
 
 /** Sets the headers for a copy that is not stored yet. `copy` has the details of its source. */
-function confirmAhead(exchange: S3Exchange, copy: FileVersion, tags: FileVersion["details"]["tags"]): void {
-  const { files, clock } = exchange.context;
+function confirmAhead(exchange: S3Exchange, copy: ObjectVersion, tags: ObjectVersion["details"]["tags"]): void {
+  const { objects, clock } = exchange.context;
   const nowMs = clock.wallMs();
-  const own = { tags, modifiedMs: nowMs, shownMs: nowMs, isVersioned: isVersioned(files.buckets.history(copy.bucket)) };
-  confirmVersion(exchange, files.withExpiry({ ...copy, details: { ...copy.details, ...own } }));
+  const own = {
+    tags,
+    modifiedMs: nowMs,
+    shownMs: nowMs,
+    isVersioned: isVersioned(objects.buckets.history(copy.bucket)),
+  };
+  confirmVersion(exchange, objects.withExpiry({ ...copy, details: { ...copy.details, ...own } }));
 }
 
-function redirectIn({ headers }: Pick<FileVersion["details"], "headers">): Readonly<Record<string, string>> {
+function redirectIn({ headers }: Pick<ObjectVersion["details"], "headers">): Readonly<Record<string, string>> {
   return headers[REDIRECT] === undefined ? {} : { [REDIRECT]: headers[REDIRECT] };
 }
 
 /** A copy has one part, and so the checksum of its content. `algorithm`: null if the client names none. */
-function observerOf(algorithm: string | null, source: FileVersion): ContentObserver {
+function observerOf(algorithm: string | null, source: ObjectVersion): ContentObserver {
   const { checksums } = source.details;
-  const mode = modeOfFile(source);
+  const mode = modeOfObject(source);
   const wanted = algorithm ?? (mode?.type === "COMPOSITE" ? mode.algorithm : null);
   if (wanted !== null) return checksumObserver(wanted, FULL_OBJECT);
   return { update: () => undefined, end: async () => (checksums ? { checksums } : {}) };
@@ -185,10 +190,10 @@ function isReplaced({ request }: S3Exchange, header: string): boolean {
   throw new S3Error(400, "InvalidArgument", `${header} must be COPY or REPLACE`);
 }
 
-export function copyResult(version: FileVersion) {
+export function copyResult(version: ObjectVersion) {
   const { etag, sha1, checksums } = version.details;
   return {
-    LastModified: shownDate(version),
+    LastModified: formatDate(version),
     ETag: `"${etag ?? sha1}"`,
     ...checksumElements(checksums),
   };

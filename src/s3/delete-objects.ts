@@ -6,7 +6,7 @@ import { ANY_PREFIX } from "../core/grants.ts";
 import { parseDate } from "../http/transfer/dates.ts";
 import { type Conditions, expectedBy, isMeant, shownBy } from "../http/transfer/preconditions.ts";
 import { withVersion } from "../iam/policy/actions.ts";
-import { type FileVersion, isMarker, versionIdOf } from "../metadata/object-version.ts";
+import { isDeleteMarker, type ObjectVersion, versionIdOf } from "../metadata/object-version.ts";
 import { auditItem, isAudited, noteForAudit } from "../serving/audit/audit.ts";
 import { checkAccess } from "./auth/check-access.ts";
 import { bodyXml, mustExist } from "./buckets/buckets.ts";
@@ -38,7 +38,7 @@ export const deleteObject: Answer = async (exchange) => {
   const time = headers["x-amz-if-match-last-modified-time"]?.toString();
   const versionId = query.get("versionId");
   const markerId = await remove(exchange, { key, versionId, conditions: headers, size, time });
-  const id = exchange.context.files.buckets.hasVersioning(exchange.request.bucket) && (markerId ?? versionId);
+  const id = exchange.context.objects.buckets.hasVersioning(exchange.request.bucket) && (markerId ?? versionId);
   if (markerId) exchange.response.setHeader(DELETE_MARKER, "true");
   if (id) exchange.response.setHeader(VERSION_ID, id);
   sendEmpty(exchange, 204); // also if there was no such object
@@ -47,10 +47,10 @@ export const deleteObject: Answer = async (exchange) => {
 /** Returns the id of the delete marker that was added or deleted, if that is a version. */
 async function remove(exchange: S3Exchange, deletion: Deletion): Promise<string | undefined> {
   const { key: name, versionId, conditions, size, time } = deletion;
-  const [{ files }, { bucket }] = [exchange.context, exchange.request];
+  const [{ objects }, { bucket }] = [exchange.context, exchange.request];
   checkLength(name);
   const seconds = (ms: number) => Math.floor(ms / 1_000);
-  const isDescribed = ({ sizeBytes, details }: FileVersion) =>
+  const isDescribed = ({ sizeBytes, details }: ObjectVersion) =>
     (size === undefined || size === String(sizeBytes)) &&
     (time === undefined || seconds(parseDate(time)) === seconds(details.modifiedMs));
   if (versionId !== undefined && (versionId !== "null" || (await hasVersioning(exchange, bucket)))) {
@@ -59,19 +59,23 @@ async function remove(exchange: S3Exchange, deletion: Deletion): Promise<string 
       checkAccess(exchange, { action: "s3:DeleteObjectVersion", bucket, scope: name, ...PAST });
     const version = await lookUp(exchange, { bucket, name }, versionId);
     if (!version) return undefined;
-    if (!isMeant(conditions, isMarker(version) ? null : shownBy(version)) || !isDescribed(version)) {
+    if (!isMeant(conditions, isDeleteMarker(version) ? null : shownBy(version)) || !isDescribed(version)) {
       throw new S3Error(412, "PreconditionFailed", "the version does not fulfil the conditions");
     }
-    await files.history.change(version, { kind: "destroy", mayBypass: mayBypass(exchange, name) }, exchange.key?.name);
-    return isMarker(version) ? versionId : undefined;
+    await objects.history.change(
+      version,
+      { kind: "destroy", mayBypass: mayBypass(exchange, name) },
+      exchange.key?.name,
+    );
+    return isDeleteMarker(version) ? versionId : undefined;
   }
   const more = size === undefined && time === undefined ? undefined : isDescribed;
-  const marker = await expectedBy(files, { bucket, name }, conditions, more)
-    .then((expected) => files.hide({ bucket, name, expected, isAlways: true, by: exchange.key?.name }))
+  const marker = await expectedBy(objects, { bucket, name }, conditions, more)
+    .then((expected) => objects.putDeleteMarker({ bucket, name, expected, isAlways: true, by: exchange.key?.name }))
     .catch(async (error: unknown) => {
       // As for uploads, If-Match for a name that shows nothing is NoSuchKey.
       if (hasCode(error, "PRECONDITION_FAILED") && conditions["if-match"] !== undefined)
-        await files.findLatest(bucket, name);
+        await objects.findLatest(bucket, name);
       throw error;
     });
   return marker?.details.isVersioned === undefined ? undefined : versionIdOf(marker);

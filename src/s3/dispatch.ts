@@ -64,7 +64,7 @@ export function operationOf(request: S3Request): Operation {
   if (refused !== undefined) throw isElsewhere(request, refused) ?? notImplemented(`?${refused} in ${target}`);
   if (!rule) throw missing(request, target);
   checkHeaders(request, rule);
-  checkName(request, rule);
+  checkObjectKey(request, rule);
   return rule.operation;
 }
 
@@ -116,7 +116,7 @@ function checkHeaders({ method, headers }: S3Request, { headers: read }: Rule): 
 }
 
 /** SDKs name some operations in `x-id`. */
-function checkName({ method, query }: S3Request, { operation, parameter }: Rule): void {
+function checkObjectKey({ method, query }: S3Request, { operation, parameter }: Rule): void {
   const name = query.get("x-id") ?? operation.name;
   if (name !== operation.name && method !== "HEAD") throw notImplemented(name);
   if (method !== "PUT" || parameter !== "uploadId" || query.has("partNumber")) return;

@@ -3,7 +3,7 @@ import { PAST } from "../access/route-questions.ts";
 import { closeAfter, logUnavailable, RETRY_AFTER_SECONDS } from "../http/transfer/responses.ts";
 import { withVersion } from "../iam/policy/actions.ts";
 import { PUBLIC_READS } from "../iam/policy/bucket-policy.ts";
-import { type FileVersion, versionIdOf } from "../metadata/object-version.ts";
+import { type ObjectVersion, versionIdOf } from "../metadata/object-version.ts";
 import { pathOf } from "../protocol/routes.ts";
 import { noteForAudit } from "../serving/audit/audit.ts";
 import { publicFile } from "../serving/authorize.ts";
@@ -15,7 +15,7 @@ import { answerSts, asksForSts } from "./admin/sts.ts";
 import { checkEncryption, ENCRYPTION } from "./attributes/encryption.ts";
 import { auditRequest } from "./audit.ts";
 import { senderOf } from "./auth/authenticate.ts";
-import { checkAccess, checkNewFile, factsOf } from "./auth/check-access.ts";
+import { checkAccess, checkNewObject, conditionValuesOf } from "./auth/check-access.ts";
 import { leadToConsole } from "./browser-redirect.ts";
 import { allowPage, answerPreflight, ruleFor } from "./buckets/cors.ts";
 import { checkAclHeaders } from "./buckets/public-access.ts";
@@ -96,7 +96,7 @@ async function answer(context: HttpContext, http: IncomingMessage, response: Ser
   const operation = operationOf(request);
   const action = withVersion(operation.action, request.query.get("versionId"));
   const answering = carryOut(
-    { context, request, response, signature, key, session, action, facts: factsOf(context, request) },
+    { context, request, response, signature, key, session, action, facts: conditionValuesOf(context, request) },
     operation,
   );
   const { upload } = operation;
@@ -113,16 +113,16 @@ function isUpload(request: S3Request): boolean {
 
 async function carryOut(exchange: S3Exchange, operation: Operation): Promise<void> {
   const { context, request, key } = exchange;
-  const file = await admit(exchange, operation);
-  if (operation.upload && !exchange.facts.isContinued) checkNewFile(exchange);
+  const object = await admit(exchange, operation);
+  if (operation.upload && !exchange.facts.isContinued) checkNewObject(exchange);
   if (key) checkOwner(request, key.name);
   if (operation.upload) checkEncryption(request.headers[ENCRYPTION], context);
   if (operation.headers?.includes("x-amz-acl")) await checkAclHeaders(exchange);
-  await operation.answer(file ? { ...exchange, publicFile: file } : exchange);
+  await operation.answer(object ? { ...exchange, publicFile: object } : exchange);
 }
 
 /** Resolves with a file only if the request may read nothing else. */
-async function admit(exchange: S3Exchange, { upload, name }: Operation): Promise<FileVersion | undefined> {
+async function admit(exchange: S3Exchange, { upload, name }: Operation): Promise<ObjectVersion | undefined> {
   const { context, request, action } = exchange;
   const { bucket, key, query, http: req } = request;
   if (name === "DeleteObjects") return void admitDeletions(exchange);
@@ -132,8 +132,8 @@ async function admit(exchange: S3Exchange, { upload, name }: Operation): Promise
     return undefined;
   } catch (refusal) {
     if (!PUBLIC_READS.has(action)) throw refusal;
-    const file = await publicFile(context, { req, caller: exchange, action, bucket, scope: key }, refusal, "s3");
-    if ([undefined, versionIdOf(file)].includes(query.get("versionId"))) return file;
+    const object = await publicFile(context, { req, caller: exchange, action, bucket, scope: key }, refusal, "s3");
+    if ([undefined, versionIdOf(object)].includes(query.get("versionId"))) return object;
     checkAccess(exchange, { action, bucket, scope: key, ...PAST });
     return undefined;
   }

@@ -2,10 +2,10 @@ import { putAs, type Uploader } from "../access/add-only.ts";
 import { CaskError } from "../core/errors.ts";
 import { expectedBy } from "../http/transfer/preconditions.ts";
 import { closeSignal } from "../http/transfer/serve-content.ts";
-import { etagOf, type FileVersion } from "../metadata/object-version.ts";
-import type { NewFile } from "../objects/new-object.ts";
+import { etagOf, type ObjectVersion } from "../metadata/object-version.ts";
+import type { NewObject } from "../objects/new-object.ts";
 import { aclIn } from "./attributes/acl.ts";
-import { confirmEncryption, unlocked, wishIn } from "./attributes/encryption.ts";
+import { confirmEncryption, encryptionIn, unlocked } from "./attributes/encryption.ts";
 import { tagsIn } from "./attributes/tags.ts";
 import { mustExist } from "./buckets/buckets.ts";
 import { bodyOf } from "./content/body.ts";
@@ -36,8 +36,8 @@ export const putObject: Answer = async (exchange) => {
   sendEmpty(exchange, 200);
 };
 
-export async function storeObject(exchange: S3Exchange): Promise<FileVersion> {
-  const file = newFile(exchange);
+export async function storeObject(exchange: S3Exchange): Promise<ObjectVersion> {
+  const object = newObject(exchange);
   const upload = bodyOfExchange(exchange, null);
   await mustExist(exchange);
   const expected = await expectedOf(exchange);
@@ -48,7 +48,7 @@ export async function storeObject(exchange: S3Exchange): Promise<FileVersion> {
   const uploader = uploaderOf(exchange);
   const stored = putAs(
     uploader,
-    { ...file, ...(await lockIn(exchange)), expected },
+    { ...object, ...(await lockIn(exchange)), expected },
     { ...upload, complete, wish: uploader.wish },
   );
   const { version } = await stored.catch((error: unknown) => noSuchKey(exchange, error));
@@ -58,7 +58,7 @@ export async function storeObject(exchange: S3Exchange): Promise<FileVersion> {
 
 export function uploaderOf(exchange: S3Exchange): Uploader {
   const { context, key, session, facts, response } = exchange;
-  return { context, key, session, facts, signal: closeSignal(response), wish: wishIn(exchange) };
+  return { context, key, session, facts, signal: closeSignal(response), wish: encryptionIn(exchange) };
 }
 
 /** What a change expects of the object in its path. Like S3, it supports no other If-None-Match than `*`. */
@@ -67,7 +67,7 @@ export async function expectedOf({ context, request }: S3Exchange): Promise<stri
   if (noneMatch !== undefined && (noneMatch !== "*" || match !== undefined)) {
     throw notImplemented("If-None-Match with another value than *, or together with If-Match");
   }
-  return expectedBy(context.files, { bucket: request.bucket, name: request.key }, request.headers);
+  return expectedBy(context.objects, { bucket: request.bucket, name: request.key }, request.headers);
 }
 
 /** `If-Match` for a name that shows nothing is NoSuchKey in S3. */
@@ -84,18 +84,18 @@ export function bodyOfExchange({ context, request, signature, body }: S3Exchange
 }
 
 /** Adds the headers that say how a new file is kept. */
-export function confirmStored(exchange: S3Exchange, version: FileVersion): void {
+export function confirmStored(exchange: S3Exchange, version: ObjectVersion): void {
   confirmEncryption(exchange, version);
   confirmVersion(exchange, version);
 }
 
-export function confirmVersion(exchange: S3Exchange, version: FileVersion): void {
+export function confirmVersion(exchange: S3Exchange, version: ObjectVersion): void {
   if (version.details.isVersioned) nameVersion(exchange, version);
   for (const [name, value] of Object.entries(expirationOf(exchange, version))) exchange.response.setHeader(name, value);
 }
 
 /** The response to an upload has its ETag and checksums. */
-export function setDetails(exchange: S3Exchange, version: FileVersion): void {
+export function setDetails(exchange: S3Exchange, version: ObjectVersion): void {
   const { response } = exchange;
   confirmStored(exchange, version);
   response.setHeader("etag", `"${etagOf(version)}"`);
@@ -104,7 +104,7 @@ export function setDetails(exchange: S3Exchange, version: FileVersion): void {
 }
 
 /** The file that the headers of a request describe. */
-export function newFile({ request, key, body }: S3Exchange): NewFile & { readonly name: string } {
+export function newObject({ request, key, body }: S3Exchange): NewObject & { readonly name: string } {
   const { headers } = request;
   const kept = KEPT_HEADERS.flatMap((name) => {
     const value = String(headers[name] ?? "");

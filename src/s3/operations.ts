@@ -1,4 +1,4 @@
-import { CLIENT_KEY_HEADERS, ENCRYPTION, SOURCE_KEY_HEADERS } from "./attributes/encryption.ts";
+import { CUSTOMER_KEY_HEADERS, ENCRYPTION, SOURCE_KEY_HEADERS } from "./attributes/encryption.ts";
 import {
   deleteObjectTagging,
   getAttributes,
@@ -26,7 +26,7 @@ const PAGE = ["prefix", "delimiter", "encoding-type"];
 const OVERRIDES = ["type", "language", "disposition", "encoding"].map((name) => `response-content-${name}`);
 const READ = {
   parameters: ["versionId", "partNumber", "response-expires", "response-cache-control", ...OVERRIDES],
-  headers: ["x-amz-checksum-mode", "if-*", ...CLIENT_KEY_HEADERS],
+  headers: ["x-amz-checksum-mode", "if-*", ...CUSTOMER_KEY_HEADERS],
 };
 const NEW = [
   "x-amz-meta-*",
@@ -35,7 +35,7 @@ const NEW = [
   ENCRYPTION,
   ...ACL,
   ...LOCK_HEADERS,
-  ...CLIENT_KEY_HEADERS,
+  ...CUSTOMER_KEY_HEADERS,
 ];
 const SOURCE = [COPY_SOURCE, `${COPY_SOURCE}-if-*`, "x-amz-source-expected-bucket-owner", ...SOURCE_KEY_HEADERS];
 const DIRECTIVES = ["x-amz-metadata-directive", "x-amz-tagging-directive"];
@@ -130,7 +130,7 @@ export const OPERATIONS: readonly Operation[] = [
     action: "s3:GetObjectAttributes",
     answer: getAttributes,
     parameters: ["versionId"],
-    headers: ["x-amz-object-attributes", "x-amz-max-parts", "x-amz-part-number-marker", ...CLIENT_KEY_HEADERS],
+    headers: ["x-amz-object-attributes", "x-amz-max-parts", "x-amz-part-number-marker", ...CUSTOMER_KEY_HEADERS],
   },
   {
     name: "GetObjectTagging",
@@ -169,7 +169,7 @@ export const OPERATIONS: readonly Operation[] = [
     answer: uploadPart,
     upload: "bytes",
     parameters: ["partNumber"],
-    headers: [...CHECKSUMS, ...CLIENT_KEY_HEADERS],
+    headers: [...CHECKSUMS, ...CUSTOMER_KEY_HEADERS],
   },
   {
     name: "UploadPartCopy",
@@ -178,7 +178,7 @@ export const OPERATIONS: readonly Operation[] = [
     answer: copyPart,
     upload: "bytes",
     parameters: ["partNumber"],
-    headers: [...SOURCE, `${COPY_SOURCE}-range`, ...CLIENT_KEY_HEADERS],
+    headers: [...SOURCE, `${COPY_SOURCE}-range`, ...CUSTOMER_KEY_HEADERS],
   },
   {
     name: "CompleteMultipartUpload",
@@ -186,7 +186,7 @@ export const OPERATIONS: readonly Operation[] = [
     action: "s3:PutObject",
     answer: completeUpload,
     upload: "step",
-    headers: [...CHECKSUMS, "x-amz-mp-object-size", ...CLIENT_KEY_HEADERS, "if-*"],
+    headers: [...CHECKSUMS, "x-amz-mp-object-size", ...CUSTOMER_KEY_HEADERS, "if-*"],
   },
   {
     name: "AbortMultipartUpload",
@@ -201,7 +201,7 @@ export const OPERATIONS: readonly Operation[] = [
     action: "s3:ListMultipartUploadParts",
     answer: listParts,
     parameters: ["max-parts", "part-number-marker", "encoding-type"],
-    headers: CLIENT_KEY_HEADERS,
+    headers: CUSTOMER_KEY_HEADERS,
   },
   ...EVENT_OPERATIONS, // last, because `events` beside another operation is ignored
 ];

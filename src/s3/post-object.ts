@@ -2,12 +2,12 @@ import type { IncomingHttpHeaders, ServerResponse } from "node:http";
 import type { Upload } from "../blobs/put.ts";
 import { type Form, readForm } from "../http/transfer/form-upload.ts";
 import { observed } from "../http/transfer/upload.ts";
-import { etagOf, type FileVersion } from "../metadata/object-version.ts";
+import { etagOf, type ObjectVersion } from "../metadata/object-version.ts";
 import type { HttpContext } from "../serving/context.ts";
 import { checkEncryption, ENCRYPTION } from "./attributes/encryption.ts";
 import { tagsInXml } from "./attributes/tags.ts";
 import { authenticate } from "./auth/authenticate.ts";
-import { checkAccess, checkNewFile, factsOf } from "./auth/check-access.ts";
+import { checkAccess, checkNewObject, conditionValuesOf } from "./auth/check-access.ts";
 import { checkPolicy, type Fields, type SizeRange, verifyForm } from "./auth/post-policy.ts";
 import { checkAclHeaders } from "./buckets/public-access.ts";
 import { type S3Exchange, sendEmpty, sendXml } from "./context.ts";
@@ -67,7 +67,7 @@ async function storeForm(
   operationOf(put); // refuses fields that cask does not carry out
   const exchange: S3Exchange = {
     action: "s3:PutObject",
-    facts: factsOf(context, put),
+    facts: conditionValuesOf(context, put),
     context,
     request: put,
     response,
@@ -75,7 +75,7 @@ async function storeForm(
     body: limited(form.upload, range),
   };
   checkAccess(exchange, { action: exchange.action, bucket: request.bucket, scope: key, isNew: true }, "POST");
-  checkNewFile(exchange);
+  checkNewObject(exchange);
   checkEncryption(put.headers[ENCRYPTION], context);
   await checkAclHeaders(exchange);
   answerForm(exchange, fields, await storeObject(exchange));
@@ -126,7 +126,7 @@ function limited(upload: Upload, { minBytes, maxBytes }: SizeRange): Upload {
   return { ...observed(upload, count), sizeBytes: undefined, expected: undefined, complete };
 }
 
-function answerForm(exchange: S3Exchange, fields: Fields, version: FileVersion): void {
+function answerForm(exchange: S3Exchange, fields: Fields, version: ObjectVersion): void {
   const { request, response, context } = exchange;
   const etag = `"${etagOf(version)}"`;
   const url = URL.parse(fields.get("success_action_redirect") ?? fields.get("redirect") ?? "");

@@ -43,17 +43,17 @@ export function answerProbe(context: HttpContext, req: IncomingMessage, res: Ser
 }
 
 /** Whether the request is for one of the paths at which Prometheus scrapes MinIO. A bucket `minio` keeps its paths. */
-export function asksForMetrics({ files }: HttpContext, { method, bucket, key, isInHost }: S3Request): boolean {
-  return bucket === "minio" && method === "GET" && !isInHost && METRICS.test(key) && !files.buckets.exists(bucket);
+export function asksForMetrics({ objects }: HttpContext, { method, bucket, key, isInHost }: S3Request): boolean {
+  return bucket === "minio" && method === "GET" && !isInHost && METRICS.test(key) && !objects.buckets.exists(bucket);
 }
 
 /** The paths of probes are also those of a bucket or a file. */
 function isForFiles(context: HttpContext, req: IncomingMessage): boolean {
   if (req.headers.authorization !== undefined || SIGNATURE_IN_URL.test(req.url as string)) return true;
-  const { files, log } = context;
+  const { objects, log } = context;
   try {
     const { bucket, key, isInHost } = parseRequest(req, context);
-    return isInHost || (key === "" ? files.buckets.exists(bucket) : files.current(bucket, key) !== null);
+    return isInHost || (key === "" ? objects.buckets.exists(bucket) : objects.current(bucket, key) !== null);
   } catch (error) {
     log.debug({ err: error }, "S3 API: cannot tell whether a file has the path of a health check");
     return false;

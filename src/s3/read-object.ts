@@ -4,9 +4,9 @@ import { typeOf } from "../http/transfer/content-type.ts";
 import { httpDate } from "../http/transfer/dates.ts";
 import { isWanted, shownBy } from "../http/transfer/preconditions.ts";
 import { type Headers, rangeApplies, STALE, serveContent } from "../http/transfer/serve-content.ts";
-import { etagOf, type FileVersion } from "../metadata/object-version.ts";
+import { etagOf, type ObjectVersion } from "../metadata/object-version.ts";
 import type { ByteRange } from "../peer/peer.ts";
-import { clientKeyIn, confirmEncryption, unlocked } from "./attributes/encryption.ts";
+import { confirmEncryption, customerKeyIn, unlocked } from "./attributes/encryption.ts";
 import { checksumsOfRange } from "./content/checksums.ts";
 import type { Answer, S3Exchange } from "./context.ts";
 import { S3Error } from "./errors.ts";
@@ -31,7 +31,7 @@ export const getObject: Answer = async (exchange) => {
   const version = unlocked(exchange, await findObject(exchange));
   confirmEncryption(exchange, version);
   const headers = headersOf(exchange, version);
-  if (request.method === "GET") context.uses.note([version]);
+  if (request.method === "GET") context.accessTimes.note([version]);
   if (version.isStale) Object.assign(headers, STALE);
   if (!isWanted(request.headers, shownBy(version), context.clock.wallMs()))
     return void response.writeHead(304, headers).end();
@@ -41,13 +41,13 @@ export const getObject: Answer = async (exchange) => {
   if (part !== null && etagOf(version).includes("-")) headers["x-amz-mp-parts-count"] = version.details.parts.length;
   if (request.method === "HEAD") return sendHead(exchange, headers, range, version.sizeBytes);
   const rangeHeader = range ? { range: `bytes=${range.start}-${range.end}` } : {};
-  const content = context.files.content(version, clientKeyIn(exchange));
+  const content = context.objects.content(version, customerKeyIn(exchange));
   const stallMs = context.writeTimeoutMs;
   await serveContent({ method: "GET", headers: rangeHeader }, response, { content, headers, stallMs });
 };
 
 /** Returns the version that the URL names. Rejects with NoSuchBucket or NoSuchKey, for example. */
-export async function findObject(exchange: S3Exchange): Promise<FileVersion> {
+export async function findObject(exchange: S3Exchange): Promise<ObjectVersion> {
   const { bucket, key: name, query } = exchange.request;
   const version = exchange.publicFile ?? (await findVersion(exchange, { bucket, name }, query.get("versionId")));
   nameVersion(exchange, version);
@@ -55,7 +55,7 @@ export async function findObject(exchange: S3Exchange): Promise<FileVersion> {
 }
 
 /** Null: the whole object, also for a malformed header. Throws InvalidRange, for example. */
-function rangeOf(header: string | undefined, part: number | null, { sizeBytes, details }: FileVersion) {
+function rangeOf(header: string | undefined, part: number | null, { sizeBytes, details }: ObjectVersion) {
   if (part === null) {
     const isAll = sizeBytes === 0 && /^bytes=-0*[1-9]\d*$/.test(header ?? ""); // the last bytes of none
     try {
@@ -88,7 +88,7 @@ function sendHead({ response }: S3Exchange, headers: Headers, range: ByteRange |
 /** Where the API has the same host name as the pages, a script in a file must not run as one of theirs. */
 const SANDBOXED = { "x-content-type-options": "nosniff", "content-security-policy": "sandbox" };
 
-function headersOf(exchange: S3Exchange, version: FileVersion) {
+function headersOf(exchange: S3Exchange, version: ObjectVersion) {
   const [{ context, request, publicFile }, { name, expiresMs, details }] = [exchange, version];
   const headers: Record<string, string | number> = {
     "content-type": details.type ?? shownType(name),

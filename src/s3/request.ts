@@ -1,6 +1,6 @@
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import { protocolOf } from "../http/server/protocol.ts";
-import { NAME_MAX_BYTES } from "../metadata/object-key.ts";
+import { OBJECT_KEY_MAX_BYTES } from "../metadata/object-key.ts";
 import { PARTS_MAX_COUNT } from "../objects/multipart/multipart-uploads.ts";
 import type { HttpContext } from "../serving/context.ts";
 import { S3Error } from "./errors.ts";
@@ -63,10 +63,10 @@ export function parseRequest(
 
 /** Throws KeyTooLongError, by which clients recognise the cause. */
 export function checkLength(key: string): void {
-  if (Buffer.byteLength(key) <= NAME_MAX_BYTES) return;
-  throw new S3Error(400, "KeyTooLongError", `at most ${NAME_MAX_BYTES} bytes are possible`, {
+  if (Buffer.byteLength(key) <= OBJECT_KEY_MAX_BYTES) return;
+  throw new S3Error(400, "KeyTooLongError", `at most ${OBJECT_KEY_MAX_BYTES} bytes are possible`, {
     Size: `${Buffer.byteLength(key)}`,
-    MaxSizeAllowed: `${NAME_MAX_BYTES}`,
+    MaxSizeAllowed: `${OBJECT_KEY_MAX_BYTES}`,
   });
 }
 

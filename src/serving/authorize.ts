@@ -1,10 +1,10 @@
 import type { IncomingMessage } from "node:http";
-import { type Caller, withFacts } from "../access/caller.ts";
-import type { VisibleNames } from "../access/list-filter.ts";
+import { type Caller, withConditions } from "../access/caller.ts";
+import type { ListFilter } from "../access/list-filter.ts";
 import { PAST } from "../access/route-questions.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
-import type { Facts, Question } from "../iam/policy/evaluate.ts";
-import { type Api, type FileVersion, SYSTEM_BUCKET } from "../metadata/object-version.ts";
+import type { ConditionValues, Question } from "../iam/policy/evaluate.ts";
+import { type Api, type ObjectVersion, SYSTEM_BUCKET } from "../metadata/object-version.ts";
 import { HEADER } from "../peer/protocol.ts";
 import { pathOf } from "../protocol/routes.ts";
 import { noteForAudit } from "./audit/audit.ts";
@@ -34,7 +34,7 @@ export function authorize({ access, log }: Authorizing, req: IncomingMessage, gi
  * none. Rejects with DONT_KNOW while that is uncertain.
  */
 export async function publicFile(
-  { files, access }: Pick<HttpContext, "files" | "access">,
+  { objects, access }: Pick<HttpContext, "objects" | "access">,
   {
     req,
     caller,
@@ -47,15 +47,15 @@ export async function publicFile(
   },
   refusal: unknown,
   api: Api = "other",
-): Promise<FileVersion> {
+): Promise<ObjectVersion> {
   const { bucket, scope: name } = question;
   if (!lacksRight(refusal) || bucket === SYSTEM_BUCKET || name === "") throw refusal;
-  const file = await files.find(bucket, name, api).catch((error: unknown) => {
+  const file = await objects.find(bucket, name, api).catch((error: unknown) => {
     throw hasCode(error, "DONT_KNOW") ? error : refusal;
   });
   const { acl } = file.details;
   // Another node may have answered, but the settings of the bucket are those that this one knows.
-  if (acl === undefined && !files.listStatus.isReady) {
+  if (acl === undefined && !objects.metadataStatus.isReady) {
     throw new CaskError("DONT_KNOW", "this node does not know yet whether the bucket is public");
   }
   access.admit(req, caller, { ...question, file: { acl } });
@@ -71,13 +71,13 @@ export function admitList(
   { context: { access }, req }: Omit<FileExchange, "res">,
   bucket: string,
   kind: "current" | "past",
-  list: Pick<Facts, "prefix" | "delimiter">,
-): VisibleNames {
-  const caller = withFacts(access.callerOf(req), list);
+  list: Pick<ConditionValues, "prefix" | "delimiter">,
+): ListFilter {
+  const caller = withConditions(access.callerOf(req), list);
   const question: Question =
     kind === "past" ? { action: "s3:ListBucketVersions", bucket, ...PAST } : { action: "s3:ListBucket", bucket };
   access.admit(req, caller, question);
-  return access.visibleNames(caller, question);
+  return access.listFilter(caller, question);
 }
 
 /** For routes that nodes use, too. Go nodes send the secret as a field. */

@@ -15,7 +15,7 @@ export async function store(
   res: ServerResponse,
   named?: Key,
 ): Promise<PutResult> {
-  if (context.files.keyChoice.isForAll) {
+  if (context.objects.keySelector.isForAll) {
     throw new CaskError(
       "BAD_REQUEST",
       "a blob by its hash can't be encrypted (CASK_ENCRYPT_ALL): store it with a name",

@@ -25,18 +25,18 @@ import type { GossipStatus } from "../gossip/gossip.ts";
 import type { Html } from "../http/html.ts";
 import type { StoredKeys } from "../iam/stored-keys.ts";
 import type { StoredPolicies } from "../iam/stored-policies.ts";
-import type { Comparison } from "../metadata/replication/anti-entropy.ts";
+import type { MetadataAntiEntropy } from "../metadata/replication/anti-entropy.ts";
 import type { Decider } from "../metadata/replication/decider.ts";
 import type { Exchange } from "../metadata/replication/exchange.ts";
-import type { Agreement } from "../metadata/replication/replicator.ts";
+import type { Replicator } from "../metadata/replication/replicator.ts";
 import type { Targets } from "../notifications/targets.ts";
 import type { Webhooks } from "../notifications/webhooks.ts";
-import type { CacheFiles } from "../objects/cache-objects.ts";
-import type { Uses } from "../objects/gc/access-times.ts";
-import type { FoundFiles } from "../objects/gc/orphans.ts";
+import type { CacheObjects } from "../objects/cache-objects.ts";
+import type { AccessTimes } from "../objects/gc/access-times.ts";
+import type { Orphans } from "../objects/gc/orphans.ts";
 import type { MultipartUploads } from "../objects/multipart/multipart-uploads.ts";
-import type { Files } from "../objects/objects.ts";
-import type { UniqueFiles } from "../objects/unique-objects.ts";
+import type { Objects } from "../objects/objects.ts";
+import type { UniqueObjects } from "../objects/unique-objects.ts";
 import type { NodeOverview } from "../peer/overview-protocol.ts";
 import type { AntiEntropy } from "../repair/anti-entropy.ts";
 import type { ForegroundLoad } from "../repair/foreground-load.ts";
@@ -72,8 +72,8 @@ export interface HttpContext {
   readonly placements: Placements;
   readonly get: Get;
   readonly put: Put;
-  readonly files: Files;
-  readonly agreement: Agreement;
+  readonly objects: Objects;
+  readonly replicator: Replicator;
   readonly writes: WriteState;
   readonly localPeer: LocalPeer;
   readonly vouchServer: VouchServer;
@@ -105,7 +105,7 @@ export interface HttpContext {
   readonly join: Pick<Join, "joinNow" | "hasTried"> | null;
   readonly gossip: () => GossipStatus | null;
   readonly coordinator: Coordinator;
-  readonly foundFiles: FoundFiles;
+  readonly orphans: Orphans;
   readonly lostFiles: Pick<LostFiles, "counts" | "search">;
   readonly antiEntropy: Pick<AntiEntropy, "status" | "drain">;
   /** Null without CASK_INDEX. */
@@ -117,16 +117,16 @@ export interface HttpContext {
   readonly browsers: BrowserCheck;
   /** Undefined without CASK_AUDIT_LOG. */
   readonly auditFile: Pick<AuditFile, "status"> | undefined;
-  readonly uses: Uses;
+  readonly accessTimes: AccessTimes;
   readonly webhooks: Pick<Webhooks, "status" | "skip" | "replay">;
   readonly targets: Pick<Targets, "names" | "test">;
-  readonly cacheFiles: CacheFiles;
-  readonly uniqueFiles: UniqueFiles;
+  readonly cacheObjects: CacheObjects;
+  readonly uniqueObjects: UniqueObjects;
   readonly multipart: MultipartUploads;
   /** These three are for the requests of other nodes. */
   readonly exchange: Pick<Exchange, "answerFetch" | "answerAnnouncement">;
   readonly decider: Pick<Decider, "decide">;
-  readonly comparison: Comparison;
+  readonly comparison: MetadataAntiEntropy;
   /** Names of this node, before which clients of S3 may put the bucket. */
   readonly hosts: readonly string[];
   /** CASK_ENCRYPTED_DISKS */

@@ -1,22 +1,22 @@
 import { restorable } from "../access/copies.ts";
 import { PAST } from "../access/route-questions.ts";
 import { CaskError } from "../core/errors.ts";
-import { asStored, hasClientKey } from "../encryption/hashes.ts";
+import { asStored, hasCustomerKey } from "../encryption/hashes.ts";
 import { parseDate } from "../http/transfer/dates.ts";
 import { expectedBy } from "../http/transfer/preconditions.ts";
 import { closeSignal } from "../http/transfer/serve-content.ts";
-import type { FileVersion } from "../metadata/object-version.ts";
+import type { ObjectVersion } from "../metadata/object-version.ts";
 import { etagOf } from "../metadata/object-version.ts";
 import type { ChosenPart } from "../objects/multipart/multipart-uploads.ts";
-import type { NewFile } from "../objects/new-object.ts";
-import type { StoredFile } from "../objects/uploads.ts";
+import type { NewObject } from "../objects/new-object.ts";
+import type { StoredObject } from "../objects/uploads.ts";
 import { AS_OF } from "../protocol/files.ts";
 import type { FileExchange, HttpContext } from "./context.ts";
 
 /** Throws unless the request may read the past of a name, and replace its file. */
 export function checkRestoring(
   { context: { access }, req }: Omit<FileExchange, "res">,
-  { bucket, name: scope }: Pick<FileVersion, "bucket" | "name">,
+  { bucket, name: scope }: Pick<ObjectVersion, "bucket" | "name">,
 ): void {
   access.check(req, { action: "s3:PutObject", bucket, scope });
   access.check(req, { action: "s3:GetObjectVersion", bucket, scope, ...PAST });
@@ -25,21 +25,21 @@ export function checkRestoring(
 /** Stores an earlier version again. */
 export async function restoreEarlier(
   { context, req, res }: FileExchange,
-  place: Pick<FileVersion, "bucket" | "name">,
+  place: Pick<ObjectVersion, "bucket" | "name">,
   id: string,
-): Promise<Pick<StoredFile, "version" | "isNew">> {
-  const { files } = context;
+): Promise<Pick<StoredObject, "version" | "isNew">> {
+  const { objects } = context;
   checkRestoring({ context, req }, place);
-  const kept = await files.history.findKept({ ...place, id });
+  const kept = await objects.history.findKept({ ...place, id });
   const source = { ...restorable(context.access, context.access.callerOf(req), kept), expiresMs: null };
   const to = {
     ...place,
-    expected: await expectedBy(files, place, req.headers),
+    expected: await expectedBy(objects, place, req.headers),
     copyOf: source.details.copyOf ?? id,
     uploader: context.access.keyFor(req)?.name,
   };
-  if (isCopiedWhole(context, source)) return files.copy(source, to, closeSignal(res));
-  const isNew = files.current(place.bucket, place.name) === null;
+  if (isCopiedWhole(context, source)) return objects.copy(source, to, closeSignal(res));
+  const isNew = objects.current(place.bucket, place.name) === null;
   return { version: await restoreInParts(context, source, closeSignal(res), to), isNew };
 }
 
@@ -54,22 +54,22 @@ export function timeIn(query: URLSearchParams): number {
 }
 
 /** Without the key of its client, a file is copied as ciphertext, and keeps its parts. */
-export function isCopiedWhole({ maxUploadBytes }: HttpContext, source: FileVersion): boolean {
-  return hasClientKey(source) ? !etagOf(source).includes("-") : source.sizeBytes <= maxUploadBytes;
+export function isCopiedWhole({ maxUploadBytes }: HttpContext, source: ObjectVersion): boolean {
+  return hasCustomerKey(source) ? !etagOf(source).includes("-") : source.sizeBytes <= maxUploadBytes;
 }
 
 /** Restores or copies a file unless it `isCopiedWhole`. `source` has the bucket and the name to use. */
 export async function restoreInParts(
-  { files, multipart, maxUploadBytes }: HttpContext,
-  source: FileVersion,
+  { objects, multipart, maxUploadBytes }: HttpContext,
+  source: ObjectVersion,
   signal: AbortSignal,
-  { expected, copyOf, uploader }: Pick<NewFile, "expected" | "copyOf" | "uploader"> = { expected: "absent" },
-): Promise<FileVersion> {
-  const isEncrypted = hasClientKey(source);
+  { expected, copyOf, uploader }: Pick<NewObject, "expected" | "copyOf" | "uploader"> = { expected: "absent" },
+): Promise<ObjectVersion> {
+  const isEncrypted = hasCustomerKey(source);
   const { bucket, name, sizeBytes, details } = isEncrypted ? asStored(source) : source;
   const how = isEncrypted ? { encrypted: details.encryption } : { wish: details.encryption && ("master" as const) };
   const { type, headers, metadata, tags } = source.details;
-  const acl = files.buckets.allowedAcl(bucket, source.details.acl);
+  const acl = objects.buckets.allowedAcl(bucket, source.details.acl);
   const file = { bucket, name, type, headers, metadata, acl, tags, copyOf, uploader, via: "Copy" } as const;
   const id = await multipart.begin(file, undefined, how);
   const parts: ChosenPart[] = [];

@@ -1,11 +1,11 @@
 import type { IncomingMessage } from "node:http";
 import type { Access } from "../access/access.ts";
-import { type Caller, withFacts } from "../access/caller.ts";
+import { type Caller, withConditions } from "../access/caller.ts";
 import { PAST } from "../access/route-questions.ts";
 import { CaskError } from "../core/errors.ts";
 import { isBelow } from "../core/grants.ts";
 import type { Action } from "../iam/policy/actions.ts";
-import type { FileEvent } from "../metadata/store/events/event.ts";
+import type { ObjectEvent } from "../metadata/store/events/event.ts";
 
 export interface Watching {
   readonly access: Access;
@@ -29,13 +29,13 @@ export class Watcher {
   }
 
   /** Throws if the request may see no name, for example because its key was removed. */
-  visible(events: readonly FileEvent[]): FileEvent[] {
+  visible(events: readonly ObjectEvent[]): ObjectEvent[] {
     const { access, req, bucket, prefix, action } = this.watching;
-    const caller = withFacts(this.watching.caller(), { prefix, delimiter: undefined });
+    const caller = withConditions(this.watching.caller(), { prefix, delimiter: undefined });
     const views = [action, "s3:ListBucket" as const].map((each) => {
       const question = { action: each, bucket, ...PAST };
       access.admit(req, caller, question);
-      const names = access.visibleNames(caller, question);
+      const names = access.listFilter(caller, question);
       if (names.overlaps(prefix)) return names;
       throw new CaskError("FORBIDDEN", `this request may list only ${names.prefixes.join(", ")}`);
     });
@@ -43,7 +43,7 @@ export class Watcher {
     return events.filter(({ version: { name } }) => name.startsWith(prefix) && isShown(name));
   }
 
-  mayRead({ version: { bucket, name } }: FileEvent): boolean {
+  mayRead({ version: { bucket, name } }: ObjectEvent): boolean {
     return this.watching.access.may(this.watching.caller(), { action: "s3:GetObject", bucket, scope: name, ...PAST });
   }
 }

@@ -94,7 +94,7 @@ test.each([
 
 test("a file is public only if the node is certain of it", async () => {
   const read = (find: () => Promise<object>, isReady: boolean, bucket = "docs") => {
-    const files = { find, listStatus: { isReady } };
+    const files = { find, metadataStatus: { isReady } };
     return publicFile(
       stub({ files, access: { admit: () => undefined } }),
       stub({ bucket, scope: "a" }),

@@ -20,10 +20,10 @@ async function openCluster() {
   const network = await LinkedNodes.open(["a", "b", "c"] as const, 2);
   const { clock, parts } = network;
   const open = (self: "a" | "b" | "c") => {
-    const [directory, agreement] = [network.directories[self], network.agreements[self]];
-    const own = { ...parts, directory, agreement, buckets: new Buckets(directory), view: () => network.viewOf(self) };
+    const [metastore, replicator] = [network.directories[self], network.agreements[self]];
+    const own = { ...parts, metastore, replicator, buckets: new Buckets(metastore), view: () => network.viewOf(self) };
     const stored = new StoredKeys({ ...own, configured, secrets: ["old"] });
-    agreement.exchange.onSettings = () => stored.renewIfEnded();
+    replicator.exchange.onSettings = () => stored.renewIfEnded();
     const policies = new StoredPolicies(stored);
     const access = new Access(
       stub({ keys: configured, stored, policies, cacheSpaces: [], buckets: new BucketStatements(own) }),
@@ -115,9 +115,9 @@ test("a node that missed the Deny of a bucket, or has a new disk, fetches it bef
   expect(await beforeAndAfter(c)).toEqual([true, false]);
   await network.replaceDisk("c");
   const fresh = open("c");
-  jest.spyOn(fresh.agreement, "read").mockImplementation(async (_query, options) => {
+  jest.spyOn(fresh.replicator, "read").mockImplementation(async (_query, options) => {
     const { bucket = "", prefix = "" } = options?.elsewhere?.question ?? {};
-    return options?.elsewhere?.resultOf(stub({ files: [a.directory.find(bucket, prefix)] }));
+    return options?.elsewhere?.resultOf(stub({ files: [a.metastore.find(bucket, prefix)] }));
   });
   expect(await beforeAndAfter(fresh)).toEqual([true, false]);
 });
@@ -137,7 +137,7 @@ test("a node that is cut off decides only stale downloads by its policy, and ask
   await network.replaceDisk("c");
   const fresh = open("c");
   await expect(fresh.access.prepare("docs", true)).rejects.toMatchObject({ code: "DONT_KNOW" });
-  fresh.agreement.staleReads = "always";
+  fresh.replicator.staleReads = "always";
   await fresh.access.prepare("docs");
 });
 

@@ -3,10 +3,10 @@ import { BucketRequests } from "../../src/buckets/bucket-requests.ts";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { hexOf, keyOfBytes } from "../../src/core/key.ts";
-import { Agreement } from "../../src/metadata/replication/replicator.ts";
+import { Replicator } from "../../src/metadata/replication/replicator.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { MultipartUploads } from "../../src/objects/multipart/multipart-uploads.ts";
-import { Files } from "../../src/objects/objects.ts";
+import { Objects } from "../../src/objects/objects.ts";
 import { spyLog } from "../support/fakes/stub.ts";
 import { sendRaw } from "../support/s3/signed-request.ts";
 
@@ -402,18 +402,18 @@ test.each<[string, Request[]]>([
 });
 
 const STEPS = {
-  setFacts: [Files.prototype, "setFacts"],
-  remove: [Files.prototype, "hide"],
+  setAttributes: [Objects.prototype, "setAttributes"],
+  remove: [Objects.prototype, "putDeleteMarker"],
   setBucket: [BucketRequests.prototype, "set"],
   removeBucket: [BucketRequests.prototype, "remove"],
-  write: [Agreement.prototype, "write"],
-  read: [Agreement.prototype, "read"],
+  write: [Replicator.prototype, "write"],
+  read: [Replicator.prototype, "read"],
 } as const;
 
 test.each<[keyof typeof STEPS, "url" | "s3Url", Request]>([
-  ["setFacts", "s3Url", ["PUT /docs/source?acl", "", { "x-amz-acl": "public-read" }]],
-  ["setFacts", "s3Url", "DELETE /docs/source?tagging"],
-  ["setFacts", "s3Url", ["PUT /docs/source?tagging", tag("Tagging", tag("TagSet"))]],
+  ["setAttributes", "s3Url", ["PUT /docs/source?acl", "", { "x-amz-acl": "public-read" }]],
+  ["setAttributes", "s3Url", "DELETE /docs/source?tagging"],
+  ["setAttributes", "s3Url", ["PUT /docs/source?tagging", tag("Tagging", tag("TagSet"))]],
   ["setBucket", "s3Url", "PUT /other"],
   ["setBucket", "s3Url", ["PUT /docs?acl", "", { "x-amz-acl": "private" }]],
   ["setBucket", "url", ["POST /files/", "bucket=other"]],
@@ -431,7 +431,7 @@ test.each<[keyof typeof STEPS, "url" | "s3Url", Request]>([
   await send(node.s3Url, "PUT /empty");
   log.warn.mockClear();
   jest
-    .spyOn(STEPS[step][0] as Files, STEPS[step][1] as "remove")
+    .spyOn(STEPS[step][0] as Objects, STEPS[step][1] as "remove")
     .mockRejectedValue(new CaskError("TOO_FEW_COPIES", "too few"));
   expect(await send(node[api], request)).toMatchObject({
     status: 503,

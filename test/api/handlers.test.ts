@@ -113,14 +113,14 @@ test.each([
   ["POST", "/a", 405, { allow: "GET, HEAD, PUT, DELETE" }],
 ])("the API of Cockatiel answers and counts %s %s", async (method, path, status, headers) => {
   const { res, sent } = response();
-  const uniqueFiles = {
+  const uniqueObjects = {
     remove: async (name: string) => name === "full" && Promise.reject(new CaskError("NO_SPACE", "")),
     put: async (name: string) => ({ version: { name }, isNew: true, copies: 2, replicas: 1, wanted: 3 }),
   };
   const [check, begin, inc] = [jest.fn(), jest.fn(), jest.fn()];
   cockatielHandler(
     stub({
-      uniqueFiles,
+      uniqueObjects,
       metrics: { uploads: { inc } },
       access: { check, prepare: () => undefined, keyFor: () => null },
       foreground: { begin },
@@ -365,7 +365,7 @@ test("a search for lost names reports its progress once a second", async () => {
       yield { found: [{ modifiedMs: 0, restored: ms === 1 }] };
     }
   }
-  await answerFound(stub({ clock, foundFiles: { askAll: jest.fn(), scan } }), stub(res), {
+  await answerFound(stub({ clock, orphans: { askAll: jest.fn(), scan } }), stub(res), {
     restore: true,
     bucket: null,
   });

@@ -2,7 +2,7 @@ import { connect } from "node:net";
 import { CaskError } from "../../src/core/errors.ts";
 import { expectedBy, isWanted } from "../../src/http/transfer/preconditions.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
-import { Files } from "../../src/objects/objects.ts";
+import { Objects } from "../../src/objects/objects.ts";
 import { PATH } from "../../src/peer/protocol.ts";
 import { methodsOf, ROUTES } from "../../src/protocol/routes.ts";
 import { stub } from "../support/fakes/stub.ts";
@@ -160,9 +160,9 @@ describe("the conditions of a request", () => {
   });
 
   test("are not decided while the file is uncertain", async () => {
-    const agreement = { read: () => Promise.reject(new CaskError("DONT_KNOW", "why")) };
-    const files = new Files(stub({ agreement, directory: {} }));
-    await expect(expectedBy(files, NAME, { "if-none-match": "a" })).rejects.toThrow("why");
+    const replicator = { read: () => Promise.reject(new CaskError("DONT_KNOW", "why")) };
+    const objects = new Objects(stub({ replicator, metastore: {} }));
+    await expect(expectedBy(objects, NAME, { "if-none-match": "a" })).rejects.toThrow("why");
   });
 
   test("compare times in whole seconds", () => {

@@ -10,7 +10,7 @@ import { SystemClock } from "../../src/core/async/clock.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { silentLogger } from "../../src/core/log.ts";
 import { SystemRandom } from "../../src/core/random.ts";
-import { Directory } from "../../src/metadata/store/metadata-store.ts";
+import { MetadataStore } from "../../src/metadata/store/metadata-store.ts";
 import { type ChangesPart, parseChangesPart } from "../../src/peer/replication-protocol.ts";
 
 const { values } = parseArgs({ options: { files: { type: "string", default: "100000" } } });
@@ -19,8 +19,8 @@ const AT_ONCE = 500;
 const folder = mkdtempSync(join(tmpdir(), "cask-directory-"));
 const path = join(folder, "files.sqlite");
 const open = (file: string) =>
-  Directory.open({ path: file, clock: new SystemClock(), random: new SystemRandom(), log: silentLogger() });
-const directory = await open(path);
+  MetadataStore.open({ path: file, clock: new SystemClock(), random: new SystemRandom(), log: silentLogger() });
+const metastore = await open(path);
 const say = (line: string) => process.stdout.write(`${line}\n`);
 
 async function timed(what: string, times: number, work: () => unknown): Promise<void> {
@@ -48,37 +48,37 @@ async function each(work: (i: number) => Promise<unknown>): Promise<void> {
 say(`${count} files in 1,000 folders`);
 await timed(`write, ${AT_ONCE} at once`, count, () =>
   each(async (i) => {
-    const id = directory.newId();
+    const id = metastore.newId();
     const parts = [{ key: keyOfBytes(Buffer.from(id)), sizeBytes: 1_000, blobBytes: 1_300 }];
     const sha1 = "0".repeat(40);
     const details = { parts, sha1, type: "text/plain", headers: {}, metadata: {}, modifiedMs: Date.now() };
     const version = { id, bucket: "docs", name: nameOf(i), expiresMs: null, sizeBytes: 1_000 };
-    await directory.write("begin", { ...version, details: JSON.stringify(details) });
-    await directory.write("publish", id);
+    await metastore.write("begin", { ...version, details: JSON.stringify(details) });
+    await metastore.write("publish", id);
   }),
 );
 say(`${"disk".padEnd(44)} ${(statSync(path).size / count).toFixed(0)} bytes each`);
 await timed("find", 100_000, () => {
-  for (let i = 0; i < 100_000; i++) directory.table.find("docs", nameOf((i * 7_919) % count));
+  for (let i = 0; i < 100_000; i++) metastore.table.find("docs", nameOf((i * 7_919) % count));
 });
 await timed("find a name that does not exist", 100_000, () => {
-  for (let i = 0; i < 100_000; i++) directory.table.find("docs", `none ${i}`);
+  for (let i = 0; i < 100_000; i++) metastore.table.find("docs", `none ${i}`);
 });
 await timed("list a folder with its files", 1_000, () => {
   for (let i = 0; i < 1_000; i++)
-    directory.table.list("docs", { prefix: `folder ${i}/`, delimiter: "/", limit: 1_000 });
+    metastore.table.list("docs", { prefix: `folder ${i}/`, delimiter: "/", limit: 1_000 });
 });
 await timed("list 1,000 folders", 10, () => {
-  for (let i = 0; i < 10; i++) directory.table.list("docs", { delimiter: "/", limit: 1_000 });
+  for (let i = 0; i < 10; i++) metastore.table.list("docs", { delimiter: "/", limit: 1_000 });
 });
 await timed("list 1,000 names", 100, () => {
-  for (let i = 0; i < 100; i++) directory.table.list("docs", { limit: 1_000 });
+  for (let i = 0; i < 100; i++) metastore.table.list("docs", { limit: 1_000 });
 });
 const other = await open(join(folder, "other.sqlite"));
-await timed("fetch the whole list from another node", count, () => other.apply(parsed(directory.changes({}))));
+await timed("fetch the whole list from another node", count, () => other.apply(parsed(metastore.changes({}))));
 await other.close();
 await timed("start", 1, async () => (await open(join(folder, "other.sqlite"))).close());
-await timed(`delete, ${AT_ONCE} at once`, count, () => each((i) => directory.write("remove", "docs", nameOf(i))));
+await timed(`delete, ${AT_ONCE} at once`, count, () => each((i) => metastore.write("remove", "docs", nameOf(i))));
 say(`${"memory of the process".padEnd(44)} ${(process.memoryUsage().rss / 2 ** 20).toFixed(0)} MiB`);
-await directory.close();
+await metastore.close();
 rmSync(folder, { recursive: true });

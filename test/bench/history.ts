@@ -56,7 +56,9 @@ table.transaction(() => put("", "bucket-versioning/history", { settings: '{"vers
 fill("files", FILES_COUNT, (i) => put("plain", nameOf(i)));
 fill("first versions", FILES_COUNT, (i) => put("history", nameOf(i)));
 fill("versions of one name", Number(values.versions), () => put("history", nameOf(0)));
-fill("markers between the files", Number(values.markers), (i) => table.hide("history", `${nameOf(i)}-${i}`, newId()));
+fill("markers between the files", Number(values.markers), (i) =>
+  table.putDeleteMarker("history", `${nameOf(i)}-${i}`, newId()),
+);
 compare("one file", 5_000, (bucket) => table.find(bucket, nameOf(0)));
 compare("a page of files", 10, (bucket) => table.list(bucket, { limit: FILES_COUNT }));
 compare("200 versions", 5, (bucket) => table.listVersions(bucket, { limit: 200 }));

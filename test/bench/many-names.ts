@@ -241,7 +241,7 @@ async function applyLifecycle(): Promise<void> {
   await send("DELETE", "");
 }
 
-async function endFiles(): Promise<void> {
+async function endObjects(): Promise<void> {
   await applyLifecycle();
   const before = endedCount();
   await setBucket({ ttl: 1 });
@@ -281,7 +281,7 @@ try {
   await measure("the list for a backup", ["PUT", "GET"], listForBackup);
   if (size > 1) await replaceDisk();
   await setCached(!values.cold);
-  await (values.join ? addNode() : endFiles());
+  await (values.join ? addNode() : endObjects());
 } finally {
   await cluster.stop();
   rmSync(newDisk, { recursive: true });

@@ -1,7 +1,7 @@
 import { Buckets } from "../../src/buckets/buckets.ts";
-import type { Directory } from "../../src/metadata/store/metadata-store.ts";
+import type { MetadataStore } from "../../src/metadata/store/metadata-store.ts";
 import type { ChangesPart } from "../../src/peer/replication-protocol.ts";
-import { openDirectory } from "../conformance/directory.ts";
+import { openMetadataStore } from "../conformance/directory.ts";
 import { Steps } from "../conformance/steps.ts";
 import { outcomeOf, stub } from "../support/fakes/stub.ts";
 
@@ -10,75 +10,75 @@ async function* later(parts: Iterable<ChangesPart>): AsyncGenerator<ChangesPart>
 }
 
 test("changes of different settings through two nodes at the same moment both count", async () => {
-  const directories = [await openDirectory(":memory:"), await openDirectory(":memory:")] as const;
+  const directories = [await openMetadataStore(":memory:"), await openMetadataStore(":memory:")] as const;
   const [a, b] = directories;
   const buckets = [new Buckets(a), new Buckets(b)] as const;
   await buckets[0].set("photos", { createdMs: 1, acl: "public-read" });
-  await b.apply(later(a.changes(b.table.seen())));
+  await b.apply(later(a.changes(b.table.versionVector())));
   await buckets[0].set("photos", { acl: "private" });
   await buckets[1].set("photos", { tags: { team: "web" } });
   await buckets[1].set("photos", { ttlSeconds: 60 });
-  await b.apply(later(a.changes(b.table.seen())));
-  await a.apply(later(b.changes(a.table.seen())));
+  await b.apply(later(a.changes(b.table.versionVector())));
+  await a.apply(later(b.changes(a.table.versionVector())));
   const expected = { createdMs: 1, acl: "private", tags: { team: "web" }, ttlSeconds: 60 };
   expect(buckets.map((each) => each.settings("photos"))).toMatchObject([expected, expected]);
   await buckets[0].remove("photos");
   expect([buckets[0].exists("photos"), buckets[0].settings("photos").tags]).toEqual([false, null]);
-  for (const directory of directories) await directory.close();
+  for (const metastore of directories) await metastore.close();
 });
 
 const CORS = [{ origins: ["*"], methods: ["GET"], headers: [], exposed: [] }];
 
 /** Sets a ttl as version 0.1 does: in the common row, which has no stamp. */
-async function setAsOlderVersion(directory: Directory, ttlSeconds: number): Promise<void> {
+async function setAsOlderVersion(metastore: MetadataStore, ttlSeconds: number): Promise<void> {
   const details = JSON.stringify({ parts: [], metadata: { settings: JSON.stringify({ ttlSeconds }) } });
-  const row = { id: directory.newId(), bucket: "", name: "buckets/photos", expiresMs: null, sizeBytes: 0, details };
-  await directory.write("restore", row);
-  directory.settingsChanges++;
+  const row = { id: metastore.newId(), bucket: "", name: "buckets/photos", expiresMs: null, sizeBytes: 0, details };
+  await metastore.write("restore", row);
+  metastore.recordChanges++;
 }
 
 test.each([0, 1])("a rule stays removed if another node changes CORS at the same moment (order %i)", async (first) => {
-  const [a, b] = [await openDirectory(":memory:"), await openDirectory(":memory:")];
+  const [a, b] = [await openMetadataStore(":memory:"), await openMetadataStore(":memory:")];
   await setAsOlderVersion(a, 60);
   await b.apply(later(a.changes({})));
   const changes = [{ ttlSeconds: null }, { cors: CORS, maxBytes: 5 }];
   await new Buckets(a).set("photos", changes[first]!);
   await new Buckets(b).set("photos", changes[1 - first]!);
-  await b.apply(later(a.changes(b.table.seen())));
-  await a.apply(later(b.changes(a.table.seen())));
+  await b.apply(later(a.changes(b.table.versionVector())));
+  await a.apply(later(b.changes(a.table.versionVector())));
   for (const each of [a, b])
     expect(new Buckets(each).settings("photos")).toMatchObject({ ...changes[0], ...changes[1] });
 });
 
 test("a rule of an older version counts, and applies to older files only when it is set again", async () => {
-  const directory = await openDirectory(":memory:");
-  const buckets = new Buckets(directory);
+  const metastore = await openMetadataStore(":memory:");
+  const buckets = new Buckets(metastore);
   await buckets.set("photos", { ttlSeconds: 1 });
-  await setAsOlderVersion(directory, 60);
+  await setAsOlderVersion(metastore, 60);
   expect(buckets.rule("photos")).toMatchObject({ ttlSeconds: 60, isForAll: false });
   await buckets.set("photos", { cors: CORS });
   expect(buckets.rule("photos")).toMatchObject({ ttlSeconds: 60, isForAll: false });
   await buckets.set("photos", { ttlSeconds: 90 });
   expect(buckets.rule("photos")).toMatchObject({ ttlSeconds: 90, isForAll: true });
-  const common = directory.table.find("", "buckets/photos")!.details.metadata["settings"]!;
+  const common = metastore.table.find("", "buckets/photos")!.details.metadata["settings"]!;
   expect(JSON.parse(common)).toEqual({ ttlSeconds: 90, maxBytes: null, createdMs: null, cors: CORS });
 });
 
 test("a bucket is not listed for a deletion that waits for a node that is down", async () => {
-  const directory = await openDirectory(":memory:");
-  await directory.write("hide", "photos", "cat.jpg", directory.newId());
-  expect(new Buckets(directory).list()).toEqual([]);
+  const metastore = await openMetadataStore(":memory:");
+  await metastore.write("putDeleteMarker", "photos", "cat.jpg", metastore.newId());
+  expect(new Buckets(metastore).list()).toEqual([]);
 });
 
 test("numbers are whole and above 0, and a ttl is at most a thousand years", async () => {
-  const buckets = new Buckets(await openDirectory(":memory:"));
+  const buckets = new Buckets(await openMetadataStore(":memory:"));
   await buckets.set("photos", { ttlSeconds: 31_557_600_000 });
   for (const changes of [{ ttlSeconds: 31_557_600_001 }, { maxBytes: 0 }, { quotaBytes: 1.5 }])
     await expect(buckets.set("photos", changes)).rejects.toMatchObject({ code: "BAD_REQUEST" });
 });
 
 test("a quota alone makes no bucket, and outlasts its removal", async () => {
-  const buckets = new Buckets(await openDirectory(":memory:"));
+  const buckets = new Buckets(await openMetadataStore(":memory:"));
   await buckets.set("photos", { quotaBytes: 5, acl: "private" });
   expect(buckets.hasSettings("photos")).toBe(true);
   await buckets.remove("photos");
@@ -128,7 +128,7 @@ test("the rows of a bucket are written one after the other", async () => {
 test("the settings of 10,000 buckets stay in memory", () => {
   const buckets = new Buckets(
     stub({
-      settingsChanges: 0,
+      recordChanges: 0,
       table: { eventRules: () => [], queuesOf: () => [], matchesChecksum: () => true, find: () => null },
     }),
   );

@@ -36,20 +36,20 @@ function nodeThatMeets(meetings: (() => Promise<void>)[]) {
     heartbeat: { meet: () => meetings.shift()?.() },
     log: { error: (_: unknown, message: string) => errors.push(message) },
   } as unknown as GossipMembersOptions);
-  const hear = (kind: "updated" | "dead", state: GossipMember["state"]) =>
+  const pull = (kind: "updated" | "dead", state: GossipMember["state"]) =>
     members.onEvent({ kind, member: { ...member, state } });
-  return { clock, hear, members, observed, errors };
+  return { clock, pull, members, observed, errors };
 }
 
 const isDown = () => Promise.reject(new Error("connection refused"));
 const responds = () => Promise.resolve();
 
 test("a member that responds late is added once, with its latest state", async () => {
-  const { clock, hear, observed, errors } = nodeThatMeets([isDown, responds]);
-  hear("updated", "alive");
+  const { clock, pull, observed, errors } = nodeThatMeets([isDown, responds]);
+  pull("updated", "alive");
   await clock.advance(0);
-  hear("updated", "suspect");
-  hear("dead", "dead");
+  pull("updated", "suspect");
+  pull("dead", "dead");
   await clock.advance(0);
   expect(observed).toEqual([]);
   await clock.advance(10 * INTRODUCTION_RETRY_MS);

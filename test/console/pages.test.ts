@@ -1,4 +1,4 @@
-import { VisibleNames } from "../../src/access/list-filter.ts";
+import { ListFilter } from "../../src/access/list-filter.ts";
 import { answerArchive } from "../../src/console/files/archive.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { FakeResponse } from "../support/fakes/fake-response.ts";
@@ -85,7 +85,7 @@ test("an archive waits for a slow client, and closes its file when the client ha
     keyFor: () => null,
     callerOf: () => ({ key: null }),
     may: () => true,
-    visibleNames: () => new VisibleNames([""]),
+    listFilter: () => new ListFilter([""]),
   };
   const sent = answerArchive(
     stub({ context: { uses: { note: jest.fn() }, access, files, writeTimeoutMs: 700 }, req: { method: "GET" }, res }),

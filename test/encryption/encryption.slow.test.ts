@@ -5,7 +5,7 @@ import { S3 } from "@aws-sdk/client-s3";
 import { blake3 } from "@noble/hashes/blake3.js";
 import { program } from "../../src/cli/program.ts";
 import { Terminal } from "../../src/cli/terminal.ts";
-import { KeyChoice } from "../../src/encryption/key-selector.ts";
+import { KeySelector } from "../../src/encryption/key-selector.ts";
 import { Keyring } from "../../src/encryption/keyring.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { until } from "../support/processes/processes.ts";
@@ -222,8 +222,8 @@ test("`cask encrypt` changes nothing that clients see, and frees the old key", a
 });
 
 test("an upload fails if its key is retired while the body arrives", async () => {
-  const { choose } = KeyChoice.prototype;
-  jest.spyOn(KeyChoice.prototype, "choose").mockImplementationOnce(async function (this: KeyChoice, ...asked) {
+  const { choose } = KeySelector.prototype;
+  jest.spyOn(KeySelector.prototype, "choose").mockImplementationOnce(async function (this: KeySelector, ...asked) {
     return choose.apply(this, asked).finally(() => this.renew([NEW]));
   });
   expect(await codeOf(s3.putObject({ ...at("a"), Body, ...SSE }))).toBe("ServiceUnavailable");

@@ -2,7 +2,7 @@ import { readAccessKeys } from "../../src/core/access-key.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { SystemRandom } from "../../src/core/random.ts";
 import type { SealedKey } from "../../src/iam/iam-records.ts";
-import { KeyRows } from "../../src/iam/iam-records.ts";
+import { IamRecords } from "../../src/iam/iam-records.ts";
 import { Seal } from "../../src/iam/seal.ts";
 import { LEASE_MS, StoredKeys } from "../../src/iam/stored-keys.ts";
 import { Steps } from "../conformance/steps.ts";
@@ -21,9 +21,9 @@ async function openCluster(writeQuorum: number) {
   const network = await LinkedNodes.open(NAMES, writeQuorum);
   const { clock, parts, directories, agreements } = network;
   const keysOf = (self: Name) => {
-    const own = { directory: directories[self], agreement: agreements[self], view: () => network.viewOf(self) };
+    const own = { metastore: directories[self], replicator: agreements[self], view: () => network.viewOf(self) };
     const keys = new StoredKeys({ ...parts, ...own, configured, secrets: ["old"] });
-    own.agreement.exchange.onSettings = () => keys.renewIfEnded();
+    own.replicator.exchange.onSettings = () => keys.renewIfEnded();
     return { keys };
   };
   const nodes = { a: keysOf("a"), b: keysOf("b"), c: keysOf("c") };
@@ -202,10 +202,10 @@ describe("the keys of a single node", () => {
     jest.spyOn(Seal.prototype, "id", "get").mockReturnValue("seal");
     jest.spyOn(Seal.prototype, "encrypt").mockReturnValue("sealed");
     jest.spyOn(Seal.prototype, "decrypt").mockReturnValue("secret");
-    jest.spyOn(KeyRows.prototype, "policies").mockReturnValue(new Map());
-    const all = jest.spyOn(KeyRows.prototype, "all").mockReturnValue(rows);
+    jest.spyOn(IamRecords.prototype, "policies").mockReturnValue(new Map());
+    const all = jest.spyOn(IamRecords.prototype, "all").mockReturnValue(rows);
     const clock = new ManualClock();
-    const agreement = agreementOf(steps);
+    const replicator = agreementOf(steps);
     const keys = new StoredKeys(
       stub({
         configured,
@@ -214,11 +214,11 @@ describe("the keys of a single node", () => {
         clock,
         random: new SystemRandom(),
         view: () => view,
-        directory: { ...steps.slow({ add: null, write: null }), clock, settingsChanges: 0 },
-        agreement,
+        metastore: { ...steps.slow({ add: null, write: null }), clock, recordChanges: 0 },
+        replicator,
       }),
     );
-    return { steps, log, agreement, all, keys };
+    return { steps, log, replicator, all, keys };
   }
 
   test.each([
@@ -242,11 +242,11 @@ describe("the keys of a single node", () => {
   });
 
   test("are sealed for a new secret, and a failure of that does not end the lease", async () => {
-    const { steps, log, agreement, keys } = setUp([ROW]);
+    const { steps, log, replicator, keys } = setUp([ROW]);
     expect(await steps.of(() => keys.step())).toBe("add spread");
     steps.answer("add", new Error("full"));
     expect([await keys.step(), log.warn.mock.calls.length]).toEqual(["idle", 1]);
-    agreement.hear = async () => ["b"];
+    replicator.pull = async () => ["b"];
     expect(await keys.step()).toEqual({ afterMs: 250 });
   });
 

@@ -1,6 +1,6 @@
 import { CaskError } from "../../src/core/errors.ts";
-import { checkName, nameAfter } from "../../src/metadata/object-key.ts";
-import { UniqueFiles } from "../../src/objects/unique-objects.ts";
+import { checkObjectKey, keyAfter } from "../../src/metadata/object-key.ts";
+import { UniqueObjects } from "../../src/objects/unique-objects.ts";
 import { Steps } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { outcomeOf, stub } from "../support/fakes/stub.ts";
@@ -19,24 +19,28 @@ test.each([
   [END, "", END, END.repeat(257)],
   ["b/c", "a/", "/", "b/c\0"],
 ])("after %j, a list of %j with the delimiter %j continues at %j", (last, prefix, delimiter, from) => {
-  expect(nameAfter(last, prefix, delimiter)).toBe(from);
+  expect(keyAfter(last, prefix, delimiter)).toBe(from);
 });
 
 test("a name has at most 1,024 bytes, and stays in its bucket", () => {
-  const check = (name: string) => outcomeOf(() => checkName(name));
+  const check = (name: string) => outcomeOf(() => checkObjectKey(name));
   expect(["ä".repeat(512), "a/../b", "./a"].filter(check)).toEqual([]);
   expect([`${"ä".repeat(512)}a`, "a/..", "./", "../a/b"].map(check)).toEqual(Array(4).fill("BAD_REQUEST"));
 });
 
 describe("a name that is used once", () => {
   const UNIQUE = `a_${"0".repeat(40)}`;
-  const filesWith = (steps: Steps, isHidden = false) =>
-    new UniqueFiles(
+  const filesWith = (steps: Steps, hasDeleteMarker = false) =>
+    new UniqueObjects(
       stub({
         clock: new ManualClock(),
-        files: steps.slow({ put: null, find: new CaskError("DONT_KNOW", "") }),
-        agreement: agreementOf(steps),
-        directory: { ...steps.slow({ write: null }), newId: () => "1", table: { isHidden: () => isHidden } },
+        objects: steps.slow({ put: null, find: new CaskError("DONT_KNOW", "") }),
+        replicator: agreementOf(steps),
+        metastore: {
+          ...steps.slow({ write: null }),
+          newId: () => "1",
+          table: { hasDeleteMarker: () => hasDeleteMarker },
+        },
       }),
     );
 
@@ -44,9 +48,9 @@ describe("a name that is used once", () => {
     [UNIQUE, false, "find write spread"],
     ["a", false, "find !DONT_KNOW"],
     [UNIQUE, true, "find write spread"],
-  ])("can be deleted while nodes are silent: %s, deleted before: %s", async (name, isHidden, expected) => {
+  ])("can be deleted while nodes are silent: %s, deleted before: %s", async (name, hasDeleteMarker, expected) => {
     const steps = new Steps();
-    expect(await steps.of(() => filesWith(steps, isHidden).remove(name))).toBe(expected);
+    expect(await steps.of(() => filesWith(steps, hasDeleteMarker).remove(name))).toBe(expected);
   });
 
   test("needs room for the time and the hash", async () => {

@@ -61,7 +61,7 @@ function member({ joined = true, isComplete = true, has_data = false, settings =
       config: { CASK_BUCKETS: [], CASK_PUBLIC_FOLDERS: names.map((bucket) => ({ bucket, prefix: "", mode: "read" })) },
       cluster: { joined, nodeInfo: () => ({ has_data }) },
       hasGossip: true,
-      agreement: { isComplete, read: async (query: () => unknown) => query() },
+      replicator: { isComplete, read: async (query: () => unknown) => query() },
       files: { buckets: { exists: () => false, settings: () => settings }, bucketRequests: { set } },
       clock: { nowMs: () => time.ms, wallMs: () => 1 },
       log,

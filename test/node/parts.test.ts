@@ -45,8 +45,8 @@ function setUp(hanging = "") {
     knownMembers: part("known"),
     index: part("index"),
     antiEntropy: part("scrub"),
-    named: { listToken: part("token"), exchange: { leave: step("leases") } },
-    directory: part("names"),
+    named: { generationToken: part("token"), exchange: { leave: step("leases") } },
+    metastore: part("names"),
     replicas: { backend: part("storage") },
   });
   return { clock, log, begun, parts, servers: step("servers") };

@@ -18,7 +18,7 @@ test.each([
     const renew = settingsRenewal(
       stub({
         config: configOf({ CASK_GOSSIP_ENCRYPTION }),
-        agreement: {},
+        replicator: {},
         renewEncryption: jest.fn(),
         targets: { renew: jest.fn() },
         antiEntropy: { changeRates: jest.fn() },

@@ -80,7 +80,7 @@ describe("what the index copies", () => {
         config: { CASK_INDEX: ":memory:" },
         members: { cluster: { uuid: "self", members } },
         replicas: { backend: {} },
-        directory: { table: { seen: jest.fn(), ...table } },
+        metastore: { table: { seen: jest.fn(), ...table } },
         clock,
       }),
     )?.status();

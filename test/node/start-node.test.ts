@@ -7,7 +7,7 @@ import { Placements } from "../../src/cluster/placements.ts";
 import type { WorkerOptions } from "../../src/core/async/worker.ts";
 import { Worker } from "../../src/core/async/worker.ts";
 import { NetTransport } from "../../src/gossip/net-transport.ts";
-import { Directory } from "../../src/metadata/store/metadata-store.ts";
+import { MetadataStore } from "../../src/metadata/store/metadata-store.ts";
 import { startNode } from "../../src/node/start-node.ts";
 import { WriteState } from "../../src/replica/write-state.ts";
 import { MemoryBackend } from "../../src/storage/memory.ts";
@@ -85,7 +85,7 @@ describe("the life of a node", () => {
       });
     };
     watch("port", NetTransport.prototype, "stop");
-    watch("names", Directory.prototype, "close");
+    watch("names", MetadataStore.prototype, "close");
     watch("storage", MemoryBackend.prototype, "close");
     expect(await steps.of(() => startNode(MEMBER))).toBe("port names storage !damaged");
     expect(existsSync(load.mock.lastCall![0])).toBe(false);

@@ -91,31 +91,31 @@ test("events are given up and counted only after CASK_EVENTS_KEEP", async () => 
 test("a rule and a waiting reader leave an idle cluster idle", async () => {
   const { site, world, node, put } = await started();
   await put("a");
-  const { feed } = node.files;
+  const { feed } = node.objects;
   const cursor = await site.finish(feed.open(BUCKET, "now"));
   await world.pass(130_000);
-  const [requestsCount, seen] = [world.requestsCount, node.table.seen()];
+  const [requestsCount, seen] = [world.requestsCount, node.table.versionVector()];
   for (const waitMs of [25_000, 25_000]) await site.finish(feed.next(cursor, { ...QUERY, waitMs }));
   expect(world.requestsCount - requestsCount).toBeLessThanOrEqual(3); // each node fetches once a minute
-  expect(node.table.seen()).toEqual(seen);
+  expect(node.table.versionVector()).toEqual(seen);
 });
 
 test("a node without events is named, and keeps rules and the feed from beginning", async () => {
   const { site, node, webhooks, put } = await started();
-  const { exchange } = (site.nodes[0] as NamesNode).agreement;
+  const { exchange } = (site.nodes[0] as NamesNode).replicator;
   const answer = exchange.answerFetch.bind(exchange);
   exchange.answerFetch = async (request) =>
     JSON.parse(JSON.stringify([...(await answer(request))]).replaceAll('"hasEvents":true,', ""));
   await put("a");
   expect(webhooks.status().problems).toEqual(["changes through 1 make no events: upgrade it"]);
-  await expect(site.finish(node.files.feed.open(BUCKET, "now"))).rejects.toThrow("upgrade them first: 1");
+  await expect(site.finish(node.objects.feed.open(BUCKET, "now"))).rejects.toThrow("upgrade them first: 1");
   const eventRules = node.table.eventRules(BUCKET);
-  await expect(site.finish(node.files.bucketRequests.set("other", { eventRules }))).rejects.toThrow("upgrade them");
+  await expect(site.finish(node.objects.bucketRequests.set("other", { eventRules }))).rejects.toThrow("upgrade them");
 });
 
 test("the feed refuses a cursor that is too old, or of another cluster", async () => {
   const { site, node, put } = await started({ nodes: 1, quorum: 1 });
-  const [{ feed }, expired] = [node.files, { code: "CURSOR_EXPIRED" }];
+  const [{ feed }, expired] = [node.objects, { code: "CURSOR_EXPIRED" }];
   const cursor = await feed.open(BUCKET, "now");
   await expect(feed.open(BUCKET, textOfCursor({ ...cursor, passed: { other: 1 } }))).rejects.toMatchObject(expired);
   await put("a");
@@ -132,7 +132,7 @@ test("a file that max_bytes evicts is reported, and its row is forgotten only th
   site.modeOf = () => "down";
   await put("a");
   const { id } = node.table.find(BUCKET, "a") as { id: string };
-  await site.finish(node.directory.write("shrink", BUCKET, -1));
+  await site.finish(node.metastore.write("shrink", BUCKET, -1));
   await put();
   site.modeOf = () => "up";
   await world.pass(15_000);
@@ -145,6 +145,6 @@ test("a file that max_bytes evicts is reported, and its row is forgotten only th
 
 test("an older node is also named if it has not responded since the start", () => {
   const nodes = ["0.2.0+abc", "0.3.0", "0.4.0"].map((version) => ({ version, baseUrl: version }));
-  const agreement = { exchange: { everyone: [] }, status: () => ({ older_nodes: [] }) };
-  expect(nodesWithoutEvents(stub({ agreement, view: () => ({ nodes }) }))).toEqual(["0.2.0+abc", "0.3.0"]);
+  const replicator = { exchange: { everyone: [] }, status: () => ({ older_nodes: [] }) };
+  expect(nodesWithoutEvents(stub({ replicator, view: () => ({ nodes }) }))).toEqual(["0.2.0+abc", "0.3.0"]);
 });

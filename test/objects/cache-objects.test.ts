@@ -1,26 +1,26 @@
 import { CaskError, type ErrorCode } from "../../src/core/errors.ts";
-import type { FileVersion } from "../../src/metadata/object-version.ts";
-import { CacheFiles } from "../../src/objects/cache-objects.ts";
+import type { ObjectVersion } from "../../src/metadata/object-version.ts";
+import { CacheObjects } from "../../src/objects/cache-objects.ts";
 import { Steps } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { stub } from "../support/fakes/stub.ts";
 
 const never = () => new Promise<never>(() => undefined);
 const version = (id: string, ...keys: string[]) =>
-  ({ id, details: { parts: keys.map((key) => ({ key })) } }) as unknown as FileVersion;
+  ({ id, details: { parts: keys.map((key) => ({ key })) } }) as unknown as ObjectVersion;
 const { signal } = new AbortController();
 
 /** `others`: the keys that each other node has; null if it does not respond. */
 function setUp(others: ReadonlyArray<readonly string[] | null> = []) {
   const clock = new ManualClock();
-  const files = {
+  const objects = {
     find: jest.fn(async () => version("elsewhere")),
-    current: jest.fn((): FileVersion | null => null),
+    current: jest.fn((): ObjectVersion | null => null),
     uploads: { store: async ({ id, file }: { id: string; file: object }) => ({ row: { ...file, id } }) },
   };
-  const agreement = { write: async () => undefined, decide: jest.fn(async () => undefined as unknown) };
+  const replicator = { write: async () => undefined, decide: jest.fn(async () => undefined as unknown) };
   const written: string[] = [];
-  const directory = {
+  const metastore = {
     newId: () => "new",
     clock,
     write: async (name: string, id: string) => written.push(`${name} ${id}`),
@@ -32,12 +32,12 @@ function setUp(others: ReadonlyArray<readonly string[] | null> = []) {
   };
   const ownNode = nodeWith(["own"]);
   const view = () => ({ ownNode, nodes: [ownNode, ...others.map(nodeWith)] });
-  const cacheFiles = new CacheFiles({ files, agreement, directory, view, clock } as never);
+  const cacheObjects = new CacheObjects({ objects, replicator, metastore, view, clock } as never);
   const put = () => {
     const file = { bucket: "cache", name: "a", type: null, headers: {}, metadata: {}, expiresMs: null };
-    return cacheFiles.put(file, true, {} as never, signal);
+    return cacheObjects.put(file, true, {} as never, signal);
   };
-  return { clock, files, agreement, cacheFiles, written, put };
+  return { clock, objects, replicator, cacheObjects, written, put };
 }
 
 test.each<[string, string[], Array<string[] | null>, boolean]>([
@@ -47,30 +47,30 @@ test.each<[string, string[], Array<string[] | null>, boolean]>([
   ["all have responded and one is missing", ["1", "2"], [["1"], ["1"]], false],
   ["there are no other nodes", ["1"], [], false],
 ])("knows at once whether blobs can be read if %s", async (_when, keys, others, expected) => {
-  const { cacheFiles } = setUp(others);
-  expect(await cacheFiles.areReadable([version("a", ...keys)])).toBe(expected);
+  const { cacheObjects } = setUp(others);
+  expect(await cacheObjects.areReadable([version("a", ...keys)])).toBe(expected);
 });
 
 test("blobs that only a silent node may have count as missing after half a second", async () => {
-  const { cacheFiles, clock } = setUp([null]);
-  const readable = cacheFiles.areReadable([version("a", "1")]);
+  const { cacheObjects, clock } = setUp([null]);
+  const readable = cacheObjects.areReadable([version("a", "1")]);
   await clock.advance(500);
   expect(await readable).toBe(false);
 });
 
 test("a silent node delays one request in ten seconds", async () => {
-  const { cacheFiles, clock, files } = setUp();
-  files.find.mockImplementation(never);
-  const first = cacheFiles.find("cache", "a");
+  const { cacheObjects, clock, objects } = setUp();
+  objects.find.mockImplementation(never);
+  const first = cacheObjects.find("cache", "a");
   await clock.advance(500);
   expect(await first).toBeNull();
   await clock.advance(9_999);
-  expect(await cacheFiles.find("cache", "a")).toBeNull();
-  files.current.mockReturnValueOnce(version("here"));
-  expect((await cacheFiles.find("cache", "a"))?.id).toBe("here");
+  expect(await cacheObjects.find("cache", "a")).toBeNull();
+  objects.current.mockReturnValueOnce(version("here"));
+  expect((await cacheObjects.find("cache", "a"))?.id).toBe("here");
   await clock.advance(1);
-  files.find.mockResolvedValue(version("elsewhere"));
-  expect((await cacheFiles.find("cache", "a"))?.id).toBe("elsewhere");
+  objects.find.mockResolvedValue(version("elsewhere"));
+  expect((await cacheObjects.find("cache", "a"))?.id).toBe("elsewhere");
 });
 
 test.each<[string, ErrorCode, string | null, string[] | null]>([
@@ -79,11 +79,11 @@ test.each<[string, ErrorCode, string | null, string[] | null]>([
   ["rejects an entry that exists on this node", "DONT_KNOW", "other", null],
   ["rejects an entry that exists on another node", "PRECONDITION_FAILED", null, null],
 ])("%s", async (_what, code, shown, expected) => {
-  const { files, agreement, put, written } = setUp();
-  files.find.mockRejectedValue(new CaskError("NOT_FOUND", "why"));
-  agreement.decide.mockRejectedValue(new CaskError(code, "why"));
-  files.current.mockReturnValueOnce(null).mockReturnValueOnce(null);
-  files.current.mockReturnValue(shown === null ? null : version(shown));
+  const { objects, replicator, put, written } = setUp();
+  objects.find.mockRejectedValue(new CaskError("NOT_FOUND", "why"));
+  replicator.decide.mockRejectedValue(new CaskError(code, "why"));
+  objects.current.mockReturnValueOnce(null).mockReturnValueOnce(null);
+  objects.current.mockReturnValue(shown === null ? null : version(shown));
   if (expected === null) await expect(put()).rejects.toMatchObject({ code: "PRECONDITION_FAILED" });
   else await put();
   expect(written).toEqual(expected ?? ["abandon new"]);
@@ -96,20 +96,20 @@ test.each([
   ["", true, "open", "!BAD_REQUEST"],
 ])("the entry %j (published now: %s, %s) needs one replica", async (name, isPublished, state, expected) => {
   const steps = new Steps();
-  const directory = {
+  const metastore = {
     newId: () => "1",
     write: (call: string) => steps.take(call, [], isPublished),
     table: { version: () => ({ state }) },
   };
-  const cacheFiles = new CacheFiles(
+  const cacheObjects = new CacheObjects(
     stub({
-      directory,
-      files: { uploads: steps.slow({ store: { row: {} } }) },
-      agreement: steps.slow({ write: new Error("ignored") }),
+      metastore,
+      objects: { uploads: steps.slow({ store: { row: {} } }) },
+      replicator: steps.slow({ write: new Error("ignored") }),
       clock: new ManualClock(),
     }),
   );
-  expect(await steps.of(() => cacheFiles.put(stub({ name }), false, stub({}), signal))).toBe(expected);
+  expect(await steps.of(() => cacheObjects.put(stub({ name }), false, stub({}), signal))).toBe(expected);
   if (!expected.includes("!"))
     expect(steps.args).toMatchObject({ store: [{}, { quorum: 1 }, signal], write: [{ needs: "nothing", quorum: 1 }] });
 });
@@ -124,6 +124,6 @@ test("asks for 1,000 keys at a time, and waits for no node that has failed", asy
     ],
   });
   const file = version("a", ...Array.from({ length: 2_000 }, (_, i) => `${i}`));
-  expect(await new CacheFiles(stub({ view, clock: new ManualClock() })).areReadable([file])).toBe(false);
+  expect(await new CacheObjects(stub({ view, clock: new ManualClock() })).areReadable([file])).toBe(false);
   expect(has.mock.calls.map(([keys]) => keys.length)).toEqual([1_000, 1_000]);
 });

@@ -2,14 +2,14 @@ import { SystemClock } from "../../src/core/async/clock.ts";
 import { silentLogger } from "../../src/core/log.ts";
 import { SystemRandom } from "../../src/core/random.ts";
 import { Keyring } from "../../src/encryption/keyring.ts";
-import { Directory } from "../../src/metadata/store/metadata-store.ts";
+import { MetadataStore } from "../../src/metadata/store/metadata-store.ts";
 import { Lookup } from "../../src/objects/lookup.ts";
 import { Steps } from "../conformance/steps.ts";
 import { stub } from "../support/fakes/stub.ts";
 import { agreementOf } from "../support/metadata/replicator.ts";
 
 test("a list of large and expired entries lets other requests go on, and still has full pages", async () => {
-  const directory = await Directory.open({
+  const metastore = await MetadataStore.open({
     path: ":memory:",
     clock: new SystemClock(),
     random: new SystemRandom(),
@@ -17,13 +17,13 @@ test("a list of large and expired entries lets other requests go on, and still h
   });
   const large = { text: "x".repeat(1_100_000) };
   for (const name of ["a", "b/1", "b/2", "c old", "d old", "e old", "f", "g", "h"])
-    await directory.add("docs", name, large);
+    await metastore.add("docs", name, large);
   const expiry = {
     hasRule: () => true,
     announced: () => null,
     isOver: ({ name }: { name: string }) => name.endsWith("old"),
   };
-  const lookup = new Lookup(stub({ directory, expiry, keyring: new Keyring(), agreement: agreementOf(new Steps()) }));
+  const lookup = new Lookup(stub({ metastore, expiry, keyring: new Keyring(), replicator: agreementOf(new Steps()) }));
   const other = jest.fn();
   setImmediate(other);
   const page = await lookup.list("docs", { delimiter: "/", limit: 4 });
@@ -37,6 +37,6 @@ test("a list of large and expired entries lets other requests go on, and still h
 });
 
 test.each(["file", "list"])("a node answers others about a %s only if its own list is ready", async (kind) => {
-  const lookup = new Lookup(stub({ agreement: { ...agreementOf(new Steps()), isReady: false } }));
+  const lookup = new Lookup(stub({ replicator: { ...agreementOf(new Steps()), isReady: false } }));
   await expect(lookup.answer(stub({ kind }))).rejects.toThrow("not complete");
 });

@@ -1,6 +1,6 @@
 import { CaskError } from "../../src/core/errors.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
-import { FileContent } from "../../src/objects/object-content.ts";
+import { ObjectContent } from "../../src/objects/object-content.ts";
 import { bytesOf } from "../../src/replica/opened.ts";
 import { streamOf, stub } from "../support/fakes/stub.ts";
 
@@ -16,7 +16,7 @@ it.each([
 ])("does not call a file absent whose bytes are missing: %s", async (_what, count, range) => {
   const parts = Array.from({ length: count }, () => part);
   const reader = { getCached: () => null, open: absent, openRange: absent };
-  const content = new FileContent(reader, { sizeBytes: 10 * count, parts });
+  const content = new ObjectContent(reader, { sizeBytes: 10 * count, parts });
   const { signal } = new AbortController();
   await expect(content.openRange(10 * count, range, signal)).rejects.toMatchObject({ code: "DONT_KNOW" });
 });
@@ -51,7 +51,7 @@ it.each(["whole", "stream"] as const)(
         sizeBytes: blob.text.length,
         blobBytes: blob.bytes.length,
       }));
-      const content = new FileContent(reader as never, { sizeBytes: text.length, parts: parts as never });
+      const content = new ObjectContent(reader as never, { sizeBytes: text.length, parts: parts as never });
       expect((await bytesOf(await content.open(signal))).toString()).toBe(text);
       for (let start = 0; start < text.length; start++) {
         for (let end = start; end < text.length; end++) {
@@ -74,7 +74,7 @@ describe("the blobs of a file", () => {
     const open = () => ({ kind: "stream", sizeBytes, chunks: streamOf(), close });
     return {
       close,
-      content: new FileContent(stub({ getCached: open, open: async () => open() }), {
+      content: new ObjectContent(stub({ getCached: open, open: async () => open() }), {
         sizeBytes: 10 * count,
         parts: Array(count).fill(part),
       }),

@@ -1,7 +1,7 @@
 import { CaskError } from "../../src/core/errors.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
-import type { FileVersion } from "../../src/metadata/object-version.ts";
-import { Files } from "../../src/objects/objects.ts";
+import type { ObjectVersion } from "../../src/metadata/object-version.ts";
+import { Objects } from "../../src/objects/objects.ts";
 import { Steps } from "../conformance/steps.ts";
 import { PUT_NOWHERE } from "../support/fakes/fake-put.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
@@ -11,11 +11,11 @@ import { agreementOf } from "../support/metadata/replicator.ts";
 describe("the steps of a change", () => {
   const KEY = keyOfBytes(Buffer.from("a"));
   const FILE = { bucket: "docs", name: "a", type: null, headers: {}, metadata: {}, expiresMs: null };
-  const VERSION = stub<FileVersion>({ ...FILE, id: "1", details: {} });
+  const VERSION = stub<ObjectVersion>({ ...FILE, id: "1", details: {} });
   const { signal } = new AbortController();
 
-  const setFacts = (files: Files) => files.setFacts(async () => VERSION, { tags: {} });
-  const publish = (files: Files) => files.uploads.publish({ expected: undefined, upload: async () => VERSION });
+  const setAttributes = (objects: Objects) => objects.setAttributes(async () => VERSION, { tags: {} });
+  const publish = (objects: Objects) => objects.uploads.publish({ expected: undefined, upload: async () => VERSION });
 
   function setUp() {
     const steps = new Steps();
@@ -23,29 +23,29 @@ describe("the steps of a change", () => {
       find: jest.fn().mockReturnValue(VERSION),
       version: () => VERSION,
       deletedVersion: () => VERSION,
-      isHidden: jest.fn(),
+      hasDeleteMarker: jest.fn(),
       knownDeletion: jest.fn(),
       expired: () => ["1"],
       list: () => ({ files: [] }),
       listVersions: () => ({ files: [] }),
     };
     const clock = { exactMs: jest.fn().mockReturnValue(1), certainMs: () => 1 };
-    const directory = {
+    const metastore = {
       ...steps.slow({ add: null }),
       write: (name: string, ...args: unknown[]) =>
         steps.take(name, args, name === "publish" ? { row: { ...VERSION, details: "{}" } } : true),
-      endFiles: (ids: string[]) => steps.take("endAll", [ids], undefined),
+      endObjects: (ids: string[]) => steps.take("endAll", [ids], undefined),
       newId: () => "1",
       find: jest.fn().mockReturnValue(null),
       table,
       clock,
     };
     const nodes = ["b", "c"].map((baseUrl) => ({ baseUrl, version: "0.2.0" }));
-    const files = new Files(
+    const objects = new Objects(
       stub({
         clock: new ManualClock(),
-        agreement: agreementOf(steps),
-        directory,
+        replicator: agreementOf(steps),
+        metastore,
         ...steps.instant("onRemoval"),
         buckets: {
           ...steps.slow({ set: null, remove: null }),
@@ -63,53 +63,53 @@ describe("the steps of a change", () => {
         view: () => ({ nodes }),
       }),
     );
-    return { steps, files, directory, nodes };
+    return { steps, objects, metastore, nodes };
   }
 
-  it.each<[string, (files: Files) => Promise<unknown>, string]>([
-    ["deleteBlob", (files) => files.deletedBlobs.add(KEY), "catchUp add onRemoval spread"],
-    ["allowBlob", (files) => files.deletedBlobs.allow(KEY), "catchUp hide spread"],
-    ["purgeDeleted", (files) => files.history.purgeDeleted(), "catchUp correctPast add onRemoval spread"],
-    ["setFacts", (files) => setFacts(files), "catchUp setFacts spread"],
-    ["setBucket", (files) => files.bucketRequests.set("docs", { ttlSeconds: null }), "catchUp endAll set spread"],
-    ["removeBucket", (files) => files.bucketRequests.remove("docs"), "catchUp endAll remove spread"],
-    ["remove", (files) => files.remove("docs", "a"), "catchUp hide spread"],
-    ["findDeleted of an expired file", (files) => files.findDeleted("docs", "a"), "catchUp endAll"],
+  it.each<[string, (objects: Objects) => Promise<unknown>, string]>([
+    ["deleteBlob", (objects) => objects.deletedBlobs.add(KEY), "catchUp add onRemoval spread"],
+    ["allowBlob", (objects) => objects.deletedBlobs.allow(KEY), "catchUp putDeleteMarker spread"],
+    ["purgeDeleted", (objects) => objects.history.purgeDeleted(), "catchUp correctPast add onRemoval spread"],
+    ["setAttributes", (objects) => setAttributes(objects), "catchUp setAttributes spread"],
+    ["setBucket", (objects) => objects.bucketRequests.set("docs", { ttlSeconds: null }), "catchUp endAll set spread"],
+    ["removeBucket", (objects) => objects.bucketRequests.remove("docs"), "catchUp endAll remove spread"],
+    ["remove", (objects) => objects.remove("docs", "a"), "catchUp putDeleteMarker spread"],
+    ["findDeleted of an expired file", (objects) => objects.findDeleted("docs", "a"), "catchUp endAll"],
   ])("wait for each other in %s", async (_name, change, expected) => {
-    const { steps, files } = setUp();
-    expect(await steps.of(() => change(files))).toBe(expected);
+    const { steps, objects } = setUp();
+    expect(await steps.of(() => change(objects))).toBe(expected);
   });
 
   it("do not begin with an invalid bucket or name", async () => {
-    const { steps, files } = setUp();
+    const { steps, objects } = setUp();
     for (const change of [
-      () => files.put({ ...FILE, bucket: "A" }, stub({})),
-      () => files.put({ ...FILE, name: "" }, stub({})),
-      () => files.remove("A", "a"),
-      () => files.remove("docs", ""),
-      () => files.findDeleted("A", "a"),
-      () => files.list("A", { limit: 1 }),
+      () => objects.put({ ...FILE, bucket: "A" }, stub({})),
+      () => objects.put({ ...FILE, name: "" }, stub({})),
+      () => objects.remove("A", "a"),
+      () => objects.remove("docs", ""),
+      () => objects.findDeleted("A", "a"),
+      () => objects.list("A", { limit: 1 }),
     ])
       expect(await steps.of(change)).toBe("!BAD_REQUEST");
   });
 
   it("check the quota and the time before the body is read", async () => {
-    const { steps, files, directory } = setUp();
-    const put = () => steps.of(() => files.put(FILE, stub({}), signal));
+    const { steps, objects, metastore } = setUp();
+    const put = () => steps.of(() => objects.put(FILE, stub({}), signal));
     expect(await put()).toBe("catchUp+checkQuota+receive checkQuota store publish spread");
     expect(steps.args).toMatchObject({ checkQuota: [{ bucket: "docs", name: "a" }, 1], store: [{}, { signal }] });
-    directory.clock.exactMs.mockImplementation(() => {
+    metastore.clock.exactMs.mockImplementation(() => {
       throw new CaskError("DONT_KNOW", "");
     });
     expect(await put()).toBe("catchUp !DONT_KNOW (unfinished)");
   });
 
   it("abandon an upload whose bytes or condition fail, and close the source of a copy", async () => {
-    const [{ steps, files }, close] = [setUp(), jest.fn()];
+    const [{ steps, objects }, close] = [setUp(), jest.fn()];
     steps.answer("decide", new CaskError("PRECONDITION_FAILED", ""));
     const copy = () =>
       steps.of(() =>
-        files.writeOpened({ ...FILE, expected: "absent" }, stub({ kind: "stream", chunks: streamOf(), close }), {
+        objects.writeOpened({ ...FILE, expected: "absent" }, stub({ kind: "stream", chunks: streamOf(), close }), {
           signal,
         }),
       );
@@ -120,13 +120,13 @@ describe("the steps of a change", () => {
   });
 
   it("say why they can't be made", async () => {
-    const { steps, files, directory } = setUp();
-    steps.answer("publish", false).answer("setFacts", false);
-    await expect(publish(files)).rejects.toMatchObject({ code: "INTERNAL" });
-    directory.table.isHidden.mockReturnValue(true);
-    await expect(publish(files)).rejects.toMatchObject({ code: "NAME_DELETED" });
-    await expect(setFacts(files)).rejects.toThrow("replaced or deleted meanwhile");
-    directory.find.mockReturnValue(VERSION);
-    expect(await steps.of(() => files.findDeleted("docs", "a"))).toBe("catchUp spread !PRECONDITION_FAILED");
+    const { steps, objects, metastore } = setUp();
+    steps.answer("publish", false).answer("setAttributes", false);
+    await expect(publish(objects)).rejects.toMatchObject({ code: "INTERNAL" });
+    metastore.table.hasDeleteMarker.mockReturnValue(true);
+    await expect(publish(objects)).rejects.toMatchObject({ code: "NAME_DELETED" });
+    await expect(setAttributes(objects)).rejects.toThrow("replaced or deleted meanwhile");
+    metastore.find.mockReturnValue(VERSION);
+    expect(await steps.of(() => objects.findDeleted("docs", "a"))).toBe("catchUp spread !PRECONDITION_FAILED");
   });
 });

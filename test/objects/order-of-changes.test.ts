@@ -4,20 +4,20 @@ import { endExpired } from "../../src/buckets/expiry.ts";
 import { CaskError, type ErrorCode } from "../../src/core/errors.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { SeededRandom } from "../../src/core/random.ts";
-import { KeyRows, type SealedKey } from "../../src/iam/iam-records.ts";
+import { IamRecords, type SealedKey } from "../../src/iam/iam-records.ts";
 import { StoredKeys } from "../../src/iam/stored-keys.ts";
-import type { FileVersion } from "../../src/metadata/object-version.ts";
-import { Directory } from "../../src/metadata/store/metadata-store.ts";
-import { NEVER_SHOWN, UNFINISHED } from "../../src/metadata/store/schema.ts";
+import type { ObjectVersion } from "../../src/metadata/object-version.ts";
+import { MetadataStore } from "../../src/metadata/store/metadata-store.ts";
+import { ABORTED, UNFINISHED } from "../../src/metadata/store/schema.ts";
 import type { TableCall } from "../../src/metadata/store/writer/thread.ts";
-import { CacheFiles } from "../../src/objects/cache-objects.ts";
+import { CacheObjects } from "../../src/objects/cache-objects.ts";
 import { Backups } from "../../src/objects/gc/backups.ts";
-import { Removal } from "../../src/objects/gc/garbage-collector.ts";
+import { GarbageCollector } from "../../src/objects/gc/garbage-collector.ts";
 import { MultipartUploads } from "../../src/objects/multipart/multipart-uploads.ts";
-import { Files } from "../../src/objects/objects.ts";
-import { restoreFile } from "../../src/objects/restore.ts";
-import { UniqueFiles } from "../../src/objects/unique-objects.ts";
-import type { NamesQuery } from "../../src/peer/metadata-protocol.ts";
+import { Objects } from "../../src/objects/objects.ts";
+import { restoreObject } from "../../src/objects/restore.ts";
+import { UniqueObjects } from "../../src/objects/unique-objects.ts";
+import type { MetadataQuery } from "../../src/peer/metadata-protocol.ts";
 import { Steps } from "../conformance/steps.ts";
 import { PUT_NOWHERE } from "../support/fakes/fake-put.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
@@ -29,7 +29,7 @@ const { signal } = new AbortController();
 const [NOW_MS, DAY_MS] = [1e12, 86_400_000];
 const NAME = { bucket: "docs", name: "a" };
 const DETAILS = { parts: [{ key: KEY, sizeBytes: 1, blobBytes: 1 }], sha1: "ab", modifiedMs: 5, metadata: {} };
-const FILE = stub<FileVersion>({ ...NAME, id: "id", state: "live", expiresMs: null, sizeBytes: 1, details: DETAILS });
+const FILE = stub<ObjectVersion>({ ...NAME, id: "id", state: "live", expiresMs: null, sizeBytes: 1, details: DETAILS });
 const PUBLISHED = { row: { ...FILE, details: JSON.stringify(DETAILS) } };
 const NOTHING = { files: [], folders: [], next: null, last: "" };
 const failure = (code: ErrorCode) => new CaskError(code, "as the test wants");
@@ -41,26 +41,26 @@ function setUp() {
     find: returning(null),
     version: returning(FILE),
     deletedVersion: returning(FILE),
-    isHidden: returning(false),
+    hasDeleteMarker: returning(false),
     knownDeletion: returning(undefined),
     expired: returning([]),
     ended: returning([]),
     list: returning(NOTHING),
     listVersions: returning(NOTHING),
     uploads: returning([]),
-    seen: returning({}),
+    versionVector: returning({}),
     purgedMs: returning(0),
     hasEnded: returning(true),
     hasOpenProposal: returning(false),
     deletedByKey: returning([]),
     deletedBlobs: returning([]),
   };
-  const directory = {
+  const metastore = {
     beginSlice: () => () => false,
     table,
     find: table.find,
     newId: () => "id",
-    allShown: () => [],
+    allCurrent: () => [],
     isDeleted: returning(false),
     clock: {
       wallMs: () => NOW_MS,
@@ -70,7 +70,7 @@ function setUp() {
       isOwnWrong: false,
     },
     write: (name: string, ...args: unknown[]) => steps.take(name, args, name === "publish" ? PUBLISHED : true),
-    endFiles: (ids: string[]) => steps.take("endAll", [ids], undefined),
+    endObjects: (ids: string[]) => steps.take("endAll", [ids], undefined),
     ...steps.slow({ add: null }),
   };
   const buckets = {
@@ -90,8 +90,8 @@ function setUp() {
   const view = () => ({ self: "a", ownNode, nodes: [ownNode], order: () => [], writeQuorum: 2, leastReplicas: 2 });
   const opened = { kind: "stream", sizeBytes: 1, chunks: streamOf(), ...steps.instant("close") };
   const parts = {
-    directory,
-    agreement: agreementOf(steps),
+    metastore,
+    replicator: agreementOf(steps),
     buckets,
     view,
     log: spyLog(),
@@ -103,51 +103,55 @@ function setUp() {
     get: steps.slow({ open: opened, openRange: opened }),
     ...steps.instant("onRemoval"),
   };
-  return { ...parts, steps, table, files: new Files(stub(parts)) };
+  return { ...parts, steps, table, objects: new Objects(stub(parts)) };
 }
 
 describe("files", () => {
-  test.each<[string, (files: Files) => Promise<unknown>, string]>([
-    ["deleting a blob", (files) => files.deletedBlobs.add(KEY), "catchUp add onRemoval spread"],
-    ["allowing a blob", (files) => files.deletedBlobs.allow(KEY), "catchUp hide spread"],
-    ["a purge", (files) => files.history.purgeDeleted(), "catchUp correctPast add onRemoval spread"],
-    ["new facts", (files) => files.setFacts(async () => FILE, { acl: "private" }), "catchUp setFacts spread"],
+  test.each<[string, (objects: Objects) => Promise<unknown>, string]>([
+    ["deleting a blob", (objects) => objects.deletedBlobs.add(KEY), "catchUp add onRemoval spread"],
+    ["allowing a blob", (objects) => objects.deletedBlobs.allow(KEY), "catchUp putDeleteMarker spread"],
+    ["a purge", (objects) => objects.history.purgeDeleted(), "catchUp correctPast add onRemoval spread"],
+    [
+      "new facts",
+      (objects) => objects.setAttributes(async () => FILE, { acl: "private" }),
+      "catchUp setAttributes spread",
+    ],
     [
       "the end of a ttl",
-      (files) => files.bucketRequests.set("docs", { ttlSeconds: null }),
+      (objects) => objects.bucketRequests.set("docs", { ttlSeconds: null }),
       "catchUp endAll set spread",
     ],
-    ["another setting", (files) => files.bucketRequests.set("docs", { maxBytes: 1 }), "catchUp set spread"],
-    ["deleting a bucket", (files) => files.bucketRequests.remove("docs"), "catchUp endAll remove spread"],
-    ["deleting no file", (files) => files.remove("docs", "a"), "catchUp spread"],
+    ["another setting", (objects) => objects.bucketRequests.set("docs", { maxBytes: 1 }), "catchUp set spread"],
+    ["deleting a bucket", (objects) => objects.bucketRequests.remove("docs"), "catchUp endAll remove spread"],
+    ["deleting no file", (objects) => objects.remove("docs", "a"), "catchUp spread"],
   ])("%s is acknowledged only when enough nodes have it", async (_name, change, expected) => {
-    const { steps, files, buckets, table } = setUp();
+    const { steps, objects, buckets, table } = setUp();
     buckets.rule.mockReturnValue({ ttlSeconds: 1 });
     table.expired.mockReturnValue(["old"]);
-    expect(await steps.of(() => change(files))).toBe(expected);
+    expect(await steps.of(() => change(objects))).toBe(expected);
     steps.answer("spread", failure("TOO_FEW_COPIES"));
-    expect(await steps.of(() => change(files))).toBe(`${expected} !TOO_FEW_COPIES`);
+    expect(await steps.of(() => change(objects))).toBe(`${expected} !TOO_FEW_COPIES`);
   });
 
   test("invalid names are refused before any work", async () => {
-    const { steps, files, directory } = setUp();
-    const multipart = new MultipartUploads(stub({ files, directory }));
+    const { steps, objects, metastore } = setUp();
+    const multipart = new MultipartUploads(stub({ objects, metastore }));
     for (const bad of [
       { ...NAME, bucket: "X" },
       { ...NAME, name: ".." },
     ]) {
-      expect(await steps.of(() => files.put(stub(bad), stub({})))).toBe("!BAD_REQUEST");
-      expect(await steps.of(() => files.remove(bad.bucket, bad.name))).toBe("!BAD_REQUEST");
+      expect(await steps.of(() => objects.put(stub(bad), stub({})))).toBe("!BAD_REQUEST");
+      expect(await steps.of(() => objects.remove(bad.bucket, bad.name))).toBe("!BAD_REQUEST");
       expect(await steps.of(() => multipart.begin(stub(bad)))).toBe("!BAD_REQUEST");
     }
-    expect(await steps.of(() => files.findDeleted("X", "a"))).toBe("!BAD_REQUEST");
-    expect(await steps.of(() => files.list("X", { limit: 1 }))).toBe("!BAD_REQUEST");
+    expect(await steps.of(() => objects.findDeleted("X", "a"))).toBe("!BAD_REQUEST");
+    expect(await steps.of(() => objects.list("X", { limit: 1 }))).toBe("!BAD_REQUEST");
   });
 
   test("a small upload is noted first if it has a condition, and otherwise when it fails", async () => {
-    const { steps, files, buckets } = setUp();
+    const { steps, objects, buckets } = setUp();
     const put = (more = {}) =>
-      steps.of(() => files.put(stub({ ...NAME, ...more }), stub(steps.slow({ checkStaged: null })), signal));
+      steps.of(() => objects.put(stub({ ...NAME, ...more }), stub(steps.slow({ checkStaged: null })), signal));
     const stored = "catchUp+receive checkStaged note store";
     expect(await put()).toBe("catchUp+receive checkStaged store publish spread");
     expect(steps.result).toEqual({ version: FILE, isNew: true, copies: 2, replicas: 2, wanted: 3 });
@@ -165,27 +169,27 @@ describe("files", () => {
   });
 
   test("the body of a file that expires is not read while the time is uncertain", async () => {
-    const { steps, files, buckets, directory } = setUp();
+    const { steps, objects, buckets, metastore } = setUp();
     buckets.rule.mockReturnValue({ ttlSeconds: 1 });
-    directory.clock.exactMs.mockImplementation(() => {
+    metastore.clock.exactMs.mockImplementation(() => {
       throw failure("DONT_KNOW");
     });
-    expect(await steps.of(() => files.put(stub(NAME), stub({})))).toBe("catchUp !DONT_KNOW (unfinished)");
+    expect(await steps.of(() => objects.put(stub(NAME), stub({})))).toBe("catchUp !DONT_KNOW (unfinished)");
   });
 
   test("a deletion leaves a marker if there is a file, or silent nodes may know one", async () => {
-    const { steps, files, table } = setUp();
-    const remove = async () => [await steps.of(() => files.remove("docs", "a")), steps.result];
+    const { steps, objects, table } = setUp();
+    const remove = async () => [await steps.of(() => objects.remove("docs", "a")), steps.result];
     expect(await remove()).toEqual(["catchUp spread", false]);
     table.find.mockReturnValueOnce(FILE);
-    expect(await remove()).toEqual(["catchUp hide spread", true]);
+    expect(await remove()).toEqual(["catchUp putDeleteMarker spread", true]);
     steps.answer("catchUp", ["b"]);
-    expect(await remove()).toEqual(["catchUp hide spread", true]);
+    expect(await remove()).toEqual(["catchUp putDeleteMarker spread", true]);
   });
 
   test("restoring ends an expired version, closes its source, and keeps a newer file", async () => {
-    const { steps, files, table } = setUp();
-    const restore = () => steps.of(() => files.undelete("docs", "a", signal));
+    const { steps, objects, table } = setUp();
+    const restore = () => steps.of(() => objects.undelete("docs", "a", signal));
     table.find.mockReturnValue({ ...FILE, expiresMs: NOW_MS });
     expect(await restore()).toBe("catchUp endAll open catchUp+receive store publish spread close");
     expect([steps.args["open"]?.[1], steps.args["store"]?.[1]]).toEqual([signal, { signal }]);
@@ -194,12 +198,12 @@ describe("files", () => {
   });
 
   test("a node that is out of date asks another one whether a blob was deleted", async () => {
-    const { steps, files, agreement } = setUp();
-    const check = () => steps.of(() => files.deletedBlobs.assertAllowed(KEY));
-    expect([files.deletedBlobs.mayHave(KEY), await check()]).toEqual([false, ""]);
-    agreement.mayBeNewer.mockImplementation((_bucket, name) => name === `blobs/${KEY}`);
+    const { steps, objects, replicator } = setUp();
+    const check = () => steps.of(() => objects.deletedBlobs.assertAllowed(KEY));
+    expect([objects.deletedBlobs.mayHave(KEY), await check()]).toEqual([false, ""]);
+    replicator.mayBeNewer.mockImplementation((_bucket, name) => name === `blobs/${KEY}`);
     steps.answer("ask", { files: [FILE] }, NOTHING, null);
-    expect([files.deletedBlobs.mayHave(KEY), await check(), await check(), await check()]).toEqual([
+    expect([objects.deletedBlobs.mayHave(KEY), await check(), await check(), await check()]).toEqual([
       true,
       "ask !DELETED",
       "ask",
@@ -209,12 +213,12 @@ describe("files", () => {
   });
 
   test.each(["file", "list"])("the node that asks for a %s learns who is silent", async (kind) => {
-    const { steps, files } = setUp();
-    const query = stub<NamesQuery>({ kind, bucket: "docs", prefix: "a", limit: 1 });
-    expect(await files.answer(query)).toEqual(NOTHING);
+    const { steps, objects } = setUp();
+    const query = stub<MetadataQuery>({ kind, bucket: "docs", prefix: "a", limit: 1 });
+    expect(await objects.answer(query)).toEqual(NOTHING);
     steps.answer("catchUp", ["b", "c"]);
-    await expect(files.answer(query)).rejects.toThrow(": b, c");
-    await expect(files.listAll()).rejects.toThrow(": b, c");
+    await expect(objects.answer(query)).rejects.toThrow(": b, c");
+    await expect(objects.listAll()).rejects.toThrow(": b, c");
   });
 
   test("expired files are ended in batches, which need no quorum", async () => {
@@ -241,7 +245,7 @@ describe("an upload in parts", () => {
     table.list.mockReturnValue({ files: [], folders: [], next: null });
     expect(await steps.of(() => uploads.begin(stub(NAME)))).toBe("begin spread");
     expect(await steps.of(() => uploads.list("docs"))).toBe("catchUp");
-    const aborted = { ...OPENED, state: "gone", sizeBytes: NEVER_SHOWN, details: { sha1: "" } };
+    const aborted = { ...OPENED, state: "gone", sizeBytes: ABORTED, details: { sha1: "" } };
     table.version.mockReturnValue(aborted).mockReturnValueOnce(OPENED).mockReturnValueOnce(OPENED);
     expect(await steps.answer("endParts", false, true).of(() => uploads.abort("id"))).toBe(
       "abandon spread catchUp spread endParts endParts spread",
@@ -293,10 +297,10 @@ describe("an upload in parts", () => {
     const parts = steps.slow({ begin: "id", putPart, complete: null, abort: null, put: null, end: null });
     const restore = (sha1: string, partBytes: number[]) =>
       steps.of(() =>
-        restoreFile(
+        restoreObject(
           stub({ ...NAME, sha1, partBytes }),
           stub({ ...parts, take: () => [] }),
-          stub({ files: { ...parts, buckets: { hasVersioning: () => false } }, multipart: parts, signal }),
+          stub({ objects: { ...parts, buckets: { hasVersioning: () => false } }, multipart: parts, signal }),
         ),
       );
     expect(await restore("", [1, 2])).toBe("begin putPart putPart end complete");
@@ -313,11 +317,11 @@ describe("an upload in parts", () => {
 });
 
 test.each([
-  ["public-read", "catchUp setFacts spread"],
+  ["public-read", "catchUp setAttributes spread"],
   ["private", "catchUp !DONT_KNOW"],
 ] as const)("with a low quorum and silent nodes, the ACL %s is set by: %s", async (acl, expected) => {
-  const { steps, files } = setUp();
-  const set = () => files.setFacts(async () => stub({ details: { acl } }), { acl }); // silent nodes may have another one
+  const { steps, objects } = setUp();
+  const set = () => objects.setAttributes(async () => stub({ details: { acl } }), { acl }); // silent nodes may have another one
   expect(await steps.answer("catchUp", ["b", "c"]).of(set)).toBe(expected);
 });
 
@@ -325,7 +329,7 @@ test("an entry of a cache needs one node, and is abandoned if another upload was
   const parts = setUp();
   const { steps, table } = parts;
   const put = (isOnce: boolean, name = "a") =>
-    steps.of(() => new CacheFiles(stub(parts)).put(stub({ ...NAME, name }), isOnce, stub({}), signal));
+    steps.of(() => new CacheObjects(stub(parts)).put(stub({ ...NAME, name }), isOnce, stub({}), signal));
   expect(await put(false, "..")).toBe("!BAD_REQUEST");
   expect(await put(false)).toBe("receive note store publish spread");
   expect([steps.args["store"]?.[1], steps.args["spread"]]).toMatchObject([{ quorum: 1, signal }, [1]]);
@@ -341,14 +345,14 @@ test("an entry of a cache needs one node, and is abandoned if another upload was
 test("a name with a hash is deleted also if it is uncertain whether it exists", async () => {
   const parts = setUp();
   const { steps, table } = parts;
-  const unique = new UniqueFiles(stub({ ...parts, bucket: "docs" }));
+  const unique = new UniqueObjects(stub({ ...parts, bucket: "docs" }));
   const remove = (name = `a_${"0".repeat(40)}.txt`) => steps.of(() => unique.remove(name));
   expect(await remove()).toBe("catchUp !NOT_FOUND");
   steps.answer("catchUp", ["b"]);
-  expect([await remove(), await remove("a.txt")]).toEqual(["catchUp hide spread", "catchUp !DONT_KNOW"]);
+  expect([await remove(), await remove("a.txt")]).toEqual(["catchUp putDeleteMarker spread", "catchUp !DONT_KNOW"]);
   for (const path of [".", "a/", "a".repeat(973)])
     expect(await steps.of(() => unique.put(path, undefined, stub({}), signal))).toBe("!BAD_REQUEST");
-  table.isHidden.mockReturnValue(false);
+  table.hasDeleteMarker.mockReturnValue(false);
   await unique.put("a".repeat(972), undefined, stub({}), signal);
   expect(steps.args["store"]?.[1]).toEqual({ signal });
 });
@@ -356,8 +360,8 @@ test("a name with a hash is deleted also if it is uncertain whether it exists", 
 describe("removal", () => {
   function removing() {
     const parts = setUp();
-    parts.steps.answer("beginRemoval", [FILE]).answer("purge", 0).answer("endHidden", 0).answer("shrink", 1);
-    const removal = new Removal(stub({ ...parts, keepMs: 7, ...parts.steps.slow({ removeReplica: null }) }));
+    parts.steps.answer("beginRemoval", [FILE]).answer("purge", 0).answer("endDeleteMarkers", 0).answer("shrink", 1);
+    const removal = new GarbageCollector(stub({ ...parts, keepMs: 7, ...parts.steps.slow({ removeReplica: null }) }));
     return { ...parts, step: () => parts.steps.of(() => removal.step(signal)) };
   }
 
@@ -365,7 +369,7 @@ describe("removal", () => {
     const { steps, step, table } = removing();
     table.deletedByKey.mockReturnValue([KEY]);
     table.deletedBlobs.mockReturnValue([KEY]);
-    const rest = "correctPast all endHidden all beginRemoval removeReplica endRemoval purge";
+    const rest = "correctPast all endDeleteMarkers all beginRemoval removeReplica endRemoval purge";
     expect(await step()).toBe(`catchUp removeReplica majority removeReplica ${rest}`);
     expect(await step()).toBe(`removeReplica majority ${rest}`);
     expect(steps.args).toMatchObject({
@@ -390,11 +394,11 @@ describe("removal", () => {
   });
 
   test("reports a wrong clock once, and a replica that stays each time", async () => {
-    const { steps, step, directory, log } = removing();
+    const { steps, step, metastore, log } = removing();
     steps.answer("removeReplica", failure("STORAGE_FAILED"));
     const counts = [];
     for (const isWrong of [true, true, false, true]) {
-      directory.clock.isOwnWrong = isWrong;
+      metastore.clock.isOwnWrong = isWrong;
       await step();
       counts.push(log.error.mock.calls.length);
     }
@@ -408,21 +412,21 @@ describe("backups", () => {
     [150, 150, false],
     [151, 151, true],
   ])("at an interval of 100 s: after %i s the age is %i s, overdue: %s", (seconds, age_seconds, overdue) => {
-    const { directory, table } = setUp();
+    const { metastore, table } = setUp();
     table.find.mockReturnValue({
       details: { shownMs: NOW_MS - 1_000 * seconds, metadata: { report: '{"problems":2,"everySeconds":100}' } },
     });
-    expect(new Backups(stub(directory)).last()).toMatchObject({ age_seconds, overdue, problems: 2 });
+    expect(new Backups(stub(metastore)).last()).toMatchObject({ age_seconds, overdue, problems: 2 });
   });
 
   test("hold deleted bytes from a minute before their begin until 15 minutes after their last report", async () => {
-    const { directory, table, steps } = setUp();
+    const { metastore, table, steps } = setUp();
     const hold = (id: string, ageMs: number, sinceMs: number) => ({
       name: `backups/running/${id}`,
       details: { shownMs: NOW_MS - ageMs, metadata: { sinceMs } },
     });
     table.list.mockReturnValue({ files: [hold("a", 900_000, 1), hold("b", 0, 90_000), hold("c", 899_999, 70_000)] });
-    const backups = new Backups(stub(directory));
+    const backups = new Backups(stub(metastore));
     expect(backups.heldSinceMs()).toBe(10_000);
     expect([await steps.of(() => backups.release("b")), steps.args["remove"]]).toEqual([
       "remove remove",
@@ -432,8 +436,8 @@ describe("backups", () => {
 });
 
 test("an access key exists only while its secrets do", async () => {
-  const { directory, steps } = setUp();
-  const [rows, key] = [new KeyRows(stub(directory)), stub<SealedKey>({ name: "app", id: "1", sealed: { s: "x" } })];
+  const { metastore, steps } = setUp();
+  const [rows, key] = [new IamRecords(stub(metastore)), stub<SealedKey>({ name: "app", id: "1", sealed: { s: "x" } })];
   expect([await steps.of(() => rows.add(key)), steps.args["add"]?.[1]]).toEqual(["add add", "keys/app"]);
   expect([await steps.of(() => rows.remove(key)), steps.args["remove"]?.[1]]).toEqual([
     "remove remove",
@@ -442,16 +446,16 @@ test("an access key exists only while its secrets do", async () => {
 });
 
 test("settings of a bucket are written row by row, and have limits", async () => {
-  const { directory, steps, table } = setUp();
+  const { metastore, steps, table } = setUp();
   Object.assign(table, { eventRules: () => [], queuesOf: () => [] });
-  const buckets = new Buckets(stub(directory));
+  const buckets = new Buckets(stub(metastore));
   const set = (changes: Partial<BucketSettings>, bucket = "docs") => steps.of(() => buckets.set(bucket, changes));
   for (const ttlSeconds of [0, 1.5, 31_557_600_001]) expect(await set({ ttlSeconds })).toBe("!BAD_REQUEST");
   expect(await set({}, "X")).toBe("!BAD_REQUEST");
   expect(await set({ ttlSeconds: 31_557_600_000, quotaBytes: 1 })).toBe("add add add");
   table.find.mockImplementation((_bucket, name) => (name === "bucket-ttl/docs" ? FILE : null));
   expect(await set({ createdMs: 1 })).toBe("end add");
-  expect(await steps.of(() => buckets.remove("docs"))).toMatch(/^hide( hide)+$/);
+  expect(await steps.of(() => buckets.remove("docs"))).toMatch(/^putDeleteMarker( putDeleteMarker)+$/);
 });
 
 test("a stored key has limits, and is taken back if too few nodes note it", async () => {
@@ -491,17 +495,17 @@ test("a long answer is stored ten parts at a time, and discarded if it ends earl
     purged: () => ({}),
     ...steps.instant("close"),
   };
-  const directory = new Directory(
+  const metastore = new MetadataStore(
     stub({ clock: new ManualClock(), random: new SeededRandom(1) }),
     stub(table),
     stub({ call, ...steps.slow({ close: null }) }),
   );
-  const end = { versions: [], end: { seen: {}, purged: {} } };
+  const end = { versions: [], end: { versionVector: {}, purged: {} } };
   const apply = (count: number, ...last: object[]) =>
-    steps.of(() => directory.apply(streamOf(...Array(count).fill({ versions: [] }), ...last)));
+    steps.of(() => metastore.apply(streamOf(...Array(count).fill({ versions: [] }), ...last)));
   expect([await apply(0, end), steps.result]).toEqual(["", 0]);
-  expect([await apply(11, end), directory.settingsChanges]).toEqual([`stage${"+stage".repeat(9)} stage apply`, 0]);
+  expect([await apply(11, end), metastore.recordChanges]).toEqual([`stage${"+stage".repeat(9)} stage apply`, 0]);
   expect(await apply(1)).toBe("stage discard !PEER_FAILED");
-  expect(await steps.of(() => directory.add("docs", "a"))).toBe("begin publish");
-  expect(await steps.of(() => directory.close())).toBe("close close");
+  expect(await steps.of(() => metastore.add("docs", "a"))).toBe("begin publish");
+  expect(await steps.of(() => metastore.close())).toBe("close close");
 });

@@ -5,8 +5,8 @@ import { Stage } from "../support/sim/protocol/stage.ts";
 
 test.each([1, 2, 3])("a file that node %i makes private while it is stored again stays private", async (setter) => {
   const stage = await Stage.open({ nodes: 3, quorum: 2 });
-  const [rewriter, { files }] = [stage.node(2).files, stage.node(setter)];
-  files.keyring.renew([keyOf("first")]);
+  const [rewriter, { objects }] = [stage.node(2).objects, stage.node(setter)];
+  objects.keyring.renew([keyOf("first")]);
   const succeeds = (work: Promise<unknown>) =>
     Promise.allSettled([work]).then(([{ status }]) => status === "fulfilled");
   let racesCount = 0;
@@ -17,7 +17,7 @@ test.each([1, 2, 3])("a file that node %i makes private while it is stored again
     const [{ version }] = await Promise.all([put(), stage.wait(300)]);
     const rewriting = succeeds(put({ expected: exactly(version), copyOf: version.id }));
     await stage.wait(delayMs);
-    const setting = succeeds(files.setFacts(() => files.findLatest("docs", name), { acl: "private" }));
+    const setting = succeeds(objects.setAttributes(() => objects.findLatest("docs", name), { acl: "private" }));
     await stage.wait(500);
     if (!(await setting)) continue;
     if (await rewriting) racesCount++;

@@ -1,8 +1,8 @@
 import {
   parseCompared,
-  parseNamesAnswer,
-  parseNamesComparison,
-  parseNamesQuery,
+  parseMetadataAnswer,
+  parseMetadataComparison,
+  parseMetadataQuery,
 } from "../../src/peer/metadata-protocol.ts";
 import type { Json } from "../../src/peer/protocol.ts";
 
@@ -28,25 +28,25 @@ const sent = (value: object) => JSON.parse(JSON.stringify(value)) as Json;
 
 test("questions about names and their answers arrive as they were sent", () => {
   for (const kind of ["file", "list", "deleted"]) {
-    expect(parseNamesQuery(sent({ ...QUERY, kind, limit: NAMES_MAX_COUNT }))).toEqual({
+    expect(parseMetadataQuery(sent({ ...QUERY, kind, limit: NAMES_MAX_COUNT }))).toEqual({
       ...QUERY,
       kind,
       limit: NAMES_MAX_COUNT,
     });
   }
-  for (const next of [null, "c"]) expect(parseNamesAnswer(sent({ ...ANSWER, next }))).toEqual({ ...ANSWER, next });
+  for (const next of [null, "c"]) expect(parseMetadataAnswer(sent({ ...ANSWER, next }))).toEqual({ ...ANSWER, next });
   for (const until of [null, PLACE])
-    expect(parseNamesComparison(sent({ ...COMPARISON, until }))).toEqual({ ...COMPARISON, until });
+    expect(parseMetadataComparison(sent({ ...COMPARISON, until }))).toEqual({ ...COMPARISON, until });
   expect([parseCompared({ versions: null }), parseCompared({ versions: [] })]).toEqual([null, []]);
 });
 
 test.each<[string, (json: Json) => unknown, object]>([
-  ["kind", parseNamesQuery, { ...QUERY, kind: "other" }],
-  ["limit", parseNamesQuery, { ...QUERY, limit: 0 }],
-  ["limit", parseNamesQuery, { ...QUERY, limit: NAMES_MAX_COUNT + 1 }],
-  ["files", parseNamesAnswer, { ...ANSWER, files: {} }],
-  ["files", parseNamesAnswer, { ...ANSWER, files: Array(NAMES_MAX_COUNT + 1).fill(FILE) }],
-  ["folders", parseNamesAnswer, { ...ANSWER, folders: [1] }],
+  ["kind", parseMetadataQuery, { ...QUERY, kind: "other" }],
+  ["limit", parseMetadataQuery, { ...QUERY, limit: 0 }],
+  ["limit", parseMetadataQuery, { ...QUERY, limit: NAMES_MAX_COUNT + 1 }],
+  ["files", parseMetadataAnswer, { ...ANSWER, files: {} }],
+  ["files", parseMetadataAnswer, { ...ANSWER, files: Array(NAMES_MAX_COUNT + 1).fill(FILE) }],
+  ["folders", parseMetadataAnswer, { ...ANSWER, folders: [1] }],
   ["versions", parseCompared, {}],
   ["versions", parseCompared, { versions: Array(2_001).fill({}) }],
 ])("rejects malformed %s", (what, parse, json) => {
@@ -54,12 +54,12 @@ test.each<[string, (json: Json) => unknown, object]>([
 });
 
 test("a node that does not say whether it lacks names is no witness", () => {
-  expect(parseNamesQuery(sent({ ...QUERY, lacksNames: undefined })).lacksNames).toBe(true);
+  expect(parseMetadataQuery(sent({ ...QUERY, lacksNames: undefined })).lacksNames).toBe(true);
 });
 
 test("accepts questions and answers at their limits", () => {
   const version = { ...FILE, id: "a".repeat(32), state: "live", series: "s", number: 1 };
-  expect(parseNamesQuery(QUERY)).toEqual(QUERY);
-  expect(parseNamesAnswer({ ...ANSWER, files: Array(1_001).fill(FILE) }).files).toHaveLength(1_001);
+  expect(parseMetadataQuery(QUERY)).toEqual(QUERY);
+  expect(parseMetadataAnswer({ ...ANSWER, files: Array(1_001).fill(FILE) }).files).toHaveLength(1_001);
   expect(parseCompared({ versions: Array(2_000).fill(version) })).toHaveLength(2_000);
 });

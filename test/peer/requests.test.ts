@@ -50,8 +50,8 @@ test.each<[string, (peer: HttpPeer) => Promise<unknown>, string, object, object,
     { seen: { s: 1 } },
   ],
   ["changeFile", (peer) => peer.changeFile(CHANGE), "change-file", CHANGE, { copies: 2 }, 2],
-  ["askNames", (peer) => peer.askNames(QUERY), "names", QUERY, NAMES, NAMES],
-  ["compareNames", (peer) => peer.compareNames(COMPARED), "compare-names", COMPARED, { versions: null }, null],
+  ["queryMetadata", (peer) => peer.queryMetadata(QUERY), "names", QUERY, NAMES, NAMES],
+  ["compareMetadata", (peer) => peer.compareMetadata(COMPARED), "compare-names", COMPARED, { versions: null }, null],
   ["fetchTable", (peer) => peer.fetchTable(), "placement", {}, { table: { id: 1 } }, { id: 1 }],
 ])("%s asks the node, and returns its answer", async (_name, call, path, body, json, result) => {
   const bodies: string[] = [];
@@ -92,7 +92,7 @@ test.each<[string, (peer: HttpPeer, signal: AbortSignal) => Promise<unknown>]>([
 test("an answer about names has at most 16 MiB", async () => {
   const ask = (size: number) => {
     other.handler = (_req, res) => answer(res, 200, {}, JSON.stringify(NAMES).padEnd(size));
-    return other.peer().askNames(QUERY);
+    return other.peer().queryMetadata(QUERY);
   };
   expect(await ask(16 * 2 ** 20)).toEqual(NAMES);
   await expect(ask(16 * 2 ** 20 + 1)).rejects.toThrow("too long");

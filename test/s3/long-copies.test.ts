@@ -2,7 +2,7 @@ import * as S3 from "@aws-sdk/client-s3";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
-import { Files } from "../../src/objects/objects.ts";
+import { Objects } from "../../src/objects/objects.ts";
 import { Uploads } from "../../src/objects/uploads.ts";
 import { codeOf, s3ClientFor } from "../support/s3/s3-client.ts";
 
@@ -75,8 +75,8 @@ test("a copy may be larger than an upload", async () => {
 });
 
 test("a copy of more than 5 GiB is refused", async () => {
-  const { find } = Files.prototype;
-  jest.spyOn(Files.prototype, "find").mockImplementation(async function (this: Files, ...args) {
+  const { find } = Objects.prototype;
+  jest.spyOn(Objects.prototype, "find").mockImplementation(async function (this: Objects, ...args) {
     return { ...(await find.apply(this, args)), sizeBytes: 5 * 2 ** 30 + 1 };
   });
   expect([await codeOf(copy("huge")), await codeOf(copyPart())]).toEqual(Array(2).fill("EntityTooLarge"));

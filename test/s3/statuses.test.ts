@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { silentLogger } from "../../src/core/log.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
-import { Files } from "../../src/objects/objects.ts";
+import { Objects } from "../../src/objects/objects.ts";
 import { s3Handler } from "../../src/s3/handler.ts";
 import { FakeResponse } from "../support/fakes/fake-response.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
@@ -126,7 +126,7 @@ test("an unexpected error is logged, and its text is not sent", async () => {
   const log = silentLogger();
   const logged = jest.spyOn(log, "error");
   const broken = await startNode({ CASK_S3_API_PORT: "0" }, { log });
-  const find = jest.spyOn(Files.prototype, "find").mockRejectedValue(new Error("a bug"));
+  const find = jest.spyOn(Objects.prototype, "find").mockRejectedValue(new Error("a bug"));
   const answer = await sendRaw(broken.s3Url, { method: "GET", path: "/docs/a?x=secret" });
   expect(answer).toMatchObject({ status: 500, code: "InternalError" });
   expect(answer.body).not.toContain("a bug");

@@ -369,7 +369,7 @@ export const MUTANTS: readonly Mutant[] = [
       {
         file: "src/objects/objects.ts",
         from: "let markerId: string | null = null;",
-        to: "let markerId: string | null = null; if (directory.table.isHidden(bucket, name)) return { id: name, details: {} };",
+        to: "let markerId: string | null = null; if (metastore.table.hasDeleteMarker(bucket, name)) return { id: name, details: {} };",
       },
     ],
   },
@@ -380,7 +380,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "src/objects/multipart/multipart-uploads.ts",
-        from: '    await agreement.write({ ...NO_CHANGE, quorum: isConditional ? "majority" : undefined });\n',
+        from: '    await replicator.write({ ...NO_CHANGE, quorum: isConditional ? "majority" : undefined });\n',
         to: "",
       },
     ],
@@ -392,8 +392,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "src/metadata/replication/generation-token.ts",
-        from: "!directory.table.tokens().includes(saved)",
-        to: 'directory.table.tokens().includes("")',
+        from: "!metastore.table.tokens().includes(saved)",
+        to: 'metastore.table.tokens().includes("")',
       },
     ],
   },
@@ -417,7 +417,7 @@ export const MUTANTS: readonly Mutant[] = [
       {
         file: "src/objects/multipart/multipart-uploads.ts",
         from: "publish({ expected, upload })",
-        to: 'publish({ expected, upload }).finally(() => directory.write("endParts", id))',
+        to: 'publish({ expected, upload }).finally(() => metastore.write("endParts", id))',
       },
     ],
   },

@@ -32,7 +32,7 @@ async function deleteBlob(context: HttpContext, req: Request, res: Response): Pr
   const key = parseKey(req.params["key"] as string);
   authorize(context, req, {});
   const isLifted = req.query["lift"] !== undefined;
-  const copies = await (isLifted ? context.files.deletedBlobs.allow(key) : context.files.deletedBlobs.add(key));
+  const copies = await (isLifted ? context.objects.deletedBlobs.allow(key) : context.objects.deletedBlobs.add(key));
   context.log.warn({ key }, `an operator ${isLifted ? "allowed" : "deleted"} ${key}`);
   sendJson(res, 200, { key, deleted: !isLifted, nodes: copies });
 }
@@ -44,22 +44,22 @@ export function getBlob(context: HttpContext, req: IncomingMessage, res: ServerR
 }
 
 /** Clients can't fetch blobs that belong to named files, or that were deleted by their key. */
-function publicContent({ get, files }: HttpContext, key: Key, isRange: boolean): Content {
+function publicContent({ get, objects }: HttpContext, key: Key, isRange: boolean): Content {
   return {
     getCached() {
       const opened = get.getCached(key);
-      return opened && !endsWithFooter(opened.bytes) && !files.deletedBlobs.mayHave(key) ? opened : null;
+      return opened && !endsWithFooter(opened.bytes) && !objects.deletedBlobs.mayHave(key) ? opened : null;
     },
     async open(signal) {
-      await files.deletedBlobs.assertAllowed(key);
+      await objects.deletedBlobs.assertAllowed(key);
       return refuseFile(key, await get.open(key, signal));
     },
     async openRange(sizeBytes, range, signal) {
-      await files.deletedBlobs.assertAllowed(key);
+      await objects.deletedBlobs.assertAllowed(key);
       return refuseFile(key, await get.openRange(key, sizeBytes, range, signal));
     },
     async size(signal) {
-      await files.deletedBlobs.assertAllowed(key);
+      await objects.deletedBlobs.assertAllowed(key);
       const sizeBytes = isRange ? await get.size(key, signal) : 0;
       if (!isSmall(sizeBytes)) return sizeBytes; // `openRange` refuses it
       const opened = await refuseFile(key, await get.open(key, signal));

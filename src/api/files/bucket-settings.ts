@@ -1,15 +1,15 @@
 import { type BucketSettings, TTL_MAX_SECONDS } from "../../buckets/buckets.ts";
-import { shownTtl } from "../../buckets/lifecycle-rules.ts";
+import { effectiveTtl } from "../../buckets/lifecycle-rules.ts";
 import { CaskError } from "../../core/errors.ts";
 import { assertKnown } from "../../http/transfer/responses.ts";
 import type { FileExchange, HttpContext } from "../../serving/context.ts";
 
-export function settingsJson({ files }: HttpContext, bucket: string) {
-  const settings = files.buckets.settings(bucket);
+export function settingsJson({ objects }: HttpContext, bucket: string) {
+  const settings = objects.buckets.settings(bucket);
   const { maxBytes, quotaBytes, keep } = settings;
   return {
     bucket,
-    ttl: shownTtl(settings),
+    ttl: effectiveTtl(settings),
     max_bytes: maxBytes,
     quota_bytes: quotaBytes,
     keep: keep?.seconds ?? undefined,
@@ -32,12 +32,12 @@ export async function changeSettings(
     ...(hasQuota && { quotaBytes }),
     ...(keep !== undefined && { keep: await keepIn({ context, req }, bucket, keep) }),
   };
-  await context.files.bucketRequests.set(bucket, changes as Partial<BucketSettings>); // checks the values
+  await context.objects.bucketRequests.set(bucket, changes as Partial<BucketSettings>); // checks the values
 }
 
 /** A shorter period erases the past, and a longer one fills the disks past any quota. */
 async function keepIn({ context, req }: Pick<FileExchange, "context" | "req">, bucket: string, given: unknown) {
-  const { history, bucketRequests } = context.files;
+  const { history, bucketRequests } = context.objects;
   context.access.check(req, { action: "cask:Administer", bucket });
   const seconds = given as number | null;
   if (seconds !== null && !(Number.isInteger(seconds) && seconds >= 0 && seconds <= TTL_MAX_SECONDS)) {

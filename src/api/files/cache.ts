@@ -7,8 +7,8 @@ import { expectedBy } from "../../http/transfer/preconditions.ts";
 import { STATUS_OF_CODE, sendJson } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { rawUpload } from "../../http/transfer/upload.ts";
-import type { FileVersion } from "../../metadata/object-version.ts";
-import { noSuchFile } from "../../objects/lookup.ts";
+import type { ObjectVersion } from "../../metadata/object-version.ts";
+import { noSuchObject } from "../../objects/lookup.ts";
 import { decodePath, pathOf } from "../../protocol/routes.ts";
 import type { FileExchange, HttpContext } from "../../serving/context.ts";
 import { countUpload } from "../../serving/measure.ts";
@@ -56,8 +56,8 @@ export async function answerCache(context: HttpContext, req: IncomingMessage, re
     res.setHeader("allow", ENTRY_METHODS);
     throw new CaskError("BAD_METHOD", `an entry of a cache supports ${ENTRY_METHODS}, not ${req.method}`);
   }
-  const expected = await expectedBy(context.files, { bucket, name: entry.name }, req.headers);
-  await context.files.remove(bucket, entry.name, expected, context.access.keyFor(req)?.name);
+  const expected = await expectedBy(context.objects, { bucket, name: entry.name }, req.headers);
+  await context.objects.remove(bucket, entry.name, expected, context.access.keyFor(req)?.name);
   res.writeHead(204).end();
 }
 
@@ -79,7 +79,7 @@ function entryAt(path: string): Entry {
 
 async function getEntry(exchange: FileExchange, bucket: string, { name }: Entry): Promise<void> {
   const version = await find(exchange, bucket, name);
-  if (!version) throw noSuchFile(bucket);
+  if (!version) throw noSuchObject(bucket);
   const blobs = await blobsFor(exchange, bucket, version);
   if (!blobs) {
     throw new CaskError("NOT_FOUND", "the result counts as missing, because it names blobs that are missing");
@@ -87,21 +87,21 @@ async function getEntry(exchange: FileExchange, bucket: string, { name }: Entry)
   await sendFileWith(exchange, version, blobs, artifactHeaders(version));
 }
 
-function blobsFor(exchange: FileExchange, bucket: string, entry: FileVersion) {
+function blobsFor(exchange: FileExchange, bucket: string, entry: ObjectVersion) {
   const { context, res } = exchange;
   return neededBlobs(context, entry, (hash) => find(exchange, bucket, `cas/${hash}`), closeSignal(res));
 }
 
 /** An entry that the request may not read counts as missing. */
 async function find(
-  { context: { cacheFiles, access }, req }: FileExchange,
+  { context: { cacheObjects, access }, req }: FileExchange,
   own: string,
   name: string,
-): Promise<FileVersion | null> {
+): Promise<ObjectVersion | null> {
   const caller = access.callerOf(req);
   const findIn = (bucket: string) =>
     access.may(caller, { action: "s3:GetObject", bucket, scope: name, unlessDenied: bucket !== own })
-      ? cacheFiles.find(bucket, name)
+      ? cacheObjects.find(bucket, name)
       : null;
   return (await findIn(own)) ?? (own === CACHE_BUCKET ? null : findIn(CACHE_BUCKET));
 }
@@ -121,11 +121,11 @@ async function putEntry(exchange: FileExchange, bucket: string, entry: Entry): P
     uploader: context.access.keyFor(req)?.name,
   };
   const store = async () => {
-    const expected = isImmutable ? undefined : await expectedBy(context.files, file, req.headers);
+    const expected = isImmutable ? undefined : await expectedBy(context.objects, file, req.headers);
     const received = rawUpload(req, context);
     const body = hash === undefined ? received : checkedBlob(received, hash);
-    if (expected === undefined) await context.cacheFiles.put(file, isImmutable, body, closeSignal(res));
-    else await context.files.put({ ...file, expected }, body, closeSignal(res));
+    if (expected === undefined) await context.cacheObjects.put(file, isImmutable, body, closeSignal(res));
+    else await context.objects.put({ ...file, expected }, body, closeSignal(res));
   };
   try {
     await countUpload(context, store());
@@ -143,10 +143,10 @@ async function putEntry(exchange: FileExchange, bucket: string, entry: Entry): P
 
 /** Without its blobs, a result would only take space. */
 async function noteBlobs(exchange: FileExchange, bucket: string, name: string): Promise<void> {
-  const { files, uses } = exchange.context;
-  const entry = uses.hasLimit(bucket) ? files.current(bucket, name) : null;
+  const { objects, accessTimes } = exchange.context;
+  const entry = accessTimes.hasLimit(bucket) ? objects.current(bucket, name) : null;
   const blobs = entry && (await blobsFor(exchange, bucket, entry));
-  if (blobs) uses.noteNeeded(entry, blobs);
+  if (blobs) accessTimes.noteNeeded(entry, blobs);
 }
 
 /**

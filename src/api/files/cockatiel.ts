@@ -7,7 +7,7 @@ import { sendError, sendJson } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { rawUpload } from "../../http/transfer/upload.ts";
 import { COCKATIEL_BUCKET } from "../../metadata/object-version.ts";
-import type { ListStatus } from "../../objects/objects.ts";
+import type { MetadataStatus } from "../../objects/objects.ts";
 import { decodePath, pathOf } from "../../protocol/routes.ts";
 import { noteForAudit } from "../../serving/audit/audit.ts";
 import type { FileExchange, HttpContext } from "../../serving/context.ts";
@@ -40,11 +40,11 @@ async function answer(context: HttpContext, req: IncomingMessage, res: ServerRes
   check(name);
   if (isRead && name === "_status") return sendJson(res, 200, await statusOf(context));
   const exchange = { context, req, res };
-  if (isRead) return sendFile(exchange, await context.uniqueFiles.find(name), { "cache-control": CACHE_CONTROL });
-  await checkNow(context.files, { bucket: COCKATIEL_BUCKET, name }, req.headers); // a name keeps its content
+  if (isRead) return sendFile(exchange, await context.uniqueObjects.find(name), { "cache-control": CACHE_CONTROL });
+  await checkNow(context.objects, { bucket: COCKATIEL_BUCKET, name }, req.headers); // a name keeps its content
   if (req.method === "PUT") return putFile(exchange, name, check);
   if (req.method === "DELETE") {
-    await context.uniqueFiles.remove(name, context.access.keyFor(req)?.name);
+    await context.uniqueObjects.remove(name, context.access.keyFor(req)?.name);
     return void res.writeHead(200, { "content-length": 0 }).end();
   }
   res.setHeader("allow", METHODS.join(", "));
@@ -58,7 +58,7 @@ async function putFile(
 ): Promise<void> {
   const body = rawUpload(req, context);
   const sha1 = req.headers["x-content-sha1"]?.toString().toLowerCase();
-  const stored = await context.uniqueFiles.put(name, sha1, body, closeSignal(res), {
+  const stored = await context.uniqueObjects.put(name, sha1, body, closeSignal(res), {
     check,
     uploader: context.access.keyFor(req)?.name,
   });
@@ -73,12 +73,13 @@ async function putFile(
 }
 
 /** To count may take long, so the requests to a node share the work. */
-const countings = new WeakMap<ListStatus, SharedRun<Awaited<ReturnType<ListStatus["missingChanges"]>>>>();
+const countings = new WeakMap<MetadataStatus, SharedRun<Awaited<ReturnType<MetadataStatus["missingChanges"]>>>>();
 
 /** The number of changes that each other node lacks. */
-async function statusOf({ files: { listStatus } }: HttpContext) {
-  const counting = countings.get(listStatus) ?? new SharedRun(() => listStatus.missingChanges(COCKATIEL_BUCKET));
-  countings.set(listStatus, counting);
+async function statusOf({ objects: { metadataStatus } }: HttpContext) {
+  const counting =
+    countings.get(metadataStatus) ?? new SharedRun(() => metadataStatus.missingChanges(COCKATIEL_BUCKET));
+  countings.set(metadataStatus, counting);
   const queues = (await counting.run()).map(({ baseUrl, count }) => [baseUrl, { length: count }]);
   return { queues: Object.fromEntries(queues) };
 }

@@ -4,7 +4,7 @@ import { parseDate } from "../../http/transfer/dates.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { etagOf } from "../../metadata/object-version.ts";
-import { type FileEvent, isCreation } from "../../metadata/store/events/event.ts";
+import { isCreation, type ObjectEvent } from "../../metadata/store/events/event.ts";
 import { FEED_PAGE_MAX_COUNT, textOfCursor } from "../../notifications/change-feed.ts";
 import type { FileExchange } from "../../serving/context.ts";
 import { Watcher } from "../../serving/watcher.ts";
@@ -14,17 +14,17 @@ const WAIT_MAX_SECONDS = 60;
 /** `GET /files/<bucket>/?events&cursor=&wait=&prefix=&suffix=&limit=` */
 export async function answerFeed({ context, req, res }: FileExchange, bucket: string, query: URLSearchParams) {
   assertKnown("parameter", query.keys(), ["events", "cursor", "wait", "prefix", "suffix", "limit"]);
-  const [{ feed }, prefix, suffix] = [context.files, query.get("prefix") ?? "", query.get("suffix") ?? ""];
+  const [{ feed }, prefix, suffix] = [context.objects, query.get("prefix") ?? "", query.get("suffix") ?? ""];
   const { access } = context;
   const caller = () => access.callerOf(req);
   // A cursor can reach into the past, so the feed shows deleted names.
   const watcher = new Watcher({ access, req, caller, bucket, prefix, action: "s3:ListBucketVersions" });
-  const isWanted = ({ version: { name } }: FileEvent) => name.endsWith(suffix);
+  const isWanted = ({ version: { name } }: ObjectEvent) => name.endsWith(suffix);
   const asked = {
     limit: numberIn(query, "limit", 1, FEED_PAGE_MAX_COUNT) ?? FEED_PAGE_MAX_COUNT,
     waitMs: 1_000 * (numberIn(query, "wait", 0, WAIT_MAX_SECONDS) ?? 0),
     signal: closeSignal(res),
-    select: (events: readonly FileEvent[]) => watcher.visible(events.filter(isWanted)),
+    select: (events: readonly ObjectEvent[]) => watcher.visible(events.filter(isWanted)),
   };
   const from = query.get("cursor") ?? "now";
   const fromMs = /^\d{4}-\d\d-\d\d/.test(from) ? parseDate(from) : Number.NaN;
@@ -46,7 +46,7 @@ function numberIn(query: URLSearchParams, name: string, min: number, max: number
   throw new CaskError("BAD_REQUEST", `${name}: expected a number from ${min} to ${max}`);
 }
 
-function shown(event: FileEvent): ChangeEvent {
+function shown(event: ObjectEvent): ChangeEvent {
   const { kind, version, timeMs, sequencer } = event;
   return {
     type: isCreation(event) ? "created" : "deleted",

@@ -12,9 +12,9 @@ import { checkNow, expectedBy } from "../../http/transfer/preconditions.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
 import { closeSignal, type Headers, STALE, serveContent } from "../../http/transfer/serve-content.ts";
 import { rawUpload } from "../../http/transfer/upload.ts";
-import { COCKATIEL_BUCKET, etagOf, type FileVersion } from "../../metadata/object-version.ts";
-import { noSuchFile } from "../../objects/lookup.ts";
-import type { StoredFile } from "../../objects/uploads.ts";
+import { COCKATIEL_BUCKET, etagOf, type ObjectVersion } from "../../metadata/object-version.ts";
+import { noSuchObject } from "../../objects/lookup.ts";
+import type { StoredObject } from "../../objects/uploads.ts";
 import { HEADER } from "../../peer/protocol.ts";
 import { decodePath, FILES_PATH, pathOf, pathTo } from "../../protocol/routes.ts";
 import { noteForAudit } from "../../serving/audit/audit.ts";
@@ -47,7 +47,7 @@ export async function answerFiles(context: HttpContext, req: IncomingMessage, re
     const isEarlier = query !== null && asksForHistory(query);
     return sendFile(
       exchange,
-      await (isEarlier ? findEarlier(exchange, { bucket, name }, query) : context.files.find(bucket, name)),
+      await (isEarlier ? findEarlier(exchange, { bucket, name }, query) : context.objects.find(bucket, name)),
     );
   }
   const changing = answerChange(exchange, { bucket, name });
@@ -91,7 +91,7 @@ export async function answerPublic(
   checkLink(exchange, place, query);
   // No cache may serve it after the link has expired, and a page must not pass the link on.
   const headers = { "cache-control": "private, no-cache", "referrer-policy": "no-referrer" };
-  return sendFile(exchange, await context.files.find(place.bucket, place.name), headers);
+  return sendFile(exchange, await context.objects.find(place.bucket, place.name), headers);
 }
 
 /** Otherwise a mistyped expiry would keep the file for ever. */
@@ -115,21 +115,21 @@ function placeIn(req: IncomingMessage): Place {
 }
 
 /** Answers GET and HEAD. `more`: headers in addition to those of all files. */
-export function sendFile(exchange: FileExchange, version: FileVersion, more: Headers = {}): Promise<void> {
+export function sendFile(exchange: FileExchange, version: ObjectVersion, more: Headers = {}): Promise<void> {
   return sendFileWith(exchange, version, [], more);
 }
 
 /** Like `sendFile`. `needed`: files without which this one is of no use. A download is a use of them too. */
 export function sendFileWith(
   { context, req, res }: FileExchange,
-  version: FileVersion,
-  needed: readonly FileVersion[],
+  version: ObjectVersion,
+  needed: readonly ObjectVersion[],
   more: Headers,
 ): Promise<void> {
-  if (req.method === "GET") context.uses.note([version, ...needed]);
+  if (req.method === "GET") context.accessTimes.note([version, ...needed]);
   // Otherwise the file's own `Cache-Control` could let a shared cache pass it on.
   const own = loginCookie(req) === undefined ? more : { ...more, "cache-control": "private, no-cache" };
-  const [content, headers] = [context.files.content(version), headersOf(version, own)];
+  const [content, headers] = [context.objects.content(version), headersOf(version, own)];
   const [stallMs, nowMs] = [context.writeTimeoutMs, context.clock.wallMs()];
   return serveContent(req, res, { content, headers, stallMs, nowMs });
 }
@@ -141,16 +141,16 @@ async function putFile({ context, req, res }: FileExchange, place: Place): Promi
     ...place,
     ...detailsIn(req),
     uploader: context.access.keyFor(req)?.name,
-    expiresMs: expiryIn(req, context.files),
+    expiresMs: expiryIn(req, context.objects),
     sha1: headers["x-content-sha1"]?.toString().toLowerCase(),
-    expected: await expectedBy(context.files, place, headers),
+    expected: await expectedBy(context.objects, place, headers),
   };
   answerStored(res, await putAs({ context, ...context.access.callerOf(req), signal: closeSignal(res) }, file, body));
 }
 
 /** `POST /files/<bucket>/<name>?uploads` */
 async function beginUpload({ context, req, res }: FileExchange, place: Place): Promise<void> {
-  await checkNow(context.files, place, req.headers);
+  await checkNow(context.objects, place, req.headers);
   sendJson(res, 200, {
     upload: await context.multipart.begin({ ...place, ...detailsIn(req), uploader: context.access.keyFor(req)?.name }),
   });
@@ -165,7 +165,7 @@ function detailsIn(req: IncomingMessage) {
   };
 }
 
-function answerStored(res: ServerResponse, { version, isNew }: Pick<StoredFile, "version" | "isNew">): void {
+function answerStored(res: ServerResponse, { version, isNew }: Pick<StoredObject, "version" | "isNew">): void {
   const { bucket, name, sizeBytes, details } = version;
   if (details.isVersioned) noteForAudit(res.req, { version: version.id });
   res.setHeader("etag", `"${etagOf(version)}"`);
@@ -185,14 +185,14 @@ async function undelete({ context, req, res }: FileExchange, { bucket, name }: P
   }
   checkRestoring({ context, req }, { bucket, name });
   const signal = closeSignal(res);
-  await checkNow(context.files, { bucket, name }, req.headers);
+  await checkNow(context.objects, { bucket, name }, req.headers);
   const deleted = restorable(
     context.access,
     context.access.callerOf(req),
-    await context.files.findDeleted(bucket, name),
+    await context.objects.findDeleted(bucket, name),
   );
   const to = { bucket, name, expected: "absent", uploader: context.access.keyFor(req)?.name };
-  if (isCopiedWhole(context, deleted)) answerStored(res, await context.files.copy(deleted, to, signal));
+  if (isCopiedWhole(context, deleted)) answerStored(res, await context.objects.copy(deleted, to, signal));
   else answerStored(res, { version: await restoreInParts(context, deleted, signal, to), isNew: true });
 }
 
@@ -202,12 +202,13 @@ async function restore(exchange: FileExchange, place: Place, id: string): Promis
 }
 
 async function deleteFile({ context, req, res }: FileExchange, { bucket, name }: Place): Promise<void> {
-  const expected = await expectedBy(context.files, { bucket, name }, req.headers);
-  if (!(await context.files.remove(bucket, name, expected, context.access.keyFor(req)?.name))) throw noSuchFile(bucket);
+  const expected = await expectedBy(context.objects, { bucket, name }, req.headers);
+  if (!(await context.objects.remove(bucket, name, expected, context.access.keyFor(req)?.name)))
+    throw noSuchObject(bucket);
   res.writeHead(204).end();
 }
 
-function headersOf(version: FileVersion, more: Headers): Headers {
+function headersOf(version: ObjectVersion, more: Headers): Headers {
   const { name, expiresMs, details } = version;
   const isImmutable = version.bucket === COCKATIEL_BUCKET; // so its files may be cached, also if they are stale
   const headers: Record<string, string> = {
@@ -237,10 +238,10 @@ function metadataIn({ headers }: IncomingMessage): Record<string, string> {
 }
 
 /** `X-Cask-Expires`: a date, or the number of seconds from now. */
-function expiryIn({ headers }: IncomingMessage, files: Pick<HttpContext["files"], "certainMs">): number | null {
+function expiryIn({ headers }: IncomingMessage, objects: Pick<HttpContext["objects"], "certainMs">): number | null {
   const text = headers["x-cask-expires"]?.toString();
   if (text === undefined) return null;
-  const nowMs = files.certainMs();
+  const nowMs = objects.certainMs();
   const atMs = /^\d+$/.test(text) ? nowMs + Number(text) * 1_000 : parseDate(text);
   if (atMs > nowMs && atMs <= EXPIRY_MAX_MS) return atMs;
   throw new CaskError("BAD_REQUEST", "X-Cask-Expires: expected a date in the future, or a number of seconds");

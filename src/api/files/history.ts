@@ -1,12 +1,12 @@
 import { PAST } from "../../access/route-questions.ts";
 import { CaskError } from "../../core/errors.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
-import { nameAfter } from "../../metadata/object-key.ts";
-import type { FileVersion } from "../../metadata/object-version.ts";
-import { isMarker } from "../../metadata/object-version.ts";
+import { keyAfter } from "../../metadata/object-key.ts";
+import type { ObjectVersion } from "../../metadata/object-version.ts";
+import { isDeleteMarker } from "../../metadata/object-version.ts";
 import { timesOf } from "../../metadata/store/codec.ts";
 import type { Listing } from "../../metadata/store/lists.ts";
-import type { ChangedFile, EarlierFile } from "../../metadata/store/versions/point-in-time.ts";
+import type { ChangedObject, EarlierObject } from "../../metadata/store/versions/point-in-time.ts";
 import type { ListedVersion } from "../../metadata/store/versions/versions.ts";
 import type { ListQuery } from "../../objects/lookup.ts";
 import { AS_OF, VERSION_ID } from "../../protocol/files.ts";
@@ -21,11 +21,11 @@ export function asksForHistory(query: URLSearchParams): boolean {
 /** `GET /files/<bucket>/<name>?version_id=…` or `?as_of=…`. That everybody may read a file does not include its past. */
 export async function findEarlier(
   { context, req }: FileExchange,
-  { bucket, name }: Pick<FileVersion, "bucket" | "name">,
+  { bucket, name }: Pick<ObjectVersion, "bucket" | "name">,
   query: URLSearchParams,
-): Promise<FileVersion> {
+): Promise<ObjectVersion> {
   context.access.check(req, { action: "s3:GetObjectVersion", bucket, scope: name, ...PAST });
-  const [{ history }, id] = [context.files, query.get(VERSION_ID)];
+  const [{ history }, id] = [context.objects, query.get(VERSION_ID)];
   if (id !== null && query.has(AS_OF)) throw new CaskError("BAD_REQUEST", `send ${VERSION_ID} or ${AS_OF}, not both`);
   const found = await (id === null
     ? history.findAt(bucket, name, timeIn(query))
@@ -40,7 +40,7 @@ export async function listHistory(
   query: URLSearchParams,
   limit: number,
 ): Promise<void> {
-  const { history } = context.files;
+  const { history } = context.objects;
   const own = query.has("versions") ? ["versions", "after_version"] : [AS_OF, "changes"];
   assertKnown("parameter", query.keys(), ["prefix", "delimiter", "after", "limit", ...own]);
   const [prefix = "", delimiter = "", after = "", id = ""] = ["prefix", "delimiter", "after", "after_version"].map(
@@ -51,8 +51,8 @@ export async function listHistory(
     if (query.has("versions")) return history.list(bucket, { ...some, below, withEnded: true });
     return history[query.has("changes") ? "listChanges" : "listAt"](bucket, some, timeIn(query));
   };
-  const times = { now: isoOf(context.files.backups.wallMs()), kept_since: isoOf(history.keptSinceMs(bucket)) };
-  const from = below ? after : nameAfter(after, prefix, delimiter);
+  const times = { now: isoOf(context.objects.backups.wallMs()), kept_since: isoOf(history.keptSinceMs(bucket)) };
+  const from = below ? after : keyAfter(after, prefix, delimiter);
   const visible = admitList({ context, req }, bucket, "past", { prefix, delimiter });
   const { files, folders, next, last } = await visible.list(all, { prefix, delimiter, from, limit });
   const lastFile = next !== null && query.has("versions") ? files.at(-1) : undefined;
@@ -61,7 +61,8 @@ export async function listHistory(
 }
 
 export function shownVersion(
-  version: FileVersion & Partial<Pick<ListedVersion, "isLatest"> & Pick<ChangedFile, "change" | "etag"> & EarlierFile>,
+  version: ObjectVersion &
+    Partial<Pick<ListedVersion, "isLatest"> & Pick<ChangedObject, "change" | "etag"> & EarlierObject>,
 ) {
   const { name, id, state, sizeBytes, details, isLatest, change, etag } = version;
   const { sha1, modifiedMs, retention, legalHold } = details;
@@ -69,7 +70,7 @@ export function shownVersion(
     name,
     version_id: id,
     since: isoOf(timesOf(version)[0] as number),
-    ...(isMarker(version) ? { deleted: true } : { size: sizeBytes, sha1, modified: isoOf(modifiedMs) }),
+    ...(isDeleteMarker(version) ? { deleted: true } : { size: sizeBytes, sha1, modified: isoOf(modifiedMs) }),
     ...(isLatest !== undefined && { state: state === "gone" ? "ended" : isLatest ? "current" : "old" }),
     ...(retention && { retention: { mode: retention.mode, until: isoOf(retention.untilMs) } }),
     ...(legalHold && { legal_hold: true }),

@@ -16,8 +16,8 @@ import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError } from "../../core/errors.ts";
 import { readBody } from "../../http/transfer/read-body.ts";
 import { assertKnown, sendJson, wantsPage } from "../../http/transfer/responses.ts";
-import { nameAfter } from "../../metadata/object-key.ts";
-import { type FileVersion, SYSTEM_BUCKET } from "../../metadata/object-version.ts";
+import { keyAfter } from "../../metadata/object-key.ts";
+import { type ObjectVersion, SYSTEM_BUCKET } from "../../metadata/object-version.ts";
 import type { ListQuery } from "../../objects/lookup.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import { AS_OF } from "../../protocol/files.ts";
@@ -79,16 +79,16 @@ async function purgeDeleted({ context, req, res }: FileExchange): Promise<void> 
   if (!/\?deleted$/.test(req.url as string)) {
     throw new CaskError("BAD_REQUEST", "DELETE /files/ supports only ?deleted, which purges deleted files");
   }
-  const copies = await context.files.history.purgeDeleted();
+  const copies = await context.objects.history.purgeDeleted();
   context.log.warn({}, "an operator purged the deleted files");
   sendJson(res, 200, { nodes: copies });
 }
 
 async function listBuckets(exchange: FileExchange, query: URLSearchParams): Promise<void> {
   const { context, req, res } = exchange;
-  const { access, files } = context;
+  const { access, objects } = context;
   const caller = access.callerOf(req);
-  const names = (await files.bucketRequests.list()).filter((name) => access.shows(caller, name));
+  const names = (await objects.bucketRequests.list()).filter((name) => access.shows(caller, name));
   if (wantsPage(req)) return showBuckets(exchange, names, query);
   sendJson(res, 200, { buckets: names });
 }
@@ -106,7 +106,7 @@ async function listFiles(exchange: FileExchange, bucket: string, query: URLSearc
   const isDeleted = query.has("deleted");
   const delimiter = query.get("delimiter") ?? (isPage && !isDeleted ? "/" : "");
   const part = {
-    from: nameAfter(after, prefix, delimiter),
+    from: keyAfter(after, prefix, delimiter),
     limit: limitIn(query.get("limit"), isPage ? PAGE_MAX_COUNT : LIMIT_MAX_COUNT),
   };
   const { access } = context;
@@ -114,21 +114,21 @@ async function listFiles(exchange: FileExchange, bucket: string, query: URLSearc
     prefix,
     delimiter: isDeleted ? "" : delimiter,
   });
-  const all = (asked: ListQuery) => context.files[isDeleted ? "listDeleted" : "list"](bucket, asked);
+  const all = (asked: ListQuery) => context.objects[isDeleted ? "listDeleted" : "list"](bucket, asked);
   const list: List = (some) => visible.list(all, { prefix, delimiter: isDeleted ? "" : delimiter, ...some });
   if (isPage) return showFiles(exchange, { bucket, list, ...part }, query);
   const { files, folders, next, last } = await list(part);
-  const ofReplaced = (some: ListQuery) => context.files.history.listReplaced(bucket, some);
+  const ofReplaced = (some: ListQuery) => context.objects.history.listReplaced(bucket, some);
   const replaced =
-    isDeleted && context.files.listStatus.isReady ? await visible.list(ofReplaced, { prefix, ...part }) : null;
+    isDeleted && context.objects.metadataStatus.isReady ? await visible.list(ofReplaced, { prefix, ...part }) : null;
   // The page ends where the first of its two lists does.
   const ends = [next === null ? [] : last, replaced?.next ? replaced.last : []].flat().sort(byName);
   const nextAfter = ends[0] ?? null;
-  const isOnPage = ({ name }: FileVersion) => ends.length === 0 || !replaced || byName(name, ends[0] as string) <= 0;
+  const isOnPage = ({ name }: ObjectVersion) => ends.length === 0 || !replaced || byName(name, ends[0] as string) <= 0;
   const more = replaced && replaced.files.length > 0 && { replaced: replaced.files.filter(isOnPage).map(shownVersion) };
   // A node that is out of date gets the files from another one, but not the settings.
   const isHidden =
-    context.files.listStatus.mayBeNewer() ||
+    context.objects.metadataStatus.mayBeNewer() ||
     !access.may(access.callerOf(req), { action: "s3:GetLifecycleConfiguration", bucket });
   const settings = isHidden ? { bucket } : settingsJson(context, bucket);
   sendJson(res, 200, { ...settings, files: files.filter(isOnPage).map(shown), ...more, folders, next: nextAfter });
@@ -148,7 +148,7 @@ function limitIn(text: string | null, max: number): number {
   throw new CaskError("BAD_REQUEST", `limit: expected a number from 1 to ${max}`);
 }
 
-function shown({ name, sizeBytes, expiresMs, details }: FileVersion) {
+function shown({ name, sizeBytes, expiresMs, details }: ObjectVersion) {
   const modified = new Date(details.modifiedMs).toISOString();
   const expires = expiresMs === null ? {} : { expires: new Date(expiresMs).toISOString() };
   return { name, size: sizeBytes, sha1: details.sha1, modified, ...expires };

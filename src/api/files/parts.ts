@@ -5,7 +5,7 @@ import { readBytes } from "../../http/transfer/read-body.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { rawUpload } from "../../http/transfer/upload.ts";
-import { etagOf, type FileVersion } from "../../metadata/object-version.ts";
+import { etagOf, type ObjectVersion } from "../../metadata/object-version.ts";
 import { type ChosenPart, PARTS_MAX_COUNT } from "../../objects/multipart/multipart-uploads.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import type { FileExchange } from "../../serving/context.ts";
@@ -14,7 +14,7 @@ const LIST_MAX_BYTES = 2 ** 20;
 const CONDITIONS = ["if-match", "if-none-match", "if-unmodified-since"];
 
 /** An upload in parts, as a request names it. */
-type Named = Pick<FileVersion, "bucket" | "name" | "id">;
+type Named = Pick<ObjectVersion, "bucket" | "name" | "id">;
 
 /** `?upload=<id>`: PUT with `part` stores a part, POST makes the file, and DELETE ends the upload without one. */
 export async function answerUpload(exchange: FileExchange, upload: Named, query: URLSearchParams): Promise<void> {
@@ -42,20 +42,24 @@ export async function answerUpload(exchange: FileExchange, upload: Named, query:
 }
 
 /** A client may repeat this request if it did not get the result. */
-async function complete({ context, req, res }: FileExchange, upload: Named, parts: ChosenPart[]): Promise<FileVersion> {
-  const { multipart, files } = context;
+async function complete(
+  { context, req, res }: FileExchange,
+  upload: Named,
+  parts: ChosenPart[],
+): Promise<ObjectVersion> {
+  const { multipart, objects } = context;
   const uploader = { context, ...context.access.callerOf(req), signal: closeSignal(res) };
   const isConditional = CONDITIONS.some((name) => name in req.headers) || onlyAdds(uploader, upload);
   const finished = await multipart.finished(upload.id, isConditional);
   const found = finished ?? (await multipart.find(upload.id));
   assertSameFile(found, upload);
   if (finished) return finished;
-  const expected = await expectedBy(files, upload, req.headers);
+  const expected = await expectedBy(objects, upload, req.headers);
   return completeAs(uploader, found, { id: upload.id, parts, expected, check: async () => undefined });
 }
 
 /** The right to write was checked for the file in the path. */
-function assertSameFile(found: FileVersion, { bucket, name }: Named): void {
+function assertSameFile(found: ObjectVersion, { bucket, name }: Named): void {
   if (found.bucket !== bucket || found.name !== name) throw new CaskError("NOT_FOUND", "this file has no such upload");
 }
 

@@ -1,5 +1,5 @@
 import { MIB } from "../../core/limits.ts";
-import type { FileVersion } from "../../metadata/object-version.ts";
+import type { ObjectVersion } from "../../metadata/object-version.ts";
 import { bytesOf } from "../../replica/opened.ts";
 import type { HttpContext } from "../../serving/context.ts";
 import { blobsOf } from "./action-result.ts";
@@ -13,30 +13,30 @@ const RESULT_MAX_BYTES = 16 * MIB;
 /** A result with a larger list of files counts as a miss. */
 const TREE_MAX_BYTES = 32 * MIB;
 
-type Context = Pick<HttpContext, "files" | "cacheFiles">;
+type Context = Pick<HttpContext, "objects" | "cacheObjects">;
 
 /**
  * Returns the blobs without which an entry is of no use, or null if one is missing: Bazel's builds
  * fail if they get a result without its blobs. `findBlob`: returns the entry of a blob, or null.
  */
 export async function neededBlobs(
-  { files, cacheFiles }: Context,
-  entry: FileVersion,
-  findBlob: (hash: string) => Promise<FileVersion | null>,
+  { objects, cacheObjects }: Context,
+  entry: ObjectVersion,
+  findBlob: (hash: string) => Promise<ObjectVersion | null>,
   signal: AbortSignal,
-): Promise<readonly FileVersion[] | null> {
+): Promise<readonly ObjectVersion[] | null> {
   if (!RESULT_NAME.test(entry.name) || entry.sizeBytes > RESULT_MAX_BYTES) return [];
-  const read = async (file: FileVersion) => bytesOf(await files.content(file).open(signal));
+  const read = async (file: ObjectVersion) => bytesOf(await objects.content(file).open(signal));
   const hashes = await blobsOf(await read(entry), async (hash) => {
     const blob = await findBlob(hash);
     return blob && blob.sizeBytes <= TREE_MAX_BYTES ? read(blob) : null;
   });
   if (hashes === null) return null;
-  const blobs: FileVersion[] = [];
+  const blobs: ObjectVersion[] = [];
   for (const hash of hashes) {
     const blob = await findBlob(hash);
     if (!blob) return null;
     blobs.push(blob);
   }
-  return (await cacheFiles.areReadable(blobs)) ? blobs : null;
+  return (await cacheObjects.areReadable(blobs)) ? blobs : null;
 }

@@ -5,7 +5,7 @@ import { type AccessKey, ANONYMOUS } from "../../core/access-key.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError } from "../../core/errors.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
-import type { FileVersion } from "../../metadata/object-version.ts";
+import type { ObjectVersion } from "../../metadata/object-version.ts";
 import type { SharedLink } from "../../protocol/files.ts";
 import { pathOfFile } from "../../protocol/routes.ts";
 import type { FileExchange } from "../../serving/context.ts";
@@ -13,18 +13,18 @@ import type { FileExchange } from "../../serving/context.ts";
 const UNIT_SECONDS: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3_600, d: 86_400 };
 const LINK_MAX_DAYS = 365;
 
-type Place = Pick<FileVersion, "bucket" | "name">;
+type Place = Pick<ObjectVersion, "bucket" | "name">;
 
 /** `GET /files/<bucket>/?share=<name>&for=7d`. The key of the request signs the link, so nothing is stored. */
 export async function answerShare({ context, req, res }: FileExchange, bucket: string, query: URLSearchParams) {
   assertKnown("parameter", query.keys(), ["share", "for"]);
-  const { access, files, clock } = context;
+  const { access, objects, clock } = context;
   const [key, name] = [access.keyFor(req), query.get("share") ?? ""];
   access.check(req, { action: "s3:GetObject", bucket, scope: name });
   const wantedMs = clock.wallMs() + 1_000 * secondsIn(query.get("for") ?? "7d", LINK_MAX_DAYS);
   const until = Math.floor(Math.min(wantedMs, key?.endsMs ?? wantedMs) / 1_000);
-  const file = await files.find(bucket, name);
-  const isPublic = access.isOpenBucket(bucket) || files.buckets.isPublic({ ...file, acl: file.details.acl });
+  const file = await objects.find(bucket, name);
+  const isPublic = access.isOpenBucket(bucket) || objects.buckets.isPublic({ ...file, acl: file.details.acl });
   res.setHeader("cache-control", "no-store");
   if (isPublic || !key) return sendJson(res, 200, { path: pathOfFile(file), expires: null } satisfies SharedLink);
   const signed = new URLSearchParams({ by: key.name, until: `${until}`, signature: sign(key, file, `${until}`) });

@@ -3,7 +3,7 @@ import { CaskError } from "../../core/errors.ts";
 import { readBody } from "../../http/transfer/read-body.ts";
 import { sendJson } from "../../http/transfer/responses.ts";
 import type { Headers } from "../../http/transfer/serve-content.ts";
-import type { FileVersion } from "../../metadata/object-version.ts";
+import type { ObjectVersion } from "../../metadata/object-version.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import type { FileExchange } from "../../serving/context.ts";
 
@@ -19,7 +19,7 @@ export function artifactMetadata(headers: IncomingHttpHeaders): Record<string, s
   return Object.fromEntries(sent.filter(([, value]) => value !== undefined));
 }
 
-export function artifactHeaders({ details: { metadata } }: FileVersion): Headers {
+export function artifactHeaders({ details: { metadata } }: ObjectVersion): Headers {
   const names = ARTIFACT_HEADERS.map((name) => `artifact-${name}`).filter((name) => metadata[name] !== undefined);
   return Object.fromEntries(names.map((name) => [`x-${name}`, metadata[name] as string]));
 }
@@ -27,7 +27,7 @@ export function artifactHeaders({ details: { metadata } }: FileVersion): Headers
 /** `POST /v8/artifacts`: says which artifacts exist. */
 export async function queryArtifacts(
   { context, req, res }: FileExchange,
-  find: (name: string) => Promise<FileVersion | null>,
+  find: (name: string) => Promise<ObjectVersion | null>,
 ): Promise<void> {
   const { hashes } = parseJsonObject(await readBody(req, context));
   const areValid = Array.isArray(hashes) && hashes.length <= HASHES_MAX_COUNT;
@@ -42,7 +42,7 @@ export function turboName(hash: string): string {
   return `turbo/${hash}`;
 }
 
-function shown(version: FileVersion | null) {
+function shown(version: ObjectVersion | null) {
   if (!version) return null;
   const { "artifact-duration": duration, "artifact-tag": tag } = version.details.metadata;
   return { size: version.sizeBytes, taskDurationMs: Number(duration ?? 0), tag };

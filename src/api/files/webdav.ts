@@ -1,7 +1,7 @@
 import { CaskError } from "../../core/errors.ts";
 import { escapeHtml } from "../../http/html.ts";
-import type { FileVersion } from "../../metadata/object-version.ts";
-import { noSuchFile } from "../../objects/lookup.ts";
+import type { ObjectVersion } from "../../metadata/object-version.ts";
+import { noSuchObject } from "../../objects/lookup.ts";
 import { pathOf } from "../../protocol/routes.ts";
 import type { FileExchange } from "../../serving/context.ts";
 
@@ -11,14 +11,14 @@ import type { FileExchange } from "../../serving/context.ts";
  */
 export async function answerProperties(
   { context, req, res }: FileExchange,
-  find: () => Promise<FileVersion | null>,
+  find: () => Promise<ObjectVersion | null>,
 ): Promise<void> {
   if (req.headers.depth !== "0") throw new CaskError("BAD_REQUEST", "PROPFIND is supported only with Depth: 0");
   req.resume(); // all properties are sent, whichever the body names
   const path = pathOf(req);
   const isFolder = path.endsWith("/");
   const file = isFolder ? null : await find();
-  if (!isFolder && !file) throw noSuchFile("the cache");
+  if (!isFolder && !file) throw noSuchObject("the cache");
   const modified = new Date(file?.details.modifiedMs ?? context.clock.wallMs()).toUTCString();
   const type = file ? `<D:resourcetype/><D:getcontentlength>${file.sizeBytes}</D:getcontentlength>` : FOLDER;
   const properties = `<D:prop><D:getlastmodified>${modified}</D:getlastmodified>${type}</D:prop>`;

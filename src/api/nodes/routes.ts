@@ -9,7 +9,7 @@ import { sendJson, sendLines } from "../../http/transfer/responses.ts";
 import { type Content, closeSignal, serveBlob } from "../../http/transfer/serve-content.ts";
 import { uploadOf } from "../../http/transfer/upload.ts";
 import { sealed, unsealed } from "../../peer/encryption-protocol.ts";
-import { parseNamesComparison, parseNamesQuery } from "../../peer/metadata-protocol.ts";
+import { parseMetadataComparison, parseMetadataQuery } from "../../peer/metadata-protocol.ts";
 import { type ByteRange, withMembers } from "../../peer/peer.ts";
 import { HEADER, type Json, PATH, parseJsonObject } from "../../peer/protocol.ts";
 import {
@@ -60,7 +60,7 @@ export function localRoutes(context: HttpContext): Router {
     // Other members get no pauses: while many files change, they might never catch up.
     await sendLines(res, request.lacksNames ? withPauses(parts, context.clock) : parts);
   });
-  const { cluster, localPeer, vouchServer, files, placements, dashboard } = context;
+  const { cluster, localPeer, vouchServer, objects, placements, dashboard } = context;
   /** The request and the response are JSON. */
   const post = (path: string, answer: (json: Json, signal: AbortSignal) => unknown) => {
     router.post(path, async (req, res) => {
@@ -80,14 +80,14 @@ export function localRoutes(context: HttpContext): Router {
   post(PATH.announce, (json) => context.exchange.answerAnnouncement(parseAnnouncement(unsealed(json))));
   post(PATH.changeFile, async (json) => ({ copies: await context.decider.decide(parseConditionalChange(json)) }));
   post(PATH.names, async (json) => {
-    const answer = await files.answer(parseNamesQuery(json));
+    const answer = await objects.answer(parseMetadataQuery(json));
     return { ...answer, files: sealed(answer.files) };
   });
-  post(PATH.compareNames, async (json) => {
-    const versions = await context.comparison.answer(parseNamesComparison(json));
+  post(PATH.compareMetadata, async (json) => {
+    const versions = await context.comparison.answer(parseMetadataComparison(json));
     return { versions: versions && sealed(versions) };
   });
-  post(PATH.encryption, () => files.keyChoice.report());
+  post(PATH.encryption, () => objects.keySelector.report());
   post(PATH.table, () => ({ table: placements.table }));
   post(PATH.overview, () => context.writes.testDrive().then(() => dashboard.overview()));
   router.post(PATH.local, (req, res) => postLocal(context, req, res));

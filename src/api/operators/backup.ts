@@ -9,8 +9,8 @@ import { LineAndBytes } from "../../http/transfer/line-and-bytes.ts";
 import { receivedChunks } from "../../http/transfer/read-body.ts";
 import { sendJson, sendLines } from "../../http/transfer/responses.ts";
 import { closeSignal, serveContent } from "../../http/transfer/serve-content.ts";
-import { FileContent } from "../../objects/object-content.ts";
-import { restoreFile, restoreMarker, restoreVersion } from "../../objects/restore.ts";
+import { ObjectContent } from "../../objects/object-content.ts";
+import { restoreMarker, restoreObject, restoreVersion } from "../../objects/restore.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import type { BackupLine, ClusterState } from "../../protocol/backup.ts";
 import {
@@ -51,9 +51,9 @@ export function backupRoutes(context: HttpContext): Router {
   return router;
 }
 
-function clusterState({ cluster, backend, files }: HttpContext): ClusterState {
+function clusterState({ cluster, backend, objects }: HttpContext): ClusterState {
   const volumes = [backend.store, ...cluster.view().nodes.map(({ knownStore }) => knownStore)];
-  return { time_ms: files.backups.wallMs(), volumes: [...new Set(volumes)].filter((volume) => volume !== "") };
+  return { time_ms: objects.backups.wallMs(), volumes: [...new Set(volumes)].filter((volume) => volume !== "") };
 }
 
 async function* toTheEnd({ log, clock }: HttpContext, lines: Iterable<BackupLine> | AsyncIterable<BackupLine>) {
@@ -72,13 +72,13 @@ async function* toTheEnd({ log, clock }: HttpContext, lines: Iterable<BackupLine
   }
 }
 
-async function names({ files, storedKeys, policies }: HttpContext, query: object): Promise<Iterable<BackupLine>> {
-  const all = await files.listAll("versions" in query);
+async function names({ objects, storedKeys, policies }: HttpContext, query: object): Promise<Iterable<BackupLine>> {
+  const all = await objects.listAll("versions" in query);
   function* lines(): Generator<BackupLine> {
     for (const accessPolicy of policies.sealed()) yield { accessPolicy };
     for (const accessKey of storedKeys.sealed()) yield { accessKey };
-    for (const bucket of files.buckets.listWithQuotas()) {
-      yield { bucket, settings: files.buckets.settings(bucket), hasSettings: files.buckets.hasSettings(bucket) };
+    for (const bucket of objects.buckets.listWithQuotas()) {
+      yield { bucket, settings: objects.buckets.settings(bucket), hasSettings: objects.buckets.hasSettings(bucket) };
     }
     for (const { id, bucket, name, expiresMs, sizeBytes, details, isOld } of all) {
       if (details.encryption && !("encrypted" in query)) {
@@ -91,7 +91,7 @@ async function names({ files, storedKeys, policies }: HttpContext, query: object
   return lines();
 }
 
-async function* blobs({ cluster, files }: HttpContext, signal: AbortSignal): AsyncGenerator<BackupLine> {
+async function* blobs({ cluster, objects }: HttpContext, signal: AbortSignal): AsyncGenerator<BackupLine> {
   let doubt: CaskError | undefined;
   try {
     for await (const keys of allKeys(cluster.view(), signal)) yield { keys };
@@ -99,7 +99,7 @@ async function* blobs({ cluster, files }: HttpContext, signal: AbortSignal): Asy
     if (!hasCode(error, "DONT_KNOW")) throw error;
     doubt = error;
   }
-  for (const ended of files.history.endedBlobs()) yield { ended };
+  for (const ended of objects.history.endedBlobs()) yield { ended };
   if (!doubt) return;
   yield { unverified: doubt.message };
   throw doubt;
@@ -122,7 +122,7 @@ async function sendContent(context: HttpContext, req: Request, res: Response): P
     res.writeHead(200, { "x-content-sha1": sha1 }).end();
     return;
   }
-  const content = new FileContent(context.get, { sizeBytes, parts: [{ key, sizeBytes, blobBytes }] });
+  const content = new ObjectContent(context.get, { sizeBytes, parts: [{ key, sizeBytes, blobBytes }] });
   const headers = { "content-type": "application/octet-stream", etag: `"${key}"` };
   await serveContent(req, res, { content, headers, stallMs: context.writeTimeoutMs });
 }
@@ -136,27 +136,27 @@ function sizeIn({ query }: Request, name: string): number {
 /** Restores the settings of a bucket, an access key, a policy, a delete marker, or a file whose contents follow the first line. */
 async function restore(context: HttpContext, req: Request, res: Response): Promise<void> {
   authorize(context, req, {});
-  const { files, multipart } = context;
+  const { objects, multipart } = context;
   const body = new LineAndBytes(receivedChunks(req, context));
   try {
     const given = parseJsonObject(await body.line());
     if (given["settings"] !== undefined) {
-      await files.bucketRequests.set(String(given["bucket"]), settingsIn(given["settings"]));
+      await objects.bucketRequests.set(String(given["bucket"]), settingsIn(given["settings"]));
     } else if (given["accessKey"] !== undefined) {
       await context.storedKeys.restore(sealedKeyIn(given["accessKey"]));
     } else if (given["accessPolicy"] !== undefined) {
       await context.policies.restore(sealedPolicyIn(given["accessPolicy"]));
     } else if (given["lost"] !== undefined) {
-      await files.lostBytes.restore(String(given["lost"]), (bytes) => body.take(bytes), closeSignal(res));
+      await objects.lostData.restore(String(given["lost"]), (bytes) => body.take(bytes), closeSignal(res));
       await body.end();
     } else if (given["marker"] !== undefined) {
-      await restoreMarker(markerIn(given["marker"]), versionIn(given["version"]), files);
+      await restoreMarker(markerIn(given["marker"]), versionIn(given["version"]), objects);
     } else {
       const expected = given["expected"] === undefined ? undefined : String(given["expected"]);
       const cover = given["cover"] === undefined ? undefined : versionIn(given["cover"]);
-      const restoring = { files, multipart, expected, cover, observerOf: partObserver, signal: closeSignal(res) };
+      const restoring = { objects, multipart, expected, cover, observerOf: partObserver, signal: closeSignal(res) };
       const file = fileIn(given["file"]);
-      if (given["version"] === undefined) await restoreFile(file, body, restoring);
+      if (given["version"] === undefined) await restoreObject(file, body, restoring);
       else await restoreVersion(file, versionIn(given["version"]), body, restoring);
     }
     sendJson(res, 200, { restored: true });
@@ -168,7 +168,7 @@ async function restore(context: HttpContext, req: Request, res: Response): Promi
 async function noteState(context: HttpContext, req: Request, res: Response): Promise<void> {
   const { secret: _checked, ...given } = await operation(context, req, res);
   const { id, state, problems = 0, every_seconds: everySeconds, shrunk } = stateIn(given);
-  const nodes = await context.files.noteBackup(async (backups) => {
+  const nodes = await context.objects.noteBackup(async (backups) => {
     if (state === "saved") await backups.noteSaved({ problems, everySeconds, shrunk });
     await (state === "running" ? backups.hold(id) : backups.release(id));
   });

@@ -5,8 +5,8 @@ import { CaskError, messageOf } from "../../core/errors.ts";
 import { needsKey } from "../../encryption/hashes.ts";
 import { sendLines } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
-import type { FileVersion } from "../../metadata/object-version.ts";
-import { encryptFile } from "../../objects/reencrypt.ts";
+import type { ObjectVersion } from "../../metadata/object-version.ts";
+import { reencryptObject } from "../../objects/reencrypt.ts";
 import type { EncryptionLine, EncryptionProgress } from "../../protocol/encryption.ts";
 import { partObserver } from "../../s3/copy-object.ts";
 import { authorize } from "../../serving/authorize.ts";
@@ -19,10 +19,10 @@ const PROGRESS_EVERY_MS = 1_000;
 /** `POST /encryption/?place=BUCKET/PREFIX` gives files the newest master key, until the client disconnects. */
 export async function answerEncryption(context: HttpContext, req: Request, res: Response): Promise<void> {
   authorize(context, req, {});
-  const { keyring, keyChoice, bucketRequests } = context.files;
+  const { keyring, keySelector, bucketRequests } = context.objects;
   const [key] = keyring.ids;
   if (!key) throw new CaskError("BAD_REQUEST", "this node has no key: set CASK_ENCRYPTION_KEYS on all nodes");
-  await keyChoice.assertShared({ key });
+  await keySelector.assertShared({ key });
   const place = String(req.query["place"] ?? "");
   const [bucket = "", ...folders] = place.split("/");
   if (place !== "") {
@@ -54,29 +54,33 @@ class Pass {
   }
 
   private async *encryptBucket(bucket: string, prefix: string): AsyncGenerator<EncryptionLine> {
-    const [{ files }, { progress }] = [this.context, this];
+    const [{ objects }, { progress }] = [this.context, this];
     for (let from: string | null = ""; from !== null; ) {
-      const page = await files.list(bucket, { prefix, from, limit: PAGE_COUNT });
+      const page = await objects.list(bucket, { prefix, from, limit: PAGE_COUNT });
       yield* this.encryptPage(page.files);
       from = page.next;
     }
-    for await (const page of files.buckets.hasVersioning(bucket) ? files.history.known(bucket) : []) {
+    for await (const page of objects.buckets.hasVersioning(bucket) ? objects.history.known(bucket) : []) {
       const old = page.filter(({ isLatest, name }) => !isLatest && name.startsWith(prefix));
       progress.old_versions += old.filter((file) => needsKey(file, progress.key)).length;
       yield progress;
     }
   }
 
-  private async *encryptPage(page: readonly FileVersion[]): AsyncGenerator<EncryptionLine> {
-    const { files, multipart, clock } = this.context;
+  private async *encryptPage(page: readonly ObjectVersion[]): AsyncGenerator<EncryptionLine> {
+    const { objects, multipart, clock } = this.context;
     const { progress, signal } = this;
-    const rewriting = { files, multipart, signal, observerOf: partObserver };
+    const rewriting = { objects, multipart, signal, observerOf: partObserver };
     const [queue, problems] = [page.values(), [] as EncryptionLine[]];
     const work = async () => {
       for (const file of queue) {
         progress.checked++;
         try {
-          if (signal.aborted || !needsKey(file, progress.key) || !(await encryptFile(file, progress.key, rewriting)))
+          if (
+            signal.aborted ||
+            !needsKey(file, progress.key) ||
+            !(await reencryptObject(file, progress.key, rewriting))
+          )
             continue;
           progress.encrypted++;
           progress.bytes += file.sizeBytes;

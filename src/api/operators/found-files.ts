@@ -2,8 +2,8 @@ import type { Response } from "express";
 import { messageOf } from "../../core/errors.ts";
 import { sendLines } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
-import { isMarker } from "../../metadata/object-version.ts";
-import type { FoundFile, ScanOptions, ScanPart } from "../../objects/gc/orphans.ts";
+import { isDeleteMarker } from "../../metadata/object-version.ts";
+import type { Orphan, ScanOptions, ScanPart } from "../../objects/gc/orphans.ts";
 import type { HttpContext } from "../../serving/context.ts";
 
 const PROGRESS_EVERY_MS = 1_000;
@@ -14,11 +14,11 @@ const PROGRESS_EVERY_MS = 1_000;
  */
 export async function answerFound(context: HttpContext, res: Response, options: ScanOptions): Promise<void> {
   const signal = closeSignal(res);
-  await context.foundFiles.askAll(signal);
+  await context.orphans.askAll(signal);
   await sendLines(res, linesOf(context, options, signal));
 }
 
-async function* linesOf({ foundFiles, clock, log }: HttpContext, options: ScanOptions, signal: AbortSignal) {
+async function* linesOf({ orphans, clock, log }: HttpContext, options: ScanOptions, signal: AbortSignal) {
   let found = 0;
   let restored = 0;
   let shownMs = clock.nowMs();
@@ -28,7 +28,7 @@ async function* linesOf({ foundFiles, clock, log }: HttpContext, options: ScanOp
     return { checked, of, found, ...(options.restore ? { restored } : {}), unreadable, upload_parts };
   };
   try {
-    for await (last of foundFiles.scan(options, signal)) {
+    for await (last of orphans.scan(options, signal)) {
       yield* last.found.map(shown);
       found += last.found.length;
       restored += last.found.filter((file) => file.restored).length;
@@ -43,7 +43,7 @@ async function* linesOf({ foundFiles, clock, log }: HttpContext, options: ScanOp
   }
 }
 
-function shown({ bucket, name, sizeBytes, modifiedMs, id, ...outcome }: FoundFile) {
-  const content = isMarker({ sizeBytes }) ? { delete_marker: true } : { size: sizeBytes };
+function shown({ bucket, name, sizeBytes, modifiedMs, id, ...outcome }: Orphan) {
+  const content = isDeleteMarker({ sizeBytes }) ? { delete_marker: true } : { size: sizeBytes };
   return { bucket, name, ...content, modified: new Date(modifiedMs).toISOString(), id, ...outcome };
 }

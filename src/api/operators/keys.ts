@@ -66,7 +66,7 @@ async function add(context: HttpContext, req: Request, res: Response): Promise<v
   const key = await context.storedKeys.add(wanted, secret);
   context.log.warn({}, `an operator added the access key ${key.name}`);
   const named = new Set(grantsOf(key).flatMap(({ bucket }) => bucket ?? []));
-  const missing = [...named].filter((bucket) => !context.files.buckets.exists(bucket));
+  const missing = [...named].filter((bucket) => !context.objects.buckets.exists(bucket));
   const added: AddedKey = {
     ...withEnd(key),
     examples: examplesFor(context, key, addressOf(context, req)),

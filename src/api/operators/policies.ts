@@ -7,7 +7,7 @@ import { CaskError } from "../../core/errors.ts";
 import { assertKnown, sendJson, wantsPage } from "../../http/transfer/responses.ts";
 import { ACTIONS, groupOf, LISTS } from "../../iam/policy/actions.ts";
 import type { Question } from "../../iam/policy/evaluate.ts";
-import { noSuchKey } from "../../iam/stored-keys.ts";
+import { noSuchAccessKey } from "../../iam/stored-keys.ts";
 import type { KeyDecision, PolicyList } from "../../protocol/keys.ts";
 import { expressPath, pathTo } from "../../protocol/routes.ts";
 import { authorize } from "../../serving/authorize.ts";
@@ -70,7 +70,7 @@ async function changeKey({ storedKeys, policies }: HttpContext, name: string, gi
 }
 
 /** Asks the evaluator as a request would. `place`: a bucket, with the name of a file or the prefix of a list. */
-async function explain({ access, storedKeys, files }: HttpContext, given: Given): Promise<KeyDecision> {
+async function explain({ access, storedKeys, objects }: HttpContext, given: Given): Promise<KeyDecision> {
   assertKnown("parameter", Object.keys(given), ["name", "action", "place", "tls"]);
   const [name, wanted, place] = [textIn(given, "name"), textIn(given, "action").toLowerCase(), textIn(given, "place")];
   const action = ACTIONS.find((each) => [wanted, `s3:${wanted}`].includes(each.toLowerCase()));
@@ -79,11 +79,11 @@ async function explain({ access, storedKeys, files }: HttpContext, given: Given)
   const listed = (await storedKeys.list()).find((each) => each.name === name);
   const key = access.keyOf(name);
   if (!key && listed) return answer(false, listed.problem ?? "the key is disabled");
-  if (!key && name !== ANONYMOUS) throw noSuchKey(name);
+  if (!key && name !== ANONYMOUS) throw noSuchAccessKey(name);
   const [, bucket = null, rest = ""] = /^([^/]+)\/?(.*)$/s.exec(place) ?? [];
   if (bucket !== null) checkBucket(bucket);
   const scope = (groupOf(action).on === "file" && rest) || undefined;
-  const current = bucket && scope ? files.current(bucket, scope) : null;
+  const current = bucket && scope ? objects.current(bucket, scope) : null;
   const without = /ObjectVersion|Versions/.test(action) ? "everybody" : undefined;
   const question: Question = {
     action,
@@ -95,7 +95,7 @@ async function explain({ access, storedKeys, files }: HttpContext, given: Given)
   };
   const caller = { key, facts: { isSecure: given["tls"] !== "false", prefix: rest } };
   const decision = access.decide(caller, { ...question, isWhole: action === "s3:CreateBucket" });
-  const visible = decision.isAllowed && LISTS.has(action) ? access.visibleNames(caller, question) : null;
+  const visible = decision.isAllowed && LISTS.has(action) ? access.listFilter(caller, question) : null;
   if (!visible || visible.has(rest)) return answer(decision.isAllowed, reasonOf(decision));
   return answer(visible.overlaps(rest), `lists show only ${visible.prefixes.join(", ")}`);
 }

@@ -64,7 +64,7 @@ export function adminRoutes(context: HttpContext): Router {
 }
 
 function readyz(context: HttpContext, res: Response): void {
-  const [reason, doubt] = [notReadyBecause(context), doubtAboutNames(context.files.status())];
+  const [reason, doubt] = [notReadyBecause(context), doubtAboutNames(context.objects.status())];
   res
     .status(reason === null ? 200 : 503)
     .type("text/plain")

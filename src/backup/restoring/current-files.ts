@@ -1,5 +1,5 @@
 import { DIFFERENCE_MAX_MS } from "../../metadata/store/cluster-clock.ts";
-import { shownMsOf, timesOf } from "../../metadata/store/codec.ts";
+import { publishedMsOf, timesOf } from "../../metadata/store/codec.ts";
 import type { BackupLine } from "../../protocol/backup.ts";
 import type { SavedFile, SavedOld } from "../snapshot.ts";
 
@@ -14,7 +14,7 @@ export function savedFormOf({ bucket, name, expiresMs, details }: ListedFile): S
 /** Returns what a snapshot also keeps in a bucket with versioning. */
 export function savedVersionOf(file: ListedFile): SavedOld["version"] {
   const { order, isVersioned, retention, legalHold } = file.details;
-  const shownMs = shownMsOf(file);
+  const shownMs = publishedMsOf(file);
   const timesMs = timesOf(file).some((ms) => Math.abs(ms - shownMs) > DIFFERENCE_MAX_MS) ? timesOf(file) : undefined;
   return { shownMs, timesMs, order, isVersioned, retention, legalHold };
 }

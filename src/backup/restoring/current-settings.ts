@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import { type BucketSettings, DEFAULTS } from "../../buckets/buckets.ts";
 import { expiryByRules } from "../../buckets/lifecycle-rules.ts";
 import type { SealedKey } from "../../iam/iam-records.ts";
-import type { FileDetails } from "../../metadata/object-version.ts";
+import type { ObjectDetails } from "../../metadata/object-version.ts";
 import type { BackupLine } from "../../protocol/backup.ts";
 import { type SavedBucket, type SavedFile, sizeOf } from "../snapshot.ts";
 
@@ -102,7 +102,7 @@ export class CurrentSettings {
   endOf(saved: SavedFile): number {
     const { file } = saved;
     const { etag: _etag, checksums: _checksums, ...kept } = file;
-    const details: FileDetails = { ...kept, parts: [] };
+    const details: ObjectDetails = { ...kept, parts: [] };
     const subject = { name: file.name, sizeBytes: sizeOf(saved), expiresMs: file.expiresMs, details };
     const due = expiryByRules(this.of(file.bucket).settings.lifecycle?.rules ?? [], subject);
     return Math.min(this.expiryOf(file), due?.atMs ?? Number.POSITIVE_INFINITY);

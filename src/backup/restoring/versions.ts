@@ -1,6 +1,6 @@
 import type { BucketSettings } from "../../buckets/buckets.ts";
-import { compareOrders, shownMsOf, stemOf } from "../../metadata/store/codec.ts";
-import type { RestoredFile, RestoredVersion } from "../../objects/restore.ts";
+import { compareOrders, publishedMsOf, stemOf } from "../../metadata/store/codec.ts";
+import type { RestoredObject, RestoredVersion } from "../../objects/restore.ts";
 import type { BackupLine, RestoreLine } from "../../protocol/backup.ts";
 import { hashesIn } from "../keep.ts";
 import type { Saved, SavedFile, SavedOld } from "../snapshot.ts";
@@ -86,7 +86,8 @@ export class PresentVersions {
     const { latest } = this;
     if (!latest) return true;
     return (
-      shownMsOf(latest) <= shownMs && compareOrders({ id, details: { shownMs, ...(order && { order }) } }, latest) > 0
+      publishedMsOf(latest) <= shownMs &&
+      compareOrders({ id, details: { shownMs, ...(order && { order }) } }, latest) > 0
     );
   }
 }
@@ -151,7 +152,7 @@ export async function restoreVersions({ lines }: SavedName, restoring: VersionsR
   return [await restoreCurrent(latest, isPlaced), ...outcomes.slice(first === "restored" ? 0 : 1)];
 }
 
-export function restoredFormOf({ file, contents, version }: SavedFile): RestoredFile {
+export function restoredFormOf({ file, contents, version }: SavedFile): RestoredObject {
   const { retention, legalHold } = version ?? {};
   return { ...file, retention, legalHold, partBytes: contents.map(([, sizeBytes]) => sizeBytes) };
 }

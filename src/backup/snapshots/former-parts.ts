@@ -1,5 +1,5 @@
 import { CaskError } from "../../core/errors.ts";
-import type { FileVersion } from "../../metadata/object-version.ts";
+import type { ObjectVersion } from "../../metadata/object-version.ts";
 import { readSnapshot } from "../snapshot.ts";
 import type { Target } from "../target.ts";
 
@@ -19,7 +19,7 @@ export class FormerParts {
   }
 
   /** Returns null if the last snapshot does not have this version of the file. */
-  async hashesOf({ id }: Pick<FileVersion, "id">): Promise<readonly string[] | null> {
+  async hashesOf({ id }: Pick<ObjectVersion, "id">): Promise<readonly string[] | null> {
     this.known ??= this.load();
     return (await this.known).get(id) ?? null;
   }

@@ -1,5 +1,5 @@
 import { hasCode } from "../../core/errors.ts";
-import { CLIENT_KEY } from "../../encryption/hashes.ts";
+import { CUSTOMER_KEY } from "../../encryption/hashes.ts";
 import { type Header, readSnapshot, snapshotName } from "../snapshot.ts";
 import type { Target } from "../target.ts";
 import { clusterWith, type Entry, hasOwnName } from "./catalog.ts";
@@ -44,7 +44,7 @@ export async function nextHeader(target: Target, catalog: readonly Entry[], next
     bytes: totals.bytes,
     blobs: totals.blobs.count,
     old: totals.hasVersions ? totals.old : undefined,
-    encryptionKeys: keys.length > 0 ? keys.filter((id) => id !== CLIENT_KEY) : undefined,
+    encryptionKeys: keys.length > 0 ? keys.filter((id) => id !== CUSTOMER_KEY) : undefined,
   };
 }
 

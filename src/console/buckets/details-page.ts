@@ -1,9 +1,9 @@
 import { formatBytes, formatCount, formatNumber } from "../../core/format.ts";
-import { hasClientKey } from "../../encryption/hashes.ts";
+import { hasCustomerKey } from "../../encryption/hashes.ts";
 import { type Html, html } from "../../http/html.ts";
 import { typeOf } from "../../http/transfer/content-type.ts";
 import { OBJECT_TAGS_MAX_COUNT } from "../../http/transfer/tag-rules.ts";
-import { etagOf, type FileVersion } from "../../metadata/object-version.ts";
+import { etagOf, type ObjectVersion } from "../../metadata/object-version.ts";
 import { pathOfFile, pathTo } from "../../protocol/routes.ts";
 import type { FoundReplicas } from "../../serving/blobs.ts";
 import { time } from "../time.ts";
@@ -23,7 +23,7 @@ const DONE: Readonly<Record<FileAction, string>> = {
 };
 
 export interface DetailsPage {
-  readonly file: FileVersion;
+  readonly file: ObjectVersion;
   readonly history: FileHistory;
   readonly isPublic: boolean;
   /** The access keys let everybody read the bucket. */
@@ -40,7 +40,7 @@ export interface DetailsPage {
 
 /** For a name that shows no file any more. */
 export function deletedPage(
-  place: Pick<FileVersion, "bucket" | "name">,
+  place: Pick<ObjectVersion, "bucket" | "name">,
   { history, mayWrite, refused }: Pick<DetailsPage, "history" | "mayWrite"> & Partial<Pick<DetailsPage, "refused">>,
 ): Html {
   const folder = place.name.slice(0, place.name.lastIndexOf("/") + 1);
@@ -70,7 +70,7 @@ ${historySection(file, page.history, { mayWrite: page.mayWrite, currentId: file.
 ${replicaSection(page)}`;
 }
 
-function facts(file: FileVersion): [title: string, value: Html | string][] {
+function facts(file: ObjectVersion): [title: string, value: Html | string][] {
   const { name, sizeBytes, expiresMs, details } = file;
   const pairs = (values: Readonly<Record<string, string>> = {}) => {
     const lines = Object.entries(values).map(([key, value]) => html`<div>${key}: ${value}</div>`);
@@ -95,7 +95,7 @@ function facts(file: FileVersion): [title: string, value: Html | string][] {
       ? [
           [
             "Encrypted",
-            hasClientKey(file) ? "with the key of a client" : `with the key ${details.encryption.key}`,
+            hasCustomerKey(file) ? "with the key of a client" : `with the key ${details.encryption.key}`,
           ] satisfies [string, string],
         ]
       : []),

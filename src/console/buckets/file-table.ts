@@ -2,7 +2,7 @@ import { setImmediate as turn } from "node:timers/promises";
 import { lookup } from "mime-types";
 import { formatBytes } from "../../core/format.ts";
 import { type Html, html } from "../../http/html.ts";
-import type { FileDetails, FileVersion } from "../../metadata/object-version.ts";
+import type { ObjectDetails, ObjectVersion } from "../../metadata/object-version.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { time } from "../time.ts";
 
@@ -16,10 +16,10 @@ export type Order = (typeof ORDERS)[number];
 export interface Entry {
   readonly name: string;
   /** Null for a folder. */
-  readonly file: (Pick<FileVersion, "sizeBytes"> & Pick<FileDetails, "modifiedMs" | "type" | "acl">) | null;
+  readonly file: (Pick<ObjectVersion, "sizeBytes"> & Pick<ObjectDetails, "modifiedMs" | "type" | "acl">) | null;
 }
 
-export function entryOf({ name, sizeBytes, details: { modifiedMs, type, acl } }: FileVersion): Entry {
+export function entryOf({ name, sizeBytes, details: { modifiedMs, type, acl } }: ObjectVersion): Entry {
   return { name, file: { sizeBytes, modifiedMs, type, acl } };
 }
 

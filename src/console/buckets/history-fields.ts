@@ -2,7 +2,7 @@ import type { BucketSettings } from "../../buckets/buckets.ts";
 import { DAYS_MAX_COUNT, type LifecycleRule, RULES_MAX_COUNT } from "../../buckets/lifecycle-rules.ts";
 import { CaskError } from "../../core/errors.ts";
 import { assertKnown } from "../../http/transfer/responses.ts";
-import { NAME_MAX_BYTES } from "../../metadata/object-key.ts";
+import { OBJECT_KEY_MAX_BYTES } from "../../metadata/object-key.ts";
 
 export const HISTORY_TOPICS = ["versioning", "lifecycle"] as const;
 export type HistoryTopic = (typeof HISTORY_TOPICS)[number];
@@ -49,7 +49,8 @@ function newRule(fields: URLSearchParams, others: readonly LifecycleRule[]): Lif
   });
   const prefix = fields.get("prefix") ?? "";
   if ((days ?? oldDays ?? uploadDays) === undefined) throw invalid("enter at least one number of days");
-  if (Buffer.byteLength(prefix) > NAME_MAX_BYTES) throw invalid(`a name has at most ${NAME_MAX_BYTES} bytes`);
+  if (Buffer.byteLength(prefix) > OBJECT_KEY_MAX_BYTES)
+    throw invalid(`a name has at most ${OBJECT_KEY_MAX_BYTES} bytes`);
   if (others.length >= RULES_MAX_COUNT) throw invalid(`a bucket has at most ${RULES_MAX_COUNT} rules`);
   const taken = new Set(others.map(({ id }) => id));
   let number = 1;

@@ -1,13 +1,13 @@
 import { formatBytes } from "../../core/format.ts";
 import { type Html, html } from "../../http/html.ts";
-import type { FileVersion, Lock } from "../../metadata/object-version.ts";
-import { isMarker } from "../../metadata/object-version.ts";
+import type { Lock, ObjectVersion } from "../../metadata/object-version.ts";
+import { isDeleteMarker } from "../../metadata/object-version.ts";
 import { timesOf } from "../../metadata/store/codec.ts";
 import type { ListedVersion } from "../../metadata/store/versions/versions.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { time, utcText } from "../time.ts";
 
-type Place = Pick<FileVersion, "bucket" | "name">;
+type Place = Pick<ObjectVersion, "bucket" | "name">;
 
 export interface FileHistory {
   /** The latest first. */
@@ -34,7 +34,7 @@ export function historySection(
   const rows = versions.map((version) => {
     const { id, state, sizeBytes, details } = version;
     const sinceMs = timesOf(version)[0] as number;
-    const [since, isFile, lock] = [utcText(sinceMs), !isMarker(version), lockText(details)];
+    const [since, isFile, lock] = [utcText(sinceMs), !isDeleteMarker(version), lockText(details)];
     const what = id === currentId ? "current" : state === "gone" ? "kept for a limited time" : "old version";
     const restore = html`<button class="small" name="version" value="${id}" aria-label="Restore the version of ${since}">Restore</button>`;
     return html`<tr><th scope="row">${time(sinceMs)}</th>
@@ -49,7 +49,7 @@ export function historySection(
 ${hasMore && html`<p>These are the latest ${versions.length}. <code>cask versions</code> lists all.</p>`}</section>`;
 }
 
-export function download({ bucket, name, id }: FileVersion, what: string): Html {
+export function download({ bucket, name, id }: ObjectVersion, what: string): Html {
   const path = `${pathTo("bucket", bucket)}${encodeURIComponent(name)}?version_id=${id}`;
   return html`<a href="${path}" download="${name.slice(name.lastIndexOf("/") + 1)}" aria-label="Download ${what}">Download</a>`;
 }

@@ -1,6 +1,6 @@
 import { formatBytes, formatCount } from "../../core/format.ts";
 import { type Html, html } from "../../http/html.ts";
-import type { ChangedFile, EarlierFile } from "../../metadata/store/versions/point-in-time.ts";
+import type { ChangedObject, EarlierObject } from "../../metadata/store/versions/point-in-time.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { time } from "../time.ts";
 import { bucketTabs, crumbs, MESSAGE } from "./files-page.ts";
@@ -16,8 +16,8 @@ export interface Moment {
 export interface PastEntry {
   readonly name: string;
   /** Missing for a folder. */
-  readonly file?: EarlierFile;
-  readonly change?: ChangedFile["change"] | "changed";
+  readonly file?: EarlierObject;
+  readonly change?: ChangedObject["change"] | "changed";
 }
 
 export interface PastPage {

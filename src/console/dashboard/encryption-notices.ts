@@ -1,8 +1,8 @@
 import { formatCount } from "../../core/format.ts";
-import type { KeyChoice } from "../../encryption/key-selector.ts";
+import type { KeySelector } from "../../encryption/key-selector.ts";
 import type { Notice } from "../../peer/overview-protocol.ts";
 
-export function encryptionNotices(keys: ReturnType<KeyChoice["status"]> = []): Notice[] {
+export function encryptionNotices(keys: ReturnType<KeySelector["status"]> = []): Notice[] {
   return keys.flatMap(({ id, state, versions, for_new_files }, i): Notice[] => {
     const unreadable = `${formatCount(versions, "version")} of files can't be read, because the encryption key ${id} is ${state}`;
     if (state === "missing") return [{ level: "bad", text: `${unreadable}. Add it to CASK_ENCRYPTION_KEYS.` }];

@@ -46,7 +46,7 @@ export async function takeSnapshot(context: StatusContext): Promise<Snapshot> {
   const nodes = [own, ...others].sort((a, b) => (a.name < b.name ? -1 : 1));
   const versions = new Map(nodes.map(({ uuid, overview }) => [uuid, overview?.version]));
   const built = members.map((member) => ({ ...member, version: versions.get(member.uuid) ?? member.version }));
-  const { buckets } = context.files;
+  const { buckets } = context.objects;
   return {
     status: { ...status, members: built },
     survey,

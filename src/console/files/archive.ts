@@ -1,13 +1,13 @@
 import { setImmediate as turn } from "node:timers/promises";
-import { withFacts } from "../../access/caller.ts";
+import { withConditions } from "../../access/caller.ts";
 import { Semaphore } from "../../core/async/semaphore.ts";
 import { CaskError } from "../../core/errors.ts";
 import { formatNumber } from "../../core/format.ts";
-import { hasClientKey } from "../../encryption/hashes.ts";
+import { hasCustomerKey } from "../../encryption/hashes.ts";
 import { readBytes } from "../../http/transfer/read-body.ts";
 import { assertKnown, drainedOrClosed } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
-import type { FileVersion } from "../../metadata/object-version.ts";
+import type { ObjectVersion } from "../../metadata/object-version.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import { closeOpened, copiesOf } from "../../replica/opened.ts";
 import { auditItem, noteForAudit } from "../../serving/audit/audit.ts";
@@ -69,16 +69,16 @@ async function selectionIn({ context, req }: FileExchange): Promise<Pick<Selecti
 
 /** Before the response begins, so that a refusal can say why. */
 async function namesIn(
-  { context: { files, access }, req }: FileExchange,
+  { context: { objects, access }, req }: FileExchange,
   { bucket, prefix, ...chosen }: Selection,
   signal: AbortSignal,
 ): Promise<Set<string>> {
   const names = new Set<string>();
   const caller = access.callerOf(req);
   let count = 0;
-  const add = ({ name, details }: FileVersion) => {
+  const add = ({ name, details }: ObjectVersion) => {
     if (access.may(caller, { action: "s3:GetObject", bucket, scope: name })) names.add(name);
-    if (names.has(name) && hasClientKey({ details })) {
+    if (names.has(name) && hasCustomerKey({ details })) {
       throw new CaskError("BAD_REQUEST", `${bucket}/${name} is encrypted with the key of a client: select other files`);
     }
     if (++count <= FILES_MAX_COUNT) return;
@@ -87,15 +87,15 @@ async function namesIn(
   };
   for (const name of chosen.files) {
     access.admit(req, caller, { action: "s3:GetObject", bucket, scope: prefix + name });
-    add(await files.find(bucket, prefix + name));
+    add(await objects.find(bucket, prefix + name));
     await turn();
     signal.throwIfAborted();
   }
   for (const folder of chosen.folders) {
-    const lister = withFacts(caller, { prefix: prefix + folder });
-    const visible = access.visibleNames(lister, { action: "s3:ListBucket", bucket, without: "bucket" });
+    const lister = withConditions(caller, { prefix: prefix + folder });
+    const visible = access.listFilter(lister, { action: "s3:ListBucket", bucket, without: "bucket" });
     const list: List = (part) =>
-      visible.list((asked) => files.list(bucket, asked), { ...part, prefix: prefix + folder });
+      visible.list((asked) => objects.list(bucket, asked), { ...part, prefix: prefix + folder });
     const steps = stepsOf(list, FILES_MAX_COUNT + 1);
     for await (const step of steps) step.files.forEach(add);
     signal.throwIfAborted();
@@ -106,7 +106,7 @@ async function namesIn(
 
 /** Rejects if a file can't be read: an archive that ends is complete. */
 async function* entriesOf(
-  { context: { files, uses }, req }: FileExchange,
+  { context: { objects, accessTimes }, req }: FileExchange,
   { bucket, prefix }: Selection,
   names: ReadonlySet<string>,
   signal: AbortSignal,
@@ -114,7 +114,7 @@ async function* entriesOf(
   const paths = new ArchivePaths([...names].map((name) => name.slice(prefix.length)));
   for (const name of names) {
     await turn(); // files in the cache need no other wait
-    const version = await files.find(bucket, name);
+    const version = await objects.find(bucket, name);
     const lastModified = new Date(version.details.modifiedMs);
     const wanted = name.slice(prefix.length);
     // Clients of S3 store an empty folder that way.
@@ -123,9 +123,9 @@ async function* entriesOf(
       continue;
     }
     const path = paths.ofFile(wanted);
-    uses.note([version]);
+    accessTimes.note([version]);
     auditItem(req, { name, version: version.details.isVersioned ? version.id : undefined, status: 200 });
-    const opened = await files.content(version).open(signal);
+    const opened = await objects.content(version).open(signal);
     try {
       yield { name: path, lastModified, input: copiesOf(opened.kind === "whole" ? [opened.bytes] : opened.chunks) };
     } finally {

@@ -1,4 +1,4 @@
-import { withFacts } from "../../access/caller.ts";
+import { withConditions } from "../../access/caller.ts";
 import { type BucketSettings, blocksPolicies, blocksPublicAcls } from "../../buckets/buckets.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError } from "../../core/errors.ts";
@@ -45,7 +45,7 @@ export async function createBucket({ context, req, res }: FileExchange): Promise
   const bucket = fields.get("bucket") ?? "";
   checkBucket(bucket);
   context.access.check(req, { action: "s3:CreateBucket", bucket, isWhole: true });
-  await context.files.bucketRequests.create(bucket, PRIVATE);
+  await context.objects.bucketRequests.create(bucket, PRIVATE);
   redirect(res, pathTo("bucket", bucket));
 }
 
@@ -53,18 +53,18 @@ export async function createBucket({ context, req, res }: FileExchange): Promise
 export async function makeBucket({ context, req, res }: FileExchange, bucket: string, query: URLSearchParams) {
   context.access.check(req, { action: "s3:CreateBucket", bucket, isWhole: true });
   assertKnown("parameter", query.keys(), ["create"]);
-  const created = await context.files.bucketRequests.create(bucket, PRIVATE);
+  const created = await context.objects.bucketRequests.create(bucket, PRIVATE);
   sendJson(res, created ? 201 : 200, { bucket, created });
 }
 
 /** `POST /files/<bucket>/?delete` */
 export async function deleteBucket({ context, req, res }: FileExchange, bucket: string): Promise<void> {
   context.access.check(req, { action: "s3:DeleteBucket", bucket });
-  const { files } = await context.files.history.list(bucket, { limit: 1 });
+  const { files } = await context.objects.history.list(bucket, { limit: 1 });
   if (files.length > 0)
     throw new CaskError("PRECONDITION_FAILED", `${bucket} has files or versions: delete them first`);
   await context.multipart.abortAll(bucket);
-  await context.files.bucketRequests.remove(bucket);
+  await context.objects.bucketRequests.remove(bucket);
   redirect(res, pathTo("buckets"));
 }
 
@@ -74,16 +74,16 @@ export async function showSettings(
   bucket: string,
   outcome: Pick<SettingsPage, "saved" | "refused">,
 ): Promise<void> {
-  const { access, files } = context;
+  const { access, objects } = context;
   const may = (action: Action) => access.may(access.callerOf(req), { action, bucket });
   const mayConfigure = Object.values(CHANGING).some((actions) => actions.every(may));
   for (const action of SHOWN) access.check(req, { action, bucket, without: mayConfigure ? "bucket" : "everybody" });
-  const described = await files.bucketRequests.describe(bucket);
+  const described = await objects.bucketRequests.describe(bucket);
   const isOpen = access.isOpenBucket(bucket);
   const maySetQuota = may("cask:Administer");
   const body = settingsPage({
     ...described,
-    keepMs: files.history.keepMs(bucket),
+    keepMs: objects.history.keepMs(bucket),
     mayConfigure,
     maySetQuota,
     isOpen,
@@ -95,7 +95,7 @@ export async function showSettings(
 /** `POST /files/<bucket>/?settings=<topic>` */
 export async function saveSettings(exchange: FileExchange, bucket: string, named: string | null): Promise<void> {
   const { context, req, res } = exchange;
-  const { access, files, clock } = context;
+  const { access, objects, clock } = context;
   const topics = [...TOPICS, ...HISTORY_TOPICS];
   const topic = topics.find((each) => each === named);
   for (const action of CHANGING[topic ?? "access"]) access.check(req, { action, bucket });
@@ -104,11 +104,14 @@ export async function saveSettings(exchange: FileExchange, bucket: string, named
   const isConfirmed = fields.has("confirmed", "yes");
   fields.delete("confirmed");
   try {
-    const former = await files.bucketRequests.settings(bucket);
+    const former = await objects.bucketRequests.settings(bucket);
     const changes = changesBy(topic, fields, bucket, former);
     checkUnblocked(changes, former);
     if (changes.acl)
-      access.admit(req, withFacts(access.callerOf(req), { acl: changes.acl }), { action: "s3:PutBucketAcl", bucket });
+      access.admit(req, withConditions(access.callerOf(req), { acl: changes.acl }), {
+        action: "s3:PutBucketAcl",
+        bucket,
+      });
     const rule = changes.lifecycle?.rules.find((each) => each.isEnabled && !former.lifecycle?.rules.includes(each));
     const loss = !isConfirmed && (await (rule ? lossByRule(context, bucket, rule) : lossBy(context, bucket, changes)));
     if (loss) {
@@ -116,8 +119,8 @@ export async function saveSettings(exchange: FileExchange, bucket: string, named
       const body = lossPage(bucket, topic, fields, loss);
       return sendPage(context, res, { path: pathTo("buckets"), title: "Delete files?", body });
     }
-    const created = (await files.bucketRequests.list()).includes(bucket) ? {} : { createdMs: clock.wallMs() };
-    await files.bucketRequests.set(bucket, { ...created, ...changes, ...keptDenials(changes, former, bucket) });
+    const created = (await objects.bucketRequests.list()).includes(bucket) ? {} : { createdMs: clock.wallMs() };
+    await objects.bucketRequests.set(bucket, { ...created, ...changes, ...keptDenials(changes, former, bucket) });
     redirect(res, `${pathTo("bucket", bucket)}?settings&saved=${topic}#${topic}`);
   } catch (error) {
     if (!(error instanceof CaskError) || !["BAD_REQUEST", "PRECONDITION_FAILED"].includes(error.code)) throw error;

@@ -1,5 +1,5 @@
 import { copyAs } from "../../access/add-only.ts";
-import { withFacts } from "../../access/caller.ts";
+import { withConditions } from "../../access/caller.ts";
 import { mayPublish, tagsForCopy } from "../../access/copies.ts";
 import { PAST } from "../../access/route-questions.ts";
 import { blocksPublicAcls, ignoresPublicAcls } from "../../buckets/buckets.ts";
@@ -11,8 +11,8 @@ import { assertKnown, STATUS_OF_CODE } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { OBJECT_TAGS_MAX_COUNT, problemOfTags } from "../../http/transfer/tag-rules.ts";
 import type { Action } from "../../iam/policy/actions.ts";
-import { checkName } from "../../metadata/object-key.ts";
-import { etagOf, type FileVersion } from "../../metadata/object-version.ts";
+import { checkObjectKey } from "../../metadata/object-key.ts";
+import { etagOf, type ObjectVersion } from "../../metadata/object-version.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { auditItem, noteForAudit } from "../../serving/audit/audit.ts";
 import { findReplicas } from "../../serving/blobs.ts";
@@ -37,7 +37,7 @@ const NEEDED: Readonly<Record<(typeof FILE_ACTIONS)[number], Action>> = {
   private: "s3:PutObjectAcl",
 };
 
-type Place = Pick<FileVersion, "bucket" | "name">;
+type Place = Pick<ObjectVersion, "bucket" | "name">;
 
 /** `/files/<bucket>/?details=<name>`: GET shows the file, and POST carries out a form of that page. */
 export async function answerDetails(exchange: FileExchange, bucket: string, query: URLSearchParams): Promise<void> {
@@ -54,7 +54,7 @@ export async function answerDetails(exchange: FileExchange, bucket: string, quer
   if (!action) throw new CaskError("BAD_REQUEST", `action: expected one of ${FILE_ACTIONS.join(", ")}`);
   const acl = action === "public" ? "public-read" : action === "private" ? action : undefined;
   const [caller, asked] = [
-    withFacts(context.access.callerOf(req), { acl }),
+    withConditions(context.access.callerOf(req), { acl }),
     { action: NEEDED[action], bucket, scope: place.name },
   ];
   noteForAudit(req, { operation: action, verdict: { ...asked, ...context.access.decide(caller, asked), caller } });
@@ -79,16 +79,16 @@ async function show(
   { bucket, name }: Place,
   outcome: Pick<DetailsPage, "done" | "refused">,
 ): Promise<void> {
-  const { access, files } = context;
+  const { access, objects } = context;
   const [caller, signal] = [access.callerOf(req), closeSignal(res)];
   const may = (action: Action) =>
-    access.may(withFacts(caller, { prefix: name }), { action, bucket, scope: name, ...PAST });
+    access.may(withConditions(caller, { prefix: name }), { action, bucket, scope: name, ...PAST });
   const history = may("s3:ListBucketVersions")
     ? await historyOf(context, { bucket, name })
     : { versions: [], hasMore: false };
   const mayWrite = access.may(caller, { action: "s3:PutObject", bucket, scope: name });
   const page = { path: pathTo("buckets"), title: `${bucket}/${name}`, hasHeading: true };
-  const file = await files.findLatest(bucket, name).catch((error: unknown) => {
+  const file = await objects.findLatest(bucket, name).catch((error: unknown) => {
     if (hasCode(error, "NOT_FOUND") && history.versions.length > 0) return null;
     throw error;
   });
@@ -102,11 +102,11 @@ async function show(
   const replicas = parts?.map((part) => findReplicas(context, part.key, signal).catch(messageOf));
   const body = detailsPage({
     file: may("s3:GetObjectTagging") ? file : { ...file, details: { ...file.details, tags: undefined } },
-    isPublic: files.buckets.isPublic({ bucket, name, acl: file.details.acl }),
+    isPublic: objects.buckets.isPublic({ bucket, name, acl: file.details.acl }),
     isOpen: access.isOpenBucket(bucket),
     history,
     mayWrite,
-    targets: files.buckets
+    targets: objects.buckets
       .list()
       .filter((each) =>
         access.may(caller, { action: "s3:PutObject", bucket: each, scope: ANY_PREFIX, isNew: true, without: "bucket" }),
@@ -117,46 +117,46 @@ async function show(
   sendPage(context, res, { ...page, body, scripts: ["details.js"] });
 }
 
-async function historyOf({ files }: FileExchange["context"], { bucket, name }: Place): Promise<FileHistory> {
-  const page = await files.history.list(bucket, { prefix: name, withEnded: true, limit: VERSIONS_MAX_COUNT + 1 });
+async function historyOf({ objects }: FileExchange["context"], { bucket, name }: Place): Promise<FileHistory> {
+  const page = await objects.history.list(bucket, { prefix: name, withEnded: true, limit: VERSIONS_MAX_COUNT + 1 });
   const versions = page.files.filter((version) => version.name === name);
   return { versions: versions.slice(0, VERSIONS_MAX_COUNT), hasMore: versions.length > VERSIONS_MAX_COUNT };
 }
 
-async function setAccess({ context: { files } }: FileExchange, { bucket, name }: Place, isPublic: boolean) {
-  const settings = await files.bucketRequests.settings(bucket);
+async function setAccess({ context: { objects } }: FileExchange, { bucket, name }: Place, isPublic: boolean) {
+  const settings = await objects.bucketRequests.settings(bucket);
   const why = blocksPublicAcls(settings) ?? (ignoresPublicAcls(settings) && "the bucket ignores public ACLs");
   if (isPublic && why) throw new CaskError("BAD_REQUEST", `${why}; a client of S3 can change that`);
-  await files.setFacts(() => files.find(bucket, name), { acl: isPublic ? "public-read" : "private" });
+  await objects.setAttributes(() => objects.find(bucket, name), { acl: isPublic ? "public-read" : "private" });
 }
 
-async function setTags({ context: { files } }: FileExchange, { bucket, name }: Place, pairs: [string, string][]) {
+async function setTags({ context: { objects } }: FileExchange, { bucket, name }: Place, pairs: [string, string][]) {
   const isTooMany = pairs.length > OBJECT_TAGS_MAX_COUNT;
   const problem = isTooMany ? `at most ${OBJECT_TAGS_MAX_COUNT} tags are possible` : problemOfTags(pairs);
   if (problem) throw new CaskError("BAD_REQUEST", problem);
-  await files.setFacts(() => files.find(bucket, name), {
+  await objects.setAttributes(() => objects.find(bucket, name), {
     tags: pairs.length > 0 ? Object.fromEntries(pairs) : undefined,
   });
 }
 
 /** A move is a copy, and then a deletion if the file still has the copied content. */
 async function copy({ context, req, res }: FileExchange, from: Place, to: Place, isMove: boolean): Promise<void> {
-  const { access, files } = context;
+  const { access, objects } = context;
   const [caller, signal] = [access.callerOf(req), closeSignal(res)];
   checkBucket(to.bucket);
-  checkName(to.name);
+  checkObjectKey(to.name);
   await access.prepare(to.bucket);
   if (!access.may(caller, { action: "s3:PutObject", bucket: to.bucket, scope: to.name, isNew: true })) {
     throw new CaskError("FORBIDDEN", `your access key may not add ${to.bucket}/${to.name}`);
   }
-  const source = await files.findLatest(from.bucket, from.name);
+  const source = await objects.findLatest(from.bucket, from.name);
   const exists = () => new CaskError("PRECONDITION_FAILED", `${to.bucket}/${to.name} exists: choose another name`);
-  if (files.current(to.bucket, to.name)) throw exists();
-  const settings = await files.bucketRequests.settings(from.bucket);
+  if (objects.current(to.bucket, to.name)) throw exists();
+  const settings = await objects.bucketRequests.settings(from.bucket);
   const staysPublic =
     isMove && mayPublish(access, caller, to) && to.bucket === from.bucket && blocksPublicAcls(settings) === null;
   const acl = source.details.acl === "private" || staysPublic ? source.details.acl : undefined;
-  const expiresMs = files.ownExpiryMs(source);
+  const expiresMs = objects.ownExpiryMs(source);
   const file = { ...to, expected: "absent", uploader: caller.key?.name };
   const version = {
     ...source,
@@ -166,7 +166,7 @@ async function copy({ context, req, res }: FileExchange, from: Place, to: Place,
   };
   const store = async () =>
     isCopiedWhole(context, source)
-      ? files.copy(version, file, signal)
+      ? objects.copy(version, file, signal)
       : { version: await restoreInParts(context, version, signal, file), isNew: true };
   await copyAs({ context, ...caller, signal }, source, { ...to, expected: "absent" }, store).catch((error: unknown) => {
     throw hasCode(error, "PRECONDITION_FAILED") ? exists() : error;
@@ -175,7 +175,7 @@ async function copy({ context, req, res }: FileExchange, from: Place, to: Place,
   const verdict = { ...asked, ...access.decide(caller, asked), caller };
   auditItem(req, { ...to, verdict, source: `${from.bucket}/${from.name}`, status: 201 });
   if (!isMove) return;
-  await files.remove(from.bucket, from.name, etagOf(source), file.uploader).catch((error: unknown) => {
+  await objects.remove(from.bucket, from.name, etagOf(source), file.uploader).catch((error: unknown) => {
     if (!(error instanceof CaskError)) throw error;
     throw new CaskError(error.code, `the copy exists, but the original may still be there: ${error.message}`, error);
   });

@@ -1,6 +1,6 @@
 import type { ServerResponse } from "node:http";
 import { setImmediate as turn } from "node:timers/promises";
-import { type Caller, withFacts } from "../../access/caller.ts";
+import { type Caller, withConditions } from "../../access/caller.ts";
 import { PAST } from "../../access/route-questions.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
@@ -26,7 +26,7 @@ export async function showBuckets(
   query: URLSearchParams,
 ): Promise<void> {
   const { context, req, res } = exchange;
-  const { access, files } = context;
+  const { access, objects } = context;
   const [opened, text] = [query.get("bucket"), query.get("search") ?? query.get("prefix") ?? ""];
   if (opened !== null) {
     checkBucket(opened);
@@ -35,15 +35,15 @@ export async function showBuckets(
   const isAnywhere = query.has("search") && query.get("match") !== "start";
   if (text !== "") return search(exchange, { text, isAnywhere }, names);
   const caller = access.callerOf(req);
-  const totals = new Map(files.buckets.totals().map((total) => [total.bucket, total]));
+  const totals = new Map(objects.buckets.totals().map((total) => [total.bucket, total]));
   const buckets = [];
   // the bucket of a key may have no files yet
   const own = caller.key ? grantsOf(caller.key).flatMap(({ bucket }) => bucket ?? []) : [];
   for (const bucket of [...new Set([...names, ...own])].sort()) {
     const settings = access.may(caller, { action: "s3:GetBucketPolicy", bucket, without: "everybody" })
-      ? files.buckets.settings(bucket)
+      ? objects.buckets.settings(bucket)
       : null;
-    const visible = access.visibleNames(caller, { action: "s3:ListBucket", bucket, without: "bucket" });
+    const visible = access.listFilter(caller, { action: "s3:ListBucket", bucket, without: "bucket" });
     const shown = visible.isAll ? totals.get(bucket) : { prefixes: visible.prefixes };
     buckets.push({ bucket, files: 0, bytes: 0, ...shown, settings });
     await turn();
@@ -91,7 +91,7 @@ export async function showFiles(
     mayAdd: access.may(caller, { action: "s3:PutObject", bucket, scope: folder, isNew: true }),
   };
   const settings = access.may(caller, { action: "s3:GetBucketPolicy", bucket })
-    ? context.files.buckets.settings(bucket)
+    ? context.objects.buckets.settings(bucket)
     : null;
   const page = { bucket, prefix, entries, order, next, isDeleted: query.has("deleted"), maxUploadBytes, ...rights };
   const body = await filesPage({ ...page, settings });
@@ -111,7 +111,7 @@ export async function showSearch(exchange: FileExchange, bucket: string, query: 
 
 /** Shows the first files of each bucket that match, or the blob with this key. */
 async function search({ context, req, res }: FileExchange, asked: Search, buckets: readonly string[]): Promise<void> {
-  const { access, files } = context;
+  const { access, objects } = context;
   const [caller, hash, signal] = [access.callerOf(req), keyIn(asked.text), closeSignal(res)];
   if (hash) access.check(req, { action: "cask:Inspect", bucket: null }); // the page names nodes
   const blob = hash && (await findBlob(context, hash, signal));
@@ -122,13 +122,13 @@ async function search({ context, req, res }: FileExchange, asked: Search, bucket
   const found: FileTable[] = [];
   let [left, isComplete] = [SCANNED_MAX_COUNT, true];
   for (const bucket of buckets) {
-    const visible = access.visibleNames(withFacts(caller, { prefix }), {
+    const visible = access.listFilter(withConditions(caller, { prefix }), {
       action: "s3:ListBucket",
       bucket,
       without: "bucket",
     });
     if (!visible.overlaps(prefix)) continue;
-    const list: List = (part) => visible.list((some) => files.list(bucket, some), { ...part, prefix });
+    const list: List = (part) => visible.list((some) => objects.list(bucket, some), { ...part, prefix });
     const entries: Entry[] = [];
     let hasEnded = false;
     for await (const step of stepsOf(list, asked.isAnywhere ? left : FOUND_MAX_COUNT)) {
@@ -146,11 +146,11 @@ async function search({ context, req, res }: FileExchange, asked: Search, bucket
 }
 
 /** What a table of files shows and offers. */
-function rightsIn({ access, files }: HttpContext, caller: Caller, bucket: string, folder: string) {
+function rightsIn({ access, objects }: HttpContext, caller: Caller, bucket: string, folder: string) {
   return {
     mayWrite: access.may(caller, { action: "s3:DeleteObject", bucket, scope: folder }),
     mayInspect: access.may(caller, { action: "s3:ListBucketVersions", bucket, scope: ANY_PREFIX, ...PAST }),
-    isPublic: ({ name, file }: Entry) => files.buckets.isPublic({ bucket, name, acl: file?.acl }),
+    isPublic: ({ name, file }: Entry) => objects.buckets.isPublic({ bucket, name, acl: file?.acl }),
   };
 }
 

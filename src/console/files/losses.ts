@@ -6,13 +6,13 @@ import { SCANNED_MAX_COUNT, stepsOf } from "./long-lists.ts";
 
 /** Returns the files that new settings would delete at once, or null if there certainly are none. */
 export async function lossBy(
-  { files, clock }: HttpContext,
+  { objects, clock }: HttpContext,
   bucket: string,
   { ttlSeconds, maxBytes }: Partial<BucketSettings>,
 ): Promise<Loss | null> {
   if (!ttlSeconds && !maxBytes) return null;
-  const { bytes } = await files.bucketRequests.describe(bucket);
-  const former = files.buckets.rule(bucket);
+  const { bytes } = await objects.bucketRequests.describe(bucket);
+  const former = objects.buckets.rule(bucket);
   const isHarmless = ttlSeconds
     ? former.isForAll && ttlSeconds > (former.ttlSeconds ?? ttlSeconds)
     : bytes <= (maxBytes as number);
@@ -20,10 +20,10 @@ export async function lossBy(
   const untilMs = ttlSeconds ? clock.wallMs() - 1_000 * ttlSeconds : null;
   const found: { readonly usedMs: number; readonly sizeBytes: number }[] = [];
   let isComplete = false;
-  for await (const step of stepsOf((part) => files.list(bucket, part), SCANNED_MAX_COUNT)) {
+  for await (const step of stepsOf((part) => objects.list(bucket, part), SCANNED_MAX_COUNT)) {
     for (const file of step.files) {
       const { modifiedMs, usedMs = modifiedMs } = file.details;
-      const isAffected = untilMs === null || (modifiedMs <= untilMs && files.ownExpiryMs(file) === null);
+      const isAffected = untilMs === null || (modifiedMs <= untilMs && objects.ownExpiryMs(file) === null);
       if (isAffected) found.push({ usedMs, sizeBytes: file.sizeBytes });
     }
     isComplete = step.next === null;
@@ -40,16 +40,16 @@ export async function lossBy(
 
 /** Like `lossBy`, for a lifecycle rule that begins to apply. */
 export async function lossByRule(
-  { files, clock }: HttpContext,
+  { objects, clock }: HttpContext,
   bucket: string,
   rule: LifecycleRule,
 ): Promise<Loss | null> {
-  const { old } = await files.bucketRequests.describe(bucket);
+  const { old } = await objects.bucketRequests.describe(bucket);
   const hasOld = Boolean(old?.files) && rule.oldDays !== undefined;
   const loss = { files: 0, bytes: 0, isComplete: true, hasOld };
   if ((rule.days ?? rule.dateMs) !== undefined) {
     const { prefix = "" } = rule;
-    for await (const step of stepsOf((part) => files.list(bucket, { ...part, prefix }), SCANNED_MAX_COUNT)) {
+    for await (const step of stepsOf((part) => objects.list(bucket, { ...part, prefix }), SCANNED_MAX_COUNT)) {
       const due = step.files.filter(
         (file) => (expiryByRules([rule], file)?.atMs ?? Number.POSITIVE_INFINITY) <= clock.wallMs(),
       );

@@ -1,6 +1,6 @@
 import { setImmediate as turn } from "node:timers/promises";
-import type { VisibleNames } from "../../access/list-filter.ts";
-import type { FileVersion } from "../../metadata/object-version.ts";
+import type { ListFilter } from "../../access/list-filter.ts";
+import type { ObjectVersion } from "../../metadata/object-version.ts";
 import { timesOf } from "../../metadata/store/codec.ts";
 import type { ListQuery } from "../../objects/lookup.ts";
 import type { History } from "../../objects/versions/history.ts";
@@ -13,9 +13,9 @@ const MOMENTS_MAX_COUNT = 20;
 const PAUSE_MS = 1_000;
 
 /** Returns when files below a folder have changed, the latest first. Null if it has too many versions. */
-export async function momentsIn(history: Pick<History, "list">, visible: VisibleNames, bucket: string, prefix: string) {
+export async function momentsIn(history: Pick<History, "list">, visible: ListFilter, bucket: string, prefix: string) {
   const changes: [atMs: number, name: string][] = [];
-  let below: FileVersion | undefined;
+  let below: ObjectVersion | undefined;
   const all = (some: ListQuery) => history.list(bucket, { ...some, below, withEnded: true });
   for (let count = 0; count < VERSIONS_MAX_COUNT; count += STEP_COUNT) {
     const { files, next } = await visible.list(all, { prefix, from: below?.name ?? "", limit: STEP_COUNT });

@@ -1,8 +1,8 @@
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import { formatNumber } from "../../core/format.ts";
-import { nameAfter } from "../../metadata/object-key.ts";
+import { keyAfter } from "../../metadata/object-key.ts";
 import type { Listing } from "../../metadata/store/lists.ts";
-import type { ChangedFile } from "../../metadata/store/versions/point-in-time.ts";
+import type { ChangedObject } from "../../metadata/store/versions/point-in-time.ts";
 import type { ListQuery } from "../../objects/lookup.ts";
 import { AS_OF } from "../../protocol/files.ts";
 import { pathTo } from "../../protocol/routes.ts";
@@ -19,32 +19,32 @@ const TOO_LARGE = `This folder has more than ${formatNumber(VERSIONS_MAX_COUNT)}
 
 /** `GET /files/<bucket>/?as_of=<time>&prefix=<folder>` in a browser. Without a time: the present. */
 export async function showPast({ context, req, res }: FileExchange, bucket: string, query: URLSearchParams) {
-  const { access, files } = context;
-  const [caller, prefix, nowMs] = [access.callerOf(req), query.get("prefix") ?? "", files.backups.wallMs()];
+  const { access, objects } = context;
+  const [caller, prefix, nowMs] = [access.callerOf(req), query.get("prefix") ?? "", objects.backups.wallMs()];
   const folder = prefix.slice(0, prefix.lastIndexOf("/") + 1);
   const visible = admitList({ context, req }, bucket, "past", { prefix: folder });
   const isPresent = !query.get(AS_OF);
   const atMs = isPresent ? nowMs : timeIn(query);
   if (atMs > nowMs + 60_000) throw new CaskError("BAD_REQUEST", "that time is in the future: enter an earlier one");
-  const all = (some: ListQuery) => files.history.listAt(bucket, some, atMs);
+  const all = (some: ListQuery) => objects.history.listAt(bucket, some, atMs);
   const part = {
     prefix: folder,
     delimiter: "/",
-    from: nameAfter(query.get("after") ?? "", folder, "/"),
+    from: keyAfter(query.get("after") ?? "", folder, "/"),
     limit: PAGE_COUNT,
   };
-  const moments = await momentsIn(files.history, visible, bucket, folder);
+  const moments = await momentsIn(objects.history, visible, bucket, folder);
   let [changes, problem] = [NO_CHANGES, moments ? undefined : TOO_LARGE];
   try {
     if (moments && !isPresent)
-      changes = await visible.list((some) => files.history.listChanges(bucket, some, atMs), part);
+      changes = await visible.list((some) => objects.history.listChanges(bucket, some, atMs), part);
   } catch (error) {
     if (!hasCode(error, "DONT_KNOW")) throw error;
     problem = `Changes are not marked: ${messageOf(error)}.`;
   }
   const body = pastPage({
-    ...{ bucket, folder, atMs, isPresent, problem, keptSinceMs: files.history.keptSinceMs(bucket) },
-    ...merged(await visible.list(all, part), changes as Listing<ChangedFile>),
+    ...{ bucket, folder, atMs, isPresent, problem, keptSinceMs: objects.history.keptSinceMs(bucket) },
+    ...merged(await visible.list(all, part), changes as Listing<ChangedObject>),
     moments: moments ?? [],
     mayWrite: access.may(caller, { action: "s3:PutObject", bucket, scope: folder }),
     hasSettings: access.may(caller, { action: "s3:GetBucketPolicy", bucket }),
@@ -54,7 +54,7 @@ export async function showPast({ context, req, res }: FileExchange, bucket: stri
 }
 
 /** The page ends where the first of its two lists does. Folders come first. */
-function merged(then: Listing, changes: Listing<ChangedFile>) {
+function merged(then: Listing, changes: Listing<ChangedObject>) {
   const byName = (a: string, b: string) => Buffer.compare(Buffer.from(a), Buffer.from(b));
   const [after] = [then, changes].flatMap(({ next, last }) => (next === null ? [] : last)).sort(byName);
   const all = new Map<string, PastEntry>();

@@ -102,8 +102,8 @@ async function streamedFile(
 ): Promise<
   Pick<Upload, "complete"> & Pick<Form, "filename" | "type" | "close"> & { readonly chunks: AsyncIterable<Uint8Array> }
 > {
-  const part = Promise.withResolvers<FilePart>();
-  const onFile = (found: FilePart) => {
+  const part = Promise.withResolvers<ObjectPart>();
+  const onFile = (found: ObjectPart) => {
     parser.removeAllListeners("field");
     if (!parser.destroyed) part.resolve(found);
   };
@@ -140,10 +140,10 @@ async function* withErrors(file: Readable): AsyncGenerator<Uint8Array> {
 }
 
 type IsFile = BusboyConfig["isPartAFile"];
-type FilePart = Pick<Form, "filename" | "type"> & { readonly file: Readable };
+type ObjectPart = Pick<Form, "filename" | "type"> & { readonly file: Readable };
 
 /** `onFile` gets the first file named `file`. Other files are discarded. */
-function openParser(headers: IncomingHttpHeaders, onFile: (part: FilePart) => void, isFile?: IsFile): BusboyInstance {
+function openParser(headers: IncomingHttpHeaders, onFile: (part: ObjectPart) => void, isFile?: IsFile): BusboyInstance {
   const parser = newParser(headers, isFile);
   parser.once("partsLimit", () =>
     parser.destroy(new CaskError("BAD_REQUEST", `more than ${MULTIPART_PARTS_MAX_COUNT} parts`)),

@@ -1,7 +1,7 @@
 import type { IncomingHttpHeaders } from "node:http";
 import { CaskError } from "../../core/errors.ts";
-import { etagOf, type FileVersion } from "../../metadata/object-version.ts";
-import type { Files } from "../../objects/objects.ts";
+import { etagOf, type ObjectVersion } from "../../metadata/object-version.ts";
+import type { Objects } from "../../objects/objects.ts";
 import { parseDate } from "./dates.ts";
 
 export type Conditions = Pick<IncomingHttpHeaders, "if-match" | "if-none-match" | "if-unmodified-since" | "expect">;
@@ -12,22 +12,22 @@ interface Name {
 }
 
 /**
- * Returns what a change expects of a name, as `NewFile.expected` has it. Rejects with
+ * Returns what a change expects of a name, as `NewObject.expected` has it. Rejects with
  * PRECONDITION_FAILED. ETags may lack their quotes, as clients of S3 send them. `more`: a condition
  * for a file that exists.
  */
 export async function expectedBy(
-  files: Files,
+  objects: Objects,
   { bucket, name }: Name,
   conditions: Conditions,
-  more?: (version: FileVersion) => boolean,
+  more?: (version: ObjectVersion) => boolean,
 ): Promise<string | undefined> {
   const { "if-match": match, "if-none-match": noneMatch, "if-unmodified-since": since } = conditions;
   // A client that waits before it sends the body gets a refusal now.
   const isAsking = conditions.expect !== undefined && (match ?? noneMatch ?? since) !== undefined;
   const simple = more ? null : simpleCondition(conditions);
   if (simple !== null && !isAsking) return simple;
-  const shownNow = await files.expectation(bucket, name, (version) => {
+  const shownNow = await objects.expectation(bucket, name, (version) => {
     const shown = version && shownBy(version);
     return (
       isMeant(conditions, shown) &&
@@ -39,14 +39,14 @@ export async function expectedBy(
 }
 
 /** For requests that change the name later or never. Rejects as `expectedBy` does. */
-export async function checkNow(files: Files, name: Name, conditions: Conditions): Promise<void> {
-  await expectedBy(files, name, { ...conditions, expect: "100-continue" });
+export async function checkNow(objects: Objects, name: Name, conditions: Conditions): Promise<void> {
+  await expectedBy(objects, name, { ...conditions, expect: "100-continue" });
 }
 
 /** Returns null for conditions that only `expectedBy` can check. */
 function simpleCondition({ "if-match": match, "if-none-match": noneMatch, "if-unmodified-since": since }: Conditions) {
   const [tag = "", ...others] = match === undefined ? [] : tagsIn(match);
-  const isWord = tag === "absent" || tag === "present"; // `NewFile.expected` would take it for a condition
+  const isWord = tag === "absent" || tag === "present"; // `NewObject.expected` would take it for a condition
   if (tag !== "" && !isWord && others.length === 0 && noneMatch === undefined) return tag === "*" ? "present" : tag;
   if (match !== undefined || since !== undefined) return null;
   if (noneMatch === undefined) return undefined;
@@ -61,7 +61,7 @@ export interface Shown {
   readonly modifiedMs: number;
 }
 
-export function shownBy(version: FileVersion): Shown {
+export function shownBy(version: ObjectVersion): Shown {
   return { etag: etagOf(version), modifiedMs: version.details.modifiedMs };
 }
 

@@ -6,7 +6,7 @@ import type { Pattern } from "./pattern.ts";
 const TEXT_MAX_CHARS = 1_100;
 
 /** What conditions can ask about a request. */
-export interface Facts {
+export interface ConditionValues {
   readonly isSecure?: boolean;
   readonly prefix?: string | undefined;
   readonly delimiter?: string | undefined;
@@ -18,7 +18,7 @@ export interface Facts {
 }
 
 export interface Condition {
-  readonly fact: Exclude<keyof Facts, "isContinued">;
+  readonly fact: Exclude<keyof ConditionValues, "isContinued">;
   /** `absent` compares "true" or "false" with the values. */
   readonly test: "matches" | "differs" | "absent";
   readonly values: readonly Pattern[];
@@ -73,7 +73,7 @@ export interface Decision {
 }
 
 /** Decides each request of every API. Any Deny refuses; otherwise one Allow is needed. */
-export function evaluate(sources: Sources, question: Question, facts: Facts): Decision {
+export function evaluate(sources: Sources, question: Question, facts: ConditionValues): Decision {
   const { key, session, anonymous, bucket } = sources;
   const denies = (each: Statement) => each.denies === true && applies(each, question, facts);
   const denial = key.find(denies) ?? session?.find(denies) ?? bucket.find(denies);
@@ -85,7 +85,7 @@ export function evaluate(sources: Sources, question: Question, facts: Facts): De
   return { isAllowed: statement !== undefined, statement };
 }
 
-function applies(statement: Statement, question: Question, facts: Facts): boolean {
+function applies(statement: Statement, question: Question, facts: ConditionValues): boolean {
   if (!statement.actions.has(question.action)) return false;
   const { prefix, onlyAdds, fileAcl, conditions } = statement;
   const { scope, isNew, isWhole, file } = question;
@@ -116,7 +116,11 @@ function hasResource({ resources, denies, prefix, fileAcl }: Statement, { action
 }
 
 /** Returns undefined if another question about the request decides that. */
-function holds({ fact, test, values }: Condition, { action, scope }: Question, facts: Facts): boolean | undefined {
+function holds(
+  { fact, test, values }: Condition,
+  { action, scope }: Question,
+  facts: ConditionValues,
+): boolean | undefined {
   if (fact === "isSecure") return values.some((each) => each.matches(String(facts.isSecure === true)));
   const isOfList = fact === "prefix" || fact === "delimiter";
   if (scope === ANY_PREFIX || (facts.isContinued && !isOfList)) return undefined;

@@ -21,7 +21,7 @@ export const LIST_BUCKETS: Statement = {
 };
 
 /** Compiles the rights and prefixes of a key. */
-export function statementsOfRights(key: AccessKey, cacheSpaces: readonly string[]): Statement[] {
+export function statementsOfPermissions(key: AccessKey, cacheSpaces: readonly string[]): Statement[] {
   const isAnonymous = key.name === ANONYMOUS;
   const statements = grantsOf(key).flatMap((grant): Statement[] => {
     const { bucket, prefix, right } = grant;

@@ -6,11 +6,11 @@ import type { StepResult } from "../../core/async/worker.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import type { Logger } from "../../core/log.ts";
 import type { Random } from "../../core/random.ts";
-import { COMPARED_MAX_COUNT, type NamesComparison, type Place } from "../../peer/metadata-protocol.ts";
+import { COMPARED_MAX_COUNT, type MetadataComparison, type Place } from "../../peer/metadata-protocol.ts";
 import type { VersionRecord } from "../../peer/replication-protocol.ts";
 import { isIntactRecord } from "../store/codec.ts";
-import type { Directory } from "../store/metadata-store.ts";
-import type { Agreement } from "./replicator.ts";
+import type { MetadataStore } from "../store/metadata-store.ts";
+import type { Replicator } from "./replicator.ts";
 
 const PAGE_COUNT = 200;
 
@@ -21,9 +21,9 @@ const RETRY_MS = 2_000;
 
 const START: Place = { bucket: "", name: "" };
 
-export interface ComparisonOptions {
-  readonly directory: Directory;
-  readonly agreement: Pick<Agreement, "isReady">;
+export interface MetadataAntiEntropyOptions {
+  readonly metastore: MetadataStore;
+  readonly replicator: Pick<Replicator, "isReady">;
   readonly view: () => ClusterView;
   readonly random: Random;
   readonly log: Logger;
@@ -33,31 +33,31 @@ export interface ComparisonOptions {
  * Compares all names with those of other nodes, page by page, and replaces entries that a disk has
  * damaged. It reads through the same index as lookups do, so it also finds damage there.
  */
-export class Comparison {
-  private readonly options: ComparisonOptions;
+export class MetadataAntiEntropy {
+  private readonly options: MetadataAntiEntropyOptions;
   private after = START;
 
-  constructor(options: ComparisonOptions) {
+  constructor(options: MetadataAntiEntropyOptions) {
     this.options = options;
   }
 
   async step(): Promise<StepResult> {
-    const { agreement, view, random } = this.options;
+    const { replicator, view, random } = this.options;
     const { nodes, self } = view();
     const others = nodes.filter(({ uuid, live, peer }) => uuid !== self && live && peer.member);
     const peer = others[Math.floor(random.next() * others.length)]?.peer;
-    if (!agreement.isReady || !peer?.member) return { afterMs: RETRY_MS };
+    if (!replicator.isReady || !peer?.member) return { afterMs: RETRY_MS };
     const page = await this.page(this.after, PAGE_COUNT);
     const last = page.length === PAGE_COUNT ? (page.at(-1) as VersionRecord) : null;
     const until = last && { bucket: last.bucket, name: last.name };
     const compared = { after: this.after, until, digest: digestOf(page) };
-    const theirs = await peer.member.compareNames(compared).catch(unlessPeerFailed);
+    const theirs = await peer.member.compareMetadata(compared).catch(unlessPeerFailed);
     if (theirs === undefined) return { afterMs: RETRY_MS };
     if (theirs) await this.repair(theirs);
     // One of the two may have copied its list from the other, with the damage.
     if (!(theirs ?? page).every(isIntactRecord)) {
       for (const other of others.filter((node) => node.peer !== peer)) {
-        const third = await other.peer.member?.compareNames(compared).catch(unlessPeerFailed);
+        const third = await other.peer.member?.compareMetadata(compared).catch(unlessPeerFailed);
         if (third) await this.repair(third);
       }
     }
@@ -66,18 +66,18 @@ export class Comparison {
   }
 
   /** Answers another node: null if both have the same names, or those of this node. */
-  async answer({ after, until, digest }: NamesComparison): Promise<readonly VersionRecord[] | null> {
-    const { agreement } = this.options;
-    if (!agreement.isReady) throw new CaskError("DONT_KNOW", "the list of names of this node is not complete");
+  async answer({ after, until, digest }: MetadataComparison): Promise<readonly VersionRecord[] | null> {
+    const { replicator } = this.options;
+    if (!replicator.isReady) throw new CaskError("DONT_KNOW", "the list of names of this node is not complete");
     const own = await this.page(after, COMPARED_MAX_COUNT, until);
     return digestOf(own) === digest ? null : own;
   }
 
   private async page(after: Place, limit: number, until: Place | null = null): Promise<VersionRecord[]> {
-    const { directory } = this.options;
+    const { metastore } = this.options;
     const page: VersionRecord[] = [];
     for (let place = after; ; await turn()) {
-      const { versions, pausedAfter } = directory.table.page(place, limit - page.length, until, directory.beginSlice());
+      const { versions, pausedAfter } = metastore.table.page(place, limit - page.length, until, metastore.beginSlice());
       page.push(...versions);
       if (!pausedAfter) return page;
       place = pausedAfter;
@@ -86,14 +86,14 @@ export class Comparison {
 
   /** Changes that are on their way are no damage: this node has not seen their numbers. */
   private async repair(theirs: readonly VersionRecord[]): Promise<void> {
-    const { directory, log } = this.options;
-    const seen = directory.table.expanded(directory.table.seen());
+    const { metastore, log } = this.options;
+    const seen = metastore.table.expanded(metastore.table.versionVector());
     const expected = theirs.filter(({ series, number }) => number <= (seen[series] ?? 0));
-    const damaged = expected.filter((version) => directory.table.isDamaged(version));
+    const damaged = expected.filter((version) => metastore.table.isDamaged(version));
     if (damaged.length === 0) return;
     const names = damaged.slice(0, 3).map(({ bucket, name }) => `${bucket}/${name}`);
     log.error({ names }, `the disk has damaged ${damaged.length} entries of the list of names: they are restored`);
-    await directory.write("restoreDamaged", damaged);
+    await metastore.write("restoreDamaged", damaged);
   }
 }
 

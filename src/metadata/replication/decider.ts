@@ -5,8 +5,8 @@ import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import { keyOfBytes } from "../../core/key.ts";
 import type { Ballot, ConditionalChange } from "../../peer/replication-protocol.ts";
 import type { Condition, Verdict } from "../store/decisions.ts";
-import type { Names } from "../store/version-vectors.ts";
-import { type Currency, type CurrencyOptions, PATIENCE_MS } from "./freshness.ts";
+import type { KeyScope } from "../store/version-vectors.ts";
+import { type Freshness, type FreshnessOptions, PATIENCE_MS } from "./freshness.ts";
 import { DOUBT_MS, type Link } from "./link.ts";
 import type { Settling } from "./settling.ts";
 
@@ -19,8 +19,8 @@ const [PAUSE_MS, PAUSE_MAX_MS] = [100, 800];
 /** While a node waits for the decider, it checks at this interval that the decider still answers. */
 const PROBE_EVERY_MS = 200;
 
-export interface DeciderOptions extends CurrencyOptions {
-  readonly currency: Currency;
+export interface DeciderOptions extends FreshnessOptions {
+  readonly freshness: Freshness;
   readonly settling: Settling;
   /** Adds what the thread that writes can't know. */
   readonly conditionOf: (change: ConditionalChange) => Condition;
@@ -144,7 +144,7 @@ export class Decider {
 
   /** Finishes the proposal of a decider that has failed. */
   async finishProposal(): Promise<void> {
-    if (!this.options.directory.table.hasOpenProposal()) return;
+    if (!this.options.metastore.table.hasOpenProposal()) return;
     this.running ??= this.decideAll();
     await this.running;
   }
@@ -187,12 +187,12 @@ export class Decider {
 
   /** Answers the requests. Returns those that must be evaluated later. */
   private async decideBatch(batch: readonly Waiting[]): Promise<readonly Waiting[]> {
-    const { directory, members, settling, settled, conditionOf } = this.options;
+    const { metastore, members, settling, settled, conditionOf } = this.options;
     if (settled.needsLongSearch()) await settling.shortenSearch();
     const ballot = await this.prepare();
     if (ballot === "overtaken") return batch;
     const conditions = batch.map(({ change }) => conditionOf(change));
-    const { verdicts, slot } = await directory.write("propose", conditions, ballot);
+    const { verdicts, slot } = await metastore.write("propose", conditions, ballot);
     const isOvertaken = verdicts.includes("done") && ballot && !(await this.choose(ballot));
     if (isOvertaken && !(await this.wasChosen(slot, (batch[0] as Waiting).endMs))) return batch;
     // A refusal rests on rows, too. One that can't be settled may never be seen again.
@@ -206,12 +206,12 @@ export class Decider {
 
   /** Another decider may have finished the proposal of this node, or replaced it for good. Rejects if that is unknown. */
   private async wasChosen(slot: number, endMs: number): Promise<boolean> {
-    const { directory, members, clock } = this.options;
+    const { metastore, members, clock } = this.options;
     while (clock.nowMs() < endMs) {
       await this.pause();
-      const isFinished = directory.table.proposerOf(slot) !== undefined || (await this.prepare()) !== "overtaken";
-      const proposer = directory.table.proposerOf(slot);
-      if (proposer !== undefined) return proposer === members.life;
+      const isFinished = metastore.table.proposerOf(slot) !== undefined || (await this.prepare()) !== "overtaken";
+      const proposer = metastore.table.proposerOf(slot);
+      if (proposer !== undefined) return proposer === members.incarnation;
       if (isFinished) break;
     }
     throw overtaken();
@@ -222,29 +222,29 @@ export class Decider {
    * no ballot is of use, because there is no other node, or there are older ones.
    */
   private async prepare(): Promise<Ballot | null | "overtaken"> {
-    const { directory, members, currency, settling } = this.options;
+    const { metastore, members, freshness, settling } = this.options;
     if (members.isLearner) return "overtaken";
     const { seat } = members;
     const isPlain = members.nodes.length === 0 || members.older.length > 0;
     if (!isPlain && !members.isComplete) throw new CaskError("DONT_KNOW", "this node lacks names: use another one");
     await settling.assertReachable(isPlain ? "majority" : "ballot");
     const ballot = isPlain ? null : await members.takeBallot();
-    const silent = await currency.hear("deciding", ({ answer }) => isPlain || answer?.header?.isSaved === true);
+    const silent = await freshness.pull("deciding", ({ answer }) => isPlain || answer?.header?.isSaved === true);
     if (silent.length > 0) {
       throw new CaskError("DONT_KNOW", `too few nodes respond to decide; these do not: ${silent.join(", ")}`);
     }
     if (seat !== members.seat || members.delegates || (ballot && ballot !== members.ballot)) return "overtaken";
-    if (!directory.table.hasOpenProposal()) return ballot;
-    if (ballot) await directory.write("proposeAgain", ballot);
-    else await directory.write("choose", null);
+    if (!metastore.table.hasOpenProposal()) return ballot;
+    if (ballot) await metastore.write("proposeAgain", ballot);
+    else await metastore.write("choose", null);
     return !ballot || (await this.choose(ballot)) ? ballot : "overtaken";
   }
 
   /** The proposal is chosen if a majority has stored it, and none of them knew a greater ballot by then. */
   private async choose(ballot: Ballot): Promise<boolean> {
-    const { directory, members, settling } = this.options;
+    const { metastore, members, settling } = this.options;
     await settling.settle("ballot");
-    return ballot === members.ballot && directory.write("choose", ballot);
+    return ballot === members.ballot && metastore.write("choose", ballot);
   }
 }
 
@@ -258,7 +258,7 @@ function answer({ resolve, reject }: Waiting, verdict: Verdict, copies: number):
   }
 }
 
-function namesOf({ bucket, name, isOfHistory = false }: Condition): Names {
+function namesOf({ bucket, name, isOfHistory = false }: Condition): KeyScope {
   return { bucket, name, hasHistory: () => isOfHistory };
 }
 

@@ -32,7 +32,7 @@ export class Delegation {
   }
 
   /** Returns whether this node now has each change that was settled before the call. */
-  async becomeCurrent(patienceMs: number): Promise<boolean> {
+  async readBarrier(patienceMs: number): Promise<boolean> {
     const { exchange, clock } = this.options;
     const [turn, askedMs] = [++exchange.turn, clock.nowMs()];
     return this.askVoters(patienceMs, async (link) => {

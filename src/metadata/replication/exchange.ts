@@ -15,7 +15,7 @@ import {
   type Header,
   type Vector,
 } from "../../peer/replication-protocol.ts";
-import type { Directory } from "../store/metadata-store.ts";
+import type { MetadataStore } from "../store/metadata-store.ts";
 import { marksIn } from "../store/version-vectors.ts";
 import { IncomingChanges, type IncomingOptions, LONG_ANSWER_PARTS_COUNT } from "./incoming-changes.ts";
 import { Link } from "./link.ts";
@@ -33,7 +33,7 @@ const LEAVE_WAIT_MS = 300;
 export const OLD_COPY_WAIT_MS = 500;
 
 export interface ExchangeOptions extends IncomingOptions, MembersOptions {
-  readonly directory: Directory;
+  readonly metastore: MetadataStore;
   readonly members: Members;
   readonly settled: Settled;
 }
@@ -50,7 +50,7 @@ export class Exchange {
   /** Called when an announcement has changed settings. The confirmation waits for it. */
   onSettings: () => Promise<void> = async () => undefined;
   /** What this node does for one that delegates. They resolve as the methods of `Delegation` do. */
-  forLearners = { becomeCurrent: async (_isOften: boolean) => false, settle: async () => 0 };
+  forLearners = { readBarrier: async (_isOften: boolean) => false, settle: async () => 0 };
   private readonly options: ExchangeOptions;
   private readonly links = new Map<string, Link>();
   private readonly startedMs: number;
@@ -130,7 +130,7 @@ export class Exchange {
   }
 
   private async fetch(uuid: string, peer: MemberRequests): Promise<void> {
-    const { directory, members, settled, clock, view } = this.options;
+    const { metastore, members, settled, clock, view } = this.options;
     const link = this.link(uuid);
     const { wantsCurrent } = link;
     link.wantsCurrent = undefined;
@@ -145,7 +145,7 @@ export class Exchange {
         this.noteAnswer(uuid, end.header, end.seen);
         isComplete = !end.lacksNames && !members.learns(uuid) && !isLearnerIn(end.header?.seats, uuid);
         link.isComplete = isComplete;
-        directory.clock.compare(uuid, end.wallMs, asked.askedMs);
+        metastore.clock.compare(uuid, end.wallMs, asked.askedMs);
       };
       await peer.fetchChanges({ ...request, wantsCurrent }, (parts) => use(parts, onEnd));
       const { header, hasLease = false } = end;
@@ -158,9 +158,9 @@ export class Exchange {
 
   /** Names the retired series too, unless that node knows they are retired. It would send all their rows otherwise. */
   private seenFor(link: Link): Vector {
-    const { table } = this.options.directory;
-    const seen = table.seen();
-    const isKnown = (mark: string) => link.life !== undefined && mark in link.seen;
+    const { table } = this.options.metastore;
+    const seen = table.versionVector();
+    const isKnown = (mark: string) => link.incarnation !== undefined && mark in link.versionVector;
     return marksIn(seen).every(isKnown) ? seen : table.expanded(seen);
   }
 
@@ -169,9 +169,9 @@ export class Exchange {
     peer: MemberRequests,
     wish: Pick<Announcement, "wantsSettled"> = {},
   ): Promise<Confirmation> {
-    const { directory, settled, view } = this.options;
+    const { metastore, settled, view } = this.options;
     const link = this.link(uuid);
-    const { seen = directory.table.seen(), ...carried } = this.rowsFor(link);
+    const { seen = metastore.table.versionVector(), ...carried } = this.rowsFor(link);
     const announcement = { from: view().self, header: this.header(), seen, settled: settled.below(seen) };
     try {
       const confirmation = await peer.announceChanges({ ...announcement, ...carried, ...wish });
@@ -185,12 +185,12 @@ export class Exchange {
 
   /** What a fetch of that node would get, if that is little. */
   private rowsFor(link: Link): Pick<Announcement, "seen" | "since" | "versions"> {
-    if (link.life === undefined || link.isLate) return {};
-    const [first] = this.options.directory.table.answer(link.seen, 0);
+    if (link.incarnation === undefined || link.isLate) return {};
+    const [first] = this.options.metastore.table.answer(link.versionVector, 0);
     const { versions = [], end } = first ?? {};
     const chars = versions.reduce((sum, { name, details }) => sum + name.length + details.length, 0);
     if (!end || end.isComplete || end.retired || chars > CARRIED_MAX_CHARS) return {};
-    return { seen: end.seen, since: below(end.seen, link.seen), versions };
+    return { seen: end.seen, since: below(end.seen, link.versionVector), versions };
   }
 
   private noteAnswer(uuid: string, header: Header | undefined, seen: Vector): Link {
@@ -207,7 +207,7 @@ export class Exchange {
   private note(uuid: string, header: Header | undefined): Link {
     const link = this.link(uuid);
     this.options.members.note(uuid, header);
-    link.life = header?.life;
+    link.incarnation = header?.life;
     if (header) Object.assign(link, { isComplete: header.isComplete, answers: header.answers ?? {} });
     return link;
   }
@@ -219,7 +219,7 @@ export class Exchange {
 
   /** Answers another node's `fetchChanges`. One that this node does not know gets rows, but no promise. */
   async answerFetch({ member, seen, header, wantsCurrent }: ChangesRequest): Promise<Generator<ChangesPart>> {
-    const { directory, members, view } = this.options;
+    const { metastore, members, view } = this.options;
     // An older node does not know what its marks stand for, so it gets the long vector.
     const since = header ? seen : { ...seen, ...Object.fromEntries(marksIn(seen).map((mark) => [mark, 0])) };
     if (!view().node(member)?.peer.member) return this.changesFor(undefined, since);
@@ -230,11 +230,11 @@ export class Exchange {
     // It reaches this node, so try the other direction again. An idle node would send no request by itself.
     if (link.isSilent) link.fetch.run().catch(() => undefined);
     // It has caught up. It gets leases again if it can also be reached.
-    if (link.isLate && covers(seen, directory.table.seen())) link.announce.run().catch(() => undefined);
+    if (link.isLate && covers(seen, metastore.table.versionVector())) link.announce.run().catch(() => undefined);
     const isInDoubt = () => members.isComplete && this.mayBeOldCopy(link, seen);
     if (isInDoubt()) await untilAny(this.options.clock, OLD_COPY_WAIT_MS, [link.fetch.run()], () => !isInDoubt());
     const isCurrent =
-      wantsCurrent && !members.delegates && (await this.forLearners.becomeCurrent(wantsCurrent === "often"));
+      wantsCurrent && !members.delegates && (await this.forLearners.readBarrier(wantsCurrent === "often"));
     await members.saved();
     // An older node would take a learner for a witness.
     return this.changesFor(link, since, isInDoubt() || (members.isLearner && !header?.seats), isCurrent);
@@ -245,7 +245,7 @@ export class Exchange {
    * reveals whether this list was put back from a copy, or a power cut has undone the begin of an upload.
    */
   private mayBeOldCopy({ answer }: Link, seen: Vector): boolean {
-    const { owner, table } = this.options.directory;
+    const { owner, table } = this.options.metastore;
     if (answer) return false;
     const own = Object.keys(seen).filter((series) => series.startsWith(owner));
     return !table.has(Object.fromEntries([...own, ...marksIn(seen)].map((series) => [series, seen[series] ?? 0])));
@@ -258,16 +258,16 @@ export class Exchange {
     isInDoubt = false,
     isCurrent = false,
   ): Generator<ChangesPart> {
-    const { directory, settled, members } = this.options;
+    const { metastore, settled, members } = this.options;
     // Before the table is read: the ballot is a promise about later rows.
     const header = { ...this.header(), ...(isInDoubt && { isComplete: false }) };
     const lacksNames = isInDoubt || !members.isComplete;
-    const areVoters = link?.life !== undefined && !members.isLearner && !members.learns(link.uuid);
+    const areVoters = link?.incarnation !== undefined && !members.isLearner && !members.learns(link.uuid);
     // An incomplete list can't use a lease, but changes would wait for it.
     const hasLease = areVoters && link.isComplete && link.giveLease();
     if (areVoters && !link.isComplete && !lacksNames) link.noteNewcomer(this.startedMs);
     let count = 0;
-    for (const { versions, end } of directory.changes(seen)) {
+    for (const { versions, end } of metastore.changes(seen)) {
       // It lets others answer for names meanwhile, so changes need not wait for it.
       if (link && !end && (++count === LONG_ANSWER_PARTS_COUNT || !link.isComplete)) link.isLate = true;
       const more = end && {
@@ -283,23 +283,24 @@ export class Exchange {
 
   /** Resolves when all that was announced is on the disk of this node. */
   async answerAnnouncement(announcement: Announcement): Promise<Confirmation> {
-    const { directory, members, settled } = this.options;
+    const { metastore, members, settled } = this.options;
     const { from, header, seen } = announcement;
     this.assertKnown(from);
     const link = this.link(from);
     // A message of an earlier start may arrive after its rows were deleted and forgotten.
-    const isProven = header !== undefined && header.life === link.life && header.life === link.answer?.header?.life;
+    const isProven =
+      header !== undefined && header.life === link.incarnation && header.life === link.answer?.header?.life;
     if (announcement.isLeaving) {
-      if (header?.life === link.life) link.takeLeaseBack();
+      if (header?.life === link.incarnation) link.takeLeaseBack();
       return {};
     }
     this.note(from, header);
-    const { settingsChanges } = directory;
+    const { recordChanges } = metastore;
     if (seen && isProven) await this.storeCarried(announcement, seen);
-    if (!seen || !directory.table.has(seen)) await this.fetchFrom(from);
-    const own = directory.table.seen();
-    if (seen && !directory.table.has(seen)) throw new CaskError("DONT_KNOW", `${from} no longer has what it announced`);
-    if (settingsChanges !== directory.settingsChanges) await this.onSettings();
+    if (!seen || !metastore.table.has(seen)) await this.fetchFrom(from);
+    const own = metastore.table.versionVector();
+    if (seen && !metastore.table.has(seen)) throw new CaskError("DONT_KNOW", `${from} no longer has what it announced`);
+    if (recordChanges !== metastore.recordChanges) await this.onSettings();
     await Promise.all([seen && settled.add({ ...seen, ...announcement.settled }), members.saved()]);
     const more = Object.entries(own).filter(([series, number]) => number > (seen?.[series] ?? 0));
     const done = announcement.wantsSettled && !members.delegates && { settledCopies: await this.forLearners.settle() };
@@ -307,8 +308,8 @@ export class Exchange {
   }
 
   private async storeCarried({ from, since, versions }: Announcement, seen: Vector): Promise<void> {
-    this.link(from).seen = seen;
-    if (!versions || !this.options.directory.table.has({ ...seen, ...since })) return;
+    this.link(from).versionVector = seen;
+    if (!versions || !this.options.metastore.table.has({ ...seen, ...since })) return;
     const end = { seen, purged: {}, isComplete: false, wallMs: 0, lacksNames: false };
     await this.incoming.storeCarried({ versions, end });
   }

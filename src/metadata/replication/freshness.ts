@@ -12,7 +12,7 @@ const CUT_OFF_PATIENCE_MS = 100;
 /** After this time without a request, it waits as long as before. */
 const CUT_OFF_MS = 60_000;
 
-export interface CurrencyOptions extends ExchangeOptions {
+export interface FreshnessOptions extends ExchangeOptions {
   readonly exchange: Exchange;
   readonly delegation: Delegation;
 }
@@ -26,26 +26,26 @@ export interface CurrencyOptions extends ExchangeOptions {
  * - `keys`: so many that one of them has each change that was written with the quorum `majority` (decision 098).
  * - `all`: all nodes, also candidates and learners.
  */
-export type Heard = "quorum" | "majority" | "deciding" | "keys" | "all";
+export type PullScope = "quorum" | "majority" | "deciding" | "keys" | "all";
 
 /** Whether a node has answered in the way that the caller needs. */
 type HasAnswered = (link: Link) => boolean;
 
 /** Makes this node *current*: it then has every change that was settled before it began. */
-export class Currency {
-  /** When the last `hear("keys")` began that this node counted itself. It stays valid if the node resigns. */
-  keysHeardMs = Number.NEGATIVE_INFINITY;
-  private readonly options: CurrencyOptions;
+export class Freshness {
+  /** When the last `pull("keys")` began that this node counted itself. It stays valid if the node resigns. */
+  iamPulledMs = Number.NEGATIVE_INFINITY;
+  private readonly options: FreshnessOptions;
   private readonly fetching = new SharedRun(() => this.fetchFromEnough());
   private failedMs = Number.NEGATIVE_INFINITY;
   private hasWaitedForAll = false;
 
-  constructor(options: CurrencyOptions) {
+  constructor(options: FreshnessOptions) {
     this.options = options;
   }
 
   /** True if this node is current without a request: no change is settled without it. */
-  get isGiven(): boolean {
+  get isCurrent(): boolean {
     const { members, exchange } = this.options;
     if (!members.isComplete || !members.areKnown || members.isLearner) return false;
     const { others } = members;
@@ -74,8 +74,8 @@ export class Currency {
   }
 
   /** Resolves with the nodes that may know more, which are none if this node is current. */
-  async become(): Promise<readonly string[]> {
-    return this.isGiven ? [] : this.fetching.run();
+  async readBarrier(): Promise<readonly string[]> {
+    return this.isCurrent ? [] : this.fetching.run();
   }
 
   private async fetchFromEnough(): Promise<readonly string[]> {
@@ -83,8 +83,8 @@ export class Currency {
       await this.options.exchange.fetchUntil(() => !this.mayBeOldCopy, OLD_COPY_WAIT_MS);
       this.hasWaitedForAll = true;
     }
-    let silent = await this.hear("quorum");
-    if (silent.length > 0 && (await this.outlastsRemoved(silent.length))) silent = await this.hear("quorum");
+    let silent = await this.pull("quorum");
+    if (silent.length > 0 && (await this.outlastsRemoved(silent.length))) silent = await this.pull("quorum");
     this.failedMs = silent.length > 0 ? this.options.clock.nowMs() : Number.NEGATIVE_INFINITY;
     return silent;
   }
@@ -100,21 +100,21 @@ export class Currency {
   }
 
   /** Fetches from all nodes until enough have answered. No lease counts. Resolves as `lacking` does. */
-  async hear(whom: Heard, counts: HasAnswered = () => true): Promise<readonly string[]> {
+  async pull(whom: PullScope, counts: HasAnswered = () => true): Promise<readonly string[]> {
     const { members, delegation } = this.options;
     const patienceMs = whom === "quorum" || whom === "deciding" ? this.patienceMs : PATIENCE_MS;
     if (whom === "all" || !members.delegates) {
       const [{ seat }, begunMs] = [members, this.options.clock.nowMs()];
       const silent = await this.count(whom, counts, patienceMs);
       const isValid = seat === members.seat && !members.delegates;
-      if (isValid && whom === "keys" && silent.length === 0) this.keysHeardMs = begunMs;
+      if (isValid && whom === "keys" && silent.length === 0) this.iamPulledMs = begunMs;
       if (isValid || whom === "all") return silent;
     }
-    if (await delegation.becomeCurrent(patienceMs)) return [];
+    if (await delegation.readBarrier(patienceMs)) return [];
     return [`most of the voters (${members.nodes.map(({ baseUrl }) => baseUrl).join(", ")})`];
   }
 
-  private async count(whom: Heard, counts: HasAnswered, patienceMs: number): Promise<readonly string[]> {
+  private async count(whom: PullScope, counts: HasAnswered, patienceMs: number): Promise<readonly string[]> {
     const { exchange, clock, members } = this.options;
     let silent = this.lacking(whom, () => false);
     if (silent.length === 0) return silent;
@@ -135,7 +135,7 @@ export class Currency {
    * Returns the nodes that are silent, or none if enough have answered. An incomplete member counts as silent, also
    * this one. But if all nodes have answered, nobody knows more.
    */
-  lacking(whom: Heard, hasAnswered: HasAnswered): string[] {
+  lacking(whom: PullScope, hasAnswered: HasAnswered): string[] {
     const { members, exchange, view } = this.options;
     if (!members.areKnown) return ["the members that this node has not met yet"];
     const links = whom === "all" ? [] : members.others.map((uuid) => exchange.link(uuid));
@@ -149,11 +149,11 @@ export class Currency {
     return unanswered.map(({ uuid }) => view().node(uuid)?.baseUrl ?? `the removed node ${uuid}`);
   }
 
-  private linksFor(whom: Heard): Link[] {
+  private linksFor(whom: PullScope): Link[] {
     return whom === "all" ? this.options.exchange.everyone : this.options.exchange.all;
   }
 
-  private tooManySilent(whom: Heard): number {
+  private tooManySilent(whom: PullScope): number {
     const { count, majority, leastQuorum: quorum } = this.options.members;
     const half = count - majority + 1;
     return { quorum, majority: half, deciding: Math.min(quorum, half), keys: Math.max(quorum, majority), all: 0 }[whom];

@@ -1,11 +1,11 @@
 import type { ViewNode } from "../../cluster/cluster-view.ts";
-import { type CurrencyOptions, PATIENCE_MS } from "./freshness.ts";
+import { type FreshnessOptions, PATIENCE_MS } from "./freshness.ts";
 
 /**
  * Resolves with what a draining node waits for, or with null once no quorum depends on it. A voter stops counting a
  * resigned node only after it has fetched all its metadata, so the vote and the metadata are handed over together.
  */
-export async function pendingHandover(options: CurrencyOptions): Promise<string | null> {
+export async function pendingHandover(options: FreshnessOptions): Promise<string | null> {
   const { members, exchange, view } = options;
   const turn = exchange.turn + 1;
   await exchange.fetchUntil(() => false, PATIENCE_MS);

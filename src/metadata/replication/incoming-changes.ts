@@ -4,7 +4,7 @@ import { WAIT_MAX_MS } from "../../core/async/request-limit.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import type { ChangesEnd, ChangesPart, VersionRecord } from "../../peer/replication-protocol.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
-import type { Directory } from "../store/metadata-store.ts";
+import type { MetadataStore } from "../store/metadata-store.ts";
 import { DELETED_BLOBS, PURGED_FILES, SIDECARS } from "../store/schema.ts";
 
 /** A node that needs longer to store changes does not know them meanwhile. */
@@ -19,7 +19,7 @@ export const LONG_ANSWER_PARTS_COUNT = 5;
 const ASK_RETRY_MS = 1_000;
 
 export interface IncomingOptions {
-  readonly directory: Pick<Directory, "apply" | "table">;
+  readonly metastore: Pick<MetadataStore, "apply" | "table">;
   /** Called when another node reports that an operator deleted a blob, or purged deleted files. */
   readonly onRemoval: () => void;
   /** Called before an answer is stored. Rejects if the member's address leads to another cluster. */
@@ -102,14 +102,14 @@ export class IncomingChanges {
 
   /** Stores the rows of an announcement. If the disk fails or is slow, the caller fetches them, which notes that. */
   async storeCarried(part: ChangesPart): Promise<void> {
-    const { directory, clock, onRemoval } = this.options;
-    const storing = directory.apply([part]).then(() => part.versions.some(isRemoval) && onRemoval());
+    const { metastore, clock, onRemoval } = this.options;
+    const storing = metastore.apply([part]).then(() => part.versions.some(isRemoval) && onRemoval());
     await untilAny(clock, APPLY_SLOW_MS, [storing], () => false);
   }
 
   private async receive(uuid: string, received: ReceivedNames, ask: (use: Use) => Promise<unknown>): Promise<void> {
-    const { directory, clock } = this.options;
-    const { table } = directory;
+    const { metastore, clock } = this.options;
+    const { table } = metastore;
     this.withNews.delete(uuid);
     const noteUnstored = () => {
       if (this.withNews.has(uuid)) received.names = null;
@@ -119,7 +119,7 @@ export class IncomingChanges {
     try {
       await ask((parts, onEnd) => {
         cancel = clock.timer(APPLY_SLOW_MS, noteUnstored); // only now: a node that can't be reached is merely silent
-        return directory.apply(this.noted(uuid, received, parts, onEnd), table);
+        return metastore.apply(this.noted(uuid, received, parts, onEnd), table);
       });
       // Changes that were announced while the disk was slow need another run, which has begun.
       if (this.unstored.has(uuid) && this.withNews.has(uuid)) noteUnstored();

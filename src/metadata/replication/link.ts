@@ -53,7 +53,7 @@ export class Link {
   /** `Answer.turn` of the last answer for which it became current. */
   currentTurn = 0;
   /** The changes that it showed last. */
-  seen: Vector = {};
+  versionVector: Vector = {};
   isComplete = false;
   answer: Answer | undefined;
   /** It did not confirm an announcement in time. It gets no lease until it does, and changes don't wait for it. */
@@ -67,7 +67,7 @@ export class Link {
   /** Which nodes answer it, as it said last. */
   answers: Answers = {};
   /** The start of that node from which the last message came. */
-  life: string | undefined;
+  incarnation: string | undefined;
   private readonly clock: Clock;
   private givenMs = Number.NEGATIVE_INFINITY;
   /** Counts like `givenMs`: that node may have a lease from an earlier start of this one, or not know this one yet. */

@@ -5,7 +5,7 @@ import { SharedRun } from "../../core/async/shared-run.ts";
 import type { Random } from "../../core/random.ts";
 import { type Ballot, compareBallots, type Header, joinVectors, type Role } from "../../peer/replication-protocol.ts";
 import type { ClockView } from "../store/cluster-clock.ts";
-import type { Directory } from "../store/metadata-store.ts";
+import type { MetadataStore } from "../store/metadata-store.ts";
 import { isLearnerIn, type Seats, VOTERS_MAX_COUNT } from "./voters.ts";
 
 /** An answer waits so long for the disk. After that, it says that the header is not saved. */
@@ -14,7 +14,7 @@ const SAVE_WAIT_MS = 500;
 const LIFE_BYTES = 6;
 
 export interface MembersOptions {
-  readonly directory: Directory;
+  readonly metastore: MetadataStore;
   readonly view: () => ClusterView;
   /** Whether an operator has removed the node. */
   readonly isRemoved: (uuid: string) => boolean;
@@ -55,7 +55,7 @@ export interface RoundStart {
 /** Who the members are, their quorums, and the greatest ballot. These travel in the header of each message. */
 export class Members {
   /** Distinguishes this start of the node from all others. */
-  readonly life: string;
+  readonly incarnation: string;
   private readonly options: MembersOptions;
   private readonly saving = new SharedRun(() => this.saveNow());
   private state: Saved;
@@ -67,8 +67,8 @@ export class Members {
 
   constructor(options: MembersOptions) {
     this.options = options;
-    this.life = options.random.hex(LIFE_BYTES);
-    this.state = options.directory.table.recall<Saved>("members") ?? this.firstState();
+    this.incarnation = options.random.hex(LIFE_BYTES);
+    this.state = options.metastore.table.recall<Saved>("members") ?? this.firstState();
     this.onDisk = this.state;
   }
 
@@ -76,14 +76,14 @@ export class Members {
   private firstState(): Saved {
     const { writeQuorum, leastReplicas, self } = this.options.view();
     const fresh = { leastQuorum: writeQuorum, toldQuorum: writeQuorum, ballot: { number: 0, life: "" } };
-    if (!this.options.directory.isComplete) return { ...fresh, members: [], older: [] };
+    if (!this.options.metastore.isComplete) return { ...fresh, members: [], older: [] };
     const older = this.options.view().nodes.flatMap(({ uuid, peer }) => (peer.member ? uuid : []));
     return { ...fresh, members: [self, ...older], older, leastQuorum: leastReplicas };
   }
 
   /** False while the list of this node may lack what it has confirmed: it is new, was lost, or was put back. */
   get isComplete(): boolean {
-    return this.options.directory.isComplete && !this.state.isJoining;
+    return this.options.metastore.isComplete && !this.state.isJoining;
   }
 
   /** The other nodes that have names. Go nodes have none. */
@@ -153,9 +153,9 @@ export class Members {
   }
 
   async markComplete(): Promise<void> {
-    const { directory } = this.options;
+    const { metastore } = this.options;
     if (this.state.isJoining) this.change({ isJoining: false });
-    if (!directory.isComplete) await Promise.all([directory.write("noteBirth"), directory.write("markComplete")]);
+    if (!metastore.isComplete) await Promise.all([metastore.write("noteBirth"), metastore.write("markComplete")]);
   }
 
   /** The other members, also removed ones that still count. All nodes, as long as no member is known. */
@@ -240,7 +240,7 @@ export class Members {
   }
 
   header(): Header {
-    const { life, quorum, leastQuorum, ballot, isComplete, removed, state } = this;
+    const { incarnation: life, quorum, leastQuorum, ballot, isComplete, removed, state } = this;
     const roleOf = (uuid: string): Role =>
       state.older.includes(uuid) ? "older" : state.members.includes(uuid) ? "member" : "candidate";
     const roles = [this.options.view().ownNode, ...this.nodes].map(({ uuid }) => [uuid, roleOf(uuid)]);
@@ -332,7 +332,7 @@ export class Members {
 
   /** Returns a ballot of this start that is greater than all that it has heard of, when that is on disk. */
   async takeBallot(): Promise<Ballot> {
-    const { life } = this;
+    const { incarnation: life } = this;
     if (this.ballot.life !== life) this.change({ ballot: { number: this.ballot.number + 1, life } });
     const { ballot } = this;
     if (this.onDisk.ballot !== ballot) await this.saving.run();
@@ -376,7 +376,7 @@ export class Members {
 
   private async saveNow(): Promise<void> {
     const { state } = this;
-    await this.options.directory.write("remember", "members", state);
+    await this.options.metastore.write("remember", "members", state);
     this.onDisk = state;
   }
 }

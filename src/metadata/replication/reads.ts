@@ -1,15 +1,15 @@
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Api, StaleReads } from "../object-version.ts";
 import type { Listing } from "../store/lists.ts";
-import type { Names } from "../store/version-vectors.ts";
-import type { Currency, CurrencyOptions } from "./freshness.ts";
-import type { NamesElsewhere, Question } from "./remote-reads.ts";
+import type { KeyScope } from "../store/version-vectors.ts";
+import type { Freshness, FreshnessOptions } from "./freshness.ts";
+import type { Question, RemoteReads } from "./remote-reads.ts";
 import type { Settling } from "./settling.ts";
 
-export interface ReadsOptions extends CurrencyOptions {
-  readonly currency: Currency;
+export interface ReadsOptions extends FreshnessOptions {
+  readonly freshness: Freshness;
   readonly settling: Settling;
-  readonly elsewhere: Pick<NamesElsewhere, "ask">;
+  readonly elsewhere: Pick<RemoteReads, "ask">;
   readonly staleReads: () => StaleReads;
 }
 
@@ -18,7 +18,7 @@ export type Query<T> = () => T | Promise<T>;
 
 export interface ReadOptions<T> {
   /** The result rests on the rows of these names, so they are settled before it counts. */
-  readonly names?: Names;
+  readonly names?: KeyScope;
   /** What is read, for the message of DONT_KNOW: "the file". */
   readonly what?: string;
   /** Lets another node answer while the list of this one is not ready. */
@@ -27,7 +27,7 @@ export interface ReadOptions<T> {
   readonly stale?: { readonly api: Api; readonly mark?: (result: NonNullable<T>) => T } | undefined;
 }
 
-/** `Agreement.read`. */
+/** `Replicator.read`. */
 export class Reads {
   /** Answers that may have been out of date, and when the last one was given. */
   readonly stale = { count: 0, lastMs: Number.NEGATIVE_INFINITY };
@@ -43,17 +43,17 @@ export class Reads {
   }
 
   async read<T>(query: Query<T>, options: ReadOptions<T>): Promise<T> {
-    const { currency, settled, settling } = this.options;
+    const { freshness, settled, settling } = this.options;
     const { elsewhere, what, names } = options;
     const wasReady = this.isReady;
-    let silent = !wasReady && elsewhere ? undefined : currency.isGiven ? [] : await currency.become();
+    let silent = !wasReady && elsewhere ? undefined : freshness.isCurrent ? [] : await freshness.readBarrier();
     // It may have just learned that it lacks many changes, or can't store them.
     if (elsewhere && silent?.length !== 0 && (!wasReady || !this.isReady)) {
       const answer = await this.askOrWait(elsewhere.question);
       if (answer) return elsewhere.resultOf(answer);
       silent = undefined;
     }
-    silent ??= await currency.become();
+    silent ??= await freshness.readBarrier();
     if (silent.length === 0 && names && settled.needsLongSearch(names)) await settling.shortenSearch();
     const result = await query();
     if (silent.length > 0) {
@@ -69,13 +69,13 @@ export class Reads {
 
   /** Right after its start, a node knows no live ones that could answer for it. */
   private async askOrWait(question: Question): Promise<Listing | null> {
-    const { elsewhere, exchange, currency } = this.options;
+    const { elsewhere, exchange, freshness } = this.options;
     const ask = () => elsewhere.ask(question);
-    return (await ask()) ?? exchange.incoming.afterLongAnswers(() => currency.hear("all"), ask);
+    return (await ask()) ?? exchange.incoming.afterLongAnswers(() => freshness.pull("all"), ask);
   }
 
   /** Otherwise a later read through another node could show what was there before. Returns why that fails, or null. */
-  private async settle(names: Names | undefined): Promise<string | null> {
+  private async settle(names: KeyScope | undefined): Promise<string | null> {
     const { settled, settling, members, staleReads } = this.options;
     if (!members.isComplete && staleReads() === "never") return "this node has not compared its names with all others";
     if (!names || settled.has(names)) return null;

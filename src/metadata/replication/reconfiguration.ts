@@ -1,20 +1,20 @@
-import type { Currency, CurrencyOptions } from "./freshness.ts";
+import type { Freshness, FreshnessOptions } from "./freshness.ts";
 import { type Applicant, pickResigning, pickVoters } from "./voters.ts";
 
 /** How long a draining voter waits for others to apply or to resign first. Older versions do neither for a drain. */
 const HANDOVER_PATIENCE_MS = 20_000;
 
-export interface SeatingOptions extends CurrencyOptions {
-  readonly currency: Pick<Currency, "hear">;
+export interface ReconfigurationOptions extends FreshnessOptions {
+  readonly freshness: Pick<Freshness, "pull">;
 }
 
 /** Decides whether this node votes. Each node decides for itself: if they disagree, too many or too few vote for a while. */
-export class Seating {
-  private readonly options: SeatingOptions;
+export class Reconfiguration {
+  private readonly options: ReconfigurationOptions;
   /** Since when this draining node could resign, and who voted then. */
   private ready: { readonly voters: string; readonly sinceMs: number } | undefined;
 
-  constructor(options: SeatingOptions) {
+  constructor(options: ReconfigurationOptions) {
     this.options = options;
   }
 
@@ -34,9 +34,9 @@ export class Seating {
 
   /** Makes a learner a candidate. It must know who votes now, or it could found a second group of voters. */
   async fillVacancy(): Promise<void> {
-    const { members, currency } = this.options;
+    const { members, freshness } = this.options;
     if (!members.isLearner || !this.isWanted) return;
-    const isInformed = (await currency.hear("quorum")).length === 0 || (await currency.hear("all")).length === 0;
+    const isInformed = (await freshness.pull("quorum")).length === 0 || (await freshness.pull("all")).length === 0;
     if (isInformed && members.isLearner && this.isWanted) members.changeSeat();
   }
 

@@ -4,18 +4,18 @@ import { CaskError } from "../../core/errors.ts";
 import { type ConditionalChange, covers, type Vector } from "../../peer/replication-protocol.ts";
 import type { StaleReads } from "../object-version.ts";
 import type { Listing } from "../store/lists.ts";
-import type { Directory } from "../store/metadata-store.ts";
+import type { MetadataStore } from "../store/metadata-store.ts";
 import { sumInSteps } from "../store/steps.ts";
 import { Decider, type DeciderOptions } from "./decider.ts";
 import { Delegation } from "./delegation.ts";
 import { Exchange } from "./exchange.ts";
-import { Currency, type Heard, PATIENCE_MS } from "./freshness.ts";
+import { Freshness, PATIENCE_MS, type PullScope } from "./freshness.ts";
 import { pendingHandover } from "./handover.ts";
 import type { IncomingOptions } from "./incoming-changes.ts";
 import type { Link } from "./link.ts";
 import { Members, type MembersOptions } from "./members.ts";
 import { type Query, type ReadOptions, Reads } from "./reads.ts";
-import { NamesElsewhere, type Question } from "./remote-reads.ts";
+import { type Question, RemoteReads } from "./remote-reads.ts";
 import { Rounds, type RoundsOptions } from "./rounds.ts";
 import { Settled } from "./settled.ts";
 import { Settling } from "./settling.ts";
@@ -23,12 +23,12 @@ import { Settling } from "./settling.ts";
 /** The dashboard and `/readyz` mention stale answers for this time. */
 const STALE_SHOWN_MS = 60_000;
 
-export interface AgreementOptions
+export interface ReplicatorOptions
   extends MembersOptions,
     IncomingOptions,
     Pick<DeciderOptions, "conditionOf">,
     Pick<RoundsOptions, "spareSeriesCount"> {
-  readonly directory: Directory;
+  readonly metastore: MetadataStore;
   readonly staleReads: StaleReads;
 }
 
@@ -71,8 +71,8 @@ export interface Write extends Pick<Preparation, "needs"> {
  */
 export const NO_CHANGE: Write = { needs: "nothing" };
 
-/** The three verbs by which requests use the list of names, and `hear`. They decide which nodes are asked. */
-export class Agreement {
+/** The three verbs by which requests use the list of names, and `pull`. They decide which nodes are asked. */
+export class Replicator {
   /** CASK_STALE_READS, which may change. */
   staleReads: StaleReads;
   /** These three are for the node's routes and workers. */
@@ -81,43 +81,43 @@ export class Agreement {
   readonly rounds: Rounds;
   /** Resolves with what a drain of this node waits for, or null. */
   readonly pendingHandover: () => Promise<string | null>;
-  private readonly options: AgreementOptions;
+  private readonly options: ReplicatorOptions;
   private readonly members: Members;
-  private readonly currency: Currency;
+  private readonly freshness: Freshness;
   private readonly delegation: Delegation;
   private readonly settling: Settling;
-  private readonly elsewhere: NamesElsewhere;
+  private readonly elsewhere: RemoteReads;
   private readonly reads: Reads;
   private started: Promise<unknown> | undefined;
 
-  constructor(options: AgreementOptions) {
+  constructor(options: ReplicatorOptions) {
     this.options = options;
     this.staleReads = options.staleReads;
     const members = new Members(options);
-    options.directory.clock.view = () => members.clockView;
-    const settled = new Settled(options.directory, members);
+    options.metastore.clock.view = () => members.clockView;
+    const settled = new Settled(options.metastore, members);
     const exchange = new Exchange({ ...options, members, settled });
     const delegation = new Delegation({ ...options, members, settled, exchange });
     const below = { ...options, members, settled, exchange, delegation };
-    const currency = new Currency(below);
+    const freshness = new Freshness(below);
     const settling = new Settling({ ...below, isStrict: () => this.staleReads === "never" || members.needsMajority });
-    const rounds = new Rounds({ ...below, currency, settling });
+    const rounds = new Rounds({ ...below, freshness, settling });
     delegation.isBusy = () => rounds.isBusy;
     exchange.forLearners = {
-      async becomeCurrent(isOften) {
+      async readBarrier(isOften) {
         if (isOften) rounds.noteUse();
-        return (await currency.become()).length === 0;
+        return (await freshness.readBarrier()).length === 0;
       },
       settle: () => settling.settle("majority"),
     };
     this.pendingHandover = () => pendingHandover(below);
     this.delegation = delegation;
-    const elsewhere = new NamesElsewhere(options);
-    this.decider = new Decider({ ...below, currency, settling });
-    this.reads = new Reads({ ...below, currency, settling, elsewhere, staleReads: () => this.staleReads });
+    const elsewhere = new RemoteReads(options);
+    this.decider = new Decider({ ...below, freshness, settling });
+    this.reads = new Reads({ ...below, freshness, settling, elsewhere, staleReads: () => this.staleReads });
     this.members = members;
     this.exchange = exchange;
-    this.currency = currency;
+    this.freshness = freshness;
     this.settling = settling;
     this.rounds = rounds;
     this.elsewhere = elsewhere;
@@ -135,10 +135,10 @@ export class Agreement {
    */
   async write({ store, quorum, needs }: Write): Promise<number> {
     const { members, exchange } = this;
-    const { directory } = this.options;
+    const { metastore } = this.options;
     // Nodes read settings, keys and the build cache without asking others, so learners must be told.
-    const { settingsChanges } = directory;
-    const isForAll = () => (store ? settingsChanges !== directory.settingsChanges : quorum !== undefined);
+    const { recordChanges } = metastore;
+    const isForAll = () => (store ? recordChanges !== metastore.recordChanges : quorum !== undefined);
     if (quorum === 1) {
       await store?.({ silent: [] });
       return this.settling.spread(isForAll() ? exchange.everyone : exchange.all);
@@ -162,16 +162,16 @@ export class Agreement {
 
   /** The first step of `write` and `decide`. An upload takes the steps itself, and stores its bytes after this one. */
   async begin({ needs, hasBytes = false }: Preparation): Promise<Begun> {
-    const { exchange, rounds, currency } = this;
-    const { directory, clock } = this.options;
+    const { exchange, rounds, freshness } = this;
+    const { metastore, clock } = this.options;
     rounds.noteUse();
     // A change needs the settings of its bucket, and the time.
-    this.started ??= currency.become();
+    this.started ??= freshness.readBarrier();
     await this.started;
-    await exchange.incoming.afterLongAnswers(() => currency.hear("all"));
-    const knowsTime = () => directory.clock.newMs() !== null;
-    if (!knowsTime() && !this.members.isQuorumLow) await exchange.fetchUntil(knowsTime, currency.patienceMs);
-    if (directory.clock.disagreeingMs()) await this.compareClocks();
+    await exchange.incoming.afterLongAnswers(() => freshness.pull("all"));
+    const knowsTime = () => metastore.clock.newMs() !== null;
+    if (!knowsTime() && !this.members.isQuorumLow) await exchange.fetchUntil(knowsTime, freshness.patienceMs);
+    if (metastore.clock.disagreeingMs()) await this.compareClocks();
     const silent = this.ask(needs);
     silent.catch(() => undefined); // `admit` rejects with it
     return { needs, hasBytes, begunMs: clock.nowMs(), silent };
@@ -179,11 +179,11 @@ export class Agreement {
 
   /** The second step. Rejects unless the change may be stored now. */
   async admit(begun: Begun, quorum?: "majority"): Promise<Known> {
-    const { members, settling, exchange, currency } = this;
+    const { members, settling, exchange, freshness } = this;
     const { needs, hasBytes, begunMs } = begun;
     let silent = await begun.silent;
     if (silent.length > 0 || (hasBytes && this.options.clock.nowMs() > begunMs + PATIENCE_MS)) {
-      await exchange.incoming.afterLongAnswers(() => currency.hear("all"));
+      await exchange.incoming.afterLongAnswers(() => freshness.pull("all"));
       silent = await this.ask(needs);
     }
     if (needs === "decider") return { silent };
@@ -205,7 +205,7 @@ export class Agreement {
   }
 
   private async ask(needs: Preparation["needs"]): Promise<readonly string[]> {
-    return needs === "nothing" && this.staleReads !== "never" ? [] : this.currency.become();
+    return needs === "nothing" && this.staleReads !== "never" ? [] : this.freshness.readBarrier();
   }
 
   private assertOrdered({ silent }: Known, { needs }: Preparation): void {
@@ -221,8 +221,8 @@ export class Agreement {
    * For workers and access keys: fetches changes from other nodes. Resolves with an empty list if enough of them
    * answered, and otherwise with those that did not. Unlike the verbs, it does not make the node renew leases.
    */
-  hear(whom: Exclude<Heard, "deciding">): Promise<readonly string[]> {
-    return whom === "quorum" ? this.currency.become() : this.currency.hear(whom);
+  pull(whom: Exclude<PullScope, "deciding">): Promise<readonly string[]> {
+    return whom === "quorum" ? this.freshness.readBarrier() : this.freshness.pull(whom);
   }
 
   /**
@@ -230,9 +230,9 @@ export class Agreement {
    * any node may have these, so all are heard. Resolves with the nodes that did not answer.
    */
   async exchangeWith(uuid: string): Promise<readonly string[]> {
-    if (uuid === this.self) return this.isComplete ? [] : this.hear("all");
+    if (uuid === this.self) return this.isComplete ? [] : this.pull("all");
     const node = this.members.everyone.find((each) => each.uuid === uuid);
-    if (!node) return this.hear("all");
+    if (!node) return this.pull("all");
     const link = this.exchange.link(uuid);
     let hasAnswered = false;
     const exchanging = link.announce.run().then(async () => {
@@ -240,15 +240,15 @@ export class Agreement {
       hasAnswered = true;
     });
     if (!(await untilAny(this.options.clock, PATIENCE_MS, [exchanging], () => hasAnswered))) return [node.baseUrl];
-    return link.answer?.hasNames ? [] : this.hear("all");
+    return link.answer?.hasNames ? [] : this.pull("all");
   }
 
   /** Lets further nodes outvote a wrong clock, if there are any that may respond. */
   async compareClocks(): Promise<void> {
-    const { exchange, currency } = this;
+    const { exchange, freshness } = this;
     const isAsked = (link: Link) => link.isSilent || (link.answer !== undefined && link.hasAnsweredLately);
-    const isDone = () => !this.options.directory.clock.disagreeingMs() || exchange.all.every(isAsked);
-    if (!isDone()) await exchange.fetchUntil(isDone, currency.patienceMs);
+    const isDone = () => !this.options.metastore.clock.disagreeingMs() || exchange.all.every(isAsked);
+    if (!isDone()) await exchange.fetchUntil(isDone, freshness.patienceMs);
   }
 
   /** Whether the quorum responds. Workers end no file otherwise: a row that can't be settled makes its folder unreadable. */
@@ -296,12 +296,14 @@ export class Agreement {
     return this.reads.isReady;
   }
 
-  /** Whether `hear("keys")` would have succeeded within this time. */
-  hasHeardKeysWithin(ms: number): boolean {
+  /** Whether `pull("keys")` would have succeeded within this time. */
+  hasPulledIamWithin(ms: number): boolean {
     const sinceMs = this.options.clock.nowMs() - ms;
     if (this.delegation.currentMs > sinceMs) return true;
-    if (this.members.delegates) return this.currency.keysHeardMs > sinceMs;
-    return this.currency.lacking("keys", ({ answer }) => answer !== undefined && answer.askedMs > sinceMs).length === 0;
+    if (this.members.delegates) return this.freshness.iamPulledMs > sinceMs;
+    return (
+      this.freshness.lacking("keys", ({ answer }) => answer !== undefined && answer.askedMs > sinceMs).length === 0
+    );
   }
 
   /** See `Members`. */
@@ -343,7 +345,7 @@ export class Agreement {
 
   /** Returns the other voters that had these changes when they last said so. */
   nodesWith(changes: Vector): ViewNode[] {
-    return this.members.nodes.filter(({ uuid }) => covers(this.exchange.link(uuid).seen, changes));
+    return this.members.nodes.filter(({ uuid }) => covers(this.exchange.link(uuid).versionVector, changes));
   }
 
   /**
@@ -351,9 +353,9 @@ export class Agreement {
    * them, until the other one responds.
    */
   missingChanges(bucket: string): Promise<ReadonlyArray<{ readonly baseUrl: string; readonly count: number }>> {
-    const { table } = this.options.directory;
+    const { table } = this.options.metastore;
     const counts = this.members.nodes.map(async ({ uuid, baseUrl }) => {
-      return { baseUrl, count: await sumInSteps(table.countChanges(bucket, this.exchange.link(uuid).seen)) };
+      return { baseUrl, count: await sumInSteps(table.countChanges(bucket, this.exchange.link(uuid).versionVector)) };
     });
     return Promise.all(counts);
   }
@@ -361,21 +363,21 @@ export class Agreement {
   /** How this node counts quorums. */
   voting() {
     const { voters, quorum, leastQuorum } = this.members;
-    return { voters, quorum, leastQuorum, isChanging: this.rounds.seating.isChanging };
+    return { voters, quorum, leastQuorum, isChanging: this.rounds.reconfiguration.isChanging };
   }
 
   /** For operators. */
   status() {
-    const { members, currency, reads } = this;
-    const { directory, view, clock } = this.options;
+    const { members, freshness, reads } = this;
+    const { metastore, view, clock } = this.options;
     return {
       complete: members.isComplete,
       majority: members.needsMajority,
       learners: members.learners.toSorted(),
       quorum: members.quorum,
       least_quorum: members.leastQuorum,
-      clock_wrong: directory.clock.isOwnWrong,
-      cut_off: currency.isCutOff,
+      clock_wrong: metastore.clock.isOwnWrong,
+      cut_off: freshness.isCutOff,
       stale_reads: reads.stale.count,
       serves_stale: clock.nowMs() < reads.stale.lastMs + STALE_SHOWN_MS,
       older_nodes: members.older.map((uuid) => view().node(uuid)?.baseUrl ?? uuid),

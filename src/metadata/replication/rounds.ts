@@ -3,7 +3,7 @@ import { covers, type Vector } from "../../peer/replication-protocol.ts";
 import { MARK } from "../store/version-vectors.ts";
 import type { Link } from "./link.ts";
 import type { RoundStart } from "./members.ts";
-import { Seating, type SeatingOptions } from "./reconfiguration.ts";
+import { Reconfiguration, type ReconfigurationOptions } from "./reconfiguration.ts";
 import type { Settling } from "./settling.ts";
 
 /** Rounds renew the leases. */
@@ -33,7 +33,7 @@ const SPARE_SERIES_COUNT = 20;
 /** While names change, a node makes a change of its own at this interval. It reveals an older copy of its folder. */
 const TRACE_EVERY_MS = 60_000;
 
-export interface RoundsOptions extends SeatingOptions {
+export interface RoundsOptions extends ReconfigurationOptions {
   /** Default: SPARE_SERIES_COUNT. */
   readonly spareSeriesCount?: number | undefined;
   readonly settling: Pick<Settling, "spread" | "count">;
@@ -41,7 +41,7 @@ export interface RoundsOptions extends SeatingOptions {
 
 /** Fetches from all nodes while there is a reason. A round is *full* when all have answered. */
 export class Rounds {
-  readonly seating: Seating;
+  readonly reconfiguration: Reconfiguration;
   private readonly options: RoundsOptions;
   private usedMs: number;
   private surveyedMs: number;
@@ -60,7 +60,7 @@ export class Rounds {
 
   constructor(options: RoundsOptions) {
     this.options = options;
-    this.seating = new Seating(options);
+    this.reconfiguration = new Reconfiguration(options);
     this.usedMs = options.clock.nowMs();
     this.surveyedMs = this.usedMs;
   }
@@ -81,7 +81,7 @@ export class Rounds {
     this.leaveTrace();
     this.spreadOwnRows();
     this.survey();
-    if (members.isLearner) await this.seating.fillVacancy();
+    if (members.isLearner) await this.reconfiguration.fillVacancy();
     if (this.hasReason()) {
       const isFull = await this.makeRound();
       if (isFull && !members.isComplete) return "busy";
@@ -99,49 +99,49 @@ export class Rounds {
   }
 
   private hasReason(): boolean {
-    const { directory, exchange, members, view, clock } = this.options;
+    const { metastore, exchange, members, view, clock } = this.options;
     const voting = [view().ownNode, ...members.nodes].filter(({ uuid, live }) => live && !members.learns(uuid));
     const liveNodes = voting.map(({ uuid, draining }) => `${uuid} ${draining}`).join();
     if (liveNodes !== this.liveNodes) this.noteUse(); // a node that is back may know more, and a draining one resigns
     this.liveNodes = liveNodes;
     if (!members.isComplete) return true;
-    const isUnsure = () => directory.clock.newMs() === null || exchange.incoming.mayBeNewer();
+    const isUnsure = () => metastore.clock.newMs() === null || exchange.incoming.mayBeNewer();
     if (members.isLearner) return clock.nowMs() >= this.askedMs + LEARNER_FETCH_EVERY_MS && isUnsure();
     if (this.isBusy) return true;
-    const isWaiting = members.needsRound || isUnsure() || !this.seating.isWanted;
+    const isWaiting = members.needsRound || isUnsure() || !this.reconfiguration.isWanted;
     return isWaiting && clock.nowMs() >= this.askedMs + RETRY_EVERY_MS;
   }
 
   /** Rounds leave learners out, but `stable` needs their answers. */
   private survey(): void {
-    const { directory, exchange, members, clock } = this.options;
+    const { metastore, exchange, members, clock } = this.options;
     if (clock.nowMs() < this.surveyedMs + IDLE_FETCH_EVERY_MS) return;
     this.surveyedMs = clock.nowMs();
-    const seen = directory.table.seen();
+    const seen = metastore.table.versionVector();
     for (const { uuid, answer, fetch } of exchange.everyone) {
       if (members.learns(uuid) && !covers(shownBy(answer), seen)) fetch.run().catch(() => undefined);
     }
   }
 
   private leaveTrace(): void {
-    const { directory, members, clock } = this.options;
+    const { metastore, members, clock } = this.options;
     const { newsCount, atMs } = this.traced;
-    if (newsCount === directory.newsCount || clock.nowMs() < atMs + TRACE_EVERY_MS || !members.isComplete) return;
-    this.traced = { newsCount: directory.newsCount, atMs: clock.nowMs() };
-    directory.write("leaveTrace").catch(() => undefined); // the disk may be full
+    if (newsCount === metastore.newsCount || clock.nowMs() < atMs + TRACE_EVERY_MS || !members.isComplete) return;
+    this.traced = { newsCount: metastore.newsCount, atMs: clock.nowMs() };
+    metastore.write("leaveTrace").catch(() => undefined); // the disk may be full
   }
 
   /** Workers write rows, too. Those that no request has announced by the next step are announced here. */
   private spreadOwnRows(): void {
-    const { directory, settling } = this.options;
+    const { metastore, settling } = this.options;
     const { last } = this;
     if (!last.isSpread && settling.count === last.spreadCount) void settling.spread();
-    const { ownCount } = directory;
+    const { ownCount } = metastore;
     this.last = { ownCount, spreadCount: settling.count, isSpread: ownCount === last.ownCount };
   }
 
   private async makeRound(): Promise<boolean> {
-    const { directory, exchange, members, settled, clock } = this.options;
+    const { metastore, exchange, members, settled, clock } = this.options;
     this.askedMs = clock.nowMs();
     if (this.seat !== members.seat) [this.seat, this.round, this.completingCount] = [members.seat, undefined, 0];
     this.round ??= { ...members.beginRound(), turn: exchange.turn + 1 };
@@ -151,14 +151,14 @@ export class Rounds {
     await exchange.fetchUntil(hasAnswered, ROUND_EVERY_MS);
     if (this.seat !== members.seat || !this.isFull(round.turn)) return false;
     this.round = undefined;
-    if (this.seating.resignIfSurplus()) return true;
-    const seen = directory.table.seen();
+    if (this.reconfiguration.resignIfSurplus()) return true;
+    const seen = metastore.table.versionVector();
     if (!members.isLearner) await members.endRound(round);
     const stable = this.stable();
     await settled.add(stable);
     await this.retireSeries(seen, stable);
     if (members.isComplete || this.seat !== members.seat || !(round.isListed || members.isLearner)) return true;
-    const isUnused = directory.table.greatestId() === null && Object.keys(directory.table.purged()).length === 0;
+    const isUnused = metastore.table.greatestId() === null && Object.keys(metastore.table.purged()).length === 0;
     if (++this.completingCount < COMPLETING_ROUNDS_COUNT && !isUnused) return true;
     await members.markComplete();
     this.completingCount = 0;
@@ -167,13 +167,13 @@ export class Rounds {
 
   /** Only the node with the lowest UUID retires series, and only if all nodes run a version that understands it. */
   private async retireSeries(seen: Vector, stable: Vector): Promise<void> {
-    const { directory, exchange, members, settled, view, spareSeriesCount = SPARE_SERIES_COUNT } = this.options;
+    const { metastore, exchange, members, settled, view, spareSeriesCount = SPARE_SERIES_COUNT } = this.options;
     settled.shorten();
     const seenByAll = Object.entries(stable).filter(([series, number]) => number === seen[series]);
     if (members.isLearner || seenByAll.length <= members.everyone.length + 1 + spareSeriesCount) return;
     if (!exchange.all.every(({ uuid, answer }) => uuid > view().self && answer?.header?.answers)) return;
-    const mark = `${MARK}${members.life}-${++this.retiredCount}`;
-    await directory.write("retire", mark, Object.fromEntries(seenByAll)).catch(() => undefined); // the disk may be full
+    const mark = `${MARK}${members.incarnation}-${++this.retiredCount}`;
+    await metastore.write("retire", mark, Object.fromEntries(seenByAll)).catch(() => undefined); // the disk may be full
   }
 
   private isFull(turn: number): boolean {
@@ -187,11 +187,11 @@ export class Rounds {
    * has all that any node did without knowing these changes.
    */
   stable(): Vector {
-    const { directory, exchange, members } = this.options;
+    const { metastore, exchange, members } = this.options;
     const answers = exchange.everyone.map(({ answer }) => shownBy(answer));
     if (!members.isComplete || [...members.others, ...members.learners].some((uuid) => !this.options.view().node(uuid)))
       return {};
-    const own = Object.entries(directory.table.seen());
+    const own = Object.entries(metastore.table.versionVector());
     return Object.fromEntries(
       own.map(([series, number]) => [series, Math.min(number, ...answers.map((seen) => seen[series] ?? 0))]),
     );

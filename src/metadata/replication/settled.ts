@@ -1,6 +1,6 @@
 import { below, joinVectors, type Vector } from "../../peer/replication-protocol.ts";
-import type { Directory } from "../store/metadata-store.ts";
-import type { Names } from "../store/version-vectors.ts";
+import type { MetadataStore } from "../store/metadata-store.ts";
+import type { KeyScope } from "../store/version-vectors.ts";
 import type { Members } from "./members.ts";
 
 /** Above this number, unsettled changes are settled first instead of searched. After a start, all may count as unsettled. */
@@ -8,17 +8,17 @@ const SEARCHED_MAX_COUNT = 1_000;
 
 /** The changes that no current node can lack. To forget them is safe: they are then settled again. */
 export class Settled {
-  private readonly directory: Directory;
+  private readonly metastore: MetadataStore;
   private readonly members: Members;
   private vector: Vector;
   private onDisk: Vector | undefined;
-  /** `Directory.revision` at which all rows were settled. */
+  /** `MetadataStore.revision` at which all rows were settled. */
   private allAt: number | undefined;
 
-  constructor(directory: Directory, members: Members) {
-    this.directory = directory;
+  constructor(metastore: MetadataStore, members: Members) {
+    this.metastore = metastore;
     this.members = members;
-    this.onDisk = directory.table.recall<Vector>("settled");
+    this.onDisk = metastore.table.recall<Vector>("settled");
     this.vector = this.onDisk ?? {};
   }
 
@@ -47,33 +47,33 @@ export class Settled {
     this.vector = joinVectors(this.vector, vector);
     if (this.vector === this.onDisk || !this.mustBeKnown || this.members.others.length === 0) return;
     const adding = this.vector;
-    await this.directory.write("noteSettled", adding).catch(() => undefined);
+    await this.metastore.write("noteSettled", adding).catch(() => undefined);
     this.onDisk = adding;
   }
 
   /** Forgets retired series. */
   shorten(): void {
-    const seen = this.directory.table.seen();
+    const seen = this.metastore.table.versionVector();
     const entries = Object.entries(this.vector).filter(([series]) => series in seen);
     if (entries.length < Object.keys(this.vector).length) this.vector = Object.fromEntries(entries);
   }
 
   /** Whether `has` may block the node for long. Default: for any names. See `Settling.shortenSearch`. */
-  needsLongSearch(names?: Names): boolean {
-    return !this.hasAll && this.directory.table.countSearched(this.vector, names) > SEARCHED_MAX_COUNT;
+  needsLongSearch(names?: KeyScope): boolean {
+    return !this.hasAll && this.metastore.table.countSearched(this.vector, names) > SEARCHED_MAX_COUNT;
   }
 
   private get hasAll(): boolean {
-    const { revision } = this.directory;
+    const { revision } = this.metastore;
     return (revision !== undefined && revision === this.allAt) || this.isAssumed;
   }
 
   /** Whether all rows are settled on which an answer about these names rests. */
-  has(names: Names): boolean {
-    const { revision, table } = this.directory;
+  has(names: KeyScope): boolean {
+    const { revision, table } = this.metastore;
     if (this.hasAll) return true;
     if ("name" in names && revision === undefined) return table.areCovered(names, this.vector);
-    if (Object.keys(below(table.seen(), this.vector)).length > 0) return table.areCovered(names, this.vector);
+    if (Object.keys(below(table.versionVector(), this.vector)).length > 0) return table.areCovered(names, this.vector);
     this.allAt = revision;
     return true;
   }

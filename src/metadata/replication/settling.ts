@@ -2,7 +2,7 @@ import { untilAny } from "../../core/async/deadlines.ts";
 import { WAIT_MAX_MS } from "../../core/async/request-limit.ts";
 import { CaskError, withAddress } from "../../core/errors.ts";
 import type { Header } from "../../peer/replication-protocol.ts";
-import { type CurrencyOptions, PATIENCE_MS } from "./freshness.ts";
+import { type FreshnessOptions, PATIENCE_MS } from "./freshness.ts";
 import type { Link } from "./link.ts";
 
 /** A change is acknowledged when it is settled, and the other nodes had this time. */
@@ -11,7 +11,7 @@ const OTHERS_WAIT_MS = 1_000;
 /** During that time, a node may begin to fetch many names. Then the change stops waiting for it. */
 const LATE_CHECK_EVERY_MS = 50;
 
-export interface SettlingOptions extends CurrencyOptions {
+export interface SettlingOptions extends FreshnessOptions {
   /** CASK_STALE_READS=never, or CASK_NAMES_QUORUM=majority. */
   readonly isStrict: () => boolean;
 }
@@ -74,12 +74,12 @@ export class Settling {
 
   /** Returns how many nodes have the rows. Rejects with TOO_FEW_COPIES; they may then be settled later. */
   async settle(copies: Copies): Promise<number> {
-    const { directory, exchange, members, settled, delegation } = this.options;
+    const { metastore, exchange, members, settled, delegation } = this.options;
     const counted = members.delegates ? null : await this.settleAsVoter(copies);
     if (counted !== null) return counted;
     if (copies === "ballot") throw new CaskError("DONT_KNOW", "this node has stopped voting: try again");
     this.count++;
-    const seen = directory.table.seen();
+    const seen = metastore.table.versionVector();
     const count = await delegation.settle(copies === "read" ? 2 * PATIENCE_MS : WAIT_MAX_MS);
     if (count === 0) {
       const silent = exchange.all.filter((link) => !link.hasAnsweredLately);
@@ -98,12 +98,12 @@ export class Settling {
 
   /** Returns null if this node has stopped voting meanwhile. Others then no longer ask it for leases. */
   private async settleAsVoter(copies: Copies): Promise<number | null> {
-    const { directory, exchange, members, settled, clock } = this.options;
+    const { metastore, exchange, members, settled, clock } = this.options;
     const { seat } = members;
     const hasResigned = () => seat !== members.seat || members.delegates;
     if (exchange.all.length === 0 && this.areEnough([], copies)) return 1;
     const leases = exchange.all.map((link) => ({ link, endMs: link.givenUntilMs }));
-    const seen = directory.table.seen();
+    const seen = metastore.table.versionVector();
     const { confirmed, until, untilPolite } = this.announce(exchange.all);
     const isEnough = () => hasResigned() || this.areEnough([...confirmed.keys()], copies, confirmed);
     if (copies === "quorum" || copies === "majority") await untilPolite();

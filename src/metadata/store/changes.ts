@@ -1,15 +1,21 @@
 /** Changes that begin on this node. */
 
 import { hash } from "node:crypto";
-import { type FileDetails, type FileFacts, type FileVersion, HIDDEN, SYSTEM_BUCKET } from "../object-version.ts";
+import {
+  MARKER_SIZE,
+  type ObjectAttributes,
+  type ObjectDetails,
+  type ObjectVersion,
+  SYSTEM_BUCKET,
+} from "../object-version.ts";
 import {
   compareOrders,
   idAt,
   isIntact,
   orderOf,
   publishedIn,
+  publishedMsOf,
   restamped,
-  shownMsOf,
   stamped,
   timesFor,
   withTimes,
@@ -19,13 +25,13 @@ import { after, knownDeletion, lastRows, version, withoutParts } from "./lists.t
 import { detailsOf, end, kindOf, put, rowOf, update, type VersionRow } from "./rows.ts";
 import {
   COUNTED,
-  KEPT,
-  KEPT_TOTALS,
   LAST_USE,
   LIVE,
-  LIVE_OR_KEPT,
-  NAMED,
+  LIVE_OF_KEY,
+  LIVE_OR_NONCURRENT,
   type NewVersion,
+  NONCURRENT,
+  NONCURRENT_TOTALS,
   OPEN,
   partPrefix,
   recordOf,
@@ -33,7 +39,7 @@ import {
 } from "./schema.ts";
 import type { Row, SqliteFile } from "./sqlite-file.ts";
 import { nextChange } from "./version-vectors.ts";
-import { arrange, greatestKept, isOfHistory } from "./versions/current-version.ts";
+import { arrange, isOfHistory, latestNoncurrent } from "./versions/current-version.ts";
 import { fixedFor, isVersioned, versioningOf } from "./versions/versioning.ts";
 
 /** Changes that share one transaction. */
@@ -48,16 +54,16 @@ export interface Published {
   readonly row: NewVersion;
   readonly changedMs: number;
   /** The file that the name showed before, without its parts. */
-  readonly replaced: FileVersion | null;
+  readonly replaced: ObjectVersion | null;
 }
 
 /**
  * Makes an upload what its name shows. Without versioning, all other versions that this node knows are gone.
- * Returns null if the upload is unknown or has ended. `unnoted`: its row, if `begin` was left out.
+ * Returns null if the upload is unknown or has ended. `deferred`: its row, if `begin` was left out.
  */
-export function publish(db: SqliteFile, id: string, unnoted?: NewVersion): Published | null {
-  const isNew = unnoted && isUnclaimed(rowOf(db, id));
-  const upload = isNew ? mayShow(db, unnoted.bucket, unnoted.name, unnoted) && unnoted : publishable(db, id);
+export function publish(db: SqliteFile, id: string, deferred?: NewVersion): Published | null {
+  const isNew = deferred && isUnclaimed(rowOf(db, id));
+  const upload = isNew ? mayPublish(db, deferred.bucket, deferred.name, deferred) && deferred : publishable(db, id);
   if (!upload) return null;
   const { bucket, name } = upload;
   const [earlier, fixed] = [lastRows(db, bucket, name), fixedFor(db, upload)];
@@ -70,7 +76,7 @@ export function publish(db: SqliteFile, id: string, unnoted?: NewVersion): Publi
   if (earlier.length > 0 || isOfHistory(details)) keepLatest(db, bucket, name);
   const shown = earlier.find(({ state }) => state === LIVE);
   const replaced =
-    shown && shown["size"] !== HIDDEN ? versionOf(shown, withoutParts(shown["details"] as string)) : null;
+    shown && shown["size"] !== MARKER_SIZE ? versionOf(shown, withoutParts(shown["details"] as string)) : null;
   return { row: { ...upload, details }, changedMs: db.changedMs, replaced };
 }
 
@@ -84,29 +90,29 @@ export function publishable(db: SqliteFile, id: string): NewVersion | null {
   const row = rowOf(db, id);
   if (!row || kindOf(row) !== "upload") return null;
   const { bucket, name, expiresMs, sizeBytes, details } = recordOf(row);
-  const isAllowed = sizeBytes === HIDDEN || mayShow(db, bucket, name, row);
+  const isAllowed = sizeBytes === MARKER_SIZE || mayPublish(db, bucket, name, row);
   return isAllowed ? { id, bucket, name, expiresMs, sizeBytes, details } : null;
 }
 
 /** Publishes a row that has its order already. */
-export function show(db: SqliteFile, row: NewVersion): void {
+export function publishOrdered(db: SqliteFile, row: NewVersion): void {
   put(db, row, LIVE);
   keepLatest(db, row.bucket, row.name);
 }
 
 /** Where names are used once, an upload that did not know of a deletion is never shown. */
-function mayShow(db: SqliteFile, bucket: string, name: string, row: Row): boolean {
+function mayPublish(db: SqliteFile, bucket: string, name: string, row: Row): boolean {
   const known = knownDeletion(db, bucket, name);
-  return known === undefined || known === (JSON.parse(row["details"] as string) as Partial<FileDetails>).deletion;
+  return known === undefined || known === (JSON.parse(row["details"] as string) as Partial<ObjectDetails>).deletion;
 }
 
 /** Returns when the name began to show its latest version, which may have ended. */
-export function lastShownMs(db: SqliteFile, bucket: string, name: string): number {
+export function lastPublishedMs(db: SqliteFile, bucket: string, name: string): number {
   return latestMs(lastRows(db, bucket, name));
 }
 
 function latestMs(rows: readonly Row[]): number {
-  return Math.max(0, ...rows.map((row) => shownMsOf(publishedIn(row))));
+  return Math.max(0, ...rows.map((row) => publishedMsOf(publishedIn(row))));
 }
 
 /**
@@ -136,7 +142,7 @@ export function discardFound(db: SqliteFile, found: NewVersion): boolean {
 
 /** Ends the live versions of a name, except protected ones. Returns how many. */
 export function remove(db: SqliteFile, bucket: string, name: string): number {
-  const ids = db.all(`SELECT id FROM versions WHERE ${NAMED}`, bucket, name);
+  const ids = db.all(`SELECT id FROM versions WHERE ${LIVE_OF_KEY}`, bucket, name);
   return ids.filter(({ id }) => end(db, id as string, "replaced")).length;
 }
 
@@ -144,13 +150,20 @@ export function remove(db: SqliteFile, bucket: string, name: string): number {
  * Publishes a delete marker. It hides the versions before it that this node does not know. Without versioning,
  * it ends when all members have seen it.
  */
-export function hide(db: SqliteFile, bucket: string, name: string, id: string, by?: string): void {
+export function putDeleteMarker(db: SqliteFile, bucket: string, name: string, id: string, by?: string): void {
   begin(db, markerOf({ id, bucket, name }, by));
   publish(db, id);
 }
 
 export function markerOf({ id, bucket, name }: Pick<NewVersion, "id" | "bucket" | "name">, by?: string): NewVersion {
-  return { id, bucket, name, expiresMs: null, sizeBytes: HIDDEN, details: JSON.stringify({ parts: [], uploader: by }) };
+  return {
+    id,
+    bucket,
+    name,
+    expiresMs: null,
+    sizeBytes: MARKER_SIZE,
+    details: JSON.stringify({ parts: [], uploader: by }),
+  };
 }
 
 /** Ends an upload, or a file whose time is over. With versioning, a marker directly behind the file hides it. */
@@ -172,19 +185,19 @@ export function expire(db: SqliteFile, id: string): void {
   const [ms, tie, step] = orderOf(publishedIn(row));
   const shownMs = Math.max(
     db.nowMs,
-    lastShownMs(db, bucket, name) + 1,
+    lastPublishedMs(db, bucket, name) + 1,
     (version(db, marker.id)?.details.shownMs ?? 0) + 1,
   );
   const fixed = { order: [ms, tie, step + 1], isVersioned: versioned, ...timesFor(db, shownMs) };
-  show(db, { ...marker, details: stamped(marker, shownMs, { ...fixed, born: newStamp(db, bucket) }) });
+  publishOrdered(db, { ...marker, details: stamped(marker, shownMs, { ...fixed, born: newStamp(db, bucket) }) });
 }
 
 function hasHistory(db: SqliteFile, bucket: string, name: string, live = liveRows(db, bucket, name)): boolean {
-  return live.some((row) => isOfHistory(row["details"] as string)) || greatestKept(db, bucket, name) !== undefined;
+  return live.some((row) => isOfHistory(row["details"] as string)) || latestNoncurrent(db, bucket, name) !== undefined;
 }
 
 function liveRows(db: SqliteFile, bucket: string, name: string): Row[] {
-  return db.all(`SELECT id, expires_ms, size, details FROM versions WHERE ${NAMED}`, bucket, name);
+  return db.all(`SELECT id, expires_ms, size, details FROM versions WHERE ${LIVE_OF_KEY}`, bucket, name);
 }
 
 /**
@@ -199,7 +212,7 @@ export function keepLatest(db: SqliteFile, bucket: string, name: string): void {
   }
   const rows = live.length > 1 ? live.filter((row) => isIntact({ ...row, bucket, name })) : live;
   const latest = rows
-    .filter((row) => row["size"] === HIDDEN || mayShow(db, bucket, name, row))
+    .filter((row) => row["size"] === MARKER_SIZE || mayPublish(db, bucket, name, row))
     .toSorted((a, b) => compareOrders(publishedIn(a), publishedIn(b)))
     .at(-1);
   for (const row of rows) if (row !== latest) end(db, row["id"] as string, "replaced");
@@ -211,12 +224,12 @@ export function use(db: SqliteFile, uses: ReadonlyMap<string, number>): void {
 }
 
 /** Changes facts about a file. Returns false if it has ended, or its row is damaged. */
-export function setFacts(db: SqliteFile, id: string, facts: FileFacts): boolean {
-  return describe(db, id, (details) => withTimes(facts, details, db.nowMs));
+export function setAttributes(db: SqliteFile, id: string, attributes: ObjectAttributes): boolean {
+  return describe(db, id, (details) => withTimes(attributes, details, db.nowMs));
 }
 
-function describe(db: SqliteFile, id: string, factsOf: (details: FileDetails) => Partial<FileDetails>): boolean {
-  const row = db.get(`SELECT * FROM versions WHERE id = ? AND ${LIVE_OR_KEPT}`, id);
+function describe(db: SqliteFile, id: string, factsOf: (details: ObjectDetails) => Partial<ObjectDetails>): boolean {
+  const row = db.get(`SELECT * FROM versions WHERE id = ? AND ${LIVE_OR_NONCURRENT}`, id);
   if (!row || !isIntact(row)) return false; // a new checksum would hide the damage
   return update(db, id, { details: restamped(row, factsOf(JSON.parse(row["details"] as string))) });
 }
@@ -248,8 +261,8 @@ export function correctTotals(db: SqliteFile): void {
 export function recount(db: SqliteFile): void {
   db.exec(`DELETE FROM totals; DELETE FROM totals_copy;
     INSERT INTO totals SELECT bucket, count(*), sum(size) FROM versions WHERE ${COUNTED} GROUP BY bucket;
-    INSERT INTO totals SELECT '${KEPT_TOTALS}' || bucket, count(*), sum(size) FROM versions
-      WHERE state = ${KEPT} AND size >= 0 GROUP BY bucket;
+    INSERT INTO totals SELECT '${NONCURRENT_TOTALS}' || bucket, count(*), sum(size) FROM versions
+      WHERE state = ${NONCURRENT} AND size >= 0 GROUP BY bucket;
     INSERT INTO totals_copy SELECT * FROM totals`);
 }
 

@@ -1,14 +1,14 @@
 import { crc32 } from "node:zlib";
 import type { VersionRecord } from "../../peer/replication-protocol.ts";
-import type { FileDetails, FileFacts, Lock } from "../object-version.ts";
-import { NEVER_SHOWN, type NewVersion } from "./schema.ts";
+import type { Lock, ObjectAttributes, ObjectDetails } from "../object-version.ts";
+import { ABORTED, type NewVersion } from "./schema.ts";
 import type { Row, SqliteFile } from "./sqlite-file.ts";
 
 /** `,"sum":"` and eight hexadecimal digits and `"}`. */
 const SUM = /,"sum":"([0-9a-f]{8})"\}$/;
 const SUM_CHARS = 18;
 
-const FACTS = ["acl", "tags", "retention", "legalHold"] as const;
+const ATTRIBUTES = ["acl", "tags", "retention", "legalHold"] as const;
 
 /**
  * Returns the details of a row, with the time when its name begins to show it, and a checksum of the
@@ -22,10 +22,10 @@ export function stamped(version: NewVersion, shownMs: number, fixed: Readonly<Re
 }
 
 /** Returns the details of a published row with other facts. Equal facts give equal texts. */
-export function restamped(row: Row, facts: Partial<FileDetails>): string {
+export function restamped(row: Row, attributes: Partial<ObjectDetails>): string {
   const { sum: _former, ...former } = JSON.parse(row["details"] as string);
-  const { acl, tags, retention, legalHold, setMs, usedMs, ...details } = { ...former, ...facts };
-  const times = setMs && Object.fromEntries(FACTS.map((fact) => [fact, setMs[fact]]));
+  const { acl, tags, retention, legalHold, setMs, usedMs, ...details } = { ...former, ...attributes };
+  const times = setMs && Object.fromEntries(ATTRIBUTES.map((attribute) => [attribute, setMs[attribute]]));
   // The order of these fields is part of the format: nodes compare the texts.
   const text = JSON.stringify({ ...details, acl, tags, retention, legalHold, setMs: times, usedMs }).slice(0, -1);
   return `${text},"sum":"${sumOf(row, text)}"}`;
@@ -33,24 +33,34 @@ export function restamped(row: Row, facts: Partial<FileDetails>): string {
 
 /** Joins a published row with the details that another node has: of each fact, the later change counts. */
 export function joined(row: Row, theirs: string): string {
-  const [own, other] = [row["details"] as string, theirs].map((text) => JSON.parse(text)) as [FileDetails, FileDetails];
-  const later = FACTS.map((fact) => [fact, laterOf(fact, own, other)] as const);
-  const facts = Object.fromEntries(later.map(([fact, details]) => [fact, details[fact]]));
-  const setMs = Object.fromEntries(later.map(([fact, details]) => [fact, details.setMs?.[fact]]));
+  const [own, other] = [row["details"] as string, theirs].map((text) => JSON.parse(text)) as [
+    ObjectDetails,
+    ObjectDetails,
+  ];
+  const later = ATTRIBUTES.map((attribute) => [attribute, laterOf(attribute, own, other)] as const);
+  const attributes = Object.fromEntries(later.map(([attribute, details]) => [attribute, details[attribute]]));
+  const setMs = Object.fromEntries(later.map(([attribute, details]) => [attribute, details.setMs?.[attribute]]));
   const usedMs = Math.max(own.usedMs ?? 0, other.usedMs ?? 0) || undefined;
-  return restamped(row, { ...facts, setMs, usedMs } as Partial<FileDetails>);
+  return restamped(row, { ...attributes, setMs, usedMs } as Partial<ObjectDetails>);
 }
 
 /** Returns the change of details that sets facts now. */
-export function withTimes(facts: FileFacts | Lock, { setMs }: FileDetails, nowMs: number): Partial<FileDetails> {
-  const lastMs = Math.max(0, ...FACTS.map((fact) => setMs?.[fact] ?? 0));
-  const times = FACTS.filter((fact) => fact in facts).map((fact) => [fact, Math.max(nowMs, lastMs + 1)]);
-  return { ...facts, setMs: { ...setMs, ...Object.fromEntries(times) } };
+export function withTimes(
+  attributes: ObjectAttributes | Lock,
+  { setMs }: ObjectDetails,
+  nowMs: number,
+): Partial<ObjectDetails> {
+  const lastMs = Math.max(0, ...ATTRIBUTES.map((attribute) => setMs?.[attribute] ?? 0));
+  const times = ATTRIBUTES.filter((attribute) => attribute in attributes).map((attribute) => [
+    attribute,
+    Math.max(nowMs, lastMs + 1),
+  ]);
+  return { ...attributes, setMs: { ...setMs, ...Object.fromEntries(times) } };
 }
 
-function laterOf(fact: (typeof FACTS)[number], a: FileDetails, b: FileDetails): FileDetails {
-  const difference = (a.setMs?.[fact] ?? 0) - (b.setMs?.[fact] ?? 0);
-  const isSame = difference === 0 && String(JSON.stringify(a[fact])) >= String(JSON.stringify(b[fact]));
+function laterOf(attribute: (typeof ATTRIBUTES)[number], a: ObjectDetails, b: ObjectDetails): ObjectDetails {
+  const difference = (a.setMs?.[attribute] ?? 0) - (b.setMs?.[attribute] ?? 0);
+  const isSame = difference === 0 && String(JSON.stringify(a[attribute])) >= String(JSON.stringify(b[attribute]));
   return difference > 0 || isSame ? a : b;
 }
 
@@ -68,7 +78,7 @@ export function isIntact(row: Row): boolean {
 /** Like `isIntact`, for what nodes exchange. */
 export function isIntactRecord(record: VersionRecord): boolean {
   // The details of an upload may be a copy, with the checksum of another row.
-  const isPublished = record.state !== "open" && record.sizeBytes !== NEVER_SHOWN;
+  const isPublished = record.state !== "open" && record.sizeBytes !== ABORTED;
   return isPublished ? isIntact(columnsOf(record)) : detailsIn(record.details) !== null;
 }
 
@@ -84,7 +94,7 @@ export function isPlausible({ details, sizeBytes }: VersionRecord): boolean {
 }
 
 /** Returns null if the text is no JSON. */
-function detailsIn(text: string): Partial<FileDetails> | null {
+function detailsIn(text: string): Partial<ObjectDetails> | null {
   try {
     return JSON.parse(text);
   } catch (_malformed) {
@@ -94,7 +104,7 @@ function detailsIn(text: string): Partial<FileDetails> | null {
 
 interface Published {
   readonly id: string;
-  readonly details: Pick<FileDetails, "shownMs" | "order">;
+  readonly details: Pick<ObjectDetails, "shownMs" | "order">;
 }
 
 export function publishedIn(row: Row): Published {
@@ -102,15 +112,15 @@ export function publishedIn(row: Row): Published {
 }
 
 /** The time by which a version is ordered. After a wrong clock, it is ahead of `timesOf`. */
-export function shownMsOf({ id, details }: Published): number {
+export function publishedMsOf({ id, details }: Published): number {
   return details.shownMs ?? Number.parseInt(id.slice(0, ID_TIME_CHARS), 16);
 }
 
-type Timed = Published & { readonly details: Pick<FileDetails, "timesMs"> };
+type Timed = Published & { readonly details: Pick<ObjectDetails, "timesMs"> };
 
 /** What the clocks showed when the name began to show a version, ascending. */
 export function timesOf(version: Timed): readonly number[] {
-  return version.details.timesMs ?? [shownMsOf(version)];
+  return version.details.timesMs ?? [publishedMsOf(version)];
 }
 
 /** The latest of `timesOf` that does not lie in the future, if there is one. */
@@ -120,11 +130,11 @@ export function sinceMsOf(version: Timed, nowMs: number): number {
 }
 
 /** Returns `timesMs` for a row that is published now. */
-export function timesFor({ timesMs }: SqliteFile, shownMs: number): Pick<FileDetails, "timesMs"> {
+export function timesFor({ timesMs }: SqliteFile, shownMs: number): Pick<ObjectDetails, "timesMs"> {
   return timesMs.length === 1 && timesMs[0] === shownMs ? {} : { timesMs };
 }
 
-export function endingNow({ timesMs, disagreeingMs }: SqliteFile): Pick<FileDetails, "endedMs" | "endTimesMs"> {
+export function endingNow({ timesMs, disagreeingMs }: SqliteFile): Pick<ObjectDetails, "endedMs" | "endTimesMs"> {
   return { endedMs: timesMs[0], endTimesMs: disagreeingMs };
 }
 
@@ -136,11 +146,11 @@ export function stemOf(id: string): string {
   return id.slice(0, STEM_CHARS);
 }
 
-export type Order = NonNullable<FileDetails["order"]>;
+export type Order = NonNullable<ObjectDetails["order"]>;
 
 /** A name shows the version with the greatest order. That of a plain change is its time. */
 export function orderOf(version: Published): Order {
-  return version.details.order ?? [shownMsOf(version), version.id, 0];
+  return version.details.order ?? [publishedMsOf(version), version.id, 0];
 }
 
 export function compareOrders(a: Published, b: Published): number {

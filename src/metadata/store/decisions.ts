@@ -1,9 +1,17 @@
 /** Evaluates conditions and keeps the proposal, in the transaction that stores the result. */
 
 import { type Ballot, compareBallots, type VersionChange } from "../../peer/replication-protocol.ts";
-import { etagOf, exactly, type FileVersion, isExpired, isMarker, type Rule, SYSTEM_BUCKET } from "../object-version.ts";
-import { lastShownMs, markerOf, publishable, show } from "./changes.ts";
-import { type Order, orderOf, shownMsOf, stamped, timesFor } from "./codec.ts";
+import {
+  etagOf,
+  exactly,
+  isDeleteMarker,
+  isExpired,
+  type ObjectVersion,
+  type Rule,
+  SYSTEM_BUCKET,
+} from "../object-version.ts";
+import { lastPublishedMs, markerOf, publishable, publishOrdered } from "./changes.ts";
+import { type Order, orderOf, publishedMsOf, stamped, timesFor } from "./codec.ts";
 import { newStamp } from "./events/stamps.ts";
 import { version } from "./lists.ts";
 import { put, update } from "./rows.ts";
@@ -65,8 +73,8 @@ interface Proposed {
 }
 
 /** What a name shows, with the changes of the proposal that is being made. */
-interface Shown {
-  readonly file: FileVersion | null;
+interface Current {
+  readonly file: ObjectVersion | null;
   readonly order: Order;
   readonly shownMs: number;
 }
@@ -100,14 +108,14 @@ export function propose(db: SqliteFile, conditions: readonly Condition[], ballot
   const last = proposalIn(db);
   const slot = (last?.slot ?? -1) + 1;
   if (last?.isChosen === false) return { verdicts: [], slot };
-  const shown = new Map<string, Shown>();
+  const shown = new Map<string, Current>();
   const [verdicts, rows, changed]: [Verdict[], NewVersion[], NewVersion[]] = [[], [], []];
   let chars = 0;
   for (const condition of conditions) {
     const { id, bucket, name, ofVersion, expiredMs } = condition;
     const place = `${bucket}/${name}`;
     if (chars > PROPOSAL_MAX_CHARS || mustWait(condition, conditions.slice(0, verdicts.length))) break;
-    const examined = () => shown.get(place) ?? shownBy(topOf(db, bucket, name));
+    const examined = () => shown.get(place) ?? currentOf(topOf(db, bucket, name));
     const isTaken = rows.some((row) => row.id === id);
     const result = ofVersion
       ? amended(db, id, ofVersion, expiredMs, condition.by)
@@ -116,7 +124,7 @@ export function propose(db: SqliteFile, conditions: readonly Condition[], ballot
     if (!isRow(result)) continue;
     (ofVersion ? changed : rows).push(result);
     chars += result.details.length;
-    if (!ofVersion) shown.set(place, shownBy(liveVersionOf(result, db.nowMs)));
+    if (!ofVersion) shown.set(place, currentOf(liveVersionOf(result, db.nowMs)));
   }
   const changes = { rows, ...(changed.length > 0 && { amended: changed }) };
   if (!ballot) carryOut(db, changes);
@@ -141,18 +149,18 @@ function mustWait(condition: Condition, earlier: readonly Condition[]): boolean 
 }
 
 function carryOut(db: SqliteFile, { rows, amended: changed = [] }: Pick<Proposal, "rows" | "amended">): void {
-  for (const row of rows) show(db, row);
+  for (const row of rows) publishOrdered(db, row);
   for (const row of changed) amend(db, row);
 }
 
 /** The row lies directly behind the examined one, so it hides no change that this node has not seen. */
-function rowFor(db: SqliteFile, condition: Condition, examined: Shown, ballot: Ballot | null): NewVersion | "ended" {
+function rowFor(db: SqliteFile, condition: Condition, examined: Current, ballot: Ballot | null): NewVersion | "ended" {
   const { id, bucket, name, isDeletion } = condition;
   const row = isDeletion ? markerOf({ id, bucket, name }, condition.by) : publishable(db, id);
   if (!row || row.bucket !== bucket || row.name !== name) return "ended";
   const [ms, tie, step] = examined.order;
   const order = ballot ? ([ms, tie, step + 1] as const) : undefined;
-  const shownMs = Math.max(db.nowMs, examined.shownMs + 1, lastShownMs(db, bucket, name) + 1);
+  const shownMs = Math.max(db.nowMs, examined.shownMs + 1, lastPublishedMs(db, bucket, name) + 1);
   const born = newStamp(db, bucket); // here, because several deciders may choose the proposal
   return { ...row, details: stamped(row, shownMs, { order, ...fixedFor(db, row), ...timesFor(db, shownMs), born }) };
 }
@@ -198,16 +206,16 @@ function isRow(result: Verdict | NewVersion): result is NewVersion {
 }
 
 /** A name without a row is behind all that was deleted and forgotten, and before all that may still arrive. */
-function shownBy(top: FileVersion | null): Shown {
+function currentOf(top: ObjectVersion | null): Current {
   if (!top) return { file: null, order: [0, "", 0], shownMs: 0 };
-  return { file: isMarker(top) ? null : top, order: orderOf(top), shownMs: shownMsOf(top) };
+  return { file: isDeleteMarker(top) ? null : top, order: orderOf(top), shownMs: publishedMsOf(top) };
 }
 
 /** Returns undefined if the condition holds. */
-function refusalOf({ id, expected, rule, expiredMs }: Condition, shown: Shown): Verdict | undefined {
-  const file = shown.file && !isExpired(shown.file, rule, expiredMs) ? shown.file : null;
-  if (file?.id === id) return "repeated"; // the client repeats a request whose result it did not get
-  const etag = file && etagOf(file);
-  const holds = file ? [etag, "present", exactly(file)].includes(expected) : expected === "absent";
+function refusalOf({ id, expected, rule, expiredMs }: Condition, shown: Current): Verdict | undefined {
+  const object = shown.file && !isExpired(shown.file, rule, expiredMs) ? shown.file : null;
+  if (object?.id === id) return "repeated"; // the client repeats a request whose result it did not get
+  const etag = object && etagOf(object);
+  const holds = object ? [etag, "present", exactly(object)].includes(expected) : expected === "absent";
   return holds ? undefined : { etag };
 }

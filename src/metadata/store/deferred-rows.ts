@@ -1,28 +1,28 @@
 import { KIB } from "../../core/limits.ts";
 import { hasEncryption } from "../../peer/encryption-protocol.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
-import type { Directory } from "./metadata-store.ts";
+import type { MetadataStore } from "./metadata-store.ts";
 import type { NewVersion } from "./schema.ts";
 
-export const UNNOTED_MAX_BYTES = 64 * KIB;
+export const DEFERRED_MAX_BYTES = 64 * KIB;
 
 /** A kill leaves the bytes of at most so many uploads behind. 0 turns it off. */
-export const UNNOTED_MAX_COUNT = 32;
+export const DEFERRED_MAX_COUNT = 32;
 
 /** Small uploads that store their bytes without an open row, which saves one of their two transactions. */
-export class UnnotedUploads {
-  private readonly directory: Pick<Directory, "write">;
+export class DeferredRows {
+  private readonly metastore: Pick<MetadataStore, "write">;
   private readonly rows = new Map<string, NewVersion>();
   /** Failed uploads whose row could not be written. They keep their place, so a full disk leaves no more bytes than a kill. */
   private readonly owed: string[] = [];
 
-  constructor(directory: Pick<Directory, "write">) {
-    this.directory = directory;
+  constructor(metastore: Pick<MetadataStore, "write">) {
+    this.metastore = metastore;
   }
 
   /** If it returns true, `published` or `failed` must follow. An encrypted upload needs its row, so that its key counts as in use. */
   take(row: NewVersion): boolean {
-    if (this.rows.size >= UNNOTED_MAX_COUNT || row.sizeBytes > UNNOTED_MAX_BYTES) return false;
+    if (this.rows.size >= DEFERRED_MAX_COUNT || row.sizeBytes > DEFERRED_MAX_BYTES) return false;
     if (row.bucket === SYSTEM_BUCKET || hasEncryption(row.details)) return false;
     this.rows.set(row.id, row);
     return true;
@@ -41,7 +41,7 @@ export class UnnotedUploads {
   failed(id: string): void {
     const row = this.rows.get(id);
     if (!row) return;
-    this.directory.write("note", row).then(
+    this.metastore.write("note", row).then(
       () => this.rows.delete(id),
       () => this.owed.push(id),
     );

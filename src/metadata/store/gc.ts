@@ -2,7 +2,7 @@
 
 import type { Key } from "../../core/key.ts";
 import type { Vector } from "../../peer/replication-protocol.ts";
-import { type FileVersion, HIDDEN, SYSTEM_BUCKET } from "../object-version.ts";
+import { MARKER_SIZE, type ObjectVersion, SYSTEM_BUCKET } from "../object-version.ts";
 import { correctTotals, endParts, expire, keepLatest } from "./changes.ts";
 import { idAt, isIntact, isIntactRecord } from "./codec.ts";
 import { hasOpenProposal } from "./decisions.ts";
@@ -10,13 +10,13 @@ import { unneededRows } from "./events/purging.ts";
 import { after, find, list, version } from "./lists.ts";
 import { end, rowOf } from "./rows.ts";
 import {
+  ABORTED,
   DELETED_BLOBS,
   deletedBlobName,
   FOLLOWS_RULE,
   GONE,
   LIVE,
   MODIFIED,
-  NEVER_SHOWN,
   OPEN,
   PARTS,
   partPrefix,
@@ -44,21 +44,21 @@ const COMPLETION_RETRY_MAX_MS = 86_400_000;
  * may be repeated, and the changes that no member can undo.
  */
 const mayReturn = (row: string) => `(${row}.state = ${GONE} AND ${row}.details ->> '$.sha1' IS ''
-  AND (${row}.size = ${NEVER_SHOWN} OR (${row}.size > 0 AND ifnull(${row}.details ->> '$.shownMs', 0) > ?))
+  AND (${row}.size = ${ABORTED} OR (${row}.size > 0 AND ifnull(${row}.details ->> '$.shownMs', 0) > ?))
   AND NOT EXISTS (SELECT 1 FROM json_each(?) JOIN series ON series.name = key
     WHERE series.id = ${row}.series AND value >= ${row}.number))`;
 
 /** A part of an upload that may still become a file. Takes the values of `mayReturn`. */
 const IS_NEEDED_PART = `(bucket = '${SYSTEM_BUCKET}' AND name GLOB '${PARTS}*' AND EXISTS (SELECT 1 FROM versions AS upload
   WHERE upload.id = substr(versions.name, ${PARTS.length + 1}, 32)
-    AND (upload.state = ${OPEN} OR (upload.size = ${NEVER_SHOWN} AND ${mayReturn("upload")}))))`;
+    AND (upload.state = ${OPEN} OR (upload.size = ${ABORTED} AND ${mayReturn("upload")}))))`;
 
 /** They are not kept: a rebuild would bring back a delete marker that a user has removed. */
 const ENDED_SIDECARS = `SELECT * FROM versions INDEXED BY deleted_names WHERE state = ${GONE} AND removed = 0
   AND bucket = '${SYSTEM_BUCKET}' AND name >= '${SIDECARS}' AND name < '${after(SIDECARS)}' AND changed_ms > ? LIMIT ?`;
 
 /** A damaged row may name other blobs, or none. Its own stay on the disk. */
-function withIntactParts(row: Row): FileVersion {
+function withIntactParts(row: Row): ObjectVersion {
   return isIntactRecord(recordOf(row)) ? versionOf(row) : versionOf(row, '{"parts":[]}');
 }
 
@@ -74,7 +74,7 @@ export function ended(
   nowMs: number,
   abandonedMs: number,
   limit: number,
-  isSpared: (upload: FileVersion) => boolean = () => false,
+  isSpared: (upload: ObjectVersion) => boolean = () => false,
 ): string[] {
   const expired = `SELECT * FROM versions WHERE state = ${LIVE} AND expires_ms <= ?`;
   const abandoned = `SELECT * FROM versions WHERE state = ${OPEN} AND changed_ms <= ?`;
@@ -130,7 +130,7 @@ export function endAll(db: SqliteFile, ids: readonly string[]): void {
   }
 }
 
-function partsOf(db: SqliteFile, uploadId: string, state: number): FileVersion[] {
+function partsOf(db: SqliteFile, uploadId: string, state: number): ObjectVersion[] {
   const prefix = partPrefix(uploadId);
   const select = `SELECT * FROM versions WHERE state = ${state} AND removed = 0 AND bucket = ? AND name >= ? AND name < ?`;
   return db.all(select, SYSTEM_BUCKET, prefix, after(prefix)).map((row) => versionOf(row));
@@ -148,10 +148,10 @@ export function beginRemoval(
   limit: number,
   purgedMs = 0,
   settled: Vector = {},
-): FileVersion[] {
+): ObjectVersion[] {
   const { nowMs } = db;
   const unremoved = `state = ${GONE} AND removed = 0`;
-  const isDue = `changed_ms <= ? AND (changed_ms <= ? OR size <> ${HIDDEN})`;
+  const isDue = `changed_ms <= ? AND (changed_ms <= ? OR size <> ${MARKER_SIZE})`;
   const limits = [nowMs - COMPLETION_RETRY_MAX_MS, JSON.stringify(expanded(db, settled))];
   const select = `SELECT * FROM versions INDEXED BY unremoved WHERE ${unremoved} AND bucket = ? AND ${isDue}
     AND NOT ${IS_NEEDED_PART} AND NOT ${mayReturn("versions")} LIMIT ?`;
@@ -180,12 +180,12 @@ export function noteDeletedBlobs(db: SqliteFile, id: string): void {
   if (row && row.removed === 0) noteBlobsOf(db, withIntactParts(row));
 }
 
-function noteBlobsOf(db: SqliteFile, { details }: FileVersion): void {
+function noteBlobsOf(db: SqliteFile, { details }: ObjectVersion): void {
   for (const { key } of details.parts ?? []) db.run("INSERT OR IGNORE INTO deleted_blobs VALUES (?, ?)", key, db.nowMs);
 }
 
 /** The blobs of a finished upload in parts belong to the file, and are removed with it. */
-function withRemovable(db: SqliteFile, ended: FileVersion): FileVersion[] {
+function withRemovable(db: SqliteFile, ended: ObjectVersion): ObjectVersion[] {
   const uploadId = ended.bucket === SYSTEM_BUCKET ? uploadOf(ended.name) : null;
   if (uploadId === null) return [ended];
   const upload = version(db, uploadId);
@@ -222,8 +222,8 @@ export function isDeleted(db: SqliteFile, key: Key): boolean {
   return isRemoved || find(db, SYSTEM_BUCKET, deletedBlobName(key)) !== null;
 }
 
-/** Ends what `hide` made and all members have seen. Returns how many. */
-export function endHidden(db: SqliteFile, stable: Vector): number {
+/** Ends what `putDeleteMarker` made and all members have seen. Returns how many. */
+export function endDeleteMarkers(db: SqliteFile, stable: Vector): number {
   const seenByAll = expanded(db, stable);
   if (hasOpenProposal(db)) return 0; // it may still put a row behind one that a marker has replaced
   const hidden = db.all(

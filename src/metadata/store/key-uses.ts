@@ -1,12 +1,12 @@
 /** Counts the versions that need each key, because a start must know them without reading all rows. */
-import { FORMAT, NEVER_SHOWN, WITH_HISTORY } from "./schema.ts";
+import { ABORTED, FORMAT, WITH_HISTORY } from "./schema.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 
 /** The row of an upload stands for its parts. */
 function trigger(name: string, event: string, row: "old" | "new"): string {
   const key = `(CASE WHEN json_valid(${row}.details) THEN ${row}.details ->> '$.encryption.key' END)`;
   return `CREATE TRIGGER key_uses_${name} AFTER ${event} ON versions
-    WHEN ${row}.removed = 0 AND ${row}.size <> ${NEVER_SHOWN} AND ${row}.bucket <> '' AND ${key} IS NOT NULL
+    WHEN ${row}.removed = 0 AND ${row}.size <> ${ABORTED} AND ${row}.bucket <> '' AND ${key} IS NOT NULL
     BEGIN
       INSERT INTO key_uses VALUES (${key}, ${row === "new" ? 1 : -1})
       ON CONFLICT DO UPDATE SET versions = versions + excluded.versions;

@@ -1,16 +1,16 @@
 /** Finds and lists what names show. */
 import { CaskError } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
-import { COCKATIEL_BUCKET, type FileVersion, HIDDEN, SYSTEM_BUCKET } from "../object-version.ts";
+import { COCKATIEL_BUCKET, MARKER_SIZE, type ObjectVersion, SYSTEM_BUCKET } from "../object-version.ts";
 import {
   COUNTED,
   GONE,
   HAS_ENDED,
-  KEPT,
-  KEPT_TOTALS,
   LAST_USE,
   LIVE,
-  NAMED,
+  LIVE_OF_KEY,
+  NONCURRENT,
+  NONCURRENT_TOTALS,
   OPEN,
   PARTS,
   RANK,
@@ -27,7 +27,7 @@ export interface ListOptions {
   /** Without it, `details.parts` is empty, because a file may have 10,000. */
   readonly withParts?: boolean;
   /** Such files are left out. It is only called for files with an expiry, unless `hasRule` is true. */
-  readonly isExpired?: (file: FileVersion) => boolean;
+  readonly isExpired?: (object: ObjectVersion) => boolean;
   /** The bucket says when its files expire. */
   readonly hasRule?: boolean;
   /** The list ends early after some milliseconds of work, such as for expired files or many parts. */
@@ -37,7 +37,7 @@ export interface ListOptions {
   readonly limit: number;
 }
 
-export interface Listing<File = FileVersion> {
+export interface Listing<File = ObjectVersion> {
   readonly files: readonly File[];
   /** Common prefixes, up to and including the delimiter. */
   readonly folders: readonly string[];
@@ -48,7 +48,7 @@ export interface Listing<File = FileVersion> {
 }
 
 interface Listed {
-  readonly files: FileVersion[];
+  readonly files: ObjectVersion[];
   readonly folders: string[];
   last: string;
   charsLeft: number;
@@ -62,24 +62,24 @@ export interface BucketTotals {
   readonly old?: { readonly files: number; readonly bytes: number };
 }
 
-export interface SavedVersion extends FileVersion {
+export interface SavedVersion extends ObjectVersion {
   readonly isOld?: true;
 }
 
-export function find(db: SqliteFile, bucket: string, name: string): FileVersion | null {
+export function find(db: SqliteFile, bucket: string, name: string): ObjectVersion | null {
   const found = top(db, bucket, name);
-  return found?.sizeBytes === HIDDEN ? null : found;
+  return found?.sizeBytes === MARKER_SIZE ? null : found;
 }
 
 /** Like `find`, but it may be a delete marker. */
-export function top(db: SqliteFile, bucket: string, name: string): FileVersion | null {
+export function top(db: SqliteFile, bucket: string, name: string): ObjectVersion | null {
   const columns = db.getColumns(FIND, bucket, name);
   if (!columns) return null;
   const [id, changed_ms, expires_ms, size, details] = columns;
   return parsed(db, { id, bucket, name, state: LIVE, changed_ms, expires_ms, size, details } as Row);
 }
 
-export function version(db: SqliteFile, id: string): FileVersion | null {
+export function version(db: SqliteFile, id: string): ObjectVersion | null {
   const row = db.get("SELECT * FROM versions WHERE id = ?", id);
   return row ? parsed(db, row) : null;
 }
@@ -89,7 +89,7 @@ export function lastRows(db: SqliteFile, bucket: string, name: string): Row[] {
   return db.all(LAST_ROWS, bucket, name, bucket, name, bucket, name);
 }
 
-function parsed(db: SqliteFile, row: Row): FileVersion {
+function parsed(db: SqliteFile, row: Row): ObjectVersion {
   return db.checked(() => versionOf(row));
 }
 
@@ -101,7 +101,7 @@ export function leastUsedMs(db: SqliteFile, bucket: string): number | null {
 
 /** Returns the first ids after `after` of versions that names show. */
 export function liveIds(db: SqliteFile, after: string, limit: number): string[] {
-  const sql = `SELECT id FROM versions WHERE ${SHOWN} AND id > ? ORDER BY id LIMIT ?`;
+  const sql = `SELECT id FROM versions WHERE ${CURRENT} AND id > ? ORDER BY id LIMIT ?`;
   return db.all(sql, after, limit).map(({ id }) => id as string);
 }
 
@@ -131,7 +131,7 @@ export function list(db: SqliteFile, bucket: string, options: ListOptions): List
 }
 
 function hasMore(db: SqliteFile, bucket: string, prefix: string, from: string): boolean {
-  const sql = `SELECT 1 FROM versions WHERE state = ${LIVE} AND bucket = ? AND name >= ? AND name < ? AND size != ${HIDDEN} LIMIT 1`;
+  const sql = `SELECT 1 FROM versions WHERE state = ${LIVE} AND bucket = ? AND name >= ? AND name < ? AND size != ${MARKER_SIZE} LIMIT 1`;
   return db.all(sql, bucket, from, after(prefix) ?? new Uint8Array()).length > 0;
 }
 
@@ -148,12 +148,12 @@ function listSome(db: SqliteFile, bucket: string, from: string, options: ListOpt
     if (!isFull && options.mustPause?.()) into.charsLeft = 0;
     if (into.charsLeft <= 0) return name;
     into.charsLeft -= (details as string).length + ROW_CHARS;
-    if (size === HIDDEN) continue;
-    const file = () => {
+    if (size === MARKER_SIZE) continue;
+    const object = () => {
       const row = { id, bucket, name, state: LIVE, changed_ms, expires_ms, size } as Row;
       return versionOf(row, withParts ? (details as string) : withoutParts(details as string));
     };
-    if ((hasRule || expires_ms !== null) && isExpired(file())) continue;
+    if ((hasRule || expires_ms !== null) && isExpired(object())) continue;
     if (isFull) return name;
     const at = delimiter === "" ? -1 : name.indexOf(delimiter, prefix.length);
     if (at >= 0) {
@@ -162,17 +162,17 @@ function listSome(db: SqliteFile, bucket: string, from: string, options: ListOpt
       into.last = folder;
       return after(folder);
     }
-    into.files.push(file());
+    into.files.push(object());
     into.last = name;
   }
   return null;
 }
 
 /** Returns what a name showed last before it was deleted, if the bytes are still kept. */
-export function deletedVersion(db: SqliteFile, bucket: string, name: string): FileVersion | null {
+export function deletedVersion(db: SqliteFile, bucket: string, name: string): ObjectVersion | null {
   const deleted = `state = ${GONE} AND removed = 0 AND size >= 0`;
-  const sql = `SELECT * FROM versions WHERE ${deleted} AND bucket = ? AND name = ? ORDER BY ${SHOWN_AT} DESC LIMIT 1`;
-  const kept = `SELECT * FROM versions WHERE state = ${KEPT} AND bucket = ? AND name = ? AND size >= 0 ORDER BY ${RANK} DESC`;
+  const sql = `SELECT * FROM versions WHERE ${deleted} AND bucket = ? AND name = ? ORDER BY ${PUBLISHED_AT} DESC LIMIT 1`;
+  const kept = `SELECT * FROM versions WHERE state = ${NONCURRENT} AND bucket = ? AND name = ? AND size >= 0 ORDER BY ${RANK} DESC`;
   const row = db.get(kept, bucket, name) ?? db.get(sql, bucket, name);
   return row ? parsed(db, row) : null;
 }
@@ -181,7 +181,7 @@ export function deletedVersion(db: SqliteFile, bucket: string, name: string): Fi
 export function* endedBlobs(db: SqliteFile): Generator<Key[]> {
   const sets = [
     ["id", `deleted_names WHERE state = ${GONE} AND removed = 0`],
-    [RANK, `kept WHERE state = ${KEPT}`],
+    [RANK, `kept WHERE state = ${NONCURRENT}`],
   ];
   for (const [order, set] of sets) {
     const sql = `SELECT *, ${order} AS place FROM versions INDEXED BY ${set}
@@ -194,28 +194,28 @@ export function* endedBlobs(db: SqliteFile): Generator<Key[]> {
   }
 }
 
-/** Returns whether `hide` ended what a name showed last, and its bytes are still kept. */
-export function isHidden(db: SqliteFile, bucket: string, name: string): boolean {
+/** Returns whether `putDeleteMarker` ended what a name showed last, and its bytes are still kept. */
+export function hasDeleteMarker(db: SqliteFile, bucket: string, name: string): boolean {
   return find(db, bucket, name) === null && deletionOf(db, bucket, name) !== undefined;
 }
 
-/** What an upload notes as `deletion`: see FileDetails. */
+/** What an upload notes as `deletion`: see ObjectDetails. */
 export function knownDeletion(db: SqliteFile, bucket: string, name: string): string | undefined {
   return bucket === COCKATIEL_BUCKET ? deletionOf(db, bucket, name) : undefined;
 }
 
-/** Returns the id of the latest deletion by `hide`, as far as bytes from that time are still kept. */
+/** Returns the id of the latest deletion by `putDeleteMarker`, as far as bytes from that time are still kept. */
 function deletionOf(db: SqliteFile, bucket: string, name: string): string | undefined {
   const states = [`state = ${LIVE}`, `state = ${GONE} AND removed = 0`];
   const ids = states.flatMap((state) => {
-    const select = `SELECT max(id) AS id FROM versions WHERE ${state} AND size = ${HIDDEN} AND bucket = ? AND name = ?`;
+    const select = `SELECT max(id) AS id FROM versions WHERE ${state} AND size = ${MARKER_SIZE} AND bucket = ? AND name = ?`;
     return (db.get(select, bucket, name)?.["id"] ?? []) as string | [];
   });
   return ids.sort().at(-1);
 }
 
 /** Uploads in parts that have no file yet, in the order of their begin. */
-export function uploads(db: SqliteFile, bucket: string): FileVersion[] {
+export function uploads(db: SqliteFile, bucket: string): ObjectVersion[] {
   const sql = `SELECT * FROM versions WHERE state = ${OPEN} AND bucket = ? ORDER BY id`;
   return db.all(sql, bucket).map((row) => parsed(db, row));
 }
@@ -228,7 +228,7 @@ export function greatestId(db: SqliteFile): string | null {
 /** Returns the names of all buckets with files or versions. */
 export function buckets(db: SqliteFile): string[] {
   const names = new Set<string>();
-  for (const set of [`live WHERE ${COUNTED}`, `kept WHERE state = ${KEPT}`]) {
+  for (const set of [`live WHERE ${COUNTED}`, `kept WHERE state = ${NONCURRENT}`]) {
     const next = `SELECT bucket FROM versions INDEXED BY ${set} AND bucket > ? ORDER BY bucket LIMIT 1`;
     for (let row = db.get(next, ""); row; row = db.get(next, row["bucket"] as string))
       names.add(row["bucket"] as string);
@@ -241,27 +241,27 @@ export function buckets(db: SqliteFile): string[] {
  * not be used for anything else until the end. Throws CORRUPT if names are missing.
  * `withOld`: the old versions and delete markers of each name follow it, the latest first.
  */
-export function allShown(db: SqliteFile, withOld = false): Generator<SavedVersion> {
-  return db.atOneMoment(shownVersions(db, withOld));
+export function allCurrent(db: SqliteFile, withOld = false): Generator<SavedVersion> {
+  return db.atOneMoment(currentVersions(db, withOld));
 }
 
-function* shownVersions(db: SqliteFile, withOld: boolean): Generator<SavedVersion> {
+function* currentVersions(db: SqliteFile, withOld: boolean): Generator<SavedVersion> {
   let count = 0;
   let last: Row = {};
   for (const row of db.iterate(withOld ? ALL_WITH_OLD : ALL)) {
     if ((row["size"] as number) >= 0) count++;
     const isOlder = row["bucket"] === last["bucket"] && row["name"] === last["name"];
     last = row;
-    if (row["state"] === KEPT) yield { ...versionOf(row), isOld: true };
-    else if (!isOlder && row["bucket"] !== SYSTEM_BUCKET && row["size"] !== HIDDEN) yield versionOf(row);
+    if (row["state"] === NONCURRENT) yield { ...versionOf(row), isOld: true };
+    else if (!isOlder && row["bucket"] !== SYSTEM_BUCKET && row["size"] !== MARKER_SIZE) yield versionOf(row);
   }
-  const kept = `SELECT count(*) AS count FROM versions WHERE state = ${KEPT} AND size >= 0`;
+  const kept = `SELECT count(*) AS count FROM versions WHERE state = ${NONCURRENT} AND size >= 0`;
   if (!withOld) count += db.get(kept)?.["count"] as number;
-  if (count !== countFiles(db)) throw new CaskError("CORRUPT", "the list of names is damaged");
+  if (count !== countObjects(db)) throw new CaskError("CORRUPT", "the list of names is damaged");
 }
 
 /** As the triggers count them, also in the system bucket. */
-export function countFiles(db: SqliteFile): number {
+export function countObjects(db: SqliteFile): number {
   return (db.get("SELECT ifnull(sum(files), 0) AS files FROM totals") as Row)["files"] as number;
 }
 
@@ -270,8 +270,8 @@ export function totals(db: SqliteFile): BucketTotals[] {
   const rows = db.all("SELECT * FROM totals WHERE files > 0 AND bucket != ?", SYSTEM_BUCKET);
   const found = new Map<string, BucketTotals>();
   for (const { bucket: key, files, bytes } of rows as unknown as BucketTotals[]) {
-    const isOld = key.startsWith(KEPT_TOTALS);
-    const bucket = isOld ? key.slice(KEPT_TOTALS.length) : key;
+    const isOld = key.startsWith(NONCURRENT_TOTALS);
+    const bucket = isOld ? key.slice(NONCURRENT_TOTALS.length) : key;
     found.set(bucket, {
       bucket,
       files: 0,
@@ -284,24 +284,24 @@ export function totals(db: SqliteFile): BucketTotals[] {
 }
 
 /** Deletions and settings of the cluster are rows, too. */
-const SHOWN = `state = ${LIVE} AND size >= 0 AND bucket != '${SYSTEM_BUCKET}'`;
-const FIND = `SELECT id, changed_ms, expires_ms, size, details FROM versions WHERE ${NAMED} ORDER BY id DESC LIMIT 1`;
+const CURRENT = `state = ${LIVE} AND size >= 0 AND bucket != '${SYSTEM_BUCKET}'`;
+const FIND = `SELECT id, changed_ms, expires_ms, size, details FROM versions WHERE ${LIVE_OF_KEY} ORDER BY id DESC LIMIT 1`;
 
 const LAST_ROWS = [
-  `live WHERE ${NAMED} ORDER BY id DESC`,
+  `live WHERE ${LIVE_OF_KEY} ORDER BY id DESC`,
   `deleted_names WHERE ${HAS_ENDED} AND bucket = ? AND name = ? ORDER BY id DESC LIMIT 1`,
-  `kept WHERE state = ${KEPT} AND bucket = ? AND name = ? ORDER BY ${RANK} DESC LIMIT 1`,
+  `kept WHERE state = ${NONCURRENT} AND bucket = ? AND name = ? ORDER BY ${RANK} DESC LIMIT 1`,
 ]
   .map((rows) => `SELECT * FROM (SELECT * FROM versions INDEXED BY ${rows})`)
   .join(" UNION ALL ");
 
 /** Orders ended versions of a name by the time when it began to show them. */
-const SHOWN_AT = "printf('%015d', ifnull(details ->> '$.shownMs', 0)) || id";
+const PUBLISHED_AT = "printf('%015d', ifnull(details ->> '$.shownMs', 0)) || id";
 
 const ALL = `SELECT * FROM versions INDEXED BY live WHERE state = ${LIVE} ORDER BY bucket, name, id DESC`;
 
 const ALL_WITH_OLD = `SELECT *, '~' || id AS rank FROM versions INDEXED BY live WHERE state = ${LIVE} UNION ALL
-  SELECT *, ${RANK} AS rank FROM versions INDEXED BY kept WHERE state = ${KEPT} ORDER BY bucket, name, rank DESC`;
+  SELECT *, ${RANK} AS rank FROM versions INDEXED BY kept WHERE state = ${NONCURRENT} ORDER BY bucket, name, rank DESC`;
 
 const LIST = `SELECT id, name, changed_ms, expires_ms, size, details FROM versions
   WHERE state = ${LIVE} AND bucket = ? AND name >= ? AND name < ? ORDER BY name, id DESC`;

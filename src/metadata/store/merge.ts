@@ -12,18 +12,36 @@ import {
 } from "../../peer/replication-protocol.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
 import { keepLatest, recount } from "./changes.ts";
-import { columnsOf, hasSum, isIntact, isIntactRecord, isPlausible, joined, publishedIn, shownMsOf } from "./codec.ts";
+import {
+  columnsOf,
+  hasSum,
+  isIntact,
+  isIntactRecord,
+  isPlausible,
+  joined,
+  publishedIn,
+  publishedMsOf,
+} from "./codec.ts";
 import { mergeProposal, PROPOSAL_ID } from "./decisions.ts";
 import { noteDeletedBlobs } from "./gc.ts";
-import { countFiles } from "./lists.ts";
+import { countObjects } from "./lists.ts";
 import { isComplete, markIncomplete } from "./local-state.ts";
 import { raise, valueIn } from "./registers.ts";
 import { detailsOf, end, isProtected, liveRowOf, put, rowOf, update } from "./rows.ts";
-import { GONE, KEPT, LIVE, NAMED, NEVER_SHOWN, OPEN, RANK, recordOf, STATES } from "./schema.ts";
-import { addTo, ChangedNames, clear, DROPPED_IDS, HELD_IDS, takeAll } from "./scratch.ts";
+import { ABORTED, GONE, LIVE, LIVE_OF_KEY, NONCURRENT, OPEN, RANK, recordOf, STATES } from "./schema.ts";
+import { addTo, ChangedKeys, clear, DROPPED_IDS, HELD_IDS, takeAll } from "./scratch.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import { stage, stagedVersions } from "./staged.ts";
-import { changeOf, dropBareMarks, joinVector, marksIn, retire, seen, seenOf, vectorsFor } from "./version-vectors.ts";
+import {
+  changeOf,
+  dropBareMarks,
+  joinVector,
+  marksIn,
+  retire,
+  seenOf,
+  vectorsFor,
+  versionVector,
+} from "./version-vectors.ts";
 import { isOfHistory } from "./versions/current-version.ts";
 
 /**
@@ -49,12 +67,12 @@ function* partsFor(db: SqliteFile, asked: Vector, wallMs: number): Generator<Cha
     chars += version.details.length;
   }
   // The other node deletes what is missing here, so nothing may be missing by damage.
-  if (isWhole && files !== countFiles(db)) return;
+  if (isWhole && files !== countObjects(db)) return;
   yield { versions, end: { ...own, isComplete: isWhole, wallMs, lacksNames: !isComplete(db) } };
 }
 
 /** Returns the versions that changed after `since`. */
-export function* changes(db: SqliteFile, since: Vector, own = seen(db)): Generator<VersionRecord> {
+export function* changes(db: SqliteFile, since: Vector, own = versionVector(db)): Generator<VersionRecord> {
   const select = `SELECT *, ? AS series_name FROM versions
     WHERE series = (SELECT id FROM series WHERE name = ?) AND number > ? ORDER BY number`;
   for (const [name, newest] of Object.entries(own)) {
@@ -69,11 +87,11 @@ export function* changes(db: SqliteFile, since: Vector, own = seen(db)): Generat
 
 /** Applies an answer: the staged parts and the last one. Returns how many versions changed. */
 export function apply(db: SqliteFile, answer: number, versions: readonly VersionRecord[], end: ChangesEnd): number {
-  const had: Record<string, number> = { ...seen(db) };
+  const had: Record<string, number> = { ...versionVector(db) };
   // An empty list takes the other one as it is. Only which versions are old does not travel.
   const wasEmpty = !db.get(`SELECT 1 FROM versions WHERE state <> ${OPEN} LIMIT 1`);
   let changed = 0;
-  const shown = new ChangedNames(db);
+  const shown = new ChangedKeys(db);
   const take = (version: VersionRecord) => {
     // A late answer must not bring back what was purged. But a new node may have bytes of deleted
     // files, and needs their rows to remove these.
@@ -152,19 +170,19 @@ function merge(db: SqliteFile, version: VersionRecord): boolean {
     // A damaged record never replaces a published row, but a deletion still counts. Without such a row, it is better
     // than "absent" until the comparison restores it.
     if (db.get(`SELECT 1 FROM versions WHERE id = ? AND state <> ${OPEN}`, id)) {
-      const isDeletion = state === "gone" && sizeBytes !== NEVER_SHOWN;
+      const isDeletion = state === "gone" && sizeBytes !== ABORTED;
       return isDeletion && end(db, id, "reported", { change });
     }
     if (!isPlausible(version)) return false;
   }
   const believed = isEndedByOlderNode(version) ? "live" : state;
-  if (believed === "live" && details.includes('"setMs":') && joinFacts(db, version)) return true;
-  if (details.includes("nonce")) removeFormerLife(db, version);
+  if (believed === "live" && details.includes('"setMs":') && mergeAttributes(db, version)) return true;
+  if (details.includes("nonce")) removeFormerIncarnation(db, version);
   return put(db, version, STATES.indexOf(believed), change, believed === "gone" ? version.goneMs : undefined);
 }
 
 /** A restored version takes the place of its former row, which this node may still need to remove the bytes. */
-function removeFormerLife(db: SqliteFile, { id, details }: VersionRecord): void {
+function removeFormerIncarnation(db: SqliteFile, { id, details }: VersionRecord): void {
   const former = rowOf(db, id);
   if (former?.state !== GONE || former.removed === 1) return;
   if ((detailsOf(details).nonce ?? "") > (detailsOf(former.details).nonce ?? "")) noteDeletedBlobs(db, id);
@@ -172,17 +190,17 @@ function removeFormerLife(db: SqliteFile, { id, details }: VersionRecord): void 
 
 /** A node without versioning that joins the cluster ends all old versions. Nobody believes it. */
 function isEndedByOlderNode({ state, sizeBytes, details }: VersionRecord): boolean {
-  if (state !== "gone" || sizeBytes === NEVER_SHOWN) return false;
+  if (state !== "gone" || sizeBytes === ABORTED) return false;
   const parsed = detailsOf(details);
   return isProtected(parsed) && parsed.endedMs === undefined;
 }
 
 /** Of each fact about a file, the later change counts. Returns whether that changes the row. */
-function joinFacts(db: SqliteFile, version: VersionRecord): boolean {
+function mergeAttributes(db: SqliteFile, version: VersionRecord): boolean {
   const { id, details: theirs } = version;
   const row = liveRowOf(db, id);
   if (!row || !isIntact(row)) return false; // a new checksum would hide the damage
-  if (shownMsOf(publishedIn(row)) !== shownMsOf(publishedIn({ id, details: theirs }))) return false;
+  if (publishedMsOf(publishedIn(row)) !== publishedMsOf(publishedIn({ id, details: theirs }))) return false;
   if (detailsOf(row.details).nonce !== detailsOf(theirs).nonce) return false;
   if (detailsOf(row.details).born !== detailsOf(theirs).born) return false;
   const details = joined(row, theirs);
@@ -197,7 +215,7 @@ export function page(db: SqliteFile, after: Place, limit: number, until: Place |
   const select = (index: string, state: number, rank: string) =>
     `SELECT *, (SELECT name FROM series WHERE id = series) AS series_name, ${rank} AS rank
      FROM versions INDEXED BY ${index} WHERE state = ${state} AND ${range}`;
-  const sql = `${select("live", LIVE, "''")} UNION ALL ${select("kept", KEPT, RANK)} ORDER BY bucket, name, rank LIMIT :limit`;
+  const sql = `${select("live", LIVE, "''")} UNION ALL ${select("kept", NONCURRENT, RANK)} ORDER BY bucket, name, rank LIMIT :limit`;
   const values = {
     bucket: after.bucket,
     name: after.name,
@@ -224,12 +242,14 @@ export function isDamaged(db: SqliteFile, theirs: VersionRecord): boolean {
   const { id, bucket, name, details } = theirs;
   const other = columnsOf(theirs);
   const row = db.get("SELECT * FROM versions WHERE id = ?", id);
-  if (row?.["state"] === GONE && row["size"] !== NEVER_SHOWN) return false;
+  if (row?.["state"] === GONE && row["size"] !== ABORTED) return false;
   // Only a version that was published has a checksum.
   if (row && STATES[row["state"] as number] !== "live") return hasSum(details) && isIntact(other);
   const isSame = Object.entries(other).every(([column, value]) => row?.[column] === value);
   const index =
-    row?.["state"] === KEPT ? `kept WHERE state = ${KEPT} AND bucket = ? AND name = ?` : `live WHERE ${NAMED}`;
+    row?.["state"] === NONCURRENT
+      ? `kept WHERE state = ${NONCURRENT} AND bucket = ? AND name = ?`
+      : `live WHERE ${LIVE_OF_KEY}`;
   if (isSame) return db.get(`SELECT 1 FROM versions INDEXED BY ${index}`, bucket, name) === undefined;
   return (!row || !isIntact(row)) && isIntact(other);
 }
@@ -241,7 +261,7 @@ export function restoreDamaged(db: SqliteFile, versions: readonly VersionRecord[
     db.run("DELETE FROM versions WHERE id = ?", version.id);
     // The same row under a damaged id. If it ended, the bytes of the file would be removed.
     const { bucket, name, details } = version;
-    if (hasSum(details)) db.run(`DELETE FROM versions WHERE ${NAMED} AND details = ?`, bucket, name, details);
+    if (hasSum(details)) db.run(`DELETE FROM versions WHERE ${LIVE_OF_KEY} AND details = ?`, bucket, name, details);
     merge(db, version);
     keepLatest(db, bucket, name);
   }

@@ -7,17 +7,17 @@ import type { Key } from "../../core/key.ts";
 import type { Logger } from "../../core/log.ts";
 import type { Random } from "../../core/random.ts";
 import { type ChangesEnd, type ChangesPart, covers, type Vector } from "../../peer/replication-protocol.ts";
-import { type FileDetails, type FileVersion, SYSTEM_BUCKET } from "../object-version.ts";
+import { type ObjectDetails, type ObjectVersion, SYSTEM_BUCKET } from "../object-version.ts";
 import { ClusterClock } from "./cluster-clock.ts";
 import { ID_TIME_CHARS, idAt } from "./codec.ts";
 import { PROPOSAL_ID } from "./decisions.ts";
 import type { SavedVersion } from "./lists.ts";
 import { REGISTERS } from "./registers.ts";
 import { PARTS, SIDECARS } from "./schema.ts";
-import { type DirectoryTable, openTable } from "./table.ts";
+import { type MetadataTable, openTable } from "./table.ts";
 import { ownerOf } from "./version-vectors.ts";
-import { RecentNames } from "./writer/lookup-cache.ts";
-import { callTable, DirectoryThread, LateWriter, type TableWriter } from "./writer/thread.ts";
+import { LookupCache } from "./writer/lookup-cache.ts";
+import { callTable, LateWriter, type TableWriter, WriterThread } from "./writer/thread.ts";
 import { WRITES, type WriteName } from "./writes.ts";
 
 const ID_RANDOM_BYTES = 10;
@@ -28,7 +28,7 @@ const NO_SETTINGS = [PARTS, REGISTERS, SIDECARS];
 /** Parts of an answer. Copying them for the thread blocks the event loop. */
 const STAGE_CONCURRENCY = 10;
 
-/** For this time after a write of an upload, `endFiles` ends only so many files in one transaction. */
+/** For this time after a write of an upload, `endObjects` ends only so many files in one transaction. */
 const [UPLOADING_MS, SLICE_COUNT] = [1_000, 20];
 
 const SERIES_BYTES = 6;
@@ -38,7 +38,7 @@ const WRITE_TIMEOUT_MS = 10_000;
 
 const NOT_A_DATABASE = /malformed|not a database/;
 
-export interface DirectoryOptions {
+export interface MetadataStoreOptions {
   /** The file, or ":memory:". */
   readonly path: string;
   readonly clock: Clock;
@@ -52,17 +52,17 @@ export interface DirectoryOptions {
  * Reads run on the calling thread and take microseconds. Writes wait for the disk, so they run in a
  * thread, which syncs all that arrived during the last sync together.
  */
-export class Directory {
+export class MetadataStore {
   /** For reads. Another one after the file was damaged or deleted. */
-  table: Omit<DirectoryTable, WriteName>;
+  table: Omit<MetadataTable, WriteName>;
   /** Called when a change is durable. */
   onChange: () => void = () => undefined;
-  /** Like `onChange`, and `settingsChanges` counts the change already. They must not throw. */
+  /** Like `onChange`, and `recordChanges` counts the change already. They must not throw. */
   readonly watchers = new Set<() => void>();
   /** Called when another node reveals that the folder of this one was put back from a copy. */
   onOldCopy: () => void = () => undefined;
   /** Counts the changes that may concern settings of buckets. */
-  settingsChanges = 0;
+  recordChanges = 0;
   /** Counts the calls that may have made a change which other nodes lack. */
   ownCount = 0;
   /** Counts the parts of answers that had other rows than registers. */
@@ -71,11 +71,11 @@ export class Directory {
   wholeAnswersCount = 0;
   /** For all times in the directory. */
   readonly clock: ClusterClock;
-  private readonly options: DirectoryOptions;
-  private readonly recent = new RecentNames();
+  private readonly options: MetadataStoreOptions;
+  private readonly recent = new LookupCache();
   private writer: TableWriter;
   private repairing: Promise<void> | undefined;
-  private hasAllNames = false;
+  private isKnownComplete = false;
   private ownPrefix = "";
   private answers = 0;
   /** Answers of several parts that are being stored. Each is one transaction, for which other changes wait. */
@@ -85,7 +85,7 @@ export class Directory {
   /** What each upload asks. Any change except those of an upload makes it unknown. */
   private known: { hasDeletedBlobs?: boolean; greatestId?: string } = {};
 
-  constructor(options: DirectoryOptions, table: DirectoryTable, writer?: TableWriter) {
+  constructor(options: MetadataStoreOptions, table: MetadataTable, writer?: TableWriter) {
     this.options = options;
     this.clock = new ClusterClock(options.clock);
     this.table = table;
@@ -93,19 +93,18 @@ export class Directory {
     table.onDamaged = () => this.repairFile("it is damaged");
   }
 
-  static async open(options: DirectoryOptions): Promise<Directory> {
+  static async open(options: MetadataStoreOptions): Promise<MetadataStore> {
     const { path, random, log } = options;
     const series = random.hex(SERIES_BYTES);
-    if (path === ":memory:") return new Directory(options, openTable(path, series));
-    const writer: TableWriter = await DirectoryThread.start(path, series).catch(async (error: unknown) => {
-      if (hasCode(error, "NO_SPACE") && hasTables(path))
-        return new LateWriter(() => DirectoryThread.start(path, series));
+    if (path === ":memory:") return new MetadataStore(options, openTable(path, series));
+    const writer: TableWriter = await WriterThread.start(path, series).catch(async (error: unknown) => {
+      if (hasCode(error, "NO_SPACE") && hasTables(path)) return new LateWriter(() => WriterThread.start(path, series));
       if (!NOT_A_DATABASE.test(messageOf(error))) throw error;
       await setAside(path);
       log.error({}, `the list of names is damaged: ${path} was renamed, and is restored from the other nodes`);
-      return DirectoryThread.start(path, series);
+      return WriterThread.start(path, series);
     });
-    return new Directory(options, openTable(path), writer);
+    return new MetadataStore(options, openTable(path), writer);
   }
 
   private guarded(writer: TableWriter): TableWriter {
@@ -126,7 +125,7 @@ export class Directory {
     return this.ownPrefix;
   }
 
-  /** See `RecentNames`. */
+  /** See `LookupCache`. */
   get revision(): number | undefined {
     return this.recent.revision;
   }
@@ -137,7 +136,7 @@ export class Directory {
   }
 
   /** A faster `table.find`, for downloads. */
-  find(bucket: string, name: string): FileVersion | null {
+  find(bucket: string, name: string): ObjectVersion | null {
     return this.recent.find(this.table, bucket, name);
   }
 
@@ -157,12 +156,12 @@ export class Directory {
       await this.writer.close();
       if (isDeleted) await table.copyTo(path);
       else await setAside(path);
-      this.writer = this.guarded(await DirectoryThread.start(path, random.hex(SERIES_BYTES)));
+      this.writer = this.guarded(await WriterThread.start(path, random.hex(SERIES_BYTES)));
       this.table = openTable(path);
       this.table.onDamaged = table.onDamaged;
       this.recent.clear();
-      this.hasAllNames = false;
-      this.settingsChanges++;
+      this.isKnownComplete = false;
+      this.recordChanges++;
       table.close();
     };
     this.repairing = repair()
@@ -181,8 +180,8 @@ export class Directory {
 
   /** False until this list was compared with those of other nodes: it is new, or was lost or put back. */
   get isComplete(): boolean {
-    this.hasAllNames ||= this.table.isComplete();
-    return this.hasAllNames;
+    this.isKnownComplete ||= this.table.isComplete();
+    return this.isKnownComplete;
   }
 
   /** Returns an id for a new version, greater than all that this node has seen. */
@@ -199,9 +198,9 @@ export class Directory {
    */
   async write<K extends WriteName>(
     name: K,
-    ...args: Parameters<DirectoryTable[K]>
-  ): Promise<ReturnType<DirectoryTable[K]>> {
-    const { isShared, renewsToken, isOfUploads, changesSettings } = WRITES[name];
+    ...args: Parameters<MetadataTable[K]>
+  ): Promise<ReturnType<MetadataTable[K]>> {
+    const { isShared, renewsToken, isOfUploads, changesRecords } = WRITES[name];
     if (isOfUploads) {
       this.uploadWrites.count++;
       this.uploadWrites.lastMs = this.options.clock.nowMs();
@@ -213,12 +212,12 @@ export class Directory {
       const result = await this.writer.call({ name, args, owner, ...time });
       if (renewsToken) this.onChange();
       if (isShared) this.ownCount++;
-      if (name === "markIncomplete" || name === "apply") this.hasAllNames = false;
-      if (changesSettings === "always" || (changesSettings === "system" && args[0] === SYSTEM_BUCKET)) {
-        this.settingsChanges++;
+      if (name === "markIncomplete" || name === "apply") this.isKnownComplete = false;
+      if (changesRecords === "always" || (changesRecords === "system" && args[0] === SYSTEM_BUCKET)) {
+        this.recordChanges++;
       }
       if (isShared) this.notifyWatchers();
-      return result as ReturnType<DirectoryTable[K]>;
+      return result as ReturnType<MetadataTable[K]>;
     } catch (error) {
       if (hasCode(error, "CORRUPT")) this.repairFile("it is damaged");
       else if (hasCode(error, "STORAGE_FAILED") && this.table.isMissing()) this.repairFile("it was deleted");
@@ -229,7 +228,7 @@ export class Directory {
   }
 
   /** Ends expired files. Uploads wait for each transaction, so these are short, but grow to keep up with many uploads. */
-  async endFiles(ids: readonly string[]): Promise<void> {
+  async endObjects(ids: readonly string[]): Promise<void> {
     const [rest, { uploadWrites }] = [[...ids], this];
     for (let before = uploadWrites.count; rest.length > 0; ) {
       const isUploading = this.options.clock.nowMs() < uploadWrites.lastMs + UPLOADING_MS;
@@ -244,20 +243,20 @@ export class Directory {
   }
 
   /** Writes a version without bytes, and makes it what its name shows. `yields`: any version that this node lacks wins. */
-  async add(bucket: string, name: string, metadata: FileDetails["metadata"] = {}, yields = false): Promise<void> {
+  async add(bucket: string, name: string, metadata: ObjectDetails["metadata"] = {}, yields = false): Promise<void> {
     const id = this.newId();
-    const lowest: Pick<FileDetails, "order"> = yields ? { order: [0, id, 0] } : {};
-    const details: FileDetails = { parts: [], sha1: "", type: null, headers: {}, metadata, modifiedMs: 0, ...lowest };
+    const lowest: Pick<ObjectDetails, "order"> = yields ? { order: [0, id, 0] } : {};
+    const details: ObjectDetails = { parts: [], sha1: "", type: null, headers: {}, metadata, modifiedMs: 0, ...lowest };
     await this.write("begin", { id, bucket, name, expiresMs: null, sizeBytes: 0, details: JSON.stringify(details) });
     await this.write("publish", id);
     if (bucket !== SYSTEM_BUCKET) return;
-    this.settingsChanges++;
+    this.recordChanges++;
     this.known = {};
   }
 
   /** Returns what a node that has seen these changes lacks, from one moment. Throws CORRUPT. */
   *changes(seen: Vector): Generator<ChangesPart> {
-    const answer = (table: Directory["table"]) => table.answer(seen, this.options.clock.wallMs());
+    const answer = (table: MetadataStore["table"]) => table.answer(seen, this.options.clock.wallMs());
     // Opening a connection blocks this thread while the disk hangs, so only a long answer gets one.
     const [first] = answer(this.table);
     for (const part of first?.end ? [first] : this.onOwnConnection(answer)) {
@@ -268,11 +267,11 @@ export class Directory {
   }
 
   /** Returns what all names show at one moment, in their order. */
-  allShown(withOld = false): Generator<SavedVersion> {
-    return this.onOwnConnection((table) => table.allShown(withOld));
+  allCurrent(withOld = false): Generator<SavedVersion> {
+    return this.onOwnConnection((table) => table.allCurrent(withOld));
   }
 
-  private *onOwnConnection<T>(read: (table: Directory["table"]) => Generator<T>): Generator<T> {
+  private *onOwnConnection<T>(read: (table: MetadataStore["table"]) => Generator<T>): Generator<T> {
     const { path } = this.options;
     if (path === ":memory:") return yield* [...read(this.table)];
     const table = openTable(path); // holds the moment while the answer is sent
@@ -308,7 +307,7 @@ export class Directory {
           const wasComplete = this.isComplete;
           const changed = await this.write("apply", answer, versions, end);
           if (wasComplete && !this.isComplete) this.onOldCopy();
-          if (hasSettings || end.isComplete) this.settingsChanges++;
+          if (hasSettings || end.isComplete) this.recordChanges++;
           if (end.isComplete) this.wholeAnswersCount++;
           this.notifyWatchers();
           return changed;
@@ -357,7 +356,7 @@ function withLimit(writer: TableWriter, clock: Clock, late: () => Error): TableW
 }
 
 /** Without a thread, for nodes that store nothing on disk. */
-function writerInPlace(table: DirectoryTable): TableWriter {
+function writerInPlace(table: MetadataTable): TableWriter {
   return {
     call: async (call) => table.transaction(() => callTable(table, call)),
     close: async () => undefined,

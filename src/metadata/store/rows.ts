@@ -1,12 +1,12 @@
 /** A row of `versions`, and how it is stored, changed and ended. Each change gets a number, by which other nodes fetch it. */
 
 import { hasEncryption } from "../../peer/encryption-protocol.ts";
-import { type FileDetails, HIDDEN } from "../object-version.ts";
+import { MARKER_SIZE, type ObjectDetails } from "../object-version.ts";
 import { endingNow, isIntact, restamped } from "./codec.ts";
 import { newStamp } from "./events/stamps.ts";
 import { allowEncryption } from "./key-uses.ts";
 import { withoutParts } from "./lists.ts";
-import { GONE, MERGE, NEVER_SHOWN, type NewVersion, OPEN, STATES, UNFINISHED } from "./schema.ts";
+import { ABORTED, GONE, MERGE, type NewVersion, OPEN, STATES, UNFINISHED } from "./schema.ts";
 import type { Row, SqliteFile } from "./sqlite-file.ts";
 import { type Change, nextChange } from "./version-vectors.ts";
 
@@ -37,17 +37,17 @@ export function liveRowOf(db: SqliteFile, id: string): VersionRow | undefined {
 
 export function kindOf({ state, size }: Pick<VersionRow, "state" | "size">): Kind {
   if (state === OPEN) return size === UNFINISHED ? "unfinished" : "upload";
-  if (size === NEVER_SHOWN) return "abandoned";
-  return size === HIDDEN ? "marker" : "file";
+  if (size === ABORTED) return "abandoned";
+  return size === MARKER_SIZE ? "marker" : "file";
 }
 
 /** Parses details without their parts, of which there may be 10,000. */
-export function detailsOf(details: string): Omit<FileDetails, "parts"> {
+export function detailsOf(details: string): Omit<ObjectDetails, "parts"> {
   return JSON.parse(withoutParts(details));
 }
 
 /** Whether only a decision may end a version: clients know its id, or it has a lock. */
-export function isProtected({ isVersioned, legalHold, retention }: Omit<FileDetails, "parts">): boolean {
+export function isProtected({ isVersioned, legalHold, retention }: Omit<ObjectDetails, "parts">): boolean {
   return isVersioned === true || legalHold === true || Boolean(retention);
 }
 
@@ -88,13 +88,13 @@ interface Ending {
   /** The number of the change, if it began on another node. */
   readonly change?: Change;
   /** When a dated end took place, and its event. Default: now. */
-  readonly time?: Pick<FileDetails, "endedMs" | "endTimesMs" | "ended" | "endedBy">;
+  readonly time?: Pick<ObjectDetails, "endedMs" | "endTimesMs" | "ended" | "endedBy">;
 }
 
 /** The only way to end a row. Returns false if it is missing, has ended, or is protected. */
 export function end(db: SqliteFile, id: string, reason: Reason = "obsolete", { change, time }: Ending = {}): boolean {
   const row = rowOf(db, id);
-  if (row?.state === OPEN) return update(db, id, { state: GONE, size: NEVER_SHOWN }, "TRUE", change);
+  if (row?.state === OPEN) return update(db, id, { state: GONE, size: ABORTED }, "TRUE", change);
   if (!row || STATES[row.state] !== "live" || reason === "abandoned") return false;
   if (reason !== "destroyed" && isProtected(detailsOf(row.details))) return false;
   const isDated = REASONS[reason].isDated && isIntact(row); // a new checksum would hide the damage

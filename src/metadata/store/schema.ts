@@ -1,6 +1,6 @@
 import type { Key } from "../../core/key.ts";
 import type { VersionRecord, VersionState } from "../../peer/replication-protocol.ts";
-import { type FileVersion, HIDDEN } from "../object-version.ts";
+import { MARKER_SIZE, type ObjectVersion } from "../object-version.ts";
 import type { Row } from "./sqlite-file.ts";
 
 export const OPEN = 0;
@@ -11,11 +11,13 @@ export const GONE = 2;
  * A version that its name does not show, or a delete marker that is a version. Other nodes get it as live:
  * each computes from the orders which version a name shows. No flipped bit turns another state into this one.
  */
-export const KEPT = 7;
+export const NONCURRENT = 7;
 
-export const STATES: readonly VersionState[] = Object.assign(["open", "live", "gone"] as const, { [KEPT]: "live" });
+export const STATES: readonly VersionState[] = Object.assign(["open", "live", "gone"] as const, {
+  [NONCURRENT]: "live",
+});
 
-export const LIVE_OR_KEPT = `state IN (${LIVE}, ${KEPT})`;
+export const LIVE_OR_NONCURRENT = `state IN (${LIVE}, ${NONCURRENT})`;
 
 /** A text that sorts the published rows of a name as `compareOrders` does. */
 export const RANK = `(CASE
@@ -27,10 +29,10 @@ export const RANK = `(CASE
 export const IS_NULL_VERSION = "details ->> '$.isVersioned' IS NOT 1";
 
 /** `totals` has the kept versions of a bucket under this text and its name. */
-export const KEPT_TOTALS = "/";
+export const NONCURRENT_TOTALS = "/";
 
 /** The size of an upload that ended before its name showed it, so it can't be restored. */
-export const NEVER_SHOWN = -3;
+export const ABORTED = -3;
 
 /** The size of an upload in parts that is not finished. */
 export const UNFINISHED = -2;
@@ -61,13 +63,13 @@ export function uploadOf(name: string): string | null {
 }
 
 /** A live version of a name. */
-export const NAMED = `state = ${LIVE} AND bucket = ? AND name = ?`;
+export const LIVE_OF_KEY = `state = ${LIVE} AND bucket = ? AND name = ?`;
 
 /** A file that its name shows, not a deletion. */
 export const COUNTED = `state = ${LIVE} AND size >= 0`;
 
 /** A file or delete marker that was replaced, deleted or destroyed, as long as its bytes are kept. */
-export const HAS_ENDED = `state = ${GONE} AND removed = 0 AND size >= ${HIDDEN}`;
+export const HAS_ENDED = `state = ${GONE} AND removed = 0 AND size >= ${MARKER_SIZE}`;
 
 /** A file that expires by the rule of its bucket. */
 export const FOLLOWS_RULE = `${COUNTED} AND expires_ms IS NULL`;
@@ -115,7 +117,7 @@ const TOTALS = "(bucket TEXT PRIMARY KEY, files INTEGER NOT NULL, bytes INTEGER 
 export const FORMAT = 3;
 
 /** Gives a file the second format. Until then, no change pays for these triggers. */
-export const WITH_HISTORY = `${counting(KEPT, "_kept", `'${KEPT_TOTALS}' || `)} PRAGMA user_version = 2`;
+export const WITH_HISTORY = `${counting(NONCURRENT, "_kept", `'${NONCURRENT_TOTALS}' || `)} PRAGMA user_version = 2`;
 
 /**
  * `series` numbers the changes: each start of a node begins a new one. `versions` is also the queue
@@ -150,8 +152,8 @@ export const SCHEMA = `
   CREATE INDEX IF NOT EXISTS deleted_names ON versions (bucket, name, id) WHERE state = ${GONE} AND removed = 0;
   CREATE INDEX IF NOT EXISTS hidden ON versions (id) WHERE state = ${LIVE} AND size < 0;
   CREATE INDEX IF NOT EXISTS gone ON versions (removed, changed_ms) WHERE state = ${GONE};
-  CREATE INDEX IF NOT EXISTS kept ON versions (bucket, name, ${RANK}) WHERE state = ${KEPT};
-  CREATE INDEX IF NOT EXISTS kept_null ON versions (bucket, name) WHERE state = ${KEPT} AND ${IS_NULL_VERSION};
+  CREATE INDEX IF NOT EXISTS kept ON versions (bucket, name, ${RANK}) WHERE state = ${NONCURRENT};
+  CREATE INDEX IF NOT EXISTS kept_null ON versions (bucket, name) WHERE state = ${NONCURRENT} AND ${IS_NULL_VERSION};
   CREATE INDEX IF NOT EXISTS unremoved ON versions (bucket, changed_ms) WHERE state = ${GONE} AND removed = 0;
   DROP INDEX IF EXISTS oldest;
   CREATE INDEX IF NOT EXISTS by_age ON versions (bucket, ${MODIFIED}) WHERE ${FOLLOWS_RULE};
@@ -183,7 +185,7 @@ export const SCHEMA = `
 
 /** When the name began to show a version. 0: never. 1: an older version of cask published it. */
 const shownMs = (row: string) =>
-  `CASE WHEN ${row}.state = ${OPEN} OR ${row}.size = ${NEVER_SHOWN} THEN 0 ELSE ifnull(${row}.details ->> '$.shownMs', 1) END`;
+  `CASE WHEN ${row}.state = ${OPEN} OR ${row}.size = ${ABORTED} THEN 0 ELSE ifnull(${row}.details ->> '$.shownMs', 1) END`;
 
 /** When facts about a published version were last changed. */
 const describedMs = (row: string) =>
@@ -204,7 +206,7 @@ const stamp = (row: string, name: StampName) => `ifnull(${row}.details ->> '$.${
 
 const progress = (row: string) =>
   `${nonce(row)}, ${lockedMs(row)}, ${shownMs(row)}, ${stamp(row, "born")},
-   iif(${row}.state = ${KEPT}, ${LIVE}, ${row}.state), ${describedMs(row)}, ${endedMs(row)}, ${stamp(row, "ended")}`;
+   iif(${row}.state = ${NONCURRENT}, ${LIVE}, ${row}.state), ${describedMs(row)}, ${endedMs(row)}, ${stamp(row, "ended")}`;
 
 /** Orders the contents that an open upload got. The clock of the node where it began may be wrong. */
 const content = (row: string) =>
@@ -225,7 +227,7 @@ export const MERGE = `
     OR (excluded.state = ${OPEN} AND versions.state = ${OPEN}
       AND (${content("excluded")}) > (${content("versions")}))`;
 
-export function versionOf(row: Row, details = row["details"] as string): FileVersion {
+export function versionOf(row: Row, details = row["details"] as string): ObjectVersion {
   return {
     id: row["id"] as string,
     bucket: row["bucket"] as string,
@@ -254,6 +256,6 @@ export function recordOf(row: Row): VersionRecord {
   };
 }
 
-export function liveVersionOf(row: NewVersion, changedMs: number): FileVersion {
+export function liveVersionOf(row: NewVersion, changedMs: number): ObjectVersion {
   return { ...row, state: "live", changedMs, details: JSON.parse(row.details) };
 }

@@ -3,7 +3,7 @@ import type { Place } from "../../peer/metadata-protocol.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 
 /** The values of the column `kind`. Each set is empty again before its transaction ends. */
-export const [HELD_IDS, DROPPED_IDS, CHANGED_NAMES] = [1, 2, 3];
+export const [HELD_IDS, DROPPED_IDS, CHANGED_KEYS] = [1, 2, 3];
 
 const IN_MEMORY_MAX_COUNT = 1_000;
 
@@ -24,7 +24,7 @@ export function clear(db: SqliteFile, kind: number): void {
 }
 
 /** The names whose rows an answer has changed. Most answers have few, and write nothing here. */
-export class ChangedNames {
+export class ChangedKeys {
   private readonly db: SqliteFile;
   private readonly first = new Map<string, Place>();
 
@@ -34,13 +34,13 @@ export class ChangedNames {
 
   add({ bucket, name }: Place): void {
     if (this.first.size < IN_MEMORY_MAX_COUNT) this.first.set(`${bucket}/${name}`, { bucket, name });
-    else addTo(this.db, CHANGED_NAMES, JSON.stringify({ bucket, name }));
+    else addTo(this.db, CHANGED_KEYS, JSON.stringify({ bucket, name }));
   }
 
   /** May return a name twice. */
   *takeAll(): Generator<Place> {
     yield* this.first.values();
     if (this.first.size < IN_MEMORY_MAX_COUNT) return;
-    for (const place of takeAll(this.db, CHANGED_NAMES)) yield JSON.parse(place);
+    for (const place of takeAll(this.db, CHANGED_KEYS)) yield JSON.parse(place);
   }
 }

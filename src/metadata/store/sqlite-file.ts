@@ -27,7 +27,7 @@ export class SqliteFile {
   disagreeingMs: readonly number[] | undefined;
   /** See `ownerOf` in `vectors.ts`. Empty without a cluster. */
   owner = "";
-  private readonly life: string;
+  private readonly incarnation: string;
   private readonly db: DatabaseSync;
   private readonly statements = new Map<string, StatementSync>();
   private readonly defined = new Set<string>();
@@ -37,7 +37,7 @@ export class SqliteFile {
   /** Without `series`, it is read only. `image`: the content of a database in memory, as `serialize` returned it. */
   constructor(path: string, { series, image }: { series?: string | undefined; image?: Uint8Array | undefined }) {
     this.db = new DatabaseSync(path, { readOnly: series === undefined, timeout: BUSY_TIMEOUT_MS });
-    this.life = series ?? "";
+    this.incarnation = series ?? "";
     if (image) this.db.deserialize(image);
     this.db.exec(`PRAGMA cache_size = -${CACHE_KIB}`);
     this.path = path;
@@ -46,7 +46,7 @@ export class SqliteFile {
 
   /** Numbers the changes of this process. */
   get series(): string {
-    return this.owner + this.life;
+    return this.owner + this.incarnation;
   }
 
   get timesMs(): readonly number[] {

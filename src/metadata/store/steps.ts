@@ -1,28 +1,28 @@
 /** Reads long lists in steps of some milliseconds. Other requests go on between them. */
 import { setImmediate as turn } from "node:timers/promises";
-import type { FileVersion } from "../object-version.ts";
+import type { ObjectVersion } from "../object-version.ts";
 import type { Listing, ListOptions } from "./lists.ts";
-import type { Directory } from "./metadata-store.ts";
+import type { MetadataStore } from "./metadata-store.ts";
 
-type Timed = Pick<Directory, "beginSlice">;
+type Timed = Pick<MetadataStore, "beginSlice">;
 
 /** A page of `allPages` is full with so many files, or so many parts. */
 const [PAGE_COUNT, PAGE_PARTS_COUNT] = [200, 5_000];
 
 /** Joins steps until the page is full. */
 export async function inSteps<File>(
-  directory: Timed,
+  metastore: Timed,
   step: (rest: ListOptions) => Listing<File>,
   query: ListOptions,
 ): Promise<Listing<File>> {
-  let listing = step({ ...query, mustPause: directory.beginSlice() });
+  let listing = step({ ...query, mustPause: metastore.beginSlice() });
   while (listing.next !== null && countOf(listing) < query.limit) {
     await turn();
     const { files, folders, next, last } = step({
       ...query,
       from: listing.next,
       limit: query.limit - countOf(listing),
-      mustPause: directory.beginSlice(),
+      mustPause: metastore.beginSlice(),
     });
     listing = {
       files: [...listing.files, ...files],
@@ -35,14 +35,14 @@ export async function inSteps<File>(
 }
 
 /** Returns a whole list, for work in the background. `step` also gets the last file so far. */
-export async function* allPages<File extends FileVersion>(
-  directory: Timed,
+export async function* allPages<File extends ObjectVersion>(
+  metastore: Timed,
   step: (rest: ListOptions, last: File | undefined) => Listing<File>,
 ): AsyncGenerator<readonly File[]> {
   const page: File[] = [];
   let last: File | undefined;
   for (let from: string | null = ""; from !== null; await turn()) {
-    const { files, next } = step({ from, limit: PAGE_COUNT - page.length, mustPause: directory.beginSlice() }, last);
+    const { files, next } = step({ from, limit: PAGE_COUNT - page.length, mustPause: metastore.beginSlice() }, last);
     [from, last] = [next, files.at(-1)];
     page.push(...files);
     const partsCount = page.reduce((sum, { details }) => sum + (details.parts?.length ?? 0), 0);

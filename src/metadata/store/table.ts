@@ -20,9 +20,9 @@ import { WRITES, type WriteName } from "./writes.ts";
 const LOG_KEPT_BYTES = 128 * 2 ** 20;
 
 const QUERIES = {
-  ...pick(lists, "find", "version", "list", "liveIds", "allShown", "uploads", "buckets", "totals", "greatestId"),
-  ...pick(lists, "leastUsedMs", "deletedVersion", "endedBlobs", "isHidden", "knownDeletion", "unfinishedBytes"),
-  ...pick(vectors, "seen", "purged", "has", "expanded", "areCovered", "countSearched", "countChanges"),
+  ...pick(lists, "find", "version", "list", "liveIds", "allCurrent", "uploads", "buckets", "totals", "greatestId"),
+  ...pick(lists, "leastUsedMs", "deletedVersion", "endedBlobs", "hasDeleteMarker", "knownDeletion", "unfinishedBytes"),
+  ...pick(vectors, "versionVector", "purged", "has", "expanded", "areCovered", "countSearched", "countChanges"),
   ...pick(ending, "ended", "expired", "deletedBlobs", "deletedByKey", "isDeleted", "hasEnded"),
   ...pick(horizons, "horizonMs", "purgedMs", "knownSinceMs", "bornMs"),
   ...pick(merging, "answer", "changes", "page", "matchesChecksum", "isDamaged"),
@@ -46,7 +46,7 @@ type Functions = typeof QUERIES & { [Name in WriteName]: (typeof WRITES)[Name]["
 type Bound<F> = F extends (db: SqliteFile, ...rest: infer Rest) => infer Result ? (...rest: Rest) => Result : never;
 
 /** The directory of one node: its SQLite file, and the functions that read and change it. All are synchronous. */
-export type DirectoryTable = SqliteFile & { [Name in Exclude<keyof Functions, "recall">]: Bound<Functions[Name]> } & {
+export type MetadataTable = SqliteFile & { [Name in Exclude<keyof Functions, "recall">]: Bound<Functions[Name]> } & {
   recall<T>(name: string): T | undefined;
 };
 
@@ -54,7 +54,7 @@ export type DirectoryTable = SqliteFile & { [Name in Exclude<keyof Functions, "r
  * `series`: a name that no process used before. Without it, the table is read only. `image`: the content of a table
  * in memory.
  */
-export function openTable(path: string, series?: string, image?: Uint8Array): DirectoryTable {
+export function openTable(path: string, series?: string, image?: Uint8Array): MetadataTable {
   const db = new SqliteFile(path, { series, image });
   if (series !== undefined) prepare(db);
   const writes = Object.entries(WRITES).map(([name, { run }]) => [name, run] as const);

@@ -6,10 +6,10 @@
  */
 import { hash } from "node:crypto";
 import { below, type ChangesEnd, covers, type Vector, type VersionRecord } from "../../peer/replication-protocol.ts";
-import { HIDDEN } from "../object-version.ts";
+import { MARKER_SIZE } from "../object-version.ts";
 import { after } from "./lists.ts";
 import { recall, remember } from "./local-state.ts";
-import { LIVE, NAMED, OPEN } from "./schema.ts";
+import { LIVE, LIVE_OF_KEY, OPEN } from "./schema.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 
 /** The name of a mark begins with this text. */
@@ -30,13 +30,13 @@ const STEP_COUNT = 200;
 type Column = "seen" | "purged";
 
 /** One name, or all that begin with a text. `hasHistory`: the answer also rests on old and destroyed versions. */
-export type Names = { readonly bucket: string; readonly hasHistory?: (bucket: string) => boolean } & (
+export type KeyScope = { readonly bucket: string; readonly hasHistory?: (bucket: string) => boolean } & (
   | { readonly name: string }
   | { readonly prefix: string }
 );
 
 /** The newest change of each series that this node has. */
-export function seen(db: SqliteFile): Vector {
+export function versionVector(db: SqliteFile): Vector {
   return vectorOf(db, "seen");
 }
 
@@ -63,7 +63,7 @@ function retiredOf(db: SqliteFile, name: string): number {
 
 /** Whether this node has all changes of a vector, which may name retired series. */
 export function has(db: SqliteFile, vector: Vector): boolean {
-  const own = seen(db);
+  const own = versionVector(db);
   return Object.entries(vector).every(([name, number]) => number <= (own[name] ?? seenOf(db, name)));
 }
 
@@ -88,7 +88,7 @@ export function retire(db: SqliteFile, mark: string, vector: Vector): void {
  * Version 0.2 stores and passes on a mark without what it stands for. This node then counts as lacking it, so that it
  * gets both.
  */
-export function dropBareMarks(db: SqliteFile, marks = marksIn(seen(db))): void {
+export function dropBareMarks(db: SqliteFile, marks = marksIn(versionVector(db))): void {
   for (const mark of marks) if (!recall(db, mark)) db.run("DELETE FROM series WHERE name = ?", mark);
 }
 
@@ -112,7 +112,7 @@ export function expanded(db: SqliteFile, vector: Vector): Vector {
  * mark, or gets the whole list.
  */
 export function vectorsFor(db: SqliteFile, asked: Vector): Pick<ChangesEnd, Column | "retired"> & { since: Vector } {
-  const short = { seen: seen(db), purged: purged(db) };
+  const short = { seen: versionVector(db), purged: purged(db) };
   const isNear = Object.keys(short.seen).every((name) => asked[name]) && covers(asked, short.purged);
   if (isNear || !db.defines("unretired")) return { ...short, since: asked };
   const since = expanded(db, asked);
@@ -139,25 +139,25 @@ export function nextChange(db: SqliteFile): Change {
 }
 
 /** Whether a vector has the last change of each row that these names show, and of their delete markers. Retired ones count. */
-export function areCovered(db: SqliteFile, names: Names, vector: Vector): boolean {
+export function areCovered(db: SqliteFile, names: KeyScope, vector: Vector): boolean {
   const hasHistory = names.hasHistory?.(names.bucket);
   if ("name" in names && !hasHistory) {
-    const sql = `SELECT (SELECT name FROM series WHERE id = series) AS series, number FROM versions WHERE ${NAMED}`;
+    const sql = `SELECT (SELECT name FROM series WHERE id = series) AS series, number FROM versions WHERE ${LIVE_OF_KEY}`;
     const rows = db.all(sql, names.bucket, names.name) as { series: string; number: number }[];
     return rows.every(({ series, number }) => number <= (vector[series] ?? 0) || number <= retiredOf(db, series));
   }
   const sql = `SELECT 1 FROM versions INDEXED BY changes WHERE series = (SELECT id FROM series WHERE name = ?) AND number > ?
-    AND ${hasHistory ? `state > ${OPEN} AND size >= ${HIDDEN}` : `state = ${LIVE}`} AND bucket = ? AND name >= ? AND name < ? LIMIT 1`;
+    AND ${hasHistory ? `state > ${OPEN} AND size >= ${MARKER_SIZE}` : `state = ${LIVE}`} AND bucket = ? AND name >= ? AND name < ? LIMIT 1`;
   const [from, end] = "name" in names ? [names.name, `${names.name}\0`] : [names.prefix, after(names.prefix)];
   const range = [names.bucket, from, end ?? new Uint8Array()];
-  const lacking = Object.entries(below(seen(db), vector));
+  const lacking = Object.entries(below(versionVector(db), vector));
   return lacking.every(([series, number]) => !db.get(sql, series, Math.max(number, retiredOf(db, series)), ...range));
 }
 
 /** Returns how many changes `areCovered` may have to search. */
-export function countSearched(db: SqliteFile, vector: Vector, names?: Names): number {
+export function countSearched(db: SqliteFile, vector: Vector, names?: KeyScope): number {
   if (names && "name" in names && !names.hasHistory?.(names.bucket)) return 0;
-  const own = seen(db);
+  const own = versionVector(db);
   const lacking = Object.entries(below(own, vector));
   return lacking.reduce(
     (sum, [name, number]) => sum + (own[name] as number) - Math.max(number, retiredOf(db, name)),

@@ -23,10 +23,10 @@ interface Needs {
   readonly isShared: boolean;
   /** It renews the token that reveals an older copy of the list. */
   readonly renewsToken: boolean;
-  /** It is part of each upload, and leaves valid what `Directory` remembers for uploads. */
+  /** It is part of each upload, and leaves valid what `MetadataStore` remembers for uploads. */
   readonly isOfUploads: boolean;
   /** When it may change settings. `system`: if its first argument is the system bucket. */
-  readonly changesSettings: "never" | "system" | "always";
+  readonly changesRecords: "never" | "system" | "always";
 }
 
 const PLAIN: Needs = {
@@ -35,7 +35,7 @@ const PLAIN: Needs = {
   isShared: true,
   renewsToken: true,
   isOfUploads: false,
-  changesSettings: "never",
+  changesRecords: "never",
 };
 const LONG = { isLimited: false };
 const LOCAL = { isShared: false };
@@ -55,24 +55,24 @@ export const WRITES = {
   place: write(place),
   replaceParts: write(replaceParts),
   use: write(changes.use),
-  setFacts: write(changes.setFacts),
+  setAttributes: write(changes.setAttributes),
 
-  hide: write(changes.hide, { changesSettings: "system" }),
-  remove: write(changes.remove, { changesSettings: "system" }),
+  putDeleteMarker: write(changes.putDeleteMarker, { changesRecords: "system" }),
+  remove: write(changes.remove, { changesRecords: "system" }),
   end: write(end),
   abandon: write(changes.abandon),
   endParts: write(changes.endParts),
   endAll: write(ending.endAll, LONG),
-  endHidden: write(ending.endHidden, LONG),
+  endDeleteMarkers: write(ending.endDeleteMarkers, LONG),
   shrink: write(changes.shrink, LONG),
 
   propose: write(decisions.propose),
   proposeAgain: write(decisions.proposeAgain),
   choose: write(decisions.choose),
 
-  setEventRules: write(queues.setEventRules, { changesSettings: "always" }),
-  addReplay: write(queues.addReplay, { changesSettings: "always" }),
-  endSpentRules: write(queues.endSpentRules, { changesSettings: "always" }),
+  setEventRules: write(queues.setEventRules, { changesRecords: "always" }),
+  addReplay: write(queues.addReplay, { changesRecords: "always" }),
+  endSpentRules: write(queues.endSpentRules, { changesRecords: "always" }),
   saveProgress: write(queues.saveProgress),
 
   beginRemoval: write(ending.beginRemoval, LONG, LOCAL),
@@ -84,7 +84,7 @@ export const WRITES = {
   stage: write(staged.stage, LONG, LOCAL),
   discard: write(staged.discard, LONG, LOCAL),
   apply: write(merging.apply, LONG, LOCAL),
-  restoreDamaged: write(merging.restoreDamaged, LONG, { changesSettings: "always" }),
+  restoreDamaged: write(merging.restoreDamaged, LONG, { changesRecords: "always" }),
   leaveTrace: write(merging.leaveTrace),
   retire: write(retire),
 

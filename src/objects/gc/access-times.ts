@@ -2,8 +2,8 @@ import type { Buckets } from "../../buckets/buckets.ts";
 import type { Clock } from "../../core/async/clock.ts";
 import { messageOf } from "../../core/errors.ts";
 import type { Logger } from "../../core/log.ts";
-import type { FileVersion } from "../../metadata/object-version.ts";
-import type { Directory } from "../../metadata/store/metadata-store.ts";
+import type { ObjectVersion } from "../../metadata/object-version.ts";
+import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
 
 /** Uses are written together after this time. */
 const WRITE_AFTER_MS = 1_000;
@@ -11,8 +11,8 @@ const WRITE_AFTER_MS = 1_000;
 /** More uses within that time are not noted. */
 const MAX_COUNT = 10_000;
 
-export interface UsesOptions {
-  readonly directory: Directory;
+export interface AccessTimesOptions {
+  readonly metastore: MetadataStore;
   readonly buckets: Pick<Buckets, "evicts">;
   readonly clock: Clock;
   readonly log: Logger;
@@ -23,26 +23,26 @@ export interface UsesOptions {
  * only written if the last one belongs to the older half of the time that the bucket covers. So a
  * file that is always in use causes few writes, and stays.
  */
-export class Uses {
-  private readonly options: UsesOptions;
+export class AccessTimes {
+  private readonly options: AccessTimesOptions;
   private readonly unwritten = new Map<string, number>();
   private readonly leastUsed = new Map<string, { readonly usedMs: number; readonly readMs: number }>();
 
-  constructor(options: UsesOptions) {
+  constructor(options: AccessTimesOptions) {
     this.options = options;
   }
 
   /** Every download calls it. Several files are of use only together. */
-  note(files: readonly FileVersion[]): void {
+  note(files: readonly ObjectVersion[]): void {
     if (!files.some(({ bucket }) => this.hasLimit(bucket))) return;
-    const nowMs = this.options.directory.clock.wallMs();
-    if (files.some((file) => this.isInOlderHalf(file, nowMs))) for (const { id } of files) this.add(id, nowMs);
+    const nowMs = this.options.metastore.clock.wallMs();
+    if (files.some((object) => this.isInOlderHalf(object, nowMs))) for (const { id } of files) this.add(id, nowMs);
   }
 
   /** Lets a file that needs others be removed before them. */
-  noteNeeded(file: FileVersion, others: readonly FileVersion[]): void {
+  noteNeeded(object: ObjectVersion, others: readonly ObjectVersion[]): void {
     const usedMs = Math.min(...others.map(lastUseOf));
-    if (usedMs < lastUseOf(file)) this.add(file.id, usedMs);
+    if (usedMs < lastUseOf(object)) this.add(object.id, usedMs);
   }
 
   /** Without a limit, no use is written. */
@@ -50,15 +50,15 @@ export class Uses {
     return this.options.buckets.evicts(bucket);
   }
 
-  private isInOlderHalf(file: FileVersion, nowMs: number): boolean {
-    if (!this.hasLimit(file.bucket)) return false;
-    return 2 * (nowMs - lastUseOf(file)) >= nowMs - this.leastUsedMs(file.bucket, nowMs);
+  private isInOlderHalf(object: ObjectVersion, nowMs: number): boolean {
+    if (!this.hasLimit(object.bucket)) return false;
+    return 2 * (nowMs - lastUseOf(object)) >= nowMs - this.leastUsedMs(object.bucket, nowMs);
   }
 
   private leastUsedMs(bucket: string, nowMs: number): number {
     const known = this.leastUsed.get(bucket);
     if (known && Math.abs(nowMs - known.readMs) < WRITE_AFTER_MS) return known.usedMs;
-    const usedMs = this.options.directory.table.leastUsedMs(bucket) ?? nowMs;
+    const usedMs = this.options.metastore.table.leastUsedMs(bucket) ?? nowMs;
     this.leastUsed.set(bucket, { usedMs, readMs: nowMs });
     return usedMs;
   }
@@ -70,15 +70,15 @@ export class Uses {
   }
 
   private write(): void {
-    const { directory, log } = this.options;
+    const { metastore, log } = this.options;
     const uses = new Map(this.unwritten);
     this.unwritten.clear();
-    directory.write("use", uses).catch((error: unknown) => {
+    metastore.write("use", uses).catch((error: unknown) => {
       log.debug({ err: error }, `could not note which files were used: ${messageOf(error)}`);
     });
   }
 }
 
-function lastUseOf({ details }: FileVersion): number {
+function lastUseOf({ details }: ObjectVersion): number {
   return details.usedMs ?? details.modifiedMs;
 }

@@ -1,5 +1,5 @@
-import { type FileVersion, SYSTEM_BUCKET } from "../../metadata/object-version.ts";
-import type { Directory } from "../../metadata/store/metadata-store.ts";
+import { type ObjectVersion, SYSTEM_BUCKET } from "../../metadata/object-version.ts";
+import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
 
 const LAST = "backups/last";
 const RUNNING = "backups/running/";
@@ -36,27 +36,27 @@ export interface LastBackup {
 
 /** What `cask backup` reports to the cluster. These are rows, so they spread like names. */
 export class Backups {
-  private readonly directory: Directory;
+  private readonly metastore: MetadataStore;
 
-  constructor(directory: Directory) {
-    this.directory = directory;
+  constructor(metastore: MetadataStore) {
+    this.metastore = metastore;
   }
 
   /** The time of the cluster, or of this node while too few others respond. */
   wallMs(): number {
-    return this.directory.clock.wallMs();
+    return this.metastore.clock.wallMs();
   }
 
   /** Returns null if this node knows of none. */
   last(): LastBackup | null {
-    const row = this.directory.table.find(SYSTEM_BUCKET, LAST);
+    const row = this.metastore.table.find(SYSTEM_BUCKET, LAST);
     if (!row) return null;
     const {
       problems,
       shrunk,
       everySeconds = null,
     }: BackupReport = JSON.parse(row.details.metadata["report"] as string);
-    const ageSeconds = Math.max(0, Math.round((this.directory.clock.wallMs() - writtenMs(row)) / 1_000));
+    const ageSeconds = Math.max(0, Math.round((this.metastore.clock.wallMs() - writtenMs(row)) / 1_000));
     return {
       ended: new Date(writtenMs(row)).toISOString(),
       age_seconds: ageSeconds,
@@ -69,20 +69,20 @@ export class Backups {
 
   /** Notes that a snapshot is complete. */
   noteSaved({ problems, shrunk, everySeconds = this.last()?.every_seconds }: BackupReport): Promise<void> {
-    return this.directory.add(SYSTEM_BUCKET, LAST, { report: JSON.stringify({ problems, shrunk, everySeconds }) });
+    return this.metastore.add(SYSTEM_BUCKET, LAST, { report: JSON.stringify({ problems, shrunk, everySeconds }) });
   }
 
   /** Keeps the bytes of files that are deleted after the first call. Must be repeated within HOLD_MS. */
   hold(id: string): Promise<void> {
-    const { table, clock } = this.directory;
+    const { table, clock } = this.metastore;
     const sinceMs = table.find(SYSTEM_BUCKET, RUNNING + id)?.details.metadata["sinceMs"] ?? String(clock.wallMs());
-    return this.directory.add(SYSTEM_BUCKET, RUNNING + id, { sinceMs });
+    return this.metastore.add(SYSTEM_BUCKET, RUNNING + id, { sinceMs });
   }
 
   /** Ends this hold, and forgets those of killed backups. */
   async release(id: string): Promise<void> {
     const ended = this.holds().filter((row) => row.name === RUNNING + id || !this.isInForce(row));
-    for (const { name } of ended) await this.directory.write("remove", SYSTEM_BUCKET, name);
+    for (const { name } of ended) await this.metastore.write("remove", SYSTEM_BUCKET, name);
   }
 
   /** Running backups may need the bytes of files that ended after this time. Infinite if none runs. */
@@ -91,16 +91,16 @@ export class Backups {
     return Math.min(...holds.map(({ details }) => Number(details.metadata["sinceMs"]) - MARGIN_MS));
   }
 
-  private holds(): readonly FileVersion[] {
-    return this.directory.table.list(SYSTEM_BUCKET, { prefix: RUNNING, limit: RUNNING_MAX_COUNT }).files;
+  private holds(): readonly ObjectVersion[] {
+    return this.metastore.table.list(SYSTEM_BUCKET, { prefix: RUNNING, limit: RUNNING_MAX_COUNT }).files;
   }
 
   /** Also ends a hold from a clock that was far ahead. */
-  private isInForce(row: FileVersion): boolean {
-    return Math.abs(this.directory.clock.wallMs() - writtenMs(row)) < HOLD_MS;
+  private isInForce(row: ObjectVersion): boolean {
+    return Math.abs(this.metastore.clock.wallMs() - writtenMs(row)) < HOLD_MS;
   }
 }
 
-function writtenMs({ details }: FileVersion): number {
+function writtenMs({ details }: ObjectVersion): number {
   return details.timesMs?.at(-1) ?? details.shownMs ?? 0;
 }

@@ -4,10 +4,10 @@ import type { StepResult } from "../../core/async/worker.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import type { Services } from "../../core/services.ts";
-import { type FileDetails, SYSTEM_BUCKET } from "../../metadata/object-version.ts";
-import { type Agreement, NO_CHANGE } from "../../metadata/replication/replicator.ts";
-import { UNNOTED_MAX_BYTES, UNNOTED_MAX_COUNT } from "../../metadata/store/deferred-rows.ts";
-import type { Directory } from "../../metadata/store/metadata-store.ts";
+import { type ObjectDetails, SYSTEM_BUCKET } from "../../metadata/object-version.ts";
+import { NO_CHANGE, type Replicator } from "../../metadata/replication/replicator.ts";
+import { DEFERRED_MAX_BYTES, DEFERRED_MAX_COUNT } from "../../metadata/store/deferred-rows.ts";
+import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
 import { detailsOf } from "../../metadata/store/rows.ts";
 import { type NewVersion, SIDECARS } from "../../metadata/store/schema.ts";
 import type { ForegroundLoad } from "../../repair/foreground-load.ts";
@@ -30,7 +30,7 @@ const ASK_RETRY_MS = 1_000;
 /** A younger file may belong to an upload that is still running. */
 const DISCARD_AFTER_MS = 300_000;
 
-export interface FoundFile extends Pick<Footer, "id" | "bucket" | "name" | "sizeBytes" | "modifiedMs"> {
+export interface Orphan extends Pick<Footer, "id" | "bucket" | "name" | "sizeBytes" | "modifiedMs"> {
   /** Whether the name shows the file now. Missing if files are only listed. */
   readonly restored?: boolean;
   readonly discarded?: boolean;
@@ -39,7 +39,7 @@ export interface FoundFile extends Pick<Footer, "id" | "bucket" | "name" | "size
 }
 
 export interface ScanPart {
-  readonly found: readonly FoundFile[];
+  readonly found: readonly Orphan[];
   /** Replicas that were read until now. */
   readonly checked: number;
   /** Replicas on this node, or null while they are being counted. */
@@ -57,9 +57,9 @@ export interface ScanOptions {
   readonly bucket: string | null;
 }
 
-export interface FoundFilesOptions extends Services {
-  readonly directory: Directory;
-  readonly agreement: Pick<Agreement, "write" | "hear">;
+export interface OrphansOptions extends Services {
+  readonly metastore: MetadataStore;
+  readonly replicator: Pick<Replicator, "write" | "pull">;
   readonly buckets: Pick<Buckets, "history">;
   readonly sidecars: Pick<Sidecars, "read">;
   readonly backend: Pick<Inventory, "get" | "keys" | "ready" | "count">;
@@ -71,12 +71,12 @@ export interface FoundFilesOptions extends Services {
  * Finds replicas of files that the directory does not know, and restores their names from their
  * footers and from sidecars. Most deletions leave no trace there, so an operator decides.
  */
-export class FoundFiles {
+export class Orphans {
   /** Files without names that the last `check` found. `interrupted`: a crash during their uploads explains all. */
   lastCheck: { found: number; of: number; interrupted?: true } = { found: 0, of: 0 };
-  private readonly options: FoundFilesOptions;
+  private readonly options: OrphansOptions;
 
-  constructor(options: FoundFilesOptions) {
+  constructor(options: OrphansOptions) {
     this.options = options;
   }
 
@@ -84,9 +84,9 @@ export class FoundFiles {
   async check(signal: AbortSignal): Promise<StepResult> {
     try {
       for await (const { found, checked } of this.scan({ restore: false, bucket: null }, signal)) {
-        const areFew = found.length > 0 && found.length <= UNNOTED_MAX_COUNT;
+        const areFew = found.length > 0 && found.length <= DEFERRED_MAX_COUNT;
         const interrupted =
-          areFew && found.every((each) => each.sizeBytes <= UNNOTED_MAX_BYTES && !this.predatesList(each));
+          areFew && found.every((each) => each.sizeBytes <= DEFERRED_MAX_BYTES && !this.predatesList(each));
         this.lastCheck = { found: found.length, of: checked, ...(interrupted && { interrupted }) };
         break;
       }
@@ -99,9 +99,9 @@ export class FoundFiles {
 
   /** Fetches the changes of all members. Rejects with DONT_KNOW if one may know more files. */
   async askAll(signal: AbortSignal): Promise<void> {
-    const { agreement, clock } = this.options;
+    const { replicator, clock } = this.options;
     for (let asked = 1; ; asked++) {
-      const silent = await agreement.hear("all");
+      const silent = await replicator.pull("all");
       if (silent.length === 0) return;
       if (asked === ASK_COUNT) {
         const names = silent.join(", ");
@@ -116,7 +116,7 @@ export class FoundFiles {
 
   /** Reads the footers of all replicas on this node. */
   async *scan({ restore, discard, bucket }: ScanOptions, signal: AbortSignal): AsyncGenerator<ScanPart> {
-    const { backend, foreground, agreement, log } = this.options;
+    const { backend, foreground, replicator, log } = this.options;
     const sums = { checked: 0, unreadable: 0, uploadParts: 0 };
     let restored = 0;
     for await (const keys of batches(backend.keys())) {
@@ -138,34 +138,34 @@ export class FoundFiles {
       yield { ...sums, found, of: backend.ready ? backend.count : null };
     }
     if (restore) log.warn({}, `an operator restored the names of ${restored} files from their footers`);
-    if (restore || discard) await agreement.write(NO_CHANGE);
+    if (restore || discard) await replicator.write(NO_CHANGE);
   }
 
   /** Replicas may arrive before their names, so all members are asked before a file is unknown. */
   private async unknown(read: readonly FoundVersion[], signal: AbortSignal): Promise<FoundVersion[]> {
-    const { directory } = this.options;
-    const isUnknown = ({ id, key }: FoundVersion) => directory.table.version(id) === null && !directory.isDeleted(key);
+    const { metastore } = this.options;
+    const isUnknown = ({ id, key }: FoundVersion) => metastore.table.version(id) === null && !metastore.isDeleted(key);
     const unknown = read.filter(isUnknown);
     if (unknown.length === 0) return [];
     await this.askAll(signal);
     return unknown.filter(isUnknown);
   }
 
-  private async restore(found: FoundVersion): Promise<FoundFile> {
-    return { ...shown(found), restored: await this.options.directory.write("restore", found) };
+  private async restore(found: FoundVersion): Promise<Orphan> {
+    return { ...shown(found), restored: await this.options.metastore.write("restore", found) };
   }
 
-  private async discard(found: FoundVersion): Promise<FoundFile> {
-    const { directory, log } = this.options;
+  private async discard(found: FoundVersion): Promise<Orphan> {
+    const { metastore, log } = this.options;
     const reason = this.reasonToKeep(found);
     if (reason) return { ...shown(found), discarded: false, reason };
-    const discarded = await directory.write("discardFound", found);
+    const discarded = await metastore.write("discardFound", found);
     if (discarded) log.warn({ key: found.key }, `an operator discarded the interrupted upload ${found.id}`);
     return { ...shown(found), discarded };
   }
 
   private reasonToKeep(found: FoundVersion): string | null {
-    const nowMs = this.options.directory.clock.certainMs();
+    const nowMs = this.options.metastore.clock.certainMs();
     if (nowMs === null) return "the time is in doubt: correct the clocks";
     if (found.sidecar || this.predatesList(found)) return "its name may have been lost: restore it, and delete it then";
     const { legalHold, retention } = detailsOf(found.details);
@@ -174,17 +174,17 @@ export class FoundFiles {
     return found.modifiedMs + DISCARD_AFTER_MS > nowMs ? "its upload may still be running: wait five minutes" : null;
   }
 
-  private predatesList({ modifiedMs }: Pick<FoundFile, "modifiedMs">): boolean {
-    const { table, clock } = this.options.directory;
+  private predatesList({ modifiedMs }: Pick<Orphan, "modifiedMs">): boolean {
+    const { table, clock } = this.options.metastore;
     return modifiedMs < table.bornMs(clock.wallMs());
   }
 
   /** Without its row, a sidecar would outlast its version. */
   private async adoptSidecars(versions: readonly FoundVersion[]): Promise<void> {
-    const { directory } = this.options;
+    const { metastore } = this.options;
     const adopt = async ({ id, key, sidecar }: FoundVersion) => {
-      if (sidecar && directory.table.version(id) && !directory.isDeleted(key))
-        await directory.write("restore", sidecar);
+      if (sidecar && metastore.table.version(id) && !metastore.isDeleted(key))
+        await metastore.write("restore", sidecar);
     };
     await Promise.all(versions.map(adopt));
   }
@@ -204,12 +204,12 @@ export class FoundFiles {
 
   /** Returns the version that a sidecar stands for, or null if the directory knows the sidecar. */
   private async readSidecar(sidecar: FoundVersion, signal: AbortSignal): Promise<FoundVersion | null> {
-    const { directory, sidecars, rate } = this.options;
-    if (directory.table.version(sidecar.id) || directory.isDeleted(sidecar.key)) return null;
+    const { metastore, sidecars, rate } = this.options;
+    if (metastore.table.version(sidecar.id) || metastore.isDeleted(sidecar.key)) return null;
     await rate.take(sidecar.sizeBytes, signal);
     const row = await sidecars.read(sidecar, signal);
     // Like a footer, it does not say whether the file was made private in a public bucket.
-    const details: FileDetails = { ...JSON.parse(row.details), acl: "private" };
+    const details: ObjectDetails = { ...JSON.parse(row.details), acl: "private" };
     const modifiedMs = details.modifiedMs ?? details.shownMs; // a delete marker has only the second
     return { ...row, details: JSON.stringify(details), key: sidecar.key, modifiedMs, sidecar };
   }
@@ -248,11 +248,11 @@ function versionOf(footer: Footer, key: Key, blobBytes: number): FoundVersion {
   // The footer does not say whether it was made private in a public bucket.
   const { isVersioned, retention, legalHold, encryption } = footer;
   const more = { isVersioned, retention, legalHold, encryption };
-  const details: FileDetails = { parts, sha1, type, headers, metadata, acl: "private", modifiedMs, ...more };
+  const details: ObjectDetails = { parts, sha1, type, headers, metadata, acl: "private", modifiedMs, ...more };
   return { id, bucket, name, expiresMs, sizeBytes, details: JSON.stringify(details), key, modifiedMs };
 }
 
-function shown({ id, bucket, name, sizeBytes, modifiedMs }: FoundVersion): FoundFile {
+function shown({ id, bucket, name, sizeBytes, modifiedMs }: FoundVersion): Orphan {
   return { id, bucket, name, sizeBytes, modifiedMs };
 }
 

@@ -3,10 +3,10 @@ import { untilAny } from "../../core/async/deadlines.ts";
 import { messageOf } from "../../core/errors.ts";
 import { MIB } from "../../core/limits.ts";
 import type { Services } from "../../core/services.ts";
-import type { Directory } from "../../metadata/store/metadata-store.ts";
+import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
 import type { WriteState } from "../../replica/write-state.ts";
 import type { History } from "../versions/history.ts";
-import type { Removal } from "./garbage-collector.ts";
+import type { GarbageCollector } from "./garbage-collector.ts";
 
 /** This much of the past stays, however full the disk is. */
 export const KEPT_MIN_MS = 86_400_000;
@@ -22,22 +22,22 @@ const UPLOAD_WAIT_MS = 20_000;
 /** After a search that removed nothing, uploads don't repeat it for this time. */
 const PAUSE_MS = 1_000;
 
-export interface GivingWayOptions extends Services {
-  readonly directory: Directory;
+export interface SpaceReclaimerOptions extends Services {
+  readonly metastore: MetadataStore;
   readonly buckets: Pick<Buckets, "ownKeepMs">;
-  readonly removal: Pick<Removal, "removeEarly">;
-  readonly history: Pick<History, "gaveWayUntilMs">;
+  readonly removal: Pick<GarbageCollector, "removeEarly">;
+  readonly history: Pick<History, "reclaimedUntilMs">;
   readonly writes: Pick<WriteState, "lackingBytes" | "look" | "totalBytes">;
 }
 
 /** CASK_HISTORY_GIVES_WAY: removes the oldest deleted and replaced files when the disk is nearly full. */
-export class GivingWay {
-  private readonly options: GivingWayOptions;
+export class SpaceReclaimer {
+  private readonly options: SpaceReclaimerOptions;
   private round: Promise<void> | undefined;
   private compactedMs = Number.NEGATIVE_INFINITY;
   private pausedUntilMs = Number.NEGATIVE_INFINITY;
 
-  constructor(options: GivingWayOptions) {
+  constructor(options: SpaceReclaimerOptions) {
     this.options = options;
   }
 
@@ -59,11 +59,11 @@ export class GivingWay {
 
   /** An upload that would not fit even then must not cost the history. */
   private isHopeless(sizeBytes: number): boolean {
-    const { directory, buckets, writes, clock } = this.options;
+    const { metastore, buckets, writes, clock } = this.options;
     const lackingBytes = writes.lackingBytes(sizeBytes) - Math.max(0, writes.lackingBytes(0));
     if (lackingBytes <= MIB || this.round || clock.nowMs() < this.compactedMs) return false;
-    const untilMs = (directory.clock.certainMs() ?? 0) - KEPT_MIN_MS;
-    return !directory.table.mayFree(lackingBytes, untilMs, [...buckets.ownKeepMs().keys()]);
+    const untilMs = (metastore.clock.certainMs() ?? 0) - KEPT_MIN_MS;
+    return !metastore.table.mayFree(lackingBytes, untilMs, [...buckets.ownKeepMs().keys()]);
   }
 
   private async giveWay(wantedBytes: number): Promise<void> {
@@ -82,12 +82,12 @@ export class GivingWay {
 
   /** Returns whether it removed any file. */
   private async removeOldest(wantedBytes: number): Promise<boolean> {
-    const { directory, buckets, removal, history, writes, log } = this.options;
-    const [nowMs, sizeBytes] = [directory.clock.certainMs(), writes.lackingBytes(wantedBytes)];
+    const { metastore, buckets, removal, history, writes, log } = this.options;
+    const [nowMs, sizeBytes] = [metastore.clock.certainMs(), writes.lackingBytes(wantedBytes)];
     if (nowMs === null) return false;
-    const untilMs = directory.table.endOfOldest(sizeBytes, nowMs - KEPT_MIN_MS, [...buckets.ownKeepMs().keys()]);
+    const untilMs = metastore.table.endOfOldest(sizeBytes, nowMs - KEPT_MIN_MS, [...buckets.ownKeepMs().keys()]);
     if (untilMs === null || (await removal.removeEarly(untilMs)) === 0) return false;
-    history.gaveWayUntilMs = Math.max(history.gaveWayUntilMs, untilMs);
+    history.reclaimedUntilMs = Math.max(history.reclaimedUntilMs, untilMs);
     const until = new Date(untilMs).toISOString();
     log.warn({}, `the disk is nearly full: removed files that were deleted or replaced until ${until}. Add space`);
     return true;

@@ -3,13 +3,13 @@ import { createHash } from "node:crypto";
 import type { Random } from "../../core/random.ts";
 import { encryptHashes } from "../../encryption/hashes.ts";
 import type { ContentKey } from "../../encryption/keyring.ts";
-import { etagOf, type FileDetails, type FilePart, type FileVersion } from "../../metadata/object-version.ts";
+import { etagOf, type ObjectDetails, type ObjectPart, type ObjectVersion } from "../../metadata/object-version.ts";
 
-type Content = Pick<FileDetails, "parts" | "etag" | "checksums" | "encryption">;
+type Content = Pick<ObjectDetails, "parts" | "etag" | "checksums" | "encryption">;
 
 export function contentOfParts(
-  parts: readonly FileVersion[],
-  checksums: FileDetails["checksums"],
+  parts: readonly ObjectVersion[],
+  checksums: ObjectDetails["checksums"],
   etag = etagOfParts(parts),
 ): Content {
   return { ...(checksums && { checksums }), parts: parts.flatMap((part) => blobsOf(part, checksums)), etag };
@@ -18,7 +18,7 @@ export function contentOfParts(
 /** `rows`: the parts with the hashes of their ciphertext. Without a key, the file keeps the hashes of its upload. */
 export function encryptedContent(
   { parts, ...hashes }: Content,
-  rows: readonly FileVersion[],
+  rows: readonly ObjectVersion[],
   key: ContentKey | undefined,
   random: Random,
 ): Content {
@@ -34,13 +34,13 @@ export function encryptedContent(
 }
 
 /** Keeps the checksum of the part if the file has one of the same kind. */
-function blobsOf({ details }: FileVersion, ofFile: FileDetails["checksums"] = {}): FilePart[] {
+function blobsOf({ details }: ObjectVersion, ofFile: ObjectDetails["checksums"] = {}): ObjectPart[] {
   const checksum = Object.entries(details.checksums ?? {}).find(([kind]) => kind in ofFile)?.[1];
   return details.parts.map((blob) => ({ ...blob, checksum }));
 }
 
 /** As S3 computes it: the MD5 of the MD5s, and the number of parts. */
-function etagOfParts(parts: readonly FileVersion[]): string {
+function etagOfParts(parts: readonly ObjectVersion[]): string {
   const hash = createHash("md5").update(parts.map(etagOf).join(""), "hex");
   return `${hash.digest("hex")}-${parts.length}`;
 }

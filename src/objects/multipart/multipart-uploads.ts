@@ -6,17 +6,23 @@ import { withinLimit } from "../../core/async/request-limit.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import type { Random } from "../../core/random.ts";
-import { hasClientKey } from "../../encryption/hashes.ts";
-import { checkName } from "../../metadata/object-key.ts";
-import { etagOf, type FileDetails, type FileVersion, type Lock, SYSTEM_BUCKET } from "../../metadata/object-version.ts";
-import { type Agreement, type Known, NO_CHANGE } from "../../metadata/replication/replicator.ts";
-import type { Directory } from "../../metadata/store/metadata-store.ts";
-import { NEVER_SHOWN, partPrefix, UNFINISHED } from "../../metadata/store/schema.ts";
+import { hasCustomerKey } from "../../encryption/hashes.ts";
+import { checkObjectKey } from "../../metadata/object-key.ts";
+import {
+  etagOf,
+  type Lock,
+  type ObjectDetails,
+  type ObjectVersion,
+  SYSTEM_BUCKET,
+} from "../../metadata/object-version.ts";
+import { type Known, NO_CHANGE, type Replicator } from "../../metadata/replication/replicator.ts";
+import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
+import { ABORTED, partPrefix, UNFINISHED } from "../../metadata/store/schema.ts";
 import type { ByteRange } from "../../peer/peer.ts";
 import type { Cipher } from "../../replica/cipher.ts";
 import type { Encrypting } from "../encrypted-upload.ts";
-import type { ContentObserver, NewFile } from "../new-object.ts";
-import type { Files } from "../objects.ts";
+import type { ContentObserver, NewObject } from "../new-object.ts";
+import type { Objects } from "../objects.ts";
 import type { Publication } from "../uploads.ts";
 import type { Sidecars } from "../versions/sidecars.ts";
 import { contentOfParts, encryptedContent } from "./joined-parts.ts";
@@ -27,15 +33,15 @@ const NUMBER_DIGITS = 5;
 
 export interface Part {
   readonly number: number;
-  readonly version: FileVersion;
+  readonly version: ObjectVersion;
 }
 
 /** Parts that are read at once. Other requests go on after that. */
 const STEP_COUNT = 500;
 
-export interface NewMultipartFile
+export interface NewMultipartUpload
   extends Pick<
-      FileDetails,
+      ObjectDetails,
       | "type"
       | "headers"
       | "metadata"
@@ -49,11 +55,11 @@ export interface NewMultipartFile
       | "nonce"
     >,
     Lock,
-    Pick<FileVersion, "bucket" | "name"> {}
+    Pick<ObjectVersion, "bucket" | "name"> {}
 
 interface Keyed {
   /** The key that the client has sent for the upload (SSE-C). */
-  readonly clientKey?: Cipher | undefined;
+  readonly customerKey?: Cipher | undefined;
   /** The parts are ciphertext, as in a backup. */
   readonly isEncrypted?: boolean | undefined;
 }
@@ -68,7 +74,7 @@ export interface NewPart extends Keyed {
 export interface PartCopy extends Keyed {
   readonly id: string;
   readonly number: number;
-  readonly source: FileVersion;
+  readonly source: ObjectVersion;
   readonly sourceKey?: Cipher | undefined;
   /** Null: the whole file. */
   readonly range: ByteRange | null;
@@ -83,20 +89,20 @@ export interface ChosenPart {
 export interface Completion extends Keyed {
   readonly id: string;
   readonly parts: readonly ChosenPart[];
-  /** What the name must show: see NewFile. */
+  /** What the name must show: see NewObject. */
   readonly expected: string | undefined;
   /** Checks the parts and returns the file's checksums. If it rejects, the upload can go on. */
-  readonly check: (parts: readonly FileVersion[]) => Promise<FileDetails["checksums"]>;
+  readonly check: (parts: readonly ObjectVersion[]) => Promise<ObjectDetails["checksums"]>;
   /** For a file from a backup. Default: computed from the parts, and now. */
-  readonly restored?: Pick<FileDetails, "etag" | "modifiedMs">;
+  readonly restored?: Pick<ObjectDetails, "etag" | "modifiedMs">;
   /** Default: that of `Uploads`. */
   readonly publish?: ((publication: Publication) => Promise<unknown>) | undefined;
 }
 
 export interface MultipartUploadsOptions {
-  readonly directory: Directory;
-  readonly files: Files;
-  readonly agreement: Agreement;
+  readonly metastore: MetadataStore;
+  readonly objects: Objects;
+  readonly replicator: Replicator;
   readonly clock: Clock;
   readonly random: Random;
   readonly sidecars?: Pick<Sidecars, "add">;
@@ -118,47 +124,47 @@ export class MultipartUploads {
 
   /** Returns the id of the upload. Only a restore chooses it. */
   async begin(
-    { bucket, name, ...file }: NewMultipartFile,
+    { bucket, name, ...object }: NewMultipartUpload,
     reservedId?: string,
     { wish, encrypted }: Encrypting = {},
   ): Promise<string> {
     checkBucket(bucket);
-    checkName(name);
-    const { directory, agreement, files } = this.options;
+    checkObjectKey(name);
+    const { metastore, replicator, objects } = this.options;
     // Other nodes may know that the bucket encrypts.
-    if (!files.keyring.isEmpty) await agreement.hear("quorum");
-    if (encrypted) await files.keyChoice.assertShared(encrypted);
-    const encryption = encrypted ?? (await files.keyChoice.choose(bucket, wish))?.label;
-    const id = reservedId ?? directory.newId();
-    const details: FileDetails = { ...file, parts: [], sha1: "", encryption, modifiedMs: directory.clock.wallMs() };
+    if (!objects.keyring.isEmpty) await replicator.pull("quorum");
+    if (encrypted) await objects.keySelector.assertShared(encrypted);
+    const encryption = encrypted ?? (await objects.keySelector.choose(bucket, wish))?.label;
+    const id = reservedId ?? metastore.newId();
+    const details: ObjectDetails = { ...object, parts: [], sha1: "", encryption, modifiedMs: metastore.clock.wallMs() };
     const version = { id, bucket, name, expiresMs: null, sizeBytes: UNFINISHED, details: JSON.stringify(details) };
-    await agreement.write({ needs: "nothing", store: () => directory.write("begin", version) });
+    await replicator.write({ needs: "nothing", store: () => metastore.write("begin", version) });
     return id;
   }
 
   /** Returns an unfinished upload. Rejects with NOT_FOUND, or DONT_KNOW if uncertain. */
-  async find(id: string): Promise<FileVersion> {
-    const { directory, agreement } = this.options;
-    const query = () => directory.table.version(id);
-    const found = query() ?? (await agreement.read(query, { what: "the upload" }));
+  async find(id: string): Promise<ObjectVersion> {
+    const { metastore, replicator } = this.options;
+    const query = () => metastore.table.version(id);
+    const found = query() ?? (await replicator.read(query, { what: "the upload" }));
     if (!found) throw new CaskError("NOT_FOUND", "there is no such upload, or it has ended");
     return unfinished(found) ?? this.reportEnded(id);
   }
 
   /** Like `find`, but also returns an upload that was aborted: clients repeat an abort. */
-  async findAbortable(id: string): Promise<FileVersion> {
+  async findAbortable(id: string): Promise<ObjectVersion> {
     const aborted = () => this.aborted(id);
     return aborted() ?? this.find(id).catch((error: unknown) => aborted() ?? Promise.reject(error));
   }
 
-  private aborted(id: string): FileVersion | null {
-    const row = this.options.directory.table.version(id);
-    return row?.sizeBytes === NEVER_SHOWN && row.bucket !== SYSTEM_BUCKET && row.details.sha1 === "" ? row : null;
+  private aborted(id: string): ObjectVersion | null {
+    const row = this.options.metastore.table.version(id);
+    return row?.sizeBytes === ABORTED && row.bucket !== SYSTEM_BUCKET && row.details.sha1 === "" ? row : null;
   }
 
   /** The request that ended an upload may have failed, and its client takes NOT_FOUND for success. */
   private async reportEnded(id: string): Promise<never> {
-    await (this.aborted(id) ? this.end([id]) : this.options.agreement.write(NO_CHANGE));
+    await (this.aborted(id) ? this.end([id]) : this.options.replicator.write(NO_CHANGE));
     throw new CaskError("NOT_FOUND", "the upload has ended");
   }
 
@@ -181,79 +187,79 @@ export class MultipartUploads {
    * Returns the file of a complete upload, or null. Clients repeat a request whose result they did
    * not get, and the first one may have failed after this node noted the file.
    */
-  async finished(id: string, isConditional = false): Promise<FileVersion | null> {
-    const { directory, agreement } = this.options;
-    const query = () => directory.table.version(id);
+  async finished(id: string, isConditional = false): Promise<ObjectVersion | null> {
+    const { metastore, replicator } = this.options;
+    const query = () => metastore.table.version(id);
     // With a low quorum, uploads go on although this is uncertain.
-    if (query()?.state !== "live") await agreement.read(query).catch(unlessUncertain);
+    if (query()?.state !== "live") await replicator.read(query).catch(unlessUncertain);
     const found = query();
     if (found?.state !== "live" || found.details.parts.length === 0) return null;
-    await agreement.write({ ...NO_CHANGE, quorum: isConditional ? "majority" : undefined });
+    await replicator.write({ ...NO_CHANGE, quorum: isConditional ? "majority" : undefined });
     await this.endParts(id);
-    return this.options.files.keyring.reveal(found);
+    return this.options.objects.keyring.reveal(found);
   }
 
-  list(bucket: string): Promise<FileVersion[]> {
-    const { directory, agreement } = this.options;
+  list(bucket: string): Promise<ObjectVersion[]> {
+    const { metastore, replicator } = this.options;
     // An upload whose abort is not final yet may still become a file.
     const undecided = () => [...this.claims.claimed()].flatMap((id) => this.aborted(id) ?? []);
-    return agreement.read(() => [
-      ...directory.table.uploads(bucket).flatMap((version) => unfinished(version) ?? []),
+    return replicator.read(() => [
+      ...metastore.table.uploads(bucket).flatMap((version) => unfinished(version) ?? []),
       ...undecided().filter((upload) => upload.bucket === bucket),
     ]);
   }
 
   /** Like `parts`, but rejects with DONT_KNOW if some may be missing: clients complete an upload with them. */
   listParts(id: string, afterNumber: number, limit: number): Promise<Part[]> {
-    return this.options.agreement.read(() => this.parts(id, afterNumber, limit));
+    return this.options.replicator.read(() => this.parts(id, afterNumber, limit));
   }
 
   async putPart(
     { id, number, isRestored, ...keyed }: NewPart,
     body: Upload,
     signal?: AbortSignal,
-  ): Promise<FileVersion> {
+  ): Promise<ObjectVersion> {
     if (!Number.isInteger(number) || number < 1 || number > PARTS_MAX_COUNT) {
       throw new CaskError("BAD_REQUEST", `the part number must be from 1 to ${PARTS_MAX_COUNT}`);
     }
     const upload = await this.find(id);
-    if (!isRestored) this.options.files.buckets.checkQuota(upload, body.sizeBytes ?? 0);
-    const modifiedMs = isRestored ? this.options.directory.clock.wallMs() : undefined; // so no quota refuses it
+    if (!isRestored) this.options.objects.buckets.checkQuota(upload, body.sizeBytes ?? 0);
+    const modifiedMs = isRestored ? this.options.metastore.clock.wallMs() : undefined; // so no quota refuses it
     const bytes = { ...body, ...this.encrypting(upload, keyed) };
-    return (await this.options.files.uploads.write({ ...partFile(id, number), modifiedMs }, bytes, signal)).version;
+    return (await this.options.objects.uploads.write({ ...partFile(id, number), modifiedMs }, bytes, signal)).version;
   }
 
   /** All parts have the key with which the upload began. */
-  private encrypting(upload: FileVersion, { clientKey, isEncrypted }: Keyed): Encrypting {
-    const [{ keyring, keyChoice }, { encryption }] = [this.options.files, upload.details];
-    if (!encryption) keyChoice.assertOptional(upload.bucket);
+  private encrypting(upload: ObjectVersion, { customerKey, isEncrypted }: Keyed): Encrypting {
+    const [{ keyring, keySelector }, { encryption }] = [this.options.objects, upload.details];
+    if (!encryption) keySelector.assertOptional(upload.bucket);
     else if (isEncrypted) return { encrypted: { ...encryption, hashes: undefined } };
-    return { key: keyring.keyOf(upload, clientKey) };
+    return { key: keyring.keyOf(upload, customerKey) };
   }
 
   /** Copies a file, or a range of it, into a part. */
-  async copyPart(copy: PartCopy, signal: AbortSignal): Promise<FileVersion> {
+  async copyPart(copy: PartCopy, signal: AbortSignal): Promise<ObjectVersion> {
     const { id, number, source, range, observer } = copy;
     const encrypting = this.encrypting(await this.find(id), copy);
-    const { files } = this.options;
-    const content = copy.isEncrypted ? files.storedContent(source) : files.content(source, copy.sourceKey);
+    const { objects } = this.options;
+    const content = copy.isEncrypted ? objects.storedContent(source) : objects.content(source, copy.sourceKey);
     const opened = await (range ? content.openRange(source.sizeBytes, range, signal) : content.open(signal));
     const sized = range ? { ...opened, sizeBytes: range.end - range.start + 1 } : opened;
-    return (await files.writeOpened(partFile(id, number), sized, { signal, observer, ...encrypting })).version;
+    return (await objects.writeOpened(partFile(id, number), sized, { signal, observer, ...encrypting })).version;
   }
 
   /** Returns the parts after a number, in order. */
   parts(id: string, afterNumber = 0, limit = PARTS_MAX_COUNT): Part[] {
     const prefix = partPrefix(id);
     const from = prefix + String(afterNumber + 1).padStart(NUMBER_DIGITS, "0");
-    const { files } = this.options.directory.table.list(SYSTEM_BUCKET, { prefix, from, withParts: true, limit });
+    const { files } = this.options.metastore.table.list(SYSTEM_BUCKET, { prefix, from, withParts: true, limit });
     return files.map((version) => ({ number: Number(version.name.slice(prefix.length)), version }));
   }
 
   /** Makes the file from these parts. Rejects with BAD_REQUEST if one of them does not exist. */
-  async complete(completion: Completion): Promise<FileVersion> {
-    const { directory, files } = this.options;
-    const { id, expected, publish = files.uploads.publish.bind(files.uploads) } = completion;
+  async complete(completion: Completion): Promise<ObjectVersion> {
+    const { metastore, objects } = this.options;
+    const { id, expected, publish = objects.uploads.publish.bind(objects.uploads) } = completion;
     let hasEnded = false;
     const upload = async (known: Known) => {
       const found = await this.find(id);
@@ -266,25 +272,25 @@ export class MultipartUploads {
     } catch (error) {
       const finished = hasCode(error, "NOT_FOUND") && (await this.finished(id, expected !== undefined));
       if (finished) return finished; // through another node
-      if (hasEnded || directory.table.version(id)?.sizeBytes === NEVER_SHOWN) return this.reportEnded(id);
+      if (hasEnded || metastore.table.version(id)?.sizeBytes === ABORTED) return this.reportEnded(id);
       throw error; // the client may try again
     }
     await this.endParts(id);
-    const version = directory.table.version(id) as FileVersion;
+    const version = metastore.table.version(id) as ObjectVersion;
     await this.options.sidecars?.add(version);
-    return files.keyring.reveal(version);
+    return objects.keyring.reveal(version);
   }
 
   /** Gives an upload the content of the chosen parts. Returns false if it has ended. */
   private async finish(
-    upload: FileVersion,
-    { id, parts: chosen, check, restored, expected, clientKey, isEncrypted }: Completion,
+    upload: ObjectVersion,
+    { id, parts: chosen, check, restored, expected, customerKey, isEncrypted }: Completion,
     { silent }: Known,
   ): Promise<boolean> {
-    const { directory, files, random } = this.options;
+    const { metastore, objects, random } = this.options;
     // Clients send their key with this request only if it has checksums.
-    const { key } = hasClientKey(upload) && !clientKey ? {} : this.encrypting(upload, { clientKey, isEncrypted });
-    const known = new Map<number, FileVersion>();
+    const { key } = hasCustomerKey(upload) && !customerKey ? {} : this.encrypting(upload, { customerKey, isEncrypted });
+    const known = new Map<number, ObjectVersion>();
     for (let last: number | undefined = 0; last !== undefined; ) {
       const page = this.parts(id, last, STEP_COUNT);
       for (const { number, version } of page) known.set(number, version);
@@ -292,7 +298,7 @@ export class MultipartUploads {
       if (last !== undefined) await turn();
     }
     const rows = chosen.flatMap(({ number }) => known.get(number) ?? []);
-    const revealed = await files.keyring.revealAll(rows, clientKey);
+    const revealed = await objects.keyring.revealAll(rows, customerKey);
     const parts = chosen.map(({ number, etag }, i) => {
       const part = known.has(number) && revealed[i];
       if (part && etagOf(part) === etag) return part;
@@ -300,7 +306,7 @@ export class MultipartUploads {
       throw new CaskError("DONT_KNOW", `nodes that did not respond may know part ${number}: ${silent.join(", ")}`);
     });
     const sizeBytes = parts.reduce((sum, part) => sum + part.sizeBytes, 0);
-    if (!restored) files.buckets.checkQuota(upload, sizeBytes);
+    if (!restored) objects.buckets.checkQuota(upload, sizeBytes);
     const { checksums: uploadChecksums, ...kept } = upload.details;
     const checksums = await check(parts);
     if (parts.length > STEP_COUNT) await turn();
@@ -311,16 +317,16 @@ export class MultipartUploads {
       ...kept,
       ...(uploadChecksums ? { uploadChecksums } : {}),
       ...(kept.encryption ? encryptedContent(content, rows, key, random) : content),
-      modifiedMs: restored?.modifiedMs ?? files.uploads.modifiedMs(bucket),
-      deletion: directory.table.knownDeletion(bucket, name),
-      acl: files.uploads.aclOf({ acl: kept.acl, bucket, name }),
+      modifiedMs: restored?.modifiedMs ?? objects.uploads.modifiedMs(bucket),
+      deletion: metastore.table.knownDeletion(bucket, name),
+      acl: objects.uploads.aclOf({ acl: kept.acl, bucket, name }),
     };
-    return directory.write("finish", id, { sizeBytes, details: JSON.stringify(details), expiresMs: null });
+    return metastore.write("finish", id, { sizeBytes, details: JSON.stringify(details), expiresMs: null });
   }
 
   /** In steps, because other uploads wait for each. */
   private async endParts(id: string): Promise<void> {
-    while (!(await this.options.directory.write("endParts", id)));
+    while (!(await this.options.metastore.write("endParts", id)));
   }
 
   /**
@@ -341,15 +347,15 @@ export class MultipartUploads {
 
   /** Returns false if one of the uploads has become a file. Either result is final and settled. */
   private async end(ids: readonly string[]): Promise<boolean> {
-    const { directory, agreement } = this.options;
+    const { metastore, replicator } = this.options;
     const abandon = async () => {
-      for (const id of ids) await directory.write("abandon", id);
+      for (const id of ids) await metastore.write("abandon", id);
     };
-    await agreement.write({ needs: "nothing", store: abandon });
+    await replicator.write({ needs: "nothing", store: abandon });
     await this.claims.outlast(ids);
     for (const id of ids) await this.endParts(id); // and the claims, so not earlier
     const areAborted = ids.every((id) => this.aborted(id));
-    await agreement.write(NO_CHANGE);
+    await replicator.write(NO_CHANGE);
     return areAborted;
   }
 }
@@ -358,21 +364,21 @@ function unlessUncertain(error: unknown): void {
   if (!hasCode(error, "DONT_KNOW")) throw error;
 }
 
-function partFile(id: string, number: number): NewFile {
+function partFile(id: string, number: number): NewObject {
   const name = partPrefix(id) + String(number).padStart(NUMBER_DIGITS, "0");
   return { bucket: SYSTEM_BUCKET, name, type: null, headers: {}, metadata: {}, expiresMs: null };
 }
 
-interface UploadDetails extends FileDetails {
+interface UploadDetails extends ObjectDetails {
   /** How the client wants checksums to be made, while `checksums` has those of the file. */
-  readonly uploadChecksums?: FileDetails["checksums"];
+  readonly uploadChecksums?: ObjectDetails["checksums"];
 }
 
 /**
  * Returns an upload in parts without a file, or null. It may have got its content already, when the
  * change of its name failed.
  */
-function unfinished(version: FileVersion | null): FileVersion | null {
+function unfinished(version: ObjectVersion | null): ObjectVersion | null {
   if (version?.state !== "open") return null;
   if (version.sizeBytes === UNFINISHED) return version;
   const { uploadChecksums, checksums: _ofFile, etag: _ofParts, ...kept }: UploadDetails = version.details;

@@ -1,7 +1,7 @@
 import { CaskError, hasCode } from "../../core/errors.ts";
-import { type FileDetails, SYSTEM_BUCKET } from "../../metadata/object-version.ts";
-import type { Agreement } from "../../metadata/replication/replicator.ts";
-import type { Directory } from "../../metadata/store/metadata-store.ts";
+import { type ObjectDetails, SYSTEM_BUCKET } from "../../metadata/object-version.ts";
+import type { Replicator } from "../../metadata/replication/replicator.ts";
+import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
 import { PARTS, partPrefix, uploadOf } from "../../metadata/store/schema.ts";
 
 /** Sorts before the numbers of parts. So lists of parts skip a claim, but it ends with them. */
@@ -12,7 +12,7 @@ const DECIDER = "";
 
 const PAGE_COUNT = 1_000;
 
-const EMPTY: FileDetails = { parts: [], sha1: "", type: null, headers: {}, metadata: {}, modifiedMs: 0 };
+const EMPTY: ObjectDetails = { parts: [], sha1: "", type: null, headers: {}, metadata: {}, modifiedMs: 0 };
 
 /**
  * Orders the completions of an upload in parts and its abort. A completion settles a *claim*, which names who may
@@ -20,27 +20,27 @@ const EMPTY: FileDetails = { parts: [], sha1: "", type: null, headers: {}, metad
  * So at least one of them sees the other, and an abort without a claim needs only the quorum.
  */
 export class UploadClaims {
-  private readonly directory: Directory;
-  private readonly agreement: Agreement;
+  private readonly metastore: MetadataStore;
+  private readonly replicator: Replicator;
 
-  constructor({ directory, agreement }: { readonly directory: Directory; readonly agreement: Agreement }) {
-    this.directory = directory;
-    this.agreement = agreement;
+  constructor({ metastore, replicator }: { readonly metastore: MetadataStore; readonly replicator: Replicator }) {
+    this.metastore = metastore;
+    this.replicator = replicator;
   }
 
   /** Afterwards, this node has each abort of the upload that can miss the claim. */
   async claim(uploadId: string, isConditional: boolean): Promise<void> {
-    const { directory, agreement } = this;
-    if (agreement.isAlone) return;
-    const name = partPrefix(uploadId) + CLAIM + (isConditional ? DECIDER : agreement.self);
+    const { metastore, replicator } = this;
+    if (replicator.isAlone) return;
+    const name = partPrefix(uploadId) + CLAIM + (isConditional ? DECIDER : replicator.self);
     const store = async () => {
-      const id = directory.newId();
+      const id = metastore.newId();
       const details = JSON.stringify(EMPTY);
-      await directory.write("begin", { id, bucket: SYSTEM_BUCKET, name, expiresMs: null, sizeBytes: 0, details });
-      await directory.write("publish", id);
+      await metastore.write("begin", { id, bucket: SYSTEM_BUCKET, name, expiresMs: null, sizeBytes: 0, details });
+      await metastore.write("publish", id);
     };
-    await agreement.write({ needs: "nothing", store });
-    await this.becomeCurrent();
+    await replicator.write({ needs: "nothing", store });
+    await this.readBarrier();
   }
 
   /**
@@ -48,22 +48,22 @@ export class UploadClaims {
    * Rejects with DONT_KNOW or TOO_FEW_COPIES.
    */
   async outlast(uploadIds: readonly string[]): Promise<void> {
-    const { agreement } = this;
-    await this.becomeCurrent();
+    const { replicator } = this;
+    await this.readBarrier();
     for (const id of uploadIds) {
       for (const name of this.claimsOf(id)) {
         const node = name.slice(partPrefix(id).length + CLAIM.length);
         if (node !== DECIDER) {
-          const silent = await agreement.exchangeWith(node);
+          const silent = await replicator.exchangeWith(node);
           if (silent.length === 0) continue;
           throw new CaskError("DONT_KNOW", `the upload may have been completed at ${silent.join(", ")}: try again`);
         }
         // This decision finishes or replaces each earlier proposal. Later deciders know that the upload has ended.
         const change = { bucket: SYSTEM_BUCKET, name, expected: "present", id: null };
-        await agreement.decide(change).catch((error: unknown) => {
+        await replicator.decide(change).catch((error: unknown) => {
           if (!hasCode(error, "PRECONDITION_FAILED")) throw error; // another abort has made it
         });
-        await this.becomeCurrent();
+        await this.readBarrier();
       }
     }
   }
@@ -71,7 +71,7 @@ export class UploadClaims {
   /** Returns the ids of all uploads with a claim. */
   *claimed(): Generator<string> {
     for (let from: string | null = ""; from !== null; ) {
-      const page = this.directory.table.list(SYSTEM_BUCKET, { prefix: PARTS, delimiter: "/", from, limit: PAGE_COUNT });
+      const page = this.metastore.table.list(SYSTEM_BUCKET, { prefix: PARTS, delimiter: "/", from, limit: PAGE_COUNT });
       yield* page.folders.flatMap((folder) => uploadOf(folder) ?? []).filter((id) => this.claimsOf(id).length > 0);
       from = page.next as string | null;
     }
@@ -80,11 +80,11 @@ export class UploadClaims {
   /** At most one for each node, and one for the deciders. */
   private claimsOf(uploadId: string): string[] {
     const prefix = partPrefix(uploadId) + CLAIM;
-    return this.directory.table.list(SYSTEM_BUCKET, { prefix, limit: PAGE_COUNT + 1 }).files.map(({ name }) => name);
+    return this.metastore.table.list(SYSTEM_BUCKET, { prefix, limit: PAGE_COUNT + 1 }).files.map(({ name }) => name);
   }
 
   /** With a low quorum it goes on without that, as all changes do. */
-  private async becomeCurrent(): Promise<void> {
-    await this.agreement.write({ needs: "order", store: async () => undefined });
+  private async readBarrier(): Promise<void> {
+    await this.replicator.write({ needs: "order", store: async () => undefined });
   }
 }

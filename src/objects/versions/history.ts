@@ -4,14 +4,14 @@ import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import type { Keyring } from "../../encryption/keyring.ts";
-import { etagOf, type FileVersion, isMarker, SYSTEM_BUCKET } from "../../metadata/object-version.ts";
-import type { Agreement } from "../../metadata/replication/replicator.ts";
+import { etagOf, isDeleteMarker, type ObjectVersion, SYSTEM_BUCKET } from "../../metadata/object-version.ts";
+import type { Replicator } from "../../metadata/replication/replicator.ts";
 import { DIFFERENCE_MAX_MS } from "../../metadata/store/cluster-clock.ts";
 import type { Listing } from "../../metadata/store/lists.ts";
-import type { Directory } from "../../metadata/store/metadata-store.ts";
+import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
 import { PURGED_FILES } from "../../metadata/store/schema.ts";
 import { allPages, inSteps } from "../../metadata/store/steps.ts";
-import type { ChangedFile, EarlierFile } from "../../metadata/store/versions/point-in-time.ts";
+import type { ChangedObject, EarlierObject } from "../../metadata/store/versions/point-in-time.ts";
 import type { ListedVersion, VersionsOptions } from "../../metadata/store/versions/versions.ts";
 import type { VersionChange } from "../../peer/replication-protocol.ts";
 import type { ListQuery } from "../lookup.ts";
@@ -19,10 +19,10 @@ import { RestoredVersions } from "./restored-versions.ts";
 import type { Sidecars } from "./sidecars.ts";
 
 export interface HistoryOptions {
-  readonly directory: Directory;
+  readonly metastore: MetadataStore;
   readonly buckets: Buckets;
   readonly keyring: Keyring;
-  readonly agreement: Pick<Agreement, "read" | "write" | "decide" | "compareClocks" | "othersKeepMs">;
+  readonly replicator: Pick<Replicator, "read" | "write" | "decide" | "compareClocks" | "othersKeepMs">;
   /** CASK_FILES_KEEP. */
   readonly keepMs: number;
   /** Called when bytes must be removed now. */
@@ -32,12 +32,12 @@ export interface HistoryOptions {
 
 export type VersionsQuery = ListQuery & Pick<VersionsOptions, "below" | "withEnded">;
 
-type Version = Pick<FileVersion, "bucket" | "name" | "id">;
+type Version = Pick<ObjectVersion, "bucket" | "name" | "id">;
 
 /** The versions of names, and what names showed earlier. No answer is stale: each may reject with DONT_KNOW. */
 export class History {
   /** Since its start, this node has removed files early that had ended by this time. */
-  gaveWayUntilMs = 0;
+  reclaimedUntilMs = 0;
   readonly restored: RestoredVersions;
   private readonly options: HistoryOptions;
   private readonly expiry: Expiry;
@@ -45,14 +45,14 @@ export class History {
   constructor(options: HistoryOptions) {
     this.options = options;
     this.restored = new RestoredVersions(options);
-    this.expiry = new Expiry(options.buckets, options.directory.clock);
+    this.expiry = new Expiry(options.buckets, options.metastore.clock);
   }
 
   /** Returns a version that S3 lists, or null. The id may be `null`, and the version a delete marker. */
-  find({ bucket, name, id }: Version): Promise<FileVersion | null> {
-    const { directory, buckets, keyring } = this.options;
+  find({ bucket, name, id }: Version): Promise<ObjectVersion | null> {
+    const { metastore, buckets, keyring } = this.options;
     return this.read({ bucket, name }, () => {
-      const found = id === "null" ? directory.table.nullVersion(bucket, name) : directory.table.version(id);
+      const found = id === "null" ? metastore.table.nullVersion(bucket, name) : metastore.table.version(id);
       if (found?.state !== "live" || found.bucket !== bucket || found.name !== name) return null;
       if (id !== "null") return found.details.isVersioned ? keyring.reveal(found) : null;
       return buckets.hasVersioning(bucket) || !this.expiry.isOver(found) ? keyring.reveal(found) : null;
@@ -60,21 +60,21 @@ export class History {
   }
 
   /** Returns a version by the id of its row, also if it has ended. Rejects with NOT_FOUND unless its bytes are kept. */
-  async findKept({ bucket, name, id }: Version): Promise<FileVersion> {
-    const { directory } = this.options;
-    const found = await this.read({ bucket, name }, () => directory.table.version(id));
+  async findKept({ bucket, name, id }: Version): Promise<ObjectVersion> {
+    const { metastore } = this.options;
+    const found = await this.read({ bucket, name }, () => metastore.table.version(id));
     const isFile = found?.bucket === bucket && found.name === name && found.state !== "open" && found.sizeBytes >= 0;
-    const horizonMs = directory.table.horizonMs(bucket, directory.clock.wallMs());
+    const horizonMs = metastore.table.horizonMs(bucket, metastore.clock.wallMs());
     const isKept = isFile && (found.state === "live" || found.changedMs > horizonMs);
-    if (isKept && !found.details.parts.some(({ key }) => directory.isDeleted(key)))
+    if (isKept && !found.details.parts.some(({ key }) => metastore.isDeleted(key)))
       return this.options.keyring.reveal(found);
     throw new CaskError("NOT_FOUND", "the file has no such version, or its bytes are not kept any more");
   }
 
   /** Returns what a name showed at a time. Rejects with NOT_FOUND, or with DONT_KNOW if a clock was wrong then. */
-  async findAt(bucket: string, name: string, atMs: number): Promise<FileVersion> {
+  async findAt(bucket: string, name: string, atMs: number): Promise<ObjectVersion> {
     const step = () =>
-      this.options.directory.table.listAt(bucket, {
+      this.options.metastore.table.listAt(bucket, {
         ...this.at(bucket, atMs),
         prefix: name,
         limit: 1,
@@ -93,48 +93,48 @@ export class History {
   }
 
   /** Returns the delete marker that is the latest version of a name, as far as this node knows. */
-  markerOn(bucket: string, name: string): FileVersion | null {
-    const [latest] = this.options.directory.table.listVersions(bucket, { prefix: name, limit: 1 }).files;
-    return latest?.name === name && isMarker(latest) ? latest : null;
+  markerOn(bucket: string, name: string): ObjectVersion | null {
+    const [latest] = this.options.metastore.table.listVersions(bucket, { prefix: name, limit: 1 }).files;
+    return latest?.name === name && isDeleteMarker(latest) ? latest : null;
   }
 
   /** Whether a version is kept in a bucket with versioning, as far as this node knows. */
   isOld(id: string): boolean {
-    const version = this.options.directory.table.version(id);
+    const version = this.options.metastore.table.version(id);
     return version?.state === "live" && this.options.buckets.hasVersioning(version.bucket);
   }
 
   list(bucket: string, query: VersionsQuery): Promise<Listing<ListedVersion>> {
-    const { directory, buckets } = this.options;
-    const isExpired = (file: FileVersion) => !buckets.hasVersioning(bucket) && this.expiry.isOver(file);
-    return this.page(bucket, query, (rest) => directory.table.listVersions(bucket, { ...rest, isExpired }));
+    const { metastore, buckets } = this.options;
+    const isExpired = (object: ObjectVersion) => !buckets.hasVersioning(bucket) && this.expiry.isOver(object);
+    return this.page(bucket, query, (rest) => metastore.table.listVersions(bucket, { ...rest, isExpired }));
   }
 
   listReplaced(bucket: string, query: ListQuery): Promise<Listing> {
-    return this.page(bucket, query, (rest) => this.options.directory.table.listReplaced(bucket, rest));
+    return this.page(bucket, query, (rest) => this.options.metastore.table.listReplaced(bucket, rest));
   }
 
-  listAt(bucket: string, query: ListQuery, atMs: number): Promise<Listing<EarlierFile>> {
+  listAt(bucket: string, query: ListQuery, atMs: number): Promise<Listing<EarlierObject>> {
     return this.page(bucket, query, (rest) =>
-      this.options.directory.table.listAt(bucket, { ...rest, ...this.at(bucket, atMs) }),
+      this.options.metastore.table.listAt(bucket, { ...rest, ...this.at(bucket, atMs) }),
     );
   }
 
   /** Lists the names that show something else than at a time. Rejects with DONT_KNOW while clocks disagree. */
-  async listChanges(bucket: string, query: ListQuery, atMs: number): Promise<Listing<ChangedFile>> {
-    const { directory, agreement } = this.options;
-    const isExpired = (file: FileVersion) => this.expiry.isOver(file);
-    await agreement.compareClocks();
+  async listChanges(bucket: string, query: ListQuery, atMs: number): Promise<Listing<ChangedObject>> {
+    const { metastore, replicator } = this.options;
+    const isExpired = (object: ObjectVersion) => this.expiry.isOver(object);
+    await replicator.compareClocks();
     return this.page(bucket, query, (rest) => {
-      directory.clock.assertAgreedEverywhere(); // the decider dates the changes of a rollback
-      const listing = directory.table.listChanges(bucket, { ...rest, ...this.at(bucket, atMs), isExpired });
-      return { ...listing, files: listing.files.map((file) => this.withPlainEtag(file)) };
+      metastore.clock.assertAgreedEverywhere(); // the decider dates the changes of a rollback
+      const listing = metastore.table.listChanges(bucket, { ...rest, ...this.at(bucket, atMs), isExpired });
+      return { ...listing, files: listing.files.map((object) => this.withPlainEtag(object)) };
     });
   }
 
-  private withPlainEtag(changed: ChangedFile): ChangedFile {
-    const { directory, keyring } = this.options;
-    const current = keyring.isEmpty ? null : directory.table.find(changed.bucket, changed.name);
+  private withPlainEtag(changed: ChangedObject): ChangedObject {
+    const { metastore, keyring } = this.options;
+    const current = keyring.isEmpty ? null : metastore.table.find(changed.bucket, changed.name);
     return current && etagOf(current) === changed.etag
       ? { ...changed, etag: etagOf(keyring.reveal(current)) }
       : changed;
@@ -142,53 +142,53 @@ export class History {
 
   /** How long the bytes of replaced and deleted files are kept. */
   keepMs(bucket: string): number {
-    const { buckets, keepMs, agreement } = this.options;
+    const { buckets, keepMs, replicator } = this.options;
     const seconds = buckets.history(bucket).keep?.seconds ?? null;
-    return seconds === null ? Math.max(keepMs, agreement.othersKeepMs) : 1_000 * seconds;
+    return seconds === null ? Math.max(keepMs, replicator.othersKeepMs) : 1_000 * seconds;
   }
 
   /** What was replaced or deleted before this time may be gone. It is never in the future. */
-  keptSinceMs(bucket: string, nowMs = this.options.directory.clock.wallMs()): number {
-    const { directory, buckets } = this.options;
+  keptSinceMs(bucket: string, nowMs = this.options.metastore.clock.wallMs()): number {
+    const { metastore, buckets } = this.options;
     const { sinceMs = 0 } = buckets.history(bucket).keep ?? {};
-    const knownMs = Math.max(directory.table.knownSinceMs(bucket, nowMs), sinceMs > nowMs ? 0 : sinceMs);
+    const knownMs = Math.max(metastore.table.knownSinceMs(bucket, nowMs), sinceMs > nowMs ? 0 : sinceMs);
     return Math.min(nowMs, Math.max(nowMs - this.keepMs(bucket), knownMs));
   }
 
   /** Returns the setting for another period. Bytes are removed by the certain time, so no clock that is ahead counts. */
   keepSetting(bucket: string, seconds: number | null): BucketSettings["keep"] {
-    return { seconds, sinceMs: this.keptSinceMs(bucket, this.options.directory.clock.certainMs() ?? undefined) };
+    return { seconds, sinceMs: this.keptSinceMs(bucket, this.options.metastore.clock.certainMs() ?? undefined) };
   }
 
   /** True if the clocks are behind, or were ahead when the cluster began. */
   get beginsInFuture(): boolean {
-    const { table, clock } = this.options.directory;
+    const { table, clock } = this.options.metastore;
     const nowMs = clock.newMs();
     return nowMs !== null && table.isComplete() && table.bornMs(nowMs) > nowMs + DIFFERENCE_MAX_MS;
   }
 
   /** Lets all nodes remove the bytes of the files that are deleted now. Resolves with how many know it. */
   purgeDeleted(): Promise<number> {
-    const { directory, agreement, onRemoval } = this.options;
+    const { metastore, replicator, onRemoval } = this.options;
     const store = async () => {
-      directory.clock.exactMs();
-      await directory.write("correctPast", "operator");
-      await directory.add(SYSTEM_BUCKET, PURGED_FILES);
+      metastore.clock.exactMs();
+      await metastore.write("correctPast", "operator");
+      await metastore.add(SYSTEM_BUCKET, PURGED_FILES);
       onRemoval();
     };
-    return agreement.write({ needs: "order", store });
+    return replicator.write({ needs: "order", store });
   }
 
   /** Returns the keys of the blobs that are kept for versions which their names do not show, in steps. */
   endedBlobs(): Iterable<Key[]> {
-    return this.options.directory.table.endedBlobs();
+    return this.options.metastore.table.endedBlobs();
   }
 
   /** Returns all versions of a bucket that this node knows, page by page. */
   known(bucket: string, withParts = false): AsyncGenerator<readonly ListedVersion[]> {
-    const { directory } = this.options;
-    return allPages<ListedVersion>(directory, (rest, below) =>
-      directory.table.listVersions(bucket, { ...rest, below, withParts }),
+    const { metastore } = this.options;
+    return allPages<ListedVersion>(metastore, (rest, below) =>
+      metastore.table.listVersions(bucket, { ...rest, below, withParts }),
     );
   }
 
@@ -210,7 +210,7 @@ export class History {
   /** Destroys a version, or changes its lock. Rejects with FORBIDDEN if its lock or `onlyIf` forbid that. */
   async change({ bucket, name, id }: Version, ofVersion: VersionChange, by?: string): Promise<void> {
     const change = { bucket, name, id, expected: "version", ofVersion, ...(by && { by }) };
-    await this.options.agreement.decide(change).catch((error: unknown) => {
+    await this.options.replicator.decide(change).catch((error: unknown) => {
       throw hasCode(error, "PRECONDITION_FAILED") ? new CaskError("FORBIDDEN", messageOf(error)) : error;
     });
     if (ofVersion.kind === "destroy") await this.options.sidecars?.remove(id);
@@ -218,16 +218,16 @@ export class History {
 
   private at(bucket: string, atMs: number) {
     const isKept = atMs >= this.keptSinceMs(bucket);
-    return { atMs, nowMs: this.options.directory.clock.wallMs(), isKept };
+    return { atMs, nowMs: this.options.metastore.clock.wallMs(), isKept };
   }
 
-  private page<File extends FileVersion>(bucket: string, query: ListQuery, step: (rest: ListQuery) => Listing<File>) {
+  private page<File extends ObjectVersion>(bucket: string, query: ListQuery, step: (rest: ListQuery) => Listing<File>) {
     return this.read({ bucket, prefix: query.prefix ?? "" }, async () => {
-      const { directory } = this.options;
-      let listing = await inSteps(directory, step, query);
+      const { metastore } = this.options;
+      let listing = await inSteps(metastore, step, query);
       // A step may have ended with the page, and only names without entries may follow.
       if (listing.next !== null && listing.next !== listing.last) {
-        const { files, folders } = await inSteps(directory, step, { ...query, from: listing.next, limit: 1 });
+        const { files, folders } = await inSteps(metastore, step, { ...query, from: listing.next, limit: 1 });
         if (files.length + folders.length === 0) listing = { ...listing, next: null };
       }
       return { ...listing, files: await this.options.keyring.revealAll(listing.files) };
@@ -239,6 +239,6 @@ export class History {
     query: () => T | Promise<T>,
   ) {
     checkBucket(names.bucket);
-    return this.options.agreement.read(query, { names: { ...names, hasHistory: () => true }, what: "the versions" });
+    return this.options.replicator.read(query, { names: { ...names, hasHistory: () => true }, what: "the versions" });
   }
 }

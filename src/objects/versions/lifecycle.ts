@@ -10,10 +10,10 @@ import {
 } from "../../buckets/lifecycle-rules.ts";
 import type { StepResult } from "../../core/async/worker.ts";
 import { hasCode } from "../../core/errors.ts";
-import { isMarker } from "../../metadata/object-version.ts";
-import type { Agreement } from "../../metadata/replication/replicator.ts";
+import { isDeleteMarker } from "../../metadata/object-version.ts";
+import type { Replicator } from "../../metadata/replication/replicator.ts";
 import { sinceMsOf } from "../../metadata/store/codec.ts";
-import type { Directory } from "../../metadata/store/metadata-store.ts";
+import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
 import { refusalByLock } from "../../metadata/store/versions/locks.ts";
 import type { ListedVersion } from "../../metadata/store/versions/versions.ts";
 import type { History } from "./history.ts";
@@ -25,10 +25,10 @@ const PASS_EVERY_MS = DAY_MS / 4;
 const PAUSE_MS = 20;
 
 export interface LifecycleOptions {
-  readonly directory: Directory;
+  readonly metastore: MetadataStore;
   readonly buckets: Buckets;
   readonly history: Pick<History, "known" | "change">;
-  readonly agreement: Pick<Agreement, "write" | "hear" | "isComplete" | "canSettle">;
+  readonly replicator: Pick<Replicator, "write" | "pull" | "isComplete" | "canSettle">;
   /** Whether this node ends files for all. */
   readonly isFirst: () => boolean;
 }
@@ -53,12 +53,12 @@ export class LifecycleWorker {
   }
 
   async step(): Promise<StepResult> {
-    const { directory, buckets, agreement, isFirst } = this.options;
+    const { metastore, buckets, replicator, isFirst } = this.options;
     const ruled = buckets.list().filter((bucket) => buckets.history(bucket).lifecycle);
-    if (ruled.length === 0 || !agreement.isComplete || !isFirst()) return "idle";
+    if (ruled.length === 0 || !replicator.isComplete || !isFirst()) return "idle";
     // A majority must say that the rules are still in force.
-    const nowMs = (await agreement.hear("majority")).length === 0 ? directory.clock.certainMs() : null;
-    if (nowMs === null || !(await agreement.canSettle())) return "idle";
+    const nowMs = (await replicator.pull("majority")).length === 0 ? metastore.clock.certainMs() : null;
+    if (nowMs === null || !(await replicator.canSettle())) return "idle";
     this.passes = new Map(ruled.map((bucket) => [bucket, this.passOf(bucket, nowMs)]));
     // A page that fails is seen again in the next pass, and holds up no other.
     const errors: unknown[] = [];
@@ -81,7 +81,7 @@ export class LifecycleWorker {
   }
 
   private async advance(bucket: string, pass: Pass, nowMs: number): Promise<void> {
-    const { directory, agreement } = this.options;
+    const { metastore, replicator } = this.options;
     if (!pass.pages) return;
     const { done, value: page = [] } = await pass.pages.next();
     if (done) pass.pages = null;
@@ -90,8 +90,8 @@ export class LifecycleWorker {
     const { expired, old, markers } = sorted(page, pass, { rules, isDue, nowMs });
     if (done) expired.push(...(await this.uploadsOf(bucket, (upload) => isDue(endOfUpload(rules, upload)))));
     if (expired.length > 0) {
-      await directory.endFiles(expired);
-      await agreement.write({ needs: "nothing", quorum: 1 }); // so that no node falls behind
+      await metastore.endObjects(expired);
+      await replicator.write({ needs: "nothing", quorum: 1 }); // so that no node falls behind
     }
     await this.destroy(old, "old", nowMs);
     await this.destroy(markers, "alone", nowMs);
@@ -99,10 +99,10 @@ export class LifecycleWorker {
 
   /** An upload may have completed on a node that does not respond. */
   private async uploadsOf(bucket: string, isOver: (upload: Parameters<typeof endOfUpload>[1]) => boolean) {
-    const { directory, agreement } = this.options;
-    const over = () => directory.table.uploads(bucket).filter(isOver);
-    if (over().length === 0 || (await agreement.hear("all")).length > 0) return [];
-    return directory.table.hasOpenProposal() ? [] : over().map(({ id }) => id);
+    const { metastore, replicator } = this.options;
+    const over = () => metastore.table.uploads(bucket).filter(isOver);
+    if (over().length === 0 || (await replicator.pull("all")).length > 0) return [];
+    return metastore.table.hasOpenProposal() ? [] : over().map(({ id }) => id);
   }
 
   private async destroy(versions: readonly ListedVersion[], onlyIf: "old" | "alone", nowMs: number): Promise<void> {
@@ -129,8 +129,8 @@ function sorted(page: readonly ListedVersion[], pass: Pass, { rules, isDue, nowM
     if (isOld && isDue(endOfOld(rules, version, sinceMsOf(previous, nowMs), pass.oldCount - 1)))
       found.old.push(version);
     if (!version.isLatest) continue;
-    if (!isMarker(version) && isDue(expiryByRules(rules, version))) found.expired.push(version.id);
-    const mayBeAlone = isMarker(version) && page[i + 1]?.name !== version.name;
+    if (!isDeleteMarker(version) && isDue(expiryByRules(rules, version))) found.expired.push(version.id);
+    const mayBeAlone = isDeleteMarker(version) && page[i + 1]?.name !== version.name;
     if (mayBeAlone && isDue(endOfMarker(rules, version))) found.markers.push(version);
   }
   return found;

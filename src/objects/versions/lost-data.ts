@@ -2,18 +2,18 @@ import { createHash, hash } from "node:crypto";
 import type { Get } from "../../blobs/get.ts";
 import { type Put, tooFewReplicas } from "../../blobs/put.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
-import { type FilePart, type FileVersion, SYSTEM_BUCKET } from "../../metadata/object-version.ts";
-import type { Agreement } from "../../metadata/replication/replicator.ts";
-import type { Directory } from "../../metadata/store/metadata-store.ts";
+import { type ObjectPart, type ObjectVersion, SYSTEM_BUCKET } from "../../metadata/object-version.ts";
+import type { Replicator } from "../../metadata/replication/replicator.ts";
+import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
 import { partPrefix } from "../../metadata/store/schema.ts";
 import { encryptedSize } from "../../replica/cipher.ts";
 import { encodeFooter } from "../../replica/footer.ts";
 import { closeOpened } from "../../replica/opened.ts";
 import { observed } from "../new-object.ts";
 
-export interface LostBytesOptions {
-  readonly directory: Directory;
-  readonly agreement: Pick<Agreement, "read" | "write">;
+export interface LostDataOptions {
+  readonly metastore: MetadataStore;
+  readonly replicator: Pick<Replicator, "read" | "write">;
   readonly put: Pick<Put, "receive" | "store">;
   readonly get: Pick<Get, "openRange">;
 }
@@ -22,22 +22,22 @@ export interface LostBytesOptions {
 type Take = (bytes: number) => AsyncIterable<Uint8Array>;
 
 /** Gives a version new blobs for lost ones. It keeps its id, its place and its lock, so the bytes must be equal. */
-export class LostBytes {
-  private readonly options: LostBytesOptions;
+export class LostData {
+  private readonly options: LostDataOptions;
 
-  constructor(options: LostBytesOptions) {
+  constructor(options: LostDataOptions) {
     this.options = options;
   }
 
   /** Rejects with KEY_MISMATCH if the version had other bytes, and with PRECONDITION_FAILED if it has ended. */
   async restore(id: string, take: Take, signal: AbortSignal): Promise<void> {
-    const { directory, agreement } = this.options;
-    const version = await agreement.read(() => directory.table.version(id), { what: "the version" });
+    const { metastore, replicator } = this.options;
+    const version = await replicator.read(() => metastore.table.version(id), { what: "the version" });
     if (version?.state !== "live") throw ended();
     const { parts: former, sha1, etag = "" } = version.details;
     // The ETag of an upload in parts is made from the MD5s of its parts, or through /files/ from their SHA-1s.
     const ofParts = [createHash("md5"), createHash("md5")];
-    const parts: FilePart[] = [];
+    const parts: ObjectPart[] = [];
     for (const part of former) {
       const hashes = [createHash("md5"), createHash("sha1")];
       const chunks = observed(take(storedSize(version, part)), hashes);
@@ -48,12 +48,12 @@ export class LostBytes {
     }
     if (sha1 === "" && !ofParts.some((each) => etag.startsWith(`${each.digest("hex")}-`))) throw otherBytes();
     const store = async () => {
-      if (!(await directory.write("replaceParts", id, former, parts))) throw ended();
+      if (!(await metastore.write("replaceParts", id, former, parts))) throw ended();
     };
-    await agreement.write({ needs: "current", store });
+    await replicator.write({ needs: "current", store });
   }
 
-  private async isReadable({ key, sizeBytes, blobBytes }: FilePart, signal: AbortSignal): Promise<boolean> {
+  private async isReadable({ key, sizeBytes, blobBytes }: ObjectPart, signal: AbortSignal): Promise<boolean> {
     try {
       closeOpened(await this.options.get.openRange(key, blobBytes, { start: sizeBytes, end: blobBytes - 1 }, signal));
       return true;
@@ -64,12 +64,28 @@ export class LostBytes {
   }
 
   /** The footer follows from the row, so a second attempt leaves no second blob. */
-  private async store(version: FileVersion, part: FilePart, chunks: AsyncIterable<Uint8Array>, signal: AbortSignal) {
+  private async store(
+    version: ObjectVersion,
+    part: ObjectPart,
+    chunks: AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+  ) {
     const { id, bucket, name, expiresMs, details } = version;
     const { sha1, type, headers, metadata, modifiedMs, isVersioned, retention, legalHold } = details;
     const place = sha1 === "" ? { bucket: SYSTEM_BUCKET, name: partPrefix(id) } : { bucket, name };
-    const facts = { id, part: 1, ...place, expiresMs, type, headers, metadata, modifiedMs, isVersioned, retention };
-    const own = { ...facts, legalHold, nonce: hash("sha1", part.key) };
+    const attributes = {
+      id,
+      part: 1,
+      ...place,
+      expiresMs,
+      type,
+      headers,
+      metadata,
+      modifiedMs,
+      isVersioned,
+      retention,
+    };
+    const own = { ...attributes, legalHold, nonce: hash("sha1", part.key) };
     const { put } = this.options;
     const body = { chunks, sizeBytes: storedSize(version, part), expected: undefined, complete: async () => undefined };
     const received = await put.receive({ ...body, isOfAnySize: true });
@@ -86,7 +102,7 @@ export class LostBytes {
   }
 }
 
-function storedSize({ details }: FileVersion, { sizeBytes }: FilePart): number {
+function storedSize({ details }: ObjectVersion, { sizeBytes }: ObjectPart): number {
   return details.encryption ? encryptedSize(sizeBytes) : sizeBytes;
 }
 

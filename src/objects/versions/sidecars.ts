@@ -4,13 +4,13 @@ import { withTimeout } from "../../core/async/deadlines.ts";
 import type { StepResult } from "../../core/async/worker.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import type { Services } from "../../core/services.ts";
-import { type FileVersion, isMarker, SYSTEM_BUCKET } from "../../metadata/object-version.ts";
-import type { Agreement } from "../../metadata/replication/replicator.ts";
-import type { Directory } from "../../metadata/store/metadata-store.ts";
+import { isDeleteMarker, type ObjectVersion, SYSTEM_BUCKET } from "../../metadata/object-version.ts";
+import type { Replicator } from "../../metadata/replication/replicator.ts";
+import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
 import { type NewVersion, SIDECARS } from "../../metadata/store/schema.ts";
 import { bytesOf, copiesOf } from "../../replica/opened.ts";
-import type { NewFile } from "../new-object.ts";
-import type { FileContent } from "../object-content.ts";
+import type { NewObject } from "../new-object.ts";
+import type { ObjectContent } from "../object-content.ts";
 
 /** A request waits this long for its sidecar. The work goes on. */
 const WAIT_MAX_MS = 2_000;
@@ -25,16 +25,16 @@ const PAGE_COUNT = 200;
 /** See `Files`. */
 interface FileStore {
   readonly buckets: Buckets;
-  readonly history: { known(bucket: string): AsyncIterable<readonly FileVersion[]> };
-  readonly uploads: { write(file: NewFile, body: Upload): Promise<unknown> };
-  content(version: Pick<FileVersion, "sizeBytes" | "details">): FileContent;
+  readonly history: { known(bucket: string): AsyncIterable<readonly ObjectVersion[]> };
+  readonly uploads: { write(object: NewObject, body: Upload): Promise<unknown> };
+  content(version: Pick<ObjectVersion, "sizeBytes" | "details">): ObjectContent;
 }
 
 export interface SidecarsOptions extends Services {
-  readonly directory: Directory;
-  readonly agreement: Pick<Agreement, "write" | "hear" | "isComplete">;
+  readonly metastore: MetadataStore;
+  readonly replicator: Pick<Replicator, "write" | "pull" | "isComplete">;
   /** A function, because `Files` needs the sidecars too. */
-  readonly files: () => FileStore;
+  readonly objects: () => FileStore;
   /** Whether this node does the work for all. */
   readonly isFirst: () => boolean;
   /** Called when bytes must be removed now. */
@@ -55,7 +55,7 @@ export class Sidecars {
   }
 
   /** Stores the sidecar of a version, if it needs one. Never rejects: `step` makes up for a failure. */
-  async add(version: FileVersion): Promise<void> {
+  async add(version: ObjectVersion): Promise<void> {
     if (needsSidecar(version)) await this.attempt(version.id, () => this.store(version.id));
   }
 
@@ -66,16 +66,16 @@ export class Sidecars {
 
   /** Returns the row that a sidecar contains. */
   async read(sidecar: NewVersion, signal: AbortSignal): Promise<NewVersion> {
-    const content = this.options.files().content({ ...sidecar, details: JSON.parse(sidecar.details) });
+    const content = this.options.objects().content({ ...sidecar, details: JSON.parse(sidecar.details) });
     const { sealed, ...row } = JSON.parse((await bytesOf(await content.open(signal))).toString());
     return { ...row, details: JSON.stringify(sealed ?? row.details) };
   }
 
   /** Adds what requests did not: for markers of rules, after failures, and for versions of older nodes. */
   async step(signal: AbortSignal): Promise<StepResult> {
-    const { agreement, isFirst } = this.options;
+    const { replicator, isFirst } = this.options;
     if (!this.pass) {
-      if (!agreement.isComplete || (await agreement.hear("majority")).length > 0) return { afterMs: RETRY_MS };
+      if (!replicator.isComplete || (await replicator.pull("majority")).length > 0) return { afterMs: RETRY_MS };
       if (!isFirst()) return "idle";
       this.pass = this.pages(signal);
     }
@@ -87,12 +87,12 @@ export class Sidecars {
   }
 
   private async *pages(signal: AbortSignal): AsyncGenerator<void> {
-    const { directory } = this.options;
-    const { buckets, history } = this.options.files();
+    const { metastore } = this.options;
+    const { buckets, history } = this.options.objects();
     for (let from: string | null = ""; from !== null; yield) {
-      const page = directory.table.list(SYSTEM_BUCKET, { prefix: SIDECARS, from, limit: PAGE_COUNT });
+      const page = metastore.table.list(SYSTEM_BUCKET, { prefix: SIDECARS, from, limit: PAGE_COUNT });
       const ids = page.files.map(({ name }) => name.slice(SIDECARS.length));
-      await this.end(ids.filter((id) => directory.table.version(id)?.state !== "live"));
+      await this.end(ids.filter((id) => metastore.table.version(id)?.state !== "live"));
       from = page.next;
     }
     for (const bucket of buckets.list().filter((each) => buckets.hasVersioning(each))) {
@@ -103,27 +103,27 @@ export class Sidecars {
     }
   }
 
-  private find(id: string): FileVersion | null {
-    return this.options.directory.table.find(SYSTEM_BUCKET, SIDECARS + id);
+  private find(id: string): ObjectVersion | null {
+    return this.options.metastore.table.find(SYSTEM_BUCKET, SIDECARS + id);
   }
 
   private async store(id: string): Promise<void> {
-    const version = this.options.directory.table.version(id);
+    const version = this.options.metastore.table.version(id);
     if (version?.state !== "live" || !needsSidecar(version)) return;
     // A version that gets other parts is published again.
     const metadata = { shownMs: String(version.details.shownMs) };
     if (this.find(id)?.details.metadata["shownMs"] === metadata.shownMs) return;
     const bytes = Buffer.from(JSON.stringify(rowOf(version)));
-    const file = { bucket: SYSTEM_BUCKET, name: SIDECARS + id, type: null, headers: {}, metadata, expiresMs: null };
+    const object = { bucket: SYSTEM_BUCKET, name: SIDECARS + id, type: null, headers: {}, metadata, expiresMs: null };
     const body = { chunks: copiesOf([bytes]), sizeBytes: bytes.length, expected: undefined, isOfAnySize: true };
-    await this.options.files().uploads.write(file, { ...body, complete: async () => undefined });
+    await this.options.objects().uploads.write(object, { ...body, complete: async () => undefined });
   }
 
   private async end(ids: readonly string[]): Promise<void> {
-    const { directory, agreement, onRemoval } = this.options;
+    const { metastore, replicator, onRemoval } = this.options;
     if (ids.length === 0) return;
-    const store = () => Promise.all(ids.map((id) => directory.write("remove", SYSTEM_BUCKET, SIDECARS + id)));
-    await agreement.write({ needs: "nothing", quorum: 1, store: () => store().then(onRemoval) });
+    const store = () => Promise.all(ids.map((id) => metastore.write("remove", SYSTEM_BUCKET, SIDECARS + id)));
+    await replicator.write({ needs: "nothing", quorum: 1, store: () => store().then(onRemoval) });
   }
 
   private async attempt(id: string, work: () => Promise<void>): Promise<void> {
@@ -135,15 +135,15 @@ export class Sidecars {
   }
 }
 
-function needsSidecar(version: FileVersion): boolean {
-  return version.details.isVersioned !== undefined && (isMarker(version) || version.details.sha1 === "");
+function needsSidecar(version: ObjectVersion): boolean {
+  return version.details.isVersioned !== undefined && (isDeleteMarker(version) || version.details.sha1 === "");
 }
 
 /**
  * Leaves out tags and the ACL, as footers do, because they may change. Footers have no `order` either, so all
  * versions of a rebuilt name are sorted by their times.
  */
-function rowOf({ id, bucket, name, expiresMs, sizeBytes, details }: FileVersion) {
+function rowOf({ id, bucket, name, expiresMs, sizeBytes, details }: ObjectVersion) {
   const { parts, sha1, etag, checksums, type, headers, metadata, modifiedMs } = details;
   const { shownMs, timesMs, isVersioned, retention, legalHold } = details;
   const content = { parts, sha1, etag, checksums, type, headers, metadata, modifiedMs };

@@ -1,7 +1,7 @@
 import * as v from "valibot";
 import { CaskError } from "../../core/errors.ts";
 import { parserOf, text } from "../../core/json.ts";
-import { type ListedKey, noSuchKey } from "../../iam/stored-keys.ts";
+import { type ListedKey, noSuchAccessKey } from "../../iam/stored-keys.ts";
 import { noSuchPolicy } from "../../iam/stored-policies.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import type { HttpContext } from "../../serving/context.ts";
@@ -43,7 +43,7 @@ export const COMMANDS: Readonly<Record<string, Command | undefined>> = {
     async run(context, given) {
       const user = (await usersOf(context)).get(given("accessKey"));
       if (user) return user;
-      throw noSuchKey(given("accessKey"));
+      throw noSuchAccessKey(given("accessKey"));
     },
   },
   "GET list-users": { isEncrypted: true, run: async (context) => Object.fromEntries(await usersOf(context)) },

@@ -4,7 +4,7 @@ import { CaskError } from "../../core/errors.ts";
 import { SMALL_BODY_MAX_BYTES } from "../../core/limits.ts";
 import { readBytes } from "../../http/transfer/read-body.ts";
 import { closeAfter, sendJson } from "../../http/transfer/responses.ts";
-import { noSuchKey } from "../../iam/stored-keys.ts";
+import { noSuchAccessKey } from "../../iam/stored-keys.ts";
 import { noSuchPolicy } from "../../iam/stored-policies.ts";
 import { noteForAudit } from "../../serving/audit/audit.ts";
 import type { HttpContext } from "../../serving/context.ts";
@@ -18,12 +18,12 @@ import { openEnvelope, sealEnvelope } from "./envelope.ts";
 const PATH = /^admin\/v[34]\//;
 
 /** Programs compare these codes. */
-const MISSING = { XMinioAdminNoSuchUser: noSuchKey, XMinioAdminNoSuchPolicy: noSuchPolicy };
+const MISSING = { XMinioAdminNoSuchUser: noSuchAccessKey, XMinioAdminNoSuchPolicy: noSuchPolicy };
 
 /** A bucket `minio` keeps all other paths. It must not take these, or `mc admin user disable` would store a file. */
-export function asksForAdmin({ files }: HttpContext, request: S3Request): boolean {
+export function asksForAdmin({ objects }: HttpContext, request: S3Request): boolean {
   if (request.bucket !== "minio" || request.isInHost || !PATH.test(request.key)) return false;
-  return nameOf(request) in COMMANDS || !files.buckets.exists(request.bucket);
+  return nameOf(request) in COMMANDS || !objects.buckets.exists(request.bucket);
 }
 
 function nameOf({ method, key }: S3Request): string {

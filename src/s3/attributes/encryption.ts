@@ -1,7 +1,7 @@
 import { hash } from "node:crypto";
-import { hasClientKey } from "../../encryption/hashes.ts";
-import type { Wish } from "../../encryption/key-selector.ts";
-import type { FileVersion } from "../../metadata/object-version.ts";
+import { hasCustomerKey } from "../../encryption/hashes.ts";
+import type { EncryptionRequest } from "../../encryption/key-selector.ts";
+import type { ObjectVersion } from "../../metadata/object-version.ts";
 import { Cipher, KEY_BYTES } from "../../replica/cipher.ts";
 import type { HttpContext } from "../../serving/context.ts";
 import type { S3Exchange } from "../context.ts";
@@ -17,7 +17,7 @@ function keyHeaders(prefix: string) {
 }
 
 /** The headers with the key of a client (SSE-C): for the object, and for the source of a copy. */
-export const CLIENT_KEY_HEADERS = keyHeaders(ENCRYPTION);
+export const CUSTOMER_KEY_HEADERS = keyHeaders(ENCRYPTION);
 export const SOURCE_KEY_HEADERS = keyHeaders("x-amz-copy-source-server-side-encryption");
 
 const LOOPBACK = /^(::1$|(::ffff:)?127\.)/;
@@ -25,11 +25,11 @@ const LOOPBACK = /^(::1$|(::ffff:)?127\.)/;
 type Exchange = Pick<S3Exchange, "context" | "request">;
 
 /** Returns whether cask must encrypt. Without keys, CASK_ENCRYPTED_DISKS says that the operator does. */
-export function checkEncryption(asked: unknown, { hasEncryptedDisks, files }: HttpContext): boolean {
+export function checkEncryption(asked: unknown, { hasEncryptedDisks, objects }: HttpContext): boolean {
   if (asked === undefined) return false;
   if (String(asked).startsWith("aws:")) throw notImplemented(`the encryption ${asked}`);
   if (asked !== ALGORITHM) throw invalid(`the encryption ${asked} is unknown: use ${ALGORITHM}`);
-  if (!files.keyring.isEmpty || files.keyChoice.status().length > 0) return true;
+  if (!objects.keyring.isEmpty || objects.keySelector.status().length > 0) return true;
   if (hasEncryptedDisks) return false;
   throw notImplemented(
     `${ALGORITHM} without a key. Set CASK_ENCRYPTION_KEYS, or CASK_ENCRYPTED_DISKS=true if all disks are encrypted`,
@@ -39,7 +39,7 @@ export function checkEncryption(asked: unknown, { hasEncryptedDisks, files }: Ht
 /** Such headers are wrong in S3 too, so that is said before what cask lacks. */
 export function checkContradictions(headers: S3Exchange["request"]["headers"]): void {
   const asked = headers[ENCRYPTION];
-  if (asked !== undefined && headers[CLIENT_KEY_HEADERS[0]] !== undefined) {
+  if (asked !== undefined && headers[CUSTOMER_KEY_HEADERS[0]] !== undefined) {
     throw invalid(`send ${ENCRYPTION} or the key of a client, not both`);
   }
   if (headers["x-amz-server-side-encryption-aws-kms-key-id"] !== undefined && !String(asked).startsWith("aws:kms")) {
@@ -47,13 +47,13 @@ export function checkContradictions(headers: S3Exchange["request"]["headers"]): 
   }
 }
 
-export function wishIn(exchange: Exchange): Wish {
-  return checkEncryption(exchange.request.headers[ENCRYPTION], exchange.context) ? "master" : clientKeyIn(exchange);
+export function encryptionIn(exchange: Exchange): EncryptionRequest {
+  return checkEncryption(exchange.request.headers[ENCRYPTION], exchange.context) ? "master" : customerKeyIn(exchange);
 }
 
-export function clientKeyIn(
+export function customerKeyIn(
   { context, request: { headers, http } }: Exchange,
-  names = CLIENT_KEY_HEADERS,
+  names = CUSTOMER_KEY_HEADERS,
 ): Cipher | undefined {
   const [algorithm, text, md5] = [headers[names[0]], headers[names[1]], headers[names[2]]];
   if (algorithm === undefined && text === undefined && md5 === undefined) return undefined;
@@ -72,24 +72,24 @@ export function clientKeyIn(
 }
 
 /** Returns a file with all its hashes. Throws unless this node or the request has its key. */
-export function unlocked(exchange: Exchange, file: FileVersion, names = CLIENT_KEY_HEADERS): FileVersion {
-  const [{ keyring }, key] = [exchange.context.files, clientKeyIn(exchange, names)];
-  keyring.keyOf(file, key);
-  return key ? keyring.reveal(file, key) : file;
+export function unlocked(exchange: Exchange, object: ObjectVersion, names = CUSTOMER_KEY_HEADERS): ObjectVersion {
+  const [{ keyring }, key] = [exchange.context.objects, customerKeyIn(exchange, names)];
+  keyring.keyOf(object, key);
+  return key ? keyring.reveal(object, key) : object;
 }
 
 /** For the responses to downloads, and to all steps of an upload. `file`: missing if it is not stored yet. */
-export function confirmEncryption(exchange: S3Exchange, file?: Pick<FileVersion, "details">): void {
+export function confirmEncryption(exchange: S3Exchange, object?: Pick<ObjectVersion, "details">): void {
   const { context, request, response } = exchange;
-  const [algorithm, , md5] = CLIENT_KEY_HEADERS;
-  if (file ? hasClientKey(file) : request.headers[md5]) {
+  const [algorithm, , md5] = CUSTOMER_KEY_HEADERS;
+  if (object ? hasCustomerKey(object) : request.headers[md5]) {
     response.setHeader(algorithm, ALGORITHM);
     if (request.headers[md5]) response.setHeader(md5, request.headers[md5]);
     return;
   }
-  const isEncrypted = file
-    ? file.details.encryption
-    : wishIn(exchange) || context.files.keyChoice.isRequired(request.bucket);
+  const isEncrypted = object
+    ? object.details.encryption
+    : encryptionIn(exchange) || context.objects.keySelector.isRequired(request.bucket);
   if (isEncrypted || context.hasEncryptedDisks) response.setHeader(ENCRYPTION, ALGORITHM);
 }
 

@@ -1,7 +1,7 @@
-import { withFacts } from "../../access/caller.ts";
+import { withConditions } from "../../access/caller.ts";
 import { ignoresPublicAcls } from "../../buckets/buckets.ts";
 import { OBJECT_TAGS_MAX_COUNT } from "../../http/transfer/tag-rules.ts";
-import { type Acl, etagOf, type FileFacts, type FileVersion } from "../../metadata/object-version.ts";
+import { type Acl, etagOf, type ObjectAttributes, type ObjectVersion } from "../../metadata/object-version.ts";
 import { bodyXml, currentSettings, mustExist, ownerOf } from "../buckets/buckets.ts";
 import { checkPublicAcl } from "../buckets/public-access.ts";
 import { checksumElements, checksumsOfPart } from "../content/checksums.ts";
@@ -23,7 +23,7 @@ async function givenAcl(exchange: S3Exchange): Promise<Acl> {
     if (bodyBytes === 0) throw new S3Error(400, "MissingSecurityHeader", "send x-amz-acl, or an ACL in the body");
     const acl = aclInXml(await bodyXml(exchange, "AccessControlPolicy"));
     const { action, request, context } = exchange;
-    context.access.admit(http, withFacts(exchange, { acl }), {
+    context.access.admit(http, withConditions(exchange, { acl }), {
       action,
       bucket: request.bucket,
       scope: request.key || undefined,
@@ -36,26 +36,26 @@ async function givenAcl(exchange: S3Exchange): Promise<Acl> {
   return named;
 }
 
-function setFacts(exchange: S3Exchange, facts: FileFacts): Promise<void> {
-  return exchange.context.files.setFacts(() => findObject(exchange), facts);
+function setAttributes(exchange: S3Exchange, facts: ObjectAttributes): Promise<void> {
+  return exchange.context.objects.setAttributes(() => findObject(exchange), facts);
 }
 
 export const putObjectAcl: Answer = async (exchange) => {
   await findObject(exchange); // NoSuchKey comes before errors in the ACL
-  await setFacts(exchange, { acl: await givenAcl(exchange) });
+  await setAttributes(exchange, { acl: await givenAcl(exchange) });
   sendEmpty(exchange, 200);
 };
 
 export const getObjectAcl: Answer = async (exchange) => {
   const { bucket, name, details } = await findObject(exchange);
-  const isPublic = exchange.context.files.buckets.isPublic({ bucket, name, acl: details.acl });
+  const isPublic = exchange.context.objects.buckets.isPublic({ bucket, name, acl: details.acl });
   sendXml(exchange, "AccessControlPolicy", grantsOf(ownerOf(exchange), isPublic));
 };
 
 export const putBucketAcl: Answer = async (exchange) => {
   await mustExist(exchange);
   const acl = await givenAcl(exchange);
-  await exchange.context.files.bucketRequests.set(exchange.request.bucket, { acl });
+  await exchange.context.objects.bucketRequests.set(exchange.request.bucket, { acl });
   sendEmpty(exchange, 200);
 };
 
@@ -78,12 +78,12 @@ export const getObjectTagging: Answer = async (exchange) => {
 
 export const putObjectTagging: Answer = async (exchange) => {
   const tags = tagsInXml(await bodyXml(exchange, "Tagging"), OBJECT_TAGS_MAX_COUNT);
-  await setFacts(exchange, { tags });
+  await setAttributes(exchange, { tags });
   sendEmpty(exchange, 200);
 };
 
 export const deleteObjectTagging: Answer = async (exchange) => {
-  await setFacts(exchange, { tags: undefined });
+  await setAttributes(exchange, { tags: undefined });
   sendEmpty(exchange, 204);
 };
 
@@ -96,21 +96,21 @@ export const getBucketTagging: Answer = async (exchange) => {
 export const putBucketTagging: Answer = async (exchange) => {
   await mustExist(exchange);
   const tags = tagsInXml(await bodyXml(exchange, "Tagging"));
-  await exchange.context.files.bucketRequests.set(exchange.request.bucket, { tags });
+  await exchange.context.objects.bucketRequests.set(exchange.request.bucket, { tags });
   sendEmpty(exchange, 204);
 };
 
 export const deleteBucketTagging: Answer = async (exchange) => {
   await mustExist(exchange);
-  await exchange.context.files.bucketRequests.set(exchange.request.bucket, { tags: null });
+  await exchange.context.objects.bucketRequests.set(exchange.request.bucket, { tags: null });
   sendEmpty(exchange, 204);
 };
 
 export const getEncryption: Answer = async (exchange) => {
   await mustExist(exchange);
-  const { files, hasEncryptedDisks } = exchange.context;
-  const { isEncrypted } = await files.bucketRequests.settings(exchange.request.bucket);
-  if (!isEncrypted && !files.keyChoice.isForAll && !hasEncryptedDisks)
+  const { objects, hasEncryptedDisks } = exchange.context;
+  const { isEncrypted } = await objects.bucketRequests.settings(exchange.request.bucket);
+  if (!isEncrypted && !objects.keySelector.isForAll && !hasEncryptedDisks)
     throw new S3Error(404, "ServerSideEncryptionConfigurationNotFoundError");
   const rule = { ApplyServerSideEncryptionByDefault: { SSEAlgorithm: ALGORITHM } };
   sendXml(exchange, "ServerSideEncryptionConfiguration", { Rule: rule });
@@ -121,14 +121,14 @@ export const putEncryption: Answer = async (exchange) => {
   const [rule] = listOf((await bodyXml(exchange, "ServerSideEncryptionConfiguration"))["Rule"]);
   const [byDefault] = listOf(rule?.["ApplyServerSideEncryptionByDefault"]);
   if (!byDefault) throw malformed();
-  const [{ files }, { bucket }] = [exchange.context, exchange.request];
+  const [{ objects }, { bucket }] = [exchange.context, exchange.request];
   if (checkEncryption(byDefault["SSEAlgorithm"] ?? "", exchange.context)) {
     const [blocked] = listOf(rule?.["BlockedEncryptionTypes"]);
     if (String(blocked?.["EncryptionType"] ?? "NONE") !== "NONE")
       throw notImplemented("BlockedEncryptionTypes: use a policy");
     if (byDefault["KMSMasterKeyID"]) throw new S3Error(400, "InvalidArgument", "KMSMasterKeyID is only for aws:kms");
-    await files.keyChoice.choose(bucket, "master"); // otherwise each upload would fail
-    await files.bucketRequests.set(bucket, { isEncrypted: true });
+    await objects.keySelector.choose(bucket, "master"); // otherwise each upload would fail
+    await objects.bucketRequests.set(bucket, { isEncrypted: true });
   }
   sendEmpty(exchange, 200);
 };
@@ -136,7 +136,7 @@ export const putEncryption: Answer = async (exchange) => {
 /** As in S3, the objects of a bucket stay encrypted. */
 export const deleteEncryption: Answer = async (exchange) => {
   await mustExist(exchange);
-  const [{ bucketRequests }, { bucket }] = [exchange.context.files, exchange.request];
+  const [{ bucketRequests }, { bucket }] = [exchange.context.objects, exchange.request];
   if ((await bucketRequests.settings(bucket)).isEncrypted) await bucketRequests.set(bucket, { isEncrypted: undefined });
   sendEmpty(exchange, 204);
 };
@@ -164,11 +164,11 @@ export const getAttributes: Answer = async (exchange) => {
 };
 
 /** A page of the parts of a file, which are numbered from 1. */
-function partsOf({ request }: S3Exchange, file: FileVersion): XmlElements {
+function partsOf({ request }: S3Exchange, object: ObjectVersion): XmlElements {
   const count = (name: string) => countIn(new Map([[name, String(request.headers[name] ?? "")]]), name);
   const marker = count("x-amz-part-number-marker") ?? 0;
   const limit = Math.min(count("x-amz-max-parts") ?? PARTS_PAGE_COUNT, PARTS_PAGE_COUNT);
-  const { parts } = file.details;
+  const { parts } = object.details;
   const page = parts.slice(marker, marker + limit);
   return {
     PartsCount: parts.length,
@@ -179,7 +179,7 @@ function partsOf({ request }: S3Exchange, file: FileVersion): XmlElements {
     Part: page.map((part, i) => ({
       PartNumber: marker + i + 1,
       Size: part.sizeBytes,
-      ...checksumElements(checksumsOfPart(file, part)),
+      ...checksumElements(checksumsOfPart(object, part)),
     })),
   };
 }

@@ -1,6 +1,6 @@
 import type { Asked } from "../../access/access.ts";
 import { ANONYMOUS } from "../../core/access-key.ts";
-import type { Facts } from "../../iam/policy/evaluate.ts";
+import type { ConditionValues } from "../../iam/policy/evaluate.ts";
 import type { HttpContext } from "../../serving/context.ts";
 import { asksForGroups } from "../attributes/acl.ts";
 import { ENCRYPTION } from "../attributes/encryption.ts";
@@ -24,7 +24,10 @@ export function checkAccess(exchange: S3Exchange, asked: Asked, method = exchang
   context.access.admit(http, exchange, asked);
 }
 
-export function factsOf({ access }: HttpContext, { http, query, headers, method }: S3Request): Facts {
+export function conditionValuesOf(
+  { access }: HttpContext,
+  { http, query, headers, method }: S3Request,
+): ConditionValues {
   const isPublic = method !== "GET" && asksForGroups({ headers });
   return {
     isSecure: access.isSecure(http),
@@ -38,7 +41,7 @@ export function factsOf({ access }: HttpContext, { http, query, headers, method 
 }
 
 /** A public ACL or a lock outlasts the credentials of an upload, so each needs its own action. */
-export function checkNewFile(exchange: S3Exchange): void {
+export function checkNewObject(exchange: S3Exchange): void {
   const { bucket, key: scope, headers, http } = exchange.request;
   const check = (action: Asked["action"], unlessDenied = false) =>
     exchange.context.access.admit(http, exchange, { action, bucket, scope, isNew: true, unlessDenied });

@@ -28,13 +28,13 @@ export const listBuckets: Answer = async (exchange) => {
     throw new S3Error(400, "InvalidArgument", `max-buckets must be from 1 to ${PAGE_MAX_COUNT}`);
   }
   const [prefix, after] = [query.get("prefix") ?? "", query.get("continuation-token") ?? ""];
-  const { files } = context;
+  const { objects } = context;
   const isShown = (name: string) => name.startsWith(prefix) && name > after && context.access.shows(exchange, name);
-  const names = (await files.bucketRequests.list()).filter(isShown);
+  const names = (await objects.bucketRequests.list()).filter(isShown);
   const page = names.slice(0, limit);
   const buckets = page.map((Name) => ({
     Name,
-    CreationDate: isoDate(files.buckets.createdMs(Name)),
+    CreationDate: isoDate(objects.buckets.createdMs(Name)),
     BucketRegion: context.s3Region,
   }));
   sendXml(exchange, "ListAllMyBucketsResult", {
@@ -79,7 +79,7 @@ export const createBucket: Answer = async (exchange) => {
       ...(ownership && { ownership }),
       ...(hasLock && ({ versioning: "Enabled", objectLock: {} } as const)),
     };
-    const isNew = await context.files.bucketRequests.create(bucket, { acl, tags, ...more });
+    const isNew = await context.objects.bucketRequests.create(bucket, { acl, tags, ...more });
     if (!isNew) throw new S3Error(409, "BucketAlreadyOwnedByYou");
   } catch (error) {
     if (!(error instanceof CaskError) || error.code !== "BAD_REQUEST") throw error;
@@ -102,17 +102,17 @@ export const headBucket: Answer = async (exchange) => {
 
 export const deleteBucket: Answer = async (exchange) => {
   await mustExist(exchange);
-  const { files, multipart } = exchange.context;
+  const { objects, multipart } = exchange.context;
   const { bucket } = exchange.request;
-  const { files: some } = await files.history.list(bucket, { limit: 1 });
+  const { files: some } = await objects.history.list(bucket, { limit: 1 });
   if (some.length > 0) throw new S3Error(409, "BucketNotEmpty");
   await multipart.abortAll(bucket);
-  await files.bucketRequests.remove(bucket);
+  await objects.bucketRequests.remove(bucket);
   sendEmpty(exchange, 204);
 };
 
 export function exists({ context, request }: S3Exchange, bucket = request.bucket): Promise<boolean> {
-  return context.files.bucketRequests.exists(bucket);
+  return context.objects.bucketRequests.exists(bucket);
 }
 
 /** `bucket`: by default, that of the request. */
@@ -123,7 +123,7 @@ export async function mustExist(exchange: S3Exchange, bucket = exchange.request.
 /** Returns the settings of the request's bucket. Rejects with DONT_KNOW if this node may have older ones. */
 export async function currentSettings(exchange: S3Exchange): Promise<BucketSettings> {
   await mustExist(exchange);
-  return exchange.context.files.bucketRequests.settings(exchange.request.bucket);
+  return exchange.context.objects.bucketRequests.settings(exchange.request.bucket);
 }
 
 export function noSuchBucket(): S3Error {

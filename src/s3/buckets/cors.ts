@@ -30,13 +30,13 @@ export const putCors: Answer = async (exchange) => {
   checkCount(cors, RULES_MAX_COUNT, "rules");
   const problem = problemOfRules(cors);
   if (problem !== null) throw invalid(problem);
-  await context.files.bucketRequests.set(request.bucket, { cors });
+  await context.objects.bucketRequests.set(request.bucket, { cors });
   sendEmpty(exchange, 200);
 };
 
 export const deleteCors: Answer = async (exchange) => {
   await mustExist(exchange);
-  await exchange.context.files.bucketRequests.set(exchange.request.bucket, { cors: [] });
+  await exchange.context.objects.bucketRequests.set(exchange.request.bucket, { cors: [] });
   sendEmpty(exchange, 204);
 };
 
@@ -96,8 +96,8 @@ export function ruleFor(context: HttpContext, bucket: string, method: string, or
 }
 
 /** The rules of a bucket replace CASK_S3_API_ORIGINS. */
-function rulesOf({ files, s3Origins }: HttpContext, bucket: string, origin: string): readonly CorsRule[] {
-  const own = bucket === "" ? [] : files.buckets.settings(bucket).cors;
+function rulesOf({ objects, s3Origins }: HttpContext, bucket: string, origin: string): readonly CorsRule[] {
+  const own = bucket === "" ? [] : objects.buckets.settings(bucket).cors;
   if (own.length > 0 || !matches(s3Origins, origin)) return own;
   return [{ origins: s3Origins, methods: CORS_METHODS, headers: ["*"], exposed: ["*"] }];
 }

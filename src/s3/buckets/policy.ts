@@ -16,7 +16,7 @@ export const putPolicy: Answer = async (exchange) => {
     throw notImplemented("a Deny while everybody may do everything: set CASK_ACCESS_KEYS");
   }
   if (blocked !== null && statements.some(({ denies }) => !denies)) throw new S3Error(403, "AccessDenied", blocked);
-  await context.files.bucketRequests.set(request.bucket, settingsOfPolicy(text, request.bucket));
+  await context.objects.bucketRequests.set(request.bucket, settingsOfPolicy(text, request.bucket));
   sendEmpty(exchange, 204);
 };
 
@@ -28,7 +28,7 @@ export const getPolicy: Answer = async (exchange) => {
 
 export const deletePolicy: Answer = async (exchange) => {
   await mustExist(exchange);
-  await exchange.context.files.bucketRequests.set(exchange.request.bucket, { policy: null, publicPrefixes: [] });
+  await exchange.context.objects.bucketRequests.set(exchange.request.bucket, { policy: null, publicPrefixes: [] });
   sendEmpty(exchange, 204);
 };
 

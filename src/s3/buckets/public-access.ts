@@ -14,7 +14,7 @@ import { bodyXml, checkOwnership, currentSettings, mustExist } from "./buckets.t
 
 async function set(exchange: S3Exchange, changes: Partial<BucketSettings>, status: number): Promise<void> {
   await mustExist(exchange);
-  await exchange.context.files.bucketRequests.set(exchange.request.bucket, changes);
+  await exchange.context.objects.bucketRequests.set(exchange.request.bucket, changes);
   sendEmpty(exchange, status);
 }
 
@@ -67,7 +67,7 @@ export async function checkAclHeaders(exchange: S3Exchange): Promise<void> {
 
 /** Rejects if the settings of the bucket allow no ACL that gives rights to everybody. */
 export async function checkPublicAcl({ context, request }: S3Exchange): Promise<void> {
-  const settings = await context.files.bucketRequests.settings(request.bucket);
+  const settings = await context.objects.bucketRequests.settings(request.bucket);
   const why = blocksPublicAcls(settings);
   if (why === null) return;
   if (settings.ownership === "BucketOwnerEnforced") throw new S3Error(400, "AccessControlListNotSupported", why);

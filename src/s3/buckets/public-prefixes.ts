@@ -13,7 +13,7 @@ interface Statement {
 const WRITING = ["s3:AbortMultipartUpload", "s3:DeleteObject", "s3:ListMultipartUploadParts", "s3:PutObject"];
 
 /** Returns the settings for a policy that also opens these folders, or null if `policy` does that already. */
-export function withPublicFolders(
+export function withPublicPrefixes(
   bucket: string,
   policy: string | null,
   folders: readonly PublicFolder[],

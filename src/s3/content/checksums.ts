@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { crc32 } from "node:zlib";
 import { late } from "../../core/late.ts";
-import type { FileDetails, FilePart, FileVersion } from "../../metadata/object-version.ts";
+import type { ObjectDetails, ObjectPart, ObjectVersion } from "../../metadata/object-version.ts";
 import type { ByteRange } from "../../peer/peer.ts";
 import { S3Error } from "../errors.ts";
 import { combineCrcs } from "./combine-crcs.ts";
@@ -129,15 +129,15 @@ export function keptMode(mode: ChecksumMode | null): Checksums {
   return mode === null ? {} : { [ALGORITHM]: mode.algorithm.toUpperCase(), [TYPE]: mode.type };
 }
 
-export function modeOf({ details }: Pick<FileVersion, "details">): ChecksumMode | null {
+export function modeOf({ details }: Pick<ObjectVersion, "details">): ChecksumMode | null {
   return modeIn(details.checksums ?? {});
 }
 
 /** How the checksum of a finished file was made, or null. */
-export function modeOfFile({
+export function modeOfObject({
   details: { checksums },
 }: {
-  readonly details: Pick<FileDetails, "checksums">;
+  readonly details: Pick<ObjectDetails, "checksums">;
 }): ChecksumMode | null {
   if (!checksums) return null;
   const algorithm = Object.keys(ALGORITHMS).find((name) => checksums[CHECKSUM_PREFIX + name] !== undefined);
@@ -145,26 +145,26 @@ export function modeOfFile({
 }
 
 /** The checksum of one part of a file, if its upload had them. */
-export function checksumsOfPart(file: FileVersion, { checksum }: FilePart): Checksums {
-  const algorithm = modeOfFile(file)?.algorithm;
+export function checksumsOfPart(object: ObjectVersion, { checksum }: ObjectPart): Checksums {
+  const algorithm = modeOfObject(object)?.algorithm;
   return checksum === undefined || algorithm === undefined ? {} : { [CHECKSUM_PREFIX + algorithm]: checksum };
 }
 
 /** The headers with which a client can check these bytes of a file. Only a whole file or part has them. */
-export function checksumsOfRange(file: FileVersion, range: ByteRange | null): Checksums {
-  const { parts, checksums = {} } = file.details;
+export function checksumsOfRange(object: ObjectVersion, range: ByteRange | null): Checksums {
+  const { parts, checksums = {} } = object.details;
   if (!range) return checksums;
   let start = 0;
   for (const part of parts) {
     const isMeant = start === range.start && start + part.sizeBytes === range.end + 1;
-    if (isMeant && part.checksum) return { ...checksumsOfPart(file, part), [TYPE]: checksums[TYPE] ?? "FULL_OBJECT" };
+    if (isMeant && part.checksum) return { ...checksumsOfPart(object, part), [TYPE]: checksums[TYPE] ?? "FULL_OBJECT" };
     start += part.sizeBytes;
   }
-  return range.start === 0 && range.end + 1 === file.sizeBytes ? checksums : {};
+  return range.start === 0 && range.end + 1 === object.sizeBytes ? checksums : {};
 }
 
 /** Computes the checksum of an object from those of its parts. */
-export async function combined({ algorithm, type }: ChecksumMode, parts: readonly FileVersion[]): Promise<Checksums> {
+export async function combined({ algorithm, type }: ChecksumMode, parts: readonly ObjectVersion[]): Promise<Checksums> {
   const header = CHECKSUM_PREFIX + algorithm;
   const values = parts.map(({ details, sizeBytes }) => {
     return { bytes: Buffer.from(details.checksums?.[header] ?? "", "base64"), sizeBytes };
@@ -202,8 +202,8 @@ function elementOf(header: string): string {
 }
 
 /** `ChecksumAlgorithm` and `ChecksumType`, as lists of objects show them. */
-export function algorithmElements(file: Pick<FileVersion, "details">): Record<string, string | undefined> {
-  const mode = modeOfFile(file);
+export function algorithmElements(object: Pick<ObjectVersion, "details">): Record<string, string | undefined> {
+  const mode = modeOfObject(object);
   return { ChecksumAlgorithm: mode?.algorithm.toUpperCase(), ChecksumType: mode?.type };
 }
 

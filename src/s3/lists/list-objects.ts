@@ -1,13 +1,13 @@
 import { PAST } from "../../access/route-questions.ts";
-import { nameAfter } from "../../metadata/object-key.ts";
-import { etagOf, type FileVersion, isMarker, versionIdOf } from "../../metadata/object-version.ts";
+import { keyAfter } from "../../metadata/object-key.ts";
+import { etagOf, isDeleteMarker, type ObjectVersion, versionIdOf } from "../../metadata/object-version.ts";
 import type { Listing } from "../../metadata/store/lists.ts";
 import type { ListedVersion } from "../../metadata/store/versions/versions.ts";
 import type { ListQuery } from "../../objects/lookup.ts";
 import { checkAccess } from "../auth/check-access.ts";
 import { mustExist, ownerOf } from "../buckets/buckets.ts";
 import { algorithmElements } from "../content/checksums.ts";
-import { type Answer, type S3Exchange, sendXml, shownDate } from "../context.ts";
+import { type Answer, formatDate, type S3Exchange, sendXml } from "../context.ts";
 import { notImplemented, S3Error } from "../errors.ts";
 import { countIn, isUrlEncoded, type Query } from "../request.ts";
 import { isVersionId } from "../versions/versioning.ts";
@@ -64,23 +64,23 @@ export const listVersions: Answer = async (exchange) => {
   // A marker in a folder that was listed stands for all of it.
   const isWithin = id !== "" && startAfter(marker, query) === `${marker}\0`;
   const below = isWithin ? { name: marker, id } : undefined;
-  const versions = (some: ListQuery) => context.files.history.list(bucket, { ...some, below });
+  const versions = (some: ListQuery) => context.objects.history.list(bucket, { ...some, below });
   const all = async (some: ListQuery) => {
     const listing = await versions(some); // the settings are current after that
-    if (!context.files.buckets.hasVersioning(bucket)) return listing;
+    if (!context.objects.buckets.hasVersioning(bucket)) return listing;
     // That everybody may list files does not include their old versions.
     const question = { action: exchange.action, bucket, ...PAST };
     checkAccess(exchange, question);
-    const visible = context.access.visibleNames(exchange, question);
+    const visible = context.access.listFilter(exchange, question);
     return visible.isAll ? listing : visible.list(versions, some);
   };
   const { asked, common, files, next, last } = await list(exchange, isWithin ? marker : startAfter(marker, query), all);
   const lastFile = files.at(-1);
-  const entries = (files as readonly ListedVersion[]).map((file) => {
-    const named = { VersionId: versionIdOf(file), IsLatest: file.isLatest, Owner: ownerOf(exchange) };
-    if (!isMarker(file)) return rendered("Version", [file], asked, named);
+  const entries = (files as readonly ListedVersion[]).map((object) => {
+    const named = { VersionId: versionIdOf(object), IsLatest: object.isLatest, Owner: ownerOf(exchange) };
+    if (!isDeleteMarker(object)) return rendered("Version", [object], asked, named);
     return new RenderedXml(
-      children({ DeleteMarker: { Key: asked.encode(file.name), LastModified: shownDate(file), ...named } }),
+      children({ DeleteMarker: { Key: asked.encode(object.name), LastModified: formatDate(object), ...named } }),
     );
   });
   sendXml(exchange, "ListVersionsResult", {
@@ -101,9 +101,9 @@ async function list(exchange: S3Exchange, from: string, all?: (query: ListQuery)
   const { prefix, delimiter, maxKeys, encode, isEncoded } = asked;
   const none = { files: [], folders: [], next: null, last: "" };
   const part = { prefix, delimiter, from, limit: maxKeys };
-  const visible = context.access.visibleNames(exchange, { action: exchange.action, bucket: request.bucket });
+  const visible = context.access.listFilter(exchange, { action: exchange.action, bucket: request.bucket });
   const listing =
-    maxKeys === 0 ? none : await visible.list(all ?? ((some) => context.files.list(request.bucket, some)), part);
+    maxKeys === 0 ? none : await visible.list(all ?? ((some) => context.objects.list(request.bucket, some)), part);
   const common = {
     Name: request.bucket,
     Prefix: encode(prefix),
@@ -129,19 +129,19 @@ function parse(query: Query): Asked {
 }
 
 /** One element `name` for each file. `common`: what is the same for all. */
-function rendered(name: string, files: readonly FileVersion[], { encode }: Asked, common: XmlElements): RenderedXml {
+function rendered(name: string, files: readonly ObjectVersion[], { encode }: Asked, common: XmlElements): RenderedXml {
   const [begin, end] = [`<${name}><Key>`, `${children(common)}</${name}>`];
   let text = "";
-  for (const file of files) {
-    text += `${begin}${escaped(encode(file.name))}</Key><LastModified>${shownDate(file)}</LastModified>`;
-    text += `<ETag>&quot;${escaped(etagOf(file))}&quot;</ETag><Size>${file.sizeBytes}</Size><StorageClass>STANDARD</StorageClass>`;
-    text += file.details.checksums ? children(algorithmElements(file)) + end : end;
+  for (const object of files) {
+    text += `${begin}${escaped(encode(object.name))}</Key><LastModified>${formatDate(object)}</LastModified>`;
+    text += `<ETag>&quot;${escaped(etagOf(object))}&quot;</ETag><Size>${object.sizeBytes}</Size><StorageClass>STANDARD</StorageClass>`;
+    text += object.details.checksums ? children(algorithmElements(object)) + end : end;
   }
   return new RenderedXml(text);
 }
 
 function startAfter(marker: string, query: Query): string {
-  return nameAfter(marker, query.get("prefix") ?? "", query.get("delimiter") ?? "");
+  return keyAfter(marker, query.get("prefix") ?? "", query.get("delimiter") ?? "");
 }
 
 function fromToken(token: string): string {

@@ -1,9 +1,9 @@
-import { nameAfter } from "../../metadata/object-key.ts";
-import { etagOf, type FileVersion } from "../../metadata/object-version.ts";
-import { clientKeyIn } from "../attributes/encryption.ts";
+import { keyAfter } from "../../metadata/object-key.ts";
+import { etagOf, type ObjectVersion } from "../../metadata/object-version.ts";
+import { customerKeyIn } from "../attributes/encryption.ts";
 import { mustExist, ownerOf } from "../buckets/buckets.ts";
 import { checksumElements, modeOf } from "../content/checksums.ts";
-import { type Answer, type S3Exchange, sendXml, shownDate } from "../context.ts";
+import { type Answer, formatDate, type S3Exchange, sendXml } from "../context.ts";
 import { S3Error } from "../errors.ts";
 import { findUpload } from "../multipart/multipart.ts";
 import { countIn, isUrlEncoded, type Query } from "../request.ts";
@@ -19,7 +19,7 @@ export const listParts: Answer = async (exchange) => {
   const upload = await findUpload(exchange);
   const page = parts.slice(0, limit);
   const rows = page.map(({ version }) => version);
-  const versions = await context.files.keyring.revealAll(rows, clientKeyIn(exchange));
+  const versions = await context.objects.keyring.revealAll(rows, customerKeyIn(exchange));
   announceAbort(exchange, upload);
   sendXml(exchange, "ListPartsResult", {
     Bucket: request.bucket,
@@ -31,7 +31,7 @@ export const listParts: Answer = async (exchange) => {
     IsTruncated: parts.length > limit,
     Part: versions.map((version, i) => ({
       PartNumber: page[i]?.number,
-      LastModified: shownDate(version),
+      LastModified: formatDate(version),
       ETag: `"${etagOf(version)}"`,
       Size: version.sizeBytes,
       ...checksumElements(version.details.checksums),
@@ -64,7 +64,7 @@ export const listUploads: Answer = async (exchange) => {
     IsTruncated: last !== undefined,
     Upload: page.flatMap(({ upload, folder }) => {
       if (folder !== undefined) return [];
-      const Initiated = shownDate(upload);
+      const Initiated = formatDate(upload);
       return { Key: encode(upload.name), Initiated, ...shown(exchange, upload) };
     }),
     CommonPrefixes: page.flatMap(({ folder }) => (folder === undefined ? [] : [{ Prefix: encode(folder) }])),
@@ -72,13 +72,13 @@ export const listUploads: Answer = async (exchange) => {
 };
 
 /** With the id, a key that only adds could swap the parts of an upload that replaces a file. */
-function isVisible(exchange: S3Exchange, { bucket, name: scope }: FileVersion): boolean {
+function isVisible(exchange: S3Exchange, { bucket, name: scope }: ObjectVersion): boolean {
   const may = (action: S3Exchange["action"], isNew = false) =>
     exchange.context.access.may(exchange, { action, bucket, scope, isNew });
   return may(exchange.action) && (may("s3:PutObject") || !may("s3:PutObject", true));
 }
 
-function shown(exchange: S3Exchange, upload: FileVersion) {
+function shown(exchange: S3Exchange, upload: ObjectVersion) {
   const owner = ownerOf(exchange);
   const mode = modeOf(upload);
   return {
@@ -91,14 +91,14 @@ function shown(exchange: S3Exchange, upload: FileVersion) {
   };
 }
 
-function uploadsAfter(uploads: readonly FileVersion[], query: Query): FileVersion[] {
+function uploadsAfter(uploads: readonly ObjectVersion[], query: Query): ObjectVersion[] {
   const [key = "", id = ""] = [query.get("key-marker"), query.get("upload-id-marker")];
   if (id !== "" && key !== "" && !/^[0-9a-f]{32}$/.test(id)) {
     throw new S3Error(400, "InvalidArgument", "upload-id-marker is not the id of an upload");
   }
   const compare = (a: string, b: string) => Buffer.compare(Buffer.from(a), Buffer.from(b));
   const sorted = [...uploads].sort((a, b) => compare(a.name, b.name) || compare(a.id, b.id));
-  const from = nameAfter(key, query.get("prefix") ?? "", query.get("delimiter") ?? "");
+  const from = keyAfter(key, query.get("prefix") ?? "", query.get("delimiter") ?? "");
   return sorted.filter((upload) => {
     const order = compare(upload.name, key);
     return compare(upload.name, from) >= 0 || (order === 0 && id !== "" && upload.id > id);
@@ -106,8 +106,8 @@ function uploadsAfter(uploads: readonly FileVersion[], query: Query): FileVersio
 }
 
 /** One entry for each folder or upload. A folder has its last upload. */
-function combineFolders(uploads: readonly FileVersion[], prefix: string, delimiter: string) {
-  const entries: { upload: FileVersion; folder?: string }[] = [];
+function combineFolders(uploads: readonly ObjectVersion[], prefix: string, delimiter: string) {
+  const entries: { upload: ObjectVersion; folder?: string }[] = [];
   for (const upload of uploads) {
     if (!upload.name.startsWith(prefix)) continue;
     const at = delimiter === "" ? -1 : upload.name.indexOf(delimiter, prefix.length);

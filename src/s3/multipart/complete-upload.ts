@@ -1,8 +1,8 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { completeAs, onlyAdds } from "../../access/add-only.ts";
-import { etagOf, type FileVersion } from "../../metadata/object-version.ts";
+import { etagOf, type ObjectVersion } from "../../metadata/object-version.ts";
 import type { ChosenPart } from "../../objects/multipart/multipart-uploads.ts";
-import { clientKeyIn } from "../attributes/encryption.ts";
+import { customerKeyIn } from "../attributes/encryption.ts";
 import { bodyXml } from "../buckets/buckets.ts";
 import {
   CHECKSUM_PREFIX,
@@ -48,7 +48,7 @@ async function complete(exchange: S3Exchange): Promise<void> {
   sendResult(exchange, version);
 }
 
-async function finishedBefore(exchange: S3Exchange): Promise<FileVersion | null> {
+async function finishedBefore(exchange: S3Exchange): Promise<ObjectVersion | null> {
   const { context, request } = exchange;
   const isConditional =
     ["if-match", "if-none-match"].some((name) => request.headers[name] !== undefined) ||
@@ -57,14 +57,14 @@ async function finishedBefore(exchange: S3Exchange): Promise<FileVersion | null>
   return version?.bucket === request.bucket && version.name === request.key ? version : null;
 }
 
-async function completeNow(exchange: S3Exchange): Promise<FileVersion> {
+async function completeNow(exchange: S3Exchange): Promise<ObjectVersion> {
   const parts = await partsIn(await bodyXml(exchange, "CompleteMultipartUpload", { isOfObject: true, item: "Part" }));
   const upload = await findUpload(exchange);
   const mode = modeOf(upload);
   checkMode(exchange, mode);
-  const clientKey = clientKeyIn(exchange);
-  if (mode || clientKey) exchange.context.files.keyring.keyOf(upload, clientKey); // the checksums are encrypted
-  const check = async (stored: readonly FileVersion[]) => {
+  const customerKey = customerKeyIn(exchange);
+  if (mode || customerKey) exchange.context.objects.keyring.keyOf(upload, customerKey); // the checksums are encrypted
+  const check = async (stored: readonly ObjectVersion[]) => {
     checkSizes(exchange, stored);
     if (!mode) return undefined;
     checkParts(mode, parts, stored);
@@ -77,7 +77,7 @@ async function completeNow(exchange: S3Exchange): Promise<FileVersion> {
     parts,
     expected: await expectedOf(exchange),
     check,
-    clientKey,
+    customerKey,
   }).catch((error: Error & { code?: string }) => {
     if (error.code === "BAD_REQUEST") throw new S3Error(400, "InvalidPart", error.message);
     if (error.code === "NOT_FOUND") throw noSuchUpload();
@@ -122,7 +122,7 @@ function checkMode({ request }: S3Exchange, mode: ChecksumMode | null): void {
   throw new S3Error(400, "InvalidRequest", `the value of ${CHECKSUM_PREFIX}${given.algorithm} is invalid`);
 }
 
-function checkSizes({ request }: S3Exchange, stored: readonly FileVersion[]): void {
+function checkSizes({ request }: S3Exchange, stored: readonly ObjectVersion[]): void {
   const small = stored.slice(0, -1).findIndex(({ sizeBytes }) => sizeBytes < PART_MIN_BYTES);
   if (small >= 0) {
     throw new S3Error(400, "EntityTooSmall", `only the last part may have less than ${PART_MIN_BYTES} bytes`);
@@ -133,7 +133,7 @@ function checkSizes({ request }: S3Exchange, stored: readonly FileVersion[]): vo
   throw new S3Error(400, "InvalidRequest", `the parts have ${size} bytes, not those in x-amz-mp-object-size`);
 }
 
-function checkParts({ algorithm, type }: ChecksumMode, parts: readonly ListedPart[], stored: readonly FileVersion[]) {
+function checkParts({ algorithm, type }: ChecksumMode, parts: readonly ListedPart[], stored: readonly ObjectVersion[]) {
   for (const [i, { number, checksum }] of parts.entries()) {
     if (!checksum && type === "COMPOSITE") {
       throw new S3Error(400, "InvalidRequest", `the ${algorithm} checksum of part ${number} is missing`);
@@ -154,11 +154,11 @@ function checkFinal({ request }: S3Exchange, { algorithm }: ChecksumMode, checks
   throw new S3Error(400, "BadDigest", `the object does not match ${CHECKSUM_PREFIX}${algorithm}`);
 }
 
-function sendResult(exchange: S3Exchange, version: FileVersion): void {
+function sendResult(exchange: S3Exchange, version: ObjectVersion): void {
   const { request, context } = exchange;
   const { bucket: Bucket, key: Key } = request;
   const result = { Location: locationOf(request, context), Bucket, Key, ETag: `"${etagOf(version)}"` };
-  confirmStored(exchange, context.files.withExpiry(version));
-  const { checksums } = context.files.keyring.reveal(version, clientKeyIn(exchange)).details;
+  confirmStored(exchange, context.objects.withExpiry(version));
+  const { checksums } = context.objects.keyring.reveal(version, customerKeyIn(exchange)).details;
   sendXml(exchange, "CompleteMultipartUploadResult", { ...result, ...checksumElements(checksums) });
 }

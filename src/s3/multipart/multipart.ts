@@ -3,37 +3,43 @@ import { parseRange } from "../../http/transfer/byte-range.ts";
 import { parseDate } from "../../http/transfer/dates.ts";
 import { checkNow } from "../../http/transfer/preconditions.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
-import type { FileVersion } from "../../metadata/object-version.ts";
+import type { ObjectVersion } from "../../metadata/object-version.ts";
 import { PARTS_MAX_COUNT } from "../../objects/multipart/multipart-uploads.ts";
-import { clientKeyIn, confirmEncryption, SOURCE_KEY_HEADERS, unlocked, wishIn } from "../attributes/encryption.ts";
+import {
+  confirmEncryption,
+  customerKeyIn,
+  encryptionIn,
+  SOURCE_KEY_HEADERS,
+  unlocked,
+} from "../attributes/encryption.ts";
 import { mustExist } from "../buckets/buckets.ts";
 import { keptMode, modeIn, modeOf } from "../content/checksums.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { checkCopySize, checksumObserver, copyResult, copySource } from "../copy-object.ts";
 import { S3Error } from "../errors.ts";
-import { bodyOfExchange, newFile, setDetails } from "../objects.ts";
+import { bodyOfExchange, newObject, setDetails } from "../objects.ts";
 import { partNumberIn } from "../request.ts";
 import { keepAlive, sendSlowResult } from "../slow-answer.ts";
 import { announceAbort } from "../versions/lifecycle.ts";
 import { lockIn } from "../versions/object-lock.ts";
 
 export const createUpload: Answer = async (exchange) => {
-  const { bucket, name, type, headers, metadata, acl, tags } = newFile(exchange);
+  const { bucket, name, type, headers, metadata, acl, tags } = newObject(exchange);
   const mode = keptMode(modeIn(exchange.request.headers));
   await mustExist(exchange);
-  await checkNow(exchange.context.files, { bucket, name }, exchange.request.headers);
+  await checkNow(exchange.context.objects, { bucket, name }, exchange.request.headers);
   const upload = { bucket, name, type, headers, metadata, acl, tags, checksums: mode, ...(await lockIn(exchange)) };
-  const how = { wish: wishIn(exchange) };
+  const how = { wish: encryptionIn(exchange) };
   const UploadId = await exchange.context.multipart.begin({ ...upload, uploader: exchange.key?.name }, undefined, how);
   for (const [header, value] of Object.entries(mode)) exchange.response.setHeader(header, value);
   confirmEncryption(exchange);
-  const { files, multipart } = exchange.context;
-  if (files.buckets.history(bucket).lifecycle) announceAbort(exchange, await multipart.find(UploadId));
+  const { objects, multipart } = exchange.context;
+  if (objects.buckets.history(bucket).lifecycle) announceAbort(exchange, await multipart.find(UploadId));
   sendXml(exchange, "InitiateMultipartUploadResult", { Bucket: bucket, Key: name, UploadId });
 };
 
 /** Rejects with NoSuchUpload unless the upload is for the key in the path. */
-export async function findUpload(exchange: S3Exchange, how: "find" | "findAbortable" = "find"): Promise<FileVersion> {
+export async function findUpload(exchange: S3Exchange, how: "find" | "findAbortable" = "find"): Promise<ObjectVersion> {
   const { context, request } = exchange;
   try {
     const upload = await context.multipart[how](uploadIdIn(exchange)).catch(asNoSuchUpload);
@@ -66,8 +72,8 @@ export const uploadPart: Answer = async (exchange) => {
   const found = await findUpload(exchange);
   checkUploader(exchange, found);
   const upload = bodyOfExchange(exchange, modeOf(found));
-  const clientKey = clientKeyIn(exchange);
-  const part = await context.multipart.putPart({ id: found.id, number, clientKey }, upload, closeSignal(response));
+  const customerKey = customerKeyIn(exchange);
+  const part = await context.multipart.putPart({ id: found.id, number, customerKey }, upload, closeSignal(response));
   setDetails(exchange, part);
   sendEmpty(exchange, 200);
 };
@@ -81,7 +87,7 @@ export const copyPart: Answer = async (exchange) => {
   const range = copyRange(request.headers["x-amz-copy-source-range"]?.toString(), source);
   checkCopySize(exchange, range ? range.end - range.start + 1 : source.sizeBytes);
   const mode = modeOf(upload);
-  const keys = { clientKey: clientKeyIn(exchange), sourceKey: clientKeyIn(exchange, SOURCE_KEY_HEADERS) };
+  const keys = { customerKey: customerKeyIn(exchange), sourceKey: customerKeyIn(exchange, SOURCE_KEY_HEADERS) };
   const copy = { id: upload.id, number, source, range, ...keys };
   const observer = mode ? { observer: checksumObserver(mode.algorithm) } : {};
   const setHeaders = () => confirmEncryption(exchange, upload);
@@ -90,7 +96,7 @@ export const copyPart: Answer = async (exchange) => {
   sendSlowResult(exchange, "CopyPartResult", copyResult(unlocked(exchange, part)), setHeaders);
 };
 
-function copyRange(header: string | undefined, { sizeBytes }: FileVersion) {
+function copyRange(header: string | undefined, { sizeBytes }: ObjectVersion) {
   if (header === undefined) return null;
   const [, first, last] = /^bytes=(\d+)-(\d+)$/.exec(header) ?? [];
   if (first !== undefined && Number(first) <= Number(last) && Number(last) < sizeBytes) {

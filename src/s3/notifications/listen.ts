@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { withTimeout } from "../../core/async/deadlines.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
-import { type EventFilter, type FileEvent, matches } from "../../metadata/store/events/event.ts";
+import { type EventFilter, matches, type ObjectEvent } from "../../metadata/store/events/event.ts";
 import { recordOf } from "../../notifications/record.ts";
 import { Watcher } from "../../serving/watcher.ts";
 import { mustExist } from "../buckets/buckets.ts";
@@ -23,7 +23,7 @@ const [RETRY_MS, RETRIES_MAX_COUNT] = [1_000, 30];
 /** MinIO's ListenBucketNotification: a line of JSON for each event, until the client leaves. */
 export const listen: Answer = async (exchange) => {
   const { context, request, response } = exchange;
-  const [{ feed }, signal, filter] = [context.files, closeSignal(response), filterIn(request)];
+  const [{ feed }, signal, filter] = [context.objects, closeSignal(response), filterIn(request)];
   const waitMs = 1_000 * Math.min(countIn(request.query, "ping") || PING_SECONDS, PING_MAX_SECONDS);
   const watcher = new Watcher({
     access: context.access,
@@ -33,8 +33,8 @@ export const listen: Answer = async (exchange) => {
     prefix: filter.prefix,
     action: "s3:ListenBucketNotification",
   });
-  const select = (events: readonly FileEvent[]) => watcher.visible(events.filter((event) => matches(filter, event)));
-  const lineOf = (event: FileEvent) => {
+  const select = (events: readonly ObjectEvent[]) => watcher.visible(events.filter((event) => matches(filter, event)));
+  const lineOf = (event: ObjectEvent) => {
     const form = { region: context.s3Region, ruleId: "", isEncoded: false, hasMetadata: watcher.mayRead(event) };
     return `${JSON.stringify({ Records: [recordOf(event, form)] })}\n`;
   };

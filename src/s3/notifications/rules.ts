@@ -1,4 +1,4 @@
-import { NAME_MAX_BYTES } from "../../metadata/object-key.ts";
+import { OBJECT_KEY_MAX_BYTES } from "../../metadata/object-key.ts";
 import { type EventRule, textOfRule } from "../../metadata/store/events/event.ts";
 import { bodyXml, currentSettings, mustExist } from "../buckets/buckets.ts";
 import { type Answer, sendEmpty, sendXml } from "../context.ts";
@@ -27,7 +27,7 @@ export const getNotification: Answer = async (exchange) => {
 
 export const putNotification: Answer = async (exchange) => {
   await mustExist(exchange);
-  const [{ files, targets, log }, { bucket }] = [exchange.context, exchange.request];
+  const [{ objects, targets, log }, { bucket }] = [exchange.context, exchange.request];
   const body = await bodyXml(exchange, "NotificationConfiguration");
   checkElements(body, ["QueueConfiguration"]);
   const given = listOf(body["QueueConfiguration"]);
@@ -35,7 +35,7 @@ export const putNotification: Answer = async (exchange) => {
   const rules = given.map(ruleIn);
   if (new Set(rules.map(textOfRule)).size < rules.length) throw invalid(TWICE);
   // Clients write all rules back to change one, also a rule whose target was taken out of the settings.
-  const former = (files.buckets.settings(bucket).eventRules ?? []).map(textOfRule);
+  const former = (objects.buckets.settings(bucket).eventRules ?? []).map(textOfRule);
   const added = rules.filter((rule) => !former.includes(textOfRule(rule)));
   if (added.some(({ target }) => !targets.names.includes(target))) {
     throw invalid(
@@ -43,7 +43,7 @@ export const putNotification: Answer = async (exchange) => {
     );
   }
   const [silent] = added.flatMap(({ events }) => checkKinds(events));
-  await files.bucketRequests.set(bucket, { eventRules: rules.length > 0 ? rules : undefined });
+  await objects.bucketRequests.set(bucket, { eventRules: rules.length > 0 ? rules : undefined });
   if (silent)
     log.info({ bucket }, `a rule of ${bucket} asks for ${silent}, but reads make no events: see CASK_AUDIT_LOG`);
   sendEmpty(exchange, 200);
@@ -65,7 +65,8 @@ function filterIn(filter: unknown): Pick<EventRule, "prefix" | "suffix"> {
     const [name, value] = [textIn(rule["Name"])?.toLowerCase(), textIn(rule["Value"]) ?? ""];
     if (name !== "prefix" && name !== "suffix") throw invalid("filter rule name must be either prefix or suffix");
     if (found.has(name)) throw invalid(`Cannot specify more than one ${name} rule in a filter.`);
-    if (Buffer.byteLength(value) > NAME_MAX_BYTES) throw invalid(`a ${name} has at most ${NAME_MAX_BYTES} bytes`);
+    if (Buffer.byteLength(value) > OBJECT_KEY_MAX_BYTES)
+      throw invalid(`a ${name} has at most ${OBJECT_KEY_MAX_BYTES} bytes`);
     found.set(name, value);
   }
   return { prefix: found.get("prefix") ?? "", suffix: found.get("suffix") ?? "" };

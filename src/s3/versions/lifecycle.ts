@@ -5,15 +5,15 @@ import {
   DAYS_MAX_COUNT,
   endOfUpload,
   expiryByRules,
-  isForAllFiles,
+  isForAllObjects,
   type LifecycleRule,
   RULES_MAX_COUNT,
   type RuleFilter,
 } from "../../buckets/lifecycle-rules.ts";
 import { httpDate, isoDate, parseDate } from "../../http/transfer/dates.ts";
 import { KEY_MAX_CHARS, OBJECT_TAGS_MAX_COUNT, VALUE_MAX_CHARS } from "../../http/transfer/tag-rules.ts";
-import { NAME_MAX_BYTES } from "../../metadata/object-key.ts";
-import type { FileVersion } from "../../metadata/object-version.ts";
+import { OBJECT_KEY_MAX_BYTES } from "../../metadata/object-key.ts";
+import type { ObjectVersion } from "../../metadata/object-version.ts";
 import { bodyXml, currentSettings, mustExist } from "../buckets/buckets.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { notImplemented, S3Error } from "../errors.ts";
@@ -33,16 +33,16 @@ const ACTIONS = ["Expiration", "NoncurrentVersionExpiration", "AbortIncompleteMu
 const CONDITIONS = ["Prefix", "Tag", "ObjectSizeGreaterThan", "ObjectSizeLessThan"];
 
 /** Returns the header that says when a file expires, or none. */
-export function expirationOf({ context }: S3Exchange, file: FileVersion): Record<string, string> {
-  if (file.expiresMs === null) return {};
-  const due = expiryByRules(context.files.buckets.history(file.bucket).lifecycle?.rules ?? [], file);
-  const id = due && due.atMs === file.expiresMs ? idInHeader(due.id) : TTL_ID;
-  return { "x-amz-expiration": `expiry-date="${httpDate(file.expiresMs)}", rule-id="${id}"` };
+export function expirationOf({ context }: S3Exchange, object: ObjectVersion): Record<string, string> {
+  if (object.expiresMs === null) return {};
+  const due = expiryByRules(context.objects.buckets.history(object.bucket).lifecycle?.rules ?? [], object);
+  const id = due && due.atMs === object.expiresMs ? idInHeader(due.id) : TTL_ID;
+  return { "x-amz-expiration": `expiry-date="${httpDate(object.expiresMs)}", rule-id="${id}"` };
 }
 
 /** Sets the headers that say when a rule ends an unfinished upload, if one does. */
-export function announceAbort({ context, response }: S3Exchange, upload: FileVersion): void {
-  const due = endOfUpload(context.files.buckets.history(upload.bucket).lifecycle?.rules ?? [], upload);
+export function announceAbort({ context, response }: S3Exchange, upload: ObjectVersion): void {
+  const due = endOfUpload(context.objects.buckets.history(upload.bucket).lifecycle?.rules ?? [], upload);
   if (!due) return;
   response.setHeader("x-amz-abort-date", httpDate(due.atMs));
   response.setHeader("x-amz-abort-rule-id", idInHeader(due.id));
@@ -64,7 +64,7 @@ function ruleOfTtl({ ttlSeconds, lifecycle }: BucketSettings): LifecycleRule | n
 /** Clients spell an empty filter in their own way when they write a rule back. */
 function isWrittenBack(rule: LifecycleRule, ofTtl: LifecycleRule | null): boolean {
   const hasMore = (rule.oldDays ?? rule.uploadDays) !== undefined;
-  return rule.id === ofTtl?.id && rule.days === ofTtl.days && isForAllFiles(rule) && !hasMore;
+  return rule.id === ofTtl?.id && rule.days === ofTtl.days && isForAllObjects(rule) && !hasMore;
 }
 
 export const getLifecycle: Answer = async (exchange) => {
@@ -96,7 +96,7 @@ export const putLifecycle: Answer = async (exchange) => {
   if (new Set(all.map(({ id }) => id)).size < all.length) throw invalid("Rule ID must be unique");
   const rules = all.filter((rule) => !isWrittenBack(rule, ofTtl));
   checkCount(rules, RULES_MAX_COUNT, "rules");
-  await context.files.bucketRequests.set(request.bucket, {
+  await context.objects.bucketRequests.set(request.bucket, {
     lifecycle: rules.length > 0 ? { rules, minimumSize } : undefined,
     ...(rules.length === all.length && { ttlSeconds: null }),
   });
@@ -106,7 +106,10 @@ export const putLifecycle: Answer = async (exchange) => {
 
 export const deleteLifecycle: Answer = async (exchange) => {
   await mustExist(exchange);
-  await exchange.context.files.bucketRequests.set(exchange.request.bucket, { lifecycle: undefined, ttlSeconds: null });
+  await exchange.context.objects.bucketRequests.set(exchange.request.bucket, {
+    lifecycle: undefined,
+    ttlSeconds: null,
+  });
   sendEmpty(exchange, 204);
 };
 
@@ -122,8 +125,8 @@ function ruleIn(rule: Elements, index: number): LifecycleRule {
     throw new S3Error(400, "InvalidRequest", "At least one action needs to be specified in a rule");
   }
   const parsed = { id, isEnabled: rule["Status"] === "Enabled", ...filterIn(rule), ...actionsIn(rule) };
-  if (Buffer.byteLength(parsed.prefix ?? "") > NAME_MAX_BYTES) {
-    throw invalid(`the prefix of a rule has at most ${NAME_MAX_BYTES} bytes`);
+  if (Buffer.byteLength(parsed.prefix ?? "") > OBJECT_KEY_MAX_BYTES) {
+    throw invalid(`the prefix of a rule has at most ${OBJECT_KEY_MAX_BYTES} bytes`);
   }
   const needsPrefix = parsed.uploadDays !== undefined || parsed.endsMarkers === true;
   if (needsPrefix && (parsed.tags ?? parsed.aboveBytes ?? parsed.belowBytes) !== undefined) {

@@ -1,6 +1,6 @@
 import { EXPIRY_MAX_MS } from "../../buckets/buckets.ts";
 import { parseDate } from "../../http/transfer/dates.ts";
-import { type FileVersion, type Lock, RETENTION_MODES, type Retention } from "../../metadata/object-version.ts";
+import { type Lock, type ObjectVersion, RETENTION_MODES, type Retention } from "../../metadata/object-version.ts";
 import type { DefaultRetention } from "../../metadata/store/versions/versioning.ts";
 import { bodyXml, currentSettings, mustExist } from "../buckets/buckets.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
@@ -83,7 +83,7 @@ function retentionOf(
   if (!mode) throw wrong("Unknown wormMode directive");
   const untilMs = /^\d{4}-\d\d-\d\dT.+$/.test(until) ? parseDate(until) : Number.NaN;
   if (!(untilMs <= EXPIRY_MAX_MS)) throw wrong("The retain until date must be provided in ISO 8601 format");
-  if (untilMs > context.files.certainMs()) return { mode, untilMs };
+  if (untilMs > context.objects.certainMs()) return { mode, untilMs };
   throw new S3Error(400, "InvalidArgument", "The retain until date must be in the future!");
 }
 
@@ -105,11 +105,11 @@ export function mayBypass(exchange: S3Exchange, name: string): boolean {
   );
 }
 
-async function lockable(exchange: S3Exchange): Promise<FileVersion> {
+async function lockable(exchange: S3Exchange): Promise<ObjectVersion> {
   const { bucket, key: name, query } = exchange.request;
   await mustHaveLock(exchange);
   const version = await findVersion(exchange, { bucket, name }, query.get("versionId"));
-  if (version.isStale) await exchange.context.files.findLatest(bucket, name); // rejects while that is so
+  if (version.isStale) await exchange.context.objects.findLatest(bucket, name); // rejects while that is so
   nameVersion(exchange, version);
   return version;
 }
@@ -122,7 +122,7 @@ export const putRetention: Answer = async (exchange) => {
   const retention = mode || until ? retentionOf(exchange, mode, until ?? "", malformed) : null;
   const version = await lockable(exchange);
   const change = { kind: "retention", retention, mayBypass: mayBypass(exchange, version.name) } as const;
-  await exchange.context.files.history.change(version, change);
+  await exchange.context.objects.history.change(version, change);
   sendEmpty(exchange, 200);
 };
 
@@ -137,7 +137,7 @@ export const putLegalHold: Answer = async (exchange) => {
   const body = await bodyXml(exchange, "LegalHold");
   checkElements(body, ["Status"]);
   if (body["Status"] !== "ON" && body["Status"] !== "OFF") throw malformed();
-  await exchange.context.files.history.change(await lockable(exchange), {
+  await exchange.context.objects.history.change(await lockable(exchange), {
     kind: "hold",
     isOn: body["Status"] === "ON",
   });

@@ -2,7 +2,7 @@ import { PAST } from "../../access/route-questions.ts";
 import type { BucketSettings } from "../../buckets/buckets.ts";
 import { hasCode, messageOf } from "../../core/errors.ts";
 import { httpDate } from "../../http/transfer/dates.ts";
-import { type FileVersion, isMarker, versionIdOf } from "../../metadata/object-version.ts";
+import { isDeleteMarker, type ObjectVersion, versionIdOf } from "../../metadata/object-version.ts";
 import { checkAccess } from "../auth/check-access.ts";
 import { bodyXml, currentSettings, mustExist } from "../buckets/buckets.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
@@ -12,7 +12,7 @@ import { checkElements, malformed } from "../xml.ts";
 export const VERSION_ID = "x-amz-version-id";
 export const DELETE_MARKER = "x-amz-delete-marker";
 
-type Place = Pick<FileVersion, "bucket" | "name">;
+type Place = Pick<ObjectVersion, "bucket" | "name">;
 
 export const putVersioning: Answer = async (exchange) => {
   const body = await bodyXml(exchange, "VersioningConfiguration");
@@ -31,7 +31,7 @@ export const getVersioning: Answer = async (exchange) => {
 /** Answers a request that changes versioning or object lock. */
 export async function configure(exchange: S3Exchange, changes: Partial<BucketSettings>): Promise<void> {
   await mustExist(exchange);
-  await exchange.context.files.bucketRequests.set(exchange.request.bucket, changes).catch((error: unknown) => {
+  await exchange.context.objects.bucketRequests.set(exchange.request.bucket, changes).catch((error: unknown) => {
     throw hasCode(error, "PRECONDITION_FAILED") ? new S3Error(409, "InvalidBucketState", messageOf(error)) : error;
   });
   sendEmpty(exchange, 200);
@@ -42,38 +42,38 @@ export function isVersionId(id: string): boolean {
 }
 
 /** Returns a version, which may be a delete marker, or null. Without versioning, `null` is the only id. */
-export async function lookUp(exchange: S3Exchange, place: Place, id: string): Promise<FileVersion | null> {
-  const { files } = exchange.context;
-  const found = await files.history.find({ ...place, id });
+export async function lookUp(exchange: S3Exchange, place: Place, id: string): Promise<ObjectVersion | null> {
+  const { objects } = exchange.context;
+  const found = await objects.history.find({ ...place, id });
   if (found) return found;
   await mustExist(exchange, place.bucket);
   if (!isVersionId(id)) throw new S3Error(400, "InvalidArgument", "Invalid version id specified");
-  if (files.buckets.hasVersioning(place.bucket) || id === "null") return null;
+  if (objects.buckets.hasVersioning(place.bucket) || id === "null") return null;
   throw noSuchVersion(id);
 }
 
 /** Returns a version with content: by default the current one. Old versions of a public file are not public. */
-export async function findVersion(exchange: S3Exchange, place: Place, id: string | undefined): Promise<FileVersion> {
+export async function findVersion(exchange: S3Exchange, place: Place, id: string | undefined): Promise<ObjectVersion> {
   const { context, response } = exchange;
-  const { files } = context;
+  const { objects } = context;
   const { bucket, name } = place;
   const ofPast = () => ({ action: exchange.action, bucket, scope: name, ...PAST });
   if (id === undefined || (id === "null" && !(await hasVersioning(exchange, bucket)))) {
-    return files.find(bucket, name, "s3").catch(async (error: unknown) => {
+    return objects.find(bucket, name, "s3").catch(async (error: unknown) => {
       if (!hasCode(error, "NOT_FOUND")) throw error;
       await mustExist(exchange, bucket);
-      const marker = files.buckets.hasVersioning(bucket) && files.history.markerOn(bucket, name);
+      const marker = objects.buckets.hasVersioning(bucket) && objects.history.markerOn(bucket, name);
       if (marker && isOfRequest(exchange, place) && context.access.may(exchange, ofPast()))
         describeMarker(exchange, marker);
       throw error;
     });
   }
   const found = await lookUp(exchange, place, id);
-  const current = files.current(bucket, name);
+  const current = objects.current(bucket, name);
   if (current && current.id === found?.id) return current;
   checkAccess(exchange, ofPast(), "GET");
   if (!found) throw noSuchVersion(id);
-  if (!isMarker(found)) return { ...found, expiresMs: null };
+  if (!isDeleteMarker(found)) return { ...found, expiresMs: null };
   if (!isOfRequest(exchange, place))
     throw new S3Error(400, "InvalidRequest", "the source of a copy is a delete marker");
   describeMarker(exchange, found);
@@ -82,7 +82,7 @@ export async function findVersion(exchange: S3Exchange, place: Place, id: string
 }
 
 export async function hasVersioning({ context }: S3Exchange, bucket: string): Promise<boolean> {
-  const { versioning, objectLock } = await context.files.bucketRequests.settings(bucket);
+  const { versioning, objectLock } = await context.objects.bucketRequests.settings(bucket);
   return (versioning ?? objectLock) !== undefined;
 }
 
@@ -91,14 +91,14 @@ function isOfRequest({ request }: S3Exchange, { bucket, name }: Place): boolean 
   return request.headers["x-amz-copy-source"] === undefined && request.bucket === bucket && request.key === name;
 }
 
-function describeMarker({ response }: S3Exchange, marker: FileVersion): void {
+function describeMarker({ response }: S3Exchange, marker: ObjectVersion): void {
   response.setHeader(DELETE_MARKER, "true");
   response.setHeader(VERSION_ID, versionIdOf(marker));
 }
 
 /** Sets a header with the id of a version, unless its bucket never had versioning. */
-export function nameVersion({ context, response }: S3Exchange, version: FileVersion, header = VERSION_ID): void {
-  if (context.files.buckets.hasVersioning(version.bucket)) response.setHeader(header, versionIdOf(version));
+export function nameVersion({ context, response }: S3Exchange, version: ObjectVersion, header = VERSION_ID): void {
+  if (context.objects.buckets.hasVersioning(version.bucket)) response.setHeader(header, versionIdOf(version));
 }
 
 export function noSuchVersion(id: string): S3Error {

@@ -73,7 +73,7 @@ export function impactOf(cluster: ClusterState, without: readonly string[] = [])
   };
 }
 
-/** Counts as `Currency` and `Settling` do. */
+/** Counts as `Freshness` and `Settling` do. */
 function metadataOn(left: readonly NodeState[], cluster: ClusterState) {
   const { nodes, voters, quorum, leastQuorum, needsMajority, staleReads } = cluster;
   const responding = left.filter(({ uuid }) => voters.includes(uuid));

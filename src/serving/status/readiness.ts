@@ -15,7 +15,7 @@ export function notReadyBecause({
 }
 
 /** Says how downloads of named files suffer. Null if they don't. */
-export function doubtAboutNames({ serves_stale, cut_off }: ReturnType<HttpContext["files"]["status"]>): string | null {
+export function doubtAboutNames({ serves_stale, cut_off }: ReturnType<HttpContext["objects"]["status"]>): string | null {
   if (serves_stale) return "has served files that may be out of date, because too few nodes respond";
   return cut_off ? "can't confirm that its names are current, because too few nodes respond" : null;
 }

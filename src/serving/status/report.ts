@@ -4,18 +4,18 @@ import type { StatusContext } from "./status.ts";
 
 /** What this node contributes to a survey. */
 export function ownReport(context: StatusContext) {
-  const { cluster, writes, agreement, antiEntropy, departures } = context;
+  const { cluster, writes, replicator, antiEntropy, departures } = context;
   const { incomplete, spread } = cluster.nodeInfo();
   const { reconcile, drain } = antiEntropy.status();
-  const voting = agreement.voting();
+  const voting = replicator.voting();
   // Only a round raises the least quorum, and an idle node makes none.
-  if (voting.leastQuorum < voting.quorum) agreement.rounds.noteUse();
+  if (voting.leastQuorum < voting.quorum) replicator.rounds.noteUse();
   const state = {
     acceptsBlobs: writes.isWriteable,
     isFailing: writes.isFailing,
     isRebuilding: incomplete,
-    hasMetadata: agreement.isComplete,
-    isLearner: agreement.isLearner,
+    hasMetadata: replicator.isComplete,
+    isLearner: replicator.isLearner,
     isDraining: writes.isDraining,
     isCaughtUp: reconcile.caughtUp,
   };
@@ -28,13 +28,13 @@ export function ownReport(context: StatusContext) {
   } satisfies Partial<NodeOverview>;
 }
 
-function unfinishedWork({ cluster, writes, agreement, antiEntropy }: StatusContext, voters: string[]): string | null {
+function unfinishedWork({ cluster, writes, replicator, antiEntropy }: StatusContext, voters: string[]): string | null {
   if (!cluster.joined) return "has not joined its neighbors yet";
   const down = cluster.members().flatMap(({ state, nodeInfo }) => (state === "alive" ? [] : nodeInfo));
   const awaited = down.filter(({ uuid, draining }) => !draining || voters.includes(uuid));
   if (awaited.length > 0) return `waits for ${awaited.map(({ base_url }) => base_url).join(", ")}`;
   if (writes.isFailing) return "can't write to its drive";
-  if (!agreement.isComplete) return "is fetching metadata";
+  if (!replicator.isComplete) return "is fetching metadata";
   if (cluster.nodeInfo().incomplete && !writes.isDraining) return "is being rebuilt";
   const { reconcile, repair } = antiEntropy.status();
   if (!reconcile.caughtUp) return "compares its replicas with other nodes, and sends what they lack";

@@ -24,7 +24,7 @@ export interface Survey extends ClusterState {
 }
 
 export async function takeSurvey(context: StatusContext): Promise<Survey> {
-  const { cluster, agreement } = context;
+  const { cluster, replicator } = context;
   const asking = Promise.all(cluster.view().nodes.map((node) => ask(context, node)));
   const [answers] = await Promise.all([asking, context.writes.testDrive()]);
   const overviews = new Map(answers.flat());
@@ -32,7 +32,7 @@ export async function takeSurvey(context: StatusContext): Promise<Survey> {
   const reports = new Map<string, NodeReport>([[cluster.uuid, own]]);
   for (const [uuid, { report }] of overviews) if (report) reports.set(uuid, report);
   const infos = [cluster.nodeInfo(), ...cluster.members().map(({ nodeInfo }) => nodeInfo)];
-  const { learners } = agreement.status();
+  const { learners } = replicator.status();
   const nodes = infos.map((info) => {
     const assumed = assumedState(context, info, learners, overviews.get(info.uuid));
     const report = reports.get(info.uuid);
@@ -44,7 +44,7 @@ export async function takeSurvey(context: StatusContext): Promise<Survey> {
     return { ...assumed, ...report.state, isUp: true, isCaughtUp, spread: report.spread };
   });
   const { replication, writeQuorum, leastReplicas } = cluster.view();
-  const { needsMajority, staleReads } = agreement;
+  const { needsMajority, staleReads } = replicator;
   const settings = { replication, writeQuorum, leastReplicas, needsMajority, staleReads };
   return { nodes, ...settings, ...votingOf(own, reports), machines: machinesOf(infos), reports, overviews };
 }

@@ -1,7 +1,7 @@
 import { SystemClock } from "../../../src/core/async/clock.ts";
 import type { Key } from "../../../src/core/key.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
-import { Removal } from "../../../src/objects/gc/garbage-collector.ts";
+import { GarbageCollector } from "../../../src/objects/gc/garbage-collector.ts";
 import { HttpPeer } from "../../../src/peer/http-peer.ts";
 import { deriveNodeSecret } from "../../../src/peer/protocol.ts";
 import type { Status } from "../../../src/serving/status/status.ts";
@@ -54,7 +54,7 @@ test.each([
   ["memory", "1MiB"],
   ["storage", "0"],
 ])("refuses a deleted blob while its bytes are still in %s", async (_place, cacheBytes) => {
-  const removing = jest.spyOn(Removal.prototype, "step").mockResolvedValue("idle");
+  const removing = jest.spyOn(GarbageCollector.prototype, "step").mockResolvedValue("idle");
   const other = await startNode({ ...SETTINGS, CASK_CACHE_BYTES: cacheBytes });
   const { key } = (await (await fetch(other.url, { method: "POST", body: "deleted" })).json()) as { key: string };
   const client = await RawClient.at(Number(new URL(other.url).port));

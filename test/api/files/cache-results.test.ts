@@ -4,7 +4,7 @@ import { blobsOf } from "../../../src/api/files/action-result.ts";
 import { checkedBlob } from "../../../src/api/files/cas-hash.ts";
 import { neededBlobs } from "../../../src/api/files/result-check.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
-import { Uses } from "../../../src/objects/gc/access-times.ts";
+import { AccessTimes } from "../../../src/objects/gc/access-times.ts";
 import { streamOf, stub } from "../../support/fakes/stub.ts";
 
 let node: StartedNode;
@@ -92,7 +92,7 @@ it.each([
     const files = { content: (entry: object) => ({ open: async () => ({ kind: "whole", ...entry }) }) };
     const result = { name: `ac/${hashOf(tree)}`, sizeBytes: resultBytes, bytes: outputDirectory(3, tree) };
     const blobs = await neededBlobs(
-      stub({ files, cacheFiles: { areReadable: async () => isReadable } }),
+      stub({ files, cacheObjects: { areReadable: async () => isReadable } }),
       stub(result),
       async () => stub({ sizeBytes: treeBytes, bytes: tree }),
       new AbortController().signal,
@@ -121,11 +121,11 @@ it("answers a question about 1,000 artifacts", async () => {
 it("counts a result and its blobs as used by GET only, and links them if the cache has a size", async () => {
   const [path, note, noteNeeded] = [
     `ac/${hashOf(newBlob())}`,
-    jest.spyOn(Uses.prototype, "note"),
-    jest.spyOn(Uses.prototype, "noteNeeded"),
+    jest.spyOn(AccessTimes.prototype, "note"),
+    jest.spyOn(AccessTimes.prototype, "noteNeeded"),
   ];
   await put(file);
-  jest.spyOn(Uses.prototype, "hasLimit").mockReturnValue(true);
+  jest.spyOn(AccessTimes.prototype, "hasLimit").mockReturnValue(true);
   await send("PUT", path, field(2, named(file)));
   const [entry, blob] = [{ name: path }, { name: `cas/${hashOf(file)}` }];
   expect(noteNeeded.mock.calls).toMatchObject([[entry, [blob]]]);

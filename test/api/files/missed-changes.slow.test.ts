@@ -1,6 +1,6 @@
 import { CaskError } from "../../../src/core/errors.ts";
 import { Exchange, type ExchangeOptions } from "../../../src/metadata/replication/exchange.ts";
-import { Directory } from "../../../src/metadata/store/metadata-store.ts";
+import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
 import type { StartedNode } from "../../../src/node/start-node.ts";
 import { SECRET, startNodes } from "../../support/processes/local-nodes.ts";
 import { until } from "../../support/processes/processes.ts";
@@ -71,8 +71,11 @@ describe("a change that failed, and that only one node knows,", () => {
 
   it("does not set the ttl of a bucket that was deleted and created since", async () => {
     await send(s3(0, "/again"), "PUT");
-    const { write } = Directory.prototype;
-    const spy = jest.spyOn(Directory.prototype, "write").mockImplementation(function (this: Directory, ...call) {
+    const { write } = MetadataStore.prototype;
+    const spy = jest.spyOn(MetadataStore.prototype, "write").mockImplementation(function (
+      this: MetadataStore,
+      ...call
+    ) {
       if (call[0] === "begin") cutOff = "node0";
       return write.apply(this, call);
     });
@@ -89,8 +92,11 @@ describe("a change that failed, and that only one node knows,", () => {
 
   it("is not reported as done when the abort of an upload is repeated", async () => {
     const { abort } = await beginUpload("/docs/aborted");
-    const { write } = Directory.prototype;
-    const spy = jest.spyOn(Directory.prototype, "write").mockImplementation(function (this: Directory, ...call) {
+    const { write } = MetadataStore.prototype;
+    const spy = jest.spyOn(MetadataStore.prototype, "write").mockImplementation(function (
+      this: MetadataStore,
+      ...call
+    ) {
       if (call[0] === "abandon") cutOff = "node0";
       return write.apply(this, call);
     });
@@ -130,9 +136,12 @@ describe("a node that has missed a change", () => {
 describe("of the completion and the abort of one upload", () => {
   /** Runs `other` just before the next write of one of these kinds. */
   function beforeWrite(kinds: readonly string[], other: () => Promise<{ status: number }>): Promise<number> {
-    const { write } = Directory.prototype;
+    const { write } = MetadataStore.prototype;
     const { promise, resolve } = Promise.withResolvers<number>();
-    const spy = jest.spyOn(Directory.prototype, "write").mockImplementation(async function (this: Directory, ...call) {
+    const spy = jest.spyOn(MetadataStore.prototype, "write").mockImplementation(async function (
+      this: MetadataStore,
+      ...call
+    ) {
       if (kinds.includes(call[0])) {
         spy.mockRestore();
         resolve((await other()).status);

@@ -1,7 +1,7 @@
 import { CaskError } from "../../../src/core/errors.ts";
-import { Agreement } from "../../../src/metadata/replication/replicator.ts";
+import { Replicator } from "../../../src/metadata/replication/replicator.ts";
 import { Settling } from "../../../src/metadata/replication/settling.ts";
-import { Directory } from "../../../src/metadata/store/metadata-store.ts";
+import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
 import { sendRaw } from "../../support/s3/signed-request.ts";
 
@@ -26,17 +26,17 @@ const RULE = "<Status>Enabled</Status><Filter/><Expiration><Days>2</Days></Expir
 const CORS = "<AllowedOrigin>*</AllowedOrigin><AllowedMethod>GET</AllowedMethod>";
 
 test("tags are deleted also where a file has none, if silent nodes may know some", async () => {
-  const write = jest.spyOn(Directory.prototype, "write");
-  const changes = () => write.mock.calls.filter(([name]) => name === "setFacts");
+  const write = jest.spyOn(MetadataStore.prototype, "write");
+  const changes = () => write.mock.calls.filter(([name]) => name === "setAttributes");
   const remove = () => sendRaw(node.s3Url, { method: "DELETE", path: "/docs/a?tagging" });
   await remove();
   expect(changes()).toEqual([]);
-  jest.spyOn(Agreement.prototype, "write").mockImplementationOnce(async ({ store }) => {
+  jest.spyOn(Replicator.prototype, "write").mockImplementationOnce(async ({ store }) => {
     await store?.({ silent: ["b"] });
     return 1;
   });
   await remove();
-  expect(changes()).toStrictEqual([["setFacts", expect.anything(), { tags: undefined }]]);
+  expect(changes()).toStrictEqual([["setAttributes", expect.anything(), { tags: undefined }]]);
 });
 
 /** Otherwise a client would believe in a change that is lost with this node. */

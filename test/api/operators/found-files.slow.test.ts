@@ -4,7 +4,7 @@ import { Put } from "../../../src/blobs/put.ts";
 import { Buckets } from "../../../src/buckets/buckets.ts";
 import { CaskError } from "../../../src/core/errors.ts";
 import { ClusterClock } from "../../../src/metadata/store/cluster-clock.ts";
-import { Directory } from "../../../src/metadata/store/metadata-store.ts";
+import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
 import type { Status } from "../../../src/serving/status/status.ts";
 import { until } from "../../support/processes/processes.ts";
@@ -134,7 +134,7 @@ describe("small uploads without an open row", () => {
 
   /** For the disk, that is the same as a kill. */
   async function putWithoutList(work: () => Promise<unknown>) {
-    const write = jest.spyOn(Directory.prototype, "write").mockRejectedValue(new CaskError("NO_SPACE", "full"));
+    const write = jest.spyOn(MetadataStore.prototype, "write").mockRejectedValue(new CaskError("NO_SPACE", "full"));
     await work();
     write.mockRestore();
   }

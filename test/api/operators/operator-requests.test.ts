@@ -12,12 +12,12 @@ import { BufferPool } from "../../../src/core/memory/buffer-pool.ts";
 import type { FastPathSource } from "../../../src/http/transfer/fast-path.ts";
 import { StoredKeys } from "../../../src/iam/stored-keys.ts";
 import { Exchange } from "../../../src/metadata/replication/exchange.ts";
-import { Currency } from "../../../src/metadata/replication/freshness.ts";
-import { Directory } from "../../../src/metadata/store/metadata-store.ts";
+import { Freshness } from "../../../src/metadata/replication/freshness.ts";
+import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
 import { Backups } from "../../../src/objects/gc/backups.ts";
-import { FoundFiles } from "../../../src/objects/gc/orphans.ts";
-import { Files } from "../../../src/objects/objects.ts";
+import { Orphans } from "../../../src/objects/gc/orphans.ts";
+import { Objects } from "../../../src/objects/objects.ts";
 import { Drain } from "../../../src/repair/drain.ts";
 import { findReplicas } from "../../../src/serving/blobs.ts";
 import { notReadyBecause } from "../../../src/serving/status/readiness.ts";
@@ -95,7 +95,7 @@ test.each([
   ["POST /keys/", { name: "b", right: "read", buckets: "*" }],
 ])("%s fails if the list of names can't be written", async (request, body) => {
   for (const method of ["write", "add"] as const)
-    jest.spyOn(Directory.prototype, method).mockRejectedValue(new CaskError("NO_SPACE", "full"));
+    jest.spyOn(MetadataStore.prototype, method).mockRejectedValue(new CaskError("NO_SPACE", "full"));
   expect((await send(request, body)).status).toBe(507);
 });
 
@@ -110,8 +110,8 @@ test.each([
 ])("%s fails while silent nodes may know other names", async (request) => {
   // Once the cached bucket policy expires, its refresh would refuse the request before the handler does.
   jest.spyOn(BucketStatements.prototype, "refresh").mockReturnValue(undefined);
-  jest.spyOn(Currency.prototype, "isGiven", "get").mockReturnValue(false);
-  jest.spyOn(Currency.prototype, "become").mockResolvedValue(["x", "y"]);
+  jest.spyOn(Freshness.prototype, "isCurrent", "get").mockReturnValue(false);
+  jest.spyOn(Freshness.prototype, "readBarrier").mockResolvedValue(["x", "y"]);
   expect(await send(request, null, PAGE)).toMatchObject({ status: 503, text: expect.stringContaining("x, y") });
 });
 
@@ -128,7 +128,7 @@ test("an upload with too few replicas is logged, and answered with 503", async (
 });
 
 test("a search for lost names that fails ends with its progress and the reason", async () => {
-  jest.spyOn(FoundFiles.prototype, "scan").mockImplementation(async function* () {
+  jest.spyOn(Orphans.prototype, "scan").mockImplementation(async function* () {
     yield* [];
     throw new Error("broken");
   });
@@ -240,9 +240,9 @@ test.each<[string, string, object, object | null, boolean]>([
   ["POST /join/", "joinNow", Join.prototype, { url: "http://b" }, true],
   ["POST /forget/", "forget", Forget.prototype, { uuid: "b" }, true],
   ["POST /heartbeat/", "receive", Heartbeat.prototype, { uuid: "b", base_url: "http://b" }, true],
-  ["GET /files-found/", "askAll", FoundFiles.prototype, null, true],
+  ["GET /files-found/", "askAll", Orphans.prototype, null, true],
   ["POST /", "put", Put.prototype, {}, true],
-  ["PUT /files/docs/c", "put", Files.prototype, {}, true],
+  ["PUT /files/docs/c", "put", Objects.prototype, {}, true],
   ["POST /drain/", "begin", Drain.prototype, {}, false],
   ["POST /drain/", "cancel", Drain.prototype, { cancel: true }, false],
   ["POST /backup/", "set", BucketRequests.prototype, { bucket: "docs", settings: DEFAULTS }, false],

@@ -3,9 +3,9 @@ import { randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { SystemClock } from "../../../src/core/async/clock.ts";
-import type { FileVersion } from "../../../src/metadata/object-version.ts";
+import type { ObjectVersion } from "../../../src/metadata/object-version.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
-import { Files } from "../../../src/objects/objects.ts";
+import { Objects } from "../../../src/objects/objects.ts";
 import type { SharedLink } from "../../../src/protocol/files.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
@@ -45,10 +45,10 @@ async function store(bucket: string, files: Record<string, string | Buffer>): Pr
 /** Lets every folder list so many files. Storing them would take minutes. */
 function pretendFiles(count: number): void {
   const details = { modifiedMs: 0, type: null };
-  jest.spyOn(Files.prototype, "list").mockImplementation(async (_bucket, { from, limit }) => {
+  jest.spyOn(Objects.prototype, "list").mockImplementation(async (_bucket, { from, limit }) => {
     const [first, end] = [Number(from), Math.min(count, Number(from) + limit)];
-    const files: FileVersion[] = [];
-    for (let i = first; i < end; i++) files.push({ name: `${i}`, sizeBytes: i, details } as FileVersion);
+    const files: ObjectVersion[] = [];
+    for (let i = first; i < end; i++) files.push({ name: `${i}`, sizeBytes: i, details } as ObjectVersion);
     return { files, folders: [], next: end < count ? `${end}` : null, last: `${end - 1}` };
   });
 }
@@ -102,8 +102,8 @@ describe("an upload in parts", () => {
 it("keeps a file that is stored while a deleted one with its name is restored", async () => {
   await store("undone", { a: "deleted" });
   await ask("DELETE", "undone/a");
-  const { copy } = Files.prototype;
-  jest.spyOn(Files.prototype, "copy").mockImplementation(function (this: Files, ...args) {
+  const { copy } = Objects.prototype;
+  jest.spyOn(Objects.prototype, "copy").mockImplementation(function (this: Objects, ...args) {
     return store("undone", { a: "newer" }).then(() => copy.apply(this, args));
   });
   expect(await status(ask("POST", "undone/a?undelete"))).toBe(412);
@@ -209,8 +209,8 @@ describe("an archive", () => {
   it("is refused while eight others are running", async () => {
     await store("busy", { a: "1" });
     const held = Promise.withResolvers<void>();
-    const { list } = Files.prototype;
-    jest.spyOn(Files.prototype, "list").mockImplementation(function (this: Files, ...args) {
+    const { list } = Objects.prototype;
+    jest.spyOn(Objects.prototype, "list").mockImplementation(function (this: Objects, ...args) {
       return held.promise.then(() => list.apply(this, args));
     });
     const statuses = Array.from({ length: 9 }, () => status(ask("HEAD", "busy/?archive")));
@@ -318,7 +318,7 @@ it("a page has at most 5,000 files, read in steps of 500, and a search 100 of ea
   pretendFiles(1_001);
   const limits = () =>
     jest
-      .mocked(Files.prototype.list)
+      .mocked(Objects.prototype.list)
       .mock.calls.splice(0)
       .map(([, { limit }]) => limit);
   await page("many/?limit=1000");

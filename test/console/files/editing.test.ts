@@ -1,4 +1,4 @@
-import { VisibleNames } from "../../../src/access/list-filter.ts";
+import { ListFilter } from "../../../src/access/list-filter.ts";
 import { momentsIn } from "../../../src/console/files/moments.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
 import { stub } from "../../support/fakes/stub.ts";
@@ -84,7 +84,7 @@ test("the history shows a key for a prefix no change outside it", async () => {
 test("changes without a pause are one moment, and the search for moments has an end", async () => {
   const files = [5_000, 1_000, 1_900].map((shownMs) => ({ name: `${shownMs}`, details: { shownMs } }));
   const moments = (next: string | null) =>
-    momentsIn(stub({ list: async () => ({ files, next }) }), new VisibleNames([""]), "docs", "");
+    momentsIn(stub({ list: async () => ({ files, next }) }), new ListFilter([""]), "docs", "");
   expect(await moments(null)).toEqual([
     { atMs: 5_000, names: new Set(["5000"]) },
     { atMs: 1_000, names: new Set(["1000", "1900"]) },

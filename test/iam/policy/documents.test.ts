@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { settingsOfPolicy, statementsOfPolicy } from "../../../src/iam/policy/bucket-policy.ts";
 import { COST_MAX, readPolicy } from "../../../src/iam/policy/document.ts";
-import { evaluate, type Facts } from "../../../src/iam/policy/evaluate.ts";
+import { type ConditionValues, evaluate } from "../../../src/iam/policy/evaluate.ts";
 import { Pattern } from "../../../src/iam/policy/pattern.ts";
 import { allow, deny, forEverybody, policy } from "../../support/access/policies.ts";
 
@@ -42,7 +42,7 @@ test.each([
   expect(() => readPolicy(text, "p")).toThrow(named);
 });
 
-test.each<[object, Facts, boolean]>([
+test.each<[object, ConditionValues, boolean]>([
   [{ StringEquals: { "s3:prefix": "a*" } }, { prefix: "ab" }, false],
   [{ StringLike: { "s3:prefix": ["b", "a*"] } }, { prefix: "ab" }, true],
   [{ StringEquals: { "s3:prefix": "", "s3:delimiter": "/" } }, { delimiter: "/" }, true],

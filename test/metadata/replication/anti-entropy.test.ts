@@ -2,33 +2,39 @@ import type { ClusterView } from "../../../src/cluster/cluster-view.ts";
 import { CaskError } from "../../../src/core/errors.ts";
 import { silentLogger } from "../../../src/core/log.ts";
 import { SeededRandom } from "../../../src/core/random.ts";
-import { Comparison } from "../../../src/metadata/replication/anti-entropy.ts";
-import type { Directory } from "../../../src/metadata/store/metadata-store.ts";
-import { openDirectory } from "../../conformance/directory.ts";
+import { MetadataAntiEntropy } from "../../../src/metadata/replication/anti-entropy.ts";
+import type { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
+import { openMetadataStore } from "../../conformance/directory.ts";
 import { stub } from "../../support/fakes/stub.ts";
 
 /** Two nodes with the same names. `damage` changes a row on the first one, as a disk would. */
 async function setUp(names: readonly string[]) {
-  const [own, other] = [await openDirectory(":memory:"), await openDirectory(":memory:")];
+  const [own, other] = [await openMetadataStore(":memory:"), await openMetadataStore(":memory:")];
   for (const name of names) await other.add("docs", name);
   await own.apply(changesOf(other));
   const log = silentLogger();
   const logged = jest.spyOn(log, "error");
   const asked: number[] = [];
-  const comparisonOf = (directory: Directory, nodes: unknown[]) => {
+  const comparisonOf = (metastore: MetadataStore, nodes: unknown[]) => {
     const view = () => ({ self: "own", nodes }) as unknown as ClusterView;
-    return new Comparison({ directory, agreement: { isReady: true }, view, random: new SeededRandom(1), log });
+    return new MetadataAntiEntropy({
+      metastore,
+      replicator: { isReady: true },
+      view,
+      random: new SeededRandom(1),
+      log,
+    });
   };
   const answering = comparisonOf(other, []);
   const failures: Error[] = [];
-  const compareNames = async (...[compared]: Parameters<Comparison["answer"]>) => {
+  const compareMetadata = async (...[compared]: Parameters<MetadataAntiEntropy["answer"]>) => {
     const failure = failures.pop();
     if (failure) throw failure;
     const answer = await answering.answer(compared);
     asked.push(answer?.length ?? 0);
     return answer;
   };
-  const comparison = comparisonOf(own, [{ uuid: "other", live: true, peer: { member: { compareNames } } }]);
+  const comparison = comparisonOf(own, [{ uuid: "other", live: true, peer: { member: { compareMetadata } } }]);
   const damage = (set: string, name: string) =>
     (own.table as unknown as { run(sql: string, name: string): void }).run(
       `UPDATE versions SET ${set} WHERE name = ?`,
@@ -39,11 +45,11 @@ async function setUp(names: readonly string[]) {
 
 const FLIPPED = "details = replace(details, 'parts', 'partr')";
 
-async function* changesOf(directory: Directory) {
-  yield* directory.changes({});
+async function* changesOf(metastore: MetadataStore) {
+  yield* metastore.changes({});
 }
 
-const idsOf = ({ table }: Directory, names: readonly string[]) => names.map((name) => table.find("docs", name)?.id);
+const idsOf = ({ table }: MetadataStore, names: readonly string[]) => names.map((name) => table.find("docs", name)?.id);
 
 test("names that a disk has damaged are restored from another node, and reported", async () => {
   const names = ["a", "b", "c", "d", "e"];
@@ -64,9 +70,9 @@ test("a list that has lost a row gives no backup until the row is restored", asy
   const { own, comparison } = await setUp(["a", "b"]);
   const { db } = own.table as unknown as { db: { exec(sql: string): void } };
   db.exec("DELETE FROM versions WHERE name = 'a'; UPDATE totals SET files = 2"); // a disk fires no trigger
-  expect(() => [...own.allShown()]).toThrow("damaged");
+  expect(() => [...own.allCurrent()]).toThrow("damaged");
   await comparison.step();
-  expect([...own.allShown()].map(({ name }) => name)).toEqual(["a", "b"]);
+  expect([...own.allCurrent()].map(({ name }) => name)).toEqual(["a", "b"]);
 });
 
 test("a node that can't compare names yet is asked again soon, and that is no failure", async () => {
@@ -97,8 +103,8 @@ test("a long list is compared page by page", async () => {
 
 test("a node whose list is out of date neither asks nor answers", async () => {
   const { own, comparison, asked } = await setUp([]);
-  const options = (comparison as unknown as { options: { agreement: { isReady: boolean } } }).options;
-  options.agreement.isReady = false;
+  const options = (comparison as unknown as { options: { replicator: { isReady: boolean } } }).options;
+  options.replicator.isReady = false;
   expect([await comparison.step(), asked]).toEqual([{ afterMs: expect.any(Number) }, []]);
   const start = { bucket: "", name: "" };
   await expect(comparison.answer({ after: start, until: null, digest: "" })).rejects.toThrow("not complete");
@@ -119,27 +125,27 @@ test.each(["expires_ms = 1", "size = 4", "state = 0", "state = 3"])(
 test("a backup has the same name in each of two buckets", async () => {
   const { own } = await setUp(["a"]);
   await own.add("photos", "a");
-  expect([...own.allShown()].map(({ bucket, name }) => `${bucket}/${name}`)).toEqual(["docs/a", "photos/a"]);
+  expect([...own.allCurrent()].map(({ bucket, name }) => `${bucket}/${name}`)).toEqual(["docs/a", "photos/a"]);
 });
 
 test("continues 50 ms later behind the last name of an answer that may lack the rest, with a random live node", async () => {
   const last = { bucket: "docs", name: "z", details: "{}", series: "unknown", number: 1 };
-  const compareNames = jest.fn().mockResolvedValueOnce(Array(2_000).fill(last)).mockResolvedValue(null);
+  const compareMetadata = jest.fn().mockResolvedValueOnce(Array(2_000).fill(last)).mockResolvedValue(null);
   const nodes = ["a", "b", "c", "own", "dead"].map((uuid) => ({
     uuid,
     live: uuid !== "dead",
-    peer: { member: uuid === "c" ? { compareNames } : {} },
+    peer: { member: uuid === "c" ? { compareMetadata } : {} },
   }));
-  const comparison = new Comparison(
+  const comparison = new MetadataAntiEntropy(
     stub({
-      directory: await openDirectory(":memory:"),
-      agreement: { isReady: true },
+      metastore: await openMetadataStore(":memory:"),
+      replicator: { isReady: true },
       view: () => ({ self: "own", nodes }),
       random: { next: () => 0.9 },
     }),
   );
   expect([await comparison.step(), await comparison.step()]).toEqual([{ afterMs: 50 }, "idle"]);
-  expect(compareNames.mock.lastCall).toMatchObject([{ after: last }]);
+  expect(compareMetadata.mock.lastCall).toMatchObject([{ after: last }]);
 });
 
 test("on a slow disk, it pauses within a page, and still finds only real differences", async () => {

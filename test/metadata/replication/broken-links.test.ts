@@ -42,14 +42,14 @@ test("a node that should not decide, and meets a greater ballot, forwards its co
   const { world, node, links, wait } = await open();
   const forwarded: string[] = [];
   links((from, to, method, isAnswer) => void (method === "decide" && !isAnswer && forwarded.push(from + to)));
-  const members = node(2).agreement["members"];
+  const members = node(2).replicator["members"];
   world.afterWrite = ({ uuid }) => {
-    if (uuid !== "2" || members.ballot.life !== members.life) return;
-    members.note("3", { ...node(3).agreement["members"].header(), ballot: { number: 99, life: "other" } });
+    if (uuid !== "2" || members.ballot.life !== members.incarnation) return;
+    members.note("3", { ...node(3).replicator["members"].header(), ballot: { number: 99, life: "other" } });
   };
   const change = { bucket: "docs", name: "a", expected: "present", id: null, from: "2" };
   const answer = node(2)
-    .agreement.decider.decide(change)
+    .replicator.decider.decide(change)
     .catch(({ code }) => code);
   await wait(11_000);
   expect([await answer, forwarded]).toEqual(["PRECONDITION_FAILED", ["21"]]);
@@ -57,9 +57,9 @@ test("a node that should not decide, and meets a greater ballot, forwards its co
 
 test("retired rows count as settled, and later rows of their series don't", () => {
   const table = openTable(":memory:", "own");
-  table.hide("docs", "old", "1".repeat(32));
-  table.retire("retired-a", table.seen());
-  table.hide("docs", "new", "2".repeat(32));
+  table.putDeleteMarker("docs", "old", "1".repeat(32));
+  table.retire("retired-a", table.versionVector());
+  table.putDeleteMarker("docs", "new", "2".repeat(32));
   const areSettled = (name: string) =>
     [{ name }, { prefix: name }].map((names) => table.areCovered({ bucket: "docs", ...names }, {}));
   expect([areSettled("old"), areSettled("new")]).toEqual([

@@ -1,7 +1,7 @@
 import { silentLogger } from "../../../src/core/log.ts";
 import { SystemRandom } from "../../../src/core/random.ts";
-import { ListToken } from "../../../src/metadata/replication/generation-token.ts";
-import { Directory } from "../../../src/metadata/store/metadata-store.ts";
+import { GenerationToken } from "../../../src/metadata/replication/generation-token.ts";
+import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
 import { openTable } from "../../../src/metadata/store/table.ts";
 import { Steps } from "../../conformance/steps.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
@@ -12,7 +12,7 @@ const parts = { clock: new ManualClock(), random: new SystemRandom(), log: silen
 /** Starts a node on an image of its list. `identity` is what it keeps outside of the list. */
 async function start(identity: { namesToken: string | null }, image?: Uint8Array) {
   const table = openTable(":memory:", parts.random.hex(6), image);
-  const directory = new Directory({ path: ":memory:", ...parts }, table);
+  const metastore = new MetadataStore({ path: ":memory:", ...parts }, table);
   const setNamesToken = async (token: string) => {
     identity.namesToken = token;
   };
@@ -22,48 +22,48 @@ async function start(identity: { namesToken: string | null }, image?: Uint8Array
       return identity.namesToken;
     },
   };
-  const token = new ListToken({ directory, identity: kept, ...parts });
+  const token = new GenerationToken({ metastore, identity: kept, ...parts });
   await token.start();
-  return { table, directory, token };
+  return { table, metastore, token };
 }
 
 it("recognises a list that was put back, and trusts one that was not", async () => {
   const identity = { namesToken: null };
   const first = await start(identity);
-  await first.directory.write("markComplete");
+  await first.metastore.write("markComplete");
   await first.token.stop();
   const backup = first.table.serialize();
   const second = await start(identity, backup);
   expect(second.table.isComplete()).toBe(true);
-  await second.directory.add("docs", "a");
+  await second.metastore.add("docs", "a");
   const killed = second.table.serialize();
   expect((await start({ ...identity }, killed)).table.isComplete()).toBe(true);
   expect((await start({ ...identity }, backup)).table.isComplete()).toBe(false);
 });
 
 it("trusts the list of a node that has no token yet, because an older version of cask ran it", async () => {
-  const { directory, table } = await start({ namesToken: null });
-  await directory.write("markComplete");
+  const { metastore, table } = await start({ namesToken: null });
+  await metastore.write("markComplete");
   expect((await start({ namesToken: null }, table.serialize())).table.isComplete()).toBe(true);
 });
 
 it("recognises a backup that was made before the latest change", async () => {
   const identity = { namesToken: null };
-  const { directory, table } = await start(identity);
-  await directory.write("markComplete");
+  const { metastore, table } = await start(identity);
+  await metastore.write("markComplete");
   await parts.clock.advance(2_000);
   const backup = table.serialize();
-  await directory.add("docs", "a");
+  await metastore.add("docs", "a");
   await new Promise(setImmediate);
   expect((await start({ ...identity }, backup)).table.isComplete()).toBe(false);
 });
 
 it("renews the token at once after a change, then every second while names change, and at the stop", async () => {
   const [clock, log, write, setNamesToken] = [new ManualClock(), spyLog(), jest.fn(), jest.fn()];
-  const directory = { write, onChange: (): void => undefined };
+  const metastore = { write, onChange: (): void => undefined };
   let count = 0;
-  const token = new ListToken(
-    stub({ directory, identity: { namesToken: null, setNamesToken }, random: { hex: () => ++count }, clock, log }),
+  const token = new GenerationToken(
+    stub({ metastore, identity: { namesToken: null, setNamesToken }, random: { hex: () => ++count }, clock, log }),
   );
   await token.start();
   setNamesToken.mockRejectedValueOnce(new Error("full"));
@@ -73,7 +73,7 @@ it("renews the token at once after a change, then every second while names chang
     [0, 5_000, 3],
     [1, 0, 4],
   ] as const) {
-    for (let i = 0; i < changes; i++) directory.onChange();
+    for (let i = 0; i < changes; i++) metastore.onChange();
     await clock.advance(ms);
     expect(count).toBe(expected);
   }
@@ -84,16 +84,16 @@ it("renews the token at once after a change, then every second while names chang
 
 it("saves a token only when the list has it, and ignores changes after the stop", async () => {
   const [steps, clock, log] = [new Steps(), new ManualClock(), spyLog()];
-  const directory = {
+  const metastore = {
     write: (name: string) => steps.take(name, []),
     table: { isComplete: () => true, tokens: () => [] },
     onChange: (): void => undefined,
   };
-  const token = new ListToken(
-    stub({ ...parts, clock, log, directory, identity: { namesToken: "lost", ...steps.slow({ setNamesToken: null }) } }),
+  const token = new GenerationToken(
+    stub({ ...parts, clock, log, metastore, identity: { namesToken: "lost", ...steps.slow({ setNamesToken: null }) } }),
   );
   expect(await steps.of(() => token.start())).toBe("markIncomplete renewToken setNamesToken");
   expect(await steps.of(() => token.stop())).toBe("renewToken setNamesToken");
-  directory.onChange();
+  metastore.onChange();
   expect([clock.pendingTimers, log.warn.mock.calls.length]).toEqual([0, 1]);
 });

@@ -11,7 +11,7 @@ async function withFullDisk() {
     for await (const _part of parts);
     throw new CaskError("NO_SPACE", "the disk is full");
   };
-  const incoming = new IncomingChanges({ directory: { apply, table: {} as never }, onRemoval: () => undefined, clock });
+  const incoming = new IncomingChanges({ metastore: { apply, table: {} as never }, onRemoval: () => undefined, clock });
   const answer = [{ versions: [{ bucket: "docs", name: "a" }], end: {} }] as never;
   await expect(incoming.store("b", (use) => use(answer, () => undefined))).rejects.toThrow("full");
   return { incoming, clock };
@@ -36,7 +36,7 @@ test("forgets it only when its member has failed, and it has all changes of anot
 function receiving(failure?: Error) {
   const [clock, onRemoval] = [new ManualClock(), jest.fn()];
   const apply = (parts: AsyncIterable<unknown>) => listOf(parts).then(() => failure && Promise.reject(failure));
-  const incoming = new IncomingChanges(stub({ directory: { apply, table: {} as never }, onRemoval, clock }));
+  const incoming = new IncomingChanges(stub({ metastore: { apply, table: {} as never }, onRemoval, clock }));
   const receive = (versions: object[]) =>
     incoming.store("b", (use) => use(stub(streamOf({ versions, end: {} })), jest.fn()));
   return { incoming, clock, onRemoval, receive };

@@ -1,7 +1,7 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { Buckets } from "../../../src/buckets/buckets.ts";
 import { keyOfBytes } from "../../../src/core/key.ts";
-import { Files } from "../../../src/objects/objects.ts";
+import { Objects } from "../../../src/objects/objects.ts";
 import { currentSettings } from "../../../src/s3/buckets/buckets.ts";
 import { isPending, stub } from "../../support/fakes/stub.ts";
 import { LinkedNodes } from "../../support/metadata/linked-nodes.ts";
@@ -14,10 +14,10 @@ async function setUp() {
   const network = await LinkedNodes.open(["a", "b", "c"], 2);
   const { clock, directories, agreements } = network;
   for (let i = 0; i < FILES_COUNT; i++) await directories.b.add("docs", `file ${i}`);
-  await agreements.c.hear("all");
+  await agreements.c.pull("all");
   await clock.advance(5_000);
-  const [directory, agreement] = [directories.a, agreements.a];
-  const files = new Files(stub({ directory, agreement, buckets: new Buckets(directory), clock }));
+  const [metastore, replicator] = [directories.a, agreements.a];
+  const objects = new Objects(stub({ metastore, replicator, buckets: new Buckets(metastore), clock }));
   /** The last part of each answer waits until the result is called. */
   const holdBack = () => {
     const last = Promise.withResolvers<void>();
@@ -26,14 +26,14 @@ async function setUp() {
     };
     return last.resolve;
   };
-  return { network, clock, directory, agreement, agreements, files, holdBack };
+  return { network, clock, metastore, replicator, agreements, objects, holdBack };
 }
 
 test.each([
   ["from one member", "", { b: FILES_COUNT, c: 1_000 }, []],
   ["from the next member if the first one fails", "b", { b: FILES_COUNT, c: 1_000 + FILES_COUNT }, ["b"]],
 ])("fetches many names %s", async (_name, failing, expected, silent) => {
-  const { network, directory, agreement } = await setUp();
+  const { network, metastore, replicator } = await setUp();
   const sent: Record<string, number> = {};
   network.send = async function* (parts, uuid) {
     for (const part of parts) {
@@ -43,16 +43,16 @@ test.each([
       yield part;
     }
   };
-  expect(await agreement.hear("all")).toEqual(silent);
+  expect(await replicator.pull("all")).toEqual(silent);
   expect(sent).toEqual(expected);
-  expect(directory.table.totals()).toMatchObject([{ files: FILES_COUNT }]);
-  expect(agreement.mayBeNewer()).toBe(false);
+  expect(metastore.table.totals()).toMatchObject([{ files: FILES_COUNT }]);
+  expect(replicator.mayBeNewer()).toBe(false);
 });
 
 test("changes wait only for the lease of a member that is fetching many names", async () => {
-  const { clock, agreement, agreements, holdBack } = await setUp();
+  const { clock, replicator, agreements, holdBack } = await setUp();
   const release = holdBack();
-  void agreement.hear("all");
+  void replicator.pull("all");
   await clock.advance(2_200);
   expect(agreements.b.isLate(stub({ uuid: "a" }))).toBe(true);
   const written = agreements.b.write({ needs: "nothing" });
@@ -62,34 +62,34 @@ test("changes wait only for the lease of a member that is fetching many names", 
 });
 
 test("requests that no other node answers wait for many names, for 20 seconds", async () => {
-  const { clock, directory, agreement, files, holdBack } = await setUp();
+  const { clock, metastore, replicator, objects, holdBack } = await setUp();
   const release = holdBack();
-  const fetched = agreement.exchange.fetchFrom("b").catch((error) => error.code);
+  const fetched = replicator.exchange.fetchFrom("b").catch((error) => error.code);
   await clock.advance(0);
-  expect([agreement.mayBeNewer(), agreement.isReady]).toEqual([true, false]);
-  const change = () => agreement.write({ needs: "order", store: async () => directory.add("docs", "new") });
+  expect([replicator.mayBeNewer(), replicator.isReady]).toEqual([true, false]);
+  const change = () => replicator.write({ needs: "order", store: async () => metastore.add("docs", "new") });
   const early = change().catch((error) => error.code);
   await clock.advance(23_000);
   expect([await early, await fetched]).toEqual(["DONT_KNOW", "DONT_KNOW"]);
-  const [late, found] = [change(), files.find("docs", "file 1999")];
-  await files.deletedBlobs.assertAllowed(KEY); // blobs don't wait for names
+  const [late, found] = [change(), objects.find("docs", "file 1999")];
+  await objects.deletedBlobs.assertAllowed(KEY); // blobs don't wait for names
   release();
   await clock.advance(3_000);
   expect([await found, await late]).toMatchObject([{ name: "file 1999" }, 3]);
 });
 
 test("neither shows nor removes settings and deletions while it may lack newer ones", async () => {
-  const { network, files } = await setUp();
+  const { network, objects } = await setUp();
   network.apart = "a";
-  const settings = currentSettings({ context: { files }, request: { bucket: "docs" } } as never);
-  const requests = [settings, files.bucketRequests.remove("docs"), files.deletedBlobs.allow(KEY)];
+  const settings = currentSettings({ context: { objects }, request: { bucket: "docs" } } as never);
+  const requests = [settings, objects.bucketRequests.remove("docs"), objects.deletedBlobs.allow(KEY)];
   const reason = { code: expect.stringMatching(/^(DONT_KNOW|TOO_FEW_COPIES)$/) };
   expect(await Promise.allSettled(requests)).toMatchObject(requests.map(() => ({ reason })));
 });
 
 test.each([0, 120])("a change stops waiting for a new node that begins a long fetch after %i ms", async (ms) => {
-  const { network, clock, agreement, agreements, holdBack } = await setUp();
-  await agreement.hear("all");
+  const { network, clock, replicator, agreements, holdBack } = await setUp();
+  await replicator.pull("all");
   await network.round();
   await network.add("new" as never);
   holdBack();
@@ -116,7 +116,7 @@ test("a change waits for the lease that a node may have which has not asked this
 test("a list settles many changes of other names once, and does not search them each time", async () => {
   const { network, clock, agreements } = await setUp();
   network.apart = "a";
-  await agreements.c.hear("all"); // shows that it has caught up
+  await agreements.c.pull("all"); // shows that it has caught up
   await clock.advance(0);
   const announced = jest.spyOn(agreements.c.exchange, "answerAnnouncement");
   const list = () => agreements.b.read(() => "empty", { names: { bucket: "other", prefix: "" } });
@@ -141,7 +141,7 @@ test.each([
   const { agreements, directories, clock } = network;
   await clock.advance(5_000);
   if (isNew) await network.replaceDisk("b");
-  await agreements.a.hear("all");
+  await agreements.a.pull("all");
   for (let i = 0; i < 1_100; i++) await directories.a.add("docs", `file ${i}`);
   const announced = jest.spyOn(agreements.b.exchange, "answerAnnouncement").mockRejectedValue(new Error("busy"));
   const listed = await agreements.a.read(() => "listed", { names: { bucket: "other", prefix: "" } });

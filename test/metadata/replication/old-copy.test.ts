@@ -15,10 +15,10 @@ test.each([
   for (const id of [1, 2]) world.stop(host(id));
   host(1).disk = copy;
   for (const id of [1, 3]) world.start(host(id));
-  const onOldCopy = jest.spyOn(node(1).directory, "onOldCopy");
+  const onOldCopy = jest.spyOn(node(1).metastore, "onOldCopy");
   const whileAway = [(await get(3, "a")).answer, (await get(1, "a")).answer];
   world.start(host(2));
   await wait(5_000);
   expect([...whileAway, (await get(3, "a")).answer]).toEqual(["DONT_KNOW", "DONT_KNOW", "third"]);
-  expect([onOldCopy.mock.calls.length > 0, node(1).agreement.isComplete]).toEqual([true, true]);
+  expect([onOldCopy.mock.calls.length > 0, node(1).replicator.isComplete]).toEqual([true, true]);
 });

@@ -17,7 +17,7 @@ test.each([
   for (const whom of ["quorum", "majority", "keys", "all"] as const) {
     let silent: readonly string[] | undefined;
     void node(1)
-      .agreement.hear(whom)
+      .replicator.pull(whom)
       .then((result) => {
         silent = result;
       });

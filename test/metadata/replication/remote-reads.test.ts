@@ -1,4 +1,4 @@
-import { NamesElsewhere } from "../../../src/metadata/replication/remote-reads.ts";
+import { RemoteReads } from "../../../src/metadata/replication/remote-reads.ts";
 import { answerOf } from "../../../src/objects/lookup.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { isPending, stub } from "../../support/fakes/stub.ts";
@@ -8,13 +8,13 @@ const QUERY = { kind: "file", bucket: "docs", prefix: "a", delimiter: "", from: 
 test("asks three other live nodes from a random one on, each for two seconds", async () => {
   const [clock, asked] = [new ManualClock(), [] as string[]];
   const nodes = ["a", "b", "c", "self", "dead", "d"].map((uuid) => {
-    const askNames = ({ lacksNames }: { lacksNames: boolean }) =>
+    const queryMetadata = ({ lacksNames }: { lacksNames: boolean }) =>
       new Promise(() => asked.push(`${uuid} ${lacksNames}`));
-    return { uuid, live: uuid !== "dead", peer: { member: { askNames } } };
+    return { uuid, live: uuid !== "dead", peer: { member: { queryMetadata } } };
   });
-  const directory = { table: { seen: () => ({}) }, isComplete: false };
-  const answer = new NamesElsewhere(
-    stub({ directory, view: () => ({ nodes, self: "self" }), clock, random: { next: () => 0.5 } }),
+  const metastore = { table: { versionVector: () => ({}) }, isComplete: false };
+  const answer = new RemoteReads(
+    stub({ metastore, view: () => ({ nodes, self: "self" }), clock, random: { next: () => 0.5 } }),
   ).ask(QUERY);
   await clock.advance(6_000);
   expect(asked).toEqual(["c true", "d true", "a true"]);

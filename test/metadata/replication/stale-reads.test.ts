@@ -10,7 +10,7 @@ async function open(nodes: number, quorum: number, staleReads: StaleReads = "aut
     let answer: string | undefined;
     stage
       .node(id)
-      .files.find(BUCKET, name, api)
+      .objects.find(BUCKET, name, api)
       .then(
         ({ isStale }) => {
           answer = isStale ? "stale" : "current";
@@ -40,12 +40,12 @@ test.each<[StaleReads, string, string]>([
   expect([await find(3, "s3"), await find(3, "other")]).toEqual([s3, other]);
   // Never that a name is absent, nor a list, nor a change.
   expect([await find(3, "other", "b"), (await list(3, "a")).answer]).toEqual(["DONT_KNOW", "DONT_KNOW"]);
-  expect([(await put(3, "a", "v2")).answer, node(3).files.current(BUCKET, "a")?.details.etag]).toEqual([
+  expect([(await put(3, "a", "v2")).answer, node(3).objects.current(BUCKET, "a")?.details.etag]).toEqual([
     "TOO_FEW_COPIES",
     "v1",
   ]);
   const count = [s3, other].filter((answer) => answer === "stale").length;
-  expect(node(3).files.status()).toMatchObject({ cut_off: true, stale_reads: count, serves_stale: count > 0 });
+  expect(node(3).objects.status()).toMatchObject({ cut_off: true, stale_reads: count, serves_stale: count > 0 });
 });
 
 test("a node that knows that it is cut off does not wait again, and is current once it is back", async () => {
@@ -131,12 +131,12 @@ test("names reach a node that missed them without any client", async () => {
   await wait(15_000);
   heal();
   await wait(61_000);
-  expect(node(3).files.current(BUCKET, "b")).not.toBeNull();
+  expect(node(3).objects.current(BUCKET, "b")).not.toBeNull();
 });
 
 test("changes don't wait for the lease of a node that has stopped", async () => {
   const { world, host, node, wait, put } = await open(3, 2);
-  void node(3).agreement.exchange.leave();
+  void node(3).replicator.exchange.leave();
   await wait(20);
   world.stop(host(3));
   expect((await put(1, "a", "v2")).ms).toBeLessThan(100);
@@ -159,7 +159,7 @@ test("with a quorum of 2 of 3, S3 gets no stale answer at the moment at which a 
   await put(1, "a", "v2");
   await get(3, "a");
   // as after an answer that came too late for the fetch of this read
-  const link = node(3).agreement.exchange.link("1");
+  const link = node(3).replicator.exchange.link("1");
   const sent = await get(3, "a", 50);
   Object.assign(link, { answeredMs: node(3).process.nowMs(), failure: undefined });
   await wait(100);

@@ -1,30 +1,30 @@
-import type { FileDetails } from "../../../src/metadata/object-version.ts";
+import type { ObjectDetails } from "../../../src/metadata/object-version.ts";
 import {
   idAt,
   isIntact,
   joined,
   publishedIn,
+  publishedMsOf,
   restamped,
-  shownMsOf,
   stamped,
 } from "../../../src/metadata/store/codec.ts";
 
 const ROW = { id: `${idAt(255)}ffff`, bucket: "docs", name: "a", expires_ms: null, size: 1, details: "{}" };
-const rowWith = (facts: Partial<FileDetails>) => ({ ...ROW, details: restamped(ROW, facts) });
+const rowWith = (facts: Partial<ObjectDetails>) => ({ ...ROW, details: restamped(ROW, facts) });
 
 test("the checksum of a row covers each column", () => {
   const row = { ...ROW, details: stamped({ ...ROW, expiresMs: null, sizeBytes: 1 }, 7) };
-  expect([isIntact(row), shownMsOf(publishedIn(row))]).toEqual([true, 7]);
+  expect([isIntact(row), publishedMsOf(publishedIn(row))]).toEqual([true, 7]);
   for (const column of ["id", "bucket", "name", "expires_ms", "size"])
     expect(isIntact({ ...row, [column]: 2 })).toBe(false);
   expect(isIntact({ ...row, details: row.details.replace("7", "8") })).toBe(false);
 });
 
 test("a row of an older version is intact, and has the time of its id", () => {
-  expect([isIntact(ROW), shownMsOf(publishedIn(ROW)), idAt(-1)]).toEqual([true, 255, "000000000000"]);
+  expect([isIntact(ROW), publishedMsOf(publishedIn(ROW)), idAt(-1)]).toEqual([true, 255, "000000000000"]);
 });
 
-test.each<[Partial<FileDetails>, Partial<FileDetails>, object]>([
+test.each<[Partial<ObjectDetails>, Partial<ObjectDetails>, object]>([
   [{ usedMs: 5 }, { usedMs: 9 }, { usedMs: 9 }],
   [{ acl: "public-read" }, { acl: "private", setMs: { acl: 1 } }, { acl: "private", usedMs: undefined }],
   [{ acl: "public-read" }, { acl: "private" }, { acl: "public-read" }],

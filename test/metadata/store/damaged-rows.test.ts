@@ -1,20 +1,20 @@
 import type { DatabaseSync } from "node:sqlite";
 import { silentLogger } from "../../../src/core/log.ts";
-import { Comparison } from "../../../src/metadata/replication/anti-entropy.ts";
+import { MetadataAntiEntropy } from "../../../src/metadata/replication/anti-entropy.ts";
 import { markerOf } from "../../../src/metadata/store/changes.ts";
 import { idAt } from "../../../src/metadata/store/codec.ts";
-import { Directory } from "../../../src/metadata/store/metadata-store.ts";
-import { type DirectoryTable, openTable } from "../../../src/metadata/store/table.ts";
+import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
+import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import type { ChangesEnd, VersionRecord } from "../../../src/peer/replication-protocol.ts";
 import { stub } from "../../support/fakes/stub.ts";
 
 const idOf = (ms: number) => idAt(ms).padEnd(32, "0");
 const [A, B] = [idOf(1), idOf(2)];
-const exec = (table: DirectoryTable, sql: string) => (table as unknown as { db: DatabaseSync }).db.exec(sql);
-const shown = (table: DirectoryTable) => table.list("docs", { limit: 9 }).files.map(({ id }) => id);
+const exec = (table: MetadataTable, sql: string) => (table as unknown as { db: DatabaseSync }).db.exec(sql);
+const shown = (table: MetadataTable) => table.list("docs", { limit: 9 }).files.map(({ id }) => id);
 
 /** Has the files "a" and "b", of 10 bytes each. */
-function filled(): DirectoryTable {
+function filled(): MetadataTable {
   const table = openTable(":memory:", "first");
   table.nowMs = 55;
   for (const [name, id] of Object.entries({ a: A, b: B })) {
@@ -26,15 +26,15 @@ function filled(): DirectoryTable {
 }
 
 /** Returns the table after a restart, with other bytes in its file. Triggers and indexes don't notice that. */
-function damaged(table: DirectoryTable, from: string, to: string): DirectoryTable {
+function damaged(table: MetadataTable, from: string, to: string): MetadataTable {
   const image = Buffer.from(table.serialize()).toString("latin1");
   expect(image).toContain(from);
   return openTable(":memory:", "restarted", Buffer.from(image.replaceAll(from, to), "latin1"));
 }
 
 /** `damage` changes the record of "a". */
-function fetch(from: DirectoryTable, to = openTable(":memory:", "new"), damage: Partial<VersionRecord> = {}) {
-  for (const { versions, end } of from.answer(to.seen(), 0)) {
+function fetch(from: MetadataTable, to = openTable(":memory:", "new"), damage: Partial<VersionRecord> = {}) {
+  for (const { versions, end } of from.answer(to.versionVector(), 0)) {
     const sent = versions.map((version) => (version.id === A ? { ...version, ...damage } : version));
     to.transaction(() => to.apply(1, sent, end as ChangesEnd));
   }
@@ -44,7 +44,7 @@ function fetch(from: DirectoryTable, to = openTable(":memory:", "new"), damage: 
 describe("malformed JSON", () => {
   const malformed = () => damaged(filled(), '"key":"key-a"', '"key";"key-a"');
 
-  test.each<[string, (table: DirectoryTable) => unknown]>([
+  test.each<[string, (table: MetadataTable) => unknown]>([
     ["a lookup", (table) => table.find("docs", "a")],
     ["a list", (table) => table.list("docs", { limit: 9, withParts: true })],
     ["a deletion", (table) => table.transaction(() => table.end(A))],
@@ -113,13 +113,13 @@ describe("a row with a wrong checksum", () => {
   test("gets no new facts", () => {
     const table = damaged(filled(), "key-a", "key-c");
     table.use(new Map([[A, 99]]));
-    expect([table.setFacts(A, { acl: "private" }), table.matchesChecksum(A)]).toEqual([false, false]);
+    expect([table.setAttributes(A, { acl: "private" }), table.matchesChecksum(A)]).toEqual([false, false]);
   });
 
   test("is replaced by that of a node with new facts", () => {
     const other = filled();
     const table = damaged(other, "key-a", "key-c");
-    other.setFacts(A, { acl: "private" });
+    other.setAttributes(A, { acl: "private" });
     expect(fetch(other, table).find("docs", "a")?.details).toEqual(other.find("docs", "a")?.details);
   });
 
@@ -157,14 +157,20 @@ describe("a row with a wrong checksum", () => {
   test.each(['"key":"key-c"', '"key";"key-a"'])(
     "is restored from a third node if it came from the second: %s",
     async (to) => {
-      const comparisonOf = (table: DirectoryTable, others: readonly Comparison[] = []) => {
+      const comparisonOf = (table: MetadataTable, others: readonly MetadataAntiEntropy[] = []) => {
         const nodes = others.map((other, i) => {
-          const compareNames = async (compared: Parameters<Comparison["answer"]>[0]) => other.answer(compared);
-          return { uuid: `${i}`, live: true, peer: { member: { compareNames } } };
+          const compareMetadata = async (compared: Parameters<MetadataAntiEntropy["answer"]>[0]) =>
+            other.answer(compared);
+          return { uuid: `${i}`, live: true, peer: { member: { compareMetadata } } };
         });
-        const directory = new Directory(stub({ path: ":memory:", clock: { wallMs: () => 0, nowMs: () => 0 } }), table);
+        const metastore = new MetadataStore(
+          stub({ path: ":memory:", clock: { wallMs: () => 0, nowMs: () => 0 } }),
+          table,
+        );
         const [view, random] = [() => ({ self: "own", nodes }), { next: () => 0 }];
-        return new Comparison(stub({ directory, agreement: { isReady: true }, view, random, log: silentLogger() }));
+        return new MetadataAntiEntropy(
+          stub({ metastore, replicator: { isReady: true }, view, random, log: silentLogger() }),
+        );
       };
       const second = damaged(filled(), '"key":"key-a"', to);
       const table = fetch(second);

@@ -4,7 +4,7 @@ import { Expiry, endExpired } from "../../../src/buckets/expiry.ts";
 import { silentLogger } from "../../../src/core/log.ts";
 import { SystemRandom } from "../../../src/core/random.ts";
 import { SYSTEM_BUCKET } from "../../../src/metadata/object-version.ts";
-import { Directory } from "../../../src/metadata/store/metadata-store.ts";
+import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
 import { partPrefix, UNFINISHED } from "../../../src/metadata/store/schema.ts";
 import { openTable } from "../../../src/metadata/store/table.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
@@ -13,15 +13,20 @@ import { stub } from "../../support/fakes/stub.ts";
 /** A bucket with 500 expired files. Other nodes need `spreadMs` for each step. */
 async function expiredFiles(spreadMs = 0) {
   const clock = new ManualClock();
-  const directory = await Directory.open({ path: ":memory:", clock, random: new SystemRandom(), log: silentLogger() });
-  const buckets = new Buckets(directory);
+  const metastore = await MetadataStore.open({
+    path: ":memory:",
+    clock,
+    random: new SystemRandom(),
+    log: silentLogger(),
+  });
+  const buckets = new Buckets(metastore);
   await buckets.set("docs", { ttlSeconds: 60 });
-  for (let i = 0; i < 500; i++) await directory.add("docs", `file ${i}`);
+  for (let i = 0; i < 500; i++) await metastore.add("docs", `file ${i}`);
   await clock.advance(120_000);
-  const agreement = { write: () => clock.advance(spreadMs) } as never;
+  const replicator = { write: () => clock.advance(spreadMs) } as never;
   return {
-    directory,
-    end: (ttlSeconds: number | null) => endExpired({ directory, buckets, agreement, clock }, "docs", ttlSeconds),
+    metastore,
+    end: (ttlSeconds: number | null) => endExpired({ metastore, buckets, replicator, clock }, "docs", ttlSeconds),
     left: () => buckets.totals()[0]?.files ?? 0,
   };
 }
@@ -45,26 +50,26 @@ test("refuses to remove a ttl after 20 seconds of work, which the next request c
 });
 
 test("lists a file as deleted while its deletion waits for a node that is down", async () => {
-  const { directory } = await expiredFiles();
-  await directory.write("hide", "docs", "file 7", directory.newId());
-  expect(directory.table.listDeleted("docs", { limit: 10 }).files).toMatchObject([{ name: "file 7" }]);
+  const { metastore } = await expiredFiles();
+  await metastore.write("putDeleteMarker", "docs", "file 7", metastore.newId());
+  expect(metastore.table.listDeleted("docs", { limit: 10 }).files).toMatchObject([{ name: "file 7" }]);
 });
 
 test("ends files whose ids a wrong clock has moved into the future", async () => {
-  const { directory, end, left } = await expiredFiles();
-  await directory.write("hide", "other", "name", "0f".padEnd(32, "0"));
-  await directory.add("docs", "with a later id");
+  const { metastore, end, left } = await expiredFiles();
+  await metastore.write("putDeleteMarker", "other", "name", "0f".padEnd(32, "0"));
+  await metastore.add("docs", "with a later id");
   await end(null);
   expect(left()).toBe(0);
 });
 
 test("does not date a file by the id of an upload that failed", async () => {
-  const { directory } = await expiredFiles();
+  const { metastore } = await expiredFiles();
   const id = "0f".padEnd(32, "0");
-  await directory.write("begin", { id, bucket: "docs", name: "a", expiresMs: null, sizeBytes: 0, details: "{}" });
-  await directory.write("abandon", id);
-  await directory.add("docs", "a");
-  expect(directory.find("docs", "a")?.details.shownMs).toBe(directory.clock.wallMs());
+  await metastore.write("begin", { id, bucket: "docs", name: "a", expiresMs: null, sizeBytes: 0, details: "{}" });
+  await metastore.write("abandon", id);
+  await metastore.add("docs", "a");
+  expect(metastore.find("docs", "a")?.details.shownMs).toBe(metastore.clock.wallMs());
 });
 
 test("a file is over at its millisecond, and a rule of an older version spares older files", () => {
@@ -77,15 +82,15 @@ test("a file is over at its millisecond, and a rule of an older version spares o
 });
 
 /** Changes a row as a failing disk would. */
-function damage({ table }: Directory, name: string, from: string, to: string): void {
+function damage({ table }: MetadataStore, name: string, from: string, to: string): void {
   const sql = "UPDATE versions SET details = replace(details, ?, ?) WHERE name = ?";
   (table as unknown as { db: DatabaseSync }).db.prepare(sql).run(from, to, name);
 }
 
 test("ends the expired files behind one whose time is damaged", async () => {
-  const { directory, end, left } = await expiredFiles();
-  await directory.add("docs", "new");
-  damage(directory, "new", '"modifiedMs":0', '"modifiedMs":-1');
+  const { metastore, end, left } = await expiredFiles();
+  await metastore.add("docs", "new");
+  damage(metastore, "new", '"modifiedMs":0', '"modifiedMs":-1');
   await end(null);
   expect(left()).toBe(1);
 });
@@ -93,22 +98,22 @@ test("ends the expired files behind one whose time is damaged", async () => {
 test.each(["buckets/docs", "bucket-ttl/docs", "bucket-max-bytes/docs"])(
   "applies no rule that deletes files while the row %s is damaged",
   async (name) => {
-    const { directory } = await expiredFiles();
-    const [buckets, rules] = [new Buckets(directory), { ttlSeconds: 9_000, maxBytes: 9_000 }];
+    const { metastore } = await expiredFiles();
+    const [buckets, rules] = [new Buckets(metastore), { ttlSeconds: 9_000, maxBytes: 9_000 }];
     await buckets.set("docs", rules);
-    const intact = [...directory.table.changes({})].filter((row) => row.name === name && row.state === "live");
-    damage(directory, name, ":9000", ":1000");
+    const intact = [...metastore.table.changes({})].filter((row) => row.name === name && row.state === "live");
+    damage(metastore, name, ":9000", ":1000");
     expect(buckets.settings("docs")).toMatchObject({ ttlSeconds: null, maxBytes: null });
-    await directory.write("restoreDamaged", intact);
+    await metastore.write("restoreDamaged", intact);
     expect(buckets.settings("docs")).toMatchObject(rules);
   },
 );
 
 test("does not copy a damaged setting into a new row", async () => {
-  const { directory } = await expiredFiles();
-  damage(directory, "bucket-ttl/docs", ":60", ":20");
-  await new Buckets(directory).set("docs", { cors: [] });
-  const { details } = directory.find(SYSTEM_BUCKET, "buckets/docs")!;
+  const { metastore } = await expiredFiles();
+  damage(metastore, "bucket-ttl/docs", ":60", ":20");
+  await new Buckets(metastore).set("docs", { cors: [] });
+  const { details } = metastore.find(SYSTEM_BUCKET, "buckets/docs")!;
   expect(JSON.parse(details.metadata["settings"]!)).toMatchObject({ ttlSeconds: 60 });
 });
 
@@ -125,7 +130,7 @@ test.each([
   table.publish("01");
   table.remove("docs", "a");
   table.nowMs += ageMs;
-  const settled = { own: table.seen()["own"]! + more, other: 100 };
+  const settled = { own: table.versionVector()["own"]! + more, other: 100 };
   expect(table.beginRemoval(table.nowMs, 10, 0, settled)).toHaveLength(does === "removes" ? 1 : 0);
 });
 
@@ -150,19 +155,19 @@ test("keeps the parts of an aborted upload until no member can have completed it
     details,
   });
   table.publish("02");
-  const beforeAbort = table.seen();
+  const beforeAbort = table.versionVector();
   table.endAll([id]);
   table.nowMs += 30 * 86_400_000;
   expect(table.beginRemoval(table.nowMs, 10, 0, beforeAbort)).toEqual([]);
-  expect(table.beginRemoval(table.nowMs, 10, 0, table.seen())).toHaveLength(2);
+  expect(table.beginRemoval(table.nowMs, 10, 0, table.versionVector())).toHaveLength(2);
   expect([...table.deletedBlobs()]).toEqual([key]);
 });
 
 test("reports damaged settings, and replaces them only with new rules", async () => {
-  const { directory } = await expiredFiles();
+  const { metastore } = await expiredFiles();
   const error = jest.fn();
-  const buckets = new Buckets(directory, stub({ error }));
-  damage(directory, "buckets/docs", ":60", ":20");
+  const buckets = new Buckets(metastore, stub({ error }));
+  damage(metastore, "buckets/docs", ":60", ":20");
   for (const some of [{ cors: [] }, { ttlSeconds: 5 }, { maxBytes: 5 }]) {
     await expect(buckets.set("docs", some)).rejects.toMatchObject({ code: "DONT_KNOW" });
   }

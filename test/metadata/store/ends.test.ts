@@ -1,5 +1,5 @@
 import type { NewVersion } from "../../../src/metadata/store/schema.ts";
-import { type DirectoryTable, openTable } from "../../../src/metadata/store/table.ts";
+import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import { amend, amended } from "../../../src/metadata/store/versions/amendments.ts";
 import { WRITES } from "../../../src/metadata/store/writes.ts";
 import { stub } from "../../support/fakes/stub.ts";
@@ -10,14 +10,14 @@ function tableAt(series: string, nowMs: number) {
   return Object.assign(openTable(":memory:", series), { nowMs });
 }
 
-function publish(table: DirectoryTable, details = {}): void {
+function publish(table: MetadataTable, details = {}): void {
   const text = JSON.stringify({ parts: [], ...details });
   table.begin({ id: ID, bucket: "docs", name: "a", expiresMs: null, sizeBytes: 1, details: text });
   table.publish(ID);
 }
 
-function send(from: DirectoryTable, to: DirectoryTable): void {
-  to.apply(1, [...from.changes(to.seen())], stub({ seen: from.seen(), purged: {} }));
+function send(from: MetadataTable, to: MetadataTable): void {
+  to.apply(1, [...from.changes(to.versionVector())], stub({ seen: from.versionVector(), purged: {} }));
 }
 
 test("only the begin of an upload and the settled vector are stored without a sync", () => {

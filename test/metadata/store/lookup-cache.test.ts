@@ -1,12 +1,12 @@
-import type { FileVersion } from "../../../src/metadata/object-version.ts";
-import { RecentNames } from "../../../src/metadata/store/writer/lookup-cache.ts";
+import type { ObjectVersion } from "../../../src/metadata/object-version.ts";
+import { LookupCache } from "../../../src/metadata/store/writer/lookup-cache.ts";
 import type { TableCall } from "../../../src/metadata/store/writer/thread.ts";
 import { stub } from "../../support/fakes/stub.ts";
 
 function setUp() {
-  const recent = new RecentNames();
+  const recent = new LookupCache();
   let reads = 0;
-  const table = { find: () => ({ id: String(++reads), details: { parts: [] } }) as unknown as FileVersion };
+  const table = { find: () => ({ id: String(++reads), details: { parts: [] } }) as unknown as ObjectVersion };
   return { recent, find: (bucket = "docs", name = "a") => recent.find(table, bucket, name)?.id };
 }
 
@@ -30,7 +30,7 @@ test.each([
   [99, 2_000],
   [100, 1_000],
 ])("remembers files with %i parts up to a number of %i", (parts, count) => {
-  const [recent, details] = [new RecentNames(), { parts: Array(parts) }];
+  const [recent, details] = [new LookupCache(), { parts: Array(parts) }];
   const find = (name: number) => recent.find({ find: () => stub({ details }) }, "docs", `${name}`);
   const [first, second] = Array.from({ length: count + 1 }, (_, i) => find(i));
   expect([find(1) === second, find(0) === first]).toEqual([true, false]);

@@ -2,16 +2,16 @@ import { beginSlice } from "../../../src/core/async/slice.ts";
 import { SeededRandom } from "../../../src/core/random.ts";
 import type { ListOptions } from "../../../src/metadata/store/lists.ts";
 import { allPages, inSteps, sumInSteps } from "../../../src/metadata/store/steps.ts";
-import { type DirectoryTable, openTable } from "../../../src/metadata/store/table.ts";
+import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import { listOf } from "../../conformance/steps.ts";
 
 let nowMs = 1_000;
-const newId = (table: DirectoryTable) => {
+const newId = (table: MetadataTable) => {
   table.nowMs = ++nowMs;
   return nowMs.toString(16).padStart(12, "0").padEnd(32, "0");
 };
 
-function put(table: DirectoryTable, name: string, more = {}, bucket = "docs"): string {
+function put(table: MetadataTable, name: string, more = {}, bucket = "docs"): string {
   const id = newId(table);
   table.publish(id, {
     id,
@@ -24,7 +24,7 @@ function put(table: DirectoryTable, name: string, more = {}, bucket = "docs"): s
   return id;
 }
 
-function tableWith(series: string, count: number, more = {}): DirectoryTable {
+function tableWith(series: string, count: number, more = {}): MetadataTable {
   const table = openTable(":memory:", series);
   for (let i = 0; i < count; i++) put(table, `${i}`, more);
   return table;
@@ -41,7 +41,7 @@ describe("lists on a slow disk", () => {
     put(table, "bucket-versioning/docs", { metadata: { settings: '{"versioning":"Enabled"}' } }, "");
     for (let i = 0; i < 450; i++) {
       const name = `${below(20)}${["", "/a", "/b"][below(3)]}`;
-      if (below(3) === 0) table.hide("docs", name, newId(table));
+      if (below(3) === 0) table.putDeleteMarker("docs", name, newId(table));
       else put(table, name);
     }
     for (const kind of ["list", "listVersions", "listDeleted", "listReplaced"] as const) {
@@ -73,8 +73,8 @@ describe("lists on a slow disk", () => {
 });
 
 describe("a long answer", () => {
-  function fetch(from: DirectoryTable, to: DirectoryTable): void {
-    for (const { versions, end } of from.answer(to.seen(), 0)) {
+  function fetch(from: MetadataTable, to: MetadataTable): void {
+    for (const { versions, end } of from.answer(to.versionVector(), 0)) {
       to.transaction(() => (end ? to.apply(1, versions, end) : to.stage(1, versions)));
     }
     expect(to.all("SELECT 1 FROM staged UNION ALL SELECT 1 FROM scratch")).toEqual([]);
@@ -92,7 +92,7 @@ describe("a long answer", () => {
     const ended = other.liveIds("", 9_999).filter((_id, i) => i % 2 === 0);
     other.endAll(ended);
     other.endRemoval(ended);
-    expect(other.purge(nowMs, other.seen(), 9_999)).toBe(1_200);
+    expect(other.purge(nowMs, other.versionVector(), 9_999)).toBe(1_200);
     const unsent = put(own, "only here");
     fetch(other, own);
     expect(own.liveIds("", 9_999)).toEqual([...other.liveIds("", 9_999), unsent]);

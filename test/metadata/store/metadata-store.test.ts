@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { openTable } from "../../../src/metadata/store/table.ts";
 import { CHANGES_PART_CHARS } from "../../../src/peer/replication-protocol.ts";
-import { directoryConformance, openDirectory } from "../../conformance/directory.ts";
+import { directoryConformance, openMetadataStore } from "../../conformance/directory.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
 /** Repeats work until it succeeds. */
@@ -19,21 +19,21 @@ async function until(work: () => Promise<void>): Promise<void> {
 }
 
 describe("in memory", () => {
-  directoryConformance(() => openDirectory(":memory:"));
+  directoryConformance(() => openMetadataStore(":memory:"));
 
   it("answers other nodes in parts whose lines are not too long", async () => {
-    const directory = await openDirectory(":memory:");
+    const metastore = await openMetadataStore(":memory:");
     const filler = "x".repeat(CHANGES_PART_CHARS / 2);
-    for (const name of ["a", "b", "c", "d", "e"]) await directory.add("docs", name, { filler });
-    expect([...directory.changes({})].map(({ versions }) => versions.length)).toEqual([2, 2, 1]);
+    for (const name of ["a", "b", "c", "d", "e"]) await metastore.add("docs", name, { filler });
+    expect([...metastore.changes({})].map(({ versions }) => versions.length)).toEqual([2, 2, 1]);
   });
 
   it("has all names after a comparison with all members, until it was put back from a backup", async () => {
-    const directory = await openDirectory(":memory:");
-    const seen = [directory.isComplete];
+    const metastore = await openMetadataStore(":memory:");
+    const seen = [metastore.isComplete];
     for (const name of ["markComplete", "markIncomplete"] as const) {
-      await directory.write(name);
-      seen.push(directory.isComplete);
+      await metastore.write(name);
+      seen.push(metastore.isComplete);
     }
     expect(seen).toEqual([false, true, false]);
   });
@@ -43,21 +43,21 @@ describe("in a file", () => {
   const folders = new TemporaryFolders();
   const newPath = async () => join(await folders.make(), "files.sqlite");
   afterAll(() => folders.removeAll());
-  directoryConformance(async () => openDirectory(await newPath()));
+  directoryConformance(async () => openMetadataStore(await newPath()));
 
   it("keeps what was written, and begins a new series of changes", async () => {
     const path = await newPath();
     for (const name of ["a", "b"]) {
-      const directory = await openDirectory(path);
-      const version = { id: directory.newId(), bucket: "docs", name, expiresMs: null, sizeBytes: 0, details: "{}" };
-      await directory.write("begin", version);
-      await directory.write("publish", version.id);
-      await directory.close();
+      const metastore = await openMetadataStore(path);
+      const version = { id: metastore.newId(), bucket: "docs", name, expiresMs: null, sizeBytes: 0, details: "{}" };
+      await metastore.write("begin", version);
+      await metastore.write("publish", version.id);
+      await metastore.close();
     }
-    const directory = await openDirectory(path);
-    expect(directory.table.list("docs", { limit: 9 }).files.map(({ name }) => name)).toEqual(["a", "b"]);
-    expect(Object.values(directory.table.seen())).toEqual([2, 2]);
-    await directory.close();
+    const metastore = await openMetadataStore(path);
+    expect(metastore.table.list("docs", { limit: 9 }).files.map(({ name }) => name)).toEqual(["a", "b"]);
+    expect(Object.values(metastore.table.versionVector())).toEqual([2, 2]);
+    await metastore.close();
   });
 
   it("lets macOS write changes to the disk itself", async () => {
@@ -69,34 +69,34 @@ describe("in a file", () => {
   it("renames a damaged file and begins again", async () => {
     const path = await newPath();
     writeFileSync(path, "not a database, but long enough to look like one ".repeat(100));
-    const directory = await openDirectory(path);
-    expect(directory.table.buckets()).toEqual([]);
-    await directory.close();
+    const metastore = await openMetadataStore(path);
+    expect(metastore.table.buckets()).toEqual([]);
+    await metastore.close();
   });
 
   it("acknowledges no change after its file was replaced by a copy", async () => {
     const path = await newPath();
-    const directory = await openDirectory(path);
-    await directory.add("docs", "a");
+    const metastore = await openMetadataStore(path);
+    await metastore.add("docs", "a");
     cpSync(path, `${path}.copy`);
     rmSync(path);
     cpSync(`${path}.copy`, path);
-    await expect(directory.write("remove", "docs", "a")).rejects.toMatchObject({
+    await expect(metastore.write("remove", "docs", "a")).rejects.toMatchObject({
       code: "STORAGE_FAILED",
       message: expect.stringContaining("deleted or replaced while the node was running: restart the node"),
     });
-    await directory.close();
+    await metastore.close();
   });
 
   it("writes its content again after its file was deleted", async () => {
     const path = await newPath();
-    const directory = await openDirectory(path);
-    await directory.add("docs", "a");
+    const metastore = await openMetadataStore(path);
+    await metastore.add("docs", "a");
     for (const end of ["", "-wal", "-shm"]) rmSync(path + end);
-    await expect(directory.add("docs", "b")).rejects.toMatchObject({ code: "STORAGE_FAILED" });
-    await until(() => directory.add("docs", "c"));
-    await directory.close();
-    const again = await openDirectory(path);
+    await expect(metastore.add("docs", "b")).rejects.toMatchObject({ code: "STORAGE_FAILED" });
+    await until(() => metastore.add("docs", "c"));
+    await metastore.close();
+    const again = await openMetadataStore(path);
     expect(again.table.find("docs", "a")).not.toBeNull();
     expect(again.table.find("docs", "c")).not.toBeNull();
     await again.close();
@@ -104,15 +104,15 @@ describe("in a file", () => {
 
   it("begins again if its file is damaged and other nodes have the names", async () => {
     const path = await newPath();
-    const directory = await openDirectory(path);
-    for (let i = 0; i < 200; i++) await directory.add("docs", `file ${i}`);
-    await directory.write("markComplete");
-    await directory.close();
+    const metastore = await openMetadataStore(path);
+    for (let i = 0; i < 200; i++) await metastore.add("docs", `file ${i}`);
+    await metastore.write("markComplete");
+    await metastore.close();
     openTable(path, "checkpoint").close(); // moves all pages from the log into the file
     const bytes = readFileSync(path);
     const pageOfRows = Math.floor(bytes.lastIndexOf('"sum":') / 4_096) * 4_096;
     writeFileSync(path, bytes.fill(0, pageOfRows, pageOfRows + 4_096));
-    const damaged = await openDirectory(path);
+    const damaged = await openMetadataStore(path);
     damaged.clock.view = () => ({ self: "a", joined: true, nodes: [{ uuid: "a" }, { uuid: "b" }] }) as never;
     const readAll = () => [...damaged.changes({})];
     expect(readAll).toThrow("is damaged on this node");
@@ -125,15 +125,15 @@ describe("in a file", () => {
 
   it("sends no list to a node that would delete files which are missing by damage", async () => {
     const path = await newPath();
-    const directory = await openDirectory(path);
-    for (const name of ["a", "b"]) await directory.add("docs", name);
+    const metastore = await openMetadataStore(path);
+    for (const name of ["a", "b"]) await metastore.add("docs", name);
     const disk = new DatabaseSync(path);
     disk.exec("UPDATE series SET purged = 1");
-    expect([...directory.changes({})].flatMap(({ versions }) => versions)).toHaveLength(2);
+    expect([...metastore.changes({})].flatMap(({ versions }) => versions)).toHaveLength(2);
     disk.exec("DELETE FROM versions WHERE name = 'a'");
     disk.close();
-    expect(() => [...directory.changes({})]).toThrow("the list of names is damaged");
-    await directory.close();
+    expect(() => [...metastore.changes({})]).toThrow("the list of names is damaged");
+    await metastore.close();
   });
 
   it("does not open a file that a later version of cask wrote", async () => {
@@ -141,10 +141,10 @@ describe("in a file", () => {
     const later = new DatabaseSync(path);
     later.exec("PRAGMA user_version = 4");
     later.close();
-    await expect(openDirectory(path)).rejects.toThrow("a later version of cask wrote it");
+    await expect(openMetadataStore(path)).rejects.toThrow("a later version of cask wrote it");
   });
 
   it("rejects if the folder is missing", async () => {
-    await expect(openDirectory(join(await newPath(), "x"))).rejects.toMatchObject({ code: "STORAGE_FAILED" });
+    await expect(openMetadataStore(join(await newPath(), "x"))).rejects.toMatchObject({ code: "STORAGE_FAILED" });
   });
 });

@@ -1,11 +1,11 @@
 import { Thread } from "../../../src/core/threads/thread.ts";
 import type { TableCall } from "../../../src/metadata/store/writer/thread.ts";
-import { DirectoryThread, type TableCalls } from "../../../src/metadata/store/writer/thread.ts";
+import { type TableCalls, WriterThread } from "../../../src/metadata/store/writer/thread.ts";
 
 afterEach(() => jest.restoreAllMocks());
 
 test("syncs every change of the list, except the note that an upload has begun", async () => {
-  const writer = await DirectoryThread.start(":memory:", "series");
+  const writer = await WriterThread.start(":memory:", "series");
   const ask = jest.spyOn(Thread.prototype, "ask");
   const version = { id: "01", bucket: "docs", name: "a", expiresMs: null, sizeBytes: 0, details: "{}" };
   await writer.call({ name: "note", args: [version], nowMs: 1, isCertain: true });
@@ -21,7 +21,7 @@ test("syncs every change of the list, except the note that an upload has begun",
 const callOf = (name: TableCall["name"], ...args: unknown[]) => ({ name, args, nowMs: 1, isCertain: true });
 
 test("up to 1,000 calls share a sync, one that fails takes no other with it, and all end before the thread", async () => {
-  const writer = await DirectoryThread.start(":memory:", "series");
+  const writer = await WriterThread.start(":memory:", "series");
   const [ask, close] = [jest.spyOn(Thread.prototype, "ask"), jest.spyOn(Thread.prototype, "close")];
   ask.mockRejectedValueOnce(new Error("crashed"));
   await expect(writer.call(callOf("end", "a"))).rejects.toMatchObject({

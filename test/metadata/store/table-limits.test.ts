@@ -1,12 +1,12 @@
 import { keyOfBytes } from "../../../src/core/key.ts";
 import { after } from "../../../src/metadata/store/lists.ts";
 import { type NewVersion, UNFINISHED } from "../../../src/metadata/store/schema.ts";
-import { type DirectoryTable, openTable } from "../../../src/metadata/store/table.ts";
+import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import type { VersionRecord } from "../../../src/peer/replication-protocol.ts";
 import { stub } from "../../support/fakes/stub.ts";
 
 const KEY = keyOfBytes(Buffer.from("a"));
-let table: DirectoryTable;
+let table: MetadataTable;
 beforeEach(() => {
   table = openTable(":memory:", "own");
   table.nowMs = 100;
@@ -65,19 +65,19 @@ test("a removed blob is remembered for 90 days, and its version until all member
 });
 
 test("the marker of a deletion ends when all members have seen it", () => {
-  table.hide("docs", "a", "b");
+  table.putDeleteMarker("docs", "a", "b");
   for (const [own, state] of [
     [1, "live"],
     [2, "gone"],
   ] as const) {
-    table.endHidden({ own });
+    table.endDeleteMarkers({ own });
     expect(table.version("b")?.state).toBe(state);
   }
 });
 
 test("changes within one millisecond get ascending times", () => {
   for (const id of "ab") put(id, { name: "a" });
-  expect([..."abb"].map((id) => table.setFacts(id, { acl: "private" }))).toEqual([false, true, true]);
+  expect([..."abb"].map((id) => table.setAttributes(id, { acl: "private" }))).toEqual([false, true, true]);
   expect(table.find("docs", "a")?.details).toMatchObject({ shownMs: 101, setMs: { acl: 101 } });
 });
 
@@ -99,7 +99,7 @@ test("a bucket shrinks exactly to its limit, and its deleted files are listed in
 test("empty files count for backups and for other nodes", () => {
   for (const id of "ab") put(id);
   expect([
-    [...table.allShown()].length,
+    [...table.allCurrent()].length,
     ...table.countChanges("docs", {}),
     ...table.countChanges("docs", { own: 2 }),
   ]).toEqual([2, 2, 1]);
@@ -166,7 +166,7 @@ test("keeps two tokens, and forgets unfinished answers at a start", () => {
   for (const [token, former] of ["a-", "ba", "cb"]) table.renewToken(token!, former!);
   table.stage(1, [{ ...versionFor("a"), state: "live", series: "other", number: 1 }]);
   const restarted = openTable(":memory:", "next", table.serialize());
-  const apply = (at: DirectoryTable) => at.apply(1, [], stub({ seen: {}, purged: {} }));
+  const apply = (at: MetadataTable) => at.apply(1, [], stub({ seen: {}, purged: {} }));
   expect([table.tokens(), apply(restarted), apply(table)]).toEqual([["b", "c"], 0, 1]);
   expect(table["db"].prepare("SELECT * FROM staged").all()).toEqual([]);
   restarted.close();
@@ -181,7 +181,7 @@ test("a version counts as damaged only if the other node's is intact", () => {
   put("a");
   const [theirs] = [...table.changes({})] as [VersionRecord];
   const verdicts = () => [theirs, { ...theirs, sizeBytes: 7 }].map((each) => table.isDamaged(each));
-  table.setFacts("a", { acl: "private" });
+  table.setAttributes("a", { acl: "private" });
   expect(verdicts()).toEqual([false, false]);
   table.end("a");
   expect(verdicts()).toEqual([false, false]);

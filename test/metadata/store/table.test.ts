@@ -1,5 +1,5 @@
 import { idAt } from "../../../src/metadata/store/codec.ts";
-import { type DirectoryTable, openTable } from "../../../src/metadata/store/table.ts";
+import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 
 const idOf = (ms: number) => idAt(ms).padEnd(32, "0");
 const version = (ms: number, name = "a") => ({
@@ -10,7 +10,7 @@ const version = (ms: number, name = "a") => ({
   sizeBytes: 1,
   details: '{"parts":[]}',
 });
-let table: DirectoryTable;
+let table: MetadataTable;
 beforeEach(() => {
   table = openTable(":memory:", "own");
 });
@@ -33,7 +33,7 @@ test("later changes have later times, also if the clock goes back", () => {
   store(1);
   table.nowMs = 50;
   store(2);
-  expect([1, 2, 2].map((ms) => table.setFacts(idOf(ms), { acl: "private" }))).toEqual([false, true, true]);
+  expect([1, 2, 2].map((ms) => table.setAttributes(idOf(ms), { acl: "private" }))).toEqual([false, true, true]);
   expect(table.version(idOf(2))?.details).toMatchObject({ shownMs: 101, setMs: { acl: 51 } });
 });
 

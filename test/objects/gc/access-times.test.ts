@@ -1,8 +1,8 @@
 import { silentLogger } from "../../../src/core/log.ts";
 import { SystemRandom } from "../../../src/core/random.ts";
-import type { FileVersion } from "../../../src/metadata/object-version.ts";
-import { Directory } from "../../../src/metadata/store/metadata-store.ts";
-import { Uses } from "../../../src/objects/gc/access-times.ts";
+import type { ObjectVersion } from "../../../src/metadata/object-version.ts";
+import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
+import { AccessTimes } from "../../../src/objects/gc/access-times.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { spyLog, stub } from "../../support/fakes/stub.ts";
 
@@ -11,30 +11,30 @@ const HOUR_MS = 3_600_000;
 async function setUp(maxBytes: number | null = 1_000) {
   const clock = new ManualClock();
   const parts = { clock, random: new SystemRandom(), log: silentLogger() };
-  const directory = await Directory.open({ path: ":memory:", ...parts });
-  const uses = new Uses({ directory, buckets: { evicts: () => maxBytes !== null }, ...parts });
-  const written = jest.spyOn(directory, "write");
+  const metastore = await MetadataStore.open({ path: ":memory:", ...parts });
+  const accessTimes = new AccessTimes({ metastore, buckets: { evicts: () => maxBytes !== null }, ...parts });
+  const written = jest.spyOn(metastore, "write");
   const put = async (name: string) => {
-    const id = directory.newId();
+    const id = metastore.newId();
     const details = JSON.stringify({ parts: [], modifiedMs: clock.wallMs() });
-    await directory.write("begin", { id, bucket: "cache", name, expiresMs: null, sizeBytes: 10, details });
-    await directory.write("publish", id);
+    await metastore.write("begin", { id, bucket: "cache", name, expiresMs: null, sizeBytes: 10, details });
+    await metastore.write("publish", id);
     await clock.advance(HOUR_MS);
   };
-  const find = (name: string) => directory.table.find("cache", name) as FileVersion;
+  const find = (name: string) => metastore.table.find("cache", name) as ObjectVersion;
   for (const name of ["a", "b", "c", "d"]) await put(name);
   written.mockClear();
-  return { clock, directory, uses, written, find };
+  return { clock, metastore, accessTimes, written, find };
 }
 
 it("keeps a file that is old but in use, with one write for many uses", async () => {
-  const { clock, directory, uses, written, find } = await setUp();
-  for (let i = 0; i < 100; i++) uses.note([find("a")]);
+  const { clock, metastore, accessTimes, written, find } = await setUp();
+  for (let i = 0; i < 100; i++) accessTimes.note([find("a")]);
   await clock.advance(1_000);
-  for (let i = 0; i < 100; i++) uses.note([find("a")]);
+  for (let i = 0; i < 100; i++) accessTimes.note([find("a")]);
   await clock.advance(1_000);
   expect(written.mock.calls.map(([name]) => name)).toEqual(["use"]);
-  await directory.write("shrink", "cache", 20);
+  await metastore.write("shrink", "cache", 20);
   expect([find("a"), find("b"), find("c"), find("d")].map((file) => file?.name)).toEqual([
     "a",
     undefined,
@@ -44,30 +44,31 @@ it("keeps a file that is old but in use, with one write for many uses", async ()
 });
 
 it("writes nothing for a file that was stored or used not long ago", async () => {
-  const { clock, uses, written, find } = await setUp();
-  uses.note([find("d")]);
+  const { clock, accessTimes, written, find } = await setUp();
+  accessTimes.note([find("d")]);
   await clock.advance(1_000);
   expect(written).not.toHaveBeenCalled();
 });
 
 it("writes nothing for a bucket without a limit", async () => {
-  const { clock, uses, written, find } = await setUp(null);
-  uses.note([find("a")]);
+  const { clock, accessTimes, written, find } = await setUp(null);
+  accessTimes.note([find("a")]);
   await clock.advance(1_000);
   expect(written).not.toHaveBeenCalled();
 });
 
 it("lets a file be removed before those that it needs", async () => {
-  const { clock, directory, uses, find } = await setUp();
-  uses.noteNeeded(find("d"), [find("b"), find("c")]);
+  const { clock, metastore, accessTimes, find } = await setUp();
+  accessTimes.noteNeeded(find("d"), [find("b"), find("c")]);
   await clock.advance(1_000);
   expect(find("d").details.usedMs).toBe(find("b").details.modifiedMs);
-  await directory.write("shrink", "cache", 30);
+  await metastore.write("shrink", "cache", 30);
   expect(find("a")).toBeNull();
 });
 
 describe("in a bucket that covers 10 s", () => {
-  const usedAt = (modifiedMs: number, id = "a") => stub<FileVersion>({ id, bucket: "cache", details: { modifiedMs } });
+  const usedAt = (modifiedMs: number, id = "a") =>
+    stub<ObjectVersion>({ id, bucket: "cache", details: { modifiedMs } });
 
   function covering() {
     const [clock, log, write, leastUsedMs] = [
@@ -76,24 +77,24 @@ describe("in a bucket that covers 10 s", () => {
       jest.fn().mockRejectedValue(new Error("full")),
       jest.fn(() => 10_000),
     ];
-    const uses = new Uses(
+    const accessTimes = new AccessTimes(
       stub({
-        directory: { clock, write, table: { leastUsedMs } },
+        metastore: { clock, write, table: { leastUsedMs } },
         buckets: { evicts: () => true },
         clock,
         log,
       }),
     );
-    return { clock, log, write, leastUsedMs, uses };
+    return { clock, log, write, leastUsedMs, accessTimes };
   }
 
   it("writes uses from the older 5 s, and reads the oldest one once a second", async () => {
-    const { clock, log, write, leastUsedMs, uses } = covering();
-    uses.note([usedAt(15_000)]);
-    uses.note([usedAt(15_001, "newer")]);
-    uses.noteNeeded(usedAt(1, "as old"), [usedAt(1)]);
+    const { clock, log, write, leastUsedMs, accessTimes } = covering();
+    accessTimes.note([usedAt(15_000)]);
+    accessTimes.note([usedAt(15_001, "newer")]);
+    accessTimes.noteNeeded(usedAt(1, "as old"), [usedAt(1)]);
     await clock.advance(1_000);
-    uses.note([usedAt(10_000, "b")]);
+    accessTimes.note([usedAt(10_000, "b")]);
     await clock.advance(1_000);
     expect(write.mock.calls).toEqual([
       ["use", new Map([["a", 20_000]])],
@@ -103,8 +104,8 @@ describe("in a bucket that covers 10 s", () => {
   });
 
   it("writes at most 10,000 uses a second", async () => {
-    const { clock, write, uses } = covering();
-    uses.note(Array.from({ length: 10_001 }, (_, i) => usedAt(0, `${i}`)));
+    const { clock, write, accessTimes } = covering();
+    accessTimes.note(Array.from({ length: 10_001 }, (_, i) => usedAt(0, `${i}`)));
     await clock.advance(1_000);
     expect(write.mock.lastCall[1].size).toBe(10_000);
   });

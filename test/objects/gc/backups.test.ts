@@ -1,19 +1,19 @@
 import { silentLogger } from "../../../src/core/log.ts";
 import { SystemRandom } from "../../../src/core/random.ts";
-import { Directory } from "../../../src/metadata/store/metadata-store.ts";
+import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
 import { Backups } from "../../../src/objects/gc/backups.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 
 describe("a backup", () => {
   async function setUp() {
     const clock = new ManualClock(1_000_000);
-    const directory = await Directory.open({
+    const metastore = await MetadataStore.open({
       path: ":memory:",
       clock,
       random: new SystemRandom(),
       log: silentLogger(),
     });
-    return { clock, directory, backups: new Backups(directory) };
+    return { clock, metastore, backups: new Backups(metastore) };
   }
 
   test("is overdue after one and a half intervals", async () => {
@@ -27,13 +27,13 @@ describe("a backup", () => {
   });
 
   test("holds what ended a minute before it, for 15 minutes", async () => {
-    const { clock, directory, backups } = await setUp();
+    const { clock, metastore, backups } = await setUp();
     await backups.hold("a");
     await clock.advance(899_999);
     expect(backups.heldSinceMs()).toBe(940_000);
     await clock.advance(1);
     expect(backups.heldSinceMs()).toBe(Number.POSITIVE_INFINITY);
-    jest.spyOn(directory, "write").mockRejectedValue(new Error("full"));
+    jest.spyOn(metastore, "write").mockRejectedValue(new Error("full"));
     await expect(backups.release("another")).rejects.toThrow("full");
   });
 });

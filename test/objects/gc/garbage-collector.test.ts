@@ -1,7 +1,7 @@
 import { Buckets } from "../../../src/buckets/buckets.ts";
 import type { Key } from "../../../src/core/key.ts";
 import { Backups, HOLD_MS } from "../../../src/objects/gc/backups.ts";
-import { Removal } from "../../../src/objects/gc/garbage-collector.ts";
+import { GarbageCollector } from "../../../src/objects/gc/garbage-collector.ts";
 import { Steps } from "../../conformance/steps.ts";
 import { spyLog, stub } from "../../support/fakes/stub.ts";
 import { LinkedNodes } from "../../support/metadata/linked-nodes.ts";
@@ -13,8 +13,8 @@ const TWO_DAYS_MS = 2 * 86_400_000;
 async function openPair(removeReplica: (key: Key) => Promise<void> = async () => undefined) {
   const network = await LinkedNodes.open(["a", "b"], 1);
   const { clock, parts, directories, agreements } = network;
-  const own = { directory: directories.a, agreement: agreements.a, view: () => network.viewOf("a") };
-  const removal = new Removal({
+  const own = { metastore: directories.a, replicator: agreements.a, view: () => network.viewOf("a") };
+  const removal = new GarbageCollector({
     ...parts,
     ...own,
     buckets: new Buckets(directories.a),
@@ -31,14 +31,14 @@ it("keeps a file whose upload looks abandoned to a node that missed its end", as
   const { clock, network, directories, agreements, removal } = await openPair();
   const id = directories.b.newId();
   await directories.b.write("begin", { id, ...upload });
-  await agreements.a.hear("all");
+  await agreements.a.pull("all");
   network.apart = "b";
   await directories.b.write("publish", id);
   await clock.advance(TWO_DAYS_MS);
   await removal.step(signal);
   network.apart = "";
-  await agreements.a.hear("all");
-  await agreements.b.hear("all");
+  await agreements.a.pull("all");
+  await agreements.b.pull("all");
   expect(directories.b.table.find("docs", "a")?.id).toBe(id);
   expect(directories.a.table.find("docs", "a")?.id).toBe(id);
 });
@@ -60,7 +60,7 @@ it("reports a blob that was deleted on another node when this node knows that", 
   const pair = await openPair();
   pair.network.onRemoval = onRemoval;
   await pair.directories.b.add("", `blobs/${key}`);
-  await pair.agreements.a.hear("all");
+  await pair.agreements.a.pull("all");
   expect(known).toEqual([[key]]);
 });
 
@@ -96,7 +96,7 @@ it("removes the bytes of deleted files when an operator purges them, but not tho
     await directories.b.write("remove", "docs", "a");
   };
   const step = async () => {
-    await agreements.a.hear("all");
+    await agreements.a.pull("all");
     await removal.step(signal);
     return removed;
   };
@@ -118,11 +118,11 @@ it("removes the bytes of deleted files when an operator purges them, but not tho
 it("knows after a purge which names were deleted, so that late uploads do not bring them back", async () => {
   const { directories, removal } = await openPair();
   const id = directories.a.newId();
-  await directories.a.write("hide", "docs", "b", id);
+  await directories.a.write("putDeleteMarker", "docs", "b", id);
   await directories.a.write("end", id);
   await directories.a.add("", "purged-files");
   await removal.step(signal);
-  expect(directories.a.table.isHidden("docs", "b")).toBe(true);
+  expect(directories.a.table.hasDeleteMarker("docs", "b")).toBe(true);
 });
 
 it("ends parts that a crash left after their upload was complete", async () => {
@@ -153,7 +153,7 @@ it("removes nothing after its start before it has heard what the others have cha
   const { clock, network, directories, agreements, removal } = await openPair(async (key) => void removed.push(key));
   const key = `sha1:${"1".repeat(40)}`;
   await directories.a.add("", `blobs/${key}`);
-  await agreements.b.hear("all");
+  await agreements.b.pull("all");
   network.apart = "b";
   await directories.b.write("remove", "", `blobs/${key}`); // it is allowed again
   await clock.advance(5_000);
@@ -184,7 +184,7 @@ it("ends no file while too few nodes respond to say which rules are in force", a
   const id = a.newId();
   await a.write("begin", { id, ...upload, expiresMs: clock.wallMs() - 1_000 });
   await a.write("publish", id);
-  jest.spyOn(agreements.a, "hear").mockResolvedValueOnce([]).mockResolvedValueOnce(["b"]); // the quorum, then a majority
+  jest.spyOn(agreements.a, "pull").mockResolvedValueOnce([]).mockResolvedValueOnce(["b"]); // the quorum, then a majority
   await removal.step(signal);
   expect(a.table.version(id)?.state).toBe("live");
   await removal.step(signal);
@@ -216,7 +216,7 @@ describe("a step of the removal", () => {
   function setUp(self = "b") {
     const [steps, log] = [new Steps().answer("beginRemoval", []), spyLog()];
     const table = {
-      seen: jest.fn(() => ({ a: 1 })),
+      versionVector: jest.fn(() => ({ a: 1 })),
       hasEnded: () => true,
       hasOpenProposal: jest.fn(() => false),
       deletedByKey: () => ["k"],
@@ -228,15 +228,15 @@ describe("a step of the removal", () => {
     };
     const clock = { certainMs: () => NOW_MS, wallMs: () => NOW_MS, isOwnWrong: false };
     const others = [..."abc"].filter((uuid) => uuid !== self).map((uuid) => ({ uuid, live: uuid !== "a" }));
-    const removal = new Removal(
+    const removal = new GarbageCollector(
       stub({
         ...steps.slow({ removeReplica: null }),
         log,
         keepMs: 7,
-        directory: {
+        metastore: {
           table,
           clock,
-          endFiles: (ids: string[]) => steps.take("endAll", [ids], undefined),
+          endObjects: (ids: string[]) => steps.take("endAll", [ids], undefined),
           write: (name: string, ...args: unknown[]) => steps.take(name, args, 0),
         },
         buckets: {
@@ -245,7 +245,7 @@ describe("a step of the removal", () => {
           rule: () => ({ ttlSeconds: 2, isForAll: true }),
           settings: () => ({ maxBytes: 9 }),
         },
-        agreement: { ...agreementOf(steps), nodesWith: ({ a = 0 }) => (a > 1 ? [] : others) },
+        replicator: { ...agreementOf(steps), nodesWith: ({ a = 0 }) => (a > 1 ? [] : others) },
         view: () => ({ self }),
       }),
     );
@@ -255,7 +255,7 @@ describe("a step of the removal", () => {
   it("abandons uploads after a day, and forgets versions a day after their bytes", async () => {
     const { steps, table, step } = setUp();
     expect(await step()).toBe(
-      "catchUp removeReplica majority removeReplica correctPast all endAll endHidden shrink spread all beginRemoval endRemoval purge",
+      "catchUp removeReplica majority removeReplica correctPast all endAll endDeleteMarkers shrink spread all beginRemoval endRemoval purge",
     );
     expect([table.ended.mock.lastCall, table.expired.mock.lastCall]).toEqual([
       [NOW_MS, NOW_MS - DAY_MS, 200, expect.any(Function)],
@@ -281,14 +281,14 @@ describe("a step of the removal", () => {
 
   it("goes on at once after it has ended many marks of deletions", async () => {
     const { steps, step } = setUp();
-    steps.answer("endHidden", 999);
+    steps.answer("endDeleteMarkers", 999);
     await step();
     expect(steps.result).toBe("busy");
   });
 
   it("ends files in place of a first node that lacks changes for 30 seconds", async () => {
     const { table, clock, step } = setUp("c");
-    table.seen.mockReturnValue({ a: 2 });
+    table.versionVector.mockReturnValue({ a: 2 });
     const ends = [];
     for (const ms of [0, 29_999, 30_000]) {
       clock.wallMs = () => NOW_MS + ms;

@@ -1,5 +1,5 @@
 import { silentLogger } from "../../../src/core/log.ts";
-import { FoundFiles } from "../../../src/objects/gc/orphans.ts";
+import { Orphans } from "../../../src/objects/gc/orphans.ts";
 import { encodeFooter } from "../../../src/replica/footer.ts";
 import { listOf, Steps } from "../../conformance/steps.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
@@ -10,40 +10,40 @@ const { signal } = new AbortController();
 /** `silent`: the members that do not respond, for each time that all are asked. */
 function setUp(silent: string[][], { keyCount = 0 } = {}) {
   const clock = new ManualClock();
-  const hear = jest.fn(async () => silent.shift() ?? []);
+  const pull = jest.fn(async () => silent.shift() ?? []);
   const keys = async function* () {
     for (let i = 0; i < keyCount; i++) yield `key ${i}`;
   };
-  const found = new FoundFiles({
-    agreement: { hear, write: async () => undefined },
+  const found = new Orphans({
+    replicator: { pull, write: async () => undefined },
     backend: { keys, get: async () => null, ready: true, count: keyCount },
     rate: { take: async () => undefined },
     foreground: { yieldTo: async () => undefined },
     clock,
     log: silentLogger(),
   } as never);
-  return { clock, hear, found };
+  return { clock, pull, found };
 }
 
 test("members that do not respond are asked again every second", async () => {
-  const { clock, hear, found } = setUp([["b"], ["b"]]);
+  const { clock, pull, found } = setUp([["b"], ["b"]]);
   const asked = found.askAll(signal);
   await clock.advance(1_999);
-  expect(hear).toHaveBeenCalledTimes(2);
+  expect(pull).toHaveBeenCalledTimes(2);
   await clock.advance(1);
   await asked;
-  expect(hear).toHaveBeenCalledTimes(3);
+  expect(pull).toHaveBeenCalledTimes(3);
 });
 
 test("no file is without a name while a member does not respond", async () => {
-  const { clock, hear, found } = setUp(Array.from({ length: 9 }, () => ["b", "c"]));
+  const { clock, pull, found } = setUp(Array.from({ length: 9 }, () => ["b", "c"]));
   const asked = expect(found.askAll(signal)).rejects.toMatchObject({
     code: "DONT_KNOW",
     message: expect.stringContaining("b, c did not respond"),
   });
   await clock.advance(4_000);
   await asked;
-  expect(hear).toHaveBeenCalledTimes(5);
+  expect(pull).toHaveBeenCalledTimes(5);
 });
 
 test("all replicas are read, and the progress is reported", async () => {
@@ -80,19 +80,19 @@ describe("the footers of replicas", () => {
       chunks: (start: number) => streamOf(blobs[key]?.subarray(start)),
       close,
     });
-    const found = new FoundFiles(
+    const found = new Orphans(
       stub({
         log,
         clock: steps.slow({ sleep: null }),
         rate: steps.slow({ take: null }),
         foreground: steps.slow({ yieldTo: null }),
-        directory: {
+        metastore: {
           ...steps.slow({ write: true }),
           clock: { wallMs: () => 0 },
           table: { version: () => null, bornMs: () => Number.MAX_VALUE },
           isDeleted: () => false,
         },
-        agreement: { write: () => steps.take("acknowledged", []), ...steps.slow({ hear: [] }) },
+        replicator: { write: () => steps.take("acknowledged", []), ...steps.slow({ pull: [] }) },
         backend: { keys: () => streamOf(...blobs.keys()), get, ready: true, count: blobs.length },
       }),
     );
@@ -129,13 +129,13 @@ describe("the footers of replicas", () => {
 
   test("are checked again after a minute if a name is lost, or may be", async () => {
     const { steps, found } = withBlobs(footer("a"));
-    steps.answer("hear", ["b"]);
+    steps.answer("pull", ["b"]);
     expect([await found.check(signal), found.lastCheck, steps.args["sleep"]]).toEqual([
       { afterMs: 60_000 },
       { found: 0, of: 0 },
       [1_000, signal],
     ]);
-    steps.answer("hear", []);
+    steps.answer("pull", []);
     expect([await found.check(signal), found.lastCheck, steps.args["write"]]).toEqual([
       { afterMs: 60_000 },
       { found: 1, of: 1 },

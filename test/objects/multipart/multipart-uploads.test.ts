@@ -1,8 +1,8 @@
 import { hash } from "node:crypto";
 import { Keyring } from "../../../src/encryption/keyring.ts";
-import { NEVER_SHOWN, UNFINISHED } from "../../../src/metadata/store/schema.ts";
+import { ABORTED, UNFINISHED } from "../../../src/metadata/store/schema.ts";
 import { MultipartUploads } from "../../../src/objects/multipart/multipart-uploads.ts";
-import { restoreFile } from "../../../src/objects/restore.ts";
+import { restoreObject } from "../../../src/objects/restore.ts";
 import { Uploads } from "../../../src/objects/uploads.ts";
 import { Steps } from "../../conformance/steps.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
@@ -34,15 +34,15 @@ function setUp(partsCount = 1) {
   }));
   const version = jest.fn().mockReturnValue(UPLOAD);
   const own = {
-    directory: {
+    metastore: {
       write: (name: string, ...args: unknown[]) => steps.take(name, args, { row: { details: "{}" } }),
       newId: () => "1",
       clock: { wallMs: () => 0 },
       table: { version, list, uploads: () => [], knownDeletion: jest.fn() },
     },
-    agreement: agreementOf(steps),
+    replicator: agreementOf(steps),
   };
-  const files = {
+  const objects = {
     ...steps.slow({ writeOpened: {} }),
     uploads: Object.assign(new Uploads(stub({ ...own, buckets: { hasVersioning: () => false } })), {
       ...steps.slow({ write: {} }),
@@ -51,10 +51,10 @@ function setUp(partsCount = 1) {
     }),
     buckets: steps.instant("checkQuota"),
     keyring: new Keyring(),
-    keyChoice: { choose: jest.fn(), assertOptional: jest.fn() },
+    keySelector: { choose: jest.fn(), assertOptional: jest.fn() },
     content: () => steps.slow({ openRange: {} }),
   };
-  const uploads = new MultipartUploads(stub({ ...own, files }));
+  const uploads = new MultipartUploads(stub({ ...own, objects }));
   const complete = (number = 1, expected?: string) =>
     uploads.complete({ id: "1", parts: [{ number, etag: "ab" }], expected, check: async () => ({ sum: "s" }) });
   return { steps, uploads, version, list, complete };
@@ -75,7 +75,7 @@ test.each<[string, (uploads: MultipartUploads) => Promise<unknown>, string]>([
 
 test("an abort looks for completions when its change is settled, and then ends the parts", async () => {
   const { steps, uploads, version } = setUp(0);
-  version.mockReturnValue({ ...UPLOAD, sizeBytes: NEVER_SHOWN });
+  version.mockReturnValue({ ...UPLOAD, sizeBytes: ABORTED });
   expect(await steps.answer("endParts", false, true).of(() => uploads.abort("1"))).toBe(
     "abandon spread catchUp spread endParts endParts spread",
   );
@@ -164,10 +164,10 @@ describe("a file from a backup", () => {
       end: null,
     });
     return steps.of(() =>
-      restoreFile(
+      restoreObject(
         stub(file),
         stub({ ...parts, take: jest.fn() }),
-        stub({ files: { ...parts, buckets: { hasVersioning: () => false } }, multipart: parts, signal }),
+        stub({ objects: { ...parts, buckets: { hasVersioning: () => false } }, multipart: parts, signal }),
       ),
     );
   }

@@ -10,8 +10,8 @@ const SHA1 = "a".repeat(40);
 async function staged() {
   const stage = await Stage.open({ nodes: 3, quorum: 2 });
   const at = (id: number) => {
-    const { directory, files, agreement, process: clock } = stage.node(id);
-    return new MultipartUploads({ directory, files, agreement, random: new SeededRandom(1), clock });
+    const { metastore, objects, replicator, process: clock } = stage.node(id);
+    return new MultipartUploads({ metastore, objects, replicator, random: new SeededRandom(1), clock });
   };
   /** Resolves with the code of the error, or with "done". */
   const run = async (work: Promise<unknown>) => {

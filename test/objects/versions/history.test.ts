@@ -17,7 +17,7 @@ async function start(settings = {}, nodes = 1) {
   await world.pass(3_000);
   const host = world.host(1);
   const node = host.node as NamesNode;
-  const { files, directory, agreement, table } = node;
+  const { objects, metastore, replicator, table } = node;
   async function run<T>(work: () => Promise<T>): Promise<T> {
     const running = new Promise<T>((resolve) => node.process.timer(0, () => resolve(work())));
     let isOver = false;
@@ -25,7 +25,7 @@ async function start(settings = {}, nodes = 1) {
     while (!isOver) await world.pass(50).then(() => new Promise(setImmediate));
     return running;
   }
-  await run(() => files.bucketRequests.set(bucket, { createdMs: 1, ...settings }));
+  await run(() => objects.bucketRequests.set(bucket, { createdMs: 1, ...settings }));
   const put = (name: string, etag: string, more = {}) => {
     const file = {
       bucket,
@@ -36,13 +36,13 @@ async function start(settings = {}, nodes = 1) {
       expiresMs: null,
       ...more,
     };
-    return run(async () => (await files.put(file, { complete: async () => ({ etag }) } as never)).version);
+    return run(async () => (await objects.put(file, { complete: async () => ({ etag }) } as never)).version);
   };
   const worker = new LifecycleWorker({
-    directory,
-    buckets: files.buckets,
-    agreement,
-    history: files.history,
+    metastore,
+    buckets: objects.buckets,
+    replicator,
+    history: objects.history,
     isFirst: () => true,
   });
   /** Returns all versions after so many more days. */
@@ -52,7 +52,16 @@ async function start(settings = {}, nodes = 1) {
     await run(() => node.removal.step(new AbortController().signal));
     return table.listVersions(bucket, { limit: 1_000 }).files.map(({ name, details }) => details.etag ?? `no ${name}`);
   };
-  return { host, options: { directory, agreement, buckets: files.buckets }, files, table, directory, run, put, after };
+  return {
+    host,
+    options: { metastore, replicator, buckets: objects.buckets },
+    objects,
+    table,
+    metastore,
+    run,
+    put,
+    after,
+  };
 }
 
 const rules = (...given: Partial<LifecycleRule>[]) => ({
@@ -74,14 +83,14 @@ test("a rule ends the files that it names, after the midnight that follows their
 });
 
 test("with versioning, rules add a marker, end old versions and then the marker, but no locked version", async () => {
-  const { put, after, directory } = await start({
+  const { put, after, metastore } = await start({
     versioning: "Enabled",
     objectLock: {},
     ...rules({ days: 10, oldDays: 2 }),
   });
   await put("a", "a1");
   await put("a", "a2");
-  await put("b", "b1", { retention: { mode: "GOVERNANCE", untilMs: directory.clock.wallMs() + 100 * DAY_MS } });
+  await put("b", "b1", { retention: { mode: "GOVERNANCE", untilMs: metastore.clock.wallMs() + 100 * DAY_MS } });
   expect(await after(3)).toEqual(["a2", "b1"]);
   expect(await after(8)).toEqual(["no a", "a2", "no b", "b1"]);
   expect(await after(3)).toEqual(["no a", "no b", "b1"]);
@@ -96,11 +105,11 @@ test("a rule keeps the newest old versions, also of a name that fills several pa
 });
 
 test("a rule ends unfinished uploads", async () => {
-  const { run, after, directory, table } = await start(rules({ prefix: "tmp/", uploadDays: 1 }));
+  const { run, after, metastore, table } = await start(rules({ prefix: "tmp/", uploadDays: 1 }));
   for (const name of ["tmp/a", "b"]) {
-    const details = JSON.stringify({ parts: [], sha1: "", modifiedMs: directory.clock.wallMs() - 2 * DAY_MS });
+    const details = JSON.stringify({ parts: [], sha1: "", modifiedMs: metastore.clock.wallMs() - 2 * DAY_MS });
     await run(() =>
-      directory.write("begin", { id: directory.newId(), bucket, name, expiresMs: null, sizeBytes: -2, details }),
+      metastore.write("begin", { id: metastore.newId(), bucket, name, expiresMs: null, sizeBytes: -2, details }),
     );
   }
   await after(0);
@@ -108,11 +117,11 @@ test("a rule ends unfinished uploads", async () => {
 });
 
 test("an unfinished upload lasts as long as its rule says, and otherwise a day", async () => {
-  const { run, after, directory, table } = await start(rules({ prefix: "slow/", uploadDays: 7 }));
+  const { run, after, metastore, table } = await start(rules({ prefix: "slow/", uploadDays: 7 }));
   for (const name of ["slow/a", "b"]) {
-    const details = JSON.stringify({ parts: [], sha1: "", modifiedMs: directory.clock.wallMs() });
+    const details = JSON.stringify({ parts: [], sha1: "", modifiedMs: metastore.clock.wallMs() });
     await run(() =>
-      directory.write("begin", { id: directory.newId(), bucket, name, expiresMs: null, sizeBytes: -2, details }),
+      metastore.write("begin", { id: metastore.newId(), bucket, name, expiresMs: null, sizeBytes: -2, details }),
     );
   }
   const left = () => table.uploads(bucket).map(({ name }) => name);
@@ -123,41 +132,43 @@ describe("on a single node whose clock was a year ahead", () => {
   const WEEK = { keep: { seconds: 7 * 86_400, sinceMs: 0 } };
 
   test("a rollback leaves alone what was stored then, and knows what was stored afterwards", async () => {
-    const { host, files, put, run, after: skipDays, directory } = await start(WEEK);
+    const { host, objects, put, run, after: skipDays, metastore } = await start(WEEK);
     host.wallErrorMs += 365 * DAY_MS;
     for (const name of ["once", "twice"]) await put(name, "ahead");
     const changesSince = async (ms: number) =>
-      (await run(() => files.history.listChanges(bucket, { limit: 9 }, ms))).files.map((f) => `${f.name} ${f.change}`);
+      (await run(() => objects.history.listChanges(bucket, { limit: 9 }, ms))).files.map(
+        (f) => `${f.name} ${f.change}`,
+      );
     host.wallErrorMs -= 365 * DAY_MS;
     await put("twice", "right");
-    const atMs = directory.clock.wallMs();
+    const atMs = metastore.clock.wallMs();
     host.wallErrorMs += 1; // an upload may take no simulated time
     await put("added", "later");
     expect(await changesSince(atMs)).toEqual(["added added", "once unknown"]);
-    await expect(run(() => files.history.findAt(bucket, "once", atMs))).rejects.toMatchObject({ code: "DONT_KNOW" });
+    await expect(run(() => objects.history.findAt(bucket, "once", atMs))).rejects.toMatchObject({ code: "DONT_KNOW" });
     await skipDays(0);
-    const correctedMs = directory.clock.wallMs();
+    const correctedMs = metastore.clock.wallMs();
     await skipDays(1);
     expect(await changesSince(correctedMs)).toEqual([]);
   });
 
   test("a purge of that time removes nothing that is deleted afterwards, also when its time comes", async () => {
-    const { host, files, put, run, after: skipDays, directory, table } = await start(WEEK);
+    const { host, objects, put, run, after: skipDays, metastore, table } = await start(WEEK);
     const isKept = async (name: string) => {
       const { details } = await put(name, "precious");
-      await run(() => files.remove(bucket, name));
+      await run(() => objects.remove(bucket, name));
       return () => !table.isDeleted(details.parts[0]!.key);
     };
-    const beforeMs = directory.clock.wallMs();
+    const beforeMs = metastore.clock.wallMs();
     host.wallErrorMs += 365 * DAY_MS;
     const purged = await isKept("purged");
-    await run(() => files.history.purgeDeleted());
+    await run(() => objects.history.purgeDeleted());
     await skipDays(0);
     await skipDays(-365);
     const soon = await isKept("soon");
     await skipDays(1);
-    expect(files.history.keptSinceMs(bucket)).toBeGreaterThan(beforeMs);
-    expect(files.history.keptSinceMs(bucket)).toBeLessThan(beforeMs + 60_000);
+    expect(objects.history.keptSinceMs(bucket)).toBeGreaterThan(beforeMs);
+    expect(objects.history.keptSinceMs(bucket)).toBeLessThan(beforeMs + 60_000);
     expect([purged(), soon()]).toEqual([false, true]);
     await skipDays(363);
     const late = await isKept("late");
@@ -166,45 +177,45 @@ describe("on a single node whose clock was a year ahead", () => {
   });
 
   test("a clock that falls behind the birth makes no deleted file older", async () => {
-    const { files, put, run, after: skipDays, table } = await start(WEEK);
+    const { objects, put, run, after: skipDays, table } = await start(WEEK);
     const { details } = await put("a", "precious");
-    await run(() => files.remove(bucket, "a"));
+    await run(() => objects.remove(bucket, "a"));
     await skipDays(-365);
-    expect(files.status().begins_in_future).toBe(true);
+    expect(objects.status().begins_in_future).toBe(true);
     await skipDays(366);
-    expect([files.status().begins_in_future, table.isDeleted(details.parts[0]!.key)]).toEqual([false, false]);
+    expect([objects.status().begins_in_future, table.isDeleted(details.parts[0]!.key)]).toEqual([false, false]);
   });
 });
 
 test("with versioning, a file whose time is over stays behind a marker", async () => {
-  const { put, after, directory } = await start({ versioning: "Enabled" });
+  const { put, after, metastore } = await start({ versioning: "Enabled" });
   await put("a", "old");
-  await put("a", "short", { expiresMs: directory.clock.wallMs() + DAY_MS });
+  await put("a", "short", { expiresMs: metastore.clock.wallMs() + DAY_MS });
   expect(await after(2)).toEqual(["no a", "short", "old"]);
 });
 
 test.each([1, 2, 3, 4, 5, 6])(
   "knows what a name showed at each time, and lists each version once, with seed %i",
   async (seed) => {
-    const { files, put, run, after, directory, table } = await start({ keep: { seconds: 1e6, sinceMs: 0 } });
+    const { objects, put, run, after, metastore, table } = await start({ keep: { seconds: 1e6, sinceMs: 0 } });
     const random = new SeededRandom(seed);
     const pick = <T>(list: readonly T[]) => list[Math.floor(random.next() * list.length)] as T;
     const steps = {
       put: (i: number) => put("a", `v${i}`),
-      putIf: (i: number) => put("a", `v${i}`, { expected: files.current(bucket, "a")?.details.etag ?? "absent" }),
-      delete: () => run(() => files.remove(bucket, "a")),
+      putIf: (i: number) => put("a", `v${i}`, { expected: objects.current(bucket, "a")?.details.etag ?? "absent" }),
+      delete: () => run(() => objects.remove(bucket, "a")),
       endMarkers: () => after(0),
       destroy: async () => {
         const version = pick(table.listVersions(bucket, { limit: 2 }).files);
-        if (version) await run(() => files.history.change(version, { kind: "destroy", mayBypass: false }));
+        if (version) await run(() => objects.history.change(version, { kind: "destroy", mayBypass: false }));
       },
     };
     const shown = new Map<number, string | undefined>();
     for (let i = 0; i < 60; i++) {
       if (i >= 30 && i % 10 === 0)
-        await run(() => files.bucketRequests.set(bucket, { versioning: pick(["Enabled", "Suspended"]) }));
+        await run(() => objects.bucketRequests.set(bucket, { versioning: pick(["Enabled", "Suspended"]) }));
       await pick(Object.values(steps))(i);
-      shown.set(directory.clock.wallMs(), files.current(bucket, "a")?.details.etag);
+      shown.set(metastore.clock.wallMs(), objects.current(bucket, "a")?.details.etag);
       await run(async () => undefined);
       const all = table.listVersions(bucket, { limit: 99 }).files;
       const behind = all.map(
@@ -219,13 +230,13 @@ test.each([1, 2, 3, 4, 5, 6])(
 
 test("a file that a condition creates after a deletion is the latest in the past of its name", async () => {
   // A single node orders conditions by its clock.
-  const { files, put, run, after, directory, table } = await start({ keep: { seconds: 1e6, sinceMs: 0 } }, 3);
-  const remove = () => run(() => files.remove(bucket, "a")).then(() => after(0));
+  const { objects, put, run, after, metastore, table } = await start({ keep: { seconds: 1e6, sinceMs: 0 } }, 3);
+  const remove = () => run(() => objects.remove(bucket, "a")).then(() => after(0));
   await put("a", "first");
   await remove();
   const { details } = await put("a", "second", { expected: "absent" });
   expect(details.order?.[0]).toBe(0);
-  const atMs = directory.clock.wallMs();
+  const atMs = metastore.clock.wallMs();
   const etags = ({ files: listed }: Listing) => listed.map((each) => each.details.etag);
   expect(etags(table.listVersions(bucket, { limit: 9, withEnded: true }))).toEqual(["second", undefined, "first"]);
   expect(etags(table.listVersions(bucket, { limit: 9, below: { name: "a", id: "null" } }))).toEqual([]);
@@ -237,14 +248,14 @@ test("a file that a condition creates after a deletion is the latest in the past
 });
 
 test("a longer period for keeping does not make the forgotten past look empty", async () => {
-  const { files, put, run, after, directory, options } = await start();
+  const { objects, put, run, after, metastore, options } = await start();
   await put("a", "forgotten");
-  const atMs = directory.clock.wallMs();
+  const atMs = metastore.clock.wallMs();
   await run(async () => undefined);
   await put("a", "current");
   await after(1);
   const restarted = new History({ ...options, keyring: new Keyring(), onRemoval: jest.fn(), keepMs: 7 * DAY_MS });
-  for (const history of [files.history, restarted]) {
+  for (const history of [objects.history, restarted]) {
     expect((await run(() => history.listChanges(bucket, { limit: 9 }, atMs))).files).toMatchObject([
       { change: "unknown" },
     ]);
@@ -252,17 +263,19 @@ test("a longer period for keeping does not make the forgotten past look empty", 
 });
 
 test("a list gets the second format with its first version, and does not believe a node that ends old ones", async () => {
-  const { put, table, files, run } = await start();
+  const { put, table, objects, run } = await start();
   await put("a", "null");
   const format = () => table.get("PRAGMA user_version")?.["user_version"];
   expect(format()).toBe(1);
-  await run(() => files.bucketRequests.set(bucket, { versioning: "Enabled" }));
+  await run(() => objects.bucketRequests.set(bucket, { versioning: "Enabled" }));
   const { id } = await put("a", "one");
   await put("a", "two");
   expect(format()).toBe(2);
   const other = openTable(":memory:", "other");
   const rows = [...table.changes({})].map((row) => (row.id === id ? { ...row, state: "gone" as const } : row));
-  other.transaction(() => other.apply(1, rows, { seen: table.seen(), purged: {}, isComplete: false } as never));
+  other.transaction(() =>
+    other.apply(1, rows, { seen: table.versionVector(), purged: {}, isComplete: false } as never),
+  );
   expect(other.listVersions(bucket, { limit: 9 }).files.map(({ details }) => details.etag)).toEqual([
     "two",
     "one",
@@ -272,10 +285,10 @@ test("a list gets the second format with its first version, and does not believe
 });
 
 test("a bucket keeps replaced files for its own period, also if it is deleted", async () => {
-  const { put, after, table, files, run } = await start({ keep: { seconds: 3 * 86_400, sinceMs: 0 } });
+  const { put, after, table, objects, run } = await start({ keep: { seconds: 3 * 86_400, sinceMs: 0 } });
   const replaced = [await put("a", "1"), await put("a", "1", { bucket: "other" })];
-  await run(() => Promise.all([files.remove(bucket, "a"), files.remove("other", "a")]));
-  await run(() => files.bucketRequests.remove(bucket));
+  await run(() => Promise.all([objects.remove(bucket, "a"), objects.remove("other", "a")]));
+  await run(() => objects.bucketRequests.remove(bucket));
   const areRemoved = () => replaced.map(({ details }) => details.parts.every(({ key }) => table.isDeleted(key)));
   expect([await after(2).then(areRemoved), await after(2).then(areRemoved)]).toEqual([
     [false, true],

@@ -1,11 +1,11 @@
 import { hash } from "node:crypto";
 import { BucketRequests } from "../../../src/buckets/bucket-requests.ts";
 import { CaskError } from "../../../src/core/errors.ts";
-import { Currency } from "../../../src/metadata/replication/freshness.ts";
+import { Freshness } from "../../../src/metadata/replication/freshness.ts";
 import { Settling } from "../../../src/metadata/replication/settling.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
 import { MultipartUploads } from "../../../src/objects/multipart/multipart-uploads.ts";
-import { Files } from "../../../src/objects/objects.ts";
+import { Objects } from "../../../src/objects/objects.ts";
 import { sendRaw } from "../../support/s3/signed-request.ts";
 
 let node: StartedNode;
@@ -81,8 +81,8 @@ test.each([
   ...["PUT /none/a", "DELETE /none/a", "POST /none/a?uploads", "GET /none/a?uploadId=1"],
 ])("%s needs the bucket, and does not call it missing while nodes are silent", async (request) => {
   expect(await send(request)).toMatchObject({ status: 404, code: "NoSuchBucket" });
-  jest.spyOn(Currency.prototype, "isGiven", "get").mockReturnValue(false);
-  jest.spyOn(Currency.prototype, "become").mockResolvedValue(["x", "y"]);
+  jest.spyOn(Freshness.prototype, "isCurrent", "get").mockReturnValue(false);
+  jest.spyOn(Freshness.prototype, "readBarrier").mockResolvedValue(["x", "y"]);
   expect(await send(request)).toMatchObject({ status: 503, body: expect.stringContaining("x, y") });
 });
 
@@ -289,7 +289,7 @@ test("a composite checksum needs no number of parts, and a copy gets the checksu
 });
 
 test("a client that leaves cancels the storing of its object or part", async () => {
-  const steps = [jest.spyOn(Files.prototype, "put"), jest.spyOn(MultipartUploads.prototype, "putPart")];
+  const steps = [jest.spyOn(Objects.prototype, "put"), jest.spyOn(MultipartUploads.prototype, "putPart")];
   await send("PUT /docs/left", "a");
   await send(`PUT /docs/left?uploadId=${await begin("/docs/left")}&partNumber=1`, "a");
   expect(steps.map(({ mock }) => mock.calls[0]?.at(-1))).toEqual(Array(2).fill(expect.any(AbortSignal)));

@@ -2,8 +2,8 @@ import type { ClusterView } from "../../../src/cluster/cluster-view.ts";
 import { CaskError } from "../../../src/core/errors.ts";
 import { silentLogger } from "../../../src/core/log.ts";
 import { SystemRandom } from "../../../src/core/random.ts";
-import { Agreement } from "../../../src/metadata/replication/replicator.ts";
-import { Directory } from "../../../src/metadata/store/metadata-store.ts";
+import { Replicator } from "../../../src/metadata/replication/replicator.ts";
+import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
 import type { MemberRequests } from "../../../src/peer/peer.ts";
 import type { ChangesPart } from "../../../src/peer/replication-protocol.ts";
 import { ManualClock } from "../fakes/manual-clock.ts";
@@ -13,8 +13,8 @@ import { stub } from "../fakes/stub.ts";
 export class LinkedNodes<Name extends string> {
   readonly clock = new ManualClock();
   readonly parts = { clock: this.clock, random: new SystemRandom(), log: silentLogger() };
-  readonly directories = {} as Record<Name, Directory>;
-  readonly agreements = {} as Record<Name, Agreement>;
+  readonly directories = {} as Record<Name, MetadataStore>;
+  readonly agreements = {} as Record<Name, Replicator>;
   /** The node that reaches no other one. */
   apart = "";
   version = "0.3.0";
@@ -45,11 +45,11 @@ export class LinkedNodes<Name extends string> {
   }
 
   async replaceDisk(self: Name): Promise<void> {
-    const directory = await Directory.open({ path: ":memory:", ...this.parts });
+    const metastore = await MetadataStore.open({ path: ":memory:", ...this.parts });
     const view = () => this.viewOf(self);
     const hooks = { isRemoved: () => false, onRemoval: () => this.onRemoval(), conditionOf: stub<never>({}) };
-    this.directories[self] = directory;
-    this.agreements[self] = new Agreement({ ...this.parts, ...hooks, directory, view, staleReads: "auto" });
+    this.directories[self] = metastore;
+    this.agreements[self] = new Replicator({ ...this.parts, ...hooks, metastore, view, staleReads: "auto" });
   }
 
   /** Each node fetches from all that it reaches. */
@@ -67,10 +67,10 @@ export class LinkedNodes<Name extends string> {
         if ([self, uuid].includes(this.apart as Name)) throw new CaskError("PEER_FAILED", "the network is divided");
         return this.agreements[uuid].exchange;
       };
-      const member: Pick<MemberRequests, "fetchChanges" | "announceChanges" | "askNames"> = {
+      const member: Pick<MemberRequests, "fetchChanges" | "announceChanges" | "queryMetadata"> = {
         fetchChanges: async (request, use) => use(stub(this.send(await reach().answerFetch(request), uuid))),
         announceChanges: async (announcement) => reach().answerAnnouncement(announcement),
-        askNames: () => Promise.reject(new CaskError("PEER_FAILED", "it answers for no other node")),
+        queryMetadata: () => Promise.reject(new CaskError("PEER_FAILED", "it answers for no other node")),
       };
       return { uuid, baseUrl: uuid, live, version: this.version, peer: uuid === self ? {} : { member } };
     });

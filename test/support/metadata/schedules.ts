@@ -1,5 +1,5 @@
 import { SeededRandom } from "../../../src/core/random.ts";
-import { type DirectoryTable, openTable } from "../../../src/metadata/store/table.ts";
+import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import { type ChangesEnd, covers, type Vector, type VersionRecord } from "../../../src/peer/replication-protocol.ts";
 
 /** A defect that `randomSchedule` must find. */
@@ -9,7 +9,7 @@ const FOREVER_MS = 1_000_000;
 
 /** One node: a directory, and what the others had seen when they asked last. */
 class Node {
-  table: DirectoryTable;
+  table: MetadataTable;
   told = new Map<number, Vector>();
   /** The versions of which this node has a replica. */
   readonly replicas = new Set<string>();
@@ -84,7 +84,7 @@ export function randomSchedule(seed: number, mistake?: Mistake): string | null {
 
 /** Replaces or deletes a name, and returns all versions that changed. */
 function change({ table, replicas }: Node, name: string, id: string | null): VersionRecord[] {
-  const before = table.seen();
+  const before = table.versionVector();
   table.transaction(() => {
     if (id === null) table.remove("bucket", name);
     else {
@@ -99,12 +99,12 @@ function change({ table, replicas }: Node, name: string, id: string | null): Ver
 }
 
 function fetchChanges(to: Node, from: Node, nodes: readonly Node[], mistake?: Mistake): void {
-  const seen = to.table.seen();
+  const seen = to.table.versionVector();
   from.told.set(nodes.indexOf(to), seen);
   const isComplete = mistake !== "ignore purges" && !covers(seen, from.table.purged());
   const versions = [...from.table.changes(isComplete ? {} : seen)];
   const end: ChangesEnd = {
-    seen: from.table.seen(),
+    seen: from.table.versionVector(),
     purged: from.table.purged(),
     isComplete,
     wallMs: 0,
@@ -120,7 +120,7 @@ function purge(node: Node, nodes: readonly Node[], mistake?: Mistake): void {
   const { table } = node;
   const told = nodes.flatMap((other, i) => (other === node ? [] : [node.told.get(i) ?? {}]));
   const seenByAll = Object.fromEntries(
-    Object.entries(table.seen()).map(([series, number]) => {
+    Object.entries(table.versionVector()).map(([series, number]) => {
       return [series, mistake === "purge early" ? number : Math.min(...told.map((vector) => vector[series] ?? 0))];
     }),
   );
@@ -149,8 +149,8 @@ function leftoversOf(node: Node): string[] {
  * It has one if there were no deletions, or if nobody has ended the newest version that some node
  * knows.
  */
-function problemOf(made: readonly VersionRecord[], table: DirectoryTable, hasDeletions: boolean): string | null {
-  const seen = table.seen();
+function problemOf(made: readonly VersionRecord[], table: MetadataTable, hasDeletions: boolean): string | null {
+  const seen = table.versionVector();
   const known = made.filter(({ series, number }) => (seen[series] ?? 0) >= number);
   const gone = new Set(known.filter(({ state }) => state === "gone").map(({ id }) => id));
   for (const name of new Set(known.map((version) => version.name))) {
@@ -165,6 +165,6 @@ function problemOf(made: readonly VersionRecord[], table: DirectoryTable, hasDel
   return null;
 }
 
-function liveIn(table: DirectoryTable): VersionRecord[] {
+function liveIn(table: MetadataTable): VersionRecord[] {
   return [...table.changes({})].filter(({ state }) => state === "live").sort((a, b) => (a.id < b.id ? -1 : 1));
 }

@@ -187,7 +187,7 @@ export class Chaos {
     cluster.say(`the data folder of ${host.uuid} is deleted`);
     disk.rename(ROOT, `/deleted at ${cluster.time.nowMs}`);
     disk.find("/", "open").sync();
-    disk.directory = undefined;
+    disk.metastore = undefined;
     disk.hasLostDirectory = true;
     this.later(this.random.next() * 15_000, () => {
       if (host.run === run) cluster.kill(host, FOLDER_SEEN, this.downMs());
@@ -519,12 +519,12 @@ export class Chaos {
     const { disk } = host;
     if (!disk.directoryBackup) {
       cluster.kill(host, "its directory is saved", 500);
-      disk.directoryBackup = disk.directory;
+      disk.directoryBackup = disk.metastore;
       return;
     }
     cluster.count("fault: old directory");
     cluster.kill(host, "its directory is restored from a backup", 500);
-    disk.directory = disk.directoryBackup;
+    disk.metastore = disk.directoryBackup;
     disk.directoryBackup = undefined;
     host.restoredAtMs = cluster.time.nowMs;
   }

@@ -42,7 +42,7 @@ export function watchEachOther(cluster: SimCluster, random: Random): Detector {
     run.cluster.observed(nodeInfo, state).catch(() => undefined);
   };
 
-  function hear(run: NodeRun, other: NodeRun, { nodeInfo, told }: Told): void {
+  function pull(run: NodeRun, other: NodeRun, { nodeInfo, told }: Told): void {
     const seen = seenBy(run);
     const before = seen.get(other.url);
     if (before && before.state === "alive" && before.told === told) {
@@ -108,7 +108,7 @@ export function watchEachOther(cluster: SimCluster, random: Random): Detector {
             if (random.next() >= 0.8) continue;
             const told = telling.get(target) ?? toldBy(target);
             telling.set(target, told);
-            hear(run, target, told);
+            pull(run, target, told);
           } else miss(run, other.url);
         }
       }

@@ -95,7 +95,7 @@ export class FileClients {
     const file = { bucket: BUCKET, name, onBegin, type: null, headers: {}, metadata: {}, expiresMs: null };
     const body = { sizeBytes: bytes.length, expected: undefined, complete: async () => undefined };
     await this.attempt(run, `file put ${name} "${bytes.toString("latin1", 0, 8)}"`, async () => {
-      const { version } = await run.files.put(file, { ...body, chunks: once(bytes) });
+      const { version } = await run.objects.put(file, { ...body, chunks: once(bytes) });
       this.acknowledged(change, run);
       const [part] = version.details.parts;
       const blob = part && this.blobs.get(part.key)?.blob;
@@ -110,7 +110,7 @@ export class FileClients {
   private async remove(run: NodeRun, name: string): Promise<void> {
     const change = this.begin(name, null);
     await this.attempt(run, `file delete ${name}`, async () => {
-      await run.files.remove(BUCKET, name);
+      await run.objects.remove(BUCKET, name);
       this.acknowledged(change, run);
     });
     change.settled = this.cluster.oracle.moment();
@@ -281,8 +281,8 @@ export class FileClients {
 }
 
 async function contentOf(run: NodeRun, name: string): Promise<Buffer> {
-  const version = await run.files.find(BUCKET, name);
-  const opened = await run.files.content(version).open(new AbortController().signal);
+  const version = await run.objects.find(BUCKET, name);
+  const opened = await run.objects.content(version).open(new AbortController().signal);
   const parts: Uint8Array[] = [];
   if (opened.kind === "whole") parts.push(opened.bytes);
   else for await (const chunk of opened.chunks) parts.push(Buffer.from(chunk));

@@ -9,17 +9,17 @@ import { CaskError, hasCode } from "../../../src/core/errors.ts";
 import type { Key } from "../../../src/core/key.ts";
 import { LogRing, silentLogger } from "../../../src/core/log.ts";
 import type { Random } from "../../../src/core/random.ts";
-import type { FileVersion, StaleReads } from "../../../src/metadata/object-version.ts";
-import type { Comparison } from "../../../src/metadata/replication/anti-entropy.ts";
-import { Directory } from "../../../src/metadata/store/metadata-store.ts";
-import { type DirectoryTable, openTable } from "../../../src/metadata/store/table.ts";
+import type { ObjectVersion, StaleReads } from "../../../src/metadata/object-version.ts";
+import type { MetadataAntiEntropy } from "../../../src/metadata/replication/anti-entropy.ts";
+import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
+import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import { callTable } from "../../../src/metadata/store/writer/thread.ts";
 import type { Blobs } from "../../../src/node/blobs.ts";
 import type { Machine } from "../../../src/node/machine.ts";
 import { buildParts, type NodeParts, startParts, stopParts } from "../../../src/node/parts.ts";
 import type { MultipartUploads } from "../../../src/objects/multipart/multipart-uploads.ts";
-import type { Files } from "../../../src/objects/objects.ts";
-import type { UniqueFiles } from "../../../src/objects/unique-objects.ts";
+import type { Objects } from "../../../src/objects/objects.ts";
+import type { UniqueObjects } from "../../../src/objects/unique-objects.ts";
 import { UuidConflict } from "../../../src/peer/node-client.ts";
 import type { NodeInfo } from "../../../src/peer/protocol.ts";
 import { makeTables } from "../../../src/placement/table.ts";
@@ -92,7 +92,7 @@ export interface NodeOptions {
   readonly onMarked: (key: Key) => void;
   /** Wraps what stores blobs. */
   readonly watchPut: (put: Blobs["put"]["receive"]) => Blobs["put"]["receive"];
-  readonly directory: SimDirectoryFile;
+  readonly metastore: SimDirectoryFile;
 }
 
 /** The SQLite file with the list of names. */
@@ -125,16 +125,16 @@ export class NodeRun implements ServingNode {
   identity!: Identity;
   namesExchange!: ServingNode["namesExchange"];
   decider!: ServingNode["decider"];
-  comparison!: Comparison;
-  files!: Files;
+  comparison!: MetadataAntiEntropy;
+  objects!: Objects;
   multipart!: MultipartUploads;
-  uniqueFiles!: UniqueFiles;
+  uniqueObjects!: UniqueObjects;
   /** Resolves when the process ends. */
   readonly ended: Promise<void>;
   private end: () => void = () => undefined;
   /** The time by which this node dates changes. Set at its start. */
-  clusterClock!: Directory["clock"];
-  private table: DirectoryTable | undefined;
+  clusterClock!: MetadataStore["clock"];
+  private table: MetadataTable | undefined;
   /** The keys that the node knows it has. */
   known!: Pick<KeySet, "has">;
   store = "";
@@ -185,7 +185,7 @@ export class NodeRun implements ServingNode {
 
   /** Ends the process immediately, whatever it is doing. */
   die(): void {
-    if (this.alive && this.table) this.options.directory.save(this.table.serialize());
+    if (this.alive && this.table) this.options.metastore.save(this.table.serialize());
     this.alive = false;
     this.ready = false;
     this.clock.kill();
@@ -244,14 +244,14 @@ export class NodeRun implements ServingNode {
     };
     const [config, log] = [configOf(this.options), silentLogger()];
     const dependencies = { config, machine: this.machine(), clock, random, log, logRing: new LogRing(), onFatal };
-    const [disk, directory] = [await this.openDisk(), this.openDirectory()];
-    this.clusterClock = directory.clock;
-    const parts = await buildParts(dependencies, disk, directory);
+    const [disk, metastore] = [await this.openDisk(), this.openMetadataStore()];
+    this.clusterClock = metastore.clock;
+    const parts = await buildParts(dependencies, disk, metastore);
     const { cluster, placements, heartbeat } = parts.members;
-    const { files, exchange, decider, comparison, multipart, uniqueFiles } = parts.named;
+    const { objects, exchange, decider, comparison, multipart, uniqueObjects } = parts.named;
     Object.assign(this, { namesExchange: exchange, decider });
     const { localPeer, identity } = parts.replicas;
-    Object.assign(this, { parts, cluster, placements, heartbeat, files, comparison, multipart, uniqueFiles });
+    Object.assign(this, { parts, cluster, placements, heartbeat, objects, comparison, multipart, uniqueObjects });
     Object.assign(this, { localPeer, identity, blobs: parts.blobs, antiEntropy: parts.antiEntropy });
     this.observe(parts);
     const join = async (): Promise<StepResult> => {
@@ -335,11 +335,11 @@ export class NodeRun implements ServingNode {
 
   /** The names and versions that this node lists. */
   shownFiles(bucket: string): string[] {
-    const { files } = (this.table as DirectoryTable).list(bucket, { limit: 1_000 });
+    const { files } = (this.table as MetadataTable).list(bucket, { limit: 1_000 });
     return files.map(({ name, id }) => `${name} ${id}`);
   }
 
-  shownVersion(bucket: string, name: string): FileVersion | null {
+  shownVersion(bucket: string, name: string): ObjectVersion | null {
     return this.table?.find(bucket, name) ?? null;
   }
 
@@ -353,24 +353,24 @@ export class NodeRun implements ServingNode {
     return this.table?.version(versionId)?.state;
   }
 
-  private openDirectory(): Directory {
-    const { clock, random, directory } = this.options;
-    const table = openTable(":memory:", random.hex(6), directory.load());
+  private openMetadataStore(): MetadataStore {
+    const { clock, random, metastore } = this.options;
+    const table = openTable(":memory:", random.hex(6), metastore.load());
     this.table = table;
     table.close = () => undefined; // `die` saves it
     let earlier: Promise<unknown> = Promise.resolve();
-    return new Directory({ path: ":memory:", clock, random, log: silentLogger() }, table, {
+    return new MetadataStore({ path: ":memory:", clock, random, log: silentLogger() }, table, {
       call: (call) => {
         const id =
-          call.name === "note" ? (call.args[0] as FileVersion).id : call.name === "publish" && String(call.args[0]);
+          call.name === "note" ? (call.args[0] as ObjectVersion).id : call.name === "publish" && String(call.args[0]);
         if (id && call.name === "note" && !this.rows.has(id)) this.rows.set(id, "tried");
         return this.through(`directory.${call.name}`, async () => {
           // The one thread that writes lets no call pass one that hangs.
-          const turn = earlier.then(() => directory.beforeWrite());
+          const turn = earlier.then(() => metastore.beforeWrite());
           earlier = turn.catch(() => undefined);
           await turn;
           const result = table.transaction(() => callTable(table, call));
-          if (!directory.isInPlace()) throw new CaskError("STORAGE_FAILED", "the directory's file was deleted");
+          if (!metastore.isInPlace()) throw new CaskError("STORAGE_FAILED", "the directory's file was deleted");
           if (id) this.rows.set(id, "written");
           return result;
         });

@@ -162,7 +162,7 @@ export class SimCluster {
   /** Whether a node knows all others that may have file names. It can't ask unknown ones. */
   knowsAll({ uuid: own, cluster }: NodeRun): boolean {
     return this.hosts.every(({ uuid, run, disk, retired }) => {
-      const mayHaveNames = uuid !== own && !retired && (run || disk.directory);
+      const mayHaveNames = uuid !== own && !retired && (run || disk.metastore);
       return !mayHaveNames || cluster.member(uuid) !== undefined;
     });
   }
@@ -232,14 +232,14 @@ export class SimCluster {
     const simDisk = (host.borrows ?? host).disk;
     const run: NodeRun = new NodeRun({
       watchPut: (put) => this.files.watch(put),
-      directory: {
+      metastore: {
         load: () => {
           if (isTwin) return undefined;
           simDisk.hasLostDirectory = false;
-          return simDisk.directory;
+          return simDisk.metastore;
         },
         save: (image) => {
-          if (!isTwin && !simDisk.hasLostDirectory) simDisk.directory = image;
+          if (!isTwin && !simDisk.hasLostDirectory) simDisk.metastore = image;
         },
         isInPlace: () => isTwin || !simDisk.hasLostDirectory,
         beforeWrite: () => (isTwin ? undefined : host.directoryTrouble()),

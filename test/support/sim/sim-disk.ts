@@ -52,7 +52,7 @@ export class SimDisk {
   /**
    * The content of the SQLite file with the list of names. All its transactions are durable.
    */
-  directory: Uint8Array | undefined;
+  metastore: Uint8Array | undefined;
   /** Set if that file was deleted while a process had it open. */
   hasLostDirectory = false;
   /** An earlier one, which an operator may restore. */
@@ -113,7 +113,7 @@ export class SimDisk {
     disk.latencyMs = this.latencyMs;
     disk.calls = this.calls;
     disk.hasLostSegment = this.hasLostSegment;
-    disk.directory = this.directory;
+    disk.metastore = this.metastore;
     disk.directoryBackup = this.directoryBackup;
     disk.lastIno = this.lastIno;
     disk.lastNs = this.lastNs;

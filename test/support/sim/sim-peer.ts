@@ -4,11 +4,11 @@ import { CaskError } from "../../../src/core/errors.ts";
 import type { Key } from "../../../src/core/key.ts";
 import type { KeyDigest, KeyRange } from "../../../src/core/key-range.ts";
 import { BATCHED_BLOB_MAX_BYTES, GET_HEDGE_MS, VOUCH_TIMEOUT_MS } from "../../../src/core/limits.ts";
-import type { Comparison } from "../../../src/metadata/replication/anti-entropy.ts";
+import type { MetadataAntiEntropy } from "../../../src/metadata/replication/anti-entropy.ts";
 import type { Decider } from "../../../src/metadata/replication/decider.ts";
 import type { Exchange } from "../../../src/metadata/replication/exchange.ts";
-import type { Files } from "../../../src/objects/objects.ts";
-import type { NamesAnswer, NamesComparison, NamesQuery } from "../../../src/peer/metadata-protocol.ts";
+import type { Objects } from "../../../src/objects/objects.ts";
+import type { MetadataAnswer, MetadataComparison, MetadataQuery } from "../../../src/peer/metadata-protocol.ts";
 import type { NodeOverview } from "../../../src/peer/overview-protocol.ts";
 import type {
   BlobBody,
@@ -42,10 +42,10 @@ export interface ServingNode extends Reached {
   readonly vouchServer: VouchServer;
   readonly cluster: Cluster;
   readonly isWriteable: boolean;
-  readonly files: Files;
+  readonly objects: Objects;
   readonly namesExchange: Exchange;
   readonly decider: Decider;
-  readonly comparison: Comparison;
+  readonly comparison: MetadataAntiEntropy;
   readonly placements: Placements;
 }
 
@@ -157,14 +157,14 @@ export class SimPeer implements RemotePeer, MemberRequests {
   }
 
   askEncryption(signal?: AbortSignal) {
-    return this.call(async (node) => node.files.keyChoice.report(), signal);
+    return this.call(async (node) => node.objects.keySelector.report(), signal);
   }
 
-  askNames(query: NamesQuery, signal?: AbortSignal): Promise<NamesAnswer> {
-    return this.call((node) => node.files.answer(query), signal);
+  queryMetadata(query: MetadataQuery, signal?: AbortSignal): Promise<MetadataAnswer> {
+    return this.call((node) => node.objects.answer(query), signal);
   }
 
-  compareNames(compared: NamesComparison, signal?: AbortSignal): Promise<readonly VersionRecord[] | null> {
+  compareMetadata(compared: MetadataComparison, signal?: AbortSignal): Promise<readonly VersionRecord[] | null> {
     return this.call(async (node) => node.comparison.answer(compared), signal);
   }
 

@@ -1,7 +1,7 @@
 /** What an event is, and which ones a filter selects. */
 
-import { type FileVersion, isMarker } from "../../object-version.ts";
-import { idAt, shownMsOf, timesOf } from "../codec.ts";
+import { isDeleteMarker, type ObjectVersion } from "../../object-version.ts";
+import { idAt, publishedMsOf, timesOf } from "../codec.ts";
 
 export const EVENT_KINDS = [
   "s3:ObjectCreated:Put",
@@ -14,10 +14,10 @@ export const EVENT_KINDS = [
 
 export type EventKind = (typeof EVENT_KINDS)[number];
 
-export interface FileEvent {
+export interface ObjectEvent {
   readonly kind: EventKind;
   /** The file or delete marker, without its parts. */
-  readonly version: FileVersion;
+  readonly version: ObjectVersion;
   readonly stamp: string;
   readonly timeMs: number;
   /** Like `timeMs`, but later than the earlier versions of the name, also after a wrong clock. */
@@ -44,9 +44,9 @@ export interface EventRule extends EventFilter {
   readonly target: string;
 }
 
-export function eventOf(version: FileVersion, stamp: string): FileEvent {
+export function eventOf(version: ObjectVersion, stamp: string): ObjectEvent {
   const { id, details } = version;
-  const [isEnd, shownMs] = [stamp === details.ended, shownMsOf(version)];
+  const [isEnd, shownMs] = [stamp === details.ended, publishedMsOf(version)];
   const sequencer = `${idAt(shownMs)}${id}${Number(isEnd)}`.toUpperCase();
   if (isEnd) {
     const timeMs = details.endTimesMs?.at(-1) ?? details.endedMs ?? shownMs;
@@ -57,13 +57,14 @@ export function eventOf(version: FileVersion, stamp: string): FileEvent {
   return { kind: kindOf(version), version, stamp, timeMs, orderMs: shownMs, sequencer, by: details.uploader };
 }
 
-function kindOf(version: FileVersion): EventKind {
+function kindOf(version: ObjectVersion): EventKind {
   const { isVersioned, via, sha1 } = version.details;
-  if (isMarker(version)) return `s3:ObjectRemoved:${isVersioned === undefined ? "Delete" : "DeleteMarkerCreated"}`;
+  if (isDeleteMarker(version))
+    return `s3:ObjectRemoved:${isVersioned === undefined ? "Delete" : "DeleteMarkerCreated"}`;
   return `s3:ObjectCreated:${via ?? (sha1 === "" ? "CompleteMultipartUpload" : "Put")}`;
 }
 
-export function isCreation({ kind }: FileEvent): boolean {
+export function isCreation({ kind }: ObjectEvent): boolean {
   return kind.startsWith("s3:ObjectCreated:");
 }
 
@@ -71,7 +72,7 @@ export function isOfKind(pattern: string, kind: EventKind): boolean {
   return pattern === kind || pattern === `${kind.slice(0, kind.lastIndexOf(":"))}:*`;
 }
 
-export function matches({ events, prefix, suffix }: EventFilter, { kind, version: { name } }: FileEvent): boolean {
+export function matches({ events, prefix, suffix }: EventFilter, { kind, version: { name } }: ObjectEvent): boolean {
   return name.startsWith(prefix) && name.endsWith(suffix) && events.some((pattern) => isOfKind(pattern, kind));
 }
 

@@ -5,8 +5,8 @@ import { recall } from "../local-state.ts";
 import { rowOf } from "../rows.ts";
 import { hasEvent, OPEN, STAMPS, type StampName, stampIn, versionOf } from "../schema.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
-import { expanded, marksIn, seen } from "../version-vectors.ts";
-import { eventOf, type FileEvent } from "./event.ts";
+import { expanded, marksIn, versionVector } from "../version-vectors.ts";
+import { eventOf, type ObjectEvent } from "./event.ts";
 import { placeOf, stampAt } from "./stamps.ts";
 
 /** `changedBuckets` reads at most so many rows of a series. */
@@ -14,7 +14,7 @@ const CHANGES_MAX_COUNT = 2_000;
 
 export interface EventPage {
   /** Those of one series are in the order of their numbers, so a cursor can stop after any of them. */
-  readonly events: readonly FileEvent[];
+  readonly events: readonly ObjectEvent[];
   readonly cursor: Vector;
   readonly hasMore: boolean;
 }
@@ -39,7 +39,13 @@ function rangesOf(db: SqliteFile, bucket: string, cursor: Vector, end: Vector): 
 }
 
 /** Counts up to `limit` events after a cursor, also those that are not settled. */
-export function countEvents(db: SqliteFile, bucket: string, cursor: Vector, limit: number, end = seen(db)): number {
+export function countEvents(
+  db: SqliteFile,
+  bucket: string,
+  cursor: Vector,
+  limit: number,
+  end = versionVector(db),
+): number {
   const ranges = rangesOf(db, bucket, cursor, end);
   return ranges.reduce((sum, range) => sum + Number(db.get(COUNT, ...range, limit - sum)?.["count"]), 0);
 }
@@ -51,7 +57,7 @@ export function eventPage(db: SqliteFile, bucket: string, cursor: Vector, end: V
     const { value: event } = rest.next();
     return event ? [{ event, rest }] : [];
   });
-  const events: FileEvent[] = [];
+  const events: ObjectEvent[] = [];
   while (heads.length > 0 && events.length < limit) {
     const first = heads.reduce((a, b) => (b.event.orderMs < a.event.orderMs ? b : a));
     events.push(first.event);
@@ -67,7 +73,7 @@ export function eventPage(db: SqliteFile, bucket: string, cursor: Vector, end: V
 /** Stamps that one query reads. A page may need few of each of many series. */
 const STEP_COUNT = 64;
 
-function* eventsIn(db: SqliteFile, [bucket, begin, last]: Range): Generator<FileEvent, undefined> {
+function* eventsIn(db: SqliteFile, [bucket, begin, last]: Range): Generator<ObjectEvent, undefined> {
   for (let after: string | undefined = begin; after !== undefined; ) {
     const found = db.all(NEXT, bucket, after, last, STEP_COUNT) as { stamp: string; id: string }[];
     for (const { stamp, id } of found) {
@@ -81,7 +87,7 @@ function* eventsIn(db: SqliteFile, [bucket, begin, last]: Range): Generator<File
 }
 
 /** `events`: the first ones of the page for this cursor. */
-export function cursorAfter(cursor: Vector, events: readonly Pick<FileEvent, "stamp">[]): Vector {
+export function cursorAfter(cursor: Vector, events: readonly Pick<ObjectEvent, "stamp">[]): Vector {
   return joinVectors(cursor, Object.fromEntries(events.map(({ stamp }) => placeOf(stamp))));
 }
 

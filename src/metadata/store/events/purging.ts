@@ -2,7 +2,7 @@
 import type { Vector } from "../../../peer/replication-protocol.ts";
 import { GONE, stampIn } from "../schema.ts";
 import type { Row, SqliteFile } from "../sqlite-file.ts";
-import { expanded, seen } from "../version-vectors.ts";
+import { expanded, versionVector } from "../version-vectors.ts";
 import { bucketOf, eventSources, isFinished, queuesOf } from "./queues.ts";
 import { hasStamp } from "./stamps.ts";
 
@@ -21,7 +21,7 @@ const REMOVED = `SELECT id, bucket, changed_ms, number, (SELECT name FROM series
 
 /** Returns rows without bytes that were gone by a time, and that no queue needs. `name` is their series. */
 export function unneededRows(db: SqliteFile, untilMs: number, limit: number): Row[] {
-  const [cursors, own] = [cursorsByBucket(db), expanded(db, seen(db))];
+  const [cursors, own] = [cursorsByBucket(db), expanded(db, versionVector(db))];
   const isNeeded = ({ bucket, born, ended }: Row) => {
     // A rebuilt row may have a stamp of a lost series, which no cursor ever passes.
     const stamps = [born, ended].filter((stamp) => typeof stamp === "string" && hasStamp(own, stamp)) as string[];

@@ -10,9 +10,9 @@ import { isIntact } from "../codec.ts";
 import { after } from "../lists.ts";
 import { noteIn, setNote } from "../registers.ts";
 import { detailsOf, end } from "../rows.ts";
-import { LIVE, NAMED } from "../schema.ts";
+import { LIVE, LIVE_OF_KEY } from "../schema.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
-import { areCovered, expanded, seen } from "../version-vectors.ts";
+import { areCovered, expanded, versionVector } from "../version-vectors.ts";
 import { type EventRule, textOfRule } from "./event.ts";
 import { joinCursors } from "./pages.ts";
 
@@ -68,7 +68,7 @@ export function eventSources(db: SqliteFile): string[] {
 }
 
 function rowsOf(db: SqliteFile, source: string) {
-  return db.all(`SELECT * FROM versions WHERE ${NAMED}`, SYSTEM_BUCKET, RULES + source);
+  return db.all(`SELECT * FROM versions WHERE ${LIVE_OF_KEY}`, SYSTEM_BUCKET, RULES + source);
 }
 
 /** Returns null if the row is damaged. */
@@ -103,7 +103,7 @@ export function isSpent(db: SqliteFile, { until }: Span, cursor: Vector): boolea
 
 /** An equal rule goes on. A removed one stays until its backlog is sent. `id`: for the row. */
 export function setEventRules(db: SqliteFile, bucket: string, rules: readonly EventRule[], id: string): void {
-  const [queues, now] = [queuesOf(db, bucket), seen(db)];
+  const [queues, now] = [queuesOf(db, bucket), versionVector(db)];
   if (queues && eventRules(db, bucket).map(textOfRule).join() === rules.map(textOfRule).join()) return;
   const added = new Map(rules.map((rule) => [textOfRule(rule), rule]));
   const former = (queues ?? []).flatMap(({ spans, cursor }) => spans.filter((span) => !isSpent(db, span, cursor)));
@@ -123,7 +123,12 @@ export function setEventRules(db: SqliteFile, bucket: string, rules: readonly Ev
 
 /** Sends the events of these rules again, from a time until now. */
 export function addReplay(db: SqliteFile, bucket: string, rules: readonly EventRule[], fromMs: number, id: string) {
-  const spans = rules.map((rule) => ({ rule, since: {}, until: seen(db), replay: { fromMs, askedMs: db.nowMs } }));
+  const spans = rules.map((rule) => ({
+    rule,
+    since: {},
+    until: versionVector(db),
+    replay: { fromMs, askedMs: db.nowMs },
+  }));
   store(db, `${bucket}/${id}`, id, { spans, rules: [] });
 }
 

@@ -1,13 +1,13 @@
 /** Decisions about a version that exists: they destroy it, or change its lock. */
 
 import type { VersionChange } from "../../../peer/replication-protocol.ts";
-import type { FileDetails } from "../../object-version.ts";
+import type { ObjectDetails } from "../../object-version.ts";
 import { endingNow, isIntact, joined, restamped, withTimes } from "../codec.ts";
 import { newStamp } from "../events/stamps.ts";
 import { detailsOf, end, liveRowOf, update } from "../rows.ts";
-import { KEPT, LIVE, type NewVersion, recordOf } from "../schema.ts";
+import { LIVE, type NewVersion, NONCURRENT, recordOf } from "../schema.ts";
 import type { Row, SqliteFile } from "../sqlite-file.ts";
-import { arrange, greatestKept } from "./current-version.ts";
+import { arrange, latestNoncurrent } from "./current-version.ts";
 import { refusalByLock } from "./locks.ts";
 
 /** Returns the row as it is after the change. `repeated`: there is nothing to destroy. */
@@ -21,7 +21,7 @@ export function amended(
   const row = liveRowOf(db, id);
   if (!row) return change.kind === "destroy" ? "repeated" : { refusal: "the version was deleted" };
   if (!isIntact(row)) return { refusal: "the entry of the version is damaged, so its lock is unknown" };
-  const former: FileDetails = JSON.parse(row.details);
+  const former: ObjectDetails = JSON.parse(row.details);
   const refusal = refusalByLock(former, change, certainMs) ?? refusalByPlace(db, row, change);
   if (refusal !== null) return { refusal };
   const lock =
@@ -40,8 +40,8 @@ function refusalByPlace(db: SqliteFile, row: Row, change: VersionChange): string
   const { id, bucket, name } = recordOf(row);
   const other = (state: number) =>
     db.get(`SELECT 1 FROM versions WHERE state = ${state} AND bucket = ? AND name = ? AND id <> ?`, bucket, name, id);
-  if (change.onlyIf === "alone") return other(LIVE) || other(KEPT) ? "the name has other versions" : null;
-  const isOld = row["state"] === KEPT && (other(LIVE) || greatestKept(db, bucket, name)?.["id"] !== id);
+  if (change.onlyIf === "alone") return other(LIVE) || other(NONCURRENT) ? "the name has other versions" : null;
+  const isOld = row["state"] === NONCURRENT && (other(LIVE) || latestNoncurrent(db, bucket, name)?.["id"] !== id);
   return isOld ? null : "the version is the current one";
 }
 

@@ -1,26 +1,26 @@
 /** Computes which version a name shows, where names have several. */
-import type { FileVersion } from "../../object-version.ts";
-import { HIDDEN } from "../../object-version.ts";
+import type { ObjectVersion } from "../../object-version.ts";
+import { MARKER_SIZE } from "../../object-version.ts";
 import { isIntact } from "../codec.ts";
 import { top } from "../lists.ts";
 import { detailsOf, end, isProtected } from "../rows.ts";
-import { IS_NULL_VERSION, KEPT, LIVE, NAMED, RANK, versionOf, WITH_HISTORY } from "../schema.ts";
+import { IS_NULL_VERSION, LIVE, LIVE_OF_KEY, NONCURRENT, RANK, versionOf, WITH_HISTORY } from "../schema.ts";
 import type { Row, SqliteFile } from "../sqlite-file.ts";
 
 const RANKED = `SELECT *, ${RANK} AS rank FROM versions`;
-const KEPT_NAMED = `state = ${KEPT} AND bucket = ? AND name = ?`;
-const ANY_KEPT = `SELECT 1 FROM versions INDEXED BY kept WHERE ${KEPT_NAMED} LIMIT 1`;
+const NONCURRENT_OF_KEY = `state = ${NONCURRENT} AND bucket = ? AND name = ?`;
+const ANY_NONCURRENT = `SELECT 1 FROM versions INDEXED BY kept WHERE ${NONCURRENT_OF_KEY} LIMIT 1`;
 
 /** Returns the greatest of the versions that a name does not show. */
-export function greatestKept(db: SqliteFile, bucket: string, name: string): Row | undefined {
-  if (!db.getColumns(ANY_KEPT, bucket, name)) return undefined; // faster, and most names have none
-  return db.get(`${RANKED} INDEXED BY kept WHERE ${KEPT_NAMED} ORDER BY ${RANK} DESC LIMIT 1`, bucket, name);
+export function latestNoncurrent(db: SqliteFile, bucket: string, name: string): Row | undefined {
+  if (!db.getColumns(ANY_NONCURRENT, bucket, name)) return undefined; // faster, and most names have none
+  return db.get(`${RANKED} INDEXED BY kept WHERE ${NONCURRENT_OF_KEY} ORDER BY ${RANK} DESC LIMIT 1`, bucket, name);
 }
 
 /** The greatest row of a name, which may be a delete marker. */
-export function topOf(db: SqliteFile, bucket: string, name: string): FileVersion | null {
+export function topOf(db: SqliteFile, bucket: string, name: string): ObjectVersion | null {
   const live = top(db, bucket, name);
-  const kept = live ? undefined : greatestKept(db, bucket, name);
+  const kept = live ? undefined : latestNoncurrent(db, bucket, name);
   return kept ? versionOf(kept) : live;
 }
 
@@ -37,22 +37,26 @@ export function isOfHistory(details: string): boolean {
 export function arrange(db: SqliteFile, bucket: string, name: string): void {
   // Older versions of cask would end all versions but one.
   if (db.get("PRAGMA user_version")?.["user_version"] === 1) db.exec(WITH_HISTORY);
-  const live = db.all(`${RANKED} WHERE ${NAMED}`, bucket, name).filter(isIntact);
-  const keptNull = db.all(`${RANKED} INDEXED BY kept_null WHERE ${KEPT_NAMED} AND ${IS_NULL_VERSION}`, bucket, name);
+  const live = db.all(`${RANKED} WHERE ${LIVE_OF_KEY}`, bucket, name).filter(isIntact);
+  const keptNull = db.all(
+    `${RANKED} INDEXED BY kept_null WHERE ${NONCURRENT_OF_KEY} AND ${IS_NULL_VERSION}`,
+    bucket,
+    name,
+  );
   const superseded = [...live, ...keptNull.filter(isIntact)]
     .filter((row) => !detailsOf(row["details"] as string).isVersioned)
     .sort(byRank)
     .slice(0, -1)
     .filter(({ id }) => end(db, id as string, "replaced"));
-  const rows = [...live.filter((row) => !superseded.includes(row)), greatestKept(db, bucket, name) ?? []].flat();
+  const rows = [...live.filter((row) => !superseded.includes(row)), latestNoncurrent(db, bucket, name) ?? []].flat();
   const latest = rows.sort(byRank).at(-1);
   for (const row of rows) {
     // A deletion from before versioning is no version.
-    if (row !== latest && row["size"] === HIDDEN && !isOfHistory(row["details"] as string)) {
+    if (row !== latest && row["size"] === MARKER_SIZE && !isOfHistory(row["details"] as string)) {
       end(db, row["id"] as string, "replaced");
       continue;
     }
-    const state = row === latest && (row["size"] as number) >= 0 ? LIVE : KEPT;
+    const state = row === latest && (row["size"] as number) >= 0 ? LIVE : NONCURRENT;
     if (state !== row["state"]) db.run("UPDATE versions SET state = ? WHERE id = ?", state, row["id"] as string);
   }
 }

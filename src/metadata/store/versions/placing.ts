@@ -1,16 +1,16 @@
 /** Puts a version from a backup at its former place among the versions of its name. */
 
-import type { FileDetails } from "../../object-version.ts";
-import { show } from "../changes.ts";
-import { compareOrders, idAt, type Order, shownMsOf, stamped } from "../codec.ts";
+import type { ObjectDetails } from "../../object-version.ts";
+import { publishOrdered } from "../changes.ts";
+import { compareOrders, idAt, type Order, publishedMsOf, stamped } from "../codec.ts";
 import { newStamp } from "../events/stamps.ts";
 import { detailsOf } from "../rows.ts";
-import { IS_NULL_VERSION, KEPT, LIVE, type NewVersion, OPEN } from "../schema.ts";
+import { IS_NULL_VERSION, LIVE, type NewVersion, NONCURRENT, OPEN } from "../schema.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { topOf } from "./current-version.ts";
 
 /** What publishing has fixed in a row. */
-export interface Placement extends Pick<FileDetails, "isVersioned" | "timesMs"> {
+export interface Placement extends Pick<ObjectDetails, "isVersioned" | "timesMs"> {
   readonly shownMs: number;
   readonly order?: Order | undefined;
 }
@@ -22,22 +22,22 @@ const FIRST: Order = [0, "", 0];
 export function place(db: SqliteFile, row: NewVersion, { shownMs, timesMs, order, isVersioned }: Placement): boolean {
   const { id, bucket, name } = row;
   const state = db.get("SELECT state FROM versions WHERE id = ?", id)?.["state"] ?? OPEN;
-  if (state !== OPEN) return state === LIVE || state === KEPT;
+  if (state !== OPEN) return state === LIVE || state === NONCURRENT;
   if (!isVersioned && hasNullVersion(db, bucket, name)) return false;
   const latest = topOf(db, bucket, name);
   const own = { id, details: { shownMs, ...(order && { order }) } };
-  const hidesNewer = latest && shownMsOf(latest) > shownMs && compareOrders(own, latest) > 0;
+  const hidesNewer = latest && publishedMsOf(latest) > shownMs && compareOrders(own, latest) > 0;
   // With `isVersioned`, all nodes arrange the rows of the name, also if this one is a lone delete marker.
   const place = { order: hidesNewer ? FIRST : order, isVersioned: isVersioned ?? false };
   // A delete marker has no blob, and so no nonce yet. It needs one to win where its former row is not forgotten.
   const nonce = detailsOf(row.details).nonce === undefined ? idAt(db.nowMs) : undefined;
   const fixed = { ...place, timesMs, restoredMs: db.timesMs, nonce, born: newStamp(db, bucket) };
-  show(db, { ...row, details: stamped(row, shownMs, fixed) });
+  publishOrdered(db, { ...row, details: stamped(row, shownMs, fixed) });
   return true;
 }
 
 export function hasNullVersion(db: SqliteFile, bucket: string, name: string): boolean {
-  return [`live WHERE state = ${LIVE}`, `kept_null WHERE state = ${KEPT}`].some((set) =>
+  return [`live WHERE state = ${LIVE}`, `kept_null WHERE state = ${NONCURRENT}`].some((set) =>
     db.get(`SELECT 1 FROM versions INDEXED BY ${set} AND bucket = ? AND name = ? AND ${IS_NULL_VERSION}`, bucket, name),
   );
 }

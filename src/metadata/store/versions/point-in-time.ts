@@ -1,14 +1,14 @@
 /** Finds out which file a name had at an earlier time. */
-import { etagOf, type FileVersion, isMarker } from "../../object-version.ts";
-import { lastShownMs } from "../changes.ts";
+import { etagOf, isDeleteMarker, type ObjectVersion } from "../../object-version.ts";
+import { lastPublishedMs } from "../changes.ts";
 import { DIFFERENCE_MAX_MS } from "../cluster-clock.ts";
-import { shownMsOf, stemOf, timesOf } from "../codec.ts";
+import { publishedMsOf, stemOf, timesOf } from "../codec.ts";
 import { find, type Listing, type ListOptions } from "../lists.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { horizonMs } from "./horizons.ts";
-import { ENDED, listNames, type Named, OLD, type Parse, rowsOf, SHOWN } from "./walk.ts";
+import { CURRENT, ENDED, listKeys, type Named, OLD, type Parse, rowsOf } from "./walk.ts";
 
-const ALL = [SHOWN, OLD, ENDED];
+const ALL = [CURRENT, OLD, ENDED];
 
 export interface AtOptions extends ListOptions {
   readonly atMs: number;
@@ -18,22 +18,22 @@ export interface AtOptions extends ListOptions {
   readonly isKept?: boolean;
 }
 
-export interface EarlierFile extends FileVersion {
+export interface EarlierObject extends ObjectVersion {
   /** A clock was wrong, so the name may have shown another file, or none. */
   readonly isUncertain?: true;
 }
 
 /** Lists what names showed at a time, as far as the bytes are still kept. */
-export function listAt(db: SqliteFile, bucket: string, options: AtOptions): Listing<EarlierFile> {
+export function listAt(db: SqliteFile, bucket: string, options: AtOptions): Listing<EarlierObject> {
   const past = new Past(db, bucket, options);
-  return listNames(db, bucket, ALL, options, (name, parse) => {
+  return listKeys(db, bucket, ALL, options, (name, parse) => {
     const then = past.fileOf(name, parse);
     return then ? [then] : [];
   });
 }
 
 /** The file of that time, or the current one if there was none. `unknown`: nobody can tell what the name showed. */
-export interface ChangedFile extends FileVersion {
+export interface ChangedObject extends ObjectVersion {
   readonly change: "deleted" | "replaced" | "added" | "unknown";
   /** Of the current file. */
   readonly etag: string | null;
@@ -41,9 +41,9 @@ export interface ChangedFile extends FileVersion {
 
 /** Lists the names that show something else than at a time, or may do so. */
 export function listChanges(db: SqliteFile, bucket: string, options: AtOptions) {
-  const origin = ({ id, details }: FileVersion) => stemOf(details.copyOf ?? id);
+  const origin = ({ id, details }: ObjectVersion) => stemOf(details.copyOf ?? id);
   const past = new Past(db, bucket, options);
-  const changeOf = (name: string, parse: Parse): ChangedFile | null => {
+  const changeOf = (name: string, parse: Parse): ChangedObject | null => {
     const [then, found] = [past.fileOf(name, parse), find(db, bucket, name)];
     const now = found && !options.isExpired?.(found) ? found : null;
     const etag = now && etagOf(now);
@@ -56,7 +56,7 @@ export function listChanges(db: SqliteFile, bucket: string, options: AtOptions) 
   // The undo of a rollback asks for the present. That is in doubt while the time of a wrong clock is about to come.
   const { nowMs = Number.MAX_SAFE_INTEGER } = options;
   const present = new Past(db, bucket, { limit: 1, atMs: nowMs, nowMs: nowMs + DIFFERENCE_MAX_MS, isKept: true });
-  return listNames(db, bucket, ALL, options, (name, parse): ChangedFile[] => {
+  return listKeys(db, bucket, ALL, options, (name, parse): ChangedObject[] => {
     const changed = changeOf(name, parse);
     if (!changed) return [];
     return [present.fileOf(name, parse)?.isUncertain ? { ...changed, change: "unknown" } : changed];
@@ -82,19 +82,19 @@ class Past {
   }
 
   /** If changes may have come before or after that time, the result is one of the files that the name may have shown. */
-  fileOf(name: string, parse: Parse): EarlierFile | null {
+  fileOf(name: string, parse: Parse): EarlierObject | null {
     const named = { bucket: this.bucket, name };
     let isUncertain = false;
-    const file = this.shown(named, parse, (times, version, event) => {
+    const object = this.shown(named, parse, (times, version, event) => {
       const answer = this.hasHappened(times, version);
       isUncertain ||= answer === undefined;
-      return answer ?? (event === "begin" && !isMarker(version));
+      return answer ?? (event === "begin" && !isDeleteMarker(version));
     });
-    return file && isUncertain ? { ...file, isUncertain } : file;
+    return object && isUncertain ? { ...object, isUncertain } : object;
   }
 
   /** Undefined if the clocks don't tell. `times`: what they showed when it happened. */
-  private hasHappened(times: readonly number[], { changedMs }: FileVersion): boolean | undefined {
+  private hasHappened(times: readonly number[], { changedMs }: ObjectVersion): boolean | undefined {
     const { atMs, nowMs } = this;
     // This node knew of the change by then, so a clock that showed a later time was wrong.
     const knownMs = Math.min(changedMs, nowMs);
@@ -104,46 +104,50 @@ class Past {
     return atMs < earliestMs && earliestMs <= knownMs + DIFFERENCE_MAX_MS ? false : undefined;
   }
 
-  private shown(named: Named, parse: Parse, isOver: HasHappened): FileVersion | null {
+  private shown(named: Named, parse: Parse, isOver: HasHappened): ObjectVersion | null {
     const { db, atMs, isKept, removedUntilMs } = this;
     function* begun(sets: readonly string[], afterMs = Number.NEGATIVE_INFINITY) {
       for (const row of rowsOf(db, sets, named)) {
         const version = parse(row);
-        if (shownMsOf(version) <= afterMs) return;
+        if (publishedMsOf(version) <= afterMs) return;
         // This node is about to remove its bytes. Others have done so.
-        if (version.state === "gone" && !isMarker(version) && version.changedMs <= removedUntilMs) continue;
+        if (version.state === "gone" && !isDeleteMarker(version) && version.changedMs <= removedUntilMs) continue;
         // While the row is kept that a restored version had before, that row says when the name showed it.
         const times = (isKept && version.details.restoredMs) || possibleTimes(db, version, parse);
         if (isOver(times, version, "begin")) yield version;
       }
     }
-    const wasOver = (version: FileVersion) => {
+    const wasOver = (version: ObjectVersion) => {
       const times = endOf(db, version);
       return times !== null && isOver(times, version, "end");
     };
-    const [lasting = null] = begun([SHOWN, OLD]);
-    const shown = endedAbove(lasting, begun([ENDED], lasting ? shownMsOf(lasting) : undefined), wasOver) ?? lasting;
-    return shown && !isMarker(shown) && (shown.expiresMs ?? Number.POSITIVE_INFINITY) > atMs ? shown : null;
+    const [lasting = null] = begun([CURRENT, OLD]);
+    const shown = endedAbove(lasting, begun([ENDED], lasting ? publishedMsOf(lasting) : undefined), wasOver) ?? lasting;
+    return shown && !isDeleteMarker(shown) && (shown.expiresMs ?? Number.POSITIVE_INFINITY) > atMs ? shown : null;
   }
 }
 
-type HasHappened = (times: readonly number[], version: FileVersion, event: "begin" | "end") => boolean;
+type HasHappened = (times: readonly number[], version: ObjectVersion, event: "begin" | "end") => boolean;
 
 /** Like `timesOf`, without the clocks that a later row of the name proves to have been ahead. */
-function possibleTimes(db: SqliteFile, version: FileVersion, parse: Parse): readonly number[] {
+function possibleTimes(db: SqliteFile, version: ObjectVersion, parse: Parse): readonly number[] {
   const times = timesOf(version);
   if (times.length === 1) return times;
   let nextMs = Number.POSITIVE_INFINITY;
   for (const row of rowsOf(db, ALL, version)) {
     const later = parse(row);
     if (later.id === version.id) break;
-    if (shownMsOf(later) > shownMsOf(version)) nextMs = Math.min(nextMs, timesOf(later).at(-1) as number);
+    if (publishedMsOf(later) > publishedMsOf(version)) nextMs = Math.min(nextMs, timesOf(later).at(-1) as number);
   }
   return times.filter((ms, i) => i === 0 || ms <= nextMs + DIFFERENCE_MAX_MS);
 }
 
 /** Returns the row that was current at that time instead of `lasting`, and has been replaced or deleted since. */
-function endedAbove(lasting: FileVersion | null, ended: Iterable<FileVersion>, wasOver: (row: FileVersion) => boolean) {
+function endedAbove(
+  lasting: ObjectVersion | null,
+  ended: Iterable<ObjectVersion>,
+  wasOver: (row: ObjectVersion) => boolean,
+) {
   // A null version that lasts has won against all others of its kind.
   let isSuperseded = lasting !== null && !lasting.details.isVersioned;
   for (const version of ended) {
@@ -155,10 +159,10 @@ function endedAbove(lasting: FileVersion | null, ended: Iterable<FileVersion>, w
 }
 
 /** Null: it was replaced, and lasts until the next row. Older versions of cask noted no end. */
-function endOf(db: SqliteFile, version: FileVersion): readonly number[] | null {
+function endOf(db: SqliteFile, version: ObjectVersion): readonly number[] | null {
   const { bucket, name, changedMs, details } = version;
   // `correctPast` has set `changedMs` to the present if a clock was ahead.
   const isPossible = (ms: number, i: number) => i === 0 || ms <= changedMs + DIFFERENCE_MAX_MS;
   if (details.endedMs !== undefined) return details.endTimesMs?.filter(isPossible) ?? [details.endedMs];
-  return !isMarker(version) && shownMsOf(version) >= lastShownMs(db, bucket, name) ? [changedMs] : null;
+  return !isDeleteMarker(version) && publishedMsOf(version) >= lastPublishedMs(db, bucket, name) ? [changedMs] : null;
 }

@@ -1,14 +1,14 @@
 /** What the settings of its bucket mean for a row. They are read in the transaction that publishes it. */
-import { type FileDetails, type Retention, SYSTEM_BUCKET } from "../../object-version.ts";
+import { type ObjectDetails, type Retention, SYSTEM_BUCKET } from "../../object-version.ts";
 import { isIntact } from "../codec.ts";
 import { detailsOf } from "../rows.ts";
-import { NAMED, type NewVersion } from "../schema.ts";
+import { LIVE_OF_KEY, type NewVersion } from "../schema.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 
 export const VERSIONING_ROW = "bucket-versioning/";
 export const LOCK_ROW = "bucket-lock/";
 
-const SETTING = `SELECT * FROM versions INDEXED BY live WHERE ${NAMED} AND size >= 0`;
+const SETTING = `SELECT * FROM versions INDEXED BY live WHERE ${LIVE_OF_KEY} AND size >= 0`;
 
 const DAY_MS = 86_400_000;
 
@@ -23,7 +23,7 @@ export interface Versioning {
   readonly objectLock?: { readonly byDefault?: DefaultRetention | undefined } | undefined;
 }
 
-/** See `FileDetails.isVersioned`. */
+/** See `ObjectDetails.isVersioned`. */
 export function isVersioned({ versioning, objectLock }: Versioning): boolean | undefined {
   return objectLock ? true : versioning && versioning === "Enabled";
 }
@@ -48,7 +48,7 @@ export function versioningOf(db: SqliteFile, bucket: string): Versioning {
 }
 
 /** Returns the details that a row gets when it is published now. */
-export function fixedFor(db: SqliteFile, row: NewVersion): Pick<FileDetails, "isVersioned" | "retention"> {
+export function fixedFor(db: SqliteFile, row: NewVersion): Pick<ObjectDetails, "isVersioned" | "retention"> {
   const settings = versioningOf(db, row.bucket);
   const { isFromBackup, retention, modifiedMs } = detailsOf(row.details);
   if (isFromBackup) return { isVersioned: true };

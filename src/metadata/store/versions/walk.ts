@@ -1,29 +1,29 @@
 /** Walks through names and their rows, for the lists of versions and of the past. */
-import type { FileVersion } from "../../object-version.ts";
+import type { ObjectVersion } from "../../object-version.ts";
 import { after, type Listing, type ListOptions, ROW_CHARS, STEP_CHARS, withoutParts } from "../lists.ts";
-import { HAS_ENDED, KEPT, LIVE, RANK, versionOf } from "../schema.ts";
+import { HAS_ENDED, LIVE, NONCURRENT, RANK, versionOf } from "../schema.ts";
 import type { Row, SqliteFile } from "../sqlite-file.ts";
 
 /** The most names that one step of a list reads. Other requests run between steps. */
 const STEP_COUNT = 200;
 
 /** Parses a row, and adds its size to the work of the current step. */
-export type Parse = (row: Row) => FileVersion;
+export type Parse = (row: Row) => ObjectVersion;
 
-export type Named = Pick<FileVersion, "bucket" | "name">;
+export type Named = Pick<ObjectVersion, "bucket" | "name">;
 
 /** Sorts after every rank. */
 export const TOP = "~";
 
 /** Sets of rows, each with its index. */
-export const [SHOWN, OLD] = [`INDEXED BY live WHERE state = ${LIVE}`, `INDEXED BY kept WHERE state = ${KEPT}`];
+export const [CURRENT, OLD] = [`INDEXED BY live WHERE state = ${LIVE}`, `INDEXED BY kept WHERE state = ${NONCURRENT}`];
 export const ENDED = `INDEXED BY deleted_names WHERE ${HAS_ENDED}`;
 
 /**
  * Sorts rows that have ended among the others. A condition on a free name gives the lowest of all orders, so there
  * the time counts. Old versions keep the order of their index.
  */
-export const PAST_RANK = `iif(state <> ${KEPT} AND details ->> '$.order[0]' IS 0,
+export const PAST_RANK = `iif(state <> ${NONCURRENT} AND details ->> '$.order[0]' IS 0,
   printf('%012x%s00000000', details ->> '$.shownMs', id) || id, ${RANK})`;
 
 /** Returns the rows of a name that are below a rank, the greatest first. */
@@ -40,7 +40,7 @@ export function rowsOf(db: SqliteFile, sets: readonly string[], { bucket, name }
  * Lists one step. If it stops because it has read enough, `next` is behind the last name. If the page is full before
  * all entries of a name are listed, `next` is that name.
  */
-export function listNames<T extends FileVersion>(
+export function listKeys<T extends ObjectVersion>(
   db: SqliteFile,
   bucket: string,
   sets: readonly string[],

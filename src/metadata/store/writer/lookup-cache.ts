@@ -1,13 +1,13 @@
 import { LRUCache } from "lru-cache";
-import type { FileVersion } from "../../object-version.ts";
+import type { ObjectVersion } from "../../object-version.ts";
 import type { TableWriter } from "./thread.ts";
 
 /** A file counts once, and once more for each hundred parts. */
 const FILES_MAX_COUNT = 2_000;
 
 /** Remembers what names show between two changes of the list. A lookup in SQLite takes a lock, and parses all parts. */
-export class RecentNames {
-  private readonly files = new LRUCache<string, { readonly file: FileVersion; readonly writes: number }>({
+export class LookupCache {
+  private readonly files = new LRUCache<string, { readonly file: ObjectVersion; readonly writes: number }>({
     maxSize: FILES_MAX_COUNT,
     sizeCalculation: ({ file }) => 1 + Math.floor(file.details.parts.length / 100),
   });
@@ -30,7 +30,7 @@ export class RecentNames {
     return this.begunCount > this.endedCount ? undefined : this.begunCount;
   }
 
-  find(table: { find(bucket: string, name: string): FileVersion | null }, bucket: string, name: string) {
+  find(table: { find(bucket: string, name: string): ObjectVersion | null }, bucket: string, name: string) {
     const writes = this.revision;
     if (writes === undefined) return table.find(bucket, name);
     const id = `${bucket.length}/${bucket}/${name}`;

@@ -1,8 +1,8 @@
-/** The program of `DirectoryThread`. */
+/** The program of `WriterThread`. */
 import { workerData } from "node:worker_threads";
 import { hasCode, messageOf } from "../../../core/errors.ts";
 import { answerEach } from "../../../core/threads/thread.ts";
-import { type DirectoryTable, openTable } from "../table.ts";
+import { type MetadataTable, openTable } from "../table.ts";
 import { callTable, type TableCall, type TableCalls, type TableQuestion, type TableResult } from "./thread.ts";
 
 const SQLITE_FULL = 13;
@@ -10,11 +10,11 @@ const SQLITE_FULL = 13;
 /** Each statement notes how to undo itself. In a file, that doubles the time of a large transaction. */
 const UNDO_IN_MEMORY = "PRAGMA temp_store = MEMORY";
 
-let opened: DirectoryTable | undefined;
+let opened: MetadataTable | undefined;
 
 answerEach((question: TableQuestion): TableResult[] => {
   if (question === "open") return [open(workerData)];
-  if (question !== "close") return runInPlace(opened as DirectoryTable, question);
+  if (question !== "close") return runInPlace(opened as MetadataTable, question);
   opened?.close();
   return [];
 });
@@ -29,7 +29,7 @@ function open({ path, series }: { readonly path: string; readonly series: string
   }
 }
 
-function runInPlace(table: DirectoryTable, { calls, isSynced }: TableCalls): TableResult[] {
+function runInPlace(table: MetadataTable, { calls, isSynced }: TableCalls): TableResult[] {
   // A new index may not fit into the memory.
   const needsFiles = calls.some(({ name }) => name === "restoreDamaged");
   if (needsFiles) table.exec("PRAGMA temp_store = DEFAULT");
@@ -42,7 +42,7 @@ function runInPlace(table: DirectoryTable, { calls, isSynced }: TableCalls): Tab
 }
 
 /** If one call fails, the others must not fail with it. */
-function runAll(table: DirectoryTable, calls: readonly TableCall[]): TableResult[] {
+function runAll(table: MetadataTable, calls: readonly TableCall[]): TableResult[] {
   try {
     return table.transaction(() => calls.map((call) => ({ value: callTable(table, call) })));
   } catch (error) {

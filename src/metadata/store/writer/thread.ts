@@ -1,7 +1,7 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { CaskError, messageOf } from "../../../core/errors.ts";
 import { programBeside, Thread } from "../../../core/threads/thread.ts";
-import type { DirectoryTable } from "../table.ts";
+import type { MetadataTable } from "../table.ts";
 import { WRITES, type WriteName } from "../writes.ts";
 
 export interface TableCall {
@@ -32,7 +32,7 @@ export type TableResult =
     };
 
 /** Must be called within a transaction. */
-export function callTable(table: DirectoryTable, call: TableCall): unknown {
+export function callTable(table: MetadataTable, call: TableCall): unknown {
   const { name, args, nowMs, isCertain, disagreeingMs, owner = "" } = call;
   Object.assign(table, { nowMs, isCertain, disagreeingMs, owner });
   const method = table[name] as (...args: readonly unknown[]) => unknown;
@@ -56,7 +56,7 @@ interface Waiting {
 }
 
 /** Writes to a table in a thread, because each write waits for the disk. */
-export class DirectoryThread implements TableWriter {
+export class WriterThread implements TableWriter {
   private readonly thread: Thread<TableQuestion, readonly TableResult[]>;
   private readonly waiting: Waiting[] = [];
   private isClosed = false;
@@ -67,8 +67,8 @@ export class DirectoryThread implements TableWriter {
   }
 
   /** Rejects with STORAGE_FAILED if the file can't be opened. */
-  static async start(path: string, series: string): Promise<DirectoryThread> {
-    const writer = new DirectoryThread(path, series);
+  static async start(path: string, series: string): Promise<WriterThread> {
+    const writer = new WriterThread(path, series);
     const [opened] = (await writer.ask("open", 1)) as [TableResult];
     if ("error" in opened) await writer.close();
     valueIn(opened);

@@ -57,7 +57,7 @@ export class RecordingClients {
     const at =
       history.push({ ...change, text: `${what} at ${run.uuid}: no answer`, outcome: "unknown", end: Infinity }) - 1;
     const send = async (to: NodeRun): Promise<string | boolean> =>
-      bytes ? putFile(to, { name, bytes, expected }) : to.files.remove(BUCKET, name, expected);
+      bytes ? putFile(to, { name, bytes, expected }) : to.objects.remove(BUCKET, name, expected);
     const [span, reply] = await this.ask(run, what, send);
     const isRefused = reply.kind === "refused" && reply.code === "PRECONDITION_FAILED";
     if (reply.kind !== "done" && !isRefused) return;
@@ -80,7 +80,7 @@ export class RecordingClients {
   private async read(verb: "get" | "list", run: NodeRun, name: string, history: Operation[]): Promise<void> {
     const begin = ++this.moment;
     const send = async (to: NodeRun) =>
-      verb === "get" ? etagOf(await to.files.find(BUCKET, name)) : ((await listFiles(to)).get(name) ?? null);
+      verb === "get" ? etagOf(await to.objects.find(BUCKET, name)) : ((await listFiles(to)).get(name) ?? null);
     const [span, reply] = await this.ask(run, `strict ${verb} ${name}`, send);
     if (reply.kind !== "done" && reply.code !== "NOT_FOUND") return;
     const value = reply.kind === "done" ? reply.value : null;

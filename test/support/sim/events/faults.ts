@@ -80,7 +80,7 @@ export class Faults {
   private expireEverywhere(): void {
     for (const node of this.site.nodes) {
       const ids = node.table.list(BUCKET, { limit: 100 }).files.flatMap(({ id, expiresMs }) => (expiresMs ? id : []));
-      void this.site.ask(({ directory }) => directory.write("endAll", ids), node);
+      void this.site.ask(({ metastore }) => metastore.write("endAll", ids), node);
     }
   }
 }

@@ -1,4 +1,4 @@
-import type { FileEvent } from "../../../../src/metadata/store/events/event.ts";
+import type { ObjectEvent } from "../../../../src/metadata/store/events/event.ts";
 
 /** A request of a client. Its id is also the name of its access key, so its event names it. */
 export interface Change {
@@ -27,9 +27,9 @@ export class Breach extends Error {}
 export class Judge {
   readonly changes = new Map<string, Change>();
   readonly settings: Setting[] = [];
-  readonly arrived: Array<{ readonly target: string; readonly id: string; readonly event: FileEvent }> = [];
+  readonly arrived: Array<{ readonly target: string; readonly id: string; readonly event: ObjectEvent }> = [];
 
-  take(target: string, event: FileEvent): void {
+  take(target: string, event: ObjectEvent): void {
     this.arrived.push({ target, event, id: event.by ?? `expiry of ${event.version.name}` });
   }
 

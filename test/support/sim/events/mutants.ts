@@ -16,8 +16,8 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     "a row that gets tags is an event again",
     [
       "metadata/store/changes.ts",
-      "(details) => withTimes(facts, details, db.nowMs)",
-      '(details) => ({ ...withTimes(facts, details, db.nowMs), born: newStamp(db, "any") })',
+      "(details) => withTimes(attributes, details, db.nowMs)",
+      '(details) => ({ ...withTimes(attributes, details, db.nowMs), born: newStamp(db, "any") })',
     ],
   ],
   [
@@ -38,8 +38,8 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     ["metadata/store/decisions.ts", "import { type Order,", "import { columnsOf, restamped, type Order,"],
     [
       "metadata/store/decisions.ts",
-      "of rows) show(db, row);",
-      "of rows) show(db, { ...row, details: restamped(columnsOf(row), { born: newStamp(db, row.bucket) }) });",
+      "of rows) publishOrdered(db, row);",
+      "of rows) publishOrdered(db, { ...row, details: restamped(columnsOf(row), { born: newStamp(db, row.bucket) }) });",
     ],
   ],
   [

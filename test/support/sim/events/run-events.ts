@@ -90,9 +90,9 @@ class Run {
   private async setUp(): Promise<void> {
     const { site } = this;
     const versioning = site.pick([undefined, undefined, "Enabled", "Suspended"] as const);
-    if (versioning) await site.ask(({ files }) => files.bucketRequests.set(BUCKET, { versioning }));
+    if (versioning) await site.ask(({ objects }) => objects.bucketRequests.set(BUCKET, { versioning }));
     await site.setRules({ one: [""], two: ["a"] });
-    if (this.hasFeed) void this.follow(textOfCursor(await site.pick(site.nodes).files.feed.open(BUCKET, "now")));
+    if (this.hasFeed) void this.follow(textOfCursor(await site.pick(site.nodes).objects.feed.open(BUCKET, "now")));
   }
 
   /** Takes each page from another node. */
@@ -100,7 +100,7 @@ class Run {
     const { site } = this;
     const query = { limit: 3, waitMs: 2_000, signal: new AbortController().signal, select: <T>(all: T) => all };
     for (let cursor = from; ; await site.sleep(site.pick([1, 1, 600]))) {
-      const page = await site.ask(async ({ files: { feed } }) => feed.next(await feed.open(BUCKET, cursor), query));
+      const page = await site.ask(async ({ objects: { feed } }) => feed.next(await feed.open(BUCKET, cursor), query));
       site.world.say(`the feed gives ${page instanceof CaskError ? page.message : page.events.map(({ by }) => by)}`);
       if (page instanceof CaskError) continue;
       for (const event of page.events) site.judge.take(FEED, event);
@@ -116,7 +116,7 @@ class Run {
       () => site.put(name),
       () => site.put(name, { expected: site.pick(["absent", "present"]) }),
       () => site.remove(name, site.pick([undefined, "present"])),
-      () => site.ask(({ files }) => files.setFacts(() => files.find(BUCKET, name), { tags: { a: "b" } })),
+      () => site.ask(({ objects }) => objects.setAttributes(() => objects.find(BUCKET, name), { tags: { a: "b" } })),
       () => this.destroy() ?? site.put(name, { expected: "absent" }),
       () => (site.chance(0.5) ? this.putExpiring() : this.changeRules()),
     ])();
@@ -125,7 +125,8 @@ class Run {
   private destroy(): Promise<unknown> | undefined {
     const [version, how] = [this.site.versions.pop(), { kind: "destroy", mayBypass: false } as const];
     return (
-      version && this.site.change("destroy", version.name, ({ files }, by) => files.history.change(version, how, by))
+      version &&
+      this.site.change("destroy", version.name, ({ objects }, by) => objects.history.change(version, how, by))
     );
   }
 

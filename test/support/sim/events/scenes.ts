@@ -30,7 +30,7 @@ const clockAhead: Scene = async (site) => {
   await site.change(
     "delete",
     "ahead",
-    ({ files }, by) => files.remove(BUCKET, "ahead", undefined, by),
+    ({ objects }, by) => objects.remove(BUCKET, "ahead", undefined, by),
     nodeOf(site, 2),
   );
   for (const host of site.world.hosts) host.wallErrorMs = 0;

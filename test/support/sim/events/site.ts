@@ -38,9 +38,9 @@ export class Site {
   }
 
   private addWebhooks(node: NamesNode): void {
-    const { directory, agreement, files, process: clock, host } = node;
+    const { metastore, replicator, objects, process: clock, host } = node;
     const webhooks = new Webhooks({
-      ...{ directory, agreement, clock, reader: files.events, log: silentLogger() },
+      ...{ metastore, replicator, clock, reader: objects.events, log: silentLogger() },
       view: () => node.view(),
       keepMs: this.options.eventsKeepMs ?? Infinity,
       pageCount: this.options.pageCount ?? 3,
@@ -78,7 +78,7 @@ export class Site {
 
   untilComplete(): Promise<void> {
     return this.until(
-      () => this.world.hosts.some(({ node }) => !node?.agreement.isComplete) && "a list stays incomplete",
+      () => this.world.hosts.some(({ node }) => !node?.replicator.isComplete) && "a list stays incomplete",
     );
   }
 
@@ -122,7 +122,7 @@ export class Site {
     const eventRules = Object.entries(prefixes).flatMap(([target, all]) =>
       all.map((prefix) => ({ id: "", arn: target, target, events, prefix, suffix: "" })),
     );
-    while (await this.ask(({ files }) => files.bucketRequests.set(BUCKET, { eventRules }))) await this.sleep(300);
+    while (await this.ask(({ objects }) => objects.bucketRequests.set(BUCKET, { eventRules }))) await this.sleep(300);
     setting.endMs = this.world.time.nowMs;
     this.world.say(`rules since ${setting.beginMs.toFixed(0)}: ${JSON.stringify(prefixes)}`);
   }
@@ -148,15 +148,15 @@ export class Site {
   }
 
   put(name: string, more: { expected?: string | undefined; expiresMs?: number } = {}, at?: NamesNode): Promise<Change> {
-    const request = async ({ files }: NamesNode, uploader: string) => {
+    const request = async ({ objects }: NamesNode, uploader: string) => {
       const file = { bucket: BUCKET, name, type: null, headers: {}, metadata: {}, expiresMs: null, uploader, ...more };
-      const { version } = await files.put(file, { complete: async () => ({ etag: uploader }) } as never);
+      const { version } = await objects.put(file, { complete: async () => ({ etag: uploader }) } as never);
       if (version.details.isVersioned && !more.expiresMs) this.versions.push(version);
     };
     return this.change("put", name, request, at);
   }
 
   remove(name: string, expected?: string): Promise<Change> {
-    return this.change("delete", name, ({ files }, by) => files.remove(BUCKET, name, expected, by));
+    return this.change("delete", name, ({ objects }, by) => objects.remove(BUCKET, name, expected, by));
   }
 }

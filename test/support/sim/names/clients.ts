@@ -148,7 +148,7 @@ export class NameClients {
     const expected = this.random.next() < 0.5 ? undefined : this.condition(name, "present");
     const change = this.historyOf(name).add(new Change(null, this.cluster.time.nowMs));
     const what = `name delete ${name}${expected === undefined ? "" : ` if ${expected.slice(0, 7)}`}`;
-    const send = (to: NodeRun) => to.files.remove(BUCKET, name, expected);
+    const send = (to: NodeRun) => to.objects.remove(BUCKET, name, expected);
     const reply = await this.sdk.request(run, { what, send, change, isForwarded: expected !== undefined });
     this.judgeCondition(name, { change, expected, reply, what });
   }

@@ -30,7 +30,7 @@ export class DeletedBlobs {
     this.blob = cluster.oracle.blobs.get(key) as KnownBlob;
     this.blob.acknowledged = 0;
     cluster.removable.add(key);
-    const reply = await sdk.request(run, { what: "blob delete", send: (to) => to.files.deletedBlobs.add(key) });
+    const reply = await sdk.request(run, { what: "blob delete", send: (to) => to.objects.deletedBlobs.add(key) });
     this.isDeleted = reply.kind === "done";
   }
 
@@ -40,7 +40,7 @@ export class DeletedBlobs {
     const run = sdk.anyNode();
     if (!run || !blob || !this.isDeleted) return;
     this.isDeleted = false;
-    const reply = await sdk.request(run, { what: "blob allow", send: (to) => to.files.deletedBlobs.allow(blob.key) });
+    const reply = await sdk.request(run, { what: "blob allow", send: (to) => to.objects.deletedBlobs.allow(blob.key) });
     if (reply.kind !== "done") return;
     await cluster.upload(run, blob.bytes);
     if (blob.acknowledged > 0) cluster.removable.delete(blob.key);

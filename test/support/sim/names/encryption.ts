@@ -15,7 +15,7 @@ export function addKey(cluster: SimCluster): void {
     time.at(time.nowMs + random.next() * 20_000, () => {
       const encryptionKeys = [key, ...(host.settings.encryptionKeys ?? [])];
       host.settings = { ...host.settings, encryptionKeys };
-      if (host.run?.ready) host.run.files.keyChoice.renew(encryptionKeys);
+      if (host.run?.ready) host.run.objects.keySelector.renew(encryptionKeys);
       else cluster.kill(host, "its settings change while it starts", 500);
     });
   }
@@ -25,13 +25,13 @@ export function addKey(cluster: SimCluster): void {
 export async function tryWrongKey(cluster: SimCluster): Promise<void> {
   const [wrong, right] = cluster.hosts as [Host, Host];
   const bytes = Buffer.from("a secret");
-  const put = async ({ files }: NodeRun) => {
+  const put = async ({ objects }: NodeRun) => {
     const file = { bucket: "vault", name: "a", type: null, headers: {}, metadata: {}, expiresMs: null };
     const body = { chunks: copiesOf([bytes]), sizeBytes: bytes.length, expected: undefined };
-    return (await files.put(file, { ...body, complete: async () => undefined })).version.details.encryption?.key;
+    return (await objects.put(file, { ...body, complete: async () => undefined })).version.details.encryption?.key;
   };
-  const get = async ({ files }: NodeRun) =>
-    bytesOf(await files.content(await files.find("vault", "a")).open(new AbortController().signal));
+  const get = async ({ objects }: NodeRun) =>
+    bytesOf(await objects.content(await objects.find("vault", "a")).open(new AbortController().signal));
   const demand = async ({ run, uuid }: Host, request: typeof get | typeof put, wanted: string) => {
     let result = "no answer";
     void request(run as NodeRun)
@@ -47,7 +47,7 @@ export async function tryWrongKey(cluster: SimCluster): Promise<void> {
     cluster.kill(wrong, "it gets other keys", 500);
     await cluster.pass(10_000);
   };
-  const [{ settings }, newest = "a key"] = [wrong, right.run?.files.keyring.ids[0]];
+  const [{ settings }, newest = "a key"] = [wrong, right.run?.objects.keyring.ids[0]];
   await demand(right, put, newest);
   await restart({ ...settings, encryptionKeys: [keyOf("mistyped")] });
   await demand(wrong, get, `the key ${newest}, which this node lacks`);

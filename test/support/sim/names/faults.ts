@@ -200,11 +200,11 @@ export class NameFaults {
     if (copy && what < 0.4) {
       cluster.count("fault: old list of names");
       this.restart(host, "an older copy of its list of names is put back", downMs);
-      host.disk.directory = copy;
+      host.disk.metastore = copy;
     } else if (what < 0.75 || !this.mayLoseDisk(host)) {
       cluster.count("fault: list of names lost");
       this.restart(host, "its list of names is lost", downMs);
-      host.disk.directory = undefined;
+      host.disk.metastore = undefined;
     } else {
       cluster.count("fault: disk replaced");
       this.restart(host, "its disk is replaced", downMs);

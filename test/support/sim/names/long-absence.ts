@@ -18,7 +18,7 @@ export async function deleteDuringAbsence(cluster: SimCluster, clients: NameClie
   const away = cluster.hosts.find(({ disk }) => isGood(disk, blob));
   if (!away) throw new Error("a cluster without faults can't store a file");
   cluster.kill(away, "stays away for long", AWAY_MS);
-  void anyNode().files.remove(BUCKET, NAME);
+  void anyNode().objects.remove(BUCKET, NAME);
   await cluster.pass(AWAY_MS + 120_000);
   if (cluster.oracle.knownReplicas(blob).length > 0) cluster.oracle.breach("a deleted file is still on a disk");
 }

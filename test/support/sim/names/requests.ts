@@ -12,7 +12,7 @@ export const BUCKET = "docs";
 export interface FileToPut {
   readonly name: string;
   readonly bytes: Buffer;
-  /** See `NewFile.expected`. */
+  /** See `NewObject.expected`. */
   readonly expected?: string | undefined;
   /** Like the header X-Cask-Expires with a number of seconds. */
   readonly expiresAfterMs?: number | undefined;
@@ -55,9 +55,9 @@ export function etagOfParts(parts: readonly Buffer[]): string {
 }
 
 export async function putFile(run: NodeRun, { name, bytes, expected, expiresAfterMs }: FileToPut): Promise<string> {
-  const expiresMs = expiresAfterMs === undefined ? null : run.files.certainMs() + expiresAfterMs;
+  const expiresMs = expiresAfterMs === undefined ? null : run.objects.certainMs() + expiresAfterMs;
   const file = { bucket: BUCKET, name, type: null, headers: {}, metadata: {}, expiresMs, expected };
-  return etagOf((await run.files.put(file, bodyOf(bytes))).version);
+  return etagOf((await run.objects.put(file, bodyOf(bytes))).version);
 }
 
 export function bodyOf(bytes: Buffer) {
@@ -69,12 +69,12 @@ export function bodyOf(bytes: Buffer) {
 
 /** Returns the ETag and the bytes of a file. */
 export async function getFile(run: NodeRun, name: string): Promise<{ etag: string; bytes: Buffer; isStale: boolean }> {
-  const version = await run.files.find(BUCKET, name);
+  const version = await run.objects.find(BUCKET, name);
   return { etag: etagOf(version), bytes: await bytesOf(run, version), isStale: version.isStale === true };
 }
 
-export async function bytesOf(run: NodeRun, version: Parameters<NodeRun["files"]["content"]>[0]): Promise<Buffer> {
-  const opened = await run.files.content(version).open(new AbortController().signal);
+export async function bytesOf(run: NodeRun, version: Parameters<NodeRun["objects"]["content"]>[0]): Promise<Buffer> {
+  const opened = await run.objects.content(version).open(new AbortController().signal);
   const parts: Uint8Array[] = [];
   if (opened.kind === "whole") parts.push(opened.bytes);
   else for await (const chunk of opened.chunks) parts.push(Buffer.from(chunk));
@@ -83,7 +83,7 @@ export async function bytesOf(run: NodeRun, version: Parameters<NodeRun["files"]
 
 /** Returns the ETag of each name. */
 export async function listFiles(run: NodeRun): Promise<ReadonlyMap<string, string>> {
-  const { files } = await run.files.list(BUCKET, { limit: 10_000 });
+  const { files } = await run.objects.list(BUCKET, { limit: 10_000 });
   return new Map(files.map((version) => [version.name, etagOf(version)]));
 }
 
@@ -96,8 +96,8 @@ export async function completeFile(run: NodeRun, { id, name, parts, expected }: 
   const headers = { host: "s3", ...conditionOf(expected) };
   const http = Object.assign(Readable.from([body]), { headers, socket: {} });
   const request = { method: "POST", bucket: BUCKET, key: name, query: new Map([["uploadId", id]]), headers, http };
-  const { files, multipart, clock } = run;
-  const context = { files, multipart, clock, access: { may: () => true }, readTimeoutMs: 60_000, hosts: [] };
+  const { objects, multipart, clock } = run;
+  const context = { objects, multipart, clock, access: { may: () => true }, readTimeoutMs: 60_000, hosts: [] };
   const response = { writeHead: () => response, end: () => response, setHeader: () => response, once: () => response };
   const exchange = { context, request, response, signature: null, key: null } as unknown as S3Exchange;
   await completeUpload(exchange).catch((error: unknown) => {

@@ -94,7 +94,7 @@ interface Parts {
 async function makeBucket(cluster: SimCluster, expires: boolean): Promise<void> {
   let isMade = false;
   const [run] = cluster.running();
-  void run?.files.bucketRequests
+  void run?.objects.bucketRequests
     .set(BUCKET, { createdMs: run.clock.wallMs(), ttlSeconds: expires ? 3_600 : null })
     .then(() => {
       isMade = true;
@@ -115,7 +115,7 @@ async function disturb(
     if (random.next() < 0.2) uploads.act();
     if (random.next() < 0.2) unique.act();
     const purging = purges.next() < 0.05 ? clients.sdk.anyNode() : undefined;
-    if (purging) void clients.sdk.request(purging, { what: "purge", send: (to) => to.files.history.purgeDeleted() });
+    if (purging) void clients.sdk.request(purging, { what: "purge", send: (to) => to.objects.history.purgeDeleted() });
     if (cluster.time.nowMs >= strikeAt) {
       faults.strike();
       strikeAt += STRIKE_EVERY_MS * (0.3 + random.next());

@@ -48,7 +48,7 @@ export class UniqueClients {
   private async put(run: NodeRun): Promise<void> {
     const bytes = Buffer.from(`unique ${this.made++} ${this.random.next()}`);
     const send = (to: NodeRun) =>
-      to.uniqueFiles.put("photo.jpg", undefined, bodyOf(bytes), new AbortController().signal);
+      to.uniqueObjects.put("photo.jpg", undefined, bodyOf(bytes), new AbortController().signal);
     const reply = await this.sdk.request(run, { what: "unique put", send });
     if (reply.kind === "done") {
       this.files.push({ name: reply.value.version.name, bytes, deletions: [] });
@@ -60,7 +60,7 @@ export class UniqueClients {
     const firstMs = deletions[0]?.begunMs ?? Number.POSITIVE_INFINITY;
     if (this.cluster.time.nowMs - firstMs > AGAIN_MAX_MS) return;
     const send = (to: NodeRun) =>
-      to.uniqueFiles.put(name, etagOfBytes(bytes), bodyOf(bytes), new AbortController().signal);
+      to.uniqueObjects.put(name, etagOfBytes(bytes), bodyOf(bytes), new AbortController().signal);
     const reply = await this.sdk.once(run, { what: `unique again ${name.slice(-12)}`, send });
     if (reply.kind !== "refused" || (reply.code === "NAME_DELETED" && deletions.length > 0)) return;
     this.cluster.oracle.breach(`${run.uuid} refused ${name} with ${reply.code}`);
@@ -72,7 +72,7 @@ export class UniqueClients {
     const change = new Change(null, this.cluster.time.nowMs);
     deletions.push(change);
     const what = `unique delete ${name.slice(-12)}`;
-    const reply = await this.sdk.request(run, { what, send: (to) => to.uniqueFiles.remove(name), change });
+    const reply = await this.sdk.request(run, { what, send: (to) => to.uniqueObjects.remove(name), change });
     if (reply.kind !== "refused") return;
     // 404 says that no node has the file, so it is as good as a success.
     change.acknowledgedMs = this.cluster.time.nowMs;
@@ -86,7 +86,7 @@ export class UniqueClients {
     const { cluster } = this;
     const begunMs = cluster.time.nowMs;
     const knewAll = cluster.knowsAll(run);
-    const send = async (to: NodeRun) => bytesOf(to, await to.uniqueFiles.find(name));
+    const send = async (to: NodeRun) => bytesOf(to, await to.uniqueObjects.find(name));
     const reply = await this.sdk.once(run, { what: `unique get ${name.slice(-12)}`, send });
     if (reply.kind === "unknown") return false;
     if (reply.kind === "refused") {

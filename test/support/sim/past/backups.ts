@@ -1,10 +1,10 @@
 import { Readable } from "node:stream";
 import { savedVersionOf } from "../../../../src/backup/restoring/current-files.ts";
 import { CaskError } from "../../../../src/core/errors.ts";
-import { etagOf, isMarker } from "../../../../src/metadata/object-version.ts";
+import { etagOf, isDeleteMarker } from "../../../../src/metadata/object-version.ts";
 import { stemOf } from "../../../../src/metadata/store/codec.ts";
 import type { SavedVersion } from "../../../../src/metadata/store/lists.ts";
-import { type Restoring, restoreFile, restoreMarker, restoreVersion } from "../../../../src/objects/restore.ts";
+import { type Restoring, restoreMarker, restoreObject, restoreVersion } from "../../../../src/objects/restore.ts";
 import type { NamesNode } from "../protocol/names-node.ts";
 import type { Host } from "../protocol/world.ts";
 import { versionOf } from "./clients.ts";
@@ -19,7 +19,7 @@ const NO_BODY = { take: () => Readable.from([]), end: async () => undefined };
 export type Backup = readonly SavedVersion[];
 
 export async function backUp({ machines }: Parts, host: Host): Promise<Backup | undefined> {
-  const saved = await machines.ask(host, async ({ files }) => [...(await files.listAll(true))]);
+  const saved = await machines.ask(host, async ({ objects }) => [...(await objects.listAll(true))]);
   machines.say(`at ${host.uuid}: backup -> ${saved instanceof CaskError ? saved.code : "done"}`);
   return saved instanceof CaskError ? undefined : saved;
 }
@@ -45,10 +45,12 @@ async function restoreOne({ machines, clients }: Parts, host: Host, name: Name, 
   const place = { bucket: saved.bucket, name: saved.name };
   const kept = { sha1, type, modifiedMs, headers, metadata, etag, retention, legalHold };
   const file = { ...place, ...kept, expiresMs: null, partBytes: [1] };
-  const result = await clients.change(host, name, `restore ${etag ?? "a marker"}`, ({ files }) => {
-    const restoring = { files, expected: "absent" } as Restoring;
-    if (name.bucket === "plain") return restoreFile(file, NO_BODY, restoring);
-    return isMarker(saved) ? restoreMarker(place, version, files) : restoreVersion(file, version, NO_BODY, restoring);
+  const result = await clients.change(host, name, `restore ${etag ?? "a marker"}`, ({ objects }) => {
+    const restoring = { objects, expected: "absent" } as Restoring;
+    if (name.bucket === "plain") return restoreObject(file, NO_BODY, restoring);
+    return isDeleteMarker(saved)
+      ? restoreMarker(place, version, objects)
+      : restoreVersion(file, version, NO_BODY, restoring);
   });
   if (result instanceof CaskError) return;
   await machines.exchange();

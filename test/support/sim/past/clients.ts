@@ -1,6 +1,6 @@
 import { CaskError } from "../../../../src/core/errors.ts";
-import { etagOf, type FileVersion, isMarker } from "../../../../src/metadata/object-version.ts";
-import type { NewFile } from "../../../../src/objects/new-object.ts";
+import { etagOf, isDeleteMarker, type ObjectVersion } from "../../../../src/metadata/object-version.ts";
+import type { NewObject } from "../../../../src/objects/new-object.ts";
 import type { NamesNode } from "../protocol/names-node.ts";
 import type { Host } from "../protocol/world.ts";
 import { type Machines, timeOf } from "./machines.ts";
@@ -11,7 +11,7 @@ const EFFECTS = /^(publish|hide|propose|place)$/;
 
 const MARKER = { id: "", value: null, key: undefined, expiresMs: null, lockedUntilMs: 0, isHeld: false };
 
-type Upload = Partial<Pick<NewFile, "expected" | "expiresMs" | "retention" | "legalHold" | "copyOf">>;
+type Upload = Partial<Pick<NewObject, "expected" | "expiresMs" | "retention" | "legalHold" | "copyOf">>;
 
 /** Changes names, and notes in the truth what was acknowledged. */
 export class Clients {
@@ -43,8 +43,8 @@ export class Clients {
   /** Returns whether the file was stored. */
   async put(host: Host, name: Name, upload: Upload = {}, value = `v${++this.lastValue}`): Promise<boolean> {
     const file = { bucket: name.bucket, name: name.name, type: null, headers: {}, metadata: {}, expiresMs: null };
-    const stored = await this.change(host, name, `put ${value} ${JSON.stringify(upload)}`, ({ files }) =>
-      files.put({ ...file, ...upload }, { complete: async () => ({ etag: value }) } as never),
+    const stored = await this.change(host, name, `put ${value} ${JSON.stringify(upload)}`, ({ objects }) =>
+      objects.put({ ...file, ...upload }, { complete: async () => ({ etag: value }) } as never),
     );
     this.checkCondition(name, upload.expected, stored);
     if (stored instanceof CaskError) return false;
@@ -62,8 +62,8 @@ export class Clients {
 
   /** Returns whether a file was deleted. */
   async remove(host: Host, name: Name, expected?: string): Promise<boolean> {
-    const result = await this.change(host, name, "delete", ({ files }) =>
-      files.remove(name.bucket, name.name, expected),
+    const result = await this.change(host, name, "delete", ({ objects }) =>
+      objects.remove(name.bucket, name.name, expected),
     );
     this.checkCondition(name, expected, result);
     if (result === true) name.add({ ...MARKER }, this.machines.moment);
@@ -79,8 +79,8 @@ export class Clients {
   }
 
   async hold(host: Host, name: Name, version: Version, isOn: boolean): Promise<void> {
-    const result = await this.change(host, name, `hold ${isOn} ${version.value}`, ({ files }) =>
-      files.history.change({ bucket: name.bucket, name: name.name, id: version.id }, { kind: "hold", isOn }),
+    const result = await this.change(host, name, `hold ${isOn} ${version.value}`, ({ objects }) =>
+      objects.history.change({ bucket: name.bucket, name: name.name, id: version.id }, { kind: "hold", isOn }),
     );
     if (!(result instanceof CaskError)) version.isHeld = isOn;
     else if (!name.isJudged) version.isHeld &&= isOn;
@@ -89,8 +89,8 @@ export class Clients {
   async destroy(host: Host, name: Name, version: Version): Promise<void> {
     const { machines } = this;
     const change = { kind: "destroy", mayBypass: true } as const;
-    const result = await this.change(host, name, `destroy ${version.value}`, ({ files }) =>
-      files.history.change({ bucket: name.bucket, name: name.name, id: version.id }, change),
+    const result = await this.change(host, name, `destroy ${version.value}`, ({ objects }) =>
+      objects.history.change({ bucket: name.bucket, name: name.name, id: version.id }, change),
     );
     const wasLocked = isLocked(version, machines.nowMs);
     if (result instanceof CaskError) {
@@ -105,8 +105,8 @@ export class Clients {
   }
 }
 
-export function versionOf(file: FileVersion): Version {
+export function versionOf(file: ObjectVersion): Version {
   const { id, expiresMs, details } = file;
   const lock = { lockedUntilMs: details.retention?.untilMs ?? 0, isHeld: details.legalHold === true };
-  return { id, value: isMarker(file) ? null : etagOf(file), key: details.parts[0]?.key, expiresMs, ...lock };
+  return { id, value: isDeleteMarker(file) ? null : etagOf(file), key: details.parts[0]?.key, expiresMs, ...lock };
 }

@@ -20,7 +20,7 @@ export class Judge {
   /** A name shows its latest file, or the node says that it doesn't know. */
   async present(host: Host, name: Name): Promise<void> {
     const { machines } = this;
-    const found = await machines.ask(host, ({ files }) => files.find(name.bucket, name.name, "s3"));
+    const found = await machines.ask(host, ({ objects }) => objects.find(name.bucket, name.name, "s3"));
     if (found instanceof CaskError && found.code !== "NOT_FOUND") return this.mayFail(`a read of ${name}`, found);
     const [shown, value] = [found instanceof CaskError ? null : etagOf(found), name.valueAt(machines.nowMs)];
     const hasExpired = value === null && name.live.at(-1)?.value;
@@ -34,14 +34,14 @@ export class Judge {
   /** All requests must be answered while all nodes run with complete lists and right clocks. */
   mayFail(what: string, error: CaskError): void {
     const { hosts, wrong, hasOldCopy } = this.machines;
-    if (wrong.length > 0 || hasOldCopy || !hosts.every(({ node }) => node?.agreement.isComplete)) return;
+    if (wrong.length > 0 || hasOldCopy || !hosts.every(({ node }) => node?.replicator.isComplete)) return;
     throw new Breach(`${what} fails without a fault: ${error.code} ${error.message}`);
   }
 
   /** Judges `as_of` for a bucket, and for one of its names. */
   async past(host: Host, bucket: Bucket, atMs: number): Promise<void> {
     const { machines } = this;
-    const listing = await machines.ask(host, ({ files }) => files.history.listAt(bucket, ALL, atMs));
+    const listing = await machines.ask(host, ({ objects }) => objects.history.listAt(bucket, ALL, atMs));
     if (listing instanceof CaskError) return this.mayFail(`as_of in ${bucket}`, listing);
     const names = this.truth.judged(bucket);
     for (const name of names) {
@@ -49,7 +49,7 @@ export class Judge {
       this.answer(host, name, atMs, file?.isUncertain ? undefined : file ? etagOf(file) : null);
     }
     const name = machines.pick(names);
-    const found = await machines.ask(host, ({ files }) => files.history.findAt(bucket, name.name, atMs));
+    const found = await machines.ask(host, ({ objects }) => objects.history.findAt(bucket, name.name, atMs));
     if (!(found instanceof CaskError)) this.answer(host, name, atMs, etagOf(found));
     else if (found.code === "NOT_FOUND") this.answer(host, name, atMs, null);
     else if (machines.hasQuorum) this.answer(host, name, atMs, undefined);
@@ -81,7 +81,7 @@ export class Judge {
   /** Whether a time is after `kept_since`, which must not be later than it has a reason to be. */
   isKept(host: Host, bucket: Bucket, atMs: number): boolean {
     const { machines, truth } = this;
-    const sinceMs = (host.node as NamesNode).files.history.keptSinceMs(bucket);
+    const sinceMs = (host.node as NamesNode).objects.history.keptSinceMs(bucket);
     const keepMs = truth.keepMs.get(bucket) ?? machines.longestKeepMs;
     const latestMs = Math.max(truth.bornMs, truth.releasedMs[bucket], machines.nowMs - keepMs);
     if (machines.wrong.length === 0 && sinceMs > latestMs + MARGIN_MS) {
@@ -109,7 +109,7 @@ export class Judge {
   }
 
   /** After all faults have ended, and all nodes have run their removal. */
-  agreement(): void {
+  replicator(): void {
     const { hosts, nowMs, events } = this.machines;
     const nodes = hosts.map(({ node }) => node as NamesNode);
     for (const bucket of BUCKETS) {

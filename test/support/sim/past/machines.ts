@@ -67,7 +67,7 @@ export class Machines {
   }
 
   get hasQuorum(): boolean {
-    return this.running.filter(({ node }) => node?.agreement.isComplete).length >= this.world.options.quorum;
+    return this.running.filter(({ node }) => node?.replicator.isComplete).length >= this.world.options.quorum;
   }
 
   chance(share: number): boolean {
@@ -111,7 +111,7 @@ export class Machines {
   /** Lets all running nodes fetch from each other, by which they also compare their clocks. */
   async exchange(): Promise<void> {
     const nodes = this.running.map(({ node }) => node as NamesNode);
-    await this.ask(this.running[0] as Host, () => Promise.all(nodes.map(({ agreement }) => agreement.hear("all"))));
+    await this.ask(this.running[0] as Host, () => Promise.all(nodes.map(({ replicator }) => replicator.pull("all"))));
   }
 
   /** Moves the true time and all wall clocks. Timers don't notice it, so a week costs as little as a minute. */
@@ -147,7 +147,7 @@ export class Machines {
   async gather(): Promise<void> {
     this.start(this.stopped);
     await this.exchange();
-    for (let ms = 50; !this.hosts.every(({ node }) => node?.agreement.isComplete); ms *= 1.5) {
+    for (let ms = 50; !this.hosts.every(({ node }) => node?.replicator.isComplete); ms *= 1.5) {
       if (ms > ANSWER_WITHIN_MS) throw new Breach("a list does not become complete");
       await this.world.pass(ms);
     }

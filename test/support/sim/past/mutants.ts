@@ -15,7 +15,11 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "longest-keep",
     "a node removes bytes by its own CASK_FILES_KEEP",
-    ["objects/gc/garbage-collector.ts", "Math.max(this.options.keepMs, agreement.othersKeepMs)", "this.options.keepMs"],
+    [
+      "objects/gc/garbage-collector.ts",
+      "Math.max(this.options.keepMs, replicator.othersKeepMs)",
+      "this.options.keepMs",
+    ],
   ],
   [
     "birth",
@@ -25,7 +29,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "time-apart-from-order",
     "the order of a row counts as its time",
-    ["metadata/store/codec.ts", "version.details.timesMs ?? [shownMsOf(version)]", "[shownMsOf(version)]"],
+    ["metadata/store/codec.ts", "version.details.timesMs ?? [publishedMsOf(version)]", "[publishedMsOf(version)]"],
   ],
   [
     "clocks-agree",
@@ -55,17 +59,17 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "keep-by-certain-time",
     "a new period for keeping is dated by a clock that is ahead",
-    ["objects/versions/history.ts", ", this.options.directory.clock.certainMs() ?? undefined)", ")"],
+    ["objects/versions/history.ts", ", this.options.metastore.clock.certainMs() ?? undefined)", ")"],
   ],
   [
     "expiry-needs-quorum",
     "files expire while the quorum does not respond",
-    ["objects/gc/garbage-collector.ts", "(await agreement.canSettle()) ?", "agreement ?"],
+    ["objects/gc/garbage-collector.ts", "(await replicator.canSettle()) ?", "replicator ?"],
   ],
   [
     "rules-need-quorum",
     "lifecycle rules write delete markers while the quorum does not respond",
-    ["objects/versions/lifecycle.ts", " || !(await agreement.canSettle())", ""],
+    ["objects/versions/lifecycle.ts", " || !(await replicator.canSettle())", ""],
   ],
   [
     "hold-refuses",

@@ -36,9 +36,9 @@ export class Operator {
   async found(): Promise<void> {
     const { machines } = this;
     await machines.gather();
-    const result = await machines.ask(machines.pick(machines.hosts), async ({ files }) => {
-      for (const [bucket, settings] of Object.entries(SETTINGS)) await files.bucketRequests.create(bucket, settings);
-      await files.put(
+    const result = await machines.ask(machines.pick(machines.hosts), async ({ objects }) => {
+      for (const [bucket, settings] of Object.entries(SETTINGS)) await objects.bucketRequests.create(bucket, settings);
+      await objects.put(
         { bucket: RULED, name: "a", type: null, headers: {}, metadata: {}, expiresMs: null },
         {} as never,
       );
@@ -49,7 +49,7 @@ export class Operator {
 
   async purge(host: Host): Promise<void> {
     const { machines } = this;
-    const result = await machines.ask(host, ({ files }) => files.history.purgeDeleted());
+    const result = await machines.ask(host, ({ objects }) => objects.history.purgeDeleted());
     machines.say(`at ${host.uuid}: purge -> ${result instanceof CaskError ? result.code : "done"}`);
     if (result instanceof CaskError && result.code === "DONT_KNOW") return;
     for (const bucket of BUCKETS) this.truth.release(bucket, machines.nowMs);
@@ -60,8 +60,8 @@ export class Operator {
   async setKeep(host: Host, bucket: Bucket, seconds: number | null): Promise<void> {
     const { machines, truth } = this;
     this.release(bucket);
-    const result = await machines.ask(host, ({ files }) =>
-      files.bucketRequests.set(bucket, { keep: files.history.keepSetting(bucket, seconds) }),
+    const result = await machines.ask(host, ({ objects }) =>
+      objects.bucketRequests.set(bucket, { keep: objects.history.keepSetting(bucket, seconds) }),
     );
     if (result instanceof CaskError) throw new Breach(`the keep of ${bucket} can't be set: ${result.message}`);
     machines.say(`at ${host.uuid}: ${bucket} keeps files for ${seconds} s`);
@@ -97,7 +97,7 @@ export class Operator {
     const found: string[] = [];
     for (const host of machines.running) {
       for (const bucket of Object.keys(SETTINGS)) {
-        const listing = await machines.ask(host, ({ files }) => files.list(bucket, ALL));
+        const listing = await machines.ask(host, ({ objects }) => objects.list(bucket, ALL));
         if (!(listing instanceof CaskError)) found.push(`${bucket} on node ${host.uuid}`);
       }
     }
@@ -105,6 +105,6 @@ export class Operator {
   }
 }
 
-function applyRules({ files: { buckets, history }, directory, agreement, removal }: NamesNode) {
-  return new LifecycleWorker({ directory, buckets, agreement, history, isFirst: () => removal.isFirst() }).step();
+function applyRules({ objects: { buckets, history }, metastore, replicator, removal }: NamesNode) {
+  return new LifecycleWorker({ metastore, buckets, replicator, history, isFirst: () => removal.isFirst() }).step();
 }

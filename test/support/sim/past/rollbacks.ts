@@ -1,6 +1,6 @@
 import { CaskError } from "../../../../src/core/errors.ts";
 import { etagOf } from "../../../../src/metadata/object-version.ts";
-import type { ChangedFile } from "../../../../src/metadata/store/versions/point-in-time.ts";
+import type { ChangedObject } from "../../../../src/metadata/store/versions/point-in-time.ts";
 import type { NamesNode } from "../protocol/names-node.ts";
 import type { Host } from "../protocol/world.ts";
 import type { Clients } from "./clients.ts";
@@ -20,7 +20,7 @@ export async function rollBackAndUndo(parts: Parts, bucket: Bucket, toMs: number
   const { machines } = parts;
   await machines.skip(2 * MINUTE_MS);
   const host = machines.pick(machines.running);
-  const [beforeMs, printedMs] = [machines.nowMs, (host.node as NamesNode).files.backups.wallMs()];
+  const [beforeMs, printedMs] = [machines.nowMs, (host.node as NamesNode).objects.backups.wallMs()];
   await machines.world.pass(10);
   const changed = await rollBack(parts, host, bucket, toMs);
   if (!changed?.length) return;
@@ -39,7 +39,7 @@ export async function rollBackAndUndo(parts: Parts, bucket: Bucket, toMs: number
 /** Returns the names that it has changed, or null if a request failed. */
 async function rollBack(parts: Parts, host: Host, bucket: Bucket, toMs: number): Promise<Name[] | null> {
   const { machines, truth, judge } = parts;
-  const listing = await machines.ask(host, ({ files }) => files.history.listChanges(bucket, ALL, toMs));
+  const listing = await machines.ask(host, ({ objects }) => objects.history.listChanges(bucket, ALL, toMs));
   const listed =
     listing instanceof CaskError ? listing.code : listing.files.map((file) => `${file.name} ${file.change}`);
   machines.say(`at ${host.uuid}: roll ${bucket} back to ${timeOf(toMs)} -> ${listed}`);
@@ -72,10 +72,10 @@ async function rollBack(parts: Parts, host: Host, bucket: Bucket, toMs: number):
 }
 
 /** As `undo` of the library, and the request that it sends. Returns whether the name has changed. */
-async function undo({ machines, clients }: Parts, host: Host, name: Name, entry: ChangedFile, isKept: boolean) {
+async function undo({ machines, clients }: Parts, host: Host, name: Name, entry: ChangedObject, isKept: boolean) {
   const expected = entry.etag ?? "absent";
   if (entry.change === "added") return clients.remove(host, name, expected);
-  const source = await machines.ask(host, ({ files }) => files.history.findKept(entry));
+  const source = await machines.ask(host, ({ objects }) => objects.history.findKept(entry));
   if (!(source instanceof CaskError)) {
     return clients.put(host, name, { expected, copyOf: source.details.copyOf ?? source.id }, etagOf(source));
   }

@@ -286,7 +286,7 @@ export class Steps implements Parts {
       await machines.exchange();
     }
     judge.bytes();
-    judge.agreement();
+    judge.replicator();
     for (const name of this.truth.judged()) await judge.present(this.host, name);
     for (let count = 0; count < 3; count++)
       for (const bucket of BUCKETS) await judge.past(this.host, bucket, this.quietMs);

@@ -1,5 +1,5 @@
 import { CaskError } from "../../../../src/core/errors.ts";
-import type { FileVersion } from "../../../../src/metadata/object-version.ts";
+import type { ObjectVersion } from "../../../../src/metadata/object-version.ts";
 import type { ListedVersion } from "../../../../src/metadata/store/versions/versions.ts";
 import { LifecycleWorker } from "../../../../src/objects/versions/lifecycle.ts";
 import type { NamesNode } from "./names-node.ts";
@@ -13,7 +13,7 @@ const RULE = { id: "now", isEnabled: true, form: "rule", prefix: "ruled", dateMs
 
 /** What clients were told about one version. Nobody lifts a hold, and no retention ends during a run. */
 interface Told {
-  readonly version: FileVersion;
+  readonly version: ObjectVersion;
   isLocked: boolean;
   isDestroyed: boolean;
   /** A request to destroy it was sent, or a rule covers it. */
@@ -56,11 +56,11 @@ export class HistorySchedule extends Schedule {
   }
 
   private async serve(node: NamesNode, verb: string, target: Told | undefined): Promise<void> {
-    const { files, directory, agreement } = node;
+    const { objects, metastore, replicator } = node;
     const name = this.pick(["plain", "ruled"]);
-    const retention = { mode: "COMPLIANCE", untilMs: directory.clock.wallMs() + 86_400_000 } as const;
+    const retention = { mode: "COMPLIANCE", untilMs: metastore.clock.wallMs() + 86_400_000 } as const;
     if (verb === "configure") {
-      await files.bucketRequests.set(BUCKET, {
+      await objects.bucketRequests.set(BUCKET, {
         createdMs: 1,
         versioning: "Enabled",
         objectLock: {},
@@ -68,24 +68,24 @@ export class HistorySchedule extends Schedule {
       });
       this.isConfigured = true;
     } else if (verb === "rules") {
-      const { buckets, history } = files;
-      await new LifecycleWorker({ directory, buckets, agreement, history, isFirst: () => true }).step();
-    } else if (verb === "delete") await files.hide({ bucket: BUCKET, name, isAlways: true });
+      const { buckets, history } = objects;
+      await new LifecycleWorker({ metastore, buckets, replicator, history, isFirst: () => true }).step();
+    } else if (verb === "delete") await objects.putDeleteMarker({ bucket: BUCKET, name, isAlways: true });
     else if (["put", "locked", "create"].includes(verb)) {
       const more = { locked: { retention }, create: { expected: "absent" } }[verb];
       const file = { bucket: BUCKET, name, type: null, headers: {}, metadata: {}, expiresMs: null, ...more };
-      const { version } = await files.put(file, { sha1: "0".repeat(40) } as never);
+      const { version } = await objects.put(file, { sha1: "0".repeat(40) } as never);
       this.told.push({ version, isLocked: verb === "locked", isDestroyed: false, isDoomed: name === "ruled" });
     } else if (target && verb === "destroy") {
       target.isDoomed = true;
-      await files.history.change(target.version, { kind: "destroy", mayBypass: true });
+      await objects.history.change(target.version, { kind: "destroy", mayBypass: true });
       target.isDestroyed = true;
     } else if (target) {
       const change =
         verb === "hold"
           ? ({ kind: "hold", isOn: true } as const)
           : ({ kind: "retention", retention, mayBypass: false } as const);
-      await files.history.change(target.version, change);
+      await objects.history.change(target.version, change);
       target.isLocked = true;
     }
   }
@@ -98,7 +98,7 @@ export class HistorySchedule extends Schedule {
     // The second round spreads what the first one finished.
     for (const isFinishing of [false, true, false, false]) {
       for (const { node } of world.hosts) {
-        const step = async () => (isFinishing ? node?.agreement.finishDecisions() : node?.agreement.hear("all"));
+        const step = async () => (isFinishing ? node?.replicator.finishDecisions() : node?.replicator.pull("all"));
         node?.process.timer(0, () => step().catch(() => undefined));
       }
       await world.pass(1_500);

@@ -5,7 +5,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "current-before-read",
     "a read does not become current first",
-    ["metadata/replication/reads.ts", "currency.isGiven ? [] : await currency.become();", "[];"],
+    ["metadata/replication/reads.ts", "freshness.isCurrent ? [] : await freshness.readBarrier();", "[];"],
   ],
   [
     "current-before-write",
@@ -33,7 +33,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "voter-is-current",
     "a voter answers a learner without becoming current",
-    ["metadata/replication/replicator.ts", "return (await currency.become()).length === 0;", "return true;"],
+    ["metadata/replication/replicator.ts", "return (await freshness.readBarrier()).length === 0;", "return true;"],
   ],
   ["voters-by-zone", "most voters are on one machine", ["metadata/replication/voters.ts", ".size > 1", ".size > 99"]],
   [
@@ -109,14 +109,14 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     "a decider evaluates without a fetch that makes its ballot known",
     [
       "metadata/replication/decider.ts",
-      "const silent = await currency.hear(",
-      "const silent = currency.isGiven ? [] : await currency.hear(",
+      "const silent = await freshness.pull(",
+      "const silent = freshness.isGiven ? [] : await freshness.pull(",
     ],
   ],
   [
     "ballot-after",
     "a proposal is chosen although a greater ballot has appeared",
-    ["metadata/replication/decider.ts", "return ballot === members.ballot && directory", "return directory"],
+    ["metadata/replication/decider.ts", "return ballot === members.ballot && metastore", "return metastore"],
   ],
   [
     "finish-proposal",
@@ -127,12 +127,12 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "never-repeat",
     "a decider that was overtaken evaluates its conditions again, although they were chosen",
-    ["metadata/replication/decider.ts", "return proposer === members.life;", "return false;"],
+    ["metadata/replication/decider.ts", "return proposer === members.incarnation;", "return false;"],
   ],
   [
     "answer-only-chosen",
     "a decider that was overtaken acknowledges a proposal that was replaced",
-    ["metadata/replication/decider.ts", "return proposer === members.life;", "return true;"],
+    ["metadata/replication/decider.ts", "return proposer === members.incarnation;", "return true;"],
   ],
   [
     "purge-after-fetch",
@@ -220,12 +220,12 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "carry-rows",
     "an announcement carries no rows",
-    ["metadata/replication/exchange.ts", "link.life === undefined || link.isLate", "link"],
+    ["metadata/replication/exchange.ts", "link.incarnation === undefined || link.isLate", "link"],
   ],
   [
     "carry-without-gap",
     "announced rows are stored although earlier ones are missing",
-    ["metadata/replication/exchange.ts", " || !this.options.directory.table.has({ ...seen, ...since })", ""],
+    ["metadata/replication/exchange.ts", " || !this.options.metastore.table.has({ ...seen, ...since })", ""],
   ],
   [
     "refuse-early",

@@ -5,12 +5,12 @@ import type { Clock } from "../../../../src/core/async/clock.ts";
 import { Worker } from "../../../../src/core/async/worker.ts";
 import { CaskError } from "../../../../src/core/errors.ts";
 import { silentLogger } from "../../../../src/core/log.ts";
-import { Agreement } from "../../../../src/metadata/replication/replicator.ts";
-import { Directory } from "../../../../src/metadata/store/metadata-store.ts";
-import { type DirectoryTable, openTable } from "../../../../src/metadata/store/table.ts";
+import { Replicator } from "../../../../src/metadata/replication/replicator.ts";
+import { MetadataStore } from "../../../../src/metadata/store/metadata-store.ts";
+import { type MetadataTable, openTable } from "../../../../src/metadata/store/table.ts";
 import { callTable } from "../../../../src/metadata/store/writer/thread.ts";
-import { Removal } from "../../../../src/objects/gc/garbage-collector.ts";
-import { Files, type FilesOptions } from "../../../../src/objects/objects.ts";
+import { GarbageCollector } from "../../../../src/objects/gc/garbage-collector.ts";
+import { Objects, type ObjectsOptions } from "../../../../src/objects/objects.ts";
 import type { MemberRequests } from "../../../../src/peer/peer.ts";
 import { PUT_NOWHERE } from "../../fakes/fake-put.ts";
 import { SimClock } from "../sim-clock.ts";
@@ -20,11 +20,11 @@ import type { Host, World } from "./world.ts";
 export class NamesNode {
   readonly host: Host;
   readonly process: SimClock;
-  readonly table: DirectoryTable;
-  readonly directory: Directory;
-  readonly agreement: Agreement;
-  readonly files: Files;
-  readonly removal: Removal;
+  readonly table: MetadataTable;
+  readonly metastore: MetadataStore;
+  readonly replicator: Replicator;
+  readonly objects: Objects;
+  readonly removal: GarbageCollector;
   private readonly world: World;
   private readonly peers = new Map<string, { member: MemberRequests; isGo: false }>();
   private gossipCount = -1;
@@ -44,26 +44,26 @@ export class NamesNode {
     };
     const parts = { clock, random: world.random, log: silentLogger(), view: () => this.view() };
     this.table = openTable(":memory:", world.random.hex(6), host.disk);
-    const directory = new Directory({ path: ":memory:", ...parts }, this.table, this.writer());
-    const buckets = new Buckets(directory);
-    const agreement = new Agreement({
+    const metastore = new MetadataStore({ path: ":memory:", ...parts }, this.table, this.writer());
+    const buckets = new Buckets(metastore);
+    const replicator = new Replicator({
       ...parts,
-      directory,
+      metastore,
       keepMs,
       staleReads: world.options.staleReads ?? "never",
       needsMajority: host.needsMajority,
       spareSeriesCount: world.options.spareSeriesCount,
       isRemoved: (uuid) => host.removed.has(uuid),
       onRemoval: () => undefined,
-      conditionOf: (change) => conditionOf(change, { directory, buckets }),
+      conditionOf: (change) => conditionOf(change, { metastore, buckets }),
     });
-    const above = { ...parts, directory, buckets, agreement, onRemoval: () => undefined };
-    this.directory = directory;
-    this.agreement = agreement;
-    this.files = new Files({ ...above, keepMs, put: PUT_NOWHERE, get: {} } as unknown as FilesOptions);
-    this.removal = new Removal({ ...above, removeReplica: async () => undefined, keepMs, purgeAfterMs });
-    const fetching = new Worker({ ...parts, name: "names", intervalMs: 0, step: () => agreement.rounds.step() });
-    agreement.exchange.onNews = () => agreement.isComplete || fetching.wake();
+    const above = { ...parts, metastore, buckets, replicator, onRemoval: () => undefined };
+    this.metastore = metastore;
+    this.replicator = replicator;
+    this.objects = new Objects({ ...above, keepMs, put: PUT_NOWHERE, get: {} } as unknown as ObjectsOptions);
+    this.removal = new GarbageCollector({ ...above, removeReplica: async () => undefined, keepMs, purgeAfterMs });
+    const fetching = new Worker({ ...parts, name: "names", intervalMs: 0, step: () => replicator.rounds.step() });
+    replicator.exchange.onNews = () => replicator.isComplete || fetching.wake();
     fetching.start();
     const { removeEveryMs } = world.options;
     const step = (signal: AbortSignal) => this.removal.step(signal);
@@ -114,15 +114,15 @@ export class NamesNode {
 
   private peerOf(to: string) {
     const { world } = this;
-    const member: Pick<MemberRequests, "fetchChanges" | "announceChanges" | "changeFile" | "askNames"> = {
+    const member: Pick<MemberRequests, "fetchChanges" | "announceChanges" | "changeFile" | "queryMetadata"> = {
       fetchChanges: async (request, use) => {
-        const answer = async ({ agreement }: NamesNode) => [...(await agreement.exchange.answerFetch(request))];
+        const answer = async ({ replicator }: NamesNode) => [...(await replicator.exchange.answerFetch(request))];
         return use((await world.call(this, to, "fetch", answer)) as never);
       },
       announceChanges: (told) =>
-        world.call(this, to, "announce", (at) => at.agreement.exchange.answerAnnouncement(told)),
-      changeFile: (change) => world.call(this, to, "decide", (at) => at.agreement.decider.decide(change)),
-      askNames: (query) => world.call(this, to, "ask", (at) => at.files.answer(query)),
+        world.call(this, to, "announce", (at) => at.replicator.exchange.answerAnnouncement(told)),
+      changeFile: (change) => world.call(this, to, "decide", (at) => at.replicator.decider.decide(change)),
+      queryMetadata: (query) => world.call(this, to, "ask", (at) => at.objects.answer(query)),
     };
     if (!this.peers.has(to)) this.peers.set(to, { member: member as MemberRequests, isGo: false });
     return this.peers.get(to);

@@ -24,7 +24,7 @@ export const WITH_LEARNERS = {
       await put(6, "a", "v1");
       await get(5, "a");
       await wait(1_000);
-      const link = node(5).agreement.exchange.link("1");
+      const link = node(5).replicator.exchange.link("1");
       const { answer } = link;
       await until(() => link.answer !== answer); // its leases are new
       await wait(20);
@@ -56,7 +56,7 @@ export const WITH_LEARNERS = {
       await put(1, "a", null);
       await wait(2_000);
       await purgeOn(1);
-      const [stable, seen] = [node(1).agreement.stable(), node(6).table.seen()];
+      const [stable, seen] = [node(1).replicator.stable(), node(6).table.versionVector()];
       expect(
         Object.entries(stable).every(([series, number]) => number <= (seen[series] ?? 0)),
         "a learner is overlooked",
@@ -72,9 +72,9 @@ export const WITH_LEARNERS = {
       await wait(15_000);
       for (const id of [1, 6, 1]) {
         const quotaBytes = 1_000 * id;
-        void node(id).files.bucketRequests.set(BUCKET, { quotaBytes });
+        void node(id).objects.bucketRequests.set(BUCKET, { quotaBytes });
         await wait(200);
-        expect(node(7).files.buckets.settings(BUCKET).quotaBytes === quotaBytes, "a learner has old settings");
+        expect(node(7).objects.buckets.settings(BUCKET).quotaBytes === quotaBytes, "a learner has old settings");
       }
       await put(1, "a", "v1");
       await wait(3_500);
@@ -119,7 +119,7 @@ export const WITH_LEARNERS = {
       await wait(15_000);
       for (const id of [1, 4, 7]) host(id).wallErrorMs = 86_400_000;
       await wait(15_000);
-      const [{ clock }, right] = [node(7).directory, node(2).directory.clock];
+      const [{ clock }, right] = [node(7).metastore, node(2).metastore.clock];
       expect(clock.isOwnWrong && Math.abs(clock.wallMs() - right.wallMs()) < 1_000, "the wrong clock is not outvoted");
     },
     ZONED,
@@ -133,7 +133,7 @@ export const WITH_LEARNERS = {
       const sent = [];
       for (const needsMajority of [true, false]) {
         for (let id = 1; id <= 9; id++) {
-          void node(id).agreement.exchange.leave();
+          void node(id).replicator.exchange.leave();
           await stage.until(() => false, 100);
           host(id).needsMajority = needsMajority;
           await restart(id);

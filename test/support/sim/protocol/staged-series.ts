@@ -13,24 +13,24 @@ export const WITH_RETIRED_SERIES = {
         await put(1 + (i % 3), `n${i}`, `v${i}`);
       }
       await wait(3_000);
-      const lengths = [1, 2, 3].map((id) => Object.keys(node(id).table.seen()).length);
+      const lengths = [1, 2, 3].map((id) => Object.keys(node(id).table.versionVector()).length);
       expect(Math.max(...lengths) < 30, `the vectors have ${lengths} entries`);
-      const [first] = node(1).table.answer(node(2).table.seen(), 0);
+      const [first] = node(1).table.answer(node(2).table.versionVector(), 0);
       expect(first?.versions.length === 0 && !first.end?.retired, "a current node gets rows of retired series");
       const ofOlder = {
         member: "old",
-        seen: node(1).table.expanded(node(1).table.seen()),
+        seen: node(1).table.expanded(node(1).table.versionVector()),
         wallMs: 0,
         lacksNames: false,
       };
-      const [long] = await node(1).agreement.exchange.answerFetch(ofOlder);
+      const [long] = await node(1).replicator.exchange.answerFetch(ofOlder);
       const longCount = Object.keys(long?.end?.seen ?? {}).length;
       expect(long?.versions.length === 0 && longCount > 70, "version 0.2 gets rows, or a short vector");
       await wipe(3);
       await wait(5_000);
       only("23");
       for (const i of [0, 35, 69]) expect((await get(3, `n${i}`)).answer === `v${i}`, `node 3 lacks n${i}`);
-      expect(Object.keys(node(3).table.seen()).length < 30, "the new disk has a long vector");
+      expect(Object.keys(node(3).table.versionVector()).length < 30, "the new disk has a long vector");
       heal();
       await put(1, "n0", null);
       for (const id of [1, 1, 2, 3, 1, 2, 3]) await purgeOn(id);
@@ -64,7 +64,7 @@ export const WITH_RETIRED_SERIES = {
     3,
     async ({ world, host, node, restart, wait, put, get, list, expect }) => {
       await put(2, "old", "v1");
-      for (let i = 0; i < 40 && Object.keys(node(1).table.seen()).length > i; i++) {
+      for (let i = 0; i < 40 && Object.keys(node(1).table.versionVector()).length > i; i++) {
         await restart(3);
         await put(3, `n${i}`, "v1");
         await wait(700);
@@ -100,7 +100,7 @@ export const WITH_RETIRED_SERIES = {
       world.stop(host(3), 0);
       host(3).disk = older.serialize();
       await wait(5_000);
-      const [first] = node(3).table.answer(node(1).table.seen(), 0);
+      const [first] = node(3).table.answer(node(1).table.versionVector(), 0);
       expect(first?.versions.length === 0, "each answer has all rows of the retired series");
     },
   ],

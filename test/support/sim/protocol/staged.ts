@@ -95,7 +95,7 @@ export const STAGED = {
       expect((await putIf(3, "a", ["absent", "v1"])).answer === "done", "a condition fails");
       await get(3, "a", 1_500);
       expect(
-        [1, 2].every((id) => node(id).agreement.exchange.answers["3"] !== false),
+        [1, 2].every((id) => node(id).replicator.exchange.answers["3"] !== false),
         "a node still counts as silent",
       );
     },
@@ -232,7 +232,7 @@ export const STAGED = {
       await get(1, "a");
       await put(1, "a", null);
       await wait(1_500);
-      void node(2).directory.write("endHidden", node(2).agreement.stable());
+      void node(2).metastore.write("endDeleteMarkers", node(2).replicator.stable());
       await wait(2_000);
       await putIf(1, "b", ["absent", "v3"]);
       await get(1, "a");
@@ -261,7 +261,7 @@ export const STAGED = {
       only("12 13 23");
       join();
       await wait(4_000);
-      expect(!node(4).agreement.isComplete, "a node has founded a cluster of its own");
+      expect(!node(4).replicator.isComplete, "a node has founded a cluster of its own");
     },
   ],
 
@@ -301,11 +301,11 @@ export const STAGED = {
     async ({ node, only, heal, put, get, wait }) => {
       only("12");
       await put(1, "a", "v1");
-      const since = node(1).table.seen();
+      const since = node(1).table.versionVector();
       await put(1, "b", "v2");
       // As node 1 would send it if it were wrong about what node 3 has.
-      const { exchange } = node(3).agreement;
-      const rows = { seen: node(1).table.seen(), since, versions: [...node(1).table.changes(since)] };
+      const { exchange } = node(3).replicator;
+      const rows = { seen: node(1).table.versionVector(), since, versions: [...node(1).table.changes(since)] };
       exchange
         .answerAnnouncement({ from: "1", header: exchange.link("1").answer?.header, ...rows } as never)
         .catch(() => undefined);
@@ -470,7 +470,7 @@ export const STAGED = {
       await put(1, "b", "v2");
       heal();
       // As after an answer of an earlier start of node 3.
-      Object.assign(node(1).agreement.exchange.link("3"), { seen: node(1).table.seen(), isLate: false });
+      Object.assign(node(1).replicator.exchange.link("3"), { seen: node(1).table.versionVector(), isLate: false });
       links((a, b, method) => (a === "3" && method === "fetch" && b === "2" ? "lost" : undefined));
       await wait(0);
       await put(1, "c", "v3");

@@ -128,7 +128,7 @@ export class World {
 
   /** The running nodes that vote, or apply for it. */
   get voters(): Host[] {
-    return this.hosts.filter(({ node }) => node && !node.agreement.isLearner);
+    return this.hosts.filter(({ node }) => node && !node.replicator.isLearner);
   }
 
   /** Adds a machine. It learns of the others when it runs. */
@@ -292,16 +292,16 @@ function passed(error: unknown): CaskError {
 }
 
 /** The ETag of a file is its value. */
-async function serve({ files }: NamesNode, { name, value, expected, isList }: Request, sent: Sent): Promise<Shown> {
-  if (value === null) return (await files.remove(BUCKET, name, expected)) ? "done" : null;
+async function serve({ objects }: NamesNode, { name, value, expected, isList }: Request, sent: Sent): Promise<Shown> {
+  if (value === null) return (await objects.remove(BUCKET, name, expected)) ? "done" : null;
   if (value !== undefined) {
     const file = { bucket: BUCKET, name, type: null, headers: {}, metadata: {}, expiresMs: null, expected };
-    await files.put(file, { complete: async () => ({ etag: value }) } as never);
+    await objects.put(file, { complete: async () => ({ etag: value }) } as never);
     return "done";
   }
   const found = isList
-    ? (await files.list(BUCKET, { limit: 100 })).files.find((file) => file.name === name)
-    : await files.find(BUCKET, name, "s3");
+    ? (await objects.list(BUCKET, { limit: 100 })).files.find((file) => file.name === name)
+    : await objects.find(BUCKET, name, "s3");
   sent.isStale = found?.isStale === true;
   return found ? etagOf(found) : null;
 }
