@@ -149,6 +149,11 @@ export function etagOf({ details }: Pick<ObjectVersion, "details">): string {
 /** A bucket with this name holds settings of the cluster, such as those of the other buckets. */
 export const SYSTEM_BUCKET = "";
 
+/** Whether a row is cask's own, such as a record or a part of a multipart upload. Clients never see these. */
+export function isInternal({ bucket }: Pick<ObjectVersion, "bucket">): boolean {
+  return bucket === SYSTEM_BUCKET;
+}
+
 /** The id that clients see. A name has at most one version with the id `null`. */
 export function versionIdOf({ id, details }: Pick<ObjectVersion, "id" | "details">): string {
   return details.isVersioned ? id : "null";
