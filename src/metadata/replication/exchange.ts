@@ -196,12 +196,11 @@ export class Exchange {
   private noteAnswer(uuid: string, header: Header | undefined, seen: Vector): Link {
     this.assertKnown(uuid); // it may have been removed meanwhile
     const link = this.note(uuid, header);
-    return Object.assign(link, {
-      seen,
-      answeredMs: this.options.clock.nowMs(),
-      askedMs: undefined,
-      failure: undefined,
-    });
+    link.versionVector = seen;
+    link.answeredMs = this.options.clock.nowMs();
+    link.askedMs = undefined;
+    link.failure = undefined;
+    return link;
   }
 
   private note(uuid: string, header: Header | undefined): Link {
@@ -224,7 +223,8 @@ export class Exchange {
     const since = header ? seen : { ...seen, ...Object.fromEntries(marksIn(seen).map((mark) => [mark, 0])) };
     if (!view().node(member)?.peer.member) return this.changesFor(undefined, since);
     const { answer } = this.link(member);
-    const link = Object.assign(this.note(member, header), { seen });
+    const link = this.note(member, header);
+    link.versionVector = seen;
     if (header && members.knowsSameAs(header) && !(answer?.knowsSame && answer.header?.life === header.life))
       this.onNews();
     // It reaches this node, so try the other direction again. An idle node would send no request by itself.
