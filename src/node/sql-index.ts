@@ -4,7 +4,7 @@ import type { Clock } from "../core/async/clock.ts";
 import { Worker } from "../core/async/worker.ts";
 import type { Key } from "../core/key.ts";
 import { FIRST_KEY, keyAfter } from "../core/key-range.ts";
-import { SYSTEM_BUCKET } from "../metadata/object-version.ts";
+import { isDeleteMarker, isInternal } from "../metadata/object-version.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import type { ForegroundLoad } from "../repair/foreground-load.ts";
 import type { Source } from "../sql-index/feed.ts";
@@ -90,7 +90,7 @@ function fileSource(metastore: MetadataStore): Source {
     list: (after, limit) => metastore.table.liveIds(after, limit),
     rows: async (id) => {
       const version = metastore.table.version(id);
-      if (version?.state !== "live" || version.sizeBytes < 0 || version.bucket === SYSTEM_BUCKET) return [];
+      if (version?.state !== "live" || isDeleteMarker(version) || isInternal(version)) return [];
       const { bucket, name, details } = version;
       const modified = isoTime(details.modifiedMs);
       return details.parts.map(({ key }, part) => [id, part, key, bucket, name, version.sizeBytes, modified]);

@@ -4,7 +4,7 @@ import type { ListFilter } from "../access/list-filter.ts";
 import { PAST } from "../access/route-questions.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import type { ConditionValues, Question } from "../iam/policy/evaluate.ts";
-import { type Api, type ObjectVersion, SYSTEM_BUCKET } from "../metadata/object-version.ts";
+import type { Api, ObjectVersion } from "../metadata/object-version.ts";
 import { HEADER } from "../peer/protocol.ts";
 import { pathOf } from "../protocol/routes.ts";
 import { noteForAudit } from "./audit/audit.ts";
@@ -49,7 +49,7 @@ export async function publicFile(
   api: Api = "other",
 ): Promise<ObjectVersion> {
   const { bucket, scope: name } = question;
-  if (!lacksRight(refusal) || bucket === SYSTEM_BUCKET || name === "") throw refusal;
+  if (!lacksRight(refusal) || bucket === "" || name === "") throw refusal;
   const file = await objects.find(bucket, name, api).catch((error: unknown) => {
     throw hasCode(error, "DONT_KNOW") ? error : refusal;
   });

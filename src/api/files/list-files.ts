@@ -17,7 +17,7 @@ import { CaskError } from "../../core/errors.ts";
 import { readBody } from "../../http/transfer/read-body.ts";
 import { assertKnown, sendJson, wantsPage } from "../../http/transfer/responses.ts";
 import { keyAfter } from "../../metadata/object-key.ts";
-import { type ObjectVersion, SYSTEM_BUCKET } from "../../metadata/object-version.ts";
+import type { ObjectVersion } from "../../metadata/object-version.ts";
 import type { ListQuery } from "../../objects/lookup.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import { AS_OF } from "../../protocol/files.ts";
@@ -31,14 +31,14 @@ import { answerShare } from "./share.ts";
 const LIMIT_MAX_COUNT = 1_000;
 const PAGE_MAX_COUNT = 5_000;
 
-/** `/files/` and `/files/<bucket>/`: lists, and settings of a bucket. */
+/** `/files/` and `/files/<bucket>/`: listings and bucket settings. `bucket` is empty if the path has none. */
 export async function answerBucket(exchange: FileExchange, bucket: string, query: URLSearchParams): Promise<void> {
   const { context, req, res } = exchange;
-  if (bucket !== SYSTEM_BUCKET) checkBucket(bucket);
+  if (bucket !== "") checkBucket(bucket);
   if (req.method === "GET" || req.method === "HEAD") return answerGet(exchange, bucket, query);
   if (req.method === "POST") return answerForm(exchange, bucket, query);
-  if (req.method === "DELETE" && bucket === SYSTEM_BUCKET) return purgeDeleted(exchange);
-  if (req.method !== "PUT" || bucket === SYSTEM_BUCKET || !isJson(req)) {
+  if (req.method === "DELETE" && bucket === "") return purgeDeleted(exchange);
+  if (req.method !== "PUT" || bucket === "" || !isJson(req)) {
     throw new CaskError("BAD_REQUEST", "the file name is missing: use /files/BUCKET/NAME");
   }
   await changeSettings(exchange, bucket, parseJsonObject(await readBody(req, context)));
@@ -46,7 +46,7 @@ export async function answerBucket(exchange: FileExchange, bucket: string, query
 }
 
 function answerGet(exchange: FileExchange, bucket: string, query: URLSearchParams): Promise<void> {
-  if (bucket === SYSTEM_BUCKET) return listBuckets(exchange, query);
+  if (bucket === "") return listBuckets(exchange, query);
   if (query.has("events")) return answerFeed(exchange, bucket, query);
   if (query.has("archive")) return answerArchive(exchange, bucket, query);
   if (query.has("details")) return answerDetails(exchange, bucket, query);
@@ -63,7 +63,7 @@ function answerGet(exchange: FileExchange, bucket: string, query: URLSearchParam
 
 /** In a bucket, the route needs only the right to read, for archives. The other forms check what they need. */
 function answerForm(exchange: FileExchange, bucket: string, query: URLSearchParams): Promise<void> {
-  if (bucket === SYSTEM_BUCKET) return createBucket(exchange);
+  if (bucket === "") return createBucket(exchange);
   if (query.has("archive")) return answerArchive(exchange, bucket, query);
   if (query.has("details")) return answerDetails(exchange, bucket, query);
   if (query.has("create")) return makeBucket(exchange, bucket, query);
