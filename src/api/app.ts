@@ -1,13 +1,13 @@
 import express, { type Express, type NextFunction, type Request, type Response } from "express";
 import { answerError, pageRoutes } from "../console/routes.ts";
 import { CaskError } from "../core/errors.ts";
-import type { HttpContext } from "../serving/context.ts";
+import type { MainPortContexts } from "../serving/context.ts";
 import { publicRoutes } from "./blobs/blobs.ts";
 import { localRoutes } from "./nodes/routes.ts";
 import { adminRoutes } from "./operators/routes.ts";
 
 /** All routes. request-handler.ts answers the most frequent ones before express sees them. */
-export function createApp(context: HttpContext): Express {
+export function createApp({ blobs, peers, operators, pages }: MainPortContexts): Express {
   const app = express();
   app.disable("x-powered-by");
   app.disable("etag"); // blob responses set their own, made from the key
@@ -15,11 +15,11 @@ export function createApp(context: HttpContext): Express {
     res.setHeader("cache-control", "no-store"); // blob responses override it
     next();
   });
-  app.use(publicRoutes(context), localRoutes(context), adminRoutes(context), pageRoutes(context));
+  app.use(publicRoutes(blobs), localRoutes(peers), adminRoutes(operators), pageRoutes(pages));
   app.get("/favicon.ico", (_req, res) => void res.status(204).end());
   app.use(refuse);
   app.use((error: unknown, req: Request, res: Response, _next: NextFunction) => {
-    answerError(context, req, res, malformedUrl(error));
+    answerError(pages, req, res, malformedUrl(error));
   });
   return app;
 }

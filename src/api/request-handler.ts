@@ -22,7 +22,7 @@ import {
 } from "../protocol/routes.ts";
 import { endsWithFooter } from "../replica/footer.ts";
 import { closeOpened, type OpenedWhole } from "../replica/opened.ts";
-import type { HttpContext } from "../serving/context.ts";
+import type { BaseContext, BlobContext, ConsoleContext, MainPortContexts, PeerContext } from "../serving/context.ts";
 import { countUpload, measure } from "../serving/measure.ts";
 import { createApp } from "./app.ts";
 import { getBlob, putBlob } from "./blobs/blobs.ts";
@@ -31,15 +31,23 @@ import { answerFiles, answerPublic } from "./files/files.ts";
 import { fetchBatch, putBatch } from "./nodes/batches.ts";
 import { getLocal, guard, putLocal } from "./nodes/routes.ts";
 
-type Answer = (context: HttpContext, req: IncomingMessage, res: ServerResponse, key: Key) => Promise<void>;
+type Answer<Context = MainPortContexts> = (
+  context: Context,
+  req: IncomingMessage,
+  res: ServerResponse,
+  key: Key,
+) => Promise<void>;
 
-const NAMED: Readonly<Record<string, Answer | undefined>> = { files: answerFiles, cache: answerCache };
+const NAMED: Readonly<Record<string, Answer | undefined>> = {
+  files: ({ files }, req, res) => answerFiles(files, req, res),
+  cache: ({ files }, req, res) => answerCache(files, req, res),
+};
 
 /** Requests for the blob whose key is in the path. */
 const BLOBS: Readonly<Record<string, Answer | undefined>> = {
-  "GET file": getBlob,
-  "HEAD file": getBlob,
-  "PUT file": putBlob,
+  "GET file": ({ blobs }, req, res, key) => getBlob(blobs, req, res, key),
+  "HEAD file": ({ blobs }, req, res, key) => getBlob(blobs, req, res, key),
+  "PUT file": ({ blobs }, req, res, key) => putBlob(blobs, req, res, key),
   "GET local": guarded(getLocal),
   "HEAD local": guarded(getLocal),
   "PUT local": guarded(putLocal),
@@ -47,21 +55,22 @@ const BLOBS: Readonly<Record<string, Answer | undefined>> = {
 
 /** Requests with a blob, or several, in the body. */
 const POSTS: Readonly<Record<string, Answer | undefined>> = {
-  "/": (context, req, res) => putBlob(context, req, res),
+  "/": ({ blobs }, req, res) => putBlob(blobs, req, res),
   [PATH.batch]: guarded(putBatch),
   [PATH.fetch]: guarded(fetchBatch),
 };
 
-function guarded(answer: Answer): Answer {
-  return async (context, req, res, key) => {
-    guard(context, req, res);
-    return answer(context, req, res, key);
+function guarded(answer: Answer<PeerContext>): Answer {
+  return async ({ peers }, req, res, key) => {
+    guard(peers, req, res);
+    return answer(peers, req, res, key);
   };
 }
 
 /** Requests for blobs bypass express, which would take most of the time of a small response. */
-export function createRequestHandler(context: HttpContext): RequestListener {
-  const app = createApp(context);
+export function createRequestHandler(contexts: MainPortContexts): RequestListener {
+  const app = createApp(contexts);
+  const { files: context, pages, browsers } = contexts;
   const handle: (req: IncomingMessage, res: ServerResponse, doubt?: unknown) => void = (req, res, doubt) => {
     const url = req.url as string;
     const [, blobRoute, key] = BLOB_PATH.exec(url) ?? [];
@@ -71,8 +80,8 @@ export function createRequestHandler(context: HttpContext): RequestListener {
     const fail = (error: unknown) =>
       sendRefusal(context, res, route === "cache" ? cacheError(req, error, context.log) : error);
     try {
-      if (CLIENT_ROUTES.has(route) && context.browsers.permit(req, res)) return;
-      if (req.headers.cookie !== undefined) admitLogin(context, found, res);
+      if (CLIENT_ROUTES.has(route) && browsers.permit(req, res)) return;
+      if (req.headers.cookie !== undefined) admitLogin(pages, found, res);
       context.access.checkRoute(req, found);
     } catch (refusal) {
       if (leadsToFiles(context, req))
@@ -85,7 +94,7 @@ export function createRequestHandler(context: HttpContext): RequestListener {
     const posted = req.method === "POST" ? POSTS[url] : undefined;
     const answer = NAMED[route] ?? (blobRoute ? BLOBS[`${req.method} ${blobRoute}`] : posted);
     if (!answer) return app(req, res);
-    answer(context, req, res, key as Key).catch(fail);
+    answer(contexts, req, res, key as Key).catch(fail);
   };
   return (req, res) => {
     const [, bucket, name] = (req.url?.startsWith("/files/") && FILES_PATH.exec(pathOf(req))) || [];
@@ -104,7 +113,7 @@ export function createRequestHandler(context: HttpContext): RequestListener {
 }
 
 /** Shared caches keep no response to a request with `Authorization`, but they don't know the cookie. */
-function admitLogin({ logins }: HttpContext, route: Route | undefined, res: ServerResponse): void {
+function admitLogin({ logins }: ConsoleContext, route: Route | undefined, res: ServerResponse): void {
   const isOpen = route && needOf(route, res.req) === "nothing";
   if (!isOpen && logins.admit(res.req)) res.setHeader("cache-control", "private, no-store");
 }
@@ -122,20 +131,20 @@ function answerOtherMethod(
 }
 
 /** A person with the key of a bucket opens the address of the node, and may not see the cluster. */
-function leadsToFiles({ access }: HttpContext, req: IncomingMessage): boolean {
+function leadsToFiles({ access }: BaseContext, req: IncomingMessage): boolean {
   const key = access.keyFor(req);
   return req.method === "GET" && req.url === "/" && wantsPage(req) && key !== null && key.name !== ANONYMOUS;
 }
 
 /** Leaves what `getBlob` refuses to the other path. */
-function shown({ objects }: HttpContext, key: Key, opened: OpenedWhole | null): Buffer | null {
+function shown({ objects }: BaseContext, key: Key, opened: OpenedWhole | null): Buffer | null {
   if (opened && !endsWithFooter(opened.bytes) && !objects.deletedBlobs.mayHave(key)) return opened.bytes;
   if (opened) closeOpened(opened);
   return null;
 }
 
 /** The socket fast path answers GET requests for small blobs before node:http parses them. */
-export function fastPathOf(context: HttpContext): ServerOptions["fastPath"] {
+export function fastPathOf(context: BlobContext): ServerOptions["fastPath"] {
   const { get, foreground, metrics, traffic, writeTimeoutMs, access } = context;
   // It does not look at credentials. Access keys may change.
   if (!access.isPublic) return undefined;

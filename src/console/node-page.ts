@@ -1,10 +1,10 @@
 import { formatBytes } from "../core/format.ts";
 import { type Html, html, withCode } from "../http/html.ts";
-import type { HttpContext } from "../serving/context.ts";
+import type { ConsoleContext } from "../serving/context.ts";
 import type { Status } from "../serving/status/status.ts";
 
 /** The settings of this node, and what else only engineers need. */
-export function nodePage({ node, replication, gossip }: Status, settings: HttpContext["settings"]): Html {
+export function nodePage({ node, replication, gossip }: Status, settings: ConsoleContext["settings"]): Html {
   return html`
 <section>
 <table class="facts-table">

@@ -10,7 +10,7 @@ import { assertKnown, sendError, sendJson, wantsPage } from "../http/transfer/re
 import { expressPath, pathOf, pathTo, routeAt } from "../protocol/routes.ts";
 import { noteForAudit } from "../serving/audit/audit.ts";
 import { store } from "../serving/blobs.ts";
-import type { HttpContext } from "../serving/context.ts";
+import type { ConsoleContext, PageContext } from "../serving/context.ts";
 import { statusJson } from "../serving/status/status.ts";
 import { sendAsset } from "./assets.ts";
 import { nameOf } from "./dashboard/overview.ts";
@@ -30,7 +30,7 @@ import { LOGGED_OUT, loginPage, ownPath, QUIET_CHALLENGE, usesLoginPage } from "
 import { nodePage } from "./node-page.ts";
 
 /** Pages for people. They show the same values as the JSON routes. */
-export function pageRoutes(context: HttpContext): Router {
+export function pageRoutes(context: ConsoleContext): Router {
   const router = Router();
   const page = (route: "upload" | "join" | "log", title: string, body: () => Html) => {
     const path = `${expressPath(route)}/`;
@@ -60,12 +60,12 @@ export function pageRoutes(context: HttpContext): Router {
   return router;
 }
 
-async function cluster(context: HttpContext, res: Response): Promise<void> {
+async function cluster(context: ConsoleContext, res: Response): Promise<void> {
   const body = await context.dashboard.page();
   sendPage(context, res, { path: "/", title: "Cluster", body, hasHeading: true, scripts: ["dashboard.js"] });
 }
 
-async function logIn(context: HttpContext, req: Request, res: Response): Promise<void> {
+async function logIn(context: ConsoleContext, req: Request, res: Response): Promise<void> {
   const fields = new URLSearchParams(await readBody(req, context));
   assertKnown("field", fields.keys(), ["name", "secret", "next"]);
   const [name, next] = [fields.get("name") ?? "", ownPath(fields.get("next"))];
@@ -78,7 +78,7 @@ async function logIn(context: HttpContext, req: Request, res: Response): Promise
 }
 
 /** With `?replace`, accepts only the credentials of `assets/account.js`, so that the browser keeps these instead of a key. */
-function logOut(context: HttpContext, req: Request, res: Response): void {
+function logOut(context: ConsoleContext, req: Request, res: Response): void {
   const hasLogin = loginCookie(req) !== undefined;
   res.setHeader("set-cookie", [context.sessions.forget(), forgetLogin(req)]);
   context.logins.end(req);
@@ -90,13 +90,13 @@ function logOut(context: HttpContext, req: Request, res: Response): void {
   else res.writeHead(204).end();
 }
 
-function userOf({ access }: HttpContext, req: IncomingMessage): string | undefined {
+function userOf({ access }: PageContext, req: IncomingMessage): string | undefined {
   const name = access.keyFor(req)?.name;
   return name === ANONYMOUS ? undefined : name;
 }
 
 /** The address under which a browser has reached this node. Programs get CASK_BASE_URL. */
-export function addressOf({ cluster }: Pick<HttpContext, "cluster">, req: IncomingMessage): string {
+export function addressOf({ cluster }: Pick<PageContext, "cluster">, req: IncomingMessage): string {
   const { host, origin = host && `${new URL(cluster.baseUrl).protocol}//${host}` } = req.headers;
   const url = wantsPage(req) ? URL.parse(origin ?? "") : null;
   return url && /^https?:\/\/[\w.:[\]-]+$/.test(url.origin) ? url.origin : cluster.baseUrl;
@@ -104,7 +104,7 @@ export function addressOf({ cluster }: Pick<HttpContext, "cluster">, req: Incomi
 
 /** At the host of `address`. Null without CASK_S3_API_PORT. */
 export function s3AddressOf(
-  { cluster, settings }: Pick<HttpContext, "cluster" | "settings">,
+  { cluster, settings }: Pick<PageContext, "cluster" | "settings">,
   address: string,
 ): string | null {
   const port = Number(settings.find((setting) => setting.name === "CASK_S3_API_PORT")?.value);
@@ -113,10 +113,10 @@ export function s3AddressOf(
 }
 
 /** JSON by default, as in Go Cask; a page for browsers. */
-function config(context: HttpContext, req: Request, res: Response): void {
+function config(context: ConsoleContext, req: Request, res: Response): void {
   const { cluster, settings } = context;
   if (req.accepts(["json", "html"]) === "html") {
-    const body = nodePage(statusJson(context), settings);
+    const body = nodePage(statusJson(context.status), settings);
     sendPage(context, res, { path: pathTo("config"), title: `Node ${nameOf(cluster.uuid)}`, body });
     return;
   }
@@ -125,7 +125,7 @@ function config(context: HttpContext, req: Request, res: Response): void {
   sendJson(res, 200, { uuid, base_url: baseUrl, writeable: isWriteable, settings: values });
 }
 
-async function upload(context: HttpContext, req: Request, res: Response): Promise<void> {
+async function upload(context: ConsoleContext, req: Request, res: Response): Promise<void> {
   const result = await store(context, req, res);
   const title = result.success ? "Stored" : "Not stored safely";
   sendPage(context, res.status(result.success ? 200 : 503), {
@@ -136,7 +136,7 @@ async function upload(context: HttpContext, req: Request, res: Response): Promis
 }
 
 /** For a form, browsers get a page that links back to it. */
-export function answerError(context: HttpContext, req: Request, res: Response, thrown: unknown): void {
+export function answerError(context: ConsoleContext, req: Request, res: Response, thrown: unknown): void {
   const action = pathOf(req);
   const route = routeAt(action);
   if (route?.methods["POST"] !== "operate" && route?.name !== "upload") return void sendRefusal(context, res, thrown);
@@ -154,14 +154,15 @@ export function answerError(context: HttpContext, req: Request, res: Response, t
 }
 
 /** Asks for the secret, then sends the form again. */
-function refusedOperation({ join, access }: HttpContext, refused: RefusedForm) {
-  if (join || !access.isOpen) return { title: "Confirm that you operate this cluster", body: secretPage(refused) };
+function refusedOperation({ status, access }: ConsoleContext, refused: RefusedForm) {
+  if (status.join || !access.isOpen)
+    return { title: "Confirm that you operate this cluster", body: secretPage(refused) };
   const help = "This node has no secret. To operate it here, set CASK_CLUSTER_SECRET and restart it.";
   return { title: "Request failed", body: errorPage("FORBIDDEN", help, refused.back) };
 }
 
 /** Sends an error to a browser as a page that links back. */
-export function sendErrorPage(context: HttpContext, res: ServerResponse, thrown: unknown, back: string): void {
+export function sendErrorPage(context: PageContext, res: ServerResponse, thrown: unknown, back: string): void {
   const page = ({ code, message }: CaskError) => {
     setPageHeaders(res);
     return pageText(context, res.req, { path: back, title: "Request failed", body: errorPage(code, message, back) });
@@ -171,7 +172,7 @@ export function sendErrorPage(context: HttpContext, res: ServerResponse, thrown:
 
 /** Like `sendError`, but a browser that needs another key gets the page to log in with its 401. */
 export function sendRefusal(
-  context: HttpContext,
+  context: PageContext,
   res: ServerResponse,
   thrown: unknown,
   page?: (error: CaskError) => string,
@@ -194,13 +195,13 @@ export function redirect(res: ServerResponse, location: string): void {
 
 type Content = Omit<Page, "name" | "version" | "mayInspect" | "isAdministrator" | "user">;
 
-export function sendPage(context: HttpContext, res: ServerResponse, content: Content): void {
+export function sendPage(context: PageContext, res: ServerResponse, content: Content): void {
   setPageHeaders(res);
   res.setHeader("content-type", "text/html; charset=utf-8");
   res.end(pageText(context, res.req, content));
 }
 
-function pageText(context: HttpContext, req: IncomingMessage, content: Content): string {
+function pageText(context: PageContext, req: IncomingMessage, content: Content): string {
   const { access, cluster, version } = context;
   const key = access.keyFor(req);
   const rights = {

@@ -1,16 +1,11 @@
 import type { Metrics } from "../core/metrics.ts";
 import type { GossipStatus } from "../gossip/gossip.ts";
-import type { HttpContext } from "../serving/context.ts";
+import type { StatusContext } from "../serving/context.ts";
 
-type Repair = ReturnType<HttpContext["antiEntropy"]["status"]>;
+type Repair = ReturnType<StatusContext["antiEntropy"]["status"]>;
 
-/** What the metrics show. Those of sources that are null are omitted. */
-export type MetricSources = Pick<
-  HttpContext,
-  "cluster" | "writes" | "gossip" | "antiEntropy" | "indexStatus" | "cache" | "s3Figures" | "lostFiles" | "objects"
->;
-
-export function addGauges(metrics: Metrics, sources: MetricSources): void {
+/** Omits the gauges of sources that are null. */
+export function addGauges(metrics: Metrics, sources: StatusContext): void {
   const { cluster, writes, cache, indexStatus } = sources;
   const total = "Nodes in the cluster that are alive or suspect, including this one";
   const index = "Changes not yet written to the SQL index";
@@ -29,7 +24,7 @@ export function addGauges(metrics: Metrics, sources: MetricSources): void {
   addGossip(metrics, sources);
 }
 
-function addFiles(metrics: Metrics, { lostFiles, objects }: MetricSources): void {
+function addFiles(metrics: Metrics, { lostFiles, objects }: StatusContext): void {
   const unavailable = "Files whose bytes only nodes that do not respond may have";
   metrics.gauge("cask_files_lost", "Files whose bytes no node has", () => lostFiles.counts?.lost ?? null);
   metrics.gauge("cask_files_unavailable", unavailable, () => lostFiles.counts?.unavailable ?? null);
@@ -40,7 +35,7 @@ function addFiles(metrics: Metrics, { lostFiles, objects }: MetricSources): void
   );
 }
 
-function addBackup(metrics: Metrics, { objects }: MetricSources): void {
+function addBackup(metrics: Metrics, { objects }: StatusContext): void {
   const gauge = (name: string, help: string, field: "age_seconds" | "overdue" | "problems") =>
     metrics.gauge(name, help, () => {
       const last = objects.backups.last();
@@ -51,7 +46,7 @@ function addBackup(metrics: Metrics, { objects }: MetricSources): void {
   gauge("cask_backup_problems", "Files and blobs that the last backup could not save", "problems");
 }
 
-function addS3(metrics: Metrics, { s3Figures: s3 }: MetricSources): void {
+function addS3(metrics: Metrics, { s3Figures: s3 }: StatusContext): void {
   metrics.family("cask_s3_requests", "Requests to S3, including retries", "kind", () => s3()?.requests ?? {});
   metrics.family("cask_s3_bytes", "Bytes of blobs sent to and received from S3", "direction", () =>
     both(s3(), ({ bytes_out, bytes_in }) => [bytes_out, bytes_in]),
@@ -60,7 +55,7 @@ function addS3(metrics: Metrics, { s3Figures: s3 }: MetricSources): void {
   metrics.gauge("cask_s3_failures", "Requests to S3 that failed after all retries", () => s3()?.failures ?? null);
 }
 
-function addRepair(metrics: Metrics, { antiEntropy }: MetricSources): void {
+function addRepair(metrics: Metrics, { antiEntropy }: StatusContext): void {
   const gauge = (name: string, help: string, value: (from: Repair) => number | null) =>
     metrics.gauge(name, help, () => value(antiEntropy.status()));
   const missing = "Replicas missing on other owners, according to the last comparison";
@@ -85,7 +80,7 @@ function addRepair(metrics: Metrics, { antiEntropy }: MetricSources): void {
   gauge("cask_drain_lacking", "Keys that could not be moved by a drain yet", (from) => from.drain.lacking);
 }
 
-function addGossip(metrics: Metrics, { gossip }: MetricSources): void {
+function addGossip(metrics: Metrics, { gossip }: StatusContext): void {
   const byDirection = (name: string, help: string, values: (from: GossipStatus) => [number, number]) =>
     metrics.family(name, help, "direction", () => both(gossip(), values));
   const byType = (name: string, help: string, of: "messagesIn" | "messagesOut", what: "count" | "bytes") =>

@@ -8,19 +8,19 @@ import { Worker } from "../core/async/worker.ts";
 import { late, loadLateModules } from "../core/late.ts";
 import { SystemRandom } from "../core/random.ts";
 import { programBeside } from "../core/threads/thread.ts";
-import { Traffic } from "../core/traffic.ts";
 import { BUILD } from "../core/version.ts";
 import { Keyring } from "../encryption/keyring.ts";
 import { batched } from "../http/server/batched.ts";
-import { requestLog } from "../http/server/request-log.ts";
 import { HttpServer } from "../http/server/server.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { s3Handler } from "../s3/handler.ts";
 import { audited } from "../serving/audit/audit.ts";
+import type { BaseContext, StatusContext } from "../serving/context.ts";
 import { notReadyBecause } from "../serving/status/readiness.ts";
 import { openBackend } from "../storage/open.ts";
 import { buildAccess } from "./access.ts";
 import { renewCertificates } from "./certificates.ts";
+import { baseContext, mainPortContexts, type Parts, s3Context, statusContext } from "./contexts.ts";
 import { DeclaredBuckets } from "./declared-buckets.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import { buildEvents } from "./events.ts";
@@ -86,14 +86,6 @@ export async function createNode(dependencies: NodeDependencies): Promise<CaskNo
   }
 }
 
-interface Parts extends NodeParts, ReturnType<typeof buildEvents> {
-  readonly declaredBuckets: DeclaredBuckets;
-  /** Known after the start, because CASK_PORT may be 0. */
-  readonly bound: { port: number };
-  readonly guards: ReturnType<typeof buildAccess>;
-  readonly lostFiles: ReturnType<typeof buildLostFiles>["lostFiles"];
-}
-
 function withServers(built: NodeParts): CaskNode {
   const guards = buildAccess({ ...built, replicator: built.named.replicator });
   const { lostFiles, worker } = buildLostFiles(built);
@@ -118,7 +110,9 @@ function withServers(built: NodeParts): CaskNode {
     workers,
     bound: { port: 0 },
   };
-  const servers = buildServers(parts);
+  const base = baseContext(parts);
+  const status = statusContext(parts, base);
+  const servers = buildServers(parts, base, status);
   const onKeysChange = () => {
     servers.dashboard.stop(); // its viewers are checked when they reconnect
     built.named.objects.feed.recheck();
@@ -140,7 +134,7 @@ function withServers(built: NodeParts): CaskNode {
       if (built.machine.address) built.machine.address.firstNode = firstNode;
       servers[api]?.adopt(socket);
     },
-    condition: () => conditionOf(parts),
+    condition: () => conditionOf(status),
     metrics: async () => (await built.metrics.page()).text,
     async createBucket(name) {
       const { objects } = built.named;
@@ -162,31 +156,20 @@ function withServers(built: NodeParts): CaskNode {
   };
 }
 
-function conditionOf({
-  members: { cluster, gossip },
-  replicas: { writes },
-  blobs,
-  named,
-  declaredBuckets,
-}: Parts): Condition {
-  const isReady =
-    notReadyBecause({ cluster, writes, join: gossip?.join ?? null, put: blobs.put, declaredBuckets }) === null;
+function conditionOf(status: StatusContext): Condition {
+  const { cluster, writes, replicator } = status;
+  const isReady = notReadyBecause(status) === null;
   return {
     isReady,
-    isHealthy: isReady && named.replicator.isReady && writes.isWriteable,
+    isHealthy: isReady && replicator.isReady && writes.isWriteable,
     hasDriveFailed: writes.isFailing,
     liveCount: cluster.view().nodes.filter(({ live }) => live).length,
   };
 }
 
 async function start(parts: Parts, { main, s3, cockatiel }: Servers) {
-  const {
-    config,
-    log,
-    replicas,
-    declaredBuckets,
-    members: { cluster, gossip },
-  } = parts;
+  const { config, log, replicas, declaredBuckets } = parts;
+  const { cluster, gossip } = parts.members;
   await parts.auditFile?.start();
   const [port, s3ApiPort] = await startParts(parts, async () => {
     // Scripts take an open port as the sign that the buckets exist. A cluster needs its ports to create them.
@@ -221,41 +204,6 @@ function listening({ main, cockatiel, s3 }: Servers): HttpServer[] {
   return [main, cockatiel, s3].filter((server) => server !== undefined);
 }
 
-/** What the answers to requests need. */
-function contextOf({ config, replicas, members, blobs, opened, clock, random, log, ...parts }: Parts) {
-  return {
-    ...parts.named,
-    ...parts, // with all workers
-    ...replicas,
-    ...members,
-    ...blobs,
-    version: BUILD,
-    backendKind: config.CASK_BACKEND,
-    settings: config.shown,
-    indexStatus: () => parts.index?.status() ?? null,
-    readTimeoutMs: config.CASK_READ_TIMEOUT,
-    writeTimeoutMs: config.CASK_WRITE_TIMEOUT,
-    maxUploadBytes: config.CASK_MAX_UPLOAD_SIZE,
-    join: members.gossip?.join ?? null,
-    gossip: () => members.gossip?.gossip.status() ?? null,
-    s3Figures: opened.s3Figures,
-    ...parts.guards,
-    traffic: new Traffic(clock),
-    random,
-    s3ApiPath: config.CASK_S3_API_PATH,
-    s3Region: config.CASK_S3_API_REGION,
-    s3Origins: config.CASK_S3_API_ORIGINS,
-    consoleUrl: config.CASK_CONSOLE_URL,
-    mainPort: () => parts.machine.address?.port ?? parts.bound.port,
-    machineAddress: parts.machine.address,
-    publicMetrics: config.CASK_PUBLIC_METRICS,
-    hasEncryptedDisks: config.CASK_ENCRYPTED_DISKS,
-    hosts: [new URL(config.CASK_BASE_URL).hostname, "localhost", ...config.CASK_ALLOWED_HOSTS],
-    clock,
-    log: requestLog(log, clock),
-  };
-}
-
 function builtAtFirstUse(build: () => RequestListener): RequestListener {
   let handler: RequestListener | undefined;
   return (req, res) => {
@@ -264,17 +212,17 @@ function builtAtFirstUse(build: () => RequestListener): RequestListener {
   };
 }
 
-function buildServers(parts: Parts): Servers {
+function buildServers(parts: Parts, base: BaseContext, status: StatusContext): Servers {
   const { config, clock, auditFile } = parts;
   const { address } = parts.machine;
-  const shared = contextOf(parts);
-  const dashboard = new Dashboard(shared);
-  const context = { ...shared, dashboard };
-  addGauges(parts.metrics, context);
+  const dashboard = new Dashboard(status);
+  const contexts = mainPortContexts(parts, base, status, dashboard);
+  addGauges(parts.metrics, status);
+  const auditing = { access: base.access, cluster: status.cluster, clock, random: parts.random };
   const { CASK_HOST: host, CASK_READ_TIMEOUT: headTimeoutMs } = config;
   const listening = { headTimeoutMs, host, tls: readCertificate(config), clock };
   const wrapped = (port: string, handler: RequestListener) =>
-    auditFile ? audited(context, auditFile, port, batched(handler)) : batched(handler);
+    auditFile ? audited(auditing, auditFile, port, batched(handler)) : batched(handler);
   const serve = (portSetting: "CASK_COCKATIEL_PORT" | "CASK_S3_API_PORT", handler: RequestListener, ownHost = host) => {
     const port = config[portSetting];
     return port === undefined
@@ -283,9 +231,9 @@ function buildServers(parts: Parts): Servers {
   };
   const handler = wrapped(
     "main",
-    builtAtFirstUse(() => mainApi().createRequestHandler(context)),
+    builtAtFirstUse(() => mainApi().createRequestHandler(contexts)),
   );
-  const fastPath = context.access.isPublic && !auditFile ? mainApi().fastPathOf(context) : undefined;
+  const fastPath = base.access.isPublic && !auditFile ? mainApi().fastPathOf(contexts.blobs) : undefined;
   const onStop = () => dashboard.stop();
   return {
     dashboard,
@@ -293,7 +241,7 @@ function buildServers(parts: Parts): Servers {
       ...listening,
       port: config.CASK_PORT,
       ...(address?.isOwn && BEHIND_SUPERVISOR),
-      handler: address?.wrap(handler, () => context.writes.isFailing) ?? handler,
+      handler: address?.wrap(handler, () => status.writes.isFailing) ?? handler,
       fastPath,
       onStop,
     }),
@@ -301,9 +249,9 @@ function buildServers(parts: Parts): Servers {
       "CASK_COCKATIEL_PORT",
       wrapped(
         "cockatiel",
-        builtAtFirstUse(() => cockatielApi().cockatielHandler(context)),
+        builtAtFirstUse(() => cockatielApi().cockatielHandler(contexts.files)),
       ),
     ),
-    s3: serve("CASK_S3_API_PORT", wrapped("s3", s3Handler(context)), config.CASK_S3_API_HOST),
+    s3: serve("CASK_S3_API_PORT", wrapped("s3", s3Handler(s3Context(parts, base, status))), config.CASK_S3_API_HOST),
   };
 }

@@ -4,14 +4,14 @@ import type { Upload } from "../blobs/put.ts";
 import { isoDate } from "../http/transfer/dates.ts";
 import type { Action } from "../iam/policy/actions.ts";
 import type { ObjectVersion } from "../metadata/object-version.ts";
-import type { HttpContext } from "../serving/context.ts";
+import type { S3Context } from "../serving/context.ts";
 import type { Signature } from "./auth/signature.ts";
 import type { S3Request } from "./request.ts";
 import { type XmlElements, xmlOf } from "./xml.ts";
 
 /** One request, and what is needed to answer it. */
 export interface S3Exchange extends Caller {
-  readonly context: HttpContext;
+  readonly context: S3Context;
   readonly request: S3Request;
   readonly response: ServerResponse;
   /** Null if the request is not signed, or signatures are not checked. */

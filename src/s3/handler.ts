@@ -7,9 +7,8 @@ import { type ObjectVersion, versionIdOf } from "../metadata/object-version.ts";
 import { pathOf } from "../protocol/routes.ts";
 import { noteForAudit } from "../serving/audit/audit.ts";
 import { publicFile } from "../serving/authorize.ts";
-import type { HttpContext } from "../serving/context.ts";
+import type { S3Context } from "../serving/context.ts";
 import { countUpload, measure } from "../serving/measure.ts";
-import { sendMetrics } from "../serving/metrics-page.ts";
 import { answerAdmin, asksForAdmin } from "./admin/routes.ts";
 import { answerSts, asksForSts } from "./admin/sts.ts";
 import { checkEncryption, ENCRYPTION } from "./attributes/encryption.ts";
@@ -36,7 +35,7 @@ const HEADERS_MAX_BYTES = 8_192;
 const LOGGED_MAX_COUNT = 1_000;
 
 /** The API of Amazon S3, as far as docs/s3.md lists it. */
-export function s3Handler(context: HttpContext): RequestListener {
+export function s3Handler(context: S3Context): RequestListener {
   const process = context.random.hex(4);
   const logRefusal = refusalLog(context);
   let count = 0;
@@ -52,7 +51,7 @@ export function s3Handler(context: HttpContext): RequestListener {
 }
 
 /** Logs each reason once. The response to HEAD has no body for it, and many programs hide the others. */
-function refusalLog({ log }: HttpContext): (reason: string) => void {
+function refusalLog({ log }: S3Context): (reason: string) => void {
   const logged = new Set<string>();
   return (whole) => {
     const reason = whole.slice(0, 300);
@@ -62,10 +61,10 @@ function refusalLog({ log }: HttpContext): (reason: string) => void {
   };
 }
 
-async function answer(context: HttpContext, http: IncomingMessage, response: ServerResponse): Promise<void> {
+async function answer(context: S3Context, http: IncomingMessage, response: ServerResponse): Promise<void> {
   checkHeaders(http);
   const request = parseRequest(http, context);
-  if (asksForMetrics(context, request)) return sendMetrics({ context, req: http, res: response }, "s3");
+  if (asksForMetrics(context, request)) return context.sendMetrics(http, response);
   if (leadToConsole(context, request, response)) return;
   // Also for errors: otherwise a page can't tell a refusal from a node that is down.
   const rule = ruleFor(context, request.bucket, request.method, http.headers.origin);
@@ -152,7 +151,7 @@ function checkOwner({ headers }: S3Request, owner: string): void {
   if (other !== undefined) throw new S3Error(403, "AccessDenied", `${other} is not the name of the access key`);
 }
 
-function sendS3Error(context: HttpContext, req: IncomingMessage, res: ServerResponse, thrown: unknown): void {
+function sendS3Error(context: S3Context, req: IncomingMessage, res: ServerResponse, thrown: unknown): void {
   const { status, code, message, more } = asS3Error(thrown);
   noteForAudit(req, { error: code });
   if (status === 500)

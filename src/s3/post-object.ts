@@ -3,7 +3,7 @@ import type { Upload } from "../blobs/put.ts";
 import { type Form, readForm } from "../http/transfer/form-upload.ts";
 import { observed } from "../http/transfer/upload.ts";
 import { etagOf, type ObjectVersion } from "../metadata/object-version.ts";
-import type { HttpContext } from "../serving/context.ts";
+import type { S3Context } from "../serving/context.ts";
 import { checkEncryption, ENCRYPTION } from "./attributes/encryption.ts";
 import { tagsInXml } from "./attributes/tags.ts";
 import { authenticate } from "./auth/authenticate.ts";
@@ -36,7 +36,7 @@ export function isForm({ method, bucket, key, headers }: S3Request): boolean {
 }
 
 /** The fields of the form stand for the headers of an upload, and its policy for their signature. */
-export async function postObject(context: HttpContext, request: S3Request, response: ServerResponse): Promise<void> {
+export async function postObject(context: S3Context, request: S3Request, response: ServerResponse): Promise<void> {
   const form = await readForm(request.http, context);
   try {
     await storeForm(context, request, response, form);
@@ -45,12 +45,7 @@ export async function postObject(context: HttpContext, request: S3Request, respo
   }
 }
 
-async function storeForm(
-  context: HttpContext,
-  request: S3Request,
-  response: ServerResponse,
-  form: Form,
-): Promise<void> {
+async function storeForm(context: S3Context, request: S3Request, response: ServerResponse, form: Form): Promise<void> {
   const fields = new Map([...withFilename(form), ["bucket", request.bucket]]);
   const key = fields.get("key");
   if (!key) throw new S3Error(400, "InvalidArgument", 'the field "key" must come before the file');

@@ -1,8 +1,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { pathOf } from "../protocol/routes.ts";
-import type { HttpContext } from "../serving/context.ts";
+import type { Check, S3Context } from "../serving/context.ts";
 import { measure } from "../serving/measure.ts";
-import { type Check, checkHealth } from "../serving/status/health-check.ts";
 import { parseRequest, type S3Request } from "./request.ts";
 
 /** For each path, what must work for an answer of 200. */
@@ -23,7 +22,7 @@ const SIGNATURE_IN_URL = /[?&](X-Amz-)?Signature=/;
  * Answers the health checks of load balancers, which often know only the port of the S3 API, and those
  * that were written for MinIO. Returns false for other requests.
  */
-export function answerProbe(context: HttpContext, req: IncomingMessage, res: ServerResponse): boolean {
+export function answerProbe(context: S3Context, req: IncomingMessage, res: ServerResponse): boolean {
   const path = pathOf(req);
   const probe =
     PROBES.get(path) ?? (path.startsWith(context.s3ApiPath) && PROBES.get(path.slice(context.s3ApiPath.length)));
@@ -31,7 +30,7 @@ export function answerProbe(context: HttpContext, req: IncomingMessage, res: Ser
   measure(context, "health", req, res);
   // MinIO's way to ask whether the machine may be stopped.
   const isStopping = /[?&]maintenance=true\b/.test(req.url as string);
-  void checkHealth(context, probe, isStopping).then(({ status, text }) => {
+  void context.checkHealth(probe, isStopping).then(({ status, text }) => {
     const headers = {
       "content-type": "text/plain",
       "content-length": Buffer.byteLength(text) + 1,
@@ -43,12 +42,12 @@ export function answerProbe(context: HttpContext, req: IncomingMessage, res: Ser
 }
 
 /** Whether the request is for one of the paths at which Prometheus scrapes MinIO. A bucket `minio` keeps its paths. */
-export function asksForMetrics({ objects }: HttpContext, { method, bucket, key, isInHost }: S3Request): boolean {
+export function asksForMetrics({ objects }: S3Context, { method, bucket, key, isInHost }: S3Request): boolean {
   return bucket === "minio" && method === "GET" && !isInHost && METRICS.test(key) && !objects.buckets.exists(bucket);
 }
 
 /** The paths of probes are also those of a bucket or a file. */
-function isForFiles(context: HttpContext, req: IncomingMessage): boolean {
+function isForFiles(context: S3Context, req: IncomingMessage): boolean {
   if (req.headers.authorization !== undefined || SIGNATURE_IN_URL.test(req.url as string)) return true;
   const { objects, log } = context;
   try {

@@ -2,7 +2,7 @@ import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import { protocolOf } from "../http/server/protocol.ts";
 import { OBJECT_KEY_MAX_BYTES } from "../metadata/object-key.ts";
 import { PARTS_MAX_COUNT } from "../objects/multipart/multipart-uploads.ts";
-import type { HttpContext } from "../serving/context.ts";
+import type { S3Context } from "../serving/context.ts";
 import { S3Error } from "./errors.ts";
 import { headersIn } from "./headers.ts";
 
@@ -37,7 +37,7 @@ export interface S3Request {
  */
 export function parseRequest(
   http: IncomingMessage,
-  { hosts, s3ApiPath }: Pick<HttpContext, "hosts" | "s3ApiPath">,
+  { hosts, s3ApiPath }: Pick<S3Context, "hosts" | "s3ApiPath">,
 ): S3Request {
   const [rawPath, search] = cutAt(http.url as string, "?");
   const parameters = search === "" ? [] : parseQuery(search);
@@ -71,7 +71,7 @@ export function checkLength(key: string): void {
 }
 
 /** The URL of the object, as the client reaches it. */
-export function locationOf(request: S3Request, { hosts }: Pick<HttpContext, "hosts">): string {
+export function locationOf(request: S3Request, { hosts }: Pick<S3Context, "hosts">): string {
   const { http, basePath, isInHost, bucket, key } = request;
   const path = key.split("/").map(encodeURIComponent).join("/");
   return `${protocolOf(http)}://${http.headers.host ?? hosts[0]}${basePath}${isInHost ? "" : `/${bucket}`}/${path}`;

@@ -8,9 +8,9 @@ import type { Api, ObjectVersion } from "../metadata/object-version.ts";
 import { HEADER } from "../peer/protocol.ts";
 import { pathOf } from "../protocol/routes.ts";
 import { noteForAudit } from "./audit/audit.ts";
-import type { FileExchange, HttpContext } from "./context.ts";
+import type { BaseContext, FileExchange, OperatorContext } from "./context.ts";
 
-type Authorizing = Pick<HttpContext, "access" | "log">;
+type Authorizing = Pick<BaseContext, "access" | "log">;
 
 /**
  * Admits operators: with an access key for administrators, or with the cluster secret, which is
@@ -34,7 +34,7 @@ export function authorize({ access, log }: Authorizing, req: IncomingMessage, gi
  * none. Rejects with DONT_KNOW while that is uncertain.
  */
 export async function publicFile(
-  { objects, access }: Pick<HttpContext, "objects" | "access">,
+  { objects, access }: Pick<BaseContext, "objects" | "access">,
   {
     req,
     caller,
@@ -82,7 +82,7 @@ export function admitList(
 
 /** For routes that nodes use, too. Go nodes send the secret as a field. */
 export function authorizeNode(
-  context: Authorizing & Pick<HttpContext, "secrets">,
+  context: Authorizing & Pick<OperatorContext, "secrets">,
   req: IncomingMessage,
   given: Record<string, unknown>,
 ): void {

@@ -6,11 +6,11 @@ import type { Key } from "../core/key.ts";
 import { logUnavailable } from "../http/transfer/responses.ts";
 import { closeSignal } from "../http/transfer/serve-content.ts";
 import { uploadOf } from "../http/transfer/upload.ts";
-import type { HttpContext } from "./context.ts";
+import type { BlobContext } from "./context.ts";
 import { countUpload } from "./measure.ts";
 
 export async function store(
-  context: HttpContext,
+  context: BlobContext,
   req: IncomingMessage,
   res: ServerResponse,
   named?: Key,
@@ -31,7 +31,7 @@ export async function store(
 export type FoundReplicas = Awaited<ReturnType<typeof findReplicas>>;
 
 /** Asks all nodes. `owner`: it should have the blob. Rejects with NOT_FOUND or DONT_KNOW. */
-export async function findReplicas({ cluster, get, clock }: HttpContext, key: Key, signal: AbortSignal) {
+export async function findReplicas({ cluster, get, clock }: Omit<BlobContext, "put">, key: Key, signal: AbortSignal) {
   const view = cluster.view();
   const answers = await askEverybody(key, view, clock, signal);
   const owners = new Set(

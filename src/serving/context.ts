@@ -50,9 +50,9 @@ import type { BlobCache } from "../storage/blob-cache.ts";
 import type { S3Figures } from "../storage/s3/usage.ts";
 import type { AuditFile } from "./audit/audit-file.ts";
 
-/** One request to an API for named files, and what is needed to answer it. */
+/** One request for objects on the main port or the Cockatiel port. */
 export interface FileExchange {
-  readonly context: HttpContext;
+  readonly context: FilesContext;
   readonly req: IncomingMessage;
   readonly res: ServerResponse;
 }
@@ -66,68 +66,43 @@ export interface LivePage {
   overview(): NodeOverview;
 }
 
-/** What the answers to requests need. */
-export interface HttpContext {
-  readonly cluster: Cluster;
-  readonly placements: Placements;
-  readonly get: Get;
-  readonly put: Put;
+export type Check = "process" | "node" | "downloads" | "uploads";
+
+/** Never rejects. With `isStopping`, the status is 412 unless all nodes of this machine may stop. */
+export type HealthCheck = (check: Check, isStopping: boolean) => Promise<{ status: number; text: string }>;
+
+/** Rejects with UNAUTHORIZED or FORBIDDEN if the port needs an access key for metrics (CASK_PUBLIC_METRICS). */
+export type MetricsHandler = (req: IncomingMessage, res: ServerResponse) => Promise<void>;
+
+/** What every API gets. Each extends it with its own dependencies, which `node/contexts.ts` supplies. */
+export interface BaseContext {
   readonly objects: Objects;
-  readonly replicator: Replicator;
-  readonly writes: WriteState;
-  readonly localPeer: LocalPeer;
-  readonly vouchServer: VouchServer;
-  readonly backend: Pick<Backend, "stage" | "store">;
+  readonly access: Access;
+  readonly metrics: Metrics;
+  readonly foreground: ForegroundLoad;
+  readonly traffic: Traffic;
   readonly readTimeoutMs: number;
   readonly writeTimeoutMs: number;
-  readonly secrets: SecretCheck;
-  readonly access: Access;
+  readonly maxUploadBytes: number;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+/** The S3 port, including STS and `mc admin`. */
+export interface S3Context extends BaseContext {
+  readonly multipart: MultipartUploads;
+  readonly accessTimes: AccessTimes;
+  readonly browsers: BrowserCheck;
   readonly storedKeys: StoredKeys;
   readonly policies: StoredPolicies;
   readonly temporary: TemporaryCredentials;
   /** Null without CASK_OPENID_URL. */
   readonly webIdentities: WebIdentities | null;
-  readonly sessions: AdminSessions;
-  readonly logins: Logins;
-  readonly metrics: Metrics;
-  readonly dashboard: LivePage;
-  readonly clock: Clock;
-  readonly log: Logger;
-  readonly version: string;
-  readonly backendKind: string;
-  /** As `/config/` shows them. Secrets appear as "set". */
-  readonly settings: ReadonlyArray<{ readonly name: string; readonly value: string; readonly meaning: string }>;
-  readonly maxUploadBytes: number;
-  readonly heartbeat: Pick<Heartbeat, "receive">;
-  readonly departures: Pick<Departures, "retire" | "removable">;
-  readonly forget: Pick<Forget, "find" | "forget">;
-  /** Null if this node has no cluster secret, and so can't join a cluster. */
-  readonly join: Pick<Join, "joinNow" | "hasTried"> | null;
-  readonly gossip: () => GossipStatus | null;
-  readonly coordinator: Coordinator;
-  readonly orphans: Orphans;
-  readonly lostFiles: Pick<LostFiles, "counts" | "search">;
-  readonly antiEntropy: Pick<AntiEntropy, "status" | "drain">;
-  /** Null without CASK_INDEX. */
-  readonly indexStatus: () => IndexStatus | null;
-  readonly foreground: ForegroundLoad;
-  readonly traffic: Traffic;
-  readonly cache: BlobCache;
-  readonly s3Figures: () => S3Figures | null;
-  readonly browsers: BrowserCheck;
-  /** Undefined without CASK_AUDIT_LOG. */
-  readonly auditFile: Pick<AuditFile, "status"> | undefined;
-  readonly accessTimes: AccessTimes;
-  readonly webhooks: Pick<Webhooks, "status" | "skip" | "replay">;
   readonly targets: Pick<Targets, "names" | "test">;
-  readonly cacheObjects: CacheObjects;
-  readonly uniqueObjects: UniqueObjects;
-  readonly multipart: MultipartUploads;
-  /** These three are for the requests of other nodes. */
-  readonly exchange: Pick<Exchange, "answerFetch" | "answerAnnouncement">;
-  readonly decider: Pick<Decider, "decide">;
-  readonly comparison: MetadataAntiEntropy;
-  /** Names of this node, before which clients of S3 may put the bucket. */
+  readonly random: Random;
+  readonly checkHealth: HealthCheck;
+  readonly sendMetrics: MetricsHandler;
+  /** Host names of this node, for virtual-hosted style requests. */
   readonly hosts: readonly string[];
   /** CASK_ENCRYPTED_DISKS */
   readonly hasEncryptedDisks: boolean;
@@ -140,12 +115,106 @@ export interface HttpContext {
   /** CASK_CONSOLE_URL */
   readonly consoleUrl: string | undefined;
   readonly mainPort: () => number;
-  /** On a machine with several drives: its console port, and the metrics of all its nodes. */
-  readonly machineAddress?: { readonly port: number; metrics(): Promise<string | null> } | undefined;
-  /** CASK_PUBLIC_METRICS */
-  readonly publicMetrics: "main" | "all" | "none";
-  readonly declaredBuckets: { readonly areAwaited: boolean };
-  readonly random: Random;
-  readonly workers: readonly Worker[];
+}
+
+/** Routes that address blobs by their hash. */
+export interface BlobContext extends BaseContext {
+  readonly cluster: Cluster;
+  readonly get: Get;
+  readonly put: Put;
+}
+
+/** Any route that can answer a browser with a console page. */
+export interface PageContext extends BaseContext {
+  readonly cluster: Cluster;
+  readonly version: string;
+  /** As `/config/` shows them. Secrets appear as "set". */
+  readonly settings: ReadonlyArray<{ readonly name: string; readonly value: string; readonly meaning: string }>;
+}
+
+/** `/files/` and its pages, the build caches, and Cockatiel's API. */
+export interface FilesContext extends PageContext {
+  readonly get: Get;
+  readonly multipart: MultipartUploads;
+  readonly accessTimes: AccessTimes;
+  readonly cacheObjects: CacheObjects;
+  readonly uniqueObjects: UniqueObjects;
+}
+
+/** The dashboard, the login page, and the pages about this node. */
+export interface ConsoleContext extends PageContext, BlobContext {
+  readonly dashboard: LivePage;
+  readonly status: StatusContext;
+  readonly logins: Logins;
+  readonly sessions: AdminSessions;
   readonly logRing: Pick<LogRing, "lines">;
+}
+
+/** `/local/`, which only other nodes call. */
+export interface PeerContext extends BaseContext {
+  readonly cluster: Cluster;
+  readonly placements: Placements;
+  readonly secrets: SecretCheck;
+  readonly backend: Pick<Backend, "stage" | "store">;
+  readonly writes: WriteState;
+  readonly localPeer: LocalPeer;
+  readonly vouchServer: VouchServer;
+  readonly exchange: Pick<Exchange, "answerFetch" | "answerAnnouncement">;
+  readonly decider: Pick<Decider, "decide">;
+  readonly comparison: MetadataAntiEntropy;
+  readonly dashboard: LivePage;
+}
+
+/** Administration of the cluster. Much of it acts on the parts that the status reports. */
+export interface OperatorContext extends PageContext, StatusContext {
+  readonly secrets: SecretCheck;
+  readonly sessions: AdminSessions;
+  readonly storedKeys: StoredKeys;
+  readonly policies: StoredPolicies;
+  readonly heartbeat: Pick<Heartbeat, "receive">;
+  readonly forget: Pick<Forget, "find" | "forget">;
+  readonly coordinator: Coordinator;
+  readonly placements: Placements;
+  readonly localPeer: LocalPeer;
+  readonly get: Get;
+  readonly multipart: MultipartUploads;
+  readonly targets: Pick<Targets, "names" | "test">;
+  readonly sendMetrics: MetricsHandler;
+}
+
+/** The sources of `/status/`, health checks, gauges and the dashboard. */
+export interface StatusContext extends BaseContext {
+  readonly version: string;
+  readonly cluster: Cluster;
+  readonly departures: Pick<Departures, "retire" | "removable">;
+  /** Null if this node has no cluster secret, and so can't join a cluster. */
+  readonly join: Pick<Join, "joinNow" | "hasTried"> | null;
+  readonly gossip: () => GossipStatus | null;
+  readonly backend: Pick<Backend, "stage" | "store">;
+  readonly backendKind: string;
+  readonly s3Figures: () => S3Figures | null;
+  readonly writes: WriteState;
+  readonly put: Put;
+  readonly cache: BlobCache;
+  readonly replicator: Replicator;
+  readonly antiEntropy: Pick<AntiEntropy, "status" | "drain">;
+  readonly orphans: Orphans;
+  readonly lostFiles: Pick<LostFiles, "counts" | "search">;
+  /** Null without CASK_INDEX. */
+  readonly indexStatus: () => IndexStatus | null;
+  readonly webhooks: Pick<Webhooks, "status" | "skip" | "replay">;
+  /** Undefined without CASK_AUDIT_LOG. */
+  readonly auditFile: Pick<AuditFile, "status"> | undefined;
+  readonly declaredBuckets: { readonly areAwaited: boolean };
+  readonly workers: readonly Worker[];
+}
+
+/** The APIs that share the main port. Only its router sees all of them. */
+export interface MainPortContexts {
+  readonly blobs: BlobContext;
+  readonly files: FilesContext;
+  readonly pages: ConsoleContext;
+  readonly peers: PeerContext;
+  readonly operators: OperatorContext;
+  readonly browsers: BrowserCheck;
 }

@@ -11,7 +11,7 @@ import type { ChosenPart } from "../objects/multipart/multipart-uploads.ts";
 import type { NewObject } from "../objects/new-object.ts";
 import type { StoredObject } from "../objects/uploads.ts";
 import { AS_OF } from "../protocol/files.ts";
-import type { FileExchange, HttpContext } from "./context.ts";
+import type { FileExchange, FilesContext } from "./context.ts";
 
 /** Throws unless the request may read the past of a name, and replace its file. */
 export function checkRestoring(
@@ -54,13 +54,13 @@ export function timeIn(query: URLSearchParams): number {
 }
 
 /** Without the key of its client, a file is copied as ciphertext, and keeps its parts. */
-export function isCopiedWhole({ maxUploadBytes }: HttpContext, source: ObjectVersion): boolean {
+export function isCopiedWhole({ maxUploadBytes }: FilesContext, source: ObjectVersion): boolean {
   return hasCustomerKey(source) ? !etagOf(source).includes("-") : source.sizeBytes <= maxUploadBytes;
 }
 
 /** Restores or copies a file unless it `isCopiedWhole`. `source` has the bucket and the name to use. */
 export async function restoreInParts(
-  { objects, multipart, maxUploadBytes }: HttpContext,
+  { objects, multipart, maxUploadBytes }: FilesContext,
   source: ObjectVersion,
   signal: AbortSignal,
   { expected, copyOf, uploader }: Pick<NewObject, "expected" | "copyOf" | "uploader"> = { expected: "absent" },

@@ -2,13 +2,13 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { CaskError, type ErrorCode } from "../core/errors.ts";
 import { STATUS_OF_CODE } from "../http/transfer/responses.ts";
 import { CLIENT_ROUTES } from "../protocol/routes.ts";
-import type { HttpContext } from "./context.ts";
+import type { BaseContext } from "./context.ts";
 
 const METHODS = new Set(["DELETE", "GET", "HEAD", "POST", "PUT"]);
 
 const OF_OTHER_NODES: ReadonlySet<ErrorCode> = new Set(["TOO_FEW_COPIES", "DONT_KNOW", "PEER_FAILED", "PEER_SLOW"]);
 
-type Measuring = Pick<HttpContext, "metrics" | "foreground" | "traffic" | "clock">;
+type Measuring = Pick<BaseContext, "metrics" | "foreground" | "traffic" | "clock">;
 
 /** `route`: one of a fixed list, because it becomes a label. */
 export function measure(
@@ -40,7 +40,7 @@ type UploadResult = "success" | "too_few_copies" | "refused";
  * `resultOf`: returns null for what is not counted.
  */
 export async function countUpload<T>(
-  { metrics }: Pick<HttpContext, "metrics">,
+  { metrics }: Pick<BaseContext, "metrics">,
   upload: Promise<T>,
   resultOf: (value: T) => UploadResult | null = () => "success",
 ): Promise<T> {

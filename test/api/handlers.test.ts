@@ -15,7 +15,7 @@ import { LineAndBytes } from "../../src/http/transfer/line-and-bytes.ts";
 import { secretFor, verifySignature } from "../../src/s3/auth/signature.ts";
 import { ChunkInput } from "../../src/s3/content/chunk-input.ts";
 import { parseRequest } from "../../src/s3/request.ts";
-import type { HttpContext } from "../../src/serving/context.ts";
+import type { FilesContext } from "../../src/serving/context.ts";
 import { restoreInParts } from "../../src/serving/earlier-files.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
 import { outcomeOf, spyLog, streamOf, stub } from "../support/fakes/stub.ts";
@@ -210,7 +210,7 @@ test.each([
     decide: () => ({ isAllowed: true }),
     check: () => undefined,
   };
-  const context = stub<HttpContext>({
+  const context = stub<FilesContext>({
     clock,
     access,
     files: { find: async () => file, buckets: { isPublic: () => false } },

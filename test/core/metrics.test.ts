@@ -1,5 +1,6 @@
 import { Metrics } from "../../src/core/metrics.ts";
-import { addGauges, type MetricSources } from "../../src/node/gauges.ts";
+import { addGauges } from "../../src/node/gauges.ts";
+import type { StatusContext } from "../../src/serving/context.ts";
 
 const REPAIR = {
   inventory: { keys: 5 },
@@ -35,7 +36,7 @@ function metricsOf(sources: object = {}): Metrics {
     files: { status: () => ({ stale_reads: 0 }), backups: { last: () => null } },
     ...sources,
   };
-  addGauges(metrics, given as unknown as MetricSources);
+  addGauges(metrics, given as unknown as StatusContext);
   return metrics;
 }
 

@@ -11,9 +11,9 @@ import { closeOpened, type Opened } from "../../replica/opened.ts";
 import { isSmall } from "../../replica/verify.ts";
 import { authorize } from "../../serving/authorize.ts";
 import { findReplicas, store } from "../../serving/blobs.ts";
-import type { HttpContext } from "../../serving/context.ts";
+import type { BlobContext } from "../../serving/context.ts";
 
-export function publicRoutes(context: HttpContext): Router {
+export function publicRoutes(context: BlobContext): Router {
   const router = Router();
   router.post(expressPath("root"), (req, res) => putBlob(context, req, res));
   router.get(expressPath("copies"), (req, res) => copies(context, req, res));
@@ -28,7 +28,7 @@ export function publicRoutes(context: HttpContext): Router {
 }
 
 /** For legal requests: no node keeps or accepts the blob any more. `?lift` allows it again. */
-async function deleteBlob(context: HttpContext, req: Request, res: Response): Promise<void> {
+async function deleteBlob(context: BlobContext, req: Request, res: Response): Promise<void> {
   const key = parseKey(req.params["key"] as string);
   authorize(context, req, {});
   const isLifted = req.query["lift"] !== undefined;
@@ -38,13 +38,13 @@ async function deleteBlob(context: HttpContext, req: Request, res: Response): Pr
 }
 
 /** Also answers HEAD. */
-export function getBlob(context: HttpContext, req: IncomingMessage, res: ServerResponse, key: Key): Promise<void> {
+export function getBlob(context: BlobContext, req: IncomingMessage, res: ServerResponse, key: Key): Promise<void> {
   const isRange = req.method === "GET" && req.headers.range !== undefined;
   return serveBlob(req, res, { key, content: publicContent(context, key, isRange), stallMs: context.writeTimeoutMs });
 }
 
 /** Clients can't fetch blobs that belong to named files, or that were deleted by their key. */
-function publicContent({ get, objects }: HttpContext, key: Key, isRange: boolean): Content {
+function publicContent({ get, objects }: BlobContext, key: Key, isRange: boolean): Content {
   return {
     getCached() {
       const opened = get.getCached(key);
@@ -82,7 +82,7 @@ async function refuseFile(key: Key, opened: Opened): Promise<Opened> {
 
 /** `key`: that in the path, if there is one. */
 export async function putBlob(
-  context: HttpContext,
+  context: BlobContext,
   req: IncomingMessage,
   res: ServerResponse,
   key?: Key,
@@ -104,6 +104,6 @@ function answerStored(req: IncomingMessage, res: ServerResponse, result: PutResu
   sendJson(res, STATUS_OF_CODE[code], { key, success, copies, wanted, error });
 }
 
-async function copies(context: HttpContext, req: Request, res: Response): Promise<void> {
+async function copies(context: BlobContext, req: Request, res: Response): Promise<void> {
   sendJson(res, 200, await findReplicas(context, parseKey(req.params["key"] as string), closeSignal(res)));
 }

@@ -2,9 +2,9 @@ import { type BucketSettings, TTL_MAX_SECONDS } from "../../buckets/buckets.ts";
 import { effectiveTtl } from "../../buckets/lifecycle-rules.ts";
 import { CaskError } from "../../core/errors.ts";
 import { assertKnown } from "../../http/transfer/responses.ts";
-import type { FileExchange, HttpContext } from "../../serving/context.ts";
+import type { FileExchange, FilesContext } from "../../serving/context.ts";
 
-export function settingsJson({ objects }: HttpContext, bucket: string) {
+export function settingsJson({ objects }: FilesContext, bucket: string) {
   const settings = objects.buckets.settings(bucket);
   const { maxBytes, quotaBytes, keep } = settings;
   return {

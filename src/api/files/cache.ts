@@ -10,7 +10,7 @@ import { rawUpload } from "../../http/transfer/upload.ts";
 import type { ObjectVersion } from "../../metadata/object-version.ts";
 import { noSuchObject } from "../../objects/lookup.ts";
 import { decodePath, pathOf } from "../../protocol/routes.ts";
-import type { FileExchange, HttpContext } from "../../serving/context.ts";
+import type { FileExchange, FilesContext } from "../../serving/context.ts";
 import { countUpload } from "../../serving/measure.ts";
 import { checkedBlob, hashOfBlob } from "./cas-hash.ts";
 import { sendFileWith } from "./files.ts";
@@ -34,7 +34,7 @@ interface Entry {
  * others, and as much of WebDAV as sccache needs. The key of a space (CASK_CACHE_SPACES) writes
  * there, and reads entries of both: builds of pull requests can't change what others use.
  */
-export async function answerCache(context: HttpContext, req: IncomingMessage, res: ServerResponse): Promise<void> {
+export async function answerCache(context: FilesContext, req: IncomingMessage, res: ServerResponse): Promise<void> {
   const path = decodePath(pathOf(req).replace(/^\/cache\//, ""));
   if (path === "v8/artifacts/status") return sendJson(res, 200, { status: "enabled" });
   if (path === "v8/artifacts/events") return void res.writeHead(200, { "content-length": 0 }).end();

@@ -10,7 +10,7 @@ import { COCKATIEL_BUCKET } from "../../metadata/object-version.ts";
 import type { MetadataStatus } from "../../objects/objects.ts";
 import { decodePath, pathOf } from "../../protocol/routes.ts";
 import { noteForAudit } from "../../serving/audit/audit.ts";
-import type { FileExchange, HttpContext } from "../../serving/context.ts";
+import type { FileExchange, FilesContext } from "../../serving/context.ts";
 import { countUpload, measure } from "../../serving/measure.ts";
 import { sendFile } from "./files.ts";
 
@@ -20,7 +20,7 @@ const CACHE_CONTROL = "max-age=31536000";
 const METHODS = ["GET", "HEAD", "PUT", "DELETE"];
 
 /** The HTTP API of Cockatiel, a replicated store for uploads of web applications. */
-export function cockatielHandler(context: HttpContext): RequestListener {
+export function cockatielHandler(context: FilesContext): RequestListener {
   return (req, res) => {
     measure(context, "cockatiel", req, res);
     const answering = answer(context, req, res);
@@ -30,7 +30,7 @@ export function cockatielHandler(context: HttpContext): RequestListener {
   };
 }
 
-async function answer(context: HttpContext, req: IncomingMessage, res: ServerResponse): Promise<void> {
+async function answer(context: FilesContext, req: IncomingMessage, res: ServerResponse): Promise<void> {
   const isRead = req.method === "GET" || req.method === "HEAD";
   const action = isRead ? "s3:GetObject" : changeBy(req);
   const check = (scope: string) =>
@@ -76,7 +76,7 @@ async function putFile(
 const countings = new WeakMap<MetadataStatus, SharedRun<Awaited<ReturnType<MetadataStatus["missingChanges"]>>>>();
 
 /** The number of changes that each other node lacks. */
-async function statusOf({ objects: { metadataStatus } }: HttpContext) {
+async function statusOf({ objects: { metadataStatus } }: FilesContext) {
   const counting =
     countings.get(metadataStatus) ?? new SharedRun(() => metadataStatus.missingChanges(COCKATIEL_BUCKET));
   countings.set(metadataStatus, counting);

@@ -19,7 +19,7 @@ import { HEADER } from "../../peer/protocol.ts";
 import { decodePath, FILES_PATH, pathOf, pathTo } from "../../protocol/routes.ts";
 import { noteForAudit } from "../../serving/audit/audit.ts";
 import { publicFile } from "../../serving/authorize.ts";
-import type { FileExchange, HttpContext } from "../../serving/context.ts";
+import type { FileExchange, FilesContext } from "../../serving/context.ts";
 import { checkRestoring, isCopiedWhole, restoreEarlier, restoreInParts } from "../../serving/earlier-files.ts";
 import { countUpload } from "../../serving/measure.ts";
 import { asksForHistory, findEarlier } from "./history.ts";
@@ -34,7 +34,7 @@ const METADATA_PREFIX = "x-cask-meta-";
 const METADATA_MAX_BYTES = 8_192;
 
 /** `/files/<bucket>/<name>` stores, reads and deletes files. `/files/<bucket>/` lists them. */
-export async function answerFiles(context: HttpContext, req: IncomingMessage, res: ServerResponse): Promise<void> {
+export async function answerFiles(context: FilesContext, req: IncomingMessage, res: ServerResponse): Promise<void> {
   const exchange = { context, req, res };
   const { bucket, name } = placeIn(req);
   if (name === "") {
@@ -74,7 +74,7 @@ async function answerChange(exchange: FileExchange, { bucket, name }: Place): Pr
 
 /** Answers a refused request if everybody may read the file, or it has a link that somebody shared. */
 export async function answerPublic(
-  context: HttpContext,
+  context: FilesContext,
   req: IncomingMessage,
   res: ServerResponse,
   refusal: unknown,
@@ -238,7 +238,7 @@ function metadataIn({ headers }: IncomingMessage): Record<string, string> {
 }
 
 /** `X-Cask-Expires`: a date, or the number of seconds from now. */
-function expiryIn({ headers }: IncomingMessage, objects: Pick<HttpContext["objects"], "certainMs">): number | null {
+function expiryIn({ headers }: IncomingMessage, objects: Pick<FilesContext["objects"], "certainMs">): number | null {
   const text = headers["x-cask-expires"]?.toString();
   if (text === undefined) return null;
   const nowMs = objects.certainMs();

@@ -1,7 +1,7 @@
 import { MIB } from "../../core/limits.ts";
 import type { ObjectVersion } from "../../metadata/object-version.ts";
 import { bytesOf } from "../../replica/opened.ts";
-import type { HttpContext } from "../../serving/context.ts";
+import type { FilesContext } from "../../serving/context.ts";
 import { blobsOf } from "./action-result.ts";
 
 /** Results of actions. Other tools store entries of their own under such names. */
@@ -13,7 +13,7 @@ const RESULT_MAX_BYTES = 16 * MIB;
 /** A result with a larger list of files counts as a miss. */
 const TREE_MAX_BYTES = 32 * MIB;
 
-type Context = Pick<HttpContext, "objects" | "cacheObjects">;
+type Context = Pick<FilesContext, "objects" | "cacheObjects">;
 
 /**
  * Returns the blobs without which an entry is of no use, or null if one is missing: Bazel's builds

@@ -12,10 +12,10 @@ import {
   encodeReplicas,
 } from "../../peer/batch-protocol.ts";
 import { sourceOfBytes } from "../../peer/peer.ts";
-import type { HttpContext } from "../../serving/context.ts";
+import type { PeerContext } from "../../serving/context.ts";
 
 /** Stores each blob independently: one that is refused does not affect the others. */
-export async function putBatch(context: HttpContext, req: IncomingMessage, res: ServerResponse): Promise<void> {
+export async function putBatch(context: PeerContext, req: IncomingMessage, res: ServerResponse): Promise<void> {
   assertWriteable(context);
   const items = decodeBatch(await readBytes(req, BATCH_BODY_MAX_BYTES, context));
   const copies = await Promise.all(
@@ -31,7 +31,7 @@ export async function putBatch(context: HttpContext, req: IncomingMessage, res: 
 }
 
 /** Returns the small blobs that this node can read at once, and null for the others. */
-export async function fetchBatch(context: HttpContext, req: IncomingMessage, res: ServerResponse): Promise<void> {
+export async function fetchBatch(context: PeerContext, req: IncomingMessage, res: ServerResponse): Promise<void> {
   const keys = decodeAsked(await readBytes(req, ASKED_MAX_BYTES, context));
   const copies = await Promise.all(
     keys.map((key) => context.localPeer.tryReadSmall(key, GET_HEDGE_MS, BATCHED_BLOB_MAX_BYTES)),
@@ -41,7 +41,7 @@ export async function fetchBatch(context: HttpContext, req: IncomingMessage, res
 }
 
 /** Checked before the body is read, and again when the blob is stored. */
-export function assertWriteable(context: HttpContext): void {
+export function assertWriteable(context: PeerContext): void {
   const { reason, isLow } = context.writes;
   if (reason === null) return;
   const message = `node ${context.cluster.uuid} accepts no new blobs: ${reason}`;

@@ -30,7 +30,7 @@ import { expressPath } from "../../protocol/routes.ts";
 import type { Opened } from "../../replica/opened.ts";
 import { type StagedUpload, stageUpload } from "../../replica/staged-upload.ts";
 import { isSmall, readVerified, verifiedChunks } from "../../replica/verify.ts";
-import type { HttpContext } from "../../serving/context.ts";
+import type { PeerContext } from "../../serving/context.ts";
 import { assertWriteable, fetchBatch, putBatch } from "./batches.ts";
 
 /** After this many interim responses (15 minutes) the request is considered stuck. */
@@ -44,7 +44,7 @@ const PART_PAUSE_MS = 1;
 const PART_PAUSE_MAX_MS = 100;
 
 /** Routes for other nodes. They never call another node, and require the cluster secret. */
-export function localRoutes(context: HttpContext): Router {
+export function localRoutes(context: PeerContext): Router {
   const router = Router();
   router.use("/local", (req, res, next) => {
     guard(context, req, res);
@@ -101,14 +101,14 @@ function* sealedParts(parts: Iterable<ChangesPart>) {
 }
 
 /** An empty body counts as an empty object. A version vector may be longer than other requests. */
-async function readJson(req: Request, context: HttpContext): Promise<Json> {
+async function readJson(req: Request, context: PeerContext): Promise<Json> {
   const hasVector = [PATH.changes, PATH.announce, PATH.names].some((path) => path === req.path);
   const bytes = await readBytes(req, hasVector ? CHANGES_LINE_MAX_BYTES : SMALL_BODY_MAX_BYTES, context);
   return parseJsonObject(bytes.toString("utf8") || "{}");
 }
 
 /** For callers that have passed `guard`. Also answers HEAD. */
-export function getLocal(context: HttpContext, req: IncomingMessage, res: ServerResponse, key: Key): Promise<void> {
+export function getLocal(context: PeerContext, req: IncomingMessage, res: ServerResponse, key: Key): Promise<void> {
   // as Go nodes do
   const headers = { [HEADER.store]: context.backend.store, "content-type": "application/octet" };
   const onOfFile = () => void res.setHeader(HEADER.ofFile, "true");
@@ -116,7 +116,7 @@ export function getLocal(context: HttpContext, req: IncomingMessage, res: Server
   return serveBlob(req, res, { key, content, stallMs: context.writeTimeoutMs, headers });
 }
 
-type Guarding = Pick<HttpContext, "secrets" | "cluster" | "clock" | "writes">;
+type Guarding = Pick<PeerContext, "secrets" | "cluster" | "clock" | "writes">;
 
 /** Admits only callers that know the secret and meant this node. */
 export function guard(context: Guarding, req: IncomingMessage, res: ServerResponse): void {
@@ -146,7 +146,7 @@ function sendProcessing(res: ServerResponse, { clock, writes }: Guarding): void 
 }
 
 /** `POST /local/` as Go nodes send it: multipart, answered with the key as text. */
-async function postLocal(context: HttpContext, req: Request, res: Response): Promise<void> {
+async function postLocal(context: PeerContext, req: Request, res: Response): Promise<void> {
   await withStaged(context, req, undefined, async ({ key, stage }) => {
     await context.localPeer.put(key, stage);
     res.type("text/plain").send(key);
@@ -155,7 +155,7 @@ async function postLocal(context: HttpContext, req: Request, res: Response): Pro
 
 /** For callers that have passed `guard`. */
 export async function putLocal(
-  context: HttpContext,
+  context: PeerContext,
   req: IncomingMessage,
   res: ServerResponse,
   key: Key,
@@ -170,7 +170,7 @@ export async function putLocal(
 }
 
 async function withStaged(
-  context: HttpContext,
+  context: PeerContext,
   req: IncomingMessage,
   expected: Key | undefined,
   then: (staged: StagedUpload) => Promise<void>,
@@ -190,7 +190,7 @@ async function withStaged(
   }
 }
 
-function localContent({ localPeer }: HttpContext, key: Key, onOfFile: () => void): Content {
+function localContent({ localPeer }: PeerContext, key: Key, onOfFile: () => void): Content {
   const get = async (range: ByteRange | undefined, signal: AbortSignal) => {
     const body = await localPeer.get(key, range, signal);
     if (!body) throw absent(key);

@@ -27,13 +27,13 @@ import { readFooter } from "../../replica/footer.ts";
 import { bytesOf } from "../../replica/opened.ts";
 import { partObserver } from "../../s3/copy-object.ts";
 import { authorize } from "../../serving/authorize.ts";
-import type { HttpContext } from "../../serving/context.ts";
+import type { OperatorContext } from "../../serving/context.ts";
 import { operation } from "./operation.ts";
 
 const WRITE_MIN_CHARS = 32_768;
 
 /** What `cask backup` and `cask restore` need beside the routes for clients. */
-export function backupRoutes(context: HttpContext): Router {
+export function backupRoutes(context: OperatorContext): Router {
   const router = Router();
   router.get(expressPath("backup"), async (req, res) => {
     authorize(context, req, {});
@@ -51,12 +51,12 @@ export function backupRoutes(context: HttpContext): Router {
   return router;
 }
 
-function clusterState({ cluster, backend, objects }: HttpContext): ClusterState {
+function clusterState({ cluster, backend, objects }: OperatorContext): ClusterState {
   const volumes = [backend.store, ...cluster.view().nodes.map(({ knownStore }) => knownStore)];
   return { time_ms: objects.backups.wallMs(), volumes: [...new Set(volumes)].filter((volume) => volume !== "") };
 }
 
-async function* toTheEnd({ log, clock }: HttpContext, lines: Iterable<BackupLine> | AsyncIterable<BackupLine>) {
+async function* toTheEnd({ log, clock }: OperatorContext, lines: Iterable<BackupLine> | AsyncIterable<BackupLine>) {
   try {
     let mustPause = beginSlice(clock);
     for await (const line of lines) {
@@ -72,7 +72,7 @@ async function* toTheEnd({ log, clock }: HttpContext, lines: Iterable<BackupLine
   }
 }
 
-async function names({ objects, storedKeys, policies }: HttpContext, query: object): Promise<Iterable<BackupLine>> {
+async function names({ objects, storedKeys, policies }: OperatorContext, query: object): Promise<Iterable<BackupLine>> {
   const all = await objects.listAll("versions" in query);
   function* lines(): Generator<BackupLine> {
     for (const accessPolicy of policies.sealed()) yield { accessPolicy };
@@ -91,7 +91,7 @@ async function names({ objects, storedKeys, policies }: HttpContext, query: obje
   return lines();
 }
 
-async function* blobs({ cluster, objects }: HttpContext, signal: AbortSignal): AsyncGenerator<BackupLine> {
+async function* blobs({ cluster, objects }: OperatorContext, signal: AbortSignal): AsyncGenerator<BackupLine> {
   let doubt: CaskError | undefined;
   try {
     for await (const keys of allKeys(cluster.view(), signal)) yield { keys };
@@ -109,7 +109,7 @@ async function* blobs({ cluster, objects }: HttpContext, signal: AbortSignal): A
  * `GET /backup/<key>/?size=…&blob=…`: the bytes before the footer of a blob that belongs to a file.
  * HEAD returns their hash. Both sizes are in the list of names.
  */
-async function sendContent(context: HttpContext, req: Request, res: Response): Promise<void> {
+async function sendContent(context: OperatorContext, req: Request, res: Response): Promise<void> {
   authorize(context, req, {});
   const key = parseKey(req.params["key"] as string);
   const [sizeBytes, blobBytes] = [sizeIn(req, "size"), sizeIn(req, "blob")];
@@ -134,7 +134,7 @@ function sizeIn({ query }: Request, name: string): number {
 }
 
 /** Restores the settings of a bucket, an access key, a policy, a delete marker, or a file whose contents follow the first line. */
-async function restore(context: HttpContext, req: Request, res: Response): Promise<void> {
+async function restore(context: OperatorContext, req: Request, res: Response): Promise<void> {
   authorize(context, req, {});
   const { objects, multipart } = context;
   const body = new LineAndBytes(receivedChunks(req, context));
@@ -165,7 +165,7 @@ async function restore(context: HttpContext, req: Request, res: Response): Promi
   }
 }
 
-async function noteState(context: HttpContext, req: Request, res: Response): Promise<void> {
+async function noteState(context: OperatorContext, req: Request, res: Response): Promise<void> {
   const { secret: _checked, ...given } = await operation(context, req, res);
   const { id, state, problems = 0, every_seconds: everySeconds, shrunk } = stateIn(given);
   const nodes = await context.objects.noteBackup(async (backups) => {

@@ -10,14 +10,14 @@ import { reencryptObject } from "../../objects/reencrypt.ts";
 import type { EncryptionLine, EncryptionProgress } from "../../protocol/encryption.ts";
 import { partObserver } from "../../s3/copy-object.ts";
 import { authorize } from "../../serving/authorize.ts";
-import type { HttpContext } from "../../serving/context.ts";
+import type { OperatorContext } from "../../serving/context.ts";
 
 const PAGE_COUNT = 200;
 const CONCURRENCY = 8;
 const PROGRESS_EVERY_MS = 1_000;
 
 /** `POST /encryption/?place=BUCKET/PREFIX` gives files the newest master key, until the client disconnects. */
-export async function answerEncryption(context: HttpContext, req: Request, res: Response): Promise<void> {
+export async function answerEncryption(context: OperatorContext, req: Request, res: Response): Promise<void> {
   authorize(context, req, {});
   const { keyring, keySelector, bucketRequests } = context.objects;
   const [key] = keyring.ids;
@@ -34,11 +34,11 @@ export async function answerEncryption(context: HttpContext, req: Request, res: 
 }
 
 class Pass {
-  private readonly context: HttpContext;
+  private readonly context: OperatorContext;
   private readonly signal: AbortSignal;
   private readonly progress: EncryptionProgress;
 
-  constructor(context: HttpContext, key: string, signal: AbortSignal) {
+  constructor(context: OperatorContext, key: string, signal: AbortSignal) {
     this.context = context;
     this.signal = signal;
     this.progress = { key, checked: 0, encrypted: 0, bytes: 0, old_versions: 0, problems: 0 };

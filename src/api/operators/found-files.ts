@@ -4,7 +4,7 @@ import { sendLines } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { isDeleteMarker } from "../../metadata/object-version.ts";
 import type { Orphan, ScanOptions, ScanPart } from "../../objects/gc/orphans.ts";
-import type { HttpContext } from "../../serving/context.ts";
+import type { OperatorContext } from "../../serving/context.ts";
 
 const PROGRESS_EVERY_MS = 1_000;
 
@@ -12,13 +12,13 @@ const PROGRESS_EVERY_MS = 1_000;
  * Sends one line of JSON for each file that this node has and the directory does not know, and the
  * progress every second. The last line has `done`, or `error`.
  */
-export async function answerFound(context: HttpContext, res: Response, options: ScanOptions): Promise<void> {
+export async function answerFound(context: OperatorContext, res: Response, options: ScanOptions): Promise<void> {
   const signal = closeSignal(res);
   await context.orphans.askAll(signal);
   await sendLines(res, linesOf(context, options, signal));
 }
 
-async function* linesOf({ orphans, clock, log }: HttpContext, options: ScanOptions, signal: AbortSignal) {
+async function* linesOf({ orphans, clock, log }: OperatorContext, options: ScanOptions, signal: AbortSignal) {
   let found = 0;
   let restored = 0;
   let shownMs = clock.nowMs();

@@ -1,11 +1,11 @@
 import { s3AddressOf } from "../../console/routes.ts";
 import type { AccessKey } from "../../core/access-key.ts";
 import { grantsOf } from "../../core/grants.ts";
-import type { HttpContext } from "../../serving/context.ts";
+import type { OperatorContext } from "../../serving/context.ts";
 
 /** Returns lines to paste, by the name of the program. Those for S3 need CASK_S3_API_PORT. */
 export function examplesFor(
-  { cluster, settings }: Pick<HttpContext, "cluster" | "settings">,
+  { cluster, settings }: Pick<OperatorContext, "cluster" | "settings">,
   key: AccessKey,
   address = cluster.baseUrl,
 ): Record<string, string> {

@@ -12,7 +12,7 @@ import type { ListedKey } from "../../iam/stored-keys.ts";
 import type { AddedKey, KeyList } from "../../protocol/keys.ts";
 import { expressPath, pathTo } from "../../protocol/routes.ts";
 import { authorize } from "../../serving/authorize.ts";
-import type { HttpContext } from "../../serving/context.ts";
+import type { OperatorContext } from "../../serving/context.ts";
 import { secondsIn } from "../files/share.ts";
 import { examplesFor } from "./key-examples.ts";
 import { operation } from "./operation.ts";
@@ -20,7 +20,7 @@ import { operation } from "./operation.ts";
 const KEY_MAX_DAYS = 3_650;
 
 /** Access keys at run time, for `cask key` and browsers. */
-export function keyRoutes(context: HttpContext): Router {
+export function keyRoutes(context: OperatorContext): Router {
   const router = Router();
   router.get(expressPath("keys"), (req, res) => list(context, req, res));
   router.post(expressPath("keys"), (req, res) => add(context, req, res));
@@ -28,7 +28,7 @@ export function keyRoutes(context: HttpContext): Router {
   return router;
 }
 
-async function list(context: HttpContext, req: Request, res: Response): Promise<void> {
+async function list(context: OperatorContext, req: Request, res: Response): Promise<void> {
   const { access, storedKeys, policies } = context;
   if (wantsPage(req) && !access.isOperator(req, undefined)) {
     access.check(req, { action: "cask:Administer", bucket: null }); // lets the browser ask for a key
@@ -57,7 +57,7 @@ function withEnd<Key extends NewKey>({ endsMs, ...key }: Key) {
   return { ...key, ...(endsMs !== undefined && { ends: new Date(endsMs).toISOString() }) };
 }
 
-async function add(context: HttpContext, req: Request, res: Response): Promise<void> {
+async function add(context: OperatorContext, req: Request, res: Response): Promise<void> {
   const given = await operation(context, req, res);
   const secret = given["key_secret"] === undefined ? undefined : textIn(given, "key_secret");
   const wanted = keyIn(given, context.clock.wallMs());
@@ -95,7 +95,7 @@ function placesIn(given: Record<string, unknown>): readonly string[] {
   return textIn(given, "buckets").match(/[^\s,]+/g) ?? [];
 }
 
-async function remove(context: HttpContext, req: Request, res: Response): Promise<void> {
+async function remove(context: OperatorContext, req: Request, res: Response): Promise<void> {
   const given = await operation(context, req, res);
   assertKnown("field", Object.keys(given), ["name", "secret"]);
   const name = textIn(given, "name");
@@ -116,6 +116,6 @@ export function textIn(given: Record<string, unknown>, field: string): string {
   throw new CaskError("BAD_REQUEST", `${field}: expected a text`);
 }
 
-export function sendKeysPage(context: HttpContext, res: Response, body: Html): void {
+export function sendKeysPage(context: OperatorContext, res: Response, body: Html): void {
   sendPage(context, res, { path: pathTo("keys"), title: "Access keys", body, scripts: ["account.js"] });
 }

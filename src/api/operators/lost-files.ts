@@ -4,15 +4,15 @@ import { sendLines } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import type { LostLine } from "../../protocol/backup.ts";
 import { authorize } from "../../serving/authorize.ts";
-import type { HttpContext } from "../../serving/context.ts";
+import type { OperatorContext } from "../../serving/context.ts";
 
 /** Searches now, and sends the files whose bytes no node has. */
-export async function answerLost(context: HttpContext, req: Request, res: Response): Promise<void> {
+export async function answerLost(context: OperatorContext, req: Request, res: Response): Promise<void> {
   authorize(context, req, {});
   await sendLines(res, linesOf(context, closeSignal(res)));
 }
 
-async function* linesOf({ lostFiles }: HttpContext, signal: AbortSignal): AsyncGenerator<LostLine> {
+async function* linesOf({ lostFiles }: OperatorContext, signal: AbortSignal): AsyncGenerator<LostLine> {
   let checked = 0;
   try {
     for await (const page of lostFiles.search(signal)) {

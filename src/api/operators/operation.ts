@@ -3,11 +3,11 @@ import { readBody } from "../../http/transfer/read-body.ts";
 import { wantsPage } from "../../http/transfer/responses.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import { authorize, authorizeNode } from "../../serving/authorize.ts";
-import type { HttpContext } from "../../serving/context.ts";
+import type { OperatorContext } from "../../serving/context.ts";
 
 /** Returns the fields of a request from an operator. Browsers need not send the secret again. */
 export async function operation(
-  context: HttpContext,
+  context: OperatorContext,
   req: Request,
   res: Response,
   isOfNode = (_given: Record<string, unknown>) => false,
@@ -20,7 +20,7 @@ export async function operation(
   return given;
 }
 
-export async function fields(context: HttpContext, req: Request): Promise<Record<string, unknown>> {
+export async function fields(context: OperatorContext, req: Request): Promise<Record<string, unknown>> {
   const body = await readBody(req, context);
   if (/^application\/x-www-form-urlencoded/i.test(req.headers["content-type"] ?? "")) {
     return body.trimStart().startsWith("{") ? parseJsonObject(body) : Object.fromEntries(new URLSearchParams(body));

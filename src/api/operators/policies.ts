@@ -11,14 +11,14 @@ import { noSuchAccessKey } from "../../iam/stored-keys.ts";
 import type { KeyDecision, PolicyList } from "../../protocol/keys.ts";
 import { expressPath, pathTo } from "../../protocol/routes.ts";
 import { authorize } from "../../serving/authorize.ts";
-import type { HttpContext } from "../../serving/context.ts";
+import type { OperatorContext } from "../../serving/context.ts";
 import { namesIn, sendKeysPage, textIn } from "./keys.ts";
 import { operation } from "./operation.ts";
 
 type Given = Record<string, unknown>;
 
 /** Policies, and what they mean for keys: for `cask key` and browsers. */
-export function policyRoutes(context: HttpContext): Router {
+export function policyRoutes(context: OperatorContext): Router {
   const [router, { policies }] = [Router(), context];
   /** `change` returns what it has done. */
   const changing =
@@ -56,7 +56,7 @@ export function policyRoutes(context: HttpContext): Router {
   return router;
 }
 
-async function changeKey({ storedKeys, policies }: HttpContext, name: string, given: Given): Promise<string> {
+async function changeKey({ storedKeys, policies }: OperatorContext, name: string, given: Given): Promise<string> {
   const [{ change }, names] = [given, namesIn(given)];
   if (change === "enable" || change === "disable") {
     await storedKeys.setDisabled(name, change === "disable");
@@ -70,7 +70,7 @@ async function changeKey({ storedKeys, policies }: HttpContext, name: string, gi
 }
 
 /** Asks the evaluator as a request would. `place`: a bucket, with the name of a file or the prefix of a list. */
-async function explain({ access, storedKeys, objects }: HttpContext, given: Given): Promise<KeyDecision> {
+async function explain({ access, storedKeys, objects }: OperatorContext, given: Given): Promise<KeyDecision> {
   assertKnown("parameter", Object.keys(given), ["name", "action", "place", "tls"]);
   const [name, wanted, place] = [textIn(given, "name"), textIn(given, "action").toLowerCase(), textIn(given, "place")];
   const action = ACTIONS.find((each) => [wanted, `s3:${wanted}`].includes(each.toLowerCase()));

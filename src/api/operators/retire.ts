@@ -1,12 +1,12 @@
 import { CaskError } from "../../core/errors.ts";
 import type { Retirement } from "../../protocol/status.ts";
 import { drainRefusal } from "../../repair/drain-refusal.ts";
-import type { HttpContext } from "../../serving/context.ts";
+import type { OperatorContext } from "../../serving/context.ts";
 import { impactOf } from "../../serving/status/impact.ts";
 import { findMachine } from "../../serving/status/machines.ts";
 import type { Survey } from "../../serving/status/survey.ts";
 
-type Context = Pick<HttpContext, "cluster" | "departures" | "forget">;
+type Context = Pick<OperatorContext, "cluster" | "departures" | "forget">;
 
 /** Takes the next step to retire a machine: removes its dead nodes, and drains the others. It is safe to repeat. */
 export async function retireMachine(

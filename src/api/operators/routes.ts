@@ -14,8 +14,7 @@ import { parseNodeId, parseNodeInfo } from "../../peer/protocol.ts";
 import { idOf, parseTable } from "../../placement/table.ts";
 import { expressPath, pathTo } from "../../protocol/routes.ts";
 import { authorize, authorizeNode } from "../../serving/authorize.ts";
-import type { HttpContext } from "../../serving/context.ts";
-import { sendMetrics } from "../../serving/metrics-page.ts";
+import type { OperatorContext } from "../../serving/context.ts";
 import { placementJson } from "../../serving/status/placement.ts";
 import { doubtAboutNames, notReadyBecause } from "../../serving/status/readiness.ts";
 import { statusJson } from "../../serving/status/status.ts";
@@ -32,7 +31,7 @@ import { refusalToDrain, retireMachine } from "./retire.ts";
 import { webhookRoutes } from "./webhooks.ts";
 
 /** Routes for members and operators. Those that change something require the cluster secret. */
-export function adminRoutes(context: HttpContext): Router {
+export function adminRoutes(context: OperatorContext): Router {
   const router = Router();
   router.post(expressPath("heartbeat"), (req, res) => heartbeat(context, req, res));
   router.post(expressPath("join"), (req, res) => join(context, req, res));
@@ -56,14 +55,14 @@ export function adminRoutes(context: HttpContext): Router {
     sendJson(res, 200, isOfAll ? statusOfAll(await takeSnapshot(context)) : statusJson(context));
   });
   router.get(expressPath("openapi"), (_req, res) => sendJson(res, 200, openApi(context.version)));
-  router.get(expressPath("metrics"), (req, res) => sendMetrics({ context, req, res }, "main"));
+  router.get(expressPath("metrics"), (req, res) => context.sendMetrics(req, res));
   router.get(expressPath("healthz"), (_req, res) => void res.type("text/plain").send("ok\n"));
   router.get(expressPath("readyz"), (_req, res) => readyz(context, res));
   router.use(backupRoutes(context), webhookRoutes(context), keyRoutes(context), policyRoutes(context));
   return router;
 }
 
-function readyz(context: HttpContext, res: Response): void {
+function readyz(context: OperatorContext, res: Response): void {
   const [reason, doubt] = [notReadyBecause(context), doubtAboutNames(context.objects.status())];
   res
     .status(reason === null ? 200 : 503)
@@ -71,7 +70,7 @@ function readyz(context: HttpContext, res: Response): void {
     .send(`${reason ?? "ready"}\n${doubt === null ? "" : `${doubt}\n`}`);
 }
 
-async function heartbeat(context: HttpContext, req: Request, res: Response): Promise<void> {
+async function heartbeat(context: OperatorContext, req: Request, res: Response): Promise<void> {
   const json = await fields(context, req);
   authorizeNode(context, req, json);
   const nodeInfo = parseNodeInfo(json);
@@ -86,7 +85,7 @@ async function heartbeat(context: HttpContext, req: Request, res: Response): Pro
 }
 
 /** `url` and `secret`. Joins that node and all members it knows. */
-async function join(context: HttpContext, req: Request, res: Response): Promise<void> {
+async function join(context: OperatorContext, req: Request, res: Response): Promise<void> {
   const given = await operation(context, req, res);
   const address = parseAddress(given["url"]);
   if (!context.join)
@@ -110,7 +109,7 @@ function parseAddress(given: unknown): NeighborAddress {
 }
 
 /** `uuid`, or its beginning, and `secret`. Removes a member here and, unless a node `forwarded` it, on all others. */
-async function forget(context: HttpContext, req: Request, res: Response): Promise<void> {
+async function forget(context: OperatorContext, req: Request, res: Response): Promise<void> {
   const isForwarded = (given: Record<string, unknown>) => String(given["forwarded"]) === "true";
   const given = await operation(context, req, res, isForwarded);
   const named = parseNodeId(given["uuid"]);
@@ -128,7 +127,7 @@ async function forget(context: HttpContext, req: Request, res: Response): Promis
 }
 
 /** `secret`, and `cancel=true` to cancel. Moves all blobs off this node. Returns the progress. */
-async function drain(context: HttpContext, req: Request, res: Response): Promise<void> {
+async function drain(context: OperatorContext, req: Request, res: Response): Promise<void> {
   const given = await operation(context, req, res);
   const cancels = String(given["cancel"] ?? "false") === "true";
   if (cancels) await context.antiEntropy.drain.cancel();
@@ -138,7 +137,7 @@ async function drain(context: HttpContext, req: Request, res: Response): Promise
 }
 
 /** `machine`, `secret`, and `force=true` to accept a loss of data. Returns the progress. */
-async function retire(context: HttpContext, req: Request, res: Response): Promise<void> {
+async function retire(context: OperatorContext, req: Request, res: Response): Promise<void> {
   const { machine, force } = await operation(context, req, res);
   if (typeof machine !== "string")
     throw new CaskError("BAD_REQUEST", "machine: expected a host name, URL or machine id");
@@ -147,7 +146,7 @@ async function retire(context: HttpContext, req: Request, res: Response): Promis
 }
 
 /** `POST /workers/<name>/pause/` or `…/resume/` with `secret`. */
-async function switchWorker(context: HttpContext, req: Request, res: Response): Promise<void> {
+async function switchWorker(context: OperatorContext, req: Request, res: Response): Promise<void> {
   await operation(context, req, res);
   const { name, action } = req.params;
   const worker = context.workers.find((each) => each.name === name);
@@ -162,7 +161,7 @@ async function switchWorker(context: HttpContext, req: Request, res: Response): 
 }
 
 /** `secret`, and `table` from an earlier response of GET. Without it, makes the next table. */
-async function changeTable(context: HttpContext, req: Request, res: Response): Promise<void> {
+async function changeTable(context: OperatorContext, req: Request, res: Response): Promise<void> {
   const given = await operation(context, req, res);
   const { coordinator } = context;
   const table = await coordinator.change(given["table"] === undefined ? null : parseTable(given["table"]));
@@ -174,7 +173,12 @@ async function changeTable(context: HttpContext, req: Request, res: Response): P
  * GET lists files that are not in the directory, POST restores them, DELETE discards some. All support `bucket`. The
  * secret of a GET request is in a header, because addresses appear in logs.
  */
-async function found(context: HttpContext, req: Request, res: Response, given: Record<string, unknown>): Promise<void> {
+async function found(
+  context: OperatorContext,
+  req: Request,
+  res: Response,
+  given: Record<string, unknown>,
+): Promise<void> {
   authorize(context, req, given);
   const bucket = given["bucket"] ?? req.query["bucket"] ?? null;
   if (bucket !== null) checkBucket(String(bucket));

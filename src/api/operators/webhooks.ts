@@ -8,7 +8,7 @@ import { sendJson } from "../../http/transfer/responses.ts";
 import type { WebhooksStatus } from "../../protocol/events.ts";
 import { expressPath } from "../../protocol/routes.ts";
 import { noteForAudit } from "../../serving/audit/audit.ts";
-import type { HttpContext } from "../../serving/context.ts";
+import type { OperatorContext } from "../../serving/context.ts";
 import { operation } from "./operation.ts";
 
 const SELECTION = { bucket: text, target: v.optional(text) };
@@ -26,7 +26,7 @@ const REQUEST = v.variant("action", [
 const requestIn = parserOf(REQUEST, (field) => `the field ${field} is missing, unknown or invalid`);
 
 /** What `cask events` needs. */
-export function webhookRoutes(context: HttpContext): Router {
+export function webhookRoutes(context: OperatorContext): Router {
   const router = Router();
   router.get(expressPath("webhooks"), (_req, res) => {
     sendJson(res, 200, { targets: context.targets.names, ...context.webhooks.status() } satisfies WebhooksStatus);
@@ -45,7 +45,7 @@ export function webhookRoutes(context: HttpContext): Router {
 }
 
 /** Resolves with what it did. */
-async function carryOut(context: HttpContext, asked: Parsed<typeof REQUEST>): Promise<string> {
+async function carryOut(context: OperatorContext, asked: Parsed<typeof REQUEST>): Promise<string> {
   const { webhooks, log } = context;
   if (asked.action === "test") return test(context, asked.target);
   checkBucket(asked.bucket);
@@ -64,7 +64,7 @@ async function carryOut(context: HttpContext, asked: Parsed<typeof REQUEST>): Pr
   return done;
 }
 
-async function test({ targets }: HttpContext, target: string): Promise<string> {
+async function test({ targets }: OperatorContext, target: string): Promise<string> {
   if (!targets.names.includes(target)) {
     throw new CaskError(
       "BAD_REQUEST",

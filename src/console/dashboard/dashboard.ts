@@ -1,9 +1,9 @@
 import type { ServerResponse } from "node:http";
 import { type Html, html } from "../../http/html.ts";
 import type { NodeOverview } from "../../peer/overview-protocol.ts";
-import type { LivePage } from "../../serving/context.ts";
+import type { LivePage, StatusContext } from "../../serving/context.ts";
 import { ownReport } from "../../serving/status/report.ts";
-import { type StatusContext, statusJson } from "../../serving/status/status.ts";
+import { statusJson } from "../../serving/status/status.ts";
 import { healthSection } from "./health-section.ts";
 import { nodesSection, workSection } from "./nodes-section.ts";
 import { operations } from "./operations.ts";

@@ -2,8 +2,9 @@ import type { Traffic } from "../../core/traffic.ts";
 import type { BucketTotals } from "../../metadata/store/lists.ts";
 import type { EndedTotals } from "../../metadata/store/versions/space.ts";
 import type { NodeOverview } from "../../peer/overview-protocol.ts";
+import type { StatusContext } from "../../serving/context.ts";
 import { ownReport } from "../../serving/status/report.ts";
-import { type Status, type StatusContext, statusJson } from "../../serving/status/status.ts";
+import { type Status, statusJson } from "../../serving/status/status.ts";
 import { type Survey, takeSurvey } from "../../serving/status/survey.ts";
 import { hasName, ownNotices } from "./notices.ts";
 

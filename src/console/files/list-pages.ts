@@ -10,7 +10,7 @@ import type { Html } from "../../http/html.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { type FoundReplicas, findReplicas } from "../../serving/blobs.ts";
-import type { FileExchange, HttpContext } from "../../serving/context.ts";
+import type { FileExchange, FilesContext } from "../../serving/context.ts";
 import { type Entry, entryOf, type FileTable, ORDERS } from "../buckets/file-table.ts";
 import { blobPage, bucketsPage, filesPage, type Search, searchPage } from "../buckets/files-page.ts";
 import { addressOf, redirect, s3AddressOf, sendPage } from "../routes.ts";
@@ -146,7 +146,7 @@ async function search({ context, req, res }: FileExchange, asked: Search, bucket
 }
 
 /** What a table of files shows and offers. */
-function rightsIn({ access, objects }: HttpContext, caller: Caller, bucket: string, folder: string) {
+function rightsIn({ access, objects }: FilesContext, caller: Caller, bucket: string, folder: string) {
   return {
     mayWrite: access.may(caller, { action: "s3:DeleteObject", bucket, scope: folder }),
     mayInspect: access.may(caller, { action: "s3:ListBucketVersions", bucket, scope: ANY_PREFIX, ...PAST }),
@@ -154,7 +154,7 @@ function rightsIn({ access, objects }: HttpContext, caller: Caller, bucket: stri
   };
 }
 
-async function findBlob(context: HttpContext, key: Key, signal: AbortSignal): Promise<FoundReplicas | null> {
+async function findBlob(context: FilesContext, key: Key, signal: AbortSignal): Promise<FoundReplicas | null> {
   try {
     return await findReplicas(context, key, signal);
   } catch (error) {
@@ -169,7 +169,7 @@ function keyIn(text: string): Key | null {
   return hash === undefined ? null : parseKey(`sha1:${hash.toLowerCase()}`);
 }
 
-function sendFilesPage(context: HttpContext, res: ServerResponse, title: string, body: Html): void {
+function sendFilesPage(context: FilesContext, res: ServerResponse, title: string, body: Html): void {
   sendPage(context, res, {
     path: pathTo("buckets"),
     title,

@@ -1,12 +1,12 @@
 import type { BucketSettings } from "../../buckets/buckets.ts";
 import { expiryByRules, type LifecycleRule } from "../../buckets/lifecycle-rules.ts";
-import type { HttpContext } from "../../serving/context.ts";
+import type { FilesContext } from "../../serving/context.ts";
 import type { Loss } from "../buckets/settings-page.ts";
 import { SCANNED_MAX_COUNT, stepsOf } from "./long-lists.ts";
 
 /** Returns the files that new settings would delete at once, or null if there certainly are none. */
 export async function lossBy(
-  { objects, clock }: HttpContext,
+  { objects, clock }: FilesContext,
   bucket: string,
   { ttlSeconds, maxBytes }: Partial<BucketSettings>,
 ): Promise<Loss | null> {
@@ -40,7 +40,7 @@ export async function lossBy(
 
 /** Like `lossBy`, for a lifecycle rule that begins to apply. */
 export async function lossByRule(
-  { objects, clock }: HttpContext,
+  { objects, clock }: FilesContext,
   bucket: string,
   rule: LifecycleRule,
 ): Promise<Loss | null> {

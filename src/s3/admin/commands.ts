@@ -4,13 +4,13 @@ import { parserOf, text } from "../../core/json.ts";
 import { type ListedKey, noSuchAccessKey } from "../../iam/stored-keys.ts";
 import { noSuchPolicy } from "../../iam/stored-policies.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
-import type { HttpContext } from "../../serving/context.ts";
+import type { S3Context } from "../../serving/context.ts";
 
 export interface Command {
   /** Its body and its result are in an envelope. */
   readonly isEncrypted?: true;
   /** `given` returns a parameter of the URL, or "". The result is sent as JSON. */
-  readonly run: (context: HttpContext, given: (name: string) => string, body: string) => Promise<unknown>;
+  readonly run: (context: S3Context, given: (name: string) => string, body: string) => Promise<unknown>;
 }
 
 const STATUS = v.picklist(["enabled", "disabled"]);
@@ -87,7 +87,7 @@ function namesIn(lists: readonly string[]): string[] {
   return [...new Set(lists.join().match(/[^\s,]+/g))];
 }
 
-async function usersOf({ storedKeys }: HttpContext) {
+async function usersOf({ storedKeys }: S3Context) {
   const shown = ({ policies, isDisabled, createdMs }: ListedKey) => ({
     policyName: policies?.join(),
     status: isDisabled ? "disabled" : "enabled",

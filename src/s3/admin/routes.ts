@@ -7,7 +7,7 @@ import { closeAfter, sendJson } from "../../http/transfer/responses.ts";
 import { noSuchAccessKey } from "../../iam/stored-keys.ts";
 import { noSuchPolicy } from "../../iam/stored-policies.ts";
 import { noteForAudit } from "../../serving/audit/audit.ts";
-import type { HttpContext } from "../../serving/context.ts";
+import type { S3Context } from "../../serving/context.ts";
 import { senderOf } from "../auth/authenticate.ts";
 import { CONTENT_HASH } from "../auth/canonical-request.ts";
 import { asS3Error, S3Error } from "../errors.ts";
@@ -21,7 +21,7 @@ const PATH = /^admin\/v[34]\//;
 const MISSING = { XMinioAdminNoSuchUser: noSuchAccessKey, XMinioAdminNoSuchPolicy: noSuchPolicy };
 
 /** A bucket `minio` keeps all other paths. It must not take these, or `mc admin user disable` would store a file. */
-export function asksForAdmin({ objects }: HttpContext, request: S3Request): boolean {
+export function asksForAdmin({ objects }: S3Context, request: S3Request): boolean {
   if (request.bucket !== "minio" || request.isInHost || !PATH.test(request.key)) return false;
   return nameOf(request) in COMMANDS || !objects.buckets.exists(request.bucket);
 }
@@ -31,7 +31,7 @@ function nameOf({ method, key }: S3Request): string {
 }
 
 /** Answers `mc admin`. */
-export async function answerAdmin(context: HttpContext, request: S3Request, response: ServerResponse): Promise<void> {
+export async function answerAdmin(context: S3Context, request: S3Request, response: ServerResponse): Promise<void> {
   try {
     const body = await carryOut(context, request);
     response
@@ -49,7 +49,7 @@ export async function answerAdmin(context: HttpContext, request: S3Request, resp
   }
 }
 
-async function carryOut(context: HttpContext, request: S3Request): Promise<string | Buffer> {
+async function carryOut(context: S3Context, request: S3Request): Promise<string | Buffer> {
   const { http, query } = request;
   const { key, session, signature } = senderOf(context, request);
   // Version 2 does not sign the parameters, and a URL does not sign the body.

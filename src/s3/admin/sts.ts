@@ -8,7 +8,7 @@ import { CaskError, type ErrorCode } from "../../core/errors.ts";
 import { KIB } from "../../core/limits.ts";
 import { readBytes } from "../../http/transfer/read-body.ts";
 import { noteForAudit } from "../../serving/audit/audit.ts";
-import type { HttpContext } from "../../serving/context.ts";
+import type { S3Context } from "../../serving/context.ts";
 import { senderOf } from "../auth/authenticate.ts";
 import { CONTENT_HASH } from "../auth/canonical-request.ts";
 import { asS3Error, S3Error } from "../errors.ts";
@@ -35,7 +35,7 @@ export function asksForSts({ bucket, method, query, headers }: S3Request): boole
   );
 }
 
-export async function answerSts(context: HttpContext, request: S3Request, response: ServerResponse): Promise<void> {
+export async function answerSts(context: S3Context, request: S3Request, response: ServerResponse): Promise<void> {
   const body = await readBytes(request.http, BODY_MAX_BYTES, context);
   const RequestId = String(response.getHeader("x-amz-request-id"));
   try {
@@ -65,7 +65,7 @@ function fieldsOf({ parameters }: S3Request, body: Buffer): Map<string, string> 
 }
 
 async function assume(
-  context: HttpContext,
+  context: S3Context,
   request: S3Request,
   body: Buffer,
   fields: Map<string, string>,
@@ -98,7 +98,7 @@ async function assume(
 }
 
 /** The signature must cover the body, whatever its headers say. Otherwise a captured request would work with another policy. */
-function signerOf(context: HttpContext, request: S3Request, body: Buffer): AccessKey {
+function signerOf(context: S3Context, request: S3Request, body: Buffer): AccessKey {
   if (!request.http.headers.authorization?.startsWith("AWS4-") || request.query.has("Signature")) {
     throw new S3Error(403, "AccessDenied", "AssumeRole needs a signature of version 4 in the header Authorization");
   }
@@ -108,7 +108,7 @@ function signerOf(context: HttpContext, request: S3Request, body: Buffer): Acces
   throw new S3Error(403, "AccessDenied", "AssumeRole needs an access key, not temporary credentials");
 }
 
-function identityOf({ webIdentities }: HttpContext, fields: Map<string, string>): Promise<Identity> {
+function identityOf({ webIdentities }: S3Context, fields: Map<string, string>): Promise<Identity> {
   if (!webIdentities) throw new S3Error(400, "InvalidAction", "AssumeRoleWithWebIdentity needs CASK_OPENID_URL");
   return webIdentities.verify(fields.get("WebIdentityToken")?.trim() ?? "");
 }

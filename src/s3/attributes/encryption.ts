@@ -3,7 +3,7 @@ import { hasCustomerKey } from "../../encryption/hashes.ts";
 import type { EncryptionRequest } from "../../encryption/key-selector.ts";
 import type { ObjectVersion } from "../../metadata/object-version.ts";
 import { Cipher, KEY_BYTES } from "../../replica/cipher.ts";
-import type { HttpContext } from "../../serving/context.ts";
+import type { S3Context } from "../../serving/context.ts";
 import type { S3Exchange } from "../context.ts";
 import { notImplemented, S3Error } from "../errors.ts";
 
@@ -25,7 +25,7 @@ const LOOPBACK = /^(::1$|(::ffff:)?127\.)/;
 type Exchange = Pick<S3Exchange, "context" | "request">;
 
 /** Returns whether cask must encrypt. Without keys, CASK_ENCRYPTED_DISKS says that the operator does. */
-export function checkEncryption(asked: unknown, { hasEncryptedDisks, objects }: HttpContext): boolean {
+export function checkEncryption(asked: unknown, { hasEncryptedDisks, objects }: S3Context): boolean {
   if (asked === undefined) return false;
   if (String(asked).startsWith("aws:")) throw notImplemented(`the encryption ${asked}`);
   if (asked !== ALGORITHM) throw invalid(`the encryption ${asked} is unknown: use ${ALGORITHM}`);

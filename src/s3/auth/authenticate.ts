@@ -1,6 +1,6 @@
 import type { IncomingMessage } from "node:http";
 import { noteForAudit } from "../../serving/audit/audit.ts";
-import type { HttpContext } from "../../serving/context.ts";
+import type { S3Context } from "../../serving/context.ts";
 import type { S3Exchange } from "../context.ts";
 import { S3Error } from "../errors.ts";
 import { TOKEN } from "../headers.ts";
@@ -10,7 +10,7 @@ import { type Signature, secretFor, verifySignature } from "./signature.ts";
 type Sender = Pick<S3Exchange, "key" | "session" | "signature">;
 
 /** Returns who has signed a request in its headers or its URL. */
-export function senderOf(context: HttpContext, request: S3Request, service?: "sts"): Sender {
+export function senderOf(context: S3Context, request: S3Request, service?: "sts"): Sender {
   const { headers, query, http } = request;
   const token = headers[TOKEN]?.toString() ?? query.get("X-Amz-Security-Token") ?? query.get(TOKEN);
   return authenticate(context, http, token, (secretOf) =>
@@ -20,7 +20,7 @@ export function senderOf(context: HttpContext, request: S3Request, service?: "st
 
 /** Finds the key for every kind of signature. `verify` throws for a wrong one, and returns null if there is none. */
 export function authenticate(
-  { access, temporary }: HttpContext,
+  { access, temporary }: S3Context,
   http: IncomingMessage,
   token: string | undefined,
   verify: (secretOf: (accessKey: string) => string) => Signature | null,

@@ -1,7 +1,7 @@
 import type { Asked } from "../../access/access.ts";
 import { ANONYMOUS } from "../../core/access-key.ts";
 import type { ConditionValues } from "../../iam/policy/evaluate.ts";
-import type { HttpContext } from "../../serving/context.ts";
+import type { S3Context } from "../../serving/context.ts";
 import { asksForGroups } from "../attributes/acl.ts";
 import { ENCRYPTION } from "../attributes/encryption.ts";
 import { ruleFor } from "../buckets/cors.ts";
@@ -24,10 +24,7 @@ export function checkAccess(exchange: S3Exchange, asked: Asked, method = exchang
   context.access.admit(http, exchange, asked);
 }
 
-export function conditionValuesOf(
-  { access }: HttpContext,
-  { http, query, headers, method }: S3Request,
-): ConditionValues {
+export function conditionValuesOf({ access }: S3Context, { http, query, headers, method }: S3Request): ConditionValues {
   const isPublic = method !== "GET" && asksForGroups({ headers });
   return {
     isSecure: access.isSecure(http),

@@ -1,7 +1,7 @@
 import type { ServerResponse } from "node:http";
 import type { CorsRule } from "../../buckets/buckets.ts";
 import { CORS_METHODS, HEADER_NAME, problemOfRules, RULES_MAX_COUNT } from "../../http/transfer/cors-rules.ts";
-import type { HttpContext } from "../../serving/context.ts";
+import type { S3Context } from "../../serving/context.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { S3Error } from "../errors.ts";
 import { checkCount, checkElements, listOf, malformed } from "../xml.ts";
@@ -90,13 +90,13 @@ export async function answerPreflight(exchange: S3Exchange): Promise<void> {
 }
 
 /** Returns the rule that allows the request of a web page. */
-export function ruleFor(context: HttpContext, bucket: string, method: string, origin?: string): CorsRule | undefined {
+export function ruleFor(context: S3Context, bucket: string, method: string, origin?: string): CorsRule | undefined {
   if (origin === undefined) return undefined;
   return rulesOf(context, bucket, origin).find((each) => appliesTo(each, origin, method));
 }
 
 /** The rules of a bucket replace CASK_S3_API_ORIGINS. */
-function rulesOf({ objects, s3Origins }: HttpContext, bucket: string, origin: string): readonly CorsRule[] {
+function rulesOf({ objects, s3Origins }: S3Context, bucket: string, origin: string): readonly CorsRule[] {
   const own = bucket === "" ? [] : objects.buckets.settings(bucket).cors;
   if (own.length > 0 || !matches(s3Origins, origin)) return own;
   return [{ origins: s3Origins, methods: CORS_METHODS, headers: ["*"], exposed: ["*"] }];

@@ -4,7 +4,7 @@ import type { IncomingMessage, RequestListener, ServerResponse } from "node:http
 import { reasonOf, type Verdict, verdictOf } from "../../access/caller.ts";
 import type { Action } from "../../iam/policy/actions.ts";
 import { needOf, pathOf, routeAt } from "../../protocol/routes.ts";
-import type { HttpContext } from "../context.ts";
+import type { PageContext, S3Context } from "../context.ts";
 import type { AuditFile } from "./audit-file.ts";
 
 /** Of a text that a client chooses. No name is longer. */
@@ -57,7 +57,7 @@ export function auditItem(req: IncomingMessage, item: AuditItem): void {
   trails.get(req)?.write(item);
 }
 
-type Auditing = Pick<HttpContext, "access" | "clock" | "random" | "cluster">;
+type Auditing = Pick<PageContext, "access" | "clock" | "cluster"> & Pick<S3Context, "random">;
 
 /** Writes a line when a request has ended. Nodes send each other many, so of these only refusals count. */
 export function audited(context: Auditing, file: AuditFile, port: string, handler: RequestListener): RequestListener {

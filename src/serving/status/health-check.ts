@@ -1,43 +1,35 @@
 import { SharedRun } from "../../core/async/shared-run.ts";
+import type { HealthCheck, StatusContext } from "../context.ts";
 import { impactOf } from "./impact.ts";
 import { describe } from "./outlook.ts";
 import { notReadyBecause } from "./readiness.ts";
-import type { StatusContext } from "./status.ts";
 import { type Survey, takeSurvey } from "./survey.ts";
-
-export type Check = "process" | "node" | "downloads" | "uploads";
 
 /** Probes need no credentials, so they share surveys, and cause at most one in this time. */
 const SURVEY_GAP_MS = 100;
 
 const OK = { status: 200, text: "ok" };
 
-const surveys = new WeakMap<StatusContext, SharedRun<Survey>>();
-
-/** Never rejects. `isStopping`: the answer is 412 unless all nodes of this machine may stop. */
-export async function checkHealth(context: StatusContext, check: Check, isStopping: boolean): Promise<typeof OK> {
-  try {
-    const reason = check === "process" ? null : notReadyBecause(context);
-    if (reason !== null) return { status: 503, text: reason };
-    const isOfCluster = check === "downloads" || check === "uploads";
-    if (!isOfCluster && !isStopping) return OK;
-    const survey = await sharedSurvey(context);
-    const now = impactOf(survey);
-    if (isOfCluster && !now[check]) return { status: 503, text: describe(now) };
-    if (!isStopping) return OK;
-    const own = survey.machines.flatMap(({ nodes }) => (nodes.includes(context.cluster.uuid) ? nodes : []));
-    const impact = impactOf(survey, own);
-    return impact.isHarmless ? OK : { status: 412, text: `without this machine, ${describe(impact)}` };
-  } catch (error) {
-    context.log.warn({ err: error }, "a health check could not find out the state of the cluster");
-    return { status: 503, text: "the state of the cluster is unknown: see the log" };
-  }
-}
-
-function sharedSurvey(context: StatusContext): Promise<Survey> {
-  const shared = surveys.get(context) ?? pacedSurveys(context);
-  surveys.set(context, shared);
-  return shared.run();
+export function healthCheck(context: StatusContext): HealthCheck {
+  const surveys = pacedSurveys(context);
+  return async (check, isStopping) => {
+    try {
+      const reason = check === "process" ? null : notReadyBecause(context);
+      if (reason !== null) return { status: 503, text: reason };
+      const isOfCluster = check === "downloads" || check === "uploads";
+      if (!isOfCluster && !isStopping) return OK;
+      const survey = await surveys.run();
+      const now = impactOf(survey);
+      if (isOfCluster && !now[check]) return { status: 503, text: describe(now) };
+      if (!isStopping) return OK;
+      const own = survey.machines.flatMap(({ nodes }) => (nodes.includes(context.cluster.uuid) ? nodes : []));
+      const impact = impactOf(survey, own);
+      return impact.isHarmless ? OK : { status: 412, text: `without this machine, ${describe(impact)}` };
+    } catch (error) {
+      context.log.warn({ err: error }, "a health check could not find out the state of the cluster");
+      return { status: 503, text: "the state of the cluster is unknown: see the log" };
+    }
+  };
 }
 
 function pacedSurveys(context: StatusContext): SharedRun<Survey> {

@@ -1,7 +1,7 @@
 import { WHOLE_RANGE } from "../../core/key-range.ts";
 import { idOf, movesBetween, type PlacementTable, uuidsIn } from "../../placement/table.ts";
 import type { LocalPeer } from "../../replica/local-peer.ts";
-import type { HttpContext } from "../context.ts";
+import type { OperatorContext } from "../context.ts";
 
 /** Replicas whose sizes are read for an estimate. */
 const SAMPLE_COUNT = 100;
@@ -11,7 +11,7 @@ const SAMPLE_COUNT = 100;
  * table. With the ring, the first table that would be made. `bytes` is null if this node has
  * nothing to estimate it from.
  */
-export async function placementJson(context: HttpContext) {
+export async function placementJson(context: OperatorContext) {
   const { cluster, coordinator, placements } = context;
   const { current, next } = await coordinator.tables();
   const bytes = await bytesPerReplica(context, copiesOf(current, (uuid) => uuid).get(cluster.uuid) ?? 0);
@@ -44,7 +44,10 @@ function copiesOf<T>(table: PlacementTable, groupOf: (uuid: string) => T): Map<T
 }
 
 /** Estimates the bytes of a partition on a node from its first keys. Hashes are random. */
-async function bytesPerReplica({ antiEntropy, localPeer }: HttpContext, ownPartitions: number): Promise<number | null> {
+async function bytesPerReplica(
+  { antiEntropy, localPeer }: OperatorContext,
+  ownPartitions: number,
+): Promise<number | null> {
   const { keys: count } = antiEntropy.status().inventory;
   if (count === null || count === 0 || ownPartitions === 0) return null;
   const size = await meanSize(localPeer);

@@ -1,4 +1,4 @@
-import type { HttpContext } from "../context.ts";
+import type { StatusContext } from "../context.ts";
 
 /** Why `/readyz` answers 503; null when clients should send requests to this node. */
 export function notReadyBecause({
@@ -7,7 +7,7 @@ export function notReadyBecause({
   join,
   put,
   declaredBuckets,
-}: Pick<HttpContext, "cluster" | "writes" | "join" | "put" | "declaredBuckets">): string | null {
+}: Pick<StatusContext, "cluster" | "writes" | "join" | "put" | "declaredBuckets">): string | null {
   if (!cluster.joined || join?.hasTried === false) return "has not joined its neighbors yet";
   if (declaredBuckets.areAwaited) return "has not created the declared buckets yet";
   if (writes.inConflict) return "another node with this UUID is alive";
@@ -15,7 +15,10 @@ export function notReadyBecause({
 }
 
 /** Says how downloads of named files suffer. Null if they don't. */
-export function doubtAboutNames({ serves_stale, cut_off }: ReturnType<HttpContext["objects"]["status"]>): string | null {
+export function doubtAboutNames({
+  serves_stale,
+  cut_off,
+}: ReturnType<StatusContext["objects"]["status"]>): string | null {
   if (serves_stale) return "has served files that may be out of date, because too few nodes respond";
   return cut_off ? "can't confirm that its names are current, because too few nodes respond" : null;
 }

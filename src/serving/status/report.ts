@@ -1,6 +1,6 @@
 import { formatCount } from "../../core/format.ts";
 import type { NodeOverview } from "../../peer/overview-protocol.ts";
-import type { StatusContext } from "./status.ts";
+import type { StatusContext } from "../context.ts";
 
 /** What this node contributes to a survey. */
 export function ownReport(context: StatusContext) {

@@ -1,9 +1,6 @@
 import type { Member } from "../../cluster/membership.ts";
 import { shortenKeys } from "../../core/key.ts";
-import type { HttpContext } from "../context.ts";
-
-/** The dashboard is built from the rest of the context. */
-export type StatusContext = Omit<HttpContext, "dashboard">;
+import type { StatusContext } from "../context.ts";
 
 /** The response of `GET /status/`, which the page `/` shows too. Contains no secrets. */
 export function statusJson(context: StatusContext) {

@@ -3,10 +3,10 @@ import { withTimeout } from "../../core/async/deadlines.ts";
 import { CaskError } from "../../core/errors.ts";
 import type { NodeOverview, NodeReport } from "../../peer/overview-protocol.ts";
 import type { NodeInfo } from "../../peer/protocol.ts";
+import type { StatusContext } from "../context.ts";
 import type { ClusterState, NodeState } from "./impact.ts";
 import { type Machine, machinesOf } from "./machines.ts";
 import { ownReport } from "./report.ts";
-import type { StatusContext } from "./status.ts";
 
 /** A node that takes longer counts as down. */
 const ASK_TIMEOUT_MS = 1_000;

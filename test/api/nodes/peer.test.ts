@@ -13,7 +13,7 @@ import { SeededRandom } from "../../../src/core/random.ts";
 import { sendError } from "../../../src/http/transfer/responses.ts";
 import { decodeReplicas, encodeAsked, encodeBatch } from "../../../src/peer/batch-protocol.ts";
 import { LocalPeer } from "../../../src/replica/local-peer.ts";
-import type { HttpContext } from "../../../src/serving/context.ts";
+import type { PeerContext } from "../../../src/serving/context.ts";
 import { Inventory } from "../../../src/storage/inventory.ts";
 import { MemoryBackend } from "../../../src/storage/memory.ts";
 import { FakeResponse } from "../../support/fakes/fake-response.ts";
@@ -47,7 +47,7 @@ beforeEach(async () => {
     },
   });
   writes = { reason: null };
-  const context: Partial<HttpContext> = {
+  const context: Partial<PeerContext> = {
     localPeer: store,
     backend,
     cluster: { uuid: "self", view: () => ({ membersDigest: "digest" }) } as never,
@@ -59,7 +59,7 @@ beforeEach(async () => {
     clock,
     log: silentLogger(),
   };
-  const app = express().use(localRoutes(context as HttpContext));
+  const app = express().use(localRoutes(context as PeerContext));
   app.use(((error, req, res, _next) =>
     sendError(req, res, error, { log: silentLogger(), clock })) as express.ErrorRequestHandler);
   server = createServer(app).listen(0, "127.0.0.1");
