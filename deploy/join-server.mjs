@@ -1,6 +1,6 @@
 // The last step of the build: joins the modules of `cask server` into one file, which starts faster than hundreds do.
 // Without this step, the server does the same. Packages, threads and assets stay where they are.
-import { readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, relative } from "node:path";
 import { build } from "esbuild";
 
@@ -21,11 +21,14 @@ await build({
   entryPoints: ["dist/cli/server.js"],
   outfile: "dist/cli/server.cjs",
   bundle: true,
+  sourcemap: true, // for src/core/stack-traces.ts
+  sourcesContent: false,
   platform: "node",
   packages: "external",
   banner: { js: '"use strict";' },
   plugins: [{ name: "places", setup: (plugin) => plugin.onLoad({ filter: /\.js$/ }, load) }],
 });
+rmSync("dist/cli/server.js.map");
 writeFileSync(
   "dist/cli/server.js",
   'export const { server } = process.getBuiltinModule("node:module").createRequire(import.meta.url)("./server.cjs");\n',

@@ -1,4 +1,7 @@
 import "./core/check-node.ts";
+import { mapUncaughtErrors } from "./core/stack-traces.ts";
+
+mapUncaughtErrors();
 
 // Imported only now: an old Node.js can't load the modules.
 const { runNode } = await import("./node/run-node.ts");

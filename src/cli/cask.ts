@@ -1,6 +1,9 @@
 #!/usr/bin/env node
 import "../core/check-node.ts";
 import { keepYoungGenerationSmall } from "../core/memory/young-generation.ts";
+import { mapUncaughtErrors } from "../core/stack-traces.ts";
+
+mapUncaughtErrors();
 
 // MinIO's image also takes `minio server …`, and switches such as --quiet before `server`.
 const words = process.argv.slice(process.argv[2] === "minio" ? 3 : 2);

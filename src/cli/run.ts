@@ -1,5 +1,6 @@
 import { environment } from "../config/config.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
+import { withSourceLines } from "../core/stack-traces.ts";
 import { program, USUAL_NODE } from "./program.ts";
 
 export async function run(argv: readonly string[]): Promise<void> {
@@ -15,7 +16,7 @@ export async function run(argv: readonly string[]): Promise<void> {
     const hasToken = Boolean(cask.opts()["token"] ?? environment()["CASK_TOKEN"]);
     const text =
       error instanceof CaskError ? explained(error, hasToken) : error instanceof Error ? error.stack : messageOf(error);
-    process.stderr.write(`cask: ${text}\n`);
+    process.stderr.write(`cask: ${withSourceLines(String(text))}\n`);
     process.exitCode = 1;
   }
 }

@@ -6,6 +6,7 @@ import { type DestinationStream, type Logger as PinoLogger, type LoggerOptions a
 import { CaskError, messageOf, systemCode } from "./errors.ts";
 import { shortenKeys } from "./key.ts";
 import { LogRepeats } from "./log-repeats.ts";
+import { withSourceLines } from "./stack-traces.ts";
 
 /** Lines shown at `/log/`. */
 export const LOG_LINES_MAX_COUNT = 500;
@@ -92,7 +93,10 @@ export function createLogger({ level, ring, output = standardOutput() }: LoggerO
 
 /** Stack traces are only for defects: a node that is away causes many expected errors. */
 function errorFields(error: Error): LogFields {
-  if (!(error instanceof CaskError) || !isExpected(error)) return pino.stdSerializers.err(error);
+  if (!(error instanceof CaskError) || !isExpected(error)) {
+    const fields = pino.stdSerializers.err(error); // returns other values than errors unchanged
+    return typeof fields?.stack === "string" ? { ...fields, stack: withSourceLines(fields.stack) } : fields;
+  }
   const said: string[] = [];
   for (let each: unknown = error; each !== undefined; each = (each as { readonly cause?: unknown }).cause) {
     const message = messageOf(each);

@@ -3,6 +3,7 @@ import { environment, type GivenSettings, loadConfig, setDiskThreads } from "../
 import { hasSettingFiles } from "../config/setting-files.ts";
 import { CaskError } from "../core/errors.ts";
 import { createLogger, LogRing } from "../core/log.ts";
+import { withSourceLines } from "../core/stack-traces.ts";
 import { readInThread } from "../core/threads/read-thread.ts";
 import { type Machine, thisMachine } from "./machine.ts";
 import { createNode } from "./node.ts";
@@ -85,7 +86,7 @@ async function main({ read = fromEnvironment, isSupervised, drive, address }: Ru
 export function runNode(options: RunOptions = {}): Promise<void> {
   return main(options).catch((error: unknown) => {
     const message = error instanceof CaskError ? error.message : String(error instanceof Error ? error.stack : error);
-    console.error(`cask cannot start: ${message}`);
+    console.error(`cask cannot start: ${withSourceLines(message)}`);
     process.exit(EXIT.failed);
   });
 }
