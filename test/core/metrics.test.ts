@@ -33,7 +33,7 @@ function metricsOf(sources: object = {}): Metrics {
     cache: { figures: () => ({ blobs: 1, bytes: 2, max_bytes: 3, hits: 4, misses: 5 }) },
     s3Figures: () => null,
     lostFiles: { counts: null },
-    files: { status: () => ({ stale_reads: 0 }), backups: { last: () => null } },
+    objects: { status: () => ({ stale_reads: 0 }), backups: { last: () => null } },
     ...sources,
   };
   addGauges(metrics, given as unknown as StatusContext);
