@@ -1,15 +1,21 @@
 import type { Clock } from "../core/async/clock.ts";
+import { isInternal } from "../metadata/object-version.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import type { Vector } from "../peer/replication-protocol.ts";
 
 /** Readers are woken at most this often, so that the changes of a busy bucket share a page. */
 export const PACE_MS = 25;
 
+/** Pass this in place of a bucket to wait for a change to cask's own records, such as a proposal. */
+export const INTERNAL_RECORDS = Symbol("internal records");
+
+type Topic = string | typeof INTERNAL_RECORDS;
+
 /** Wakes readers when rows of their bucket change. It does nothing while the list is unchanged, or nobody waits. */
 export class ChangeSignal {
   private readonly metastore: MetadataStore;
   private readonly clock: Clock;
-  private readonly waiting = new Map<string, Set<() => void>>();
+  private readonly waiting = new Map<Topic, Set<() => void>>();
   private seen: Vector = {};
   private lookedMs = Number.NEGATIVE_INFINITY;
   private isDue = false;
@@ -20,26 +26,26 @@ export class ChangeSignal {
   }
 
   /** Resolves when the bucket may have changed, after `ms`, or when the signal is aborted. */
-  next(bucket: string, ms: number, signal?: AbortSignal): Promise<void> {
+  next(topic: Topic, ms: number, signal?: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
       if (signal?.aborted) return resolve();
       this.metastore.watchers.add(this.onChange);
-      const all = this.waiting.get(bucket) ?? new Set();
+      const all = this.waiting.get(topic) ?? new Set();
       const wake = () => {
         cancel();
         signal?.removeEventListener("abort", wake);
         all.delete(wake);
-        if (all.size === 0) this.waiting.delete(bucket);
+        if (all.size === 0) this.waiting.delete(topic);
         resolve();
       };
       const cancel = this.clock.timer(ms, wake);
       signal?.addEventListener("abort", wake);
-      this.waiting.set(bucket, all.add(wake));
+      this.waiting.set(topic, all.add(wake));
     });
   }
 
-  wake(buckets: Iterable<string> = this.waiting.keys()): void {
-    for (const bucket of buckets) for (const wake of this.waiting.get(bucket) ?? []) wake();
+  wake(topics: Iterable<Topic> = this.waiting.keys()): void {
+    for (const topic of topics) for (const wake of this.waiting.get(topic) ?? []) wake();
   }
 
   private readonly onChange = (): void => {
@@ -54,7 +60,8 @@ export class ChangeSignal {
     this.lookedMs = this.clock.nowMs();
     try {
       this.seen = table.versionVector();
-      this.wake(table.changedBuckets(before, this.seen) ?? undefined);
+      const changed = table.changedBuckets(before, this.seen);
+      this.wake(changed?.map((bucket) => (isInternal({ bucket }) ? INTERNAL_RECORDS : bucket)));
     } catch (_reportedByEachReader) {
       this.wake();
     }

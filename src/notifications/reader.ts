@@ -2,12 +2,11 @@ import type { Clock } from "../core/async/clock.ts";
 import { withinLimit } from "../core/async/request-limit.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import type { Keyring } from "../encryption/keyring.ts";
-import { SYSTEM_BUCKET } from "../metadata/object-version.ts";
 import type { Replicator } from "../metadata/replication/replicator.ts";
 import type { EventPage } from "../metadata/store/events/pages.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { below, type Vector } from "../peer/replication-protocol.ts";
-import { ChangeSignal } from "./change-signal.ts";
+import { ChangeSignal, INTERNAL_RECORDS } from "./change-signal.ts";
 
 /** A proposal that stays open for this time has probably lost its decider. */
 const DECISION_WAIT_MS = 2_000;
@@ -75,7 +74,7 @@ export class EventReader {
     const [seen, slot] = [metastore.table.versionVector(), metastore.table.openSlot()];
     const isOpen = () => slot !== null && metastore.table.openSlot() === slot;
     const endMs = clock.nowMs() + DECISION_WAIT_MS;
-    while (isOpen() && clock.nowMs() < endMs) await this.news.next(SYSTEM_BUCKET, endMs - clock.nowMs() + 1);
+    while (isOpen() && clock.nowMs() < endMs) await this.news.next(INTERNAL_RECORDS, endMs - clock.nowMs() + 1);
     if (isOpen()) await withinLimit(clock, replicator.finishDecisions());
     if (isOpen()) throw new CaskError("DONT_KNOW", "too few nodes respond to decide a change with a condition");
     return seen;
