@@ -1,10 +1,8 @@
-import type { ClusterView } from "../cluster/cluster-view.ts";
 import { CaskError } from "../core/errors.ts";
 import { isPlainPolicy } from "../iam/policy/bucket-policy.ts";
 import { COCKATIEL_BUCKET } from "../metadata/object-version.ts";
 import { NO_CHANGE, type Replicator } from "../metadata/replication/replicator.ts";
 import type { BucketTotals } from "../metadata/store/lists.ts";
-import { assertAllHaveEvents } from "../notifications/older-nodes.ts";
 import type { EventReader } from "../notifications/reader.ts";
 import type { BucketSettings } from "./buckets.ts";
 import { type EndingParts, endExpired } from "./expiry.ts";
@@ -13,7 +11,6 @@ import { effectiveTtl } from "./lifecycle-rules.ts";
 export interface BucketRequestsOptions extends EndingParts {
   readonly replicator: Replicator;
   readonly events: Pick<EventReader, "decided">;
-  readonly view: () => ClusterView;
 }
 
 /** Reads and changes buckets for clients. Each method rejects with DONT_KNOW if silent nodes may know better. */
@@ -65,11 +62,11 @@ export class BucketRequests {
     const store = async () => {
       const changes = withRule(buckets.settings(bucket), asked);
       checkHistory(bucket, buckets.settings(bucket), changes);
-      if (changes.versioning || changes.objectLock) replicator.assertUpgraded("delete old versions");
+      if (changes.versioning || changes.objectLock) replicator.assertAllHave("versioning", "delete old versions");
       if (changes.policy && !isPlainPolicy({ publicPrefixes: [], ...changes, policy: changes.policy }, bucket))
-        checkVersions(this.options.view());
-      if (changes.keep) replicator.assertUpgraded("keep files for their own period");
-      if (changes.eventRules) assertAllHaveEvents(this.options);
+        replicator.assertAllHave("bucketPolicies", "ignore this policy");
+      if (changes.keep) replicator.assertAllHave("versioning", "keep files for their own period");
+      if (changes.eventRules) replicator.assertAllHave("notifications", "make no events");
       if (changes.ttlSeconds !== undefined) await endExpired(this.options, bucket, changes.ttlSeconds);
       await buckets.set(bucket, changes, how);
       // The changes of an open proposal are before the rules, so they must not appear after the answer.
@@ -118,11 +115,4 @@ function withRule(former: BucketSettings, changes: Partial<BucketSettings>): Par
   if (changes.ttlSeconds === ofRule) return { ...changes, ttlSeconds: null };
   const hasMore = rule.oldDays !== undefined || rule.uploadDays !== undefined;
   return { ...changes, lifecycle: hasMore ? { rules: [{ ...rule, days: undefined }] } : undefined };
-}
-
-/** Throws NOT_BUILT while a member would ignore a Deny. Go nodes have no files. */
-function checkVersions({ nodes }: ClusterView): void {
-  const older = nodes.filter(({ version }) => /^(0\.[0-3]\.|$)/.test(version)).map(({ baseUrl }) => baseUrl);
-  if (older.length > 0)
-    throw new CaskError("NOT_BUILT", `these nodes would ignore this policy: upgrade them first: ${older.join(", ")}`);
 }

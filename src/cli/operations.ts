@@ -2,6 +2,7 @@ import type { Cask } from "../client/cask-on-node.ts";
 import { SystemClock } from "../core/async/clock.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { formatBytes, formatCount } from "../core/format.ts";
+import { lacks } from "../peer/capabilities.ts";
 import { pathTo } from "../protocol/routes.ts";
 import type { ListedMachine, ListedNode, NodeStatus, StatusOfAll } from "../protocol/status.ts";
 import { type Terminal, table } from "./terminal.ts";
@@ -11,7 +12,6 @@ const POLL_MS = 1_000;
 const POLLS_PER_NOTE = 10;
 /** Nodes before version 0.4 notice missing replicas only at their next comparison, by default within a minute. */
 const OLDER_NODES_WAIT_MS = 75_000;
-const OLDER_VERSION = /^0\.[0-3]\./;
 const MARKS = { bad: "PROBLEM", warn: "note", good: "ok" } as const;
 
 /** Prints the nodes, and what needs attention. Returns false if there is a problem. */
@@ -54,7 +54,7 @@ export async function waitForRecovery(cask: Cask, terminal: Terminal, timeout: s
     if (members.length === 0 || members.some(({ state, draining }) => state !== "alive" && !draining)) {
       allRunSinceMs = clock.nowMs();
     }
-    const hasOlder = members.some(({ state, version }) => state === "alive" && OLDER_VERSION.test(version));
+    const hasOlder = members.some(({ state, version }) => state === "alive" && lacks("promptRepair", { version }));
     if (hasOlder && clock.nowMs() < allRunSinceMs + OLDER_NODES_WAIT_MS) {
       recovering.push(`nodes before version 0.4 get ${OLDER_NODES_WAIT_MS / 1_000} seconds to notice missing replicas`);
     }

@@ -11,7 +11,6 @@ import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { MARK } from "../metadata/store/version-vectors.ts";
 import { vector } from "../peer/replication-protocol.ts";
 import { PACE_MS } from "./change-signal.ts";
-import { assertAllHaveEvents } from "./older-nodes.ts";
 import type { EventReader } from "./reader.ts";
 
 /** Requests that read events on one node at the same time. */
@@ -37,7 +36,7 @@ export type FeedCursor = Parsed<typeof CURSOR>;
 
 export interface ChangeFeedOptions {
   readonly metastore: MetadataStore;
-  readonly replicator: Pick<Replicator, "pull" | "exchange" | "status">;
+  readonly replicator: Pick<Replicator, "pull" | "assertAllHave">;
   readonly reader: EventReader;
   readonly view: () => ClusterView;
   readonly clock: Clock;
@@ -88,7 +87,7 @@ export class ChangeFeed {
     const nowMs = Math.floor(metastore.clock.wallMs());
     if (from === "now") {
       const { cursor: passed } = await reader.page(bucket, null, 0);
-      assertAllHaveEvents(this.options);
+      this.options.replicator.assertAllHave("notifications", "make no events");
       return { bucket, passed, completeMs: nowMs };
     }
     if (typeof from === "number") return { bucket, passed: {}, completeMs: Math.min(from, nowMs), fromMs: from };
@@ -145,7 +144,7 @@ export class ChangeFeed {
     const { metastore, reader, keepMs } = this.options;
     const nowMs = Math.floor(metastore.clock.wallMs());
     const { events, cursor, hasMore, isHeldBack } = await reader.page(bucket, passed, limit);
-    assertAllHaveEvents(this.options);
+    this.options.replicator.assertAllHave("notifications", "make no events");
     if (metastore.clock.wallMs() - completeMs > keepMs + PURGE_AFTER_MS / 2) {
       throw expired("events of that time may be forgotten (CASK_FILES_KEEP)");
     }

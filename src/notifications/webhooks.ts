@@ -5,13 +5,12 @@ import { bucketOf, type Queue } from "../metadata/store/events/queues.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { Backlogs, failureOf, type QueueStatus } from "./backlogs.ts";
 import { Delivery, type DeliveryOptions } from "./delivery.ts";
-import { nodesWithoutEvents } from "./older-nodes.ts";
 
 /** Of one bucket at the same time. */
 const REPLAYS_MAX_COUNT = 10;
 
 export interface WebhooksOptions extends DeliveryOptions {
-  readonly replicator: DeliveryOptions["replicator"] & Pick<Replicator, "write" | "status">;
+  readonly replicator: DeliveryOptions["replicator"] & Pick<Replicator, "write" | "nodesLacking">;
 }
 
 /** As `/status/` shows it. */
@@ -90,7 +89,7 @@ export class Webhooks {
 
   /** What this node knows. It sends no request. */
   status(): EventsStatus {
-    const older = this.deliveries.size > 0 ? nodesWithoutEvents(this.options) : [];
+    const older = this.deliveries.size > 0 ? this.options.replicator.nodesLacking("notifications") : [];
     const problems = [...this.problems, ...older.map((url) => `changes through ${url} make no events: upgrade it`)];
     try {
       return { queues: [...this.deliveries.values()].flatMap((each) => this.backlogs.of(each) ?? []), problems };

@@ -1,7 +1,5 @@
 import { textOfCursor } from "../../src/notifications/change-feed.ts";
-import { nodesWithoutEvents } from "../../src/notifications/older-nodes.ts";
 import type { Webhooks } from "../../src/notifications/webhooks.ts";
-import { stub } from "../support/fakes/stub.ts";
 import { Site, type SiteOptions } from "../support/sim/events/site.ts";
 import type { NamesNode } from "../support/sim/protocol/names-node.ts";
 import { BUCKET } from "../support/sim/protocol/world.ts";
@@ -141,10 +139,4 @@ test("a file that max_bytes evicts is reported, and its row is forgotten only th
     "s3:ObjectRemoved:Delete",
   ]);
   expect(node.table.version(id)).toBeNull();
-});
-
-test("an older node is also named if it has not responded since the start", () => {
-  const nodes = ["0.2.0+abc", "0.3.0", "0.4.0"].map((version) => ({ version, baseUrl: version }));
-  const replicator = { exchange: { everyone: [] }, status: () => ({ older_nodes: [] }) };
-  expect(nodesWithoutEvents(stub({ replicator, view: () => ({ nodes }) }))).toEqual(["0.2.0+abc", "0.3.0"]);
 });

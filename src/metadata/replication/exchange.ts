@@ -2,6 +2,7 @@ import { untilAny } from "../../core/async/deadlines.ts";
 import { withinLimit } from "../../core/async/request-limit.ts";
 import { SharedRun } from "../../core/async/shared-run.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
+import { lacks } from "../../peer/capabilities.ts";
 import type { MemberRequests } from "../../peer/peer.ts";
 import {
   type Announcement,
@@ -237,7 +238,7 @@ export class Exchange {
       wantsCurrent && !members.delegates && (await this.forLearners.readBarrier(wantsCurrent === "often"));
     await members.saved();
     // An older node would take a learner for a witness.
-    return this.changesFor(link, since, isInDoubt() || (members.isLearner && !header?.seats), isCurrent);
+    return this.changesFor(link, since, isInDoubt() || (members.isLearner && lacks("learners", { header })), isCurrent);
   }
 
   /**

@@ -1,4 +1,5 @@
 import type { ViewNode } from "../../cluster/cluster-view.ts";
+import { lacks } from "../../peer/capabilities.ts";
 import { type FreshnessOptions, PATIENCE_MS } from "./freshness.ts";
 
 /**
@@ -13,11 +14,11 @@ export async function pendingHandover(options: FreshnessOptions): Promise<string
     const { answer } = exchange.link(uuid);
     if (!answer || answer.turn < turn) return "does not respond: start it, or remove it";
     const { header } = answer;
-    if (!header?.seats) return "is too old to take over a vote: upgrade it";
+    if (!header || lacks("learners", answer)) return "is too old to take over a vote: upgrade it";
     if (!header.isSaved) return "has not saved the list of voters: if this lasts, check its drive";
     if (!answer.hasNames) return "is fetching metadata";
     const { self } = view();
-    const stillCounts = header.seats[self] !== members.seat || self in header.roles || header.removed?.includes(self);
+    const stillCounts = header.seats?.[self] !== members.seat || self in header.roles || header.removed?.includes(self);
     return members.isLearner && stillCounts ? "still counts this node" : null;
   };
   const blocking = members.nodes.filter(obstacleAt);

@@ -1,4 +1,6 @@
+import { lacks } from "../../peer/capabilities.ts";
 import type { Freshness, FreshnessOptions } from "./freshness.ts";
+import type { Answer } from "./link.ts";
 import { type Applicant, pickResigning, pickVoters } from "./voters.ts";
 
 /** How long a draining voter waits for others to apply or to resign first. Older versions do neither for a drain. */
@@ -47,8 +49,9 @@ export class Reconfiguration {
       this.ready = undefined;
       return false;
     }
-    const needed = view().ownNode.draining ? "seats" : "allowsLearners";
-    if (!exchange.all.every(({ answer }) => answer?.header?.[needed])) return false;
+    const { draining } = view().ownNode;
+    const accepts = (answer: Answer) => (draining ? !lacks("learners", answer) : answer.header?.allowsLearners);
+    if (!exchange.all.every(({ answer }) => answer && accepts(answer))) return false;
     if (members.isListed && !this.isNextToResign()) return false;
     members.changeSeat();
     return true;

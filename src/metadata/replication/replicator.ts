@@ -1,6 +1,7 @@
 import type { ViewNode } from "../../cluster/cluster-view.ts";
 import { untilAny } from "../../core/async/deadlines.ts";
 import { CaskError } from "../../core/errors.ts";
+import { type Capability, lacks } from "../../peer/capabilities.ts";
 import { type ConditionalChange, covers, type Vector } from "../../peer/replication-protocol.ts";
 import type { StaleReads } from "../object-version.ts";
 import type { Listing } from "../store/lists.ts";
@@ -321,9 +322,21 @@ export class Replicator {
     return this.exchange.incoming.mayBeNewer(bucket, name);
   }
 
-  /** Throws NOT_BUILT if members are from before versioning. `harm`: what they would do. */
-  assertUpgraded(harm: string): void {
-    const older = this.status().older_nodes.join(", ");
+  /** Returns the URLs of the nodes that are known to lack a capability. */
+  nodesLacking(capability: Capability): string[] {
+    const view = this.options.view();
+    const evidence = [
+      ...this.exchange.everyone.flatMap(({ uuid, answer }) => (answer ? { uuid, header: answer.header } : [])),
+      ...view.nodes,
+      ...this.members.older.map((uuid) => ({ uuid, role: "older" as const })),
+    ];
+    const lacking = evidence.filter((each) => lacks(capability, each));
+    return [...new Set(lacking.map(({ uuid }) => view.node(uuid)?.baseUrl ?? uuid))];
+  }
+
+  /** Throws NOT_BUILT if any node lacks the capability. `harm` completes the sentence "these nodes would". */
+  assertAllHave(capability: Capability, harm: string): void {
+    const older = this.nodesLacking(capability).join(", ");
     if (older !== "") throw new CaskError("NOT_BUILT", `these nodes would ${harm}: upgrade them first: ${older}`);
   }
 

@@ -1,4 +1,5 @@
 import type { StepResult } from "../../core/async/worker.ts";
+import { lacks } from "../../peer/capabilities.ts";
 import { covers, type Vector } from "../../peer/replication-protocol.ts";
 import { MARK } from "../store/version-vectors.ts";
 import type { Link } from "./link.ts";
@@ -171,7 +172,8 @@ export class Rounds {
     settled.shorten();
     const seenByAll = Object.entries(stable).filter(([series, number]) => number === seen[series]);
     if (members.isLearner || seenByAll.length <= members.everyone.length + 1 + spareSeriesCount) return;
-    if (!exchange.all.every(({ uuid, answer }) => uuid > view().self && answer?.header?.answers)) return;
+    if (exchange.all.some(({ uuid, answer }) => uuid <= view().self || !answer || lacks("retiredSeries", answer)))
+      return;
     const mark = `${MARK}${members.incarnation}-${++this.retiredCount}`;
     await metastore.write("retire", mark, Object.fromEntries(seenByAll)).catch(() => undefined); // the disk may be full
   }

@@ -1,0 +1,30 @@
+import type { Header, Role } from "./replication-protocol.ts";
+
+/** One observation of a peer. Its gossiped version and its stored role are known even while it is down. */
+export type Evidence = { readonly header: Header | undefined } | { readonly version: string } | { readonly role: Role };
+
+/** The evidence that rules a capability out: a header without this field, one of these versions, or this role. */
+type Exclusions = { readonly field?: keyof Header; readonly versions?: RegExp; readonly role?: Role };
+
+const BEFORE_0_4 = /^0\.[0-3]\./;
+
+const CAPABILITIES = {
+  /** Keeps noncurrent versions and deleted objects as long as the bucket's settings say. */
+  versioning: { role: "older" },
+  retiredSeries: { field: "answers" },
+  learners: { field: "seats" },
+  notifications: { field: "hasEvents", versions: BEFORE_0_4, role: "older" },
+  /** Enforces a whole bucket policy. An unknown version might ignore a Deny. Go nodes serve no objects. */
+  bucketPolicies: { versions: new RegExp(`${BEFORE_0_4.source}|^$`) },
+  /** Notices missing replicas without waiting for its next periodic comparison. */
+  promptRepair: { versions: BEFORE_0_4 },
+} satisfies Record<string, Exclusions>;
+
+export type Capability = keyof typeof CAPABILITIES;
+
+/** Whether the evidence rules the capability out. `Replicator.nodesLacking` checks all evidence about all nodes. */
+export function lacks(capability: Capability, evidence: Evidence): boolean {
+  const { field, versions, role }: Exclusions = CAPABILITIES[capability];
+  if ("header" in evidence) return field !== undefined && !evidence.header?.[field];
+  return "role" in evidence ? evidence.role === role : (versions?.test(evidence.version) ?? false);
+}
