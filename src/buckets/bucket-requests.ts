@@ -13,7 +13,7 @@ export interface BucketRequestsOptions extends EndingParts {
   readonly events: Pick<EventReader, "decided">;
 }
 
-/** Reads and changes buckets for clients. Each method rejects with DONT_KNOW if silent nodes may know better. */
+/** Reads and changes buckets for clients. Methods reject with DONT_KNOW if silent nodes may have newer changes. */
 export class BucketRequests {
   private readonly options: BucketRequestsOptions;
 
@@ -30,7 +30,7 @@ export class BucketRequests {
     return this.options.replicator.read(() => this.options.buckets.list());
   }
 
-  /** For the S3 API. */
+  /** May return stale settings if CASK_STALE_READS allows that for the S3 API. */
   settings(bucket: string): Promise<BucketSettings> {
     const { replicator, buckets } = this.options;
     return replicator.read(() => buckets.settings(bucket), { what: "the bucket", stale: { api: "s3" } });
@@ -69,13 +69,13 @@ export class BucketRequests {
       if (changes.eventRules) replicator.assertAllHave("notifications", "make no events");
       if (changes.ttlSeconds !== undefined) await endExpired(this.options, bucket, changes.ttlSeconds);
       await buckets.set(bucket, changes, how);
-      // The changes of an open proposal are before the rules, so they must not appear after the answer.
+      // An open proposal's writes precede the new rules and send no notifications, so they must finish first.
       if (changes.eventRules) await this.options.events.decided();
     };
     await replicator.write({ needs: "current", store });
   }
 
-  /** Forgets the settings of a bucket. Without files, it does not exist any more. */
+  /** Deletes a bucket's settings. A bucket with neither settings nor objects does not exist. */
   async remove(bucket: string): Promise<void> {
     const { replicator, buckets } = this.options;
     const store = async () => {
@@ -90,7 +90,7 @@ export class BucketRequests {
   }
 }
 
-/** Throws unless a bucket can get these settings. PRECONDITION_FAILED: its present ones forbid that. */
+/** Throws PRECONDITION_FAILED if the changes conflict with versioning or object lock. */
 function checkHistory(bucket: string, former: BucketSettings, changes: Partial<BucketSettings>): void {
   const { versioning, objectLock, maxBytes } = { ...former, ...changes };
   const conflict = (why: string) => new CaskError("PRECONDITION_FAILED", why);
@@ -107,7 +107,7 @@ function checkHistory(bucket: string, former: BucketSettings, changes: Partial<B
   }
 }
 
-/** Where `effectiveTtl` comes from a lifecycle rule, another time to live replaces that rule's days. */
+/** If the bucket's TTL comes from a lifecycle rule, a new TTL replaces that rule's expiration. */
 function withRule(former: BucketSettings, changes: Partial<BucketSettings>): Partial<BucketSettings> {
   const [rule] = former.lifecycle?.rules ?? [];
   const ofRule = former.ttlSeconds === null ? effectiveTtl(former) : null;

@@ -4,7 +4,7 @@ import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { joinVectors } from "../peer/replication-protocol.ts";
 import { type Delivery, type DeliveryOptions, queuedMs, spanFinder } from "./delivery.ts";
 
-/** So many changes are compared with the filters. All later ones count, up to the second number. */
+/** Only the first changes are matched against the filters. All later ones count as backlog, up to the maximum. */
 const [EXACT_COUNT, BACKLOG_MAX_COUNT] = [500, 100_000];
 
 /** Counting blocks requests, so its result is used this many times longer than it took. */
@@ -18,7 +18,7 @@ export interface QueueStatus {
   readonly backlog: number;
   readonly oldest_age_seconds: number;
   readonly sender: string | null;
-  /** `name`: the file of the event that has failed. */
+  /** `name` is the object key of the failed event. */
   readonly last_error: { readonly message: string; readonly time: string; readonly name: string | null } | null;
 }
 

@@ -2,7 +2,7 @@ import type { Clock } from "../core/async/clock.ts";
 import type { ObjectEvent } from "../metadata/store/events/event.ts";
 import type { Failure } from "../metadata/store/events/queues.ts";
 
-/** Requests of one queue at the same time. Those for one name go one after the other. */
+/** Concurrent requests per queue. Events for the same object key are sent in sequence. */
 const LANES_COUNT = 8;
 
 const [RETRY_MIN_MS, RETRY_MAX_MS] = [250, 10_000];
@@ -26,9 +26,9 @@ export interface BatchOptions {
   readonly clock: Clock;
 }
 
-/** Sends one page, and repeats each event until it is accepted. */
+/** Sends one page of events, and retries each until the target accepts it. */
 export class Batch {
-  /** So many events at the beginning of the page are done. */
+  /** How many consecutive events from the start of the page are done. */
   doneCount = 0;
   private readonly options: BatchOptions;
   private readonly done = new Set<number>();
@@ -41,7 +41,7 @@ export class Batch {
     this.options = options;
   }
 
-  /** Of the first event that is not done. */
+  /** The last failure of the first event that is not done. */
   get failure(): (Failure & Refusal) | undefined {
     return this.failures.get(this.doneCount);
   }
@@ -50,7 +50,7 @@ export class Batch {
     await Promise.all(Array.from({ length: LANES_COUNT }, () => this.runLane()));
   }
 
-  /** Events that were taken still get their first attempt. So a healthy target has none beyond `doneCount`. */
+  /** Events in flight still get their first attempt, so a healthy target has received none beyond `doneCount`. */
   stop(): void {
     this.stopping.abort("stopped");
   }

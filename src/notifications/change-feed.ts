@@ -18,7 +18,7 @@ const READERS_MAX_COUNT = 2_000;
 
 export const FEED_PAGE_MAX_COUNT = 1_000;
 
-/** A request that does not wait still passes unwanted events for this time. */
+/** How long a request without long polling may keep skipping events that its filter rejects. */
 const SEARCH_MS = 1_000;
 
 const HELD_BACK_RETRY_MS = 1_000;
@@ -26,7 +26,7 @@ const HELD_BACK_RETRY_MS = 1_000;
 const CURSOR = v.object({
   bucket: text,
   passed: vector,
-  /** It has passed all events before this time. */
+  /** The cursor has passed all events before this time. */
   completeMs: integer,
   /** Earlier events are left out. */
   fromMs: v.optional(integer),
@@ -48,7 +48,7 @@ export interface FeedQuery {
   readonly limit: number;
   readonly waitMs: number;
   readonly signal: AbortSignal;
-  /** Returns the events that the client wants and may see. Called after each wait, so it can throw for a removed key. */
+  /** Filters events for the client. Called after each wait, so that it can throw if the access key was removed. */
   readonly select: (events: readonly ObjectEvent[]) => readonly ObjectEvent[];
 }
 
@@ -58,7 +58,7 @@ export interface FeedPage {
   readonly hasMore: boolean;
 }
 
-/** Events for clients that keep their own cursor. The cluster stores nothing for them. */
+/** Serves events to clients that keep their own cursor. The cluster stores nothing for them. */
 export class ChangeFeed {
   /** True once the node stops. No request waits then. */
   isStopped = false;
@@ -131,8 +131,8 @@ export class ChangeFeed {
   }
 
   /**
-   * A page asks other nodes, so waiting clients would keep an idle cluster busy. Without news, it is needed only to
-   * answer at once, to renew a cursor, and to find out whether this node is cut off.
+   * Reading a page contacts peers, so long polls would keep an idle cluster busy. Without new events, a page is needed
+   * only to answer at once, to renew a cursor, or to detect a network partition.
    */
   private needsPage({ completeMs }: FeedCursor, waitMs: number): boolean {
     const { metastore, view } = this.options;
@@ -154,7 +154,7 @@ export class ChangeFeed {
     return { events: wanted, cursor: { bucket, passed: cursor, ...times }, hasMore, isHeldBack };
   }
 
-  /** A mark that this node can't expand would repeat old events. */
+  /** Rejects a cursor whose series are unknown. A retired series that can't be expanded would repeat old events. */
   private async assertKnown({ passed }: FeedCursor): Promise<void> {
     const { metastore, replicator } = this.options;
     const names = Object.keys(passed);

@@ -11,7 +11,7 @@ export const INTERNAL_RECORDS = Symbol("internal records");
 
 type Topic = string | typeof INTERNAL_RECORDS;
 
-/** Wakes readers when rows of their bucket change. It does nothing while the list is unchanged, or nobody waits. */
+/** Wakes readers when their bucket changes. It does no work while the metadata is unchanged or nobody waits. */
 export class ChangeSignal {
   private readonly metastore: MetadataStore;
   private readonly clock: Clock;
@@ -25,7 +25,7 @@ export class ChangeSignal {
     this.clock = clock;
   }
 
-  /** Resolves when the bucket may have changed, after `ms`, or when the signal is aborted. */
+  /** Resolves when the topic may have changed, after `ms`, or when the signal is aborted. */
   next(topic: Topic, ms: number, signal?: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
       if (signal?.aborted) return resolve();

@@ -13,7 +13,7 @@ import { PACE_MS } from "./change-signal.ts";
 import type { EventReader, SettledPage } from "./reader.ts";
 import { SenderElection } from "./sender-election.ts";
 
-/** The events of a queue that are in memory. */
+/** The most events per queue that are held in memory. */
 const PAGE_COUNT = 250;
 
 /** The sender saves its cursor at this interval, and the other nodes look at it while there is a backlog. */
@@ -37,7 +37,7 @@ export interface DeliveryOptions extends Services {
   readonly pageCount?: number;
 }
 
-/** Returns a function that finds the first rule of a queue that wants an event. */
+/** Returns a function that finds the queue's first rule that matches an event. */
 export function spanFinder({ table }: MetadataStore, { spans }: Queue): (event: ObjectEvent) => Span | undefined {
   const all = spans.map((span) => ({
     ...span,
@@ -51,7 +51,7 @@ export function spanFinder({ table }: MetadataStore, { spans }: Queue): (event: 
     });
 }
 
-/** Since when an event waits. */
+/** When the event entered the queue. */
 export function queuedMs({ timeMs }: ObjectEvent, { replay }: Span): number {
   return replay?.askedMs ?? timeMs;
 }
@@ -111,7 +111,7 @@ export class Delivery {
     if (!this.hasWork(before)) return this.rest(before);
     if (!this.turn.isMine(before)) return this.pause(TICK_MS);
     const page = await reader.page(before.bucket, before.cursor, pageCount);
-    // Only now does this node have each rule that was set before an event of the page.
+    // Reread the queue: only after the page's read barrier does this node have every rule that precedes its events.
     const queue = this.queue();
     if (!queue || queue.sender !== before.sender || this.stopping.signal.aborted) return;
     if (queue.sender !== view().self) {
@@ -200,7 +200,7 @@ export class Delivery {
       log.error({ target }, `gave up ${this.expiredCount} events of ${source}: ${why}`);
       this.expiredCount = 0;
     }
-    // Each answer is saved, so that this node stays the sender. Without answers, the next node tries.
+    // Saving each HTTP error keeps this node the sender. If the target is unreachable, the next node takes over.
     if (!isSame || failure?.isAnswer) this.failure = failure;
     this.isSaved &&= this.failure === former && JSON.stringify(cursor) === JSON.stringify(this.cursor);
     this.cursor = cursor;

@@ -19,11 +19,11 @@ export interface ReaderOptions {
 }
 
 export interface SettledPage extends EventPage {
-  /** Later events may exist, which too few nodes have. */
+  /** Later events may exist that are not settled yet. */
   readonly isHeldBack: boolean;
 }
 
-/** The one way in which webhooks, listeners and the feed read events. A cursor is valid on every node. */
+/** Reads events for webhooks, listeners and the change feed. A cursor is valid on every node. */
 export class EventReader {
   readonly news: ChangeSignal;
   private readonly options: ReaderOptions;
@@ -45,7 +45,7 @@ export class EventReader {
     const { end, isHeldBack } = await this.settledEnd(bucket);
     if (table !== metastore.table) throw new CaskError("DONT_KNOW", "the list of names was replaced meanwhile");
     const page = table.eventPage(bucket, cursor ?? end, end, limit);
-    // A backlog may outlast a retired key, and must still be delivered.
+    // A backlog may outlast a retired encryption key, and must still be delivered.
     const events = page.events.map((event) => ({ ...event, version: this.options.keyring.reveal(event.version) }));
     return { ...page, events, isHeldBack };
   }
@@ -56,7 +56,7 @@ export class EventReader {
     try {
       return { end: await replicator.read(() => this.decided(), { what, names }), isHeldBack: false };
     } catch (error) {
-      // Nodes store this vector if they can be current while too few respond to settle a row.
+      // Too few nodes respond to settle new rows, so fall back to those that are recorded as settled.
       const settled = hasCode(error, "DONT_KNOW") && metastore.table.recall<Vector>("settled");
       if (!settled) throw error;
       const seen = await replicator.read(() => this.decided(), { what });
@@ -66,8 +66,8 @@ export class EventReader {
   }
 
   /**
-   * Resolves with the changes that this node has now, when it also has the rows of all their stamps. A proposal takes
-   * its stamps before it is chosen.
+   * Resolves with the version vector at the time of the call, once any open proposal is decided. A proposal takes its
+   * stamps before it is chosen, so a cursor could otherwise pass events whose rows don't exist yet.
    */
   async decided(): Promise<Vector> {
     const { metastore, replicator, clock } = this.options;

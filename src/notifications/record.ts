@@ -1,4 +1,4 @@
-/** An event in the form of MinIO, which is that of Amazon S3 with a few more fields. */
+/** An event in MinIO's format, which is Amazon S3's with a few more fields. */
 
 import { etagOf, versionIdOf } from "../metadata/object-version.ts";
 import { isCreation, type ObjectEvent } from "../metadata/store/events/event.ts";
@@ -6,13 +6,13 @@ import { isCreation, type ObjectEvent } from "../metadata/store/events/event.ts"
 export interface RecordOptions {
   readonly region: string;
   readonly ruleId: string;
-  /** Webhooks get names as in a form, and listeners as they are. */
+  /** Webhooks get URL-encoded object keys; listeners get them unchanged. */
   readonly isEncoded: boolean;
-  /** False for a client that may list the file, but not read it. */
+  /** False for a client that may list the object, but not read it. */
   readonly hasMetadata: boolean;
 }
 
-/** Parsers demand an address, but rows have none. */
+/** Parsers require a source IP address, which cask does not store. */
 const UNKNOWN_ADDRESS = "0.0.0.0";
 
 export function recordOf(event: ObjectEvent, { region, ruleId, isEncoded, hasMetadata }: RecordOptions) {

@@ -34,7 +34,7 @@ export class SenderElection {
   /** Must be called regularly while the queue has a backlog. */
   isMine({ sender = "", cursor, failure }: Progress): boolean {
     const { replicator, view, clock } = this.options;
-    if (replicator.isLearner) return false; // it hears of changes seconds later
+    if (replicator.isLearner) return false; // it receives changes seconds after the voters
     const { self } = view();
     const [text, nowMs] = [JSON.stringify([sender, cursor, failure]), clock.nowMs()];
     if (this.last?.text !== text) this.last = { text, sinceMs: nowMs };

@@ -14,14 +14,14 @@ const undici = late<typeof import("undici")>("undici");
 
 const ATTEMPT_MAX_MS = 10_000;
 
-/** To one target, for all buckets together. */
+/** Per target, shared by all buckets. */
 const CONNECTIONS_MAX_COUNT = 64;
 
 const ANSWER_MAX_BYTES = 65_536;
 
 export interface TargetsOptions {
   readonly webhooks: readonly Webhook[];
-  /** CASK_SSL_CA, with the usual ones. */
+  /** CASK_SSL_CA plus the default certificate authorities. */
   readonly authorities: string[] | undefined;
   readonly region: string;
   readonly clock: Clock;
@@ -33,7 +33,7 @@ interface Connected {
   readonly headers: Readonly<Record<string, string>>;
 }
 
-/** Sends requests to the webhooks of the settings, and to no other address: it follows no redirect. */
+/** Sends requests only to the configured webhooks, and so follows no redirect. */
 export class Targets {
   private readonly options: TargetsOptions;
   private readonly connected = new Map<Webhook, Connected>();
@@ -48,7 +48,7 @@ export class Targets {
     return this.webhooks.map(({ name }) => name);
   }
 
-  /** Running attempts end as they began. */
+  /** Replaces the configuration. Requests in flight finish with the old one. */
   renew(webhooks: readonly Webhook[]): void {
     this.webhooks = webhooks;
     for (const { pool } of this.connected.values()) pool.close().catch(() => undefined);
@@ -88,7 +88,7 @@ export class Targets {
       if (status === null) return { message: `no answer within ${ATTEMPT_MAX_MS / 1_000} s`, isAnswer: false };
       return status < 300 ? null : { message: `it answered with status ${status}`, isAnswer: true };
     } catch (error) {
-      // Its message may have the address.
+      // The error's message is left out, because it may contain the webhook's address.
       return { message: `the request failed (${systemCode(error) ?? (error as Error).name})`, isAnswer: false };
     }
   }

@@ -6,7 +6,7 @@ import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { Backlogs, failureOf, type QueueStatus } from "./backlogs.ts";
 import { Delivery, type DeliveryOptions } from "./delivery.ts";
 
-/** Of one bucket at the same time. */
+/** Concurrent replays per bucket. */
 const REPLAYS_MAX_COUNT = 10;
 
 export interface WebhooksOptions extends DeliveryOptions {
@@ -20,7 +20,7 @@ export interface EventsStatus {
   readonly problems: readonly string[];
 }
 
-/** Without a target, all of the bucket. */
+/** Without a target, selects all of the bucket's queues. */
 export interface Selection {
   readonly bucket: string;
   readonly target?: string | undefined;

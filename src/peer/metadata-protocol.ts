@@ -3,23 +3,20 @@ import { count, integer, listOf, type Parsed, parserOf, text } from "../core/jso
 import type { Json } from "./protocol.ts";
 import { VERSION_RECORD, vector } from "./replication-protocol.ts";
 
-/**
- * Questions about names, for both sides. A node whose own list is incomplete or out of date asks
- * another one.
- */
+/** The queries that a node sends to a peer while its own metadata is incomplete or out of date. */
 
 export const NAMES_MAX_COUNT = 1_001;
 
 const NAMES_QUERY = v.object({
-  /** The node that asks, and the changes that it has. So it need not be asked whether it knows more. */
+  /** The requester and its version vector, which saves the peer from asking it for newer changes. */
   member: text,
   seen: vector,
-  /** False if its list is only out of date: it still has every change that it has confirmed. */
+  /** False if the requester is merely behind: it still has every change that it has confirmed. */
   lacksNames: v.fallback(v.boolean(), true),
-  /** `file`: what one name shows. `deleted`: files that can be restored. */
+  /** `file`: one object's current version. `deleted`: objects that can be restored. */
   kind: v.picklist(["file", "list", "deleted"]),
   bucket: text,
-  /** The name, or the beginning of the names to list. */
+  /** The object key, or the prefix to list. */
   prefix: text,
   delimiter: text,
   from: text,
@@ -50,16 +47,16 @@ const NAMES_ANSWER = v.object({
 
 export type MetadataAnswer = Parsed<typeof NAMES_ANSWER>;
 
-/** A file may have 8 KiB of metadata. */
+/** An object may have 8 KiB of metadata. */
 export const NAMES_ANSWER_MAX_BYTES = 16 * 2 ** 20;
 
-/** A name in the order of all lists. */
+/** A position in the order by bucket and object key. */
 export type Place = Parsed<typeof place>;
 
 const place = v.object({ bucket: text, name: text });
 
 const NAMES_COMPARISON = v.object({
-  /** The names after this one, up to `until`, or to the end of the list. */
+  /** The range starts after this position. It ends at `until`, or at the last object. */
   after: place,
   until: v.nullable(place),
   digest: text,
@@ -67,7 +64,7 @@ const NAMES_COMPARISON = v.object({
 
 export type MetadataComparison = Parsed<typeof NAMES_COMPARISON>;
 
-/** An answer with so many versions may lack the rest. */
+/** An answer with this many versions may be truncated. */
 export const COMPARED_MAX_COUNT = 2_000;
 
 const malformed = (field: string) => `names: ${field} is malformed`;

@@ -1,15 +1,15 @@
 import * as v from "valibot";
 import { count, integer, isTrue, listOf, mapOf, type Parsed, parserOf, text } from "../core/json.ts";
 
-/** Requests by which nodes compare their directories of files, for both sides. */
+/** The messages by which nodes replicate metadata. Field names are part of the wire format. */
 
-/** For each series of changes, the number of the last one that a node has seen. */
+/** A version vector: for each series, the number of the last change that a node has. */
 export type Vector = Readonly<Record<string, number>>;
 
 /**
- * - `open`: the upload is not complete, and the name does not show it.
- * - `live`: the name may show it. Old versions and delete markers are live, too.
- * - `gone`: replaced, deleted or expired. Its bytes are removed later.
+ * - `open`: pending. The upload is not complete, and the version is not visible.
+ * - `live`: the current version, a noncurrent one, or a delete marker.
+ * - `gone`: overwritten, deleted or expired. Its bytes are removed later.
  *
  * A version usually moves forward through these states. A gone one can become live again, for example if another node
  * has completed an upload that this one has ended. `metadata/store/merge.ts` has the rules.
@@ -17,7 +17,7 @@ export type Vector = Readonly<Record<string, number>>;
 export const VERSION_STATES = ["open", "live", "gone"] as const;
 export type VersionState = (typeof VERSION_STATES)[number];
 
-/** More series than any cluster has. Each start of a node that changes files adds one, until it is retired. */
+/** More series than any cluster has. Each start of a node that changes metadata adds one, until it is retired. */
 const SERIES_MAX_COUNT = 100_000;
 
 /** A part ends at this number of versions, or of characters in their details. */
@@ -39,20 +39,20 @@ export const VERSION_RECORD = v.object({
   /** The series and the number of the last change. */
   series: text,
   number: integer,
-  /** When it ended. Version 0.3 sends none. */
+  /** When the version was deleted or overwritten. cask 0.3 sends none. */
   goneMs: v.optional(integer),
 });
 
 /**
- * One upload of a file or a delete marker, as nodes exchange it. `id` begins with the time at which the upload began.
- * `compareOrders` decides which of two versions of a name is the later one.
+ * An object version or delete marker, as nodes exchange it. `id` begins with the start time of the upload.
+ * `compareOrders` decides which of an object's versions is the later one.
  */
 export type VersionRecord = Parsed<typeof VERSION_RECORD>;
 
-/** The sender may lack names that others have: its list is new, was lost, or was put back. */
+/** The sender's metadata is incomplete: its database is new, was lost, or was restored. */
 const lacksNames = isTrue;
 
-/** `candidate`: it has not copied the list yet, and nobody waits for it. `older`: a member that sends no headers. */
+/** `candidate`: still copying the metadata, so nobody waits for it. `older`: a member that sends no headers. */
 const ROLES = ["member", "candidate", "older"] as const;
 export type Role = (typeof ROLES)[number];
 
@@ -66,36 +66,36 @@ export function compareBallots(a: Ballot, b: Ballot): number {
 }
 
 const HEADER = v.object({
-  /** Random, and new at each start of the sender. */
+  /** The sender's incarnation: random, and new at each start. */
   life: text,
-  /** The copies that its changes need, and the least number that a change of any member may have. */
+  /** The sender's write quorum, and the smallest quorum with which any member may have written. */
   quorum: integer,
   leastQuorum: integer,
-  /** Its changes have stamps. */
+  /** The sender stamps its changes for bucket notifications. */
   hasEvents: v.optional(v.boolean()),
-  /** Its CASK_FILES_KEEP. Version 0.3 sends none. */
+  /** The sender's CASK_FILES_KEEP. Version 0.3 sends none. */
   keepMs: v.optional(integer),
-  /** The greatest one that it has heard of. */
+  /** The greatest ballot that the sender knows. */
   ballot: BALLOT,
-  /** All nodes that it knows, except learners, by their UUIDs. */
+  /** All nodes that the sender knows, except learners, by UUID. */
   roles: v.optional(mapOf(v.picklist(ROLES)), {}),
-  /** The members that were removed or have resigned, and that it counts as silent until its next full round. */
+  /** Removed or resigned members that the sender counts as silent until its next full round. */
   removed: v.optional(v.array(text)),
   isComplete: isTrue,
-  /** All of this is on its disk. In an answer, so is what the header of the request said. */
+  /** This header is on the sender's disk. In an answer, so is what it learned from the request's header. */
   isSaved: isTrue,
-  /** The nodes that answer it, and those that don't. A sender without this field can't read retired series either. */
+  /** Which nodes the sender reaches. */
   answers: v.optional(mapOf(v.boolean())),
-  /** See `Seats`. A sender without this field knows no learners. */
+  /** Who votes and who learns: see `Seats`. */
   seats: v.optional(mapOf(integer)),
-  /** Its settings allow learners. */
+  /** The sender's settings allow learners. */
   allowsLearners: v.optional(v.boolean()),
 });
 
-/** By UUID. Nodes for which that is not known yet are missing. */
+/** Whether each node responds, by UUID. A node is missing until that is known. */
 export type Answers = Readonly<Record<string, boolean>>;
 
-/** Part of each request and answer. Nodes before version 0.3 send none. */
+/** Part of each request and answer since version 0.3. `capabilities.ts` says what a missing field implies. */
 export type Header = Parsed<typeof HEADER>;
 
 const header = v.optional(HEADER);
@@ -104,11 +104,10 @@ const CHANGES_REQUEST = v.object({
   /** UUID of the node that asks. */
   member: text,
   seen: vector,
-  /** Its clock. */
   wallMs: integer,
   lacksNames,
   header,
-  /** The receiver shall become current before it answers. `often`: it should keep its leases. */
+  /** Asks the receiver to run a read barrier before it answers. With `often`, it should keep renewing its leases. */
   wantsCurrent: v.optional(v.picklist(["once", "often"])),
 });
 
@@ -118,19 +117,16 @@ const CHANGES_END = v.object({
   seen: vector,
   /** Versions that no longer exist had changes up to these numbers. */
   purged: vector,
-  /**
-   * The list has every version, because the node that asked may have one that was purged
-   * everywhere else.
-   */
+  /** The answer has every version, because the requester may hold one that was purged everywhere else. */
   isComplete: isTrue,
   wallMs: integer,
   lacksNames,
   header,
   /** What is settled, where that is less than `seen`. */
   settled: v.optional(vector),
-  /** For each mark that the asker lacks, the series for which it stands. */
+  /** For each mark that the requester lacks, the series for which it stands. */
   retired: v.optional(mapOf(vector)),
-  /** The sender settles no change without the asker, for the time of a lease. */
+  /** The sender settles no change without the requester, for the time of a lease. */
   hasLease: isTrue,
   /** The sender has each change that was settled before the request. */
   isCurrent: v.optional(v.boolean()),
@@ -164,24 +160,21 @@ const CONFIRMATION = v.object({
   header,
   /** What the receiver has, where that is more than was announced. */
   seen: v.optional(vector),
-  /** The receiver has settled the changes on so many nodes. */
+  /** The number of nodes on which the receiver has settled the changes. */
   settledCopies: v.optional(integer),
 });
 
 /** The answer to an announcement: all of it is on the receiver's disk. */
 export type Confirmation = Partial<Parsed<typeof CONFIRMATION>>;
 
-/**
- * What the node that asked lacks. A long list comes in several parts, which are from one moment and
- * must be applied together.
- */
+/** The rows that the requester lacks. The parts of an answer are one snapshot, and must be applied together. */
 export interface ChangesPart {
   readonly versions: readonly VersionRecord[];
   /** Only in the last part. */
   readonly end?: ChangesEnd;
 }
 
-/** `mayBypass`: a retention in the mode GOVERNANCE does not count. `onlyIf`: the place among the name's versions. */
+/** `mayBypass` overrides GOVERNANCE retention. `onlyIf`: the version must be noncurrent, or the only one. */
 const VERSION_CHANGE = v.variant("kind", [
   v.object({ kind: v.literal("destroy"), mayBypass: isTrue, onlyIf: v.exactOptional(v.picklist(["old", "alone"])) }),
   v.object({
@@ -197,15 +190,15 @@ export type VersionChange = Parsed<typeof VERSION_CHANGE>;
 const CONDITIONAL_CHANGE = v.object({
   bucket: text,
   name: text,
-  /** `absent`, `present`, or the ETag of the file. */
+  /** `absent`, `present`, or the object's ETag. */
   expected: text,
-  /** The upload that the name shall show; null to delete the file. */
+  /** The pending version to make current; null to delete the object. */
   id: v.nullable(text),
   /** UUID of the node that received the upload. */
   from: text,
   /** For a deletion: the id of its marker. */
   markerId: v.exactOptional(versionId),
-  /** It concerns the version with `id`. `expected` is an ETag that no file has, so older nodes refuse it. */
+  /** Changes the version `id`. `expected` is then an impossible ETag, so that older nodes refuse the request. */
   ofVersion: v.exactOptional(VERSION_CHANGE),
   /** For a deletion: the name of the access key. */
   by: v.exactOptional(text),
@@ -213,10 +206,10 @@ const CONDITIONAL_CHANGE = v.object({
   isPassedOn: v.exactOptional(v.literal(true)),
 });
 
-/** A change of a name that is made only if the name shows what is expected. */
+/** A write that takes effect only if the object's current version is the expected one. */
 export type ConditionalChange = Parsed<typeof CONDITIONAL_CHANGE>;
 
-/** One version may have 10,000 parts, and a part of the list may end with it. */
+/** A line may end with the version of a multipart upload, which lists up to 10,000 parts. */
 export const CHANGES_LINE_MAX_BYTES = 8 * 2 ** 20;
 
 /** Returns whether a node with the first vector has all changes of the second. */

@@ -32,7 +32,7 @@ async function eventsOf(bucket: string, count: number): Promise<Received[]> {
 }
 
 describe("webhooks", () => {
-  test("get a signed record with an encoded name", async () => {
+  test("get a signed record with an encoded object key", async () => {
     const bucket = await withRule();
     await boss.s3(`PUT /${bucket}/a%20b/%28c%29`, "", { "x-amz-meta-room-id": "4" });
     const { headers, text, Records } = (await eventsOf(bucket, 1))[0] as Received;
@@ -43,7 +43,7 @@ describe("webhooks", () => {
     expect(headers).toMatchObject({ authorization: "Bearer a-token", "webhook-signature": `v1,${signature}` });
   });
 
-  test("get each kind of change through both APIs, with its key", async () => {
+  test("get each kind of change through both APIs, with its access key", async () => {
     const bucket = await withRule();
     await boss.http(`PUT /files/${bucket}/a`, "1");
     await boss.http(`DELETE /files/${bucket}/a`);
@@ -111,7 +111,7 @@ describe("webhooks", () => {
   });
 });
 
-describe("the feed and listeners", () => {
+describe("the change feed and listeners", () => {
   test("the library resumes at its cursor, or at a time", async () => {
     const bucket = new Cask({ nodes: started().url, token: "secret-of-boss" }).bucket(newName());
     const cursors = [await bucket.cursor()];
@@ -130,7 +130,7 @@ describe("the feed and listeners", () => {
     await expect(read("nonsense")).rejects.toMatchObject({ code: "BAD_REQUEST" });
   });
 
-  test("a key for a prefix sees only its names, and nothing after its removal", async () => {
+  test("a scoped access key sees only its prefix, and nothing after its removal", async () => {
     const [bucket, name] = [await newBucket(), newName()];
     const secret = `secret-of-${name}`;
     await boss.http(
@@ -162,7 +162,7 @@ describe("the feed and listeners", () => {
     await expect(lines.read()).rejects.toThrow();
   });
 
-  test("a public list has no public events", async () => {
+  test("a publicly listable bucket has no public events", async () => {
     const bucket = await newBucket();
     const Statement = [
       { Effect: "Allow", Principal: "*", Action: "s3:ListBucket", Resource: `arn:aws:s3:::${bucket}` },
@@ -177,7 +177,7 @@ describe("the feed and listeners", () => {
     expect((await Promise.all(answers)).map(({ status }) => status)).toEqual([200, 401, 403]);
   });
 
-  test("the parameter events means nothing for a file", async () => {
+  test("the parameter events means nothing for an object", async () => {
     const bucket = await newBucket();
     expect((await boss.s3(`PUT /${bucket}/a?events=1`, "1")).status).toBe(200);
     expect((await boss.s3(`GET /${bucket}/a?events`)).body).toBe("1");

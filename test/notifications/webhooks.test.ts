@@ -98,7 +98,7 @@ test("a rule and a waiting reader leave an idle cluster idle", async () => {
   expect(node.table.versionVector()).toEqual(seen);
 });
 
-test("a node without events is named, and keeps rules and the feed from beginning", async () => {
+test("a node without notifications is reported, and blocks new rules and the change feed", async () => {
   const { site, node, webhooks, put } = await started();
   const { exchange } = (site.nodes[0] as NamesNode).replicator;
   const answer = exchange.answerFetch.bind(exchange);
@@ -111,7 +111,7 @@ test("a node without events is named, and keeps rules and the feed from beginnin
   await expect(site.finish(node.objects.bucketRequests.set("other", { eventRules }))).rejects.toThrow("upgrade them");
 });
 
-test("the feed refuses a cursor that is too old, or of another cluster", async () => {
+test("the change feed refuses a cursor that is too old, or of another cluster", async () => {
   const { site, node, put } = await started({ nodes: 1, quorum: 1 });
   const [{ feed }, expired] = [node.objects, { code: "CURSOR_EXPIRED" }];
   const cursor = await feed.open(BUCKET, "now");
@@ -125,7 +125,7 @@ test("the feed refuses a cursor that is too old, or of another cluster", async (
   await expect(site.finish(feed.next(renewed, QUERY))).resolves.toMatchObject({ events: [] });
 });
 
-test("a file that max_bytes evicts is reported, and its row is forgotten only then", async () => {
+test("an object that max_bytes evicts is reported, and its row is forgotten only then", async () => {
   const { site, world, node, put } = await started({ nodes: 1, quorum: 1, removeEveryMs: 500 });
   site.modeOf = () => "down";
   await put("a");

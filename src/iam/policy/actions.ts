@@ -3,12 +3,12 @@ import type { GrantedRight } from "../../core/grants.ts";
 interface Group {
   /** `configure` is `write`, but `admin` in a space of the build cache. */
   readonly right: GrantedRight | "configure";
-  /** `part`: on a bucket, but a right for one of its prefixes is enough. */
+  /** `part`: the action is on a bucket, but a permission for one of its prefixes is enough. */
   readonly on: "file" | "part" | "bucket";
   readonly actions: readonly string[];
 }
 
-/** All that a request can ask for, with the right that includes it. Policies can't name the actions of `cask:`. */
+/** Every action, with the permission that grants it. Policies can't name the `cask:` actions. */
 const GROUPS = [
   {
     right: "read",
@@ -130,7 +130,7 @@ const OF_VERSION = new Map(
   ACTIONS.filter((action) => action.includes("ObjectVersion")).map((action) => [action.replace("Version", ""), action]),
 );
 
-/** The action that a request needs if it names a version by this id. */
+/** Returns the action's variant for versions if the request has a version id. */
 export function withVersion(action: Action, id: string | undefined): Action {
   return (id !== undefined && OF_VERSION.get(action)) || action;
 }

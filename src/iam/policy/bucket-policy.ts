@@ -7,7 +7,7 @@ import { Pattern } from "./pattern.ts";
 /** A download can name the current version by its id. Old versions are never public. */
 const DOWNLOADS = new Set<Action>(["s3:GetObject", "s3:GetObjectVersion"]);
 
-/** The ACL `private` of a file overrides an Allow of these for everybody. */
+/** The object ACL `private` overrides a public Allow of these actions. */
 export const PUBLIC_READS: ReadonlySet<Action> = new Set([...DOWNLOADS, "s3:GetObjectTagging"]);
 
 const PLAIN = /^s3:(GetObject(Version)?(Attributes)?|ListBucket|GetBucketLocation)$/;
@@ -23,7 +23,7 @@ const FOR_EVERYBODY = new Set<Action>([
   "s3:DeleteObjectTagging",
 ]);
 
-/** A policy is plain if it only makes prefixes readable or listable. Only then does it have the two lists, for older versions of cask. */
+/** The two lists are for cask before 0.4. Only a *plain* policy, which just makes prefixes public, has them. */
 export interface StoredPolicy {
   readonly policy: string | null;
   readonly publicPrefixes: readonly string[];
@@ -61,7 +61,7 @@ export function settingsOfPolicy(policy: string, bucket: string): StoredPolicy {
   return { policy, publicPrefixes, publicLists: lists.length > 0 ? lists : undefined };
 }
 
-/** Whether versions of cask before 0.4 carry out the policy. */
+/** Whether cask before version 0.4 can enforce the policy. */
 export function isPlainPolicy(stored: StoredPolicy, bucket: string): boolean {
   return hasPrefixes(stored) || readStored(stored.policy, bucket).every((each) => isPlain(each, bucket));
 }
@@ -78,7 +78,7 @@ function isPlain(statement: Statement, bucket: string): boolean {
   return resources.every(isSimple) && [...actions].every((action) => PLAIN.test(action));
 }
 
-/** A list with exactly this prefix shows all names that begin with it, so StringEquals and StringLike allow the same names. */
+/** Returns the prefixes that a statement makes listable. StringEquals and StringLike reveal the same object keys. */
 function listedBy({ actions, conditions: [condition, ...more] = [] }: Statement): string[] | null {
   if ([...actions].join() !== "s3:ListBucket" || more.length > 0) return null;
   if (condition?.fact !== "prefix" || condition.test !== "matches") return null;
@@ -123,7 +123,7 @@ function forEverybody(statement: Statement): Statement[] {
 const PUBLIC_FILE = downloads("the ACL of the file", "", "public");
 const PUBLIC_BUCKET = downloads("the ACL of the bucket", "", "not private");
 
-/** Compiles the ACL of a bucket, and those of its files. */
+/** Compiles a bucket ACL, and the statement that honours object ACLs. */
 export function statementsOfAcl(acl: string): Statement[] {
   return acl === "public-read" ? [PUBLIC_FILE, PUBLIC_BUCKET] : [PUBLIC_FILE];
 }

@@ -1,13 +1,13 @@
-/** Reads policies in the language of IAM. Nothing is skipped that could restrict a request. */
+/** Parses IAM policy documents. Nothing that could restrict a request is ignored. */
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { ACTIONS, type Action, includedIn } from "./actions.ts";
 import type { Condition, Statement } from "./evaluate.ts";
 import { Pattern } from "./pattern.ts";
 
-/** As for buckets in S3. */
+/** Amazon S3's limit for bucket policies. */
 export const POLICY_MAX_BYTES = 20_480;
 
-/** Of all patterns in a policy, see `Pattern.cost`. */
+/** The limit on the total `Pattern.cost` of a policy. */
 export const COST_MAX = 64;
 
 const OF_S3 = ACTIONS.filter((action) => action.startsWith("s3:"));
@@ -26,14 +26,14 @@ const TEXT_FACTS = new Map<string, Condition["fact"]>([
 type Fields = Readonly<Record<string, unknown>>;
 
 /**
- * Throws BAD_REQUEST, which names what is not understood. `source` is for labels: "the policy x". With
- * `checkOfBucket`, it is the policy of a bucket, whose statements have a principal.
+ * Throws BAD_REQUEST, naming what is not understood. `source` is for labels: "the policy x". With `checkOfBucket`, the
+ * text is a bucket policy, whose statements have a principal.
  */
 export function readPolicy(text: string, source: string, checkOfBucket?: (statement: Statement) => void): Statement[] {
   if (Buffer.byteLength(text) > POLICY_MAX_BYTES) throw refusal(`a policy has at most ${POLICY_MAX_BYTES} bytes`);
   const { Version = "2012-10-17", Id: _id, Statement: given = [], ...others } = fieldsOf(parsed(text), "the policy");
   assertNone(others);
-  // Buckets have always accepted any version.
+  // Stored bucket policies may have any Version.
   if (!checkOfBucket && Version !== "2012-10-17" && Version !== "2008-10-17")
     throw refusal("Version: expected 2012-10-17");
   const listed: unknown[] = [given].flat();

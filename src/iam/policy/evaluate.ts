@@ -2,10 +2,10 @@ import { ANY_PREFIX, isBelow, type Scope } from "../../core/grants.ts";
 import { type Action, groupOf, LISTS } from "./actions.ts";
 import type { Pattern } from "./pattern.ts";
 
-/** No name is longer, and no valid value of a condition. The limit bounds the time of a match. */
+/** Longer than any object key or valid condition value. The limit bounds the time of a match. */
 const TEXT_MAX_CHARS = 1_100;
 
-/** What conditions can ask about a request. */
+/** A request's values for the supported condition keys. */
 export interface ConditionValues {
   readonly isSecure?: boolean;
   readonly prefix?: string | undefined;
@@ -13,7 +13,7 @@ export interface ConditionValues {
   readonly acl?: string | undefined;
   readonly encryption?: string | undefined;
   readonly customerAlgorithm?: string | undefined;
-  /** The request continues an upload in parts, whose headers were judged when it began. */
+  /** The request continues a multipart upload, whose headers were checked when it was created. */
   readonly isContinued?: boolean;
 }
 
@@ -25,33 +25,33 @@ export interface Condition {
 }
 
 export interface Statement {
-  /** Names it for operators. Clients never see it. */
+  /** Identifies the statement to operators. Clients never see it. */
   readonly label: string;
   readonly denies?: boolean;
   readonly actions: ReadonlySet<Action>;
-  /** For `BUCKET` and `BUCKET/NAME`. */
+  /** Matched against `BUCKET` and `BUCKET/KEY`. */
   readonly resources: readonly Pattern[];
   readonly conditions?: readonly Condition[];
-  /** The others say what IAM can't. This one allows only names below a prefix, and lists show only those. */
+  /** Allows and lists only object keys with this prefix. This field and those below are extensions to IAM. */
   readonly prefix?: string | undefined;
-  /** It allows no change of the settings of these buckets. */
+  /** Buckets whose settings the statement does not allow changing. */
   readonly fixedBuckets?: readonly string[] | undefined;
-  /** It allows only what replaces nothing. */
+  /** Allows only requests that overwrite nothing. */
   readonly onlyAdds?: boolean;
-  /** It allows only files whose own ACL is known, and is `public-read`, or is not `private`. */
+  /** Allows only objects whose ACL is known, and is `public-read` or is not `private`, respectively. */
   readonly fileAcl?: "public" | "not private";
 }
 
 export interface Question {
   readonly action: Action;
-  /** Null if the request is not about a single one. */
+  /** Null if the request is not about a single bucket. */
   readonly bucket: string | null;
   readonly scope?: Scope;
-  /** The handler replaces nothing unless it has asked again without this. */
+  /** The handler promises to overwrite nothing, unless it asks again without this flag. */
   readonly isNew?: boolean | undefined;
-  /** Rights for prefixes don't count. */
+  /** Permissions that are limited to a prefix don't count. */
   readonly isWhole?: boolean;
-  /** Whose Allow does not count: that of the bucket, or also that of `anonymous`. */
+  /** Ignores the bucket's Allow statements. `everybody` also ignores those of `anonymous`. */
   readonly without?: "bucket" | "everybody" | undefined;
   /** The current version, if it was looked up. */
   readonly file?: { readonly acl?: string | undefined };
@@ -60,7 +60,7 @@ export interface Question {
 /** The statements that apply to a request. */
 export interface Sources {
   readonly key: readonly Statement[];
-  /** Of temporary credentials with a policy. It must allow the request as well as the key. */
+  /** The session policy of temporary credentials. Both it and the access key must allow the request. */
   readonly session?: readonly Statement[] | undefined;
   readonly anonymous: readonly Statement[];
   readonly bucket: readonly Statement[];
@@ -68,7 +68,7 @@ export interface Sources {
 
 export interface Decision {
   readonly isAllowed: boolean;
-  /** Undefined if none applies. */
+  /** The deciding statement. Undefined for an implicit deny. */
   readonly statement: Statement | undefined;
 }
 
@@ -115,7 +115,7 @@ function hasResource({ resources, denies, prefix, fileAcl }: Statement, { action
   return resources.some((each) => each.matches(path));
 }
 
-/** Returns undefined if another question about the request decides that. */
+/** Returns undefined if the condition is left to another authorization check of the same request or upload. */
 function holds(
   { fact, test, values }: Condition,
   { action, scope }: Question,

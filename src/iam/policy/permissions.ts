@@ -4,7 +4,7 @@ import { ACTIONS, type Action, groupOf } from "./actions.ts";
 import type { Statement } from "./evaluate.ts";
 import { Pattern } from "./pattern.ts";
 
-/** What an upload may ask for. Programs such as rclone first create the bucket, and accept that it exists. */
+/** The actions of the `add` permission. Clients such as rclone try to create the bucket before they upload. */
 const ADDING = new Set<Action>([
   "s3:PutObject",
   "s3:PutObjectAcl",
@@ -13,19 +13,19 @@ const ADDING = new Set<Action>([
   "s3:CreateBucket",
 ]);
 
-/** The list has only the buckets in which the request may read something. */
+/** The response lists only the buckets in which the caller may read something. */
 export const LIST_BUCKETS: Statement = {
   label: "the right of each key to list its buckets",
   actions: new Set(["s3:ListAllMyBuckets"]),
   resources: [Pattern.prefix("")],
 };
 
-/** Compiles the rights and prefixes of a key. */
+/** Compiles an access key's permissions and prefixes into statements. */
 export function statementsOfPermissions(key: AccessKey, cacheSpaces: readonly string[]): Statement[] {
   const isAnonymous = key.name === ANONYMOUS;
   const statements = grantsOf(key).flatMap((grant): Statement[] => {
     const { bucket, prefix, right } = grant;
-    // Outside contributors hold the keys of spaces, and must not remove their limits.
+    // Outside contributors hold access keys for build cache spaces, and must not be able to lift their limits.
     const fixedBuckets = key.buckets !== null && right !== "admin" ? cacheSpaces : undefined;
     const actions = new Set(ACTIONS.filter((action) => includes(grant, action)));
     if (isAnonymous) actions.delete("cask:Inspect");

@@ -10,10 +10,10 @@ import { type Freshness, type FreshnessOptions, PATIENCE_MS } from "./freshness.
 import { DOUBT_MS, type Link } from "./link.ts";
 import type { Settling } from "./settling.ts";
 
-/** Changes that share one proposal, and those that may wait for the next ones. */
+/** The most changes in one proposal, and the most that may queue for later proposals. */
 const [BATCH_MAX_COUNT, WAITING_MAX_COUNT] = [200, 10_000];
 
-/** The longest pause after another node has taken a greater ballot. It doubles each time, up to the second value. */
+/** Upper bound of the random backoff after losing to a greater ballot. It doubles up to the second value. */
 const [PAUSE_MS, PAUSE_MAX_MS] = [100, 800];
 
 /** While a node waits for the decider, it checks at this interval that the decider still answers. */
@@ -22,7 +22,7 @@ const PROBE_EVERY_MS = 200;
 export interface DeciderOptions extends FreshnessOptions {
   readonly freshness: Freshness;
   readonly settling: Settling;
-  /** Adds what the thread that writes can't know. */
+  /** Adds the context that the SQLite writer thread needs to evaluate the condition. */
   readonly conditionOf: (change: ConditionalChange) => Condition;
 }
 
@@ -34,8 +34,8 @@ interface Waiting extends PromiseWithResolvers<number> {
 }
 
 /**
- * Decides about changes with a condition, by Paxos. Any node can do that, but all send their changes to the same
- * one, which is faster than competing for ballots.
+ * Decides conditional writes by Paxos. Any voter can do so, but all nodes forward their writes to the same one, which
+ * is faster than competing for ballots.
  */
 export class Decider {
   private readonly options: DeciderOptions;
@@ -59,14 +59,14 @@ export class Decider {
     return node.uuid === view().self ? this.decide(change) : this.forward(change, node);
   }
 
-  /** A learner usually hears only one voter, but must choose the same decider as all others. */
+  /** A learner usually talks to one voter, but needs reports from all to choose the same decider as other nodes. */
   private async meetVoters(): Promise<void> {
     const { exchange } = this.options;
     const areKnown = () => exchange.all.every((link) => link.hasAnsweredLately || link.isDoubtful);
     if (!areKnown()) await exchange.fetchUntil(areKnown, DOUBT_MS);
   }
 
-  /** The nodes of a new cluster need a moment until their lists are complete. */
+  /** Retries briefly, because the nodes of a new cluster need a moment until their metadata is complete. */
   private async assertReachable(): Promise<void> {
     const { settling, exchange, members, clock } = this.options;
     for (const endMs = clock.nowMs() + PATIENCE_MS; ; await clock.sleep(PAUSE_MS)) {
@@ -79,7 +79,7 @@ export class Decider {
     }
   }
 
-  /** A request that was sent to a failed node can't be sent to another one, so the node must have just answered. */
+  /** A conditional write can't be retried on another node, so it goes only to a decider that has just answered. */
   private async respondingDecider(place: Place): Promise<ViewNode> {
     const { exchange, view, clock } = this.options;
     for (const endMs = clock.nowMs() + PATIENCE_MS; ; ) {
@@ -97,7 +97,7 @@ export class Decider {
   private deciderOf({ bucket, name }: Place): ViewNode {
     const { members, exchange } = this.options;
     const view = this.options.view();
-    // Older nodes know no ballots, and let this node decide.
+    // Nodes before version 0.3 have no ballots: they choose the decider by hashing the object key.
     if (members.older.length > 0) return view.order(keyOfBytes(Buffer.from(`${bucket}/${name}`)))[0] ?? view.ownNode;
     const answering = exchange.all.filter((link) => link.hasAnsweredLately);
     const own = { uuid: view.self, answers: exchange.answers };
@@ -134,7 +134,7 @@ export class Decider {
   /** Decides on this node. Resolves as `make` does. */
   async decide(change: ConditionalChange): Promise<number> {
     const { exchange, view, clock } = this.options;
-    if (change.id !== null && change.from !== view().self) await exchange.fetchFrom(change.from); // the upload
+    if (change.id !== null && change.from !== view().self) await exchange.fetchFrom(change.from); // the pending version
     if (this.waiting.length >= WAITING_MAX_COUNT) throw new CaskError("OVERLOADED", "too many conditions are waiting");
     const waiting = { change, endMs: clock.nowMs() + WAIT_MAX_MS / 2, ...Promise.withResolvers<number>() };
     this.waiting.push(waiting);
@@ -185,7 +185,7 @@ export class Decider {
     this.pauseMs = Math.min(2 * this.pauseMs, PAUSE_MAX_MS);
   }
 
-  /** Answers the requests. Returns those that must be evaluated later. */
+  /** Resolves or rejects the writes of a batch. Returns those that must be evaluated again. */
   private async decideBatch(batch: readonly Waiting[]): Promise<readonly Waiting[]> {
     const { metastore, members, settling, settled, conditionOf } = this.options;
     if (settled.needsLongSearch()) await settling.shortenSearch();
@@ -195,7 +195,7 @@ export class Decider {
     const { verdicts, slot } = await metastore.write("propose", conditions, ballot);
     const isOvertaken = verdicts.includes("done") && ballot && !(await this.choose(ballot));
     if (isOvertaken && !(await this.wasChosen(slot, (batch[0] as Waiting).endMs))) return batch;
-    // A refusal rests on rows, too. One that can't be settled may never be seen again.
+    // A failed condition also depends on rows. They must be settled, or a later read could contradict the failure.
     const isSettled = verdicts.every(
       (verdict, i) => verdict !== "done" && settled.has(namesOf(conditions[i] as Condition)),
     );
@@ -218,8 +218,8 @@ export class Decider {
   }
 
   /**
-   * Lets a majority promise to confirm no proposal with a lower ballot, and finishes an open one. Returns null if
-   * no ballot is of use, because there is no other node, or there are older ones.
+   * Paxos phase 1: a majority promises to accept no lower ballot. Also finishes any open proposal. Returns null if no
+   * ballot is used, because this node is alone or some members predate version 0.3.
    */
   private async prepare(): Promise<Ballot | null | "overtaken"> {
     const { metastore, members, freshness, settling } = this.options;

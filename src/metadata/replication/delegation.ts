@@ -3,28 +3,28 @@ import { untilAny } from "../../core/async/deadlines.ts";
 import type { Exchange, ExchangeOptions } from "./exchange.ts";
 import { DOUBT_MS, type Link } from "./link.ts";
 
-/** After all voters have refused, they are asked again at this interval if some of them are about to become complete. */
+/** Retry interval after all voters have refused while some are still completing their metadata. */
 const RETRY_MS = 200;
 
 export interface DelegationOptions extends ExchangeOptions {
   readonly exchange: Exchange;
 }
 
-/** Lets one voter do what needs a quorum. The voter counts, so this node need not know exactly who votes. */
+/** Delegates quorum reads and writes to one voter, so that this node need not know exactly who votes. */
 export class Delegation {
-  /** When this node asked for the last answer that made it current. */
+  /** When the last successful read barrier began. */
   currentMs = Number.NEGATIVE_INFINITY;
   /** Whether clients use this node. */
   isBusy: () => boolean = () => false;
   private readonly options: DelegationOptions;
-  /** The voter that helped last. */
+  /** The voter that last served a request successfully. */
   private preferred: Link | undefined;
 
   constructor(options: DelegationOptions) {
     this.options = options;
   }
 
-  /** Whether a voter has said lately that enough others answer it. */
+  /** Whether the preferred voter has recently reported that it reaches a quorum. */
   get canSettle(): boolean {
     const { preferred } = this;
     if (!preferred?.hasAnsweredLately || !preferred.isComplete) return false;
@@ -64,7 +64,7 @@ export class Delegation {
     }
   }
 
-  /** Asks the next voter as soon as one refuses or is slow. Any of the answers counts. */
+  /** Hedges the request: asks the next voter as soon as one refuses or is slow. The first success counts. */
   private async askInTurn(endMs: number, ask: (link: Link) => Promise<boolean>): Promise<boolean> {
     const { clock } = this.options;
     const asked: Promise<void>[] = [];
@@ -84,7 +84,7 @@ export class Delegation {
     return untilAny(clock, Math.max(0, endMs - clock.nowMs()), asked, () => isDone);
   }
 
-  /** Learners begin at different voters. */
+  /** Healthy voters come first. Each learner starts at a different one, to spread the load. */
   private ordered(): Link[] {
     const { all } = this.options.exchange;
     const first = crc32(this.options.view().self) % all.length;

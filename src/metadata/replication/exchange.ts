@@ -24,13 +24,13 @@ import type { Members, MembersOptions } from "./members.ts";
 import type { Settled } from "./settled.ts";
 import { isLearnerIn } from "./voters.ts";
 
-/** An announcement carries rows with at most so many characters. Other nodes limit the size of requests. */
+/** The most row data that an announcement carries inline, because peers limit the size of requests. */
 const CARRIED_MAX_CHARS = 40_000;
 
-/** A node that stops waits so long for the others to take its leases back. */
+/** How long a stopping node waits for its peers to take back its leases. */
 const LEAVE_WAIT_MS = 300;
 
-/** A node that may have been put back from a copy waits so long to find out, before it answers. */
+/** How long a node delays an answer to find out whether its data folder was restored from an old copy. */
 export const OLD_COPY_WAIT_MS = 500;
 
 export interface ExchangeOptions extends IncomingOptions, MembersOptions {
@@ -39,18 +39,18 @@ export interface ExchangeOptions extends IncomingOptions, MembersOptions {
   readonly settled: Settled;
 }
 
-/** The two messages between nodes, from both sides: a node fetches the rows that it lacks, or announces its own. */
+/** Both sides of the two replication messages: a node fetches the rows that it lacks, or announces its own. */
 export class Exchange {
   readonly incoming: IncomingChanges;
-  /** Grows with each `fetchUntil`. An answer counts for those that began before it was asked for. */
+  /** A logical clock that each `fetchUntil` advances. A call counts only answers requested in its turn or later. */
   turn = 0;
   /** True once this node has given its leases back. */
   hasLeft = false;
-  /** Called when another node asks whose last answer did not count for a full round, but whose next one will. */
+  /** Called when a peer whose last answer did not count toward a full round is ready to give one that does. */
   onNews: () => void = () => undefined;
   /** Called when an announcement has changed settings. The confirmation waits for it. */
   onSettings: () => Promise<void> = async () => undefined;
-  /** What this node does for one that delegates. They resolve as the methods of `Delegation` do. */
+  /** Serves the requests that learners delegate to this node. The results are those of `Delegation`. */
   forLearners = { readBarrier: async (_isOften: boolean) => false, settle: async () => 0 };
   private readonly options: ExchangeOptions;
   private readonly links = new Map<string, Link>();
@@ -74,7 +74,7 @@ export class Exchange {
     return link;
   }
 
-  /** The links to all nodes that have names. */
+  /** The links to all peers that hold metadata. */
   get everyone(): Link[] {
     return this.options.members.everyone.map(({ uuid }) => this.link(uuid));
   }
@@ -101,14 +101,14 @@ export class Exchange {
     return untilAny(this.options.clock, patienceMs, fetches, () => isDone(turn));
   }
 
-  /** Fetches the changes of a node that has asked for that. Rejects with DONT_KNOW if it takes too long. */
+  /** Fetches a peer's changes at its request. Rejects with DONT_KNOW on timeout. */
   async fetchFrom(uuid: string): Promise<void> {
     this.assertKnown(uuid);
     this.incoming.noteAnnouncement(uuid);
     await withinLimit(this.options.clock, this.link(uuid).fetch.run());
   }
 
-  /** Afterwards, changes don't wait for the leases of this node. */
+  /** Returns this node's leases, so that writes on other nodes need not wait for them to expire. */
   async leave(): Promise<void> {
     const { members, view, clock } = this.options;
     this.hasLeft = true;
@@ -157,7 +157,7 @@ export class Exchange {
     });
   }
 
-  /** Names the retired series too, unless that node knows they are retired. It would send all their rows otherwise. */
+  /** Expands retired series unless the peer knows that they are retired. It would otherwise resend all their rows. */
   private seenFor(link: Link): Vector {
     const { table } = this.options.metastore;
     const seen = table.versionVector();
@@ -184,7 +184,7 @@ export class Exchange {
     }
   }
 
-  /** What a fetch of that node would get, if that is little. */
+  /** Returns the rows that the peer lacks, if they fit into an announcement. That saves it a fetch. */
   private rowsFor(link: Link): Pick<Announcement, "seen" | "since" | "versions"> {
     if (link.incarnation === undefined || link.isLate) return {};
     const [first] = this.options.metastore.table.answer(link.versionVector, 0);
@@ -217,10 +217,10 @@ export class Exchange {
     throw new CaskError("DONT_KNOW", `node ${uuid} is not a member that this node knows`);
   }
 
-  /** Answers another node's `fetchChanges`. One that this node does not know gets rows, but no promise. */
+  /** Answers a peer's `fetchChanges`. An unknown peer gets rows, but neither a lease nor a ballot promise. */
   async answerFetch({ member, seen, header, wantsCurrent }: ChangesRequest): Promise<Generator<ChangesPart>> {
     const { metastore, members, view } = this.options;
-    // An older node does not know what its marks stand for, so it gets the long vector.
+    // A peer without a header can't expand the marks of retired series, so it gets the expanded version vector.
     const since = header ? seen : { ...seen, ...Object.fromEntries(marksIn(seen).map((mark) => [mark, 0])) };
     if (!view().node(member)?.peer.member) return this.changesFor(undefined, since);
     const { answer } = this.link(member);
@@ -228,22 +228,22 @@ export class Exchange {
     link.versionVector = seen;
     if (header && members.knowsSameAs(header) && !(answer?.knowsSame && answer.header?.life === header.life))
       this.onNews();
-    // It reaches this node, so try the other direction again. An idle node would send no request by itself.
+    // The peer reaches this node, so retry the other direction. An idle node would not do so by itself.
     if (link.isSilent) link.fetch.run().catch(() => undefined);
-    // It has caught up. It gets leases again if it can also be reached.
+    // The peer has caught up. It gets leases again once it confirms an announcement.
     if (link.isLate && covers(seen, metastore.table.versionVector())) link.announce.run().catch(() => undefined);
     const isInDoubt = () => members.isComplete && this.mayBeOldCopy(link, seen);
     if (isInDoubt()) await untilAny(this.options.clock, OLD_COPY_WAIT_MS, [link.fetch.run()], () => !isInDoubt());
     const isCurrent =
       wantsCurrent && !members.delegates && (await this.forLearners.readBarrier(wantsCurrent === "often"));
     await members.saved();
-    // An older node would take a learner for a witness.
+    // A peer that does not know about learners would count a learner's answer toward its quorum.
     return this.changesFor(link, since, isInDoubt() || (members.isLearner && lacks("learners", { header })), isCurrent);
   }
 
   /**
-   * Whether another node shows changes that began here and that this one lacks, perhaps behind a mark. Its first answer
-   * reveals whether this list was put back from a copy, or a power cut has undone the begin of an upload.
+   * Whether the peer has changes that originated here but are missing here, perhaps in a retired series. Its first
+   * answer reveals whether this database was restored from a copy, or a power cut only lost a pending version.
    */
   private mayBeOldCopy({ answer }: Link, seen: Vector): boolean {
     const { owner, table } = this.options.metastore;
@@ -252,7 +252,7 @@ export class Exchange {
     return !table.has(Object.fromEntries([...own, ...marksIn(seen)].map((series) => [series, seen[series] ?? 0])));
   }
 
-  /** `isInDoubt`: the answer must not count, like that of an incomplete list. */
+  /** `isInDoubt` marks the answer as incomplete, so that the peer does not count it toward a quorum. */
   private *changesFor(
     link: Link | undefined,
     seen: Vector,
@@ -260,16 +260,16 @@ export class Exchange {
     isCurrent = false,
   ): Generator<ChangesPart> {
     const { metastore, settled, members } = this.options;
-    // Before the table is read: the ballot is a promise about later rows.
+    // Build the header before reading the table: its ballot is a promise about all rows stored afterwards.
     const header = { ...this.header(), ...(isInDoubt && { isComplete: false }) };
     const lacksNames = isInDoubt || !members.isComplete;
     const areVoters = link?.incarnation !== undefined && !members.isLearner && !members.learns(link.uuid);
-    // An incomplete list can't use a lease, but changes would wait for it.
+    // A peer with incomplete metadata can't use a lease, yet writes would wait for it.
     const hasLease = areVoters && link.isComplete && link.giveLease();
     if (areVoters && !link.isComplete && !lacksNames) link.noteNewcomer(this.startedMs);
     let count = 0;
     for (const { versions, end } of metastore.changes(seen)) {
-      // It lets others answer for names meanwhile, so changes need not wait for it.
+      // A peer that is catching up forwards its reads to other nodes, so writes need not wait for it.
       if (link && !end && (++count === LONG_ANSWER_PARTS_COUNT || !link.isComplete)) link.isLate = true;
       const more = end && {
         header,
@@ -288,7 +288,7 @@ export class Exchange {
     const { from, header, seen } = announcement;
     this.assertKnown(from);
     const link = this.link(from);
-    // A message of an earlier start may arrive after its rows were deleted and forgotten.
+    // A delayed message from an earlier incarnation could resurrect rows that have since been purged.
     const isProven =
       header !== undefined && header.life === link.incarnation && header.life === link.answer?.header?.life;
     if (announcement.isLeaving) {

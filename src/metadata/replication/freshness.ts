@@ -6,10 +6,10 @@ import type { Link } from "./link.ts";
 /** Time for a member to send its changes before it counts as silent. */
 export const PATIENCE_MS = 2_000;
 
-/** A node that has just failed to reach enough others waits only this long. */
+/** The shorter timeout of a node that has just failed to reach a quorum. */
 const CUT_OFF_PATIENCE_MS = 100;
 
-/** After this time without a request, it waits as long as before. */
+/** The normal timeout applies again this long after the last failure. */
 const CUT_OFF_MS = 60_000;
 
 export interface FreshnessOptions extends ExchangeOptions {
@@ -31,9 +31,9 @@ export type PullScope = "quorum" | "majority" | "deciding" | "keys" | "all";
 /** Whether a node has answered in the way that the caller needs. */
 type HasAnswered = (link: Link) => boolean;
 
-/** Makes this node *current*: it then has every change that was settled before it began. */
+/** The read barrier. It makes this node *current*: the node then has every change that was settled beforehand. */
 export class Freshness {
-  /** When the last `pull("keys")` began that this node counted itself. It stays valid if the node resigns. */
+  /** When the last successful `pull("keys")` as a voter began. It stays valid if the node resigns. */
   iamPulledMs = Number.NEGATIVE_INFINITY;
   private readonly options: FreshnessOptions;
   private readonly fetching = new SharedRun(() => this.fetchFromEnough());
@@ -44,7 +44,7 @@ export class Freshness {
     this.options = options;
   }
 
-  /** True if this node is current without a request: no change is settled without it. */
+  /** True if reads need no request to peers, because no change can be settled without this node. */
   get isCurrent(): boolean {
     const { members, exchange } = this.options;
     if (!members.isComplete || !members.areKnown || members.isLearner) return false;
@@ -54,7 +54,7 @@ export class Freshness {
     return !exchange.hasLeft && others.every(isLeased) && members.nodes.every(({ uuid }) => isLeased(uuid));
   }
 
-  /** A node that needs no other one for a read asks them once after its start. Only they know if its folder is old. */
+  /** A node that can read alone still asks its peers once after starting: only they can tell that its data is old. */
   private get mayBeOldCopy(): boolean {
     const { members, exchange } = this.options;
     if (this.hasWaitedForAll || members.isLearner || members.others.length >= members.leastQuorum) return false;
@@ -73,7 +73,7 @@ export class Freshness {
     return this.isCutOff ? CUT_OFF_PATIENCE_MS : PATIENCE_MS;
   }
 
-  /** Resolves with the nodes that may know more, which are none if this node is current. */
+  /** Resolves with the silent nodes that may have newer changes. An empty result means that this node is current. */
   async readBarrier(): Promise<readonly string[]> {
     return this.isCurrent ? [] : this.fetching.run();
   }
@@ -99,7 +99,7 @@ export class Freshness {
     return removedCount() === 0;
   }
 
-  /** Fetches from all nodes until enough have answered. No lease counts. Resolves as `lacking` does. */
+  /** Fetches from all nodes until enough have answered, ignoring leases. On failure, resolves with the silent ones. */
   async pull(whom: PullScope, counts: HasAnswered = () => true): Promise<readonly string[]> {
     const { members, delegation } = this.options;
     const patienceMs = whom === "quorum" || whom === "deciding" ? this.patienceMs : PATIENCE_MS;
@@ -124,7 +124,7 @@ export class Freshness {
     };
     const [begunMs, nodesCount] = [clock.nowMs(), members.nodes.length];
     if (await exchange.fetchUntil(isDone, patienceMs, this.linksFor(whom))) return [];
-    // After a suspension of this node, time is up before it reads what the others have sent.
+    // If this process was suspended, the timeout fired before it could read the answers that had arrived.
     const wasSuspended = clock.nowMs() > begunMs + patienceMs + PATIENCE_MS / 2;
     if (wasSuspended || members.nodes.length > nodesCount)
       await exchange.fetchUntil(isDone, patienceMs, this.linksFor(whom));

@@ -4,14 +4,14 @@ import type { Logger } from "../../core/log.ts";
 import type { Random } from "../../core/random.ts";
 import type { MetadataStore } from "../store/metadata-store.ts";
 
-/** While names change all the time, the token is renewed at this interval. */
+/** The token is renewed at most this often while the metadata keeps changing. */
 const RENEW_EVERY_MS = 1_000;
 
 const TOKEN_BYTES = 8;
 
 export interface GenerationTokenOptions {
   readonly metastore: MetadataStore;
-  /** Keeps the token outside of the list: `node.json`. */
+  /** Keeps the token outside the metadata database, in `node.json`. */
   readonly identity: { readonly namesToken: string | null; setNamesToken(token: string): Promise<void> };
   readonly clock: Clock;
   readonly random: Random;
@@ -19,16 +19,16 @@ export interface GenerationTokenOptions {
 }
 
 /**
- * Notices that the list of names was put back from a backup: it lacks the random token that the node
- * keeps elsewhere. Such a node knows no longer what is absent, until it was compared with others.
+ * Detects a metadata database that was restored from a backup: it lacks the random token in `node.json`. Such a node
+ * can't tell that an object is absent until it has compared its metadata with its peers.
  */
 export class GenerationToken {
   private readonly options: GenerationTokenOptions;
   private last: Promise<void> = Promise.resolve();
   private hasChanged = false;
-  /** Cancels the timer until the next renewal. Undefined if the names have not changed lately. */
+  /** Cancels the timer for the next renewal. Undefined if the metadata has not changed recently. */
   private cancel: (() => void) | undefined;
-  /** The token that is saved outside of the list. */
+  /** The token in `node.json`. */
   private saved: string | null;
 
   constructor(options: GenerationTokenOptions) {
@@ -48,7 +48,7 @@ export class GenerationToken {
     await this.renew();
   }
 
-  /** So that a backup of the running node is recognised after its stop. */
+  /** Renews the token a last time, so that any backup taken while the node ran is recognised as old. */
   async stop(): Promise<void> {
     this.options.metastore.onChange = () => undefined;
     this.cancel?.();
@@ -71,7 +71,7 @@ export class GenerationToken {
     return this.last;
   }
 
-  /** The list has the former token too until the new one is saved elsewhere. */
+  /** The database also keeps the previous token, in case the node crashes before `node.json` has the new one. */
   private async renewNow(): Promise<void> {
     const { metastore, identity, random, log } = this.options;
     const token = random.hex(TOKEN_BYTES);

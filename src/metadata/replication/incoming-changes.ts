@@ -7,20 +7,20 @@ import { SYSTEM_BUCKET } from "../object-version.ts";
 import type { MetadataStore } from "../store/metadata-store.ts";
 import { DELETED_BLOBS, PURGED_FILES, SIDECARS } from "../store/schema.ts";
 
-/** A node that needs longer to store changes does not know them meanwhile. */
+/** Received changes that take longer than this to store are tracked as unstored. */
 const APPLY_SLOW_MS = 500;
 
-/** Names of changes that are remembered while they can't be stored. */
+/** The most object keys tracked for unstored changes. Beyond that, any object may be out of date. */
 const UNSTORED_MAX_COUNT = 10_000;
 
-/** An answer with so many parts is for a node that was away, or has lost its list. */
+/** An answer with this many parts is *long*: its receiver was away, or has lost its metadata. */
 export const LONG_ANSWER_PARTS_COUNT = 5;
 
 const ASK_RETRY_MS = 1_000;
 
 export interface IncomingOptions {
   readonly metastore: Pick<MetadataStore, "apply" | "table">;
-  /** Called when another node reports that an operator deleted a blob, or purged deleted files. */
+  /** Called when another node reports that an operator deleted a blob, or purged deleted objects. */
   readonly onRemoval: () => void;
   /** Called before an answer is stored. Rejects if the member's address leads to another cluster. */
   readonly assertSameCluster?: (uuid: string) => Promise<void>;
@@ -37,14 +37,14 @@ export class IncomingChanges {
   private readonly unstored = new Map<string, ReceivedNames>();
   /** Members that have announced changes after this node last asked them. */
   private readonly withNews = new Set<string>();
-  /** All members would send the same names, so one long answer is stored at a time. */
+  /** All members would send the same rows, so only one long answer is stored at a time. */
   private long: ({ readonly uuid: string } & PromiseWithResolvers<void>) | undefined;
 
   constructor(options: IncomingOptions) {
     this.options = options;
   }
 
-  /** Whether a change of this name is not stored. Default: of any name. */
+  /** Whether a known change to this object is not stored yet. Without arguments, a change to any object. */
   mayBeNewer(bucket?: string, name?: string): boolean {
     if (this.long) return true;
     if (this.unstored.size === 0) return false;
@@ -65,7 +65,7 @@ export class IncomingChanges {
       await withTimeout(clock, ASK_RETRY_MS, this.long.promise, stillFetching).catch(() => undefined);
       const answer = this.long && (await askOthers?.());
       if (answer) return answer;
-      if (!this.long) await fetchRest(); // what has changed since, or all names again if their sender has failed
+      if (!this.long) await fetchRest(); // later changes, or everything again if the sender has failed
     }
     return null;
   }
@@ -73,7 +73,7 @@ export class IncomingChanges {
   noteAnnouncement(uuid: string): void {
     this.withNews.add(uuid);
     const stuck = this.unstored.get(uuid);
-    if (stuck) stuck.names = null; // it has further changes, of unknown names
+    if (stuck) stuck.names = null; // the member has more changes, to unknown objects
   }
 
   keepOnly(isMember: (uuid: string) => boolean): void {
@@ -91,16 +91,16 @@ export class IncomingChanges {
         if (left) left.isBroken = !isOfDisk(error);
         throw error;
       }
-      received.names = null; // it has sent only some of them
+      received.names = null; // the member has sent only some of its changes
       await received.waitsFor;
       return this.store(uuid, ask);
     }
-    // Stop waiting for the changes of members that failed: what this member lacks too, only they have.
+    // Stop waiting for the changes of failed members: whatever this member also lacks, only they have.
     for (const [other, { isBroken }] of this.unstored) if (isBroken) this.unstored.delete(other);
-    if (received.hasRemovals) this.options.onRemoval(); // the directory names them only now
+    if (received.hasRemovals) this.options.onRemoval(); // only now are the removals in the database
   }
 
-  /** Stores the rows of an announcement. If the disk fails or is slow, the caller fetches them, which notes that. */
+  /** Stores an announcement's inline rows. If the disk fails or is slow, the caller falls back to a fetch. */
   async storeCarried(part: ChangesPart): Promise<void> {
     const { metastore, clock, onRemoval } = this.options;
     const storing = metastore.apply([part]).then(() => part.versions.some(isRemoval) && onRemoval());
@@ -169,7 +169,7 @@ function isOfDisk(error: unknown): boolean {
   return hasCode(error, "STORAGE_FAILED") || hasCode(error, "NO_SPACE");
 }
 
-/** Null: too many, or unknown ones. */
+/** Entries are `BUCKET/KEY`. Null stands for any object: the keys are unknown or too many. */
 type Names = Set<string> | null;
 
 /** What an answer contains so far. */
@@ -177,10 +177,10 @@ class ReceivedNames {
   hasRemovals = false;
   /** The member failed before these changes were stored. */
   isBroken = false;
-  /** The end of the long answer for which this one was given up. */
+  /** Resolves at the end of the long answer in favour of which this one was abandoned. */
   waitsFor: Promise<void> | undefined;
   names: Names = new Set();
-  /** The names of earlier answers that were not stored. They count until this answer is complete. */
+  /** The object keys of earlier answers that were not stored. They count until this answer is complete. */
   earlier: Names = new Set();
 
   constructor(unstored: ReceivedNames | undefined) {

@@ -2,10 +2,10 @@ import type { Clock } from "../../core/async/clock.ts";
 import type { SharedRun } from "../../core/async/shared-run.ts";
 import type { Answers, ChangesRequest, Confirmation, Header, Vector } from "../../peer/replication-protocol.ts";
 
-/** A node reads its own list without asking others for this time after each answer. 0 switches leases off. */
+/** How long after a fetch a node may read its metadata without asking that peer again. 0 disables leases. */
 const LEASE_MS = 2_000;
 
-/** The giver of a lease waits longer than its holder, because monotonic clocks differ in rate. */
+/** The grantor of a lease waits longer than its holder, to allow for clock drift. */
 const LEASE_MARGIN = 1.1;
 
 /** A node that answered within this time probably will again. */
@@ -19,16 +19,16 @@ const NO_LEASE_AFTER_MS = 200;
 
 /** An answer to a fetch, whose rows this node has stored. */
 export interface Answer {
-  /** `Exchange.turn` when it was asked for. */
+  /** `Exchange.turn` when the request was sent. */
   readonly turn: number;
   readonly askedMs: number;
   readonly askedWallMs: number;
   readonly seen: Vector;
   readonly hasNames: boolean;
-  /** Like `hasNames`, but false from a learner. */
+  /** Whether the answer counts toward a quorum: the peer has complete metadata and is not a learner. */
   readonly isComplete: boolean;
   readonly hasLease: boolean;
-  /** Undefined from an older node. */
+  /** Undefined if the peer predates version 0.3. */
   readonly header: Header | undefined;
   /** See `Members.knowsSameAs`. */
   readonly knowsSame: boolean;
@@ -42,35 +42,35 @@ interface Requests {
   readonly settle: SharedRun<Confirmation>;
 }
 
-/** What this node knows about another one since its start, and the leases between the two. */
+/** What this node has learned about one peer since starting, and the leases between the two. */
 export class Link {
   readonly uuid: string;
   readonly fetch: Requests["fetch"];
   readonly announce: Requests["announce"];
   readonly settle: Requests["settle"];
-  /** For the next fetch. */
+  /** Makes the next fetch ask the peer to run a read barrier first. */
   wantsCurrent: ChangesRequest["wantsCurrent"];
-  /** `Answer.turn` of the last answer for which it became current. */
+  /** The turn of the last answer that the peer gave after a read barrier. */
   currentTurn = 0;
-  /** The changes that it showed last. */
+  /** As the peer last reported it. */
   versionVector: Vector = {};
   isComplete = false;
   answer: Answer | undefined;
-  /** It did not confirm an announcement in time. It gets no lease until it does, and changes don't wait for it. */
+  /** The peer missed an announcement. Until it confirms one, it gets no lease and writes don't wait for it. */
   isLate = false;
   /** Why the last request failed. */
   failure: string | undefined;
-  /** When it last answered any request. */
+  /** When the peer last answered any request. */
   answeredMs = Number.NEGATIVE_INFINITY;
-  /** When this node sent it the oldest request that no answer has followed. */
+  /** When the oldest request since the peer's last answer was sent. */
   askedMs: number | undefined;
-  /** Which nodes answer it, as it said last. */
+  /** Which nodes the peer reaches, as it last reported. */
   answers: Answers = {};
-  /** The start of that node from which the last message came. */
+  /** The incarnation in the peer's last message. */
   incarnation: string | undefined;
   private readonly clock: Clock;
   private givenMs = Number.NEGATIVE_INFINITY;
-  /** Counts like `givenMs`: that node may have a lease from an earlier start of this one, or not know this one yet. */
+  /** The start of an assumed lease: the peer may hold one from an earlier incarnation, or not know this node yet. */
   private assumedMs: number;
 
   constructor(uuid: string, clock: Clock, { fetch, announce, settle }: Requests) {
@@ -110,17 +110,17 @@ export class Link {
     this.assumedMs = Number.NEGATIVE_INFINITY;
   }
 
-  /** Called when that node fetches with an incomplete list. Only a lease from before this node started is still assumed. */
+  /** Called when the peer fetches with incomplete metadata: it can only hold a lease from before `startedMs`. */
   noteNewcomer(startedMs: number): void {
     this.assumedMs = Math.min(this.assumedMs, startedMs);
   }
 
-  /** Until then, that node may read its list without asking this one. */
+  /** Until this time, the peer may serve reads without asking this node. */
   get givenUntilMs(): number {
     return Math.max(this.givenMs, this.assumedMs) + LEASE_MS * LEASE_MARGIN;
   }
 
-  /** Whether this node has a lease from that one. The wall clock also counts the time in which the machine slept. */
+  /** Whether this node holds a lease from the peer. The wall clock covers time in which the machine was suspended. */
   get isLeased(): boolean {
     const { answer, clock } = this;
     if (!answer?.hasLease || !answer.isComplete || !answer.knowsSame) return false;

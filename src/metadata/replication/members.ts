@@ -8,7 +8,7 @@ import type { ClockView } from "../store/cluster-clock.ts";
 import type { MetadataStore } from "../store/metadata-store.ts";
 import { isLearnerIn, type Seats, VOTERS_MAX_COUNT } from "./voters.ts";
 
-/** An answer waits so long for the disk. After that, it says that the header is not saved. */
+/** How long an answer waits for the disk before it reports its header as unsaved. */
 const SAVE_WAIT_MS = 500;
 
 const LIFE_BYTES = 6;
@@ -30,9 +30,9 @@ export interface MembersOptions {
 interface Saved {
   /** The nodes that may have confirmed changes. Only a full round takes a removed one off this list. */
   readonly members: readonly string[];
-  /** The members that were not seen with version 0.3 yet. */
+  /** The members that have not yet been seen running version 0.3 or later. */
   readonly older: readonly string[];
-  /** Each acknowledged change is on so many members. */
+  /** Every acknowledged change is on at least this many members. */
   readonly leastQuorum: number;
   /** The quorum of this node that all members have stored. */
   readonly toldQuorum: number;
@@ -44,7 +44,7 @@ interface Saved {
   readonly isJoining?: boolean;
 }
 
-/** How a full round began. */
+/** A snapshot of the membership at the start of a full round. */
 export interface RoundStart {
   readonly removed: readonly string[];
   readonly quorum: number;
@@ -62,7 +62,7 @@ export class Members {
   private onDisk: Saved;
   private cached: Derived | undefined;
   private unsavedSinceMs = 0;
-  /** The least quorum in any header since the full round began. */
+  /** The smallest quorum in any header received since the full round began. */
   private heardQuorum = Number.POSITIVE_INFINITY;
 
   constructor(options: MembersOptions) {
@@ -72,7 +72,7 @@ export class Members {
     this.onDisk = this.state;
   }
 
-  /** A list that is complete by now was written by an older version, whose members were all known nodes. */
+  /** A complete database without saved membership predates version 0.3, in which every known node was a member. */
   private firstState(): Saved {
     const { writeQuorum, leastReplicas, self } = this.options.view();
     const fresh = { leastQuorum: writeQuorum, toldQuorum: writeQuorum, ballot: { number: 0, life: "" } };
@@ -81,12 +81,12 @@ export class Members {
     return { ...fresh, members: [self, ...older], older, leastQuorum: leastReplicas };
   }
 
-  /** False while the list of this node may lack what it has confirmed: it is new, was lost, or was put back. */
+  /** False while this node may lack changes that it has confirmed: its database is new, was lost, or was restored. */
   get isComplete(): boolean {
     return this.options.metastore.isComplete && !this.state.isJoining;
   }
 
-  /** The other nodes that have names. Go nodes have none. */
+  /** The peers that hold metadata, which Go nodes do not. */
   get everyone(): readonly ViewNode[] {
     return this.derived.everyone;
   }
@@ -101,14 +101,14 @@ export class Members {
     return this.derived.clockView;
   }
 
-  /** Each request asks several times. */
+  /** Cached, because each request reads it several times. */
   private get derived(): Derived {
     const [view, { state }] = [this.options.view(), this];
     if (this.cached?.view !== view || this.cached.state !== state) this.cached = derive(view, state);
     return this.cached;
   }
 
-  /** Changes when this node resigns, or applies again. What it has counted before is void then. */
+  /** Increases when this node resigns or applies to vote, which invalidates any quorum that it was counting. */
   get seat(): number {
     return this.state.seats?.[this.options.view().self] ?? 0;
   }
@@ -125,12 +125,12 @@ export class Members {
     return this.state.members.includes(uuid);
   }
 
-  /** Whether a voter must count for this node. An incomplete one does not know the members that have just resigned. */
+  /** Whether a voter must count quorums for this node. An incomplete node may not know who has just resigned. */
   get delegates(): boolean {
     return this.isLearner || (this.derived.learners.length > 0 && !this.isComplete);
   }
 
-  /** Also those that gossip has not reported yet. */
+  /** Includes learners that gossip has not reported yet. */
   get learners(): string[] {
     return this.derived.learners.filter((uuid) => !this.options.isRemoved(uuid));
   }
@@ -170,7 +170,7 @@ export class Members {
     return this.count > this.others.length ? [this.options.view().self, ...this.others] : this.others;
   }
 
-  /** Whether this node is a member, and no candidate. */
+  /** Whether this node is a member rather than a candidate. */
   get isListed(): boolean {
     return this.state.members.includes(this.options.view().self);
   }
@@ -215,7 +215,7 @@ export class Members {
     return this.options.view().writeQuorum;
   }
 
-  /** The nodes that must have a change. */
+  /** How many nodes must store a change. */
   get quorum(): number {
     return this.needsMajority ? Math.max(this.writeQuorum, this.majority) : this.writeQuorum;
   }
@@ -261,9 +261,9 @@ export class Members {
     };
   }
 
-  /** Takes what a message says. `saved` tells when that is on disk. */
+  /** Merges a peer's header into the membership state. Await `saved` for durability. */
   note(from: string, header: Header | undefined): void {
-    // A learner that went back to an older version takes itself for a voter.
+    // A learner that was downgraded to a version without learners considers itself a voter.
     this.noteSeats(header?.seats ?? (this.learns(from) ? { [from]: (this.state.seats?.[from] ?? 0) + 1 } : {}));
     const { members, older, leastQuorum, ballot, seats, keepMs } = this.state;
     if (!header) {
@@ -289,7 +289,7 @@ export class Members {
       older: stillOlder,
       leastQuorum: Math.min(leastQuorum, quorum, this.isComplete ? leastQuorum : header.leastQuorum),
       ballot: compareBallots(header.ballot, ballot) > 0 ? header.ballot : ballot,
-      // A learner counts nothing, so it need not wait for a full round.
+      // A learner counts no quorums, so it need not wait for a full round.
       ...(this.isLearner && {
         members: all.filter(isThere),
         leastQuorum: header.leastQuorum,
@@ -305,7 +305,7 @@ export class Members {
     return counted.filter((uuid) => !this.lists(uuid));
   }
 
-  /** Whether the sender knows this node, and no node that this one has never heard of. */
+  /** Whether the sender knows this node, and this node knows every node that the sender lists. */
   knowsSameAs({ roles }: Header): boolean {
     const view = this.options.view();
     return (
@@ -314,7 +314,7 @@ export class Members {
     );
   }
 
-  /** Resolves when what was noted is on disk, or if the disk fails or is slow. */
+  /** Resolves when the membership state is on disk, or if the disk fails or is slow. */
   async saved(): Promise<void> {
     if (this.state === this.onDisk) return;
     const { clock } = this.options;
@@ -323,14 +323,14 @@ export class Members {
     if (waitMs > 0) await withTimeout(clock, waitMs, saving, () => new Error("late")).catch(() => undefined);
   }
 
-  /** Must resolve before a change is stored. A later start may have a higher quorum, and must know of this one. */
+  /** Must resolve before a change is stored: after a restart with a higher quorum, reads must allow for this one. */
   async saveOwnQuorum(): Promise<void> {
     if (this.onDisk.leastQuorum <= this.quorum) return;
     this.change({ leastQuorum: this.leastQuorum });
     await this.saving.run();
   }
 
-  /** Returns a ballot of this start that is greater than all that it has heard of, when that is on disk. */
+  /** Resolves with a ballot of this incarnation that exceeds all other known ballots, once it is on disk. */
   async takeBallot(): Promise<Ballot> {
     const { incarnation: life } = this;
     if (this.ballot.life !== life) this.change({ ballot: { number: this.ballot.number + 1, life } });
@@ -355,7 +355,7 @@ export class Members {
     return { removed: this.removed, quorum: this.quorum, isListed: this.isListed, seats: this.state.seats ?? {} };
   }
 
-  /** All nodes have answered since the round began. Only here does a node become less careful. */
+  /** Call once all nodes have answered. Only then is it safe to drop removed members and apply a new quorum. */
   async endRound({ removed, quorum, isListed, seats }: RoundStart): Promise<void> {
     const isGone = (uuid: string) => removed.includes(uuid) && seats[uuid] === this.state.seats?.[uuid];
     const members = union(this.others, [this.options.view().self]).filter((uuid) => !isGone(uuid));

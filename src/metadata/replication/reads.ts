@@ -13,21 +13,21 @@ export interface ReadsOptions extends FreshnessOptions {
   readonly staleReads: () => StaleReads;
 }
 
-/** Reads the list of this node. */
+/** Reads the local metadata database. */
 export type Query<T> = () => T | Promise<T>;
 
 export interface ReadOptions<T> {
-  /** The result rests on the rows of these names, so they are settled before it counts. */
+  /** The object keys that the result depends on. Their rows are settled before it is returned. */
   readonly names?: KeyScope;
   /** What is read, for the message of DONT_KNOW: "the file". */
   readonly what?: string;
-  /** Lets another node answer while the list of this one is not ready. */
+  /** Lets a peer answer while the local metadata is incomplete or behind. */
   readonly elsewhere?: { readonly question: Question; readonly resultOf: (answer: Listing) => T } | undefined;
-  /** If CASK_STALE_READS allows it for this API, an uncertain result other than null counts, after `mark`. */
+  /** Accepts a possibly stale, non-null result if CASK_STALE_READS allows that for the API. `mark` labels it. */
   readonly stale?: { readonly api: Api; readonly mark?: (result: NonNullable<T>) => T } | undefined;
 }
 
-/** `Replicator.read`. */
+/** Strongly consistent reads: pass the read barrier, run the query, then settle the rows that it depends on. */
 export class Reads {
   /** Answers that may have been out of date, and when the last one was given. */
   readonly stale = { count: 0, lastMs: Number.NEGATIVE_INFINITY };
@@ -37,7 +37,7 @@ export class Reads {
     this.options = options;
   }
 
-  /** False while the list is incomplete, or this node knows of changes that it has not stored. */
+  /** False while the local metadata is incomplete, or this node knows of changes that it has not stored. */
   get isReady(): boolean {
     return this.options.members.isComplete && !this.options.exchange.incoming.mayBeNewer();
   }
@@ -47,7 +47,7 @@ export class Reads {
     const { elsewhere, what, names } = options;
     const wasReady = this.isReady;
     let silent = !wasReady && elsewhere ? undefined : freshness.isCurrent ? [] : await freshness.readBarrier();
-    // It may have just learned that it lacks many changes, or can't store them.
+    // The read barrier may just have revealed that this node is far behind, or can't store changes.
     if (elsewhere && silent?.length !== 0 && (!wasReady || !this.isReady)) {
       const answer = await this.askOrWait(elsewhere.question);
       if (answer) return elsewhere.resultOf(answer);
@@ -67,14 +67,14 @@ export class Reads {
     return problem === null ? result : this.uncertain(result, options, problem);
   }
 
-  /** Right after its start, a node knows no live ones that could answer for it. */
+  /** Falls back to waiting for the catch-up, because a node that has just started knows no live peer to ask. */
   private async askOrWait(question: Question): Promise<Listing | null> {
     const { elsewhere, exchange, freshness } = this.options;
     const ask = () => elsewhere.ask(question);
     return (await ask()) ?? exchange.incoming.afterLongAnswers(() => freshness.pull("all"), ask);
   }
 
-  /** Otherwise a later read through another node could show what was there before. Returns why that fails, or null. */
+  /** Settles the rows that were read, so that no later read returns older ones. Returns why that failed, or null. */
   private async settle(names: KeyScope | undefined): Promise<string | null> {
     const { settled, settling, members, staleReads } = this.options;
     if (!members.isComplete && staleReads() === "never") return "this node has not compared its names with all others";

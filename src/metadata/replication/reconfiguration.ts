@@ -86,14 +86,14 @@ export class Reconfiguration {
     return nowMs >= this.ready.sinceMs + HANDOVER_PATIENCE_MS;
   }
 
-  /** Never a draining node, whatever the quorum is: it may be switched off with all that it has confirmed. */
+  /** The nodes that should vote. A draining node never should: it may be switched off with all it has confirmed. */
   private get wanted(): string[] {
     const { members, view } = this.options;
     const staying = this.applicants.filter(({ uuid }) => !view().node(uuid)?.draining);
     return members.allowsLearners ? pickVoters(staying, members.writeQuorum) : staying.map(({ uuid }) => uuid);
   }
 
-  /** Voters stay voters, also while they are down. */
+  /** Ranks present voters first, so that they keep their vote even while they are down. */
   private get applicants(): Applicant[] {
     const { members, view } = this.options;
     return [view().ownNode, ...members.everyone].map(({ uuid, zone, live }) => {

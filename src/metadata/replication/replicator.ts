@@ -38,16 +38,16 @@ export interface Preparation {
   /**
    * - `current`: this node has every acknowledged change. Otherwise the change is refused with DONT_KNOW.
    * - `order`: the same, except with a low quorum. There the change goes on, and clocks order it.
-   * - `nothing`: no earlier change can matter, as for a new name.
+   * - `nothing`: no earlier change can matter, as for a unique object key.
    *
    * With CASK_STALE_READS=never, these three mean `current`. `decider` is for a change with a condition.
    */
   readonly needs: "current" | "order" | "nothing" | "decider";
-  /** Replicas are stored between `begin` and `admit`, which may take long. */
+  /** The caller replicates object data between `begin` and `admit`, which may take long. */
   readonly hasBytes?: boolean;
 }
 
-/** A change for which other nodes are being asked. */
+/** A write whose read barrier has been started. */
 export interface Begun extends Preparation {
   readonly begunMs: number;
   readonly silent: Promise<readonly string[]>;
@@ -67,12 +67,12 @@ export interface Write extends Pick<Preparation, "needs"> {
 }
 
 /**
- * For an answer that rests on a row, such as "it exists already". The request that stored the row may have
- * failed, so the row may be on too few nodes.
+ * Settles existing rows before a response that depends on them, such as "it exists already". The request that stored
+ * them may have failed, leaving them on too few nodes.
  */
 export const NO_CHANGE: Write = { needs: "nothing" };
 
-/** The three verbs by which requests use the list of names, and `pull`. They decide which nodes are asked. */
+/** The entry point to replicated metadata. `read`, `write`, `decide` and `pull` choose which nodes to ask. */
 export class Replicator {
   /** CASK_STALE_READS, which may change. */
   staleReads: StaleReads;
@@ -124,7 +124,7 @@ export class Replicator {
     this.elsewhere = elsewhere;
   }
 
-  /** Runs a query on a list that has every acknowledged change. Rejects with DONT_KNOW. */
+  /** Runs a query once the local metadata has every acknowledged change. Rejects with DONT_KNOW. */
   read<T>(query: Query<T>, options: ReadOptions<T> = {}): Promise<T> {
     this.rounds.noteUse();
     return this.reads.read(query, options);
@@ -137,7 +137,7 @@ export class Replicator {
   async write({ store, quorum, needs }: Write): Promise<number> {
     const { members, exchange } = this;
     const { metastore } = this.options;
-    // Nodes read settings, keys and the build cache without asking others, so learners must be told.
+    // Nodes read settings, access keys and the build cache without a read barrier, so learners must be told.
     const { recordChanges } = metastore;
     const isForAll = () => (store ? recordChanges !== metastore.recordChanges : quorum !== undefined);
     if (quorum === 1) {
@@ -155,18 +155,18 @@ export class Replicator {
     return Math.max(copies, await this.settling.spread(exchange.everyone));
   }
 
-  /** Like `write`, but only if the name shows what is expected. Rejects with PRECONDITION_FAILED otherwise. */
+  /** A conditional `write`. Rejects with PRECONDITION_FAILED unless the current version is the expected one. */
   async decide(change: Omit<ConditionalChange, "from">): Promise<number> {
     await this.admit(await this.begin({ needs: "decider" }));
     return this.propose(change);
   }
 
-  /** The first step of `write` and `decide`. An upload takes the steps itself, and stores its bytes after this one. */
+  /** The first step of `write` and `decide`. An upload calls the steps itself, and stores its data after this one. */
   async begin({ needs, hasBytes = false }: Preparation): Promise<Begun> {
     const { exchange, rounds, freshness } = this;
     const { metastore, clock } = this.options;
     rounds.noteUse();
-    // A change needs the settings of its bucket, and the time.
+    // A write needs its bucket's settings and the cluster time, which a node that has just started may lack.
     this.started ??= freshness.readBarrier();
     await this.started;
     await exchange.incoming.afterLongAnswers(() => freshness.pull("all"));
@@ -178,7 +178,7 @@ export class Replicator {
     return { needs, hasBytes, begunMs: clock.nowMs(), silent };
   }
 
-  /** The second step. Rejects unless the change may be stored now. */
+  /** The step after `begin`. Rejects unless the change may be stored now. */
   async admit(begun: Begun, quorum?: "majority"): Promise<Known> {
     const { members, settling, exchange, freshness } = this;
     const { needs, hasBytes, begunMs } = begun;
@@ -188,7 +188,7 @@ export class Replicator {
       silent = await this.ask(needs);
     }
     if (needs === "decider") return { silent };
-    // An upload has just reached as many nodes with its bytes.
+    // An upload needs no fresh probe: replicating its data has just reached enough nodes.
     await settling.assertReachable(quorum ?? "quorum", !hasBytes && members.leastQuorum >= members.count);
     this.assertOrdered({ silent }, begun);
     await members.saveOwnQuorum();
@@ -200,7 +200,7 @@ export class Replicator {
     return this.settling.settle(quorum ?? "quorum");
   }
 
-  /** The last step of `decide`. The upload of the change must be stored on this node. */
+  /** The last step of `decide`. The pending version must already be stored on this node. */
   propose(change: Omit<ConditionalChange, "from">): Promise<number> {
     return this.decider.make(change);
   }
@@ -219,16 +219,16 @@ export class Replicator {
   }
 
   /**
-   * For workers and access keys: fetches changes from other nodes. Resolves with an empty list if enough of them
-   * answered, and otherwise with those that did not. Unlike the verbs, it does not make the node renew leases.
+   * Fetches changes from peers, for workers and access keys. Resolves with an empty array if enough answered, and
+   * otherwise with the silent ones. Unlike `read` and `write`, it does not make the node renew its leases.
    */
   pull(whom: Exclude<PullScope, "deciding">): Promise<readonly string[]> {
     return whom === "quorum" ? this.freshness.readBarrier() : this.freshness.pull(whom);
   }
 
   /**
-   * Lets a node store the changes of this one, and then fetches its changes. If it was removed or has lost its list,
-   * any node may have these, so all are heard. Resolves with the nodes that did not answer.
+   * Pushes this node's changes to a peer, then pulls the peer's. If the peer was removed or has lost its metadata, any
+   * node may have its changes, so all are asked. Resolves with the nodes that did not answer.
    */
   async exchangeWith(uuid: string): Promise<readonly string[]> {
     if (uuid === this.self) return this.isComplete ? [] : this.pull("all");
@@ -244,7 +244,7 @@ export class Replicator {
     return link.answer?.hasNames ? [] : this.pull("all");
   }
 
-  /** Lets further nodes outvote a wrong clock, if there are any that may respond. */
+  /** On clock skew, asks more nodes for their time, so that they can outvote the wrong clock. */
   async compareClocks(): Promise<void> {
     const { exchange, freshness } = this;
     const isAsked = (link: Link) => link.isSilent || (link.answer !== undefined && link.hasAnsweredLately);
@@ -252,7 +252,7 @@ export class Replicator {
     if (!isDone()) await exchange.fetchUntil(isDone, freshness.patienceMs);
   }
 
-  /** Whether the quorum responds. Workers end no file otherwise: a row that can't be settled makes its folder unreadable. */
+  /** Whether a quorum responds. Workers delete nothing otherwise: an unsettled row blocks listings of its prefix. */
   canSettle(): Promise<boolean> {
     return this.settling.assertReachable("quorum").then(
       () => true,
@@ -260,12 +260,12 @@ export class Replicator {
     );
   }
 
-  /** Finishes what a decider that failed has left. Until then, no delete marker ends. */
+  /** Finishes the proposal of a failed decider. No delete marker is removed while one is open. */
   finishDecisions(): Promise<void> {
     return this.decider.finishProposal();
   }
 
-  // The rest is what this node knows about its list. None of it waits for a quorum.
+  // The remaining members report local knowledge. None waits for a quorum.
 
   /** The UUID of this node. */
   get self(): string {
@@ -277,22 +277,22 @@ export class Replicator {
     return this.members.needsMajority;
   }
 
-  /** A learner has all names, but gets them only when it asks a voter. */
+  /** A learner holds a full copy of the metadata, but gets changes only by pulling them from a voter. */
   get isLearner(): boolean {
     return this.members.isLearner;
   }
 
-  /** Whether no other node has names. */
+  /** Whether no other node holds metadata. */
   get isAlone(): boolean {
     return this.members.isComplete && this.members.everyone.length === 0 && this.members.others.length === 0;
   }
 
-  /** False while the list is new, was lost, or was put back. */
+  /** False until a new, lost or restored metadata database has caught up. */
   get isComplete(): boolean {
     return this.members.isComplete;
   }
 
-  /** False also while this node knows of changes that it has not stored. */
+  /** Whether the metadata is complete, and this node has stored every change that it knows of. */
   get isReady(): boolean {
     return this.reads.isReady;
   }
@@ -307,7 +307,7 @@ export class Replicator {
     );
   }
 
-  /** See `Members`. */
+  /** The longest CASK_FILES_KEEP that a peer has reported. */
   get othersKeepMs(): number {
     return this.members.othersKeepMs;
   }
@@ -317,7 +317,7 @@ export class Replicator {
     return this.members.areMostLive;
   }
 
-  /** Whether this node knows of a change of this name that it has not stored. Default: of any name. */
+  /** Whether a known change to this object is not stored yet. Without arguments, a change to any object. */
   mayBeNewer(bucket?: string, name?: string): boolean {
     return this.exchange.incoming.mayBeNewer(bucket, name);
   }
@@ -345,13 +345,13 @@ export class Replicator {
     return this.elsewhere.ask(question);
   }
 
-  /** Whether a node is fetching many names, or did not store the last changes in time. */
+  /** Whether a node is catching up, or did not store the last changes in time. */
   readonly isLate = (node: ViewNode): boolean =>
     (!this.isLearner && !this.members.learns(node.uuid) && this.exchange.link(node.uuid).isLate) || this.isSilent(node);
 
   readonly isSilent = ({ uuid }: ViewNode): boolean => !this.members.learns(uuid) && this.exchange.link(uuid).isSilent;
 
-  /** See `Rounds`. */
+  /** Returns the changes that all nodes are known to have. */
   stable(): Vector {
     return this.rounds.stable();
   }
@@ -362,8 +362,8 @@ export class Replicator {
   }
 
   /**
-   * Returns how many changed files of a bucket each other node lacks. After a start of this node that is all of
-   * them, until the other one responds.
+   * Returns how many of a bucket's changed objects each peer lacks. A peer that has not responded since this node
+   * started counts as lacking all of them.
    */
   missingChanges(bucket: string): Promise<ReadonlyArray<{ readonly baseUrl: string; readonly count: number }>> {
     const { table } = this.options.metastore;
@@ -379,7 +379,6 @@ export class Replicator {
     return { voters, quorum, leastQuorum, isChanging: this.rounds.reconfiguration.isChanging };
   }
 
-  /** For operators. */
   status() {
     const { members, freshness, reads } = this;
     const { metastore, view, clock } = this.options;

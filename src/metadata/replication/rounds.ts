@@ -13,25 +13,25 @@ export const ROUND_EVERY_MS = 600;
 /** A node makes rounds for this time after its start and after each request of a client. */
 const BUSY_MS = 10_000;
 
-/** An idle node fetches from one other node at this interval, so that names reach all disks without any client. */
+/** An idle node fetches from one peer at this interval, so that metadata converges without client traffic. */
 const IDLE_FETCH_EVERY_MS = 60_000;
 
 /** A learner fetches from one voter at this interval, because uploads are not announced to it. */
 const LEARNER_FETCH_EVERY_MS = 2_500;
 
-/** While the time of the cluster is unknown, or the list is behind, an idle node asks all others at this interval. */
+/** While the cluster time is unknown or its metadata is behind, an idle node asks all peers at this interval. */
 const RETRY_EVERY_MS = 5_000;
 
 /**
- * The full rounds after which the list of a member is complete. With fewer, a row could move from a node that was
- * not asked yet to one that was.
+ * A member's metadata is complete after this many full rounds. With fewer, it could miss a row that moves from a node
+ * not yet asked to one already asked.
  */
 const COMPLETING_ROUNDS_COUNT = 3;
 
-/** Series are retired when the version vector has so many more entries than there are nodes. */
+/** Series are retired when the version vector has this many more entries than there are nodes. */
 const SPARE_SERIES_COUNT = 20;
 
-/** While names change, a node makes a change of its own at this interval. It reveals an older copy of its folder. */
+/** While metadata changes, a node adds a change of its own this often, so that peers can detect a restored copy. */
 const TRACE_EVERY_MS = 60_000;
 
 export interface RoundsOptions extends ReconfigurationOptions {
@@ -51,7 +51,7 @@ export class Rounds {
   private askedMs = Number.NEGATIVE_INFINITY;
   private idleCount = 0;
   private liveNodes = "";
-  /** It lasts until all nodes have answered. */
+  /** The round in progress, which lasts until all nodes have answered. */
   private round: (RoundStart & { readonly turn: number }) | undefined;
   private completingCount = 0;
   private retiredCount = 0;

@@ -6,7 +6,7 @@ import type { Members } from "./members.ts";
 /** Above this number, unsettled changes are settled first instead of searched. After a start, all may count as unsettled. */
 const SEARCHED_MAX_COUNT = 1_000;
 
-/** The changes that no current node can lack. To forget them is safe: they are then settled again. */
+/** Tracks the settled changes, which every current node has. Forgetting them is safe: they are settled again. */
 export class Settled {
   private readonly metastore: MetadataStore;
   private readonly members: Members;
@@ -30,19 +30,19 @@ export class Settled {
     return 2 * this.members.writeQuorum > this.members.count + 1;
   }
 
-  /** Older nodes don't say what is settled, so rows count as settled until the last of them is upgraded. */
+  /** All rows count as settled on a lone node, and beside members before version 0.3, which don't report it. */
   private get isAssumed(): boolean {
     const { members } = this;
     return members.older.length > 0 || (members.isComplete && members.others.length === 0 && !members.isLearner);
   }
 
-  /** For a message that has `seen`. */
+  /** Returns the settled changes, abbreviated for a message that also carries the given version vector. */
   below(seen: Vector): Vector {
     if (this.isAssumed) this.vector = joinVectors(this.vector, seen);
     return below(seen, this.vector);
   }
 
-  /** Resolves when the next start will know it too, if that matters. */
+  /** Records changes as settled, and persists that if `mustBeKnown`. */
   async add(vector: Vector): Promise<void> {
     this.vector = joinVectors(this.vector, vector);
     if (this.vector === this.onDisk || !this.mustBeKnown || this.members.others.length === 0) return;
@@ -58,7 +58,7 @@ export class Settled {
     if (entries.length < Object.keys(this.vector).length) this.vector = Object.fromEntries(entries);
   }
 
-  /** Whether `has` may block the node for long. Default: for any names. See `Settling.shortenSearch`. */
+  /** Whether `has` may block the event loop for long, by default for any scope. See `Settling.shortenSearch`. */
   needsLongSearch(names?: KeyScope): boolean {
     return !this.hasAll && this.metastore.table.countSearched(this.vector, names) > SEARCHED_MAX_COUNT;
   }
@@ -68,7 +68,7 @@ export class Settled {
     return (revision !== undefined && revision === this.allAt) || this.isAssumed;
   }
 
-  /** Whether all rows are settled on which an answer about these names rests. */
+  /** Whether all rows that a read of these object keys depends on are settled. */
   has(names: KeyScope): boolean {
     const { revision, table } = this.metastore;
     if (this.hasAll) return true;

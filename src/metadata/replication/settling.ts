@@ -5,10 +5,10 @@ import type { Header } from "../../peer/replication-protocol.ts";
 import { type FreshnessOptions, PATIENCE_MS } from "./freshness.ts";
 import type { Link } from "./link.ts";
 
-/** A change is acknowledged when it is settled, and the other nodes had this time. */
+/** How long a write waits for the nodes beyond its quorum before it is acknowledged. */
 const OTHERS_WAIT_MS = 1_000;
 
-/** During that time, a node may begin to fetch many names. Then the change stops waiting for it. */
+/** How often a waiting write checks whether a peer has begun a long catch-up, and need not be waited for. */
 const LATE_CHECK_EVERY_MS = 50;
 
 export interface SettlingOptions extends FreshnessOptions {
@@ -48,8 +48,8 @@ export class Settling {
   }
 
   /**
-   * Rejects with TOO_FEW_COPIES unless a change can probably be settled. It is then not stored: a row that can't
-   * be settled would make its name unreadable. `isFresh`: only answers to a new request count.
+   * Rejects with TOO_FEW_COPIES unless a change can probably be settled. Call it before storing: a row that can't be
+   * settled makes its object unreadable. With `isFresh`, only answers to a new request count.
    */
   async assertReachable(copies: Copies, isFresh = false): Promise<void> {
     const { exchange, members, clock } = this.options;
@@ -115,7 +115,7 @@ export class Settling {
       const restMs = () => (confirmed.has(link) ? 0 : Math.min(endMs, link.givenUntilMs) - clock.nowMs());
       if (restMs() <= 0 || (await until(() => confirmed.has(link), restMs()))) continue;
       link.isLate = true;
-      while (restMs() > 0) await clock.sleep(restMs()); // also if its request has failed: it may still run
+      while (restMs() > 0) await clock.sleep(restMs()); // even if the request failed: the peer may still serve reads
     }
     if (hasResigned()) return null;
     const storing = settled.add(seen);
@@ -161,7 +161,7 @@ export class Settling {
     const own = Number(members.isComplete && !members.isLearner);
     const voting = links.filter((link) => !members.learns(link.uuid));
     const complete = voting.filter((link) => link.isComplete);
-    // With any other quorum than a bare majority, a node that was added beside a dead one must restore uploads.
+    // Unless the quorum is a bare majority, incomplete nodes count: adding one beside a dead node must restore writes.
     const isLenient = 2 * members.quorum !== members.count + 1 || links.length === exchange.all.length;
     const count = isLenient && !isStrict() ? voting.length + 1 : complete.length + own;
     if (count < (copies === "read" ? Math.min(this.needed, members.count) : this.needed)) return false;

@@ -36,7 +36,7 @@ export function pickResigning(members: readonly Applicant[], wanted: readonly st
   return surplus.slice(-Math.ceil(surplus.length * RESIGNING_SHARE));
 }
 
-/** The best node of each zone, then the second best of each, and so on. Without several zones, each node is one. */
+/** The best node of each zone, then the second best, and so on. With a single zone, each node is its own zone. */
 function layersOf(nodes: readonly Applicant[]): string[][] {
   const hasZones = new Set(nodes.map(({ zone }) => zone)).size > 1;
   const counts = new Map<string, number>();

@@ -4,7 +4,7 @@ import { Stage } from "../../support/sim/protocol/stage.ts";
 
 const open = () => Stage.open({ nodes: 3, quorum: 2 });
 
-test("a condition is not sent to a decider that has just stopped answering", async () => {
+test("a conditional write is not sent to a decider that has just stopped answering", async () => {
   const { node, putIf, wait } = await open();
   await putIf(2, "a", ["absent", "v1"]);
   node(1).process.freeze(10_000);
@@ -24,7 +24,7 @@ test.each<[string, (stage: Stage) => void]>([
   ["is frozen", ({ node }) => node(1).process.freeze(10_000)],
   ["is cut off", ({ only }) => only("23")],
   ["can ask, but not be asked", ({ links }) => links((_from, to) => (to === "1" ? "lost" : undefined))],
-])("when the decider %s, conditions succeed again within 2.7 s, whenever that begins", async (_name, fail) => {
+])("when the decider %s, conditional writes succeed again within 2.7 s, whenever that begins", async (_name, fail) => {
   const pausesMs: number[] = [];
   for (let phaseMs = 0; phaseMs < 600; phaseMs += 50) {
     const stage = await open();
@@ -38,7 +38,7 @@ test.each<[string, (stage: Stage) => void]>([
   expect(Math.max(...pausesMs)).toBeLessThan(2_700);
 });
 
-test("a node that should not decide, and meets a greater ballot, forwards its conditions", async () => {
+test("a node that should not decide, and meets a greater ballot, forwards its conditional writes", async () => {
   const { world, node, links, wait } = await open();
   const forwarded: string[] = [];
   links((from, to, method, isAnswer) => void (method === "decide" && !isAnswer && forwarded.push(from + to)));

@@ -27,7 +27,7 @@ async function start(identity: { namesToken: string | null }, image?: Uint8Array
   return { table, metastore, token };
 }
 
-it("recognises a list that was put back, and trusts one that was not", async () => {
+it("recognises a database that was restored, and trusts one that was not", async () => {
   const identity = { namesToken: null };
   const first = await start(identity);
   await first.metastore.write("markComplete");
@@ -41,7 +41,7 @@ it("recognises a list that was put back, and trusts one that was not", async () 
   expect((await start({ ...identity }, backup)).table.isComplete()).toBe(false);
 });
 
-it("trusts the list of a node that has no token yet, because an older version of cask ran it", async () => {
+it("trusts the database of a node that has no token yet, because an older version of cask ran it", async () => {
   const { metastore, table } = await start({ namesToken: null });
   await metastore.write("markComplete");
   expect((await start({ namesToken: null }, table.serialize())).table.isComplete()).toBe(true);
@@ -58,7 +58,7 @@ it("recognises a backup that was made before the latest change", async () => {
   expect((await start({ ...identity }, backup)).table.isComplete()).toBe(false);
 });
 
-it("renews the token at once after a change, then every second while names change, and at the stop", async () => {
+it("renews the token at once after a change, then every second while metadata changes, and at the stop", async () => {
   const [clock, log, write, setNamesToken] = [new ManualClock(), spyLog(), jest.fn(), jest.fn()];
   const metastore = { write, onChange: (): void => undefined };
   let count = 0;
@@ -82,7 +82,7 @@ it("renews the token at once after a change, then every second while names chang
   expect([clock.pendingTimers, log.debug.mock.calls.length]).toEqual([0, 1]);
 });
 
-it("saves a token only when the list has it, and ignores changes after the stop", async () => {
+it("saves a token only when the database has it, and ignores changes after the stop", async () => {
   const [steps, clock, log] = [new Steps(), new ManualClock(), spyLog()];
   const metastore = {
     write: (name: string) => steps.take(name, []),

@@ -32,7 +32,7 @@ async function setUp() {
 test.each([
   ["from one member", "", { b: FILES_COUNT, c: 1_000 }, []],
   ["from the next member if the first one fails", "b", { b: FILES_COUNT, c: 1_000 + FILES_COUNT }, ["b"]],
-])("fetches many names %s", async (_name, failing, expected, silent) => {
+])("fetches many rows %s", async (_name, failing, expected, silent) => {
   const { network, metastore, replicator } = await setUp();
   const sent: Record<string, number> = {};
   network.send = async function* (parts, uuid) {
@@ -49,7 +49,7 @@ test.each([
   expect(replicator.mayBeNewer()).toBe(false);
 });
 
-test("changes wait only for the lease of a member that is fetching many names", async () => {
+test("changes wait only for the lease of a member that is fetching many rows", async () => {
   const { clock, replicator, agreements, holdBack } = await setUp();
   const release = holdBack();
   void replicator.pull("all");
@@ -61,7 +61,7 @@ test("changes wait only for the lease of a member that is fetching many names", 
   expect([await isPending(written), agreements.b.isLate(stub({ uuid: "a" }))]).toEqual([false, false]);
 });
 
-test("requests that no other node answers wait for many names, for 20 seconds", async () => {
+test("requests that no other node answers wait for the catch-up, for 20 seconds", async () => {
   const { clock, metastore, replicator, objects, holdBack } = await setUp();
   const release = holdBack();
   const fetched = replicator.exchange.fetchFrom("b").catch((error) => error.code);
@@ -78,7 +78,7 @@ test("requests that no other node answers wait for many names, for 20 seconds", 
   expect([await found, await late]).toMatchObject([{ name: "file 1999" }, 3]);
 });
 
-test("neither shows nor removes settings and deletions while it may lack newer ones", async () => {
+test("neither serves nor removes settings and deletions while it may lack newer ones", async () => {
   const { network, objects } = await setUp();
   network.apart = "a";
   const settings = currentSettings({ context: { objects }, request: { bucket: "docs" } } as never);
@@ -113,7 +113,7 @@ test("a change waits for the lease that a node may have which has not asked this
   expect(await isPending(settled)).toBe(false);
 });
 
-test("a list settles many changes of other names once, and does not search them each time", async () => {
+test("a listing settles many changes of other objects once, and does not search them each time", async () => {
   const { network, clock, agreements } = await setUp();
   network.apart = "a";
   await agreements.c.pull("all"); // shows that it has caught up
@@ -136,7 +136,7 @@ test("the last running node lists a bucket although many changes of another can'
 test.each([
   ["has a new disk", true, 0],
   ["fails to store them", false, 1],
-])("many unsettled changes don't hinder a list of other names while a node %s", async (_name, isNew, attempts) => {
+])("many unsettled changes don't hinder a listing of other objects while a node %s", async (_name, isNew, attempts) => {
   const network = await LinkedNodes.open(["a", "b"], 2);
   const { agreements, directories, clock } = network;
   await clock.advance(5_000);

@@ -3,7 +3,7 @@ import { Stage } from "../../support/sim/protocol/stage.ts";
 test.each([
   ["it", 1],
   ["another node", 2],
-])("a node notices an older copy of its folder after changes through %s", async (_through, writer) => {
+])("a node notices an older copy of its data folder after changes through %s", async (_through, writer) => {
   const { world, host, node, put, get, wait } = await Stage.open({ nodes: 3, quorum: 2, staleReads: "auto" });
   await put(2, "a", "first");
   await wait(60_000);

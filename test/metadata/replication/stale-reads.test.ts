@@ -96,7 +96,7 @@ test.each([2, 3])(
   },
 );
 
-test("a lower quorum restores uploads and conditions beside a dead member", async () => {
+test("a lower quorum restores uploads and conditional writes beside a dead member", async () => {
   const { stop, restart, wait, put, putIf, get } = await open(3, 3);
   await stop(3);
   expect((await put(1, "a", "v2")).answer).toBe("TOO_FEW_COPIES");
@@ -123,7 +123,7 @@ test.each([2, 3])(
   },
 );
 
-test("names reach a node that missed them without any client", async () => {
+test("metadata reaches a node that missed it without any client", async () => {
   const { links, heal, wait, put, node } = await open(3, 2);
   await wait(15_000);
   links((a, b, method) => (method !== "gossip" && (a === "3" || b === "3") ? "lost" : undefined));
