@@ -39,10 +39,8 @@ export class SenderElection {
     const [text, nowMs] = [JSON.stringify([sender, cursor, failure]), clock.nowMs()];
     if (this.last?.text !== text) this.last = { text, sinceMs: nowMs };
     if (sender === self) return true;
-    const running = [
-      self,
-      ...replicator.exchange.all.flatMap(({ uuid }) => (view().node(uuid)?.live ? uuid : [])),
-    ].sort();
+    const peers = replicator.exchange.all.flatMap(({ uuid }) => (view().node(uuid)?.live ? uuid : []));
+    const running = [self, ...peers].sort();
     const rank = [...running.filter((uuid) => uuid >= sender), ...running].indexOf(self);
     return nowMs - this.last.sinceMs >= rank * STALLED_MS + (sender === "" ? 0 : DEAD_SENDER_MS);
   }

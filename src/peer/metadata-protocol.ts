@@ -36,8 +36,6 @@ const NAMED_FILE = v.object({
   details: text,
 });
 
-export type NamedFile = Parsed<typeof NAMED_FILE>;
-
 const NAMES_ANSWER = v.object({
   files: listOf(NAMED_FILE, NAMES_MAX_COUNT),
   folders: v.array(text),

@@ -132,9 +132,7 @@ const CHANGES_END = v.object({
   isCurrent: v.optional(v.boolean()),
 });
 
-export type ChangesEnd = Optional<Parsed<typeof CHANGES_END>, "hasLease">;
-
-type Optional<T, K extends keyof T> = Omit<T, K> & Partial<Pick<T, K>>;
+export type ChangesEnd = Omit<Parsed<typeof CHANGES_END>, "hasLease"> & { readonly hasLease?: boolean };
 
 const ANNOUNCEMENT = v.object({
   /** UUID of the sender. */
@@ -235,7 +233,6 @@ export const parseChangesRequest = parserOf(CHANGES_REQUEST, malformed);
 export const parseConditionalChange = parserOf(CONDITIONAL_CHANGE, malformed);
 export const parseAnnouncement = parserOf(ANNOUNCEMENT, malformed);
 export const parseConfirmation = parserOf(CONFIRMATION, malformed);
-export const parseVersion = parserOf(VERSION_RECORD, malformed);
 export const parseChangesPart = parserOf(
   v.object({ versions: listOf(VERSION_RECORD, CHANGES_PART_COUNT), end: v.exactOptional(CHANGES_END) }),
   malformed,

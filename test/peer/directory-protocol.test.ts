@@ -4,7 +4,6 @@ import {
   parseChangesPart,
   parseChangesRequest,
   parseConditionalChange,
-  parseVersion,
 } from "../../src/peer/replication-protocol.ts";
 
 const VERSION = {
@@ -22,7 +21,12 @@ const PROGRESS = { done: 0, of: 1, secondsLeft: null };
 const END = { seen: {}, purged: { a: 1 }, isComplete: true, wallMs: 1, lacksNames: false, hasLease: true };
 
 test.each<[string, (given: Record<string, unknown>) => unknown, object, Record<string, unknown[]>]>([
-  ["a version", parseVersion, VERSION, { id: ["a"], name: [1], state: ["lost"], expiresMs: [0.5, undefined] }],
+  [
+    "a version",
+    (version: object) => parseChangesPart({ versions: [version] }).versions[0],
+    VERSION,
+    { id: ["a"], name: [1], state: ["lost"], expiresMs: [0.5, undefined] },
+  ],
   [
     "a request",
     parseChangesRequest,

@@ -127,18 +127,9 @@ function conditionOf(operator: string, key: string, given: unknown): Condition {
     [given].flat().map((each) => (typeof each === "object" ? each : String(each))),
     key,
   );
-  if (kind)
-    return {
-      fact,
-      test: not ? "differs" : "matches",
-      values: texts.map((each) => Pattern.read(each, kind === "Like")),
-    };
-  if (!texts.every((each) => /^(true|false)$/i.test(each))) throw refusal(`${key}: expected true or false`);
-  return {
-    fact,
-    test: operator === "Null" ? "absent" : "matches",
-    values: texts.map((each) => Pattern.exact(each.toLowerCase())),
-  };
+  if (!kind && !texts.every((each) => /^(true|false)$/i.test(each))) throw refusal(`${key}: expected true or false`);
+  const values = texts.map((each) => (kind ? Pattern.read(each, kind === "Like") : Pattern.exact(each.toLowerCase())));
+  return { fact, test: operator === "Null" ? "absent" : not ? "differs" : "matches", values };
 }
 
 function fieldsOf(value: unknown, what: string): Fields {

@@ -3,6 +3,7 @@ import { untilAny } from "../../core/async/deadlines.ts";
 import { WAIT_MAX_MS, withinLimit } from "../../core/async/request-limit.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import { keyOfBytes } from "../../core/key.ts";
+import type { Place } from "../../peer/metadata-protocol.ts";
 import type { Ballot, ConditionalChange } from "../../peer/replication-protocol.ts";
 import type { Condition, Verdict } from "../store/decisions.ts";
 import type { KeyScope } from "../store/version-vectors.ts";
@@ -25,8 +26,6 @@ export interface DeciderOptions extends FreshnessOptions {
   /** Adds the context that the SQLite writer thread needs to evaluate the condition. */
   readonly conditionOf: (change: ConditionalChange) => Condition;
 }
-
-type Place = Pick<ConditionalChange, "bucket" | "name">;
 
 interface Waiting extends PromiseWithResolvers<number> {
   readonly change: ConditionalChange;

@@ -165,11 +165,7 @@ export class Exchange {
     return marksIn(seen).every(isKnown) ? seen : table.expanded(seen);
   }
 
-  private async announce(
-    uuid: string,
-    peer: MemberRequests,
-    wish: Pick<Announcement, "wantsSettled"> = {},
-  ): Promise<Confirmation> {
+  private async announce(uuid: string, peer: MemberRequests, wish?: { wantsSettled: true }): Promise<Confirmation> {
     const { metastore, settled, view } = this.options;
     const link = this.link(uuid);
     const { seen = metastore.table.versionVector(), ...carried } = this.rowsFor(link);

@@ -56,9 +56,8 @@ export class GenerationToken {
   }
 
   private noteChange(): void {
-    this.hasChanged = true;
+    this.hasChanged = this.cancel !== undefined;
     if (this.cancel) return;
-    this.hasChanged = false;
     void this.renew();
     this.cancel = this.options.clock.timer(RENEW_EVERY_MS, () => {
       this.cancel = undefined;

@@ -172,7 +172,7 @@ export class Members {
 
   /** Whether this node is a member rather than a candidate. */
   get isListed(): boolean {
-    return this.state.members.includes(this.options.view().self);
+    return this.lists(this.options.view().self);
   }
 
   get count(): number {
@@ -368,9 +368,8 @@ export class Members {
   private change(changes: Partial<Saved>): void {
     const former = Object.keys(changes).map((name) => this.state[name as keyof Saved]);
     if (JSON.stringify(Object.values(changes)) === JSON.stringify(former)) return;
-    const state = { ...this.state, ...changes };
     if (this.state === this.onDisk) this.unsavedSinceMs = this.options.clock.nowMs();
-    this.state = state;
+    this.state = { ...this.state, ...changes };
     this.saving.run().catch(() => undefined); // `saved` tries again
   }
 

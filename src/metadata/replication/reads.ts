@@ -3,13 +3,12 @@ import type { Api, StaleReads } from "../object-version.ts";
 import type { Listing } from "../store/lists.ts";
 import type { KeyScope } from "../store/version-vectors.ts";
 import type { Freshness, FreshnessOptions } from "./freshness.ts";
-import type { Question, RemoteReads } from "./remote-reads.ts";
+import { askPeers, type Question } from "./remote-reads.ts";
 import type { Settling } from "./settling.ts";
 
 export interface ReadsOptions extends FreshnessOptions {
   readonly freshness: Freshness;
   readonly settling: Settling;
-  readonly elsewhere: Pick<RemoteReads, "ask">;
   readonly staleReads: () => StaleReads;
 }
 
@@ -69,8 +68,8 @@ export class Reads {
 
   /** Falls back to waiting for the catch-up, because a node that has just started knows no live peer to ask. */
   private async askOrWait(question: Question): Promise<Listing | null> {
-    const { elsewhere, exchange, freshness } = this.options;
-    const ask = () => elsewhere.ask(question);
+    const { exchange, freshness } = this.options;
+    const ask = () => askPeers(this.options, question);
     return (await ask()) ?? exchange.incoming.afterLongAnswers(() => freshness.pull("all"), ask);
   }
 

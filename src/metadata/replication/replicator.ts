@@ -16,7 +16,7 @@ import type { IncomingOptions } from "./incoming-changes.ts";
 import type { Link } from "./link.ts";
 import { Members, type MembersOptions } from "./members.ts";
 import { type Query, type ReadOptions, Reads } from "./reads.ts";
-import { type Question, RemoteReads } from "./remote-reads.ts";
+import { askPeers, type Question } from "./remote-reads.ts";
 import { Rounds, type RoundsOptions } from "./rounds.ts";
 import { Settled } from "./settled.ts";
 import { Settling } from "./settling.ts";
@@ -87,7 +87,6 @@ export class Replicator {
   private readonly freshness: Freshness;
   private readonly delegation: Delegation;
   private readonly settling: Settling;
-  private readonly elsewhere: RemoteReads;
   private readonly reads: Reads;
   private started: Promise<unknown> | undefined;
 
@@ -113,15 +112,13 @@ export class Replicator {
     };
     this.pendingHandover = () => pendingHandover(below);
     this.delegation = delegation;
-    const elsewhere = new RemoteReads(options);
     this.decider = new Decider({ ...below, freshness, settling });
-    this.reads = new Reads({ ...below, freshness, settling, elsewhere, staleReads: () => this.staleReads });
+    this.reads = new Reads({ ...below, freshness, settling, staleReads: () => this.staleReads });
     this.members = members;
     this.exchange = exchange;
     this.freshness = freshness;
     this.settling = settling;
     this.rounds = rounds;
-    this.elsewhere = elsewhere;
   }
 
   /** Runs a query once the local metadata has every acknowledged change. Rejects with DONT_KNOW. */
@@ -302,9 +299,8 @@ export class Replicator {
     const sinceMs = this.options.clock.nowMs() - ms;
     if (this.delegation.currentMs > sinceMs) return true;
     if (this.members.delegates) return this.freshness.iamPulledMs > sinceMs;
-    return (
-      this.freshness.lacking("keys", ({ answer }) => answer !== undefined && answer.askedMs > sinceMs).length === 0
-    );
+    const isRecent = ({ answer }: Link) => answer !== undefined && answer.askedMs > sinceMs;
+    return this.freshness.lacking("keys", isRecent).length === 0;
   }
 
   /** The longest CASK_FILES_KEEP that a peer has reported. */
@@ -342,7 +338,7 @@ export class Replicator {
 
   /** Returns null if no other node can answer. */
   askOthers(question: Question): Promise<Listing | null> {
-    return this.elsewhere.ask(question);
+    return askPeers(this.options, question);
   }
 
   /** Whether a node is catching up, or did not store the last changes in time. */

@@ -87,14 +87,9 @@ export class Rounds {
       const isFull = await this.makeRound();
       if (isFull && !members.isComplete) return "busy";
     } else if (begunMs >= this.askedMs + (members.isLearner ? LEARNER_FETCH_EVERY_MS : IDLE_FETCH_EVERY_MS)) {
-      const live = members.nodes.filter((node) => node.live);
-      const node = live[this.idleCount++ % live.length];
+      const live = members.nodes.filter((node) => node.live).map(({ uuid }) => exchange.link(uuid));
       this.askedMs = begunMs;
-      if (node)
-        exchange
-          .link(node.uuid)
-          .fetch.run()
-          .catch(() => undefined); // gossip finds out about dead nodes
+      live[this.idleCount++ % live.length]?.fetch.run().catch(() => undefined); // gossip detects dead nodes
     }
     return { afterMs: Math.max(0, begunMs + ROUND_EVERY_MS - clock.nowMs()) };
   }

@@ -1,4 +1,4 @@
-import { RemoteReads } from "../../../src/metadata/replication/remote-reads.ts";
+import { askPeers } from "../../../src/metadata/replication/remote-reads.ts";
 import { answerOf } from "../../../src/objects/lookup.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { isPending, stub } from "../../support/fakes/stub.ts";
@@ -13,9 +13,10 @@ test("asks three other live nodes from a random one on, each for two seconds", a
     return { uuid, live: uuid !== "dead", peer: { member: { queryMetadata } } };
   });
   const metastore = { table: { versionVector: () => ({}) }, isComplete: false };
-  const answer = new RemoteReads(
+  const answer = askPeers(
     stub({ metastore, view: () => ({ nodes, self: "self" }), clock, random: { next: () => 0.5 } }),
-  ).ask(QUERY);
+    QUERY,
+  );
   await clock.advance(6_000);
   expect(asked).toEqual(["c true", "d true", "a true"]);
   expect([await isPending(answer), clock.pendingTimers]).toEqual([false, 0]);
