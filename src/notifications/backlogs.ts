@@ -68,8 +68,8 @@ export class Backlogs {
 
   private count(queue: Queue): Counted {
     const [{ metastore }, { bucket, spans }] = [this.options, queue];
-    const [{ table }, seen] = [metastore, metastore.table.versionVector()];
-    const end = spans.map(({ until }) => until ?? seen).reduce(joinVectors);
+    const [{ table }, versionVector] = [metastore, metastore.table.versionVector()];
+    const end = spans.map(({ until }) => until ?? versionVector).reduce(joinVectors);
     const { events, cursor, hasMore } = table.eventPage(bucket, queue.cursor, end, EXACT_COUNT);
     const wanted = events.filter(spanFinder(metastore, queue));
     const oldest = wanted[0] ?? (hasMore ? events.at(-1) : undefined);

@@ -33,7 +33,7 @@ export class Batch {
   private readonly options: BatchOptions;
   private readonly done = new Set<number>();
   private readonly failures = new Map<number, Failure & Refusal>();
-  private readonly lastOfName = new Map<string, Promise<boolean>>();
+  private readonly lastPerObject = new Map<string, Promise<boolean>>();
   private readonly stopping = new AbortController();
   private takenCount = 0;
 
@@ -60,8 +60,8 @@ export class Batch {
     while (this.takenCount < events.length && !this.stopping.signal.aborted) {
       const at = this.takenCount++;
       const { name } = (events[at] as ObjectEvent).version;
-      const sending = this.lastOfName.get(name)?.then((isDone) => isDone && this.deliver(at)) ?? this.deliver(at);
-      this.lastOfName.set(name, sending);
+      const sending = this.lastPerObject.get(name)?.then((isDone) => isDone && this.deliver(at)) ?? this.deliver(at);
+      this.lastPerObject.set(name, sending);
       if (await sending) this.done.add(at);
       while (this.done.delete(this.doneCount)) this.doneCount++;
     }

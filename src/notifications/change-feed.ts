@@ -76,7 +76,7 @@ export class ChangeFeed {
 
   /** Makes all waiting requests call `select`. */
   recheck(): void {
-    this.options.reader.news.wake();
+    this.options.reader.changeSignal.wake();
   }
 
   /** `from`: `now`, a time, or a result of `textOfCursor`. Rejects with BAD_REQUEST, CURSOR_EXPIRED or DONT_KNOW. */
@@ -115,17 +115,18 @@ export class ChangeFeed {
     const begunMs = clock.nowMs();
     const restMs = (ms: number) => (signal.aborted || this.isStopped ? 0 : begunMs + ms - clock.nowMs());
     for (let cursor = from, isFirst = true; ; isFirst = false) {
-      const isDue = () => reader.hasNews(cursor.bucket, cursor.passed) || (isFirst && this.needsPage(cursor, waitMs));
+      const isDue = () =>
+        reader.hasEventsAfter(cursor.bucket, cursor.passed) || (isFirst && this.needsPage(cursor, waitMs));
       while (!isDue()) {
         if (restMs(waitMs) <= 0) return { events: [], cursor, hasMore: false };
-        await reader.news.next(cursor.bucket, restMs(waitMs) + 1, signal);
+        await reader.changeSignal.next(cursor.bucket, restMs(waitMs) + 1, signal);
         select([]);
       }
       const { isHeldBack, ...page } = await this.page(cursor, limit);
       const events = select(page.events);
       if (events.length > 0 || restMs(Math.max(waitMs, page.hasMore ? SEARCH_MS : 0)) <= 0) return { ...page, events };
       cursor = page.cursor;
-      if (isHeldBack && !page.hasMore) await reader.news.next(cursor.bucket, HELD_BACK_RETRY_MS, signal);
+      if (isHeldBack && !page.hasMore) await reader.changeSignal.next(cursor.bucket, HELD_BACK_RETRY_MS, signal);
       else await clock.sleep(page.hasMore ? 0 : PACE_MS);
     }
   }
@@ -157,11 +158,11 @@ export class ChangeFeed {
   /** Rejects a cursor whose series are unknown. A retired series that can't be expanded would repeat old events. */
   private async assertKnown({ passed }: FeedCursor): Promise<void> {
     const { metastore, replicator } = this.options;
-    const names = Object.keys(passed);
+    const series = Object.keys(passed);
     const isKnown = () => {
       const own = metastore.table.expanded(metastore.table.versionVector());
-      const unknown = names.filter((name) => !Object.hasOwn(own, name));
-      return unknown.length === 0 || (unknown.length < names.length && !unknown.some((name) => name.startsWith(MARK)));
+      const unknown = series.filter((name) => !Object.hasOwn(own, name));
+      return unknown.length === 0 || (unknown.length < series.length && !unknown.some((name) => name.startsWith(MARK)));
     };
     const silent = isKnown() ? [] : await replicator.pull("all");
     if (isKnown()) return;

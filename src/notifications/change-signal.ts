@@ -16,7 +16,7 @@ export class ChangeSignal {
   private readonly metastore: MetadataStore;
   private readonly clock: Clock;
   private readonly waiting = new Map<Topic, Set<() => void>>();
-  private seen: Vector = {};
+  private versionVector: Vector = {};
   private lookedMs = Number.NEGATIVE_INFINITY;
   private isDue = false;
 
@@ -55,12 +55,12 @@ export class ChangeSignal {
   };
 
   private look(): void {
-    const [{ table }, before] = [this.metastore, this.seen];
+    const [{ table }, before] = [this.metastore, this.versionVector];
     this.isDue = false;
     this.lookedMs = this.clock.nowMs();
     try {
-      this.seen = table.versionVector();
-      const changed = table.changedBuckets(before, this.seen);
+      this.versionVector = table.versionVector();
+      const changed = table.changedBuckets(before, this.versionVector);
       this.wake(changed?.map((bucket) => (isInternal({ bucket }) ? INTERNAL_RECORDS : bucket)));
     } catch (_reportedByEachReader) {
       this.wake();

@@ -62,7 +62,7 @@ export class Delivery {
   problem: string | null = null;
   private readonly options: DeliveryOptions;
   private readonly name: QueueName;
-  private readonly turn: SenderElection;
+  private readonly election: SenderElection;
   private readonly stopping = new AbortController();
   private batch: Batch | undefined;
   /** What this node has sent. It may be ahead of the saved cursor. */
@@ -75,7 +75,7 @@ export class Delivery {
   constructor(options: DeliveryOptions, name: QueueName) {
     this.options = options;
     this.name = name;
-    this.turn = new SenderElection(options);
+    this.election = new SenderElection(options);
   }
 
   /** The queue as it is now. Undefined if it has no rules any more. */
@@ -109,7 +109,7 @@ export class Delivery {
     const [before, begunMs] = [this.queue(), clock.nowMs()];
     if (!before) return this.pause(TICK_MS);
     if (!this.hasWork(before)) return this.rest(before);
-    if (!this.turn.isMine(before)) return this.pause(TICK_MS);
+    if (!this.election.isMine(before)) return this.pause(TICK_MS);
     const page = await reader.page(before.bucket, before.cursor, pageCount);
     // Reread the queue: only after the page's read barrier does this node have every rule that precedes its events.
     const queue = this.queue();
@@ -126,16 +126,16 @@ export class Delivery {
   private hasWork(queue: Queue): boolean {
     const [{ metastore, reader }, { bucket, spans, cursor }] = [this.options, queue];
     if (spans.some((span) => span.until && !metastore.table.isSpent(span, cursor))) return true;
-    return spans.some(({ until }) => !until) && reader.hasNews(bucket, cursor);
+    return spans.some(({ until }) => !until) && reader.hasEventsAfter(bucket, cursor);
   }
 
   private async rest({ source, bucket, spans }: Queue): Promise<void> {
     const { metastore, replicator, reader } = this.options;
-    this.turn.noteIdle();
+    this.election.noteIdle();
     if (this.isSaved) this.problem = null;
     const stable = spans.every(({ until }) => until) && replicator.stable();
     if (stable && metastore.table.areRulesSpent(source, stable)) await metastore.write("endSpentRules", source, stable);
-    else await reader.news.next(bucket, this.isSaved ? IDLE_MS : TICK_MS, this.stopping.signal);
+    else await reader.changeSignal.next(bucket, this.isSaved ? IDLE_MS : TICK_MS, this.stopping.signal);
   }
 
   private async send(queue: Queue, { events, cursor }: SettledPage): Promise<void> {

@@ -25,16 +25,16 @@ export interface SettledPage extends EventPage {
 
 /** Reads events for webhooks, listeners and the change feed. A cursor is valid on every node. */
 export class EventReader {
-  readonly news: ChangeSignal;
+  readonly changeSignal: ChangeSignal;
   private readonly options: ReaderOptions;
 
   constructor(options: ReaderOptions) {
     this.options = options;
-    this.news = new ChangeSignal(options.metastore, options.clock);
+    this.changeSignal = new ChangeSignal(options.metastore, options.clock);
   }
 
   /** Whether `page` is worth calling. It sends no request. */
-  hasNews(bucket: string, cursor: Vector): boolean {
+  hasEventsAfter(bucket: string, cursor: Vector): boolean {
     return this.options.metastore.table.countEvents(bucket, cursor, 1) > 0;
   }
 
@@ -59,8 +59,8 @@ export class EventReader {
       // Too few nodes respond to settle new rows, so fall back to those that are recorded as settled.
       const settled = hasCode(error, "DONT_KNOW") && metastore.table.recall<Vector>("settled");
       if (!settled) throw error;
-      const seen = await replicator.read(() => this.decided(), { what });
-      const [own, known] = [metastore.table.expanded(seen), metastore.table.expanded(settled)];
+      const versionVector = await replicator.read(() => this.decided(), { what });
+      const [own, known] = [metastore.table.expanded(versionVector), metastore.table.expanded(settled)];
       return { end: { ...own, ...below(own, known) }, isHeldBack: true };
     }
   }
@@ -71,12 +71,12 @@ export class EventReader {
    */
   async decided(): Promise<Vector> {
     const { metastore, replicator, clock } = this.options;
-    const [seen, slot] = [metastore.table.versionVector(), metastore.table.openSlot()];
+    const [versionVector, slot] = [metastore.table.versionVector(), metastore.table.openSlot()];
     const isOpen = () => slot !== null && metastore.table.openSlot() === slot;
     const endMs = clock.nowMs() + DECISION_WAIT_MS;
-    while (isOpen() && clock.nowMs() < endMs) await this.news.next(INTERNAL_RECORDS, endMs - clock.nowMs() + 1);
+    while (isOpen() && clock.nowMs() < endMs) await this.changeSignal.next(INTERNAL_RECORDS, endMs - clock.nowMs() + 1);
     if (isOpen()) await withinLimit(clock, replicator.finishDecisions());
     if (isOpen()) throw new CaskError("DONT_KNOW", "too few nodes respond to decide a change with a condition");
-    return seen;
+    return versionVector;
   }
 }

@@ -9,7 +9,7 @@ const STALLED_MS = 30_000;
 /** A node that has just started may take a running sender for dead. */
 const DEAD_SENDER_MS = 2_000;
 
-interface TurnOptions {
+interface SenderElectionOptions {
   readonly replicator: Pick<Replicator, "isLearner" | "exchange">;
   readonly view: () => ClusterView;
   readonly clock: Clock;
@@ -20,10 +20,10 @@ interface TurnOptions {
  * lack the target, or not reach it. Then the next voter by UUID takes over. If two nodes send, events are only repeated.
  */
 export class SenderElection {
-  private readonly options: TurnOptions;
+  private readonly options: SenderElectionOptions;
   private last: { readonly text: string; readonly sinceMs: number } | undefined;
 
-  constructor(options: TurnOptions) {
+  constructor(options: SenderElectionOptions) {
     this.options = options;
   }
 

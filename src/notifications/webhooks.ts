@@ -78,7 +78,7 @@ export class Webhooks {
       this.deliveries.delete(id);
     }
     for (const [id, { source, target, bucket }] of wanted) {
-      this.options.reader.news.wake([bucket]);
+      this.options.reader.changeSignal.wake([bucket]);
       if (this.deliveries.has(id)) continue;
       const delivery = new Delivery(this.options, { source, target });
       const run = delivery.run().finally(() => this.running.delete(run));

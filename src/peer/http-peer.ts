@@ -24,10 +24,10 @@ import { Batches } from "./batches.ts";
 import { type EncryptionReport, parseEncryptionReport, sealed, unsealed } from "./encryption-protocol.ts";
 import { linesOf } from "./lines.ts";
 import {
+  METADATA_ANSWER_MAX_BYTES,
   type MetadataAnswer,
   type MetadataComparison,
   type MetadataQuery,
-  NAMES_ANSWER_MAX_BYTES,
   parseCompared,
   parseMetadataAnswer,
 } from "./metadata-protocol.ts";
@@ -260,12 +260,12 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
   }
 
   async queryMetadata(query: MetadataQuery, signal?: AbortSignal): Promise<MetadataAnswer> {
-    const answer = await this.post(PATH.names, query, { maxBytes: NAMES_ANSWER_MAX_BYTES, signal });
+    const answer = await this.post(PATH.names, query, { maxBytes: METADATA_ANSWER_MAX_BYTES, signal });
     return parseMetadataAnswer(unsealed(answer, "files"));
   }
 
   async compareMetadata(compared: MetadataComparison, signal?: AbortSignal): Promise<readonly VersionRecord[] | null> {
-    const answer = await this.post(PATH.compareMetadata, compared, { maxBytes: NAMES_ANSWER_MAX_BYTES, signal });
+    const answer = await this.post(PATH.compareMetadata, compared, { maxBytes: METADATA_ANSWER_MAX_BYTES, signal });
     return parseCompared(unsealed(answer));
   }
 

@@ -5,9 +5,9 @@ import { VERSION_RECORD, vector } from "./replication-protocol.ts";
 
 /** The queries that a node sends to a peer while its own metadata is incomplete or out of date. */
 
-export const NAMES_MAX_COUNT = 1_001;
+export const LISTED_MAX_COUNT = 1_001;
 
-const NAMES_QUERY = v.object({
+const METADATA_QUERY = v.object({
   /** The requester and its version vector, which saves the peer from asking it for newer changes. */
   member: text,
   seen: vector,
@@ -20,12 +20,12 @@ const NAMES_QUERY = v.object({
   prefix: text,
   delimiter: text,
   from: text,
-  limit: count(1, NAMES_MAX_COUNT),
+  limit: count(1, LISTED_MAX_COUNT),
 });
 
-export type MetadataQuery = Parsed<typeof NAMES_QUERY>;
+export type MetadataQuery = Parsed<typeof METADATA_QUERY>;
 
-const NAMED_FILE = v.object({
+const LISTED_OBJECT = v.object({
   id: text,
   bucket: text,
   name: text,
@@ -36,40 +36,40 @@ const NAMED_FILE = v.object({
   details: text,
 });
 
-const NAMES_ANSWER = v.object({
-  files: listOf(NAMED_FILE, NAMES_MAX_COUNT),
+const METADATA_ANSWER = v.object({
+  files: listOf(LISTED_OBJECT, LISTED_MAX_COUNT),
   folders: v.array(text),
   next: v.nullable(text),
   last: text,
 });
 
-export type MetadataAnswer = Parsed<typeof NAMES_ANSWER>;
+export type MetadataAnswer = Parsed<typeof METADATA_ANSWER>;
 
 /** An object may have 8 KiB of metadata. */
-export const NAMES_ANSWER_MAX_BYTES = 16 * 2 ** 20;
+export const METADATA_ANSWER_MAX_BYTES = 16 * 2 ** 20;
 
 /** A position in the order by bucket and object key. */
 export type Place = Parsed<typeof place>;
 
 const place = v.object({ bucket: text, name: text });
 
-const NAMES_COMPARISON = v.object({
+const METADATA_COMPARISON = v.object({
   /** The range starts after this position. It ends at `until`, or at the last object. */
   after: place,
   until: v.nullable(place),
   digest: text,
 });
 
-export type MetadataComparison = Parsed<typeof NAMES_COMPARISON>;
+export type MetadataComparison = Parsed<typeof METADATA_COMPARISON>;
 
 /** An answer with this many versions may be truncated. */
 export const COMPARED_MAX_COUNT = 2_000;
 
 const malformed = (field: string) => `names: ${field} is malformed`;
 
-export const parseMetadataComparison = parserOf(NAMES_COMPARISON, malformed);
-export const parseMetadataQuery = parserOf(NAMES_QUERY, malformed);
-export const parseMetadataAnswer = parserOf(NAMES_ANSWER, malformed);
+export const parseMetadataComparison = parserOf(METADATA_COMPARISON, malformed);
+export const parseMetadataQuery = parserOf(METADATA_QUERY, malformed);
+export const parseMetadataAnswer = parserOf(METADATA_ANSWER, malformed);
 
 const COMPARED = v.object({ versions: v.nullable(listOf(VERSION_RECORD, COMPARED_MAX_COUNT)) });
 export const parseCompared = (json: Json) => parserOf(COMPARED, malformed)(json).versions;

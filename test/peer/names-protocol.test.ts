@@ -6,7 +6,7 @@ import {
 } from "../../src/peer/metadata-protocol.ts";
 import type { Json } from "../../src/peer/protocol.ts";
 
-const NAMES_MAX_COUNT = 1_001;
+const LISTED_MAX_COUNT = 1_001;
 const QUERY = {
   member: "a",
   lacksNames: false,
@@ -28,10 +28,10 @@ const sent = (value: object) => JSON.parse(JSON.stringify(value)) as Json;
 
 test("questions about names and their answers arrive as they were sent", () => {
   for (const kind of ["file", "list", "deleted"]) {
-    expect(parseMetadataQuery(sent({ ...QUERY, kind, limit: NAMES_MAX_COUNT }))).toEqual({
+    expect(parseMetadataQuery(sent({ ...QUERY, kind, limit: LISTED_MAX_COUNT }))).toEqual({
       ...QUERY,
       kind,
-      limit: NAMES_MAX_COUNT,
+      limit: LISTED_MAX_COUNT,
     });
   }
   for (const next of [null, "c"]) expect(parseMetadataAnswer(sent({ ...ANSWER, next }))).toEqual({ ...ANSWER, next });
@@ -43,9 +43,9 @@ test("questions about names and their answers arrive as they were sent", () => {
 test.each<[string, (json: Json) => unknown, object]>([
   ["kind", parseMetadataQuery, { ...QUERY, kind: "other" }],
   ["limit", parseMetadataQuery, { ...QUERY, limit: 0 }],
-  ["limit", parseMetadataQuery, { ...QUERY, limit: NAMES_MAX_COUNT + 1 }],
+  ["limit", parseMetadataQuery, { ...QUERY, limit: LISTED_MAX_COUNT + 1 }],
   ["files", parseMetadataAnswer, { ...ANSWER, files: {} }],
-  ["files", parseMetadataAnswer, { ...ANSWER, files: Array(NAMES_MAX_COUNT + 1).fill(FILE) }],
+  ["files", parseMetadataAnswer, { ...ANSWER, files: Array(LISTED_MAX_COUNT + 1).fill(FILE) }],
   ["folders", parseMetadataAnswer, { ...ANSWER, folders: [1] }],
   ["versions", parseCompared, {}],
   ["versions", parseCompared, { versions: Array(2_001).fill({}) }],

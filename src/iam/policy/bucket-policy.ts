@@ -33,11 +33,11 @@ export interface StoredPolicy {
 /** Throws BAD_REQUEST. */
 export function readBucketPolicy(text: string, bucket: string): Statement[] {
   const statements = readPolicy(text, `the policy of the bucket ${bucket}`, ({ actions, resources, denies }) => {
-    const isForFiles = (resource: Pattern) => resource.matchesSomeAfter(`${bucket}/`);
+    const isForObjects = (resource: Pattern) => resource.matchesSomeAfter(`${bucket}/`);
     const isForBucket = (resource: Pattern) => resource.matches(bucket);
-    if (!resources.every((each) => isForFiles(each) || isForBucket(each)))
+    if (!resources.every((each) => isForObjects(each) || isForBucket(each)))
       throw new Error(`a resource is not in ${bucket}`);
-    const fits = (action: Action) => resources.some(groupOf(action).on === "file" ? isForFiles : isForBucket);
+    const fits = (action: Action) => resources.some(groupOf(action).on === "file" ? isForObjects : isForBucket);
     const other = [...actions].find((action) => !denies && !FOR_EVERYBODY.has(action));
     if (other) throw new Error(`everybody can only read, write and list files and their tags, not ${other}`);
     if (![...actions].some(fits)) throw new Error("it has no known action that applies to its resources");
@@ -55,9 +55,9 @@ export function settingsOfPolicy(policy: string, bucket: string): StoredPolicy {
   const statements = readBucketPolicy(policy, bucket);
   if (!statements.every((each) => isPlain(each, bucket))) return { policy, publicPrefixes: [], publicLists: undefined };
   const having = (action: Action) => statements.filter(({ actions }) => actions.has(action));
-  const files = having("s3:GetObject").flatMap(({ resources }) => resources.filter(({ isPrefix }) => isPrefix));
+  const objects = having("s3:GetObject").flatMap(({ resources }) => resources.filter(({ isPrefix }) => isPrefix));
   const lists = having("s3:ListBucket").flatMap((statement) => listedBy(statement) ?? [""]);
-  const publicPrefixes = files.map(({ head }) => head.slice(bucket.length + 1));
+  const publicPrefixes = objects.map(({ head }) => head.slice(bucket.length + 1));
   return { policy, publicPrefixes, publicLists: lists.length > 0 ? lists : undefined };
 }
 
@@ -81,7 +81,7 @@ function isPlain(statement: Statement, bucket: string): boolean {
 /** Returns the prefixes that a statement makes listable. StringEquals and StringLike reveal the same object keys. */
 function listedBy({ actions, conditions: [condition, ...more] = [] }: Statement): string[] | null {
   if ([...actions].join() !== "s3:ListBucket" || more.length > 0) return null;
-  if (condition?.fact !== "prefix" || condition.test !== "matches") return null;
+  if (condition?.conditionKey !== "prefix" || condition.test !== "matches") return null;
   return condition.values.every(({ cost }) => cost === 0) ? condition.values.map(({ head }) => head) : null;
 }
 
@@ -120,12 +120,12 @@ function forEverybody(statement: Statement): Statement[] {
   ];
 }
 
-const PUBLIC_FILE = downloads("the ACL of the file", "", "public");
+const PUBLIC_OBJECT = downloads("the ACL of the file", "", "public");
 const PUBLIC_BUCKET = downloads("the ACL of the bucket", "", "not private");
 
 /** Compiles a bucket ACL, and the statement that honours object ACLs. */
 export function statementsOfAcl(acl: string): Statement[] {
-  return acl === "public-read" ? [PUBLIC_FILE, PUBLIC_BUCKET] : [PUBLIC_FILE];
+  return acl === "public-read" ? [PUBLIC_OBJECT, PUBLIC_BUCKET] : [PUBLIC_OBJECT];
 }
 
 function downloads(label: string, path: string, fileAcl: "public" | "not private"): Statement {

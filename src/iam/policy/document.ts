@@ -15,7 +15,7 @@ const OF_S3 = ACTIONS.filter((action) => action.startsWith("s3:"));
 /** No policy allows anything of these services, so their Deny changes nothing. Any other may be a mistyped `s3:`. */
 const OTHER_SERVICE = /^(kms|admin|iam):/i;
 
-const TEXT_FACTS = new Map<string, Condition["fact"]>([
+const STRING_CONDITION_KEYS = new Map<string, Condition["conditionKey"]>([
   ["s3:prefix", "prefix"],
   ["s3:delimiter", "delimiter"],
   ["s3:x-amz-acl", "acl"],
@@ -121,15 +121,16 @@ function conditionOf(operator: string, key: string, given: unknown): Condition {
   const [known, not, kind] = /^(?:String(Not)?(Equals|Like)|Null|Bool)$/.exec(operator) ?? [];
   if (!known) throw refusal(`the condition ${shown(operator)} is not supported`);
   const name = key.toLowerCase();
-  const fact = operator === "Bool" ? name === "aws:securetransport" && "isSecure" : TEXT_FACTS.get(name);
-  if (!fact) throw refusal(`the condition ${operator} on ${shown(key)} is not supported`);
+  const conditionKey =
+    operator === "Bool" ? name === "aws:securetransport" && "isSecure" : STRING_CONDITION_KEYS.get(name);
+  if (!conditionKey) throw refusal(`the condition ${operator} on ${shown(key)} is not supported`);
   const texts = textsOf(
     [given].flat().map((each) => (typeof each === "object" ? each : String(each))),
     key,
   );
   if (!kind && !texts.every((each) => /^(true|false)$/i.test(each))) throw refusal(`${key}: expected true or false`);
   const values = texts.map((each) => (kind ? Pattern.read(each, kind === "Like") : Pattern.exact(each.toLowerCase())));
-  return { fact, test: operator === "Null" ? "absent" : not ? "differs" : "matches", values };
+  return { conditionKey, test: operator === "Null" ? "absent" : not ? "differs" : "matches", values };
 }
 
 function fieldsOf(value: unknown, what: string): Fields {

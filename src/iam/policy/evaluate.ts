@@ -18,7 +18,7 @@ export interface ConditionValues {
 }
 
 export interface Condition {
-  readonly fact: Exclude<keyof ConditionValues, "isContinued">;
+  readonly conditionKey: Exclude<keyof ConditionValues, "isContinued">;
   /** `absent` compares "true" or "false" with the values. */
   readonly test: "matches" | "differs" | "absent";
   readonly values: readonly Pattern[];
@@ -73,19 +73,19 @@ export interface Decision {
 }
 
 /** Decides each request of every API. Any Deny refuses; otherwise one Allow is needed. */
-export function evaluate(sources: Sources, question: Question, facts: ConditionValues): Decision {
+export function evaluate(sources: Sources, question: Question, context: ConditionValues): Decision {
   const { key, session, anonymous, bucket } = sources;
-  const denies = (each: Statement) => each.denies === true && applies(each, question, facts);
+  const denies = (each: Statement) => each.denies === true && applies(each, question, context);
   const denial = key.find(denies) ?? session?.find(denies) ?? bucket.find(denies);
   if (denial) return { isAllowed: false, statement: denial };
-  const allows = (each: Statement) => !each.denies && applies(each, question, facts);
+  const allows = (each: Statement) => !each.denies && applies(each, question, context);
   let statement = !session || session.some(allows) ? key.find(allows) : undefined;
   if (question.without !== "everybody") statement ??= anonymous.find(allows);
   if (question.without === undefined) statement ??= bucket.find(allows);
   return { isAllowed: statement !== undefined, statement };
 }
 
-function applies(statement: Statement, question: Question, facts: ConditionValues): boolean {
+function applies(statement: Statement, question: Question, context: ConditionValues): boolean {
   if (!statement.actions.has(question.action)) return false;
   const { prefix, onlyAdds, fileAcl, conditions } = statement;
   const { scope, isNew, isWhole, file } = question;
@@ -95,7 +95,7 @@ function applies(statement: Statement, question: Question, facts: ConditionValue
   if (prefix && (isWhole || (typeof scope === "string" && !isBelow(prefix, scope)))) return false;
   if (fileAcl && (!file || (fileAcl === "public" ? file.acl !== "public-read" : file.acl === "private"))) return false;
   if (!hasResource(statement, question)) return false;
-  return conditions?.every((condition) => holds(condition, question, facts) ?? !statement.denies) ?? true;
+  return conditions?.every((condition) => holds(condition, question, context) ?? !statement.denies) ?? true;
 }
 
 function hasResource({ resources, denies, prefix, fileAcl }: Statement, { action, bucket, scope }: Question): boolean {
@@ -103,29 +103,29 @@ function hasResource({ resources, denies, prefix, fileAcl }: Statement, { action
   if (!bucket || bucket.includes("/") || bucket.length > TEXT_MAX_CHARS)
     return resources.some((each) => each.matches(""));
   if (groupOf(action).on !== "file") return resources.some((each) => each.matches(bucket));
-  const folder = `${bucket}/`;
+  const root = `${bucket}/`;
   if (typeof scope !== "string") {
     const isAnyEnough = (scope === ANY_PREFIX) !== Boolean(denies);
     return resources.some((each) =>
-      isAnyEnough ? each.matchesSomeAfter(folder) : !prefix && each.matchesAllAfter(folder),
+      isAnyEnough ? each.matchesSomeAfter(root) : !prefix && each.matchesAllAfter(root),
     );
   }
-  if (!denies && !fileAcl && !isBelow("", scope)) return resources.some((each) => each.matchesAllAfter(folder));
-  const path = (folder + scope).slice(0, TEXT_MAX_CHARS);
+  if (!denies && !fileAcl && !isBelow("", scope)) return resources.some((each) => each.matchesAllAfter(root));
+  const path = (root + scope).slice(0, TEXT_MAX_CHARS);
   return resources.some((each) => each.matches(path));
 }
 
 /** Returns undefined if the condition is left to another authorization check of the same request or upload. */
 function holds(
-  { fact, test, values }: Condition,
+  { conditionKey, test, values }: Condition,
   { action, scope }: Question,
-  facts: ConditionValues,
+  context: ConditionValues,
 ): boolean | undefined {
-  if (fact === "isSecure") return values.some((each) => each.matches(String(facts.isSecure === true)));
-  const isOfList = fact === "prefix" || fact === "delimiter";
-  if (scope === ANY_PREFIX || (facts.isContinued && !isOfList)) return undefined;
+  if (conditionKey === "isSecure") return values.some((each) => each.matches(String(context.isSecure === true)));
+  const isOfList = conditionKey === "prefix" || conditionKey === "delimiter";
+  if (scope === ANY_PREFIX || (context.isContinued && !isOfList)) return undefined;
   // A list without a prefix is the same as one with an empty prefix.
-  const given = isOfList ? (LISTS.has(action) ? (facts[fact] ?? "") : undefined) : facts[fact];
+  const given = isOfList ? (LISTS.has(action) ? (context[conditionKey] ?? "") : undefined) : context[conditionKey];
   const text = test === "absent" ? String(!given) : given?.slice(0, TEXT_MAX_CHARS);
   return (text !== undefined && values.some((each) => each.matches(text))) !== (test === "differs");
 }

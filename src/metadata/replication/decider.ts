@@ -196,7 +196,7 @@ export class Decider {
     if (isOvertaken && !(await this.wasChosen(slot, (batch[0] as Waiting).endMs))) return batch;
     // A failed condition also depends on rows. They must be settled, or a later read could contradict the failure.
     const isSettled = verdicts.every(
-      (verdict, i) => verdict !== "done" && settled.has(namesOf(conditions[i] as Condition)),
+      (verdict, i) => verdict !== "done" && settled.has(scopeOf(conditions[i] as Condition)),
     );
     const copies = isSettled ? members.quorum : await settling.settle("majority");
     for (const [i, verdict] of verdicts.entries()) answer(batch[i] as Waiting, verdict, copies);
@@ -257,7 +257,7 @@ function answer({ resolve, reject }: Waiting, verdict: Verdict, copies: number):
   }
 }
 
-function namesOf({ bucket, name, isOfHistory = false }: Condition): KeyScope {
+function scopeOf({ bucket, name, isOfHistory = false }: Condition): KeyScope {
   return { bucket, name, hasHistory: () => isOfHistory };
 }
 

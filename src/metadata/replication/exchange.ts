@@ -137,7 +137,7 @@ export class Exchange {
     link.wantsCurrent = undefined;
     await this.incoming.store(uuid, async (use) => {
       const asked = { turn: this.turn, askedMs: clock.nowMs(), askedWallMs: clock.wallMs() };
-      const [seen, lacksNames] = [this.seenFor(link), !members.isComplete];
+      const [seen, lacksNames] = [this.versionVectorFor(link), !members.isComplete];
       const request = { member: view().self, seen, wallMs: asked.askedWallMs, lacksNames, header: this.header() };
       let end!: ChangesEnd;
       let isComplete = false;
@@ -151,14 +151,15 @@ export class Exchange {
       await peer.fetchChanges({ ...request, wantsCurrent }, (parts) => use(parts, onEnd));
       const { header, hasLease = false } = end;
       const knowsSame = header === undefined || members.knowsSameAs(header);
-      link.answer = { ...asked, seen: end.seen, hasNames: !end.lacksNames, isComplete, hasLease, header, knowsSame };
+      const hasMetadata = !end.lacksNames;
+      link.answer = { ...asked, versionVector: end.seen, hasMetadata, isComplete, hasLease, header, knowsSame };
       if (end.isCurrent) link.currentTurn = asked.turn;
       if (end.settled) void settled.add({ ...end.seen, ...end.settled });
     });
   }
 
   /** Expands retired series unless the peer knows that they are retired. It would otherwise resend all their rows. */
-  private seenFor(link: Link): Vector {
+  private versionVectorFor(link: Link): Vector {
     const { table } = this.options.metastore;
     const seen = table.versionVector();
     const isKnown = (mark: string) => link.incarnation !== undefined && mark in link.versionVector;

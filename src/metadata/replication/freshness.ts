@@ -100,34 +100,34 @@ export class Freshness {
   }
 
   /** Fetches from all nodes until enough have answered, ignoring leases. On failure, resolves with the silent ones. */
-  async pull(whom: PullScope, counts: HasAnswered = () => true): Promise<readonly string[]> {
+  async pull(scope: PullScope, counts: HasAnswered = () => true): Promise<readonly string[]> {
     const { members, delegation } = this.options;
-    const patienceMs = whom === "quorum" || whom === "deciding" ? this.patienceMs : PATIENCE_MS;
-    if (whom === "all" || !members.delegates) {
+    const patienceMs = scope === "quorum" || scope === "deciding" ? this.patienceMs : PATIENCE_MS;
+    if (scope === "all" || !members.delegates) {
       const [{ seat }, begunMs] = [members, this.options.clock.nowMs()];
-      const silent = await this.count(whom, counts, patienceMs);
+      const silent = await this.count(scope, counts, patienceMs);
       const isValid = seat === members.seat && !members.delegates;
-      if (isValid && whom === "keys" && silent.length === 0) this.iamPulledMs = begunMs;
-      if (isValid || whom === "all") return silent;
+      if (isValid && scope === "keys" && silent.length === 0) this.iamPulledMs = begunMs;
+      if (isValid || scope === "all") return silent;
     }
     if (await delegation.readBarrier(patienceMs)) return [];
     return [`most of the voters (${members.nodes.map(({ baseUrl }) => baseUrl).join(", ")})`];
   }
 
-  private async count(whom: PullScope, counts: HasAnswered, patienceMs: number): Promise<readonly string[]> {
+  private async count(scope: PullScope, counts: HasAnswered, patienceMs: number): Promise<readonly string[]> {
     const { exchange, clock, members } = this.options;
-    let silent = this.lacking(whom, () => false);
+    let silent = this.lacking(scope, () => false);
     if (silent.length === 0) return silent;
     const isDone = (turn: number) => {
-      silent = this.lacking(whom, (link) => (link.answer?.turn ?? 0) >= turn && counts(link));
+      silent = this.lacking(scope, (link) => (link.answer?.turn ?? 0) >= turn && counts(link));
       return silent.length === 0;
     };
     const [begunMs, nodesCount] = [clock.nowMs(), members.nodes.length];
-    if (await exchange.fetchUntil(isDone, patienceMs, this.linksFor(whom))) return [];
+    if (await exchange.fetchUntil(isDone, patienceMs, this.linksFor(scope))) return [];
     // If this process was suspended, the timeout fired before it could read the answers that had arrived.
     const wasSuspended = clock.nowMs() > begunMs + patienceMs + PATIENCE_MS / 2;
     if (wasSuspended || members.nodes.length > nodesCount)
-      await exchange.fetchUntil(isDone, patienceMs, this.linksFor(whom));
+      await exchange.fetchUntil(isDone, patienceMs, this.linksFor(scope));
     return silent;
   }
 
@@ -135,27 +135,28 @@ export class Freshness {
    * Returns the nodes that are silent, or none if enough have answered. An incomplete member counts as silent, also
    * this one. But if all nodes have answered, nobody knows more.
    */
-  lacking(whom: PullScope, hasAnswered: HasAnswered): string[] {
+  lacking(scope: PullScope, hasAnswered: HasAnswered): string[] {
     const { members, exchange, view } = this.options;
     if (!members.areKnown) return ["the members that this node has not met yet"];
-    const links = whom === "all" ? [] : members.others.map((uuid) => exchange.link(uuid));
+    const links = scope === "all" ? [] : members.others.map((uuid) => exchange.link(uuid));
     const silent = links.filter((link) => !hasAnswered(link) || !link.answer?.isComplete);
     const ownCount = Number(!members.isComplete && members.isListed);
     const knowsMembers = members.isComplete || silent.length < links.length;
     // A new node has never met a member that was just removed. A complete one has what that member confirmed.
     const unlisted = members.isComplete ? [] : links.flatMap(({ answer }) => members.unlistedIn(answer?.header));
-    if (knowsMembers && silent.length + ownCount + new Set(unlisted).size < this.tooManySilent(whom)) return [];
-    const unanswered = [...new Set([...links, ...this.linksFor(whom)])].filter((link) => !hasAnswered(link));
+    if (knowsMembers && silent.length + ownCount + new Set(unlisted).size < this.tooManySilent(scope)) return [];
+    const unanswered = [...new Set([...links, ...this.linksFor(scope)])].filter((link) => !hasAnswered(link));
     return unanswered.map(({ uuid }) => view().node(uuid)?.baseUrl ?? `the removed node ${uuid}`);
   }
 
-  private linksFor(whom: PullScope): Link[] {
-    return whom === "all" ? this.options.exchange.everyone : this.options.exchange.all;
+  private linksFor(scope: PullScope): Link[] {
+    return scope === "all" ? this.options.exchange.everyone : this.options.exchange.all;
   }
 
-  private tooManySilent(whom: PullScope): number {
+  private tooManySilent(scope: PullScope): number {
     const { count, majority, leastQuorum: quorum } = this.options.members;
     const half = count - majority + 1;
-    return { quorum, majority: half, deciding: Math.min(quorum, half), keys: Math.max(quorum, majority), all: 0 }[whom];
+    const keys = Math.max(quorum, majority);
+    return { quorum, majority: half, deciding: Math.min(quorum, half), keys, all: 0 }[scope];
   }
 }

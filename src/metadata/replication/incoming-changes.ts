@@ -34,9 +34,9 @@ type Use = (parts: AsyncIterable<ChangesPart>, onEnd: (end: ChangesEnd) => void)
 export class IncomingChanges {
   private readonly options: IncomingOptions;
   /** For each member, its changes that this node has received and not stored yet. */
-  private readonly unstored = new Map<string, ReceivedNames>();
+  private readonly unstored = new Map<string, ReceivedChanges>();
   /** Members that have announced changes after this node last asked them. */
-  private readonly withNews = new Set<string>();
+  private readonly announcers = new Set<string>();
   /** All members would send the same rows, so only one long answer is stored at a time. */
   private long: ({ readonly uuid: string } & PromiseWithResolvers<void>) | undefined;
 
@@ -48,9 +48,9 @@ export class IncomingChanges {
   mayBeNewer(bucket?: string, name?: string): boolean {
     if (this.long) return true;
     if (this.unstored.size === 0) return false;
-    const has = (names: Names) =>
-      names === null || (name === undefined ? names.size > 0 : names.has(`${bucket}/${name}`));
-    return [...this.unstored.values()].some(({ names, earlier }) => has(names) || has(earlier));
+    const has = (objectKeys: ObjectKeys) =>
+      objectKeys === null || (name === undefined ? objectKeys.size > 0 : objectKeys.has(`${bucket}/${name}`));
+    return [...this.unstored.values()].some(({ objectKeys, earlier }) => has(objectKeys) || has(earlier));
   }
 
   /**
@@ -71,9 +71,9 @@ export class IncomingChanges {
   }
 
   noteAnnouncement(uuid: string): void {
-    this.withNews.add(uuid);
+    this.announcers.add(uuid);
     const stuck = this.unstored.get(uuid);
-    if (stuck) stuck.names = null; // the member has more changes, to unknown objects
+    if (stuck) stuck.objectKeys = null; // the member has more changes, to unknown objects
   }
 
   keepOnly(isMember: (uuid: string) => boolean): void {
@@ -82,7 +82,7 @@ export class IncomingChanges {
 
   /** `ask` requests what this node lacks now. Must not run twice at the same time for one member. */
   async store(uuid: string, ask: (use: Use) => Promise<unknown>): Promise<void> {
-    const received = new ReceivedNames(this.unstored.get(uuid));
+    const received = new ReceivedChanges(this.unstored.get(uuid));
     try {
       await this.receive(uuid, received, ask);
     } catch (error) {
@@ -91,7 +91,7 @@ export class IncomingChanges {
         if (left) left.isBroken = !isOfDisk(error);
         throw error;
       }
-      received.names = null; // the member has sent only some of its changes
+      received.objectKeys = null; // the member has sent only some of its changes
       await received.waitsFor;
       return this.store(uuid, ask);
     }
@@ -107,12 +107,12 @@ export class IncomingChanges {
     await untilAny(clock, APPLY_SLOW_MS, [storing], () => false);
   }
 
-  private async receive(uuid: string, received: ReceivedNames, ask: (use: Use) => Promise<unknown>): Promise<void> {
+  private async receive(uuid: string, received: ReceivedChanges, ask: (use: Use) => Promise<unknown>): Promise<void> {
     const { metastore, clock } = this.options;
     const { table } = metastore;
-    this.withNews.delete(uuid);
+    this.announcers.delete(uuid);
     const noteUnstored = () => {
-      if (this.withNews.has(uuid)) received.names = null;
+      if (this.announcers.has(uuid)) received.objectKeys = null;
       this.unstored.set(uuid, received);
     };
     let cancel: (() => void) | undefined;
@@ -122,7 +122,7 @@ export class IncomingChanges {
         return metastore.apply(this.noted(uuid, received, parts, onEnd), table);
       });
       // Changes that were announced while the disk was slow need another run, which has begun.
-      if (this.unstored.has(uuid) && this.withNews.has(uuid)) noteUnstored();
+      if (this.unstored.has(uuid) && this.announcers.has(uuid)) noteUnstored();
       else this.unstored.delete(uuid);
     } catch (error) {
       if (isOfDisk(error)) noteUnstored();
@@ -136,7 +136,7 @@ export class IncomingChanges {
     }
   }
 
-  private async *noted(uuid: string, received: ReceivedNames, ...[parts, onEnd]: Parameters<Use>) {
+  private async *noted(uuid: string, received: ReceivedChanges, ...[parts, onEnd]: Parameters<Use>) {
     let count = 0;
     for await (const part of parts) {
       // Inside the loop, a rejection closes the response.
@@ -149,7 +149,7 @@ export class IncomingChanges {
     }
   }
 
-  private beginLong(uuid: string, received: ReceivedNames): void {
+  private beginLong(uuid: string, received: ReceivedChanges): void {
     received.waitsFor = this.long?.promise;
     if (this.long) throw new CaskError("DONT_KNOW", "another node is sending the same names");
     this.long = { uuid, ...Promise.withResolvers<void>() };
@@ -170,29 +170,29 @@ function isOfDisk(error: unknown): boolean {
 }
 
 /** Entries are `BUCKET/KEY`. Null stands for any object: the keys are unknown or too many. */
-type Names = Set<string> | null;
+type ObjectKeys = Set<string> | null;
 
 /** What an answer contains so far. */
-class ReceivedNames {
+class ReceivedChanges {
   hasRemovals = false;
   /** The member failed before these changes were stored. */
   isBroken = false;
   /** Resolves at the end of the long answer in favour of which this one was abandoned. */
   waitsFor: Promise<void> | undefined;
-  names: Names = new Set();
+  objectKeys: ObjectKeys = new Set();
   /** The object keys of earlier answers that were not stored. They count until this answer is complete. */
-  earlier: Names = new Set();
+  earlier: ObjectKeys = new Set();
 
-  constructor(unstored: ReceivedNames | undefined) {
+  constructor(unstored: ReceivedChanges | undefined) {
     if (!unstored || unstored.isBroken) return;
-    const { earlier, names } = unstored;
-    this.earlier = earlier && names && new Set([...earlier, ...names]);
+    const { earlier, objectKeys } = unstored;
+    this.earlier = earlier && objectKeys && new Set([...earlier, ...objectKeys]);
   }
 
   add({ versions, end }: ChangesPart): void {
     if (end) this.earlier = new Set();
     this.hasRemovals ||= versions.some(isRemoval);
-    for (const { bucket, name } of versions) this.names?.add(`${bucket}/${name}`);
-    if ((this.names?.size ?? 0) > UNSTORED_MAX_COUNT) this.names = null;
+    for (const { bucket, name } of versions) this.objectKeys?.add(`${bucket}/${name}`);
+    if ((this.objectKeys?.size ?? 0) > UNSTORED_MAX_COUNT) this.objectKeys = null;
   }
 }

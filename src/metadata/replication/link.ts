@@ -23,8 +23,8 @@ export interface Answer {
   readonly turn: number;
   readonly askedMs: number;
   readonly askedWallMs: number;
-  readonly seen: Vector;
-  readonly hasNames: boolean;
+  readonly versionVector: Vector;
+  readonly hasMetadata: boolean;
   /** Whether the answer counts toward a quorum: the peer has complete metadata and is not a learner. */
   readonly isComplete: boolean;
   readonly hasLease: boolean;

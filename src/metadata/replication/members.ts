@@ -11,7 +11,7 @@ import { isLearnerIn, type Seats, VOTERS_MAX_COUNT } from "./voters.ts";
 /** How long an answer waits for the disk before it reports its header as unsaved. */
 const SAVE_WAIT_MS = 500;
 
-const LIFE_BYTES = 6;
+const INCARNATION_BYTES = 6;
 
 export interface MembersOptions {
   readonly metastore: MetadataStore;
@@ -63,11 +63,11 @@ export class Members {
   private cached: Derived | undefined;
   private unsavedSinceMs = 0;
   /** The smallest quorum in any header received since the full round began. */
-  private heardQuorum = Number.POSITIVE_INFINITY;
+  private reportedQuorum = Number.POSITIVE_INFINITY;
 
   constructor(options: MembersOptions) {
     this.options = options;
-    this.incarnation = options.random.hex(LIFE_BYTES);
+    this.incarnation = options.random.hex(INCARNATION_BYTES);
     this.state = options.metastore.table.recall<Saved>("members") ?? this.firstState();
     this.onDisk = this.state;
   }
@@ -240,13 +240,13 @@ export class Members {
   }
 
   header(): Header {
-    const { incarnation: life, quorum, leastQuorum, ballot, isComplete, removed, state } = this;
+    const { quorum, leastQuorum, ballot, isComplete, removed, state } = this;
     const roleOf = (uuid: string): Role =>
       state.older.includes(uuid) ? "older" : state.members.includes(uuid) ? "member" : "candidate";
     const roles = [this.options.view().ownNode, ...this.nodes].map(({ uuid }) => [uuid, roleOf(uuid)]);
     const isSaved = state === this.onDisk;
     return {
-      life,
+      life: this.incarnation,
       quorum,
       leastQuorum,
       keepMs: this.options.keepMs,
@@ -282,7 +282,7 @@ export class Members {
     const [upgraded, unknown] = [withRole("member"), withRole("older").filter((uuid) => !members.includes(uuid))];
     const stillOlder = union(older, unknown).filter((uuid) => ![self, from, ...upgraded].includes(uuid));
     const quorum = this.learns(from) ? Number.POSITIVE_INFINITY : header.quorum;
-    this.heardQuorum = Math.min(this.heardQuorum, quorum);
+    this.reportedQuorum = Math.min(this.reportedQuorum, quorum);
     const all = union(members, [...upgraded, ...unknown]);
     this.change({
       members: all,
@@ -342,7 +342,7 @@ export class Members {
   /** Whether something waits for a full round. */
   get needsRound(): boolean {
     const { leastQuorum, toldQuorum } = this.state;
-    const hasQuorumChanged = toldQuorum !== this.quorum || leastQuorum < Math.min(this.quorum, this.heardQuorum);
+    const hasQuorumChanged = toldQuorum !== this.quorum || leastQuorum < Math.min(this.quorum, this.reportedQuorum);
     return !this.isComplete || this.removed.length > 0 || hasQuorumChanged;
   }
 
@@ -351,7 +351,7 @@ export class Members {
   }
 
   beginRound(): RoundStart {
-    this.heardQuorum = this.quorum;
+    this.reportedQuorum = this.quorum;
     return { removed: this.removed, quorum: this.quorum, isListed: this.isListed, seats: this.state.seats ?? {} };
   }
 
@@ -360,7 +360,7 @@ export class Members {
     const isGone = (uuid: string) => removed.includes(uuid) && seats[uuid] === this.state.seats?.[uuid];
     const members = union(this.others, [this.options.view().self]).filter((uuid) => !isGone(uuid));
     const older = this.state.older.filter((uuid) => members.includes(uuid));
-    const leastQuorum = Math.min(this.heardQuorum, this.older.length > 0 ? this.leastQuorum : this.quorum);
+    const leastQuorum = Math.min(this.reportedQuorum, this.older.length > 0 ? this.leastQuorum : this.quorum);
     this.change({ members: members.sort(), older, leastQuorum, toldQuorum: quorum });
     if (!isListed || !this.isComplete || this.state !== this.onDisk) await this.saving.run();
   }

@@ -219,8 +219,8 @@ export class Replicator {
    * Fetches changes from peers, for workers and access keys. Resolves with an empty array if enough answered, and
    * otherwise with the silent ones. Unlike `read` and `write`, it does not make the node renew its leases.
    */
-  pull(whom: Exclude<PullScope, "deciding">): Promise<readonly string[]> {
-    return whom === "quorum" ? this.freshness.readBarrier() : this.freshness.pull(whom);
+  pull(scope: Exclude<PullScope, "deciding">): Promise<readonly string[]> {
+    return scope === "quorum" ? this.freshness.readBarrier() : this.freshness.pull(scope);
   }
 
   /**
@@ -238,7 +238,7 @@ export class Replicator {
       hasAnswered = true;
     });
     if (!(await untilAny(this.options.clock, PATIENCE_MS, [exchanging], () => hasAnswered))) return [node.baseUrl];
-    return link.answer?.hasNames ? [] : this.pull("all");
+    return link.answer?.hasMetadata ? [] : this.pull("all");
   }
 
   /** On clock skew, asks more nodes for their time, so that they can outvote the wrong clock. */

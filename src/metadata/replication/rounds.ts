@@ -113,9 +113,9 @@ export class Rounds {
     const { metastore, exchange, members, clock } = this.options;
     if (clock.nowMs() < this.surveyedMs + IDLE_FETCH_EVERY_MS) return;
     this.surveyedMs = clock.nowMs();
-    const seen = metastore.table.versionVector();
+    const vector = metastore.table.versionVector();
     for (const { uuid, answer, fetch } of exchange.everyone) {
-      if (members.learns(uuid) && !covers(shownBy(answer), seen)) fetch.run().catch(() => undefined);
+      if (members.learns(uuid) && !covers(confirmedBy(answer), vector)) fetch.run().catch(() => undefined);
     }
   }
 
@@ -148,11 +148,11 @@ export class Rounds {
     if (this.seat !== members.seat || !this.isFull(round.turn)) return false;
     this.round = undefined;
     if (this.reconfiguration.resignIfSurplus()) return true;
-    const seen = metastore.table.versionVector();
+    const vector = metastore.table.versionVector();
     if (!members.isLearner) await members.endRound(round);
     const stable = this.stable();
     await settled.add(stable);
-    await this.retireSeries(seen, stable);
+    await this.retireSeries(vector, stable);
     if (members.isComplete || this.seat !== members.seat || !(round.isListed || members.isLearner)) return true;
     const isUnused = metastore.table.greatestId() === null && Object.keys(metastore.table.purged()).length === 0;
     if (++this.completingCount < COMPLETING_ROUNDS_COUNT && !isUnused) return true;
@@ -162,15 +162,15 @@ export class Rounds {
   }
 
   /** Only the node with the lowest UUID retires series, and only if all nodes run a version that understands it. */
-  private async retireSeries(seen: Vector, stable: Vector): Promise<void> {
+  private async retireSeries(vector: Vector, stable: Vector): Promise<void> {
     const { metastore, exchange, members, settled, view, spareSeriesCount = SPARE_SERIES_COUNT } = this.options;
     settled.shorten();
-    const seenByAll = Object.entries(stable).filter(([series, number]) => number === seen[series]);
-    if (members.isLearner || seenByAll.length <= members.everyone.length + 1 + spareSeriesCount) return;
+    const stableSeries = Object.entries(stable).filter(([series, number]) => number === vector[series]);
+    if (members.isLearner || stableSeries.length <= members.everyone.length + 1 + spareSeriesCount) return;
     if (exchange.all.some(({ uuid, answer }) => uuid <= view().self || !answer || lacks("retiredSeries", answer)))
       return;
     const mark = `${MARK}${members.incarnation}-${++this.retiredCount}`;
-    await metastore.write("retire", mark, Object.fromEntries(seenByAll)).catch(() => undefined); // the disk may be full
+    await metastore.write("retire", mark, Object.fromEntries(stableSeries)).catch(() => undefined); // the disk may be full
   }
 
   private isFull(turn: number): boolean {
@@ -185,16 +185,16 @@ export class Rounds {
    */
   stable(): Vector {
     const { metastore, exchange, members } = this.options;
-    const answers = exchange.everyone.map(({ answer }) => shownBy(answer));
+    const answers = exchange.everyone.map(({ answer }) => confirmedBy(answer));
     if (!members.isComplete || [...members.others, ...members.learners].some((uuid) => !this.options.view().node(uuid)))
       return {};
     const own = Object.entries(metastore.table.versionVector());
     return Object.fromEntries(
-      own.map(([series, number]) => [series, Math.min(number, ...answers.map((seen) => seen[series] ?? 0))]),
+      own.map(([series, number]) => [series, Math.min(number, ...answers.map((vector) => vector[series] ?? 0))]),
     );
   }
 }
 
-function shownBy(answer: Link["answer"]): Vector {
-  return answer?.hasNames && answer.knowsSame ? answer.seen : {};
+function confirmedBy(answer: Link["answer"]): Vector {
+  return answer?.hasMetadata && answer.knowsSame ? answer.versionVector : {};
 }

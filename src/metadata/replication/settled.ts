@@ -37,9 +37,9 @@ export class Settled {
   }
 
   /** Returns the settled changes, abbreviated for a message that also carries the given version vector. */
-  below(seen: Vector): Vector {
-    if (this.isAssumed) this.vector = joinVectors(this.vector, seen);
-    return below(seen, this.vector);
+  below(versionVector: Vector): Vector {
+    if (this.isAssumed) this.vector = joinVectors(this.vector, versionVector);
+    return below(versionVector, this.vector);
   }
 
   /** Records changes as settled, and persists that if `mustBeKnown`. */
@@ -53,14 +53,14 @@ export class Settled {
 
   /** Forgets retired series. */
   shorten(): void {
-    const seen = this.metastore.table.versionVector();
-    const entries = Object.entries(this.vector).filter(([series]) => series in seen);
+    const versionVector = this.metastore.table.versionVector();
+    const entries = Object.entries(this.vector).filter(([series]) => series in versionVector);
     if (entries.length < Object.keys(this.vector).length) this.vector = Object.fromEntries(entries);
   }
 
   /** Whether `has` may block the event loop for long, by default for any scope. See `Settling.shortenSearch`. */
-  needsLongSearch(names?: KeyScope): boolean {
-    return !this.hasAll && this.metastore.table.countSearched(this.vector, names) > SEARCHED_MAX_COUNT;
+  needsLongSearch(scope?: KeyScope): boolean {
+    return !this.hasAll && this.metastore.table.countSearched(this.vector, scope) > SEARCHED_MAX_COUNT;
   }
 
   private get hasAll(): boolean {
@@ -69,11 +69,11 @@ export class Settled {
   }
 
   /** Whether all rows that a read of these object keys depends on are settled. */
-  has(names: KeyScope): boolean {
+  has(scope: KeyScope): boolean {
     const { revision, table } = this.metastore;
     if (this.hasAll) return true;
-    if ("name" in names && revision === undefined) return table.areCovered(names, this.vector);
-    if (Object.keys(below(table.versionVector(), this.vector)).length > 0) return table.areCovered(names, this.vector);
+    if ("name" in scope && revision === undefined) return table.areCovered(scope, this.vector);
+    if (Object.keys(below(table.versionVector(), this.vector)).length > 0) return table.areCovered(scope, this.vector);
     this.allAt = revision;
     return true;
   }

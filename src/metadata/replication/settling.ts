@@ -67,8 +67,8 @@ export class Settling {
 
   /** Announces the rows of this node, and gives the others a moment to store them. Returns how many nodes have. */
   async spread(links = this.options.exchange.all): Promise<number> {
-    const { confirmed, untilPolite } = this.announce(links);
-    await untilPolite();
+    const { confirmed, waitForStragglers } = this.announce(links);
+    await waitForStragglers();
     return confirmed.size + 1;
   }
 
@@ -79,13 +79,13 @@ export class Settling {
     if (counted !== null) return counted;
     if (copies === "ballot") throw new CaskError("DONT_KNOW", "this node has stopped voting: try again");
     this.count++;
-    const seen = metastore.table.versionVector();
+    const versionVector = metastore.table.versionVector();
     const count = await delegation.settle(copies === "read" ? 2 * PATIENCE_MS : WAIT_MAX_MS);
     if (count === 0) {
       const silent = exchange.all.filter((link) => !link.hasAnsweredLately);
       throw tooFew(`no voter could store the change on most voters (${this.setting})`, this.reasonsOf(silent));
     }
-    void settled.add(seen);
+    void settled.add(versionVector);
     return count + Number(members.isLearner);
   }
 
@@ -103,10 +103,10 @@ export class Settling {
     const hasResigned = () => seat !== members.seat || members.delegates;
     if (exchange.all.length === 0 && this.areEnough([], copies)) return 1;
     const leases = exchange.all.map((link) => ({ link, endMs: link.givenUntilMs }));
-    const seen = metastore.table.versionVector();
-    const { confirmed, until, untilPolite } = this.announce(exchange.all);
+    const versionVector = metastore.table.versionVector();
+    const { confirmed, until, waitForStragglers } = this.announce(exchange.all);
     const isEnough = () => hasResigned() || this.areEnough([...confirmed.keys()], copies, confirmed);
-    if (copies === "quorum" || copies === "majority") await untilPolite();
+    if (copies === "quorum" || copies === "majority") await waitForStragglers();
     if (!(await until(isEnough, copies === "read" ? PATIENCE_MS : WAIT_MAX_MS))) {
       const others = this.reasonsOf(exchange.all.filter((link) => !confirmed.has(link)));
       throw tooFew(`${confirmed.size + 1} nodes noted the change, ${this.needed} are needed (${this.setting})`, others);
@@ -118,7 +118,7 @@ export class Settling {
       while (restMs() > 0) await clock.sleep(restMs()); // even if the request failed: the peer may still serve reads
     }
     if (hasResigned()) return null;
-    const storing = settled.add(seen);
+    const storing = settled.add(versionVector);
     if (settled.mustBeKnown && copies !== "ballot" && copies !== "read") await Promise.all([storing, this.spread()]);
     return confirmed.size + 1;
   }
@@ -137,13 +137,13 @@ export class Settling {
         .finally(() => open.delete(link)),
     );
     const until = (isDone: () => boolean, ms: number) => untilAny(clock, ms, events, isDone);
-    const untilPolite = async () => {
+    const waitForStragglers = async () => {
       const isDone = () => [...open].every((link) => link.isLate || link.isSilent);
       const endMs = clock.nowMs() + OTHERS_WAIT_MS;
       while (!(await until(isDone, LATE_CHECK_EVERY_MS)) && clock.nowMs() < endMs);
       for (const link of open) link.isLate = true;
     };
-    return { confirmed, until, untilPolite };
+    return { confirmed, until, waitForStragglers };
   }
 
   private get setting(): string {

@@ -53,13 +53,13 @@ test.each<[object, ConditionValues, boolean]>([
   [{ Null: { "s3:x-amz-server-side-encryption": true } }, { encryption: "AES256" }, false],
   [{ Bool: { "aws:SecureTransport": false } }, {}, true],
   [{ Bool: { "aws:SecureTransport": "false" } }, { isSecure: true }, false],
-])("the condition %j holds for %j: %s", (condition, facts, holds) => {
+])("the condition %j holds for %j: %s", (condition, context, holds) => {
   for (const action of ["s3:ListBucket", "s3:ListenBucketNotification"] as const) {
     const may = (...statements: object[]) =>
       evaluate(
         { key: readPolicy(policy(...statements), "p"), anonymous: [], bucket: [] },
         { action, bucket: "docs" },
-        facts,
+        context,
       ).isAllowed;
     expect([may(allow("*", "*", condition)), may(ALL, deny("*", "*", condition))]).toEqual([holds, !holds]);
   }

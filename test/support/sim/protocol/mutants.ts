@@ -59,7 +59,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "settle-before-refusal",
     "a condition fails because of a row that is not settled",
-    ["metadata/replication/decider.ts", " && settled.has(namesOf(conditions[i] as Condition))", ""],
+    ["metadata/replication/decider.ts", " && settled.has(scopeOf(conditions[i] as Condition))", ""],
   ],
   [
     "wait-for-leases",
@@ -80,8 +80,8 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     "a lease begins when its answer arrives",
     [
       "metadata/replication/exchange.ts",
-      "{ ...asked, seen: end.seen,",
-      "{ ...asked, askedMs: clock.nowMs(), askedWallMs: clock.wallMs(), seen: end.seen,",
+      "{ ...asked, versionVector: end.seen,",
+      "{ ...asked, askedMs: clock.nowMs(), askedWallMs: clock.wallMs(), versionVector: end.seen,",
     ],
   ],
   [
@@ -137,7 +137,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "purge-after-fetch",
     "a delete marker ends before all nodes have answered with it",
-    ["metadata/replication/rounds.ts", "Math.min(number, ...answers.map((seen) => seen[series] ?? 0))", "number"],
+    ["metadata/replication/rounds.ts", "Math.min(number, ...answers.map((vector) => vector[series] ?? 0))", "number"],
   ],
   [
     "purge-without-proposal",
@@ -152,7 +152,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "retire-series",
     "the version vector grows with each start",
-    ["metadata/replication/rounds.ts", "await this.retireSeries(seen, stable);", ""],
+    ["metadata/replication/rounds.ts", "await this.retireSeries(vector, stable);", ""],
   ],
   [
     "retired-for-new-lists",
