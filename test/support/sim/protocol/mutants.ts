@@ -110,7 +110,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     [
       "metadata/replication/decider.ts",
       "const silent = await freshness.pull(",
-      "const silent = freshness.isGiven ? [] : await freshness.pull(",
+      "const silent = freshness.isCurrent ? [] : await freshness.pull(",
     ],
   ],
   [
