@@ -18,13 +18,13 @@ import { ListFilter } from "./list-filter.ts";
 import { questionOf } from "./route-questions.ts";
 import { isEqualSecret, type SecretCheck } from "./secret-check.ts";
 
-/** The bucket of the common build cache. */
+/** The bucket of the shared build cache. */
 export const CACHE_BUCKET = "cache";
 
 export interface AccessOptions {
   readonly keys: readonly AccessKey[];
   readonly stored: Pick<StoredKeys, "hasAny" | "isCertain" | "named" | "withSecret" | "hadSecret">;
-  /** Buckets whose keys also read the common build cache. */
+  /** Buckets whose access keys may also read the shared build cache. */
   readonly cacheSpaces: readonly string[];
   readonly buckets: Pick<BucketStatements, "statements" | "areKnown" | "refresh">;
   readonly policies: Pick<StoredPolicies, "statementsOf">;
@@ -40,14 +40,14 @@ export interface AccessOptions {
 type Head = Pick<IncomingMessage, "method" | "headers"> & Partial<Pick<IncomingMessage, "socket">>;
 
 export interface Asked extends Question {
-  /** The request needs no Allow for this. */
+  /** Admit the request without an Allow, unless a statement denies it. */
   readonly unlessDenied?: boolean;
 }
 
 const NONE: readonly Statement[] = [];
 const OPEN: Decision = { isAllowed: true, statement: undefined };
 
-/** No policy of a bucket keeps its administrators from correcting it. */
+/** A bucket policy cannot deny these actions to the bucket's administrators, so they can always correct it. */
 const CORRECTING = new Set<Action>([
   "s3:GetBucketPolicy",
   "s3:PutBucketPolicy",
@@ -55,7 +55,7 @@ const CORRECTING = new Set<Action>([
   "s3:GetBucketLocation",
 ]);
 
-/** Decides for all ports who may do what. Without access keys, everybody may do everything. */
+/** Authorizes requests on all ports. If no access keys are configured, every request is allowed. */
 export class Access {
   private readonly options: AccessOptions;
   private keys: readonly AccessKey[];
@@ -71,17 +71,17 @@ export class Access {
     this.keys = keys;
   }
 
-  /** What requests without credentials may do. */
+  /** The access key whose permissions apply to anonymous requests. */
   private get everybody(): AccessKey | null {
     return this.keys.find((key) => key.name === ANONYMOUS) ?? null;
   }
 
-  /** True without access keys. */
+  /** True if no access keys are configured. */
   get isOpen(): boolean {
     return this.keys.length === 0;
   }
 
-  /** Whether requests without credentials may read all files. */
+  /** Whether anonymous requests may read all objects. */
   get isPublic(): boolean {
     return this.isOpen || this.everybody?.buckets === null;
   }
@@ -91,7 +91,7 @@ export class Access {
     return "the cluster has stored access keys, but this node has no CASK_ACCESS_KEYS: set it, or remove them with `cask key remove`";
   }
 
-  /** Throws DONT_KNOW while it is uncertain whether there is such a key. */
+  /** Throws DONT_KNOW while this node cannot tell whether the access key exists. */
   keyOf(name: string): AccessKey | null {
     const { stored } = this.options;
     const key = this.keys.find((each) => each.name === name) ?? stored.named(name);
@@ -99,12 +99,12 @@ export class Access {
     throw uncertainKeys();
   }
 
-  /** Returns a promise if a request for this bucket must wait for its current policy. It may reject with DONT_KNOW. */
+  /** Returns a promise if the request must wait for the current bucket policy. It may reject with DONT_KNOW. */
   prepare(bucket: string, mayBeStale = false): Promise<void> | undefined {
     return this.isOpen || bucket === "" ? undefined : this.options.buckets.refresh(bucket, mayBeStale);
   }
 
-  /** `route`: undefined for other paths, which may be spellings that only express accepts. */
+  /** `route` is undefined for unknown paths, which may be spellings that only express accepts. */
   checkRoute(req: IncomingMessage, route: Route | undefined): void {
     const isRead = req.method === "GET" || req.method === "HEAD";
     const need = (route && needOf(route, req)) ?? (isRead ? "inspect" : "write");
@@ -125,7 +125,7 @@ export class Access {
     this.admit(req, this.callerOf(req), asked);
   }
 
-  /** Every request of a client passes this check, on each port. Throws CLOSED, DONT_KNOW, UNAUTHORIZED or FORBIDDEN. */
+  /** Authorizes every client request, on every port. Throws CLOSED, DONT_KNOW, UNAUTHORIZED or FORBIDDEN. */
   admit(req: Head, caller: Caller, asked: Asked): void {
     const { closedBecause } = this;
     if (closedBecause !== null) throw new CaskError("CLOSED", closedBecause);
@@ -153,18 +153,18 @@ export class Access {
     return isAllowed || (asked.unlessDenied === true && !statement);
   }
 
-  /** Whether lists of buckets show this one: the key may read something in it. */
+  /** Whether bucket listings include this bucket, which they do if the caller may read anything in it. */
   shows(caller: Caller, bucket: string): boolean {
     const may = (action: Action) => this.may(caller, { action, bucket, scope: ANY_PREFIX, without: "bucket" });
     return may("s3:ListBucket") || may("s3:GetObject");
   }
 
-  /** Whether requests without credentials may read all files, whatever their ACLs are. */
+  /** Whether anonymous requests may read all objects in the bucket, whatever their ACLs. */
   isOpenBucket(bucket: string): boolean {
     return this.may({ key: this.everybody, facts: { isSecure: true } }, { action: "s3:GetObject", bucket });
   }
 
-  /** What a list shows. The result is only for the prefix and the delimiter in the facts of the caller. */
+  /** The object keys that the caller may list. Valid only for the prefix and delimiter in its condition values. */
   listFilter(caller: Caller, asked: Question): ListFilter {
     const question: Question = this.options.buckets.areKnown()
       ? asked
@@ -181,7 +181,7 @@ export class Access {
     return new ListFilter(prefixesOf("key", byKey), prefixesOf("bucket", question.without === undefined));
   }
 
-  /** Known keys may also do what `anonymous` may. */
+  /** The policies that apply to a request. A valid access key also has the permissions of `anonymous`. */
   private sourcesOf({ key, session }: Caller, { action, bucket }: Question): Sources {
     const own = key?.name === ANONYMOUS ? null : key;
     const isExempt = CORRECTING.has(action) && own?.right === "admin" && (own.buckets?.includes(bucket ?? "") ?? true);
@@ -209,14 +209,14 @@ export class Access {
     return { key: this.keyFor(req), facts: { isSecure: this.isSecure(req) } };
   }
 
-  /** For `aws:SecureTransport`. Any client can send the header of a proxy, so it counts only with the setting. */
+  /** The value of `aws:SecureTransport`. Any client can forge a proxy's header, so it counts only with CASK_TLS_PROXY. */
   isSecure(req: Head): boolean {
     return protocolOf(req, this.options.hasTlsProxy) === "https";
   }
 
   /**
-   * Whether an operator sent the request: with the cluster secret, with a key that administers all
-   * buckets, or in a browser that has sent either before. `secret`: that of a form.
+   * Whether the request has the cluster secret, an access key that administers all buckets, or a session cookie
+   * obtained with either. `secret` is the form field, if there is one.
    */
   isOperator(req: Head, secret: unknown): boolean {
     const { secrets, sessions } = this.options;
@@ -225,7 +225,7 @@ export class Access {
     return keys.some((key) => key !== null && administersAll(key)) || sessions.accepts(req);
   }
 
-  /** Whether a browser may remember the secret of a form. A session would outlast the removal of a stored key. */
+  /** Whether this secret may start a browser session. A stored access key may not: the session would outlive it. */
   beginsSession(secret: unknown): boolean {
     const key = typeof secret === "string" ? this.configuredWith(secret) : null;
     return this.options.secrets.acceptsOperator(secret) || (key !== null && administersAll(key));
@@ -238,14 +238,14 @@ export class Access {
     return whole.find(({ bucket }) => this.options.cacheSpaces.includes(bucket ?? ""))?.bucket ?? CACHE_BUCKET;
   }
 
-  /** Returns the key of a request, or null. */
+  /** Returns the access key that authenticates the request, or null. */
   keyFor({ headers }: Pick<IncomingMessage, "headers">): AccessKey | null {
     if (!headers.authorization) return this.everybody;
     const given = credentialsIn(headers);
     return given && this.withSecret(given.secret, given.name);
   }
 
-  /** Throws DONT_KNOW if unknown credentials may be those of a stored key. */
+  /** Throws DONT_KNOW if the credentials may belong to a stored access key that this node cannot read yet. */
   private assertUnknown({ headers }: Head): void {
     const [{ stored }, secret] = [this.options, credentialsIn(headers)?.secret ?? ""];
     if (!stored.isCertain && (STORED_SECRET.test(secret) || stored.hadSecret(secret))) throw uncertainKeys();
@@ -280,7 +280,7 @@ function refusalOf(
   return new CaskError("FORBIDDEN", `the access key ${session?.id ?? key.name} does not have ${needed}`);
 }
 
-/** Returns null unless the request has a bearer token, which has no name, or basic authentication. */
+/** Parses basic authentication or a bearer token, which has no user name. Returns null for anything else. */
 function credentialsIn({ authorization = "" }: Head["headers"]): { name?: string; secret: string } | null {
   const [, scheme = "", value = ""] = /^(\S+) (.*)$/.exec(authorization) ?? []; // a password may have spaces
   if (/^bearer$/i.test(scheme)) return { secret: value };

@@ -18,14 +18,14 @@ type Place = Pick<ObjectVersion, "bucket" | "name">;
 type Asked = Place & Lock & Partial<Pick<NewObject, "expected" | "expiresMs" | "tags">>;
 type Stored = Pick<StoredObject, "version" | "isNew">;
 
-/** Clients repeat an upload within this time. */
+/** Clients retry an upload within this time. */
 const RETRY_MAX_MS = 3_600_000;
 
-/** Who stores a file. The key has at least the right `add` for its name. */
+/** The caller of an upload, who has at least the `add` permission for the object key. */
 export interface Uploader extends Caller {
   readonly context: { readonly access: Access; readonly objects: Objects; readonly multipart: MultipartUploads };
   readonly signal: AbortSignal;
-  /** How the request wants the file to be encrypted. */
+  /** The server-side encryption that the request asks for. */
   readonly wish?: ObjectBody["wish"];
 }
 
@@ -33,7 +33,7 @@ export function onlyAdds(uploader: Omit<Uploader, "signal">, { bucket, name }: P
   return !uploader.context.access.may(uploader, { action: "s3:PutObject", bucket, scope: name });
 }
 
-/** Like `Files.put`, within the right of the key. */
+/** Like `Objects.put`, but an add-only access key cannot overwrite an object. */
 export async function putAs(uploader: Uploader, object: NewObject & Place, body: ObjectBody): Promise<Stored> {
   const { context, signal } = uploader;
   if (!onlyAdds(uploader, object)) return context.objects.put(object, body, signal);
@@ -49,12 +49,12 @@ export async function putAs(uploader: Uploader, object: NewObject & Place, body:
     store: (expected) => context.objects.put({ ...object, expected }, hashed, signal),
     isEqual: async (existing) => hash.digest("hex") === (await sha1Of(uploader, [existing])),
   });
-  // Clients compare the ETag and the checksums with their own, and the file may have other kinds.
-  const etag = hasCustomerKey(version) && { etag: etagOf(version) }; // it is not the MD5
+  // Clients compare the ETag and checksums with their own, but the existing object may use other algorithms.
+  const etag = hasCustomerKey(version) && { etag: etagOf(version) }; // not the MD5 with SSE-C
   return { version: isNew ? version : { ...version, details: { ...version.details, ...digests, ...etag } }, isNew };
 }
 
-/** `store` copies `source` if the name shows what it expects. */
+/** Copies `source` by calling `store`, with a precondition if the access key is add-only. */
 export async function copyAs(
   uploader: Uploader,
   source: ObjectVersion,
@@ -65,7 +65,7 @@ export async function copyAs(
   return add(uploader, to, { store, isEqual: (existing) => hasContent(uploader, existing, [source]) });
 }
 
-/** Like `MultipartUploads.complete`, within the right of the key. */
+/** Like `MultipartUploads.complete`, but an add-only access key cannot overwrite an object. */
 export async function completeAs(
   uploader: Uploader,
   place: ObjectVersion,
@@ -91,11 +91,11 @@ export async function completeAs(
     },
   );
   const isOwn = place.details.uploader !== undefined;
-  if (!isNew && isOwn) await multipart.abort(completion.id).catch(() => undefined); // it ends later anyway
+  if (!isNew && isOwn) await multipart.abort(completion.id).catch(() => undefined); // it expires anyway
   return version;
 }
 
-/** Throws FORBIDDEN if a key that only adds did not begin this upload. Older versions of cask noted no key. */
+/** Throws FORBIDDEN if an add-only access key did not initiate this upload. Older releases recorded no initiator. */
 export function checkUploader(uploader: Omit<Uploader, "signal">, upload: ObjectVersion): void {
   const { uploader: name } = upload.details;
   if (name !== undefined && name !== uploader.key?.name && onlyAdds(uploader, upload))
@@ -106,7 +106,7 @@ function refusal(why: string): CaskError {
   return new CaskError("FORBIDDEN", `this request may only add files, and ${why}`);
 }
 
-/** Rejects with FORBIDDEN if a new file with this name would destroy others. */
+/** Rejects with FORBIDDEN if adding this object would make the bucket delete other objects or versions. */
 async function checkHarmless(objects: Objects, { bucket, name }: Place): Promise<void> {
   const { maxBytes, versioning } = await objects.bucketRequests.settings(bucket);
   if (maxBytes !== null) throw refusal(`${bucket} deletes old files to make room for new ones (max_bytes)`);
@@ -115,7 +115,7 @@ async function checkHarmless(objects: Objects, { bucket, name }: Place): Promise
   throw refusal("while versioning is suspended, it would replace the old version with the id null");
 }
 
-/** Whether a file stays as long as the asked one would. A repeated request asks for a slightly later end. */
+/** Whether `existing` lives as long as the requested object would. A retry asks for a slightly later expiry. */
 function lasts(objects: Objects, existing: ObjectVersion, { expiresMs = null, tags }: Asked): boolean {
   if (existing.expiresMs === null) return true;
   const slackMs = expiresMs === null ? 0 : Math.min(RETRY_MAX_MS, (expiresMs - existing.details.modifiedMs) / 10);
@@ -129,11 +129,11 @@ function lasts(objects: Objects, existing: ObjectVersion, { expiresMs = null, ta
 
 interface Addition {
   readonly store: (expected: "absent") => Promise<Stored>;
-  /** Called if the name is in use. */
+  /** Compares the content, if the object already exists. */
   readonly isEqual: (existing: ObjectVersion) => Promise<boolean>;
 }
 
-/** Stores a file only if its name is free. Equal bytes succeed and change nothing, because clients repeat requests. */
+/** Stores an object only if it does not exist. Identical content succeeds as a no-op, because clients retry. */
 async function add(
   { context: { objects }, wish }: Uploader,
   asked: Asked,
@@ -174,13 +174,13 @@ async function hasContent(
   pieces: readonly ObjectVersion[],
 ): Promise<boolean> {
   if (object.sizeBytes !== pieces.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)) return false;
-  // The ETag of an upload in parts saves reading a large file twice.
+  // Comparing multipart ETags avoids reading a large object twice.
   const ofParts = createHash("md5").update(pieces.map(etagOf).join(""), "hex").digest("hex");
   if (etagOf(object) === `${ofParts}-${pieces.length}`) return true;
   return (await sha1Of(uploader, [object])) === (await sha1Of(uploader, pieces));
 }
 
-/** Of the pieces, one after the other. A file that was uploaded in parts has no known SHA-1. */
+/** The SHA-1 of the concatenated pieces. Multipart objects have no stored SHA-1, so they must be read. */
 async function sha1Of({ context, signal, wish }: Uploader, pieces: readonly ObjectVersion[]): Promise<string> {
   const known = pieces.length === 1 && pieces[0]?.details.sha1;
   if (known) return known;

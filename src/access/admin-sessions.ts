@@ -5,7 +5,7 @@ import type { Clock } from "../core/async/clock.ts";
 import type { Random } from "../core/random.ts";
 import { isEqualSecret } from "./secret-check.ts";
 
-/** People enter the secret again after this time, or when the browser or the node was restarted. */
+/** A session ends after this time, or when the browser or the node restarts. */
 const SESSION_SECONDS = 43_200;
 
 export interface AdminSessionsOptions {
@@ -16,9 +16,9 @@ export interface AdminSessionsOptions {
 }
 
 /**
- * Remembers in a cookie that somebody has entered the secret in a browser. Scripts can't read the
- * cookie, and only pages of this node can use it. Browsers also send it for pages of the same site:
- * files from the port of the S3 API, and applications on other hosts of the domain.
+ * Session cookies for operators who have entered the secret in a browser. Scripts can't read the cookie, and it is
+ * accepted only from this node's pages, because browsers also send it with other same-site requests: from objects
+ * served on the S3 port, and from applications on other hosts of the domain.
  */
 export class AdminSessions {
   private readonly options: AdminSessionsOptions;
@@ -29,7 +29,7 @@ export class AdminSessions {
     this.key = options.random.hex(32);
   }
 
-  /** People must enter the secret again. */
+  /** Invalidates all sessions. */
   end(): void {
     this.key = this.options.random.hex(32);
   }
@@ -64,7 +64,7 @@ export class AdminSessions {
   }
 }
 
-/** Browsers send one of these headers with each request that changes something. */
+/** Whether the request is same-origin. Browsers send `Origin` or `Sec-Fetch-Site` with every mutating request. */
 export function isOwnPage({ origin, host, "sec-fetch-site": site }: IncomingHttpHeaders): boolean {
   if (site !== undefined) return site === "same-origin" || site === "none";
   return origin === undefined || URL.parse(origin)?.host === host;

@@ -12,10 +12,10 @@ export interface BrowserCheckOptions {
 }
 
 /**
- * Keeps pages of other sites from using this node through the browser of somebody behind the
+ * Keeps cross-origin pages from using this node through the browser of somebody behind the
  * firewall. There are two ways to do that:
  *
- * - The page sends a request to this node. Browsers then name the site in `Origin`.
+ * - The page sends a request to this node (CSRF). Browsers then name the site in `Origin`.
  * - The site's own host name resolves to this node (DNS rebinding), so that its page may read the
  *   responses. The name in `Host` shows that, except over TLS, where the certificate prevents it.
  *
@@ -36,10 +36,7 @@ export class BrowserCheck {
     else if (isBrowser(headers)) this.checkHost(headers);
   }
 
-  /**
-   * Lets pages of allowed hosts read the response (CORS). Returns true if the browser asked only
-   * for this permission: the request is answered.
-   */
+  /** Adds CORS headers for allowed origins. Returns true if the request was a preflight, which is then answered. */
   permit({ method, headers }: Pick<IncomingMessage, "method" | "headers">, res: ServerResponse): boolean {
     const from = headers.origin === undefined ? null : URL.parse(headers.origin);
     if (!from || !this.allowed.has(from.hostname)) return false;
@@ -74,7 +71,7 @@ export class BrowserCheck {
     );
   }
 
-  /** Nobody can register a name without a dot, such as `localhost` or the name of a container. */
+  /** Host names without a dot, such as `localhost` or a container's, are safe because nobody can register them. */
   private isKnown(name: string): boolean {
     return (
       (name !== "" && !name.includes(".") && !name.includes(":")) ||
@@ -87,8 +84,8 @@ export class BrowserCheck {
 }
 
 /**
- * A script can set `User-Agent`, but can't remove `Accept-Language`. Of other programs, `fetch` of
- * Node.js sends that, with a header that scripts can't set. Only browsers send `Origin`.
+ * A script can set `User-Agent`, but can't remove `Accept-Language`. Node.js's `fetch` sends that too, but with a
+ * header that scripts can't set. Only browsers send `Origin`.
  */
 function isBrowser({ "user-agent": agent = "", origin, ...headers }: IncomingHttpHeaders): boolean {
   const isLikeOne = headers["accept-language"] !== undefined && headers["sec-fetch-mode"] === undefined;

@@ -4,18 +4,18 @@ import { ANY_PREFIX } from "../core/grants.ts";
 import type { Action } from "../iam/policy/actions.ts";
 import type { ConditionValues, Decision, Question, Statement } from "../iam/policy/evaluate.ts";
 
-/** Temporary credentials. */
+/** Temporary credentials issued by STS. */
 export interface Session {
-  /** Their access key id. */
+  /** The temporary access key id. */
   readonly id: string;
   readonly token: string;
   /** Undefined without a session policy. */
   readonly statements: readonly Statement[] | undefined;
 }
 
-/** Who sends a request, and how. */
+/** The principal of a request, and the values that policy conditions test. */
 export interface Caller {
-  /** For temporary credentials, their parent. Null for unknown credentials, or if the node has no access keys. */
+  /** The access key, or the parent of temporary credentials. Null if it is unknown, or if none are configured. */
   readonly key: AccessKey | null;
   readonly session?: Session | undefined;
   readonly facts: ConditionValues;
@@ -35,7 +35,10 @@ const VERDICT = Symbol("verdict");
 
 type Judged = Pick<IncomingMessage, "headers"> & { [VERDICT]?: Verdict };
 
-/** Returns the last refusal of a request, or else its first admission that is not for just any prefix. Undefined if the evaluator was not asked. */
+/**
+ * Returns the request's last denial, or else its first admission other than for ANY_PREFIX. Undefined if no policy was
+ * evaluated.
+ */
 export function verdictOf(req: Judged): Verdict | undefined {
   return req[VERDICT];
 }
@@ -46,7 +49,7 @@ export function noteVerdict(req: Judged, verdict: Verdict, isFinal = false): voi
     req[VERDICT] = verdict;
 }
 
-/** For operators. */
+/** Explains a decision to operators. Clients must not see it, because it names policy statements. */
 export function reasonOf({ isAllowed, statement }: Decision): string {
   if (statement) return `${isAllowed ? "allowed" : "denied"} by ${statement.label}`;
   return isAllowed ? "allowed, because the node has no access keys" : "no statement allows it";

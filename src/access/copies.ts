@@ -1,4 +1,4 @@
-/** What a copy or a restored version may take over. Otherwise it would pass a policy about ACLs or tags. */
+/** Limits what a copy or a restored version inherits, so that it cannot bypass a policy on ACLs or tags. */
 import type { Action } from "../iam/policy/actions.ts";
 import type { ObjectVersion } from "../metadata/object-version.ts";
 import type { Access } from "./access.ts";
@@ -6,7 +6,7 @@ import { type Caller, withConditions } from "./caller.ts";
 
 type Place = Pick<ObjectVersion, "bucket" | "name">;
 
-/** Whether the request could upload a file with the ACL `public-read`. */
+/** Whether the caller could upload this object with the ACL `public-read`. */
 export function mayPublish(access: Access, caller: Caller, { bucket, name: scope }: Place): boolean {
   const may = (action: Action) =>
     access.may(withConditions(caller, { acl: "public-read" }), { action, bucket, scope, isNew: true });
@@ -25,7 +25,7 @@ export function tagsForCopy(
   return tags && may("s3:GetObjectTagging", source) && may("s3:PutObjectTagging", to) ? tags : undefined;
 }
 
-/** Returns the version without a public ACL that the request could not set. */
+/** Returns the version, without its public ACL if the caller may not set one. */
 export function restorable(access: Access, caller: Caller, version: ObjectVersion): ObjectVersion {
   if (version.details.acl !== "public-read" || mayPublish(access, caller, version)) return version;
   return { ...version, details: { ...version.details, acl: undefined } };

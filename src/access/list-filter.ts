@@ -4,13 +4,13 @@ import { keyAfter } from "../metadata/object-key.ts";
 import type { Listing } from "../metadata/store/lists.ts";
 import type { ListQuery } from "../objects/lookup.ts";
 
-/** The names of a bucket that a request may list: those that begin with one of some prefixes. */
+/** Restricts a listing to the prefixes that the caller may list. */
 export class ListFilter {
-  /** In the order of lists. None begins with another. */
+  /** Sorted in listing order. None is a prefix of another. */
   readonly prefixes: readonly string[];
   private readonly ofEverybody: readonly string[];
 
-  /** Names with a part `..` belong to no prefix of a key, but to those of a public list. */
+  /** Object keys with a `..` segment never match an access key's prefix, but do match a public one. */
   constructor(ofKey: readonly string[], ofEverybody: readonly string[] = []) {
     this.ofEverybody = ofEverybody;
     const unique = [...new Set([...ofKey, ...ofEverybody])];
@@ -27,14 +27,14 @@ export class ListFilter {
     return this.prefixes.some((prefix) => name.startsWith(prefix));
   }
 
-  /** Whether a name with this prefix can be visible. */
+  /** Whether any object with this prefix can be visible. */
   overlaps(prefix: string): boolean {
     return this.has(prefix) || this.prefixes.some((each) => each.startsWith(prefix));
   }
 
   /**
-   * Lists as if the bucket had no other files. Rejects with FORBIDDEN if no name with the prefix can be
-   * visible, because programs delete their copies of what an empty list lacks.
+   * Lists as if the bucket held only the visible objects. Rejects with FORBIDDEN if nothing under the prefix can be
+   * visible, because sync tools would take an empty listing as a reason to delete their copies.
    */
   async list(all: (query: ListQuery) => Promise<Listing>, query: ListQuery): Promise<Listing> {
     if (this.isAll) return all(query);
@@ -46,7 +46,7 @@ export class ListFilter {
       const ends = [files.at(-1)?.name ?? "", folders.at(-1) ?? ""];
       const last = ends.sort((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b)))[1] as string;
       if (page.next === null || page.next === last) return { ...page, files, folders, last };
-      // The position of the next page must not reveal a name either.
+      // The continuation marker must not reveal a filtered object key either.
       if (last !== "") return { files, folders, last, next: keyAfter(last, prefix, delimiter) };
       rest = { ...query, from: keyAfter(page.last, prefix, delimiter) || page.next };
     }

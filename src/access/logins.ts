@@ -11,7 +11,7 @@ import { isEqualSecret } from "./secret-check.ts";
 
 const LOGIN_MS = 43_200_000;
 
-/** Logouts that a node remembers for each key, so that one key can't displace those of others. */
+/** Logouts remembered per access key, so that one user can't evict those of others. */
 const ENDED_MAX_COUNT = 100;
 
 const ATTRIBUTES = "Path=/; HttpOnly; SameSite=Lax";
@@ -24,17 +24,17 @@ export interface LoginsOptions {
   readonly clock: Pick<Clock, "wallMs">;
 }
 
-/** Keeps a browser logged in with a cookie. The access key signs it, so it works at all nodes and ends with the key. */
+/** Login cookies. The access key signs the cookie, so it is valid on every node until that key is removed. */
 export class Logins {
   private readonly options: LoginsOptions;
-  /** Ids of logins, by the name of their key. */
+  /** Ids of revoked logins, by access key name. */
   private readonly ended = new Map<string, string[]>();
 
   constructor(options: LoginsOptions) {
     this.options = options;
   }
 
-  /** Returns the value of `Set-Cookie`, or null if there is no such key. Throws CROSS_ORIGIN or DONT_KNOW. */
+  /** Returns the value of `Set-Cookie`, or null for wrong credentials. Throws CROSS_ORIGIN or DONT_KNOW. */
   begin(req: Head & Pick<IncomingMessage, "socket">, name: string, secret: string): string | null {
     const { access, clock, random } = this.options;
     if (!isOwnPage(req.headers))
@@ -51,8 +51,8 @@ export class Logins {
   }
 
   /**
-   * Turns a valid cookie into basic authentication, so that both have the same rights. Only for the main port:
-   * browsers also send the cookie to the S3 port, where users' pages run. Throws DONT_KNOW.
+   * Turns a valid cookie into basic authentication, so that both have the same permissions. Use it only on the main
+   * port: browsers also send the cookie to the S3 port, which serves untrusted pages. Throws DONT_KNOW.
    */
   admit(req: Head): boolean {
     const { method, headers } = req;
@@ -63,7 +63,7 @@ export class Logins {
     return Boolean(key);
   }
 
-  /** Lets this node refuse the cookie of the request, also a copy of it. Throws DONT_KNOW. */
+  /** Revokes the request's cookie, and any copy of it, on this node. Throws DONT_KNOW. */
   end(req: Head): void {
     const login = this.find(req);
     if (!login) return;

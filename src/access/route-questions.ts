@@ -8,13 +8,13 @@ import { decodePath, FILES_PATH, type Need, pathOf, type Route } from "../protoc
 
 export const LIST_PARAMETERS = ["prefix", "delimiter", "after", "limit"];
 
-/** The build cache and Cockatiel's API know neither rights for prefixes nor public files. */
+/** The build cache and Cockatiel's API support neither prefix-scoped permissions nor public objects. */
 export const FOR_WHOLE_KEYS = { isWhole: true, without: "bucket" } as const;
 
-/** Deleted files and earlier versions are never for everybody. */
+/** Deleted objects and noncurrent versions are never public. */
 export const PAST = { without: "everybody" } as const;
 
-/** For paths that name no bucket. */
+/** The action to authorize when the path has no bucket. */
 const OF_NEED = {
   list: "s3:ListAllMyBuckets",
   read: "cask:ReadBlob",
@@ -24,7 +24,7 @@ const OF_NEED = {
   configure: "s3:CreateBucket",
 } as const satisfies Partial<Record<Need, Action>>;
 
-/** Parameters of `/files/<bucket>/` that ask for something else than a list of files. */
+/** Query parameters of `/files/<bucket>/` that select another action than listing objects. */
 const OF_PARAMETER: ReadonlyArray<readonly [string, Action]> = [
   ["events", "s3:ListBucketVersions"],
   ["archive", "s3:GetObject"],
@@ -43,7 +43,7 @@ export function queryIn({ url = "" }: Pick<IncomingMessage, "url">): URLSearchPa
   return url.includes("?") ? new URL(url, "http://node").searchParams : NO_QUERY;
 }
 
-/** What admits a request to the main port. With ANY_PREFIX, its handler asks again for each name or list. */
+/** What to authorize on the main port. With ANY_PREFIX, the handler must also authorize each object or listing. */
 export function questionOf(
   req: IncomingMessage,
   route: Route | undefined,
@@ -78,7 +78,7 @@ export function changeBy({ method }: Pick<IncomingMessage, "method">): Action {
   return method === "DELETE" ? "s3:DeleteObject" : "s3:PutObject";
 }
 
-/** Only plain lists are public. A browser gets the refusal, and asks for a key. */
+/** Only plain listings can be public. A browser is refused, so that it asks for credentials. */
 function aboutBucket(req: IncomingMessage, bucket: string, query: URLSearchParams): Question {
   const [, action = "s3:ListBucket"] = OF_PARAMETER.find(([name]) => query.has(name)) ?? [];
   const isPlain =

@@ -21,7 +21,7 @@ export class SecretCheck {
     return includesSecret([...this.secrets, ...this.ofNodes], given);
   }
 
-  /** Accepts only the secret itself: a captured request of a node is not enough for operators' actions. */
+  /** Accepts only the secret itself, so that a captured peer request does not allow operator actions. */
   acceptsOperator(given: unknown): boolean {
     return includesSecret(this.secrets, given);
   }
@@ -33,7 +33,7 @@ function includesSecret(accepted: readonly Buffer[], given: unknown): boolean {
   return accepted.map((each) => timingSafeEqual(each, presented)).includes(true);
 }
 
-/** Takes the same time for all texts of a length. */
+/** Compares in constant time. */
 export function isEqualSecret(one: string, other: string): boolean {
   return timingSafeEqual(digest(one), digest(other));
 }

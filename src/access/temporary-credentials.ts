@@ -25,9 +25,9 @@ const CLAIMS = v.strictObject({
   id: text,
   secret: text,
   endsMs: integer,
-  /** The name of the parent key, or the subject of the web identity. */
+  /** The name of the parent access key, or the OIDC subject. */
   name: text,
-  /** A digest of the parent's id and secret, or of the settings for web identities. */
+  /** A digest of the parent's id and secret, or of the OIDC settings. */
   origin: text,
   /** Only for a web identity. */
   policies: v.optional(v.array(text)),
@@ -37,7 +37,7 @@ interface Opened {
   readonly claims: Parsed<typeof CLAIMS>;
   readonly session: Session;
   readonly seals: Seals;
-  /** Stands for a web identity. */
+  /** A synthetic access key that represents a web identity. */
   readonly key: AccessKey | undefined;
 }
 
@@ -51,13 +51,13 @@ export interface Credentials {
 export interface TemporaryOptions {
   readonly access: Pick<Access, "keyOf">;
   readonly stored: Pick<StoredKeys, "seals" | "idOf" | "isCertain">;
-  /** `WebIdentities.digest`, if they are set up. */
+  /** `WebIdentities.digest`, if OIDC is configured. */
   readonly webDigest: string | undefined;
   readonly clock: Pick<Clock, "wallMs">;
   readonly random: Pick<Random, "hex">;
 }
 
-/** Makes and reads session tokens. They are stored nowhere: each is encrypted with the cluster secret. */
+/** Issues and verifies STS session tokens. They are stateless: each is encrypted with the cluster secret. */
 export class TemporaryCredentials {
   private readonly options: TemporaryOptions;
   private opened: LRUCache<string, Opened> | undefined;
@@ -66,7 +66,7 @@ export class TemporaryCredentials {
     this.options = options;
   }
 
-  /** Throws BAD_REQUEST for a wrong policy, TOO_LARGE, or NOT_BUILT without a cluster secret. */
+  /** Throws BAD_REQUEST for an invalid policy, TOO_LARGE, or NOT_BUILT without a cluster secret. */
   issue(parent: AccessKey | Identity, wantedEndMs: number, policy: string | undefined): Credentials {
     const { stored, random, webDigest } = this.options;
     const [seal] = stored.seals.all;
@@ -85,7 +85,7 @@ export class TemporaryCredentials {
     return { ...own, token: Buffer.from(sealed, "base64").toString("base64url") };
   }
 
-  /** The parent is looked up for each request, so a session loses what its parent loses. Throws DONT_KNOW. */
+  /** Looks up the parent access key each time, so revoked permissions also leave its sessions. Throws DONT_KNOW. */
   find(token: string): { key: AccessKey; session: Session; secret: string } | "invalid" | "expired" | "revoked" {
     const { access, stored, clock, webDigest } = this.options;
     const opened = this.open(token);
@@ -98,7 +98,7 @@ export class TemporaryCredentials {
     return { key, session, secret: claims.secret };
   }
 
-  /** For long responses: the same caller with its rights of now, or null if its credentials have ended. Throws DONT_KNOW. */
+  /** Refreshes a caller's permissions during a long response. Null if its credentials are gone. Throws DONT_KNOW. */
   callerAgain({ key, session, facts }: Caller): Caller | null {
     if (session) {
       const found = this.find(session.token);
@@ -124,7 +124,7 @@ export class TemporaryCredentials {
     const [claims, policy] = [v.parse(CLAIMS, JSON.parse(plain.slice(0, at))), plain.slice(at + 1)];
     const { id, name, policies } = claims;
     const session = { id, token, statements: policy === "" ? undefined : readPolicy(policy, SOURCE) };
-    // No other key can have a name with a colon.
+    // The colon prevents a collision: no real access key has one in its name.
     const key: AccessKey | undefined = policies && {
       name: `web:${name}`,
       secret: claims.secret,

@@ -11,13 +11,13 @@ import { ATTACHED_MAX_COUNT, type StoredPolicies } from "../iam/stored-policies.
 
 const FETCH_TIMEOUT_MS = 5_000;
 
-/** A key that the issuer has withdrawn works for at most this time. */
+/** A signing key that the issuer has withdrawn is accepted for at most this time. */
 const KEYS_MAX_AGE_MS = 600_000;
 
-/** Everybody can send tokens with unknown keys. They cause one request to the issuer in this time. */
+/** Anyone can send tokens with unknown signing keys, so the issuer is asked at most once in this time. */
 const FETCH_PAUSE_MS = 5_000;
 
-/** The clock of the issuer may be ahead. */
+/** Tolerated clock skew of the issuer. */
 const EARLY_MAX_SECONDS = 60;
 const SUBJECT_MAX_CHARS = 512;
 
@@ -25,7 +25,7 @@ const DISCOVERY = v.object({ issuer: v.pipe(text, v.nonEmpty()), jwks_uri: v.pip
 const KEY_SET = v.object({ keys: v.array(v.looseObject({})) });
 
 export interface WebIdentitySettings {
-  /** Of the issuer's discovery document. */
+  /** The URL of the issuer's discovery document. */
   readonly url: string;
   readonly audience: string;
   readonly claim: string;
@@ -50,9 +50,9 @@ interface Issuer {
   readonly fetchedMs: number;
 }
 
-/** Checks tokens of one provider of OpenID Connect. No address or key in a token is ever used. */
+/** Verifies the tokens of one OIDC provider. URLs and signing keys embedded in a token are never used. */
 export class WebIdentities {
-  /** Sessions end when the settings change. */
+  /** A digest of the OIDC settings, so that changing them invalidates all sessions. */
   readonly digest: string;
   private readonly options: WebIdentitiesOptions;
   private known: Issuer | undefined;
@@ -63,7 +63,7 @@ export class WebIdentities {
     this.digest = hash("sha256", JSON.stringify(options.settings), "base64url");
   }
 
-  /** Rejects with UNAUTHORIZED for a wrong token, FORBIDDEN for one without a policy, or DONT_KNOW. */
+  /** Rejects with UNAUTHORIZED for an invalid token, FORBIDDEN for one without a policy, or DONT_KNOW. */
   async verify(token: string): Promise<Identity> {
     const claims = await this.claimsOf(token).catch((error: unknown) => {
       throw error instanceof CaskError ? error : new CaskError("UNAUTHORIZED", messageOf(error), error);
@@ -80,7 +80,7 @@ export class WebIdentities {
     const { settings, stored, policies, log } = this.options;
     if (!stored.isCertain) throw uncertainKeys();
     const named = [claims[settings.claim]].flat().flatMap((each) => (typeof each === "string" ? each.split(",") : []));
-    // A claim such as `groups` also has names that mean nothing here.
+    // A claim such as `groups` also has values that are not policy names.
     const byClaim = named.map((name) => name.trim()).filter((name) => policies.has(name));
     const byRules = settings.rules
       .filter((rule) => Pattern.read(rule.subject).matches(subject))

@@ -5,7 +5,7 @@ import { COPY_SOURCE } from "./headers.ts";
 import { isForm } from "./post-object.ts";
 import type { S3Request } from "./request.ts";
 
-/** Notes what a request asks for. That is also known if its signature is wrong. */
+/** Records the requested operation for the audit log, even if the signature turns out to be invalid. */
 export function auditRequest(request: S3Request): void {
   const { http, bucket, key, query, headers } = request;
   if (!isAudited(http)) return;

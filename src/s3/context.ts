@@ -16,28 +16,28 @@ export interface S3Exchange extends Caller {
   readonly response: ServerResponse;
   /** Null if the request is not signed, or signatures are not checked. */
   readonly signature: Signature | null;
-  /** What admitted the request. */
+  /** The policy action for which the request is authorized. */
   readonly action: Action;
-  /** For a request that may read only this one, because it is public. */
+  /** Set if the request is allowed only because this version is public. It must read no other. */
   readonly publicFile?: ObjectVersion | undefined;
-  /** The file in an HTML form. By default, the body of the request is the file. */
+  /** The file field of a PostObject form, which takes the place of the request body. */
   readonly body?: Upload;
 }
 
 export type Answer = (exchange: S3Exchange) => Promise<void>;
 
-/** An operation of S3, and all that it reads in a request. Other operations are refused by name. */
+/** An S3 operation, with all parameters and headers that it reads. */
 export interface Operation {
   /** As in Amazon's documentation and SDKs. */
   readonly name: string;
-  /** The method, the kind of path, and the parameter that names the operation, if there is one. */
+  /** The method, the kind of path, and the subresource, if there is one. */
   readonly request: `${string} /${"" | "bucket" | "bucket/key"}${string}`;
-  /** What policies call it. With `versionId`, the request needs the action for versions. */
+  /** The policy action. With `versionId`, the request needs the corresponding action for versions. */
   readonly action: Action;
   readonly answer: Answer;
-  /** It stores `bytes`, or is another `step` of an upload in parts. Metrics count the failures of both. */
+  /** Whether it stores `bytes` or is another `step` of a multipart upload. Metrics count the failures of both. */
   readonly upload?: "bytes" | "step";
-  /** More parameters of the URL. */
+  /** Query parameters besides the subresource. */
   readonly parameters?: readonly string[];
   /** Headers with a meaning of their own, see `dispatch.ts`. A `*` at the end stands for any text. */
   readonly headers?: readonly string[];

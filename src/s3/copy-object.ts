@@ -39,7 +39,7 @@ import { findVersion, nameVersion } from "./versions/versioning.ts";
 
 const COPY_TO_ITSELF =
   "This copy request is illegal because it is trying to copy an object to itself without changing the object's metadata, storage class, website redirect location or encryption attributes.";
-/** Headers that ask for a change of the object, also if it changes nothing in cask. */
+/** Headers that count as a change to the object, even where they have no effect in cask. */
 const CHANGES = ["x-amz-storage-class", ENCRYPTION, REDIRECT, ...CUSTOMER_KEY_HEADERS, ...SOURCE_KEY_HEADERS];
 
 /** As in S3. */
@@ -79,7 +79,7 @@ export async function copySource(exchange: S3Exchange): Promise<ObjectVersion> {
   throw new S3Error(412, "PreconditionFailed", "the source does not fulfil the conditions of the request");
 }
 
-/** SDKs encode all of it, or leave the slashes or everything as they are. */
+/** Parses `x-amz-copy-source`. SDKs percent-encode all of it, all but the slashes, or nothing. */
 function sourceIn(header: string) {
   try {
     const [, path = "", versionId] = /^(.*?)(?:\?versionId=([^?]*))?$/s.exec(textOf(header)) ?? [];
@@ -93,14 +93,14 @@ function sourceIn(header: string) {
   }
 }
 
-/** Computes a checksum of what is copied. `type`: kept with it. */
+/** Computes the checksum of the copied bytes. `type` is stored with it. */
 export function checksumObserver(algorithm: string, type: Checksums = {}): ContentObserver {
   const hasher = hasherOf(algorithm);
   const end = async () => ({ checksums: { [CHECKSUM_PREFIX + algorithm]: await checksumOf(hasher), ...type } });
   return { update: (bytes) => hasher.update(bytes), end };
 }
 
-/** Computes the checksum of one part of a file, with the algorithm of the file's checksum. */
+/** Computes the checksum of one part, with the object's checksum algorithm. */
 export function partObserver({
   checksums,
 }: {
@@ -121,13 +121,13 @@ export const copyObject: Answer = async (exchange) => {
   const source = await copySource(exchange);
   checkCopySize(exchange, source.sizeBytes);
   const lock = await lockIn(exchange);
-  // A copy of a version to its own name brings it back.
+  // Copying a version onto its own object key restores it.
   const isBack =
     context.objects.buckets.hasVersioning(source.bucket) && sourceIn(String(request.headers[SOURCE])).versionId;
   const isSame = source.bucket === request.bucket && source.name === request.key && !isBack;
   const isChange = replaces || algorithm !== null || CHANGES.some((name) => request.headers[name] !== undefined);
   if (isSame && !isChange) throw new S3Error(400, "InvalidRequest", COPY_TO_ITSELF);
-  const { [REDIRECT]: _redirect, ...sourceHeaders } = source.details.headers; // belongs to the name
+  const { [REDIRECT]: _redirect, ...sourceHeaders } = source.details.headers; // not copied
   const copied = { ...source.details, headers: { ...sourceHeaders, ...redirectIn(described) } };
   const { type, headers, metadata } = replaces ? described : copied;
   const tags = replacesTags
@@ -137,7 +137,7 @@ export const copyObject: Answer = async (exchange) => {
   const asking = uploaderOf(exchange);
   const hasMasterKey = source.details.encryption && !hasCustomerKey(source);
   const uploader = { ...asking, wish: asking.wish ?? (hasMasterKey ? ("master" as const) : undefined) };
-  // A key that only adds may get an existing file with equal bytes instead.
+  // An add-only access key may get an existing object with identical content instead.
   const confirm = (id: string) => {
     confirmEncryption(exchange, hasMasterKey && !asking.wish ? source : undefined);
     if (!onlyAdds(exchange, object)) confirmAhead(exchange, { ...source, ...object, id }, tags);
@@ -175,7 +175,7 @@ function redirectIn({ headers }: Pick<ObjectVersion["details"], "headers">): Rea
   return headers[REDIRECT] === undefined ? {} : { [REDIRECT]: headers[REDIRECT] };
 }
 
-/** A copy has one part, and so the checksum of its content. `algorithm`: null if the client names none. */
+/** A copy has one part, and so a full-object checksum. `algorithm` is null if the client specifies none. */
 function observerOf(algorithm: string | null, source: ObjectVersion): ContentObserver {
   const { checksums } = source.details;
   const mode = modeOfObject(source);

@@ -18,11 +18,11 @@ import { DELETE_MARKER, hasVersioning, lookUp, VERSION_ID } from "./versions/ver
 import { checkCount, checkElements, listOf, malformed, textIn } from "./xml.ts";
 
 const DELETIONS_MAX_COUNT = 1_000;
-/** Deleted together. Other requests go on after that. */
+/** Objects deleted in one batch, before yielding to other requests. */
 const STEP_COUNT = 200;
 const ELEMENTS = ["Key", "VersionId", "ETag", "Size", "LastModifiedTime"];
 
-/** What a client says about an object that it wants to delete. */
+/** An object to delete, with the client's preconditions. */
 interface Deletion {
   readonly key: string;
   readonly versionId?: string | undefined;
@@ -54,7 +54,7 @@ async function remove(exchange: S3Exchange, deletion: Deletion): Promise<string 
     (size === undefined || size === String(sizeBytes)) &&
     (time === undefined || seconds(parseDate(time)) === seconds(details.modifiedMs));
   if (versionId !== undefined && (versionId !== "null" || (await hasVersioning(exchange, bucket)))) {
-    // That can bring back a deleted file or an earlier version.
+    // Deleting a version or a delete marker can make an older version current.
     if (await hasVersioning(exchange, bucket))
       checkAccess(exchange, { action: "s3:DeleteObjectVersion", bucket, scope: name, ...PAST });
     const version = await lookUp(exchange, { bucket, name }, versionId);
@@ -73,7 +73,7 @@ async function remove(exchange: S3Exchange, deletion: Deletion): Promise<string 
   const marker = await expectedBy(objects, { bucket, name }, conditions, more)
     .then((expected) => objects.putDeleteMarker({ bucket, name, expected, isAlways: true, by: exchange.key?.name }))
     .catch(async (error: unknown) => {
-      // As for uploads, If-Match for a name that shows nothing is NoSuchKey.
+      // As for uploads, If-Match without a current version is NoSuchKey.
       if (hasCode(error, "PRECONDITION_FAILED") && conditions["if-match"] !== undefined)
         await objects.findLatest(bucket, name);
       throw error;
@@ -81,7 +81,7 @@ async function remove(exchange: S3Exchange, deletion: Deletion): Promise<string 
   return marker?.details.isVersioned === undefined ? undefined : versionIdOf(marker);
 }
 
-/** Throws unless the request may delete some file or version. Each name is decided later. */
+/** Throws unless the caller may delete at least something. Each object key is authorized later. */
 export function admitDeletions(exchange: S3Exchange): void {
   const may = (action: S3Exchange["action"]) => exchange.context.access.may(exchange, { ...some, action });
   const some = { bucket: exchange.request.bucket, scope: ANY_PREFIX } as const;
@@ -96,7 +96,7 @@ export const deleteObjects: Answer = async (exchange) => {
   const deletions = listOf(body["Object"]).map(deletionIn);
   checkCount(deletions, DELETIONS_MAX_COUNT, "objects");
   const { http } = exchange.request;
-  noteForAudit(http, { verdict: verdictOf(http) }); // not that of a refused name
+  noteForAudit(http, { verdict: verdictOf(http) }); // not the verdict on a single object
   const isQuiet = body["Quiet"] === "true";
   const results: Awaited<ReturnType<typeof resultOf>>[] = [];
   for (let at = 0; at < deletions.length; at += STEP_COUNT) {

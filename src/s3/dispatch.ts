@@ -8,23 +8,23 @@ import { UNSUPPORTED_HEADERS, UNSUPPORTED_PARAMETERS } from "./unsupported.ts";
 
 const UNSUPPORTED_HEADER = namesOf(UNSUPPORTED_HEADERS);
 
-/** These restrict a change. An operation that does not read them would change more than the client wants. */
+/** Headers that restrict a write. An operation that ignored them would change more than the client wants. */
 const RESTRICTING_HEADER = namesOf(["if-*", "x-amz-if-*", "content-range", `${COPY_SOURCE}-*`]);
 const RESTRICTING_PARAMETERS = ["versionId", "partNumber"];
 
-/** Parameters with which a request is never a plain GET, PUT or DELETE. */
+/** Subresources: query parameters with which a request is never a plain GET, PUT or DELETE. */
 const OF_OPERATIONS = new Set([
   ...UNSUPPORTED_PARAMETERS,
   ...OPERATIONS.flatMap(({ request }) => request.split("?")[1] ?? []),
 ]);
 
-/** How S3 spells the parameters that name operations. They have no value. */
+/** Matches query parameters that are spelled like S3's subresources, which have no value. */
 const LIKE_OPERATION = /^(?!x-|content-|cache-control$|expires$)[a-z][a-zA-Z-]*$/;
 
-/** One row of the table, prepared for requests. */
+/** An operation, compiled for matching requests. */
 interface Rule {
   readonly operation: Operation;
-  /** Names the operation in the URL, or "". */
+  /** The subresource, or "". */
   readonly parameter: string;
   readonly isCopy: boolean;
   readonly headers: RegExp;
@@ -80,7 +80,7 @@ function isRefused(
     const isDownload = isPlain && key !== "";
     return OF_OPERATIONS.has(name) && !(isDownload && value !== ""); // web pages add parameters such as ?id=7
   }
-  // An operation that is newer than the SDK must not replace or delete a file either.
+  // A subresource that is newer than the SDK must not overwrite or delete the object either.
   const mayBeOperation = isPlain && value === "" && LIKE_OPERATION.test(name);
   return OF_OPERATIONS.has(name) || RESTRICTING_PARAMETERS.includes(name) || mayBeOperation;
 }
@@ -89,7 +89,7 @@ function isChange(method: string): boolean {
   return method !== "GET" && method !== "HEAD";
 }
 
-/** Returns S3's error for a parameter that is for buckets, but not for objects, or the reverse. */
+/** Returns S3's error for a bucket subresource used on an object, or the reverse. */
 function isElsewhere({ method, key }: S3Request, parameter: string): S3Error | null {
   const others = PREPARED.get(`${method} /${key === "" ? "bucket/key" : "bucket"}`) ?? [];
   if (!others.some((rule) => rule.parameter === parameter)) return null;

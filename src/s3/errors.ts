@@ -1,15 +1,15 @@
 import { CaskError, type ErrorCode, messageOf } from "../core/errors.ts";
 import { isoDate } from "../http/transfer/dates.ts";
 
-/** An error with one of S3's codes, which clients understand, and its text. */
+/** An error with an S3 error code and message. */
 export class S3Error extends Error {
   readonly code: string;
   readonly status: number;
   readonly advice: string;
-  /** Elements of the response in addition to those of all errors. */
+  /** Additional XML elements of the error response. */
   readonly more: Readonly<Record<string, string | undefined>>;
 
-  /** `advice`: what to add to the text of S3, if it has one for the code. */
+  /** `advice` is appended to S3's standard message for the code, if there is one. */
   constructor(status: number, code: string, advice = "", more: Readonly<Record<string, string | undefined>> = {}) {
     super([TEXTS[code] ?? "", advice].filter((text) => text !== "").join(": "));
     this.status = status;
@@ -38,7 +38,7 @@ const OF_CODE: Partial<Record<ErrorCode, readonly [status: number, code: string]
   INTERNAL: [500, "InternalError"],
 };
 
-/** Converts errors of the other layers. All that may succeed later become `ServiceUnavailable`. */
+/** Converts errors of lower layers. Retryable ones become `ServiceUnavailable`. */
 export function asS3Error(error: unknown): S3Error {
   if (error instanceof S3Error) return error;
   if (!(error instanceof CaskError))
@@ -47,12 +47,12 @@ export function asS3Error(error: unknown): S3Error {
   return new S3Error(status, code, messageOf(error));
 }
 
-/** AccessDenied with another text of S3. Programs compare it, so nothing is added. */
+/** AccessDenied with one of S3's other messages. Clients match on it, so nothing is appended. */
 export function denied(text: string, more: S3Error["more"] = {}): S3Error {
   return Object.assign(new S3Error(403, "AccessDenied", text, more), { message: text });
 }
 
-/** Uploaders such as Uppy sign a link again if they get exactly this text. */
+/** Uploaders such as Uppy renew a presigned URL if they get exactly this message. */
 export function expired(expiredMs: number, nowMs: number): S3Error {
   const time = (ms: number) => (Number.isFinite(ms) && ms > 0 ? isoDate(ms) : undefined);
   return denied("Request has expired", { Expires: time(expiredMs), ServerTime: time(nowMs) });
@@ -62,7 +62,7 @@ export function notImplemented(what: string): S3Error {
   return new S3Error(501, "NotImplemented", `cask does not support ${what}`);
 }
 
-/** How S3 explains its codes: programs and people search for these texts. */
+/** S3's standard error messages, which clients match on and people search for. */
 const TEXTS: Readonly<Record<string, string>> = {
   AccessControlListNotSupported: "The bucket does not allow ACLs",
   AccessDenied: "Access Denied",

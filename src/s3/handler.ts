@@ -28,10 +28,10 @@ import { checkLength, parseRequest, type S3Request } from "./request.ts";
 import { endKeptAlive, isKeptAlive } from "./slow-answer.ts";
 import { xmlOf } from "./xml.ts";
 
-/** As in S3, so that programs tested with cask also work there. */
+/** As in S3, so that applications tested with cask also work there. */
 const HEADERS_MAX_BYTES = 8_192;
 
-/** Clients choose the names that are refused. */
+/** Limits the distinct refusals that are logged, because clients control their text. */
 const LOGGED_MAX_COUNT = 1_000;
 
 /** The API of Amazon S3, as far as docs/s3.md lists it. */
@@ -50,7 +50,7 @@ export function s3Handler(context: S3Context): RequestListener {
   };
 }
 
-/** Logs each reason once. The response to HEAD has no body for it, and many programs hide the others. */
+/** Logs each reason once, because HEAD responses have no body and many clients hide error messages. */
 function refusalLog({ log }: S3Context): (reason: string) => void {
   const logged = new Set<string>();
   return (whole) => {
@@ -66,11 +66,11 @@ async function answer(context: S3Context, http: IncomingMessage, response: Serve
   const request = parseRequest(http, context);
   if (asksForMetrics(context, request)) return context.sendMetrics(http, response);
   if (leadToConsole(context, request, response)) return;
-  // Also for errors: otherwise a page can't tell a refusal from a node that is down.
+  // Errors need CORS headers too, or a page can't tell a refusal from a node that is down.
   const rule = ruleFor(context, request.bucket, request.method, http.headers.origin);
   if (rule) allowPage(response, rule, http.headers.origin as string);
   checkLength(request.key);
-  // Also for errors: clients read the region from the refusal of an unsigned request.
+  // Errors need the region too: clients read it from the refusal of an unsigned request.
   const isRead = request.method === "HEAD" || request.method === "GET";
   if (isRead && request.bucket !== "" && request.key === "")
     response.setHeader("x-amz-bucket-region", context.s3Region);
@@ -120,7 +120,7 @@ async function carryOut(exchange: S3Exchange, operation: Operation): Promise<voi
   await operation.answer(object ? { ...exchange, publicFile: object } : exchange);
 }
 
-/** Resolves with a file only if the request may read nothing else. */
+/** Authorizes the request. Resolves with an object version if it is public and the caller may read nothing else. */
 async function admit(exchange: S3Exchange, { upload, name }: Operation): Promise<ObjectVersion | undefined> {
   const { context, request, action } = exchange;
   const { bucket, key, query, http: req } = request;
@@ -144,7 +144,7 @@ function checkHeaders({ rawHeaders }: IncomingMessage): void {
   throw new S3Error(400, "RequestHeaderSectionTooLarge", `the headers have more than ${HEADERS_MAX_BYTES} bytes`);
 }
 
-/** Clients send these headers to be sure that nobody else has made a bucket with this name. */
+/** Checks the expected bucket owner, with which clients guard against somebody else's bucket of the same name. */
 function checkOwner({ headers }: S3Request, owner: string): void {
   const names = ["x-amz-expected-bucket-owner", "x-amz-source-expected-bucket-owner"];
   const other = names.find((name) => headers[name] !== undefined && headers[name] !== owner);

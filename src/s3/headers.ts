@@ -20,21 +20,21 @@ export const HINTS: readonly string[] = [
   "x-amz-storage-class",
 ];
 
-/** Returns a test for names of headers, in which `*` stands for any text. */
+/** Compiles header name patterns, in which `*` stands for any text. */
 export function namesOf(patterns: readonly string[]): RegExp {
   return new RegExp(`^(${patterns.map((name) => name.replace("*", ".*")).join("|")})$`);
 }
 
-/** Parameters of a signed URL that stand for headers, in any case. */
+/** Query parameters of a presigned URL that stand for headers. Case-insensitive. */
 const IN_URL = /^x-amz-(?!(algorithm|credential|date|expires|signedheaders|signature|security-token|user-agent)$)/i;
 
-/** SDKs compute the checksum for a URL before they know the body. */
+/** SDKs compute these checksums for a presigned URL before they know the body. */
 const WITHOUT_BODY = /^x-amz-(sdk-checksum-|checksum-(?!(algorithm|mode|type)$))/;
 
-/** SDKs send a field that is set to "" as an empty header. An empty source is that of a copy. */
+/** SDKs send a field that is set to "" as an empty header. An empty copy source still makes the request a copy. */
 const UNSET_IF_EMPTY = /^(x-amz-(?!meta-|copy-source$).*|if-none-match)$/;
 
-/** Returns what a URL of this signature version says in place of headers. */
+/** Returns the headers that a presigned URL carries as query parameters. */
 export function headersInUrl(query: ReadonlyMap<string, string>): [name: string, value: string][] {
   const isOld = query.has("AWSAccessKeyId");
   return [...query].flatMap(([name, value]) =>
@@ -44,7 +44,7 @@ export function headersInUrl(query: ReadonlyMap<string, string>): [name: string,
   );
 }
 
-/** The headers of a request, with those in its URL: a browser then sends only the file. */
+/** Merges the request headers with those in a presigned URL, so that a browser need send only the body. */
 export function headersIn(http: IncomingMessage, query: ReadonlyMap<string, string>): IncomingHttpHeaders {
   const found: IncomingHttpHeaders = {};
   for (const name in http.headers) {
@@ -60,7 +60,7 @@ export function headersIn(http: IncomingMessage, query: ReadonlyMap<string, stri
   return found;
 }
 
-/** URLs and forms can contain what headers can't. A file with such a header could never be sent. */
+/** URLs and forms allow characters that headers don't. An object stored with such a header could not be served. */
 export function checkedHeader(name: string, value: string): string {
   if (/^[\w!#$%&'*+.^`|~-]+$/.test(name) && /^[\t -~\x80-\xff]*$/.test(value)) return value;
   const advice = "remove control characters such as line ends, and use letters, digits and dashes in the name";

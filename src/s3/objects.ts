@@ -61,7 +61,7 @@ export function uploaderOf(exchange: S3Exchange): Uploader {
   return { context, key, session, facts, signal: closeSignal(response), wish: encryptionIn(exchange) };
 }
 
-/** What a change expects of the object in its path. Like S3, it supports no other If-None-Match than `*`. */
+/** The precondition of a conditional write. As in S3, If-None-Match supports only `*`. */
 export async function expectedOf({ context, request }: S3Exchange): Promise<string | undefined> {
   const { "if-match": match, "if-none-match": noneMatch } = request.headers;
   if (noneMatch !== undefined && (noneMatch !== "*" || match !== undefined)) {
@@ -70,20 +70,20 @@ export async function expectedOf({ context, request }: S3Exchange): Promise<stri
   return expectedBy(context.objects, { bucket: request.bucket, name: request.key }, request.headers);
 }
 
-/** `If-Match` for a name that shows nothing is NoSuchKey in S3. */
+/** As in S3, a failed `If-Match` becomes NoSuchKey if the object has no current version. */
 export async function noSuchKey(exchange: S3Exchange, error: unknown): Promise<never> {
   const isFailed = error instanceof CaskError && error.code === "PRECONDITION_FAILED";
   if (isFailed && exchange.request.headers["if-match"] !== undefined) await findObject(exchange);
   throw error;
 }
 
-/** `mode`: of the upload whose part this is. */
+/** For a part, `mode` is the checksum mode of its multipart upload. */
 export function bodyOfExchange({ context, request, signature, body }: S3Exchange, mode: ChecksumMode | null) {
   const { readTimeoutMs, clock } = context;
   return bodyOf(request, { signer: signature?.chunks ?? null, mode, readTimeoutMs, clock, raw: body });
 }
 
-/** Adds the headers that say how a new file is kept. */
+/** Adds the response headers that describe how a new object is stored. */
 export function confirmStored(exchange: S3Exchange, version: ObjectVersion): void {
   confirmEncryption(exchange, version);
   confirmVersion(exchange, version);
@@ -94,7 +94,7 @@ export function confirmVersion(exchange: S3Exchange, version: ObjectVersion): vo
   for (const [name, value] of Object.entries(expirationOf(exchange, version))) exchange.response.setHeader(name, value);
 }
 
-/** The response to an upload has its ETag and checksums. */
+/** Adds the ETag and checksums to an upload's response. */
 export function setDetails(exchange: S3Exchange, version: ObjectVersion): void {
   const { response } = exchange;
   confirmStored(exchange, version);
@@ -103,7 +103,7 @@ export function setDetails(exchange: S3Exchange, version: ObjectVersion): void {
   for (const [name, value] of Object.entries(checksums)) response.setHeader(name, value);
 }
 
-/** The file that the headers of a request describe. */
+/** Reads the metadata of a new object from the request headers. */
 export function newObject({ request, key, body }: S3Exchange): NewObject & { readonly name: string } {
   const { headers } = request;
   const kept = KEPT_HEADERS.flatMap((name) => {

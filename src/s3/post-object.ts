@@ -18,24 +18,24 @@ import { storeObject } from "./objects.ts";
 import { checkLength, locationOf, type S3Request } from "./request.ts";
 import { escaped, parseXml } from "./xml.ts";
 
-/** Fields that are no headers of an upload. */
+/** Form fields that do not map to PutObject headers. */
 const OF_FORM =
   /^(key|bucket|policy|awsaccesskeyid|signature|redirect|success_action_(redirect|status)|x-ignore-.*|x-amz-(algorithm|credential|date|signature|security-token))$/;
 
-/** Fields that are sent with each download. */
+/** Form fields that are stored with the object and returned as headers. */
 const OF_FILE = /^(x-amz-|content-|cache-control$|expires$)/;
 
 const FILENAME = /\$\{filename\}/g;
 const FIELD_MAX_CHARS = 2 ** 16;
 
-/** Whether a page sends a file with an HTML form (`PostObject`). */
+/** Whether the request is a browser form upload (PostObject). */
 export function isForm({ method, bucket, key, headers }: S3Request): boolean {
   return (
     method === "POST" && bucket !== "" && key === "" && /^multipart\/form-data/i.test(headers["content-type"] ?? "")
   );
 }
 
-/** The fields of the form stand for the headers of an upload, and its policy for their signature. */
+/** Handles a form as a PutObject: its fields act as headers, and its POST policy as their signature. */
 export async function postObject(context: S3Context, request: S3Request, response: ServerResponse): Promise<void> {
   const form = await readForm(request.http, context);
   try {
@@ -76,11 +76,11 @@ async function storeForm(context: S3Context, request: S3Request, response: Serve
   answerForm(exchange, fields, await storeObject(exchange));
 }
 
-/** As in S3, the policy applies to the fields with the name of the file in them. */
+/** Substitutes the filename variable. As in S3, the POST policy applies to the substituted fields. */
 function withFilename({ fields, filename }: Form): [name: string, value: string][] {
   return [...fields].map(([name, value]) => {
     const text = name === "tagging" ? escaped(filename) : filename;
-    // Each field is limited, and so is the name, but not their product.
+    // Fields and the filename are each limited, but repeated substitution multiplies their lengths.
     if (value.split(FILENAME).length * text.length > FIELD_MAX_CHARS) {
       throw new S3Error(400, "InvalidArgument", `the field ${name} is too long with the name of the file`);
     }

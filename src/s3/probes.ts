@@ -41,12 +41,12 @@ export function answerProbe(context: S3Context, req: IncomingMessage, res: Serve
   return true;
 }
 
-/** Whether the request is for one of the paths at which Prometheus scrapes MinIO. A bucket `minio` keeps its paths. */
+/** Whether the request is for one of MinIO's Prometheus paths. A bucket named `minio` takes precedence. */
 export function asksForMetrics({ objects }: S3Context, { method, bucket, key, isInHost }: S3Request): boolean {
   return bucket === "minio" && method === "GET" && !isInHost && METRICS.test(key) && !objects.buckets.exists(bucket);
 }
 
-/** The paths of probes are also those of a bucket or a file. */
+/** Whether a request with a probe's path is meant for a bucket or an object of that name. */
 function isForFiles(context: S3Context, req: IncomingMessage): boolean {
   if (req.headers.authorization !== undefined || SIGNATURE_IN_URL.test(req.url as string)) return true;
   const { objects, log } = context;

@@ -18,13 +18,13 @@ import { findVersion, nameVersion } from "./versions/versioning.ts";
 
 export const METADATA_PREFIX = "x-amz-meta-";
 
-/** Parameters with which a URL overrides headers of the response. */
+/** Query parameters that override response headers. */
 const OVERRIDES =
   /^response-(content-type|content-language|expires|cache-control|content-disposition|content-encoding)$/;
 
 const NO_OVERRIDES = "Request specific response headers cannot be used for anonymous GET requests";
 
-/** GET and HEAD. Both support ranges and numbers of parts. */
+/** GetObject and HeadObject. Both support ranges and part numbers. */
 export const getObject: Answer = async (exchange) => {
   const { context, request, response } = exchange;
   const part = partNumberIn(request.query);
@@ -54,10 +54,10 @@ export async function findObject(exchange: S3Exchange): Promise<ObjectVersion> {
   return version;
 }
 
-/** Null: the whole object, also for a malformed header. Throws InvalidRange, for example. */
+/** Returns null for the whole object, also if the header is malformed. Throws InvalidRange, for example. */
 function rangeOf(header: string | undefined, part: number | null, { sizeBytes, details }: ObjectVersion) {
   if (part === null) {
-    const isAll = sizeBytes === 0 && /^bytes=-0*[1-9]\d*$/.test(header ?? ""); // the last bytes of none
+    const isAll = sizeBytes === 0 && /^bytes=-0*[1-9]\d*$/.test(header ?? ""); // a suffix range of an empty object
     try {
       return isAll ? null : parseRange(header, sizeBytes);
     } catch (error) {
@@ -85,7 +85,7 @@ function sendHead({ response }: S3Exchange, headers: Headers, range: ByteRange |
   response.writeHead(206, { ...headers, ...ranged }).end();
 }
 
-/** Where the API has the same host name as the pages, a script in a file must not run as one of theirs. */
+/** If the S3 API shares the console's origin, a script in an object must not run with the console's privileges. */
 const SANDBOXED = { "x-content-type-options": "nosniff", "content-security-policy": "sandbox" };
 
 function headersOf(exchange: S3Exchange, version: ObjectVersion) {
@@ -119,7 +119,7 @@ function overrideOf(parameter: string, value: string): string {
   throw new S3Error(400, "InvalidArgument", `${parameter} has control characters`);
 }
 
-/** Tools that show buckets as folders recognize a folder by its type. */
+/** The default content type. Tools that mount buckets recognize a directory marker by its type. */
 function shownType(name: string): string {
   return name.endsWith("/") ? "application/x-directory" : (typeOf(name) ?? "binary/octet-stream");
 }

@@ -12,28 +12,28 @@ const NO_QUERY: Query = new Map();
 
 export interface S3Request {
   readonly method: string;
-  /** As the client sent it, which it has signed. */
+  /** The undecoded path, which the signature covers. */
   readonly rawPath: string;
   /** CASK_S3_API_PATH if the path begins with it, or "". */
   readonly basePath: string;
-  /** True if the host name begins with the bucket. */
+  /** True for a virtual-hosted style request. */
   readonly isInHost: boolean;
-  /** Empty for the list of buckets. */
+  /** Empty for ListBuckets. */
   readonly bucket: string;
-  /** Empty for requests about the bucket. */
+  /** The object key. Empty for bucket operations. */
   readonly key: string;
-  /** Of a parameter that is repeated, the last value. */
+  /** Holds the last value of a repeated parameter. */
   readonly query: Query;
-  /** All of them, for the signature. */
+  /** All query parameters including repeats, for the signature. */
   readonly parameters: readonly (readonly [name: string, value: string])[];
-  /** What the client asks for. A signed URL may have some of it, so that a browser need not send it. */
+  /** Includes the headers that a presigned URL carries as query parameters. */
   readonly headers: IncomingHttpHeaders;
   readonly http: IncomingMessage;
 }
 
 /**
- * Finds the bucket in the path (`/bucket/key`) or in the host name (`bucket.host`). `hosts`: names
- * of this node. A proxy may show the API below `s3ApiPath`, which the client has signed.
+ * Parses a path-style (`/bucket/key`) or virtual-hosted style (`bucket.host`) request. `hosts` are this node's host
+ * names. A proxy may serve the API below `s3ApiPath`, which is then part of the signed path.
  */
 export function parseRequest(
   http: IncomingMessage,
@@ -84,12 +84,12 @@ export function hostSpellings({ http }: S3Request): string[] {
   return /:\d+$/.test(host) ? [] : [host + port];
 }
 
-/** The name of the node in `Host`, without the bucket. */
+/** The `Host` header without the bucket. */
 export function hostOf({ http, isInHost, bucket }: S3Request): string {
   return (http.headers.host ?? "").slice(isInHost ? bucket.length + 1 : 0);
 }
 
-/** The longest name of the node counts: `s3.example.org` is no bucket below `example.org`. */
+/** The longest matching host name wins, so that `s3.example.org` is not the bucket `s3` at `example.org`. */
 function bucketInHost(host: string, hosts: readonly string[]): string | null {
   const name = cutAt(host, ":")[0].toLowerCase();
   let own = "";
@@ -141,7 +141,7 @@ export function countIn(query: Query, name: string): number | null {
   throw new S3Error(400, "InvalidArgument", `${name} must be a whole number from 0 to ${2 ** 31 - 1}`);
 }
 
-/** Whether the names in a list must be encoded. Throws InvalidArgument. */
+/** Whether the object keys in a listing must be URL-encoded. Throws InvalidArgument. */
 export function isUrlEncoded(query: Query): boolean {
   const type = query.get("encoding-type") || undefined;
   if (type === undefined || type === "url") return type !== undefined;

@@ -29,7 +29,7 @@ export function keepAlive({ context, response }: S3Exchange, setHeaders: () => v
   response.once("close", () => cancel());
 }
 
-/** Whether the status is sent, and the body still needs its document. That may be an error. */
+/** Whether `keepAlive` has sent the status, so that the result or error must go into the body. */
 export function isKeptAlive(response: ServerResponse): boolean {
   return keptAlive.has(response) && !response.writableEnded;
 }

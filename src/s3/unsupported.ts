@@ -24,7 +24,7 @@ export const UNSUPPORTED_HEADERS: readonly string[] = [
   "x-amz-write-offset-bytes",
 ];
 
-/** Most of them name an operation. */
+/** Most of these are subresources. */
 export const UNSUPPORTED_PARAMETERS: readonly string[] = [
   "abac",
   "analytics",

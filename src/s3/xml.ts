@@ -92,7 +92,7 @@ function plain(text: string): string {
   });
 }
 
-/** Longer documents are parsed in steps, so that other requests go on. */
+/** Longer documents are parsed in steps, so that they don't block the event loop. */
 const STEP_CHARS = 8_192;
 
 /** Like `parseXml`, for thousands of elements with the name `item`. */
@@ -119,7 +119,7 @@ export function listOf(value: unknown): readonly Readonly<Record<string, unknown
   throw malformed();
 }
 
-/** Throws NotImplemented for an element with another name: without it, the request means something else. */
+/** Throws NotImplemented for an unknown element, because ignoring it would change the request's meaning. */
 export function checkElements(parent: Readonly<Record<string, unknown>>, known: readonly string[]): void {
   const other = Object.keys(parent).find((name) => name !== "#text" && !known.includes(name));
   if (other !== undefined) throw notImplemented(`the element ${other}`);

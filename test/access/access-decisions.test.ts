@@ -57,7 +57,7 @@ test.each([
   ["s3:PutBucketCORS", "docs", "change settings in docs,"],
   ["cask:Administer", "docs", "administer in docs,"],
   ["cask:Inspect", null, "read,"],
-] as const)("a refusal to %s names the missing right", (action, bucket, text) => {
+] as const)("a refusal to %s names the missing permission", (action, bucket, text) => {
   expect(() => accessWith(KEYS).check({ headers: {} }, { action, bucket })).toThrow(`the right to ${text}`);
 });
 
@@ -92,7 +92,7 @@ test.each([
   expect([access.isOperator({ headers: {} }, secret), access.beginsSession(secret)]).toEqual([is, is]);
 });
 
-test("a file is public only if the node is certain of it", async () => {
+test("an object is public only if the node is certain of it", async () => {
   const read = (find: () => Promise<object>, isReady: boolean, bucket = "docs") => {
     const files = { find, metadataStatus: { isReady } };
     return publicFile(
@@ -126,7 +126,7 @@ test("a node sends its secret as a header or as a field, and a refusal is logged
   expect(context.log.warn.mock.calls).toEqual([[{ path: "/join/", from: "::1" }, expect.stringContaining("refused")]]);
 });
 
-test("all files are public only without keys, or with an anonymous key for all buckets", () => {
+test("all objects are public only without access keys, or with an anonymous key for all buckets", () => {
   const access = accessWith("");
   const isPublic = (keys: string) => {
     access.renew(readAccessKeys(keys));

@@ -79,7 +79,7 @@ test.each(Object.entries(SENDERS))("%s may do what the table says", async (_name
   );
 });
 
-test("everybody may use files, but not see or operate the cluster, with a public key", async () => {
+test("everybody may use objects, but not see or operate the cluster, with an anonymous access key", async () => {
   await expectRights(open, (need) => ["nothing", "list", "read", "add", "write", "configure"].includes(need));
 });
 

@@ -104,7 +104,7 @@ it("does not serve cached blobs to clients without a key", async () => {
   }
 });
 
-it("lets browsers that are logged in with the key of a bucket enter another one", async () => {
+it("lets browsers that are logged in with a bucket-scoped access key enter another one", async () => {
   const page = { accept: "text/html", ...basic("cache", "secret-of-cache") };
   expect(await ask("GET", "/?login", page)).toBe(401);
   expect(await ask("GET", "/", bearer("cache"))).toBe(403);
@@ -123,7 +123,7 @@ it("lists the buckets that a key may read, and those that everybody may read", a
   expect([opened.status, opened.headers.get("location")]).toEqual([303, "/files/"]);
 });
 
-it("lets the key of a space change its settings only if it may administer it", async () => {
+it("lets a cache space's access key change its settings only if it may administer it", async () => {
   const change = async (name: string) => {
     const headers = { ...bearer(name), "content-type": "application/json" };
     const body = '{"ttl":null,"max_bytes":null}';

@@ -65,7 +65,7 @@ describe("a request that reads", () => {
     expect(isRefused("GET", { host, "user-agent": "curl/8.5.0", "accept-language": "en" })).toBe(true);
   });
 
-  test("is accepted under every host name over TLS, and from other programs", () => {
+  test("is accepted under every host name over TLS, and from non-browser clients", () => {
     const host = "cask.example:8080";
     expect(isRefused("GET", { host, ...BROWSER, "sec-fetch-site": "none" })).toBe(false);
     expect(isRefused("GET", { host, "user-agent": "curl/8.5.0" })).toBe(false);

@@ -9,7 +9,7 @@ const { boss, clientOf, newBucket, newKey, set, setVersioning, started } = nodeW
 const [{ s3, http }, anybody] = [boss, clientOf(null)];
 const LOCK = { "x-amz-bucket-object-lock-enabled": "true" };
 
-test("a link of version 2 allows no other operation", async () => {
+test("a SigV2 presigned URL allows no other operation", async () => {
   const path = `/${await newBucket(LOCK)}/k`;
   const Signature = createHmac("sha1", "secret-of-boss").update(`PUT\n\n\n9999999999\n${path}`).digest("base64");
   const link = `PUT ${path}?${new URLSearchParams({ AWSAccessKeyId: "boss", Expires: "9999999999", Signature })}`;
@@ -19,7 +19,7 @@ test("a link of version 2 allows no other operation", async () => {
   for (const name of ["legal-hold", "retention"]) expect((await anybody.s3(`${link}&${name}`)).status).toBe(403);
 });
 
-test("a key that adds disturbs no upload of others, relies on no expiring file, and replaces no old version", async () => {
+test("an add-only access key disturbs no upload of others, relies on no expiring object, and replaces no noncurrent version", async () => {
   const bucket = await newBucket();
   const adder = await newKey(`${bucket}:add`);
   const upload = await beginUpload(boss, `/${bucket}/k`);
@@ -35,7 +35,7 @@ test("a key that adds disturbs no upload of others, relies on no expiring file, 
   expect(answers.map(({ status }) => status)).toEqual([403, 403, 200, 201, 200, 403, 403]);
 });
 
-test("anonymous brings back no deleted file, and the key of a space sets nothing", async () => {
+test("anonymous brings back no deleted object, and a cache space's access key sets nothing", async () => {
   await http("PUT /files/dropbox/k", "x");
   await setVersioning("dropbox", "Enabled");
   const marker = (await anybody.s3("DELETE /dropbox/k")).headers["x-amz-version-id"];
@@ -45,7 +45,7 @@ test("anonymous brings back no deleted file, and the key of a space sets nothing
   expect([await create(LOCK), await create({ "x-amz-acl": "public-read" }), await create()]).toEqual([403, 403, 200]);
 });
 
-test("a key for a prefix lists no names with dots", async () => {
+test("a prefix-scoped access key lists no object keys with dots", async () => {
   const bucket = await newBucket();
   for (const name of ["up/../a", "up/own"]) await s3(`PUT /${bucket}/${name}`, "x");
   const key = await newKey(`${bucket}/up/`);

@@ -70,7 +70,7 @@ describe("each operation of S3", () => {
   };
   const isRead = (request: string) => /^(GET|HEAD)/.test(request);
 
-  test("on a file needs the right for its name", async () => {
+  test("on an object needs permission for its key", async () => {
     for (const operation of OPERATIONS.filter(({ request }) => request.includes("/key"))) {
       const { name, request } = operation;
       const cases = [
@@ -87,7 +87,7 @@ describe("each operation of S3", () => {
     }
   });
 
-  test("on a bucket changes no settings, and shows none to a key for a prefix", async () => {
+  test("on a bucket changes no settings, and shows none to a prefix-scoped access key", async () => {
     for (const operation of OPERATIONS.filter(({ request }) => /\/bucket(\?|$)/.test(request))) {
       const { name, request } = operation;
       expect(await isRefused("part", operation, "docs")).toEqual([name, "", !IN_BUCKET.test(name)]);
@@ -104,7 +104,7 @@ describe("each operation of S3", () => {
   });
 });
 
-test("no route outside its files lets such a key in", async () => {
+test("no route outside its objects lets such an access key in", async () => {
   for (const { at, methods } of ROUTES) {
     for (const [method, need] of Object.entries(methods)) {
       for (const path of need === "nothing" || need === "list" ? [] : at) {
@@ -133,7 +133,7 @@ test.each(["part", "adder"] as const)("%s can't use the forms that change a buck
   expect(await statusOf(http(who, "POST /files/", "bucket=docs", FORM))).toBe(403);
 });
 
-test("the past needs the same rights as the present", async () => {
+test("point-in-time reads need the same permissions as current reads", async () => {
   const now = `as_of=${new Date(Date.now() + 1_000).toISOString()}`;
   const listed = async (who: Who, query: string): Promise<{ name: string; version_id: string }[]> =>
     JSON.parse((await http(who, `GET /files/docs/?${query}`)).body).files;
@@ -160,7 +160,7 @@ test("the past needs the same rights as the present", async () => {
   ]).toEqual([403, 403, 200]);
 });
 
-test("a public list shows no old versions, and equal bytes don't pass for a lock", async () => {
+test("a public list shows no noncurrent versions, and equal bytes don't pass for a lock", async () => {
   const added = { name: "locker", buckets: "vault/mine/:add", right: "write", key_secret: "secret-of-locker" };
   await http("boss", "POST /keys/", JSON.stringify(added));
   await s3("boss", "PUT /vault", "", { "x-amz-bucket-object-lock-enabled": "true" });
@@ -173,7 +173,7 @@ test("a public list shows no old versions, and equal bytes don't pass for a lock
 });
 
 describe("a key for prefixes", () => {
-  test("changes files through HTTP only where it may write", async () => {
+  test("changes objects through HTTP only where it may write", async () => {
     for (const name of [...OUTSIDE, "public/a"]) {
       const path = `/files/docs/${encoded(name)}`;
       const lines = [`PUT ${path}`, `DELETE ${path}`, `POST ${path}?undelete`, `POST ${path}?uploads`];
@@ -213,7 +213,7 @@ describe("a key for prefixes", () => {
     }
   });
 
-  test("finds no other names or bytes in lists, pages and archives", async () => {
+  test("finds no other object keys or bytes in lists, pages and archives", async () => {
     await s3("boss", "POST /docs/hidden-upload?uploads");
     const selection = (chosen: object) => `selection=${encodeURIComponent(JSON.stringify(chosen))}`;
     const answers = [
@@ -250,7 +250,7 @@ describe("a key for prefixes", () => {
     expect(await Promise.all(refused.map(statusOf))).toEqual(refused.map(() => 403));
   });
 
-  test("sees, changes, moves and copies in the console only within its rights", async () => {
+  test("sees, changes, moves and copies in the console only within its permissions", async () => {
     const post = (who: Who, name: string, fields: Record<string, string>) =>
       statusOf(
         http(
@@ -286,14 +286,14 @@ describe("a key for prefixes", () => {
     }
   });
 
-  test("can't use the id of an upload to another name", async () => {
+  test("can't use the id of an upload to another object key", async () => {
     const [id] = textsIn((await s3("boss", "POST /docs/hidden?uploads")).body, "UploadId");
     expect((await s3("part", `PUT /docs/uploads/a?partNumber=1&uploadId=${id}`, "a")).code).toBe("NoSuchUpload");
     expect((await s3("part", `GET /docs/uploads/a?uploadId=${id}`)).code).toBe("NoSuchUpload");
     expect(await statusOf(http("part", `DELETE /files/docs/uploads/a?upload=${id}`))).toBe(404);
   });
 
-  test("signs links only for what it may read", async () => {
+  test("presigns URLs only for what it may read", async () => {
     const { path } = JSON.parse((await http("part", "GET /files/docs/?share=public/a")).body);
     expect((await sendRaw(node.url, { method: "GET", path })).body).toBe("own");
     const until = "9999999999";
@@ -332,14 +332,14 @@ function presigned(who: Who, method: string, path: string, body = ""): Promise<n
   return statusOf(sendRaw(node.s3Url, { method, path: `${path}?${query}`, body }));
 }
 
-test("forms and presigned URLs have the rights of their key", async () => {
+test("forms and presigned URLs have the permissions of their access key", async () => {
   for (const name of [...OUTSIDE, "public/a"]) expect(await postForm("part", name, "a")).toBe(403);
   expect(await postForm("part", "uploads/a", "a")).toBe(204);
   expect(await presigned("part", "GET", "/docs/hidden")).toBe(403);
   expect(await presigned("part", "GET", "/docs/public/a")).toBe(200);
 });
 
-describe("the right add", () => {
+describe("the add permission", () => {
   const copy = async (name: string, text: string) => {
     await s3("boss", "PUT /docs/source", text);
     return statusOf(s3("adder", `PUT /docs/${name}`, "", { "x-amz-copy-source": "docs/source" }));
@@ -398,7 +398,7 @@ describe("the right add", () => {
     expect((await http("adder", "GET /files/docs/hidden")).headers["x-cask-expires"]).toBeUndefined();
   });
 
-  test("neither restores files nor sees the uploads of others", async () => {
+  test("neither restores objects nor sees the uploads of others", async () => {
     await http("boss", "DELETE /files/docs/hidden");
     await s3("boss", "POST /docs/public/a?uploads");
     expect(await statusOf(http("adder", "POST /files/docs/hidden?undelete"))).toBe(403);
@@ -407,7 +407,7 @@ describe("the right add", () => {
     );
   });
 
-  test("is refused in a bucket that deletes files to make room", async () => {
+  test("is refused in a bucket that deletes objects to make room", async () => {
     await http("boss", "PUT /files/small/", '{"max_bytes":10}', JSON_TYPE);
     expect((await http("small" as Who, "PUT /files/small/a", "a")).body).toContain("max_bytes");
   });

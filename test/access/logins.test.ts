@@ -71,7 +71,7 @@ test("leads only to paths of this node, and hides the cookie from scripts", asyn
   }
 });
 
-test("a login has the rights of its key, and no shared cache keeps what it reads", async () => {
+test("a login has the permissions of its access key, and no shared cache keeps what it reads", async () => {
   const login = await logIn("reader");
   expect(await send("GET /files/docs/a", login)).toMatchObject({
     body: "content",

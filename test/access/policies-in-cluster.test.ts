@@ -104,7 +104,7 @@ test("older nodes can't decrypt a key that gets a policy, and keep buckets from 
   await expect(new BucketRequests(stub(a)).set("docs", DENYING)).rejects.toThrow("upgrade them first");
 });
 
-test("a node that missed the Deny of a bucket, or has a new disk, fetches it before it decides", async () => {
+test("a node that missed a bucket policy's Deny, or has a new disk, fetches it before it decides", async () => {
   const { network, open, a, b, c } = await openCluster();
   for (const { buckets } of [a, b]) await buckets.set("docs", DENYING);
   await network.clock.advance(20_000);

@@ -90,7 +90,7 @@ describe("no route, version or API passes the Deny", () => {
     expect(await waysToHidden(await node.session(key, ALL))).toEqual(["GET /files/docs/no/hidden"]);
   });
 
-  test("of a bucket, also not an earlier link or a public ACL", async () => {
+  test("of a bucket, also not an earlier presigned URL or a public ACL", async () => {
     const { path } = JSON.parse((await node.http(BOSS, "GET /files/cache/?share=no/hidden")).body);
     for (const bucket of BUCKETS) await node.s3(BOSS, `PUT /${bucket}?policy`, forEverybody(DENY));
     expect(await waysToHidden(BOSS)).toEqual([]);
@@ -179,7 +179,7 @@ test.each([
   expect(answers).toEqual([403, status, 403, 204]);
 });
 
-test("a condition on the ACL holds for each way to set one, and lets uploads in parts continue", async () => {
+test("a condition on the ACL holds for each way to set one, and lets multipart uploads continue", async () => {
   const everybody = "http://acs.amazonaws.com/groups/global/AllUsers";
   const xml = `<AccessControlPolicy><AccessControlList><Grant><Grantee><URI>${everybody}</URI></Grantee><Permission>READ</Permission></Grant></AccessControlList></AccessControlPolicy>`;
   await putPolicy(deny("PutObjectAcl", "docs/*", { StringEquals: { "s3:x-amz-acl": "public-read" } }));
@@ -219,7 +219,7 @@ test("a copy reveals no denied tags, and a restore publishes nothing without the
   }
 });
 
-test("the console's form for public files keeps a Deny", async () => {
+test("the console's form for public objects keeps a Deny", async () => {
   await putPolicy(deny("GetObject", "docs/no/*"));
   await node.http(BOSS, "POST /files/docs/?settings=access", "public=some&prefixes=no/%0Ayes/", FORM);
   expect(await statuses(node.s3(null, "GET /docs/yes/a"), node.s3(null, "GET /docs/no/hidden"))).toEqual([200, 403]);

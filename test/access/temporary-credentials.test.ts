@@ -44,7 +44,7 @@ afterEach(() => jest.restoreAllMocks());
 const outcome = async (who: Who | null, request = "GET /docs/a/1") => (await node.s3(who, request)).code || "ok";
 
 describe("AssumeRole", () => {
-  test("keeps the prefixes of the parent, and its right to add", async () => {
+  test("keeps the prefixes of the parent, and its permission to add", async () => {
     const parent = { name: "part", secret: "secret-of-part" };
     await node.operate("/keys/", { name: "part", right: "add", buckets: "docs/a/", key_secret: parent.secret });
     const session = await node.session(parent, ALL);
@@ -143,7 +143,7 @@ describe("AssumeRoleWithWebIdentity", () => {
     expect((await exchange(claims)).status).toBe(status);
   });
 
-  test("finds a new key of the issuer, but does not ask it for each unknown one", async () => {
+  test("finds a new signing key of the issuer, but does not ask it for each unknown one", async () => {
     await exchange({});
     jest.spyOn(SystemClock.prototype, "nowMs").mockReturnValue(new SystemClock().nowMs());
     keyIds.push("second");

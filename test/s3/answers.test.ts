@@ -171,7 +171,7 @@ test("confirms encryption in each step of an upload, and lets clients check each
   });
 });
 
-test("gives a bucket that an upload made the time of that upload, and says when a file expires", async () => {
+test("gives a bucket that an upload made the time of that upload, and says when an object expires", async () => {
   const headers = { authorization: `Bearer ${WRITER.secret}`, "x-cask-expires": "Thu, 01 Jan 2099 00:00:00 GMT" };
   await fetch(`${node.url}/files/by-upload/a`, { method: "PUT", body: "a", headers });
   const { Buckets = [] } = await client.send(new ListBucketsCommand({ Prefix: "by-upload" }));
@@ -180,7 +180,7 @@ test("gives a bucket that an upload made the time of that upload, and says when 
   expect(head.headers["x-amz-expiration"]).toBe(`expiry-date="${headers["x-cask-expires"]}", rule-id="expiration"`);
 });
 
-test("ends the unfinished uploads of a bucket with it", async () => {
+test("aborts the incomplete multipart uploads of a bucket with it", async () => {
   await send("PUT", "/again");
   const id = /<UploadId>(\w+)/.exec((await send("POST", "/again/a?uploads")).body)?.[1];
   expect((await send("DELETE", "/again")).status).toBe(204);
@@ -211,14 +211,14 @@ describe("health checks", () => {
     expect(await statusOf(node.s3Url, "/healthz?AWSAccessKeyId=writer&Signature=0&Expires=9")).toBe(403);
   });
 
-  test("are answered while the list of names can't be read", async () => {
+  test("are answered while the metadata can't be read", async () => {
     const exists = jest.spyOn(Buckets.prototype, "exists").mockImplementation(() => {
       throw new Error("disk I/O error");
     });
     expect(await statusOf(node.s3Url, "/healthz").finally(() => exists.mockRestore())).toBe(200);
   });
 
-  test("leave buckets and files with the same names alone", async () => {
+  test("leave buckets and objects with the same names alone", async () => {
     expect((await send("HEAD", "/readyz")).status).toBe(404);
     const open = await startNode({ buckets: ["healthz", "minio"] });
     await sendRaw(open.s3Url, { method: "PUT", path: "/minio/health/live", body: "a file" });

@@ -103,7 +103,7 @@ test("PeerTube streams public videos to pages, and private ones through itself",
 });
 
 // lib/s3_helper.rb
-test("Discourse installs CORS, tags files and makes tombstones, which a rule expires", async () => {
+test("Discourse installs CORS, tags objects and makes tombstones, which a rule expires", async () => {
   const { s3, Bucket, url, allowPages, names, read } = await application("discourse");
   const Key = "original/1X/a.png";
   await s3.headBucket({ Bucket });
@@ -125,7 +125,7 @@ test("Discourse installs CORS, tags files and makes tombstones, which a rule exp
 });
 
 // server/storage/files/S3Storage.ts
-test("Outline lets pages post attachments, and shows them by signed URLs", async () => {
+test("Outline lets pages post attachments, and shows them by presigned URLs", async () => {
   const { url, allowPages, post, signed, uploadLarge, read } = await application("outline");
   await allowPages();
   const Conditions: PresignedPostOptions["Conditions"] = [
@@ -143,7 +143,7 @@ test("Outline lets pages post attachments, and shows them by signed URLs", async
 });
 
 // apps/api/plane/settings/storage.py
-test("Plane lets pages post files of a known size, copies them, and names downloads", async () => {
+test("Plane lets pages post objects of a known size, copies them, and names downloads", async () => {
   const { s3, Bucket, allowPages, post, signed, names } = await application("plane");
   await allowPages();
   const [Key, Fields] = ["workspace/a.pdf", { "Content-Type": "application/pdf" }];
@@ -163,7 +163,7 @@ test("Plane lets pages post files of a known size, copies them, and names downlo
 });
 
 // posthog/storage/object_storage.py
-test("PostHog checks its bucket, and deletes the folders of old days", async () => {
+test("PostHog checks its bucket, and deletes the prefixes of old days", async () => {
   const { s3, Bucket, names, read } = await application("posthog");
   await s3.headBucket({ Bucket });
   for (const day of ["01", "02"]) await s3.putObject({ Bucket, Key: `recordings/2026-01-${day}/a`, Body: SMALL });
@@ -197,7 +197,7 @@ test("Loki stores, lists and deletes chunks, in its region dummy", async () => {
 });
 
 // activestorage/lib/active_storage/service/s3_service.rb
-test("Active Storage lets pages upload public files with their MD5", async () => {
+test("Active Storage lets pages upload public objects with their MD5", async () => {
   const { s3, Bucket, url, allowPages, signed, read } = await application("rails");
   await allowPages();
   const headers = { "content-type": "image/png", "content-md5": digest(SMALL) };

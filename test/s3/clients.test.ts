@@ -66,7 +66,7 @@ test("dates have whole seconds, and are the same everywhere", async () => {
   for (const { body } of [copied, listed]) expect(elements(body, "LastModified")).toEqual([new Date(ms).toISOString()]);
 });
 
-test("a list that continues within a folder does not show the folder again", async () => {
+test("a list that continues within a prefix does not show the prefix again", async () => {
   for (const key of ["f/a/1", "f/a/2", "f/b"]) {
     await send("PUT", `/docs/${key}`, { body: "x" });
     await send("POST", `/docs/${key}?uploads`);
@@ -103,7 +103,7 @@ test("empty fields of an SDK are not set", async () => {
   );
 });
 
-test("a link may name the download in any language, but not add headers", async () => {
+test("a presigned URL may name the download in any language, but not add headers", async () => {
   const get = (text: string) => send("GET", `/docs/copy?response-content-disposition=${encodeURIComponent(text)}`);
   const { headers } = await get("attachment; filename=2015–2016.md");
   const sent = Buffer.from(String(headers["content-disposition"]), "latin1").toString();
@@ -111,7 +111,7 @@ test("a link may name the download in any language, but not add headers", async 
   expect(await get("a\r\nset-cookie: b")).toMatchObject({ status: 400, code: "InvalidArgument" });
 });
 
-test("a copy of an object in parts has the checksum of its content", async () => {
+test("a copy of a multipart object has the checksum of its content", async () => {
   const sum = createHash("sha256").update("part").digest("base64");
   const begun = await send("POST", "/docs/parts?uploads", { headers: { "x-amz-checksum-algorithm": "SHA256" } });
   const [id] = elements(begun.body, "UploadId");

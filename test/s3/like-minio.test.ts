@@ -45,14 +45,14 @@ test("reports its region", async () => {
   ]);
 });
 
-test("any host name serves browsers, but pages of other sites can't use the main port", async () => {
+test("any host name serves browsers, but cross-origin pages can't use the main port", async () => {
   await wide.boss.s3("PUT /site/a", "text");
   const browser = { host: "any.example.test", "user-agent": "Mozilla/5.0" };
   expect((await wide.clientOf(null).s3("GET /site/a", "", browser)).body).toBe("text");
   expect((await wide.boss.http("PUT /files/site/b", "text", { origin: "https://a.app.test" })).status).toBe(403);
 });
 
-test("CASK_S3_API_ORIGINS applies until a bucket has rules, and gives no rights", async () => {
+test("CASK_S3_API_ORIGINS applies until a bucket has rules, and gives no permissions", async () => {
   const [bucket, { s3 }, origin] = [await wide.newBucket(), wide.clientOf(null), "https://a.app.test"];
   const asked = { "access-control-request-method": "PUT", "access-control-request-headers": "content-type" };
   const preflight = async (from: string) => (await s3(`OPTIONS /${bucket}/a`, "", { ...asked, origin: from })).status;

@@ -72,7 +72,7 @@ it("returns what was stored, with its headers, metadata and checksum", async () 
   expect(await client.send(new HeadObjectCommand({ Bucket, Key: "a.txt" }))).toMatchObject({ ContentLength: 7, ETag });
 });
 
-it("shows the same file through S3 and /files/", async () => {
+it("shows the same object through S3 and /files/", async () => {
   await put("both.txt", "from S3");
   expect(await (await fetch(`${node.url}/files/docs/both.txt`)).text()).toBe("from S3");
   await fetch(`${node.url}/files/docs/both.txt`, { method: "PUT", body: "from /files/" });

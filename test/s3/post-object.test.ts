@@ -48,7 +48,7 @@ async function send(url: string, fields: Readonly<Record<string, string>>, file:
 const read = async (Key: string) => client.send(new GetObjectCommand({ Bucket, Key }));
 
 // biome-ignore-start lint/suspicious/noTemplateCurlyInString: a placeholder of S3
-it("stores a file from a form, with the headers, metadata and tags in its fields", async () => {
+it("stores an object from a form, with the headers, metadata and tags in its fields", async () => {
   const Fields = {
     "Content-Type": "text/x-test",
     "Cache-Control": "max-age=5",
@@ -69,7 +69,7 @@ it("stores a file from a form, with the headers, metadata and tags in its fields
   expect((await fetch(`${node.s3Url}/docs/user/f.txt`)).status).toBe(200);
 });
 
-it("puts the name of the file into all fields", async () => {
+it("puts the filename into all fields", async () => {
   const more = { "x-amz-meta-was": "${filename}", "Content-Disposition": 'attachment; filename="${filename}"' };
   const Conditions = Object.keys(more).map(
     (name) => ["starts-with", `$${name}`, ""] as ["starts-with", string, string],
@@ -93,7 +93,7 @@ it.each<Record<string, string>>([
   { "x-amz-meta-note": "two\r\nlines" },
   { "x-amz-meta-my note": "a" },
   { "Content-Disposition": "a\r\nb" },
-])("refuses the field %j, with which the file could not be sent", async (Fields) => {
+])("refuses the field %j, with which the object could not be sent", async (Fields) => {
   expect(await post({ Key: "unsendable", Fields })).toMatchObject({ status: 400, code: "InvalidArgument" });
 });
 
@@ -179,7 +179,7 @@ it("refuses a form without credentials", async () => {
   expect((await send(`${node.s3Url}/docs`, { key: "b.txt" }, new Blob(["x"]))).code).toBe("AccessDenied");
 });
 
-it("stores a file of several megabytes", async () => {
+it("stores an object of several megabytes", async () => {
   const file = "0123456789abcdef".repeat(2 ** 18);
   expect((await post({ Key: "large" }, { file })).status).toBe(204);
   expect(await (await read("large")).Body?.transformToString()).toBe(file);
@@ -189,7 +189,7 @@ it.each([
   ["a", 400],
   ["ab", 200],
   ["abc", 400],
-])("answers a file %j for a policy of two bytes with %i", async (file, status) => {
+])("answers an object %j for a policy of two bytes with %i", async (file, status) => {
   const answer = await post(
     { Fields: { success_action_status: "200" }, Conditions: [["content-length-range", 2, 2]] },
     { file },

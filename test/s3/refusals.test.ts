@@ -132,7 +132,7 @@ test.each([
   expect(await send("GET", "/docs?lifecycle")).toMatchObject({ code: "NoSuchLifecycleConfiguration" });
 });
 
-test("a part of a file does not replace it", async () => {
+test("a part of an object does not replace it", async () => {
   const sha1 = createHash("sha1").update("new").digest("hex");
   for (const path of ["/files/docs/a", "/cache/a", `/file/sha1:${sha1}`, "/"]) {
     const headers = { "content-range": "bytes 1-3/4" };

@@ -135,12 +135,12 @@ test("an unexpected error is logged, and its text is not sent", async () => {
   await broken.stop();
 });
 
-test("reports the region of a bucket", async () => {
+test("reports the bucket region", async () => {
   const { status, headers } = await send("HEAD", "/docs");
   expect([status, headers["x-amz-bucket-region"]]).toEqual([200, "us-east-1"]);
 });
 
-test("files no longer expire after the lifecycle of their bucket was deleted", async () => {
+test("objects no longer expire after the lifecycle of their bucket was deleted", async () => {
   const days = "<Rule><Status>Enabled</Status><Filter/><Expiration><Days>2</Days></Expiration></Rule>";
   await send("PUT", "/docs?lifecycle", { body: `<LifecycleConfiguration>${days}</LifecycleConfiguration>` });
   expect((await send("GET", "/docs?lifecycle")).body).toContain("<Days>2</Days>");
@@ -148,7 +148,7 @@ test("files no longer expire after the lifecycle of their bucket was deleted", a
   expect(await send("GET", "/docs?lifecycle")).toMatchObject({ status: 404, code: "NoSuchLifecycleConfiguration" });
 });
 
-test("an ACL gives the client all rights", async () => {
+test("an ACL gives the client all permissions", async () => {
   for (const path of ["/docs?acl", "/docs/a?acl"]) {
     const { status, body } = await send("GET", path);
     expect([status, body]).toEqual([200, expect.stringContaining("<Permission>FULL_CONTROL</Permission>")]);

@@ -7,9 +7,9 @@ import { parseJsonObject } from "../../peer/protocol.ts";
 import type { S3Context } from "../../serving/context.ts";
 
 export interface Command {
-  /** Its body and its result are in an envelope. */
+  /** The request and response bodies are encrypted (`envelope.ts`). */
   readonly isEncrypted?: true;
-  /** `given` returns a parameter of the URL, or "". The result is sent as JSON. */
+  /** `given` returns a query parameter, or "". The result is sent as JSON. */
   readonly run: (context: S3Context, given: (name: string) => string, body: string) => Promise<unknown>;
 }
 
@@ -25,7 +25,7 @@ const attachmentIn = parserOf(
   explain,
 );
 
-/** The routes of MinIO's admin API that cask has. Each can be repeated. */
+/** The supported routes of MinIO's admin API. All are idempotent. */
 export const COMMANDS: Readonly<Record<string, Command | undefined>> = {
   "PUT add-user": {
     isEncrypted: true,

@@ -1,6 +1,6 @@
 /**
- * How MinIO's clients encrypt messages with the secret of their key: a salt, a byte for the algorithms, a nonce, and
- * fragments in the format of github.com/secure-io/sio-go.
+ * MinIO's admin clients encrypt messages with their secret key. The format is a salt, an algorithm byte, a nonce, and
+ * fragments as in github.com/secure-io/sio-go.
  */
 import { createCipheriv, createDecipheriv, pbkdf2Sync } from "node:crypto";
 import { Semaphore } from "../../core/async/semaphore.ts";
@@ -12,7 +12,7 @@ const [SALT_BYTES, NONCE_BYTES, TAG_BYTES, FRAGMENT_BYTES] = [32, 8, 16, 16_384]
 const HEAD_BYTES = SALT_BYTES + 1 + NONCE_BYTES;
 const [ARGON_AES, ARGON_CHACHA, PBKDF_AES] = [0, 1, 2];
 
-/** Each takes 64 MiB, which only the end of its thread frees. */
+/** Each Argon2 key derivation takes 64 MiB, which is freed only when its thread exits. */
 const DERIVATIONS = new Semaphore("encrypted requests of mc admin", 1, 64);
 
 export async function sealEnvelope(text: string, password: string, random: Pick<Random, "hex">): Promise<Buffer> {

@@ -17,10 +17,10 @@ import { openEnvelope, sealEnvelope } from "./envelope.ts";
 
 const PATH = /^admin\/v[34]\//;
 
-/** Programs compare these codes. */
+/** Clients match on these error codes. */
 const MISSING = { XMinioAdminNoSuchUser: noSuchAccessKey, XMinioAdminNoSuchPolicy: noSuchPolicy };
 
-/** A bucket `minio` keeps all other paths. It must not take these, or `mc admin user disable` would store a file. */
+/** Admin paths take precedence over a bucket named `minio`, or `mc admin user disable` would store an object. */
 export function asksForAdmin({ objects }: S3Context, request: S3Request): boolean {
   if (request.bucket !== "minio" || request.isInHost || !PATH.test(request.key)) return false;
   return nameOf(request) in COMMANDS || !objects.buckets.exists(request.bucket);
@@ -52,7 +52,7 @@ export async function answerAdmin(context: S3Context, request: S3Request, respon
 async function carryOut(context: S3Context, request: S3Request): Promise<string | Buffer> {
   const { http, query } = request;
   const { key, session, signature } = senderOf(context, request);
-  // Version 2 does not sign the parameters, and a URL does not sign the body.
+  // SigV2 does not sign the query parameters, and a presigned URL does not sign the body.
   if (!key?.secret || session || !signature?.chunks || query.has("X-Amz-Signature")) {
     throw new CaskError("FORBIDDEN", "sign this request in its headers, with a key that administers all buckets");
   }

@@ -18,7 +18,7 @@ import { children, type XmlElements } from "../xml.ts";
 const BODY_MAX_BYTES = 64 * KIB;
 const [USUAL_SECONDS, MAX_SECONDS] = [3_600, 43_200];
 
-/** Each would restrict a session, or prove something about its user. */
+/** These parameters cannot be ignored: each restricts a session, or proves something about its user. */
 const UNSUPPORTED = /^(PolicyArns|SerialNumber|TokenCode|ProviderId|ProvidedContexts)\b/;
 
 const OF_CODE: Partial<Record<ErrorCode, string>> = {

@@ -5,15 +5,15 @@ import { checkElements, listOf, malformed, type XmlElements } from "../xml.ts";
 
 const EVERYBODY = "http://acs.amazonaws.com/groups/global/AllUsers";
 
-/** ACLs that give only the owner rights, and those who have an access key. */
+/** Canned ACLs that grant nothing to anonymous requests. */
 const PRIVATE = ["private", "bucket-owner-read", "bucket-owner-full-control"];
 
 const OTHERS = ["public-read-write", "authenticated-read", "aws-exec-read", "log-delivery-write"];
 
-/** Headers with the rights of others. `x-amz-grant-read: uri="…"` is another spelling of `public-read`. */
+/** The `x-amz-grant-*` headers. `x-amz-grant-read: uri="…"` can be equivalent to `public-read`. */
 const GRANTS = ["read", "write", "read-acp", "write-acp", "full-control"].map((right) => `x-amz-grant-${right}`);
 
-/** Returns the ACL in the headers of a request, or undefined. Throws NotImplemented for others. */
+/** Returns the ACL in the request headers, or undefined. Throws NotImplemented for an unsupported one. */
 export function aclIn({ headers }: Pick<S3Request, "headers">): Acl | undefined {
   const name = headers["x-amz-acl"]?.toString();
   const grants = GRANTS.flatMap((header) =>
@@ -35,7 +35,7 @@ export function aclIn({ headers }: Pick<S3Request, "headers">): Acl | undefined 
   throw notImplemented(`the ACL ${name}: use private or public-read, and access keys (docs/access.md)`);
 }
 
-/** Whether the headers may give rights to others than single users. */
+/** Whether the headers may grant permissions to a group. */
 export function asksForGroups({ headers }: Pick<S3Request, "headers">): boolean {
   const isOfGroup = ["public-read", ...OTHERS].includes(String(headers["x-amz-acl"]));
   return isOfGroup || GRANTS.some((header) => String(headers[header]).includes("uri="));
@@ -45,7 +45,7 @@ function permissionOf(header: string): string {
   return header.slice("x-amz-grant-".length).replace("-", "_").toUpperCase();
 }
 
-/** Rights of single users change nothing: access keys decide about them. */
+/** Ignores grants to individual users, whose permissions come from their access keys. */
 function aclOf(grants: readonly Readonly<Record<string, unknown>>[]): Acl {
   const toGroups = grants.flatMap(({ Grantee, Permission }) => {
     const [grantee = {}] = listOf(Grantee);

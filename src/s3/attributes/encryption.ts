@@ -9,14 +9,14 @@ import { notImplemented, S3Error } from "../errors.ts";
 
 export const ALGORITHM = "AES256";
 
-/** The header that asks for encryption, and confirms it. */
+/** Requests server-side encryption, and confirms it in a response. */
 export const ENCRYPTION = "x-amz-server-side-encryption";
 
 function keyHeaders(prefix: string) {
   return [`${prefix}-customer-algorithm`, `${prefix}-customer-key`, `${prefix}-customer-key-md5`] as const;
 }
 
-/** The headers with the key of a client (SSE-C): for the object, and for the source of a copy. */
+/** The headers of a customer-provided key (SSE-C), for the object and for the copy source. */
 export const CUSTOMER_KEY_HEADERS = keyHeaders(ENCRYPTION);
 export const SOURCE_KEY_HEADERS = keyHeaders("x-amz-copy-source-server-side-encryption");
 
@@ -24,7 +24,7 @@ const LOOPBACK = /^(::1$|(::ffff:)?127\.)/;
 
 type Exchange = Pick<S3Exchange, "context" | "request">;
 
-/** Returns whether cask must encrypt. Without keys, CASK_ENCRYPTED_DISKS says that the operator does. */
+/** Returns whether cask must encrypt. Without encryption keys, CASK_ENCRYPTED_DISKS leaves that to the disks. */
 export function checkEncryption(asked: unknown, { hasEncryptedDisks, objects }: S3Context): boolean {
   if (asked === undefined) return false;
   if (String(asked).startsWith("aws:")) throw notImplemented(`the encryption ${asked}`);
@@ -36,7 +36,7 @@ export function checkEncryption(asked: unknown, { hasEncryptedDisks, objects }: 
   );
 }
 
-/** Such headers are wrong in S3 too, so that is said before what cask lacks. */
+/** Rejects header combinations that S3 rejects too. That error takes precedence over NotImplemented. */
 export function checkContradictions(headers: S3Exchange["request"]["headers"]): void {
   const asked = headers[ENCRYPTION];
   if (asked !== undefined && headers[CUSTOMER_KEY_HEADERS[0]] !== undefined) {
@@ -71,14 +71,14 @@ export function customerKeyIn(
   return new Cipher(key);
 }
 
-/** Returns a file with all its hashes. Throws unless this node or the request has its key. */
+/** Returns the object with its hashes decrypted. Throws unless this node or the request has the encryption key. */
 export function unlocked(exchange: Exchange, object: ObjectVersion, names = CUSTOMER_KEY_HEADERS): ObjectVersion {
   const [{ keyring }, key] = [exchange.context.objects, customerKeyIn(exchange, names)];
   keyring.keyOf(object, key);
   return key ? keyring.reveal(object, key) : object;
 }
 
-/** For the responses to downloads, and to all steps of an upload. `file`: missing if it is not stored yet. */
+/** Sets the encryption headers of a download or upload response. Omit `object` if it is not stored yet. */
 export function confirmEncryption(exchange: S3Exchange, object?: Pick<ObjectVersion, "details">): void {
   const { context, request, response } = exchange;
   const [algorithm, , md5] = CUSTOMER_KEY_HEADERS;

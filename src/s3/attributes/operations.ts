@@ -163,7 +163,7 @@ export const getAttributes: Answer = async (exchange) => {
   sendXml(exchange, "GetObjectAttributesResponse", Object.fromEntries(shown));
 };
 
-/** A page of the parts of a file, which are numbered from 1. */
+/** One page of an object's parts, which are numbered from 1. */
 function partsOf({ request }: S3Exchange, object: ObjectVersion): XmlElements {
   const count = (name: string) => countIn(new Map([[name, String(request.headers[name] ?? "")]]), name);
   const marker = count("x-amz-part-number-marker") ?? 0;

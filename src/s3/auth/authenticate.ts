@@ -9,7 +9,7 @@ import { type Signature, secretFor, verifySignature } from "./signature.ts";
 
 type Sender = Pick<S3Exchange, "key" | "session" | "signature">;
 
-/** Returns who has signed a request in its headers or its URL. */
+/** Authenticates a request by its `Authorization` header or presigned URL. */
 export function senderOf(context: S3Context, request: S3Request, service?: "sts"): Sender {
   const { headers, query, http } = request;
   const token = headers[TOKEN]?.toString() ?? query.get("X-Amz-Security-Token") ?? query.get(TOKEN);
@@ -18,7 +18,7 @@ export function senderOf(context: S3Context, request: S3Request, service?: "sts"
   );
 }
 
-/** Finds the key for every kind of signature. `verify` throws for a wrong one, and returns null if there is none. */
+/** Finds the access key for any kind of signature. `verify` throws if it is invalid, and returns null if absent. */
 export function authenticate(
   { access, temporary }: S3Context,
   http: IncomingMessage,

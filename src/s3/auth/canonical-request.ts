@@ -7,8 +7,8 @@ const UNSIGNED = "UNSIGNED-PAYLOAD";
 const EMPTY_HASH = createHash("sha256").digest("hex");
 
 /**
- * Returns the text whose hash a client signs with version 4, in Latin-1. `path`, `host`: as the client
- * spells them when it signs. `keepsOrder`: MinIO's clients don't sort the values of a repeated parameter.
+ * Returns the SigV4 canonical request, in Latin-1. `path` and `host` must be spelled as the client signed them.
+ * `keepsOrder` is for MinIO's clients, which don't sort the values of a repeated parameter.
  */
 export function canonicalRequest(
   { method, query, parameters, headers, http }: S3Request,

@@ -10,11 +10,11 @@ import { hostOf, type S3Request } from "../request.ts";
 
 const CUSTOMER_ALGORITHM = `${ENCRYPTION}-customer-algorithm`;
 
-/** Throws unless the request may do this. `method`: for the CORS rules of the bucket. */
+/** Throws unless the request is authorized. `method` is matched against the bucket's CORS rules. */
 export function checkAccess(exchange: S3Exchange, asked: Asked, method = exchange.request.method): void {
   const { context, request, signature } = exchange;
   const { http, isInHost } = request;
-  // Everybody knows the secret of `anonymous`, also pages of other sites.
+  // The secret of `anonymous` is public, so a cross-origin page can sign with it too.
   const isSigned = signature !== null && signature.accessKey !== ANONYMOUS;
   if (!isSigned && !ruleFor(context, asked.bucket ?? "", method, http.headers.origin)) {
     context.browsers.check(
@@ -37,7 +37,7 @@ export function conditionValuesOf({ access }: S3Context, { http, query, headers,
   };
 }
 
-/** A public ACL or a lock outlasts the credentials of an upload, so each needs its own action. */
+/** A public ACL or an object lock outlasts the uploader's credentials, so each needs its own permission. */
 export function checkNewObject(exchange: S3Exchange): void {
   const { bucket, key: scope, headers, http } = exchange.request;
   const check = (action: Asked["action"], unlessDenied = false) =>

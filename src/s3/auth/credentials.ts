@@ -2,14 +2,14 @@ import { parseDate } from "../../http/transfer/dates.ts";
 import { S3Error } from "../errors.ts";
 import type { S3Request } from "../request.ts";
 
-/** What the client says about its signature, in a header or in the URL. */
+/** The signature fields of an `Authorization` header or a presigned URL. */
 export interface Signed {
   readonly accessKey: string;
   readonly date: string;
   readonly region: string;
   readonly headers: readonly string[];
   readonly signature: string;
-  /** Only in a URL. */
+  /** Null unless the URL is presigned. */
   readonly expiresSeconds: number | null;
 }
 
@@ -21,13 +21,13 @@ const USUAL = /^AWS4-HMAC-SHA256 Credential=([^ ,]+), ?SignedHeaders=([^ ,]+), ?
 
 const ISO_DATE = /^\d{8}T\d{6}Z$/;
 
-/** Clients that send only `Date` sign the other form of it. */
+/** Clients that send only `Date` sign it in the format of `x-amz-date`. */
 function dateIn(header: string): string {
   const ms = ISO_DATE.test(header) ? Number.NaN : parseDate(header);
   return Number.isNaN(ms) ? header : new Date(ms).toISOString().replaceAll(/[-:]|\.\d+/g, "");
 }
 
-/** Reads the header `Authorization`. Returns null if it has no credentials of this kind. */
+/** Parses the `Authorization` header. Returns null unless it uses SigV4. */
 export function signedInHeader({ http }: S3Request, service = "s3"): Signed | null {
   const header = http.headers.authorization;
   if (header === undefined || /^(bearer|basic) /i.test(header)) return null;

@@ -13,21 +13,18 @@ export interface SizeRange {
   readonly maxBytes: number;
 }
 
-/** Fields that a policy need not allow. */
+/** Fields that a POST policy need not mention. */
 const FREE = /^(x-amz-signature|signature|awsaccesskeyid|policy|x-ignore-.*)$/;
 const SIGNED = ["policy", "x-amz-algorithm", "x-amz-credential", "x-amz-date", "x-amz-signature"];
 const ALGORITHM = "AWS4-HMAC-SHA256";
 const WITH_DAY = /^\d{4}-\d\d-\d\d|\d\d:\d\d/;
 const KEYS = new SigningKeys();
 
-/**
- * Checks who has signed the policy of a form. Returns null for a form without credentials.
- * `secretOf`: throws for an unknown key.
- */
+/** Verifies a POST policy's signature. Null for an anonymous form. `secretOf` throws for an unknown access key. */
 export function verifyForm(fields: Fields, secretOf: (accessKey: string) => string): Signature | null {
   const policy = fields.get("policy") ?? "";
   const credential = fields.get("x-amz-credential");
-  const old = fields.get("awsaccesskeyid"); // boto3 still makes such forms
+  const old = fields.get("awsaccesskeyid"); // boto3 still signs forms with SigV2
   if (credential === undefined && old === undefined && !fields.has("x-amz-signature")) return null;
   const missing = (old === undefined ? SIGNED : ["policy", "signature"]).find((name) => !fields.has(name));
   if (missing) throw new S3Error(400, "InvalidArgument", `the field ${missing} is missing in the form`);
@@ -51,7 +48,7 @@ function checked(accessKey: string, expected: string, given = ""): Signature {
   throw new S3Error(403, "SignatureDoesNotMatch", "the signature belongs to another policy");
 }
 
-/** Throws unless the policy allows all fields. Returns the sizes that it allows for the file. */
+/** Throws unless the POST policy allows all fields. Returns the allowed range of the object size. */
 export function checkPolicy(fields: Fields, nowMs: number): SizeRange {
   const text = fields.get("policy");
   const any = { minBytes: 0, maxBytes: Number.POSITIVE_INFINITY };

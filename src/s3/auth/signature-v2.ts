@@ -4,15 +4,15 @@ import { headersInUrl, latin1Of } from "../headers.ts";
 import type { S3Request } from "../request.ts";
 
 /**
- * Parameters that are signed with the path. They include all that name an operation, or the holder of a link for an
- * upload could append `legal-hold`. `list-type` only chooses the form of a list, and clients don't sign it.
+ * Query parameters that SigV2 signs with the path. They include all subresources, or the holder of a presigned upload
+ * URL could append `legal-hold`. `list-type` only selects the listing format, and clients don't sign it.
  */
 export const SIGNED_PARAMETERS =
   /^(accelerate|acl|attributes|cors|delete|encryption|events|legal-hold|lifecycle|location|logging|notification|object-lock|ownershipControls|partNumber|policy|policyStatus|publicAccessBlock|replication|requestPayment|response-.+|retention|tagging|uploadId|uploads|versionId|versioning|versions|website)$/;
 
 /**
- * Returns the signature that a URL of version 2 must have, or null if the URL is not signed that
- * way. boto3 and version 1 of aws-cli still make such URLs.
+ * Returns the expected signature of a SigV2 presigned URL, or null for any other URL. boto3 and aws-cli 1 still
+ * generate them.
  */
 export function signUrlV2(request: S3Request, secretOf: (accessKey: string) => string, nowMs: number) {
   const { query } = request;
@@ -23,7 +23,7 @@ export function signUrlV2(request: S3Request, secretOf: (accessKey: string) => s
   return { accessKey, signature: signature.replaceAll(" ", "+"), ...signV2(request, expires, secretOf(accessKey)) };
 }
 
-/** `time`: `Expires` of a URL, or the header `Date`. */
+/** `time` is `Expires` of a presigned URL, or the `Date` header. */
 export function signV2(request: S3Request, time: string, secret: string) {
   const { query, http, method } = request;
   const headers = { ...http.headers, ...Object.fromEntries(headersInUrl(query)) };

@@ -71,7 +71,7 @@ export function verifySignature(
   throw wrongSignature(signed, { StringToSign: text, CanonicalRequest: textOf(canonical) });
 }
 
-/** Some backup programs and file managers know no later version. */
+/** Some backup tools and file managers support only SigV2. */
 function verifyHeaderV2(request: S3Request, secretOf: (accessKey: string) => string, nowMs: number): Signature {
   const { authorization = "", date: httpDate = "", "x-amz-date": amzDate } = request.http.headers;
   const [, accessKey, signature] = /^AWS (.+):([^:]+)$/.exec(authorization) ?? [];
@@ -90,13 +90,13 @@ function verifyHeaderV2(request: S3Request, secretOf: (accessKey: string) => str
   throw wrongSignature({ accessKey, signature }, { StringToSign: textOf(sign(request.rawPath).text) });
 }
 
-/** Takes the same time for all texts. Everybody knows how long a signature is. */
+/** Compares in constant time. The length of a signature is no secret. */
 export function isEqualSignature(one: string, other: string): boolean {
   const [a, b] = [Buffer.from(one), Buffer.from(other)];
   return a.length === b.length && timingSafeEqual(a, b);
 }
 
-/** `more`: what this node has signed. Only the client can find the difference. */
+/** `more` reports what this node signed, because only the client can find the difference. */
 function wrongSignature({ accessKey, signature }: Pick<Signed, "accessKey" | "signature">, more: object): S3Error {
   const advice =
     "if the secret is right, compare this answer with what the client signed. A proxy may have changed the path, Host or another header (docs/tls.md)";
@@ -104,7 +104,7 @@ function wrongSignature({ accessKey, signature }: Pick<Signed, "accessKey" | "si
   return new S3Error(403, "SignatureDoesNotMatch", advice, elements);
 }
 
-/** The requests of one second have the same date. */
+/** Caches the last parsed date, which all requests of one second share. */
 let lastTime = { date: "", ms: Number.NaN };
 
 function timeOf(date: string): number {
@@ -130,7 +130,7 @@ function checkHeaders({ http, query }: S3Request, { headers }: Signed): void {
   }
 }
 
-/** Without its hash in a header, a request is signed for an empty body. */
+/** Without a payload hash header, the signature covers only an empty body. */
 function checkBodyIsSigned({ http, headers }: S3Request, { expiresSeconds }: Signed): void {
   if (expiresSeconds !== null || headers[CONTENT_HASH] !== undefined) return;
   if (http.headers["transfer-encoding"] === undefined && Number(http.headers["content-length"] ?? 0) === 0) return;

@@ -2,17 +2,17 @@ import { createHmac, hash } from "node:crypto";
 
 const KEYS_MAX_COUNT = 1_000;
 
-/** Of SHA-256. */
+/** The block size of SHA-256. */
 const BLOCK_BYTES = 64;
 const DIGEST_BYTES = 32;
 
-/** The text that a request signs is shorter. */
+/** Long enough for a request's string to sign. */
 const SHORT_CHARS = 256;
 
 /** Returns the signature of a text in hexadecimal. */
 export type Sign = (text: string) => string;
 
-/** Derives the key with which a client signs during one day, for one region and service. */
+/** Derives SigV4 signing keys, each valid for one day, region and service. */
 export class SigningKeys {
   private readonly keys = new Map<string, Sign>();
   private last: { secret: string; day: string; region: string; service: string; sign: Sign } | undefined;

@@ -50,7 +50,7 @@ export const createBucket: Answer = async (exchange) => {
   const { bucket, http, headers } = request;
   const may = (action: S3Exchange["action"]) => context.access.may(exchange, { action, bucket, isWhole: true });
   if (!may("s3:CreateBucket")) {
-    // Programs such as rclone create the bucket before each upload, and accept that it exists.
+    // Clients such as rclone create the bucket before each upload, and tolerate this error.
     if (await exists(exchange)) throw new S3Error(409, "BucketAlreadyOwnedByYou");
     throw new CaskError("FORBIDDEN", `creating ${bucket} needs the right to write in all of it`);
   }
@@ -115,12 +115,11 @@ export function exists({ context, request }: S3Exchange, bucket = request.bucket
   return context.objects.bucketRequests.exists(bucket);
 }
 
-/** `bucket`: by default, that of the request. */
 export async function mustExist(exchange: S3Exchange, bucket = exchange.request.bucket): Promise<void> {
   if (!(await exists(exchange, bucket))) throw noSuchBucket();
 }
 
-/** Returns the settings of the request's bucket. Rejects with DONT_KNOW if this node may have older ones. */
+/** Returns the bucket settings. Rejects with DONT_KNOW if this node's copy may be stale. */
 export async function currentSettings(exchange: S3Exchange): Promise<BucketSettings> {
   await mustExist(exchange);
   return exchange.context.objects.bucketRequests.settings(exchange.request.bucket);
@@ -130,10 +129,7 @@ export function noSuchBucket(): S3Error {
   return new S3Error(404, "NoSuchBucket");
 }
 
-/**
- * The XML body of a request. Rejects as `bodyText` does. `item`: an element of which there may be
- * thousands.
- */
+/** Parses the XML request body. Rejects as `bodyText` does. `item` is an element that may occur thousands of times. */
 export async function bodyXml(
   exchange: S3Exchange,
   root: string,
@@ -144,8 +140,8 @@ export async function bodyXml(
 }
 
 /**
- * Rejects if the body does not match its checksums, or the hash that is signed. `isOfObject`: the
- * headers have the checksum of an object.
+ * Rejects if the body does not match its checksums or signed payload hash. With `isOfObject`, the checksum headers
+ * describe the object rather than this body.
  */
 export async function bodyText(
   { context, request }: S3Exchange,

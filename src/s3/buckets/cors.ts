@@ -62,10 +62,9 @@ function invalid(what: string): S3Error {
   return new S3Error(400, "InvalidRequest", what);
 }
 
-/** Answers the question of a browser whether a page may send a request. */
 export async function answerPreflight(exchange: S3Exchange): Promise<void> {
   const { context, request, response } = exchange;
-  // These requests have no credentials, so they must not reveal which buckets exist.
+  // Preflight requests are anonymous, so they must not reveal which buckets exist.
   const { isOpen, closedBecause } = context.access;
   if (isOpen && closedBecause === null && !(await exists(exchange))) throw noSuchBucket();
   const { origin, "access-control-request-method": method = "" } = request.headers;
@@ -89,25 +88,25 @@ export async function answerPreflight(exchange: S3Exchange): Promise<void> {
   sendEmpty(exchange, 200);
 }
 
-/** Returns the rule that allows the request of a web page. */
+/** Returns the CORS rule that allows this method and origin, if any. */
 export function ruleFor(context: S3Context, bucket: string, method: string, origin?: string): CorsRule | undefined {
   if (origin === undefined) return undefined;
   return rulesOf(context, bucket, origin).find((each) => appliesTo(each, origin, method));
 }
 
-/** The rules of a bucket replace CASK_S3_API_ORIGINS. */
+/** A bucket's CORS rules override CASK_S3_API_ORIGINS. */
 function rulesOf({ objects, s3Origins }: S3Context, bucket: string, origin: string): readonly CorsRule[] {
   const own = bucket === "" ? [] : objects.buckets.settings(bucket).cors;
   if (own.length > 0 || !matches(s3Origins, origin)) return own;
   return [{ origins: s3Origins, methods: CORS_METHODS, headers: ["*"], exposed: ["*"] }];
 }
 
-/** Adds the headers without which a browser hides the response from the page. */
+/** Adds the CORS response headers. */
 export function allowPage(response: ServerResponse, { origins, methods, exposed }: CorsRule, origin: string): void {
   const isPublic = origins.includes("*");
   response.setHeader("access-control-allow-origin", isPublic ? "*" : origin);
   response.setHeader("access-control-allow-methods", methods.join(", "));
-  // uploads in parts need the ETags
+  // for multipart uploads
   response.setHeader("access-control-expose-headers", [...new Set([...exposed, "ETag"])].join(", "));
   response.setHeader("access-control-allow-credentials", String(!isPublic));
   response.setHeader("vary", "Origin, Access-Control-Request-Headers, Access-Control-Request-Method");

@@ -60,12 +60,12 @@ export const getPolicyStatus: Answer = async (exchange) => {
   sendXml(exchange, "PolicyStatus", { IsPublic });
 };
 
-/** Also for ACLs that cask does not support, because the settings come first in S3. */
+/** Applies the bucket's ACL restrictions even to unsupported ACLs, because S3 reports those errors first. */
 export async function checkAclHeaders(exchange: S3Exchange): Promise<void> {
   if (asksForGroups(exchange.request)) await checkPublicAcl(exchange);
 }
 
-/** Rejects if the settings of the bucket allow no ACL that gives rights to everybody. */
+/** Rejects if the bucket settings forbid public ACLs. */
 export async function checkPublicAcl({ context, request }: S3Exchange): Promise<void> {
   const settings = await context.objects.bucketRequests.settings(request.bucket);
   const why = blocksPublicAcls(settings);

@@ -12,7 +12,7 @@ interface Statement {
 
 const WRITING = ["s3:AbortMultipartUpload", "s3:DeleteObject", "s3:ListMultipartUploadParts", "s3:PutObject"];
 
-/** Returns the settings for a policy that also opens these folders, or null if `policy` does that already. */
+/** Returns settings whose bucket policy also makes these prefixes public, or null if `policy` already does. */
 export function withPublicPrefixes(
   bucket: string,
   policy: string | null,

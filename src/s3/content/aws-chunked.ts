@@ -8,10 +8,10 @@ const EMPTY_HASH = createHash("sha256").digest("hex");
 const TRAILER_LINES_MAX_COUNT = 16;
 const TRAILER_SIGNATURE = "x-amz-trailer-signature";
 
-/** Signs texts like the request. */
+/** Signs chunks with the request's signing key. */
 export interface ChunkSigner {
   readonly signature: string;
-  /** Date and scope, as the signed texts have them. */
+  /** The date and credential scope, as in the string to sign. */
   readonly scope: string;
   readonly sign: (text: string) => string;
 }
@@ -20,11 +20,11 @@ export interface ChunkedOptions {
   /** Null: chunks have no signatures, or these are not checked. */
   readonly signer: ChunkSigner | null;
   readonly isSigned: boolean;
-  /** The size without the encoding, which the client has announced. */
+  /** The decoded content length that the client declared. */
   readonly sizeBytes: number;
-  /** Names of the headers behind the body, in lower case. */
+  /** The declared trailer names, in lower case. */
   readonly announced: readonly string[];
-  /** Receives these headers. */
+  /** Filled with the trailers as they are read. */
   readonly trailers: Map<string, string>;
 }
 

@@ -3,7 +3,7 @@ import { checksumOf, type Hasher, hasherOf } from "./checksums.ts";
 
 /** What is computed besides the MD5. */
 export interface WantedHashes {
-  /** Of the checksum. */
+  /** The checksum algorithm. */
   readonly algorithm: string | null;
   readonly hasSha256: boolean;
 }

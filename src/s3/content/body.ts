@@ -14,9 +14,9 @@ const HASHES = new HashThread();
 
 export interface BodyOptions extends ReadTiming {
   readonly signer: ChunkSigner | null;
-  /** Of the upload whose part this is. */
+  /** For a part, the checksum mode of its multipart upload. */
   readonly mode: ChecksumMode | null;
-  /** The file in an HTML form. */
+  /** The file field of a PostObject form. */
   readonly raw?: Upload | undefined;
 }
 
@@ -97,7 +97,7 @@ function trailerNames({ headers }: S3Request): string[] {
   return header.split(",").flatMap((name) => (name.trim() === "" ? [] : [name.trim()]));
 }
 
-/** The checksum that a request sends in a header or after the body, or that an upload needs. */
+/** The checksum declared in a header or trailer, or else the one that the multipart upload requires. */
 function announcedChecksum(request: S3Request, mode: ChecksumMode | null) {
   const { headers } = request;
   const given = checksumIn(headers);

@@ -18,7 +18,7 @@ interface Algorithm {
   readonly create: () => Hasher;
   /** Length of a checksum. */
   readonly bytes: number;
-  /** Only of a CRC. In reversed bit order. */
+  /** The CRC polynomial in reversed bit order. Absent for other algorithms. */
   readonly polynomial?: bigint;
 }
 
@@ -36,7 +36,7 @@ class Crc32 implements Hasher {
   }
 }
 
-/** By their names in headers. */
+/** Indexed by the suffix of the `x-amz-checksum-*` header. */
 const ALGORITHMS: Readonly<Record<string, Algorithm>> = {
   crc32: { create: () => new Crc32(), bytes: 4, polynomial: 0xedb88320n },
   crc32c: new CrcKind(0x82f63b78n, 4),
@@ -58,7 +58,7 @@ const ALGORITHM = "x-amz-checksum-algorithm";
 /** Checksums of an object, by the names of their headers, and `x-amz-checksum-type`. */
 export type Checksums = Readonly<Record<string, string>>;
 
-/** How an upload in parts is verified. COMPOSITE: the checksum of the checksums of its parts. */
+/** How a multipart upload is verified. COMPOSITE is the checksum of the part checksums. */
 export interface ChecksumMode {
   readonly algorithm: string;
   readonly type: "COMPOSITE" | "FULL_OBJECT";
@@ -72,7 +72,7 @@ export async function checksumOf(hasher: Hasher): Promise<string> {
   return Buffer.from(await hasher.digest()).toString("base64");
 }
 
-/** Throws InvalidRequest for an unknown algorithm. `text`: in any case, as clients write it. */
+/** Case-insensitive. Throws InvalidRequest for an unknown algorithm. */
 export function checkAlgorithm(text: string, header: string): string {
   const name = text.toLowerCase();
   if (Object.hasOwn(ALGORITHMS, name)) return name;
@@ -124,7 +124,7 @@ export function checkType(given: unknown): ChecksumMode["type"] | undefined {
   throw new S3Error(400, "InvalidRequest", `${TYPE} must be COMPOSITE or FULL_OBJECT`);
 }
 
-/** Keeps the mode of an unfinished upload where its checksums will be. */
+/** Encodes the mode of an incomplete multipart upload, for the field that will later hold its checksums. */
 export function keptMode(mode: ChecksumMode | null): Checksums {
   return mode === null ? {} : { [ALGORITHM]: mode.algorithm.toUpperCase(), [TYPE]: mode.type };
 }
@@ -133,7 +133,7 @@ export function modeOf({ details }: Pick<ObjectVersion, "details">): ChecksumMod
   return modeIn(details.checksums ?? {});
 }
 
-/** How the checksum of a finished file was made, or null. */
+/** The checksum mode of a stored object, or null. */
 export function modeOfObject({
   details: { checksums },
 }: {
@@ -144,13 +144,13 @@ export function modeOfObject({
   return algorithm === undefined ? null : { algorithm, type: checkType(checksums[TYPE]) ?? "FULL_OBJECT" };
 }
 
-/** The checksum of one part of a file, if its upload had them. */
+/** The checksum of one part, if the multipart upload used checksums. */
 export function checksumsOfPart(object: ObjectVersion, { checksum }: ObjectPart): Checksums {
   const algorithm = modeOfObject(object)?.algorithm;
   return checksum === undefined || algorithm === undefined ? {} : { [CHECKSUM_PREFIX + algorithm]: checksum };
 }
 
-/** The headers with which a client can check these bytes of a file. Only a whole file or part has them. */
+/** The checksum headers for a range. Only a whole object or a whole part has them. */
 export function checksumsOfRange(object: ObjectVersion, range: ByteRange | null): Checksums {
   const { parts, checksums = {} } = object.details;
   if (!range) return checksums;
@@ -201,7 +201,7 @@ function elementOf(header: string): string {
   return `Checksum${header.slice(CHECKSUM_PREFIX.length).toUpperCase()}`;
 }
 
-/** `ChecksumAlgorithm` and `ChecksumType`, as lists of objects show them. */
+/** `ChecksumAlgorithm` and `ChecksumType` for object listings. */
 export function algorithmElements(object: Pick<ObjectVersion, "details">): Record<string, string | undefined> {
   const mode = modeOfObject(object);
   return { ChecksumAlgorithm: mode?.algorithm.toUpperCase(), ChecksumType: mode?.type };

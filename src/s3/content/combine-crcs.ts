@@ -1,11 +1,10 @@
 import { setImmediate as turn } from "node:timers/promises";
 
-/** Parts after which other requests go on. */
+/** Yield to the event loop after this many parts. */
 const STEP_COUNT = 500;
 
 interface PartCrc {
   readonly bytes: Uint8Array;
-  /** Length of the part. */
   readonly sizeBytes: number;
 }
 

@@ -20,7 +20,7 @@ export class CrcKind {
 
   readonly create = () => {
     let state: Uint8Array | undefined;
-    /** Only in the first milliseconds of the process. */
+    /** Holds input until the WebAssembly module has loaded, in the first milliseconds of the process. */
     const early: Uint8Array[] = [];
     const resume = (instance: IHasher) => {
       if (state) instance.load(state);

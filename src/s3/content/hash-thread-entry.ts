@@ -1,4 +1,4 @@
-/** The program of `HashThread`. */
+/** The entry point of `HashThread`. */
 import { answerEach } from "../../core/threads/thread.ts";
 import { BodyHashes, type Digests } from "./body-hashes.ts";
 import type { HashQuestion } from "./hash-thread.ts";

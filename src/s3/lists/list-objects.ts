@@ -19,7 +19,7 @@ interface Asked {
   readonly prefix: string;
   readonly delimiter: string;
   readonly maxKeys: number;
-  /** Applied to all names in the response. */
+  /** Applied to all object keys and prefixes in the response. */
   readonly encode: (name: string) => string;
   readonly isEncoded: boolean;
 }
@@ -61,14 +61,14 @@ export const listVersions: Answer = async (exchange) => {
   if (id !== "" && (!isVersionId(id) || marker === "")) {
     throw new S3Error(400, "InvalidArgument", "version-id-marker must be the id of a version, and needs key-marker");
   }
-  // A marker in a folder that was listed stands for all of it.
+  // A marker inside a common prefix skips all of that prefix.
   const isWithin = id !== "" && startAfter(marker, query) === `${marker}\0`;
   const below = isWithin ? { name: marker, id } : undefined;
   const versions = (some: ListQuery) => context.objects.history.list(bucket, { ...some, below });
   const all = async (some: ListQuery) => {
     const listing = await versions(some); // the settings are current after that
     if (!context.objects.buckets.hasVersioning(bucket)) return listing;
-    // That everybody may list files does not include their old versions.
+    // Permission to list a bucket anonymously does not extend to noncurrent versions.
     const question = { action: exchange.action, bucket, ...PAST };
     checkAccess(exchange, question);
     const visible = context.access.listFilter(exchange, question);
@@ -93,7 +93,7 @@ export const listVersions: Answer = async (exchange) => {
   });
 };
 
-/** `all`: lists without regard to the rights of the request. Default: the current files. */
+/** `all` lists without regard to the caller's permissions. By default, it lists current versions. */
 async function list(exchange: S3Exchange, from: string, all?: (query: ListQuery) => Promise<Listing>) {
   await mustExist(exchange);
   const { context, request } = exchange;
@@ -128,7 +128,7 @@ function parse(query: Query): Asked {
   };
 }
 
-/** One element `name` for each file. `common`: what is the same for all. */
+/** Renders one element `name` per object, each including the `common` elements. */
 function rendered(name: string, files: readonly ObjectVersion[], { encode }: Asked, common: XmlElements): RenderedXml {
   const [begin, end] = [`<${name}><Key>`, `${children(common)}</${name}>`];
   let text = "";

@@ -39,7 +39,7 @@ export const listParts: Answer = async (exchange) => {
   });
 };
 
-/** Uploads are sorted by key, then by their ids, which is the order of their beginning. */
+/** Multipart uploads are sorted by object key, then by upload id, which is the order of initiation. */
 export const listUploads: Answer = async (exchange) => {
   const { context, request } = exchange;
   const { query } = request;
@@ -71,7 +71,7 @@ export const listUploads: Answer = async (exchange) => {
   });
 };
 
-/** With the id, a key that only adds could swap the parts of an upload that replaces a file. */
+/** Given its upload id, an add-only access key could swap the parts of an upload that overwrites an object. */
 function isVisible(exchange: S3Exchange, { bucket, name: scope }: ObjectVersion): boolean {
   const may = (action: S3Exchange["action"], isNew = false) =>
     exchange.context.access.may(exchange, { action, bucket, scope, isNew });
@@ -105,7 +105,7 @@ function uploadsAfter(uploads: readonly ObjectVersion[], query: Query): ObjectVe
   });
 }
 
-/** One entry for each folder or upload. A folder has its last upload. */
+/** Returns one entry per upload or common prefix. The entry of a common prefix holds its last upload. */
 function combineFolders(uploads: readonly ObjectVersion[], prefix: string, delimiter: string) {
   const entries: { upload: ObjectVersion; folder?: string }[] = [];
   for (const upload of uploads) {

@@ -26,14 +26,14 @@ import { findUpload, noSuchUpload, uploadIdIn } from "./multipart.ts";
 /** As in S3, only the last part may be smaller. */
 const PART_MIN_BYTES = 5 * 2 ** 20;
 
-/** Parts that are checked at once. Other requests go on after that. */
+/** Yield to the event loop after checking this many parts. */
 const STEP_COUNT = 1_000;
 
 interface ListedPart extends ChosenPart {
   readonly checksum: { readonly algorithm: string; readonly value: string } | null;
 }
 
-/** Clients repeat this request when its response takes long. Each of them gets the result. */
+/** Idempotent, because clients retry this request when the response is slow. */
 export const completeUpload: Answer = (exchange) =>
   exchange.context.multipart.inTurn(uploadIdIn(exchange), () => complete(exchange));
 

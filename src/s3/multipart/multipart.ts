@@ -38,7 +38,7 @@ export const createUpload: Answer = async (exchange) => {
   sendXml(exchange, "InitiateMultipartUploadResult", { Bucket: bucket, Key: name, UploadId });
 };
 
-/** Rejects with NoSuchUpload unless the upload is for the key in the path. */
+/** Rejects with NoSuchUpload unless the multipart upload belongs to the object key in the path. */
 export async function findUpload(exchange: S3Exchange, how: "find" | "findAbortable" = "find"): Promise<ObjectVersion> {
   const { context, request } = exchange;
   try {
@@ -46,7 +46,7 @@ export async function findUpload(exchange: S3Exchange, how: "find" | "findAborta
     if (upload.bucket === request.bucket && upload.name === request.key) return upload;
     throw noSuchUpload();
   } catch (error) {
-    // Not earlier: a bucket without settings ends with its last file, but its uploads go on.
+    // Check the bucket last: one without settings disappears with its last object, but its uploads continue.
     if (error instanceof S3Error) await mustExist(exchange);
     throw error;
   }

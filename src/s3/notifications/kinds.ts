@@ -1,10 +1,10 @@
 import { EVENT_KINDS, isOfKind } from "../../metadata/store/events/event.ts";
 import { notImplemented, S3Error } from "../errors.ts";
 
-/** `mc` and MinIO's SDKs ask for reads by default, so these are accepted beside other kinds. They never occur. */
+/** `mc` and MinIO's SDKs subscribe to reads by default, so these are accepted beside other types, but never sent. */
 const READS = /^s3:ObjectAccessed:(\*|Get|Head|GetRetention|GetLegalHold|Attributes)$/;
 
-/** What else Amazon S3 and MinIO define. */
+/** The other event types that Amazon S3 and MinIO define. */
 const OTHERS = [
   /^s3:(ObjectRestore|ObjectTagging|ObjectAcl|ObjectTransition|ObjectAnnotation|Replication|LifecycleExpiration|LifecycleDelMarkerExpiration|Scanner):/,
   /^s3:(ReducedRedundancyLostObject|LifecycleTransition|IntelligentTiering|BucketCreated|BucketRemoved)\b/,
@@ -12,7 +12,7 @@ const OTHERS = [
   /^s3:ObjectRemoved:(NoOP|DeleteAllVersions)$/,
 ];
 
-/** Throws unless a client may ask for these kinds. Returns those of them that never occur. */
+/** Validates the requested event types. Returns those that are accepted but never sent. */
 export function checkKinds(asked: readonly string[]): string[] {
   if (asked.length === 0) throw new S3Error(400, "InvalidArgument", "name an event, such as s3:ObjectCreated:*");
   const silent = asked.filter((pattern) => !EVENT_KINDS.some((kind) => isOfKind(pattern, kind)));

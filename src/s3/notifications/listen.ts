@@ -14,10 +14,10 @@ import { checkKinds } from "./kinds.ts";
 const [PING_SECONDS, PING_MAX_SECONDS] = [10, 60];
 const PING = '{"Records":null}\n';
 
-/** The events that are in memory for one listener. */
+/** The most events buffered for one listener. */
 const PAGE_COUNT = 100;
 
-/** A client that connects again misses what happened meanwhile. So a node that is cut off tries for a while first. */
+/** A client that reconnects misses events, so a partitioned node retries for a while before it disconnects. */
 const [RETRY_MS, RETRIES_MAX_COUNT] = [1_000, 30];
 
 /** MinIO's ListenBucketNotification: a line of JSON for each event, until the client leaves. */

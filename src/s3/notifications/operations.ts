@@ -3,7 +3,7 @@ import { CHECKSUMS } from "../headers.ts";
 import { listen } from "./listen.ts";
 import { getNotification, putNotification } from "./rules.ts";
 
-/** The rows of `../operations.ts` for events. */
+/** The rows of `../operations.ts` for bucket notifications. */
 export const EVENT_OPERATIONS: readonly Operation[] = [
   {
     name: "GetBucketNotificationConfiguration",

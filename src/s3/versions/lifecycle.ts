@@ -21,7 +21,7 @@ import { checkCount, checkElements, elementsIn, listOf, malformed, textIn, type 
 
 type Elements = Readonly<Record<string, unknown>>;
 
-/** Stands for the `ttl` of the bucket, or the expiry of an upload. */
+/** The rule id reported for the bucket's `ttl`, or for an expiry set at upload. */
 const TTL_ID = "expiration";
 
 const [ID_MAX_CHARS, KEPT_MAX_COUNT] = [255, 100];
@@ -32,7 +32,7 @@ const MINIMUM_SIZES = ["all_storage_classes_128K", "varies_by_storage_class"];
 const ACTIONS = ["Expiration", "NoncurrentVersionExpiration", "AbortIncompleteMultipartUpload"];
 const CONDITIONS = ["Prefix", "Tag", "ObjectSizeGreaterThan", "ObjectSizeLessThan"];
 
-/** Returns the header that says when a file expires, or none. */
+/** Returns the `x-amz-expiration` header, if the object expires. */
 export function expirationOf({ context }: S3Exchange, object: ObjectVersion): Record<string, string> {
   if (object.expiresMs === null) return {};
   const due = expiryByRules(context.objects.buckets.history(object.bucket).lifecycle?.rules ?? [], object);
@@ -40,7 +40,7 @@ export function expirationOf({ context }: S3Exchange, object: ObjectVersion): Re
   return { "x-amz-expiration": `expiry-date="${httpDate(object.expiresMs)}", rule-id="${id}"` };
 }
 
-/** Sets the headers that say when a rule ends an unfinished upload, if one does. */
+/** Sets the headers that say when a lifecycle rule aborts this multipart upload, if one does. */
 export function announceAbort({ context, response }: S3Exchange, upload: ObjectVersion): void {
   const due = endOfUpload(context.objects.buckets.history(upload.bucket).lifecycle?.rules ?? [], upload);
   if (!due) return;
@@ -52,7 +52,7 @@ function idInHeader(id: string): string {
   return id.replaceAll(/[^ !#$&-~]/gu, encodeURIComponent);
 }
 
-/** Returns the rule that shows the `ttl` to clients of S3, with an id that no other rule has. */
+/** Presents the bucket's `ttl` as a lifecycle rule with a unique id. */
 function ruleOfTtl({ ttlSeconds, lifecycle }: BucketSettings): LifecycleRule | null {
   if (ttlSeconds === null) return null;
   const taken = new Set(lifecycle?.rules.map(({ id }) => id));
@@ -77,8 +77,8 @@ export const getLifecycle: Answer = async (exchange) => {
 };
 
 /**
- * The rules replace all others, and the bucket's `ttl`. The `ttl` stays if its rule is among them: as a rule, it
- * would also delete files that have a later expiry of their own.
+ * Replaces all lifecycle rules and the bucket's `ttl`. If the rule that represents the `ttl` is written back, it stays
+ * a `ttl`: a real rule would also delete objects that have a later expiry of their own.
  */
 export const putLifecycle: Answer = async (exchange) => {
   await mustExist(exchange);
@@ -161,14 +161,14 @@ function filterIn(rule: Elements): RuleFilter & Pick<LifecycleRule, "form"> {
   };
 }
 
-/** `name`: the only element of the filter that is not empty. Programs in Go write the others too, as empty elements. */
+/** `name` is the filter's only non-empty element. Go clients also send the others, empty. */
 function conditionsIn(filter: Elements, name = "And"): Pick<LifecycleRule, "form"> & { conditions: Elements } {
   if (filter["And"] === undefined) return { form: "filter", conditions: filter };
   if (name === "And") return { form: "and", conditions: elementsIn(filter["And"], CONDITIONS) };
   return { form: "filter", conditions: { [name]: filter[name] } };
 }
 
-/** The limits are those of a file: a rule beyond them could select none. */
+/** Applies the limits of object tags, because a rule beyond them could match no object. */
 function tagsIn(conditions: Elements): (readonly [key: string, value: string])[] {
   const given = listOf(conditions["Tag"]);
   const refusal = (what: string) => new S3Error(400, "InvalidRequest", what);

@@ -14,7 +14,7 @@ const [MODE, UNTIL, HOLD] = ["mode", "retain-until-date", "legal-hold"].map((nam
   string,
 ];
 
-/** Of uploads. */
+/** The object lock headers of an upload. */
 export const LOCK_HEADERS = [MODE, UNTIL, HOLD];
 export const BYPASS = "x-amz-bypass-governance-retention";
 
@@ -87,7 +87,7 @@ function retentionOf(
   throw new S3Error(400, "InvalidArgument", "The retain until date must be in the future!");
 }
 
-/** For downloads. */
+/** The object lock headers of a download. */
 export function headersOfLock({ retention, legalHold }: Lock): Record<string, string> {
   return {
     ...(retention && { [MODE]: retention.mode, [UNTIL]: new Date(retention.untilMs).toISOString() }),
@@ -95,7 +95,7 @@ export function headersOfLock({ retention, legalHold }: Lock): Record<string, st
   };
 }
 
-/** Whether the request asks to ignore a retention in the mode GOVERNANCE, and may do so. */
+/** Whether the request asks to bypass GOVERNANCE retention, and has permission to. */
 export function mayBypass(exchange: S3Exchange, name: string): boolean {
   const { context, request } = exchange;
   const isAsked = String(request.headers[BYPASS]).toLowerCase() === "true";

@@ -52,7 +52,7 @@ export async function lookUp(exchange: S3Exchange, place: Place, id: string): Pr
   throw noSuchVersion(id);
 }
 
-/** Returns a version with content: by default the current one. Old versions of a public file are not public. */
+/** Returns a version that is no delete marker, by default the current one. Noncurrent versions are never public. */
 export async function findVersion(exchange: S3Exchange, place: Place, id: string | undefined): Promise<ObjectVersion> {
   const { context, response } = exchange;
   const { objects } = context;
@@ -86,7 +86,7 @@ export async function hasVersioning({ context }: S3Exchange, bucket: string): Pr
   return (versioning ?? objectLock) !== undefined;
 }
 
-/** False for the source of a copy. */
+/** Whether this is the object in the request path, rather than a copy source. */
 function isOfRequest({ request }: S3Exchange, { bucket, name }: Place): boolean {
   return request.headers["x-amz-copy-source"] === undefined && request.bucket === bucket && request.key === name;
 }
@@ -96,7 +96,7 @@ function describeMarker({ response }: S3Exchange, marker: ObjectVersion): void {
   response.setHeader(VERSION_ID, versionIdOf(marker));
 }
 
-/** Sets a header with the id of a version, unless its bucket never had versioning. */
+/** Sets a version id header, unless the bucket never had versioning. */
 export function nameVersion({ context, response }: S3Exchange, version: ObjectVersion, header = VERSION_ID): void {
   if (context.objects.buckets.hasVersioning(version.bucket)) response.setHeader(header, versionIdOf(version));
 }

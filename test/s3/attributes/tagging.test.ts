@@ -72,7 +72,7 @@ it("refuses tags that S3 refuses", async () => {
   expect(await codeOf(setTags("missing", { Key: "k", Value: "" }))).toBe("NoSuchKey");
 });
 
-it("keeps the tags of a bucket", async () => {
+it("keeps bucket tags", async () => {
   expect(await codeOf(client.send(new GetBucketTaggingCommand({ Bucket })))).toBe("NoSuchTagSet");
   const TagSet = [{ Key: "team", Value: "web" }];
   await client.send(new PutBucketTaggingCommand({ Bucket, Tagging: { TagSet } }));

@@ -138,7 +138,7 @@ test.each([
     });
 });
 
-describe("a request with the bucket in its host name", () => {
+describe("a virtual-hosted style request", () => {
   const query = "AWSAccessKeyId=app&Signature=a+b&Expires=9&versionId=1&acl&other=1&content-type=t&x-amz-b=2&x-amz-a=1";
   const CONTEXT = { hosts: ["node"], s3ApiPath: "" };
   const request = parseRequest(

@@ -135,7 +135,7 @@ it("accepts URLs of signature version 2, which boto3 makes", async () => {
   expect(await sendRaw(url, { method: "GET", path: urlFor("x", now + 60) })).toMatchObject({ status: 403 });
 });
 
-it("accepts a signature of version 2 in a header, for its request, its time and the rights of its key", async () => {
+it("accepts a SigV2 signature in a header, for its request, its time and the permissions of its access key", async () => {
   const send = async ({ method = "GET", secret = READER.secret, ageMs = 0, name = "date", query = "", more = {} }) => {
     const date = new Date(Date.now() - ageMs).toUTCString().replace("GMT", name === "date" ? "GMT" : "+0000");
     const text = `${method}\n\n\n${name === "date" ? "" : `\n${name}:`}${date}\n${GET.path}`;

@@ -153,7 +153,7 @@ test("lists buckets in pages", async () => {
   expect(await page("&continuation-token=list-a")).toEqual(["list-b", "list"]);
 });
 
-test("lists the uploads of one name in pages", async () => {
+test("lists the uploads of one object key in pages", async () => {
   const ids = [await begin("/list-a/a%20b"), await begin("/list-a/a%20b")];
   const page = async (more: string) =>
     textsIn(await send(`GET /list-a?uploads&max-uploads=1&${more}`), "(?:IsTruncated|Key|UploadId)");
@@ -162,7 +162,7 @@ test("lists the uploads of one name in pages", async () => {
   expect(await page("key-marker=a%20b")).toEqual(["false"]);
 });
 
-test("an upload belongs to one name, and lists its copied parts in pages", async () => {
+test("an upload belongs to one object key, and lists its copied parts in pages", async () => {
   const id = await begin("/docs/b", { "x-amz-checksum-algorithm": "CRC32" });
   for (const path of ["/docs/c", "/list-a/b"])
     expect(await send(`GET ${path}?uploadId=${id}`)).toMatchObject({ status: 404, code: "NoSuchUpload" });
@@ -218,7 +218,7 @@ test.each([
   expect((await send(request, body)).code).toBe(code);
 });
 
-test("a page of parts has at most 1,000 entries, and uploads of a folder are one entry", async () => {
+test("a page of parts has at most 1,000 entries, and uploads of a prefix are one entry", async () => {
   const id = await begin("/list-b/f/2");
   for (const name of ["g", "f/1", "e"]) await begin(`/list-b/${name}`);
   expect(textsIn(await send(`GET /list-b/f/2?uploadId=${id}&max-parts=1001`), "MaxParts")).toEqual(["1000"]);
@@ -243,7 +243,7 @@ test("a repeated change of an object succeeds only when enough nodes have the fi
   ]).toEqual([503, 503]);
 });
 
-test("an upload that another node has completed meanwhile succeeds, but only under its own name", async () => {
+test("an upload that another node has completed meanwhile succeeds, but only under its own object key", async () => {
   const version = { bucket: "docs", name: "done", details: { etag: "e-1" } };
   const finished = jest
     .spyOn(MultipartUploads.prototype, "finished")

@@ -153,7 +153,7 @@ test("IgnorePublicAcls and RestrictPublicBuckets switch off what is public, unti
   expect([await block("BlockPublicAcls", "yes"), await block("BlockAll")]).toEqual(["MalformedXML", "NotImplemented"]);
 });
 
-test("BucketOwnerEnforced lets no ACL make a file public", async () => {
+test("BucketOwnerEnforced lets no ACL make an object public", async () => {
   await send("PUT", "/a?acl", "", PUBLIC);
   await send("PUT", "?acl", "", PUBLIC);
   expect([await own("BucketOwnerEnforced"), await own("Other")]).toEqual([

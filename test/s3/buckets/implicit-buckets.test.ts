@@ -46,7 +46,7 @@ test.each<[string, (bucket: string) => Promise<unknown>]>([
   expect((await s3(`GET /${bucket}?${setting}`)).body).not.toMatch(/Statement|AllUsers|<Status>/);
 });
 
-test("without settings it ends with its last file, but its uploads go on", async () => {
+test("without settings it ends with its last object, but its uploads go on", async () => {
   const bucket = await madeByUpload();
   const upload = await beginUpload(boss, `/${bucket}/second`);
   await s3(`DELETE /${bucket}/first`);

@@ -38,12 +38,12 @@ describe.each([
     ["PUT", "/docs/a", REBOUND, "theirs"],
     ["GET", "/docs/a", { ...BROWSER, host: "evil.example" }, ""],
     ["GET", "/", { ...BROWSER, host: "evil.example" }, ""],
-  ])("rejects %s %s from a page of another site", async (method, path, headers, body) => {
+  ])("rejects %s %s from a cross-origin page", async (method, path, headers, body) => {
     expect(await sendRaw(node.s3Url, { method, path, headers, body })).toMatchObject({ status: 403 });
     expect((await sendRaw(node.s3Url, { method: "GET", path: "/docs/a" })).body).toBe("mine");
   });
 
-  test("accepts what the CORS rules of a bucket allow, in this bucket only", async () => {
+  test("accepts what a bucket's CORS rules allow, in this bucket only", async () => {
     const put = (path: string, more = {}) =>
       sendRaw(node.s3Url, { method: "PUT", path, headers: { ...SHOP, ...more }, body: "" });
     expect((await put("/shop/b")).status).toBe(200);
@@ -62,7 +62,7 @@ describe("a node with access keys", () => {
   let node: StartedNode;
   afterEach(() => node?.stop());
 
-  test("a signature shows that no page of another site sent a request, unless everybody can make it", async () => {
+  test("a signature shows that no cross-origin page sent a request, unless everybody can make it", async () => {
     node = await startNode({
       CASK_S3_API_PORT: "0",
       CASK_ACCESS_KEYS: "anonymous::write,boss:secret-of-boss:admin",

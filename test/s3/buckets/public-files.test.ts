@@ -48,7 +48,7 @@ async function readable(bucket: string, path: string, init: RequestInit = {}): P
   return isOk[0] as boolean;
 }
 
-it("lets everybody read a public file, until it is made private", async () => {
+it("lets everybody read a public object, until it is made private", async () => {
   const Bucket = await bucketWith("private.txt");
   await put(Bucket, "a.txt", { ACL: "public-read" });
   expect(await readable(Bucket, "a.txt")).toBe(true);
@@ -61,7 +61,7 @@ it("lets everybody read a public file, until it is made private", async () => {
   expect(await readable(Bucket, "a.txt")).toBe(false);
 });
 
-it("shows neither lists nor other operations of a public file", async () => {
+it("shows neither lists nor other operations of a public object", async () => {
   const Bucket = await bucketWith("a.txt");
   await client.send(new PutBucketAclCommand({ Bucket, ACL: "public-read" }));
   expect(await readable(Bucket, "a.txt")).toBe(true);
@@ -75,7 +75,7 @@ it("shows neither lists nor other operations of a public file", async () => {
   }
 });
 
-it("keeps a file private that was made so in a public bucket", async () => {
+it("keeps an object private that was made so in a public bucket", async () => {
   const Bucket = await bucketWith("a.txt", "b.txt");
   await client.send(new PutBucketAclCommand({ Bucket, ACL: "public-read" }));
   await client.send(new PutObjectAclCommand({ Bucket, Key: "a.txt", ACL: "private" }));
@@ -93,13 +93,13 @@ it("keeps it private when it is replaced, unless the upload says otherwise", asy
   expect(await readable(Bucket, "a.txt")).toBe(true);
 });
 
-it("lets nobody choose the headers of a public file without a signature", async () => {
+it("lets nobody choose the headers of a public object without a signature", async () => {
   const Bucket = await bucketWith();
   await put(Bucket, "a.txt", { ACL: "public-read", Body: "<script>" });
   expect((await fetch(`${node.s3Url}/${Bucket}/a.txt?response-content-type=text/html`)).status).toBe(400);
 });
 
-it("makes no copy of a public file public", async () => {
+it("makes no copy of a public object public", async () => {
   const Bucket = await bucketWith();
   await put(Bucket, "a.txt", { ACL: "public-read" });
   await client.send(new CopyObjectCommand({ Bucket, Key: "b.txt", CopySource: `${Bucket}/a.txt` }));
@@ -173,7 +173,7 @@ it.each([
   ["a user beside everybody", [{ Principal: { AWS: ["arn:aws:iam::1:root", "*"] } }]],
   ["no conditions", [{ Sid: "", Condition: {} }]],
   ["a statement for each action", [{ Action: "s3:GetObjectVersion" }, {}]],
-])("makes files public by a policy with %s", async (_what, statements) => {
+])("makes objects public by a policy with %s", async (_what, statements) => {
   const Bucket = await bucketWith("a.txt");
   const whole = statements.map((each) => ({ ...READ, Resource: "arn:aws:s3:::BUCKET/*", ...each }));
   await client.send(new PutBucketPolicyCommand({ Bucket, Policy: policyOf(...whole).replaceAll("BUCKET", Bucket) }));

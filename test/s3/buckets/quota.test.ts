@@ -19,7 +19,7 @@ const set = (bucket: string, settings: object, key = "boss") =>
   send("PUT", `${bucket}/`, JSON.stringify(settings), key);
 const put = async (path: string, size: number) => (await send("PUT", path, "x".repeat(size))).status;
 
-test("refuses what exceeds the quota, and counts neither replaced nor deleted files", async () => {
+test("refuses what exceeds the quota, and counts neither replaced nor deleted objects", async () => {
   await set("small", { quota_bytes: 10 });
   expect([await put("small/a", 6), await put("small/b", 5), await put("small/b", 4)]).toEqual([201, 413, 201]);
   expect([await put("small/a", 7), await put("small/a", 6)]).toEqual([413, 200]);
@@ -34,7 +34,7 @@ test("refuses what exceeds the quota, and counts neither replaced nor deleted fi
   expect(await put("small/d", 100)).toBe(201);
 });
 
-test("refuses copies and uploads in parts, also in a bucket that was deleted and made again", async () => {
+test("refuses copies and multipart uploads, also in a bucket that was deleted and made again", async () => {
   const [client, Bucket] = [s3ClientFor(node.s3Url), "parts"];
   await client.send(new CreateBucketCommand({ Bucket }));
   await set(Bucket, { quota_bytes: 6e6 });

@@ -54,7 +54,7 @@ it("lists all keys in pages", async () => {
   expect(await pagesOfV2({ MaxKeys: 8 })).toEqual([KEYS]);
 });
 
-it("combines keys to folders, in pages of one", async () => {
+it("groups object keys into common prefixes, in pages of one", async () => {
   expect(await pagesOfV2({ Delimiter: "/", MaxKeys: 1 })).toEqual([["a"], ["b/"], ["b0"], ["d/"], ["z+"], ["ü"]]);
   expect(await pagesOfV2({ Delimiter: "/", Prefix: "b/", MaxKeys: 2 })).toEqual([["b/1", "b/2"], ["b/c/"]]);
   expect(await pagesOfV2({ Delimiter: "/", Prefix: "b/c", MaxKeys: 1 })).toEqual([["b/c/"]]);
@@ -68,7 +68,7 @@ it("lists in pages with version 1", async () => {
   expect(namesIn(second)).toEqual(["b0", "z+", "ü", "d/"]);
 });
 
-it("continues behind an object with the name of the folder", async () => {
+it("continues behind an object whose key is the prefix", async () => {
   const bucket = { Bucket: "marked" };
   await client.send(new CreateBucketCommand(bucket));
   for (const Key of ["a/", "a/1", "a/2"]) await client.send(new PutObjectCommand({ ...bucket, Key, Body: "x" }));

@@ -171,7 +171,7 @@ it("stores what lib-storage uploads in parallel parts", async () => {
   expect(md5(await read("parallel"))).toBe(md5(body));
 });
 
-it("expires files of multipart uploads as the bucket says", async () => {
+it("expires objects of multipart uploads as the bucket says", async () => {
   const headers = { "content-type": "application/json" };
   await fetch(`${node.url}/files/short/`, { method: "PUT", headers, body: '{"ttl":86400}' });
   const { target, part, complete } = await begin("expiring", { Bucket: "short" });

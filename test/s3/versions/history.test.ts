@@ -47,7 +47,7 @@ function http(method: string, path: string, body?: object, key = "boss") {
 }
 
 describe("versions", () => {
-  test("a name shows the greatest version that is left, and nothing behind a marker", async () => {
+  test("the latest remaining version is current, unless it is a delete marker", async () => {
     const { Bucket, put, get, destroy } = await bucket();
     const [one, two] = [await put("one"), await put("two")];
     const { DeleteMarker, VersionId: marker = "" } = await writer.deleteObject({ Bucket, Key });
@@ -89,7 +89,7 @@ describe("versions", () => {
     expect(await codeOf(writer.deleteBucket({ Bucket }))).toBe("");
   });
 
-  test("pages continue behind a version that was deleted, and behind a folder", async () => {
+  test("pages continue behind a version that was deleted, and behind a prefix", async () => {
     const { Bucket, put } = await bucket();
     const made: string[] = [];
     for (const name of ["a", "a", "a", "b/1", "b/2", "c", "c"]) made.push(await put("x", { Key: name }));
@@ -134,7 +134,7 @@ describe("versions", () => {
     expect(await get(VersionId)).toHaveLength(6e6);
   });
 
-  test("old versions of a public file are not public", async () => {
+  test("noncurrent versions of a public object are not public", async () => {
     const { Bucket, put } = await bucket();
     const ids = [await put("old", { ACL: "public-read" }), await put("new", { ACL: "public-read" })];
     const urls = [
@@ -228,7 +228,7 @@ describe("lifecycle rules", () => {
   const set = (Bucket: string, Rules: object[]) =>
     writer.putBucketLifecycleConfiguration({ Bucket, LifecycleConfiguration: { Rules } as never });
 
-  test("come back as they were written, and a file names the one that ends it first", async () => {
+  test("come back as they were written, and an object names the one that expires it first", async () => {
     const { Bucket, put } = await bucket();
     const Tags = [{ Key: "tmp", Value: "1" }];
     const rules = [
@@ -261,7 +261,7 @@ describe("lifecycle rules", () => {
     expect(await codeOf(set((await bucket("plain")).Bucket, [{ Status, ...rule }]))).toBe(code);
   });
 
-  test("one rule for all files is the ttl of the bucket, and another ttl replaces it", async () => {
+  test("one rule for all objects is the ttl of the bucket, and another ttl replaces it", async () => {
     const { Bucket } = await bucket("plain");
     await set(Bucket, [{ ID: "mine", Status, Filter: {}, Expiration: { Days: 2 } }]);
     const rules = async () => (await writer.getBucketLifecycleConfiguration({ Bucket })).Rules;

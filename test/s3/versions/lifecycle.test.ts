@@ -74,7 +74,7 @@ describe("rules that are read and written back", () => {
     ["no other rule", ""],
     ["a rule with the same id", ruleOf("<Prefix>a/</Prefix>", undefined, "expiration")],
     ["999 other rules", times(999, (i) => ruleOf("<Prefix>a/</Prefix>", undefined, `${i}`))],
-  ])("keep the ttl and the expiry that a file got with its upload, with %s", async (_what, others) => {
+  ])("keep the ttl and the expiry that an object got with its upload, with %s", async (_what, others) => {
     const bucket = await newBucket();
     if (others) await setRules(bucket, others);
     await set(bucket, { ttl: 3_600 });
@@ -107,7 +107,7 @@ describe("the console", () => {
     expect([await daysLeft(`${bucket}/plain`), await daysLeft(`${bucket}/own`)]).toEqual([null, 300]);
   });
 
-  test("asks before a ttl deletes files that a rule would delete later", async () => {
+  test("asks before a ttl deletes objects that a rule would delete later", async () => {
     const bucket = await newBucket();
     await setRules(bucket, ruleOf("<Prefix>logs/</Prefix>"));
     await s3(`PUT /${bucket}/logs/a`, "x");
@@ -116,7 +116,7 @@ describe("the console", () => {
   });
 });
 
-test("an unfinished upload names the rule that ends it", async () => {
+test("an incomplete multipart upload names the rule that aborts it", async () => {
   const bucket = await newBucket();
   const abort =
     "<AbortIncompleteMultipartUpload><DaysAfterInitiation>7</DaysAfterInitiation></AbortIncompleteMultipartUpload>";
