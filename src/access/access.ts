@@ -72,7 +72,7 @@ export class Access {
   }
 
   /** The access key whose permissions apply to anonymous requests. */
-  private get everybody(): AccessKey | null {
+  private get anonymousKey(): AccessKey | null {
     return this.keys.find((key) => key.name === ANONYMOUS) ?? null;
   }
 
@@ -83,7 +83,7 @@ export class Access {
 
   /** Whether anonymous requests may read all objects. */
   get isPublic(): boolean {
-    return this.isOpen || this.everybody?.buckets === null;
+    return this.isOpen || this.anonymousKey?.buckets === null;
   }
 
   get closedBecause(): string | null {
@@ -145,7 +145,7 @@ export class Access {
   }
 
   decide(caller: Caller, question: Question): Decision {
-    return this.isOpen ? OPEN : evaluate(this.sourcesOf(caller, question), question, caller.facts);
+    return this.isOpen ? OPEN : evaluate(this.sourcesOf(caller, question), question, caller.conditionValues);
   }
 
   may(caller: Caller, asked: Asked): boolean {
@@ -154,14 +154,17 @@ export class Access {
   }
 
   /** Whether bucket listings include this bucket, which they do if the caller may read anything in it. */
-  shows(caller: Caller, bucket: string): boolean {
+  isBucketVisible(caller: Caller, bucket: string): boolean {
     const may = (action: Action) => this.may(caller, { action, bucket, scope: ANY_PREFIX, without: "bucket" });
     return may("s3:ListBucket") || may("s3:GetObject");
   }
 
   /** Whether anonymous requests may read all objects in the bucket, whatever their ACLs. */
   isOpenBucket(bucket: string): boolean {
-    return this.may({ key: this.everybody, facts: { isSecure: true } }, { action: "s3:GetObject", bucket });
+    return this.may(
+      { key: this.anonymousKey, conditionValues: { isSecure: true } },
+      { action: "s3:GetObject", bucket },
+    );
   }
 
   /** The object keys that the caller may list. Valid only for the prefix and delimiter in its condition values. */
@@ -175,7 +178,7 @@ export class Access {
     const prefixesOf = (source: "key" | "bucket", isCounted: boolean) =>
       (isCounted ? sources[source] : NONE).flatMap((each) => {
         const alone = { key: [each], anonymous: NONE, bucket: NONE };
-        return each.prefix && evaluate(alone, question, caller.facts).isAllowed ? each.prefix : [];
+        return each.prefix && evaluate(alone, question, caller.conditionValues).isAllowed ? each.prefix : [];
       });
     const byKey = this.may(caller, { ...question, without: "everybody" });
     return new ListFilter(prefixesOf("key", byKey), prefixesOf("bucket", question.without === undefined));
@@ -188,25 +191,25 @@ export class Access {
     return {
       key: this.statementsOf(own),
       session: session?.statements,
-      anonymous: this.statementsOf(key && this.everybody),
+      anonymous: this.statementsOf(key && this.anonymousKey),
       bucket: bucket && !isExempt ? this.options.buckets.statements(bucket) : NONE,
     };
   }
 
   private statementsOf(key: AccessKey | null): readonly Statement[] {
     if (!key) return NONE;
-    let rights = this.compiled.get(key);
-    if (!rights) {
-      rights = statementsOfPermissions(key, this.options.cacheSpaces);
-      this.compiled.set(key, rights);
+    let statements = this.compiled.get(key);
+    if (!statements) {
+      statements = statementsOfPermissions(key, this.options.cacheSpaces);
+      this.compiled.set(key, statements);
     }
     return key.policies
-      ? rights.concat(...key.policies.map((name) => this.options.policies.statementsOf(name)))
-      : rights;
+      ? statements.concat(...key.policies.map((name) => this.options.policies.statementsOf(name)))
+      : statements;
   }
 
   callerOf(req: Head): Caller {
-    return { key: this.keyFor(req), facts: { isSecure: this.isSecure(req) } };
+    return { key: this.keyFor(req), conditionValues: { isSecure: this.isSecure(req) } };
   }
 
   /** The value of `aws:SecureTransport`. Any client can forge a proxy's header, so it counts only with CASK_TLS_PROXY. */
@@ -240,7 +243,7 @@ export class Access {
 
   /** Returns the access key that authenticates the request, or null. */
   keyFor({ headers }: Pick<IncomingMessage, "headers">): AccessKey | null {
-    if (!headers.authorization) return this.everybody;
+    if (!headers.authorization) return this.anonymousKey;
     const given = credentialsIn(headers);
     return given && this.withSecret(given.secret, given.name);
   }

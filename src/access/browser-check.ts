@@ -58,7 +58,7 @@ export class BrowserCheck {
     if (from && from.host === urlOf(host)?.host && this.isKnown(from.hostname)) return;
     throw new CaskError(
       "CROSS_ORIGIN",
-      `a page of ${shown(origin)} sent this request. To allow that, add the page's host name to CASK_ALLOWED_HOSTS`,
+      `a page of ${shortened(origin)} sent this request. To allow that, add the page's host name to CASK_ALLOWED_HOSTS`,
     );
   }
 
@@ -67,7 +67,7 @@ export class BrowserCheck {
     if (host === undefined || site !== undefined || this.isKnown(urlOf(host)?.hostname ?? "")) return;
     throw new CaskError(
       "CROSS_ORIGIN",
-      `this node does not know the host name ${shown(host)}. Use its IP address, or add the name to CASK_ALLOWED_HOSTS`,
+      `this node does not know the host name ${shortened(host)}. Use its IP address, or add the name to CASK_ALLOWED_HOSTS`,
     );
   }
 
@@ -96,6 +96,6 @@ function urlOf(host: string | undefined): URL | null {
   return URL.parse(`http://${host}`);
 }
 
-function shown(text = "another site"): string {
+function shortened(text = "another site"): string {
   return text.slice(0, SHOWN_MAX_CHARS);
 }

@@ -18,11 +18,11 @@ export interface Caller {
   /** The access key, or the parent of temporary credentials. Null if it is unknown, or if none are configured. */
   readonly key: AccessKey | null;
   readonly session?: Session | undefined;
-  readonly facts: ConditionValues;
+  readonly conditionValues: ConditionValues;
 }
 
-export function withConditions({ key, session, facts }: Caller, more: ConditionValues): Caller {
-  return { key, session, facts: { ...facts, ...more } };
+export function withConditions({ key, session, conditionValues }: Caller, more: ConditionValues): Caller {
+  return { key, session, conditionValues: { ...conditionValues, ...more } };
 }
 
 /** Why a request was admitted or refused. */

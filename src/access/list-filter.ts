@@ -8,12 +8,12 @@ import type { ListQuery } from "../objects/lookup.ts";
 export class ListFilter {
   /** Sorted in listing order. None is a prefix of another. */
   readonly prefixes: readonly string[];
-  private readonly ofEverybody: readonly string[];
+  private readonly publicPrefixes: readonly string[];
 
   /** Object keys with a `..` segment never match an access key's prefix, but do match a public one. */
-  constructor(ofKey: readonly string[], ofEverybody: readonly string[] = []) {
-    this.ofEverybody = ofEverybody;
-    const unique = [...new Set([...ofKey, ...ofEverybody])];
+  constructor(ofKey: readonly string[], publicPrefixes: readonly string[] = []) {
+    this.publicPrefixes = publicPrefixes;
+    const unique = [...new Set([...ofKey, ...publicPrefixes])];
     this.prefixes = unique
       .filter((prefix) => !unique.some((other) => other !== prefix && prefix.startsWith(other)))
       .sort((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b)));
@@ -39,10 +39,10 @@ export class ListFilter {
   async list(all: (query: ListQuery) => Promise<Listing>, query: ListQuery): Promise<Listing> {
     if (this.isAll) return all(query);
     const { prefix = "", delimiter = "" } = query;
-    const isShown = (name: string) => isBelow("", name) || this.ofEverybody.some((each) => name.startsWith(each));
+    const isVisible = (name: string) => isBelow("", name) || this.publicPrefixes.some((each) => name.startsWith(each));
     for (let rest = query; ; ) {
       const page = await this.listBelowPrefixes(all, rest);
-      const [files, folders] = [page.files.filter(({ name }) => isShown(name)), page.folders.filter(isShown)];
+      const [files, folders] = [page.files.filter(({ name }) => isVisible(name)), page.folders.filter(isVisible)];
       const ends = [files.at(-1)?.name ?? "", folders.at(-1) ?? ""];
       const last = ends.sort((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b)))[1] as string;
       if (page.next === null || page.next === last) return { ...page, files, folders, last };
@@ -64,13 +64,14 @@ export class ListFilter {
     let page: Listing = { files: [], folders: [], next: null, last: "" };
     for (const part of this.prefixes.filter((each) => each.startsWith(prefix))) {
       const at = delimiter === "" ? -1 : part.indexOf(delimiter, prefix.length);
-      const folder = at < 0 ? null : part.slice(0, at + delimiter.length);
-      if (folder === page.last) continue;
+      const commonPrefix = at < 0 ? null : part.slice(0, at + delimiter.length);
+      if (commonPrefix === page.last) continue;
       const left = limit - page.files.length - page.folders.length;
-      const found = await all({ ...query, prefix: part, limit: folder === null ? Math.max(left, 1) : 1 });
+      const found = await all({ ...query, prefix: part, limit: commonPrefix === null ? Math.max(left, 1) : 1 });
       if (found.files.length + found.folders.length === 0) continue;
       if (left === 0) return { ...page, next: keyAfter(page.last, prefix, delimiter) };
-      const more = folder === null ? found : { files: [], folders: [folder], next: null, last: folder };
+      const more =
+        commonPrefix === null ? found : { files: [], folders: [commonPrefix], next: null, last: commonPrefix };
       page = { ...more, files: [...page.files, ...more.files], folders: [...page.folders, ...more.folders] };
       if (page.next !== null) break;
     }

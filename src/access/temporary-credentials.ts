@@ -99,13 +99,13 @@ export class TemporaryCredentials {
   }
 
   /** Refreshes a caller's permissions during a long response. Null if its credentials are gone. Throws DONT_KNOW. */
-  callerAgain({ key, session, facts }: Caller): Caller | null {
+  refreshCaller({ key, session, conditionValues }: Caller): Caller | null {
     if (session) {
       const found = this.find(session.token);
-      return typeof found === "string" ? null : { key: found.key, session, facts };
+      return typeof found === "string" ? null : { key: found.key, session, conditionValues };
     }
     const now = key && this.options.access.keyOf(key.name);
-    return now?.secret === key?.secret ? { key: now, facts } : null;
+    return now?.secret === key?.secret ? { key: now, conditionValues } : null;
   }
 
   private originOf({ name, secret }: AccessKey): string {

@@ -4,7 +4,7 @@ import type { S3Context } from "../serving/context.ts";
 import type { S3Request } from "./request.ts";
 
 /** Redirects a browser that would only see AccessDenied to the console. Returns whether it did. */
-export function leadToConsole(context: S3Context, request: S3Request, response: ServerResponse): boolean {
+export function redirectToConsole(context: S3Context, request: S3Request, response: ServerResponse): boolean {
   const { http, method, bucket, query } = request;
   if (bucket !== "" || method !== "GET" || query.size > 0 || http.headers.authorization || !wantsPage(http))
     return false;

@@ -19,7 +19,7 @@ export interface S3Exchange extends Caller {
   /** The policy action for which the request is authorized. */
   readonly action: Action;
   /** Set if the request is allowed only because this version is public. It must read no other. */
-  readonly publicFile?: ObjectVersion | undefined;
+  readonly publicObject?: ObjectVersion | undefined;
   /** The file field of a PostObject form, which takes the place of the request body. */
   readonly body?: Upload;
 }

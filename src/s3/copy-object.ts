@@ -35,7 +35,7 @@ import { COPY_SOURCE as SOURCE, textOf } from "./headers.ts";
 import { confirmStored, confirmVersion, expectedOf, newObject, noSuchKey, REDIRECT, uploaderOf } from "./objects.ts";
 import { keepAlive, sendSlowResult } from "./slow-answer.ts";
 import { lockIn } from "./versions/object-lock.ts";
-import { findVersion, nameVersion } from "./versions/versioning.ts";
+import { findVersion, setVersionHeader } from "./versions/versioning.ts";
 
 const COPY_TO_ITSELF =
   "This copy request is illegal because it is trying to copy an object to itself without changing the object's metadata, storage class, website redirect location or encryption attributes.";
@@ -58,7 +58,7 @@ export async function copySource(exchange: S3Exchange): Promise<ObjectVersion> {
   const { bucket, name, versionId } = sourceIn(String(headers[SOURCE]));
   const action = withVersion("s3:GetObject", versionId);
   // The headers describe the copy, not its source.
-  const reading = { ...exchange, action, facts: { isSecure: exchange.facts.isSecure === true } };
+  const reading = { ...exchange, action, conditionValues: { isSecure: exchange.conditionValues.isSecure === true } };
   await context.access.prepare(bucket);
   checkAccess(reading, { action, bucket, scope: name }, "GET");
   const version = await findVersion(reading, { bucket, name }, versionId).catch(async (error: unknown) => {
@@ -69,7 +69,7 @@ export async function copySource(exchange: S3Exchange): Promise<ObjectVersion> {
     checkAccess(reading, { action, bucket, scope: spaced }, "GET");
     return findVersion(reading, { bucket, name: spaced }, versionId);
   });
-  nameVersion(exchange, version, `${SOURCE}-version-id`);
+  setVersionHeader(exchange, version, `${SOURCE}-version-id`);
   const conditions = ["if-match", "if-none-match", "if-modified-since", "if-unmodified-since"].map((condition) => [
     condition,
     headers[`${SOURCE}-${condition}`],

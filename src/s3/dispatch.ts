@@ -13,13 +13,13 @@ const RESTRICTING_HEADER = namesOf(["if-*", "x-amz-if-*", "content-range", `${CO
 const RESTRICTING_PARAMETERS = ["versionId", "partNumber"];
 
 /** Subresources: query parameters with which a request is never a plain GET, PUT or DELETE. */
-const OF_OPERATIONS = new Set([
+const SUBRESOURCES = new Set([
   ...UNSUPPORTED_PARAMETERS,
   ...OPERATIONS.flatMap(({ request }) => request.split("?")[1] ?? []),
 ]);
 
 /** Matches query parameters that are spelled like S3's subresources, which have no value. */
-const LIKE_OPERATION = /^(?!x-|content-|cache-control$|expires$)[a-z][a-zA-Z-]*$/;
+const LIKE_SUBRESOURCE = /^(?!x-|content-|cache-control$|expires$)[a-z][a-zA-Z-]*$/;
 
 /** An operation, compiled for matching requests. */
 interface Rule {
@@ -78,11 +78,11 @@ function isRefused(
   const isPlain = rule?.parameter === "";
   if (!isChange(method)) {
     const isDownload = isPlain && key !== "";
-    return OF_OPERATIONS.has(name) && !(isDownload && value !== ""); // web pages add parameters such as ?id=7
+    return SUBRESOURCES.has(name) && !(isDownload && value !== ""); // web pages add parameters such as ?id=7
   }
   // A subresource that is newer than the SDK must not overwrite or delete the object either.
-  const mayBeOperation = isPlain && value === "" && LIKE_OPERATION.test(name);
-  return OF_OPERATIONS.has(name) || RESTRICTING_PARAMETERS.includes(name) || mayBeOperation;
+  const mayBeOperation = isPlain && value === "" && LIKE_SUBRESOURCE.test(name);
+  return SUBRESOURCES.has(name) || RESTRICTING_PARAMETERS.includes(name) || mayBeOperation;
 }
 
 function isChange(method: string): boolean {

@@ -6,7 +6,7 @@ import { PUBLIC_READS } from "../iam/policy/bucket-policy.ts";
 import { type ObjectVersion, versionIdOf } from "../metadata/object-version.ts";
 import { pathOf } from "../protocol/routes.ts";
 import { noteForAudit } from "../serving/audit/audit.ts";
-import { publicFile } from "../serving/authorize.ts";
+import { publicObject } from "../serving/authorize.ts";
 import type { S3Context } from "../serving/context.ts";
 import { countUpload, measure } from "../serving/measure.ts";
 import { answerAdmin, asksForAdmin } from "./admin/routes.ts";
@@ -15,8 +15,8 @@ import { checkEncryption, ENCRYPTION } from "./attributes/encryption.ts";
 import { auditRequest } from "./audit.ts";
 import { senderOf } from "./auth/authenticate.ts";
 import { checkAccess, checkNewObject, conditionValuesOf } from "./auth/check-access.ts";
-import { leadToConsole } from "./browser-redirect.ts";
-import { allowPage, answerPreflight, ruleFor } from "./buckets/cors.ts";
+import { redirectToConsole } from "./browser-redirect.ts";
+import { answerPreflight, ruleFor, setCorsHeaders } from "./buckets/cors.ts";
 import { checkAclHeaders } from "./buckets/public-access.ts";
 import type { Operation, S3Exchange } from "./context.ts";
 import { admitDeletions } from "./delete-objects.ts";
@@ -65,10 +65,10 @@ async function answer(context: S3Context, http: IncomingMessage, response: Serve
   checkHeaders(http);
   const request = parseRequest(http, context);
   if (asksForMetrics(context, request)) return context.sendMetrics(http, response);
-  if (leadToConsole(context, request, response)) return;
+  if (redirectToConsole(context, request, response)) return;
   // Errors need CORS headers too, or a page can't tell a refusal from a node that is down.
   const rule = ruleFor(context, request.bucket, request.method, http.headers.origin);
-  if (rule) allowPage(response, rule, http.headers.origin as string);
+  if (rule) setCorsHeaders(response, rule, http.headers.origin as string);
   checkLength(request.key);
   // Errors need the region too: clients read it from the refusal of an unsigned request.
   const isRead = request.method === "HEAD" || request.method === "GET";
@@ -81,7 +81,7 @@ async function answer(context: S3Context, http: IncomingMessage, response: Serve
       response,
       signature: null,
       key: null,
-      facts: {},
+      conditionValues: {},
       action: "s3:GetBucketCORS",
     });
   }
@@ -95,7 +95,16 @@ async function answer(context: S3Context, http: IncomingMessage, response: Serve
   const operation = operationOf(request);
   const action = withVersion(operation.action, request.query.get("versionId"));
   const answering = carryOut(
-    { context, request, response, signature, key, session, action, facts: conditionValuesOf(context, request) },
+    {
+      context,
+      request,
+      response,
+      signature,
+      key,
+      session,
+      action,
+      conditionValues: conditionValuesOf(context, request),
+    },
     operation,
   );
   const { upload } = operation;
@@ -113,11 +122,11 @@ function isUpload(request: S3Request): boolean {
 async function carryOut(exchange: S3Exchange, operation: Operation): Promise<void> {
   const { context, request, key } = exchange;
   const object = await admit(exchange, operation);
-  if (operation.upload && !exchange.facts.isContinued) checkNewObject(exchange);
+  if (operation.upload && !exchange.conditionValues.isContinued) checkNewObject(exchange);
   if (key) checkOwner(request, key.name);
   if (operation.upload) checkEncryption(request.headers[ENCRYPTION], context);
   if (operation.headers?.includes("x-amz-acl")) await checkAclHeaders(exchange);
-  await operation.answer(object ? { ...exchange, publicFile: object } : exchange);
+  await operation.answer(object ? { ...exchange, publicObject: object } : exchange);
 }
 
 /** Authorizes the request. Resolves with an object version if it is public and the caller may read nothing else. */
@@ -131,7 +140,7 @@ async function admit(exchange: S3Exchange, { upload, name }: Operation): Promise
     return undefined;
   } catch (refusal) {
     if (!PUBLIC_READS.has(action)) throw refusal;
-    const object = await publicFile(context, { req, caller: exchange, action, bucket, scope: key }, refusal, "s3");
+    const object = await publicObject(context, { req, caller: exchange, action, bucket, scope: key }, refusal, "s3");
     if ([undefined, versionIdOf(object)].includes(query.get("versionId"))) return object;
     checkAccess(exchange, { action, bucket, scope: key, ...PAST });
     return undefined;

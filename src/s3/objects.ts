@@ -16,7 +16,7 @@ import { findObject, METADATA_PREFIX } from "./read-object.ts";
 import type { S3Request } from "./request.ts";
 import { expirationOf } from "./versions/lifecycle.ts";
 import { lockIn } from "./versions/object-lock.ts";
-import { nameVersion } from "./versions/versioning.ts";
+import { setVersionHeader } from "./versions/versioning.ts";
 
 export const REDIRECT = "x-amz-website-redirect-location";
 const KEPT_HEADERS = [
@@ -57,8 +57,8 @@ export async function storeObject(exchange: S3Exchange): Promise<ObjectVersion> 
 }
 
 export function uploaderOf(exchange: S3Exchange): Uploader {
-  const { context, key, session, facts, response } = exchange;
-  return { context, key, session, facts, signal: closeSignal(response), wish: encryptionIn(exchange) };
+  const { context, key, session, conditionValues, response } = exchange;
+  return { context, key, session, conditionValues, signal: closeSignal(response), wish: encryptionIn(exchange) };
 }
 
 /** The precondition of a conditional write. As in S3, If-None-Match supports only `*`. */
@@ -90,7 +90,7 @@ export function confirmStored(exchange: S3Exchange, version: ObjectVersion): voi
 }
 
 export function confirmVersion(exchange: S3Exchange, version: ObjectVersion): void {
-  if (version.details.isVersioned) nameVersion(exchange, version);
+  if (version.details.isVersioned) setVersionHeader(exchange, version);
   for (const [name, value] of Object.entries(expirationOf(exchange, version))) exchange.response.setHeader(name, value);
 }
 

@@ -19,11 +19,11 @@ import { checkLength, locationOf, type S3Request } from "./request.ts";
 import { escaped, parseXml } from "./xml.ts";
 
 /** Form fields that do not map to PutObject headers. */
-const OF_FORM =
+const FORM_ONLY_FIELDS =
   /^(key|bucket|policy|awsaccesskeyid|signature|redirect|success_action_(redirect|status)|x-ignore-.*|x-amz-(algorithm|credential|date|signature|security-token))$/;
 
 /** Form fields that are stored with the object and returned as headers. */
-const OF_FILE = /^(x-amz-|content-|cache-control$|expires$)/;
+const STORED_FIELDS = /^(x-amz-|content-|cache-control$|expires$)/;
 
 const FILENAME = /\$\{filename\}/g;
 const FIELD_MAX_CHARS = 2 ** 16;
@@ -62,7 +62,7 @@ async function storeForm(context: S3Context, request: S3Request, response: Serve
   operationOf(put); // refuses fields that cask does not carry out
   const exchange: S3Exchange = {
     action: "s3:PutObject",
-    facts: conditionValuesOf(context, put),
+    conditionValues: conditionValuesOf(context, put),
     context,
     request: put,
     response,
@@ -91,11 +91,11 @@ function withFilename({ fields, filename }: Form): [name: string, value: string]
 function headersOf(fields: Fields): IncomingHttpHeaders {
   const headers: IncomingHttpHeaders = {};
   for (const [name, value] of fields) {
-    if (OF_FORM.test(name) || value === "") continue;
+    if (FORM_ONLY_FIELDS.test(name) || value === "") continue;
     if (name === "tagging") {
       headers["x-amz-tagging"] = new URLSearchParams(tagsInXml(parseXml(value, "Tagging"))).toString();
     } else headers[name === "acl" ? "x-amz-acl" : name] = latin1Of(value);
-    if (OF_FILE.test(name)) checkedHeader(name, latin1Of(value));
+    if (STORED_FIELDS.test(name)) checkedHeader(name, latin1Of(value));
   }
   return headers;
 }

@@ -26,7 +26,7 @@ export function answerProbe(context: S3Context, req: IncomingMessage, res: Serve
   const path = pathOf(req);
   const probe =
     PROBES.get(path) ?? (path.startsWith(context.s3ApiPath) && PROBES.get(path.slice(context.s3ApiPath.length)));
-  if (!probe || (req.method !== "GET" && req.method !== "HEAD") || isForFiles(context, req)) return false;
+  if (!probe || (req.method !== "GET" && req.method !== "HEAD") || isForBucketOrObject(context, req)) return false;
   measure(context, "health", req, res);
   // MinIO's way to ask whether the machine may be stopped.
   const isStopping = /[?&]maintenance=true\b/.test(req.url as string);
@@ -47,7 +47,7 @@ export function asksForMetrics({ objects }: S3Context, { method, bucket, key, is
 }
 
 /** Whether a request with a probe's path is meant for a bucket or an object of that name. */
-function isForFiles(context: S3Context, req: IncomingMessage): boolean {
+function isForBucketOrObject(context: S3Context, req: IncomingMessage): boolean {
   if (req.headers.authorization !== undefined || SIGNATURE_IN_URL.test(req.url as string)) return true;
   const { objects, log } = context;
   try {

@@ -14,7 +14,7 @@ import { latin1Of } from "./headers.ts";
 import { partNumberIn } from "./request.ts";
 import { expirationOf } from "./versions/lifecycle.ts";
 import { headersOfLock } from "./versions/object-lock.ts";
-import { findVersion, nameVersion } from "./versions/versioning.ts";
+import { findVersion, setVersionHeader } from "./versions/versioning.ts";
 
 export const METADATA_PREFIX = "x-amz-meta-";
 
@@ -49,8 +49,8 @@ export const getObject: Answer = async (exchange) => {
 /** Returns the version that the URL names. Rejects with NoSuchBucket or NoSuchKey, for example. */
 export async function findObject(exchange: S3Exchange): Promise<ObjectVersion> {
   const { bucket, key: name, query } = exchange.request;
-  const version = exchange.publicFile ?? (await findVersion(exchange, { bucket, name }, query.get("versionId")));
-  nameVersion(exchange, version);
+  const version = exchange.publicObject ?? (await findVersion(exchange, { bucket, name }, query.get("versionId")));
+  setVersionHeader(exchange, version);
   return version;
 }
 
@@ -89,9 +89,9 @@ function sendHead({ response }: S3Exchange, headers: Headers, range: ByteRange |
 const SANDBOXED = { "x-content-type-options": "nosniff", "content-security-policy": "sandbox" };
 
 function headersOf(exchange: S3Exchange, version: ObjectVersion) {
-  const [{ context, request, publicFile }, { name, expiresMs, details }] = [exchange, version];
+  const [{ context, request, publicObject }, { name, expiresMs, details }] = [exchange, version];
   const headers: Record<string, string | number> = {
-    "content-type": details.type ?? shownType(name),
+    "content-type": details.type ?? defaultContentType(name),
     "accept-ranges": "bytes",
     "last-modified": httpDate(details.modifiedMs),
     etag: `"${etagOf({ details })}"`,
@@ -106,7 +106,7 @@ function headersOf(exchange: S3Exchange, version: ObjectVersion) {
   for (const [key, value] of request.query) {
     const header = OVERRIDES.exec(key)?.[1];
     if (header === undefined) continue;
-    if (publicFile) throw new S3Error(400, "InvalidRequest", NO_OVERRIDES);
+    if (publicObject) throw new S3Error(400, "InvalidRequest", NO_OVERRIDES);
     headers[header] = overrideOf(key, value);
   }
   return headers;
@@ -120,7 +120,7 @@ function overrideOf(parameter: string, value: string): string {
 }
 
 /** The default content type. Tools that mount buckets recognize a directory marker by its type. */
-function shownType(name: string): string {
+function defaultContentType(name: string): string {
   return name.endsWith("/") ? "application/x-directory" : (typeOf(name) ?? "binary/octet-stream");
 }
 

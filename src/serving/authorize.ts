@@ -33,7 +33,7 @@ export function authorize({ access, log }: Authorizing, req: IncomingMessage, gi
  * Decides a refused download again, with the ACL of the file, and returns that file. `refusal`: thrown if there is
  * none. Rejects with DONT_KNOW while that is uncertain.
  */
-export async function publicFile(
+export async function publicObject(
   { objects, access }: Pick<BaseContext, "objects" | "access">,
   {
     req,
@@ -49,7 +49,7 @@ export async function publicFile(
   api: Api = "other",
 ): Promise<ObjectVersion> {
   const { bucket, scope: name } = question;
-  if (!lacksRight(refusal) || bucket === "" || name === "") throw refusal;
+  if (!lacksPermission(refusal) || bucket === "" || name === "") throw refusal;
   const file = await objects.find(bucket, name, api).catch((error: unknown) => {
     throw hasCode(error, "DONT_KNOW") ? error : refusal;
   });
@@ -62,7 +62,7 @@ export async function publicFile(
   return file;
 }
 
-function lacksRight(refusal: unknown): boolean {
+function lacksPermission(refusal: unknown): boolean {
   return hasCode(refusal, "UNAUTHORIZED") || hasCode(refusal, "FORBIDDEN");
 }
 

@@ -3,7 +3,7 @@ import { readAccessKeys } from "../../src/core/access-key.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { SYSTEM_BUCKET } from "../../src/metadata/object-version.ts";
 import { routeAt } from "../../src/protocol/routes.ts";
-import { authorizeNode, publicFile } from "../../src/serving/authorize.ts";
+import { authorizeNode, publicObject } from "../../src/serving/authorize.ts";
 import { outcomeOf, spyLog, stub } from "../support/fakes/stub.ts";
 
 const KEYS = "boss:secret-of-boss:admin,app:secret-of-app:write:docs,fork:secret-of-fork:write:forks";
@@ -95,7 +95,7 @@ test.each([
 test("an object is public only if the node is certain of it", async () => {
   const read = (find: () => Promise<object>, isReady: boolean, bucket = "docs") => {
     const files = { find, metadataStatus: { isReady } };
-    return publicFile(
+    return publicObject(
       stub({ files, access: { admit: () => undefined } }),
       stub({ bucket, scope: "a" }),
       new CaskError("FORBIDDEN", ""),

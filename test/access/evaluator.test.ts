@@ -116,7 +116,7 @@ test("100,000 requests get the answer of version 0.3, except for one correction"
       // The correction: a key that only reads could change old versions where `anonymous` may write.
       const expected = former && (needs.length === 1 || had(key, "write"));
       counts[`${expected}`]++;
-      if (access.may({ key, facts: {} }, { bucket, scope, file: { acl }, ...asked }) !== expected)
+      if (access.may({ key, conditionValues: {} }, { bucket, scope, file: { acl }, ...asked }) !== expected)
         differing.push(JSON.stringify([cluster, who, asked, bucket, name]));
     }
   }

@@ -47,7 +47,7 @@ async function openCluster() {
     [a, b, c].map(({ temporary, access }) =>
       outcomeOf(() => {
         const found = temporary.find(token);
-        return typeof found !== "string" && access.may({ ...found, facts: {} }, READ);
+        return typeof found !== "string" && access.may({ ...found, conditionValues: {} }, READ);
       }),
     );
   return { network, open, a, b, c, answers };
@@ -109,7 +109,7 @@ test("a node that missed a bucket policy's Deny, or has a new disk, fetches it b
   for (const { buckets } of [a, b]) await buckets.set("docs", DENYING);
   await network.clock.advance(20_000);
   const beforeAndAfter = async ({ access }: Node) => {
-    const may = () => access.may({ key: access.keyOf("boss"), facts: {} }, READ);
+    const may = () => access.may({ key: access.keyOf("boss"), conditionValues: {} }, READ);
     return [may(), await access.prepare("docs")?.then(may)];
   };
   expect(await beforeAndAfter(c)).toEqual([true, false]);
@@ -131,7 +131,7 @@ test("a node that is cut off decides only stale downloads by its policy, and ask
   await expect(c.access.prepare("docs")).rejects.toMatchObject({ code: "DONT_KNOW" });
   network.apart = "";
   await c.access.prepare("docs");
-  expect(c.access.may({ key: c.access.keyOf("boss"), facts: {} }, READ)).toBe(false);
+  expect(c.access.may({ key: c.access.keyOf("boss"), conditionValues: {} }, READ)).toBe(false);
 
   network.apart = "c";
   await network.replaceDisk("c");

@@ -18,7 +18,7 @@ import type { StoredObject } from "../../objects/uploads.ts";
 import { HEADER } from "../../peer/protocol.ts";
 import { decodePath, FILES_PATH, pathOf, pathTo } from "../../protocol/routes.ts";
 import { noteForAudit } from "../../serving/audit/audit.ts";
-import { publicFile } from "../../serving/authorize.ts";
+import { publicObject } from "../../serving/authorize.ts";
 import type { FileExchange, FilesContext } from "../../serving/context.ts";
 import { checkRestoring, isCopiedWhole, restoreEarlier, restoreInParts } from "../../serving/earlier-files.ts";
 import { countUpload } from "../../serving/measure.ts";
@@ -86,7 +86,7 @@ export async function answerPublic(
     query.has("by") && query.has("until") && (hasCode(refusal, "UNAUTHORIZED") || hasCode(refusal, "FORBIDDEN"));
   if (!isLink) {
     const download = { req, caller: context.access.callerOf(req), bucket: place.bucket, scope: place.name };
-    return sendFile(exchange, await publicFile(context, { ...download, action: "s3:GetObject" }, refusal));
+    return sendFile(exchange, await publicObject(context, { ...download, action: "s3:GetObject" }, refusal));
   }
   checkLink(exchange, place, query);
   // No cache may serve it after the link has expired, and a page must not pass the link on.

@@ -88,7 +88,7 @@ async function listBuckets(exchange: FileExchange, query: URLSearchParams): Prom
   const { context, req, res } = exchange;
   const { access, objects } = context;
   const caller = access.callerOf(req);
-  const names = (await objects.bucketRequests.list()).filter((name) => access.shows(caller, name));
+  const names = (await objects.bucketRequests.list()).filter((name) => access.isBucketVisible(caller, name));
   if (wantsPage(req)) return showBuckets(exchange, names, query);
   sendJson(res, 200, { buckets: names });
 }

@@ -43,7 +43,7 @@ export function checkLink(
   const until = query.get("until") ?? "";
   const isSigned =
     key && key.name !== ANONYMOUS && isEqualSecret(sign(key, place, until), query.get("signature") ?? "");
-  const [caller, action] = [{ key, facts: { isSecure: access.isSecure(req) } }, "s3:GetObject"] as const;
+  const [caller, action] = [{ key, conditionValues: { isSecure: access.isSecure(req) } }, "s3:GetObject"] as const;
   const decision = isSigned ? access.decide(caller, { action, bucket: place.bucket, scope: place.name }) : null;
   if (decision) noteVerdict(req, { ...decision, caller, action, bucket: place.bucket, scope: place.name }, true);
   if (!decision?.isAllowed) {

@@ -88,13 +88,13 @@ function namesIn(lists: readonly string[]): string[] {
 }
 
 async function usersOf({ storedKeys }: S3Context) {
-  const shown = ({ policies, isDisabled, createdMs }: ListedKey) => ({
+  const userInfo = ({ policies, isDisabled, createdMs }: ListedKey) => ({
     policyName: policies?.join(),
     status: isDisabled ? "disabled" : "enabled",
     updatedAt: new Date(createdMs ?? 0).toISOString(),
   });
   return new Map(
-    (await storedKeys.list()).filter(({ createdMs }) => createdMs !== null).map((key) => [key.name, shown(key)]),
+    (await storedKeys.list()).filter(({ createdMs }) => createdMs !== null).map((key) => [key.name, userInfo(key)]),
   );
 }
 

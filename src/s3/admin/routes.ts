@@ -56,7 +56,11 @@ async function carryOut(context: S3Context, request: S3Request): Promise<string 
   if (!key?.secret || session || !signature?.chunks || query.has("X-Amz-Signature")) {
     throw new CaskError("FORBIDDEN", "sign this request in its headers, with a key that administers all buckets");
   }
-  context.access.admit(http, { key, facts: {} }, { action: "cask:Administer", bucket: null, without: "everybody" });
+  context.access.admit(
+    http,
+    { key, conditionValues: {} },
+    { action: "cask:Administer", bucket: null, without: "everybody" },
+  );
   noteForAudit(http, { subject: query.get("accessKey") ?? query.get("userOrGroup") ?? query.get("name") });
   const name = nameOf(request);
   const command = COMMANDS[name];

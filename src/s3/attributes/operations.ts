@@ -36,8 +36,8 @@ async function givenAcl(exchange: S3Exchange): Promise<Acl> {
   return named;
 }
 
-function setAttributes(exchange: S3Exchange, facts: ObjectAttributes): Promise<void> {
-  return exchange.context.objects.setAttributes(() => findObject(exchange), facts);
+function setAttributes(exchange: S3Exchange, attributes: ObjectAttributes): Promise<void> {
+  return exchange.context.objects.setAttributes(() => findObject(exchange), attributes);
 }
 
 export const putObjectAcl: Answer = async (exchange) => {
@@ -159,8 +159,8 @@ export const getAttributes: Answer = async (exchange) => {
     ObjectSize: version.sizeBytes,
   };
   exchange.response.setHeader("last-modified", new Date(modifiedMs).toUTCString());
-  const shown = Object.entries(attributes).filter(([name]) => wanted.includes(name));
-  sendXml(exchange, "GetObjectAttributesResponse", Object.fromEntries(shown));
+  const selected = Object.entries(attributes).filter(([name]) => wanted.includes(name));
+  sendXml(exchange, "GetObjectAttributesResponse", Object.fromEntries(selected));
 };
 
 /** One page of an object's parts, which are numbered from 1. */

@@ -29,8 +29,9 @@ export const listBuckets: Answer = async (exchange) => {
   }
   const [prefix, after] = [query.get("prefix") ?? "", query.get("continuation-token") ?? ""];
   const { objects } = context;
-  const isShown = (name: string) => name.startsWith(prefix) && name > after && context.access.shows(exchange, name);
-  const names = (await objects.bucketRequests.list()).filter(isShown);
+  const isVisible = (name: string) =>
+    name.startsWith(prefix) && name > after && context.access.isBucketVisible(exchange, name);
+  const names = (await objects.bucketRequests.list()).filter(isVisible);
   const page = names.slice(0, limit);
   const buckets = page.map((Name) => ({
     Name,

@@ -82,7 +82,7 @@ export async function answerPreflight(exchange: S3Exchange): Promise<void> {
     (each) => appliesTo(each, origin, method) && headers.every((name) => matches(each.headers, name)),
   );
   if (!rule) throw new S3Error(403, "AccessForbidden", "no CORS rule of the bucket allows this request");
-  allowPage(response, rule, origin);
+  setCorsHeaders(response, rule, origin);
   if (headers.length > 0) response.setHeader("access-control-allow-headers", headers.join(", "));
   if (rule.maxAgeSeconds !== undefined) response.setHeader("access-control-max-age", rule.maxAgeSeconds);
   sendEmpty(exchange, 200);
@@ -102,7 +102,11 @@ function rulesOf({ objects, s3Origins }: S3Context, bucket: string, origin: stri
 }
 
 /** Adds the CORS response headers. */
-export function allowPage(response: ServerResponse, { origins, methods, exposed }: CorsRule, origin: string): void {
+export function setCorsHeaders(
+  response: ServerResponse,
+  { origins, methods, exposed }: CorsRule,
+  origin: string,
+): void {
   const isPublic = origins.includes("*");
   response.setHeader("access-control-allow-origin", isPublic ? "*" : origin);
   response.setHeader("access-control-allow-methods", methods.join(", "));

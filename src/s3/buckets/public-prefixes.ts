@@ -16,12 +16,12 @@ const WRITING = ["s3:AbortMultipartUpload", "s3:DeleteObject", "s3:ListMultipart
 export function withPublicPrefixes(
   bucket: string,
   policy: string | null,
-  folders: readonly PublicFolder[],
+  prefixes: readonly PublicFolder[],
 ): Partial<BucketSettings> | null {
   const document = JSON.parse(policy ?? '{"Version":"2012-10-17"}') as { Statement?: Statement | Statement[] };
   const statements = [document.Statement ?? []].flat();
   const formerCount = statements.length;
-  for (const wanted of folders.flatMap(statementsFor)) if (!isCovered(wanted, statements)) statements.push(wanted);
+  for (const wanted of prefixes.flatMap(statementsFor)) if (!isCovered(wanted, statements)) statements.push(wanted);
   if (statements.length === formerCount) return null;
   return settingsOfPolicy(JSON.stringify({ ...document, Statement: statements }), bucket);
 }
@@ -31,14 +31,14 @@ function statementsFor({ bucket, prefix, mode }: PublicFolder): Statement[] {
   const allow = (path: string, Action: readonly string[], more = {}) => {
     return { Effect: "Allow", Principal: { AWS: ["*"] }, Action, Resource: [`arn:aws:s3:::${path}`], ...more };
   };
-  const files = `${bucket}/${prefix}*`;
-  if (mode === "read") return [allow(files, ["s3:GetObject"])];
+  const objects = `${bucket}/${prefix}*`;
+  if (mode === "read") return [allow(objects, ["s3:GetObject"])];
   const [reads, writes] = [mode !== "upload", mode !== "download"];
   const below = prefix === "" ? {} : { Condition: { StringEquals: { "s3:prefix": [prefix] } } };
   return [
     allow(bucket, ["s3:GetBucketLocation", ...(writes && prefix === "" ? ["s3:ListBucketMultipartUploads"] : [])]),
     ...(reads ? [allow(bucket, ["s3:ListBucket"], below)] : []),
-    allow(files, [...(reads ? ["s3:GetObject"] : []), ...(writes ? WRITING : [])]),
+    allow(objects, [...(reads ? ["s3:GetObject"] : []), ...(writes ? WRITING : [])]),
   ];
 }
 

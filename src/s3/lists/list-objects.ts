@@ -75,7 +75,7 @@ export const listVersions: Answer = async (exchange) => {
     return visible.isAll ? listing : visible.list(versions, some);
   };
   const { asked, common, files, next, last } = await list(exchange, isWithin ? marker : startAfter(marker, query), all);
-  const lastFile = files.at(-1);
+  const lastVersion = files.at(-1);
   const entries = (files as readonly ListedVersion[]).map((object) => {
     const named = { VersionId: versionIdOf(object), IsLatest: object.isLatest, Owner: ownerOf(exchange) };
     if (!isDeleteMarker(object)) return rendered("Version", [object], asked, named);
@@ -88,7 +88,7 @@ export const listVersions: Answer = async (exchange) => {
     KeyMarker: asked.encode(marker),
     VersionIdMarker: id,
     NextKeyMarker: next === null ? undefined : asked.encode(last),
-    NextVersionIdMarker: next !== null && lastFile?.name === last ? versionIdOf(lastFile) : undefined,
+    NextVersionIdMarker: next !== null && lastVersion?.name === last ? versionIdOf(lastVersion) : undefined,
     Version: entries,
   });
 };

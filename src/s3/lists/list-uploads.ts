@@ -24,7 +24,7 @@ export const listParts: Answer = async (exchange) => {
   sendXml(exchange, "ListPartsResult", {
     Bucket: request.bucket,
     Key: request.key,
-    ...shown(exchange, upload),
+    ...uploadElements(exchange, upload),
     PartNumberMarker: marker,
     NextPartNumberMarker: page.at(-1)?.number ?? 0,
     MaxParts: limit,
@@ -47,7 +47,7 @@ export const listUploads: Answer = async (exchange) => {
   const [prefix = "", delimiter = ""] = [query.get("prefix"), query.get("delimiter")];
   await mustExist(exchange);
   const uploads = (await context.multipart.list(request.bucket)).filter((upload) => isVisible(exchange, upload));
-  const entries = combineFolders(uploadsAfter(uploads, query), prefix, delimiter);
+  const entries = groupByPrefix(uploadsAfter(uploads, query), prefix, delimiter);
   const page = entries.slice(0, limit);
   const last = entries.length > limit ? page.at(-1) : undefined;
   const encode = isUrlEncoded(query) ? encodeURIComponent : (name: string) => name;
@@ -55,19 +55,21 @@ export const listUploads: Answer = async (exchange) => {
     Bucket: request.bucket,
     KeyMarker: encode(query.get("key-marker") ?? ""),
     UploadIdMarker: query.get("upload-id-marker") ?? "",
-    NextKeyMarker: last && encode(last.folder ?? last.upload.name),
+    NextKeyMarker: last && encode(last.commonPrefix ?? last.upload.name),
     NextUploadIdMarker: last?.upload.id,
     Prefix: encode(prefix),
     Delimiter: delimiter === "" ? undefined : encode(delimiter),
     EncodingType: query.get("encoding-type"),
     MaxUploads: limit,
     IsTruncated: last !== undefined,
-    Upload: page.flatMap(({ upload, folder }) => {
-      if (folder !== undefined) return [];
+    Upload: page.flatMap(({ upload, commonPrefix }) => {
+      if (commonPrefix !== undefined) return [];
       const Initiated = formatDate(upload);
-      return { Key: encode(upload.name), Initiated, ...shown(exchange, upload) };
+      return { Key: encode(upload.name), Initiated, ...uploadElements(exchange, upload) };
     }),
-    CommonPrefixes: page.flatMap(({ folder }) => (folder === undefined ? [] : [{ Prefix: encode(folder) }])),
+    CommonPrefixes: page.flatMap(({ commonPrefix }) =>
+      commonPrefix === undefined ? [] : [{ Prefix: encode(commonPrefix) }],
+    ),
   });
 };
 
@@ -78,7 +80,7 @@ function isVisible(exchange: S3Exchange, { bucket, name: scope }: ObjectVersion)
   return may(exchange.action) && (may("s3:PutObject") || !may("s3:PutObject", true));
 }
 
-function shown(exchange: S3Exchange, upload: ObjectVersion) {
+function uploadElements(exchange: S3Exchange, upload: ObjectVersion) {
   const owner = ownerOf(exchange);
   const mode = modeOf(upload);
   return {
@@ -106,8 +108,8 @@ function uploadsAfter(uploads: readonly ObjectVersion[], query: Query): ObjectVe
 }
 
 /** Returns one entry per upload or common prefix. The entry of a common prefix holds its last upload. */
-function combineFolders(uploads: readonly ObjectVersion[], prefix: string, delimiter: string) {
-  const entries: { upload: ObjectVersion; folder?: string }[] = [];
+function groupByPrefix(uploads: readonly ObjectVersion[], prefix: string, delimiter: string) {
+  const entries: { upload: ObjectVersion; commonPrefix?: string }[] = [];
   for (const upload of uploads) {
     if (!upload.name.startsWith(prefix)) continue;
     const at = delimiter === "" ? -1 : upload.name.indexOf(delimiter, prefix.length);
@@ -115,9 +117,9 @@ function combineFolders(uploads: readonly ObjectVersion[], prefix: string, delim
       entries.push({ upload });
       continue;
     }
-    const folder = upload.name.slice(0, at + delimiter.length);
-    if (entries.at(-1)?.folder === folder) entries.pop();
-    entries.push({ upload, folder });
+    const commonPrefix = upload.name.slice(0, at + delimiter.length);
+    if (entries.at(-1)?.commonPrefix === commonPrefix) entries.pop();
+    entries.push({ upload, commonPrefix });
   }
   return entries;
 }

@@ -28,7 +28,7 @@ export const listen: Answer = async (exchange) => {
   const watcher = new Watcher({
     access: context.access,
     req: request.http,
-    caller: () => context.temporary.callerAgain(exchange) ?? { key: null, facts: exchange.facts },
+    caller: () => context.temporary.refreshCaller(exchange) ?? { key: null, conditionValues: exchange.conditionValues },
     bucket: request.bucket,
     prefix: filter.prefix,
     action: "s3:ListenBucketNotification",

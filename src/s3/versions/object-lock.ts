@@ -6,7 +6,7 @@ import { bodyXml, currentSettings, mustExist } from "../buckets/buckets.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { S3Error } from "../errors.ts";
 import { checkElements, elementsIn, malformed, textIn } from "../xml.ts";
-import { configure, findVersion, nameVersion } from "./versioning.ts";
+import { configure, findVersion, setVersionHeader } from "./versioning.ts";
 
 const [MODE, UNTIL, HOLD] = ["mode", "retain-until-date", "legal-hold"].map((name) => `x-amz-object-lock-${name}`) as [
   string,
@@ -110,7 +110,7 @@ async function lockable(exchange: S3Exchange): Promise<ObjectVersion> {
   await mustHaveLock(exchange);
   const version = await findVersion(exchange, { bucket, name }, query.get("versionId"));
   if (version.isStale) await exchange.context.objects.findLatest(bucket, name); // rejects while that is so
-  nameVersion(exchange, version);
+  setVersionHeader(exchange, version);
   return version;
 }
 

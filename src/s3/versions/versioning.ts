@@ -97,7 +97,7 @@ function describeMarker({ response }: S3Exchange, marker: ObjectVersion): void {
 }
 
 /** Sets a version id header, unless the bucket never had versioning. */
-export function nameVersion({ context, response }: S3Exchange, version: ObjectVersion, header = VERSION_ID): void {
+export function setVersionHeader({ context, response }: S3Exchange, version: ObjectVersion, header = VERSION_ID): void {
   if (context.objects.buckets.hasVersioning(version.bucket)) response.setHeader(header, versionIdOf(version));
 }
 
