@@ -112,7 +112,7 @@ export class Cluster {
 
   /** Needed before the first upload: the number of replicas it may get must be on disk by then. */
   async start(): Promise<void> {
-    await this.save(this.membership.known());
+    await this.save();
   }
 
   get uuid(): string {
@@ -177,7 +177,7 @@ export class Cluster {
     const leastReplicas = Math.max(1, Math.min(this.writeQuorum, owners, ...quorums));
     if (leastReplicas <= this.leastReplicas) return;
     this.leastReplicas = leastReplicas;
-    await this.save(this.membership.known());
+    await this.save();
   }
 
   /** See `NodeInfo.spread`. A comparison leaves out nodes that are down, but these still have their replicas. */
@@ -320,7 +320,7 @@ export class Cluster {
     const nowMs = this.options.clock.nowMs();
     const others = neighbors.filter(({ uuid }) => uuid !== this.uuid);
     if (!others.map((neighbor) => this.membership.heardOf(neighbor, nowMs)).includes(true)) return;
-    await this.saveNow(this.membership.known());
+    await this.saveNow();
     this.view();
   }
 
@@ -338,7 +338,7 @@ export class Cluster {
     this.hasNeighbors = false;
     if (this.leastReplicas <= this.writeQuorum || !(hasWaited || this.options.state().has_data)) return;
     this.leastReplicas = this.writeQuorum;
-    await this.save(this.membership.known());
+    await this.save();
   }
 
   /**
@@ -347,7 +347,7 @@ export class Cluster {
    */
   async forget(uuid: string, isSecondHand = false): Promise<boolean> {
     const known = this.drop(uuid, isSecondHand ? 0 : this.options.clock.wallMs());
-    await this.saveNow(this.membership.known());
+    await this.saveNow();
     return known;
   }
 
@@ -389,7 +389,7 @@ export class Cluster {
   }
 
   /** Never rejects: a node whose disk is full or hangs stays a member, and saves again later. */
-  private async save(members: readonly KnownMember[]): Promise<void> {
+  private async save(members = this.membership.known()): Promise<void> {
     const { clock, log } = this.options;
     const late = () => new CaskError("STORAGE_FAILED", `not written within ${REMEMBER_TIMEOUT_MS} ms`);
     const saved = this.saveNow(members).catch((error: unknown) =>
@@ -400,7 +400,7 @@ export class Cluster {
     );
   }
 
-  private saveNow(members: readonly KnownMember[]): Promise<void> {
+  private saveNow(members = this.membership.known()): Promise<void> {
     const { membership, leastReplicas, membersHaveData: haveData } = this;
     const removals = membership.removals.records;
     return this.options.save({ members, forgotten: membership.forgotten(), leastReplicas, haveData, removals });

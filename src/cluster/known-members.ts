@@ -44,7 +44,7 @@ export class KnownMembers {
       members: sorted,
       forgotten,
       leastReplicas,
-      ...(haveData ? { haveData } : {}),
+      ...(haveData && { haveData }),
       removals,
     };
     const text = JSON.stringify(content);
@@ -62,19 +62,14 @@ export class KnownMembers {
 
 /** Throws for anything unexpected. */
 function parseKnown(value: object): KnownCluster {
-  const {
-    members,
-    forgotten = [],
-    leastReplicas = null,
-    removals,
-  } = value as { [name in keyof KnownCluster]?: unknown };
+  const { members, forgotten = [], leastReplicas = null, haveData, removals } = fieldsOf(value);
   if (!Array.isArray(members) || !Array.isArray(forgotten)) throw new Error("expected lists of members");
   if (leastReplicas !== null && !Number.isSafeInteger(leastReplicas)) throw new Error("expected a number of replicas");
   return {
     members: members.map(parseMember),
     forgotten: forgotten.map(parseNodeId),
     leastReplicas: leastReplicas as number | null,
-    ...(fieldsOf(value)["haveData"] === true ? { haveData: true } : {}),
+    ...(haveData === true && { haveData }),
     ...(v.is(REMOVAL_RECORDS, removals) && { removals }),
   };
 }

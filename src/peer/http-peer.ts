@@ -52,6 +52,7 @@ import {
   PeerConnection,
   type PeerConnectionOptions,
   progressing,
+  type RunOptions,
   wholeNumber,
 } from "./peer-connection.ts";
 import { errorIn, HEADER, type Json, PATH, parseJsonObject } from "./protocol.ts";
@@ -282,15 +283,8 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
   }
 
   /** Sends JSON and resolves with the JSON of the response. */
-  private post(
-    path: string,
-    value: unknown,
-    {
-      stallMs = PEER_STALL_TIMEOUT_MS,
-      maxBytes,
-      signal,
-    }: { stallMs?: number; maxBytes?: number; signal: AbortSignal | undefined },
-  ): Promise<Json> {
+  private post(path: string, value: unknown, options: Partial<RunOptions> & { maxBytes?: number }): Promise<Json> {
+    const { stallMs = PEER_STALL_TIMEOUT_MS, maxBytes, signal } = options;
     return this.run(path, { stallMs, signal }, async (stall) => {
       const headers = { "content-type": "application/json" };
       const answer = await this.ask({ method: "POST", path, headers, body: JSON.stringify(value) }, stall, maxBytes);

@@ -196,7 +196,8 @@ export abstract class PeerConnection {
   }
 
   /** The body of a response: a blob, or a range of one, of `sizeBytes`. */
-  protected bodyOf(answer: Answer, sizeBytes: number, { stall, leave, becomeDownload }: Place): BlobBody {
+  protected bodyOf(answer: Answer, sizeBytes: number, place: Place): BlobBody {
+    const { stall, leave, becomeDownload } = place;
     try {
       if (sizeBytes > WHOLE_BLOB_MAX_BYTES) becomeDownload();
     } catch (error) {
@@ -206,7 +207,7 @@ export abstract class PeerConnection {
     stall.pause(); // until somebody reads
     return {
       sizeBytes,
-      chunks: this.chunksOf(answer, { stall, leave }),
+      chunks: this.chunksOf(answer, place),
       close: () => {
         destroyQuietly(answer);
         leave();
@@ -259,10 +260,7 @@ export abstract class PeerConnection {
   }
 
   /** undici rejects if the length differs from the announced one. */
-  private async *chunksOf(
-    answer: Answer,
-    { stall, leave }: Pick<Place, "stall" | "leave">,
-  ): AsyncGenerator<Uint8Array> {
+  private async *chunksOf(answer: Answer, { stall, leave }: Place): AsyncGenerator<Uint8Array> {
     try {
       stall.progress();
       for await (const chunk of answer.body as AsyncIterable<Uint8Array>) {
