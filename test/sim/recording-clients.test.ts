@@ -5,12 +5,12 @@ import { RecordingClients } from "../support/sim/consistency/clients.ts";
 
 /** Judges a node that accepts an upload and a deletion, and answers the last read with an error. */
 async function breachesOf(wasThere: boolean, lastRead: ErrorCode): Promise<string[]> {
-  const files = {
+  const objects = {
     put: async () => ({ version: { details: { sha1: "ab" } } }),
     remove: async () => wasThere,
     find: () => Promise.reject(new CaskError(lastRead, "as the test wants")),
   };
-  const run = { uuid: "a", ready: true, ended: new Promise(() => undefined), files };
+  const run = { uuid: "a", ready: true, ended: new Promise(() => undefined), objects };
   const breaches: string[] = [];
   const oracle = { breach: (text: string) => breaches.push(text) };
   const cluster = { running: () => [run], time: { nowMs: 0, at: jest.fn() }, count: jest.fn(), say: jest.fn(), oracle };
