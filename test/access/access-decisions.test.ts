@@ -94,9 +94,9 @@ test.each([
 
 test("an object is public only if the node is certain of it", async () => {
   const read = (find: () => Promise<object>, isReady: boolean, bucket = "docs") => {
-    const files = { find, metadataStatus: { isReady } };
+    const objects = { find, metadataStatus: { isReady } };
     return publicObject(
-      stub({ files, access: { admit: () => undefined } }),
+      stub({ objects, access: { admit: () => undefined } }),
       stub({ bucket, scope: "a" }),
       new CaskError("FORBIDDEN", ""),
     ).then(

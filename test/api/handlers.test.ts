@@ -68,7 +68,7 @@ describe.each([
       open,
       close,
       sent,
-      done: getBlob(stub({ get, files: { deletedBlobs: { assertAllowed } } }), request(method, headers), res, KEY),
+      done: getBlob(stub({ get, objects: { deletedBlobs: { assertAllowed } } }), request(method, headers), res, KEY),
     };
   }
 
@@ -174,9 +174,9 @@ test.each([7, 8])("a file of %i bytes is restored in parts of 4, and a failure a
     abort: jest.fn().mockRejectedValue(new Error("ignored")),
   };
   const { signal } = new AbortController();
-  const files = { buckets: { allowedAcl: () => undefined } };
+  const objects = { buckets: { allowedAcl: () => undefined } };
   const run = () =>
-    restoreInParts(stub({ files, multipart, maxUploadBytes: 4 }), stub({ sizeBytes, details: {} }), signal);
+    restoreInParts(stub({ objects, multipart, maxUploadBytes: 4 }), stub({ sizeBytes, details: {} }), signal);
   await run();
   expect(multipart.copyPart.mock.calls).toMatchObject([
     [{ range: { start: 0, end: 3 } }, signal],
@@ -213,7 +213,7 @@ test.each([
   const context = stub<FilesContext>({
     clock,
     access,
-    files: { find: async () => file, buckets: { isPublic: () => false } },
+    objects: { find: async () => file, buckets: { isPublic: () => false } },
   });
   await answerShare({ context, req: request("GET"), res }, "docs", new URLSearchParams({ for: time }));
   const { path, expires } = JSON.parse(sent.body);

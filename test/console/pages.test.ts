@@ -76,7 +76,7 @@ describe("the pages about files", () => {
 test("an archive waits for a slow client, and closes its file when the client has stalled", async () => {
   const [res, close] = [Object.assign(new FakeResponse(), { isFull: true }), jest.fn()];
   const file = { name: "a", details: { modifiedMs: 0 } };
-  const files = {
+  const objects = {
     list: async () => ({ files: [file], folders: [], next: null }),
     find: async () => file,
     content: () => ({ open: async () => ({ kind: "stream", chunks: streamOf(Buffer.of(1)), close }) }),
@@ -88,7 +88,11 @@ test("an archive waits for a slow client, and closes its file when the client ha
     listFilter: () => new ListFilter([""]),
   };
   const sent = answerArchive(
-    stub({ context: { uses: { note: jest.fn() }, access, files, writeTimeoutMs: 700 }, req: { method: "GET" }, res }),
+    stub({
+      context: { accessTimes: { note: jest.fn() }, access, objects, writeTimeoutMs: 700 },
+      req: { method: "GET" },
+      res,
+    }),
     "docs",
     new URLSearchParams(),
   );

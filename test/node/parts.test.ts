@@ -182,7 +182,7 @@ test("the metrics show the figures of all parts", async () => {
       writes: { isWriteable: true, freeBytes: 2 },
       cache: { figures: () => ({ blobs: 3, bytes: 4, hits: 5, misses: 6 }) },
       indexStatus: () => ({ waiting: 7 }),
-      files: {
+      objects: {
         status: () => ({ stale_reads: 103 }),
         backups: { last: () => ({ age_seconds: 104, overdue: true, problems: 105 }) },
       },

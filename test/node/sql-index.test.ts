@@ -80,7 +80,7 @@ describe("what the index copies", () => {
         config: { CASK_INDEX: ":memory:" },
         members: { cluster: { uuid: "self", members } },
         replicas: { backend: {} },
-        metastore: { table: { seen: jest.fn(), ...table } },
+        metastore: { table: { versionVector: jest.fn(), ...table } },
         clock,
       }),
     )?.status();

@@ -89,10 +89,10 @@ it.each([
 ])(
   "a result of %i bytes with a tree of %i bytes (readable: %s) needs %s blobs",
   async (resultBytes, treeBytes, isReadable, count) => {
-    const files = { content: (entry: object) => ({ open: async () => ({ kind: "whole", ...entry }) }) };
+    const objects = { content: (entry: object) => ({ open: async () => ({ kind: "whole", ...entry }) }) };
     const result = { name: `ac/${hashOf(tree)}`, sizeBytes: resultBytes, bytes: outputDirectory(3, tree) };
     const blobs = await neededBlobs(
-      stub({ files, cacheObjects: { areReadable: async () => isReadable } }),
+      stub({ objects, cacheObjects: { areReadable: async () => isReadable } }),
       stub(result),
       async () => stub({ sizeBytes: treeBytes, bytes: tree }),
       new AbortController().signal,

@@ -183,7 +183,7 @@ describe("the source of the fast path", () => {
     const context = {
       access,
       get: { getCached: open, tryOpenSmall: open },
-      files: { deletedBlobs: { mayHave: () => isDeleted } },
+      objects: { deletedBlobs: { mayHave: () => isDeleted } },
       foreground: { begin: () => ended },
       metrics: { requests: { observe } },
       traffic: { note },

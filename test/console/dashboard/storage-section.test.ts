@@ -130,7 +130,11 @@ test("the dashboard asks the live members, and waits a second for them", async (
         keyComparison: {},
         otherClusters: { shown: none },
       },
-      files: { status: () => status.names, backups: { last: none }, buckets: { endedTotals: jest.fn(), totals: none } },
+      objects: {
+        status: () => status.names,
+        backups: { last: none },
+        buckets: { endedTotals: jest.fn(), totals: none },
+      },
       orphans: { lastCheck: { found: 0 } },
       lostFiles: { counts: null },
       put: { outcomes: { status: none } },
