@@ -1,6 +1,6 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import { unescape as decoded } from "node:querystring";
-import { sendRefusal } from "../console/routes.ts";
+import { redirect, sendRefusal } from "../console/routes.ts";
 import { ANONYMOUS } from "../core/access-key.ts";
 import { CaskError } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
@@ -84,8 +84,7 @@ export function createRequestHandler(contexts: MainPortContexts): RequestListene
       if (req.headers.cookie !== undefined) admitLogin(pages, found, res);
       context.access.checkRoute(req, found);
     } catch (refusal) {
-      if (leadsToFiles(context, req))
-        return void res.writeHead(303, { location: pathTo("buckets"), "content-length": 0 }).end();
+      if (leadsToFiles(context, req)) return redirect(res, pathTo("buckets"));
       if (route !== "files") return fail(refusal);
       if (!doubt) return void answerPublic(context, req, res, refusal).catch(fail);
     }

@@ -1,22 +1,15 @@
 import { CACHE_BUCKET } from "../access/access.ts";
 import { Worker } from "../core/async/worker.ts";
 import { hasCode } from "../core/errors.ts";
+import { isDeleteMarker } from "../metadata/object-version.ts";
 import type { Objects } from "../objects/objects.ts";
 import { LostFiles } from "../repair/lost-files.ts";
 import type { NodeParts } from "./parts.ts";
 
 const LOOK_EVERY_MS = 1_000;
 
-export function buildLostFiles({
-  config,
-  named: { objects },
-  members,
-  replicas,
-  foreground,
-  clock,
-  random,
-  log,
-}: NodeParts) {
+export function buildLostFiles({ config, named, members, replicas, foreground, clock, random, log }: NodeParts) {
+  const { objects } = named;
   const lostFiles = new LostFiles({
     // Builds make entries again, and one copy is enough for them.
     pages: () => pagesOf(objects, [CACHE_BUCKET, ...config.CASK_CACHE_SPACES]),
@@ -40,7 +33,7 @@ async function* pagesOf(objects: Objects, leftOut: readonly string[]) {
   for (const bucket of buckets.filter((each) => !leftOut.includes(each))) {
     if (objects.buckets.hasVersioning(bucket)) {
       for await (const page of objects.history.known(bucket, true))
-        yield page.filter(({ sizeBytes }) => sizeBytes >= 0);
+        yield page.filter((version) => !isDeleteMarker(version));
     } else yield* objects.known(bucket);
   }
 }

@@ -6,11 +6,9 @@ import { impactOf } from "../../serving/status/impact.ts";
 import { findMachine } from "../../serving/status/machines.ts";
 import type { Survey } from "../../serving/status/survey.ts";
 
-type Context = Pick<OperatorContext, "cluster" | "departures" | "forget">;
-
 /** Takes the next step to retire a machine: removes its dead nodes, and drains the others. It is safe to repeat. */
 export async function retireMachine(
-  context: Context,
+  context: OperatorContext,
   survey: Survey,
   name: string,
   force: boolean,
@@ -47,7 +45,7 @@ export async function retireMachine(
 }
 
 /** Returns why a drain of these nodes could never end, or null. */
-export function refusalToDrain(context: Context, survey: Survey, uuids: readonly string[]): string | null {
+export function refusalToDrain(context: OperatorContext, survey: Survey, uuids: readonly string[]): string | null {
   const view = context.cluster.view();
   const failing = uuids.filter((uuid) => survey.reports.get(uuid)?.state.isFailing);
   if (failing.length > 0) {
@@ -58,13 +56,13 @@ export function refusalToDrain(context: Context, survey: Survey, uuids: readonly
   return drainRefusal(view, leaving) ?? view.disagreements[0] ?? null;
 }
 
-function upgradeRefusal(context: Context, { nodes, reports }: Survey): string | null {
+function upgradeRefusal(context: OperatorContext, { nodes, reports }: Survey): string | null {
   const older = nodes.flatMap(({ uuid, isUp }) => (isUp && !reports.has(uuid) ? uuid : []));
   return older.length === 0 ? null : `upgrade ${urlsOf(context, older)} first, or use "cask drain" and "cask remove"`;
 }
 
 /** Returns why a retired node must keep running, or null. */
-function waitOf(context: Context, { reports }: Survey, uuid: string): string | null {
+function waitOf(context: OperatorContext, { reports }: Survey, uuid: string): string | null {
   const [url, drain] = [urlsOf(context, [uuid]), reports.get(uuid)?.drain];
   if (drain?.state !== "done") return `${url}: ${drain?.state === "draining" ? drain.text : "the drain begins"}`;
   const staying = [...reports.values()].filter(({ state }) => !state.isDraining);
@@ -72,6 +70,6 @@ function waitOf(context: Context, { reports }: Survey, uuid: string): string | n
   return isKnown ? null : `${url}: drained, but not all nodes know that yet`;
 }
 
-function urlsOf({ cluster }: Context, uuids: readonly string[]): string {
+function urlsOf({ cluster }: OperatorContext, uuids: readonly string[]): string {
   return uuids.map((uuid) => cluster.view().node(uuid)?.baseUrl ?? uuid).join(", ");
 }
