@@ -6,37 +6,15 @@ import { SecretCheck } from "../access/secret-check.ts";
 import { TemporaryCredentials } from "../access/temporary-credentials.ts";
 import { WebIdentities } from "../access/web-identity.ts";
 import { BucketStatements } from "../buckets/bucket-statements.ts";
-import type { Buckets } from "../buckets/buckets.ts";
 import { Worker } from "../core/async/worker.ts";
 import { LEASE_MS, StoredKeys } from "../iam/stored-keys.ts";
 import { StoredPolicies } from "../iam/stored-policies.ts";
-import type { Replicator } from "../metadata/replication/replicator.ts";
-import type { MetadataStore } from "../metadata/store/metadata-store.ts";
-import type { NodeDependencies } from "./dependencies.ts";
-import { type Members, secretsOf } from "./members.ts";
-import type { Replicas } from "./replicas.ts";
-
-interface AccessParts extends Required<NodeDependencies> {
-  readonly replicas: Pick<Replicas, "identity">;
-  readonly members: Pick<Members, "cluster">;
-  readonly metastore: MetadataStore;
-  readonly replicator: Replicator;
-  readonly named: { readonly objects: { readonly buckets: Buckets } };
-}
+import { secretsOf } from "./members.ts";
+import type { NodeParts } from "./parts.ts";
 
 /** The parts that decide who may do what. */
-export function buildAccess({
-  config,
-  replicas,
-  members,
-  metastore,
-  replicator,
-  named,
-  machine,
-  clock,
-  random,
-  log,
-}: AccessParts) {
+export function buildAccess({ config, replicas, members, metastore, named, machine, clock, random, log }: NodeParts) {
+  const { replicator } = named;
   const services = { clock, random, log };
   const secrets = new SecretCheck(secretsOf(config));
   const sessions = new AdminSessions({ uuid: replicas.identity.uuid, random, clock });

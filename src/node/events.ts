@@ -1,7 +1,5 @@
-import type { Config } from "../config/config.ts";
 import { untilAny } from "../core/async/deadlines.ts";
 import type { Metrics } from "../core/metrics.ts";
-import type { Services } from "../core/services.ts";
 import type { QueueStatus } from "../notifications/backlogs.ts";
 import { Targets } from "../notifications/targets.ts";
 import { Webhooks } from "../notifications/webhooks.ts";
@@ -11,12 +9,7 @@ import type { NodeParts } from "./parts.ts";
 /** A node that stops waits so long for the answers of webhooks, and as long again to save its cursors. */
 const STOP_WAIT_MS = 3_000;
 
-interface EventsOptions extends Services, Pick<NodeParts, "metastore" | "named" | "members" | "authorities"> {
-  readonly config: Config;
-  readonly metrics: Metrics;
-}
-
-export function buildEvents({ config, metastore, named, members, authorities, metrics, clock, log }: EventsOptions) {
+export function buildEvents({ config, metastore, named, members, authorities, metrics, clock, log }: NodeParts) {
   const targets = new Targets({
     webhooks: config.CASK_WEBHOOKS,
     region: config.CASK_S3_API_REGION,

@@ -87,7 +87,7 @@ export async function createNode(dependencies: NodeDependencies): Promise<CaskNo
 }
 
 function withServers(built: NodeParts): CaskNode {
-  const guards = buildAccess({ ...built, replicator: built.named.replicator });
+  const guards = buildAccess(built);
   const { lostFiles, worker } = buildLostFiles(built);
   const { cluster, gossip } = built.members;
   const declaredBuckets = new DeclaredBuckets({ ...built, ...built.named, cluster, hasGossip: gossip !== null });

@@ -47,7 +47,6 @@ export const OPERATIONS: readonly Operation[] = [
     name: "ListObjects",
     request: "GET /bucket",
     action: "s3:ListBucket",
-
     answer: listObjects,
     parameters: [...PAGE, "max-keys", "marker"],
   },
@@ -55,7 +54,6 @@ export const OPERATIONS: readonly Operation[] = [
     name: "ListObjectsV2",
     request: "GET /bucket?list-type",
     action: "s3:ListBucket",
-
     answer: listObjectsV2,
     parameters: [...PAGE, "max-keys", "continuation-token", "start-after", "fetch-owner"],
   },
@@ -63,7 +61,6 @@ export const OPERATIONS: readonly Operation[] = [
     name: "ListObjectVersions",
     request: "GET /bucket?versions",
     action: "s3:ListBucketVersions",
-
     answer: listVersions,
     parameters: [...PAGE, "max-keys", "key-marker", "version-id-marker"],
   },
@@ -71,7 +68,6 @@ export const OPERATIONS: readonly Operation[] = [
     name: "ListMultipartUploads",
     request: "GET /bucket?uploads",
     action: "s3:ListBucketMultipartUploads",
-
     answer: listUploads,
     parameters: [...PAGE, "max-uploads", "key-marker", "upload-id-marker"],
   },
@@ -79,7 +75,6 @@ export const OPERATIONS: readonly Operation[] = [
     name: "DeleteObjects",
     request: "POST /bucket?delete",
     action: "s3:DeleteObject",
-
     answer: deleteObjects,
     headers: [BYPASS, ...CHECKSUMS],
   },

@@ -10,13 +10,11 @@ import { pathOf } from "../protocol/routes.ts";
 import { noteForAudit } from "./audit/audit.ts";
 import type { BaseContext, FileExchange, OperatorContext } from "./context.ts";
 
-type Authorizing = Pick<BaseContext, "access" | "log">;
-
 /**
  * Admits operators: with an access key for administrators, or with the cluster secret, which is
  * sent as a header or as a field. Browsers send it once, then a cookie.
  */
-export function authorize({ access, log }: Authorizing, req: IncomingMessage, given: Record<string, unknown>): void {
+export function authorize({ access, log }: BaseContext, req: IncomingMessage, given: Record<string, unknown>): void {
   const { secret, name, uuid } = given;
   const ofForm = typeof secret === "string" ? access.keyFor({ headers: { authorization: `Bearer ${secret}` } }) : null;
   noteForAudit(req, { action: "cask:Administer", key: (ofForm ?? access.keyFor(req))?.name, subject: name ?? uuid });
@@ -81,11 +79,7 @@ export function admitList(
 }
 
 /** For routes that nodes use, too. Go nodes send the secret as a field. */
-export function authorizeNode(
-  context: Authorizing & Pick<OperatorContext, "secrets">,
-  req: IncomingMessage,
-  given: Record<string, unknown>,
-): void {
+export function authorizeNode(context: OperatorContext, req: IncomingMessage, given: Record<string, unknown>): void {
   const { secrets } = context;
   if (!secrets.accepts(req.headers[HEADER.secret]) && !secrets.accepts(given["secret"])) authorize(context, req, given);
 }

@@ -8,11 +8,9 @@ const METHODS = new Set(["DELETE", "GET", "HEAD", "POST", "PUT"]);
 
 const OF_OTHER_NODES: ReadonlySet<ErrorCode> = new Set(["TOO_FEW_COPIES", "DONT_KNOW", "PEER_FAILED", "PEER_SLOW"]);
 
-type Measuring = Pick<BaseContext, "metrics" | "foreground" | "traffic" | "clock">;
-
 /** `route`: one of a fixed list, because it becomes a label. */
 export function measure(
-  { metrics, clock, foreground, traffic }: Measuring,
+  { metrics, clock, foreground, traffic }: BaseContext,
   route: string,
   req: IncomingMessage,
   res: ServerResponse,

@@ -13,14 +13,12 @@ const RESULT_MAX_BYTES = 16 * MIB;
 /** A result with a larger list of files counts as a miss. */
 const TREE_MAX_BYTES = 32 * MIB;
 
-type Context = Pick<FilesContext, "objects" | "cacheObjects">;
-
 /**
  * Returns the blobs without which an entry is of no use, or null if one is missing: Bazel's builds
  * fail if they get a result without its blobs. `findBlob`: returns the entry of a blob, or null.
  */
 export async function neededBlobs(
-  { objects, cacheObjects }: Context,
+  { objects, cacheObjects }: FilesContext,
   entry: ObjectVersion,
   findBlob: (hash: string) => Promise<ObjectVersion | null>,
   signal: AbortSignal,

@@ -116,10 +116,8 @@ export function getLocal(context: PeerContext, req: IncomingMessage, res: Server
   return serveBlob(req, res, { key, content, stallMs: context.writeTimeoutMs, headers });
 }
 
-type Guarding = Pick<PeerContext, "secrets" | "cluster" | "clock" | "writes">;
-
 /** Admits only callers that know the secret and meant this node. */
-export function guard(context: Guarding, req: IncomingMessage, res: ServerResponse): void {
+export function guard(context: PeerContext, req: IncomingMessage, res: ServerResponse): void {
   if (!context.secrets.accepts(req.headers[HEADER.secret])) {
     throw new CaskError("FORBIDDEN", "the cluster secret (header X-Cask-Cluster-Secret) is missing or wrong");
   }
@@ -133,7 +131,7 @@ export function guard(context: Guarding, req: IncomingMessage, res: ServerRespon
 }
 
 /** Sends `102 Processing` until the response begins, but not while writes to the storage hang. */
-function sendProcessing(res: ServerResponse, { clock, writes }: Guarding): void {
+function sendProcessing(res: ServerResponse, { clock, writes }: PeerContext): void {
   let count = 0;
   const next = () =>
     clock.timer(PEER_PROCESSING_MS, () => {

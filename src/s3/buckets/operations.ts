@@ -38,7 +38,6 @@ export const BUCKET_OPERATIONS: readonly Operation[] = [
     name: "CreateBucket",
     request: "PUT /bucket",
     action: "s3:CreateBucket",
-
     answer: createBucket,
     headers: ["x-amz-bucket-object-lock-enabled", "x-amz-object-ownership", ...ACL, ...CHECKSUMS],
   },
@@ -46,7 +45,6 @@ export const BUCKET_OPERATIONS: readonly Operation[] = [
     name: "HeadBucket",
     request: "HEAD /bucket",
     action: "s3:ListBucket",
-
     answer: headBucket,
   },
   { name: "DeleteBucket", request: "DELETE /bucket", action: "s3:DeleteBucket", answer: deleteBucket },
@@ -54,7 +52,6 @@ export const BUCKET_OPERATIONS: readonly Operation[] = [
     name: "GetBucketLocation",
     request: "GET /bucket?location",
     action: "s3:GetBucketLocation",
-
     answer: getLocation,
   },
   {

@@ -12,7 +12,6 @@ import {
 } from "./object-lock.ts";
 import { getVersioning, putVersioning } from "./versioning.ts";
 
-const CONFIGURE = { headers: CHECKSUMS } as const;
 const READ_LOCK = { parameters: ["versionId"] } as const;
 const CHANGE_LOCK = { parameters: ["versionId"], headers: CHECKSUMS } as const;
 
@@ -29,7 +28,7 @@ export const HISTORY_OPERATIONS: readonly Operation[] = [
     request: "PUT /bucket?versioning",
     action: "s3:PutBucketVersioning",
     answer: putVersioning,
-    ...CONFIGURE,
+    headers: CHECKSUMS,
   },
   {
     name: "GetBucketLifecycleConfiguration",
@@ -61,7 +60,7 @@ export const HISTORY_OPERATIONS: readonly Operation[] = [
     request: "PUT /bucket?object-lock",
     action: "s3:PutBucketObjectLockConfiguration",
     answer: putLockConfiguration,
-    ...CONFIGURE,
+    headers: CHECKSUMS,
   },
   {
     name: "GetObjectRetention",
