@@ -7,7 +7,7 @@ import { protocolOf } from "../http/server/protocol.ts";
 import { type Action, groupOf } from "../iam/policy/actions.ts";
 import { type Decision, evaluate, type Question, type Sources, type Statement } from "../iam/policy/evaluate.ts";
 import { statementsOfPermissions } from "../iam/policy/permissions.ts";
-import { STORED_SECRET, type StoredKeys, uncertainKeys } from "../iam/stored-keys.ts";
+import { STORED_SECRET, uncertainKeys } from "../iam/stored-keys.ts";
 import type { StoredPolicies } from "../iam/stored-policies.ts";
 import { HEADER } from "../peer/protocol.ts";
 import { needOf, type Route } from "../protocol/routes.ts";
@@ -23,7 +23,7 @@ export const CACHE_BUCKET = "cache";
 
 export interface AccessOptions {
   readonly keys: readonly AccessKey[];
-  readonly stored: Pick<StoredKeys, "hasAny" | "isCertain" | "named" | "withSecret" | "hadSecret">;
+  readonly stored: Pick<StoredKeys, "hasAny" | "isCertain" | "named" | "withSecret" | "hadSecret" | "assertIntact">;
   /** Buckets whose access keys may also read the shared build cache. */
   readonly cacheSpaces: readonly string[];
   readonly buckets: Pick<BucketStatements, "statements" | "areKnown" | "refresh">;
@@ -130,6 +130,9 @@ export class Access {
     const { closedBecause } = this;
     if (closedBecause !== null) throw new CaskError("CLOSED", closedBecause);
     const { isAllowed, statement } = this.decide(caller, asked);
+    if (statement?.isUnknown) throw new CaskError("DONT_KNOW", "a policy is damaged on this node: see its log");
+    // Unknown credentials count as anonymous, but these may belong to a corrupt access key with a Deny.
+    if (!caller.key && req.headers.authorization) this.options.stored.assertIntact();
     if (asked.unlessDenied && !statement?.denies) return;
     noteVerdict(
       req,

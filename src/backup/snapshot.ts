@@ -1,6 +1,6 @@
 import { Readable } from "node:stream";
 import { createGunzip, createGzip } from "node:zlib";
-import type { BucketSettings } from "../buckets/buckets.ts";
+import type { BucketSettings } from "../buckets/settings.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import type { SealedKey, SealedPolicy } from "../iam/iam-records.ts";
 import type { Lock } from "../metadata/object-version.ts";

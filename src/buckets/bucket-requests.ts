@@ -4,9 +4,9 @@ import { COCKATIEL_BUCKET } from "../metadata/object-version.ts";
 import { NO_CHANGE, type Replicator } from "../metadata/replication/replicator.ts";
 import type { BucketTotals } from "../metadata/store/lists.ts";
 import type { EventReader } from "../notifications/reader.ts";
-import type { BucketSettings } from "./buckets.ts";
 import { type EndingParts, endExpired } from "./expiry.ts";
 import { effectiveTtl } from "./lifecycle-rules.ts";
+import type { BucketSettings } from "./settings.ts";
 
 export interface BucketRequestsOptions extends EndingParts {
   readonly replicator: Replicator;

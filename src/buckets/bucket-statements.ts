@@ -1,11 +1,15 @@
+import * as v from "valibot";
 import { CaskError, messageOf } from "../core/errors.ts";
 import type { Services } from "../core/services.ts";
-import { type StoredPolicy, statementsOfPolicy } from "../iam/policy/bucket-policy.ts";
+import { statementsOfPolicy } from "../iam/policy/bucket-policy.ts";
 import type { Statement } from "../iam/policy/evaluate.ts";
-import { SYSTEM_BUCKET } from "../metadata/object-version.ts";
+import { locationOf } from "../metadata/collection.ts";
 import type { Replicator } from "../metadata/replication/replicator.ts";
 import type { Listing } from "../metadata/store/lists.ts";
-import { type Buckets, POLICY_ROW } from "./buckets.ts";
+import { questionAbout } from "../peer/metadata-protocol.ts";
+import type { Buckets } from "./buckets.ts";
+import { DEFAULTS } from "./settings.ts";
+import { POLICY } from "./settings-records.ts";
 
 /** A node that missed the change of a policy uses the former one for at most this time, if others respond. */
 const TRUSTED_MS = 1_000;
@@ -84,19 +88,10 @@ export class BucketStatements {
 
   /** Makes the list of this node current, or else asks another node. */
   private fetchDenials(bucket: string, former: readonly Statement[]): Promise<readonly Statement[]> {
-    const question = {
-      kind: "file",
-      bucket: SYSTEM_BUCKET,
-      prefix: POLICY_ROW + bucket,
-      delimiter: "",
-      from: "",
-      limit: 1,
-    } as const;
+    const question = questionAbout(locationOf(POLICY, bucket));
     const resultOf = ({ files: [row] }: Listing) => {
-      const settings = row?.details.metadata["settings"];
-      return settings
-        ? statementsOfPolicy(JSON.parse(settings) as StoredPolicy, bucket).filter(({ denies }) => denies)
-        : [];
+      const stored = row && v.parse(POLICY.schema, row.details.metadata).settings;
+      return statementsOfPolicy({ ...DEFAULTS, ...stored }, bucket).filter(({ denies }) => denies);
     };
     return this.options.replicator.read<readonly Statement[]>(() => [], {
       what: "the bucket",

@@ -5,7 +5,8 @@ import { SharedRun } from "../core/async/shared-run.ts";
 import type { StepResult } from "../core/async/worker.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import type { Random } from "../core/random.ts";
-import { SYSTEM_BUCKET } from "../metadata/object-version.ts";
+import { collection } from "../metadata/collection.ts";
+import { isInternal } from "../metadata/object-version.ts";
 import type { Replicator } from "../metadata/replication/replicator.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { ENCRYPT_ALL_ROW, type EncryptionReport } from "../peer/encryption-protocol.ts";
@@ -16,7 +17,9 @@ import { type ContentKey, type Keyring, keyOfCustomer } from "./keyring.ts";
 
 /** A key gets this row when all nodes have it. For `client` it says that all nodes can encrypt. */
 const KEY_ROWS = "encryption-keys/";
-const ROWS_MAX_COUNT = 1_000;
+
+/** Records without fields, by their full names. */
+const FLAGS = collection("", {});
 
 const WAIT_MS = 2_000;
 const POLL_MS = 50;
@@ -41,22 +44,29 @@ export interface KeySelectorOptions {
 export class KeySelector {
   private readonly options: KeySelectorOptions;
   private readonly comparing = new SharedRun(() => this.compare());
-  private known = { asOf: -1, names: new Set<string>() };
+  private readonly flags: () => ReadonlySet<string>;
   /** Of the other nodes, by their addresses. Null: it did not respond, or is older. */
   private reports: ReadonlyMap<string, EncryptionReport | null> | undefined;
   private wantsCustomerKeys = false;
 
   constructor(options: KeySelectorOptions) {
     this.options = options;
+    const { records } = options.metastore;
+    // Corruption must neither switch encryption off nor confirm a key.
+    this.flags = records.cached(() => {
+      const confirmed = records.list(FLAGS, KEY_ROWS).filter(([, { state }]) => state === "present");
+      const forAll = records.list(FLAGS, ENCRYPT_ALL_ROW).map(() => ENCRYPT_ALL_ROW);
+      return new Set([...confirmed.map(([id]) => KEY_ROWS + id), ...forAll]);
+    });
   }
 
   /** Whether any node has CASK_ENCRYPT_ALL. */
   get isForAll(): boolean {
-    return this.options.encryptsAll === true || this.rows.has(ENCRYPT_ALL_ROW);
+    return this.options.encryptsAll === true || this.flags().has(ENCRYPT_ALL_ROW);
   }
 
   isRequired(bucket: string): boolean {
-    return bucket !== SYSTEM_BUCKET && (this.options.buckets.encrypts(bucket) || this.isForAll);
+    return !isInternal({ bucket }) && (this.options.buckets.encrypts(bucket) || this.isForAll);
   }
 
   /** For an upload that began without encryption. */
@@ -91,8 +101,8 @@ export class KeySelector {
         `it is encrypted with the key ${key}: add that to CASK_ENCRYPTION_KEYS on all nodes`,
       );
     }
-    if (!this.rows.has(KEY_ROWS + key)) await this.comparing.run();
-    if (!this.rows.has(KEY_ROWS + key)) throw this.notShared(key);
+    if (!this.flags().has(KEY_ROWS + key)) await this.comparing.run();
+    if (!this.flags().has(KEY_ROWS + key)) throw this.notShared(key);
   }
 
   /** Takes another CASK_ENCRYPTION_KEYS. Throws as `Keyring.renew` does. */
@@ -129,16 +139,7 @@ export class KeySelector {
   }
 
   private get inUse(): string | undefined {
-    return this.options.keyring.ids.find((id) => this.rows.has(KEY_ROWS + id));
-  }
-
-  private get rows(): ReadonlySet<string> {
-    const { recordChanges, table } = this.options.metastore;
-    if (this.known.asOf !== recordChanges) {
-      const { files } = table.list(SYSTEM_BUCKET, { prefix: "encryption-", limit: ROWS_MAX_COUNT });
-      this.known = { asOf: recordChanges, names: new Set(files.map(({ name }) => name)) };
-    }
-    return this.known.names;
+    return this.options.keyring.ids.find((id) => this.flags().has(KEY_ROWS + id));
   }
 
   private async compare(): Promise<void> {
@@ -159,8 +160,8 @@ export class KeySelector {
     const changes = () => this.changes(answers.map(([, report]) => report));
     const store = async () => {
       const { added, ended } = changes();
-      for (const name of added) await metastore.add(SYSTEM_BUCKET, name);
-      for (const name of ended) await metastore.write("putDeleteMarker", SYSTEM_BUCKET, name, metastore.newId());
+      for (const name of added) await metastore.records.put(FLAGS, name, {});
+      for (const name of ended) await metastore.records.delete(FLAGS, name);
     };
     try {
       if (Object.values(changes()).flat().length > 0) await replicator.write({ needs: "current", store });
@@ -171,7 +172,7 @@ export class KeySelector {
 
   /** Returns the rows that must change, if the other nodes report this. */
   private changes(reports: ReadonlyArray<EncryptionReport | null>) {
-    const [{ keyring, encryptsAll, metastore }, { rows }] = [this.options, this];
+    const [{ keyring, encryptsAll, metastore }, rows] = [this.options, this.flags()];
     const own = [...keyring.ids, ...(this.wantsCustomerKeys ? [CUSTOMER_KEY] : [])];
     const shared = own.filter((id) => reports.every((report) => hasKey(report, id))).map((id) => KEY_ROWS + id);
     const isForAll = encryptsAll || reports.some((report) => report?.isForAll);

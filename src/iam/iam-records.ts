@@ -1,13 +1,16 @@
+import * as v from "valibot";
 import type { AccessKey } from "../core/access-key.ts";
-import { SYSTEM_BUCKET } from "../metadata/object-version.ts";
-import type { MetadataStore } from "../metadata/store/metadata-store.ts";
+import { text } from "../core/json.ts";
+import { collection, json } from "../metadata/collection.ts";
+import type { Records } from "../metadata/store/records.ts";
 import type { Sealed } from "./seal.ts";
 
-const KEYS = "keys/";
-const SECRETS = "key-secrets/";
-const ATTACHED = "key-policies/";
-const DISABLED = "key-disabled/";
-const POLICIES = "policies/";
+const KEY_SHAPE = v.object({ id: text, right: text, buckets: v.nullable(v.array(text)) });
+const KEYS = collection("keys/", { value: json<Omit<SealedKey, "name" | "sealed">>(KEY_SHAPE) });
+const SECRETS = collection("key-secrets/", { value: text });
+const ATTACHED = collection("key-policies/", { value: text });
+const DISABLED = collection("key-disabled/", { value: text });
+export const POLICIES = collection("policies/", { value: text });
 
 /** An access key as the directory and backups have it. */
 export interface SealedKey extends Omit<AccessKey, "secret"> {
@@ -16,6 +19,11 @@ export interface SealedKey extends Omit<AccessKey, "secret"> {
   readonly createdMs: number;
   /** The secret. */
   readonly sealed: Sealed;
+}
+
+export interface StoredKey extends SealedKey {
+  /** One of its records is corrupt, so its permissions are unknown. It can only be removed. */
+  readonly isCorrupt?: true;
 }
 
 /** A policy as backups have it. */
@@ -29,21 +37,31 @@ export interface SealedPolicy {
  * its policies have their own. So changes through two nodes both count, and none brings back a removed key.
  */
 export class IamRecords {
-  private readonly metastore: MetadataStore;
+  private readonly records: Records;
 
-  constructor(metastore: MetadataStore) {
-    this.metastore = metastore;
+  constructor(records: Records) {
+    this.records = records;
   }
 
-  /** In the order of their names. */
-  all(): SealedKey[] {
-    const attached = Map.groupBy(this.below(ATTACHED), ([name]) => name.split("/")[0]);
-    const disabled = new Map(this.below(DISABLED));
-    return this.below(KEYS).map(([name, text]) => {
-      const key = JSON.parse(text) as Omit<SealedKey, "name" | "sealed">;
-      const policies = attached.get(key.id)?.map(([, policy]) => policy);
-      const state = { ...(policies && { policies }), ...(disabled.has(key.id) && { isDisabled: true as const }) };
-      return { name, ...key, ...state, sealed: Object.fromEntries(this.below(`${SECRETS}${key.id}/`)) };
+  /** Returns the access keys, sorted by name. */
+  all(): StoredKey[] {
+    const { records } = this;
+    const disabled = new Map(records.list(DISABLED));
+    return records.list(KEYS).map(([name, record]) => {
+      if (record.state !== "present")
+        return { name, id: "", right: "read", buckets: [], createdMs: 0, sealed: {}, isCorrupt: true };
+      const key = record.value.value;
+      const [attached, secrets] = [this.texts(ATTACHED, `${key.id}/`), this.texts(SECRETS, `${key.id}/`)];
+      const isCorrupt =
+        [...attached.values(), ...secrets.values()].includes(null) || disabled.get(key.id)?.state === "unknown";
+      return {
+        name,
+        ...key,
+        ...(attached.size > 0 && { policies: [...attached.keys()] }),
+        ...(disabled.has(key.id) && { isDisabled: true }),
+        ...(isCorrupt && { isCorrupt }),
+        sealed: Object.fromEntries([...secrets].map(([sealId, secret]) => [sealId, secret ?? ""])),
+      };
     });
   }
 
@@ -51,50 +69,48 @@ export class IamRecords {
     for (const policy of policies) await this.setAttached(key.id, policy, true);
     if (isDisabled) await this.setDisabled(key.id, true);
     for (const [sealId, text] of Object.entries(sealed)) await this.addSecret(key.id, sealId, text);
-    await this.metastore.add(SYSTEM_BUCKET, KEYS + name, { value: JSON.stringify(key) });
+    await this.records.put(KEYS, name, { value: key });
   }
 
   addSecret(id: string, sealId: string, value: string): Promise<void> {
-    return this.metastore.add(SYSTEM_BUCKET, `${SECRETS}${id}/${sealId}`, { value });
+    return this.set(SECRETS, `${id}/${sealId}`, value);
   }
 
   async remove(key: SealedKey): Promise<void> {
-    await this.set(KEYS + key.name, null);
+    await this.records.deleteObserved(KEYS, key.name);
     await this.removeParts(key);
   }
 
   /** Of a key that was removed or replaced. */
   async removeParts({ id, sealed, policies = [], isDisabled }: SealedKey): Promise<void> {
-    for (const sealId of Object.keys(sealed)) await this.set(`${SECRETS}${id}/${sealId}`, null);
+    for (const sealId of Object.keys(sealed)) await this.set(SECRETS, `${id}/${sealId}`, null);
     for (const policy of policies) await this.setAttached(id, policy, false);
     if (isDisabled) await this.setDisabled(id, false);
   }
 
   setAttached(id: string, policy: string, isAttached: boolean): Promise<void> {
-    return this.set(`${ATTACHED}${id}/${policy}`, isAttached ? policy : null);
+    return this.set(ATTACHED, `${id}/${policy}`, isAttached ? policy : null);
   }
 
   setDisabled(id: string, isDisabled: boolean): Promise<void> {
-    return this.set(DISABLED + id, isDisabled ? "true" : null);
+    return this.set(DISABLED, id, isDisabled ? "true" : null);
   }
 
-  /** Their texts by name. */
-  policies(): Map<string, string> {
-    return new Map(this.below(POLICIES));
+  /** Returns the policy documents by name, with null for a corrupt one. */
+  policies(): Map<string, string | null> {
+    return this.texts(POLICIES);
   }
 
   setPolicy(name: string, text: string | null): Promise<void> {
-    return this.set(POLICIES + name, text);
+    return this.set(POLICIES, name, text);
   }
 
-  private async set(name: string, value: string | null): Promise<void> {
-    await (value === null
-      ? this.metastore.write("remove", SYSTEM_BUCKET, name)
-      : this.metastore.add(SYSTEM_BUCKET, name, { value }));
+  private set(kind: typeof POLICIES, key: string, value: string | null): Promise<void> {
+    return value === null ? this.records.deleteObserved(kind, key) : this.records.put(kind, key, { value });
   }
 
-  private below(prefix: string): [name: string, value: string][] {
-    const { files } = this.metastore.table.list(SYSTEM_BUCKET, { prefix, limit: Number.MAX_SAFE_INTEGER });
-    return files.map(({ name, details }) => [name.slice(prefix.length), details.metadata["value"] as string]);
+  private texts(kind: typeof POLICIES, below = ""): Map<string, string | null> {
+    const records = this.records.list(kind, below);
+    return new Map(records.map(([key, record]) => [key, record.state === "present" ? record.value.value : null]));
   }
 }

@@ -8,7 +8,7 @@ import type { Random } from "../core/random.ts";
 import type { Services } from "../core/services.ts";
 import { NO_CHANGE, type Replicator } from "../metadata/replication/replicator.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
-import { IamRecords, type SealedKey } from "./iam-records.ts";
+import { IamRecords, type SealedKey, type StoredKey } from "./iam-records.ts";
 import { checkKey, checkSecret, contextInBackup, contextOf, hasState, keyIn, type NewKey } from "./key-validation.ts";
 import { type Seal, Seals } from "./seal.ts";
 
@@ -56,12 +56,12 @@ interface Known {
   readonly asOf: number;
   /** When the next of the keys ends. */
   readonly untilMs: number;
-  readonly rows: readonly SealedKey[];
+  readonly rows: readonly StoredKey[];
   readonly byName: ReadonlyMap<string, AccessKey>;
   /** By hashes, so that the time of a lookup reveals nothing about secrets. */
   readonly bySecret: ReadonlyMap<string, readonly AccessKey[]>;
   readonly ids: ReadonlyMap<string, string>;
-  readonly policies: ReadonlyMap<string, string>;
+  readonly policies: ReadonlyMap<string, string | null>;
 }
 
 /** Access keys that operators add and remove while the cluster runs. They spread like names. */
@@ -87,7 +87,7 @@ export class StoredKeys {
 
   constructor(options: StoredKeysOptions) {
     this.options = options;
-    this.rows = new IamRecords(options.metastore);
+    this.rows = new IamRecords(options.metastore.records);
     this.seals = new Seals([], options.random);
     this.renew(options);
   }
@@ -111,8 +111,8 @@ export class StoredKeys {
     return this.known.rows.length > 0;
   }
 
-  /** The stored policies by name, as far as this node knows. */
-  get policyTexts(): ReadonlyMap<string, string> {
+  /** The stored policies by name, as far as this node knows. Null: corrupt. */
+  get policyTexts(): Known["policies"] {
     this.refresh();
     return this.known.policies;
   }
@@ -137,8 +137,17 @@ export class StoredKeys {
     if (this.needsLease && !this.isCertain) await this.renewLease();
   }
 
+  /** Throws DONT_KNOW if the access key is corrupt. */
   named(name: string): AccessKey | null {
-    return (this.isCertain && this.known.byName.get(name)) || null;
+    const key = this.isCertain && this.known.byName.get(name);
+    if (!key) this.assertIntact(name);
+    return key || null;
+  }
+
+  /** Throws DONT_KNOW if the access key with this name is corrupt. Default: any key. */
+  assertIntact(name?: string): void {
+    this.refresh();
+    for (const row of this.known.rows) if (row.name === (name ?? row.name)) intact(row);
   }
 
   /** Of the key that `named` has returned. A key that is added again has another one. */
@@ -186,10 +195,13 @@ export class StoredKeys {
 
   /** For backups. */
   sealed(): SealedKey[] {
-    return this.rows.all().map((row) => {
-      const key = (hasState(row) || this.seals.decrypt(row.sealed, contextOf(row)) === null) && this.open(row);
-      return key ? { ...row, sealed: this.seals.encrypt(key.secret, contextInBackup(row)) } : row;
-    });
+    return this.rows
+      .all()
+      .map(intact)
+      .map((row) => {
+        const key = (hasState(row) || this.seals.decrypt(row.sealed, contextOf(row)) === null) && this.open(row);
+        return key ? { ...row, sealed: this.seals.encrypt(key.secret, contextInBackup(row)) } : row;
+      });
   }
 
   /** Makes a key, by default with a random secret. Rejects with PRECONDITION_FAILED if the name is in use. */
@@ -228,7 +240,7 @@ export class StoredKeys {
     return this.change(async (rows) => {
       const all = rows.all();
       const former = all.find((row) => row.name === name);
-      if (former && this.open(former)?.secret === secret && !this.isConfigured(name)) {
+      if (former && this.open(intact(former))?.secret === secret && !this.isConfigured(name)) {
         if (isDisabled) await this.hideFromOlderNodes(former);
         return isDisabled === Boolean(former.isDisabled) ? undefined : rows.setDisabled(former.id, isDisabled);
       }
@@ -263,7 +275,7 @@ export class StoredKeys {
       const find = () => rows.all().find((row) => row.name === name);
       const before = find();
       if (!before) throw noSuchAccessKey(name);
-      await write(rows, before);
+      await write(rows, intact(before));
       const after = find();
       if (after && hasState(after)) await this.hideFromOlderNodes(after);
     });
@@ -343,7 +355,7 @@ export class StoredKeys {
   }
 
   /** Returns the keys after all acknowledged changes. Rejects with DONT_KNOW. */
-  async current(): Promise<SealedKey[]> {
+  async current(): Promise<StoredKey[]> {
     if (await this.renewLease()) return this.rows.all();
     throw uncertainKeys();
   }
@@ -391,13 +403,15 @@ export class StoredKeys {
     return true;
   }
 
-  private open(row: SealedKey): AccessKey | null {
+  private open(row: StoredKey): AccessKey | null {
+    if (row.isCorrupt) return null;
     const decrypt = (isRestricted: boolean) => this.seals.decrypt(row.sealed, contextOf(row, isRestricted));
     const secret = decrypt(hasState(row)) ?? decrypt(!hasState(row));
     return secret === null ? null : { ...keyIn(row), secret };
   }
 
-  private problemOf(row: SealedKey): string | null {
+  private problemOf(row: StoredKey): string | null {
+    if (row.isCorrupt) return CORRUPT_KEY;
     if (this.isConfigured(row.name)) return "CASK_ACCESS_KEYS has a key with this name, which is used instead";
     if (this.isOver(endOf(row))) return "the key has ended: remove it";
     return this.open(row) ? null : OTHER_SECRET;
@@ -412,6 +426,12 @@ export class StoredKeys {
   }
 }
 
+function intact(key: StoredKey): SealedKey {
+  if (key.isCorrupt) throw new CaskError("DONT_KNOW", CORRUPT_KEY);
+  return key;
+}
+
+const CORRUPT_KEY = "an access key is damaged on disk: a cluster repairs it; on a single node, remove and add it again";
 const OTHER_SECRET = "the key is encrypted with another cluster secret: set that as CASK_CLUSTER_SECRET_OLD";
 
 export function uncertainKeys(): CaskError {

@@ -1,6 +1,8 @@
 import { administersAll } from "../core/access-key.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
+import { corruptRecord } from "../metadata/collection.ts";
 import type { SealedPolicy } from "./iam-records.ts";
+import { POLICIES } from "./iam-records.ts";
 import { denyAll, readPolicy } from "./policy/document.ts";
 import type { Statement } from "./policy/evaluate.ts";
 import type { StoredKeys } from "./stored-keys.ts";
@@ -40,6 +42,7 @@ export class StoredPolicies {
   statementsOf(name: string): readonly Statement[] {
     const [text, known] = [this.textOf(name), this.compiled.get(name)];
     if (text === undefined) return [denyAll(`the missing policy ${name}`)];
+    if (text === null) return [unknownPolicy(POLICIES.prefix + name)];
     const statements = known?.text === text ? known.statements : compile(name, text);
     if (this.compiled.size > 2 * POLICIES_MAX_COUNT) this.compiled.clear();
     this.compiled.set(name, { text, statements }); // the same string is compared faster than an equal one
@@ -49,7 +52,7 @@ export class StoredPolicies {
   /** Returns their texts by name. Rejects with DONT_KNOW. */
   async list(): Promise<Map<string, string>> {
     await this.keys.current();
-    return new Map([...BUILT_IN, ...this.keys.policyTexts]);
+    return new Map([...BUILT_IN, ...this.intactTexts()]);
   }
 
   /** Adds or replaces a policy. Like each change, it resolves when no node decides as before. */
@@ -102,7 +105,7 @@ export class StoredPolicies {
 
   /** For backups. Somebody who can write to one must not be able to change a policy. */
   sealed(): SealedPolicy[] {
-    return [...this.keys.policyTexts].map(([name, text]) => ({
+    return this.intactTexts().map(([name, text]) => ({
       name,
       sealed: this.keys.seals.encrypt(text, `policy ${name}`),
     }));
@@ -122,9 +125,23 @@ export class StoredPolicies {
     await this.put(name, text);
   }
 
-  private textOf(name: string): string | undefined {
-    return this.keys.policyTexts.get(name) ?? BUILT_IN.get(name);
+  private intactTexts(): [name: string, text: string][] {
+    return [...this.keys.policyTexts].map(([name, text]) => {
+      if (text === null) throw corruptRecord(POLICIES.prefix + name);
+      return [name, text];
+    });
   }
+
+  /** Null if the stored policy is corrupt. The built-in one of its name may allow more, so it is no substitute. */
+  private textOf(name: string): string | null | undefined {
+    const stored = this.keys.policyTexts.get(name);
+    return stored === undefined ? BUILT_IN.get(name) : stored;
+  }
+}
+
+/** Stands in for a corrupt policy, which may have denied anything. Requests that it refuses get 503. */
+export function unknownPolicy(record: string): Statement {
+  return { ...denyAll(`the damaged record ${record}`), isUnknown: true };
 }
 
 export function noSuchPolicy(name: string): CaskError {

@@ -104,11 +104,23 @@ export interface ObjectVersion extends Omit<VersionRecord, "details" | "series" 
   readonly isStale?: true;
 }
 
-/** Rows have no column for their kind. A delete marker has this size. */
-export const MARKER_SIZE = -1;
+/** Rows have no column for their kind, so those without data encode it as a negative size. Use `kindOf` to decode it. */
+export const [MARKER_SIZE, UNFINISHED, ABORTED] = [-1, -2, -3];
 
-export function isDeleteMarker({ sizeBytes }: Pick<ObjectVersion, "sizeBytes">): boolean {
-  return sizeBytes === MARKER_SIZE;
+/** `unfinished`: a multipart upload that is not completed. `aborted`: an upload that ended without being published. */
+export function kindOf({
+  sizeBytes,
+}: Pick<ObjectVersion, "sizeBytes">): "object" | "marker" | "unfinished" | "aborted" {
+  if (sizeBytes === MARKER_SIZE) return "marker";
+  return sizeBytes === UNFINISHED ? "unfinished" : sizeBytes === ABORTED ? "aborted" : "object";
+}
+
+export function isDeleteMarker(version: Pick<ObjectVersion, "sizeBytes">): boolean {
+  return kindOf(version) === "marker";
+}
+
+export function asUnfinished<Version extends object>(version: Version) {
+  return { ...version, sizeBytes: UNFINISHED };
 }
 
 /** CASK_STALE_READS. */

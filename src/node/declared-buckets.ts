@@ -1,4 +1,4 @@
-import { type BucketSettings, blocksPolicies } from "../buckets/buckets.ts";
+import { type BucketSettings, blocksPolicies } from "../buckets/settings.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { FOUND_WITHIN_MS } from "../cluster/join.ts";
 import type { Config } from "../config/config.ts";
@@ -76,6 +76,7 @@ export class DeclaredBuckets {
     const [exists, settings] = await replicator.read(
       () => [objects.buckets.exists(bucket), objects.buckets.settings(bucket)] as const,
     );
+    objects.buckets.assertIntact(bucket); // a corrupt policy looks like none, and must not be replaced
     const policy = this.missingPolicy(bucket, settings);
     if (exists && !policy) return;
     const created = exists ? {} : { createdMs: clock.wallMs() };

@@ -61,13 +61,23 @@ function rebuildOldCopy({ identity, log }: ObjectPartsOptions): void {
   });
 }
 
+function antiEntropyWorker(antiEntropy: MetadataAntiEntropy, { metastore, clock, random, log }: ObjectPartsOptions) {
+  const step = () => antiEntropy.step();
+  const worker = new Worker({ name: "compare names", intervalMs: COMPARE_ALL_EVERY_MS, step, clock, random, log });
+  metastore.records.onCorruption = () => {
+    antiEntropy.restart();
+    worker.wake();
+  };
+  return worker;
+}
+
 export function buildObjects(options: ObjectPartsOptions) {
   const { metastore, cluster, heartbeat, blobs, localPeer, backend, settings, identity, ...parts } = options;
   const { clock } = parts;
   const view = () => cluster.view();
   const onRemoval = () => removing.wake();
   metastore.onOldCopy = () => rebuildOldCopy(options);
-  const buckets = new Buckets(metastore, parts.log);
+  const buckets = new Buckets(metastore);
   const replicator = new Replicator({
     metastore,
     view,
@@ -114,7 +124,7 @@ export function buildObjects(options: ObjectPartsOptions) {
     removing,
     new Worker({ name: "lifecycle", intervalMs: REMOVE_EVERY_MS, step: () => lifecycle.step(), ...parts }),
     new Worker({ name: "sidecars", intervalMs: SIDECARS_EVERY_MS, step: (signal) => sidecars.step(signal), ...parts }),
-    new Worker({ name: "compare names", intervalMs: COMPARE_ALL_EVERY_MS, step: () => comparison.step(), ...parts }),
+    antiEntropyWorker(comparison, options),
     new Worker({ name: "encryption", intervalMs: REMOVE_EVERY_MS, step: () => objects.keySelector.step(), ...parts }),
   ];
   const uniqueObjects = new UniqueObjects({ objects, replicator, metastore, bucket: COCKATIEL_BUCKET, clock });

@@ -3,16 +3,19 @@ import type { Expiry } from "../buckets/expiry.ts";
 import { checkBucket } from "../core/bucket-name.ts";
 import { CaskError } from "../core/errors.ts";
 import type { Keyring } from "../encryption/keyring.ts";
+import { collection, corruptRecord, isCorrupt } from "../metadata/collection.ts";
 import type { Api, ObjectVersion } from "../metadata/object-version.ts";
+import { isInternal } from "../metadata/object-version.ts";
 import type { Replicator } from "../metadata/replication/replicator.ts";
 import type { Listing, ListOptions } from "../metadata/store/lists.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { inSteps } from "../metadata/store/steps.ts";
 import type { KeyScope } from "../metadata/store/version-vectors.ts";
 import type { MetadataAnswer, MetadataQuery } from "../peer/metadata-protocol.ts";
+import { questionAbout } from "../peer/metadata-protocol.ts";
 
 export interface LookupOptions {
-  readonly metastore: Pick<MetadataStore, "table" | "find" | "beginSlice">;
+  readonly metastore: Pick<MetadataStore, "table" | "find" | "beginSlice" | "records">;
   readonly expiry: Expiry;
   readonly keyring: Keyring;
   readonly buckets: Pick<Buckets, "hasVersioning">;
@@ -56,7 +59,7 @@ export class Lookup {
     const found = await this.options.replicator.read(() => this.current(bucket, name), {
       names: this.names({ bucket, name }),
       what: "the file",
-      elsewhere: { question: questionAbout(bucket, name), resultOf: this.firstOf },
+      elsewhere: { question: questionAbout({ bucket, name }), resultOf: this.firstOf },
       stale: api && { api, mark: markStale },
     });
     if (found) return found;
@@ -117,17 +120,15 @@ export class Lookup {
     }
     const names = this.names({ bucket, name: prefix });
     const found = await replicator.read(() => this.current(bucket, prefix), { names, what: "the file" });
+    // The asker can't verify a record, least of all its absence.
+    if (isInternal(asker) && isCorrupt(this.options.metastore.records.get(collection(prefix, {}))))
+      throw corruptRecord(prefix);
     return answerOf({ files: found ? [found] : [], folders: [], next: null, last: "" }, asker);
   }
 }
 
 function markStale(object: ObjectVersion): ObjectVersion {
   return { ...object, isStale: true };
-}
-
-/** Asks another node what a name shows. */
-export function questionAbout(bucket: string, name: string) {
-  return { kind: "file", bucket, prefix: name, delimiter: "", from: "", limit: 1 } as const;
 }
 
 /** For another node. Lists need no parts, of which a file may have thousands. */

@@ -7,7 +7,7 @@ import { proposeByPlainEtag } from "../encryption/conditions.ts";
 import { CUSTOMER_KEY } from "../encryption/hashes.ts";
 import type { KeySelector } from "../encryption/key-selector.ts";
 import type { Keyring } from "../encryption/keyring.ts";
-import { type Acl, type ObjectVersion, SYSTEM_BUCKET } from "../metadata/object-version.ts";
+import { type Acl, isInternal, type ObjectVersion } from "../metadata/object-version.ts";
 import type { Known, Replicator } from "../metadata/replication/replicator.ts";
 import { DeferredRows } from "../metadata/store/deferred-rows.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
@@ -142,7 +142,7 @@ export class Uploads {
       if (file.modifiedMs === undefined) buckets.checkQuota(row, row.sizeBytes);
       const isDeferred = upload.mayDeferRow && this.deferred.take(row);
       // A part has no footer from which it could be found after a power cut.
-      if (!isDeferred) await metastore.write(file.bucket === SYSTEM_BUCKET ? "begin" : "note", row);
+      if (!isDeferred) await metastore.write(isInternal(file) ? "begin" : "note", row);
       blob = await put.store(staged, {
         quorum: body.quorum,
         needsTwoZones: replicator.needsMajority && body.quorum === undefined,

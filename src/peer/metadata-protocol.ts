@@ -73,3 +73,8 @@ export const parseMetadataAnswer = parserOf(METADATA_ANSWER, malformed);
 
 const COMPARED = v.object({ versions: v.nullable(listOf(VERSION_RECORD, COMPARED_MAX_COUNT)) });
 export const parseCompared = (json: Json) => parserOf(COMPARED, malformed)(json).versions;
+
+/** The query for the current version of one object. */
+export function questionAbout({ bucket, name }: Place) {
+  return { kind: "file", bucket, prefix: name, delimiter: "", from: "", limit: 1 } as const;
+}

@@ -1,4 +1,4 @@
-import type { BucketSettings } from "../buckets/buckets.ts";
+import type { BucketSettings } from "../buckets/settings.ts";
 import type { SealedKey, SealedPolicy } from "../iam/iam-records.ts";
 import type { ObjectVersion } from "../metadata/object-version.ts";
 import type { RestoredMarker, RestoredObject, RestoredVersion } from "../objects/restore.ts";

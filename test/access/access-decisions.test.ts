@@ -19,6 +19,7 @@ function accessWith(keys: string, stored = {}) {
       named: () => null,
       withSecret: () => null,
       hadSecret: () => false,
+      assertIntact: () => undefined,
       ...stored,
     },
     buckets: { statements: () => [], areKnown: () => true, refresh: () => undefined },

@@ -7,7 +7,7 @@ import { inOrder, weightOfSize } from "../../src/backup/in-order.ts";
 import { restore } from "../../src/backup/restore.ts";
 import { CurrentSettings } from "../../src/backup/restoring/current-settings.ts";
 import { snapshotPath } from "../../src/backup/snapshot.ts";
-import { DEFAULTS } from "../../src/buckets/buckets.ts";
+import { DEFAULTS } from "../../src/buckets/settings.ts";
 import type { Cask } from "../../src/client/cask-on-node.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { hexOf, keyOfBytes } from "../../src/core/key.ts";

@@ -10,7 +10,7 @@ import { restore } from "../../src/backup/restore.ts";
 import { listSnapshots, snapshotPath } from "../../src/backup/snapshot.ts";
 import { plainFetch } from "../../src/backup/streams/plain-fetch.ts";
 import type { Target } from "../../src/backup/target.ts";
-import { DEFAULTS } from "../../src/buckets/buckets.ts";
+import { DEFAULTS } from "../../src/buckets/settings.ts";
 import { RateLimit } from "../../src/core/async/rate-limit.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { hexOf, keyOfBytes } from "../../src/core/key.ts";

@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { partPrefix } from "../../src/metadata/store/schema.ts";
+import { partsOf } from "../../src/metadata/internal-objects.ts";
 import { openTable } from "../../src/metadata/store/table.ts";
 import { startNode } from "../../src/node/start-node.ts";
 
@@ -58,7 +58,7 @@ async function measure(what: string, path: string, body?: string): Promise<strin
 
 try {
   const [, id = ""] = /<UploadId>(\w+)/.exec(await measure("begin an upload", "/large?uploads", "")) ?? [];
-  add("", partPrefix(id), 10_000);
+  add("", partsOf(id).prefix, 10_000);
   await measure("list 1,000 parts", `/large?uploadId=${id}`);
   const parts = numbers(10_000).map((number) => `<Part><PartNumber>${number}</PartNumber><ETag>${ETAG}</ETag></Part>`);
   await measure(

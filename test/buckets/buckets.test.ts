@@ -2,8 +2,8 @@ import { Buckets } from "../../src/buckets/buckets.ts";
 import type { MetadataStore } from "../../src/metadata/store/metadata-store.ts";
 import type { ChangesPart } from "../../src/peer/replication-protocol.ts";
 import { openMetadataStore } from "../conformance/directory.ts";
-import { Steps } from "../conformance/steps.ts";
-import { outcomeOf, stub } from "../support/fakes/stub.ts";
+import { outcomeOf } from "../support/fakes/stub.ts";
+import { failingAfter } from "../support/metadata/rows.ts";
 
 async function* later(parts: Iterable<ChangesPart>): AsyncGenerator<ChangesPart> {
   yield* parts;
@@ -89,52 +89,37 @@ test("a quota alone makes no bucket, and outlasts its removal", async () => {
   ]);
 });
 
-test("a file in a bucket above its quota may be replaced by one that is not larger", () => {
-  const table = {
-    eventRules: () => [],
-    queuesOf: () => [],
-    matchesChecksum: () => true,
-    totals: () => [{ bucket: "photos", bytes: 9 }],
-    find: () => ({ details: { metadata: { settings: '{"quotaBytes":5}' } } }),
-    nullVersion: () => ({ sizeBytes: 3 }),
-  };
-  expect(
-    [3, 4].map((size) =>
-      outcomeOf(() => new Buckets(stub({ table })).checkQuota({ bucket: "photos", name: "a" }, size)),
-    ),
-  ).toEqual([undefined, "QUOTA_EXCEEDED"]);
+test("an object in a bucket above its quota may be replaced by one that is not larger", async () => {
+  const metastore = await openMetadataStore(":memory:");
+  const [buckets, id, object] = [new Buckets(metastore), metastore.newId(), { bucket: "photos", name: "a" }];
+  await metastore.write("publish", id, { ...object, id, expiresMs: null, sizeBytes: 9, details: '{"parts":[]}' });
+  await buckets.set("photos", { quotaBytes: 5 });
+  expect([9, 10].map((size) => outcomeOf(() => buckets.checkQuota(object, size)))).toEqual([
+    undefined,
+    "QUOTA_EXCEEDED",
+  ]);
 });
 
-test("the rows of a bucket are written one after the other", async () => {
-  const steps = new Steps();
-  const buckets = new Buckets(
-    stub({
-      ...steps.slow({ add: null, write: null }),
-      newId: () => "2",
-      table: {
-        eventRules: () => [],
-        queuesOf: () => [],
-        matchesChecksum: () => true,
-        find: () => ({ id: "1", details: { metadata: {} } }),
-      },
-    }),
-  );
-  expect(await steps.of(() => buckets.set("photos", { acl: "private", ttlSeconds: 1 }))).toBe(
-    "write write write add add add",
-  );
-  expect(await steps.of(() => buckets.remove("photos"))).toMatch(/^write( write)+$/);
+test("a change of settings or the deletion of a bucket fails if any of its writes does", async () => {
+  const metastore = await openMetadataStore(":memory:");
+  const buckets = new Buckets(metastore);
+  for (const count of [0, 1, 2]) {
+    for (const change of [
+      () => buckets.set("photos", { acl: "private", ttlSeconds: 1 }),
+      () => buckets.remove("photos"),
+    ])
+      await expect(failingAfter(metastore, count, change)).rejects.toThrow("full");
+  }
+  await expect(buckets.set("X", {})).rejects.toMatchObject({ code: "BAD_REQUEST" });
 });
 
-test("the settings of 10,000 buckets stay in memory", () => {
-  const buckets = new Buckets(
-    stub({
-      recordChanges: 0,
-      table: { eventRules: () => [], queuesOf: () => [], matchesChecksum: () => true, find: () => null },
-    }),
-  );
+test("the settings of 10,000 buckets stay in memory", async () => {
+  const metastore = await openMetadataStore(":memory:");
+  metastore.records.get = () => ({ state: "absent" }); // saves 150,000 queries
+  const buckets = new Buckets(metastore);
   const first = buckets.rule("0");
   for (let i = 1; i < 10_000; i++) buckets.rule(`${i}`);
   expect(buckets.rule("0")).toBe(first);
-  buckets.rule("one more");
+  for (let i = 0; i < 10_000; i++) buckets.rule(`other ${i}`);
   expect(buckets.rule("0")).not.toBe(first);
 });

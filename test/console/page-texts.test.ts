@@ -1,4 +1,4 @@
-import { DEFAULTS } from "../../src/buckets/buckets.ts";
+import { DEFAULTS } from "../../src/buckets/settings.ts";
 import { fileTable } from "../../src/console/buckets/file-table.ts";
 import { blobPage, bucketsPage, type FilesPage, filesPage, searchPage } from "../../src/console/buckets/files-page.ts";
 import { type SettingsPage, settingsPage } from "../../src/console/buckets/settings-page.ts";

@@ -5,11 +5,13 @@ import type { SealedKey } from "../../src/iam/iam-records.ts";
 import { IamRecords } from "../../src/iam/iam-records.ts";
 import { Seal } from "../../src/iam/seal.ts";
 import { LEASE_MS, StoredKeys } from "../../src/iam/stored-keys.ts";
+import { openMetadataStore } from "../conformance/directory.ts";
 import { Steps } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { spyLog, stub } from "../support/fakes/stub.ts";
 import { LinkedNodes } from "../support/metadata/linked-nodes.ts";
 import { agreementOf } from "../support/metadata/replicator.ts";
+import { failingAfter, recordsOf } from "../support/metadata/rows.ts";
 
 const configured = readAccessKeys("boss:secret-of-boss:admin");
 const APP = { name: "app", right: "read", buckets: ["docs"] } as const;
@@ -214,7 +216,7 @@ describe("the keys of a single node", () => {
         clock,
         random: new SystemRandom(),
         view: () => view,
-        metastore: { ...steps.slow({ add: null, write: null }), clock, recordChanges: 0 },
+        metastore: { records: recordsOf(steps), clock, recordChanges: 0 },
         replicator,
       }),
     );
@@ -222,7 +224,7 @@ describe("the keys of a single node", () => {
   }
 
   test.each([
-    [999, 100, "add add spread"],
+    [999, 100, "put put spread"],
     [1_000, 1, "!BAD_REQUEST"],
     [0, 101, "!BAD_REQUEST"],
   ])("beside %i keys, one for %i buckets: %s", async (count, buckets, expected) => {
@@ -234,17 +236,17 @@ describe("the keys of a single node", () => {
 
   test("are removed before that is spread, or when too few nodes have noted them", async () => {
     const { steps, keys } = setUp([ROW]);
-    expect(await steps.of(() => keys.remove("app"))).toBe("write spread");
+    expect(await steps.of(() => keys.remove("app"))).toBe("deleteObserved spread");
     steps.answer("spread", new CaskError("TOO_FEW_COPIES", "too few"), 1);
     expect(await steps.of(() => keys.add({ ...APP, name: "new" }))).toBe(
-      "add add spread spread write write !TOO_FEW_COPIES",
+      "put put spread spread deleteObserved deleteObserved !TOO_FEW_COPIES",
     );
   });
 
   test("are sealed for a new secret, and a failure of that does not end the lease", async () => {
     const { steps, log, replicator, keys } = setUp([ROW]);
-    expect(await steps.of(() => keys.step())).toBe("add spread");
-    steps.answer("add", new Error("full"));
+    expect(await steps.of(() => keys.step())).toBe("put spread");
+    steps.answer("put", new Error("full"));
     expect([await keys.step(), log.warn.mock.calls.length]).toEqual(["idle", 1]);
     replicator.pull = async () => ["b"];
     expect(await keys.step()).toEqual({ afterMs: 250 });
@@ -260,4 +262,15 @@ describe("the keys of a single node", () => {
     expect(keys.isCertain).toBe(false);
     expect(log.error).toHaveBeenCalled();
   });
+});
+
+test.each([0, 1, 2, 3])("an access key never exists without its restrictions, if write %i fails", async (count) => {
+  const metastore = await openMetadataStore(":memory:");
+  const records = new IamRecords(metastore.records);
+  const key: SealedKey = { ...APP, id: "1", createdMs: 0, sealed: { s: "x" }, policies: ["limits"], isDisabled: true };
+  await expect(failingAfter(metastore, count, () => records.add(key))).rejects.toThrow("full");
+  expect(records.all()).toEqual([]);
+  await records.add(key);
+  await expect(failingAfter(metastore, count, () => records.remove(key))).rejects.toThrow("full");
+  expect(records.all()).toEqual(count === 0 ? [key] : []);
 });

@@ -7,6 +7,7 @@ import { Lookup } from "../../src/objects/lookup.ts";
 import { Steps } from "../conformance/steps.ts";
 import { stub } from "../support/fakes/stub.ts";
 import { agreementOf } from "../support/metadata/replicator.ts";
+import { addObject } from "../support/metadata/rows.ts";
 
 test("a list of large and expired entries lets other requests go on, and still has full pages", async () => {
   const metastore = await MetadataStore.open({
@@ -17,7 +18,7 @@ test("a list of large and expired entries lets other requests go on, and still h
   });
   const large = { text: "x".repeat(1_100_000) };
   for (const name of ["a", "b/1", "b/2", "c old", "d old", "e old", "f", "g", "h"])
-    await metastore.add("docs", name, large);
+    await addObject(metastore, "docs", name, large);
   const expiry = {
     hasRule: () => true,
     announced: () => null,

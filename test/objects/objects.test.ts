@@ -7,6 +7,7 @@ import { PUT_NOWHERE } from "../support/fakes/fake-put.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { streamOf, stub } from "../support/fakes/stub.ts";
 import { agreementOf } from "../support/metadata/replicator.ts";
+import { recordsOf } from "../support/metadata/rows.ts";
 
 describe("the steps of a change", () => {
   const KEY = keyOfBytes(Buffer.from("a"));
@@ -31,6 +32,7 @@ describe("the steps of a change", () => {
     };
     const clock = { exactMs: jest.fn().mockReturnValue(1), certainMs: () => 1 };
     const metastore = {
+      records: recordsOf(steps),
       ...steps.slow({ add: null }),
       write: (name: string, ...args: unknown[]) =>
         steps.take(name, args, name === "publish" ? { row: { ...VERSION, details: "{}" } } : true),
@@ -67,9 +69,9 @@ describe("the steps of a change", () => {
   }
 
   it.each<[string, (objects: Objects) => Promise<unknown>, string]>([
-    ["deleteBlob", (objects) => objects.deletedBlobs.add(KEY), "catchUp add onRemoval spread"],
-    ["allowBlob", (objects) => objects.deletedBlobs.allow(KEY), "catchUp putDeleteMarker spread"],
-    ["purgeDeleted", (objects) => objects.history.purgeDeleted(), "catchUp correctPast add onRemoval spread"],
+    ["deleteBlob", (objects) => objects.deletedBlobs.add(KEY), "catchUp put onRemoval spread"],
+    ["allowBlob", (objects) => objects.deletedBlobs.allow(KEY), "catchUp delete spread"],
+    ["purgeDeleted", (objects) => objects.history.purgeDeleted(), "catchUp correctPast put onRemoval spread"],
     ["setAttributes", (objects) => setAttributes(objects), "catchUp setAttributes spread"],
     ["setBucket", (objects) => objects.bucketRequests.set("docs", { ttlSeconds: null }), "catchUp endAll set spread"],
     ["removeBucket", (objects) => objects.bucketRequests.remove("docs"), "catchUp endAll remove spread"],

@@ -1,17 +1,14 @@
 import type { Upload } from "../../src/blobs/put.ts";
-import { type BucketSettings, Buckets } from "../../src/buckets/buckets.ts";
 import { endExpired } from "../../src/buckets/expiry.ts";
 import { CaskError, type ErrorCode } from "../../src/core/errors.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { SeededRandom } from "../../src/core/random.ts";
-import { IamRecords, type SealedKey } from "../../src/iam/iam-records.ts";
 import { StoredKeys } from "../../src/iam/stored-keys.ts";
 import type { ObjectVersion } from "../../src/metadata/object-version.ts";
+import { ABORTED, UNFINISHED } from "../../src/metadata/object-version.ts";
 import { MetadataStore } from "../../src/metadata/store/metadata-store.ts";
-import { ABORTED, UNFINISHED } from "../../src/metadata/store/schema.ts";
 import type { TableCall } from "../../src/metadata/store/writer/thread.ts";
 import { CacheObjects } from "../../src/objects/cache-objects.ts";
-import { Backups } from "../../src/objects/gc/backups.ts";
 import { GarbageCollector } from "../../src/objects/gc/garbage-collector.ts";
 import { MultipartUploads } from "../../src/objects/multipart/multipart-uploads.ts";
 import { Objects } from "../../src/objects/objects.ts";
@@ -23,6 +20,7 @@ import { PUT_NOWHERE } from "../support/fakes/fake-put.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { spyLog, streamOf, stub } from "../support/fakes/stub.ts";
 import { agreementOf } from "../support/metadata/replicator.ts";
+import { recordsOf } from "../support/metadata/rows.ts";
 
 const KEY = keyOfBytes(Buffer.from("a"));
 const { signal } = new AbortController();
@@ -71,7 +69,7 @@ function setUp() {
     },
     write: (name: string, ...args: unknown[]) => steps.take(name, args, name === "publish" ? PUBLISHED : true),
     endObjects: (ids: string[]) => steps.take("endAll", [ids], undefined),
-    ...steps.slow({ add: null }),
+    records: recordsOf(steps),
   };
   const buckets = {
     rule: returning({ ttlSeconds: null }),
@@ -108,9 +106,9 @@ function setUp() {
 
 describe("files", () => {
   test.each<[string, (objects: Objects) => Promise<unknown>, string]>([
-    ["deleting a blob", (objects) => objects.deletedBlobs.add(KEY), "catchUp add onRemoval spread"],
-    ["allowing a blob", (objects) => objects.deletedBlobs.allow(KEY), "catchUp putDeleteMarker spread"],
-    ["a purge", (objects) => objects.history.purgeDeleted(), "catchUp correctPast add onRemoval spread"],
+    ["deleting a blob", (objects) => objects.deletedBlobs.add(KEY), "catchUp put onRemoval spread"],
+    ["allowing a blob", (objects) => objects.deletedBlobs.allow(KEY), "catchUp delete spread"],
+    ["a purge", (objects) => objects.history.purgeDeleted(), "catchUp correctPast put onRemoval spread"],
     [
       "new facts",
       (objects) => objects.setAttributes(async () => FILE, { acl: "private" }),
@@ -406,58 +404,6 @@ describe("removal", () => {
   });
 });
 
-describe("backups", () => {
-  test.each([
-    [-5, 0, false],
-    [150, 150, false],
-    [151, 151, true],
-  ])("at an interval of 100 s: after %i s the age is %i s, overdue: %s", (seconds, age_seconds, overdue) => {
-    const { metastore, table } = setUp();
-    table.find.mockReturnValue({
-      details: { shownMs: NOW_MS - 1_000 * seconds, metadata: { report: '{"problems":2,"everySeconds":100}' } },
-    });
-    expect(new Backups(stub(metastore)).last()).toMatchObject({ age_seconds, overdue, problems: 2 });
-  });
-
-  test("hold deleted bytes from a minute before their begin until 15 minutes after their last report", async () => {
-    const { metastore, table, steps } = setUp();
-    const hold = (id: string, ageMs: number, sinceMs: number) => ({
-      name: `backups/running/${id}`,
-      details: { shownMs: NOW_MS - ageMs, metadata: { sinceMs } },
-    });
-    table.list.mockReturnValue({ files: [hold("a", 900_000, 1), hold("b", 0, 90_000), hold("c", 899_999, 70_000)] });
-    const backups = new Backups(stub(metastore));
-    expect(backups.heldSinceMs()).toBe(10_000);
-    expect([await steps.of(() => backups.release("b")), steps.args["remove"]]).toEqual([
-      "remove remove",
-      ["", "backups/running/b"],
-    ]);
-  });
-});
-
-test("an access key exists only while its secrets do", async () => {
-  const { metastore, steps } = setUp();
-  const [rows, key] = [new IamRecords(stub(metastore)), stub<SealedKey>({ name: "app", id: "1", sealed: { s: "x" } })];
-  expect([await steps.of(() => rows.add(key)), steps.args["add"]?.[1]]).toEqual(["add add", "keys/app"]);
-  expect([await steps.of(() => rows.remove(key)), steps.args["remove"]?.[1]]).toEqual([
-    "remove remove",
-    "key-secrets/1/s",
-  ]);
-});
-
-test("settings of a bucket are written row by row, and have limits", async () => {
-  const { metastore, steps, table } = setUp();
-  Object.assign(table, { eventRules: () => [], queuesOf: () => [] });
-  const buckets = new Buckets(stub(metastore));
-  const set = (changes: Partial<BucketSettings>, bucket = "docs") => steps.of(() => buckets.set(bucket, changes));
-  for (const ttlSeconds of [0, 1.5, 31_557_600_001]) expect(await set({ ttlSeconds })).toBe("!BAD_REQUEST");
-  expect(await set({}, "X")).toBe("!BAD_REQUEST");
-  expect(await set({ ttlSeconds: 31_557_600_000, quotaBytes: 1 })).toBe("add add add");
-  table.find.mockImplementation((_bucket, name) => (name === "bucket-ttl/docs" ? FILE : null));
-  expect(await set({ createdMs: 1 })).toBe("end add");
-  expect(await steps.of(() => buckets.remove("docs"))).toMatch(/^putDeleteMarker( putDeleteMarker)+$/);
-});
-
 test("a stored key has limits, and is taken back if too few nodes note it", async () => {
   const parts = setUp();
   const { steps } = parts;
@@ -477,11 +423,11 @@ test("a stored key has limits, and is taken back if too few nodes note it", asyn
   );
   expect([await add("root"), await add("a", 100), steps.args["spread"]]).toEqual([
     "!PRECONDITION_FAILED",
-    "add add spread",
+    "put put spread",
     ["majority"],
   ]);
   steps.answer("spread", new CaskError("TOO_FEW_COPIES", "b is full"), 1);
-  expect(await add("a")).toBe("add add spread spread remove remove !TOO_FEW_COPIES");
+  expect(await add("a")).toBe("put put spread spread deleteObserved deleteObserved !TOO_FEW_COPIES");
   expect(String(steps.result)).toContain("b is full. The key was not added");
 });
 
@@ -500,12 +446,11 @@ test("a long answer is stored ten parts at a time, and discarded if it ends earl
     stub(table),
     stub({ call, ...steps.slow({ close: null }) }),
   );
-  const end = { versions: [], end: { versionVector: {}, purged: {} } };
+  const end = { versions: [], end: { seen: {}, purged: {} } };
   const apply = (count: number, ...last: object[]) =>
     steps.of(() => metastore.apply(streamOf(...Array(count).fill({ versions: [] }), ...last)));
   expect([await apply(0, end), steps.result]).toEqual(["", 0]);
   expect([await apply(11, end), metastore.recordChanges]).toEqual([`stage${"+stage".repeat(9)} stage apply`, 0]);
   expect(await apply(1)).toBe("stage discard !PEER_FAILED");
-  expect(await steps.of(() => metastore.add("docs", "a"))).toBe("begin publish");
   expect(await steps.of(() => metastore.close())).toBe("close close");
 });

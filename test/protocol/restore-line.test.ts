@@ -1,4 +1,4 @@
-import { DEFAULTS } from "../../src/buckets/buckets.ts";
+import { DEFAULTS } from "../../src/buckets/settings.ts";
 import { fileIn, sealedKeyIn, settingsIn, stateIn } from "../../src/protocol/restore-line.ts";
 import { outcomeOf } from "../support/fakes/stub.ts";
 

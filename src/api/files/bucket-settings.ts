@@ -1,5 +1,5 @@
-import { type BucketSettings, TTL_MAX_SECONDS } from "../../buckets/buckets.ts";
 import { effectiveTtl } from "../../buckets/lifecycle-rules.ts";
+import { type BucketSettings, TTL_MAX_SECONDS } from "../../buckets/settings.ts";
 import { CaskError } from "../../core/errors.ts";
 import { assertKnown } from "../../http/transfer/responses.ts";
 import type { FileExchange, FilesContext } from "../../serving/context.ts";

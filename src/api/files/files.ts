@@ -3,7 +3,7 @@ import { putAs } from "../../access/add-only.ts";
 import { restorable } from "../../access/copies.ts";
 import { loginCookie } from "../../access/logins.ts";
 import { queryIn } from "../../access/route-questions.ts";
-import { EXPIRY_MAX_MS } from "../../buckets/buckets.ts";
+import { EXPIRY_MAX_MS } from "../../buckets/settings.ts";
 import { sendErrorPage } from "../../console/routes.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import { typeOf } from "../../http/transfer/content-type.ts";

@@ -78,6 +78,7 @@ async function names({ objects, storedKeys, policies }: OperatorContext, query: 
     for (const accessPolicy of policies.sealed()) yield { accessPolicy };
     for (const accessKey of storedKeys.sealed()) yield { accessKey };
     for (const bucket of objects.buckets.listWithQuotas()) {
+      objects.buckets.assertIntact(bucket);
       yield { bucket, settings: objects.buckets.settings(bucket), hasSettings: objects.buckets.hasSettings(bucket) };
     }
     for (const { id, bucket, name, expiresMs, sizeBytes, details, isOld } of all) {

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
-import { type BucketSettings, DEFAULTS } from "../../buckets/buckets.ts";
 import { expiryByRules } from "../../buckets/lifecycle-rules.ts";
+import { type BucketSettings, DEFAULTS } from "../../buckets/settings.ts";
 import type { SealedKey } from "../../iam/iam-records.ts";
 import type { ObjectDetails } from "../../metadata/object-version.ts";
 import type { BackupLine } from "../../protocol/backup.ts";

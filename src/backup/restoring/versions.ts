@@ -1,4 +1,4 @@
-import type { BucketSettings } from "../../buckets/buckets.ts";
+import type { BucketSettings } from "../../buckets/settings.ts";
 import { compareOrders, publishedMsOf, stemOf } from "../../metadata/store/codec.ts";
 import type { RestoredObject, RestoredVersion } from "../../objects/restore.ts";
 import type { BackupLine, RestoreLine } from "../../protocol/backup.ts";

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
-import type { BucketSettings } from "../../buckets/buckets.ts";
 import { expiryByRules } from "../../buckets/lifecycle-rules.ts";
+import type { BucketSettings } from "../../buckets/settings.ts";
 import { keyOfHex } from "../../core/key.ts";
 import { KeyTable } from "../../storage/key-table.ts";
 import { CurrentFiles } from "../restoring/current-files.ts";

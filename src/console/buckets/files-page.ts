@@ -1,4 +1,4 @@
-import { type BucketSettings, isPublicBucket, publicParts } from "../../buckets/buckets.ts";
+import { type BucketSettings, isPublicBucket, publicParts } from "../../buckets/settings.ts";
 import { formatBytes, formatCount, formatNumber, formatSeconds } from "../../core/format.ts";
 import { type Html, html } from "../../http/html.ts";
 import type { BucketTotals } from "../../metadata/store/lists.ts";

@@ -1,5 +1,5 @@
-import type { BucketSettings } from "../../buckets/buckets.ts";
 import { DAYS_MAX_COUNT, type LifecycleRule, RULES_MAX_COUNT } from "../../buckets/lifecycle-rules.ts";
+import type { BucketSettings } from "../../buckets/settings.ts";
 import { CaskError } from "../../core/errors.ts";
 import { assertKnown } from "../../http/transfer/responses.ts";
 import { OBJECT_KEY_MAX_BYTES } from "../../metadata/object-key.ts";

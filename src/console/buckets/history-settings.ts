@@ -1,5 +1,5 @@
-import type { BucketSettings } from "../../buckets/buckets.ts";
 import type { LifecycleRule } from "../../buckets/lifecycle-rules.ts";
+import type { BucketSettings } from "../../buckets/settings.ts";
 import { formatBytes, formatCount, formatSeconds } from "../../core/format.ts";
 import { type Html, html } from "../../http/html.ts";
 import type { BucketTotals } from "../../metadata/store/lists.ts";

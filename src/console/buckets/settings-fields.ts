@@ -1,4 +1,4 @@
-import type { BucketSettings, CorsRule } from "../../buckets/buckets.ts";
+import type { BucketSettings, CorsRule } from "../../buckets/settings.ts";
 import { CaskError } from "../../core/errors.ts";
 import { problemOfRules, RULES_MAX_COUNT } from "../../http/transfer/cors-rules.ts";
 import { assertKnown } from "../../http/transfer/responses.ts";

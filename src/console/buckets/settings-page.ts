@@ -1,4 +1,4 @@
-import { ignoresPublicAcls, publicParts } from "../../buckets/buckets.ts";
+import { ignoresPublicAcls, publicParts } from "../../buckets/settings.ts";
 import { formatBytes, formatCount } from "../../core/format.ts";
 import { type Html, html } from "../../http/html.ts";
 import { CORS_METHODS } from "../../http/transfer/cors-rules.ts";

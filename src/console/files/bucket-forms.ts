@@ -1,5 +1,5 @@
 import { withConditions } from "../../access/caller.ts";
-import { type BucketSettings, blocksPolicies, blocksPublicAcls } from "../../buckets/buckets.ts";
+import { type BucketSettings, blocksPolicies, blocksPublicAcls } from "../../buckets/settings.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError } from "../../core/errors.ts";
 import { readBody } from "../../http/transfer/read-body.ts";

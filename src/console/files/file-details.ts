@@ -2,7 +2,7 @@ import { copyAs } from "../../access/add-only.ts";
 import { withConditions } from "../../access/caller.ts";
 import { mayPublish, tagsForCopy } from "../../access/copies.ts";
 import { PAST } from "../../access/route-questions.ts";
-import { blocksPublicAcls, ignoresPublicAcls } from "../../buckets/buckets.ts";
+import { blocksPublicAcls, ignoresPublicAcls } from "../../buckets/settings.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import { ANY_PREFIX } from "../../core/grants.ts";

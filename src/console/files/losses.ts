@@ -1,5 +1,5 @@
-import type { BucketSettings } from "../../buckets/buckets.ts";
 import { expiryByRules, type LifecycleRule } from "../../buckets/lifecycle-rules.ts";
+import type { BucketSettings } from "../../buckets/settings.ts";
 import type { FilesContext } from "../../serving/context.ts";
 import type { Loss } from "../buckets/settings-page.ts";
 import { SCANNED_MAX_COUNT, stepsOf } from "./long-lists.ts";

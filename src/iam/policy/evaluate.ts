@@ -28,6 +28,8 @@ export interface Statement {
   /** Identifies the statement to operators. Clients never see it. */
   readonly label: string;
   readonly denies?: boolean;
+  /** It stands in for a corrupt policy. */
+  readonly isUnknown?: boolean;
   readonly actions: ReadonlySet<Action>;
   /** Matched against `BUCKET` and `BUCKET/KEY`. */
   readonly resources: readonly Pattern[];

@@ -8,6 +8,7 @@ import type { Logger } from "../../core/log.ts";
 import type { Random } from "../../core/random.ts";
 import { COMPARED_MAX_COUNT, type MetadataComparison, type Place } from "../../peer/metadata-protocol.ts";
 import type { VersionRecord } from "../../peer/replication-protocol.ts";
+import { isInternal } from "../object-version.ts";
 import { isIntactRecord } from "../store/codec.ts";
 import type { MetadataStore } from "../store/metadata-store.ts";
 import type { Replicator } from "./replicator.ts";
@@ -36,21 +37,32 @@ export interface MetadataAntiEntropyOptions {
 export class MetadataAntiEntropy {
   private readonly options: MetadataAntiEntropyOptions;
   private after = START;
+  private mustRestart = false;
 
   constructor(options: MetadataAntiEntropyOptions) {
     this.options = options;
   }
 
+  /** Begins the pass again. Records sort before all objects, so a corrupt one is repaired first. */
+  restart(): void {
+    this.mustRestart = true;
+  }
+
   async step(): Promise<StepResult> {
-    const { replicator, view, random } = this.options;
+    const { metastore, replicator, view, random } = this.options;
+    const hasCorruptRecords = metastore.records.corrupt.length > 0;
+    if (this.mustRestart) [this.after, this.mustRestart] = [START, false];
     const { nodes, self } = view();
     const others = nodes.filter(({ uuid, live, peer }) => uuid !== self && live && peer.member);
     const peer = others[Math.floor(random.next() * others.length)]?.peer;
     if (!replicator.isReady || !peer?.member) return { afterMs: RETRY_MS };
+    metastore.records.assertNoneLost();
     const page = await this.page(this.after, PAGE_COUNT);
     const last = page.length === PAGE_COUNT ? (page.at(-1) as VersionRecord) : null;
     const until = last && { bucket: last.bucket, name: last.name };
-    const compared = { after: this.after, until, digest: digestOf(page) };
+    // The digest misses damage to a column that the index also holds, so ask for the rows themselves.
+    const digest = hasCorruptRecords && isInternal(this.after) ? "" : digestOf(page);
+    const compared = { after: this.after, until, digest };
     const theirs = await peer.member.compareMetadata(compared).catch(unlessPeerFailed);
     if (theirs === undefined) return { afterMs: RETRY_MS };
     if (theirs) await this.repair(theirs);

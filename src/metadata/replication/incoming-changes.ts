@@ -4,8 +4,10 @@ import { WAIT_MAX_MS } from "../../core/async/request-limit.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import type { ChangesEnd, ChangesPart, VersionRecord } from "../../peer/replication-protocol.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
+import { DELETED_BLOBS } from "../store/gc.ts";
 import type { MetadataStore } from "../store/metadata-store.ts";
-import { DELETED_BLOBS, PURGED_FILES, SIDECARS } from "../store/schema.ts";
+import { SIDECARS } from "../store/schema.ts";
+import { LAST_PURGE } from "../store/versions/horizons.ts";
 
 /** Received changes that take longer than this to store are tracked as unstored. */
 const APPLY_SLOW_MS = 500;
@@ -162,7 +164,9 @@ function stillFetching(): CaskError {
 
 function isRemoval({ bucket, name, state }: VersionRecord): boolean {
   const isEndedSidecar = state === "gone" && name.startsWith(SIDECARS);
-  return bucket === SYSTEM_BUCKET && (isEndedSidecar || name.startsWith(DELETED_BLOBS) || name === PURGED_FILES);
+  return (
+    bucket === SYSTEM_BUCKET && (isEndedSidecar || name.startsWith(DELETED_BLOBS.prefix) || name === LAST_PURGE.prefix)
+  );
 }
 
 function isOfDisk(error: unknown): boolean {

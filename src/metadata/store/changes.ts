@@ -1,12 +1,14 @@
 /** Changes that begin on this node. */
 
 import { hash } from "node:crypto";
+import { partsOf } from "../internal-objects.ts";
 import {
   MARKER_SIZE,
   type ObjectAttributes,
   type ObjectDetails,
   type ObjectVersion,
   SYSTEM_BUCKET,
+  UNFINISHED,
 } from "../object-version.ts";
 import {
   compareOrders,
@@ -22,7 +24,7 @@ import {
 } from "./codec.ts";
 import { newStamp } from "./events/stamps.ts";
 import { after, knownDeletion, lastRows, version, withoutParts } from "./lists.ts";
-import { detailsOf, end, kindOf, put, rowOf, update, type VersionRow } from "./rows.ts";
+import { detailsOf, end, put, rowOf, update, type VersionRow } from "./rows.ts";
 import {
   COUNTED,
   LAST_USE,
@@ -33,8 +35,8 @@ import {
   NONCURRENT,
   NONCURRENT_TOTALS,
   OPEN,
-  partPrefix,
   recordOf,
+  SCHEMA,
   versionOf,
 } from "./schema.ts";
 import type { Row, SqliteFile } from "./sqlite-file.ts";
@@ -82,13 +84,15 @@ export function publish(db: SqliteFile, id: string, deferred?: NewVersion): Publ
 
 /** While an upload without a row runs, `restore` may find its bytes. The upload then replaces what that has written. */
 function isUnclaimed(row: VersionRow | undefined): boolean {
-  return !row || (kindOf(row) === "file" && row.removed === 0 && detailsOf(row.details).shownMs === undefined);
+  return (
+    !row || (row.state !== OPEN && row.size >= 0 && row.removed === 0 && detailsOf(row.details).shownMs === undefined)
+  );
 }
 
 /** Returns an upload that is complete and has not ended, or null. */
 export function publishable(db: SqliteFile, id: string): NewVersion | null {
   const row = rowOf(db, id);
-  if (!row || kindOf(row) !== "upload") return null;
+  if (row?.state !== OPEN || row.size === UNFINISHED) return null;
   const { bucket, name, expiresMs, sizeBytes, details } = recordOf(row);
   const isAllowed = sizeBytes === MARKER_SIZE || mayPublish(db, bucket, name, row);
   return isAllowed ? { id, bucket, name, expiresMs, sizeBytes, details } : null;
@@ -153,6 +157,21 @@ export function remove(db: SqliteFile, bucket: string, name: string): number {
 export function putDeleteMarker(db: SqliteFile, bucket: string, name: string, id: string, by?: string): void {
   begin(db, markerOf({ id, bucket, name }, by));
   publish(db, id);
+}
+
+/** Publishes a record or its delete marker, and drops the corrupt rows that it replaces. */
+export function putRecord(db: SqliteFile, row: NewVersion, corruptIds: readonly string[] = []): void {
+  if (corruptIds.length > 0) dropCorrupt(db, corruptIds);
+  begin(db, row);
+  publish(db, row.id);
+}
+
+/** SQLite deletes a row only if it can compute and find all its index entries, so the indexes are rebuilt. */
+function dropCorrupt(db: SqliteFile, ids: readonly string[]): void {
+  db.exec("DROP INDEX by_age; DROP INDEX least_used; REINDEX versions");
+  for (const id of ids) db.run("DELETE FROM versions WHERE id = ?", id);
+  db.exec(SCHEMA);
+  recount(db);
 }
 
 export function markerOf({ id, bucket, name }: Pick<NewVersion, "id" | "bucket" | "name">, by?: string): NewVersion {
@@ -280,7 +299,7 @@ export function finish(
  * that the upload uses.
  */
 export function endParts(db: SqliteFile, uploadId: string): boolean {
-  const prefix = partPrefix(uploadId);
+  const { prefix } = partsOf(uploadId);
   const select = `SELECT id FROM versions WHERE state = ${LIVE} AND bucket = ? AND name >= ? AND name < ?
     LIMIT ${BATCH_COUNT}`;
   const parts = db.all(select, SYSTEM_BUCKET, prefix, after(prefix));

@@ -1,7 +1,8 @@
 import { crc32 } from "node:zlib";
 import type { VersionRecord } from "../../peer/replication-protocol.ts";
 import type { Lock, ObjectAttributes, ObjectDetails } from "../object-version.ts";
-import { ABORTED, type NewVersion } from "./schema.ts";
+import { ABORTED, SYSTEM_BUCKET } from "../object-version.ts";
+import type { NewVersion } from "./schema.ts";
 import type { Row, SqliteFile } from "./sqlite-file.ts";
 
 /** `,"sum":"` and eight hexadecimal digits and `"}`. */
@@ -72,7 +73,10 @@ export function hasSum(details: string): boolean {
 export function isIntact(row: Row): boolean {
   const details = row["details"] as string;
   const sum = SUM.exec(details.slice(-SUM_CHARS))?.[1];
-  return sum === undefined ? detailsIn(details) !== null : sum === sumOf(row, details.slice(0, -SUM_CHARS));
+  if (sum !== undefined) return sum === sumOf(row, details.slice(0, -SUM_CHARS));
+  // An internal row gets its publication time together with its checksum, so here the checksum itself is damaged.
+  const parsed = detailsIn(details);
+  return parsed !== null && !(row["bucket"] === SYSTEM_BUCKET && parsed.shownMs !== undefined);
 }
 
 /** Like `isIntact`, for what nodes exchange. */

@@ -2,35 +2,26 @@
 
 import type { Key } from "../../core/key.ts";
 import type { Vector } from "../../peer/replication-protocol.ts";
-import { MARKER_SIZE, type ObjectVersion, SYSTEM_BUCKET } from "../object-version.ts";
+import { collection } from "../collection.ts";
+import { partsOf, uploadOf } from "../internal-objects.ts";
+import { ABORTED, MARKER_SIZE, type ObjectVersion, SYSTEM_BUCKET } from "../object-version.ts";
 import { correctTotals, endParts, expire, keepLatest } from "./changes.ts";
 import { idAt, isIntact, isIntactRecord } from "./codec.ts";
 import { hasOpenProposal } from "./decisions.ts";
 import { unneededRows } from "./events/purging.ts";
-import { after, find, list, version } from "./lists.ts";
+import { after, list, version } from "./lists.ts";
+import { readRecord } from "./record-rows.ts";
 import { end, rowOf } from "./rows.ts";
-import {
-  ABORTED,
-  DELETED_BLOBS,
-  deletedBlobName,
-  FOLLOWS_RULE,
-  GONE,
-  LIVE,
-  MODIFIED,
-  OPEN,
-  PARTS,
-  partPrefix,
-  recordOf,
-  SIDECARS,
-  uploadOf,
-  versionOf,
-} from "./schema.ts";
+import { FOLLOWS_RULE, GONE, LIVE, MODIFIED, OPEN, PARTS, recordOf, SIDECARS, versionOf } from "./schema.ts";
 import type { Row, SqliteFile } from "./sqlite-file.ts";
 import { expanded, joinVector } from "./version-vectors.ts";
 import { horizonMs, raiseHorizon } from "./versions/horizons.ts";
 
 /** Versions are forgotten this much later than their bytes, when every node has removed these. */
 export const PURGE_AFTER_MS = 86_400_000;
+
+/** Blobs that an operator has deleted, by their hashes. */
+export const DELETED_BLOBS = collection("blobs/", {});
 
 /** After damage to a disk, deleted replicas may appear again. Until this time they are removed. */
 const DELETED_BLOBS_KEEP_MS = 90 * 86_400_000;
@@ -79,7 +70,7 @@ export function ended(
   const expired = `SELECT * FROM versions WHERE state = ${LIVE} AND expires_ms <= ?`;
   const abandoned = `SELECT * FROM versions WHERE state = ${OPEN} AND changed_ms <= ?`;
   const ids = (rows: Row[]) => rows.map(({ id }) => id as string);
-  const isIdle = (id: string) => !partsOf(db, id, LIVE).some(({ changedMs }) => changedMs > abandonedMs);
+  const isIdle = (id: string) => !partRows(db, id, LIVE).some(({ changedMs }) => changedMs > abandonedMs);
   const left = `SELECT id FROM versions AS part WHERE state = ${LIVE} AND bucket = ? AND name >= ? AND name < ?
     AND changed_ms <= ? AND EXISTS (SELECT 1 FROM versions WHERE id = substr(part.name, ${PARTS.length + 1}, 32) AND state <> ${OPEN}) LIMIT ?`;
   return [
@@ -130,8 +121,8 @@ export function endAll(db: SqliteFile, ids: readonly string[]): void {
   }
 }
 
-function partsOf(db: SqliteFile, uploadId: string, state: number): ObjectVersion[] {
-  const prefix = partPrefix(uploadId);
+function partRows(db: SqliteFile, uploadId: string, state: number): ObjectVersion[] {
+  const { prefix } = partsOf(uploadId);
   const select = `SELECT * FROM versions WHERE state = ${state} AND removed = 0 AND bucket = ? AND name >= ? AND name < ?`;
   return db.all(select, SYSTEM_BUCKET, prefix, after(prefix)).map((row) => versionOf(row));
 }
@@ -186,7 +177,7 @@ function noteBlobsOf(db: SqliteFile, { details }: ObjectVersion): void {
 
 /** The blobs of a finished upload in parts belong to the file, and are removed with it. */
 function withRemovable(db: SqliteFile, ended: ObjectVersion): ObjectVersion[] {
-  const uploadId = ended.bucket === SYSTEM_BUCKET ? uploadOf(ended.name) : null;
+  const uploadId = uploadOf(ended);
   if (uploadId === null) return [ended];
   const upload = version(db, uploadId);
   if (!upload || upload.state === "open") return [];
@@ -211,15 +202,16 @@ export function* deletedBlobs(db: SqliteFile): Generator<Key> {
 /** Blobs that an operator deleted. */
 export function* deletedByKey(db: SqliteFile): Generator<Key> {
   for (let next: string | null = ""; next !== null; ) {
-    const page = list(db, SYSTEM_BUCKET, { prefix: DELETED_BLOBS, from: next, limit: 1_000 });
-    for (const { name } of page.files) yield name.slice(DELETED_BLOBS.length) as Key;
+    const page = list(db, SYSTEM_BUCKET, { prefix: DELETED_BLOBS.prefix, from: next, limit: 1_000 });
+    const keys = page.files.map(({ name }) => name.slice(DELETED_BLOBS.prefix.length) as Key);
+    yield* keys.filter((key) => readRecord(db, DELETED_BLOBS, key).state === "present");
     next = page.next;
   }
 }
 
 export function isDeleted(db: SqliteFile, key: Key): boolean {
   const isRemoved = db.getColumns("SELECT 1 FROM deleted_blobs WHERE key = ?", key) !== undefined;
-  return isRemoved || find(db, SYSTEM_BUCKET, deletedBlobName(key)) !== null;
+  return isRemoved || readRecord(db, DELETED_BLOBS, key).state === "present";
 }
 
 /** Ends what `putDeleteMarker` made and all members have seen. Returns how many. */
@@ -254,7 +246,7 @@ export function purge(db: SqliteFile, untilMs: number, stable: Vector, limit: nu
   const rows = unneededRows(db, untilMs, limit);
   const known = rows.filter(({ id, name, number }) => {
     const isSeen = (seenByAll[name as string] ?? 0) >= (number as number);
-    return isSeen && partsOf(db, id as string, GONE).length === 0; // they need it to know what to remove
+    return isSeen && partRows(db, id as string, GONE).length === 0; // they need it to know what to remove
   });
   const purged: Record<string, number> = {};
   for (const { id, name, number } of known as { id: string; name: string; number: number }[]) {

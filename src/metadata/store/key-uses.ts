@@ -1,5 +1,7 @@
 /** Counts the versions that need each key, because a start must know them without reading all rows. */
-import { ABORTED, FORMAT, WITH_HISTORY } from "./schema.ts";
+
+import { ABORTED } from "../object-version.ts";
+import { FORMAT, WITH_HISTORY } from "./schema.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 
 /** The row of an upload stands for its parts. */

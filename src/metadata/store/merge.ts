@@ -10,7 +10,7 @@ import {
   type Vector,
   type VersionRecord,
 } from "../../peer/replication-protocol.ts";
-import { SYSTEM_BUCKET } from "../object-version.ts";
+import { ABORTED, SYSTEM_BUCKET } from "../object-version.ts";
 import { keepLatest, recount } from "./changes.ts";
 import {
   columnsOf,
@@ -28,7 +28,7 @@ import { countObjects } from "./lists.ts";
 import { isComplete, markIncomplete } from "./local-state.ts";
 import { raise, valueIn } from "./registers.ts";
 import { detailsOf, end, isProtected, liveRowOf, put, rowOf, update } from "./rows.ts";
-import { ABORTED, GONE, LIVE, LIVE_OF_KEY, NONCURRENT, OPEN, RANK, recordOf, STATES } from "./schema.ts";
+import { GONE, LIVE, LIVE_OF_KEY, NONCURRENT, OPEN, RANK, recordOf, STATES } from "./schema.ts";
 import { addTo, ChangedKeys, clear, DROPPED_IDS, HELD_IDS, takeAll } from "./scratch.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import { stage, stagedVersions } from "./staged.ts";
@@ -175,9 +175,12 @@ function merge(db: SqliteFile, version: VersionRecord): boolean {
     }
     if (!isPlausible(version)) return false;
   }
-  const believed = isEndedByOlderNode(version) ? "live" : state;
-  if (believed === "live" && details.includes('"setMs":') && mergeAttributes(db, version)) return true;
-  if (details.includes("nonce")) removeFormerIncarnation(db, version);
+  const parsed = detailsOf(details);
+  // A node from before versioning ends all noncurrent versions when it joins. Only a dated end passes their protection.
+  const isFalseEnd = state === "gone" && sizeBytes !== ABORTED && isProtected(parsed) && parsed.endedMs === undefined;
+  const believed = isFalseEnd ? "live" : state;
+  if (believed === "live" && parsed.setMs && mergeAttributes(db, version)) return true;
+  if (parsed.nonce) removeFormerIncarnation(db, version);
   return put(db, version, STATES.indexOf(believed), change, believed === "gone" ? version.goneMs : undefined);
 }
 
@@ -186,13 +189,6 @@ function removeFormerIncarnation(db: SqliteFile, { id, details }: VersionRecord)
   const former = rowOf(db, id);
   if (former?.state !== GONE || former.removed === 1) return;
   if ((detailsOf(details).nonce ?? "") > (detailsOf(former.details).nonce ?? "")) noteDeletedBlobs(db, id);
-}
-
-/** A node without versioning that joins the cluster ends all old versions. Nobody believes it. */
-function isEndedByOlderNode({ state, sizeBytes, details }: VersionRecord): boolean {
-  if (state !== "gone" || sizeBytes === ABORTED) return false;
-  const parsed = detailsOf(details);
-  return isProtected(parsed) && parsed.endedMs === undefined;
 }
 
 /** Of each fact about a file, the later change counts. Returns whether that changes the row. */
@@ -231,10 +227,6 @@ export function page(db: SqliteFile, after: Place, limit: number, until: Place |
     }
     return { versions, pausedAfter: null };
   });
-}
-
-export function matchesChecksum(db: SqliteFile, id: string): boolean {
-  return db.all("SELECT * FROM versions WHERE id = ?", id).every(isIntact);
 }
 
 /** Whether a live version of another node is missing or damaged here, or not found by its name. */

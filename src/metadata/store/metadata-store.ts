@@ -7,11 +7,12 @@ import type { Key } from "../../core/key.ts";
 import type { Logger } from "../../core/log.ts";
 import type { Random } from "../../core/random.ts";
 import { type ChangesEnd, type ChangesPart, covers, type Vector } from "../../peer/replication-protocol.ts";
-import { type ObjectDetails, type ObjectVersion, SYSTEM_BUCKET } from "../object-version.ts";
+import { type ObjectVersion, SYSTEM_BUCKET } from "../object-version.ts";
 import { ClusterClock } from "./cluster-clock.ts";
 import { ID_TIME_CHARS, idAt } from "./codec.ts";
 import { PROPOSAL_ID } from "./decisions.ts";
 import type { SavedVersion } from "./lists.ts";
+import { Records } from "./records.ts";
 import { REGISTERS } from "./registers.ts";
 import { PARTS, SIDECARS } from "./schema.ts";
 import { type MetadataTable, openTable } from "./table.ts";
@@ -71,6 +72,7 @@ export class MetadataStore {
   wholeAnswersCount = 0;
   /** For all times in the directory. */
   readonly clock: ClusterClock;
+  readonly records: Records;
   private readonly options: MetadataStoreOptions;
   private readonly recent = new LookupCache();
   private writer: TableWriter;
@@ -89,6 +91,7 @@ export class MetadataStore {
     this.options = options;
     this.clock = new ClusterClock(options.clock);
     this.table = table;
+    this.records = new Records(this, options.log);
     this.writer = writer ? this.guarded(writer) : this.recent.watching(writerInPlace(table));
     table.onDamaged = () => this.repairFile("it is damaged");
   }
@@ -242,25 +245,13 @@ export class MetadataStore {
     for (const watcher of this.watchers) watcher();
   }
 
-  /** Writes a version without bytes, and makes it what its name shows. `yields`: any version that this node lacks wins. */
-  async add(bucket: string, name: string, metadata: ObjectDetails["metadata"] = {}, yields = false): Promise<void> {
-    const id = this.newId();
-    const lowest: Pick<ObjectDetails, "order"> = yields ? { order: [0, id, 0] } : {};
-    const details: ObjectDetails = { parts: [], sha1: "", type: null, headers: {}, metadata, modifiedMs: 0, ...lowest };
-    await this.write("begin", { id, bucket, name, expiresMs: null, sizeBytes: 0, details: JSON.stringify(details) });
-    await this.write("publish", id);
-    if (bucket !== SYSTEM_BUCKET) return;
-    this.recordChanges++;
-    this.known = {};
-  }
-
   /** Returns what a node that has seen these changes lacks, from one moment. Throws CORRUPT. */
   *changes(seen: Vector): Generator<ChangesPart> {
     const answer = (table: MetadataStore["table"]) => table.answer(seen, this.options.clock.wallMs());
     // Opening a connection blocks this thread while the disk hangs, so only a long answer gets one.
     const [first] = answer(this.table);
     for (const part of first?.end ? [first] : this.onOwnConnection(answer)) {
-      yield part;
+      yield { ...part, versions: this.records.forPeer(part.versions) };
       if (part.end) return;
     }
     throw new CaskError("CORRUPT", "the list of names is damaged");

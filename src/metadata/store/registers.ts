@@ -31,12 +31,6 @@ export function reset(db: SqliteFile, name: string, value: number): void {
   store(db, name, value, 1);
 }
 
-/** Returns what `setNote` has stored, or undefined if that is missing or damaged. */
-export function noteIn<T>(db: SqliteFile, name: string): T | undefined {
-  const row = rowOf(db, idOf(name));
-  return row && isIntact(row) ? JSON.parse(detailsOf(row.details).metadata["note"] as string) : undefined;
-}
-
 /** Like `reset`, for any JSON. Unlike a setting, it leaves no row behind, so it may change often. */
 export function setNote(db: SqliteFile, name: string, note: unknown): void {
   const text = JSON.stringify(note);

@@ -1,12 +1,12 @@
 /** A row of `versions`, and how it is stored, changed and ended. Each change gets a number, by which other nodes fetch it. */
 
 import { hasEncryption } from "../../peer/encryption-protocol.ts";
-import { MARKER_SIZE, type ObjectDetails } from "../object-version.ts";
+import { ABORTED, type ObjectDetails } from "../object-version.ts";
 import { endingNow, isIntact, restamped } from "./codec.ts";
 import { newStamp } from "./events/stamps.ts";
 import { allowEncryption } from "./key-uses.ts";
 import { withoutParts } from "./lists.ts";
-import { ABORTED, GONE, MERGE, type NewVersion, OPEN, STATES, UNFINISHED } from "./schema.ts";
+import { GONE, MERGE, type NewVersion, OPEN, STATES } from "./schema.ts";
 import type { Row, SqliteFile } from "./sqlite-file.ts";
 import { type Change, nextChange } from "./version-vectors.ts";
 
@@ -22,9 +22,6 @@ export type VersionRow = {
   readonly removed: number;
 };
 
-/** `unfinished` (in parts) and `upload` are not published yet. `abandoned` has ended without that. */
-export type Kind = "unfinished" | "upload" | "abandoned" | "file" | "marker";
-
 export function rowOf(db: SqliteFile, id: string): VersionRow | undefined {
   return db.get("SELECT * FROM versions WHERE id = ?", id) as VersionRow | undefined;
 }
@@ -33,12 +30,6 @@ export function rowOf(db: SqliteFile, id: string): VersionRow | undefined {
 export function liveRowOf(db: SqliteFile, id: string): VersionRow | undefined {
   const row = rowOf(db, id);
   return row && STATES[row.state] === "live" ? row : undefined;
-}
-
-export function kindOf({ state, size }: Pick<VersionRow, "state" | "size">): Kind {
-  if (state === OPEN) return size === UNFINISHED ? "unfinished" : "upload";
-  if (size === ABORTED) return "abandoned";
-  return size === MARKER_SIZE ? "marker" : "file";
 }
 
 /** Parses details without their parts, of which there may be 10,000. */

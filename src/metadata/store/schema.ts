@@ -1,6 +1,6 @@
-import type { Key } from "../../core/key.ts";
 import type { VersionRecord, VersionState } from "../../peer/replication-protocol.ts";
-import { MARKER_SIZE, type ObjectVersion } from "../object-version.ts";
+import { ALL_PARTS, ALL_SIDECARS } from "../internal-objects.ts";
+import { ABORTED, MARKER_SIZE, type ObjectVersion, UNFINISHED } from "../object-version.ts";
 import type { Row } from "./sqlite-file.ts";
 
 export const OPEN = 0;
@@ -31,36 +31,7 @@ export const IS_NULL_VERSION = "details ->> '$.isVersioned' IS NOT 1";
 /** `totals` has the kept versions of a bucket under this text and its name. */
 export const NONCURRENT_TOTALS = "/";
 
-/** The size of an upload that ended before its name showed it, so it can't be restored. */
-export const ABORTED = -3;
-
-/** The size of an upload in parts that is not finished. */
-export const UNFINISHED = -2;
-
-/** The parts of an upload are files in the system bucket, so they spread like all others. */
-export const PARTS = "parts/";
-
-export function partPrefix(uploadId: string): string {
-  return `${PARTS}${uploadId}/`;
-}
-
-/** The sidecar of a version is the file in the system bucket with this prefix and its id. */
-export const SIDECARS = "sidecars/";
-
-export const DELETED_BLOBS = "blobs/";
-
-/** The name in the system bucket that says when an operator purged deleted files. */
-export const PURGED_FILES = "purged-files";
-
-/** The name in the system bucket that says that a blob was deleted by its key. */
-export function deletedBlobName(key: Key): string {
-  return DELETED_BLOBS + key;
-}
-
-/** Returns the upload to which a file in the system bucket belongs, or null. */
-export function uploadOf(name: string): string | null {
-  return /^parts\/([0-9a-f]+)\//.exec(name)?.[1] ?? null;
-}
+export const [PARTS, SIDECARS] = [ALL_PARTS.prefix, ALL_SIDECARS.prefix];
 
 /** A live version of a name. */
 export const LIVE_OF_KEY = `state = ${LIVE} AND bucket = ? AND name = ?`;

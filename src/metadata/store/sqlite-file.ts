@@ -196,8 +196,8 @@ export class SqliteFile {
    * SQLite can neither change nor delete its row. So callers must check the JSON of other nodes first.
    */
   private problem(error: unknown): unknown {
-    const { errcode = 0, name, message } = error as Error & { errcode?: number };
-    const isMalformed = name === "SyntaxError" || message === "malformed JSON";
+    const { errcode = 0, code, name, message } = error as Error & { errcode?: number; code?: string };
+    const isMalformed = name === "SyntaxError" || message === "malformed JSON" || code === "ERR_OUT_OF_RANGE";
     if (!isMalformed && !DAMAGED.includes(errcode & 0xff)) return error;
     this.onDamaged();
     return new CaskError("CORRUPT", "the list of names is damaged on this node", error);

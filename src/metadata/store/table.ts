@@ -6,6 +6,7 @@ import { keyUses } from "./key-uses.ts";
 import * as lists from "./lists.ts";
 import * as ownState from "./local-state.ts";
 import * as merging from "./merge.ts";
+import * as recordRows from "./record-rows.ts";
 import { FORMAT, SCHEMA } from "./schema.ts";
 import { SqliteFile } from "./sqlite-file.ts";
 import * as vectors from "./version-vectors.ts";
@@ -25,7 +26,7 @@ const QUERIES = {
   ...pick(vectors, "versionVector", "purged", "has", "expanded", "areCovered", "countSearched", "countChanges"),
   ...pick(ending, "ended", "expired", "deletedBlobs", "deletedByKey", "isDeleted", "hasEnded"),
   ...pick(horizons, "horizonMs", "purgedMs", "knownSinceMs", "bornMs"),
-  ...pick(merging, "answer", "changes", "page", "matchesChecksum", "isDamaged"),
+  ...pick(merging, "answer", "changes", "page", "isDamaged"),
   ...pick(ownState, "isComplete", "tokens", "recall"),
   ...pick(decisions, "hasOpenProposal", "openSlot", "proposerOf"),
   ...pick(pages, "eventPage", "countEvents", "joinCursors", "changedBuckets"),
@@ -34,6 +35,7 @@ const QUERIES = {
   ...pick(past, "listAt", "listChanges"),
   ...pick(placing, "hasNullVersion"),
   ...pick(space, "endedTotals", "endOfOldest", "mayFree"),
+  ...pick(recordRows, "recordEntries", "verifyRecords"),
   keyUses,
 };
 

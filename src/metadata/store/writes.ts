@@ -57,7 +57,8 @@ export const WRITES = {
   use: write(changes.use),
   setAttributes: write(changes.setAttributes),
 
-  putDeleteMarker: write(changes.putDeleteMarker, { changesRecords: "system" }),
+  putDeleteMarker: write(changes.putDeleteMarker),
+  putRecord: write(changes.putRecord, { changesRecords: "always" }),
   remove: write(changes.remove, { changesRecords: "system" }),
   end: write(end),
   abandon: write(changes.abandon),

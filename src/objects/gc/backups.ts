@@ -1,16 +1,15 @@
-import { type ObjectVersion, SYSTEM_BUCKET } from "../../metadata/object-version.ts";
+import * as v from "valibot";
+import { collection, isCorrupt, json, type Reading } from "../../metadata/collection.ts";
 import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
 
-const LAST = "backups/last";
-const RUNNING = "backups/running/";
+const LAST = collection("backups/last", { report: json<BackupReport>(v.object({ problems: v.number() })) });
+const HOLDS = collection("backups/running/", { sinceMs: json<number>(v.number()) });
 
 /** A backup that has not reported for this time was killed. */
 export const HOLD_MS = 15 * 60_000;
 
 /** Nodes learn of a change at different times, and their clocks differ. */
 const MARGIN_MS = 60_000;
-
-const RUNNING_MAX_COUNT = 1_000;
 
 /** Backups neither begin at the same minute nor take the same time. */
 const OVERDUE_FACTOR = 1.5;
@@ -49,16 +48,13 @@ export class Backups {
 
   /** Returns null if this node knows of none. */
   last(): LastBackup | null {
-    const row = this.metastore.table.find(SYSTEM_BUCKET, LAST);
-    if (!row) return null;
-    const {
-      problems,
-      shrunk,
-      everySeconds = null,
-    }: BackupReport = JSON.parse(row.details.metadata["report"] as string);
-    const ageSeconds = Math.max(0, Math.round((this.metastore.clock.wallMs() - writtenMs(row)) / 1_000));
+    const record = this.metastore.records.get(LAST);
+    if (record.state !== "present") return null;
+    const { problems, shrunk, everySeconds = null } = record.value.report;
+    const endedMs = record.timesMs.at(-1) ?? 0;
+    const ageSeconds = Math.max(0, Math.round((this.metastore.clock.wallMs() - endedMs) / 1_000));
     return {
-      ended: new Date(writtenMs(row)).toISOString(),
+      ended: new Date(endedMs).toISOString(),
       age_seconds: ageSeconds,
       every_seconds: everySeconds,
       overdue: everySeconds !== null && ageSeconds > OVERDUE_FACTOR * everySeconds,
@@ -69,38 +65,33 @@ export class Backups {
 
   /** Notes that a snapshot is complete. */
   noteSaved({ problems, shrunk, everySeconds = this.last()?.every_seconds }: BackupReport): Promise<void> {
-    return this.metastore.add(SYSTEM_BUCKET, LAST, { report: JSON.stringify({ problems, shrunk, everySeconds }) });
+    return this.metastore.records.put(LAST, "", { report: { problems, shrunk, everySeconds } });
   }
 
   /** Keeps the bytes of files that are deleted after the first call. Must be repeated within HOLD_MS. */
   hold(id: string): Promise<void> {
-    const { table, clock } = this.metastore;
-    const sinceMs = table.find(SYSTEM_BUCKET, RUNNING + id)?.details.metadata["sinceMs"] ?? String(clock.wallMs());
-    return this.metastore.add(SYSTEM_BUCKET, RUNNING + id, { sinceMs });
+    const { records } = this.metastore;
+    const hold = records.get(HOLDS, id);
+    const sinceMs = hold.state === "present" ? hold.value.sinceMs : isCorrupt(hold) ? 0 : this.wallMs();
+    return records.put(HOLDS, id, { sinceMs });
   }
 
-  /** Ends this hold, and forgets those of killed backups. */
+  /** Ends this hold, and deletes those of killed backups. */
   async release(id: string): Promise<void> {
-    const ended = this.holds().filter((row) => row.name === RUNNING + id || !this.isInForce(row));
-    for (const { name } of ended) await this.metastore.write("remove", SYSTEM_BUCKET, name);
+    const { records } = this.metastore;
+    for (const [key, hold] of records.list(HOLDS)) {
+      if (key === id || !this.isRenewed(hold)) await records.deleteObserved(HOLDS, key);
+    }
   }
 
-  /** Running backups may need the bytes of files that ended after this time. Infinite if none runs. */
+  /** Running backups may need the data of objects deleted after this time. A corrupt hold keeps everything. */
   heldSinceMs(): number {
-    const holds = this.holds().filter((row) => this.isInForce(row));
-    return Math.min(...holds.map(({ details }) => Number(details.metadata["sinceMs"]) - MARGIN_MS));
+    const holds = this.metastore.records.list(HOLDS).filter(([, hold]) => isCorrupt(hold) || this.isRenewed(hold));
+    return Math.min(...holds.map(([, hold]) => (hold.state === "present" ? hold.value.sinceMs - MARGIN_MS : 0)));
   }
 
-  private holds(): readonly ObjectVersion[] {
-    return this.metastore.table.list(SYSTEM_BUCKET, { prefix: RUNNING, limit: RUNNING_MAX_COUNT }).files;
+  /** False also for a hold from a clock that was far ahead. */
+  private isRenewed(hold: Reading<unknown>): boolean {
+    return hold.state === "present" && Math.abs(this.wallMs() - (hold.timesMs.at(-1) ?? 0)) < HOLD_MS;
   }
-
-  /** Also ends a hold from a clock that was far ahead. */
-  private isInForce(row: ObjectVersion): boolean {
-    return Math.abs(this.metastore.clock.wallMs() - writtenMs(row)) < HOLD_MS;
-  }
-}
-
-function writtenMs({ details }: ObjectVersion): number {
-  return details.timesMs?.at(-1) ?? details.shownMs ?? 0;
 }

@@ -4,12 +4,12 @@ import type { StepResult } from "../../core/async/worker.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import type { Services } from "../../core/services.ts";
-import { type ObjectDetails, SYSTEM_BUCKET } from "../../metadata/object-version.ts";
+import { ALL_SIDECARS } from "../../metadata/internal-objects.ts";
+import { isInternal, type ObjectDetails } from "../../metadata/object-version.ts";
 import { NO_CHANGE, type Replicator } from "../../metadata/replication/replicator.ts";
 import { DEFERRED_MAX_BYTES, DEFERRED_MAX_COUNT } from "../../metadata/store/deferred-rows.ts";
 import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
-import { detailsOf } from "../../metadata/store/rows.ts";
-import { type NewVersion, SIDECARS } from "../../metadata/store/schema.ts";
+import type { NewVersion } from "../../metadata/store/schema.ts";
 import type { ForegroundLoad } from "../../repair/foreground-load.ts";
 import { endsWithFooter, type Footer, readFooter } from "../../replica/footer.ts";
 import { copiesOf } from "../../replica/opened.ts";
@@ -124,7 +124,7 @@ export class Orphans {
       const read = await Promise.all(keys.map((key) => this.read(key, signal)));
       const versions = read.filter((each) => each !== null && each !== "unreadable");
       const unknown = await this.unknown(versions, signal);
-      const chosen = unknown.filter((each) => each.bucket !== SYSTEM_BUCKET && [null, each.bucket].includes(bucket));
+      const chosen = unknown.filter((each) => !isInternal(each) && [null, each.bucket].includes(bucket));
       const found = await Promise.all(
         discard
           ? chosen.filter(({ id }) => discard.includes(id)).map((each) => this.discard(each))
@@ -134,7 +134,7 @@ export class Orphans {
       restored += found.filter((each) => each.restored).length;
       sums.checked += keys.length;
       sums.unreadable += read.filter((each) => each === "unreadable").length;
-      sums.uploadParts += unknown.filter((each) => each.bucket === SYSTEM_BUCKET).length;
+      sums.uploadParts += unknown.filter(isInternal).length;
       yield { ...sums, found, of: backend.ready ? backend.count : null };
     }
     if (restore) log.warn({}, `an operator restored the names of ${restored} files from their footers`);
@@ -168,7 +168,7 @@ export class Orphans {
     const nowMs = this.options.metastore.clock.certainMs();
     if (nowMs === null) return "the time is in doubt: correct the clocks";
     if (found.sidecar || this.predatesList(found)) return "its name may have been lost: restore it, and delete it then";
-    const { legalHold, retention } = detailsOf(found.details);
+    const { legalHold, retention }: ObjectDetails = JSON.parse(found.details);
     // A lock that was set later is only in the row, which an older copy of the list lacks.
     if (legalHold || retention || this.options.buckets.history(found.bucket).objectLock) return "it may be locked";
     return found.modifiedMs + DISCARD_AFTER_MS > nowMs ? "its upload may still be running: wait five minutes" : null;
@@ -193,7 +193,7 @@ export class Orphans {
   private async read(key: Key, signal: AbortSignal): Promise<FoundVersion | null | "unreadable"> {
     try {
       const found = await this.readTail(key, TAIL_BYTES, signal);
-      const isSidecar = found?.bucket === SYSTEM_BUCKET && found.name.startsWith(SIDECARS);
+      const isSidecar = found && ALL_SIDECARS.keyOf(found) !== null;
       return isSidecar ? await this.readSidecar(found, signal) : found;
     } catch (error) {
       signal.throwIfAborted();

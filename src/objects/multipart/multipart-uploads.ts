@@ -7,17 +7,19 @@ import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import type { Random } from "../../core/random.ts";
 import { hasCustomerKey } from "../../encryption/hashes.ts";
+import { partsOf } from "../../metadata/internal-objects.ts";
 import { checkObjectKey } from "../../metadata/object-key.ts";
 import {
+  asUnfinished,
   etagOf,
+  isInternal,
+  kindOf,
   type Lock,
   type ObjectDetails,
   type ObjectVersion,
-  SYSTEM_BUCKET,
 } from "../../metadata/object-version.ts";
 import { type Known, NO_CHANGE, type Replicator } from "../../metadata/replication/replicator.ts";
 import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
-import { ABORTED, partPrefix, UNFINISHED } from "../../metadata/store/schema.ts";
 import type { ByteRange } from "../../peer/peer.ts";
 import type { Cipher } from "../../replica/cipher.ts";
 import type { Encrypting } from "../encrypted-upload.ts";
@@ -137,7 +139,7 @@ export class MultipartUploads {
     const encryption = encrypted ?? (await objects.keySelector.choose(bucket, wish))?.label;
     const id = reservedId ?? metastore.newId();
     const details: ObjectDetails = { ...object, parts: [], sha1: "", encryption, modifiedMs: metastore.clock.wallMs() };
-    const version = { id, bucket, name, expiresMs: null, sizeBytes: UNFINISHED, details: JSON.stringify(details) };
+    const version = asUnfinished({ id, bucket, name, expiresMs: null, details: JSON.stringify(details) });
     await replicator.write({ needs: "nothing", store: () => metastore.write("begin", version) });
     return id;
   }
@@ -159,7 +161,7 @@ export class MultipartUploads {
 
   private aborted(id: string): ObjectVersion | null {
     const row = this.options.metastore.table.version(id);
-    return row?.sizeBytes === ABORTED && row.bucket !== SYSTEM_BUCKET && row.details.sha1 === "" ? row : null;
+    return row && kindOf(row) === "aborted" && !isInternal(row) && row.details.sha1 === "" ? row : null;
   }
 
   /** The request that ended an upload may have failed, and its client takes NOT_FOUND for success. */
@@ -250,9 +252,9 @@ export class MultipartUploads {
 
   /** Returns the parts after a number, in order. */
   parts(id: string, afterNumber = 0, limit = PARTS_MAX_COUNT): Part[] {
-    const prefix = partPrefix(id);
+    const { bucket, prefix } = partsOf(id);
     const from = prefix + String(afterNumber + 1).padStart(NUMBER_DIGITS, "0");
-    const { files } = this.options.metastore.table.list(SYSTEM_BUCKET, { prefix, from, withParts: true, limit });
+    const { files } = this.options.metastore.table.list(bucket, { prefix, from, withParts: true, limit });
     return files.map((version) => ({ number: Number(version.name.slice(prefix.length)), version }));
   }
 
@@ -272,7 +274,7 @@ export class MultipartUploads {
     } catch (error) {
       const finished = hasCode(error, "NOT_FOUND") && (await this.finished(id, expected !== undefined));
       if (finished) return finished; // through another node
-      if (hasEnded || metastore.table.version(id)?.sizeBytes === ABORTED) return this.reportEnded(id);
+      if (hasEnded || this.aborted(id)) return this.reportEnded(id);
       throw error; // the client may try again
     }
     await this.endParts(id);
@@ -365,8 +367,8 @@ function unlessUncertain(error: unknown): void {
 }
 
 function partFile(id: string, number: number): NewObject {
-  const name = partPrefix(id) + String(number).padStart(NUMBER_DIGITS, "0");
-  return { bucket: SYSTEM_BUCKET, name, type: null, headers: {}, metadata: {}, expiresMs: null };
+  const location = partsOf(id).at(String(number).padStart(NUMBER_DIGITS, "0"));
+  return { ...location, type: null, headers: {}, metadata: {}, expiresMs: null };
 }
 
 interface UploadDetails extends ObjectDetails {
@@ -380,9 +382,9 @@ interface UploadDetails extends ObjectDetails {
  */
 function unfinished(version: ObjectVersion | null): ObjectVersion | null {
   if (version?.state !== "open") return null;
-  if (version.sizeBytes === UNFINISHED) return version;
+  if (kindOf(version) === "unfinished") return version;
   const { uploadChecksums, checksums: _ofFile, etag: _ofParts, ...kept }: UploadDetails = version.details;
   if (kept.sha1 !== "") return null; // an upload without parts
   const details = { ...kept, parts: [], ...(uploadChecksums ? { checksums: uploadChecksums } : {}) };
-  return { ...version, sizeBytes: UNFINISHED, details };
+  return asUnfinished({ ...version, details });
 }

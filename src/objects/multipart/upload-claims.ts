@@ -1,8 +1,8 @@
 import { CaskError, hasCode } from "../../core/errors.ts";
-import { type ObjectDetails, SYSTEM_BUCKET } from "../../metadata/object-version.ts";
+import { ALL_PARTS, partsOf, uploadOf } from "../../metadata/internal-objects.ts";
+import type { ObjectDetails } from "../../metadata/object-version.ts";
 import type { Replicator } from "../../metadata/replication/replicator.ts";
 import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
-import { PARTS, partPrefix, uploadOf } from "../../metadata/store/schema.ts";
 
 /** Sorts before the numbers of parts. So lists of parts skip a claim, but it ends with them. */
 const CLAIM = "-";
@@ -32,11 +32,11 @@ export class UploadClaims {
   async claim(uploadId: string, isConditional: boolean): Promise<void> {
     const { metastore, replicator } = this;
     if (replicator.isAlone) return;
-    const name = partPrefix(uploadId) + CLAIM + (isConditional ? DECIDER : replicator.self);
+    const location = partsOf(uploadId).at(CLAIM + (isConditional ? DECIDER : replicator.self));
     const store = async () => {
       const id = metastore.newId();
       const details = JSON.stringify(EMPTY);
-      await metastore.write("begin", { id, bucket: SYSTEM_BUCKET, name, expiresMs: null, sizeBytes: 0, details });
+      await metastore.write("begin", { id, ...location, expiresMs: null, sizeBytes: 0, details });
       await metastore.write("publish", id);
     };
     await replicator.write({ needs: "nothing", store });
@@ -51,15 +51,14 @@ export class UploadClaims {
     const { replicator } = this;
     await this.readBarrier();
     for (const id of uploadIds) {
-      for (const name of this.claimsOf(id)) {
-        const node = name.slice(partPrefix(id).length + CLAIM.length);
+      for (const node of this.claimsOf(id)) {
         if (node !== DECIDER) {
           const silent = await replicator.exchangeWith(node);
           if (silent.length === 0) continue;
           throw new CaskError("DONT_KNOW", `the upload may have been completed at ${silent.join(", ")}: try again`);
         }
         // This decision finishes or replaces each earlier proposal. Later deciders know that the upload has ended.
-        const change = { bucket: SYSTEM_BUCKET, name, expected: "present", id: null };
+        const change = { ...partsOf(id).at(CLAIM + node), expected: "present", id: null };
         await replicator.decide(change).catch((error: unknown) => {
           if (!hasCode(error, "PRECONDITION_FAILED")) throw error; // another abort has made it
         });
@@ -70,17 +69,21 @@ export class UploadClaims {
 
   /** Returns the ids of all uploads with a claim. */
   *claimed(): Generator<string> {
+    const { bucket, prefix } = ALL_PARTS;
     for (let from: string | null = ""; from !== null; ) {
-      const page = this.metastore.table.list(SYSTEM_BUCKET, { prefix: PARTS, delimiter: "/", from, limit: PAGE_COUNT });
-      yield* page.folders.flatMap((folder) => uploadOf(folder) ?? []).filter((id) => this.claimsOf(id).length > 0);
+      const page = this.metastore.table.list(bucket, { prefix, delimiter: "/", from, limit: PAGE_COUNT });
+      yield* page.folders
+        .flatMap((name) => uploadOf({ bucket, name }) ?? [])
+        .filter((id) => this.claimsOf(id).length > 0);
       from = page.next as string | null;
     }
   }
 
-  /** At most one for each node, and one for the deciders. */
+  /** Returns who has claimed an upload: at most one entry for each node, and one for the deciders. */
   private claimsOf(uploadId: string): string[] {
-    const prefix = partPrefix(uploadId) + CLAIM;
-    return this.metastore.table.list(SYSTEM_BUCKET, { prefix, limit: PAGE_COUNT + 1 }).files.map(({ name }) => name);
+    const { bucket, name: prefix } = partsOf(uploadId).at(CLAIM);
+    const { files } = this.metastore.table.list(bucket, { prefix, limit: PAGE_COUNT + 1 });
+    return files.map(({ name }) => name.slice(prefix.length));
   }
 
   /** With a low quorum it goes on without that, as all changes do. */

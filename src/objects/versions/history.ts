@@ -1,16 +1,17 @@
-import type { BucketSettings, Buckets } from "../../buckets/buckets.ts";
+import type { Buckets } from "../../buckets/buckets.ts";
 import { Expiry } from "../../buckets/expiry.ts";
+import type { BucketSettings } from "../../buckets/settings.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import type { Keyring } from "../../encryption/keyring.ts";
-import { etagOf, isDeleteMarker, type ObjectVersion, SYSTEM_BUCKET } from "../../metadata/object-version.ts";
+import { etagOf, isDeleteMarker, type ObjectVersion } from "../../metadata/object-version.ts";
 import type { Replicator } from "../../metadata/replication/replicator.ts";
 import { DIFFERENCE_MAX_MS } from "../../metadata/store/cluster-clock.ts";
 import type { Listing } from "../../metadata/store/lists.ts";
 import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
-import { PURGED_FILES } from "../../metadata/store/schema.ts";
 import { allPages, inSteps } from "../../metadata/store/steps.ts";
+import { LAST_PURGE } from "../../metadata/store/versions/horizons.ts";
 import type { ChangedObject, EarlierObject } from "../../metadata/store/versions/point-in-time.ts";
 import type { ListedVersion, VersionsOptions } from "../../metadata/store/versions/versions.ts";
 import type { VersionChange } from "../../peer/replication-protocol.ts";
@@ -173,7 +174,7 @@ export class History {
     const store = async () => {
       metastore.clock.exactMs();
       await metastore.write("correctPast", "operator");
-      await metastore.add(SYSTEM_BUCKET, PURGED_FILES);
+      await metastore.records.put(LAST_PURGE, "", {});
       onRemoval();
     };
     return replicator.write({ needs: "order", store });

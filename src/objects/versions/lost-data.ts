@@ -2,10 +2,10 @@ import { createHash, hash } from "node:crypto";
 import type { Get } from "../../blobs/get.ts";
 import { type Put, tooFewReplicas } from "../../blobs/put.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
-import { type ObjectPart, type ObjectVersion, SYSTEM_BUCKET } from "../../metadata/object-version.ts";
+import { partsOf } from "../../metadata/internal-objects.ts";
+import type { ObjectPart, ObjectVersion } from "../../metadata/object-version.ts";
 import type { Replicator } from "../../metadata/replication/replicator.ts";
 import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
-import { partPrefix } from "../../metadata/store/schema.ts";
 import { encryptedSize } from "../../replica/cipher.ts";
 import { encodeFooter } from "../../replica/footer.ts";
 import { closeOpened } from "../../replica/opened.ts";
@@ -72,7 +72,7 @@ export class LostData {
   ) {
     const { id, bucket, name, expiresMs, details } = version;
     const { sha1, type, headers, metadata, modifiedMs, isVersioned, retention, legalHold } = details;
-    const place = sha1 === "" ? { bucket: SYSTEM_BUCKET, name: partPrefix(id) } : { bucket, name };
+    const place = sha1 === "" ? partsOf(id).at("") : { bucket, name };
     const attributes = {
       id,
       part: 1,

@@ -4,10 +4,11 @@ import { withTimeout } from "../../core/async/deadlines.ts";
 import type { StepResult } from "../../core/async/worker.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import type { Services } from "../../core/services.ts";
-import { isDeleteMarker, type ObjectVersion, SYSTEM_BUCKET } from "../../metadata/object-version.ts";
+import { ALL_SIDECARS } from "../../metadata/internal-objects.ts";
+import { isDeleteMarker, type ObjectVersion } from "../../metadata/object-version.ts";
 import type { Replicator } from "../../metadata/replication/replicator.ts";
 import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
-import { type NewVersion, SIDECARS } from "../../metadata/store/schema.ts";
+import type { NewVersion } from "../../metadata/store/schema.ts";
 import { bytesOf, copiesOf } from "../../replica/opened.ts";
 import type { NewObject } from "../new-object.ts";
 import type { ObjectContent } from "../object-content.ts";
@@ -90,8 +91,8 @@ export class Sidecars {
     const { metastore } = this.options;
     const { buckets, history } = this.options.objects();
     for (let from: string | null = ""; from !== null; yield) {
-      const page = metastore.table.list(SYSTEM_BUCKET, { prefix: SIDECARS, from, limit: PAGE_COUNT });
-      const ids = page.files.map(({ name }) => name.slice(SIDECARS.length));
+      const page = metastore.table.list(ALL_SIDECARS.bucket, { prefix: ALL_SIDECARS.prefix, from, limit: PAGE_COUNT });
+      const ids = page.files.flatMap((sidecar) => ALL_SIDECARS.keyOf(sidecar) ?? []);
       await this.end(ids.filter((id) => metastore.table.version(id)?.state !== "live"));
       from = page.next;
     }
@@ -104,7 +105,7 @@ export class Sidecars {
   }
 
   private find(id: string): ObjectVersion | null {
-    return this.options.metastore.table.find(SYSTEM_BUCKET, SIDECARS + id);
+    return this.options.metastore.table.find(ALL_SIDECARS.bucket, ALL_SIDECARS.prefix + id);
   }
 
   private async store(id: string): Promise<void> {
@@ -114,7 +115,7 @@ export class Sidecars {
     const metadata = { shownMs: String(version.details.shownMs) };
     if (this.find(id)?.details.metadata["shownMs"] === metadata.shownMs) return;
     const bytes = Buffer.from(JSON.stringify(rowOf(version)));
-    const object = { bucket: SYSTEM_BUCKET, name: SIDECARS + id, type: null, headers: {}, metadata, expiresMs: null };
+    const object = { ...ALL_SIDECARS.at(id), type: null, headers: {}, metadata, expiresMs: null };
     const body = { chunks: copiesOf([bytes]), sizeBytes: bytes.length, expected: undefined, isOfAnySize: true };
     await this.options.objects().uploads.write(object, { ...body, complete: async () => undefined });
   }
@@ -122,7 +123,8 @@ export class Sidecars {
   private async end(ids: readonly string[]): Promise<void> {
     const { metastore, replicator, onRemoval } = this.options;
     if (ids.length === 0) return;
-    const store = () => Promise.all(ids.map((id) => metastore.write("remove", SYSTEM_BUCKET, SIDECARS + id)));
+    const store = () =>
+      Promise.all(ids.map((id) => metastore.write("remove", ALL_SIDECARS.bucket, ALL_SIDECARS.prefix + id)));
     await replicator.write({ needs: "nothing", quorum: 1, store: () => store().then(onRemoval) });
   }
 

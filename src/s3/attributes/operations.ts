@@ -1,5 +1,5 @@
 import { withConditions } from "../../access/caller.ts";
-import { ignoresPublicAcls } from "../../buckets/buckets.ts";
+import { ignoresPublicAcls } from "../../buckets/settings.ts";
 import { OBJECT_TAGS_MAX_COUNT } from "../../http/transfer/tag-rules.ts";
 import { type Acl, etagOf, type ObjectAttributes, type ObjectVersion } from "../../metadata/object-version.ts";
 import { bodyXml, currentSettings, mustExist, ownerOf } from "../buckets/buckets.ts";

@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { type BucketSettings, OWNERSHIPS } from "../../buckets/buckets.ts";
+import { type BucketSettings, OWNERSHIPS } from "../../buckets/settings.ts";
 import { CaskError } from "../../core/errors.ts";
 import { isoDate } from "../../http/transfer/dates.ts";
 import { readBytes } from "../../http/transfer/read-body.ts";
@@ -123,7 +123,10 @@ export async function mustExist(exchange: S3Exchange, bucket = exchange.request.
 /** Returns the bucket settings. Rejects with DONT_KNOW if this node's copy may be stale. */
 export async function currentSettings(exchange: S3Exchange): Promise<BucketSettings> {
   await mustExist(exchange);
-  return exchange.context.objects.bucketRequests.settings(exchange.request.bucket);
+  const { context, request } = exchange;
+  // A PUT or DELETE goes on, because it is how an operator replaces a corrupt setting.
+  if (request.method === "GET") context.objects.buckets.assertIntact(request.bucket);
+  return context.objects.bucketRequests.settings(request.bucket);
 }
 
 export function noSuchBucket(): S3Error {

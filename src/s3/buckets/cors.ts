@@ -1,5 +1,5 @@
 import type { ServerResponse } from "node:http";
-import type { CorsRule } from "../../buckets/buckets.ts";
+import type { CorsRule } from "../../buckets/settings.ts";
 import { CORS_METHODS, HEADER_NAME, problemOfRules, RULES_MAX_COUNT } from "../../http/transfer/cors-rules.ts";
 import type { S3Context } from "../../serving/context.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";

@@ -1,4 +1,4 @@
-import { blocksPolicies } from "../../buckets/buckets.ts";
+import { blocksPolicies } from "../../buckets/settings.ts";
 import { hasCode, messageOf } from "../../core/errors.ts";
 import { readBucketPolicy, settingsOfPolicy } from "../../iam/policy/bucket-policy.ts";
 import { POLICY_MAX_BYTES } from "../../iam/policy/document.ts";

@@ -5,7 +5,7 @@ import {
   isPublicBucket,
   OWNERSHIPS,
   type PublicAccessBlock,
-} from "../../buckets/buckets.ts";
+} from "../../buckets/settings.ts";
 import { asksForGroups } from "../attributes/acl.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { S3Error } from "../errors.ts";

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import type { BucketSettings } from "../../buckets/buckets.ts";
+import type { BucketSettings } from "../../buckets/settings.ts";
 import type { PublicFolder } from "../../config/public-folders.ts";
 import { settingsOfPolicy } from "../../iam/policy/bucket-policy.ts";
 

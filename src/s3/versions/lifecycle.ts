@@ -1,5 +1,4 @@
 import { hash } from "node:crypto";
-import type { BucketSettings } from "../../buckets/buckets.ts";
 import {
   DAY_MS,
   DAYS_MAX_COUNT,
@@ -10,6 +9,7 @@ import {
   RULES_MAX_COUNT,
   type RuleFilter,
 } from "../../buckets/lifecycle-rules.ts";
+import type { BucketSettings } from "../../buckets/settings.ts";
 import { httpDate, isoDate, parseDate } from "../../http/transfer/dates.ts";
 import { KEY_MAX_CHARS, OBJECT_TAGS_MAX_COUNT, VALUE_MAX_CHARS } from "../../http/transfer/tag-rules.ts";
 import { OBJECT_KEY_MAX_BYTES } from "../../metadata/object-key.ts";

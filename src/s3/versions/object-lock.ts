@@ -1,4 +1,4 @@
-import { EXPIRY_MAX_MS } from "../../buckets/buckets.ts";
+import { EXPIRY_MAX_MS } from "../../buckets/settings.ts";
 import { parseDate } from "../../http/transfer/dates.ts";
 import { type Lock, type ObjectVersion, RETENTION_MODES, type Retention } from "../../metadata/object-version.ts";
 import type { DefaultRetention } from "../../metadata/store/versions/versioning.ts";

@@ -1,5 +1,5 @@
 import { PAST } from "../../access/route-questions.ts";
-import type { BucketSettings } from "../../buckets/buckets.ts";
+import type { BucketSettings } from "../../buckets/settings.ts";
 import { hasCode, messageOf } from "../../core/errors.ts";
 import { httpDate } from "../../http/transfer/dates.ts";
 import { isDeleteMarker, type ObjectVersion, versionIdOf } from "../../metadata/object-version.ts";

@@ -2,7 +2,7 @@ import { fastPathOf } from "../../../src/api/request-handler.ts";
 import { Put } from "../../../src/blobs/put.ts";
 import { BucketRequests } from "../../../src/buckets/bucket-requests.ts";
 import { BucketStatements } from "../../../src/buckets/bucket-statements.ts";
-import { DEFAULTS } from "../../../src/buckets/buckets.ts";
+import { DEFAULTS } from "../../../src/buckets/settings.ts";
 import { Forget } from "../../../src/cluster/forget.ts";
 import { Heartbeat } from "../../../src/cluster/heartbeat.ts";
 import { Join } from "../../../src/cluster/join.ts";
@@ -94,8 +94,7 @@ test.each([
   ["POST /backup-state/", { id: "a", state: "running" }],
   ["POST /keys/", { name: "b", right: "read", buckets: "*" }],
 ])("%s fails if the list of names can't be written", async (request, body) => {
-  for (const method of ["write", "add"] as const)
-    jest.spyOn(MetadataStore.prototype, method).mockRejectedValue(new CaskError("NO_SPACE", "full"));
+  jest.spyOn(MetadataStore.prototype, "write").mockRejectedValue(new CaskError("NO_SPACE", "full"));
   expect((await send(request, body)).status).toBe(507);
 });
 

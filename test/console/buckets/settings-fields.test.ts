@@ -1,4 +1,4 @@
-import { DEFAULTS } from "../../../src/buckets/buckets.ts";
+import { DEFAULTS } from "../../../src/buckets/settings.ts";
 import { changesIn, fieldsOf, type Topic } from "../../../src/console/buckets/settings-fields.ts";
 import { outcomeOf } from "../../support/fakes/stub.ts";
 

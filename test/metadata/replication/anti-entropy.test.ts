@@ -6,11 +6,12 @@ import { MetadataAntiEntropy } from "../../../src/metadata/replication/anti-entr
 import type { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
 import { openMetadataStore } from "../../conformance/directory.ts";
 import { stub } from "../../support/fakes/stub.ts";
+import { addObject } from "../../support/metadata/rows.ts";
 
 /** Two nodes with the same names. `damage` changes a row on the first one, as a disk would. */
 async function setUp(names: readonly string[]) {
   const [own, other] = [await openMetadataStore(":memory:"), await openMetadataStore(":memory:")];
-  for (const name of names) await other.add("docs", name);
+  for (const name of names) await addObject(other, "docs", name);
   await own.apply(changesOf(other));
   const log = silentLogger();
   const logged = jest.spyOn(log, "error");
@@ -86,8 +87,8 @@ test("a node that can't compare names yet is asked again soon, and that is no fa
 
 test("changes that one node has not seen yet are no damage", async () => {
   const { own, other, comparison, logged } = await setUp(["a"]);
-  await other.add("docs", "b");
-  await own.add("docs", "c");
+  await addObject(other, "docs", "b");
+  await addObject(own, "docs", "c");
   await comparison.step();
   expect([logged.mock.calls, own.table.find("docs", "b")]).toEqual([[], null]);
 });
@@ -124,7 +125,7 @@ test.each(["expires_ms = 1", "size = 4", "state = 0", "state = 3"])(
 
 test("a backup has the same name in each of two buckets", async () => {
   const { own } = await setUp(["a"]);
-  await own.add("photos", "a");
+  await addObject(own, "photos", "a");
   expect([...own.allCurrent()].map(({ bucket, name }) => `${bucket}/${name}`)).toEqual(["docs/a", "photos/a"]);
 });
 

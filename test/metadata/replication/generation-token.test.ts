@@ -6,6 +6,7 @@ import { openTable } from "../../../src/metadata/store/table.ts";
 import { Steps } from "../../conformance/steps.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { spyLog, stub } from "../../support/fakes/stub.ts";
+import { addObject } from "../../support/metadata/rows.ts";
 
 const parts = { clock: new ManualClock(), random: new SystemRandom(), log: silentLogger() };
 
@@ -35,7 +36,7 @@ it("recognises a database that was restored, and trusts one that was not", async
   const backup = first.table.serialize();
   const second = await start(identity, backup);
   expect(second.table.isComplete()).toBe(true);
-  await second.metastore.add("docs", "a");
+  await addObject(second.metastore, "docs", "a");
   const killed = second.table.serialize();
   expect((await start({ ...identity }, killed)).table.isComplete()).toBe(true);
   expect((await start({ ...identity }, backup)).table.isComplete()).toBe(false);
@@ -53,7 +54,7 @@ it("recognises a backup that was made before the latest change", async () => {
   await metastore.write("markComplete");
   await parts.clock.advance(2_000);
   const backup = table.serialize();
-  await metastore.add("docs", "a");
+  await addObject(metastore, "docs", "a");
   await new Promise(setImmediate);
   expect((await start({ ...identity }, backup)).table.isComplete()).toBe(false);
 });

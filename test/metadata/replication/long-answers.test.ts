@@ -5,6 +5,7 @@ import { Objects } from "../../../src/objects/objects.ts";
 import { currentSettings } from "../../../src/s3/buckets/buckets.ts";
 import { isPending, stub } from "../../support/fakes/stub.ts";
 import { LinkedNodes } from "../../support/metadata/linked-nodes.ts";
+import { addObject } from "../../support/metadata/rows.ts";
 
 const FILES_COUNT = 2_000;
 const KEY = keyOfBytes(Buffer.from("blob"));
@@ -13,7 +14,7 @@ const KEY = keyOfBytes(Buffer.from("blob"));
 async function setUp() {
   const network = await LinkedNodes.open(["a", "b", "c"], 2);
   const { clock, directories, agreements } = network;
-  for (let i = 0; i < FILES_COUNT; i++) await directories.b.add("docs", `file ${i}`);
+  for (let i = 0; i < FILES_COUNT; i++) await addObject(directories.b, "docs", `file ${i}`);
   await agreements.c.pull("all");
   await clock.advance(5_000);
   const [metastore, replicator] = [directories.a, agreements.a];
@@ -67,7 +68,7 @@ test("requests that no other node answers wait for the catch-up, for 20 seconds"
   const fetched = replicator.exchange.fetchFrom("b").catch((error) => error.code);
   await clock.advance(0);
   expect([replicator.mayBeNewer(), replicator.isReady]).toEqual([true, false]);
-  const change = () => replicator.write({ needs: "order", store: async () => metastore.add("docs", "new") });
+  const change = () => replicator.write({ needs: "order", store: async () => addObject(metastore, "docs", "new") });
   const early = change().catch((error) => error.code);
   await clock.advance(23_000);
   expect([await early, await fetched]).toEqual(["DONT_KNOW", "DONT_KNOW"]);
@@ -127,7 +128,7 @@ test("the last running node lists a bucket although many changes of another can'
   const network = await LinkedNodes.open(["a", "b"], 2);
   network.apart = "a";
   await network.clock.advance(5_000);
-  for (let i = 0; i < 1_100; i++) await network.directories.a.add("docs", `file ${i}`);
+  for (let i = 0; i < 1_100; i++) await addObject(network.directories.a, "docs", `file ${i}`);
   const list = (bucket: string) => network.agreements.a.read(() => "listed", { names: { bucket, prefix: "" } });
   expect(await list("other")).toBe("listed");
   await expect(list("docs")).rejects.toMatchObject({ code: "DONT_KNOW" });
@@ -142,7 +143,7 @@ test.each([
   await clock.advance(5_000);
   if (isNew) await network.replaceDisk("b");
   await agreements.a.pull("all");
-  for (let i = 0; i < 1_100; i++) await directories.a.add("docs", `file ${i}`);
+  for (let i = 0; i < 1_100; i++) await addObject(directories.a, "docs", `file ${i}`);
   const announced = jest.spyOn(agreements.b.exchange, "answerAnnouncement").mockRejectedValue(new Error("busy"));
   const listed = await agreements.a.read(() => "listed", { names: { bucket: "other", prefix: "" } });
   expect([listed, announced.mock.calls.length]).toEqual(["listed", attempts]);

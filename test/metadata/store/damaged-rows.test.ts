@@ -7,6 +7,7 @@ import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
 import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import type { ChangesEnd, VersionRecord } from "../../../src/peer/replication-protocol.ts";
 import { stub } from "../../support/fakes/stub.ts";
+import { matchesChecksum } from "../../support/metadata/rows.ts";
 
 const idOf = (ms: number) => idAt(ms).padEnd(32, "0");
 const [A, B] = [idOf(1), idOf(2)];
@@ -113,7 +114,7 @@ describe("a row with a wrong checksum", () => {
   test("gets no new facts", () => {
     const table = damaged(filled(), "key-a", "key-c");
     table.use(new Map([[A, 99]]));
-    expect([table.setAttributes(A, { acl: "private" }), table.matchesChecksum(A)]).toEqual([false, false]);
+    expect([table.setAttributes(A, { acl: "private" }), matchesChecksum(table, A)]).toEqual([false, false]);
   });
 
   test("is replaced by that of a node with new facts", () => {
@@ -127,7 +128,7 @@ describe("a row with a wrong checksum", () => {
     const first = filled();
     const table = fetch(first);
     first.use(new Map([[A, 99]]));
-    expect(fetch(damaged(first, "key-a", "key-c"), table).matchesChecksum(A)).toBe(true);
+    expect(matchesChecksum(fetch(damaged(first, "key-a", "key-c"), table), A)).toBe(true);
   });
 
   test("is shown by a node that knows only its upload", () => {

@@ -3,25 +3,26 @@ import { Buckets } from "../../../src/buckets/buckets.ts";
 import { Expiry, endExpired } from "../../../src/buckets/expiry.ts";
 import { silentLogger } from "../../../src/core/log.ts";
 import { SystemRandom } from "../../../src/core/random.ts";
-import { SYSTEM_BUCKET } from "../../../src/metadata/object-version.ts";
+import { partsOf } from "../../../src/metadata/internal-objects.ts";
+import { SYSTEM_BUCKET, UNFINISHED } from "../../../src/metadata/object-version.ts";
 import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
-import { partPrefix, UNFINISHED } from "../../../src/metadata/store/schema.ts";
 import { openTable } from "../../../src/metadata/store/table.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { stub } from "../../support/fakes/stub.ts";
+import { addObject } from "../../support/metadata/rows.ts";
 
 /** A bucket with 500 expired files. Other nodes need `spreadMs` for each step. */
-async function expiredFiles(spreadMs = 0) {
+async function expiredFiles(spreadMs = 0, log = silentLogger()) {
   const clock = new ManualClock();
   const metastore = await MetadataStore.open({
     path: ":memory:",
     clock,
     random: new SystemRandom(),
-    log: silentLogger(),
+    log,
   });
   const buckets = new Buckets(metastore);
   await buckets.set("docs", { ttlSeconds: 60 });
-  for (let i = 0; i < 500; i++) await metastore.add("docs", `file ${i}`);
+  for (let i = 0; i < 500; i++) await addObject(metastore, "docs", `file ${i}`);
   await clock.advance(120_000);
   const replicator = { write: () => clock.advance(spreadMs) } as never;
   return {
@@ -58,7 +59,7 @@ test("lists a file as deleted while its deletion waits for a node that is down",
 test("ends files whose ids a wrong clock has moved into the future", async () => {
   const { metastore, end, left } = await expiredFiles();
   await metastore.write("putDeleteMarker", "other", "name", "0f".padEnd(32, "0"));
-  await metastore.add("docs", "with a later id");
+  await addObject(metastore, "docs", "with a later id");
   await end(null);
   expect(left()).toBe(0);
 });
@@ -68,7 +69,7 @@ test("does not date a file by the id of an upload that failed", async () => {
   const id = "0f".padEnd(32, "0");
   await metastore.write("begin", { id, bucket: "docs", name: "a", expiresMs: null, sizeBytes: 0, details: "{}" });
   await metastore.write("abandon", id);
-  await metastore.add("docs", "a");
+  await addObject(metastore, "docs", "a");
   expect(metastore.find("docs", "a")?.details.shownMs).toBe(metastore.clock.wallMs());
 });
 
@@ -89,7 +90,7 @@ function damage({ table }: MetadataStore, name: string, from: string, to: string
 
 test("ends the expired files behind one whose time is damaged", async () => {
   const { metastore, end, left } = await expiredFiles();
-  await metastore.add("docs", "new");
+  await addObject(metastore, "docs", "new");
   damage(metastore, "new", '"modifiedMs":0', '"modifiedMs":-1');
   await end(null);
   expect(left()).toBe(1);
@@ -149,7 +150,7 @@ test("keeps the parts of an aborted upload until no member can have completed it
   table.begin({
     id: "02",
     bucket: SYSTEM_BUCKET,
-    name: `${partPrefix(id)}00001`,
+    name: `${partsOf(id).prefix}00001`,
     expiresMs: null,
     sizeBytes: 1,
     details,
@@ -164,14 +165,14 @@ test("keeps the parts of an aborted upload until no member can have completed it
 });
 
 test("reports damaged settings, and replaces them only with new rules", async () => {
-  const { metastore } = await expiredFiles();
   const error = jest.fn();
-  const buckets = new Buckets(metastore, stub({ error }));
+  const { metastore } = await expiredFiles(0, stub({ error }));
+  const buckets = new Buckets(metastore);
   damage(metastore, "buckets/docs", ":60", ":20");
   for (const some of [{ cors: [] }, { ttlSeconds: 5 }, { maxBytes: 5 }]) {
     await expect(buckets.set("docs", some)).rejects.toMatchObject({ code: "DONT_KNOW" });
   }
   await buckets.set("docs", { ttlSeconds: 5, maxBytes: null });
   expect(buckets.settings("docs").ttlSeconds).toBe(5);
-  expect(error.mock.calls).toEqual([[{ bucket: "docs" }, expect.stringContaining("damaged")]]);
+  expect(error.mock.calls).toEqual([[{ record: "buckets/docs" }, expect.stringContaining("damaged")]]);
 });

@@ -4,6 +4,7 @@ import { DatabaseSync } from "node:sqlite";
 import { openTable } from "../../../src/metadata/store/table.ts";
 import { CHANGES_PART_CHARS } from "../../../src/peer/replication-protocol.ts";
 import { directoryConformance, openMetadataStore } from "../../conformance/directory.ts";
+import { addObject } from "../../support/metadata/rows.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
 /** Repeats work until it succeeds. */
@@ -24,7 +25,7 @@ describe("in memory", () => {
   it("answers other nodes in parts whose lines are not too long", async () => {
     const metastore = await openMetadataStore(":memory:");
     const filler = "x".repeat(CHANGES_PART_CHARS / 2);
-    for (const name of ["a", "b", "c", "d", "e"]) await metastore.add("docs", name, { filler });
+    for (const name of ["a", "b", "c", "d", "e"]) await addObject(metastore, "docs", name, { filler });
     expect([...metastore.changes({})].map(({ versions }) => versions.length)).toEqual([2, 2, 1]);
   });
 
@@ -77,7 +78,7 @@ describe("in a file", () => {
   it("acknowledges no change after its file was replaced by a copy", async () => {
     const path = await newPath();
     const metastore = await openMetadataStore(path);
-    await metastore.add("docs", "a");
+    await addObject(metastore, "docs", "a");
     cpSync(path, `${path}.copy`);
     rmSync(path);
     cpSync(`${path}.copy`, path);
@@ -91,10 +92,10 @@ describe("in a file", () => {
   it("writes its content again after its file was deleted", async () => {
     const path = await newPath();
     const metastore = await openMetadataStore(path);
-    await metastore.add("docs", "a");
+    await addObject(metastore, "docs", "a");
     for (const end of ["", "-wal", "-shm"]) rmSync(path + end);
-    await expect(metastore.add("docs", "b")).rejects.toMatchObject({ code: "STORAGE_FAILED" });
-    await until(() => metastore.add("docs", "c"));
+    await expect(addObject(metastore, "docs", "b")).rejects.toMatchObject({ code: "STORAGE_FAILED" });
+    await until(() => addObject(metastore, "docs", "c"));
     await metastore.close();
     const again = await openMetadataStore(path);
     expect(again.table.find("docs", "a")).not.toBeNull();
@@ -105,7 +106,7 @@ describe("in a file", () => {
   it("begins again if its file is damaged and other nodes have the names", async () => {
     const path = await newPath();
     const metastore = await openMetadataStore(path);
-    for (let i = 0; i < 200; i++) await metastore.add("docs", `file ${i}`);
+    for (let i = 0; i < 200; i++) await addObject(metastore, "docs", `file ${i}`);
     await metastore.write("markComplete");
     await metastore.close();
     openTable(path, "checkpoint").close(); // moves all pages from the log into the file
@@ -117,7 +118,7 @@ describe("in a file", () => {
     const readAll = () => [...damaged.changes({})];
     expect(readAll).toThrow("is damaged on this node");
     expect(() => damaged.table.list("docs", { limit: 1_000 })).toThrow("is damaged on this node");
-    await until(() => damaged.add("docs", "new"));
+    await until(() => addObject(damaged, "docs", "new"));
     expect(damaged.isComplete).toBe(false);
     expect(readAll().flatMap(({ versions }) => versions)).toHaveLength(1);
     await damaged.close();
@@ -126,7 +127,7 @@ describe("in a file", () => {
   it("sends no list to a node that would delete files which are missing by damage", async () => {
     const path = await newPath();
     const metastore = await openMetadataStore(path);
-    for (const name of ["a", "b"]) await metastore.add("docs", name);
+    for (const name of ["a", "b"]) await addObject(metastore, "docs", name);
     const disk = new DatabaseSync(path);
     disk.exec("UPDATE series SET purged = 1");
     expect([...metastore.changes({})].flatMap(({ versions }) => versions)).toHaveLength(2);

@@ -26,6 +26,21 @@ describe("a backup", () => {
     expect(backups.last()?.overdue).toBe(true);
   });
 
+  test("from a clock that was ahead has the age 0", async () => {
+    const { metastore, backups } = await setUp();
+    await backups.noteSaved({ problems: 2, everySeconds: 100 });
+    jest.spyOn(metastore.clock, "wallMs").mockReturnValue(995_000);
+    expect(backups.last()).toMatchObject({ age_seconds: 0, overdue: false, problems: 2 });
+  });
+
+  test("releases its own hold and expired ones, but not that of another running backup", async () => {
+    const { clock, metastore, backups } = await setUp();
+    for (const id of ["killed", "own", "other"]) await backups.hold(id).then(() => clock.advance(300_000));
+    expect(backups.heldSinceMs()).toBe(1_240_000);
+    await backups.release("own");
+    expect([backups.heldSinceMs(), metastore.table.verifyRecords().length]).toEqual([1_540_000, 1]);
+  });
+
   test("holds what ended a minute before it, for 15 minutes", async () => {
     const { clock, metastore, backups } = await setUp();
     await backups.hold("a");

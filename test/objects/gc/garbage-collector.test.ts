@@ -6,6 +6,7 @@ import { Steps } from "../../conformance/steps.ts";
 import { spyLog, stub } from "../../support/fakes/stub.ts";
 import { LinkedNodes } from "../../support/metadata/linked-nodes.ts";
 import { agreementOf } from "../../support/metadata/replicator.ts";
+import { addObject } from "../../support/metadata/rows.ts";
 
 const TWO_DAYS_MS = 2 * 86_400_000;
 
@@ -59,7 +60,7 @@ it("reports a blob that was deleted on another node when this node knows that", 
   const onRemoval = () => void known.push([...pair.directories.a.table.deletedByKey()]);
   const pair = await openPair();
   pair.network.onRemoval = onRemoval;
-  await pair.directories.b.add("", `blobs/${key}`);
+  await addObject(pair.directories.b, "", `blobs/${key}`);
   await pair.agreements.a.pull("all");
   expect(known).toEqual([[key]]);
 });
@@ -73,7 +74,7 @@ it("removes the other deleted blobs if the disk can't delete one, and tries it a
     if (broken.has(key)) throw new Error("EIO");
     removed.push(key);
   });
-  for (const key of keys) await directories.a.add("", `blobs/${key}`);
+  for (const key of keys) await addObject(directories.a, "", `blobs/${key}`);
   await removal.step(signal);
   expect(removed).toEqual(expect.arrayContaining(keys.slice(1)));
   expect(removed).not.toContain(first);
@@ -102,16 +103,16 @@ it("removes the bytes of deleted files when an operator purges them, but not tho
   };
   await deleteFile(keys[0]);
   expect(await step()).toEqual([]);
-  await directories.b.add("", "purged-files");
+  await addObject(directories.b, "", "purged-files");
   expect(await step()).toEqual(keys.slice(0, 1));
   network.apart = "b";
   await deleteFile(keys[1]);
-  await directories.b.add("", "purged-files");
+  await addObject(directories.b, "", "purged-files");
   await clock.advance(3_600_000);
   await deleteFile(keys[2]);
   network.apart = "";
   expect(await step()).toEqual(keys.slice(0, 2));
-  await directories.b.add("", "purged-files");
+  await addObject(directories.b, "", "purged-files");
   expect(new Set(await step())).toEqual(new Set(keys));
 });
 
@@ -120,7 +121,7 @@ it("knows after a purge which names were deleted, so that late uploads do not br
   const id = directories.a.newId();
   await directories.a.write("putDeleteMarker", "docs", "b", id);
   await directories.a.write("end", id);
-  await directories.a.add("", "purged-files");
+  await addObject(directories.a, "", "purged-files");
   await removal.step(signal);
   expect(directories.a.table.hasDeleteMarker("docs", "b")).toBe(true);
 });
@@ -152,7 +153,7 @@ it("removes nothing after its start before it has heard what the others have cha
   const removed: string[] = [];
   const { clock, network, directories, agreements, removal } = await openPair(async (key) => void removed.push(key));
   const key = `sha1:${"1".repeat(40)}`;
-  await directories.a.add("", `blobs/${key}`);
+  await addObject(directories.a, "", `blobs/${key}`);
   await agreements.b.pull("all");
   network.apart = "b";
   await directories.b.write("remove", "", `blobs/${key}`); // it is allowed again
@@ -223,7 +224,6 @@ describe("a step of the removal", () => {
       deletedBlobs: () => ["k"],
       ended: jest.fn((): string[] => []),
       expired: jest.fn(() => ["old"]),
-      list: () => ({ files: [] }),
       purgedMs: () => 5,
     };
     const clock = { certainMs: () => NOW_MS, wallMs: () => NOW_MS, isOwnWrong: false };
@@ -233,7 +233,7 @@ describe("a step of the removal", () => {
         ...steps.slow({ removeReplica: null }),
         log,
         keepMs: 7,
-        metastore: {
+        metastore: { records: recordsOf(steps),
           table,
           clock,
           endObjects: (ids: string[]) => steps.take("endAll", [ids], undefined),

@@ -102,7 +102,7 @@ describe("the footers of replicas", () => {
   test("are read at a limited rate, a long one twice, and restored after all members were asked", async () => {
     const { steps, log, close, found } = withBlobs(footer("a", { metadata: { a: "x".repeat(4_096) } }));
     expect(await steps.of(() => listOf(found.scan({ restore: true, bucket: null }, signal)))).toBe(
-      "yieldTo take take hear write acknowledged",
+      "yieldTo take take pull write acknowledged",
     );
     expect([steps.args["yieldTo"], steps.args["take"], close.mock.calls.length]).toEqual([
       [signal],

@@ -1,6 +1,6 @@
 import { hash } from "node:crypto";
 import { Keyring } from "../../../src/encryption/keyring.ts";
-import { ABORTED, UNFINISHED } from "../../../src/metadata/store/schema.ts";
+import { ABORTED, UNFINISHED } from "../../../src/metadata/object-version.ts";
 import { MultipartUploads } from "../../../src/objects/multipart/multipart-uploads.ts";
 import { restoreObject } from "../../../src/objects/restore.ts";
 import { Uploads } from "../../../src/objects/uploads.ts";

@@ -28,7 +28,12 @@ const LAYERS: Readonly<Record<string, ReadonlyArray<readonly string[]>>> = {
     ["gossip", "sql-index", "peer", "placement", "storage"],
     ["core"],
   ],
-  "src/metadata": [["replication", "records.ts", "object-key.ts"], ["store"], ["object-version.ts"]],
+  "src/metadata": [
+    ["replication", "object-key.ts"],
+    ["store"],
+    ["collection.ts", "internal-objects.ts"],
+    ["object-version.ts"],
+  ],
   "src/http": [["server"], ["transfer"], ["html.ts"]],
 };
 

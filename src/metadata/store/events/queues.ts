@@ -2,21 +2,27 @@
  * The rules of a bucket are one row of the system bucket, and so is each replay. The rules of a row that have the same
  * target form a *queue*. It stores no events, only a cursor.
  */
+
+import * as v from "valibot";
 import { CaskError } from "../../../core/errors.ts";
-import { covers, type Vector } from "../../../peer/replication-protocol.ts";
+import { covers, type Vector, vector } from "../../../peer/replication-protocol.ts";
+import { collection, json } from "../../collection.ts";
 import { SYSTEM_BUCKET } from "../../object-version.ts";
-import { begin, publish } from "../changes.ts";
-import { isIntact } from "../codec.ts";
+import { putRecord, remove } from "../changes.ts";
 import { after } from "../lists.ts";
-import { noteIn, setNote } from "../registers.ts";
-import { detailsOf, end } from "../rows.ts";
-import { LIVE, LIVE_OF_KEY } from "../schema.ts";
+import { encodeRecord, readRecord, recordEntries } from "../record-rows.ts";
+import { REGISTERS, setNote } from "../registers.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { areCovered, expanded, versionVector } from "../version-vectors.ts";
 import { type EventRule, textOfRule } from "./event.ts";
 import { joinCursors } from "./pages.ts";
 
-const RULES = "event-rules/";
+/** `rules` apply to the next change. `spans` also has the removed rules that still have a backlog. */
+export const EVENT_RULES = collection("event-rules/", {
+  spans: json<readonly Span[]>(v.array(v.object({ rule: v.object({ target: v.string() }), since: vector }))),
+  rules: json<readonly EventRule[]>(v.array(v.object({ target: v.string() }))),
+});
+const RULES = EVENT_RULES.prefix;
 
 /** Of one bucket, with the removed ones that still have a backlog. */
 const SPANS_MAX_COUNT = 500;
@@ -63,33 +69,20 @@ export function bucketOf(source: string): string {
 }
 
 export function eventSources(db: SqliteFile): string[] {
-  const sql = `SELECT DISTINCT name FROM versions WHERE state = ${LIVE} AND bucket = ? AND name >= ? AND name < ?`;
-  return db.all(sql, SYSTEM_BUCKET, RULES, after(RULES)).map(({ name }) => (name as string).slice(RULES.length));
+  return [...new Set(recordEntries(db, RULES, after(RULES)).map(({ name }) => name.slice(RULES.length)))];
 }
 
-function rowsOf(db: SqliteFile, source: string) {
-  return db.all(`SELECT * FROM versions WHERE ${LIVE_OF_KEY}`, SYSTEM_BUCKET, RULES + source);
-}
-
-/** Returns null if the row is damaged. */
-function spansOf(db: SqliteFile, source: string): Span[] | null {
-  const rows = rowsOf(db, source);
-  const row = rows.find(isIntact);
-  if (!row) return rows.length === 0 ? [] : null;
-  return JSON.parse(detailsOf(row["details"] as string).metadata["spans"] as string);
-}
-
-/** The rules that apply to the next change. */
-export function eventRules(db: SqliteFile, bucket: string): EventRule[] {
-  const row = rowsOf(db, bucket).find(isIntact);
-  return row ? JSON.parse(detailsOf(row["details"] as string).metadata["rules"] as string) : [];
+/** The rules that apply to the next change. Empty if they are corrupt, which `queuesOf` reports. */
+export function eventRules(db: SqliteFile, bucket: string): readonly EventRule[] {
+  const record = readRecord(db, EVENT_RULES, bucket);
+  return record.state === "present" ? record.value.rules : [];
 }
 
 /** Returns null if the rules are damaged. With a damaged cursor, a queue begins again. */
 export function queuesOf(db: SqliteFile, source: string): Queue[] | null {
-  const all = spansOf(db, source);
-  if (!all) return null;
-  return [...Map.groupBy(all, ({ rule }) => rule.target)].map(([target, spans]) => {
+  const record = readRecord(db, EVENT_RULES, source);
+  if (record.state !== "present") return record.state === "absent" ? [] : null;
+  return [...Map.groupBy(record.value.spans, ({ rule }) => rule.target)].map(([target, spans]) => {
     const [sent, skipped] = (["sent", "skipped"] as const).map((kind) => progressOf(db, kind, { source, target }));
     const cursor = joinCursors(db, (spans[0] as Span).since, sent?.cursor ?? {}, skipped?.cursor ?? {});
     return { ...sent, source, target, bucket: bucketOf(source), spans, cursor };
@@ -117,8 +110,8 @@ export function setEventRules(db: SqliteFile, bucket: string, rules: readonly Ev
   if (spans.length > SPANS_MAX_COUNT) {
     throw new CaskError("OVERLOADED", `too many removed rules of ${bucket} have a backlog: see \`cask events\``);
   }
-  for (const row of rowsOf(db, bucket)) if (!isIntact(row)) end(db, row["id"] as string);
-  store(db, bucket, id, { spans, rules });
+  const corruptIds = recordEntries(db, RULES + bucket).flatMap((entry) => (entry.row ? [] : entry.id));
+  putRecord(db, encodeRecord(id, RULES + bucket, { spans, rules }), corruptIds);
 }
 
 /** Sends the events of these rules again, from a time until now. */
@@ -129,14 +122,7 @@ export function addReplay(db: SqliteFile, bucket: string, rules: readonly EventR
     until: versionVector(db),
     replay: { fromMs, askedMs: db.nowMs },
   }));
-  store(db, `${bucket}/${id}`, id, { spans, rules: [] });
-}
-
-function store(db: SqliteFile, source: string, id: string, content: { spans: Span[]; rules: readonly EventRule[] }) {
-  const metadata = { spans: JSON.stringify(content.spans), rules: JSON.stringify(content.rules) };
-  const details = JSON.stringify({ parts: [], modifiedMs: 0, metadata });
-  begin(db, { id, bucket: SYSTEM_BUCKET, name: RULES + source, expiresMs: null, sizeBytes: 0, details });
-  publish(db, id);
+  putRecord(db, encodeRecord(id, `${RULES}${bucket}/${id}`, { spans, rules: [] }));
 }
 
 /** Whether all rules of a source are spent, and no node can bring back earlier ones. `stable`: what all nodes have. */
@@ -146,8 +132,7 @@ export function areRulesSpent(db: SqliteFile, source: string, stable: Vector): b
 }
 
 export function endSpentRules(db: SqliteFile, source: string, stable: Vector): void {
-  if (!areRulesSpent(db, source, stable)) return;
-  for (const { id } of rowsOf(db, source)) end(db, id as string);
+  if (areRulesSpent(db, source, stable)) remove(db, SYSTEM_BUCKET, RULES + source);
 }
 
 export function isFinished(db: SqliteFile, { spans, cursor }: Queue): boolean {
@@ -157,8 +142,11 @@ export function isFinished(db: SqliteFile, { spans, cursor }: Queue): boolean {
 /** What an operator has skipped has a row of its own, so that the sender can't overwrite it. */
 type Kind = "sent" | "skipped";
 
+const PROGRESS = collection(`${REGISTERS}events-`, { note: json<Progress>(v.object({ cursor: vector })) });
+
 function progressOf(db: SqliteFile, kind: Kind, { source, target }: QueueName): Progress | undefined {
-  return noteIn(db, `events-${kind}/${target}/${source}`);
+  const record = readRecord(db, PROGRESS, `${kind}/${target}/${source}`);
+  return record.state === "present" ? record.value.note : undefined;
 }
 
 /** Of two nodes that do this at once, one wins. That is safe: from any saved cursor, events are only repeated. */

@@ -1,13 +1,20 @@
 /** Since when the cluster knows its past. All nodes share these times, so a new disk knows them too. */
+
+import { collection } from "../../collection.ts";
 import { SYSTEM_BUCKET } from "../../object-version.ts";
+import { remove } from "../changes.ts";
 import { DIFFERENCE_MAX_MS } from "../cluster-clock.ts";
-import { idAt, isIntact, timesOf } from "../codec.ts";
-import { after, find, list } from "../lists.ts";
+import { idAt } from "../codec.ts";
+import { after, list } from "../lists.ts";
 import { recall } from "../local-state.ts";
+import { readRecord } from "../record-rows.ts";
 import { REGISTERS, raise, reset, valueIn } from "../registers.ts";
-import { end, update } from "../rows.ts";
-import { GONE, LIVE, OPEN, PARTS, PURGED_FILES } from "../schema.ts";
+import { update } from "../rows.ts";
+import { GONE, LIVE, OPEN, PARTS } from "../schema.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
+
+/** Written when an operator purges the deleted objects. */
+export const LAST_PURGE = collection("purged-files", {});
 
 /** The *horizon* of a bucket: a node has removed the bytes of a version that ended then, so all nodes do. */
 const HORIZON = "removed/";
@@ -31,13 +38,12 @@ export function raiseHorizon(db: SqliteFile, bucket: string, endedMs: number): v
 
 /** When an operator last purged the deleted files, or 0. */
 export function purgedMs(db: SqliteFile, nowMs: number): number {
-  return unlessFuture(lastPurge(db)?.atMs ?? 0, nowMs);
+  return unlessFuture(lastPurgeMs(db), nowMs);
 }
 
-function lastPurge(db: SqliteFile) {
-  const purge = find(db, SYSTEM_BUCKET, PURGED_FILES);
-  const isUsable = purge && db.all("SELECT * FROM versions WHERE id = ?", purge.id).every(isIntact);
-  return isUsable ? { id: purge.id, atMs: timesOf(purge)[0] as number } : null;
+function lastPurgeMs(db: SqliteFile): number {
+  const purge = readRecord(db, LAST_PURGE, "");
+  return purge.state === "present" ? (purge.timesMs[0] ?? 0) : 0;
 }
 
 function unlessFuture(ms: number, nowMs: number): number {
@@ -89,8 +95,7 @@ export function correctPast(db: SqliteFile, which: "regular" | "all" | "operator
   if (which !== "regular") {
     db.run("UPDATE versions SET changed_ms = ? WHERE id > ? AND changed_ms > ?", nowMs, idAt(futureMs), futureMs);
   }
-  const purge = lastPurge(db);
-  if (purge && purge.atMs > futureMs) end(db, purge.id);
+  if (lastPurgeMs(db) > futureMs) remove(db, SYSTEM_BUCKET, LAST_PURGE.prefix);
   shareOwnHorizons(db);
   const isFuture = (prefix: string) => (bucket: string) => (valueIn(db, prefix + bucket) ?? 0) > futureMs;
   for (const bucket of bucketsWith(db, KNOWN).filter(isFuture(KNOWN))) reset(db, KNOWN + bucket, nowMs);

@@ -1,14 +1,19 @@
 /** What the settings of its bucket mean for a row. They are read in the transaction that publishes it. */
+
+import * as v from "valibot";
+import { collection, json } from "../../collection.ts";
 import { type ObjectDetails, type Retention, SYSTEM_BUCKET } from "../../object-version.ts";
-import { isIntact } from "../codec.ts";
+import { readRecord } from "../record-rows.ts";
 import { detailsOf } from "../rows.ts";
-import { LIVE_OF_KEY, type NewVersion } from "../schema.ts";
+import type { NewVersion } from "../schema.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 
 export const VERSIONING_ROW = "bucket-versioning/";
 export const LOCK_ROW = "bucket-lock/";
 
-const SETTING = `SELECT * FROM versions INDEXED BY live WHERE ${LIVE_OF_KEY} AND size >= 0`;
+const RECORDS = [LOCK_ROW, VERSIONING_ROW].map((prefix) =>
+  collection(prefix, { settings: json<Versioning>(v.object({})) }),
+);
 
 const DAY_MS = 86_400_000;
 
@@ -38,11 +43,9 @@ export function defaultRetention({ objectLock }: Versioning, nowMs: number): Ret
 /** With damaged settings, versions are kept. */
 export function versioningOf(db: SqliteFile, bucket: string): Versioning {
   if (bucket === SYSTEM_BUCKET) return {};
-  const names = [SYSTEM_BUCKET, LOCK_ROW + bucket, SYSTEM_BUCKET, VERSIONING_ROW + bucket];
-  const settings = db.all(`${SETTING} UNION ALL ${SETTING}`, ...names).map((row) => {
-    return isIntact(row)
-      ? JSON.parse(JSON.parse(row["details"] as string).metadata.settings)
-      : { versioning: "Enabled" };
+  const settings = RECORDS.map((kind) => {
+    const record = readRecord(db, kind, bucket);
+    return record.state === "present" ? record.value.settings : record.state === "unknown" && { versioning: "Enabled" };
   });
   return Object.assign({}, ...settings);
 }

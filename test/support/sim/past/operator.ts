@@ -1,4 +1,4 @@
-import type { BucketSettings } from "../../../../src/buckets/buckets.ts";
+import type { BucketSettings } from "../../../../src/buckets/settings.ts";
 import { CaskError } from "../../../../src/core/errors.ts";
 import { LifecycleWorker } from "../../../../src/objects/versions/lifecycle.ts";
 import type { NamesNode } from "../protocol/names-node.ts";

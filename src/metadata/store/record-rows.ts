@@ -1,0 +1,98 @@
+/** How records are stored: each is a row of the system bucket without data, whose fields are in `details.metadata`. */
+import * as v from "valibot";
+import type { Collection, Reading } from "../collection.ts";
+import { MARKER_SIZE, SYSTEM_BUCKET } from "../object-version.ts";
+import { hasSum, isIntact, timesOf } from "./codec.ts";
+import { after } from "./lists.ts";
+import { FOLLOWS_RULE, LIVE, MODIFIED, type NewVersion, PARTS, SIDECARS, versionOf } from "./schema.ts";
+import type { Row, SqliteFile } from "./sqlite-file.ts";
+
+const CORRUPT = { state: "unknown", reason: "corrupt" } as const;
+
+export function encodeRecord(id: string, name: string, value: object, more = {}): NewVersion {
+  const textOf = (field: unknown) => (typeof field === "string" ? field : JSON.stringify(field));
+  const metadata = Object.fromEntries(Object.entries(value).map(([field, each]) => [field, textOf(each)]));
+  const details = JSON.stringify({ parts: [], sha1: "", type: null, headers: {}, metadata, modifiedMs: 0, ...more });
+  return { id, bucket: SYSTEM_BUCKET, name, expiresMs: null, sizeBytes: 0, details };
+}
+
+/** A live row of a record, or of its delete marker. `row` is null if it is corrupt. */
+export interface Entry {
+  readonly id: string;
+  readonly name: string;
+  readonly row: Row | null;
+  /** The row can't be found or taken apart. That damages the structure of the file, which no update repairs. */
+  readonly isLost?: true;
+}
+
+export function decodeRecord<T>({ schema }: Collection<T>, entry: Entry | undefined): Reading<T> {
+  if (!entry || entry.row?.["size"] === MARKER_SIZE) return { state: "absent" };
+  if (!entry.row) return CORRUPT;
+  const version = versionOf(entry.row);
+  const { success, output } = v.safeParse(schema, version.details.metadata);
+  const timesMs = version.details.shownMs === undefined ? [] : timesOf(version);
+  return success ? { state: "present", value: output, timesMs } : CORRUPT;
+}
+
+/** For code that runs in a transaction. All other code uses `Records`, which also detects damaged names. */
+export function readRecord<T>(db: SqliteFile, kind: Collection<T>, key: string): Reading<T> {
+  return decodeRecord(kind, recordEntries(db, kind.prefix + key).at(-1));
+}
+
+/** The join reads the index and the table separately, so that each can reveal damage to the other. */
+const BY_NAME = `SELECT entry.id AS entry_id, entry.name AS entry_name, row.*
+  FROM versions AS entry INDEXED BY live LEFT JOIN versions AS row ON row.id = entry.id
+  WHERE entry.state = ${LIVE} AND entry.bucket = '${SYSTEM_BUCKET}' AND entry.name >= ? AND entry.name < ?`;
+
+/** Records have no modification time, so the index `by_age` is a second, independent list of them. */
+const BY_AGE = `SELECT * FROM versions WHERE id IN (SELECT id FROM versions INDEXED BY by_age
+  WHERE ${FOLLOWS_RULE} AND bucket = '${SYSTEM_BUCKET}' AND ${MODIFIED} = 0)`;
+
+/** Returns the entries in a range of names, by default those of one name. Of several for a name, the last one counts. */
+export function recordEntries(db: SqliteFile, from: string, end: string | null = `${from}\0`): Entry[] {
+  const rows = db.all(BY_NAME, from, end ?? new Uint8Array());
+  return rows.map((row) => entryOf(row, row["entry_id"], row["entry_name"])).sort(byNameAndId);
+}
+
+function entryOf(row: Row, id = row["id"], name = row["name"]): Entry {
+  const address = { id: String(id), name: String(name) };
+  if (row["state"] !== LIVE || typeof row["details"] !== "string") return { ...address, row: null, isLost: true };
+  if (row["name"] === name && isIntact(row)) return { ...address, row };
+  return { ...address, name: checksummedName(row) ?? address.name, row: null };
+}
+
+/**
+ * Returns the name that matches the checksum of a row, if at most one character differs. Without this search, a flipped
+ * bit in a name would make its record look absent.
+ */
+function checksummedName(row: Row): string | undefined {
+  if (!hasSum(row["details"] as string)) return undefined;
+  const stored = String(row["name"]);
+  for (let at = 0; at < Math.min(stored.length, 256); at++) {
+    for (let code = 0x20; code < 0x7f; code++) {
+      const name = stored.slice(0, at) + String.fromCharCode(code) + stored.slice(at + 1);
+      if (isIntact({ ...row, name })) return name;
+    }
+  }
+  return undefined;
+}
+
+/** Reads all records. One that a lookup by name would miss counts as corrupt. */
+export function verifyRecords(db: SqliteFile): Entry[] {
+  function* read() {
+    const ranges = [
+      ["", PARTS],
+      [after(PARTS), SIDECARS],
+      [after(SIDECARS), null],
+    ] as [string, string | null][];
+    const named = ranges.flatMap((range) => recordEntries(db, ...range));
+    const ids = new Set(named.map(({ id }) => id));
+    const others = db.all(BY_AGE).filter(({ id, name }) => !ids.has(id as string) && !String(name).startsWith(PARTS));
+    yield [...named, ...others.map((row) => ({ ...entryOf(row), row: null }))];
+  }
+  return [...db.atOneMoment(read())].flat().sort(byNameAndId);
+}
+
+function byNameAndId(a: Entry, b: Entry): number {
+  return (a.name === b.name ? a.id < b.id : a.name < b.name) ? -1 : 1;
+}

@@ -1,0 +1,129 @@
+import { LRUCache } from "lru-cache";
+import type { Logger } from "../../core/log.ts";
+import type { VersionRecord } from "../../peer/replication-protocol.ts";
+import { type Collection, corruptRecord, isCorrupt, locationOf, type Reading } from "../collection.ts";
+import { SYSTEM_BUCKET } from "../object-version.ts";
+import { markerOf } from "./changes.ts";
+import { after } from "./lists.ts";
+import { decodeRecord, type Entry, encodeRecord } from "./record-rows.ts";
+import type { NewVersion } from "./schema.ts";
+import type { MetadataTable } from "./table.ts";
+
+const CACHED_MAX_COUNT = 10_000;
+
+/** What records need from `MetadataStore`. */
+interface Store {
+  readonly table: Pick<MetadataTable, "recordEntries" | "verifyRecords" | "onDamaged">;
+  readonly recordChanges: number;
+  readonly isComplete: boolean;
+  newId(): string;
+  write<K extends "putRecord" | "remove">(name: K, ...args: Parameters<MetadataTable[K]>): Promise<unknown>;
+}
+
+/**
+ * Typed access to what cask stores about itself, such as bucket settings, access keys and policies. Reads and writes are
+ * local: wrap them in `Replicator.read` or `Replicator.write` to make them consistent across the cluster.
+ */
+export class Records {
+  /** Called when a record is found to be corrupt. */
+  onCorruption: () => void = () => undefined;
+  private readonly store: Store;
+  private readonly log: Logger;
+  /** The last verification of all records. Null if it found no damage; undefined if one is due. */
+  private damage: { readonly asOf: number; readonly entries: Entry[]; readonly corrupt: Entry[] } | null | undefined;
+
+  constructor(store: Store, log: Logger) {
+    this.store = store;
+    this.log = log;
+  }
+
+  get<T>(kind: Collection<T>, key = ""): Reading<T> {
+    const entry = this.entries(kind.prefix + key, `${kind.prefix + key}\0`).at(-1);
+    return entry || this.store.isComplete ? decodeRecord(kind, entry) : { state: "unknown", reason: "unfetched" };
+  }
+
+  /** Returns the present and the corrupt records whose keys begin with `below`, sorted by the rest of their keys. */
+  list<T>(kind: Collection<T>, below = ""): [key: string, record: Reading<T>][] {
+    const prefix = kind.prefix + below;
+    const entries = this.entries(prefix, after(prefix) as string);
+    const latest = new Map(entries.map((entry) => [entry.name.slice(prefix.length), decodeRecord(kind, entry)]));
+    return [...latest].filter(([, { state }]) => state !== "absent");
+  }
+
+  /** Also replaces a corrupt record. With `yields`, any value that only other nodes know wins against this one. */
+  put<T extends object>(kind: Collection<T>, key: string, value: NoInfer<T>, yields = false): Promise<void> {
+    const id = this.store.newId();
+    return this.write(encodeRecord(id, kind.prefix + key, value, yields ? { order: [0, id, 0] } : {}));
+  }
+
+  /** Writes a delete marker, which also supersedes earlier values that only unreachable nodes know. */
+  delete(kind: Collection<unknown>, key: string): Promise<void> {
+    return this.write(markerOf({ id: this.store.newId(), ...locationOf(kind, key) }));
+  }
+
+  /** Deletes only the value that this node knows, so a concurrent write through another node survives. */
+  async deleteObserved(kind: Collection<unknown>, key: string): Promise<void> {
+    if (isCorrupt(this.get(kind, key))) await this.delete(kind, key);
+    else await this.store.write("remove", SYSTEM_BUCKET, kind.prefix + key);
+  }
+
+  /** Caches the results of a function that reads records, until any record changes. */
+  cached<T extends object>(compute: (key: string) => T): (key?: string) => T {
+    const cache = new LRUCache<string, { readonly asOf: number; readonly value: T }>({ maxSize: CACHED_MAX_COUNT });
+    return (key = "") => {
+      const [known, asOf] = [cache.get(key), this.store.recordChanges];
+      if (known?.asOf === asOf) return known.value;
+      const value = compute(key);
+      cache.set(key, { asOf, value }, { size: 1 });
+      return value;
+    };
+  }
+
+  /** The corrupt rows. All records are verified at the first use, and after each change while one is corrupt. */
+  get corrupt(): readonly Entry[] {
+    const { damage, store } = this;
+    if (damage === null || damage?.asOf === store.recordChanges) return damage?.corrupt ?? [];
+    const entries = store.table.verifyRecords();
+    const corrupt = entries.filter(({ row }) => !row);
+    this.damage = corrupt.length > 0 ? { asOf: store.recordChanges, entries, corrupt } : null;
+    const found = corrupt.filter(({ id }) => !damage?.corrupt.some((known) => known.id === id));
+    for (const { name } of found) this.log.error({ record: name }, corruptRecord(name).message);
+    if (found.length > 0) this.onCorruption();
+    return corrupt;
+  }
+
+  /**
+   * Prepares rows for a peer, which must not take a corrupt record for absent. It would drop garbage, so it gets a
+   * well-formed row with a wrong checksum. Throws as `assertNoneLost` does.
+   */
+  forPeer(rows: readonly VersionRecord[]): readonly VersionRecord[] {
+    this.assertNoneLost();
+    return rows.map((row) => {
+      const entry = this.corrupt.find(({ id }) => id === row.id);
+      return entry ? { ...row, ...encodeRecord(entry.id, entry.name, {}, { sum: "00000000" }) } : row;
+    });
+  }
+
+  /** Throws CORRUPT if a row is lost. A node with peers then replaces its whole database. */
+  assertNoneLost(): void {
+    if (!this.corrupt.some(({ isLost }) => isLost)) return;
+    this.store.table.onDamaged();
+    throw new CaskError("CORRUPT", "the metadata database is damaged on this node");
+  }
+
+  /** While anything is corrupt, lookups use the result of the verification, because the index may be damaged too. */
+  private entries(from: string, end: string): Entry[] {
+    if (this.corrupt.length === 0) {
+      const entries = this.store.table.recordEntries(from, end);
+      if (entries.every(({ row }) => row)) return entries;
+      this.damage = undefined;
+      if (this.corrupt.length === 0) return entries;
+    }
+    return (this.damage?.entries ?? []).filter(({ name }) => name >= from && name < end);
+  }
+
+  private async write(row: NewVersion): Promise<void> {
+    const corruptIds = this.entries(row.name, `${row.name}\0`).flatMap((entry) => (entry.row ? [] : entry.id));
+    await this.store.write("putRecord", row, corruptIds);
+  }
+}
