@@ -20,11 +20,23 @@ test("only storage, replicas and transfers know pooled buffers", () => {
   ).toEqual([]);
 });
 
-test("only the directory knows how a delete marker is stored", () => {
-  const knowing = sourceFiles("src").filter(({ text }) => /\bMARKER_SIZE\b/.test(text));
-  expect(knowing.map(({ path }) => path).filter((path) => !path.startsWith("src/metadata/store/"))).toEqual([
-    "src/metadata/object-version.ts",
-  ]);
+test.each([
+  ["the system bucket", /\bSYSTEM_BUCKET\b|\b(table|metastore)\.\w+\(("\w+", )?""/],
+  [
+    "SQL on the metadata database",
+    /\b(FROM|INTO|UPDATE) versions\b|sqlite-file\.ts|\.table\.(get|all|run|exec|iterate)\w*\(/,
+  ],
+  [
+    "how a row encodes its kind",
+    /\b(MARKER_SIZE|UNFINISHED)\b|sizeBytes(: | [!=]== )(-\d|ABORTED)|\.sizeBytes (<|>=) 0/,
+  ],
+  ["how rows and records are encoded", /store\/(rows|record-rows|registers)\.ts|\b(isIntact|restamped|stamped)\(/],
+])("only metadata/ knows %s", (_what, pattern) => {
+  const knowing = sourceFiles("src")
+    .filter(({ text }) => pattern.test(text))
+    .map(({ path }) => path);
+  expect(knowing).not.toEqual([]);
+  expect(knowing.filter((path) => !path.startsWith("src/metadata/"))).toEqual([]);
 });
 
 describe("the rules detect", () => {

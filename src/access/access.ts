@@ -7,7 +7,7 @@ import { protocolOf } from "../http/server/protocol.ts";
 import { type Action, groupOf } from "../iam/policy/actions.ts";
 import { type Decision, evaluate, type Question, type Sources, type Statement } from "../iam/policy/evaluate.ts";
 import { statementsOfPermissions } from "../iam/policy/permissions.ts";
-import { STORED_SECRET, uncertainKeys } from "../iam/stored-keys.ts";
+import { STORED_SECRET, type StoredKeys, uncertainKeys } from "../iam/stored-keys.ts";
 import type { StoredPolicies } from "../iam/stored-policies.ts";
 import { HEADER } from "../peer/protocol.ts";
 import { needOf, type Route } from "../protocol/routes.ts";

@@ -4,7 +4,7 @@ import type { Collection, Reading } from "../collection.ts";
 import { MARKER_SIZE, SYSTEM_BUCKET } from "../object-version.ts";
 import { hasSum, isIntact, timesOf } from "./codec.ts";
 import { after } from "./lists.ts";
-import { FOLLOWS_RULE, LIVE, MODIFIED, type NewVersion, PARTS, SIDECARS, versionOf } from "./schema.ts";
+import { FOLLOWS_RULE, LIVE, LIVE_OF_KEY, MODIFIED, type NewVersion, PARTS, SIDECARS, versionOf } from "./schema.ts";
 import type { Row, SqliteFile } from "./sqlite-file.ts";
 
 const CORRUPT = { state: "unknown", reason: "corrupt" } as const;
@@ -44,6 +44,8 @@ const BY_NAME = `SELECT entry.id AS entry_id, entry.name AS entry_name, row.*
   FROM versions AS entry INDEXED BY live LEFT JOIN versions AS row ON row.id = entry.id
   WHERE entry.state = ${LIVE} AND entry.bucket = '${SYSTEM_BUCKET}' AND entry.name >= ? AND entry.name < ?`;
 
+const LOOKUP = `SELECT id FROM versions INDEXED BY live WHERE ${LIVE_OF_KEY}`;
+
 /** Records have no modification time, so the index `by_age` is a second, independent list of them. */
 const BY_AGE = `SELECT * FROM versions WHERE id IN (SELECT id FROM versions INDEXED BY by_age
   WHERE ${FOLLOWS_RULE} AND bucket = '${SYSTEM_BUCKET}' AND ${MODIFIED} = 0)`;
@@ -80,15 +82,13 @@ function checksummedName(row: Row): string | undefined {
 /** Reads all records. One that a lookup by name would miss counts as corrupt. */
 export function verifyRecords(db: SqliteFile): Entry[] {
   function* read() {
-    const ranges = [
-      ["", PARTS],
-      [after(PARTS), SIDECARS],
-      [after(SIDECARS), null],
-    ] as [string, string | null][];
-    const named = ranges.flatMap((range) => recordEntries(db, ...range));
+    const starts = ["", after(PARTS), after(SIDECARS)] as string[];
+    const named = [PARTS, SIDECARS, null].flatMap((end, i) => recordEntries(db, starts[i] as string, end));
     const ids = new Set(named.map(({ id }) => id));
     const others = db.all(BY_AGE).filter(({ id, name }) => !ids.has(id as string) && !String(name).startsWith(PARTS));
-    yield [...named, ...others.map((row) => ({ ...entryOf(row), row: null }))];
+    const isFound = ({ name }: Entry) => db.getColumns(LOOKUP, SYSTEM_BUCKET, name) !== undefined;
+    yield named.map((entry) => (isFound(entry) ? entry : { ...entry, row: null }));
+    yield others.map((row) => ({ ...entryOf(row), row: null }));
   }
   return [...db.atOneMoment(read())].flat().sort(byNameAndId);
 }

@@ -1,4 +1,5 @@
 import { LRUCache } from "lru-cache";
+import { CaskError } from "../../core/errors.ts";
 import type { Logger } from "../../core/log.ts";
 import type { VersionRecord } from "../../peer/replication-protocol.ts";
 import { type Collection, corruptRecord, isCorrupt, locationOf, type Reading } from "../collection.ts";

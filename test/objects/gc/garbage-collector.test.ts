@@ -6,7 +6,7 @@ import { Steps } from "../../conformance/steps.ts";
 import { spyLog, stub } from "../../support/fakes/stub.ts";
 import { LinkedNodes } from "../../support/metadata/linked-nodes.ts";
 import { agreementOf } from "../../support/metadata/replicator.ts";
-import { addObject } from "../../support/metadata/rows.ts";
+import { addObject, recordsOf } from "../../support/metadata/rows.ts";
 
 const TWO_DAYS_MS = 2 * 86_400_000;
 
@@ -233,7 +233,8 @@ describe("a step of the removal", () => {
         ...steps.slow({ removeReplica: null }),
         log,
         keepMs: 7,
-        metastore: { records: recordsOf(steps),
+        metastore: {
+          records: recordsOf(steps),
           table,
           clock,
           endObjects: (ids: string[]) => steps.take("endAll", [ids], undefined),
