@@ -26,7 +26,7 @@ export interface Uploader extends Caller {
   readonly context: { readonly access: Access; readonly objects: Objects; readonly multipart: MultipartUploads };
   readonly signal: AbortSignal;
   /** The server-side encryption that the request asks for. */
-  readonly wish?: ObjectBody["wish"];
+  readonly requested?: ObjectBody["requested"];
 }
 
 export function onlyAdds(uploader: Omit<Uploader, "signal">, { bucket, name }: Place): boolean {
@@ -135,7 +135,7 @@ interface Addition {
 
 /** Stores an object only if it does not exist. Identical content succeeds as a no-op, because clients retry. */
 async function add(
-  { context: { objects }, wish }: Uploader,
+  { context: { objects }, requested }: Uploader,
   asked: Asked,
   { store, isEqual }: Addition,
 ): Promise<Stored> {
@@ -152,8 +152,8 @@ async function add(
   });
   if (
     hasCustomerKey(existing)
-      ? typeof wish !== "object"
-      : typeof wish === "object" || (wish && !existing.details.encryption)
+      ? typeof requested !== "object"
+      : typeof requested === "object" || (requested && !existing.details.encryption)
   )
     throw refusal("this name has a file with another encryption already");
   if (!(await isEqual(existing))) throw refusal("this name has other bytes already");
@@ -181,13 +181,13 @@ async function hasContent(
 }
 
 /** The SHA-1 of the concatenated pieces. Multipart objects have no stored SHA-1, so they must be read. */
-async function sha1Of({ context, signal, wish }: Uploader, pieces: readonly ObjectVersion[]): Promise<string> {
+async function sha1Of({ context, signal, requested }: Uploader, pieces: readonly ObjectVersion[]): Promise<string> {
   const known = pieces.length === 1 && pieces[0]?.details.sha1;
   if (known) return known;
   const hash = createHash("sha1");
   for (const piece of pieces) {
     const opened = await context.objects
-      .content(piece, hasCustomerKey(piece) ? (wish as Cipher) : undefined)
+      .content(piece, hasCustomerKey(piece) ? (requested as Cipher) : undefined)
       .open(signal);
     try {
       for await (const chunk of opened.kind === "whole" ? [opened.bytes] : opened.chunks) hash.update(chunk);

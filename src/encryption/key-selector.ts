@@ -76,13 +76,13 @@ export class KeySelector {
   }
 
   /** Returns the key for a new file, if it needs one. Rejects with DONT_KNOW if other nodes may be unable to read it. */
-  async choose(bucket: string, wish: EncryptionRequest): Promise<ContentKey | undefined> {
+  async choose(bucket: string, requested: EncryptionRequest): Promise<ContentKey | undefined> {
     const { keyring, random } = this.options;
-    if (typeof wish === "object") {
+    if (typeof requested === "object") {
       await this.assertShared({ key: CUSTOMER_KEY });
-      return keyOfCustomer(wish, random);
+      return keyOfCustomer(requested, random);
     }
-    if (!wish && !this.isRequired(bucket)) return undefined;
+    if (!requested && !this.isRequired(bucket)) return undefined;
     const [newest] = keyring.ids;
     if (!newest)
       throw new CaskError("DONT_KNOW", "the file must be encrypted, but this node has no key (CASK_ENCRYPTION_KEYS)");

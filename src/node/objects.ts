@@ -118,7 +118,7 @@ export function buildObjects(options: ObjectPartsOptions) {
   const fetching = new Worker({ name: "names", intervalMs: ROUND_EVERY_MS, step: () => rounds.step(), ...parts });
   // Without delay: if a node fails while all lists are still new, the others can't list files.
   cluster.onMeeting = () => replicator.isComplete || fetching.wake();
-  exchange.onNews = cluster.onMeeting;
+  exchange.onPeerReady = cluster.onMeeting;
   const workers = [
     fetching,
     removing,

@@ -14,7 +14,7 @@ import { observed } from "./new-object.ts";
 
 /** How a body is encrypted. Keys travel with the body, because the fields of a file reach the disk. */
 export interface Encrypting {
-  readonly wish?: EncryptionRequest;
+  readonly requested?: EncryptionRequest;
   /** The key is chosen already, as for a part. */
   readonly key?: ContentKey | undefined;
   /** The body is ciphertext, as in a backup. */

@@ -205,7 +205,7 @@ export class Objects {
     const acl = this.buckets.allowedAcl(to.bucket, details.acl);
     const encrypted = hasCustomerKey(version) && details.parts.length === 1 ? details.encryption : undefined;
     const opened = await (encrypted ? this.storedContent(version) : this.content(version)).open(signal);
-    const how = { signal, encrypted, wish: details.encryption && ("master" as const) };
+    const how = { signal, encrypted, requested: details.encryption && ("master" as const) };
     return this.writeOpened({ ...to, type, headers, metadata, acl, tags, expiresMs }, opened, how);
   }
 

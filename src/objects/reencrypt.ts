@@ -36,7 +36,7 @@ async function rewrite(object: ObjectVersion, rewriting: Rewriting): Promise<voi
   const kept = { sha1, etag, checksums, type, modifiedMs, headers, metadata, acl, tags, retention, legalHold };
   const partBytes = details.parts.map(({ sizeBytes }) => sizeBytes);
   const equal = { ...kept, bucket, name, partBytes, expiresMs: rewriting.objects.ownExpiryMs(object) };
-  const how = { ...rewriting, wish: "master", expected: exactly(object), copyOf: details.copyOf ?? id } as const;
+  const how = { ...rewriting, requested: "master", expected: exactly(object), copyOf: details.copyOf ?? id } as const;
   await restoreObject(equal, bodyOf(object, rewriting), how);
 }
 

@@ -36,7 +36,7 @@ export interface Restoring {
   /** See NewObject. */
   readonly expected: string | undefined;
   readonly signal: AbortSignal;
-  readonly wish?: EncryptionRequest;
+  readonly requested?: EncryptionRequest;
   readonly copyOf?: string;
   /** The delete marker that hides an old version. A lifecycle rule may have ended it while the bytes arrived. */
   readonly cover?: RestoredVersion | undefined;
@@ -54,11 +54,11 @@ export interface Body {
 
 /** Stores a new version with the times, the ETag and the parts of the file. Rejects as `Files.put` does. */
 export async function restoreObject(object: RestoredObject, body: Body, restoring: Restoring): Promise<void> {
-  const { objects, expected, signal, wish, copyOf } = restoring;
+  const { objects, expected, signal, requested, copyOf } = restoring;
   // The hash is unknown after an upload in parts.
   if (object.sha1 === "") return restoreParts(object, body, restoring);
   const { whole, upload } = wholeOf(object, body);
-  await objects.put({ ...whole, ...originOf(object, objects), expected, copyOf }, { ...upload, wish }, signal);
+  await objects.put({ ...whole, ...originOf(object, objects), expected, copyOf }, { ...upload, requested }, signal);
 }
 
 /** Stores a version with its former id, at its former place. Does nothing if the name has it. */
@@ -132,7 +132,10 @@ async function restoreParts(
     copyOf: restoring.copyOf,
     ...(reserved ? { nonce: reserved.nonce } : originOf(object, objects)),
   };
-  const [how, isEncrypted] = [{ wish: restoring.wish, encrypted: object.encryption }, object.encryption !== undefined];
+  const [how, isEncrypted] = [
+    { requested: restoring.requested, encrypted: object.encryption },
+    object.encryption !== undefined,
+  ];
   const id = await multipart.begin({ bucket, name, type, headers, metadata, acl, tags, ...more }, reserved?.id, how);
   try {
     const parts: ObjectVersion[] = [];

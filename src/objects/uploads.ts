@@ -169,7 +169,7 @@ export class Uploads {
       await keySelector.assertShared(body.encrypted);
       return receiveCiphertext(put, body, body.encrypted);
     }
-    const key = body.key ?? (await keySelector.choose(bucket, body.wish));
+    const key = body.key ?? (await keySelector.choose(bucket, body.requested));
     return key ? receiveEncrypted(put, body, key, random) : put.receive(body);
   }
 

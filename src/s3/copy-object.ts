@@ -136,19 +136,19 @@ export const copyObject: Answer = async (exchange) => {
   const object = { ...described, ...lock, type, headers, metadata, tags, expected: await expectedOf(exchange) };
   const asking = uploaderOf(exchange);
   const hasMasterKey = source.details.encryption && !hasCustomerKey(source);
-  const uploader = { ...asking, wish: asking.wish ?? (hasMasterKey ? ("master" as const) : undefined) };
+  const uploader = { ...asking, requested: asking.requested ?? (hasMasterKey ? ("master" as const) : undefined) };
   // An add-only access key may get an existing object with identical content instead.
   const confirm = (id: string) => {
-    confirmEncryption(exchange, hasMasterKey && !asking.wish ? source : undefined);
+    confirmEncryption(exchange, hasMasterKey && !asking.requested ? source : undefined);
     if (!onlyAdds(exchange, object)) confirmAhead(exchange, { ...source, ...object, id }, tags);
   };
   const onBegin = (id: string) => keepAlive(exchange, () => confirm(id));
   const stored = copyAs(uploader, source, object, async (expected) => {
-    const { signal, wish } = uploader;
+    const { signal, requested } = uploader;
     const opened = await context.objects.content(source, customerKeyIn(exchange, SOURCE_KEY_HEADERS)).open(signal);
     return context.objects.writeOpened({ ...object, expected, onBegin }, opened, {
       signal,
-      wish,
+      requested,
       observer: observerOf(algorithm, source),
     });
   });

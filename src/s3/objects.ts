@@ -49,7 +49,7 @@ export async function storeObject(exchange: S3Exchange): Promise<ObjectVersion> 
   const stored = putAs(
     uploader,
     { ...object, ...(await lockIn(exchange)), expected },
-    { ...upload, complete, wish: uploader.wish },
+    { ...upload, complete, requested: uploader.requested },
   );
   const { version } = await stored.catch((error: unknown) => noSuchKey(exchange, error));
   setDetails(exchange, version);
@@ -58,7 +58,7 @@ export async function storeObject(exchange: S3Exchange): Promise<ObjectVersion> 
 
 export function uploaderOf(exchange: S3Exchange): Uploader {
   const { context, key, session, conditionValues, response } = exchange;
-  return { context, key, session, conditionValues, signal: closeSignal(response), wish: encryptionIn(exchange) };
+  return { context, key, session, conditionValues, signal: closeSignal(response), requested: encryptionIn(exchange) };
 }
 
 /** The precondition of a conditional write. As in S3, If-None-Match supports only `*`. */

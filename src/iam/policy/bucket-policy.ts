@@ -115,7 +115,7 @@ function forEverybody(statement: Statement): Statement[] {
   const reads = [...PUBLIC_READS].filter((action) => actions.has(DOWNLOADS.has(action) ? "s3:GetObject" : action));
   const others = [...actions].filter((action) => !action.startsWith("s3:GetObject"));
   return [
-    { ...statement, actions: new Set(reads), fileAcl: "not private" },
+    { ...statement, actions: new Set(reads), objectAcl: "not private" },
     { ...statement, actions: new Set(others) },
   ];
 }
@@ -128,6 +128,6 @@ export function statementsOfAcl(acl: string): Statement[] {
   return acl === "public-read" ? [PUBLIC_OBJECT, PUBLIC_BUCKET] : [PUBLIC_OBJECT];
 }
 
-function downloads(label: string, path: string, fileAcl: "public" | "not private"): Statement {
-  return { label, actions: DOWNLOADS, resources: [Pattern.prefix(path)], fileAcl };
+function downloads(label: string, path: string, objectAcl: "public" | "not private"): Statement {
+  return { label, actions: DOWNLOADS, resources: [Pattern.prefix(path)], objectAcl };
 }

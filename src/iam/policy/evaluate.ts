@@ -41,7 +41,7 @@ export interface Statement {
   /** Allows only requests that overwrite nothing. */
   readonly onlyAdds?: boolean;
   /** Allows only objects whose ACL is known, and is `public-read` or is not `private`, respectively. */
-  readonly fileAcl?: "public" | "not private";
+  readonly objectAcl?: "public" | "not private";
 }
 
 export interface Question {
@@ -89,18 +89,22 @@ export function evaluate(sources: Sources, question: Question, context: Conditio
 
 function applies(statement: Statement, question: Question, context: ConditionValues): boolean {
   if (!statement.actions.has(question.action)) return false;
-  const { prefix, onlyAdds, fileAcl, conditions } = statement;
+  const { prefix, onlyAdds, objectAcl, conditions } = statement;
   const { scope, isNew, isWhole, file } = question;
   if (statement.fixedBuckets?.includes(question.bucket ?? "") && groupOf(question.action).right === "configure")
     return false;
   if (onlyAdds && !isNew) return false;
   if (prefix && (isWhole || (typeof scope === "string" && !isBelow(prefix, scope)))) return false;
-  if (fileAcl && (!file || (fileAcl === "public" ? file.acl !== "public-read" : file.acl === "private"))) return false;
+  if (objectAcl && (!file || (objectAcl === "public" ? file.acl !== "public-read" : file.acl === "private")))
+    return false;
   if (!hasResource(statement, question)) return false;
   return conditions?.every((condition) => holds(condition, question, context) ?? !statement.denies) ?? true;
 }
 
-function hasResource({ resources, denies, prefix, fileAcl }: Statement, { action, bucket, scope }: Question): boolean {
+function hasResource(
+  { resources, denies, prefix, objectAcl }: Statement,
+  { action, bucket, scope }: Question,
+): boolean {
   // Only `*` matches what can't be a bucket.
   if (!bucket || bucket.includes("/") || bucket.length > TEXT_MAX_CHARS)
     return resources.some((each) => each.matches(""));
@@ -112,7 +116,7 @@ function hasResource({ resources, denies, prefix, fileAcl }: Statement, { action
       isAnyEnough ? each.matchesSomeAfter(root) : !prefix && each.matchesAllAfter(root),
     );
   }
-  if (!denies && !fileAcl && !isBelow("", scope)) return resources.some((each) => each.matchesAllAfter(root));
+  if (!denies && !objectAcl && !isBelow("", scope)) return resources.some((each) => each.matchesAllAfter(root));
   const path = (root + scope).slice(0, TEXT_MAX_CHARS);
   return resources.some((each) => each.matches(path));
 }

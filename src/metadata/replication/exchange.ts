@@ -47,7 +47,7 @@ export class Exchange {
   /** True once this node has given its leases back. */
   hasLeft = false;
   /** Called when a peer whose last answer did not count toward a full round is ready to give one that does. */
-  onNews: () => void = () => undefined;
+  onPeerReady: () => void = () => undefined;
   /** Called when an announcement has changed settings. The confirmation waits for it. */
   onSettings: () => Promise<void> = async () => undefined;
   /** Serves the requests that learners delegate to this node. The results are those of `Delegation`. */
@@ -224,7 +224,7 @@ export class Exchange {
     const link = this.note(member, header);
     link.versionVector = seen;
     if (header && members.knowsSameAs(header) && !(answer?.knowsSame && answer.header?.life === header.life))
-      this.onNews();
+      this.onPeerReady();
     // The peer reaches this node, so retry the other direction. An idle node would not do so by itself.
     if (link.isSilent) link.fetch.run().catch(() => undefined);
     // The peer has caught up. It gets leases again once it confirms an announcement.

@@ -56,16 +56,16 @@ export class IncomingChanges {
   }
 
   /**
-   * Resolves with null when no long answer is being stored, or with what `askOthers` finds meanwhile. Rejects
+   * Resolves with null when no long answer is being stored, or with what `askPeers` finds meanwhile. Rejects
    * with DONT_KNOW if that takes too long.
    */
-  async afterLongAnswers<T>(fetchRest: () => Promise<unknown>, askOthers?: () => Promise<T | null>): Promise<T | null> {
+  async afterLongAnswers<T>(fetchRest: () => Promise<unknown>, askPeers?: () => Promise<T | null>): Promise<T | null> {
     const { clock } = this.options;
     const endMs = clock.nowMs() + WAIT_MAX_MS;
     while (this.long) {
       if (clock.nowMs() >= endMs) throw stillFetching();
       await withTimeout(clock, ASK_RETRY_MS, this.long.promise, stillFetching).catch(() => undefined);
-      const answer = this.long && (await askOthers?.());
+      const answer = this.long && (await askPeers?.());
       if (answer) return answer;
       if (!this.long) await fetchRest(); // later changes, or everything again if the sender has failed
     }

@@ -337,7 +337,7 @@ export class Replicator {
   }
 
   /** Returns null if no other node can answer. */
-  askOthers(question: Question): Promise<Listing | null> {
+  askPeers(question: Question): Promise<Listing | null> {
     return askPeers(this.options, question);
   }
 

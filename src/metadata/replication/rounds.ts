@@ -55,7 +55,7 @@ export class Rounds {
   private round: (RoundStart & { readonly turn: number }) | undefined;
   private completingCount = 0;
   private retiredCount = 0;
-  private traced = { newsCount: 0, atMs: Number.NEGATIVE_INFINITY };
+  private traced = { changeCount: 0, atMs: Number.NEGATIVE_INFINITY };
   /** At the last step: the changes that began on this node, and `Settling.count`. */
   private last = { ownCount: 0, spreadCount: 0, isSpread: true };
 
@@ -121,9 +121,9 @@ export class Rounds {
 
   private leaveTrace(): void {
     const { metastore, members, clock } = this.options;
-    const { newsCount, atMs } = this.traced;
-    if (newsCount === metastore.newsCount || clock.nowMs() < atMs + TRACE_EVERY_MS || !members.isComplete) return;
-    this.traced = { newsCount: metastore.newsCount, atMs: clock.nowMs() };
+    const { changeCount, atMs } = this.traced;
+    if (changeCount === metastore.changeCount || clock.nowMs() < atMs + TRACE_EVERY_MS || !members.isComplete) return;
+    this.traced = { changeCount: metastore.changeCount, atMs: clock.nowMs() };
     metastore.write("leaveTrace").catch(() => undefined); // the disk may be full
   }
 

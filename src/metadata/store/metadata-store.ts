@@ -67,7 +67,7 @@ export class MetadataStore {
   /** Counts the calls that may have made a change which other nodes lack. */
   ownCount = 0;
   /** Counts the parts of answers that had other rows than registers. */
-  newsCount = 0;
+  changeCount = 0;
   /** Counts the answers that had a whole list. They may name deleted blobs that no row has any more. */
   wholeAnswersCount = 0;
   /** For all times in the directory. */
@@ -289,7 +289,7 @@ export class MetadataStore {
             bucket === SYSTEM_BUCKET && !NO_SETTINGS.some((prefix) => name.startsWith(prefix)) && id !== PROPOSAL_ID,
         );
         if (versions.some(({ bucket, name }) => bucket !== SYSTEM_BUCKET || !name.startsWith(REGISTERS)))
-          this.newsCount++;
+          this.changeCount++;
         if (end) {
           if (versions.length === 0 && !hasParts && this.knows(end)) return 0;
           await Promise.all(staging);

@@ -57,7 +57,7 @@ export class DeletedBlobs {
     const [{ metastore, replicator }, { bucket, name }] = [this.options, locationOf(DELETED_BLOBS, key)];
     if (metastore.records.corrupt.some((entry) => entry.name === name)) throw corruptRecord(name);
     const isOutdated = replicator.mayBeNewer(bucket, name);
-    const answer = isOutdated ? await replicator.askOthers(questionAbout({ bucket, name })) : null;
+    const answer = isOutdated ? await replicator.askPeers(questionAbout({ bucket, name })) : null;
     const isDeleted = answer ? answer.files.length > 0 : this.has(key);
     if (isDeleted) throw new CaskError("DELETED", `${key} was deleted`);
   }

@@ -128,7 +128,7 @@ export class MultipartUploads {
   async begin(
     { bucket, name, ...object }: NewMultipartUpload,
     reservedId?: string,
-    { wish, encrypted }: Encrypting = {},
+    { requested, encrypted }: Encrypting = {},
   ): Promise<string> {
     checkBucket(bucket);
     checkObjectKey(name);
@@ -136,7 +136,7 @@ export class MultipartUploads {
     // Other nodes may know that the bucket encrypts.
     if (!objects.keyring.isEmpty) await replicator.pull("quorum");
     if (encrypted) await objects.keySelector.assertShared(encrypted);
-    const encryption = encrypted ?? (await objects.keySelector.choose(bucket, wish))?.label;
+    const encryption = encrypted ?? (await objects.keySelector.choose(bucket, requested))?.label;
     const id = reservedId ?? metastore.newId();
     const details: ObjectDetails = { ...object, parts: [], sha1: "", encryption, modifiedMs: metastore.clock.wallMs() };
     const version = asUnfinished({ id, bucket, name, expiresMs: null, details: JSON.stringify(details) });

@@ -29,7 +29,7 @@ export const createUpload: Answer = async (exchange) => {
   await mustExist(exchange);
   await checkNow(exchange.context.objects, { bucket, name }, exchange.request.headers);
   const upload = { bucket, name, type, headers, metadata, acl, tags, checksums: mode, ...(await lockIn(exchange)) };
-  const how = { wish: encryptionIn(exchange) };
+  const how = { requested: encryptionIn(exchange) };
   const UploadId = await exchange.context.multipart.begin({ ...upload, uploader: exchange.key?.name }, undefined, how);
   for (const [header, value] of Object.entries(mode)) exchange.response.setHeader(header, value);
   confirmEncryption(exchange);

@@ -25,7 +25,7 @@ export function agreementOf(steps: Steps) {
     isComplete: true,
     staleReads: "auto",
     mayBeNewer: jest.fn((_bucket?: string, _name?: string) => false),
-    askOthers: (question: unknown) => steps.take("ask", [question], null),
+    askPeers: (question: unknown) => steps.take("ask", [question], null),
     pull: async (whom: string) => (whom === "quorum" ? catchUp() : whom === "keys" ? [] : steps.take(whom, [], [])),
     hasPulledIamWithin: () => true,
     finishDecisions: async () => undefined,

@@ -1,6 +1,6 @@
 /** Lists the versions of names. */
 import type { ObjectVersion } from "../../object-version.ts";
-import { MARKER_SIZE, isDeleteMarker } from "../../object-version.ts";
+import { isDeleteMarker, MARKER_SIZE } from "../../object-version.ts";
 import { find, type Listing, type ListOptions } from "../lists.ts";
 import { IS_NULL_VERSION, LIVE, RANK, versionOf } from "../schema.ts";
 import type { Row, SqliteFile } from "../sqlite-file.ts";
