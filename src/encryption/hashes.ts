@@ -1,6 +1,7 @@
 /** The hashes of an encrypted file are encrypted too, because they would let a thief guess a short one. */
+
 import type { Random } from "../core/random.ts";
-import { etagOf, type ObjectDetails, type ObjectPart, type ObjectVersion } from "../metadata/object-version.ts";
+import { etagOf, kindOf, type ObjectDetails, type ObjectPart, type ObjectVersion } from "../metadata/object-version.ts";
 import { type Cipher, encryptedSize } from "../replica/cipher.ts";
 
 /** Stands in place of the id of a master key. */
@@ -13,7 +14,7 @@ export function hasCustomerKey({ details }: Pick<ObjectVersion, "details">): boo
 }
 
 export function needsKey(object: ObjectVersion, id: string): boolean {
-  return object.sizeBytes >= 0 && !hasCustomerKey(object) && object.details.encryption?.key !== id;
+  return kindOf(object) === "object" && !hasCustomerKey(object) && object.details.encryption?.key !== id;
 }
 
 export function encryptHashes(

@@ -5,7 +5,7 @@ import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import type { Keyring } from "../../encryption/keyring.ts";
-import { etagOf, isDeleteMarker, type ObjectVersion } from "../../metadata/object-version.ts";
+import { etagOf, isDeleteMarker, kindOf, type ObjectVersion } from "../../metadata/object-version.ts";
 import type { Replicator } from "../../metadata/replication/replicator.ts";
 import { DIFFERENCE_MAX_MS } from "../../metadata/store/cluster-clock.ts";
 import type { Listing } from "../../metadata/store/lists.ts";
@@ -64,7 +64,8 @@ export class History {
   async findKept({ bucket, name, id }: Version): Promise<ObjectVersion> {
     const { metastore } = this.options;
     const found = await this.read({ bucket, name }, () => metastore.table.version(id));
-    const isFile = found?.bucket === bucket && found.name === name && found.state !== "open" && found.sizeBytes >= 0;
+    const isFile =
+      found?.bucket === bucket && found.name === name && found.state !== "open" && kindOf(found) === "object";
     const horizonMs = metastore.table.horizonMs(bucket, metastore.clock.wallMs());
     const isKept = isFile && (found.state === "live" || found.changedMs > horizonMs);
     if (isKept && !found.details.parts.some(({ key }) => metastore.isDeleted(key)))
