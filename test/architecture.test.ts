@@ -30,7 +30,10 @@ test.each([
     "how a row encodes its kind",
     /\b(MARKER_SIZE|UNFINISHED)\b|sizeBytes(: | [!=]== )(-\d|ABORTED)|\.sizeBytes (<|>=) 0/,
   ],
-  ["how rows and records are encoded", /store\/(rows|record-rows|registers)\.ts|\b(isIntact|restamped|stamped)\(/],
+  [
+    "how rows and records are encoded",
+    /store\/(rows|record-rows|registers)\.ts|\b(isIntact|updatedDetails|publishedDetails)\(/,
+  ],
 ])("only metadata/ knows %s", (_what, pattern) => {
   const knowing = sourceFiles("src")
     .filter(({ text }) => pattern.test(text))

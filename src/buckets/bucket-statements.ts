@@ -95,7 +95,7 @@ export class BucketStatements {
     };
     return this.options.replicator.read<readonly Statement[]>(() => [], {
       what: "the bucket",
-      elsewhere: { question, resultOf },
+      viaPeer: { question, resultOf },
       stale: { api: "s3", mark: () => former }, // a low quorum and CASK_STALE_READS=always keep the node serving
     });
   }

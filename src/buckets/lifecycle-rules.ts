@@ -54,7 +54,12 @@ export function expiryByRules(rules: readonly LifecycleRule[], object: Subject):
 }
 
 /** When an old version is destroyed. `sinceMs`: when the next one was stored. `newerCount`: old versions after it. */
-export function endOfOld(rules: readonly LifecycleRule[], version: Subject, sinceMs: number, newerCount: number) {
+export function endOfNoncurrent(
+  rules: readonly LifecycleRule[],
+  version: Subject,
+  sinceMs: number,
+  newerCount: number,
+) {
   return earliest(rules, version, ({ oldDays, oldKeptCount = 0 }) =>
     newerCount >= oldKeptCount ? daysAfter(sinceMs, oldDays) : undefined,
   );

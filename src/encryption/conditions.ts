@@ -27,8 +27,8 @@ export async function wasRewritten({ replicator, metastore, keyring }: Parts, ob
   } catch (error) {
     if (!hasCode(error, "PRECONDITION_FAILED")) throw error;
   }
-  const names = { bucket, name, hasHistory: () => true };
-  const current = await replicator.read(() => metastore.find(bucket, name), { what: "the file", names });
+  const scope = { bucket, name, hasHistory: () => true };
+  const current = await replicator.read(() => metastore.find(bucket, name), { what: "the file", scope });
   return current?.details.copyOf === (details.copyOf ?? id);
 }
 
@@ -56,7 +56,7 @@ export async function proposeByPlainEtag(
       const mayBeEncrypted = () => !keyring.isEmpty || metastore.table.keyUses().size > 0;
       if (!hasCode(error, "PRECONDITION_FAILED") || !mayBeEncrypted()) throw error;
       const refused = expected;
-      expected = await replicator.read(inRow, { what: "the file", names: { bucket, name, hasHistory: () => true } });
+      expected = await replicator.read(inRow, { what: "the file", scope: { bucket, name, hasHistory: () => true } });
       if (expected === refused) {
         throw new CaskError(
           "PRECONDITION_FAILED",

@@ -48,7 +48,7 @@ export function withPlainHashes(details: ObjectDetails, cipher: Cipher | undefin
 }
 
 /** Returns a file with the sizes of its ciphertext, for work that needs no key. */
-export function asStored<File extends Pick<ObjectVersion, "sizeBytes" | "details">>(object: File): File {
+export function asStored<Entry extends Pick<ObjectVersion, "sizeBytes" | "details">>(object: Entry): Entry {
   if (!object.details.encryption) return object;
   const parts = object.details.parts.map((part) => ({ ...part, sizeBytes: encryptedSize(part.sizeBytes) }));
   const sizeBytes = parts.reduce((sum, part) => sum + part.sizeBytes, 0);

@@ -86,46 +86,47 @@ export class Keyring {
   }
 
   /** Returns the key of a file, if it has one. Throws BAD_REQUEST unless the client has sent just the needed key. */
-  keyOf({ details: { encryption } }: Described, ofClient?: Cipher): ContentKey | undefined {
+  keyOf({ details: { encryption } }: Described, customerKey?: Cipher): ContentKey | undefined {
     if (encryption?.key !== CUSTOMER_KEY) {
-      if (ofClient) throw new CaskError("BAD_REQUEST", "the file is not encrypted with the key of a client: send none");
+      if (customerKey)
+        throw new CaskError("BAD_REQUEST", "the file is not encrypted with the key of a client: send none");
       return encryption && this.master(encryption.key);
     }
-    if (!ofClient) {
+    if (!customerKey) {
       throw new CaskError("BAD_REQUEST", "the file is encrypted with the key of a client: send it through S3 (SSE-C)");
     }
     const { check = "" } = encryption;
-    const [kept, made] = [Buffer.from(check), Buffer.from(checkOf(ofClient, check.slice(0, 2 * SALT_BYTES)))];
-    if (kept.length === made.length && timingSafeEqual(kept, made))
-      return { cipher: ofClient, label: { key: CUSTOMER_KEY, check } };
+    const [stored, made] = [Buffer.from(check), Buffer.from(checkOf(customerKey, check.slice(0, 2 * SALT_BYTES)))];
+    if (stored.length === made.length && timingSafeEqual(stored, made))
+      return { cipher: customerKey, label: { key: CUSTOMER_KEY, check } };
     throw new CaskError("BAD_REQUEST", "the file is encrypted with another key than the one in the request");
   }
 
   /** Returns a file with the hashes that clients see. The result must never be stored. */
-  reveal<File extends Described>(object: File, ofClient?: Cipher): File {
+  reveal<Entry extends Described>(object: Entry, customerKey?: Cipher): Entry {
     const { details } = object;
     if (!details.encryption?.hashes) return object;
     const master = this.keys.get(details.encryption.key);
     if (!master)
-      return { ...object, details: withPlainHashes(details, ofClient && this.keyOf(object, ofClient)?.cipher) };
+      return { ...object, details: withPlainHashes(details, customerKey && this.keyOf(object, customerKey)?.cipher) };
     const known = this.revealed.get(details) ?? withPlainHashes(details, master.cipher);
     this.revealed.set(details, known);
     return { ...object, details: known };
   }
 
   /** Like `reveal`, but it throws DONT_KNOW for a missing key. Files with a lost one must be listed, to be deleted. */
-  listed<File extends Described>(object: File, ofClient?: Cipher): File {
+  listed<Entry extends Described>(object: Entry, customerKey?: Cipher): Entry {
     const id = object.details.encryption?.key ?? CUSTOMER_KEY;
     if (id !== CUSTOMER_KEY && !this.lost.includes(id)) this.master(id);
-    return this.reveal(object, ofClient);
+    return this.reveal(object, customerKey);
   }
 
   /** Like `listed`, in steps. */
-  async revealAll<File extends Described>(files: readonly File[], ofClient?: Cipher): Promise<File[]> {
-    const all: File[] = [];
+  async revealAll<Entry extends Described>(versions: readonly Entry[], customerKey?: Cipher): Promise<Entry[]> {
+    const all: Entry[] = [];
     let count = 0;
-    for (const object of files) {
-      all.push(this.listed(object, ofClient));
+    for (const object of versions) {
+      all.push(this.listed(object, customerKey));
       if (object.details.encryption && ++count % STEP_COUNT === 0) await turn();
     }
     return all;

@@ -52,7 +52,7 @@ export function checkSecret(secret: string, { isUser }: NewKey): void {
   throw new CaskError("BAD_REQUEST", `the secret needs ${SECRET_MIN_CHARS} to ${SECRET_MAX_CHARS} printable ${what}`);
 }
 
-export function checkKey(key: NewKey, needsRights: boolean): void {
+export function checkKey(key: NewKey, needsPermissions: boolean): void {
   const [{ name }, grants] = [key, grantsOf(key)];
   if (!(key.isUser ? /^\w[\w.@+-]{0,63}$/ : /^\w[\w.-]{0,63}$/).test(name) || name === ANONYMOUS) {
     throw new CaskError(
@@ -60,7 +60,7 @@ export function checkKey(key: NewKey, needsRights: boolean): void {
       `name: expected up to 64 letters, digits, dots and dashes, and not ${ANONYMOUS}`,
     );
   }
-  if ((needsRights && grants.length === 0) || grants.length > BUCKETS_MAX_COUNT) {
+  if ((needsPermissions && grants.length === 0) || grants.length > BUCKETS_MAX_COUNT) {
     throw new CaskError("BAD_REQUEST", `buckets: expected 1 to ${BUCKETS_MAX_COUNT} names, or * for all`);
   }
   if (key.grants?.some(({ right }) => right === "admin")) {

@@ -51,7 +51,7 @@ export interface ListedKey extends NewKey {
   readonly problem: string | null;
 }
 
-interface Known {
+interface Snapshot {
   /** `MetadataStore.recordChanges` when the rows were read. */
   readonly asOf: number;
   /** When the next of the keys ends. */
@@ -75,7 +75,7 @@ export class StoredKeys {
   private readonly mutex = new KeyedMutex();
   private configured: readonly AccessKey[] = [];
   private secrets: readonly string[] = [];
-  private known: Known = {
+  private known: Snapshot = {
     asOf: -1,
     untilMs: 0,
     rows: [],
@@ -112,7 +112,7 @@ export class StoredKeys {
   }
 
   /** The stored policies by name, as far as this node knows. Null: corrupt. */
-  get policyTexts(): Known["policies"] {
+  get policyTexts(): Snapshot["policies"] {
     this.refresh();
     return this.known.policies;
   }
@@ -319,9 +319,9 @@ export class StoredKeys {
     return row;
   }
 
-  private async store(key: AccessKey, createdMs: number, needsRights: boolean): Promise<void> {
+  private async store(key: AccessKey, createdMs: number, needsPermissions: boolean): Promise<void> {
     this.checkSettings();
-    checkKey(key, needsRights);
+    checkKey(key, needsPermissions);
     checkSecret(key.secret, key);
     await this.mutex.run(ALL, async () => {
       const row = await this.addRow(key, createdMs, await this.current());

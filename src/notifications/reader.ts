@@ -52,9 +52,9 @@ export class EventReader {
 
   private async settledEnd(bucket: string): Promise<{ end: Vector; isHeldBack: boolean }> {
     const { replicator, metastore } = this.options;
-    const [what, names] = ["the events", { bucket, prefix: "", hasHistory: () => true }];
+    const [what, scope] = ["the events", { bucket, prefix: "", hasHistory: () => true }];
     try {
-      return { end: await replicator.read(() => this.decided(), { what, names }), isHeldBack: false };
+      return { end: await replicator.read(() => this.decided(), { what, scope }), isHeldBack: false };
     } catch (error) {
       // Too few nodes respond to settle new rows, so fall back to those that are recorded as settled.
       const settled = hasCode(error, "DONT_KNOW") && metastore.table.recall<Vector>("settled");

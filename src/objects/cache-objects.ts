@@ -66,14 +66,14 @@ export class CacheObjects {
    * Rejects as `Files.put` does. `isOnce`: with PRECONDITION_FAILED if the file exists. While nodes
    * are silent, two uploads at the same time can both succeed; the later one counts.
    */
-  async put(file: NewObject & { readonly name: string }, isOnce: boolean, body: Upload, signal: AbortSignal) {
+  async put(object: NewObject & { readonly name: string }, isOnce: boolean, body: Upload, signal: AbortSignal) {
     const { objects, metastore, replicator } = this.options;
-    const { bucket, name } = file;
+    const { bucket, name } = object;
     checkObjectKey(name);
     if (replicator.staleReads === "never") await replicator.read(() => undefined);
     if (isOnce && (await this.find(bucket, name))) throw exists();
     const { row } = await objects.uploads.store(
-      { id: metastore.newId(), file, history: {} },
+      { id: metastore.newId(), object, history: {} },
       { ...body, quorum: 1 },
       signal,
     );
@@ -97,8 +97,8 @@ export class CacheObjects {
 
   private async publish({ id }: NewVersion): Promise<void> {
     const { metastore, replicator } = this.options;
-    const isShown = (await metastore.write("publish", id)) || metastore.table.version(id)?.state === "live";
-    if (!isShown) throw new CaskError("INTERNAL", "the upload has ended");
+    const isPublished = (await metastore.write("publish", id)) || metastore.table.version(id)?.state === "live";
+    if (!isPublished) throw new CaskError("INTERNAL", "the upload has ended");
     const spreading = replicator.write({ needs: "nothing", quorum: 1 }).catch(() => undefined); // so that other nodes find the entry
     await this.inTime(() => spreading).catch(() => undefined);
   }
@@ -120,11 +120,11 @@ function exists(): CaskError {
 }
 
 /** Removes the keys of which the node has a replica. */
-async function removeKnown(keys: Set<Key>, { peer }: ViewNode): Promise<void> {
-  const all = [...keys];
+async function removeKnown(hashes: Set<Key>, { peer }: ViewNode): Promise<void> {
+  const all = [...hashes];
   for (let i = 0; i < all.length; i += HAS_KEYS_MAX_COUNT) {
     const asked = all.slice(i, i + HAS_KEYS_MAX_COUNT);
     const statuses = await peer.has(asked);
-    for (const [at, key] of asked.entries()) if (statuses[at]?.state === "present") keys.delete(key);
+    for (const [at, blobHash] of asked.entries()) if (statuses[at]?.state === "present") hashes.delete(blobHash);
   }
 }

@@ -13,7 +13,7 @@ import { joinedPieces } from "../replica/upload-buffers.ts";
 import { observed } from "./new-object.ts";
 
 /** How a body is encrypted. Keys travel with the body, because the fields of a file reach the disk. */
-export interface Encrypting {
+export interface EncryptionOptions {
   readonly requested?: EncryptionRequest;
   /** The key is chosen already, as for a part. */
   readonly key?: ContentKey | undefined;
@@ -21,7 +21,7 @@ export interface Encrypting {
   readonly encrypted?: Encrypted | undefined;
 }
 
-export type ObjectBody = Upload & Encrypting;
+export type ObjectBody = Upload & EncryptionOptions;
 
 /** `sizeBytes` is that of the plaintext. `sha1` and `digests` may be stored. */
 export interface ReceivedObject extends ReceivedBody {

@@ -57,9 +57,9 @@ export class Lookup {
   /** Rejects with NOT_FOUND, or with DONT_KNOW if that is uncertain. `api`: the answer may be stale for it. */
   async find(bucket: string, name: string, api?: Api): Promise<ObjectVersion> {
     const found = await this.options.replicator.read(() => this.current(bucket, name), {
-      names: this.names({ bucket, name }),
+      scope: this.scope({ bucket, name }),
       what: "the file",
-      elsewhere: { question: questionAbout({ bucket, name }), resultOf: this.firstOf },
+      viaPeer: { question: questionAbout({ bucket, name }), resultOf: this.firstOf },
       stale: api && { api, mark: markStale },
     });
     if (found) return found;
@@ -80,10 +80,10 @@ export class Lookup {
     checkBucket(bucket);
     const { prefix = "", delimiter = "", from = "", limit } = query;
     const question = { kind, bucket, prefix, delimiter, from, limit };
-    const elsewhere = { question, resultOf: (answer: Listing) => answer };
+    const viaPeer = { question, resultOf: (answer: Listing) => answer };
     return this.options.replicator.read(() => this.listHere(kind, bucket, query), {
-      names: this.names({ bucket, prefix }),
-      elsewhere,
+      scope: this.scope({ bucket, prefix }),
+      viaPeer,
     });
   }
 
@@ -103,8 +103,8 @@ export class Lookup {
   }
 
   /** The settings are read late, when the list is current. */
-  private names(names: KeyScope): KeyScope {
-    return Object.assign(names, { hasHistory: this.hasHistory });
+  private scope(scope: KeyScope): KeyScope {
+    return Object.assign(scope, { hasHistory: this.hasHistory });
   }
 
   /** Answers another node, without asking a third one. */
@@ -114,12 +114,12 @@ export class Lookup {
     if (!replicator.isReady) throw new CaskError("DONT_KNOW", "the list of names of this node is not complete");
     if (kind !== "file") {
       const listing = await replicator.read(() => this.listHere(kind, bucket, asker), {
-        names: this.names({ bucket, prefix }),
+        scope: this.scope({ bucket, prefix }),
       });
       return answerOf(listing, asker);
     }
-    const names = this.names({ bucket, name: prefix });
-    const found = await replicator.read(() => this.current(bucket, prefix), { names, what: "the file" });
+    const scope = this.scope({ bucket, name: prefix });
+    const found = await replicator.read(() => this.current(bucket, prefix), { scope, what: "the file" });
     // The asker can't verify a record, least of all its absence.
     if (isInternal(asker) && isCorrupt(this.options.metastore.records.get(collection(prefix, {}))))
       throw corruptRecord(prefix);

@@ -41,10 +41,21 @@ export interface Description
 
 export function footerOf(object: NewObject, description: Description): Uint8Array {
   const { id, name, sha1, sizeBytes, modifiedMs, history, encryption } = description;
-  const { sha1: _sha1, name: _name, modifiedMs: _given, expected, acl, tags, copyOf, uploader, via, ...kept } = object;
+  const {
+    sha1: _sha1,
+    name: _name,
+    modifiedMs: _given,
+    expected,
+    acl,
+    tags,
+    copyOf,
+    uploader,
+    via,
+    ...attributes
+  } = object;
   const { isFromBackup, retention } = object;
   const past = { ...(isFromBackup ? { isVersioned: true } : history), ...(retention && { retention }) };
-  return encodeFooter({ id, part: 1, name, ...kept, ...past, sha1, sizeBytes, modifiedMs, encryption });
+  return encodeFooter({ id, part: 1, name, ...attributes, ...past, sha1, sizeBytes, modifiedMs, encryption });
 }
 
 export function rowOf(

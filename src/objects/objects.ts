@@ -22,7 +22,7 @@ import { EventReader } from "../notifications/reader.ts";
 import type { MetadataAnswer, MetadataQuery } from "../peer/metadata-protocol.ts";
 import type { Cipher } from "../replica/cipher.ts";
 import { closeOpened, type Opened } from "../replica/opened.ts";
-import type { Encrypting, ObjectBody } from "./encrypted-upload.ts";
+import type { EncryptionOptions, ObjectBody } from "./encrypted-upload.ts";
 import { Backups } from "./gc/backups.ts";
 import { DeletedBlobs } from "./gc/deleted-blobs.ts";
 import { type ListQuery, Lookup } from "./lookup.ts";
@@ -53,7 +53,7 @@ export interface ObjectsOptions {
 }
 
 interface Deletion extends Pick<ObjectVersion, "bucket" | "name">, Pick<NewObject, "expected"> {
-  readonly isAlways: boolean;
+  readonly marksAbsent: boolean;
   /** The name of the access key, for the event. */
   readonly by?: string | undefined;
 }
@@ -170,8 +170,8 @@ export class Objects {
   }
 
   /** Returns what all names show at one moment, in their order. Rejects with DONT_KNOW if some may be missing. */
-  listAll(withOld = false): Promise<Iterable<SavedVersion>> {
-    return this.options.replicator.read(() => this.options.metastore.allCurrent(withOld));
+  listAll(withNoncurrent = false): Promise<Iterable<SavedVersion>> {
+    return this.options.replicator.read(() => this.options.metastore.allCurrent(withNoncurrent));
   }
 
   /** See `Lookup`. */
@@ -217,7 +217,7 @@ export class Objects {
       signal,
       observer,
       ...encrypting
-    }: Encrypting & { readonly signal: AbortSignal; readonly observer?: ContentObserver | undefined },
+    }: EncryptionOptions & { readonly signal: AbortSignal; readonly observer?: ContentObserver | undefined },
   ): Promise<StoredObject> {
     try {
       return await this.uploads.write(
@@ -311,15 +311,15 @@ export class Objects {
 
   /** Returns false if there certainly was no such file. `expected`: see NewObject. */
   async remove(bucket: string, name: string, expected?: string, by?: string): Promise<boolean> {
-    return (await this.putDeleteMarker({ bucket, name, expected, isAlways: false, by })) !== null;
+    return (await this.putDeleteMarker({ bucket, name, expected, marksAbsent: false, by })) !== null;
   }
 
-  /** Returns the delete marker, or null if none is needed. `isAlways`: with versioning, it is. */
+  /** Returns the delete marker, or null if none is needed. `marksAbsent`: with versioning, it is. */
   async putDeleteMarker({
     bucket,
     name,
     expected,
-    isAlways,
+    marksAbsent,
     by,
   }: Deletion): Promise<Pick<ObjectVersion, "id" | "details"> | null> {
     checkBucket(bucket);
@@ -328,7 +328,7 @@ export class Objects {
     let markerId: string | null = null;
     const store = async ({ silent }: Known) => {
       const mayBeThere = silent.length > 0 || metastore.table.find(bucket, name) !== null;
-      if (!mayBeThere && !(isAlways && this.buckets.hasVersioning(bucket))) return;
+      if (!mayBeThere && !(marksAbsent && this.buckets.hasVersioning(bucket))) return;
       markerId = metastore.newId();
       await metastore.write("putDeleteMarker", bucket, name, markerId, by);
     };

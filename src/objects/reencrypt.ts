@@ -2,11 +2,11 @@ import { hasCode } from "../core/errors.ts";
 import { needsKey } from "../encryption/hashes.ts";
 import { exactly, type ObjectVersion } from "../metadata/object-version.ts";
 import { closeOpened, copiesOf } from "../replica/opened.ts";
-import { type Body, type Restoring, restoreObject } from "./restore.ts";
+import { type BodyReader, type RestoreOptions, restoreObject } from "./restore.ts";
 
 const ATTEMPTS_MAX_COUNT = 3;
 
-export type Rewriting = Pick<Restoring, "objects" | "multipart" | "signal" | "observerOf">;
+export type ReencryptOptions = Pick<RestoreOptions, "objects" | "multipart" | "signal" | "observerOf">;
 
 /**
  * Replaces the file of a name by an equal one with this master key. It keeps its time, its ETag and its parts, so that
@@ -15,13 +15,13 @@ export type Rewriting = Pick<Restoring, "objects" | "multipart" | "signal" | "ob
 export async function reencryptObject(
   { bucket, name }: ObjectVersion,
   id: string,
-  rewriting: Rewriting,
+  options: ReencryptOptions,
 ): Promise<boolean> {
   for (let attempt = 1; ; attempt++) {
     try {
-      const object = await rewriting.objects.findLatest(bucket, name);
+      const object = await options.objects.findLatest(bucket, name);
       if (!needsKey(object, id)) return false;
-      await rewrite(object, rewriting);
+      await rewrite(object, options);
       return true;
     } catch (error) {
       if (hasCode(error, "NOT_FOUND")) return false;
@@ -30,17 +30,17 @@ export async function reencryptObject(
   }
 }
 
-async function rewrite(object: ObjectVersion, rewriting: Rewriting): Promise<void> {
+async function rewrite(object: ObjectVersion, options: ReencryptOptions): Promise<void> {
   const { id, bucket, name, details } = object;
   const { sha1, etag, checksums, type, modifiedMs, headers, metadata, acl, tags, retention, legalHold } = details;
-  const kept = { sha1, etag, checksums, type, modifiedMs, headers, metadata, acl, tags, retention, legalHold };
+  const attributes = { sha1, etag, checksums, type, modifiedMs, headers, metadata, acl, tags, retention, legalHold };
   const partBytes = details.parts.map(({ sizeBytes }) => sizeBytes);
-  const equal = { ...kept, bucket, name, partBytes, expiresMs: rewriting.objects.ownExpiryMs(object) };
-  const how = { ...rewriting, requested: "master", expected: exactly(object), copyOf: details.copyOf ?? id } as const;
-  await restoreObject(equal, bodyOf(object, rewriting), how);
+  const equal = { ...attributes, bucket, name, partBytes, expiresMs: options.objects.ownExpiryMs(object) };
+  const how = { ...options, requested: "master", expected: exactly(object), copyOf: details.copyOf ?? id } as const;
+  await restoreObject(equal, bodyOf(object, options), how);
 }
 
-function bodyOf(object: ObjectVersion, { objects, signal }: Rewriting): Body {
+function bodyOf(object: ObjectVersion, { objects, signal }: ReencryptOptions): BodyReader {
   const content = objects.content(object);
   let start = 0;
   return {

@@ -30,7 +30,7 @@ export interface RestoredVersion extends Placement {
 
 export type RestoredMarker = Pick<ObjectVersion, "bucket" | "name">;
 
-export interface Restoring {
+export interface RestoreOptions {
   readonly objects: Objects;
   readonly multipart: MultipartUploads;
   /** See NewObject. */
@@ -45,7 +45,7 @@ export interface Restoring {
 }
 
 /** Gives the next bytes of a request. */
-export interface Body {
+export interface BodyReader {
   /** Throws BAD_REQUEST if the body has fewer. */
   take(bytes: number): AsyncIterable<Uint8Array>;
   /** Rejects with BAD_REQUEST if the body has more. */
@@ -53,10 +53,10 @@ export interface Body {
 }
 
 /** Stores a new version with the times, the ETag and the parts of the file. Rejects as `Files.put` does. */
-export async function restoreObject(object: RestoredObject, body: Body, restoring: Restoring): Promise<void> {
-  const { objects, expected, signal, requested, copyOf } = restoring;
+export async function restoreObject(object: RestoredObject, body: BodyReader, options: RestoreOptions): Promise<void> {
+  const { objects, expected, signal, requested, copyOf } = options;
   // The hash is unknown after an upload in parts.
-  if (object.sha1 === "") return restoreParts(object, body, restoring);
+  if (object.sha1 === "") return restoreParts(object, body, options);
   const { whole, upload } = wholeOf(object, body);
   await objects.put({ ...whole, ...originOf(object, objects), expected, copyOf }, { ...upload, requested }, signal);
 }
@@ -65,28 +65,28 @@ export async function restoreObject(object: RestoredObject, body: Body, restorin
 export async function restoreVersion(
   object: RestoredObject,
   { id, ...placement }: RestoredVersion,
-  body: Body,
-  restoring: Restoring,
+  body: BodyReader,
+  options: RestoreOptions,
 ): Promise<void> {
-  const { objects, signal } = restoring;
+  const { objects, signal } = options;
   const { restored } = objects.history;
   const reserved = await restored.reserve({ bucket: object.bucket, name: object.name, id, ...placement });
   if (!reserved) {
     for (const sizeBytes of object.partBytes) for await (const _chunk of body.take(sizeBytes));
     return body.end();
   }
-  if (object.sha1 === "") return restoreParts(object, body, restoring, { ...reserved, placement });
+  if (object.sha1 === "") return restoreParts(object, body, options, { ...reserved, placement });
   const { whole, upload: bytes } = wholeOf(object, body);
   const history = { isVersioned: placement.isVersioned ?? false };
-  const upload = { id: reserved.id, file: { ...whole, nonce: reserved.nonce }, history };
+  const upload = { id: reserved.id, object: { ...whole, nonce: reserved.nonce }, history };
   const { row } = await objects.uploads.store(upload, bytes, signal);
-  await covered(object, restoring, () => restored.publish(placement, async () => row));
+  await covered(object, options, () => restored.publish(placement, async () => row));
 }
 
 /** The marker comes first, so that the name never shows the file. It is alone until then, so it is checked again. */
 async function covered(
   { bucket, name }: RestoredObject,
-  { cover, objects }: Restoring,
+  { cover, objects }: RestoreOptions,
   publish: () => Promise<unknown>,
 ) {
   if (cover) await restoreMarker({ bucket, name }, cover, objects);
@@ -105,13 +105,13 @@ function originOf({ bucket }: RestoredObject, { buckets }: Objects): Pick<Object
   return buckets.hasVersioning(bucket) ? { isFromBackup: true } : {};
 }
 
-function wholeOf({ partBytes, etag, checksums, encryption, ...kept }: RestoredObject, body: Body) {
+function wholeOf({ partBytes, etag, checksums, encryption, ...attributes }: RestoredObject, body: BodyReader) {
   const [sizeBytes, ...others] = partBytes;
   if (sizeBytes === undefined || others.length > 0)
     throw new CaskError("BAD_REQUEST", "a file with a hash has one part");
   const digests = { ...(etag === undefined ? {} : { etag }), ...(checksums ? { checksums } : {}) };
   const upload = uploadOf(body.take(sizeBytes), sizeBytes, () => body.end().then(() => digests));
-  return { whole: kept, upload: { ...upload, encrypted: encryption } };
+  return { whole: attributes, upload: { ...upload, encrypted: encryption } };
 }
 
 function uploadOf(chunks: AsyncIterable<Uint8Array>, sizeBytes: number, complete: Upload["complete"]): Upload {
@@ -120,27 +120,27 @@ function uploadOf(chunks: AsyncIterable<Uint8Array>, sizeBytes: number, complete
 
 async function restoreParts(
   object: RestoredObject,
-  body: Body,
-  restoring: Restoring,
+  body: BodyReader,
+  options: RestoreOptions,
   reserved?: Reservation & { readonly placement: Placement },
 ): Promise<void> {
   const { bucket, name, type, headers, metadata, acl, tags, etag, checksums, modifiedMs, partBytes } = object;
-  const { objects, multipart, expected, signal } = restoring;
+  const { objects, multipart, expected, signal } = options;
   const more = {
     retention: object.retention,
     legalHold: object.legalHold,
-    copyOf: restoring.copyOf,
+    copyOf: options.copyOf,
     ...(reserved ? { nonce: reserved.nonce } : originOf(object, objects)),
   };
   const [how, isEncrypted] = [
-    { requested: restoring.requested, encrypted: object.encryption },
+    { requested: options.requested, encrypted: object.encryption },
     object.encryption !== undefined,
   ];
   const id = await multipart.begin({ bucket, name, type, headers, metadata, acl, tags, ...more }, reserved?.id, how);
   try {
     const parts: ObjectVersion[] = [];
     for (const [i, sizeBytes] of partBytes.entries()) {
-      const observer = restoring.observerOf?.(object);
+      const observer = options.observerOf?.(object);
       const complete = async () => {
         if (i === partBytes.length - 1) await body.end();
         return observer?.end();
@@ -152,7 +152,7 @@ async function restoreParts(
     const chosen = parts.map((part, i) => ({ number: i + 1, etag: etagOf(part) }));
     const restored = { modifiedMs, ...(etag === undefined ? {} : { etag }) };
     const place = reserved && publisherAt(reserved.placement, object, objects);
-    const publish = place && ((publication: Publication) => covered(object, restoring, () => place(publication)));
+    const publish = place && ((publication: Publication) => covered(object, options, () => place(publication)));
     await multipart.complete({
       id,
       parts: chosen,

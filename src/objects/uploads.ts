@@ -48,7 +48,7 @@ export interface StoredObject {
 /** An upload whose body has not been read. */
 interface Prepared {
   readonly id: string;
-  readonly file: NewObject;
+  readonly object: NewObject;
   /** Only for caches and restored versions, to which the rules of the bucket don't apply. */
   readonly history?: Description["history"];
   /** Nothing but `commit` reads its open row. */
@@ -116,7 +116,7 @@ export class Uploads {
     if (typeof name === "string" && object.modifiedMs === undefined) buckets.checkQuota({ bucket, name }, sizeBytes);
     return {
       id,
-      file: { ...object, acl: this.aclOf(object) },
+      object: { ...object, acl: this.aclOf(object) },
       mayDeferRow: object.expected === undefined && object.nonce === undefined,
     };
   }
@@ -124,25 +124,25 @@ export class Uploads {
   /** Stores the bytes on their owners, and an open row on this node. No name shows them yet. */
   async store(upload: Prepared, body: ObjectBody, signal?: AbortSignal): Promise<{ row: NewVersion; blob: PutResult }> {
     const { metastore, replicator, buckets, put } = this.options;
-    const { id, file } = upload;
+    const { id, object } = upload;
     let received: ReceivedObject | undefined;
     let blob: PutResult | undefined;
     try {
-      received = await this.receive(file, body);
+      received = await this.receive(object, body);
       const description = this.describe(upload, received);
-      const footer = footerOf(file, description);
+      const footer = footerOf(object, description);
       const staged = await received.seal(footer);
       await body.checkStaged?.(received.plainOf?.(staged.stage) ?? staged.stage);
       const fingerprint = rowFingerprintOf(staged.stage.inMemory?.());
-      const row = rowOf(file, description, {
+      const row = rowOf(object, description, {
         key: staged.key,
         blobBytes: (received.encryption ? encryptedSize(received.sizeBytes) : received.sizeBytes) + footer.length,
         fingerprint,
       });
-      if (file.modifiedMs === undefined) buckets.checkQuota(row, row.sizeBytes);
+      if (object.modifiedMs === undefined) buckets.checkQuota(row, row.sizeBytes);
       const isDeferred = upload.mayDeferRow && this.deferred.take(row);
       // A part has no footer from which it could be found after a power cut.
-      if (!isDeferred) await metastore.write(isInternal(file) ? "begin" : "note", row);
+      if (!isDeferred) await metastore.write(isInternal(object) ? "begin" : "note", row);
       blob = await put.store(staged, {
         quorum: body.quorum,
         needsTwoZones: replicator.needsMajority && body.quorum === undefined,
@@ -156,7 +156,7 @@ export class Uploads {
       if (!blob) put.noteFailure(error);
       this.deferred.failed(id);
       // A restored version stays open, so that the next attempt can have its id. Open rows end after a day anyway.
-      if (file.nonce === undefined) metastore.write("abandon", id).catch(() => undefined);
+      if (object.nonce === undefined) metastore.write("abandon", id).catch(() => undefined);
       throw error;
     } finally {
       received?.release();
@@ -173,21 +173,24 @@ export class Uploads {
     return key ? receiveEncrypted(put, body, key, random) : put.receive(body);
   }
 
-  private describe({ id, file, history }: Prepared, received: ReceivedObject): Description {
+  private describe({ id, object, history }: Prepared, received: ReceivedObject): Description {
     const { metastore, buckets, keySelector } = this.options;
     const { sha1, sentSha1 = sha1, sizeBytes, digests, encryption } = received;
-    if (!encryption) keySelector.assertOptional(file.bucket);
+    if (!encryption) keySelector.assertOptional(object.bucket);
     // No row has counted for the key while the body arrived, so it may have been retired.
     else if (encryption.key !== CUSTOMER_KEY) this.options.keyring.master(encryption.key);
-    const modifiedMs = file.modifiedMs ?? (history ? metastore.clock.wallMs() : this.modifiedMs(file.bucket));
-    if (file.sha1 !== undefined && file.sha1 !== sentSha1) {
-      throw new CaskError("KEY_MISMATCH", `the hash of the body is ${sentSha1}, not ${file.sha1}; nothing was stored`);
+    const modifiedMs = object.modifiedMs ?? (history ? metastore.clock.wallMs() : this.modifiedMs(object.bucket));
+    if (object.sha1 !== undefined && object.sha1 !== sentSha1) {
+      throw new CaskError(
+        "KEY_MISMATCH",
+        `the hash of the body is ${sentSha1}, not ${object.sha1}; nothing was stored`,
+      );
     }
-    const name = typeof file.name === "string" ? file.name : file.name(sentSha1);
+    const name = typeof object.name === "string" ? object.name : object.name(sentSha1);
     if (history) return { id, name, sha1, sizeBytes, digests, encryption, modifiedMs, history };
-    const settings = buckets.history(file.bucket);
+    const settings = buckets.history(object.bucket);
     const ofBucket = { isVersioned: isVersioned(settings), retention: defaultRetention(settings, modifiedMs) };
-    const deletion = name === file.name ? metastore.table.knownDeletion(file.bucket, name) : undefined; // other names are new
+    const deletion = name === object.name ? metastore.table.knownDeletion(object.bucket, name) : undefined; // other names are new
     return { id, name, sha1, sizeBytes, digests, encryption, modifiedMs, history: ofBucket, deletion };
   }
 

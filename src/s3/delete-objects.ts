@@ -71,7 +71,7 @@ async function remove(exchange: S3Exchange, deletion: Deletion): Promise<string 
   }
   const more = size === undefined && time === undefined ? undefined : isDescribed;
   const marker = await expectedBy(objects, { bucket, name }, conditions, more)
-    .then((expected) => objects.putDeleteMarker({ bucket, name, expected, isAlways: true, by: exchange.key?.name }))
+    .then((expected) => objects.putDeleteMarker({ bucket, name, expected, marksAbsent: true, by: exchange.key?.name }))
     .catch(async (error: unknown) => {
       // As for uploads, If-Match without a current version is NoSuchKey.
       if (hasCode(error, "PRECONDITION_FAILED") && conditions["if-match"] !== undefined)

@@ -20,7 +20,7 @@ async function openCluster() {
   const network = await LinkedNodes.open(["a", "b", "c"] as const, 2);
   const { clock, parts } = network;
   const open = (self: "a" | "b" | "c") => {
-    const [metastore, replicator] = [network.directories[self], network.agreements[self]];
+    const [metastore, replicator] = [network.metastores[self], network.replicators[self]];
     const own = { ...parts, metastore, replicator, buckets: new Buckets(metastore), view: () => network.viewOf(self) };
     const stored = new StoredKeys({ ...own, configured, secrets: ["old"] });
     replicator.exchange.onSettings = () => stored.renewIfEnded();
@@ -116,8 +116,8 @@ test("a node that missed a bucket policy's Deny, or has a new disk, fetches it b
   await network.replaceDisk("c");
   const fresh = open("c");
   jest.spyOn(fresh.replicator, "read").mockImplementation(async (_query, options) => {
-    const { bucket = "", prefix = "" } = options?.elsewhere?.question ?? {};
-    return options?.elsewhere?.resultOf(stub({ files: [a.metastore.find(bucket, prefix)] }));
+    const { bucket = "", prefix = "" } = options?.viaPeer?.question ?? {};
+    return options?.viaPeer?.resultOf(stub({ files: [a.metastore.find(bucket, prefix)] }));
   });
   expect(await beforeAndAfter(fresh)).toEqual([true, false]);
 });

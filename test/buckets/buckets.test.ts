@@ -1,7 +1,7 @@
 import { Buckets } from "../../src/buckets/buckets.ts";
 import type { MetadataStore } from "../../src/metadata/store/metadata-store.ts";
 import type { ChangesPart } from "../../src/peer/replication-protocol.ts";
-import { openMetadataStore } from "../conformance/directory.ts";
+import { openMetadataStore } from "../conformance/metadata-store.ts";
 import { outcomeOf } from "../support/fakes/stub.ts";
 import { failingAfter } from "../support/metadata/rows.ts";
 
@@ -10,8 +10,8 @@ async function* later(parts: Iterable<ChangesPart>): AsyncGenerator<ChangesPart>
 }
 
 test("changes of different settings through two nodes at the same moment both count", async () => {
-  const directories = [await openMetadataStore(":memory:"), await openMetadataStore(":memory:")] as const;
-  const [a, b] = directories;
+  const metastores = [await openMetadataStore(":memory:"), await openMetadataStore(":memory:")] as const;
+  const [a, b] = metastores;
   const buckets = [new Buckets(a), new Buckets(b)] as const;
   await buckets[0].set("photos", { createdMs: 1, acl: "public-read" });
   await b.apply(later(a.changes(b.table.versionVector())));
@@ -24,7 +24,7 @@ test("changes of different settings through two nodes at the same moment both co
   expect(buckets.map((each) => each.settings("photos"))).toMatchObject([expected, expected]);
   await buckets[0].remove("photos");
   expect([buckets[0].exists("photos"), buckets[0].settings("photos").tags]).toEqual([false, null]);
-  for (const metastore of directories) await metastore.close();
+  for (const metastore of metastores) await metastore.close();
 });
 
 const CORS = [{ origins: ["*"], methods: ["GET"], headers: [], exposed: [] }];

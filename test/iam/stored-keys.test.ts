@@ -5,12 +5,12 @@ import type { SealedKey } from "../../src/iam/iam-records.ts";
 import { IamRecords } from "../../src/iam/iam-records.ts";
 import { Seal } from "../../src/iam/seal.ts";
 import { LEASE_MS, StoredKeys } from "../../src/iam/stored-keys.ts";
-import { openMetadataStore } from "../conformance/directory.ts";
+import { openMetadataStore } from "../conformance/metadata-store.ts";
 import { Steps } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { spyLog, stub } from "../support/fakes/stub.ts";
 import { LinkedNodes } from "../support/metadata/linked-nodes.ts";
-import { agreementOf } from "../support/metadata/replicator.ts";
+import { replicatorStub } from "../support/metadata/replicator.ts";
 import { failingAfter, recordsOf } from "../support/metadata/rows.ts";
 
 const configured = readAccessKeys("boss:secret-of-boss:admin");
@@ -21,9 +21,9 @@ type Name = (typeof NAMES)[number];
 /** Three nodes with the key `app`. `network.apart` reaches no other one. */
 async function openCluster(writeQuorum: number) {
   const network = await LinkedNodes.open(NAMES, writeQuorum);
-  const { clock, parts, directories, agreements } = network;
+  const { clock, parts, metastores, replicators } = network;
   const keysOf = (self: Name) => {
-    const own = { metastore: directories[self], replicator: agreements[self], view: () => network.viewOf(self) };
+    const own = { metastore: metastores[self], replicator: replicators[self], view: () => network.viewOf(self) };
     const keys = new StoredKeys({ ...parts, ...own, configured, secrets: ["old"] });
     own.replicator.exchange.onSettings = () => keys.renewIfEnded();
     return { keys };
@@ -207,7 +207,7 @@ describe("the keys of a single node", () => {
     jest.spyOn(IamRecords.prototype, "policies").mockReturnValue(new Map());
     const all = jest.spyOn(IamRecords.prototype, "all").mockReturnValue(rows);
     const clock = new ManualClock();
-    const replicator = agreementOf(steps);
+    const replicator = replicatorStub(steps);
     const keys = new StoredKeys(
       stub({
         configured,

@@ -4,7 +4,7 @@ import { UniqueObjects } from "../../src/objects/unique-objects.ts";
 import { Steps } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { outcomeOf, stub } from "../support/fakes/stub.ts";
-import { agreementOf } from "../support/metadata/replicator.ts";
+import { replicatorStub } from "../support/metadata/replicator.ts";
 
 const END = "\u{10ffff}";
 
@@ -35,7 +35,7 @@ describe("a name that is used once", () => {
       stub({
         clock: new ManualClock(),
         objects: steps.slow({ put: null, find: new CaskError("DONT_KNOW", "") }),
-        replicator: agreementOf(steps),
+        replicator: replicatorStub(steps),
         metastore: {
           ...steps.slow({ write: null }),
           newId: () => "1",

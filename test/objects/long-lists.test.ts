@@ -6,7 +6,7 @@ import { MetadataStore } from "../../src/metadata/store/metadata-store.ts";
 import { Lookup } from "../../src/objects/lookup.ts";
 import { Steps } from "../conformance/steps.ts";
 import { stub } from "../support/fakes/stub.ts";
-import { agreementOf } from "../support/metadata/replicator.ts";
+import { replicatorStub } from "../support/metadata/replicator.ts";
 import { addObject } from "../support/metadata/rows.ts";
 
 test("a list of large and expired entries lets other requests go on, and still has full pages", async () => {
@@ -24,7 +24,9 @@ test("a list of large and expired entries lets other requests go on, and still h
     announced: () => null,
     isOver: ({ name }: { name: string }) => name.endsWith("old"),
   };
-  const lookup = new Lookup(stub({ metastore, expiry, keyring: new Keyring(), replicator: agreementOf(new Steps()) }));
+  const lookup = new Lookup(
+    stub({ metastore, expiry, keyring: new Keyring(), replicator: replicatorStub(new Steps()) }),
+  );
   const other = jest.fn();
   setImmediate(other);
   const page = await lookup.list("docs", { delimiter: "/", limit: 4 });
@@ -38,6 +40,6 @@ test("a list of large and expired entries lets other requests go on, and still h
 });
 
 test.each(["file", "list"])("a node answers others about a %s only if its own list is ready", async (kind) => {
-  const lookup = new Lookup(stub({ replicator: { ...agreementOf(new Steps()), isReady: false } }));
+  const lookup = new Lookup(stub({ replicator: { ...replicatorStub(new Steps()), isReady: false } }));
   await expect(lookup.answer(stub({ kind }))).rejects.toThrow("not complete");
 });

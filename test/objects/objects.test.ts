@@ -6,7 +6,7 @@ import { Steps } from "../conformance/steps.ts";
 import { PUT_NOWHERE } from "../support/fakes/fake-put.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { streamOf, stub } from "../support/fakes/stub.ts";
-import { agreementOf } from "../support/metadata/replicator.ts";
+import { replicatorStub } from "../support/metadata/replicator.ts";
 import { recordsOf } from "../support/metadata/rows.ts";
 
 describe("the steps of a change", () => {
@@ -46,7 +46,7 @@ describe("the steps of a change", () => {
     const objects = new Objects(
       stub({
         clock: new ManualClock(),
-        replicator: agreementOf(steps),
+        replicator: replicatorStub(steps),
         metastore,
         ...steps.instant("onRemoval"),
         buckets: {

@@ -19,7 +19,7 @@ import { Steps } from "../conformance/steps.ts";
 import { PUT_NOWHERE } from "../support/fakes/fake-put.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { spyLog, streamOf, stub } from "../support/fakes/stub.ts";
-import { agreementOf } from "../support/metadata/replicator.ts";
+import { replicatorStub } from "../support/metadata/replicator.ts";
 import { recordsOf } from "../support/metadata/rows.ts";
 
 const KEY = keyOfBytes(Buffer.from("a"));
@@ -89,7 +89,7 @@ function setUp() {
   const opened = { kind: "stream", sizeBytes: 1, chunks: streamOf(), ...steps.instant("close") };
   const parts = {
     metastore,
-    replicator: agreementOf(steps),
+    replicator: replicatorStub(steps),
     buckets,
     view,
     log: spyLog(),

@@ -9,7 +9,7 @@ import type { Random } from "../../core/random.ts";
 import { COMPARED_MAX_COUNT, type MetadataComparison, type Place } from "../../peer/metadata-protocol.ts";
 import type { VersionRecord } from "../../peer/replication-protocol.ts";
 import { isInternal } from "../object-version.ts";
-import { isIntactRecord } from "../store/codec.ts";
+import { isIntactWireRow } from "../store/codec.ts";
 import type { MetadataStore } from "../store/metadata-store.ts";
 import type { Replicator } from "./replicator.ts";
 
@@ -67,7 +67,7 @@ export class MetadataAntiEntropy {
     if (theirs === undefined) return { afterMs: RETRY_MS };
     if (theirs) await this.repair(theirs);
     // One of the two may have copied its list from the other, with the damage.
-    if (!(theirs ?? page).every(isIntactRecord)) {
+    if (!(theirs ?? page).every(isIntactWireRow)) {
       for (const other of others.filter((node) => node.peer !== peer)) {
         const third = await other.peer.member?.compareMetadata(compared).catch(unlessPeerFailed);
         if (third) await this.repair(third);

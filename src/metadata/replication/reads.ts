@@ -17,11 +17,11 @@ export type Query<T> = () => T | Promise<T>;
 
 export interface ReadOptions<T> {
   /** The object keys that the result depends on. Their rows are settled before it is returned. */
-  readonly names?: KeyScope;
+  readonly scope?: KeyScope;
   /** What is read, for the message of DONT_KNOW: "the file". */
   readonly what?: string;
   /** Lets a peer answer while the local metadata is incomplete or behind. */
-  readonly elsewhere?: { readonly question: Question; readonly resultOf: (answer: Listing) => T } | undefined;
+  readonly viaPeer?: { readonly question: Question; readonly resultOf: (answer: Listing) => T } | undefined;
   /** Accepts a possibly stale, non-null result if CASK_STALE_READS allows that for the API. `mark` labels it. */
   readonly stale?: { readonly api: Api; readonly mark?: (result: NonNullable<T>) => T } | undefined;
 }
@@ -43,17 +43,17 @@ export class Reads {
 
   async read<T>(query: Query<T>, options: ReadOptions<T>): Promise<T> {
     const { freshness, settled, settling } = this.options;
-    const { elsewhere, what, names } = options;
+    const { viaPeer, what, scope } = options;
     const wasReady = this.isReady;
-    let silent = !wasReady && elsewhere ? undefined : freshness.isCurrent ? [] : await freshness.readBarrier();
+    let silent = !wasReady && viaPeer ? undefined : freshness.isCurrent ? [] : await freshness.readBarrier();
     // The read barrier may just have revealed that this node is far behind, or can't store changes.
-    if (elsewhere && silent?.length !== 0 && (!wasReady || !this.isReady)) {
-      const answer = await this.askOrWait(elsewhere.question);
-      if (answer) return elsewhere.resultOf(answer);
+    if (viaPeer && silent?.length !== 0 && (!wasReady || !this.isReady)) {
+      const answer = await this.askOrWait(viaPeer.question);
+      if (answer) return viaPeer.resultOf(answer);
       silent = undefined;
     }
     silent ??= await freshness.readBarrier();
-    if (silent.length === 0 && names && settled.needsLongSearch(names)) await settling.shortenSearch();
+    if (silent.length === 0 && scope && settled.needsLongSearch(scope)) await settling.shortenSearch();
     const result = await query();
     if (silent.length > 0) {
       const why =
@@ -62,7 +62,7 @@ export class Reads {
           : `nodes that did not respond may know more about ${what}`;
       return this.uncertain(result, options, `${why}: ${silent.join(", ")}`);
     }
-    const problem = await this.settle(names);
+    const problem = await this.settle(scope);
     return problem === null ? result : this.uncertain(result, options, problem);
   }
 
@@ -74,10 +74,10 @@ export class Reads {
   }
 
   /** Settles the rows that were read, so that no later read returns older ones. Returns why that failed, or null. */
-  private async settle(names: KeyScope | undefined): Promise<string | null> {
+  private async settle(scope: KeyScope | undefined): Promise<string | null> {
     const { settled, settling, members, staleReads } = this.options;
     if (!members.isComplete && staleReads() === "never") return "this node has not compared its names with all others";
-    if (!names || settled.has(names)) return null;
+    if (!scope || settled.has(scope)) return null;
     try {
       await settling.assertReachable("read");
       await settling.settle("read");
@@ -88,9 +88,9 @@ export class Reads {
     }
   }
 
-  private uncertain<T>(result: T, { stale, names }: ReadOptions<T>, why: string): T {
+  private uncertain<T>(result: T, { stale, scope }: ReadOptions<T>, why: string): T {
     const { staleReads, members, settling, exchange, clock } = this.options;
-    if (names && "name" in names && exchange.incoming.mayBeNewer(names.bucket, names.name)) {
+    if (scope && "name" in scope && exchange.incoming.mayBeNewer(scope.bucket, scope.name)) {
       throw new CaskError("DONT_KNOW", "this node knows of a newer version, but can't write its list of names");
     }
     const mode = staleReads();

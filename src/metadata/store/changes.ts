@@ -15,11 +15,11 @@ import {
   idAt,
   isIntact,
   orderOf,
+  publishedDetails,
   publishedIn,
   publishedMsOf,
-  restamped,
-  stamped,
   timesFor,
+  updatedDetails,
   withTimes,
 } from "./codec.ts";
 import { newStamp } from "./events/stamps.ts";
@@ -35,9 +35,9 @@ import {
   NONCURRENT,
   NONCURRENT_TOTALS,
   OPEN,
-  recordOf,
   SCHEMA,
   versionOf,
+  wireRowOf,
 } from "./schema.ts";
 import type { Row, SqliteFile } from "./sqlite-file.ts";
 import { nextChange } from "./version-vectors.ts";
@@ -72,13 +72,17 @@ export function publish(db: SqliteFile, id: string, deferred?: NewVersion): Publ
   const shownMs = Math.max(db.nowMs, latestMs(earlier) + 1); // clocks may be wrong
   if (earlier.length > 0 && !fixed.isVersioned) remove(db, bucket, name);
   const change = nextChange(db);
-  const details = stamped(upload, shownMs, { ...fixed, ...timesFor(db, shownMs), born: newStamp(db, bucket, change) });
+  const details = publishedDetails(upload, shownMs, {
+    ...fixed,
+    ...timesFor(db, shownMs),
+    born: newStamp(db, bucket, change),
+  });
   if (isNew) put(db, { ...upload, details }, LIVE, change);
   else update(db, id, { state: LIVE, details }, "TRUE", change);
   if (earlier.length > 0 || isOfHistory(details)) keepLatest(db, bucket, name);
-  const shown = earlier.find(({ state }) => state === LIVE);
+  const current = earlier.find(({ state }) => state === LIVE);
   const replaced =
-    shown && shown["size"] !== MARKER_SIZE ? versionOf(shown, withoutParts(shown["details"] as string)) : null;
+    current && current["size"] !== MARKER_SIZE ? versionOf(current, withoutParts(current["details"] as string)) : null;
   return { row: { ...upload, details }, changedMs: db.changedMs, replaced };
 }
 
@@ -93,7 +97,7 @@ function isUnclaimed(row: VersionRow | undefined): boolean {
 export function publishable(db: SqliteFile, id: string): NewVersion | null {
   const row = rowOf(db, id);
   if (row?.state !== OPEN || row.size === UNFINISHED) return null;
-  const { bucket, name, expiresMs, sizeBytes, details } = recordOf(row);
+  const { bucket, name, expiresMs, sizeBytes, details } = wireRowOf(row);
   const isAllowed = sizeBytes === MARKER_SIZE || mayPublish(db, bucket, name, row);
   return isAllowed ? { id, bucket, name, expiresMs, sizeBytes, details } : null;
 }
@@ -192,7 +196,7 @@ export function expire(db: SqliteFile, id: string): void {
     end(db, id, row?.state === LIVE ? "obsolete" : "abandoned");
     return;
   }
-  const { bucket, name, details } = recordOf(row);
+  const { bucket, name, details } = wireRowOf(row);
   const versioned = isVersioned(versioningOf(db, bucket)) ?? (isOfHistory(details) || undefined);
   if (versioned === undefined) {
     end(db, id, "expired");
@@ -208,7 +212,10 @@ export function expire(db: SqliteFile, id: string): void {
     (version(db, marker.id)?.details.shownMs ?? 0) + 1,
   );
   const fixed = { order: [ms, tie, step + 1], isVersioned: versioned, ...timesFor(db, shownMs) };
-  publishOrdered(db, { ...marker, details: stamped(marker, shownMs, { ...fixed, born: newStamp(db, bucket) }) });
+  publishOrdered(db, {
+    ...marker,
+    details: publishedDetails(marker, shownMs, { ...fixed, born: newStamp(db, bucket) }),
+  });
 }
 
 function hasHistory(db: SqliteFile, bucket: string, name: string, live = liveRows(db, bucket, name)): boolean {
@@ -239,18 +246,22 @@ export function keepLatest(db: SqliteFile, bucket: string, name: string): void {
 
 /** Notes when files were used, by their ids. */
 export function use(db: SqliteFile, uses: ReadonlyMap<string, number>): void {
-  for (const [id, usedMs] of uses) describe(db, id, () => ({ usedMs }));
+  for (const [id, usedMs] of uses) updateDetails(db, id, () => ({ usedMs }));
 }
 
 /** Changes facts about a file. Returns false if it has ended, or its row is damaged. */
 export function setAttributes(db: SqliteFile, id: string, attributes: ObjectAttributes): boolean {
-  return describe(db, id, (details) => withTimes(attributes, details, db.nowMs));
+  return updateDetails(db, id, (details) => withTimes(attributes, details, db.nowMs));
 }
 
-function describe(db: SqliteFile, id: string, factsOf: (details: ObjectDetails) => Partial<ObjectDetails>): boolean {
+function updateDetails(
+  db: SqliteFile,
+  id: string,
+  changeOf: (details: ObjectDetails) => Partial<ObjectDetails>,
+): boolean {
   const row = db.get(`SELECT * FROM versions WHERE id = ? AND ${LIVE_OR_NONCURRENT}`, id);
   if (!row || !isIntact(row)) return false; // a new checksum would hide the damage
-  return update(db, id, { details: restamped(row, factsOf(JSON.parse(row["details"] as string))) });
+  return update(db, id, { details: updatedDetails(row, changeOf(JSON.parse(row["details"] as string))) });
 }
 
 /**

@@ -15,25 +15,29 @@ const ATTRIBUTES = ["acl", "tags", "retention", "legalHold"] as const;
  * Returns the details of a row, with the time when its name begins to show it, and a checksum of the
  * row. Older nodes pass both on unchanged.
  */
-export function stamped(version: NewVersion, shownMs: number, fixed: Readonly<Record<string, unknown>> = {}): string {
+export function publishedDetails(
+  version: NewVersion,
+  shownMs: number,
+  fixed: Readonly<Record<string, unknown>> = {},
+): string {
   const { details } = version;
   const more = JSON.stringify({ shownMs, ...fixed }).slice(1, -1);
   const text = `${details === "{}" ? "{" : `${details.slice(0, -1)},`}${more}`;
-  return `${text},"sum":"${sumOf(columnsOf(version), text)}"}`;
+  return `${text},"sum":"${checksumOf(columnsOf(version), text)}"}`;
 }
 
 /** Returns the details of a published row with other facts. Equal facts give equal texts. */
-export function restamped(row: Row, attributes: Partial<ObjectDetails>): string {
+export function updatedDetails(row: Row, attributes: Partial<ObjectDetails>): string {
   const { sum: _former, ...former } = JSON.parse(row["details"] as string);
   const { acl, tags, retention, legalHold, setMs, usedMs, ...details } = { ...former, ...attributes };
   const times = setMs && Object.fromEntries(ATTRIBUTES.map((attribute) => [attribute, setMs[attribute]]));
   // The order of these fields is part of the format: nodes compare the texts.
   const text = JSON.stringify({ ...details, acl, tags, retention, legalHold, setMs: times, usedMs }).slice(0, -1);
-  return `${text},"sum":"${sumOf(row, text)}"}`;
+  return `${text},"sum":"${checksumOf(row, text)}"}`;
 }
 
 /** Joins a published row with the details that another node has: of each fact, the later change counts. */
-export function joined(row: Row, theirs: string): string {
+export function mergedDetails(row: Row, theirs: string): string {
   const [own, other] = [row["details"] as string, theirs].map((text) => JSON.parse(text)) as [
     ObjectDetails,
     ObjectDetails,
@@ -42,7 +46,7 @@ export function joined(row: Row, theirs: string): string {
   const attributes = Object.fromEntries(later.map(([attribute, details]) => [attribute, details[attribute]]));
   const setMs = Object.fromEntries(later.map(([attribute, details]) => [attribute, details.setMs?.[attribute]]));
   const usedMs = Math.max(own.usedMs ?? 0, other.usedMs ?? 0) || undefined;
-  return restamped(row, { ...attributes, setMs, usedMs } as Partial<ObjectDetails>);
+  return updatedDetails(row, { ...attributes, setMs, usedMs } as Partial<ObjectDetails>);
 }
 
 /** Returns the change of details that sets facts now. */
@@ -65,7 +69,7 @@ function laterOf(attribute: (typeof ATTRIBUTES)[number], a: ObjectDetails, b: Ob
   return difference > 0 || isSame ? a : b;
 }
 
-export function hasSum(details: string): boolean {
+export function hasChecksum(details: string): boolean {
   return SUM.test(details.slice(-SUM_CHARS));
 }
 
@@ -73,17 +77,17 @@ export function hasSum(details: string): boolean {
 export function isIntact(row: Row): boolean {
   const details = row["details"] as string;
   const sum = SUM.exec(details.slice(-SUM_CHARS))?.[1];
-  if (sum !== undefined) return sum === sumOf(row, details.slice(0, -SUM_CHARS));
+  if (sum !== undefined) return sum === checksumOf(row, details.slice(0, -SUM_CHARS));
   // An internal row gets its publication time together with its checksum, so here the checksum itself is damaged.
   const parsed = detailsIn(details);
   return parsed !== null && !(row["bucket"] === SYSTEM_BUCKET && parsed.shownMs !== undefined);
 }
 
 /** Like `isIntact`, for what nodes exchange. */
-export function isIntactRecord(record: VersionRecord): boolean {
+export function isIntactWireRow(row: VersionRecord): boolean {
   // The details of an upload may be a copy, with the checksum of another row.
-  const isPublished = record.state !== "open" && record.sizeBytes !== ABORTED;
-  return isPublished ? isIntact(columnsOf(record)) : detailsIn(record.details) !== null;
+  const isPublished = row.state !== "open" && row.sizeBytes !== ABORTED;
+  return isPublished ? isIntact(columnsOf(row)) : detailsIn(row.details) !== null;
 }
 
 /** Returns the columns that the checksum covers. */
@@ -171,6 +175,6 @@ export function idAt(ms: number): string {
   return Math.max(0, Math.floor(ms)).toString(16).padStart(ID_TIME_CHARS, "0");
 }
 
-function sumOf({ id, bucket, name, expires_ms, size }: Row, details: string): string {
+function checksumOf({ id, bucket, name, expires_ms, size }: Row, details: string): string {
   return crc32(`${id} ${bucket}/${name} ${expires_ms} ${size} ${details}`).toString(16).padStart(8, "0");
 }

@@ -11,7 +11,7 @@ import {
   SYSTEM_BUCKET,
 } from "../object-version.ts";
 import { lastPublishedMs, markerOf, publishable, publishOrdered } from "./changes.ts";
-import { type Order, orderOf, publishedMsOf, stamped, timesFor } from "./codec.ts";
+import { type Order, orderOf, publishedDetails, publishedMsOf, timesFor } from "./codec.ts";
 import { newStamp } from "./events/stamps.ts";
 import { version } from "./lists.ts";
 import { put, update } from "./rows.ts";
@@ -74,7 +74,7 @@ interface Proposed {
 
 /** What a name shows, with the changes of the proposal that is being made. */
 interface Current {
-  readonly file: ObjectVersion | null;
+  readonly version: ObjectVersion | null;
   readonly order: Order;
   readonly shownMs: number;
 }
@@ -108,14 +108,14 @@ export function propose(db: SqliteFile, conditions: readonly Condition[], ballot
   const last = proposalIn(db);
   const slot = (last?.slot ?? -1) + 1;
   if (last?.isChosen === false) return { verdicts: [], slot };
-  const shown = new Map<string, Current>();
+  const current = new Map<string, Current>();
   const [verdicts, rows, changed]: [Verdict[], NewVersion[], NewVersion[]] = [[], [], []];
   let chars = 0;
   for (const condition of conditions) {
     const { id, bucket, name, ofVersion, expiredMs } = condition;
     const place = `${bucket}/${name}`;
     if (chars > PROPOSAL_MAX_CHARS || mustWait(condition, conditions.slice(0, verdicts.length))) break;
-    const examined = () => shown.get(place) ?? currentOf(topOf(db, bucket, name));
+    const examined = () => current.get(place) ?? currentOf(topOf(db, bucket, name));
     const isTaken = rows.some((row) => row.id === id);
     const result = ofVersion
       ? amended(db, id, ofVersion, expiredMs, condition.by)
@@ -124,7 +124,7 @@ export function propose(db: SqliteFile, conditions: readonly Condition[], ballot
     if (!isRow(result)) continue;
     (ofVersion ? changed : rows).push(result);
     chars += result.details.length;
-    if (!ofVersion) shown.set(place, currentOf(liveVersionOf(result, db.nowMs)));
+    if (!ofVersion) current.set(place, currentOf(liveVersionOf(result, db.nowMs)));
   }
   const changes = { rows, ...(changed.length > 0 && { amended: changed }) };
   if (!ballot) carryOut(db, changes);
@@ -162,7 +162,10 @@ function rowFor(db: SqliteFile, condition: Condition, examined: Current, ballot:
   const order = ballot ? ([ms, tie, step + 1] as const) : undefined;
   const shownMs = Math.max(db.nowMs, examined.shownMs + 1, lastPublishedMs(db, bucket, name) + 1);
   const born = newStamp(db, bucket); // here, because several deciders may choose the proposal
-  return { ...row, details: stamped(row, shownMs, { order, ...fixedFor(db, row), ...timesFor(db, shownMs), born }) };
+  return {
+    ...row,
+    details: publishedDetails(row, shownMs, { order, ...fixedFor(db, row), ...timesFor(db, shownMs), born }),
+  };
 }
 
 /** Proposes the rows of the open proposal with another ballot. They may have been chosen already. */
@@ -194,7 +197,7 @@ export function mergeProposal(db: SqliteFile, row: NewVersion, change?: Change):
 function storeProposal(db: SqliteFile, proposal: Proposal): void {
   const details = JSON.stringify({ parts: [], modifiedMs: 0, metadata: { proposal: JSON.stringify(proposal) } });
   const row = { id: PROPOSAL_ID, bucket: SYSTEM_BUCKET, name: "proposal", expiresMs: null, sizeBytes: 0, details };
-  mergeProposal(db, { ...row, details: stamped(row, db.nowMs) });
+  mergeProposal(db, { ...row, details: publishedDetails(row, db.nowMs) });
 }
 
 function isGreater(a: Proposal, b: Proposal | undefined): boolean {
@@ -207,13 +210,13 @@ function isRow(result: Verdict | NewVersion): result is NewVersion {
 
 /** A name without a row is behind all that was deleted and forgotten, and before all that may still arrive. */
 function currentOf(top: ObjectVersion | null): Current {
-  if (!top) return { file: null, order: [0, "", 0], shownMs: 0 };
-  return { file: isDeleteMarker(top) ? null : top, order: orderOf(top), shownMs: publishedMsOf(top) };
+  if (!top) return { version: null, order: [0, "", 0], shownMs: 0 };
+  return { version: isDeleteMarker(top) ? null : top, order: orderOf(top), shownMs: publishedMsOf(top) };
 }
 
 /** Returns undefined if the condition holds. */
-function refusalOf({ id, expected, rule, expiredMs }: Condition, shown: Current): Verdict | undefined {
-  const object = shown.file && !isExpired(shown.file, rule, expiredMs) ? shown.file : null;
+function refusalOf({ id, expected, rule, expiredMs }: Condition, current: Current): Verdict | undefined {
+  const object = current.version && !isExpired(current.version, rule, expiredMs) ? current.version : null;
   if (object?.id === id) return "repeated"; // the client repeats a request whose result it did not get
   const etag = object && etagOf(object);
   const holds = object ? [etag, "present", exactly(object)].includes(expected) : expected === "absent";

@@ -6,13 +6,13 @@ import { collection } from "../collection.ts";
 import { partsOf, uploadOf } from "../internal-objects.ts";
 import { ABORTED, MARKER_SIZE, type ObjectVersion, SYSTEM_BUCKET } from "../object-version.ts";
 import { correctTotals, endParts, expire, keepLatest } from "./changes.ts";
-import { idAt, isIntact, isIntactRecord } from "./codec.ts";
+import { idAt, isIntact, isIntactWireRow } from "./codec.ts";
 import { hasOpenProposal } from "./decisions.ts";
 import { unneededRows } from "./events/purging.ts";
 import { after, list, version } from "./lists.ts";
 import { readRecord } from "./record-rows.ts";
 import { end, rowOf } from "./rows.ts";
-import { FOLLOWS_RULE, GONE, LIVE, MODIFIED, OPEN, PARTS, recordOf, SIDECARS, versionOf } from "./schema.ts";
+import { FOLLOWS_RULE, GONE, LIVE, MODIFIED, OPEN, PARTS, SIDECARS, versionOf, wireRowOf } from "./schema.ts";
 import type { Row, SqliteFile } from "./sqlite-file.ts";
 import { expanded, joinVector } from "./version-vectors.ts";
 import { horizonMs, raiseHorizon } from "./versions/horizons.ts";
@@ -50,7 +50,7 @@ const ENDED_SIDECARS = `SELECT * FROM versions INDEXED BY deleted_names WHERE st
 
 /** A damaged row may name other blobs, or none. Its own stay on the disk. */
 function withIntactParts(row: Row): ObjectVersion {
-  return isIntactRecord(recordOf(row)) ? versionOf(row) : versionOf(row, '{"parts":[]}');
+  return isIntactWireRow(wireRowOf(row)) ? versionOf(row) : versionOf(row, '{"parts":[]}');
 }
 
 /** Markers that end in one transaction. */
@@ -152,11 +152,11 @@ export function beginRemoval(
   let bucket = db.get(next("TRUE"))?.["bucket"];
   while (typeof bucket === "string" && rows.length < limit) {
     const untilMs = typeof until === "number" ? until : (until.byBucket.get(bucket) ?? until.ms);
-    const filesMs = Math.max(untilMs, purgedMs, horizonMs(db, bucket, db.timesMs[0] as number));
-    const due = db.all(select, bucket, filesMs, untilMs, ...limits, ...limits, limit - rows.length);
+    const objectsMs = Math.max(untilMs, purgedMs, horizonMs(db, bucket, db.timesMs[0] as number));
+    const due = db.all(select, bucket, objectsMs, untilMs, ...limits, ...limits, limit - rows.length);
     raiseHorizon(db, bucket, Math.max(0, ...due.map((row) => row["changed_ms"] as number)));
     rows.push(...due);
-    if (bucket === SYSTEM_BUCKET) rows.push(...db.all(ENDED_SIDECARS, filesMs, limit - rows.length));
+    if (bucket === SYSTEM_BUCKET) rows.push(...db.all(ENDED_SIDECARS, objectsMs, limit - rows.length));
     bucket = db.get(next("bucket > ?"), bucket)?.["bucket"];
   }
   const versions = rows.flatMap((row) => withRemovable(db, withIntactParts(row)));
@@ -192,9 +192,9 @@ export function endRemoval(db: SqliteFile, ids: readonly string[]): void {
 
 export function* deletedBlobs(db: SqliteFile): Generator<Key> {
   const next = "SELECT key FROM deleted_blobs WHERE key > ? ORDER BY key LIMIT 1000";
-  for (let keys = [""]; keys.length > 0; ) {
-    keys = db.all(next, keys.at(-1) as string).map(({ key }) => key as string);
-    yield* keys as Key[];
+  for (let hashes = [""]; hashes.length > 0; ) {
+    hashes = db.all(next, hashes.at(-1) as string).map(({ key }) => key as string);
+    yield* hashes as Key[];
   }
   yield* deletedByKey(db);
 }
@@ -203,26 +203,26 @@ export function* deletedBlobs(db: SqliteFile): Generator<Key> {
 export function* deletedByKey(db: SqliteFile): Generator<Key> {
   for (let next: string | null = ""; next !== null; ) {
     const page = list(db, SYSTEM_BUCKET, { prefix: DELETED_BLOBS.prefix, from: next, limit: 1_000 });
-    const keys = page.files.map(({ name }) => name.slice(DELETED_BLOBS.prefix.length) as Key);
-    yield* keys.filter((key) => readRecord(db, DELETED_BLOBS, key).state === "present");
+    const hashes = page.files.map(({ name }) => name.slice(DELETED_BLOBS.prefix.length) as Key);
+    yield* hashes.filter((blobHash) => readRecord(db, DELETED_BLOBS, blobHash).state === "present");
     next = page.next;
   }
 }
 
-export function isDeleted(db: SqliteFile, key: Key): boolean {
-  const isRemoved = db.getColumns("SELECT 1 FROM deleted_blobs WHERE key = ?", key) !== undefined;
-  return isRemoved || readRecord(db, DELETED_BLOBS, key).state === "present";
+export function isDeleted(db: SqliteFile, blobHash: Key): boolean {
+  const isRemoved = db.getColumns("SELECT 1 FROM deleted_blobs WHERE key = ?", blobHash) !== undefined;
+  return isRemoved || readRecord(db, DELETED_BLOBS, blobHash).state === "present";
 }
 
 /** Ends what `putDeleteMarker` made and all members have seen. Returns how many. */
 export function endDeleteMarkers(db: SqliteFile, stable: Vector): number {
   const seenByAll = expanded(db, stable);
   if (hasOpenProposal(db)) return 0; // it may still put a row behind one that a marker has replaced
-  const hidden = db.all(
+  const markers = db.all(
     `SELECT versions.id, bucket, versions.name, number, series.name AS series_name
      FROM versions JOIN series ON series.id = series WHERE state = ${LIVE} AND size < 0 LIMIT ${BATCH_COUNT}`,
   ) as { id: string; bucket: string; name: string; number: number; series_name: string }[];
-  const seen = hidden.filter(({ series_name, number }) => (seenByAll[series_name] ?? 0) >= number);
+  const seen = markers.filter(({ series_name, number }) => (seenByAll[series_name] ?? 0) >= number);
   for (const { id, bucket, name } of seen) {
     keepLatest(db, bucket, name);
     if (rowOf(db, id)?.state === LIVE) end(db, id); // otherwise it has become a version

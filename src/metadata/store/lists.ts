@@ -37,8 +37,8 @@ export interface ListOptions {
   readonly limit: number;
 }
 
-export interface Listing<File = ObjectVersion> {
-  readonly files: readonly File[];
+export interface Listing<Entry = ObjectVersion> {
+  readonly files: readonly Entry[];
   /** Common prefixes, up to and including the delimiter. */
   readonly folders: readonly string[];
   /** `from` for the rest of the list, or null at its end. */
@@ -172,8 +172,8 @@ function listSome(db: SqliteFile, bucket: string, from: string, options: ListOpt
 export function deletedVersion(db: SqliteFile, bucket: string, name: string): ObjectVersion | null {
   const deleted = `state = ${GONE} AND removed = 0 AND size >= 0`;
   const sql = `SELECT * FROM versions WHERE ${deleted} AND bucket = ? AND name = ? ORDER BY ${PUBLISHED_AT} DESC LIMIT 1`;
-  const kept = `SELECT * FROM versions WHERE state = ${NONCURRENT} AND bucket = ? AND name = ? AND size >= 0 ORDER BY ${RANK} DESC`;
-  const row = db.get(kept, bucket, name) ?? db.get(sql, bucket, name);
+  const noncurrent = `SELECT * FROM versions WHERE state = ${NONCURRENT} AND bucket = ? AND name = ? AND size >= 0 ORDER BY ${RANK} DESC`;
+  const row = db.get(noncurrent, bucket, name) ?? db.get(sql, bucket, name);
   return row ? parsed(db, row) : null;
 }
 
@@ -241,22 +241,22 @@ export function buckets(db: SqliteFile): string[] {
  * not be used for anything else until the end. Throws CORRUPT if names are missing.
  * `withOld`: the old versions and delete markers of each name follow it, the latest first.
  */
-export function allCurrent(db: SqliteFile, withOld = false): Generator<SavedVersion> {
-  return db.atOneMoment(currentVersions(db, withOld));
+export function allCurrent(db: SqliteFile, withNoncurrent = false): Generator<SavedVersion> {
+  return db.atOneMoment(currentVersions(db, withNoncurrent));
 }
 
-function* currentVersions(db: SqliteFile, withOld: boolean): Generator<SavedVersion> {
+function* currentVersions(db: SqliteFile, withNoncurrent: boolean): Generator<SavedVersion> {
   let count = 0;
   let last: Row = {};
-  for (const row of db.iterate(withOld ? ALL_WITH_OLD : ALL)) {
+  for (const row of db.iterate(withNoncurrent ? ALL_WITH_NONCURRENT : ALL)) {
     if ((row["size"] as number) >= 0) count++;
     const isOlder = row["bucket"] === last["bucket"] && row["name"] === last["name"];
     last = row;
     if (row["state"] === NONCURRENT) yield { ...versionOf(row), isOld: true };
     else if (!isOlder && row["bucket"] !== SYSTEM_BUCKET && row["size"] !== MARKER_SIZE) yield versionOf(row);
   }
-  const kept = `SELECT count(*) AS count FROM versions WHERE state = ${NONCURRENT} AND size >= 0`;
-  if (!withOld) count += db.get(kept)?.["count"] as number;
+  const noncurrent = `SELECT count(*) AS count FROM versions WHERE state = ${NONCURRENT} AND size >= 0`;
+  if (!withNoncurrent) count += db.get(noncurrent)?.["count"] as number;
   if (count !== countObjects(db)) throw new CaskError("CORRUPT", "the list of names is damaged");
 }
 
@@ -300,7 +300,7 @@ const PUBLISHED_AT = "printf('%015d', ifnull(details ->> '$.shownMs', 0)) || id"
 
 const ALL = `SELECT * FROM versions INDEXED BY live WHERE state = ${LIVE} ORDER BY bucket, name, id DESC`;
 
-const ALL_WITH_OLD = `SELECT *, '~' || id AS rank FROM versions INDEXED BY live WHERE state = ${LIVE} UNION ALL
+const ALL_WITH_NONCURRENT = `SELECT *, '~' || id AS rank FROM versions INDEXED BY live WHERE state = ${LIVE} UNION ALL
   SELECT *, ${RANK} AS rank FROM versions INDEXED BY kept WHERE state = ${NONCURRENT} ORDER BY bucket, name, rank DESC`;
 
 const LIST = `SELECT id, name, changed_ms, expires_ms, size, details FROM versions

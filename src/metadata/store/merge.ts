@@ -14,11 +14,11 @@ import { ABORTED, SYSTEM_BUCKET } from "../object-version.ts";
 import { keepLatest, recount } from "./changes.ts";
 import {
   columnsOf,
-  hasSum,
+  hasChecksum,
   isIntact,
-  isIntactRecord,
+  isIntactWireRow,
   isPlausible,
-  joined,
+  mergedDetails,
   publishedIn,
   publishedMsOf,
 } from "./codec.ts";
@@ -28,7 +28,7 @@ import { countObjects } from "./lists.ts";
 import { isComplete, markIncomplete } from "./local-state.ts";
 import { raise, valueIn } from "./registers.ts";
 import { detailsOf, end, isProtected, liveRowOf, put, rowOf, update } from "./rows.ts";
-import { GONE, LIVE, LIVE_OF_KEY, NONCURRENT, OPEN, RANK, recordOf, STATES } from "./schema.ts";
+import { GONE, LIVE, LIVE_OF_KEY, NONCURRENT, OPEN, RANK, STATES, wireRowOf } from "./schema.ts";
 import { addTo, ChangedKeys, clear, DROPPED_IDS, HELD_IDS, takeAll } from "./scratch.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import { stage, stagedVersions } from "./staged.ts";
@@ -56,9 +56,9 @@ function* partsFor(db: SqliteFile, asked: Vector, wallMs: number): Generator<Cha
   const { since, ...own } = vectorsFor(db, asked);
   const isWhole = !covers(since, own.purged);
   let versions: VersionRecord[] = [];
-  let [chars, files] = [0, 0];
+  let [chars, objectCount] = [0, 0];
   for (const version of changes(db, isWhole ? {} : since, own.seen)) {
-    if (version.state === "live" && version.sizeBytes >= 0) files++;
+    if (version.state === "live" && version.sizeBytes >= 0) objectCount++;
     if (versions.length === CHANGES_PART_COUNT || chars > CHANGES_PART_CHARS) {
       yield { versions };
       [versions, chars] = [[], 0];
@@ -67,7 +67,7 @@ function* partsFor(db: SqliteFile, asked: Vector, wallMs: number): Generator<Cha
     chars += version.details.length;
   }
   // The other node deletes what is missing here, so nothing may be missing by damage.
-  if (isWhole && files !== countObjects(db)) return;
+  if (isWhole && objectCount !== countObjects(db)) return;
   yield { versions, end: { ...own, isComplete: isWhole, wallMs, lacksNames: !isComplete(db) } };
 }
 
@@ -80,7 +80,7 @@ export function* changes(db: SqliteFile, since: Vector, own = versionVector(db))
     if (known >= newest) continue;
     // Other nodes would refuse the whole answer for one damaged state.
     for (const row of db.iterate(select, name, name, known)) {
-      if (STATES[row["state"] as number]) yield recordOf(row);
+      if (STATES[row["state"] as number]) yield wireRowOf(row);
     }
   }
 }
@@ -91,7 +91,7 @@ export function apply(db: SqliteFile, answer: number, versions: readonly Version
   // An empty list takes the other one as it is. Only which versions are old does not travel.
   const wasEmpty = !db.get(`SELECT 1 FROM versions WHERE state <> ${OPEN} LIMIT 1`);
   let changed = 0;
-  const shown = new ChangedKeys(db);
+  const changedKeys = new ChangedKeys(db);
   const take = (version: VersionRecord) => {
     // A late answer must not bring back what was purged. But a new node may have bytes of deleted
     // files, and needs their rows to remove these.
@@ -100,13 +100,13 @@ export function apply(db: SqliteFile, answer: number, versions: readonly Version
     if (isLostOwn(db, version, had[version.series] as number)) markIncomplete(db);
     if (isLate || !merge(db, version)) return;
     changed++;
-    if (version.state !== "open" && (!wasEmpty || isOfHistory(version.details))) shown.add(version);
+    if (version.state !== "open" && (!wasEmpty || isOfHistory(version.details))) changedKeys.add(version);
   };
   if (end.isComplete) {
     stage(db, answer, versions);
     for (const place of dropPurged(db, answer, end.seen)) {
       changed++;
-      shown.add(place);
+      changedKeys.add(place);
     }
   } else versions.forEach(take);
   for (const version of stagedVersions(db, answer, "take")) take(version);
@@ -118,7 +118,7 @@ export function apply(db: SqliteFile, answer: number, versions: readonly Version
     marksIn(end.seen).filter((mark) => !(mark in had)),
   );
   // Only now, because an earlier version may have been ended by the same answer.
-  for (const { bucket, name } of shown.takeAll()) keepLatest(db, bucket, name);
+  for (const { bucket, name } of changedKeys.takeAll()) keepLatest(db, bucket, name);
   return changed;
 }
 
@@ -165,8 +165,8 @@ function* dropPurged(db: SqliteFile, answer: number, seen: Vector): Generator<Pl
 function merge(db: SqliteFile, version: VersionRecord): boolean {
   const { id, state, sizeBytes, details } = version;
   const change = changeOf(db, version);
-  if (id === PROPOSAL_ID) return isIntactRecord(version) && mergeProposal(db, version, change);
-  if (!isIntactRecord(version)) {
+  if (id === PROPOSAL_ID) return isIntactWireRow(version) && mergeProposal(db, version, change);
+  if (!isIntactWireRow(version)) {
     // A damaged record never replaces a published row, but a deletion still counts. Without such a row, it is better
     // than "absent" until the comparison restores it.
     if (db.get(`SELECT 1 FROM versions WHERE id = ? AND state <> ${OPEN}`, id)) {
@@ -199,7 +199,7 @@ function mergeAttributes(db: SqliteFile, version: VersionRecord): boolean {
   if (publishedMsOf(publishedIn(row)) !== publishedMsOf(publishedIn({ id, details: theirs }))) return false;
   if (detailsOf(row.details).nonce !== detailsOf(theirs).nonce) return false;
   if (detailsOf(row.details).born !== detailsOf(theirs).born) return false;
-  const details = joined(row, theirs);
+  const details = mergedDetails(row, theirs);
   if (details === row["details"]) return false;
   // If both nodes have changed facts, the result is a change of its own.
   return update(db, id, { details }, "TRUE", details === theirs ? changeOf(db, version) : undefined);
@@ -223,7 +223,7 @@ export function page(db: SqliteFile, after: Place, limit: number, until: Place |
     for (const row of db.iterate(sql, values)) {
       const last = versions.at(-1);
       if (last && last.name !== row["name"] && mustPause()) return { versions, pausedAfter: last };
-      versions.push(recordOf(row));
+      versions.push(wireRowOf(row));
     }
     return { versions, pausedAfter: null };
   });
@@ -236,7 +236,7 @@ export function isDamaged(db: SqliteFile, theirs: VersionRecord): boolean {
   const row = db.get("SELECT * FROM versions WHERE id = ?", id);
   if (row?.["state"] === GONE && row["size"] !== ABORTED) return false;
   // Only a version that was published has a checksum.
-  if (row && STATES[row["state"] as number] !== "live") return hasSum(details) && isIntact(other);
+  if (row && STATES[row["state"] as number] !== "live") return hasChecksum(details) && isIntact(other);
   const isSame = Object.entries(other).every(([column, value]) => row?.[column] === value);
   const index =
     row?.["state"] === NONCURRENT
@@ -253,7 +253,8 @@ export function restoreDamaged(db: SqliteFile, versions: readonly VersionRecord[
     db.run("DELETE FROM versions WHERE id = ?", version.id);
     // The same row under a damaged id. If it ended, the bytes of the file would be removed.
     const { bucket, name, details } = version;
-    if (hasSum(details)) db.run(`DELETE FROM versions WHERE ${LIVE_OF_KEY} AND details = ?`, bucket, name, details);
+    if (hasChecksum(details))
+      db.run(`DELETE FROM versions WHERE ${LIVE_OF_KEY} AND details = ?`, bucket, name, details);
     merge(db, version);
     keepLatest(db, bucket, name);
   }

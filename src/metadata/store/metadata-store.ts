@@ -258,8 +258,8 @@ export class MetadataStore {
   }
 
   /** Returns what all names show at one moment, in their order. */
-  allCurrent(withOld = false): Generator<SavedVersion> {
-    return this.onOwnConnection((table) => table.allCurrent(withOld));
+  allCurrent(withNoncurrent = false): Generator<SavedVersion> {
+    return this.onOwnConnection((table) => table.allCurrent(withNoncurrent));
   }
 
   private *onOwnConnection<T>(read: (table: MetadataStore["table"]) => Generator<T>): Generator<T> {
@@ -325,9 +325,9 @@ export class MetadataStore {
     return !isComplete && this.table.has(seen) && covers(this.table.purged(), purged);
   }
 
-  isDeleted(key: Key): boolean {
+  isDeleted(blobHash: Key): boolean {
     this.known.hasDeletedBlobs ??= !this.table.deletedBlobs().next().done;
-    return this.known.hasDeletedBlobs && this.table.isDeleted(key);
+    return this.known.hasDeletedBlobs && this.table.isDeleted(blobHash);
   }
 }
 

@@ -2,7 +2,7 @@
 import * as v from "valibot";
 import type { Collection, Reading } from "../collection.ts";
 import { MARKER_SIZE, SYSTEM_BUCKET } from "../object-version.ts";
-import { hasSum, isIntact, timesOf } from "./codec.ts";
+import { hasChecksum, isIntact, timesOf } from "./codec.ts";
 import { after } from "./lists.ts";
 import { FOLLOWS_RULE, LIVE, LIVE_OF_KEY, MODIFIED, type NewVersion, PARTS, SIDECARS, versionOf } from "./schema.ts";
 import type { Row, SqliteFile } from "./sqlite-file.ts";
@@ -68,7 +68,7 @@ function entryOf(row: Row, id = row["id"], name = row["name"]): Entry {
  * bit in a name would make its record look absent.
  */
 function checksummedName(row: Row): string | undefined {
-  if (!hasSum(row["details"] as string)) return undefined;
+  if (!hasChecksum(row["details"] as string)) return undefined;
   const stored = String(row["name"]);
   for (let at = 0; at < Math.min(stored.length, 256); at++) {
     for (let code = 0x20; code < 0x7f; code++) {

@@ -3,7 +3,7 @@
 import { hash } from "node:crypto";
 import { crc32 } from "node:zlib";
 import { SYSTEM_BUCKET } from "../object-version.ts";
-import { idAt, isIntact, stamped } from "./codec.ts";
+import { idAt, isIntact, publishedDetails } from "./codec.ts";
 import { detailsOf, put, rowOf, update } from "./rows.ts";
 import { LIVE } from "./schema.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
@@ -43,7 +43,7 @@ function store(db: SqliteFile, name: string, value: number, resets: number, meta
   const former = rowOf(db, id);
   const text = JSON.stringify({ parts: [], modifiedMs: 0, metadata, usedMs: value });
   const row = { id, bucket: SYSTEM_BUCKET, name: REGISTERS + name, expiresMs: null, sizeBytes: 0, details: text };
-  const details = stamped(row, ((former && detailsOf(former.details).shownMs) ?? 1) + resets);
+  const details = publishedDetails(row, ((former && detailsOf(former.details).shownMs) ?? 1) + resets);
   if (former) update(db, id, { details });
   else put(db, { ...row, details }, LIVE);
 }

@@ -2,7 +2,7 @@
 
 import { hasEncryption } from "../../peer/encryption-protocol.ts";
 import { ABORTED, type ObjectDetails } from "../object-version.ts";
-import { endingNow, isIntact, restamped } from "./codec.ts";
+import { endingNow, isIntact, updatedDetails } from "./codec.ts";
 import { newStamp } from "./events/stamps.ts";
 import { allowEncryption } from "./key-uses.ts";
 import { withoutParts } from "./lists.ts";
@@ -89,6 +89,8 @@ export function end(db: SqliteFile, id: string, reason: Reason = "obsolete", { c
   if (!row || STATES[row.state] !== "live" || reason === "abandoned") return false;
   if (reason !== "destroyed" && isProtected(detailsOf(row.details))) return false;
   const isDated = REASONS[reason].isDated && isIntact(row); // a new checksum would hide the damage
-  const dated = isDated && { details: restamped(row, time ?? { ...endingNow(db), ended: newStamp(db, row.bucket) }) };
+  const dated = isDated && {
+    details: updatedDetails(row, time ?? { ...endingNow(db), ended: newStamp(db, row.bucket) }),
+  };
   return update(db, id, { state: GONE, ...dated }, "TRUE", change);
 }

@@ -211,7 +211,7 @@ export function versionOf(row: Row, details = row["details"] as string): ObjectV
   };
 }
 
-export function recordOf(row: Row): VersionRecord {
+export function wireRowOf(row: Row): VersionRecord {
   return {
     id: row["id"] as string,
     bucket: row["bucket"] as string,

@@ -10,11 +10,11 @@ type Timed = Pick<MetadataStore, "beginSlice">;
 const [PAGE_COUNT, PAGE_PARTS_COUNT] = [200, 5_000];
 
 /** Joins steps until the page is full. */
-export async function inSteps<File>(
+export async function inSteps<Entry>(
   metastore: Timed,
-  step: (rest: ListOptions) => Listing<File>,
+  step: (rest: ListOptions) => Listing<Entry>,
   query: ListOptions,
-): Promise<Listing<File>> {
+): Promise<Listing<Entry>> {
   let listing = step({ ...query, mustPause: metastore.beginSlice() });
   while (listing.next !== null && countOf(listing) < query.limit) {
     await turn();
@@ -35,12 +35,12 @@ export async function inSteps<File>(
 }
 
 /** Returns a whole list, for work in the background. `step` also gets the last file so far. */
-export async function* allPages<File extends ObjectVersion>(
+export async function* allPages<Entry extends ObjectVersion>(
   metastore: Timed,
-  step: (rest: ListOptions, last: File | undefined) => Listing<File>,
-): AsyncGenerator<readonly File[]> {
-  const page: File[] = [];
-  let last: File | undefined;
+  step: (rest: ListOptions, last: Entry | undefined) => Listing<Entry>,
+): AsyncGenerator<readonly Entry[]> {
+  const page: Entry[] = [];
+  let last: Entry | undefined;
   for (let from: string | null = ""; from !== null; await turn()) {
     const { files, next } = step({ from, limit: PAGE_COUNT - page.length, mustPause: metastore.beginSlice() }, last);
     [from, last] = [next, files.at(-1)];

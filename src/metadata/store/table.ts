@@ -1,10 +1,10 @@
 import * as decisions from "./decisions.ts";
 import * as pages from "./events/pages.ts";
 import * as queues from "./events/queues.ts";
-import * as ending from "./gc.ts";
+import * as gc from "./gc.ts";
 import { keyUses } from "./key-uses.ts";
 import * as lists from "./lists.ts";
-import * as ownState from "./local-state.ts";
+import * as localState from "./local-state.ts";
 import * as merging from "./merge.ts";
 import * as recordRows from "./record-rows.ts";
 import { FORMAT, SCHEMA } from "./schema.ts";
@@ -24,10 +24,10 @@ const QUERIES = {
   ...pick(lists, "find", "version", "list", "liveIds", "allCurrent", "uploads", "buckets", "totals", "greatestId"),
   ...pick(lists, "leastUsedMs", "deletedVersion", "endedBlobs", "hasDeleteMarker", "knownDeletion", "unfinishedBytes"),
   ...pick(vectors, "versionVector", "purged", "has", "expanded", "areCovered", "countSearched", "countChanges"),
-  ...pick(ending, "ended", "expired", "deletedBlobs", "deletedByKey", "isDeleted", "hasEnded"),
+  ...pick(gc, "ended", "expired", "deletedBlobs", "deletedByKey", "isDeleted", "hasEnded"),
   ...pick(horizons, "horizonMs", "purgedMs", "knownSinceMs", "bornMs"),
   ...pick(merging, "answer", "changes", "page", "isDamaged"),
-  ...pick(ownState, "isComplete", "tokens", "recall"),
+  ...pick(localState, "isComplete", "tokens", "recall"),
   ...pick(decisions, "hasOpenProposal", "openSlot", "proposerOf"),
   ...pick(pages, "eventPage", "countEvents", "joinCursors", "changedBuckets"),
   ...pick(queues, "eventSources", "eventRules", "queuesOf", "isSpent", "isFinished", "areRulesSpent"),

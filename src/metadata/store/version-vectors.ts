@@ -139,24 +139,24 @@ export function nextChange(db: SqliteFile): Change {
 }
 
 /** Whether a vector has the last change of each row that these names show, and of their delete markers. Retired ones count. */
-export function areCovered(db: SqliteFile, names: KeyScope, vector: Vector): boolean {
-  const hasHistory = names.hasHistory?.(names.bucket);
-  if ("name" in names && !hasHistory) {
+export function areCovered(db: SqliteFile, scope: KeyScope, vector: Vector): boolean {
+  const hasHistory = scope.hasHistory?.(scope.bucket);
+  if ("name" in scope && !hasHistory) {
     const sql = `SELECT (SELECT name FROM series WHERE id = series) AS series, number FROM versions WHERE ${LIVE_OF_KEY}`;
-    const rows = db.all(sql, names.bucket, names.name) as { series: string; number: number }[];
+    const rows = db.all(sql, scope.bucket, scope.name) as { series: string; number: number }[];
     return rows.every(({ series, number }) => number <= (vector[series] ?? 0) || number <= retiredOf(db, series));
   }
   const sql = `SELECT 1 FROM versions INDEXED BY changes WHERE series = (SELECT id FROM series WHERE name = ?) AND number > ?
     AND ${hasHistory ? `state > ${OPEN} AND size >= ${MARKER_SIZE}` : `state = ${LIVE}`} AND bucket = ? AND name >= ? AND name < ? LIMIT 1`;
-  const [from, end] = "name" in names ? [names.name, `${names.name}\0`] : [names.prefix, after(names.prefix)];
-  const range = [names.bucket, from, end ?? new Uint8Array()];
+  const [from, end] = "name" in scope ? [scope.name, `${scope.name}\0`] : [scope.prefix, after(scope.prefix)];
+  const range = [scope.bucket, from, end ?? new Uint8Array()];
   const lacking = Object.entries(below(versionVector(db), vector));
   return lacking.every(([series, number]) => !db.get(sql, series, Math.max(number, retiredOf(db, series)), ...range));
 }
 
 /** Returns how many changes `areCovered` may have to search. */
-export function countSearched(db: SqliteFile, vector: Vector, names?: KeyScope): number {
-  if (names && "name" in names && !names.hasHistory?.(names.bucket)) return 0;
+export function countSearched(db: SqliteFile, vector: Vector, scope?: KeyScope): number {
+  if (scope && "name" in scope && !scope.hasHistory?.(scope.bucket)) return 0;
   const own = versionVector(db);
   const lacking = Object.entries(below(own, vector));
   return lacking.reduce(

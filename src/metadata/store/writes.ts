@@ -3,8 +3,8 @@
 import * as changes from "./changes.ts";
 import * as decisions from "./decisions.ts";
 import * as queues from "./events/queues.ts";
-import * as ending from "./gc.ts";
-import * as ownState from "./local-state.ts";
+import * as gc from "./gc.ts";
+import * as localState from "./local-state.ts";
 import * as merging from "./merge.ts";
 import { end } from "./rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
@@ -63,8 +63,8 @@ export const WRITES = {
   end: write(end),
   abandon: write(changes.abandon),
   endParts: write(changes.endParts),
-  endAll: write(ending.endAll, LONG),
-  endDeleteMarkers: write(ending.endDeleteMarkers, LONG),
+  endAll: write(gc.endAll, LONG),
+  endDeleteMarkers: write(gc.endDeleteMarkers, LONG),
   shrink: write(changes.shrink, LONG),
 
   propose: write(decisions.propose),
@@ -76,9 +76,9 @@ export const WRITES = {
   endSpentRules: write(queues.endSpentRules, { changesRecords: "always" }),
   saveProgress: write(queues.saveProgress),
 
-  beginRemoval: write(ending.beginRemoval, LONG, LOCAL),
-  endRemoval: write(ending.endRemoval, LONG, LOCAL),
-  purge: write(ending.purge, LONG, LOCAL),
+  beginRemoval: write(gc.beginRemoval, LONG, LOCAL),
+  endRemoval: write(gc.endRemoval, LONG, LOCAL),
+  purge: write(gc.purge, LONG, LOCAL),
   correctPast: write(horizons.correctPast, LONG, LOCAL),
   noteBirth: write(horizons.noteBirth),
 
@@ -89,11 +89,11 @@ export const WRITES = {
   leaveTrace: write(merging.leaveTrace),
   retire: write(retire),
 
-  markComplete: write(ownState.markComplete, LOCAL),
-  markIncomplete: write(ownState.markIncomplete, LOCAL),
-  remember: write(ownState.remember, LOCAL),
-  renewToken: write(ownState.renewToken, LOCAL, { renewsToken: false }),
-  noteSettled: write(ownState.noteSettled, LOCAL, { isSynced: false, renewsToken: false, isOfUploads: true }),
+  markComplete: write(localState.markComplete, LOCAL),
+  markIncomplete: write(localState.markIncomplete, LOCAL),
+  remember: write(localState.remember, LOCAL),
+  renewToken: write(localState.renewToken, LOCAL, { renewsToken: false }),
+  noteSettled: write(localState.noteSettled, LOCAL, { isSynced: false, renewsToken: false, isOfUploads: true }),
 };
 
 export type WriteName = keyof typeof WRITES;

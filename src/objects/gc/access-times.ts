@@ -33,10 +33,11 @@ export class AccessTimes {
   }
 
   /** Every download calls it. Several files are of use only together. */
-  note(files: readonly ObjectVersion[]): void {
-    if (!files.some(({ bucket }) => this.hasLimit(bucket))) return;
+  note(versions: readonly ObjectVersion[]): void {
+    if (!versions.some(({ bucket }) => this.hasLimit(bucket))) return;
     const nowMs = this.options.metastore.clock.wallMs();
-    if (files.some((object) => this.isInOlderHalf(object, nowMs))) for (const { id } of files) this.add(id, nowMs);
+    if (versions.some((object) => this.isInOlderHalf(object, nowMs)))
+      for (const { id } of versions) this.add(id, nowMs);
   }
 
   /** Lets a file that needs others be removed before them. */

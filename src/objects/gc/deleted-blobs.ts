@@ -24,41 +24,41 @@ export class DeletedBlobs {
   }
 
   /** Deletes a blob on all nodes and for ever. Resolves with the number of nodes that know it. */
-  add(key: Key): Promise<number> {
+  add(blobHash: Key): Promise<number> {
     const { metastore, replicator, onRemoval } = this.options;
     const store = async () => {
-      await this.options.history.assertNotLocked(key);
-      await metastore.records.put(DELETED_BLOBS, key, {}).then(onRemoval);
+      await this.options.history.assertNotLocked(blobHash);
+      await metastore.records.put(DELETED_BLOBS, blobHash, {}).then(onRemoval);
     };
     return replicator.write({ needs: "order", store });
   }
 
   /** Allows uploads of a blob again, also if only a node that is away knows of its deletion. */
-  allow(key: Key): Promise<number> {
+  allow(blobHash: Key): Promise<number> {
     const { metastore, replicator } = this.options;
-    const store = () => metastore.records.delete(DELETED_BLOBS, key);
+    const store = () => metastore.records.delete(DELETED_BLOBS, blobHash);
     return replicator.write({ needs: "current", store });
   }
 
   /** As far as this node knows. */
-  has(key: Key): boolean {
+  has(blobHash: Key): boolean {
     const { metastore } = this.options;
-    return metastore.isDeleted(key) && metastore.records.get(DELETED_BLOBS, key).state === "present";
+    return metastore.isDeleted(blobHash) && metastore.records.get(DELETED_BLOBS, blobHash).state === "present";
   }
 
   /** False if `assertAllowed` would resolve without asking another node. */
-  mayHave(key: Key): boolean {
-    const [{ metastore, replicator }, { bucket, name }] = [this.options, locationOf(DELETED_BLOBS, key)];
-    return this.has(key) || metastore.records.corrupt.length > 0 || replicator.mayBeNewer(bucket, name);
+  mayHave(blobHash: Key): boolean {
+    const [{ metastore, replicator }, { bucket, name }] = [this.options, locationOf(DELETED_BLOBS, blobHash)];
+    return this.has(blobHash) || metastore.records.corrupt.length > 0 || replicator.mayBeNewer(bucket, name);
   }
 
   /** Rejects with DELETED. A node that is out of date asks another one, and uses its own list if none responds. */
-  async assertAllowed(key: Key): Promise<void> {
-    const [{ metastore, replicator }, { bucket, name }] = [this.options, locationOf(DELETED_BLOBS, key)];
+  async assertAllowed(blobHash: Key): Promise<void> {
+    const [{ metastore, replicator }, { bucket, name }] = [this.options, locationOf(DELETED_BLOBS, blobHash)];
     if (metastore.records.corrupt.some((entry) => entry.name === name)) throw corruptRecord(name);
     const isOutdated = replicator.mayBeNewer(bucket, name);
     const answer = isOutdated ? await replicator.askPeers(questionAbout({ bucket, name })) : null;
-    const isDeleted = answer ? answer.files.length > 0 : this.has(key);
-    if (isDeleted) throw new CaskError("DELETED", `${key} was deleted`);
+    const isDeleted = answer ? answer.files.length > 0 : this.has(blobHash);
+    if (isDeleted) throw new CaskError("DELETED", `${blobHash} was deleted`);
   }
 }

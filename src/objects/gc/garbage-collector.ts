@@ -171,18 +171,18 @@ export class GarbageCollector {
     const versions = await metastore.write("beginRemoval", until, BATCH_COUNT, purgedMs, stable);
     const removed: string[] = [];
     for (const { id, details } of versions) {
-      const keys = details.parts.map(({ key }) => key);
-      if (await this.removeReplicas(keys, signal)) removed.push(id);
+      const hashes = details.parts.map(({ key }) => key);
+      if (await this.removeReplicas(hashes, signal)) removed.push(id);
     }
     await metastore.write("endRemoval", removed);
     return removed.length;
   }
 
   /** Returns whether all of them are gone. One that can't be deleted does not stop the others. */
-  private async removeReplicas(keys: Iterable<Key>, signal: AbortSignal): Promise<boolean> {
+  private async removeReplicas(hashes: Iterable<Key>, signal: AbortSignal): Promise<boolean> {
     const { removeReplica, log } = this.options;
     let areGone = true;
-    for (const key of keys) {
+    for (const key of hashes) {
       if (signal.aborted) return false;
       try {
         await removeReplica(key);

@@ -86,7 +86,7 @@ export class Orphans {
       for await (const { found, checked } of this.scan({ restore: false, bucket: null }, signal)) {
         const areFew = found.length > 0 && found.length <= DEFERRED_MAX_COUNT;
         const interrupted =
-          areFew && found.every((each) => each.sizeBytes <= DEFERRED_MAX_BYTES && !this.predatesList(each));
+          areFew && found.every((each) => each.sizeBytes <= DEFERRED_MAX_BYTES && !this.predatesMetadata(each));
         this.lastCheck = { found: found.length, of: checked, ...(interrupted && { interrupted }) };
         break;
       }
@@ -119,20 +119,20 @@ export class Orphans {
     const { backend, foreground, replicator, log } = this.options;
     const sums = { checked: 0, unreadable: 0, uploadParts: 0 };
     let restored = 0;
-    for await (const keys of batches(backend.keys())) {
+    for await (const hashes of batches(backend.keys())) {
       await foreground.yieldTo(signal);
-      const read = await Promise.all(keys.map((key) => this.read(key, signal)));
+      const read = await Promise.all(hashes.map((key) => this.read(key, signal)));
       const versions = read.filter((each) => each !== null && each !== "unreadable");
       const unknown = await this.unknown(versions, signal);
       const chosen = unknown.filter((each) => !isInternal(each) && [null, each.bucket].includes(bucket));
       const found = await Promise.all(
         discard
           ? chosen.filter(({ id }) => discard.includes(id)).map((each) => this.discard(each))
-          : chosen.map((each) => (restore ? this.restore(each) : shown(each))),
+          : chosen.map((each) => (restore ? this.restore(each) : orphanOf(each))),
       );
       if (restore) await this.adoptSidecars(versions);
       restored += found.filter((each) => each.restored).length;
-      sums.checked += keys.length;
+      sums.checked += hashes.length;
       sums.unreadable += read.filter((each) => each === "unreadable").length;
       sums.uploadParts += unknown.filter(isInternal).length;
       yield { ...sums, found, of: backend.ready ? backend.count : null };
@@ -152,29 +152,30 @@ export class Orphans {
   }
 
   private async restore(found: FoundVersion): Promise<Orphan> {
-    return { ...shown(found), restored: await this.options.metastore.write("restore", found) };
+    return { ...orphanOf(found), restored: await this.options.metastore.write("restore", found) };
   }
 
   private async discard(found: FoundVersion): Promise<Orphan> {
     const { metastore, log } = this.options;
     const reason = this.reasonToKeep(found);
-    if (reason) return { ...shown(found), discarded: false, reason };
+    if (reason) return { ...orphanOf(found), discarded: false, reason };
     const discarded = await metastore.write("discardFound", found);
     if (discarded) log.warn({ key: found.key }, `an operator discarded the interrupted upload ${found.id}`);
-    return { ...shown(found), discarded };
+    return { ...orphanOf(found), discarded };
   }
 
   private reasonToKeep(found: FoundVersion): string | null {
     const nowMs = this.options.metastore.clock.certainMs();
     if (nowMs === null) return "the time is in doubt: correct the clocks";
-    if (found.sidecar || this.predatesList(found)) return "its name may have been lost: restore it, and delete it then";
+    if (found.sidecar || this.predatesMetadata(found))
+      return "its name may have been lost: restore it, and delete it then";
     const { legalHold, retention }: ObjectDetails = JSON.parse(found.details);
     // A lock that was set later is only in the row, which an older copy of the list lacks.
     if (legalHold || retention || this.options.buckets.history(found.bucket).objectLock) return "it may be locked";
     return found.modifiedMs + DISCARD_AFTER_MS > nowMs ? "its upload may still be running: wait five minutes" : null;
   }
 
-  private predatesList({ modifiedMs }: Pick<Orphan, "modifiedMs">): boolean {
+  private predatesMetadata({ modifiedMs }: Pick<Orphan, "modifiedMs">): boolean {
     const { table, clock } = this.options.metastore;
     return modifiedMs < table.bornMs(clock.wallMs());
   }
@@ -252,13 +253,13 @@ function versionOf(footer: Footer, key: Key, blobBytes: number): FoundVersion {
   return { id, bucket, name, expiresMs, sizeBytes, details: JSON.stringify(details), key, modifiedMs };
 }
 
-function shown({ id, bucket, name, sizeBytes, modifiedMs }: FoundVersion): Orphan {
+function orphanOf({ id, bucket, name, sizeBytes, modifiedMs }: FoundVersion): Orphan {
   return { id, bucket, name, sizeBytes, modifiedMs };
 }
 
-async function* batches(keys: AsyncIterable<Key>): AsyncGenerator<Key[]> {
+async function* batches(hashes: AsyncIterable<Key>): AsyncGenerator<Key[]> {
   let batch: Key[] = [];
-  for await (const key of keys) {
+  for await (const key of hashes) {
     if (batch.push(key) < BATCH_COUNT) continue;
     yield batch;
     batch = [];

@@ -34,8 +34,8 @@ export function encryptedContent(
 }
 
 /** Keeps the checksum of the part if the file has one of the same kind. */
-function blobsOf({ details }: ObjectVersion, ofFile: ObjectDetails["checksums"] = {}): ObjectPart[] {
-  const checksum = Object.entries(details.checksums ?? {}).find(([kind]) => kind in ofFile)?.[1];
+function blobsOf({ details }: ObjectVersion, ofObject: ObjectDetails["checksums"] = {}): ObjectPart[] {
+  const checksum = Object.entries(details.checksums ?? {}).find(([kind]) => kind in ofObject)?.[1];
   return details.parts.map((blob) => ({ ...blob, checksum }));
 }
 

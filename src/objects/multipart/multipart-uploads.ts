@@ -22,7 +22,7 @@ import { type Known, NO_CHANGE, type Replicator } from "../../metadata/replicati
 import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
 import type { ByteRange } from "../../peer/peer.ts";
 import type { Cipher } from "../../replica/cipher.ts";
-import type { Encrypting } from "../encrypted-upload.ts";
+import type { EncryptionOptions } from "../encrypted-upload.ts";
 import type { ContentObserver, NewObject } from "../new-object.ts";
 import type { Objects } from "../objects.ts";
 import type { Publication } from "../uploads.ts";
@@ -59,21 +59,21 @@ export interface NewMultipartUpload
     Lock,
     Pick<ObjectVersion, "bucket" | "name"> {}
 
-interface Keyed {
+interface PartEncryption {
   /** The key that the client has sent for the upload (SSE-C). */
   readonly customerKey?: Cipher | undefined;
   /** The parts are ciphertext, as in a backup. */
   readonly isEncrypted?: boolean | undefined;
 }
 
-export interface NewPart extends Keyed {
+export interface NewPart extends PartEncryption {
   readonly id: string;
   readonly number: number;
   /** It comes from a backup, so no quota refuses it. */
   readonly isRestored?: boolean;
 }
 
-export interface PartCopy extends Keyed {
+export interface PartCopy extends PartEncryption {
   readonly id: string;
   readonly number: number;
   readonly source: ObjectVersion;
@@ -88,7 +88,7 @@ export interface ChosenPart {
   readonly etag: string;
 }
 
-export interface Completion extends Keyed {
+export interface Completion extends PartEncryption {
   readonly id: string;
   readonly parts: readonly ChosenPart[];
   /** What the name must show: see NewObject. */
@@ -128,7 +128,7 @@ export class MultipartUploads {
   async begin(
     { bucket, name, ...object }: NewMultipartUpload,
     reservedId?: string,
-    { requested, encrypted }: Encrypting = {},
+    { requested, encrypted }: EncryptionOptions = {},
   ): Promise<string> {
     checkBucket(bucket);
     checkObjectKey(name);
@@ -228,11 +228,11 @@ export class MultipartUploads {
     if (!isRestored) this.options.objects.buckets.checkQuota(upload, body.sizeBytes ?? 0);
     const modifiedMs = isRestored ? this.options.metastore.clock.wallMs() : undefined; // so no quota refuses it
     const bytes = { ...body, ...this.encrypting(upload, keyed) };
-    return (await this.options.objects.uploads.write({ ...partFile(id, number), modifiedMs }, bytes, signal)).version;
+    return (await this.options.objects.uploads.write({ ...partObject(id, number), modifiedMs }, bytes, signal)).version;
   }
 
   /** All parts have the key with which the upload began. */
-  private encrypting(upload: ObjectVersion, { customerKey, isEncrypted }: Keyed): Encrypting {
+  private encrypting(upload: ObjectVersion, { customerKey, isEncrypted }: PartEncryption): EncryptionOptions {
     const [{ keyring, keySelector }, { encryption }] = [this.options.objects, upload.details];
     if (!encryption) keySelector.assertOptional(upload.bucket);
     else if (isEncrypted) return { encrypted: { ...encryption, hashes: undefined } };
@@ -247,7 +247,7 @@ export class MultipartUploads {
     const content = copy.isEncrypted ? objects.storedContent(source) : objects.content(source, copy.sourceKey);
     const opened = await (range ? content.openRange(source.sizeBytes, range, signal) : content.open(signal));
     const sized = range ? { ...opened, sizeBytes: range.end - range.start + 1 } : opened;
-    return (await objects.writeOpened(partFile(id, number), sized, { signal, observer, ...encrypting })).version;
+    return (await objects.writeOpened(partObject(id, number), sized, { signal, observer, ...encrypting })).version;
   }
 
   /** Returns the parts after a number, in order. */
@@ -309,19 +309,19 @@ export class MultipartUploads {
     });
     const sizeBytes = parts.reduce((sum, part) => sum + part.sizeBytes, 0);
     if (!restored) objects.buckets.checkQuota(upload, sizeBytes);
-    const { checksums: uploadChecksums, ...kept } = upload.details;
+    const { checksums: uploadChecksums, ...attributes } = upload.details;
     const checksums = await check(parts);
     if (parts.length > STEP_COUNT) await turn();
     await this.claims.claim(id, expected !== undefined);
     const { bucket, name } = upload;
     const content = contentOfParts(parts, checksums, restored?.etag);
     const details: UploadDetails = {
-      ...kept,
+      ...attributes,
       ...(uploadChecksums ? { uploadChecksums } : {}),
-      ...(kept.encryption ? encryptedContent(content, rows, key, random) : content),
+      ...(attributes.encryption ? encryptedContent(content, rows, key, random) : content),
       modifiedMs: restored?.modifiedMs ?? objects.uploads.modifiedMs(bucket),
       deletion: metastore.table.knownDeletion(bucket, name),
-      acl: objects.uploads.aclOf({ acl: kept.acl, bucket, name }),
+      acl: objects.uploads.aclOf({ acl: attributes.acl, bucket, name }),
     };
     return metastore.write("finish", id, { sizeBytes, details: JSON.stringify(details), expiresMs: null });
   }
@@ -366,7 +366,7 @@ function unlessUncertain(error: unknown): void {
   if (!hasCode(error, "DONT_KNOW")) throw error;
 }
 
-function partFile(id: string, number: number): NewObject {
+function partObject(id: string, number: number): NewObject {
   const location = partsOf(id).at(String(number).padStart(NUMBER_DIGITS, "0"));
   return { ...location, type: null, headers: {}, metadata: {}, expiresMs: null };
 }
@@ -383,8 +383,8 @@ interface UploadDetails extends ObjectDetails {
 function unfinished(version: ObjectVersion | null): ObjectVersion | null {
   if (version?.state !== "open") return null;
   if (kindOf(version) === "unfinished") return version;
-  const { uploadChecksums, checksums: _ofFile, etag: _ofParts, ...kept }: UploadDetails = version.details;
-  if (kept.sha1 !== "") return null; // an upload without parts
-  const details = { ...kept, parts: [], ...(uploadChecksums ? { checksums: uploadChecksums } : {}) };
+  const { uploadChecksums, checksums: _ofObject, etag: _ofParts, ...attributes }: UploadDetails = version.details;
+  if (attributes.sha1 !== "") return null; // an upload without parts
+  const details = { ...attributes, parts: [], ...(uploadChecksums ? { checksums: uploadChecksums } : {}) };
   return asUnfinished({ ...version, details });
 }

@@ -64,10 +64,10 @@ export class History {
   async findKept({ bucket, name, id }: Version): Promise<ObjectVersion> {
     const { metastore } = this.options;
     const found = await this.read({ bucket, name }, () => metastore.table.version(id));
-    const isFile =
+    const isObject =
       found?.bucket === bucket && found.name === name && found.state !== "open" && kindOf(found) === "object";
     const horizonMs = metastore.table.horizonMs(bucket, metastore.clock.wallMs());
-    const isKept = isFile && (found.state === "live" || found.changedMs > horizonMs);
+    const isKept = isObject && (found.state === "live" || found.changedMs > horizonMs);
     if (isKept && !found.details.parts.some(({ key }) => metastore.isDeleted(key)))
       return this.options.keyring.reveal(found);
     throw new CaskError("NOT_FOUND", "the file has no such version, or its bytes are not kept any more");
@@ -195,11 +195,11 @@ export class History {
   }
 
   /** Rejects with FORBIDDEN if a blob belongs to a version in a bucket with object lock. */
-  async assertNotLocked(key: Key): Promise<void> {
+  async assertNotLocked(blobHash: Key): Promise<void> {
     const { buckets } = this.options;
     for (const bucket of buckets.list().filter((each) => buckets.history(each).objectLock)) {
       for await (const page of this.known(bucket, true)) {
-        const owner = page.find(({ details }) => details.parts.some((part) => part.key === key));
+        const owner = page.find(({ details }) => details.parts.some((part) => part.key === blobHash));
         if (!owner) continue;
         throw new CaskError(
           "FORBIDDEN",
@@ -223,7 +223,11 @@ export class History {
     return { atMs, nowMs: this.options.metastore.clock.wallMs(), isKept };
   }
 
-  private page<File extends ObjectVersion>(bucket: string, query: ListQuery, step: (rest: ListQuery) => Listing<File>) {
+  private page<Entry extends ObjectVersion>(
+    bucket: string,
+    query: ListQuery,
+    step: (rest: ListQuery) => Listing<Entry>,
+  ) {
     return this.read({ bucket, prefix: query.prefix ?? "" }, async () => {
       const { metastore } = this.options;
       let listing = await inSteps(metastore, step, query);
@@ -237,10 +241,10 @@ export class History {
   }
 
   private async read<T>(
-    names: { bucket: string } & ({ name: string } | { prefix: string }),
+    scope: { bucket: string } & ({ name: string } | { prefix: string }),
     query: () => T | Promise<T>,
   ) {
-    checkBucket(names.bucket);
-    return this.options.replicator.read(query, { names: { ...names, hasHistory: () => true }, what: "the versions" });
+    checkBucket(scope.bucket);
+    return this.options.replicator.read(query, { scope: { ...scope, hasHistory: () => true }, what: "the versions" });
   }
 }

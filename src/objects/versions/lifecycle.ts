@@ -3,7 +3,7 @@ import {
   DAY_MS,
   type Due,
   endOfMarker,
-  endOfOld,
+  endOfNoncurrent,
   endOfUpload,
   expiryByRules,
   type LifecycleRule,
@@ -87,7 +87,7 @@ export class LifecycleWorker {
     if (done) pass.pages = null;
     const rules = this.rulesOf(bucket);
     const isDue = (due: Due | null) => due !== null && due.atMs <= nowMs;
-    const { expired, old, markers } = sorted(page, pass, { rules, isDue, nowMs });
+    const { expired, old, markers } = dueVersions(page, pass, { rules, isDue, nowMs });
     if (done) expired.push(...(await this.uploadsOf(bucket, (upload) => isDue(endOfUpload(rules, upload)))));
     if (expired.length > 0) {
       await metastore.endObjects(expired);
@@ -112,21 +112,21 @@ export class LifecycleWorker {
   }
 }
 
-interface Judging {
+interface RuleContext {
   readonly rules: readonly LifecycleRule[];
   readonly isDue: (due: Due | null) => boolean;
   readonly nowMs: number;
 }
 
 /** Sorts out what the rules end. The decision checks again whether a marker is alone. */
-function sorted(page: readonly ListedVersion[], pass: Pass, { rules, isDue, nowMs }: Judging) {
+function dueVersions(page: readonly ListedVersion[], pass: Pass, { rules, isDue, nowMs }: RuleContext) {
   const found = { expired: [] as string[], old: [] as ListedVersion[], markers: [] as ListedVersion[] };
   for (const [i, version] of page.entries()) {
     const { previous } = pass;
     const isOld = !version.isLatest && previous?.name === version.name;
     pass.oldCount = isOld ? pass.oldCount + 1 : 0;
     pass.previous = version;
-    if (isOld && isDue(endOfOld(rules, version, sinceMsOf(previous, nowMs), pass.oldCount - 1)))
+    if (isOld && isDue(endOfNoncurrent(rules, version, sinceMsOf(previous, nowMs), pass.oldCount - 1)))
       found.old.push(version);
     if (!version.isLatest) continue;
     if (!isDeleteMarker(version) && isDue(expiryByRules(rules, version))) found.expired.push(version.id);

@@ -48,7 +48,7 @@ export class RestoredVersions {
         return { id, nonce: row?.details.nonce ?? metastore.newId() };
       }
     };
-    return replicator.read(query, { names: { bucket, name, hasHistory: () => true }, what: "the versions" });
+    return replicator.read(query, { scope: { bucket, name, hasHistory: () => true }, what: "the versions" });
   }
 
   /** `rowOf` returns a row with a reserved id, whose bytes are stored. Resolves with how many nodes have it. */

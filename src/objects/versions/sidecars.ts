@@ -24,7 +24,7 @@ const PAUSE_MS = 20;
 const PAGE_COUNT = 200;
 
 /** See `Files`. */
-interface FileStore {
+interface ObjectStore {
   readonly buckets: Buckets;
   readonly history: { known(bucket: string): AsyncIterable<readonly ObjectVersion[]> };
   readonly uploads: { write(object: NewObject, body: Upload): Promise<unknown> };
@@ -35,7 +35,7 @@ export interface SidecarsOptions extends Services {
   readonly metastore: MetadataStore;
   readonly replicator: Pick<Replicator, "write" | "pull" | "isComplete">;
   /** A function, because `Files` needs the sidecars too. */
-  readonly objects: () => FileStore;
+  readonly objects: () => ObjectStore;
   /** Whether this node does the work for all. */
   readonly isFirst: () => boolean;
   /** Called when bytes must be removed now. */

@@ -4,7 +4,7 @@ import { silentLogger } from "../../../src/core/log.ts";
 import { SeededRandom } from "../../../src/core/random.ts";
 import { MetadataAntiEntropy } from "../../../src/metadata/replication/anti-entropy.ts";
 import type { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
-import { openMetadataStore } from "../../conformance/directory.ts";
+import { openMetadataStore } from "../../conformance/metadata-store.ts";
 import { stub } from "../../support/fakes/stub.ts";
 import { addObject } from "../../support/metadata/rows.ts";
 

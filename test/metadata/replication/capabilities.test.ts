@@ -8,12 +8,12 @@ test.each([
   const nodes = await LinkedNodes.open(["a", "b"], 2);
   await nodes.replaceDisk("a");
   nodes.version = version;
-  expect(nodes.agreements.a.nodesLacking("notifications")).toEqual(lacking);
+  expect(nodes.replicators.a.nodesLacking("notifications")).toEqual(lacking);
 });
 
 test("a member that sends no header blocks versioning until it is upgraded", async () => {
   const nodes = await LinkedNodes.open(["a", "b"], 2);
-  const { a } = nodes.agreements;
+  const { a } = nodes.replicators;
   const check = () => a.assertAllHave("versioning", "delete old versions");
   await a.exchange.answerFetch({ member: "b", seen: {}, wallMs: 0, lacksNames: false, header: undefined });
   expect(check).toThrow("these nodes would delete old versions: upgrade them first: b");

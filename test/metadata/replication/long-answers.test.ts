@@ -13,11 +13,11 @@ const KEY = keyOfBytes(Buffer.from("blob"));
 /** The node "a" has missed many changes. */
 async function setUp() {
   const network = await LinkedNodes.open(["a", "b", "c"], 2);
-  const { clock, directories, agreements } = network;
-  for (let i = 0; i < FILES_COUNT; i++) await addObject(directories.b, "docs", `file ${i}`);
-  await agreements.c.pull("all");
+  const { clock, metastores, replicators } = network;
+  for (let i = 0; i < FILES_COUNT; i++) await addObject(metastores.b, "docs", `file ${i}`);
+  await replicators.c.pull("all");
   await clock.advance(5_000);
-  const [metastore, replicator] = [directories.a, agreements.a];
+  const [metastore, replicator] = [metastores.a, replicators.a];
   const objects = new Objects(stub({ metastore, replicator, buckets: new Buckets(metastore), clock }));
   /** The last part of each answer waits until the result is called. */
   const holdBack = () => {
@@ -27,7 +27,7 @@ async function setUp() {
     };
     return last.resolve;
   };
-  return { network, clock, metastore, replicator, agreements, objects, holdBack };
+  return { network, clock, metastore, replicator, replicators, objects, holdBack };
 }
 
 test.each([
@@ -51,15 +51,15 @@ test.each([
 });
 
 test("changes wait only for the lease of a member that is fetching many rows", async () => {
-  const { clock, replicator, agreements, holdBack } = await setUp();
+  const { clock, replicator, replicators, holdBack } = await setUp();
   const release = holdBack();
   void replicator.pull("all");
   await clock.advance(2_200);
-  expect(agreements.b.isLate(stub({ uuid: "a" }))).toBe(true);
-  const written = agreements.b.write({ needs: "nothing" });
+  expect(replicators.b.isLate(stub({ uuid: "a" }))).toBe(true);
+  const written = replicators.b.write({ needs: "nothing" });
   release();
   await clock.advance(0);
-  expect([await isPending(written), agreements.b.isLate(stub({ uuid: "a" }))]).toEqual([false, false]);
+  expect([await isPending(written), replicators.b.isLate(stub({ uuid: "a" }))]).toEqual([false, false]);
 });
 
 test("requests that no other node answers wait for the catch-up, for 20 seconds", async () => {
@@ -89,25 +89,25 @@ test("neither serves nor removes settings and deletions while it may lack newer 
 });
 
 test.each([0, 120])("a change stops waiting for a new node that begins a long fetch after %i ms", async (ms) => {
-  const { network, clock, replicator, agreements, holdBack } = await setUp();
+  const { network, clock, replicator, replicators, holdBack } = await setUp();
   await replicator.pull("all");
   await network.round();
   await network.add("new" as never);
   holdBack();
-  const { exchange } = agreements.b;
+  const { exchange } = replicators.b;
   const answerFetch = exchange.answerFetch.bind(exchange);
   if (ms > 0) exchange.answerFetch = (request) => clock.sleep(ms).then(() => answerFetch(request));
-  const settled = agreements.b.settle();
+  const settled = replicators.b.settle();
   await clock.advance(ms + 50);
   expect(await isPending(settled)).toBe(false);
   expect(await settled).toBe(3);
 });
 
 test("a change waits for the lease that a node may have which has not asked this one yet", async () => {
-  const { network, clock, agreements } = await setUp();
+  const { network, clock, replicators } = await setUp();
   network.apart = "new";
   await network.add("new" as never);
-  const settled = agreements.b.settle();
+  const settled = replicators.b.settle();
   await clock.advance(2_100);
   expect(await isPending(settled)).toBe(true);
   await clock.advance(200);
@@ -115,12 +115,12 @@ test("a change waits for the lease that a node may have which has not asked this
 });
 
 test("a listing settles many changes of other objects once, and does not search them each time", async () => {
-  const { network, clock, agreements } = await setUp();
+  const { network, clock, replicators } = await setUp();
   network.apart = "a";
-  await agreements.c.pull("all"); // shows that it has caught up
+  await replicators.c.pull("all"); // shows that it has caught up
   await clock.advance(0);
-  const announced = jest.spyOn(agreements.c.exchange, "answerAnnouncement");
-  const list = () => agreements.b.read(() => "empty", { names: { bucket: "other", prefix: "" } });
+  const announced = jest.spyOn(replicators.c.exchange, "answerAnnouncement");
+  const list = () => replicators.b.read(() => "empty", { scope: { bucket: "other", prefix: "" } });
   expect([await list(), await list(), announced.mock.calls.length]).toEqual(["empty", "empty", 1]);
 });
 
@@ -128,8 +128,8 @@ test("the last running node lists a bucket although many changes of another can'
   const network = await LinkedNodes.open(["a", "b"], 2);
   network.apart = "a";
   await network.clock.advance(5_000);
-  for (let i = 0; i < 1_100; i++) await addObject(network.directories.a, "docs", `file ${i}`);
-  const list = (bucket: string) => network.agreements.a.read(() => "listed", { names: { bucket, prefix: "" } });
+  for (let i = 0; i < 1_100; i++) await addObject(network.metastores.a, "docs", `file ${i}`);
+  const list = (bucket: string) => network.replicators.a.read(() => "listed", { scope: { bucket, prefix: "" } });
   expect(await list("other")).toBe("listed");
   await expect(list("docs")).rejects.toMatchObject({ code: "DONT_KNOW" });
 });
@@ -139,12 +139,12 @@ test.each([
   ["fails to store them", false, 1],
 ])("many unsettled changes don't hinder a listing of other objects while a node %s", async (_name, isNew, attempts) => {
   const network = await LinkedNodes.open(["a", "b"], 2);
-  const { agreements, directories, clock } = network;
+  const { replicators, metastores, clock } = network;
   await clock.advance(5_000);
   if (isNew) await network.replaceDisk("b");
-  await agreements.a.pull("all");
-  for (let i = 0; i < 1_100; i++) await addObject(directories.a, "docs", `file ${i}`);
-  const announced = jest.spyOn(agreements.b.exchange, "answerAnnouncement").mockRejectedValue(new Error("busy"));
-  const listed = await agreements.a.read(() => "listed", { names: { bucket: "other", prefix: "" } });
+  await replicators.a.pull("all");
+  for (let i = 0; i < 1_100; i++) await addObject(metastores.a, "docs", `file ${i}`);
+  const announced = jest.spyOn(replicators.b.exchange, "answerAnnouncement").mockRejectedValue(new Error("busy"));
+  const listed = await replicators.a.read(() => "listed", { scope: { bucket: "other", prefix: "" } });
   expect([listed, announced.mock.calls.length]).toEqual(["listed", attempts]);
 });

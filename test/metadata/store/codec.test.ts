@@ -2,18 +2,18 @@ import type { ObjectDetails } from "../../../src/metadata/object-version.ts";
 import {
   idAt,
   isIntact,
-  joined,
+  mergedDetails,
+  publishedDetails,
   publishedIn,
   publishedMsOf,
-  restamped,
-  stamped,
+  updatedDetails,
 } from "../../../src/metadata/store/codec.ts";
 
 const ROW = { id: `${idAt(255)}ffff`, bucket: "docs", name: "a", expires_ms: null, size: 1, details: "{}" };
-const rowWith = (facts: Partial<ObjectDetails>) => ({ ...ROW, details: restamped(ROW, facts) });
+const rowWith = (facts: Partial<ObjectDetails>) => ({ ...ROW, details: updatedDetails(ROW, facts) });
 
 test("the checksum of a row covers each column", () => {
-  const row = { ...ROW, details: stamped({ ...ROW, expiresMs: null, sizeBytes: 1 }, 7) };
+  const row = { ...ROW, details: publishedDetails({ ...ROW, expiresMs: null, sizeBytes: 1 }, 7) };
   expect([isIntact(row), publishedMsOf(publishedIn(row))]).toEqual([true, 7]);
   for (const column of ["id", "bucket", "name", "expires_ms", "size"])
     expect(isIntact({ ...row, [column]: 2 })).toBe(false);
@@ -34,8 +34,8 @@ test.each<[Partial<ObjectDetails>, Partial<ObjectDetails>, object]>([
     { acl: "private", tags: { a: "1" }, setMs: { acl: 3, tags: 2 } },
   ],
 ])("two nodes join %j and %j to the same row", (a, b, expected) => {
-  const details = joined(rowWith(a), rowWith(b).details);
-  expect(joined(rowWith(b), rowWith(a).details)).toBe(details);
+  const details = mergedDetails(rowWith(a), rowWith(b).details);
+  expect(mergedDetails(rowWith(b), rowWith(a).details)).toBe(details);
   expect({ usedMs: undefined, ...JSON.parse(details) }).toMatchObject(expected);
   expect(isIntact({ ...ROW, details })).toBe(true);
 });

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { openTable } from "../../../src/metadata/store/table.ts";
 import { CHANGES_PART_CHARS } from "../../../src/peer/replication-protocol.ts";
-import { directoryConformance, openMetadataStore } from "../../conformance/directory.ts";
+import { metadataStoreConformance, openMetadataStore } from "../../conformance/metadata-store.ts";
 import { addObject } from "../../support/metadata/rows.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
@@ -20,7 +20,7 @@ async function until(work: () => Promise<void>): Promise<void> {
 }
 
 describe("in memory", () => {
-  directoryConformance(() => openMetadataStore(":memory:"));
+  metadataStoreConformance(() => openMetadataStore(":memory:"));
 
   it("answers other nodes in parts whose lines are not too long", async () => {
     const metastore = await openMetadataStore(":memory:");
@@ -44,7 +44,7 @@ describe("in a file", () => {
   const folders = new TemporaryFolders();
   const newPath = async () => join(await folders.make(), "files.sqlite");
   afterAll(() => folders.removeAll());
-  directoryConformance(async () => openMetadataStore(await newPath()));
+  metadataStoreConformance(async () => openMetadataStore(await newPath()));
 
   it("keeps what was written, and begins a new series of changes", async () => {
     const path = await newPath();

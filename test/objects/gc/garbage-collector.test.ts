@@ -5,7 +5,7 @@ import { GarbageCollector } from "../../../src/objects/gc/garbage-collector.ts";
 import { Steps } from "../../conformance/steps.ts";
 import { spyLog, stub } from "../../support/fakes/stub.ts";
 import { LinkedNodes } from "../../support/metadata/linked-nodes.ts";
-import { agreementOf } from "../../support/metadata/replicator.ts";
+import { replicatorStub } from "../../support/metadata/replicator.ts";
 import { addObject, recordsOf } from "../../support/metadata/rows.ts";
 
 const TWO_DAYS_MS = 2 * 86_400_000;
@@ -13,55 +13,55 @@ const TWO_DAYS_MS = 2 * 86_400_000;
 /** Two nodes with a quorum of one. The removal runs on the first. */
 async function openPair(removeReplica: (key: Key) => Promise<void> = async () => undefined) {
   const network = await LinkedNodes.open(["a", "b"], 1);
-  const { clock, parts, directories, agreements } = network;
-  const own = { metastore: directories.a, replicator: agreements.a, view: () => network.viewOf("a") };
+  const { clock, parts, metastores, replicators } = network;
+  const own = { metastore: metastores.a, replicator: replicators.a, view: () => network.viewOf("a") };
   const removal = new GarbageCollector({
     ...parts,
     ...own,
-    buckets: new Buckets(directories.a),
+    buckets: new Buckets(metastores.a),
     removeReplica,
     keepMs: 7 * 86_400_000,
   });
-  return { clock, network, directories, agreements, removal };
+  return { clock, network, metastores, replicators, removal };
 }
 
 const { signal } = new AbortController();
 const upload = { bucket: "docs", name: "a", expiresMs: null, sizeBytes: 0, details: '{"parts":[]}' };
 
 it("keeps a file whose upload looks abandoned to a node that missed its end", async () => {
-  const { clock, network, directories, agreements, removal } = await openPair();
-  const id = directories.b.newId();
-  await directories.b.write("begin", { id, ...upload });
-  await agreements.a.pull("all");
+  const { clock, network, metastores, replicators, removal } = await openPair();
+  const id = metastores.b.newId();
+  await metastores.b.write("begin", { id, ...upload });
+  await replicators.a.pull("all");
   network.apart = "b";
-  await directories.b.write("publish", id);
+  await metastores.b.write("publish", id);
   await clock.advance(TWO_DAYS_MS);
   await removal.step(signal);
   network.apart = "";
-  await agreements.a.pull("all");
-  await agreements.b.pull("all");
-  expect(directories.b.table.find("docs", "a")?.id).toBe(id);
-  expect(directories.a.table.find("docs", "a")?.id).toBe(id);
+  await replicators.a.pull("all");
+  await replicators.b.pull("all");
+  expect(metastores.b.table.find("docs", "a")?.id).toBe(id);
+  expect(metastores.a.table.find("docs", "a")?.id).toBe(id);
 });
 
 it("ends an abandoned upload when all members respond", async () => {
-  const { clock, directories, removal } = await openPair();
-  const id = directories.b.newId();
-  await directories.b.write("begin", { id, ...upload });
+  const { clock, metastores, removal } = await openPair();
+  const id = metastores.b.newId();
+  await metastores.b.write("begin", { id, ...upload });
   await removal.step(signal);
   await clock.advance(TWO_DAYS_MS);
   await removal.step(signal);
-  expect(directories.a.table.version(id)?.state).toBe("gone");
+  expect(metastores.a.table.version(id)?.state).toBe("gone");
 });
 
 it("reports a blob that was deleted on another node when this node knows that", async () => {
   const key = `sha1:${"0".repeat(40)}`;
   const known: string[][] = [];
-  const onRemoval = () => void known.push([...pair.directories.a.table.deletedByKey()]);
+  const onRemoval = () => void known.push([...pair.metastores.a.table.deletedByKey()]);
   const pair = await openPair();
   pair.network.onRemoval = onRemoval;
-  await addObject(pair.directories.b, "", `blobs/${key}`);
-  await pair.agreements.a.pull("all");
+  await addObject(pair.metastores.b, "", `blobs/${key}`);
+  await pair.replicators.a.pull("all");
   expect(known).toEqual([[key]]);
 });
 
@@ -70,11 +70,11 @@ it("removes the other deleted blobs if the disk can't delete one, and tries it a
   const [first] = keys;
   const broken = new Set([first]);
   const removed: Key[] = [];
-  const { directories, removal } = await openPair(async (key) => {
+  const { metastores, removal } = await openPair(async (key) => {
     if (broken.has(key)) throw new Error("EIO");
     removed.push(key);
   });
-  for (const key of keys) await addObject(directories.a, "", `blobs/${key}`);
+  for (const key of keys) await addObject(metastores.a, "", `blobs/${key}`);
   await removal.step(signal);
   expect(removed).toEqual(expect.arrayContaining(keys.slice(1)));
   expect(removed).not.toContain(first);
@@ -85,50 +85,50 @@ it("removes the other deleted blobs if the disk can't delete one, and tries it a
 
 it("removes the bytes of deleted files when an operator purges them, but not those of later ones", async () => {
   const removed: Key[] = [];
-  const { clock, network, directories, agreements, removal } = await openPair(async (key) => {
+  const { clock, network, metastores, replicators, removal } = await openPair(async (key) => {
     removed.push(key);
   });
   const keys = [1, 2, 3].map((digit) => `sha1:${String(digit).repeat(40)}` as Key);
   const deleteFile = async (key: Key | undefined) => {
-    const id = directories.b.newId();
+    const id = metastores.b.newId();
     const details = JSON.stringify({ parts: [{ key, sizeBytes: 1, blobBytes: 2 }] });
-    await directories.b.write("begin", { ...upload, id, sizeBytes: 1, details });
-    await directories.b.write("publish", id);
-    await directories.b.write("remove", "docs", "a");
+    await metastores.b.write("begin", { ...upload, id, sizeBytes: 1, details });
+    await metastores.b.write("publish", id);
+    await metastores.b.write("remove", "docs", "a");
   };
   const step = async () => {
-    await agreements.a.pull("all");
+    await replicators.a.pull("all");
     await removal.step(signal);
     return removed;
   };
   await deleteFile(keys[0]);
   expect(await step()).toEqual([]);
-  await addObject(directories.b, "", "purged-files");
+  await addObject(metastores.b, "", "purged-files");
   expect(await step()).toEqual(keys.slice(0, 1));
   network.apart = "b";
   await deleteFile(keys[1]);
-  await addObject(directories.b, "", "purged-files");
+  await addObject(metastores.b, "", "purged-files");
   await clock.advance(3_600_000);
   await deleteFile(keys[2]);
   network.apart = "";
   expect(await step()).toEqual(keys.slice(0, 2));
-  await addObject(directories.b, "", "purged-files");
+  await addObject(metastores.b, "", "purged-files");
   expect(new Set(await step())).toEqual(new Set(keys));
 });
 
 it("knows after a purge which names were deleted, so that late uploads do not bring them back", async () => {
-  const { directories, removal } = await openPair();
-  const id = directories.a.newId();
-  await directories.a.write("putDeleteMarker", "docs", "b", id);
-  await directories.a.write("end", id);
-  await addObject(directories.a, "", "purged-files");
+  const { metastores, removal } = await openPair();
+  const id = metastores.a.newId();
+  await metastores.a.write("putDeleteMarker", "docs", "b", id);
+  await metastores.a.write("end", id);
+  await addObject(metastores.a, "", "purged-files");
   await removal.step(signal);
-  expect(directories.a.table.hasDeleteMarker("docs", "b")).toBe(true);
+  expect(metastores.a.table.hasDeleteMarker("docs", "b")).toBe(true);
 });
 
 it("ends parts that a crash left after their upload was complete", async () => {
-  const { clock, directories, removal } = await openPair();
-  const { a } = directories;
+  const { clock, metastores, removal } = await openPair();
+  const { a } = metastores;
   const [complete, open] = [a.newId(), a.newId()];
   await a.write("begin", { id: complete, ...upload });
   await a.write("begin", { id: open, ...upload, name: "b" });
@@ -151,12 +151,12 @@ it("ends parts that a crash left after their upload was complete", async () => {
 
 it("removes nothing after its start before it has heard what the others have changed", async () => {
   const removed: string[] = [];
-  const { clock, network, directories, agreements, removal } = await openPair(async (key) => void removed.push(key));
+  const { clock, network, metastores, replicators, removal } = await openPair(async (key) => void removed.push(key));
   const key = `sha1:${"1".repeat(40)}`;
-  await addObject(directories.a, "", `blobs/${key}`);
-  await agreements.b.pull("all");
+  await addObject(metastores.a, "", `blobs/${key}`);
+  await replicators.b.pull("all");
   network.apart = "b";
-  await directories.b.write("remove", "", `blobs/${key}`); // it is allowed again
+  await metastores.b.write("remove", "", `blobs/${key}`); // it is allowed again
   await clock.advance(5_000);
   expect(await removal.step(signal)).toMatchObject({ afterMs: expect.any(Number) });
   network.apart = "";
@@ -165,8 +165,8 @@ it("removes nothing after its start before it has heard what the others have cha
 });
 
 it("ends expired files by the clocks of most nodes, and none while these are unknown", async () => {
-  const { clock, network, directories, removal } = await openPair();
-  const { a } = directories;
+  const { clock, network, metastores, removal } = await openPair();
+  const { a } = metastores;
   const id = a.newId();
   await a.write("begin", { id, ...upload, expiresMs: clock.wallMs() + 1_000 });
   await a.write("publish", id);
@@ -180,12 +180,12 @@ it("ends expired files by the clocks of most nodes, and none while these are unk
 });
 
 it("ends no file while too few nodes respond to say which rules are in force", async () => {
-  const { clock, directories, agreements, removal } = await openPair();
-  const { a } = directories;
+  const { clock, metastores, replicators, removal } = await openPair();
+  const { a } = metastores;
   const id = a.newId();
   await a.write("begin", { id, ...upload, expiresMs: clock.wallMs() - 1_000 });
   await a.write("publish", id);
-  jest.spyOn(agreements.a, "pull").mockResolvedValueOnce([]).mockResolvedValueOnce(["b"]); // the quorum, then a majority
+  jest.spyOn(replicators.a, "pull").mockResolvedValueOnce([]).mockResolvedValueOnce(["b"]); // the quorum, then a majority
   await removal.step(signal);
   expect(a.table.version(id)?.state).toBe("live");
   await removal.step(signal);
@@ -194,13 +194,13 @@ it("ends no file while too few nodes respond to say which rules are in force", a
 
 it.each(["ends", "is killed"])("keeps deleted bytes for a running backup until it %s", async (end) => {
   const removed: Key[] = [];
-  const { clock, directories, removal } = await openPair(async (key) => void removed.push(key));
-  const [backups, id, key] = [new Backups(directories.a), directories.a.newId(), `sha1:${"1".repeat(40)}`];
+  const { clock, metastores, removal } = await openPair(async (key) => void removed.push(key));
+  const [backups, id, key] = [new Backups(metastores.a), metastores.a.newId(), `sha1:${"1".repeat(40)}`];
   await backups.hold("one");
   const details = JSON.stringify({ parts: [{ key, sizeBytes: 1, blobBytes: 2 }] });
-  await directories.a.write("begin", { ...upload, id, sizeBytes: 1, details });
-  await directories.a.write("publish", id);
-  await directories.a.write("remove", "docs", "a");
+  await metastores.a.write("begin", { ...upload, id, sizeBytes: 1, details });
+  await metastores.a.write("publish", id);
+  await metastores.a.write("remove", "docs", "a");
   await clock.advance(4 * TWO_DAYS_MS);
   await backups.hold("one");
   await backups.release("another");
@@ -246,7 +246,7 @@ describe("a step of the removal", () => {
           rule: () => ({ ttlSeconds: 2, isForAll: true }),
           settings: () => ({ maxBytes: 9 }),
         },
-        replicator: { ...agreementOf(steps), nodesWith: ({ a = 0 }) => (a > 1 ? [] : others) },
+        replicator: { ...replicatorStub(steps), nodesWith: ({ a = 0 }) => (a > 1 ? [] : others) },
         view: () => ({ self }),
       }),
     );

@@ -7,7 +7,7 @@ import { Uploads } from "../../../src/objects/uploads.ts";
 import { Steps } from "../../conformance/steps.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { stub } from "../../support/fakes/stub.ts";
-import { agreementOf } from "../../support/metadata/replicator.ts";
+import { replicatorStub } from "../../support/metadata/replicator.ts";
 
 const UPLOAD = {
   bucket: "docs",
@@ -40,7 +40,7 @@ function setUp(partsCount = 1) {
       clock: { wallMs: () => 0 },
       table: { version, list, uploads: () => [], knownDeletion: jest.fn() },
     },
-    replicator: agreementOf(steps),
+    replicator: replicatorStub(steps),
   };
   const objects = {
     ...steps.slow({ writeOpened: {} }),

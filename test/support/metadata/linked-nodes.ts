@@ -13,8 +13,8 @@ import { stub } from "../fakes/stub.ts";
 export class LinkedNodes<Name extends string> {
   readonly clock = new ManualClock();
   readonly parts = { clock: this.clock, random: new SystemRandom(), log: silentLogger() };
-  readonly directories = {} as Record<Name, MetadataStore>;
-  readonly agreements = {} as Record<Name, Replicator>;
+  readonly metastores = {} as Record<Name, MetadataStore>;
+  readonly replicators = {} as Record<Name, Replicator>;
   /** The node that reaches no other one. */
   apart = "";
   version = "0.3.0";
@@ -48,15 +48,15 @@ export class LinkedNodes<Name extends string> {
     const metastore = await MetadataStore.open({ path: ":memory:", ...this.parts });
     const view = () => this.viewOf(self);
     const hooks = { isRemoved: () => false, onRemoval: () => this.onRemoval(), conditionOf: stub<never>({}) };
-    this.directories[self] = metastore;
-    this.agreements[self] = new Replicator({ ...this.parts, ...hooks, metastore, view, staleReads: "auto" });
+    this.metastores[self] = metastore;
+    this.replicators[self] = new Replicator({ ...this.parts, ...hooks, metastore, view, staleReads: "auto" });
   }
 
   /** Each node fetches from all that it reaches. */
   async round(): Promise<void> {
     for (const name of this.names) {
-      this.agreements[name].rounds.noteUse();
-      await this.agreements[name].rounds.step();
+      this.replicators[name].rounds.noteUse();
+      await this.replicators[name].rounds.step();
     }
   }
 
@@ -65,7 +65,7 @@ export class LinkedNodes<Name extends string> {
       const live = uuid === self || ![self, uuid].includes(this.apart as Name);
       const reach = () => {
         if ([self, uuid].includes(this.apart as Name)) throw new CaskError("PEER_FAILED", "the network is divided");
-        return this.agreements[uuid].exchange;
+        return this.replicators[uuid].exchange;
       };
       const member: Pick<MemberRequests, "fetchChanges" | "announceChanges" | "queryMetadata"> = {
         fetchChanges: async (request, use) => use(stub(this.send(await reach().answerFetch(request), uuid))),

@@ -2,10 +2,10 @@
 
 import type { VersionChange } from "../../../peer/replication-protocol.ts";
 import type { ObjectDetails } from "../../object-version.ts";
-import { endingNow, isIntact, joined, restamped, withTimes } from "../codec.ts";
+import { endingNow, isIntact, mergedDetails, updatedDetails, withTimes } from "../codec.ts";
 import { newStamp } from "../events/stamps.ts";
 import { detailsOf, end, liveRowOf, update } from "../rows.ts";
-import { LIVE, type NewVersion, NONCURRENT, recordOf } from "../schema.ts";
+import { LIVE, type NewVersion, NONCURRENT, wireRowOf } from "../schema.ts";
 import type { Row, SqliteFile } from "../sqlite-file.ts";
 import { arrange, latestNoncurrent } from "./current-version.ts";
 import { refusalByLock } from "./locks.ts";
@@ -29,15 +29,15 @@ export function amended(
       ? { retention: change.retention ?? undefined }
       : { legalHold: change.kind === "hold" && change.isOn };
   const ending = () => ({ ...endingNow(db), ended: newStamp(db, row.bucket), endedBy: by });
-  const details = restamped(row, change.kind === "destroy" ? ending() : withTimes(lock, former, db.nowMs));
-  const { bucket, name, expiresMs, sizeBytes } = recordOf(row);
+  const details = updatedDetails(row, change.kind === "destroy" ? ending() : withTimes(lock, former, db.nowMs));
+  const { bucket, name, expiresMs, sizeBytes } = wireRowOf(row);
   return { id, bucket, name, expiresMs, sizeBytes, details };
 }
 
 /** A lifecycle rule chose the version a moment ago. A client may have deleted the later ones since. */
 function refusalByPlace(db: SqliteFile, row: Row, change: VersionChange): string | null {
   if (change.kind !== "destroy" || change.onlyIf === undefined) return null;
-  const { id, bucket, name } = recordOf(row);
+  const { id, bucket, name } = wireRowOf(row);
   const other = (state: number) =>
     db.get(`SELECT 1 FROM versions WHERE state = ${state} AND bucket = ? AND name = ? AND id <> ?`, bucket, name, id);
   if (change.onlyIf === "alone") return other(LIVE) || other(NONCURRENT) ? "the name has other versions" : null;
@@ -52,6 +52,6 @@ export function amend(db: SqliteFile, { id, bucket, name, details }: NewVersion)
   if (!isIntact(own)) update(db, id, { details });
   const { endedMs, endTimesMs, ended, endedBy } = detailsOf(details);
   if (endedMs !== undefined) end(db, id, "destroyed", { time: { endedMs, endTimesMs, ended, endedBy } });
-  else if (isIntact(own)) update(db, id, { details: joined(own, details) });
+  else if (isIntact(own)) update(db, id, { details: mergedDetails(own, details) });
   arrange(db, bucket, name);
 }

@@ -20,8 +20,8 @@ export function latestNoncurrent(db: SqliteFile, bucket: string, name: string): 
 /** The greatest row of a name, which may be a delete marker. */
 export function topOf(db: SqliteFile, bucket: string, name: string): ObjectVersion | null {
   const live = top(db, bucket, name);
-  const kept = live ? undefined : latestNoncurrent(db, bucket, name);
-  return kept ? versionOf(kept) : live;
+  const noncurrent = live ? undefined : latestNoncurrent(db, bucket, name);
+  return noncurrent ? versionOf(noncurrent) : live;
 }
 
 /** Whether a row was written or locked in a bucket with versioning. */
@@ -38,12 +38,12 @@ export function arrange(db: SqliteFile, bucket: string, name: string): void {
   // Older versions of cask would end all versions but one.
   if (db.get("PRAGMA user_version")?.["user_version"] === 1) db.exec(WITH_HISTORY);
   const live = db.all(`${RANKED} WHERE ${LIVE_OF_KEY}`, bucket, name).filter(isIntact);
-  const keptNull = db.all(
+  const noncurrentNull = db.all(
     `${RANKED} INDEXED BY kept_null WHERE ${NONCURRENT_OF_KEY} AND ${IS_NULL_VERSION}`,
     bucket,
     name,
   );
-  const superseded = [...live, ...keptNull.filter(isIntact)]
+  const superseded = [...live, ...noncurrentNull.filter(isIntact)]
     .filter((row) => !detailsOf(row["details"] as string).isVersioned)
     .sort(byRank)
     .slice(0, -1)

@@ -2,7 +2,7 @@
 
 import type { ObjectDetails } from "../../object-version.ts";
 import { publishOrdered } from "../changes.ts";
-import { compareOrders, idAt, type Order, publishedMsOf, stamped } from "../codec.ts";
+import { compareOrders, idAt, type Order, publishedDetails, publishedMsOf } from "../codec.ts";
 import { newStamp } from "../events/stamps.ts";
 import { detailsOf } from "../rows.ts";
 import { IS_NULL_VERSION, LIVE, type NewVersion, NONCURRENT, OPEN } from "../schema.ts";
@@ -32,7 +32,7 @@ export function place(db: SqliteFile, row: NewVersion, { shownMs, timesMs, order
   // A delete marker has no blob, and so no nonce yet. It needs one to win where its former row is not forgotten.
   const nonce = detailsOf(row.details).nonce === undefined ? idAt(db.nowMs) : undefined;
   const fixed = { ...place, timesMs, restoredMs: db.timesMs, nonce, born: newStamp(db, bucket) };
-  publishOrdered(db, { ...row, details: stamped(row, shownMs, fixed) });
+  publishOrdered(db, { ...row, details: publishedDetails(row, shownMs, fixed) });
   return true;
 }
 

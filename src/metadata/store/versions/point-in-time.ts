@@ -27,7 +27,7 @@ export interface EarlierObject extends ObjectVersion {
 export function listAt(db: SqliteFile, bucket: string, options: AtOptions): Listing<EarlierObject> {
   const past = new Past(db, bucket, options);
   return listKeys(db, bucket, ALL, options, (name, parse) => {
-    const then = past.fileOf(name, parse);
+    const then = past.objectOf(name, parse);
     return then ? [then] : [];
   });
 }
@@ -44,7 +44,7 @@ export function listChanges(db: SqliteFile, bucket: string, options: AtOptions) 
   const origin = ({ id, details }: ObjectVersion) => stemOf(details.copyOf ?? id);
   const past = new Past(db, bucket, options);
   const changeOf = (name: string, parse: Parse): ChangedObject | null => {
-    const [then, found] = [past.fileOf(name, parse), find(db, bucket, name)];
+    const [then, found] = [past.objectOf(name, parse), find(db, bucket, name)];
     const now = found && !options.isExpired?.(found) ? found : null;
     const etag = now && etagOf(now);
     if (then?.isUncertain) return { ...then, etag, change: "unknown" };
@@ -59,7 +59,7 @@ export function listChanges(db: SqliteFile, bucket: string, options: AtOptions) 
   return listKeys(db, bucket, ALL, options, (name, parse): ChangedObject[] => {
     const changed = changeOf(name, parse);
     if (!changed) return [];
-    return [present.fileOf(name, parse)?.isUncertain ? { ...changed, change: "unknown" } : changed];
+    return [present.objectOf(name, parse)?.isUncertain ? { ...changed, change: "unknown" } : changed];
   });
 }
 
@@ -82,10 +82,10 @@ class Past {
   }
 
   /** If changes may have come before or after that time, the result is one of the files that the name may have shown. */
-  fileOf(name: string, parse: Parse): EarlierObject | null {
+  objectOf(name: string, parse: Parse): EarlierObject | null {
     const named = { bucket: this.bucket, name };
     let isUncertain = false;
-    const object = this.shown(named, parse, (times, version, event) => {
+    const object = this.versionAt(named, parse, (times, version, event) => {
       const answer = this.hasHappened(times, version);
       isUncertain ||= answer === undefined;
       return answer ?? (event === "begin" && !isDeleteMarker(version));
@@ -104,7 +104,7 @@ class Past {
     return atMs < earliestMs && earliestMs <= knownMs + DIFFERENCE_MAX_MS ? false : undefined;
   }
 
-  private shown(named: Named, parse: Parse, isOver: HasHappened): ObjectVersion | null {
+  private versionAt(named: Named, parse: Parse, isOver: HasHappened): ObjectVersion | null {
     const { db, atMs, isKept, removedUntilMs } = this;
     function* begun(sets: readonly string[], afterMs = Number.NEGATIVE_INFINITY) {
       for (const row of rowsOf(db, sets, named)) {
@@ -122,8 +122,11 @@ class Past {
       return times !== null && isOver(times, version, "end");
     };
     const [lasting = null] = begun([CURRENT, OLD]);
-    const shown = endedAbove(lasting, begun([ENDED], lasting ? publishedMsOf(lasting) : undefined), wasOver) ?? lasting;
-    return shown && !isDeleteMarker(shown) && (shown.expiresMs ?? Number.POSITIVE_INFINITY) > atMs ? shown : null;
+    const current =
+      endedAbove(lasting, begun([ENDED], lasting ? publishedMsOf(lasting) : undefined), wasOver) ?? lasting;
+    return current && !isDeleteMarker(current) && (current.expiresMs ?? Number.POSITIVE_INFINITY) > atMs
+      ? current
+      : null;
   }
 }
 

@@ -1,6 +1,6 @@
 /** Gives a version other blobs with the same content. */
 import type { ObjectPart } from "../../object-version.ts";
-import { isIntact, orderOf, publishedMsOf, restamped, timesOf } from "../codec.ts";
+import { isIntact, orderOf, publishedMsOf, timesOf, updatedDetails } from "../codec.ts";
 import { update } from "../rows.ts";
 import { LIVE_OR_NONCURRENT, versionOf } from "../schema.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
@@ -15,7 +15,7 @@ export function replaceParts(db: SqliteFile, id: string, former: readonly Object
   const version = versionOf(row);
   if (JSON.stringify(version.details.parts) !== JSON.stringify(former)) return false;
   return update(db, id, {
-    details: restamped(row, {
+    details: updatedDetails(row, {
       parts,
       order: orderOf(version),
       shownMs: publishedMsOf(version) + 1,

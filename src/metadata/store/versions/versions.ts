@@ -66,11 +66,11 @@ export function listReplaced(db: SqliteFile, bucket: string, options: ListOption
   return listFormer(db, bucket, options, true);
 }
 
-function listFormer(db: SqliteFile, bucket: string, options: ListOptions, hasFile: boolean): Listing {
+function listFormer(db: SqliteFile, bucket: string, options: ListOptions, hasCurrent: boolean): Listing {
   const sets = [OLD, ENDED];
   const withContent = sets.map((set) => `${set} AND size >= 0`);
   return listKeys(db, bucket, sets, options, (name, parse) => {
-    const isMeant = (find(db, bucket, name) !== null) === hasFile;
+    const isMeant = (find(db, bucket, name) !== null) === hasCurrent;
     const [row] = isMeant ? rowsOf(db, withContent, { bucket, name }) : [];
     return row ? [parse(row)] : [];
   });

@@ -3,13 +3,13 @@ import type { ObjectVersion } from "../../object-version.ts";
 import type { TableWriter } from "./thread.ts";
 
 /** A file counts once, and once more for each hundred parts. */
-const FILES_MAX_COUNT = 2_000;
+const OBJECTS_MAX_COUNT = 2_000;
 
 /** Remembers what names show between two changes of the list. A lookup in SQLite takes a lock, and parses all parts. */
 export class LookupCache {
-  private readonly files = new LRUCache<string, { readonly file: ObjectVersion; readonly writes: number }>({
-    maxSize: FILES_MAX_COUNT,
-    sizeCalculation: ({ file }) => 1 + Math.floor(file.details.parts.length / 100),
+  private readonly versions = new LRUCache<string, { readonly version: ObjectVersion; readonly writes: number }>({
+    maxSize: OBJECTS_MAX_COUNT,
+    sizeCalculation: ({ version }) => 1 + Math.floor(version.details.parts.length / 100),
   });
   private begunCount = 0;
   private endedCount = 0;
@@ -34,17 +34,17 @@ export class LookupCache {
     const writes = this.revision;
     if (writes === undefined) return table.find(bucket, name);
     const id = `${bucket.length}/${bucket}/${name}`;
-    const known = this.files.get(id);
-    if (known?.writes === writes) return known.file;
+    const known = this.versions.get(id);
+    if (known?.writes === writes) return known.version;
     const found = table.find(bucket, name);
     if (!found) return null;
     // A copy. If the original lived long, V8 would allocate all versions in its old generation, also those of lists.
-    const file = { ...found };
-    this.files.set(id, { file, writes });
-    return file;
+    const version = { ...found };
+    this.versions.set(id, { version, writes });
+    return version;
   }
 
   clear(): void {
-    this.files.clear();
+    this.versions.clear();
   }
 }

@@ -35,11 +35,11 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "proposal-has-stamps",
     "each decider stamps the rows that it chooses",
-    ["metadata/store/decisions.ts", "import { type Order,", "import { columnsOf, restamped, type Order,"],
+    ["metadata/store/decisions.ts", "import { type Order,", "import { columnsOf, updatedDetails, type Order,"],
     [
       "metadata/store/decisions.ts",
       "of rows) publishOrdered(db, row);",
-      "of rows) publishOrdered(db, { ...row, details: restamped(columnsOf(row), { born: newStamp(db, row.bucket) }) });",
+      "of rows) publishOrdered(db, { ...row, details: updatedDetails(columnsOf(row), { born: newStamp(db, row.bucket) }) });",
     ],
   ],
   [
@@ -79,7 +79,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "pages-settled",
     "an event is sent while only one disk has its change",
-    ["notifications/reader.ts", "{ what, names }", "{ what }"],
+    ["notifications/reader.ts", "{ what, scope }", "{ what }"],
   ],
   [
     "page-ends-at-settled",

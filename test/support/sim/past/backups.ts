@@ -4,7 +4,7 @@ import { CaskError } from "../../../../src/core/errors.ts";
 import { etagOf, isDeleteMarker } from "../../../../src/metadata/object-version.ts";
 import { stemOf } from "../../../../src/metadata/store/codec.ts";
 import type { SavedVersion } from "../../../../src/metadata/store/lists.ts";
-import { type Restoring, restoreMarker, restoreObject, restoreVersion } from "../../../../src/objects/restore.ts";
+import { type RestoreOptions, restoreMarker, restoreObject, restoreVersion } from "../../../../src/objects/restore.ts";
 import type { NamesNode } from "../protocol/names-node.ts";
 import type { Host } from "../protocol/world.ts";
 import { versionOf } from "./clients.ts";
@@ -46,7 +46,7 @@ async function restoreOne({ machines, clients }: Parts, host: Host, name: Name, 
   const kept = { sha1, type, modifiedMs, headers, metadata, etag, retention, legalHold };
   const file = { ...place, ...kept, expiresMs: null, partBytes: [1] };
   const result = await clients.change(host, name, `restore ${etag ?? "a marker"}`, ({ objects }) => {
-    const restoring = { objects, expected: "absent" } as Restoring;
+    const restoring = { objects, expected: "absent" } as RestoreOptions;
     if (name.bucket === "plain") return restoreObject(file, NO_BODY, restoring);
     return isDeleteMarker(saved)
       ? restoreMarker(place, version, objects)

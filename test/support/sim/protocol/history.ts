@@ -70,7 +70,7 @@ export class HistorySchedule extends Schedule {
     } else if (verb === "rules") {
       const { buckets, history } = objects;
       await new LifecycleWorker({ metastore, buckets, replicator, history, isFirst: () => true }).step();
-    } else if (verb === "delete") await objects.putDeleteMarker({ bucket: BUCKET, name, isAlways: true });
+    } else if (verb === "delete") await objects.putDeleteMarker({ bucket: BUCKET, name, marksAbsent: true });
     else if (["put", "locked", "create"].includes(verb)) {
       const more = { locked: { retention }, create: { expected: "absent" } }[verb];
       const file = { bucket: BUCKET, name, type: null, headers: {}, metadata: {}, expiresMs: null, ...more };

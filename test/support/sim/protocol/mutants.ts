@@ -54,7 +54,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "settle-before-answer",
     "a read shows a row that is not settled",
-    ["metadata/replication/reads.ts", "if (!names || settled.has(names)) return null;", "if (settled) return null;"],
+    ["metadata/replication/reads.ts", "if (!scope || settled.has(scope)) return null;", "if (settled) return null;"],
   ],
   [
     "settle-before-refusal",

@@ -6,7 +6,7 @@ import type { NewVersion } from "../../src/metadata/store/schema.ts";
 import type { ChangesPart, VersionRecord } from "../../src/peer/replication-protocol.ts";
 
 /** What every directory must do. `open`: returns an empty one. */
-export function directoryConformance(open: () => Promise<MetadataStore>): void {
+export function metadataStoreConformance(open: () => Promise<MetadataStore>): void {
   let metastore: MetadataStore;
   beforeEach(async () => {
     metastore = await open();
