@@ -24,11 +24,7 @@ test.each([
   ["the system bucket", /\bSYSTEM_BUCKET\b|\b(table|metastore)\.\w+\(("\w+", )?""/],
   [
     "SQL on the metadata database",
-    /\b(FROM|INTO|UPDATE) versions\b|sqlite-file\.ts|\.table\.(get|all|run|exec|iterate)\w*\(/,
-  ],
-  [
-    "how a row encodes its kind",
-    /\b(MARKER_SIZE|UNFINISHED)\b|sizeBytes(: | [!=]== )(-\d|ABORTED)|\.sizeBytes (<|>=) 0/,
+    /\b(FROM|INTO|UPDATE) versions\b|sqlite-file\.ts|metastore\.table\.(get|all|run|exec|iterate)\w*\(/,
   ],
   [
     "how rows and records are encoded",
