@@ -30,6 +30,7 @@ test.each([
     "how rows and records are encoded",
     /store\/(rows|record-rows|registers)\.ts|\b(isIntact|updatedDetails|publishedDetails)\(/,
   ],
+  ["how a row encodes its kind", /\bMARKER_SIZE\b|sizeBytes(: | [!=]== )(-\d|ABORTED|UNFINISHED)|\.sizeBytes (<|>=) 0/],
 ])("only metadata/ knows %s", (_what, pattern) => {
   const knowing = sourceFiles("src")
     .filter(({ text }) => pattern.test(text))

@@ -7,7 +7,7 @@ import { expectedBy } from "../http/transfer/preconditions.ts";
 import { closeSignal } from "../http/transfer/serve-content.ts";
 import type { ObjectVersion } from "../metadata/object-version.ts";
 import { etagOf } from "../metadata/object-version.ts";
-import type { Encrypting } from "../objects/encrypted-upload.ts";
+import type { EncryptionOptions } from "../objects/encrypted-upload.ts";
 import type { ChosenPart } from "../objects/multipart/multipart-uploads.ts";
 import type { NewObject } from "../objects/new-object.ts";
 import type { StoredObject } from "../objects/uploads.ts";
@@ -68,7 +68,7 @@ export async function restoreInParts(
 ): Promise<ObjectVersion> {
   const isEncrypted = hasCustomerKey(source);
   const { bucket, name, sizeBytes, details } = isEncrypted ? asStored(source) : source;
-  const how: Encrypting = isEncrypted
+  const how: EncryptionOptions = isEncrypted
     ? { encrypted: details.encryption }
     : { requested: details.encryption && "master" };
   const { type, headers, metadata, tags } = source.details;
