@@ -119,7 +119,7 @@ async function checkHarmless(objects: Objects, { bucket, name }: Place): Promise
 function lasts(objects: Objects, existing: ObjectVersion, { expiresMs = null, tags }: Asked): boolean {
   if (existing.expiresMs === null) return true;
   const slackMs = expiresMs === null ? 0 : Math.min(RETRY_MAX_MS, (expiresMs - existing.details.modifiedMs) / 10);
-  const asked = objects.withExpiry({
+  const asked = objects.lookup.withExpiry({
     ...existing,
     expiresMs: expiresMs && expiresMs - slackMs,
     details: { ...existing.details, tags },

@@ -6,13 +6,14 @@ import { evaluate, type Statement } from "../iam/policy/evaluate.ts";
 import { unknownPolicy } from "../iam/stored-policies.ts";
 import { corruptRecord, isCorrupt, type Reading } from "../metadata/collection.ts";
 import { uploadOf } from "../metadata/internal-objects.ts";
-import type { Acl, ObjectAttributes, ObjectVersion, Rule } from "../metadata/object-version.ts";
+import type { Acl, ObjectAttributes, Rule } from "../metadata/object-version.ts";
 import type { EventRule } from "../metadata/store/events/event.ts";
 import { EVENT_RULES } from "../metadata/store/events/queues.ts";
 import type { BucketTotals } from "../metadata/store/lists.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import type { EndedTotals } from "../metadata/store/versions/space.ts";
 import { isVersioned } from "../metadata/store/versions/versioning.ts";
+import type { Place } from "../peer/metadata-protocol.ts";
 import {
   type BucketSettings,
   blocksPublicAcls,
@@ -122,7 +123,7 @@ export class Buckets {
   }
 
   /** Whether everybody may read the file by its name. */
-  isPublic({ bucket, name, acl }: Pick<ObjectVersion, "bucket" | "name"> & Pick<ObjectAttributes, "acl">): boolean {
+  isPublic({ bucket, name, acl }: Place & Pick<ObjectAttributes, "acl">): boolean {
     const sources = { key: [], anonymous: [], bucket: this.statements(bucket) };
     return evaluate(sources, { action: "s3:GetObject", bucket, scope: name, file: { acl } }, { isSecure: true })
       .isAllowed;
@@ -133,10 +134,8 @@ export class Buckets {
     const settings = this.stored(bucket);
     const known = this.compiled.get(settings);
     if (known) return known;
-    const all = [
-      ...policyInEffect(settings, bucket),
-      ...(ignoresPublicAcls(settings) ? [] : statementsOfAcl(settings.acl)),
-    ];
+    const all = policyInEffect(settings, bucket);
+    if (!ignoresPublicAcls(settings)) all.push(...statementsOfAcl(settings.acl));
     if (settings.corrupt.includes(POLICY)) all.push(unknownPolicy(POLICY.prefix + bucket));
     this.compiled.set(settings, all);
     return all;
@@ -146,7 +145,7 @@ export class Buckets {
    * Throws QUOTA_EXCEEDED unless the bucket has room for a file of this size. Old versions count. Without
    * versioning, a file may always be replaced by one that is not larger. A part counts together with all other parts in its bucket.
    */
-  checkQuota({ bucket, name }: Pick<ObjectVersion, "bucket" | "name">, sizeBytes: number): void {
+  checkQuota({ bucket, name }: Place, sizeBytes: number): void {
     const { table } = this.metastore;
     const uploadId = uploadOf({ bucket, name });
     const upload = uploadId === null ? null : table.version(uploadId);
@@ -156,19 +155,12 @@ export class Buckets {
     }
     const unfinished = table.unfinishedBytes(upload.bucket, name);
     const ownBytes = unfinished.get(upload.name) ?? 0;
-    this.checkRoom(
-      upload,
-      ownBytes + sizeBytes,
-      [...unfinished.values()].reduce((sum, bytes) => sum + bytes, -ownBytes),
-    );
+    const reservedBytes = [...unfinished.values()].reduce((sum, bytes) => sum + bytes, -ownBytes);
+    this.checkRoom(upload, ownBytes + sizeBytes, reservedBytes);
   }
 
   /** `reservedBytes`: of unfinished uploads to other names. */
-  private checkRoom(
-    { bucket, name }: Pick<ObjectVersion, "bucket" | "name">,
-    sizeBytes: number,
-    reservedBytes: number,
-  ): void {
+  private checkRoom({ bucket, name }: Place, sizeBytes: number, reservedBytes: number): void {
     this.assertIntact(bucket);
     const { quotaBytes } = this.stored(bucket);
     if (quotaBytes === null) return;

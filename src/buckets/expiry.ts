@@ -1,11 +1,9 @@
-import type { Clock } from "../core/async/clock.ts";
 import { withinLimit } from "../core/async/request-limit.ts";
 import { CaskError } from "../core/errors.ts";
 import { expiryOf, type ObjectVersion } from "../metadata/object-version.ts";
-import type { Replicator } from "../metadata/replication/replicator.ts";
+import type { MetadataServices } from "../metadata/replication/replicator.ts";
 import type { ClusterClock } from "../metadata/store/cluster-clock.ts";
 import type { Condition } from "../metadata/store/decisions.ts";
-import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import type { ConditionalChange } from "../peer/replication-protocol.ts";
 import type { Buckets } from "./buckets.ts";
 import { expiryByRules } from "./lifecycle-rules.ts";
@@ -48,11 +46,8 @@ export class Expiry {
   }
 }
 
-export interface EndingParts {
-  readonly metastore: MetadataStore;
+export interface EndingParts extends Pick<MetadataServices, "metastore" | "replicator" | "clock"> {
   readonly buckets: Buckets;
-  readonly replicator: Pick<Replicator, "write">;
-  readonly clock: Clock;
 }
 
 /**
@@ -84,14 +79,6 @@ export function conditionOf(
 ): Condition {
   const { ttlSeconds, isForAll } = buckets.rule(bucket);
   const [rule, expiredMs] = [{ ttlSeconds, isForAll }, metastore.clock.certainMs() ?? 0];
-  const change = {
-    bucket,
-    name,
-    expected,
-    id: id ?? markerId ?? metastore.newId(),
-    isDeletion: id === null,
-    ofVersion,
-    by,
-  };
-  return { ...change, rule, expiredMs, isOfHistory: buckets.hasVersioning(bucket) };
+  const change = { bucket, name, expected, id: id ?? markerId ?? metastore.newId(), isDeletion: id === null };
+  return { ...change, ofVersion, by, rule, expiredMs, isOfHistory: buckets.hasVersioning(bucket) };
 }

@@ -77,16 +77,10 @@ export function endOfUpload(rules: readonly LifecycleRule[], upload: Subject): D
 }
 
 /** The time to live that clients of `/files/` see. It may come from the only rule, if that lets all files expire. */
-export function effectiveTtl({
-  ttlSeconds,
-  lifecycle,
-}: {
-  ttlSeconds: number | null;
-  lifecycle?: Lifecycle | undefined;
-}) {
-  const [rule, ...others] = lifecycle?.rules ?? [];
+export function effectiveTtl(settings: { ttlSeconds: number | null; lifecycle?: Lifecycle | undefined }) {
+  const [rule, ...others] = settings.lifecycle?.rules ?? [];
   const isForAll = rule !== undefined && isForAllObjects(rule);
-  return ttlSeconds ?? (isForAll && others.length === 0 && rule.days ? (rule.days * DAY_MS) / 1_000 : null);
+  return settings.ttlSeconds ?? (isForAll && others.length === 0 && rule.days ? (rule.days * DAY_MS) / 1_000 : null);
 }
 
 export function isForAllObjects({ isEnabled, prefix, tags, aboveBytes, belowBytes }: LifecycleRule): boolean {

@@ -20,11 +20,8 @@ function record(
   ifCorrupt: Partial<BucketSettings> = {},
 ): SettingsRecord {
   const settings = json<Partial<BucketSettings>>(v.partial(v.object(shape as v.ObjectEntries)));
-  return {
-    ...collection(prefix, { settings, ttlFor: v.optional(text) }),
-    names: Object.keys(shape) as Name[],
-    ifCorrupt,
-  };
+  const names = Object.keys(shape) as Name[];
+  return { ...collection(prefix, { settings, ttlFor: v.optional(text) }), names, ifCorrupt };
 }
 
 const [number, object, texts] = [v.nullable(v.number()), v.object({}), v.array(text)];

@@ -1,16 +1,13 @@
 import { CaskError, hasCode } from "../core/errors.ts";
 import { etagOf, exactly, type ObjectVersion } from "../metadata/object-version.ts";
-import type { Replicator } from "../metadata/replication/replicator.ts";
-import type { MetadataStore } from "../metadata/store/metadata-store.ts";
+import type { MetadataServices } from "../metadata/replication/replicator.ts";
 import type { ConditionalChange } from "../peer/replication-protocol.ts";
 import { hasCustomerKey, needsKey } from "./hashes.ts";
 import type { Keyring } from "./keyring.ts";
 
 const ATTEMPTS_MAX_COUNT = 8;
 
-interface Parts {
-  readonly replicator: Pick<Replicator, "propose" | "read">;
-  readonly metastore: MetadataStore;
+interface Parts extends Pick<MetadataServices, "replicator" | "metastore"> {
   readonly keyring: Keyring;
 }
 

@@ -1,14 +1,10 @@
-import type { ClusterView } from "../cluster/cluster-view.ts";
-import type { Clock } from "../core/async/clock.ts";
 import { withTimeout } from "../core/async/deadlines.ts";
 import { SharedRun } from "../core/async/shared-run.ts";
 import type { StepResult } from "../core/async/worker.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
-import type { Random } from "../core/random.ts";
 import { collection } from "../metadata/collection.ts";
 import { isInternal } from "../metadata/object-version.ts";
-import type { Replicator } from "../metadata/replication/replicator.ts";
-import type { MetadataStore } from "../metadata/store/metadata-store.ts";
+import type { MetadataServices } from "../metadata/replication/replicator.ts";
 import { ENCRYPT_ALL_ROW, type EncryptionReport } from "../peer/encryption-protocol.ts";
 import type { Cipher } from "../replica/cipher.ts";
 import type { Encrypted } from "../replica/footer.ts";
@@ -28,16 +24,12 @@ const RETRY_MS = 5_000;
 /** What a request asks for: the key of its client, or a master key. Otherwise the bucket decides. */
 export type EncryptionRequest = Cipher | "master" | undefined;
 
-export interface KeySelectorOptions {
-  readonly metastore: MetadataStore;
+export interface KeySelectorOptions
+  extends Pick<MetadataServices, "metastore" | "replicator" | "view" | "clock" | "random"> {
   readonly buckets: { encrypts(bucket: string): boolean };
-  readonly replicator: Pick<Replicator, "write" | "isComplete">;
   readonly keyring: Keyring;
   /** CASK_ENCRYPT_ALL. */
   readonly encryptsAll?: boolean | undefined;
-  readonly view: () => ClusterView;
-  readonly clock: Clock;
-  readonly random: Random;
 }
 
 /** Decides whether a new file is encrypted, and with which key. A key that one node has mistyped is never used. */

@@ -12,15 +12,8 @@ export type NewKey = Omit<AccessKey, "secret">;
 
 export function keyIn({ name, right, buckets, grants, endsMs, isUser, policies, isDisabled }: NewKey): NewKey {
   const limits = { ...(grants && { grants }), ...(endsMs !== undefined && { endsMs }) };
-  return {
-    name,
-    right,
-    buckets,
-    ...limits,
-    ...(isUser && { isUser }),
-    ...(policies && { policies }),
-    ...(isDisabled && { isDisabled }),
-  };
+  const state = { ...(policies && { policies }), ...(isDisabled && { isDisabled }) };
+  return { name, right, buckets, ...limits, ...(isUser && { isUser }), ...state };
 }
 
 /** Whether rows beside that of the key say what it may do. */

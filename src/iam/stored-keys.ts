@@ -1,13 +1,9 @@
 import { hash } from "node:crypto";
-import type { ClusterView } from "../cluster/cluster-view.ts";
 import { type AccessKey, administersAll } from "../core/access-key.ts";
 import { KeyedMutex } from "../core/async/keyed-mutex.ts";
 import type { StepResult } from "../core/async/worker.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
-import type { Random } from "../core/random.ts";
-import type { Services } from "../core/services.ts";
-import { NO_CHANGE, type Replicator } from "../metadata/replication/replicator.ts";
-import type { MetadataStore } from "../metadata/store/metadata-store.ts";
+import { type MetadataServices, NO_CHANGE } from "../metadata/replication/replicator.ts";
 import { IamRecords, type SealedKey, type StoredKey } from "./iam-records.ts";
 import { checkKey, checkSecret, contextInBackup, contextOf, hasState, keyIn, type NewKey } from "./key-validation.ts";
 import { type Seal, Seals } from "./seal.ts";
@@ -35,13 +31,9 @@ export interface KeySettings {
   readonly secrets: readonly string[];
 }
 
-export interface StoredKeysOptions extends Services, KeySettings {
+export interface StoredKeysOptions extends MetadataServices, KeySettings {
   /** See `Seals`. */
   readonly formerSecrets?: readonly string[] | undefined;
-  readonly metastore: MetadataStore;
-  readonly replicator: Pick<Replicator, "isReady" | "pull" | "hasPulledIamWithin" | "areMostLive" | "write">;
-  readonly view: () => ClusterView;
-  readonly random: Random;
 }
 
 export interface ListedKey extends NewKey {
@@ -244,21 +236,12 @@ export class StoredKeys {
         if (isDisabled) await this.hideFromOlderNodes(former);
         return isDisabled === Boolean(former.isDisabled) ? undefined : rows.setDisabled(former.id, isDisabled);
       }
-      const key = keyIn({
-        name,
-        right: "read",
-        buckets: [],
-        ...former,
-        isUser: true,
-        isDisabled: isDisabled || undefined,
-      });
+      const base: NewKey = former ?? { name, right: "read", buckets: [] };
+      const key = keyIn({ ...base, isUser: true, isDisabled: isDisabled || undefined });
       checkKey(key, false);
       checkSecret(secret, key);
-      await this.addRow(
-        { ...key, secret },
-        this.options.metastore.clock.wallMs(),
-        all.filter((row) => row !== former),
-      );
+      const others = all.filter((row) => row !== former);
+      await this.addRow({ ...key, secret }, this.options.metastore.clock.wallMs(), others);
       if (former) await rows.removeParts(former);
     });
   }
@@ -385,15 +368,8 @@ export class StoredKeys {
       const untilMs = Math.min(...keys.map(endOf));
       const bySecret = Map.groupBy(keys, (key) => hash("sha256", key.secret));
       const [ids, policies] = [new Map(valid.map(({ name, id }) => [name, id])), this.rows.policies()];
-      this.known = {
-        asOf,
-        untilMs,
-        rows,
-        bySecret,
-        ids,
-        policies,
-        byName: new Map(keys.map((key) => [key.name, key])),
-      };
+      const byName = new Map(keys.map((key) => [key.name, key]));
+      this.known = { asOf, untilMs, rows, bySecret, ids, policies, byName };
     } catch (error) {
       log.error({ err: error }, `could not read the stored access keys: ${messageOf(error)}`);
       return false;

@@ -107,10 +107,10 @@ export interface ObjectVersion extends Omit<VersionRecord, "details" | "series" 
 /** Rows have no column for their kind, so those without data encode it as a negative size. Use `kindOf` to decode it. */
 export const [MARKER_SIZE, UNFINISHED, ABORTED] = [-1, -2, -3];
 
+type RowKind = "object" | "marker" | "unfinished" | "aborted";
+
 /** `unfinished`: a multipart upload that is not completed. `aborted`: an upload that ended without being published. */
-export function kindOf({
-  sizeBytes,
-}: Pick<ObjectVersion, "sizeBytes">): "object" | "marker" | "unfinished" | "aborted" {
+export function kindOf({ sizeBytes }: Pick<ObjectVersion, "sizeBytes">): RowKind {
   if (sizeBytes === MARKER_SIZE) return "marker";
   return sizeBytes === UNFINISHED ? "unfinished" : sizeBytes === ABORTED ? "aborted" : "object";
 }

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { Buckets } from "../buckets/buckets.ts";
 import { conditionOf } from "../buckets/expiry.ts";
 import type { Config } from "../config/config.ts";
-import { Worker } from "../core/async/worker.ts";
+import { type StepResult, Worker } from "../core/async/worker.ts";
 import { messageOf } from "../core/errors.ts";
 import type { Random } from "../core/random.ts";
 import type { Services } from "../core/services.ts";
@@ -61,19 +61,10 @@ function rebuildOldCopy({ identity, log }: ObjectPartsOptions): void {
   });
 }
 
-function antiEntropyWorker(antiEntropy: MetadataAntiEntropy, { metastore, clock, random, log }: ObjectPartsOptions) {
-  const step = () => antiEntropy.step();
-  const worker = new Worker({ name: "compare names", intervalMs: COMPARE_ALL_EVERY_MS, step, clock, random, log });
-  metastore.records.onCorruption = () => {
-    antiEntropy.restart();
-    worker.wake();
-  };
-  return worker;
-}
-
 export function buildObjects(options: ObjectPartsOptions) {
   const { metastore, cluster, heartbeat, blobs, localPeer, backend, settings, identity, ...parts } = options;
-  const { clock } = parts;
+  const worker = (name: string, intervalMs: number, task: { step(signal: AbortSignal): Promise<StepResult> }) =>
+    new Worker({ name, intervalMs, step: (signal) => task.step(signal), ...parts });
   const view = () => cluster.view();
   const onRemoval = () => removing.wake();
   metastore.onOldCopy = () => rebuildOldCopy(options);
@@ -107,28 +98,28 @@ export function buildObjects(options: ObjectPartsOptions) {
     keepMs,
     purgeAfterMs: settings.purgeAfterMs,
   });
-  const removing = new Worker({
-    name: "removal",
-    intervalMs: REMOVE_EVERY_MS,
-    step: (signal) => removal.step(signal),
-    ...parts,
-  });
+  const removing = worker("removal", REMOVE_EVERY_MS, removal);
   const lifecycle = new LifecycleWorker({ metastore, buckets, replicator, history: objects.history, isFirst });
   const comparison = new MetadataAntiEntropy({ metastore, replicator, view, ...parts });
-  const fetching = new Worker({ name: "names", intervalMs: ROUND_EVERY_MS, step: () => rounds.step(), ...parts });
+  const comparing = worker("compare names", COMPARE_ALL_EVERY_MS, comparison);
+  metastore.records.onCorruption = () => {
+    comparison.restart();
+    comparing.wake();
+  };
+  const fetching = worker("names", ROUND_EVERY_MS, rounds);
   // Without delay: if a node fails while all lists are still new, the others can't list files.
   cluster.onMeeting = () => replicator.isComplete || fetching.wake();
   exchange.onPeerReady = cluster.onMeeting;
   const workers = [
     fetching,
     removing,
-    new Worker({ name: "lifecycle", intervalMs: REMOVE_EVERY_MS, step: () => lifecycle.step(), ...parts }),
-    new Worker({ name: "sidecars", intervalMs: SIDECARS_EVERY_MS, step: (signal) => sidecars.step(signal), ...parts }),
-    antiEntropyWorker(comparison, options),
-    new Worker({ name: "encryption", intervalMs: REMOVE_EVERY_MS, step: () => objects.keySelector.step(), ...parts }),
+    worker("lifecycle", REMOVE_EVERY_MS, lifecycle),
+    worker("sidecars", SIDECARS_EVERY_MS, sidecars),
+    comparing,
+    worker("encryption", REMOVE_EVERY_MS, objects.keySelector),
   ];
-  const uniqueObjects = new UniqueObjects({ objects, replicator, metastore, bucket: COCKATIEL_BUCKET, clock });
-  const cacheObjects = new CacheObjects({ objects, replicator, metastore, view, clock });
+  const uniqueObjects = new UniqueObjects({ ...shared, objects, bucket: COCKATIEL_BUCKET });
+  const cacheObjects = new CacheObjects({ ...shared, objects });
   const multipart = new MultipartUploads({ metastore, objects, replicator, sidecars, ...parts });
   const generationToken = new GenerationToken({ metastore, identity, ...parts });
   const accessTimes = new AccessTimes({ metastore, buckets, ...parts });

@@ -1,13 +1,10 @@
 import * as v from "valibot";
-import type { ClusterView } from "../cluster/cluster-view.ts";
-import type { Clock } from "../core/async/clock.ts";
 import { checkBucket } from "../core/bucket-name.ts";
 import { CaskError } from "../core/errors.ts";
 import { integer, type Parsed, text } from "../core/json.ts";
-import type { Replicator } from "../metadata/replication/replicator.ts";
+import type { MetadataServices } from "../metadata/replication/replicator.ts";
 import type { ObjectEvent } from "../metadata/store/events/event.ts";
 import { PURGE_AFTER_MS } from "../metadata/store/gc.ts";
-import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { MARK } from "../metadata/store/version-vectors.ts";
 import { vector } from "../peer/replication-protocol.ts";
 import { PACE_MS } from "./change-signal.ts";
@@ -34,12 +31,8 @@ const CURSOR = v.object({
 
 export type FeedCursor = Parsed<typeof CURSOR>;
 
-export interface ChangeFeedOptions {
-  readonly metastore: MetadataStore;
-  readonly replicator: Pick<Replicator, "pull" | "assertAllHave">;
+export interface ChangeFeedOptions extends Pick<MetadataServices, "metastore" | "replicator" | "view" | "clock"> {
   readonly reader: EventReader;
-  readonly view: () => ClusterView;
-  readonly clock: Clock;
   /** CASK_FILES_KEEP. */
   readonly keepMs: number;
 }

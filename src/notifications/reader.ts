@@ -1,21 +1,16 @@
-import type { Clock } from "../core/async/clock.ts";
 import { withinLimit } from "../core/async/request-limit.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import type { Keyring } from "../encryption/keyring.ts";
-import type { Replicator } from "../metadata/replication/replicator.ts";
+import type { MetadataServices } from "../metadata/replication/replicator.ts";
 import type { EventPage } from "../metadata/store/events/pages.ts";
-import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { below, type Vector } from "../peer/replication-protocol.ts";
 import { ChangeSignal, INTERNAL_RECORDS } from "./change-signal.ts";
 
 /** A proposal that stays open for this time has probably lost its decider. */
 const DECISION_WAIT_MS = 2_000;
 
-export interface ReaderOptions {
-  readonly metastore: MetadataStore;
-  readonly replicator: Pick<Replicator, "read" | "finishDecisions">;
+export interface ReaderOptions extends Pick<MetadataServices, "metastore" | "replicator" | "clock"> {
   readonly keyring: Keyring;
-  readonly clock: Clock;
 }
 
 export interface SettledPage extends EventPage {

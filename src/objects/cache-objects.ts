@@ -1,17 +1,15 @@
 import type { Upload } from "../blobs/put.ts";
-import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
-import type { Clock } from "../core/async/clock.ts";
+import type { ViewNode } from "../cluster/cluster-view.ts";
 import { withTimeout } from "../core/async/deadlines.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
 import { HAS_KEYS_MAX_COUNT } from "../core/limits.ts";
 import { checkObjectKey } from "../metadata/object-key.ts";
 import type { ObjectVersion } from "../metadata/object-version.ts";
-import type { Replicator } from "../metadata/replication/replicator.ts";
-import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import type { NewVersion } from "../metadata/store/schema.ts";
 import type { NewObject } from "./new-object.ts";
 import type { Objects } from "./objects.ts";
+import type { Uses } from "./services.ts";
 
 /** Time for other nodes to say what they know. */
 const OTHERS_WAIT_MS = 500;
@@ -19,12 +17,8 @@ const OTHERS_WAIT_MS = 500;
 /** After a node was silent, requests don't wait for others for this time: a build sends thousands. */
 const HURRY_MS = 10_000;
 
-export interface CacheObjectsOptions {
-  readonly metastore: MetadataStore;
-  readonly clock: Clock;
+export interface CacheObjectsOptions extends Uses<"metastore" | "clock" | "replicator" | "view"> {
   readonly objects: Pick<Objects, "find" | "current" | "uploads">;
-  readonly replicator: Pick<Replicator, "write" | "decide" | "read" | "staleReads">;
-  readonly view: () => ClusterView;
 }
 
 /**
@@ -72,11 +66,8 @@ export class CacheObjects {
     checkObjectKey(name);
     if (replicator.staleReads === "never") await replicator.read(() => undefined);
     if (isOnce && (await this.find(bucket, name))) throw exists();
-    const { row } = await objects.uploads.store(
-      { id: metastore.newId(), object, history: {} },
-      { ...body, quorum: 1 },
-      signal,
-    );
+    const upload = { id: metastore.newId(), object, history: {} };
+    const { row } = await objects.uploads.store(upload, { ...body, quorum: 1 }, signal);
     if (isOnce) await this.publishOnce(row);
     else await this.publish(row);
   }

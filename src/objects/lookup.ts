@@ -1,25 +1,18 @@
-import type { Buckets } from "../buckets/buckets.ts";
 import type { Expiry } from "../buckets/expiry.ts";
 import { checkBucket } from "../core/bucket-name.ts";
 import { CaskError } from "../core/errors.ts";
-import type { Keyring } from "../encryption/keyring.ts";
 import { collection, corruptRecord, isCorrupt } from "../metadata/collection.ts";
 import type { Api, ObjectVersion } from "../metadata/object-version.ts";
 import { isInternal } from "../metadata/object-version.ts";
-import type { Replicator } from "../metadata/replication/replicator.ts";
 import type { Listing, ListOptions } from "../metadata/store/lists.ts";
-import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { inSteps } from "../metadata/store/steps.ts";
 import type { KeyScope } from "../metadata/store/version-vectors.ts";
 import type { MetadataAnswer, MetadataQuery } from "../peer/metadata-protocol.ts";
 import { questionAbout } from "../peer/metadata-protocol.ts";
+import type { Uses } from "./services.ts";
 
-export interface LookupOptions {
-  readonly metastore: Pick<MetadataStore, "table" | "find" | "beginSlice" | "records">;
+export interface LookupOptions extends Uses<"metastore" | "keyring" | "buckets" | "replicator"> {
   readonly expiry: Expiry;
-  readonly keyring: Keyring;
-  readonly buckets: Pick<Buckets, "hasVersioning">;
-  readonly replicator: Pick<Replicator, "read" | "isReady">;
 }
 
 export type ListQuery = Omit<ListOptions, "isExpired" | "inSteps">;
@@ -81,22 +74,16 @@ export class Lookup {
     const { prefix = "", delimiter = "", from = "", limit } = query;
     const question = { kind, bucket, prefix, delimiter, from, limit };
     const viaPeer = { question, resultOf: (answer: Listing) => answer };
-    return this.options.replicator.read(() => this.listHere(kind, bucket, query), {
-      scope: this.scope({ bucket, prefix }),
-      viaPeer,
-    });
+    const scope = this.scope({ bucket, prefix });
+    return this.options.replicator.read(() => this.listHere(kind, bucket, query), { scope, viaPeer });
   }
 
   private async listHere(kind: "list" | "deleted", bucket: string, query: ListQuery): Promise<Listing> {
     const { metastore, expiry } = this.options;
     const isExpired = (object: ObjectVersion) => expiry.isOver(object);
+    const method = kind === "list" ? kind : "listDeleted";
     const step = (rest: ListQuery) =>
-      metastore.table[kind === "list" ? kind : "listDeleted"](bucket, {
-        ...rest,
-        hasRule: expiry.hasRule(bucket),
-        isExpired,
-        inSteps: true,
-      });
+      metastore.table[method](bucket, { ...rest, hasRule: expiry.hasRule(bucket), isExpired, inSteps: true });
     const listing = await inSteps(metastore, step, query);
     const files = await this.options.keyring.revealAll(listing.files);
     return { ...listing, files: kind === "deleted" ? files : files.map((object) => this.withExpiry(object)) };
@@ -112,13 +99,9 @@ export class Lookup {
     const { replicator } = this.options;
     const { kind, bucket, prefix } = asker;
     if (!replicator.isReady) throw new CaskError("DONT_KNOW", "the list of names of this node is not complete");
-    if (kind !== "file") {
-      const listing = await replicator.read(() => this.listHere(kind, bucket, asker), {
-        scope: this.scope({ bucket, prefix }),
-      });
-      return answerOf(listing, asker);
-    }
-    const scope = this.scope({ bucket, name: prefix });
+    const scope = this.scope(kind === "file" ? { bucket, name: prefix } : { bucket, prefix });
+    if (kind !== "file")
+      return answerOf(await replicator.read(() => this.listHere(kind, bucket, asker), { scope }), asker);
     const found = await replicator.read(() => this.current(bucket, prefix), { scope, what: "the file" });
     // The asker can't verify a record, least of all its absence.
     if (isInternal(asker) && isCorrupt(this.options.metastore.records.get(collection(prefix, {}))))

@@ -5,14 +5,13 @@ import { encodeFooter } from "../replica/footer.ts";
 import type { Opened } from "../replica/opened.ts";
 import type { ReceivedBody } from "../replica/staged-upload.ts";
 
-/** A file to store. `sha1`: the hash that the client expects, 40 hexadecimal digits. */
-export interface NewObject
-  extends Pick<
-      ObjectDetails,
-      "type" | "headers" | "metadata" | "copyOf" | "isFromBackup" | "nonce" | "uploader" | "via"
-    >,
-    ObjectAttributes,
-    Lock {
+/** The details that an upload brings along, whether it is multipart or not. */
+export type UploadAttributes = ObjectAttributes &
+  Lock &
+  Pick<ObjectDetails, "type" | "headers" | "metadata" | "copyOf" | "isFromBackup" | "nonce" | "uploader" | "via">;
+
+/** An object to store. `sha1`: the hash that the client expects, 40 hexadecimal digits. */
+export interface NewObject extends UploadAttributes {
   readonly bucket: string;
   /**
    * A function receives the hash of the content. Its result must be unique to this content, so

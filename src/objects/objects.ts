@@ -2,11 +2,8 @@ import type { Get } from "../blobs/get.ts";
 import { BucketRequests } from "../buckets/bucket-requests.ts";
 import type { Buckets } from "../buckets/buckets.ts";
 import { Expiry } from "../buckets/expiry.ts";
-import type { ClusterView } from "../cluster/cluster-view.ts";
-import type { Clock } from "../core/async/clock.ts";
 import { checkBucket } from "../core/bucket-name.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
-import type { Random } from "../core/random.ts";
 import { wasRewritten } from "../encryption/conditions.ts";
 import { asStored, hasCustomerKey } from "../encryption/hashes.ts";
 import { KeySelector } from "../encryption/key-selector.ts";
@@ -15,11 +12,9 @@ import { checkObjectKey } from "../metadata/object-key.ts";
 import { type Api, etagOf, type ObjectAttributes, type ObjectVersion } from "../metadata/object-version.ts";
 import { type Known, NO_CHANGE, type Replicator } from "../metadata/replication/replicator.ts";
 import type { Listing, SavedVersion } from "../metadata/store/lists.ts";
-import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { allPages } from "../metadata/store/steps.ts";
 import { ChangeFeed } from "../notifications/change-feed.ts";
 import { EventReader } from "../notifications/reader.ts";
-import type { MetadataAnswer, MetadataQuery } from "../peer/metadata-protocol.ts";
 import type { Cipher } from "../replica/cipher.ts";
 import { closeOpened, type Opened } from "../replica/opened.ts";
 import type { EncryptionOptions, ObjectBody } from "./encrypted-upload.ts";
@@ -28,29 +23,26 @@ import { DeletedBlobs } from "./gc/deleted-blobs.ts";
 import { type ListQuery, Lookup } from "./lookup.ts";
 import { type ContentObserver, copyOf, type NewObject } from "./new-object.ts";
 import { ObjectContent } from "./object-content.ts";
+import type { Uses } from "./services.ts";
 import { type StoredObject, Uploads, type UploadsOptions } from "./uploads.ts";
 import { History } from "./versions/history.ts";
 import { LostData } from "./versions/lost-data.ts";
 import type { Sidecars } from "./versions/sidecars.ts";
 
-export interface ObjectsOptions {
-  readonly metastore: MetadataStore;
-  readonly buckets: Buckets;
-  readonly replicator: Replicator;
+export interface ObjectsOptions
+  extends Uses<"metastore" | "buckets" | "replicator" | "view" | "clock" | "random" | "keepMs" | "onRemoval"> {
   readonly put: UploadsOptions["put"];
   readonly get: Pick<Get, "getCached" | "open" | "openRange">;
-  readonly view: () => ClusterView;
-  readonly clock: Clock;
-  readonly random: Random;
   /** CASK_ENCRYPTION_KEYS and CASK_ENCRYPT_ALL. */
   readonly encryptionKeys?: readonly string[] | undefined;
   readonly encryptsAll?: boolean | undefined;
-  /** CASK_FILES_KEEP. */
-  readonly keepMs: number;
-  /** Called when bytes must be removed now. */
-  readonly onRemoval: () => void;
   readonly sidecars?: Pick<Sidecars, "add" | "remove">;
 }
+
+type CopyOptions = EncryptionOptions & {
+  readonly signal: AbortSignal;
+  readonly observer?: ContentObserver | undefined;
+};
 
 interface Deletion extends Pick<ObjectVersion, "bucket" | "name">, Pick<NewObject, "expected"> {
   readonly marksAbsent: boolean;
@@ -71,14 +63,13 @@ export class Objects {
   readonly backups: Backups;
   readonly history: History;
   readonly uploads: Uploads;
+  readonly lookup: Lookup;
   readonly lostData: LostData;
   readonly events: EventReader;
   readonly feed: ChangeFeed;
   readonly keyring: Keyring;
   readonly keySelector: KeySelector;
   private readonly options: ObjectsOptions;
-  private readonly expiry: Expiry;
-  private readonly lookup: Lookup;
 
   constructor(given: ObjectsOptions) {
     this.keyring = new Keyring(given.encryptionKeys);
@@ -94,9 +85,9 @@ export class Objects {
     this.lostData = new LostData(options);
     this.deletedBlobs = new DeletedBlobs({ ...options, history: this.history });
     this.backups = new Backups(options.metastore);
-    this.expiry = new Expiry(options.buckets, options.metastore.clock);
-    this.lookup = new Lookup({ ...options, expiry: this.expiry });
-    this.uploads = new Uploads({ ...options, expiry: this.expiry, lookup: this.lookup, keySelector: this.keySelector });
+    const expiry = new Expiry(options.buckets, options.metastore.clock);
+    this.lookup = new Lookup({ ...options, expiry });
+    this.uploads = new Uploads({ ...options, expiry, lookup: this.lookup, keySelector: this.keySelector });
   }
 
   /** Rejects as `Put.put` does, and with TOO_FEW_COPIES or PRECONDITION_FAILED. */
@@ -113,12 +104,8 @@ export class Objects {
     const keptMs = reclaimedUntilMs === 0 ? keepMs : metastore.clock.wallMs() - reclaimedUntilMs;
     const shortened = keptMs < keepMs && { history_shortened_to_seconds: Math.round(keptMs / 1_000) };
     const keys = this.keySelector.status();
-    return {
-      ...replicator.status(),
-      begins_in_future: beginsInFuture,
-      ...shortened,
-      ...(keys.length > 0 && { encryption_keys: keys }),
-    };
+    const encryption = keys.length > 0 && { encryption_keys: keys };
+    return { ...replicator.status(), begins_in_future: beginsInFuture, ...shortened, ...encryption };
   }
 
   /** The time for files that expire. Throws DONT_KNOW if too few members respond to know it, or their clocks disagree. */
@@ -129,11 +116,6 @@ export class Objects {
   /** Returns what a name shows as far as this node knows, or null. */
   current(bucket: string, name: string): ObjectVersion | null {
     return this.lookup.current(bucket, name);
-  }
-
-  /** Returns the file with the time at which it expires, which may follow from its bucket. */
-  withExpiry(object: ObjectVersion): ObjectVersion {
-    return this.lookup.withExpiry(object);
   }
 
   /** Returns the expiry that the upload of a file asked for, or null. Lists and `find` mix it with those of the bucket. */
@@ -185,15 +167,6 @@ export class Objects {
     return allPages(metastore, (rest) => metastore.table.list(bucket, { ...rest, withParts: true, inSteps: true }));
   }
 
-  listDeleted(bucket: string, query: ListQuery): Promise<Listing> {
-    return this.lookup.listDeleted(bucket, query);
-  }
-
-  /** Answers another node's question about names. */
-  answer(query: MetadataQuery): Promise<MetadataAnswer> {
-    return this.lookup.answer(query);
-  }
-
   /** Stores the content of a version, which may be deleted, under a name. With the key of a client, it must have one part. */
   async copy(
     version: ObjectVersion,
@@ -210,29 +183,14 @@ export class Objects {
   }
 
   /** Stores what another file contains, and closes it. */
-  async writeOpened(
-    object: NewObject,
-    opened: Opened,
-    {
-      signal,
-      observer,
-      ...encrypting
-    }: EncryptionOptions & { readonly signal: AbortSignal; readonly observer?: ContentObserver | undefined },
-  ): Promise<StoredObject> {
+  async writeOpened(object: NewObject, opened: Opened, options: CopyOptions): Promise<StoredObject> {
+    const { signal, observer, ...encryption } = options;
     try {
-      return await this.uploads.write(
-        { ...object, via: "Copy" },
-        { ...copyOf(opened, observer), ...encrypting },
-        signal,
-      );
+      const body = { ...copyOf(opened, observer), ...encryption };
+      return await this.uploads.write({ ...object, via: "Copy" }, body, signal);
     } finally {
       closeOpened(opened);
     }
-  }
-
-  /** Restores the newest deleted version, if its bytes are still kept (CASK_FILES_KEEP). */
-  async undelete(bucket: string, name: string, signal: AbortSignal): Promise<StoredObject> {
-    return this.copy(await this.findDeleted(bucket, name), { bucket, name }, signal);
   }
 
   /** Returns what `undelete` restores. Rejects with NOT_FOUND or PRECONDITION_FAILED. */
@@ -295,12 +253,8 @@ export class Objects {
 
   /** Throws as `Keyring.keyOf` does. */
   content(object: Pick<ObjectVersion, "sizeBytes" | "details">, customerKey?: Cipher): ObjectContent {
-    const key = this.keyring.keyOf(object, customerKey);
-    return new ObjectContent(
-      this.options.get,
-      { sizeBytes: object.sizeBytes, parts: object.details.parts },
-      key?.cipher,
-    );
+    const cipher = this.keyring.keyOf(object, customerKey)?.cipher;
+    return new ObjectContent(this.options.get, { sizeBytes: object.sizeBytes, parts: object.details.parts }, cipher);
   }
 
   /** Like `content`, but it is not decrypted. */
@@ -315,13 +269,8 @@ export class Objects {
   }
 
   /** Returns the delete marker, or null if none is needed. `marksAbsent`: with versioning, it is. */
-  async putDeleteMarker({
-    bucket,
-    name,
-    expected,
-    marksAbsent,
-    by,
-  }: Deletion): Promise<Pick<ObjectVersion, "id" | "details"> | null> {
+  async putDeleteMarker(deletion: Deletion): Promise<Pick<ObjectVersion, "id" | "details"> | null> {
+    const { bucket, name, expected, marksAbsent, by } = deletion;
     checkBucket(bucket);
     checkObjectKey(name);
     const { metastore, replicator } = this.options;

@@ -132,10 +132,8 @@ async function restoreParts(
     copyOf: options.copyOf,
     ...(reserved ? { nonce: reserved.nonce } : originOf(object, objects)),
   };
-  const [how, isEncrypted] = [
-    { requested: options.requested, encrypted: object.encryption },
-    object.encryption !== undefined,
-  ];
+  const how = { requested: options.requested, encrypted: object.encryption };
+  const isEncrypted = object.encryption !== undefined;
   const id = await multipart.begin({ bucket, name, type, headers, metadata, acl, tags, ...more }, reserved?.id, how);
   try {
     const parts: ObjectVersion[] = [];
@@ -153,15 +151,8 @@ async function restoreParts(
     const restored = { modifiedMs, ...(etag === undefined ? {} : { etag }) };
     const place = reserved && publisherAt(reserved.placement, object, objects);
     const publish = place && ((publication: Publication) => covered(object, options, () => place(publication)));
-    await multipart.complete({
-      id,
-      parts: chosen,
-      expected,
-      check: async () => checksums,
-      restored,
-      publish,
-      isEncrypted,
-    });
+    const check = async () => checksums;
+    await multipart.complete({ id, parts: chosen, expected, check, restored, publish, isEncrypted });
   } catch (error) {
     // It ends after a day anyway. Until then, the next attempt can have a reserved id.
     if (!reserved) await multipart.abort(id).catch(() => undefined);

@@ -1,12 +1,10 @@
 import { posix } from "node:path";
 import type { Upload } from "../blobs/put.ts";
-import type { Clock } from "../core/async/clock.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import { checkObjectKey } from "../metadata/object-key.ts";
 import type { ObjectVersion } from "../metadata/object-version.ts";
-import type { Replicator } from "../metadata/replication/replicator.ts";
-import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import type { Objects } from "./objects.ts";
+import type { Uses } from "./services.ts";
 import type { StoredObject } from "./uploads.ts";
 
 /** Ends with the hash of the content. In names that this node made, the time is before it. */
@@ -17,12 +15,9 @@ const ACCENTS = /\p{M}+/gu;
 /** Some clients encode names a second time, so these have no characters that this changes. */
 const NOT_PLAIN = /[^A-Za-z0-9._~/-]+/g;
 
-export interface UniqueObjectsOptions {
+export interface UniqueObjectsOptions extends Uses<"replicator" | "metastore" | "clock"> {
   readonly bucket: string;
   readonly objects: Pick<Objects, "put" | "find">;
-  readonly replicator: Pick<Replicator, "write">;
-  readonly metastore: MetadataStore;
-  readonly clock: Clock;
 }
 
 /**

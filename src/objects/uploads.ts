@@ -1,16 +1,12 @@
 import { type Put, type PutResult, tooFewReplicas, type Upload } from "../blobs/put.ts";
-import type { Buckets } from "../buckets/buckets.ts";
 import type { Expiry } from "../buckets/expiry.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
-import type { Random } from "../core/random.ts";
 import { proposeByPlainEtag } from "../encryption/conditions.ts";
 import { CUSTOMER_KEY } from "../encryption/hashes.ts";
 import type { KeySelector } from "../encryption/key-selector.ts";
-import type { Keyring } from "../encryption/keyring.ts";
 import { type Acl, isInternal, type ObjectVersion } from "../metadata/object-version.ts";
-import type { Known, Replicator } from "../metadata/replication/replicator.ts";
+import type { Known } from "../metadata/replication/replicator.ts";
 import { DeferredRows } from "../metadata/store/deferred-rows.ts";
-import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { liveVersionOf, type NewVersion } from "../metadata/store/schema.ts";
 import { defaultRetention, isVersioned } from "../metadata/store/versions/versioning.ts";
 import { hasEncryption } from "../peer/encryption-protocol.ts";
@@ -20,17 +16,13 @@ import { rowFingerprintOf } from "../replica/fingerprints.ts";
 import { type ObjectBody, type ReceivedObject, receiveCiphertext, receiveEncrypted } from "./encrypted-upload.ts";
 import type { Lookup } from "./lookup.ts";
 import { type Description, footerOf, type NewObject, rowOf } from "./new-object.ts";
+import type { Uses } from "./services.ts";
 
-export interface UploadsOptions {
-  readonly metastore: MetadataStore;
-  readonly buckets: Buckets;
-  readonly replicator: Replicator;
+export interface UploadsOptions extends Uses<"metastore" | "buckets" | "replicator" | "keyring" | "random"> {
   readonly put: Pick<Put, "receive" | "store" | "noteFailure">;
   readonly lookup: Lookup;
   readonly expiry: Expiry;
-  readonly keyring: Keyring;
   readonly keySelector: KeySelector;
-  readonly random: Random;
 }
 
 export interface StoredObject {
@@ -114,11 +106,8 @@ export class Uploads {
     object.onBegin?.(id);
     this.modifiedMs(bucket);
     if (typeof name === "string" && object.modifiedMs === undefined) buckets.checkQuota({ bucket, name }, sizeBytes);
-    return {
-      id,
-      object: { ...object, acl: this.aclOf(object) },
-      mayDeferRow: object.expected === undefined && object.nonce === undefined,
-    };
+    const mayDeferRow = object.expected === undefined && object.nonce === undefined;
+    return { id, object: { ...object, acl: this.aclOf(object) }, mayDeferRow };
   }
 
   /** Stores the bytes on their owners, and an open row on this node. No name shows them yet. */
@@ -134,11 +123,8 @@ export class Uploads {
       const staged = await received.seal(footer);
       await body.checkStaged?.(received.plainOf?.(staged.stage) ?? staged.stage);
       const fingerprint = rowFingerprintOf(staged.stage.inMemory?.());
-      const row = rowOf(object, description, {
-        key: staged.key,
-        blobBytes: (received.encryption ? encryptedSize(received.sizeBytes) : received.sizeBytes) + footer.length,
-        fingerprint,
-      });
+      const blobBytes = (received.encryption ? encryptedSize(received.sizeBytes) : received.sizeBytes) + footer.length;
+      const row = rowOf(object, description, { key: staged.key, blobBytes, fingerprint });
       if (object.modifiedMs === undefined) buckets.checkQuota(row, row.sizeBytes);
       const isDeferred = upload.mayDeferRow && this.deferred.take(row);
       // A part has no footer from which it could be found after a power cut.

@@ -168,7 +168,7 @@ function confirmAhead(exchange: S3Exchange, copy: ObjectVersion, tags: ObjectVer
     shownMs: nowMs,
     isVersioned: isVersioned(objects.buckets.history(copy.bucket)),
   };
-  confirmVersion(exchange, objects.withExpiry({ ...copy, details: { ...copy.details, ...own } }));
+  confirmVersion(exchange, objects.lookup.withExpiry({ ...copy, details: { ...copy.details, ...own } }));
 }
 
 function redirectIn({ headers }: Pick<ObjectVersion["details"], "headers">): Readonly<Record<string, string>> {

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { request } from "undici";
-import { idAt } from "../../src/metadata/store/codec.ts";
+import { idAt } from "../../src/metadata/store/order.ts";
 import { setNote } from "../../src/metadata/store/registers.ts";
 import { openTable } from "../../src/metadata/store/table.ts";
 import type { WebhooksStatus } from "../../src/protocol/events.ts";

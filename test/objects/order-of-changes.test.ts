@@ -187,7 +187,8 @@ describe("files", () => {
 
   test("restoring ends an expired version, closes its source, and keeps a newer file", async () => {
     const { steps, objects, table } = setUp();
-    const restore = () => steps.of(() => objects.undelete("docs", "a", signal));
+    const restore = () =>
+      steps.of(async () => objects.copy(await objects.findDeleted("docs", "a"), { bucket: "docs", name: "a" }, signal));
     table.find.mockReturnValue({ ...FILE, expiresMs: NOW_MS });
     expect(await restore()).toBe("catchUp endAll open catchUp+receive store publish spread close");
     expect([steps.args["open"]?.[1], steps.args["store"]?.[1]]).toEqual([signal, { signal }]);
@@ -213,9 +214,9 @@ describe("files", () => {
   test.each(["file", "list"])("the node that asks for a %s learns who is silent", async (kind) => {
     const { steps, objects } = setUp();
     const query = stub<MetadataQuery>({ kind, bucket: "docs", prefix: "a", limit: 1 });
-    expect(await objects.answer(query)).toEqual(NOTHING);
+    expect(await objects.lookup.answer(query)).toEqual(NOTHING);
     steps.answer("catchUp", ["b", "c"]);
-    await expect(objects.answer(query)).rejects.toThrow(": b, c");
+    await expect(objects.lookup.answer(query)).rejects.toThrow(": b, c");
     await expect(objects.listAll()).rejects.toThrow(": b, c");
   });
 

@@ -403,7 +403,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: "names",
     edits: [
       {
-        file: "src/metadata/store/codec.ts",
+        file: "src/metadata/store/order.ts",
         from: "return details.shownMs ?? Number",
         to: "return details.shownMs === -1 ? 0 : Number",
       },

@@ -114,7 +114,7 @@ async function listFiles(exchange: FileExchange, bucket: string, query: URLSearc
     prefix,
     delimiter: isDeleted ? "" : delimiter,
   });
-  const all = (asked: ListQuery) => context.objects[isDeleted ? "listDeleted" : "list"](bucket, asked);
+  const all = (asked: ListQuery) => context.objects.lookup[isDeleted ? "listDeleted" : "list"](bucket, asked);
   const list: List = (some) => visible.list(all, { prefix, delimiter: isDeleted ? "" : delimiter, ...some });
   if (isPage) return showFiles(exchange, { bucket, list, ...part }, query);
   const { files, folders, next, last } = await list(part);

@@ -80,7 +80,7 @@ export function localRoutes(context: PeerContext): Router {
   post(PATH.announce, (json) => context.exchange.answerAnnouncement(parseAnnouncement(unsealed(json))));
   post(PATH.changeFile, async (json) => ({ copies: await context.decider.decide(parseConditionalChange(json)) }));
   post(PATH.names, async (json) => {
-    const answer = await objects.answer(parseMetadataQuery(json));
+    const answer = await objects.lookup.answer(parseMetadataQuery(json));
     return { ...answer, files: sealed(answer.files) };
   });
   post(PATH.compareMetadata, async (json) => {

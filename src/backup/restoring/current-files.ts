@@ -1,5 +1,6 @@
 import { DIFFERENCE_MAX_MS } from "../../metadata/store/cluster-clock.ts";
-import { publishedMsOf, timesOf } from "../../metadata/store/codec.ts";
+import { timesOf } from "../../metadata/store/codec.ts";
+import { publishedMsOf } from "../../metadata/store/order.ts";
 import type { BackupLine } from "../../protocol/backup.ts";
 import type { SavedFile, SavedOld } from "../snapshot.ts";
 

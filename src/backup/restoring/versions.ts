@@ -1,5 +1,6 @@
 import type { BucketSettings } from "../../buckets/settings.ts";
-import { compareOrders, publishedMsOf, stemOf } from "../../metadata/store/codec.ts";
+import { stemOf } from "../../metadata/store/codec.ts";
+import { compareOrders, publishedMsOf } from "../../metadata/store/order.ts";
 import type { RestoredObject, RestoredVersion } from "../../objects/restore.ts";
 import type { BackupLine, RestoreLine } from "../../protocol/backup.ts";
 import { hashesIn } from "../keep.ts";

@@ -1,6 +1,8 @@
-import type { ViewNode } from "../../cluster/cluster-view.ts";
+import type { ClusterView, ViewNode } from "../../cluster/cluster-view.ts";
 import { untilAny } from "../../core/async/deadlines.ts";
 import { CaskError } from "../../core/errors.ts";
+import type { Random } from "../../core/random.ts";
+import type { Services } from "../../core/services.ts";
 import { type Capability, lacks } from "../../peer/capabilities.ts";
 import { type ConditionalChange, covers, type Vector } from "../../peer/replication-protocol.ts";
 import type { StaleReads } from "../object-version.ts";
@@ -31,6 +33,14 @@ export interface ReplicatorOptions
     Pick<RoundsOptions, "spareSeriesCount"> {
   readonly metastore: MetadataStore;
   readonly staleReads: StaleReads;
+}
+
+/** What the layers above need to work with the cluster's metadata. */
+export interface MetadataServices extends Services {
+  readonly metastore: MetadataStore;
+  readonly replicator: Replicator;
+  readonly view: () => ClusterView;
+  readonly random: Random;
 }
 
 /** What must happen before a change is stored. */

@@ -10,27 +10,16 @@ import {
   SYSTEM_BUCKET,
   UNFINISHED,
 } from "../object-version.ts";
-import {
-  compareOrders,
-  idAt,
-  isIntact,
-  orderOf,
-  publishedDetails,
-  publishedIn,
-  publishedMsOf,
-  timesFor,
-  updatedDetails,
-  withTimes,
-} from "./codec.ts";
+import { isIntact, publishedDetails, timesFor, updatedDetails, withTimes } from "./codec.ts";
 import { newStamp } from "./events/stamps.ts";
 import { after, knownDeletion, lastRows, version, withoutParts } from "./lists.ts";
-import { detailsOf, end, put, rowOf, update, type VersionRow } from "./rows.ts";
+import { compareOrders, idAt, orderOf, publishedIn, publishedMsOf } from "./order.ts";
+import { detailsOf, end, liveRowOf, put, rowOf, update, type VersionRow } from "./rows.ts";
 import {
   COUNTED,
   LAST_USE,
   LIVE,
   LIVE_OF_KEY,
-  LIVE_OR_NONCURRENT,
   type NewVersion,
   NONCURRENT,
   NONCURRENT_TOTALS,
@@ -179,14 +168,8 @@ function dropCorrupt(db: SqliteFile, ids: readonly string[]): void {
 }
 
 export function markerOf({ id, bucket, name }: Pick<NewVersion, "id" | "bucket" | "name">, by?: string): NewVersion {
-  return {
-    id,
-    bucket,
-    name,
-    expiresMs: null,
-    sizeBytes: MARKER_SIZE,
-    details: JSON.stringify({ parts: [], uploader: by }),
-  };
+  const details = JSON.stringify({ parts: [], uploader: by });
+  return { id, bucket, name, expiresMs: null, sizeBytes: MARKER_SIZE, details };
 }
 
 /** Ends an upload, or a file whose time is over. With versioning, a marker directly behind the file hides it. */
@@ -206,11 +189,8 @@ export function expire(db: SqliteFile, id: string): void {
   // All nodes choose the same id, which is below that of any upload that a condition puts in the same place.
   const marker = markerOf({ id: (idAt(0) + hash("sha1", id)).slice(0, id.length), bucket, name });
   const [ms, tie, step] = orderOf(publishedIn(row));
-  const shownMs = Math.max(
-    db.nowMs,
-    lastPublishedMs(db, bucket, name) + 1,
-    (version(db, marker.id)?.details.shownMs ?? 0) + 1,
-  );
+  const formerMs = version(db, marker.id)?.details.shownMs ?? 0;
+  const shownMs = Math.max(db.nowMs, lastPublishedMs(db, bucket, name) + 1, formerMs + 1);
   const fixed = { order: [ms, tie, step + 1], isVersioned: versioned, ...timesFor(db, shownMs) };
   publishOrdered(db, {
     ...marker,
@@ -259,7 +239,7 @@ function updateDetails(
   id: string,
   changeOf: (details: ObjectDetails) => Partial<ObjectDetails>,
 ): boolean {
-  const row = db.get(`SELECT * FROM versions WHERE id = ? AND ${LIVE_OR_NONCURRENT}`, id);
+  const row = liveRowOf(db, id);
   if (!row || !isIntact(row)) return false; // a new checksum would hide the damage
   return update(db, id, { details: updatedDetails(row, changeOf(JSON.parse(row["details"] as string))) });
 }

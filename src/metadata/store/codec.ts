@@ -2,6 +2,7 @@ import { crc32 } from "node:zlib";
 import type { VersionRecord } from "../../peer/replication-protocol.ts";
 import type { Lock, ObjectAttributes, ObjectDetails } from "../object-version.ts";
 import { ABORTED, SYSTEM_BUCKET } from "../object-version.ts";
+import { type Ordered, publishedMsOf } from "./order.ts";
 import type { NewVersion } from "./schema.ts";
 import type { Row, SqliteFile } from "./sqlite-file.ts";
 
@@ -38,10 +39,8 @@ export function updatedDetails(row: Row, attributes: Partial<ObjectDetails>): st
 
 /** Joins a published row with the details that another node has: of each fact, the later change counts. */
 export function mergedDetails(row: Row, theirs: string): string {
-  const [own, other] = [row["details"] as string, theirs].map((text) => JSON.parse(text)) as [
-    ObjectDetails,
-    ObjectDetails,
-  ];
+  const own: ObjectDetails = JSON.parse(row["details"] as string);
+  const other: ObjectDetails = JSON.parse(theirs);
   const later = ATTRIBUTES.map((attribute) => [attribute, laterOf(attribute, own, other)] as const);
   const attributes = Object.fromEntries(later.map(([attribute, details]) => [attribute, details[attribute]]));
   const setMs = Object.fromEntries(later.map(([attribute, details]) => [attribute, details.setMs?.[attribute]]));
@@ -56,10 +55,8 @@ export function withTimes(
   nowMs: number,
 ): Partial<ObjectDetails> {
   const lastMs = Math.max(0, ...ATTRIBUTES.map((attribute) => setMs?.[attribute] ?? 0));
-  const times = ATTRIBUTES.filter((attribute) => attribute in attributes).map((attribute) => [
-    attribute,
-    Math.max(nowMs, lastMs + 1),
-  ]);
+  const changedMs = Math.max(nowMs, lastMs + 1);
+  const times = ATTRIBUTES.filter((attribute) => attribute in attributes).map((attribute) => [attribute, changedMs]);
   return { ...attributes, setMs: { ...setMs, ...Object.fromEntries(times) } };
 }
 
@@ -110,21 +107,7 @@ function detailsIn(text: string): Partial<ObjectDetails> | null {
   }
 }
 
-interface Published {
-  readonly id: string;
-  readonly details: Pick<ObjectDetails, "shownMs" | "order">;
-}
-
-export function publishedIn(row: Row): Published {
-  return { id: row["id"] as string, details: JSON.parse(row["details"] as string) };
-}
-
-/** The time by which a version is ordered. After a wrong clock, it is ahead of `timesOf`. */
-export function publishedMsOf({ id, details }: Published): number {
-  return details.shownMs ?? Number.parseInt(id.slice(0, ID_TIME_CHARS), 16);
-}
-
-type Timed = Published & { readonly details: Pick<ObjectDetails, "timesMs"> };
+type Timed = Ordered & { readonly details: Pick<ObjectDetails, "timesMs"> };
 
 /** What the clocks showed when the name began to show a version, ascending. */
 export function timesOf(version: Timed): readonly number[] {
@@ -152,27 +135,6 @@ const STEM_CHARS = 24;
 /** Equal for a version and for what a restore has made of it. */
 export function stemOf(id: string): string {
   return id.slice(0, STEM_CHARS);
-}
-
-export type Order = NonNullable<ObjectDetails["order"]>;
-
-/** A name shows the version with the greatest order. That of a plain change is its time. */
-export function orderOf(version: Published): Order {
-  return version.details.order ?? [publishedMsOf(version), version.id, 0];
-}
-
-export function compareOrders(a: Published, b: Published): number {
-  const [[aMs, aTie, aStep], [bMs, bTie, bStep]] = [orderOf(a), orderOf(b)];
-  const byText = (x: string, y: string) => (x < y ? -1 : Number(x > y));
-  return aMs - bMs || byText(aTie, bTie) || aStep - bStep || byText(a.id, b.id);
-}
-
-/** Characters of an id that are its time, in milliseconds. */
-export const ID_TIME_CHARS = 12;
-
-/** Returns the beginning of the ids of uploads that begin at this time. */
-export function idAt(ms: number): string {
-  return Math.max(0, Math.floor(ms)).toString(16).padStart(ID_TIME_CHARS, "0");
 }
 
 function checksumOf({ id, bucket, name, expires_ms, size }: Row, details: string): string {

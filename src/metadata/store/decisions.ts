@@ -11,9 +11,10 @@ import {
   SYSTEM_BUCKET,
 } from "../object-version.ts";
 import { lastPublishedMs, markerOf, publishable, publishOrdered } from "./changes.ts";
-import { type Order, orderOf, publishedDetails, publishedMsOf, timesFor } from "./codec.ts";
+import { publishedDetails, timesFor } from "./codec.ts";
 import { newStamp } from "./events/stamps.ts";
 import { version } from "./lists.ts";
+import { type Order, orderOf, publishedMsOf } from "./order.ts";
 import { put, update } from "./rows.ts";
 import { LIVE, liveVersionOf, type NewVersion } from "./schema.ts";
 import type { SqliteFile } from "./sqlite-file.ts";

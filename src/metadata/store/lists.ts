@@ -2,6 +2,7 @@
 import { CaskError } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import { COCKATIEL_BUCKET, MARKER_SIZE, type ObjectVersion, SYSTEM_BUCKET } from "../object-version.ts";
+import { RANK } from "./order.ts";
 import {
   COUNTED,
   GONE,
@@ -13,7 +14,6 @@ import {
   NONCURRENT_TOTALS,
   OPEN,
   PARTS,
-  RANK,
   versionOf,
 } from "./schema.ts";
 import type { Row, SqliteFile } from "./sqlite-file.ts";
@@ -108,12 +108,8 @@ export function liveIds(db: SqliteFile, after: string, limit: number): string[] 
 /** The time to list a folder does not depend on the number of files elsewhere. */
 export function list(db: SqliteFile, bucket: string, options: ListOptions): Listing {
   const { prefix = "", from = "", inSteps = false, limit } = options;
-  const listed: Listed = {
-    files: [],
-    folders: [],
-    last: "",
-    charsLeft: inSteps ? STEP_CHARS : Number.POSITIVE_INFINITY,
-  };
+  const charsLeft = inSteps ? STEP_CHARS : Number.POSITIVE_INFINITY;
+  const listed: Listed = { files: [], folders: [], last: "", charsLeft };
   const { files, folders } = listed;
   let next: string | null = Buffer.compare(Buffer.from(from), Buffer.from(prefix)) > 0 ? from : prefix;
   db.checked(() => {
@@ -122,12 +118,8 @@ export function list(db: SqliteFile, bucket: string, options: ListOptions): List
     }
   });
   // After a folder at the end of the page, it is not known yet whether more follows.
-  return {
-    files,
-    folders,
-    next: next !== null && hasMore(db, bucket, prefix, next) ? next : null,
-    last: listed.last,
-  };
+  if (next !== null && !hasMore(db, bucket, prefix, next)) next = null;
+  return { files, folders, next, last: listed.last };
 }
 
 function hasMore(db: SqliteFile, bucket: string, prefix: string, from: string): boolean {
@@ -137,7 +129,7 @@ function hasMore(db: SqliteFile, bucket: string, prefix: string, from: string): 
 
 /** Returns where to continue: after a folder, or at the first name that is left. */
 function listSome(db: SqliteFile, bucket: string, from: string, options: ListOptions, into: Listed): string | null {
-  const { prefix = "", delimiter = "", isExpired = never, hasRule = false, withParts = false, limit } = options;
+  const { prefix = "", delimiter = "", isExpired, hasRule = false, withParts = false, limit } = options;
   const end = after(prefix) ?? new Uint8Array(); // greater than any text
   const rows = db.iterateColumns(LIST, bucket, from, end) as Iterable<[string, string, ...unknown[]]>;
   let last: string | undefined;
@@ -153,7 +145,7 @@ function listSome(db: SqliteFile, bucket: string, from: string, options: ListOpt
       const row = { id, bucket, name, state: LIVE, changed_ms, expires_ms, size } as Row;
       return versionOf(row, withParts ? (details as string) : withoutParts(details as string));
     };
-    if ((hasRule || expires_ms !== null) && isExpired(object())) continue;
+    if ((hasRule || expires_ms !== null) && isExpired?.(object())) continue;
     if (isFull) return name;
     const at = delimiter === "" ? -1 : name.indexOf(delimiter, prefix.length);
     if (at >= 0) {
@@ -272,13 +264,8 @@ export function totals(db: SqliteFile): BucketTotals[] {
   for (const { bucket: key, files, bytes } of rows as unknown as BucketTotals[]) {
     const isOld = key.startsWith(NONCURRENT_TOTALS);
     const bucket = isOld ? key.slice(NONCURRENT_TOTALS.length) : key;
-    found.set(bucket, {
-      bucket,
-      files: 0,
-      bytes: 0,
-      ...found.get(bucket),
-      ...(isOld ? { old: { files, bytes } } : { files, bytes }),
-    });
+    const known = found.get(bucket) ?? { bucket, files: 0, bytes: 0 };
+    found.set(bucket, isOld ? { ...known, old: { files, bytes } } : { ...known, files, bytes });
   }
   return [...found.keys()].sort().map((bucket) => found.get(bucket) as BucketTotals);
 }
@@ -309,8 +296,6 @@ const LIST = `SELECT id, name, changed_ms, expires_ms, size, details FROM versio
 /** One step of a list reads so much. Each row counts as `ROW_CHARS` more than it has. */
 export const STEP_CHARS = 750_000;
 export const ROW_CHARS = 1_000;
-
-const never = () => false;
 
 /** Parts contain no brackets, and no other array has this name. */
 export function withoutParts(details: string): string {

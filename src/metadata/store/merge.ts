@@ -12,25 +12,17 @@ import {
 } from "../../peer/replication-protocol.ts";
 import { ABORTED, SYSTEM_BUCKET } from "../object-version.ts";
 import { keepLatest, recount } from "./changes.ts";
-import {
-  columnsOf,
-  hasChecksum,
-  isIntact,
-  isIntactWireRow,
-  isPlausible,
-  mergedDetails,
-  publishedIn,
-  publishedMsOf,
-} from "./codec.ts";
+import { columnsOf, hasChecksum, isIntact, isIntactWireRow, isPlausible, mergedDetails } from "./codec.ts";
 import { mergeProposal, PROPOSAL_ID } from "./decisions.ts";
 import { noteDeletedBlobs } from "./gc.ts";
 import { countObjects } from "./lists.ts";
 import { isComplete, markIncomplete } from "./local-state.ts";
+import { publishedIn, publishedMsOf, RANK } from "./order.ts";
 import { raise, valueIn } from "./registers.ts";
 import { detailsOf, end, isProtected, liveRowOf, put, rowOf, update } from "./rows.ts";
-import { GONE, LIVE, LIVE_OF_KEY, NONCURRENT, OPEN, RANK, STATES, wireRowOf } from "./schema.ts";
+import { GONE, LIVE, LIVE_OF_KEY, NONCURRENT, OPEN, STATES, wireRowOf } from "./schema.ts";
 import { addTo, ChangedKeys, clear, DROPPED_IDS, HELD_IDS, takeAll } from "./scratch.ts";
-import type { SqliteFile } from "./sqlite-file.ts";
+import type { Row, SqliteFile } from "./sqlite-file.ts";
 import { stage, stagedVersions } from "./staged.ts";
 import {
   changeOf,
@@ -212,12 +204,8 @@ export function page(db: SqliteFile, after: Place, limit: number, until: Place |
     `SELECT *, (SELECT name FROM series WHERE id = series) AS series_name, ${rank} AS rank
      FROM versions INDEXED BY ${index} WHERE state = ${state} AND ${range}`;
   const sql = `${select("live", LIVE, "''")} UNION ALL ${select("kept", NONCURRENT, RANK)} ORDER BY bucket, name, rank LIMIT :limit`;
-  const values = {
-    bucket: after.bucket,
-    name: after.name,
-    limit,
-    ...(until && { lastBucket: until.bucket, lastName: until.name }),
-  };
+  const upperBound = until && { lastBucket: until.bucket, lastName: until.name };
+  const values = { bucket: after.bucket, name: after.name, limit, ...upperBound };
   return db.checked(() => {
     const versions: VersionRecord[] = [];
     for (const row of db.iterate(sql, values)) {
@@ -233,7 +221,7 @@ export function page(db: SqliteFile, after: Place, limit: number, until: Place |
 export function isDamaged(db: SqliteFile, theirs: VersionRecord): boolean {
   const { id, bucket, name, details } = theirs;
   const other = columnsOf(theirs);
-  const row = db.get("SELECT * FROM versions WHERE id = ?", id);
+  const row: Row | undefined = rowOf(db, id);
   if (row?.["state"] === GONE && row["size"] !== ABORTED) return false;
   // Only a version that was published has a checksum.
   if (row && STATES[row["state"] as number] !== "live") return hasChecksum(details) && isIntact(other);

@@ -9,9 +9,9 @@ import type { Random } from "../../core/random.ts";
 import { type ChangesEnd, type ChangesPart, covers, type Vector } from "../../peer/replication-protocol.ts";
 import { type ObjectVersion, SYSTEM_BUCKET } from "../object-version.ts";
 import { ClusterClock } from "./cluster-clock.ts";
-import { ID_TIME_CHARS, idAt } from "./codec.ts";
 import { PROPOSAL_ID } from "./decisions.ts";
 import type { SavedVersion } from "./lists.ts";
+import { ID_TIME_CHARS, idAt } from "./order.ts";
 import { Records } from "./records.ts";
 import { REGISTERS } from "./registers.ts";
 import { PARTS, SIDECARS } from "./schema.ts";
@@ -356,15 +356,14 @@ function writerInPlace(table: MetadataTable): TableWriter {
 
 /** Returns false if the file was never completely created. */
 function hasTables(path: string): boolean {
+  let table: MetadataTable | undefined;
   try {
-    const table = openTable(path);
-    try {
-      table.isComplete();
-      return true;
-    } finally {
-      table.close();
-    }
+    table = openTable(path);
+    table.isComplete();
+    return true;
   } catch (_noTables) {
     return false;
+  } finally {
+    table?.close();
   }
 }

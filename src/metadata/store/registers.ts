@@ -3,7 +3,8 @@
 import { hash } from "node:crypto";
 import { crc32 } from "node:zlib";
 import { SYSTEM_BUCKET } from "../object-version.ts";
-import { idAt, isIntact, publishedDetails } from "./codec.ts";
+import { isIntact, publishedDetails } from "./codec.ts";
+import { idAt } from "./order.ts";
 import { detailsOf, put, rowOf, update } from "./rows.ts";
 import { LIVE } from "./schema.ts";
 import type { SqliteFile } from "./sqlite-file.ts";

@@ -73,7 +73,7 @@ const REASONS = {
   destroyed: { isDated: true },
 } as const;
 
-export type Reason = keyof typeof REASONS;
+type Reason = keyof typeof REASONS;
 
 interface Ending {
   /** The number of the change, if it began on another node. */

@@ -1,6 +1,7 @@
 import type { VersionRecord, VersionState } from "../../peer/replication-protocol.ts";
 import { ALL_PARTS, ALL_SIDECARS } from "../internal-objects.ts";
 import { ABORTED, MARKER_SIZE, type ObjectVersion, UNFINISHED } from "../object-version.ts";
+import { RANK } from "./order.ts";
 import type { Row } from "./sqlite-file.ts";
 
 export const OPEN = 0;
@@ -16,15 +17,6 @@ export const NONCURRENT = 7;
 export const STATES: readonly VersionState[] = Object.assign(["open", "live", "gone"] as const, {
   [NONCURRENT]: "live",
 });
-
-export const LIVE_OR_NONCURRENT = `state IN (${LIVE}, ${NONCURRENT})`;
-
-/** A text that sorts the published rows of a name as `compareOrders` does. */
-export const RANK = `(CASE
-  WHEN details ->> '$.order' IS NOT NULL
-    THEN printf('%012x%-32s%08x', details ->> '$.order[0]', details ->> '$.order[1]', details ->> '$.order[2]')
-  WHEN details ->> '$.shownMs' IS NOT NULL THEN printf('%012x%s00000000', details ->> '$.shownMs', id)
-  ELSE substr(id, 1, 12) || id || '00000000' END || id)`;
 
 export const IS_NULL_VERSION = "details ->> '$.isVersioned' IS NOT 1";
 

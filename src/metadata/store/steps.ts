@@ -18,12 +18,8 @@ export async function inSteps<Entry>(
   let listing = step({ ...query, mustPause: metastore.beginSlice() });
   while (listing.next !== null && countOf(listing) < query.limit) {
     await turn();
-    const { files, folders, next, last } = step({
-      ...query,
-      from: listing.next,
-      limit: query.limit - countOf(listing),
-      mustPause: metastore.beginSlice(),
-    });
+    const rest = { ...query, from: listing.next, limit: query.limit - countOf(listing) };
+    const { files, folders, next, last } = step({ ...rest, mustPause: metastore.beginSlice() });
     listing = {
       files: [...listing.files, ...files],
       folders: [...listing.folders, ...folders],

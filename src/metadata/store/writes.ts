@@ -11,8 +11,7 @@ import type { SqliteFile } from "./sqlite-file.ts";
 import * as staged from "./staged.ts";
 import { retire } from "./version-vectors.ts";
 import * as horizons from "./versions/horizons.ts";
-import { place } from "./versions/placing.ts";
-import { replaceParts } from "./versions/replacing.ts";
+import { place, replaceParts } from "./versions/placing.ts";
 
 interface Needs {
   /** False: a power cut may undo it, until a later change is synced. */

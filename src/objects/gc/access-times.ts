@@ -1,9 +1,7 @@
 import type { Buckets } from "../../buckets/buckets.ts";
-import type { Clock } from "../../core/async/clock.ts";
 import { messageOf } from "../../core/errors.ts";
-import type { Logger } from "../../core/log.ts";
 import type { ObjectVersion } from "../../metadata/object-version.ts";
-import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
+import type { Uses } from "../services.ts";
 
 /** Uses are written together after this time. */
 const WRITE_AFTER_MS = 1_000;
@@ -11,11 +9,8 @@ const WRITE_AFTER_MS = 1_000;
 /** More uses within that time are not noted. */
 const MAX_COUNT = 10_000;
 
-export interface AccessTimesOptions {
-  readonly metastore: MetadataStore;
+export interface AccessTimesOptions extends Uses<"metastore" | "clock" | "log"> {
   readonly buckets: Pick<Buckets, "evicts">;
-  readonly clock: Clock;
-  readonly log: Logger;
 }
 
 /**

@@ -1,18 +1,13 @@
 import { CaskError } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import { corruptRecord, locationOf } from "../../metadata/collection.ts";
-import type { Replicator } from "../../metadata/replication/replicator.ts";
 import { DELETED_BLOBS } from "../../metadata/store/gc.ts";
-import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
 import { questionAbout } from "../../peer/metadata-protocol.ts";
+import type { Uses } from "../services.ts";
 import type { History } from "../versions/history.ts";
 
-export interface DeletedBlobsOptions {
-  readonly metastore: MetadataStore;
-  readonly replicator: Replicator;
+export interface DeletedBlobsOptions extends Uses<"metastore" | "replicator" | "onRemoval"> {
   readonly history: Pick<History, "assertNotLocked">;
-  /** Called when bytes must be removed now. */
-  readonly onRemoval: () => void;
 }
 
 /** Blobs that were stored by their hash, and that an operator has deleted. Each has a row in the directory. */

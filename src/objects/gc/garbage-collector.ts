@@ -1,19 +1,13 @@
-import type { Buckets } from "../../buckets/buckets.ts";
-import { endOfUpload } from "../../buckets/lifecycle-rules.ts";
-import type { ClusterView } from "../../cluster/cluster-view.ts";
+import { DAY_MS, endOfUpload } from "../../buckets/lifecycle-rules.ts";
 import type { StepResult } from "../../core/async/worker.ts";
 import { messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
-import type { Logger } from "../../core/log.ts";
 import type { ObjectVersion } from "../../metadata/object-version.ts";
-import type { Replicator } from "../../metadata/replication/replicator.ts";
 import { DIFFERENCE_MAX_MS } from "../../metadata/store/cluster-clock.ts";
 import { PURGE_AFTER_MS } from "../../metadata/store/gc.ts";
-import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
 import type { Vector } from "../../peer/replication-protocol.ts";
+import type { Uses } from "../services.ts";
 import { Backups } from "./backups.ts";
-
-const DAY_MS = 86_400_000;
 
 /** An upload without progress for this time is abandoned. */
 const ABANDONED_AFTER_MS = DAY_MS;
@@ -26,29 +20,12 @@ const STUCK_AFTER_MS = 30_000;
 /** Uploads wait for the transaction of one batch. */
 const BATCH_COUNT = 200;
 
-export interface GarbageCollectorOptions {
-  readonly metastore: MetadataStore;
-  readonly buckets: Buckets;
-  readonly replicator: Pick<
-    Replicator,
-    | "isComplete"
-    | "isLearner"
-    | "pull"
-    | "write"
-    | "finishDecisions"
-    | "stable"
-    | "nodesWith"
-    | "canSettle"
-    | "othersKeepMs"
-  >;
-  readonly view: () => ClusterView;
+export interface GarbageCollectorOptions
+  extends Uses<"metastore" | "buckets" | "replicator" | "view" | "keepMs" | "log"> {
   /** Deletes this node's replica of a blob, if it has one. */
   readonly removeReplica: (key: Key) => Promise<void>;
-  /** CASK_FILES_KEEP. */
-  readonly keepMs: number;
   /** Default: PURGE_AFTER_MS. */
   readonly purgeAfterMs?: number | undefined;
-  readonly log: Logger;
 }
 
 /** Ends expired files, and removes the bytes of files that were deleted or replaced. */
@@ -61,11 +38,7 @@ export class GarbageCollector {
   private lastMs = Number.POSITIVE_INFINITY;
   private hasCaughtUp = false;
   /** The changes that this node had at a time, and those that it had at least STUCK_AFTER_MS earlier. */
-  private had: { readonly atMs: number; readonly seen: Vector; readonly earlier: Vector } = {
-    atMs: 0,
-    seen: {},
-    earlier: {},
-  };
+  private had = { atMs: 0, seen: {} as Vector, earlier: {} as Vector };
 
   constructor(options: GarbageCollectorOptions) {
     this.options = options;

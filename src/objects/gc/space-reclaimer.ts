@@ -1,10 +1,8 @@
-import type { Buckets } from "../../buckets/buckets.ts";
 import { untilAny } from "../../core/async/deadlines.ts";
 import { messageOf } from "../../core/errors.ts";
 import { MIB } from "../../core/limits.ts";
-import type { Services } from "../../core/services.ts";
-import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
 import type { WriteState } from "../../replica/write-state.ts";
+import type { Uses } from "../services.ts";
 import type { History } from "../versions/history.ts";
 import type { GarbageCollector } from "./garbage-collector.ts";
 
@@ -22,9 +20,7 @@ const UPLOAD_WAIT_MS = 20_000;
 /** After a search that removed nothing, uploads don't repeat it for this time. */
 const PAUSE_MS = 1_000;
 
-export interface SpaceReclaimerOptions extends Services {
-  readonly metastore: MetadataStore;
-  readonly buckets: Pick<Buckets, "ownKeepMs">;
+export interface SpaceReclaimerOptions extends Uses<"metastore" | "buckets" | "clock" | "log"> {
   readonly removal: Pick<GarbageCollector, "removeEarly">;
   readonly history: Pick<History, "reclaimedUntilMs">;
   readonly writes: Pick<WriteState, "lackingBytes" | "look" | "totalBytes">;

@@ -1,11 +1,9 @@
 import { setImmediate as turn } from "node:timers/promises";
 import type { Upload } from "../../blobs/put.ts";
-import type { Clock } from "../../core/async/clock.ts";
 import { KeyedMutex } from "../../core/async/keyed-mutex.ts";
 import { withinLimit } from "../../core/async/request-limit.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
-import type { Random } from "../../core/random.ts";
 import { hasCustomerKey } from "../../encryption/hashes.ts";
 import { partsOf } from "../../metadata/internal-objects.ts";
 import { checkObjectKey } from "../../metadata/object-key.ts";
@@ -14,17 +12,16 @@ import {
   etagOf,
   isInternal,
   kindOf,
-  type Lock,
   type ObjectDetails,
   type ObjectVersion,
 } from "../../metadata/object-version.ts";
-import { type Known, NO_CHANGE, type Replicator } from "../../metadata/replication/replicator.ts";
-import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
+import { type Known, NO_CHANGE } from "../../metadata/replication/replicator.ts";
 import type { ByteRange } from "../../peer/peer.ts";
 import type { Cipher } from "../../replica/cipher.ts";
 import type { EncryptionOptions } from "../encrypted-upload.ts";
-import type { ContentObserver, NewObject } from "../new-object.ts";
+import type { ContentObserver, NewObject, UploadAttributes } from "../new-object.ts";
 import type { Objects } from "../objects.ts";
+import type { Uses } from "../services.ts";
 import type { Publication } from "../uploads.ts";
 import type { Sidecars } from "../versions/sidecars.ts";
 import { contentOfParts, encryptedContent } from "./joined-parts.ts";
@@ -41,23 +38,9 @@ export interface Part {
 /** Parts that are read at once. Other requests go on after that. */
 const STEP_COUNT = 500;
 
-export interface NewMultipartUpload
-  extends Pick<
-      ObjectDetails,
-      | "type"
-      | "headers"
-      | "metadata"
-      | "checksums"
-      | "acl"
-      | "tags"
-      | "copyOf"
-      | "isFromBackup"
-      | "uploader"
-      | "via"
-      | "nonce"
-    >,
-    Lock,
-    Pick<ObjectVersion, "bucket" | "name"> {}
+export type NewMultipartUpload = UploadAttributes &
+  Pick<ObjectDetails, "checksums"> &
+  Pick<ObjectVersion, "bucket" | "name">;
 
 interface PartEncryption {
   /** The key that the client has sent for the upload (SSE-C). */
@@ -73,9 +56,7 @@ export interface NewPart extends PartEncryption {
   readonly isRestored?: boolean;
 }
 
-export interface PartCopy extends PartEncryption {
-  readonly id: string;
-  readonly number: number;
+export interface PartCopy extends Omit<NewPart, "isRestored"> {
   readonly source: ObjectVersion;
   readonly sourceKey?: Cipher | undefined;
   /** Null: the whole file. */
@@ -101,12 +82,8 @@ export interface Completion extends PartEncryption {
   readonly publish?: ((publication: Publication) => Promise<unknown>) | undefined;
 }
 
-export interface MultipartUploadsOptions {
-  readonly metastore: MetadataStore;
+export interface MultipartUploadsOptions extends Uses<"metastore" | "replicator" | "clock" | "random"> {
   readonly objects: Objects;
-  readonly replicator: Replicator;
-  readonly clock: Clock;
-  readonly random: Random;
   readonly sidecars?: Pick<Sidecars, "add">;
 }
 

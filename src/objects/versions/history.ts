@@ -1,33 +1,24 @@
-import type { Buckets } from "../../buckets/buckets.ts";
 import { Expiry } from "../../buckets/expiry.ts";
 import type { BucketSettings } from "../../buckets/settings.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
-import type { Keyring } from "../../encryption/keyring.ts";
 import { etagOf, isDeleteMarker, kindOf, type ObjectVersion } from "../../metadata/object-version.ts";
-import type { Replicator } from "../../metadata/replication/replicator.ts";
 import { DIFFERENCE_MAX_MS } from "../../metadata/store/cluster-clock.ts";
 import type { Listing } from "../../metadata/store/lists.ts";
-import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
 import { allPages, inSteps } from "../../metadata/store/steps.ts";
+import type { KeyScope } from "../../metadata/store/version-vectors.ts";
 import { LAST_PURGE } from "../../metadata/store/versions/horizons.ts";
 import type { ChangedObject, EarlierObject } from "../../metadata/store/versions/point-in-time.ts";
 import type { ListedVersion, VersionsOptions } from "../../metadata/store/versions/versions.ts";
 import type { VersionChange } from "../../peer/replication-protocol.ts";
 import type { ListQuery } from "../lookup.ts";
+import type { Uses } from "../services.ts";
 import { RestoredVersions } from "./restored-versions.ts";
 import type { Sidecars } from "./sidecars.ts";
 
-export interface HistoryOptions {
-  readonly metastore: MetadataStore;
-  readonly buckets: Buckets;
-  readonly keyring: Keyring;
-  readonly replicator: Pick<Replicator, "read" | "write" | "decide" | "compareClocks" | "othersKeepMs">;
-  /** CASK_FILES_KEEP. */
-  readonly keepMs: number;
-  /** Called when bytes must be removed now. */
-  readonly onRemoval: () => void;
+export interface HistoryOptions
+  extends Uses<"metastore" | "buckets" | "keyring" | "replicator" | "keepMs" | "onRemoval"> {
   readonly sidecars?: Pick<Sidecars, "remove">;
 }
 
@@ -75,13 +66,8 @@ export class History {
 
   /** Returns what a name showed at a time. Rejects with NOT_FOUND, or with DONT_KNOW if a clock was wrong then. */
   async findAt(bucket: string, name: string, atMs: number): Promise<ObjectVersion> {
-    const step = () =>
-      this.options.metastore.table.listAt(bucket, {
-        ...this.at(bucket, atMs),
-        prefix: name,
-        limit: 1,
-        withParts: true,
-      });
+    const query = { prefix: name, limit: 1, withParts: true };
+    const step = () => this.options.metastore.table.listAt(bucket, { ...this.at(bucket, atMs), ...query });
     const [found] = (await this.read({ bucket, name }, step)).files;
     if (found?.name === name && found.isUncertain) {
       throw new CaskError(
@@ -240,10 +226,7 @@ export class History {
     });
   }
 
-  private async read<T>(
-    scope: { bucket: string } & ({ name: string } | { prefix: string }),
-    query: () => T | Promise<T>,
-  ) {
+  private async read<T>(scope: KeyScope, query: () => T | Promise<T>) {
     checkBucket(scope.bucket);
     return this.options.replicator.read(query, { scope: { ...scope, hasHistory: () => true }, what: "the versions" });
   }

@@ -1,4 +1,3 @@
-import type { Buckets } from "../../buckets/buckets.ts";
 import {
   DAY_MS,
   type Due,
@@ -11,11 +10,10 @@ import {
 import type { StepResult } from "../../core/async/worker.ts";
 import { hasCode } from "../../core/errors.ts";
 import { isDeleteMarker } from "../../metadata/object-version.ts";
-import type { Replicator } from "../../metadata/replication/replicator.ts";
 import { sinceMsOf } from "../../metadata/store/codec.ts";
-import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
 import { refusalByLock } from "../../metadata/store/versions/locks.ts";
 import type { ListedVersion } from "../../metadata/store/versions/versions.ts";
+import type { Uses } from "../services.ts";
 import type { History } from "./history.ts";
 
 /** Days end at midnight, but tags, locks and markers change at any time. */
@@ -24,13 +22,8 @@ const PASS_EVERY_MS = DAY_MS / 4;
 /** Keeps a pass over many names from slowing down requests. */
 const PAUSE_MS = 20;
 
-export interface LifecycleOptions {
-  readonly metastore: MetadataStore;
-  readonly buckets: Buckets;
+export interface LifecycleOptions extends Uses<"metastore" | "buckets" | "replicator" | "isFirst"> {
   readonly history: Pick<History, "known" | "change">;
-  readonly replicator: Pick<Replicator, "write" | "pull" | "isComplete" | "canSettle">;
-  /** Whether this node ends files for all. */
-  readonly isFirst: () => boolean;
 }
 
 /** One walk through all versions of a bucket. */

@@ -4,16 +4,13 @@ import { type Put, tooFewReplicas } from "../../blobs/put.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import { partsOf } from "../../metadata/internal-objects.ts";
 import type { ObjectPart, ObjectVersion } from "../../metadata/object-version.ts";
-import type { Replicator } from "../../metadata/replication/replicator.ts";
-import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
 import { encryptedSize } from "../../replica/cipher.ts";
 import { encodeFooter } from "../../replica/footer.ts";
 import { closeOpened } from "../../replica/opened.ts";
 import { observed } from "../new-object.ts";
+import type { Uses } from "../services.ts";
 
-export interface LostDataOptions {
-  readonly metastore: MetadataStore;
-  readonly replicator: Pick<Replicator, "read" | "write">;
+export interface LostDataOptions extends Uses<"metastore" | "replicator"> {
   readonly put: Pick<Put, "receive" | "store">;
   readonly get: Pick<Get, "openRange">;
 }
@@ -73,19 +70,8 @@ export class LostData {
     const { id, bucket, name, expiresMs, details } = version;
     const { sha1, type, headers, metadata, modifiedMs, isVersioned, retention, legalHold } = details;
     const place = sha1 === "" ? partsOf(id).at("") : { bucket, name };
-    const attributes = {
-      id,
-      part: 1,
-      ...place,
-      expiresMs,
-      type,
-      headers,
-      metadata,
-      modifiedMs,
-      isVersioned,
-      retention,
-    };
-    const own = { ...attributes, legalHold, nonce: hash("sha1", part.key) };
+    const attributes = { type, headers, metadata, modifiedMs, isVersioned, retention, legalHold };
+    const own = { id, part: 1, ...place, expiresMs, ...attributes, nonce: hash("sha1", part.key) };
     const { put } = this.options;
     const body = { chunks, sizeBytes: storedSize(version, part), expected: undefined, complete: async () => undefined };
     const received = await put.receive({ ...body, isOfAnySize: true });

@@ -1,21 +1,16 @@
 import { hash } from "node:crypto";
-import type { Buckets } from "../../buckets/buckets.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError } from "../../core/errors.ts";
 import { checkObjectKey } from "../../metadata/object-key.ts";
 import type { ObjectVersion } from "../../metadata/object-version.ts";
-import type { Known, Replicator } from "../../metadata/replication/replicator.ts";
+import type { Known } from "../../metadata/replication/replicator.ts";
 import { stemOf } from "../../metadata/store/codec.ts";
 import { PROPOSAL_ID } from "../../metadata/store/decisions.ts";
-import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
 import type { NewVersion } from "../../metadata/store/schema.ts";
 import type { Placement } from "../../metadata/store/versions/placing.ts";
+import type { Uses } from "../services.ts";
 
-export interface RestoredVersionsOptions {
-  readonly metastore: MetadataStore;
-  readonly buckets: Buckets;
-  readonly replicator: Pick<Replicator, "read" | "write">;
-}
+export type RestoredVersionsOptions = Uses<"metastore" | "buckets" | "replicator">;
 
 export interface Reservation {
   readonly id: string;

@@ -3,15 +3,13 @@ import type { Buckets } from "../../buckets/buckets.ts";
 import { withTimeout } from "../../core/async/deadlines.ts";
 import type { StepResult } from "../../core/async/worker.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
-import type { Services } from "../../core/services.ts";
 import { ALL_SIDECARS } from "../../metadata/internal-objects.ts";
 import { isDeleteMarker, type ObjectVersion } from "../../metadata/object-version.ts";
-import type { Replicator } from "../../metadata/replication/replicator.ts";
-import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
 import type { NewVersion } from "../../metadata/store/schema.ts";
 import { bytesOf, copiesOf } from "../../replica/opened.ts";
 import type { NewObject } from "../new-object.ts";
 import type { ObjectContent } from "../object-content.ts";
+import type { Uses } from "../services.ts";
 
 /** A request waits this long for its sidecar. The work goes on. */
 const WAIT_MAX_MS = 2_000;
@@ -31,15 +29,9 @@ interface ObjectStore {
   content(version: Pick<ObjectVersion, "sizeBytes" | "details">): ObjectContent;
 }
 
-export interface SidecarsOptions extends Services {
-  readonly metastore: MetadataStore;
-  readonly replicator: Pick<Replicator, "write" | "pull" | "isComplete">;
+export interface SidecarsOptions extends Uses<"metastore" | "replicator" | "isFirst" | "onRemoval" | "clock" | "log"> {
   /** A function, because `Files` needs the sidecars too. */
   readonly objects: () => ObjectStore;
-  /** Whether this node does the work for all. */
-  readonly isFirst: () => boolean;
-  /** Called when bytes must be removed now. */
-  readonly onRemoval: () => void;
 }
 
 /**
@@ -152,12 +144,6 @@ function rowOf({ id, bucket, name, expiresMs, sizeBytes, details }: ObjectVersio
   const history = { shownMs, timesMs, isVersioned, retention, legalHold };
   const { encryption } = details;
   // An older version of cask can't read `sealed`. It would serve the ciphertext.
-  return {
-    id,
-    bucket,
-    name,
-    expiresMs,
-    sizeBytes,
-    [encryption ? "sealed" : "details"]: { ...content, ...history, encryption },
-  };
+  const field = encryption ? "sealed" : "details";
+  return { id, bucket, name, expiresMs, sizeBytes, [field]: { ...content, ...history, encryption } };
 }

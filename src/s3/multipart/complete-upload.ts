@@ -158,7 +158,7 @@ function sendResult(exchange: S3Exchange, version: ObjectVersion): void {
   const { request, context } = exchange;
   const { bucket: Bucket, key: Key } = request;
   const result = { Location: locationOf(request, context), Bucket, Key, ETag: `"${etagOf(version)}"` };
-  confirmStored(exchange, context.objects.withExpiry(version));
+  confirmStored(exchange, context.objects.lookup.withExpiry(version));
   const { checksums } = context.objects.keyring.reveal(version, customerKeyIn(exchange)).details;
   sendXml(exchange, "CompleteMultipartUploadResult", { ...result, ...checksumElements(checksums) });
 }

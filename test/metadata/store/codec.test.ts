@@ -1,13 +1,6 @@
 import type { ObjectDetails } from "../../../src/metadata/object-version.ts";
-import {
-  idAt,
-  isIntact,
-  mergedDetails,
-  publishedDetails,
-  publishedIn,
-  publishedMsOf,
-  updatedDetails,
-} from "../../../src/metadata/store/codec.ts";
+import { isIntact, mergedDetails, publishedDetails, updatedDetails } from "../../../src/metadata/store/codec.ts";
+import { idAt, publishedIn, publishedMsOf } from "../../../src/metadata/store/order.ts";
 
 const ROW = { id: `${idAt(255)}ffff`, bucket: "docs", name: "a", expires_ms: null, size: 1, details: "{}" };
 const rowWith = (facts: Partial<ObjectDetails>) => ({ ...ROW, details: updatedDetails(ROW, facts) });

@@ -1,4 +1,4 @@
-import { idAt } from "../../../src/metadata/store/codec.ts";
+import { idAt } from "../../../src/metadata/store/order.ts";
 import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 
 const idOf = (ms: number) => idAt(ms).padEnd(32, "0");

@@ -161,7 +161,7 @@ export class SimPeer implements RemotePeer, MemberRequests {
   }
 
   queryMetadata(query: MetadataQuery, signal?: AbortSignal): Promise<MetadataAnswer> {
-    return this.call((node) => node.objects.answer(query), signal);
+    return this.call((node) => node.objects.lookup.answer(query), signal);
   }
 
   compareMetadata(compared: MetadataComparison, signal?: AbortSignal): Promise<readonly VersionRecord[] | null> {

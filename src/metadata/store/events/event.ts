@@ -1,7 +1,8 @@
 /** What an event is, and which ones a filter selects. */
 
 import { isDeleteMarker, type ObjectVersion } from "../../object-version.ts";
-import { idAt, publishedMsOf, timesOf } from "../codec.ts";
+import { timesOf } from "../codec.ts";
+import { idAt, publishedMsOf } from "../order.ts";
 
 export const EVENT_KINDS = [
   "s3:ObjectCreated:Put",

@@ -116,12 +116,8 @@ export function setEventRules(db: SqliteFile, bucket: string, rules: readonly Ev
 
 /** Sends the events of these rules again, from a time until now. */
 export function addReplay(db: SqliteFile, bucket: string, rules: readonly EventRule[], fromMs: number, id: string) {
-  const spans = rules.map((rule) => ({
-    rule,
-    since: {},
-    until: versionVector(db),
-    replay: { fromMs, askedMs: db.nowMs },
-  }));
+  const replay = { fromMs, askedMs: db.nowMs };
+  const spans = rules.map((rule) => ({ rule, since: {}, until: versionVector(db), replay }));
   putRecord(db, encodeRecord(id, `${RULES}${bucket}/${id}`, { spans, rules: [] }));
 }
 

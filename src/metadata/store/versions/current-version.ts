@@ -3,8 +3,9 @@ import type { ObjectVersion } from "../../object-version.ts";
 import { MARKER_SIZE } from "../../object-version.ts";
 import { isIntact } from "../codec.ts";
 import { top } from "../lists.ts";
+import { RANK } from "../order.ts";
 import { detailsOf, end, isProtected } from "../rows.ts";
-import { IS_NULL_VERSION, LIVE, LIVE_OF_KEY, NONCURRENT, RANK, versionOf, WITH_HISTORY } from "../schema.ts";
+import { IS_NULL_VERSION, LIVE, LIVE_OF_KEY, NONCURRENT, versionOf, WITH_HISTORY } from "../schema.ts";
 import type { Row, SqliteFile } from "../sqlite-file.ts";
 
 const RANKED = `SELECT *, ${RANK} AS rank FROM versions`;

@@ -1,11 +1,12 @@
 /** Puts a version from a backup at its former place among the versions of its name. */
 
-import type { ObjectDetails } from "../../object-version.ts";
+import type { ObjectDetails, ObjectPart } from "../../object-version.ts";
 import { publishOrdered } from "../changes.ts";
-import { compareOrders, idAt, type Order, publishedDetails, publishedMsOf } from "../codec.ts";
+import { isIntact, publishedDetails, timesOf, updatedDetails } from "../codec.ts";
 import { newStamp } from "../events/stamps.ts";
-import { detailsOf } from "../rows.ts";
-import { IS_NULL_VERSION, LIVE, type NewVersion, NONCURRENT, OPEN } from "../schema.ts";
+import { compareOrders, idAt, type Order, orderOf, publishedMsOf } from "../order.ts";
+import { detailsOf, liveRowOf, rowOf, update } from "../rows.ts";
+import { IS_NULL_VERSION, LIVE, type NewVersion, NONCURRENT, OPEN, versionOf } from "../schema.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { topOf } from "./current-version.ts";
 
@@ -21,7 +22,7 @@ const FIRST: Order = [0, "", 0];
 /** Returns false if the id has ended, or if one null version would supersede another. */
 export function place(db: SqliteFile, row: NewVersion, { shownMs, timesMs, order, isVersioned }: Placement): boolean {
   const { id, bucket, name } = row;
-  const state = db.get("SELECT state FROM versions WHERE id = ?", id)?.["state"] ?? OPEN;
+  const state = rowOf(db, id)?.state ?? OPEN;
   if (state !== OPEN) return state === LIVE || state === NONCURRENT;
   if (!isVersioned && hasNullVersion(db, bucket, name)) return false;
   const latest = topOf(db, bucket, name);
@@ -40,4 +41,17 @@ export function hasNullVersion(db: SqliteFile, bucket: string, name: string): bo
   return [`live WHERE state = ${LIVE}`, `kept_null WHERE state = ${NONCURRENT}`].some((set) =>
     db.get(`SELECT 1 FROM versions INDEXED BY ${set} AND bucket = ? AND name = ? AND ${IS_NULL_VERSION}`, bucket, name),
   );
+}
+
+/**
+ * Publishes the row again, a millisecond later and with its former order. So it wins on all nodes, as the second
+ * completion of an upload does, but never against a change of its lock. Returns false unless it has the `former` parts.
+ */
+export function replaceParts(db: SqliteFile, id: string, former: readonly ObjectPart[], parts: readonly ObjectPart[]) {
+  const row = liveRowOf(db, id);
+  if (!row || !isIntact(row)) return false;
+  const version = versionOf(row);
+  if (JSON.stringify(version.details.parts) !== JSON.stringify(former)) return false;
+  const republished = { order: orderOf(version), shownMs: publishedMsOf(version) + 1, timesMs: timesOf(version) };
+  return update(db, id, { details: updatedDetails(row, { parts, ...republished }) });
 }

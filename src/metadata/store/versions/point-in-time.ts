@@ -2,8 +2,9 @@
 import { etagOf, isDeleteMarker, type ObjectVersion } from "../../object-version.ts";
 import { lastPublishedMs } from "../changes.ts";
 import { DIFFERENCE_MAX_MS } from "../cluster-clock.ts";
-import { publishedMsOf, stemOf, timesOf } from "../codec.ts";
+import { stemOf, timesOf } from "../codec.ts";
 import { find, type Listing, type ListOptions } from "../lists.ts";
+import { publishedMsOf } from "../order.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { horizonMs } from "./horizons.ts";
 import { CURRENT, ENDED, listKeys, type Named, OLD, type Parse, rowsOf } from "./walk.ts";

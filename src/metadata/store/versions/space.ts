@@ -33,10 +33,8 @@ export function endedTotals(db: SqliteFile, maxCount = COUNTED_MAX_COUNT): Ended
   const sql = `SELECT total(size >= 0) AS files, total(max(size, 0)) AS bytes FROM (SELECT size ${ENDED} AND bucket = ? LIMIT ?)`;
   const totals = { files: 0, bytes: 0, isExact: true };
   for (const { bucket, count } of buckets) {
-    const [sample, factor] = [
-      db.get(sql, bucket as string, Math.min(limit, count as number)) as Row,
-      Math.max(1, (count as number) / limit),
-    ];
+    const sample = db.get(sql, bucket as string, Math.min(limit, count as number)) as Row;
+    const factor = Math.max(1, (count as number) / limit);
     totals.files += Math.round((sample["files"] as number) * factor);
     totals.bytes += Math.round((sample["bytes"] as number) * factor);
     totals.isExact &&= factor === 1;

@@ -2,7 +2,8 @@
 import type { ObjectVersion } from "../../object-version.ts";
 import { isDeleteMarker, MARKER_SIZE } from "../../object-version.ts";
 import { find, type Listing, type ListOptions } from "../lists.ts";
-import { IS_NULL_VERSION, LIVE, RANK, versionOf } from "../schema.ts";
+import { RANK } from "../order.ts";
+import { IS_NULL_VERSION, LIVE, versionOf } from "../schema.ts";
 import type { Row, SqliteFile } from "../sqlite-file.ts";
 import { CURRENT, ENDED, listKeys, type Named, OLD, PAST_RANK, rowsOf, TOP } from "./walk.ts";
 

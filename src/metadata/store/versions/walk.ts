@@ -1,7 +1,8 @@
 /** Walks through names and their rows, for the lists of versions and of the past. */
 import type { ObjectVersion } from "../../object-version.ts";
 import { after, type Listing, type ListOptions, ROW_CHARS, STEP_CHARS, withoutParts } from "../lists.ts";
-import { HAS_ENDED, LIVE, NONCURRENT, RANK, versionOf } from "../schema.ts";
+import { RANK } from "../order.ts";
+import { HAS_ENDED, LIVE, NONCURRENT, versionOf } from "../schema.ts";
 import type { Row, SqliteFile } from "../sqlite-file.ts";
 
 /** The most names that one step of a list reads. Other requests run between steps. */

@@ -22,14 +22,7 @@ export interface TableWriter {
 }
 
 /** `error`: the message of SQLite, and what it means. */
-export type TableResult =
-  | { readonly value: unknown }
-  | {
-      readonly error: {
-        readonly message: string;
-        readonly code: "STORAGE_FAILED" | "NO_SPACE" | "OVERLOADED" | "CORRUPT";
-      };
-    };
+export type TableResult = { readonly value: unknown } | { readonly error: Pick<CaskError, "message" | "code"> };
 
 /** Must be called within a transaction. */
 export function callTable(table: MetadataTable, call: TableCall): unknown {

@@ -35,7 +35,11 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "proposal-has-stamps",
     "each decider stamps the rows that it chooses",
-    ["metadata/store/decisions.ts", "import { type Order,", "import { columnsOf, updatedDetails, type Order,"],
+    [
+      "metadata/store/decisions.ts",
+      "import { publishedDetails,",
+      "import { columnsOf, updatedDetails, publishedDetails,",
+    ],
     [
       "metadata/store/decisions.ts",
       "of rows) publishOrdered(db, row);",

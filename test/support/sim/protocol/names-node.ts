@@ -122,7 +122,7 @@ export class NamesNode {
       announceChanges: (told) =>
         world.call(this, to, "announce", (at) => at.replicator.exchange.answerAnnouncement(told)),
       changeFile: (change) => world.call(this, to, "decide", (at) => at.replicator.decider.decide(change)),
-      queryMetadata: (query) => world.call(this, to, "ask", (at) => at.objects.answer(query)),
+      queryMetadata: (query) => world.call(this, to, "ask", (at) => at.objects.lookup.answer(query)),
     };
     if (!this.peers.has(to)) this.peers.set(to, { member: member as MemberRequests, isGo: false });
     return this.peers.get(to);

@@ -1,0 +1,45 @@
+/** The order of an object's versions, defined in TypeScript and in SQL. A property test checks that the two agree. */
+import type { ObjectDetails } from "../object-version.ts";
+import type { Row } from "./sqlite-file.ts";
+
+/** Characters of an id that are its time, in milliseconds. */
+export const ID_TIME_CHARS = 12;
+
+/** Returns the beginning of the ids of uploads that begin at this time. */
+export function idAt(ms: number): string {
+  return Math.max(0, Math.floor(ms)).toString(16).padStart(ID_TIME_CHARS, "0");
+}
+
+export interface Ordered {
+  readonly id: string;
+  readonly details: Pick<ObjectDetails, "shownMs" | "order">;
+}
+
+export function publishedIn(row: Row): Ordered {
+  return { id: row["id"] as string, details: JSON.parse(row["details"] as string) };
+}
+
+/** The time by which a version is ordered. After a wrong clock, it is ahead of `timesOf`. */
+export function publishedMsOf({ id, details }: Ordered): number {
+  return details.shownMs ?? Number.parseInt(id.slice(0, ID_TIME_CHARS), 16);
+}
+
+export type Order = NonNullable<ObjectDetails["order"]>;
+
+/** A name shows the version with the greatest order. That of a plain change is its time. */
+export function orderOf(version: Ordered): Order {
+  return version.details.order ?? [publishedMsOf(version), version.id, 0];
+}
+
+export function compareOrders(a: Ordered, b: Ordered): number {
+  const [[aMs, aTie, aStep], [bMs, bTie, bStep]] = [orderOf(a), orderOf(b)];
+  const byText = (x: string, y: string) => (x < y ? -1 : Number(x > y));
+  return aMs - bMs || byText(aTie, bTie) || aStep - bStep || byText(a.id, b.id);
+}
+
+/** A text that sorts the published rows of a name as `compareOrders` does. */
+export const RANK = `(CASE
+  WHEN details ->> '$.order' IS NOT NULL
+    THEN printf('%012x%-32s%08x', details ->> '$.order[0]', details ->> '$.order[1]', details ->> '$.order[2]')
+  WHEN details ->> '$.shownMs' IS NOT NULL THEN printf('%012x%s00000000', details ->> '$.shownMs', id)
+  ELSE substr(id, 1, 12) || id || '00000000' END || id)`;
