@@ -161,7 +161,7 @@ describe("the conditions of a request", () => {
 
   test("are not decided while the file is uncertain", async () => {
     const replicator = { read: () => Promise.reject(new CaskError("DONT_KNOW", "why")) };
-    const objects = new Objects(stub({ replicator, metastore: {} }));
+    const objects = new Objects(stub({ replicator, metastore: { records: { cached: jest.fn() } } }));
     await expect(expectedBy(objects, NAME, { "if-none-match": "a" })).rejects.toThrow("why");
   });
 
