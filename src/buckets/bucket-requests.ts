@@ -13,7 +13,7 @@ export interface BucketRequestsOptions extends EndingParts {
   readonly events: Pick<EventReader, "decided">;
 }
 
-/** Reads and changes buckets for clients. Methods reject with DONT_KNOW if silent nodes may have newer changes. */
+/** Reads and changes buckets for clients. Methods reject with DONT_KNOW if unreachable nodes may have newer changes. */
 export class BucketRequests {
   private readonly options: BucketRequestsOptions;
 

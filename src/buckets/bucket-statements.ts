@@ -25,11 +25,11 @@ interface Asked {
   untilMs: number;
   pending?: Promise<Asked> | undefined;
   hasFailed?: boolean;
-  /** From another node, while the list of this one is not ready. */
+  /** A peer's Deny statements, used while the local metadata is not ready. */
   denials: readonly Statement[];
 }
 
-/** The statements of buckets. A node that was away or has a new disk serves current files, so it needs each current Deny. */
+/** Keeps bucket policies fresh. A node that is behind serves current objects via peers, so it needs each current Deny. */
 export class BucketStatements {
   private readonly options: BucketStatementsOptions;
   private readonly asked = new Map<string, Asked>();
@@ -86,7 +86,7 @@ export class BucketStatements {
     return asked.pending;
   }
 
-  /** Makes the list of this node current, or else asks another node. */
+  /** Passes the read barrier, after which the local policy is enough, or else returns a peer's Deny statements. */
   private fetchDenials(bucket: string, former: readonly Statement[]): Promise<readonly Statement[]> {
     const question = questionAbout(locationOf(POLICY, bucket));
     const resultOf = ({ files: [row] }: Listing) => {

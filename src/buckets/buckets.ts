@@ -53,7 +53,7 @@ export class Buckets {
     });
   }
 
-  /** Returns the names of all buckets that have files, versions or settings. */
+  /** Returns the names of all buckets that have objects, versions or settings. */
   list(): string[] {
     const withSettings = OF_EXISTING.flatMap((kind) => this.bucketsWith(kind));
     return [...new Set([...this.metastore.table.buckets(), ...withSettings])].sort();
@@ -64,7 +64,7 @@ export class Buckets {
     return [...new Set([...this.list(), ...this.bucketsWith(QUOTA)])].sort();
   }
 
-  /** Returns the buckets that have their own period for keeping, with that period. */
+  /** Returns the keep periods of the buckets that override CASK_FILES_KEEP. */
   ownKeepMs(): Map<string, number> {
     const periods = this.bucketsWith(KEEP).map(
       (bucket) => [bucket, this.stored(bucket).keep?.seconds ?? null] as const,
@@ -76,7 +76,7 @@ export class Buckets {
     return this.metastore.records.list(kind).map(([bucket]) => bucket);
   }
 
-  /** The number and size of the files in each bucket that has some. */
+  /** The number and size of the objects in each bucket that has some. */
   totals(): BucketTotals[] {
     return this.metastore.table.totals();
   }
@@ -94,7 +94,7 @@ export class Buckets {
     return this.hasSettings(bucket) || table.listVersions(bucket, { limit: 1, inSteps: false }).files.length > 0;
   }
 
-  /** A bucket that an upload made has no time of its own: it is as old as its settings or its oldest file. */
+  /** An implicitly created bucket has no creation time: it is as old as its settings or its oldest object. */
   createdMs(bucket: string): number {
     const { createdMs } = this.stored(bucket);
     if (createdMs !== null) return createdMs;
@@ -105,7 +105,7 @@ export class Buckets {
     return Math.min(clock.wallMs(), table.leastUsedMs(bucket) ?? Number.POSITIVE_INFINITY, ...times);
   }
 
-  /** Forgets the settings of a bucket, also those that only a node knows which is away. */
+  /** Deletes a bucket's settings, including those that only an unreachable node knows. */
   async remove(bucket: string): Promise<void> {
     await this.setEventRules(bucket, []);
     for (const kind of [...OF_EXISTING, ...MIRRORED]) await this.metastore.records.delete(kind, bucket);
@@ -122,14 +122,14 @@ export class Buckets {
     if (kind) throw corruptRecord(kind.prefix + bucket);
   }
 
-  /** Whether everybody may read the file by its name. */
+  /** Whether anonymous clients may read the object. */
   isPublic({ bucket, name, acl }: Place & Pick<ObjectAttributes, "acl">): boolean {
     const sources = { key: [], anonymous: [], bucket: this.statements(bucket) };
     return evaluate(sources, { action: "s3:GetObject", bucket, scope: name, file: { acl } }, { isSecure: true })
       .isAllowed;
   }
 
-  /** What the policy and the ACLs of a bucket allow and deny. Each request asks. */
+  /** What the bucket's policy and ACL allow and deny. Cached, because every request needs it. */
   statements(bucket: string): readonly Statement[] {
     const settings = this.stored(bucket);
     const known = this.compiled.get(settings);
@@ -142,8 +142,8 @@ export class Buckets {
   }
 
   /**
-   * Throws QUOTA_EXCEEDED unless the bucket has room for a file of this size. Old versions count. Without
-   * versioning, a file may always be replaced by one that is not larger. A part counts together with all other parts in its bucket.
+   * Throws QUOTA_EXCEEDED unless the bucket has room for an object. Noncurrent versions count, and for a part so do all
+   * other parts in the bucket. Without versioning, an overwrite that is not larger is always allowed.
    */
   checkQuota({ bucket, name }: Place, sizeBytes: number): void {
     const { table } = this.metastore;
@@ -159,7 +159,7 @@ export class Buckets {
     this.checkRoom(upload, ownBytes + sizeBytes, reservedBytes);
   }
 
-  /** `reservedBytes`: of unfinished uploads to other names. */
+  /** `reservedBytes`: the size of incomplete multipart uploads to other keys. */
   private checkRoom({ bucket, name }: Place, sizeBytes: number, reservedBytes: number): void {
     this.assertIntact(bucket);
     const { quotaBytes } = this.stored(bucket);
@@ -175,7 +175,7 @@ export class Buckets {
     );
   }
 
-  /** Of all buckets. It reads an index of all these versions. */
+  /** Counts the versions of all buckets that await garbage collection. It scans an index of them. */
   endedTotals(): EndedTotals {
     return this.metastore.table.endedTotals();
   }
@@ -195,17 +195,17 @@ export class Buckets {
     return this.stored(bucket);
   }
 
-  /** Whether the bucket has `max_bytes`. Each download asks. */
+  /** Whether the bucket has `max_bytes`. */
   evicts(bucket: string): boolean {
     return this.stored(bucket).maxBytes !== null;
   }
 
-  /** Each upload asks. */
+  /** Whether the bucket has default encryption. */
   encrypts(bucket: string): boolean {
     return this.stored(bucket).isEncrypted === true;
   }
 
-  /** When the files of a bucket expire. */
+  /** When the objects of a bucket expire. */
   rule(bucket: string): Rule {
     return this.stored(bucket);
   }
@@ -228,7 +228,7 @@ export class Buckets {
     return { ...settings, corrupt, isForAll: saysAll || (isMirrored && this.has(TTL, bucket)) };
   }
 
-  /** Their row outlives them while it has a backlog, so the common row makes the bucket exist. */
+  /** The rules' record outlives them while it has a backlog, so it is the common record that makes the bucket exist. */
   private async setEventRules(bucket: string, rules: readonly EventRule[]): Promise<void> {
     const { metastore } = this;
     if (rules.length === 0 && metastore.table.queuesOf(bucket)?.length === 0) return;
@@ -252,14 +252,14 @@ export class Buckets {
     if ((changes.ttlSeconds ?? 0) > TTL_MAX_SECONDS) {
       throw new CaskError("BAD_REQUEST", `ttlSeconds: expected at most ${TTL_MAX_SECONDS}, or null`);
     }
-    // One after the other, because each writes all settings of a row.
+    // Serialised, because each write replaces all settings of a record.
     await this.mutex.run(bucket, () => this.write(bucket, changes, yields));
   }
 
   private async write(bucket: string, changes: Partial<BucketSettings>, yields = false): Promise<void> {
     const { records } = this.metastore;
     const common = records.get(COMMON, bucket);
-    // The new row would replace the intact ones of other nodes.
+    // The new record would replace the intact copies of peers.
     if (isCorrupt(common) && !("ttlSeconds" in changes && "maxBytes" in changes)) {
       throw new CaskError(
         "DONT_KNOW",
@@ -276,7 +276,7 @@ export class Buckets {
     for (const kind of outdated) await records.deleteObserved(kind, bucket);
     for (const kind of SEPARATE) await put(kind);
     await put(COMMON, { ttlFor: all.isForAll ? "all" : "new" });
-    for (const kind of MIRRORED) await put(kind); // last, or another node would take them for outdated
+    for (const kind of MIRRORED) await put(kind); // last, or a peer would take them for outdated
     if ("eventRules" in changes) await this.setEventRules(bucket, changes.eventRules ?? []);
   }
 }

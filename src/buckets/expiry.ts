@@ -10,10 +10,10 @@ import { expiryByRules } from "./lifecycle-rules.ts";
 
 const ENDED_BATCH_COUNT = 200;
 
-/** A request ends files for this time. Clients and proxies give up soon afterwards. */
+/** How long one request may spend on expiring objects. Clients and proxies give up soon afterwards. */
 const ENDING_MAX_MS = 20_000;
 
-/** Says when files expire: as their upload said, or by the rule that their bucket has now. */
+/** Computes when objects expire: at the time given with their upload, or by their bucket's present TTL. */
 export class Expiry {
   private readonly buckets: Pick<Buckets, "rule" | "history">;
   private readonly clock: Pick<ClusterClock, "certainMs">;
@@ -27,12 +27,12 @@ export class Expiry {
     return this.buckets.rule(bucket).ttlSeconds !== null;
   }
 
-  /** Returns null for a file that stays. */
+  /** Returns null for an object that never expires. */
   of(object: Pick<ObjectVersion, "bucket" | "expiresMs" | "details">): number | null {
     return expiryOf(object, this.buckets.rule(object.bucket));
   }
 
-  /** Like `of`, with the lifecycle rules. Those hide nothing: a worker applies them. */
+  /** Like `of`, but includes lifecycle rules. Under those, an object stays readable until the worker deletes it. */
   announced(object: ObjectVersion): number | null {
     const [exactMs, { lifecycle }] = [this.of(object), this.buckets.history(object.bucket)];
     const due = lifecycle && expiryByRules(lifecycle.rules, object);
@@ -51,8 +51,8 @@ export interface EndingParts extends Pick<MetadataServices, "metastore" | "repli
 }
 
 /**
- * Ends the expired files that would return if their bucket got this rule. Rejects with DONT_KNOW if they
- * are too many for one request.
+ * Deletes the expired objects that a longer TTL would make visible again. Rejects with DONT_KNOW if they are too many
+ * for one request.
  */
 export async function endExpired(
   { metastore, buckets, replicator, clock }: EndingParts,
@@ -72,7 +72,7 @@ export async function endExpired(
   throw new CaskError("DONT_KNOW", `${bucket} keeps its ttl until its expired files are deleted: try again later`);
 }
 
-/** Adds to a change what its evaluation needs. */
+/** Adds the bucket settings and the time that the writer thread needs to evaluate a conditional write. */
 export function conditionOf(
   { bucket, name, expected, id, markerId, ofVersion, by }: ConditionalChange,
   { metastore, buckets }: Pick<EndingParts, "metastore" | "buckets">,

@@ -25,12 +25,12 @@ export interface LifecycleRule extends RuleFilter {
   /** The current version expires after so many days, or at a time. */
   readonly days?: number | undefined;
   readonly dateMs?: number | undefined;
-  /** A delete marker ends when it is the only version of its name. */
+  /** S3's `ExpiredObjectDeleteMarker`: removes a delete marker that is its object's only version. */
   readonly endsMarkers?: boolean | undefined;
-  /** Old versions end so many days after the next one was stored, except for the newest `oldKeptCount`. */
+  /** Versions are deleted this many days after becoming noncurrent, except for the newest `oldKeptCount`. */
   readonly oldDays?: number | undefined;
   readonly oldKeptCount?: number | undefined;
-  /** Unfinished uploads end so many days after their begin. */
+  /** Incomplete multipart uploads are aborted this many days after they began. */
   readonly uploadDays?: number | undefined;
 }
 
@@ -40,7 +40,7 @@ export interface Lifecycle {
   readonly minimumSize?: string | undefined;
 }
 
-/** When a rule ends something. */
+/** When the rule with this id takes effect. */
 export interface Due {
   readonly atMs: number;
   readonly id: string;
@@ -48,12 +48,12 @@ export interface Due {
 
 type Subject = Pick<ObjectVersion, "name" | "sizeBytes" | "details">;
 
-/** When the current version of a name expires. */
+/** When an object's current version expires. */
 export function expiryByRules(rules: readonly LifecycleRule[], object: Subject): Due | null {
   return earliest(rules, object, ({ days, dateMs }) => dateMs ?? daysAfter(object.details.modifiedMs, days));
 }
 
-/** When an old version is destroyed. `sinceMs`: when the next one was stored. `newerCount`: old versions after it. */
+/** When a version that is noncurrent since `sinceMs` is deleted. `newerCount`: the noncurrent versions after it. */
 export function endOfNoncurrent(
   rules: readonly LifecycleRule[],
   version: Subject,
@@ -65,7 +65,7 @@ export function endOfNoncurrent(
   );
 }
 
-/** When a delete marker ends that is the only version of its name. As in S3, a rule with days ends it too. */
+/** When a delete marker that is its object's only version is removed. As in S3, a rule with `days` removes it too. */
 export function endOfMarker(rules: readonly LifecycleRule[], marker: Subject): Due | null {
   return earliest(rules, marker, ({ endsMarkers, days }) =>
     endsMarkers ? 0 : daysAfter(marker.details.timesMs?.at(-1) ?? marker.details.shownMs ?? 0, days),
@@ -76,7 +76,7 @@ export function endOfUpload(rules: readonly LifecycleRule[], upload: Subject): D
   return earliest(rules, upload, ({ uploadDays }) => daysAfter(upload.details.modifiedMs, uploadDays));
 }
 
-/** The time to live that clients of `/files/` see. It may come from the only rule, if that lets all files expire. */
+/** The time to live that clients of `/files/` see. It may come from the only rule, if that lets all objects expire. */
 export function effectiveTtl(settings: { ttlSeconds: number | null; lifecycle?: Lifecycle | undefined }) {
   const [rule, ...others] = settings.lifecycle?.rules ?? [];
   const isForAll = rule !== undefined && isForAllObjects(rule);

@@ -5,33 +5,32 @@ import type { EventRule } from "../metadata/store/events/event.ts";
 import type { Versioning } from "../metadata/store/versions/versioning.ts";
 import type { Lifecycle } from "./lifecycle-rules.ts";
 export interface BucketSettings extends Versioning {
-  /** Files expire after this time unless their upload says otherwise. Null: never. */
+  /** Objects expire after this time unless their upload says otherwise. Null: never. */
   readonly ttlSeconds: number | null;
-  /** Above this size, the files that were not used for longest are deleted. Null: no limit. */
+  /** Above this size, the least recently used objects are evicted. Null: no limit. */
   readonly maxBytes: number | null;
-  /** Uploads are refused if the files would exceed this size. Null: no limit. */
+  /** Uploads are refused if the objects would exceed this size. Null: no limit. */
   readonly quotaBytes: number | null;
-  /** When a client of S3 created the bucket. Null: it exists because it has files. */
+  /** When an S3 client created the bucket. Null: it exists because it has objects. */
   readonly createdMs: number | null;
-  /** Web pages that browsers allow to use the bucket. */
   readonly cors: readonly CorsRule[];
-  /** Who may read the files whose own ACL does not say it. */
+  /** Applies to objects without their own ACL. */
   readonly acl: Acl;
-  /** Everybody may read files whose names begin with one of these texts. */
+  /** Everybody may read the objects under these prefixes. */
   readonly publicPrefixes: readonly string[];
-  /** Everybody may list names that begin with one of these texts. Every change of `policy` replaces it. */
+  /** Everybody may list the objects under these prefixes. Every change of `policy` replaces it. */
   readonly publicLists?: readonly string[] | undefined;
-  /** The text of S3. `publicPrefixes` and `publicLists` are empty unless they say the same, see `StoredPolicy`. */
+  /** The bucket policy. `publicPrefixes` and `publicLists` are empty unless they say the same, see `StoredPolicy`. */
   readonly policy: string | null;
   readonly tags: Readonly<Record<string, string>> | null;
-  /** The following are missing unless they are set, so that older versions of cask can restore other buckets. */
+  /** The following are missing unless they are set, so that older releases can restore other buckets. */
   readonly publicAccessBlock?: PublicAccessBlock | undefined;
   /** `BucketOwnerEnforced`: no ACL makes anything public. The others change nothing. */
   readonly ownership?: (typeof OWNERSHIPS)[number] | undefined;
   readonly lifecycle?: Lifecycle | undefined;
-  /** New files are encrypted with a master key, unless their client sends its own. */
+  /** Default encryption: new objects are encrypted with a master key, unless they use SSE-C. */
   readonly isEncrypted?: true | undefined;
-  /** Which events go to which webhooks. Never empty. */
+  /** Bucket notification rules. Never empty. */
   readonly eventRules?: readonly EventRule[] | undefined;
   /** Replaces CASK_FILES_KEEP, unless `seconds` is null. What ended before `sinceMs` may have been removed already. */
   readonly keep?: { readonly seconds: number | null; readonly sinceMs: number } | undefined;
@@ -58,7 +57,7 @@ export function blocksPolicies({ publicAccessBlock }: BucketSettings): string | 
   return publicAccessBlock?.BlockPublicPolicy ? "the bucket allows no public policies (BlockPublicPolicy)" : null;
 }
 
-/** The prefixes of the files that everybody may read, unless they have an ACL, and of those that everybody may list. */
+/** The prefixes of the objects that everybody may read, unless they have an ACL, and of those that everybody may list. */
 export function publicParts(settings: BucketSettings): Record<"files" | "lists", readonly string[]> {
   const { acl, publicPrefixes, publicLists = [], publicAccessBlock } = settings;
   const byPolicy = publicAccessBlock?.RestrictPublicBuckets
@@ -74,13 +73,13 @@ export function policyInEffect(settings: BucketSettings, bucket: string): Statem
   );
 }
 
-/** Whether the ACL or the policy of a bucket lets everybody read, list or write some files. */
+/** Whether the ACL or the policy of a bucket lets everybody read, list or write some objects. */
 export function isPublicBucket(settings: BucketSettings, bucket: string): boolean {
   const allowed = policyInEffect(settings, bucket).flatMap(({ denies, actions }) => (denies ? [] : [...actions]));
   return publicParts(settings).files.length > 0 || allowed.some((action) => action !== "s3:GetBucketLocation");
 }
 
-/** Applies to pages from any of the origins, and requests with any of the methods. */
+/** Matches requests from any of the origins with any of the methods. */
 export interface CorsRule {
   readonly id?: string | undefined;
   /** May have one `*`, for any text. */
@@ -106,7 +105,7 @@ export const DEFAULTS: BucketSettings = {
   tags: null,
 };
 
-/** The latest time at which a file may expire: the end of the year 9999. */
+/** The latest time at which an object may expire: the end of the year 9999. */
 export const EXPIRY_MAX_MS = Date.UTC(10_000, 0) - 1;
 
 /** A thousand years. */

@@ -31,7 +31,7 @@ export async function wasRewritten({ replicator, metastore, keyring }: Parts, ob
 
 /**
  * Like `Replicator.propose`. A client knows the ETag of the plaintext, and the decider that of the ciphertext, which
- * differs for each upload of equal bytes. So a refusal is final only if the current file explains it.
+ * differs for each upload of equal bytes. So a refusal is final only if the current object explains it.
  */
 export async function proposeByPlainEtag(
   { replicator, metastore, keyring }: Parts,
@@ -42,7 +42,7 @@ export async function proposeByPlainEtag(
   const inRow = () => {
     const object = metastore.find(bucket, name);
     if (!object?.details.encryption || hasCustomerKey(object)) return asked;
-    keyring.keyOf(object); // without the key, the answer is unknown
+    keyring.keyOf(object); // throws without the encryption key, because the ETag is unknown
     return etagOf(keyring.reveal(object)) === asked ? etagOf(object) : asked;
   };
   let expected = inRow();

@@ -1,10 +1,10 @@
-/** The hashes of an encrypted file are encrypted too, because they would let a thief guess a short one. */
+/** An encrypted object's hashes are encrypted too, because they would let a thief guess short content. */
 
 import type { Random } from "../core/random.ts";
 import { etagOf, kindOf, type ObjectDetails, type ObjectPart, type ObjectVersion } from "../metadata/object-version.ts";
 import { type Cipher, encryptedSize } from "../replica/cipher.ts";
 
-/** Stands in place of the id of a master key. */
+/** Takes the place of the master key id for customer-provided keys (SSE-C). */
 export const CUSTOMER_KEY = "client";
 
 export type Hashes = Pick<ObjectDetails, "sha1" | "etag" | "checksums">;
@@ -25,7 +25,7 @@ export function encryptHashes(
   return cipher.encrypt(Buffer.from(JSON.stringify(hashes)), "cask hashes", random).toString("base64");
 }
 
-/** Returns undefined for a damaged row, which must not keep its folder from being listed. */
+/** Returns undefined for a corrupt row, which must not make a whole listing fail. */
 function decrypted<T>(text: string | undefined, cipher: Cipher | undefined): T | undefined {
   if (text === undefined || !cipher) return undefined;
   try {
@@ -35,7 +35,7 @@ function decrypted<T>(text: string | undefined, cipher: Cipher | undefined): T |
   }
 }
 
-/** Without the key, the SHA-1 is unknown, and the ETag is that of the ciphertext. With that of a client, it always is. */
+/** Decrypts the hashes. Without a cipher the SHA-1 is unknown. Then, and with SSE-C, the ETag is the ciphertext's. */
 export function withPlainHashes(details: ObjectDetails, cipher: Cipher | undefined): ObjectDetails {
   const hashes = decrypted<Hashes>(details.encryption?.hashes, cipher);
   if (!hashes) return { ...details, sha1: "", etag: etagOf({ details }) };
@@ -47,7 +47,7 @@ export function withPlainHashes(details: ObjectDetails, cipher: Cipher | undefin
   return { ...details, ...hashes, etag, parts };
 }
 
-/** Returns a file with the sizes of its ciphertext, for work that needs no key. */
+/** Returns an object with the sizes of its ciphertext, for work that needs no key. */
 export function asStored<Entry extends Pick<ObjectVersion, "sizeBytes" | "details">>(object: Entry): Entry {
   if (!object.details.encryption) return object;
   const parts = object.details.parts.map((part) => ({ ...part, sizeBytes: encryptedSize(part.sizeBytes) }));

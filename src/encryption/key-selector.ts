@@ -11,7 +11,7 @@ import type { Encrypted } from "../replica/footer.ts";
 import { CUSTOMER_KEY } from "./hashes.ts";
 import { type ContentKey, type Keyring, keyOfCustomer } from "./keyring.ts";
 
-/** A key gets this row when all nodes have it. For `client` it says that all nodes can encrypt. */
+/** A master key gets a record here once all nodes have it. The record `client` says that all nodes support SSE-C. */
 const KEY_ROWS = "encryption-keys/";
 
 /** Records without fields, by their full names. */
@@ -21,7 +21,7 @@ const WAIT_MS = 2_000;
 const POLL_MS = 50;
 const RETRY_MS = 5_000;
 
-/** What a request asks for: the key of its client, or a master key. Otherwise the bucket decides. */
+/** What a request asks for: a customer-provided key (SSE-C), or a master key. Otherwise the bucket decides. */
 export type EncryptionRequest = Cipher | "master" | undefined;
 
 export interface KeySelectorOptions
@@ -32,12 +32,12 @@ export interface KeySelectorOptions
   readonly encryptsAll?: boolean | undefined;
 }
 
-/** Decides whether a new file is encrypted, and with which key. A key that one node has mistyped is never used. */
+/** Decides whether to encrypt a new object, and with which key. A master key is used only once all nodes have it. */
 export class KeySelector {
   private readonly options: KeySelectorOptions;
   private readonly comparing = new SharedRun(() => this.compare());
   private readonly flags: () => ReadonlySet<string>;
-  /** Of the other nodes, by their addresses. Null: it did not respond, or is older. */
+  /** The peers' reports by address. Null: the peer did not respond, or runs an older release. */
   private reports: ReadonlyMap<string, EncryptionReport | null> | undefined;
   private wantsCustomerKeys = false;
 
@@ -61,13 +61,13 @@ export class KeySelector {
     return !isInternal({ bucket }) && (this.options.buckets.encrypts(bucket) || this.isForAll);
   }
 
-  /** For an upload that began without encryption. */
+  /** Throws DONT_KNOW if the bucket requires encryption, for an upload that began without it. */
   assertOptional(bucket: string): void {
     if (!this.isRequired(bucket)) return;
     throw new CaskError("DONT_KNOW", `${bucket} encrypts new files now, but this upload began earlier: begin it again`);
   }
 
-  /** Returns the key for a new file, if it needs one. Rejects with DONT_KNOW if other nodes may be unable to read it. */
+  /** Returns a new object's encryption key, if any. Rejects with DONT_KNOW if peers may be unable to decrypt. */
   async choose(bucket: string, requested: EncryptionRequest): Promise<ContentKey | undefined> {
     const { keyring, random } = this.options;
     if (typeof requested === "object") {
@@ -84,7 +84,7 @@ export class KeySelector {
     return keyring.master(this.inUse);
   }
 
-  /** Rejects unless all nodes can read files with this key. */
+  /** Rejects unless all nodes can read objects with this key. */
   async assertShared({ key }: Encrypted): Promise<void> {
     if (key === CUSTOMER_KEY) this.wantsCustomerKeys = true;
     else if (this.options.keyring.stateOf(key) !== "present") {
@@ -105,19 +105,19 @@ export class KeySelector {
     this.reports = undefined;
   }
 
-  /** Answers another node. */
+  /** Tells a peer which master keys this node has. */
   report(): EncryptionReport {
     return { keys: this.options.keyring.ids, isForAll: this.options.encryptsAll === true };
   }
 
-  /** Sends requests only while the settings of this node differ from the rows. */
+  /** Contacts peers only while this node's settings differ from the records. */
   async step(): Promise<StepResult> {
     const isDone = () => Object.values(this.changes([])).flat().length === 0;
     if (!isDone() && this.options.replicator.isComplete) await this.comparing.run().catch(unlessUnsettled);
     return isDone() ? "idle" : { afterMs: RETRY_MS };
   }
 
-  /** For operators: the master keys that this node has, or that files need. */
+  /** For operators: the master keys that this node has, or that objects need. */
   status() {
     const { keyring, metastore } = this.options;
     const uses = metastore.table.keyUses();
@@ -162,7 +162,7 @@ export class KeySelector {
     }
   }
 
-  /** Returns the rows that must change, if the other nodes report this. */
+  /** Returns the records to add and delete, given these reports from peers. */
   private changes(reports: ReadonlyArray<EncryptionReport | null>) {
     const [{ keyring, encryptsAll, metastore }, rows] = [this.options, this.flags()];
     const own = [...keyring.ids, ...(this.wantsCustomerKeys ? [CUSTOMER_KEY] : [])];

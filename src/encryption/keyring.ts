@@ -11,10 +11,10 @@ const ID_BYTES = 8;
 const SALT_BYTES = 16;
 const LOST = "lost:";
 
-/** Files whose hashes are decrypted at once. Other requests go on after that. */
+/** How many objects' hashes are decrypted before yielding to other requests. */
 const STEP_COUNT = 100;
 
-/** A key, and what rows say about it. */
+/** An encryption key, and the label that identifies it in rows. */
 export interface ContentKey {
   readonly cipher: Cipher;
   readonly label: Pick<Encrypted, "key" | "check">;
@@ -85,7 +85,7 @@ export class Keyring {
     );
   }
 
-  /** Returns the key of a file, if it has one. Throws BAD_REQUEST unless the client has sent just the needed key. */
+  /** Returns an object's encryption key, if any. Throws BAD_REQUEST if the SSE-C key is missing, wrong or unneeded. */
   keyOf({ details: { encryption } }: Described, customerKey?: Cipher): ContentKey | undefined {
     if (encryption?.key !== CUSTOMER_KEY) {
       if (customerKey)
@@ -102,7 +102,7 @@ export class Keyring {
     throw new CaskError("BAD_REQUEST", "the file is encrypted with another key than the one in the request");
   }
 
-  /** Returns a file with the hashes that clients see. The result must never be stored. */
+  /** Returns an object with the hashes that clients see. The result must never be stored. */
   reveal<Entry extends Described>(object: Entry, customerKey?: Cipher): Entry {
     const { details } = object;
     if (!details.encryption?.hashes) return object;
@@ -114,14 +114,14 @@ export class Keyring {
     return { ...object, details: known };
   }
 
-  /** Like `reveal`, but it throws DONT_KNOW for a missing key. Files with a lost one must be listed, to be deleted. */
+  /** Like `reveal`, but throws DONT_KNOW for a missing key. A key declared lost passes, so its objects can be deleted. */
   listed<Entry extends Described>(object: Entry, customerKey?: Cipher): Entry {
     const id = object.details.encryption?.key ?? CUSTOMER_KEY;
     if (id !== CUSTOMER_KEY && !this.lost.includes(id)) this.master(id);
     return this.reveal(object, customerKey);
   }
 
-  /** Like `listed`, in steps. */
+  /** Applies `listed` to many versions, yielding to other requests in between. */
   async revealAll<Entry extends Described>(versions: readonly Entry[], customerKey?: Cipher): Promise<Entry[]> {
     const all: Entry[] = [];
     let count = 0;

@@ -12,12 +12,12 @@ const ATTACHED = collection("key-policies/", { value: text });
 const DISABLED = collection("key-disabled/", { value: text });
 export const POLICIES = collection("policies/", { value: text });
 
-/** An access key as the directory and backups have it. */
+/** An access key as the metadata and backups store it. */
 export interface SealedKey extends Omit<AccessKey, "secret"> {
   /** Random, because a name can be used again. */
   readonly id: string;
   readonly createdMs: number;
-  /** The secret. */
+  /** The encrypted secret. */
   readonly sealed: Sealed;
 }
 
@@ -33,8 +33,8 @@ export interface SealedPolicy {
 }
 
 /**
- * The rows of access keys and policies. That of a key is written once. Its encrypted secrets, its status and each of
- * its policies have their own. So changes through two nodes both count, and none brings back a removed key.
+ * The records of access keys and policies. A key's main record is written once; its encrypted secrets, status and
+ * attached policies have their own. So concurrent changes both take effect, and none brings back a removed key.
  */
 export class IamRecords {
   private readonly records: Records;
@@ -81,7 +81,7 @@ export class IamRecords {
     await this.removeParts(key);
   }
 
-  /** Of a key that was removed or replaced. */
+  /** Deletes the secrets, attachments and status of an access key that was removed or replaced. */
   async removeParts({ id, sealed, policies = [], isDisabled }: SealedKey): Promise<void> {
     for (const sealId of Object.keys(sealed)) await this.set(SECRETS, `${id}/${sealId}`, null);
     for (const policy of policies) await this.setAttached(id, policy, false);

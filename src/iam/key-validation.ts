@@ -1,4 +1,4 @@
-/** What makes a stored key valid, and what the encryption of its secret vouches for. */
+/** Validates stored access keys, and defines the associated data with which their secrets are encrypted. */
 import { type AccessKey, ANONYMOUS, SECRET_MIN_CHARS } from "../core/access-key.ts";
 import { checkBucket } from "../core/bucket-name.ts";
 import { CaskError } from "../core/errors.ts";
@@ -16,13 +16,13 @@ export function keyIn({ name, right, buckets, grants, endsMs, isUser, policies, 
   return { name, right, buckets, ...limits, ...(isUser && { isUser }), ...state };
 }
 
-/** Whether rows beside that of the key say what it may do. */
+/** Whether an access key's permissions also depend on its status or policy records. */
 export function hasState({ policies, isDisabled }: NewKey): boolean {
   return policies !== undefined || isDisabled === true;
 }
 
 /**
- * For the secret in the directory. A version of cask that does not know a limit of the key can't decrypt it.
+ * The associated data for a stored secret. A release that does not know one of the key's limits can't decrypt it.
  * `isRestricted`: the key has or had policies, or was disabled.
  */
 export function contextOf(key: NewKey, isRestricted = hasState(key)): string {
@@ -32,7 +32,7 @@ export function contextOf(key: NewKey, isRestricted = hasState(key)): string {
   return context + (isUser ? " user" : isRestricted ? " restricted" : "");
 }
 
-/** Somebody who can write to a backup must not be able to give a key more rights. */
+/** Also covers policies and status, so that write access to a backup can't widen an access key's permissions. */
 export function contextInBackup(key: NewKey): string {
   return contextOf(key) + (hasState(key) ? JSON.stringify([key.policies, key.isDisabled]) : "");
 }

@@ -45,10 +45,10 @@ export class Seal {
   }
 }
 
-/** A text, by the ids of the seals that encrypted it. */
+/** The ciphertexts of one text, by seal id. */
 export type Sealed = Readonly<Record<string, string>>;
 
-/** Those of the cluster secret and, during a rotation, the other one. */
+/** The seals of the cluster secret and, during a rotation, of the other secret. */
 export class Seals {
   readonly all: readonly Seal[];
   private readonly former: readonly Seal[];

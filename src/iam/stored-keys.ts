@@ -12,7 +12,7 @@ const [SECRET_BYTES, ID_BYTES] = [20, 8];
 const KEYS_MAX_COUNT = 1_000;
 const RENEW_RETRY_MS = 250;
 
-/** Changes take turns, because each checks the rows of other keys and policies. */
+/** All changes share one mutex, because each checks the records of other access keys and policies. */
 const ALL = "";
 
 /**
@@ -46,17 +46,17 @@ export interface ListedKey extends NewKey {
 interface Snapshot {
   /** `MetadataStore.recordChanges` when the rows were read. */
   readonly asOf: number;
-  /** When the next of the keys ends. */
+  /** When the next access key expires. */
   readonly untilMs: number;
   readonly rows: readonly StoredKey[];
   readonly byName: ReadonlyMap<string, AccessKey>;
-  /** By hashes, so that the time of a lookup reveals nothing about secrets. */
+  /** Indexed by the secret's hash, so that the timing of a lookup reveals nothing about secrets. */
   readonly bySecret: ReadonlyMap<string, readonly AccessKey[]>;
   readonly ids: ReadonlyMap<string, string>;
   readonly policies: ReadonlyMap<string, string | null>;
 }
 
-/** Access keys that operators add and remove while the cluster runs. They spread like names. */
+/** Access keys that operators add and remove while the cluster runs. They are replicated with the metadata. */
 export class StoredKeys {
   /** Called when a key has stopped working. */
   onRemoval: () => void = () => undefined;
@@ -93,7 +93,7 @@ export class StoredKeys {
 
   /** What must be set before keys can be added, or null. */
   get missingSetting(): string | null {
-    // Without it, a node that lost its list would be open to everybody.
+    // Without a configured key, a node that lost its metadata would be open to everybody.
     if (!this.configured.some(administersAll)) return "a key with the right admin in CASK_ACCESS_KEYS";
     return this.secrets.length === 0 ? "CASK_CLUSTER_SECRET" : null;
   }
@@ -113,7 +113,7 @@ export class StoredKeys {
     return this.hasAny || this.known.policies.size > 0;
   }
 
-  /** False while this node may have missed a change. It finds no key then. */
+  /** False while this node may have missed a change. No stored access key is accepted then. */
   get isCertain(): boolean {
     const { replicator } = this.options;
     if (!this.needsLease && this.missingSetting !== null) return true;
@@ -142,7 +142,7 @@ export class StoredKeys {
     for (const row of this.known.rows) if (row.name === (name ?? row.name)) intact(row);
   }
 
-  /** Of the key that `named` has returned. A key that is added again has another one. */
+  /** Returns the id of an access key that `named` has found. A key that is added again gets a new id. */
   idOf(name: string): string | undefined {
     return this.known.ids.get(name);
   }
@@ -153,7 +153,7 @@ export class StoredKeys {
     return (this.hasAny && this.isCertain && this.known.bySecret.get(hash("sha256", secret))?.find(isMeant)) || null;
   }
 
-  /** Whether the secret was that of a key when this node last knew. It admits nobody. */
+  /** Whether the secret was valid in the last snapshot. That may be stale, so never authenticate with it. */
   hadSecret(secret: string): boolean {
     return this.known.bySecret.has(hash("sha256", secret));
   }
@@ -170,7 +170,7 @@ export class StoredKeys {
     return isRenewed ? "idle" : { afterMs: RENEW_RETRY_MS };
   }
 
-  /** Also those of CASK_ACCESS_KEYS. Rejects with DONT_KNOW. */
+  /** Lists the stored access keys and those of CASK_ACCESS_KEYS. Rejects with DONT_KNOW. */
   async list(): Promise<ListedKey[]> {
     const stored = (await this.current()).map((row) => {
       return { ...keyIn(row), createdMs: row.createdMs, problem: this.problemOf(row) };
@@ -185,7 +185,7 @@ export class StoredKeys {
     return this.rows.all().some(({ sealed }) => old.id in sealed && !(own.id in sealed));
   }
 
-  /** For backups. */
+  /** Returns the access keys with their secrets encrypted for a backup. */
   sealed(): SealedKey[] {
     return this.rows
       .all()
@@ -227,7 +227,7 @@ export class StoredKeys {
     return row !== undefined;
   }
 
-  /** For `mc admin user add`. A key that exists keeps its rights and policies. With another secret, its sessions end. */
+  /** For `mc admin user add`. An existing user keeps its permissions and policies. A new secret ends its sessions. */
   putUser(name: string, secret: string, isDisabled: boolean): Promise<void> {
     return this.change(async (rows) => {
       const all = rows.all();
@@ -264,7 +264,7 @@ export class StoredKeys {
     });
   }
 
-  /** Changes current rows. Resolves when no node decides by the former ones, also none that is cut off. */
+  /** Runs `write` on up-to-date records. Resolves when no node, even a partitioned one, authorises by the old ones. */
   async change<T>(write: (rows: IamRecords) => Promise<T>): Promise<T> {
     const { view, clock } = this.options;
     this.checkSettings();
@@ -274,7 +274,7 @@ export class StoredKeys {
     return result;
   }
 
-  /** They would ignore its status and its policies. */
+  /** Re-encrypts the secret so that older releases can't use the key: they would ignore its status and policies. */
   private async hideFromOlderNodes(row: SealedKey): Promise<void> {
     const secret = row.isUser ? null : this.seals.decrypt(row.sealed, contextOf(row, false));
     const sealed = secret === null ? {} : this.seals.encrypt(secret, contextOf(row, true));
@@ -315,14 +315,14 @@ export class StoredKeys {
     });
   }
 
-  /** Its owner could use both, and a bearer token would not say which one is meant. */
+  /** Refuses a secret that is in use: its owner could use both keys, and a bearer token would be ambiguous. */
   private checkUnused({ secret, isUser }: AccessKey, rows: readonly SealedKey[]): void {
     const keys = isUser ? [] : [...this.configured, ...rows.flatMap((row) => this.open(row) ?? [])];
     if (!keys.some((key) => key.secret === secret && !key.isUser) && !this.secrets.includes(secret)) return;
     throw new CaskError("BAD_REQUEST", "another key or the cluster has this secret: choose another one");
   }
 
-  /** Returns how many nodes have all changes of this one. */
+  /** Replicates the local changes to a majority, and returns how many nodes have them. `otherwise` ends the error. */
   private async acknowledged(otherwise: string): Promise<number> {
     const { replicator } = this.options;
     try {

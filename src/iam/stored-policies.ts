@@ -9,10 +9,10 @@ import type { StoredKeys } from "./stored-keys.ts";
 
 const POLICIES_MAX_COUNT = 1_000;
 
-/** For one key, or one web identity. */
+/** Per access key or OIDC identity. */
 export const ATTACHED_MAX_COUNT = 20;
 
-/** MinIO's. A stored policy of the same name replaces one. */
+/** MinIO's built-in policies. A stored policy with the same name takes precedence. */
 const BUILT_IN = new Map(
   Object.entries({
     readwrite: ["s3:*"],
@@ -24,7 +24,7 @@ const BUILT_IN = new Map(
   ]),
 );
 
-/** Policies with names, and the keys that they are attached to. The lease of the stored keys covers them. */
+/** Named IAM policies and their attachments to access keys. The lease of `StoredKeys` covers them too. */
 export class StoredPolicies {
   private readonly keys: StoredKeys;
   private readonly compiled = new Map<string, { readonly text: string; readonly statements: readonly Statement[] }>();
@@ -49,13 +49,13 @@ export class StoredPolicies {
     return statements;
   }
 
-  /** Returns their texts by name. Rejects with DONT_KNOW. */
+  /** Returns the policy documents by name. Rejects with DONT_KNOW. */
   async list(): Promise<Map<string, string>> {
     await this.keys.current();
     return new Map([...BUILT_IN, ...this.intactTexts()]);
   }
 
-  /** Adds or replaces a policy. Like each change, it resolves when no node decides as before. */
+  /** Adds or replaces a policy. Resolves when no node authorises by the old one. */
   async put(name: string, text: string): Promise<void> {
     checkPolicy(name, text);
     await this.keys.change(async (rows) => {
@@ -103,7 +103,7 @@ export class StoredPolicies {
       throw new CaskError("BAD_REQUEST", `${key.name} administers the cluster, so no policy can limit it`);
   }
 
-  /** For backups. Somebody who can write to one must not be able to change a policy. */
+  /** Returns the policies encrypted for a backup, so that write access to the backup can't change them. */
   sealed(): SealedPolicy[] {
     return this.intactTexts().map(([name, text]) => ({
       name,

@@ -3,14 +3,14 @@ import { after } from "./store/lists.ts";
 
 export const OBJECT_KEY_MAX_BYTES = 1_024;
 
-/** Longer than any name, and made of the last character. */
+/** Sorts after every valid object key. */
 const BEHIND_ALL = "\u{10ffff}".repeat(OBJECT_KEY_MAX_BYTES / 4 + 1);
 
-/** XML can't express these, so lists would be unreadable. macOS makes files named `Icon\r`. */
+/** XML can't express these, so listings would be unreadable. `\r` is allowed: macOS makes files named `Icon\r`. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: these are rejected
 const CONTROL_CHARACTERS = /[\u0000-\u0008\u000b\u000c\u000e-\u001f\ufffe\uffff]/;
 
-/** Throws BAD_REQUEST for a name that no file can have. Names are never paths on this node. */
+/** Throws BAD_REQUEST for an invalid object key. Keys are never used as paths on this node. */
 export function checkObjectKey(name: string): void {
   const problem = problemOf(name);
   if (problem) throw new CaskError("BAD_REQUEST", `the file name ${problem}`);
@@ -23,7 +23,7 @@ function problemOf(name: string): string | null {
   return isInBucket(name) ? null : "leaves its bucket or names no file in it: check its dots and slashes";
 }
 
-/** Whether a program that copies a bucket into a folder can put the file there. */
+/** Whether the key, read as a relative path, stays inside the folder that a client syncs the bucket to. */
 function isInBucket(name: string): boolean {
   let depth = 0;
   for (const part of name.split("/")) {
@@ -35,8 +35,8 @@ function isInBucket(name: string): boolean {
 }
 
 /**
- * Returns where a list continues after a name. If that is a folder in the list, or is in one, the whole
- * folder is left out. A file may have the name of the listed folder, which is the prefix.
+ * Returns where a listing continues after the key `last`. If that is or lies under a common prefix, all keys with that
+ * prefix are skipped. A key that equals `prefix` is an ordinary object.
  */
 export function keyAfter(last: string, prefix: string, delimiter: string): string {
   if (last === "") return "";

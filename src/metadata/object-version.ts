@@ -2,29 +2,28 @@ import type { Key } from "../core/key.ts";
 import type { VersionRecord } from "../peer/replication-protocol.ts";
 import type { Encrypted } from "../replica/footer.ts";
 
-/** One blob of a file. Small files have one, files of multipart uploads have several. */
+/** One blob of an object. Only multipart objects have several. */
 export interface ObjectPart {
   readonly key: Key;
-  /** Bytes of the file in this blob. */
+  /** Bytes of object data in this blob. */
   readonly sizeBytes: number;
   /** Size of the blob, which ends with a footer. */
   readonly blobBytes: number;
-  /** Of a part of an upload in parts, in base64. The checksum of the file has the same algorithm. */
+  /** The base64 checksum of a multipart upload's part, by the same algorithm as the object's checksum. */
   readonly checksum?: string | undefined;
-  /** Only in the first part of an encrypted file: the `checksum` of each part, encrypted. */
+  /** Only in the first part of an encrypted object: the `checksum` of each part, encrypted. */
   readonly allChecksums?: string | undefined;
-  /** Of the whole blob, if it is small. A replica that matches it need not be hashed. */
+  /** A checksum of the whole blob, if it is small. A replica that matches it need not be hashed. */
   readonly fingerprint?: string | undefined;
 }
 
-/** Who may read a file by its name: those with an access key, or everybody. */
+/** Who may read an object: holders of an access key, or everybody. */
 export type Acl = "private" | "public-read";
 
 /** What can be changed without a new upload. */
 export interface ObjectAttributes {
-  /** Undefined: as the bucket. */
+  /** Undefined: the bucket's ACL applies. */
   readonly acl?: Acl | undefined;
-  /** Tags of S3. */
   readonly tags?: Readonly<Record<string, string>> | undefined;
 }
 
@@ -35,7 +34,7 @@ export interface Retention {
   readonly untilMs: number;
 }
 
-/** Keeps a version from being destroyed. After the upload, only a decision changes it. */
+/** S3 Object Lock: prevents permanent deletion of a version. After the upload, only a conditional write changes it. */
 export interface Lock {
   readonly retention?: Retention | undefined;
   readonly legalHold?: boolean | undefined;
@@ -46,61 +45,61 @@ export interface ObjectDetails extends ObjectAttributes, Lock {
   readonly parts: readonly ObjectPart[];
   /** Hash of the content, 40 hexadecimal digits. */
   readonly sha1: string;
-  /** If it is not the SHA-1: clients of S3 expect the MD5. */
+  /** Set if the ETag is not the SHA-1: S3 clients expect the MD5. */
   readonly etag?: string;
   /** Checksums that the client sent, by the names of their headers. */
   readonly checksums?: Readonly<Record<string, string>>;
   /** With it, the row has the hashes of the ciphertext, and `Keyring.reveal` returns those of the content. */
   readonly encryption?: Encrypted | undefined;
-  /** Null: derived from the name. */
+  /** The content type. Null: derived from the object key. */
   readonly type: string | null;
   readonly modifiedMs: number;
   /** Response headers that the client sent, such as content-disposition. Names in lower case. */
   readonly headers: Readonly<Record<string, string>>;
-  /** What only the client understands. */
+  /** User-defined metadata. */
   readonly metadata: Readonly<Record<string, string>>;
-  /** When the name began to show the version, but later than in all its earlier rows. Older versions of cask set none. */
+  /** The publication time, raised above that of the object's earlier versions. Older releases set none. */
   readonly shownMs?: number;
-  /** What the clocks showed then, ascending, unless that is just `shownMs`. Several: they disagreed, and one was right. */
+  /** The clock readings at publication, ascending, unless equal to `shownMs`. Under clock skew, one of them is right. */
   readonly timesMs?: readonly number[] | undefined;
-  /** Like `timesMs`, for when a restore put the version at its former place. */
+  /** Like `timesMs`, for when the version was restored from a backup. */
   readonly restoredMs?: readonly number[] | undefined;
-  /** Only of a change with a condition: time and id of the last plain change before it, and the steps since. */
+  /** Set by a conditional write: time and id of the last unconditional write before it, and the steps since. */
   readonly order?: readonly [ms: number, id: string, step: number];
-  /** When the entry of a build cache was last used, about. Missing if that was never noted. */
+  /** The approximate time of the last download, if one was recorded. Eviction goes by it. */
   readonly usedMs?: number;
-  /** When each fact was last changed after the upload. */
+  /** When each attribute was last changed after the upload. */
   readonly setMs?: Readonly<Partial<Record<keyof ObjectAttributes | keyof Lock, number>>>;
   /** True: versioning was enabled. Otherwise it is a *null version*. False: versioning was suspended. */
   readonly isVersioned?: boolean | undefined;
   /** When it expired, was evicted, or was deleted by its id. `endTimesMs` is like `timesMs`. */
   readonly endedMs?: number | undefined;
   readonly endTimesMs?: readonly number[] | undefined;
-  /** The earlier version of the name that it brought back. */
+  /** The id of the earlier version that this one is a copy of. */
   readonly copyOf?: string | undefined;
-  /** A restore added it to a bucket with versioning. It supersedes nothing, and takes no default retention. */
+  /** Restored into a versioned bucket. Such a version supersedes nothing, and takes no default retention. */
   readonly isFromBackup?: true | undefined;
-  /** Of a version that got its id back from a backup. It makes the blob differ from the former, deleted one. */
+  /** Set if a restore reused the version's id. It makes the blob differ from the former, deleted one. */
   readonly nonce?: string | undefined;
   /** The name of the access key that began the upload, or made the delete marker. */
   readonly uploader?: string | undefined;
-  /** The kind of request, unless it was a plain upload or one in parts. */
+  /** The kind of request, unless it was a PUT or a multipart upload. */
   readonly via?: "Copy" | "Post" | undefined;
-  /** The stamps of its events: see `directory/events/stamps.ts`. Older versions of cask set none. */
+  /** The stamps of its events: see `store/events/stamps.ts`. Older releases set none. */
   readonly born?: string | undefined;
   readonly ended?: string | undefined;
   /** The name of the access key that deleted it by its id. */
   readonly endedBy?: string | undefined;
-  /** Where names are used once: the deletion that the upload knew and replaces. */
+  /** In the Cockatiel bucket, whose keys are used once: the id of the delete marker that the upload replaces. */
   readonly deletion?: string | undefined;
 }
 
-/** One upload of a file. */
+/** A parsed metadata row: a version of an object, a delete marker, or a pending upload. */
 export interface ObjectVersion extends Omit<VersionRecord, "details" | "series" | "number" | "goneMs"> {
   /** When this node learned of the state. All nodes have the same time for `gone`. */
   readonly changedMs: number;
   readonly details: ObjectDetails;
-  /** The node could not make sure that the name still shows it. */
+  /** The node could not confirm that this is still the current version. */
   readonly isStale?: true;
 }
 
@@ -126,22 +125,22 @@ export function asUnfinished<Version extends object>(version: Version) {
 /** CASK_STALE_READS. */
 export type StaleReads = "auto" | "always" | "never";
 
-/** S3 promises current answers. The other APIs prefer any answer to none. */
+/** The S3 API promises strong consistency. The other APIs prefer a stale answer to none. */
 export type Api = "s3" | "other";
 
-/** When the files of a bucket expire. */
+/** A bucket's TTL. */
 export interface Rule {
   readonly ttlSeconds: number | null;
-  /** It applies to all files, not only to those that were stored after it was set. */
+  /** The TTL also applies to objects that older releases stored. */
   readonly isForAll: boolean;
 }
 
 type Expiring = Pick<ObjectVersion, "expiresMs" | "details">;
 
-/** Returns when a file expires, as its upload said or by the rule. Null: never. */
+/** Returns an object's own expiry time, or else the one that follows from the bucket's TTL. Null: never. */
 export function expiryOf({ expiresMs, details }: Expiring, { ttlSeconds, isForAll }: Rule): number | null {
   if (expiresMs !== null) return expiresMs;
-  // Older versions of cask wrote the expiry into the row, and their rules applied to new files only.
+  // Older releases wrote the expiry into the row, and their rules applied to new objects only.
   const applies = ttlSeconds !== null && (isForAll || details.shownMs !== undefined);
   return applies ? details.modifiedMs + 1_000 * ttlSeconds : null;
 }
@@ -158,7 +157,7 @@ export function etagOf({ details }: Pick<ObjectVersion, "details">): string {
   return details.etag ?? details.sha1;
 }
 
-/** A bucket with this name holds settings of the cluster, such as those of the other buckets. */
+/** Holds records and internal objects. No client can address it, because its name is invalid. */
 export const SYSTEM_BUCKET = "";
 
 /** Whether a row is cask's own, such as a record or a part of a multipart upload. Clients never see these. */
@@ -166,14 +165,14 @@ export function isInternal({ bucket }: Pick<ObjectVersion, "bucket">): boolean {
   return bucket === SYSTEM_BUCKET;
 }
 
-/** The id that clients see. A name has at most one version with the id `null`. */
+/** The version id that clients see. An object has at most one version with the id `null`. */
 export function versionIdOf({ id, details }: Pick<ObjectVersion, "id" | "details">): string {
   return details.isVersioned ? id : "null";
 }
 
 /**
- * A value of `NewObject.expected` that only this version fulfils, with these tags, this ACL and this lock.
- * Nodes that can't encrypt don't know it.
+ * A value of `NewObject.expected` that matches only this version, with its present tags, ACL and lock. Releases without
+ * encryption don't understand it.
  */
 export function exactly({ id, details }: Pick<ObjectVersion, "id" | "details">): string {
   return `${id},${Object.values(details.setMs ?? {})}`; // no ETag in a header has a comma

@@ -107,7 +107,7 @@ export function buildObjects(options: ObjectPartsOptions) {
     comparing.wake();
   };
   const fetching = worker("names", ROUND_EVERY_MS, rounds);
-  // Without delay: if a node fails while all lists are still new, the others can't list files.
+  // Pull at once: if a node fails while all metadata databases are still new, the others can't list objects.
   cluster.onMeeting = () => replicator.isComplete || fetching.wake();
   exchange.onPeerReady = cluster.onMeeting;
   const workers = [

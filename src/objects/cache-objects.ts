@@ -11,10 +11,10 @@ import type { NewObject } from "./new-object.ts";
 import type { Objects } from "./objects.ts";
 import type { Uses } from "./services.ts";
 
-/** Time for other nodes to say what they know. */
+/** How long a request waits for peers. */
 const OTHERS_WAIT_MS = 500;
 
-/** After a node was silent, requests don't wait for others for this time: a build sends thousands. */
+/** After a timeout, requests don't wait for peers for this long: a build sends thousands. */
 const HURRY_MS = 10_000;
 
 export interface CacheObjectsOptions extends Uses<"metastore" | "clock" | "replicator" | "view"> {
@@ -22,8 +22,8 @@ export interface CacheObjectsOptions extends Uses<"metastore" | "clock" | "repli
 }
 
 /**
- * Files that can be made again, such as the entries of a build cache. One replica is enough, and what
- * is uncertain counts as missing, so that silent nodes delay nobody for long.
+ * Objects that can be regenerated, such as build cache entries. One replica is enough, and an uncertain lookup counts
+ * as a miss, so that unreachable nodes delay nobody for long.
  */
 export class CacheObjects {
   private readonly options: CacheObjectsOptions;
@@ -33,14 +33,14 @@ export class CacheObjects {
     this.options = options;
   }
 
-  /** Returns null also if it is uncertain whether the file exists. */
+  /** Returns null also if it is uncertain whether the object exists. */
   async find(bucket: string, name: string): Promise<ObjectVersion | null> {
     const { objects, replicator } = this.options;
     const known = () => (replicator.staleReads === "never" ? null : objects.current(bucket, name));
     return known() ?? this.inTime(() => objects.find(bucket, name)).catch(known);
   }
 
-  /** Whether nodes that respond have the bytes of all these files. */
+  /** Whether nodes that respond have the data of all these objects. */
   async areReadable(versions: Iterable<ObjectVersion>): Promise<boolean> {
     const { nodes, ownNode } = this.options.view();
     const missing = new Set([...versions].flatMap(({ details }) => details.parts.map(({ key }) => key)));
@@ -57,8 +57,8 @@ export class CacheObjects {
   }
 
   /**
-   * Rejects as `Files.put` does. `isOnce`: with PRECONDITION_FAILED if the file exists. While nodes
-   * are silent, two uploads at the same time can both succeed; the later one counts.
+   * Rejects as `Objects.put` does, and with PRECONDITION_FAILED if `isOnce` and the object exists. While nodes are
+   * unreachable, two concurrent uploads can both succeed; the later one wins.
    */
   async put(object: NewObject & { readonly name: string }, isOnce: boolean, body: Upload, signal: AbortSignal) {
     const { objects, metastore, replicator } = this.options;
@@ -90,11 +90,11 @@ export class CacheObjects {
     const { metastore, replicator } = this.options;
     const isPublished = (await metastore.write("publish", id)) || metastore.table.version(id)?.state === "live";
     if (!isPublished) throw new CaskError("INTERNAL", "the upload has ended");
-    const spreading = replicator.write({ needs: "nothing", quorum: 1 }).catch(() => undefined); // so that other nodes find the entry
+    const spreading = replicator.write({ needs: "nothing", quorum: 1 }).catch(() => undefined); // so that peers find the entry
     await this.inTime(() => spreading).catch(() => undefined);
   }
 
-  /** Rejects if other nodes do not respond in time, or were silent a moment ago. */
+  /** Rejects if peers do not respond in time, or were silent a moment ago. */
   private inTime<T>(work: () => Promise<T>): Promise<T> {
     const { clock } = this.options;
     const late = () => new CaskError("DONT_KNOW", "other nodes did not respond in time");
@@ -110,7 +110,7 @@ function exists(): CaskError {
   return new CaskError("PRECONDITION_FAILED", "the entry exists already");
 }
 
-/** Removes the keys of which the node has a replica. */
+/** Removes from the set the blobs of which the node has a replica. */
 async function removeKnown(hashes: Set<Key>, { peer }: ViewNode): Promise<void> {
   const all = [...hashes];
   for (let i = 0; i < all.length; i += HAS_KEYS_MAX_COUNT) {

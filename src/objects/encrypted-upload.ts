@@ -12,10 +12,10 @@ import { type ReceivedBody, type ReceivedUpload, tooLarge } from "../replica/sta
 import { joinedPieces } from "../replica/upload-buffers.ts";
 import { observed } from "./new-object.ts";
 
-/** How a body is encrypted. Keys travel with the body, because the fields of a file reach the disk. */
+/** How to encrypt a body. Encryption keys are passed with the body, because the fields of `NewObject` reach the disk. */
 export interface EncryptionOptions {
   readonly requested?: EncryptionRequest;
-  /** The key is chosen already, as for a part. */
+  /** An encryption key that is chosen already, as for a part of a multipart upload. */
   readonly key?: ContentKey | undefined;
   /** The body is ciphertext, as in a backup. */
   readonly encrypted?: Encrypted | undefined;
@@ -26,7 +26,7 @@ export type ObjectBody = Upload & EncryptionOptions;
 /** `sizeBytes` is that of the plaintext. `sha1` and `digests` may be stored. */
 export interface ReceivedObject extends ReceivedBody {
   readonly encryption?: Encrypted;
-  /** Of what the client has sent, if other bytes are stored. */
+  /** The hash of the plaintext, if ciphertext is stored. */
   readonly sentSha1?: string;
   readonly plainOf?: (blob: BlobSource) => BlobSource;
 }

@@ -17,27 +17,27 @@ export interface LookupOptions extends Uses<"metastore" | "keyring" | "buckets" 
 
 export type ListQuery = Omit<ListOptions, "isExpired" | "inSteps">;
 
-/** Says what names show. If the list of this node is incomplete or out of date, another node answers. */
+/** Looks up and lists current versions. If the local metadata is incomplete or behind, a peer answers. */
 export class Lookup {
   private readonly options: LookupOptions;
 
   private readonly hasHistory = (bucket: string) => this.options.buckets.hasVersioning(bucket);
 
-  /** The node that has answered may lack the key. */
+  /** Decrypts the hashes in a peer's answer, because the peer may lack the encryption key. */
   private readonly firstOf = ({ files: [object] }: Listing) => (object ? this.options.keyring.reveal(object) : null);
 
   constructor(options: LookupOptions) {
     this.options = options;
   }
 
-  /** Returns what a name shows on this node. */
+  /** Returns the current version according to the local metadata, which may be stale. */
   current(bucket: string, name: string): ObjectVersion | null {
     const { metastore, expiry } = this.options;
     const found = metastore.find(bucket, name);
     return found === null || expiry.isOver(found) ? null : this.forClient(found);
   }
 
-  /** With the hashes of its content, and the time at which the file expires now. */
+  /** Adds the plaintext hashes and the effective expiry time. */
   forClient(object: ObjectVersion): ObjectVersion {
     return this.withExpiry(this.options.keyring.reveal(object));
   }
@@ -47,7 +47,7 @@ export class Lookup {
     return expiresMs === object.expiresMs ? object : { ...object, expiresMs };
   }
 
-  /** Rejects with NOT_FOUND, or with DONT_KNOW if that is uncertain. `api`: the answer may be stale for it. */
+  /** Rejects with NOT_FOUND, or DONT_KNOW if uncertain. With `api`, CASK_STALE_READS may allow a stale answer. */
   async find(bucket: string, name: string, api?: Api): Promise<ObjectVersion> {
     const found = await this.options.replicator.read(() => this.current(bucket, name), {
       scope: this.scope({ bucket, name }),
@@ -59,12 +59,12 @@ export class Lookup {
     throw noSuchObject(bucket);
   }
 
-  /** Rejects with DONT_KNOW if files may be missing: programs delete copies of what a list does not show. */
+  /** Rejects with DONT_KNOW if objects may be missing: sync tools delete their copies of what a listing lacks. */
   list(bucket: string, query: ListQuery): Promise<Listing> {
     return this.listWith("list", bucket, query);
   }
 
-  /** Lists files that can be restored. */
+  /** Lists objects that can be restored. */
   listDeleted(bucket: string, query: ListQuery): Promise<Listing> {
     return this.listWith("deleted", bucket, query);
   }
@@ -89,12 +89,12 @@ export class Lookup {
     return { ...listing, files: kind === "deleted" ? files : files.map((object) => this.withExpiry(object)) };
   }
 
-  /** The settings are read late, when the list is current. */
+  /** `hasHistory` is a callback, so that the versioning setting is read after the read barrier. */
   private scope(scope: KeyScope): KeyScope {
     return Object.assign(scope, { hasHistory: this.hasHistory });
   }
 
-  /** Answers another node, without asking a third one. */
+  /** Answers a peer, without asking a third one. */
   async answer(asker: MetadataQuery): Promise<MetadataAnswer> {
     const { replicator } = this.options;
     const { kind, bucket, prefix } = asker;
@@ -114,7 +114,7 @@ function markStale(object: ObjectVersion): ObjectVersion {
   return { ...object, isStale: true };
 }
 
-/** For another node. Lists need no parts, of which a file may have thousands. */
+/** Encodes a listing for a peer. Only single lookups include the parts, of which there may be thousands. */
 export function answerOf(listing: Listing, { kind }: MetadataQuery): MetadataAnswer {
   const files = listing.files.map(({ state: _live, ...object }) => {
     const details = kind === "file" ? object.details : { ...object.details, parts: [] };

@@ -14,15 +14,15 @@ export type UploadAttributes = ObjectAttributes &
 export interface NewObject extends UploadAttributes {
   readonly bucket: string;
   /**
-   * A function receives the hash of the content. Its result must be unique to this content, so
-   * other nodes are not asked for versions. If it throws, nothing is stored.
+   * The object key, or a function that derives it from the content hash. A derived key must be unique to the content,
+   * because peers are not asked for its versions. If the function throws, nothing is stored.
    */
   readonly name: string | ((sha1: string) => string);
   readonly expiresMs: number | null;
-  /** Only for a file from a backup, which no quota refuses. Default: now. */
+  /** Only for an object from a backup, which no quota refuses. Default: now. */
   readonly modifiedMs?: number | undefined;
   readonly sha1?: string | undefined;
-  /** What the name must show: `absent`, `present`, or an ETag. */
+  /** Makes the write conditional on the current version: `absent`, `present`, or an ETag. */
   readonly expected?: string | undefined;
   /** Called with the id of the version before the body is read. */
   readonly onBegin?: (id: string) => void;
@@ -34,7 +34,7 @@ export interface Description
     Pick<ObjectDetails, "modifiedMs" | "deletion" | "encryption"> {
   readonly id: string;
   readonly name: string;
-  /** What the bucket adds. Publishing decides that, but footers have it too. */
+  /** The bucket's versioning and default retention, for the footer. The row gets them when it is published. */
   readonly history: Pick<ObjectDetails, "isVersioned" | "retention">;
 }
 
@@ -86,7 +86,7 @@ export interface ContentObserver {
   end(): Promise<Pick<ObjectDetails, "checksums">>;
 }
 
-/** Returns the content of another file as an upload. */
+/** Returns the content of another object as an upload. */
 export function copyOf(opened: Opened, observer: ContentObserver | undefined) {
   const md5 = createHash("md5");
   const chunks = observed(opened.kind === "whole" ? [opened.bytes] : opened.chunks, observer ? [md5, observer] : [md5]);

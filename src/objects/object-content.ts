@@ -15,7 +15,7 @@ import { joinedPieces } from "../replica/upload-buffers.ts";
 
 type Reader = Pick<Get, "getCached" | "open" | "openRange">;
 
-/** The bytes of a file, which are verified like those of its blobs. Footers are left out. */
+/** The bytes of an object, which are verified like those of its blobs. Footers are left out. */
 export class ObjectContent {
   private readonly reader: Reader;
   private readonly parts: readonly ObjectPart[];
@@ -92,13 +92,13 @@ function decrypted(opened: Opened, cipher: Cipher, what: Decrypting): Opened {
   return { kind: "stream", sizeBytes, chunks: joinedPieces(chunks, "download"), close: () => closeOpened(opened) };
 }
 
-/** The name exists, so its content is not absent: the file may just have been replaced. */
+/** The metadata exists, so a missing blob must not become a 404: the object may just have been overwritten. */
 function bytesMissing(error: unknown): never {
   if (!hasCode(error, "NOT_FOUND")) throw error;
   throw new CaskError("DONT_KNOW", "the file exists, but no node has the bytes of the version known here", error);
 }
 
-/** A range of the bytes of one part. */
+/** A range of the data of one part. */
 interface Place {
   readonly part: ObjectPart;
   readonly range: ByteRange;
@@ -115,7 +115,7 @@ function placesOf(parts: readonly ObjectPart[], { start, end }: ByteRange): Plac
   return places;
 }
 
-/** Opens the first part now, so that a missing file is reported before the response begins. */
+/** Opens the first part now, so that missing data is reported before the response begins. */
 async function joined(places: readonly Place[], open: (place: Place) => Promise<Opened>): Promise<Opened> {
   const [first, ...rest] = places;
   let current = first && (await open(first));

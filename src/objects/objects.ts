@@ -50,10 +50,10 @@ interface Deletion extends Pick<ObjectVersion, "bucket" | "name">, Pick<NewObjec
   readonly by?: string | undefined;
 }
 
-/** What this node knows about its list. None of it sends a request. */
+/** The state of the local metadata. Reading it sends no request. */
 export type MetadataStatus = Pick<Replicator, "isComplete" | "isReady" | "mayBeNewer" | "missingChanges">;
 
-/** Stores, finds, lists and deletes named files: the bytes in blobs, the names in the directory. */
+/** Stores, finds, lists and deletes objects. Their data is in blobs, and their metadata in the `MetadataStore`. */
 export class Objects {
   readonly metadataStatus: MetadataStatus;
   /** What this node knows about buckets. Requests about them use `bucketRequests`. */
@@ -97,7 +97,7 @@ export class Objects {
     return this.uploads.write(object, body, signal);
   }
 
-  /** For operators. */
+  /** The metadata section of `/status/`. */
   status() {
     const { replicator, metastore, keepMs } = this.options;
     const { beginsInFuture, reclaimedUntilMs } = this.history;
@@ -108,21 +108,21 @@ export class Objects {
     return { ...replicator.status(), begins_in_future: beginsInFuture, ...shortened, ...encryption };
   }
 
-  /** The time for files that expire. Throws DONT_KNOW if too few members respond to know it, or their clocks disagree. */
+  /** The cluster time, for expiry and retention. Throws DONT_KNOW if too few members respond, or under clock skew. */
   certainMs(): number {
     return this.options.metastore.clock.exactMs();
   }
 
-  /** Returns what a name shows as far as this node knows, or null. */
+  /** Returns the current version according to the local metadata, which may be stale. */
   current(bucket: string, name: string): ObjectVersion | null {
     return this.lookup.current(bucket, name);
   }
 
-  /** Returns the expiry that the upload of a file asked for, or null. Lists and `find` mix it with those of the bucket. */
+  /** Returns the expiry that the upload asked for, or null. `list` and `find` combine it with the bucket's rules. */
   ownExpiryMs({ id, bucket, expiresMs }: ObjectVersion): number | null {
     const row = expiresMs === null ? null : this.options.metastore.table.version(id);
     if (!row) return null;
-    // Older versions of cask wrote the expiry by the `ttl` into the row.
+    // Older releases wrote the expiry by the `ttl` into the row.
     const byTtlMs = row.details.modifiedMs + 1_000 * (this.buckets.rule(bucket).ttlSeconds ?? Number.NaN);
     return row.details.shownMs === undefined && row.expiresMs === byTtlMs ? null : row.expiresMs;
   }
@@ -132,14 +132,14 @@ export class Objects {
     return this.lookup.find(bucket, name, api);
   }
 
-  /** Like `find`, but never stale: for a file on which a condition rests. */
+  /** Like `find`, but never stale, as preconditions require. */
   findLatest(bucket: string, name: string): Promise<ObjectVersion> {
     return this.lookup.find(bucket, name);
   }
 
   /**
-   * Returns `NewObject.expected` for a change that is made only if the name still shows the same. Rejects with
-   * PRECONDITION_FAILED unless the file, or its absence, fulfils a condition.
+   * Checks a precondition on the current version, and rejects with PRECONDITION_FAILED unless it holds. Returns the
+   * `NewObject.expected` that makes a write fail if the object changes meanwhile.
    */
   async expectation(bucket: string, name: string, isMet: (object: ObjectVersion | null) => boolean): Promise<string> {
     const object = await this.findLatest(bucket, name).catch((error: unknown) => {
@@ -151,7 +151,7 @@ export class Objects {
     throw new CaskError("PRECONDITION_FAILED", "nothing was changed, because the file does not fulfil the conditions");
   }
 
-  /** Returns what all names show at one moment, in their order. Rejects with DONT_KNOW if some may be missing. */
+  /** Returns a snapshot of all current versions in key order. Rejects with DONT_KNOW if some may be missing. */
   listAll(withNoncurrent = false): Promise<Iterable<SavedVersion>> {
     return this.options.replicator.read(() => this.options.metastore.allCurrent(withNoncurrent));
   }
@@ -161,13 +161,13 @@ export class Objects {
     return this.lookup.list(bucket, query);
   }
 
-  /** Lists what this node knows, with parts, also while that is uncertain. It includes expired files. */
+  /** Lists the local metadata without a read barrier, including parts and expired objects. */
   known(bucket: string): AsyncGenerator<readonly ObjectVersion[]> {
     const { metastore } = this.options;
     return allPages(metastore, (rest) => metastore.table.list(bucket, { ...rest, withParts: true, inSteps: true }));
   }
 
-  /** Stores the content of a version, which may be deleted, under a name. With the key of a client, it must have one part. */
+  /** Copies a version, which may be deleted, to an object key. An SSE-C version must have a single part. */
   async copy(
     version: ObjectVersion,
     to: Pick<NewObject, "bucket" | "name" | "expected" | "copyOf" | "uploader">,
@@ -182,7 +182,7 @@ export class Objects {
     return this.writeOpened({ ...to, type, headers, metadata, acl, tags, expiresMs }, opened, how);
   }
 
-  /** Stores what another file contains, and closes it. */
+  /** Stores the opened content of another object, and closes it. */
   async writeOpened(object: NewObject, opened: Opened, options: CopyOptions): Promise<StoredObject> {
     const { signal, observer, ...encryption } = options;
     try {
@@ -193,7 +193,7 @@ export class Objects {
     }
   }
 
-  /** Returns what `undelete` restores. Rejects with NOT_FOUND or PRECONDITION_FAILED. */
+  /** Returns a deleted object's last version, for undeleting. Rejects with NOT_FOUND or PRECONDITION_FAILED. */
   async findDeleted(bucket: string, name: string): Promise<ObjectVersion> {
     checkBucket(bucket);
     const { metastore, replicator } = this.options;
@@ -212,8 +212,8 @@ export class Objects {
   }
 
   /**
-   * Changes facts about the file that `find` returns. They have no effect on a version that silent nodes have
-   * replaced. A cluster with a low quorum accepts that risk, except for the ACL `private`.
+   * Changes the ACL or tags of the version that `find` returns. That has no effect if unreachable nodes have
+   * overwritten it. A cluster with a low quorum accepts that risk, except for the ACL `private`.
    */
   async setAttributes(find: () => Promise<ObjectVersion>, attributes: ObjectAttributes): Promise<void> {
     const changed = await this.storeAttributes(find, attributes);
@@ -221,7 +221,7 @@ export class Objects {
     if (changed && (await wasRewritten(parts, changed))) await this.storeAttributes(find, attributes);
   }
 
-  /** Returns the version that it has changed, unless too many nodes are silent. */
+  /** Returns the version that it has changed, unless too many nodes are unreachable. */
   private async storeAttributes(
     find: () => Promise<ObjectVersion>,
     attributes: ObjectAttributes,
@@ -263,12 +263,12 @@ export class Objects {
     return new ObjectContent(this.options.get, { sizeBytes, parts: details.parts });
   }
 
-  /** Returns false if there certainly was no such file. `expected`: see NewObject. */
+  /** Returns false if there certainly was no such object. `expected`: see NewObject. */
   async remove(bucket: string, name: string, expected?: string, by?: string): Promise<boolean> {
     return (await this.putDeleteMarker({ bucket, name, expected, marksAbsent: false, by })) !== null;
   }
 
-  /** Returns the delete marker, or null if none is needed. `marksAbsent`: with versioning, it is. */
+  /** Returns the marker, if any. `marksAbsent`: in a versioned bucket, write one even if the object does not exist. */
   async putDeleteMarker(deletion: Deletion): Promise<Pick<ObjectVersion, "id" | "details"> | null> {
     const { bucket, name, expected, marksAbsent, by } = deletion;
     checkBucket(bucket);

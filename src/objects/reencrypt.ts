@@ -9,8 +9,8 @@ const ATTEMPTS_MAX_COUNT = 3;
 export type ReencryptOptions = Pick<RestoreOptions, "objects" | "multipart" | "signal" | "observerOf">;
 
 /**
- * Replaces the file of a name by an equal one with this master key. It keeps its time, its ETag and its parts, so that
- * no client copies it again. Returns false if there is nothing to do.
+ * Rewrites an object under the master key `id`. It keeps its modification time, ETag and part sizes, so that no client
+ * copies it again. Returns false if there is nothing to do.
  */
 export async function reencryptObject(
   { bucket, name }: ObjectVersion,

@@ -10,7 +10,7 @@ import type { Objects } from "./objects.ts";
 import type { Publication } from "./uploads.ts";
 import type { Reservation } from "./versions/restored-versions.ts";
 
-/** A file of a backup, as it was. With `encryption`, its bytes, sizes and hashes are those of the ciphertext. */
+/** An object of a backup, as it was. With `encryption`, its bytes, sizes and hashes are those of the ciphertext. */
 export interface RestoredObject
   extends Pick<ObjectDetails, "sha1" | "type" | "modifiedMs" | "headers" | "metadata" | "acl" | "tags" | "encryption">,
     Lock {
@@ -23,7 +23,7 @@ export interface RestoredObject
   readonly partBytes: readonly number[];
 }
 
-/** The former id and place of a version in a bucket with versioning. */
+/** The former id and position of a version in a versioned bucket. */
 export interface RestoredVersion extends Placement {
   readonly id: string;
 }
@@ -38,13 +38,13 @@ export interface RestoreOptions {
   readonly signal: AbortSignal;
   readonly requested?: EncryptionRequest;
   readonly copyOf?: string;
-  /** The delete marker that hides an old version. A lifecycle rule may have ended it while the bytes arrived. */
+  /** The delete marker that keeps the version noncurrent. A lifecycle rule may have removed it during the upload. */
   readonly cover?: RestoredVersion | undefined;
-  /** Computes the checksum of a part again, if the file has one. A backup does not keep those. */
+  /** Computes the checksum of a part again, if the object has one. A backup does not keep those. */
   readonly observerOf?: (object: RestoredObject) => ContentObserver | undefined;
 }
 
-/** Gives the next bytes of a request. */
+/** Reads a request body piece by piece. */
 export interface BodyReader {
   /** Throws BAD_REQUEST if the body has fewer. */
   take(bytes: number): AsyncIterable<Uint8Array>;
@@ -52,16 +52,16 @@ export interface BodyReader {
   end(): Promise<void>;
 }
 
-/** Stores a new version with the times, the ETag and the parts of the file. Rejects as `Files.put` does. */
+/** Stores a new version with the times, the ETag and the parts of the object. Rejects as `Objects.put` does. */
 export async function restoreObject(object: RestoredObject, body: BodyReader, options: RestoreOptions): Promise<void> {
   const { objects, expected, signal, requested, copyOf } = options;
-  // The hash is unknown after an upload in parts.
+  // The hash is unknown after a multipart upload.
   if (object.sha1 === "") return restoreParts(object, body, options);
   const { whole, upload } = wholeOf(object, body);
   await objects.put({ ...whole, ...originOf(object, objects), expected, copyOf }, { ...upload, requested }, signal);
 }
 
-/** Stores a version with its former id, at its former place. Does nothing if the name has it. */
+/** Stores a version with its former id and position. Does nothing if the version exists. */
 export async function restoreVersion(
   object: RestoredObject,
   { id, ...placement }: RestoredVersion,
@@ -83,7 +83,7 @@ export async function restoreVersion(
   await covered(object, options, () => restored.publish(placement, async () => row));
 }
 
-/** The marker comes first, so that the name never shows the file. It is alone until then, so it is checked again. */
+/** Restores the delete marker first, so the version is never current, and again in case a lifecycle rule removed it. */
 async function covered(
   { bucket, name }: RestoredObject,
   { cover, objects }: RestoreOptions,
@@ -154,13 +154,13 @@ async function restoreParts(
     const check = async () => checksums;
     await multipart.complete({ id, parts: chosen, expected, check, restored, publish, isEncrypted });
   } catch (error) {
-    // It ends after a day anyway. Until then, the next attempt can have a reserved id.
+    // With a reserved id, the upload stays for the next attempt. It expires after a day anyway.
     if (!reserved) await multipart.abort(id).catch(() => undefined);
     throw error;
   }
 }
 
-/** An old version does not inherit the ACL of the current one. */
+/** A noncurrent version does not inherit the ACL of the current one. */
 function publisherAt(placement: Placement, { acl }: RestoredObject, { history: { restored } }: Objects) {
   return ({ upload }: Publication) =>
     restored.publish(placement, async (known) => {

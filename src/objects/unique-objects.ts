@@ -7,12 +7,12 @@ import type { Objects } from "./objects.ts";
 import type { Uses } from "./services.ts";
 import type { StoredObject } from "./uploads.ts";
 
-/** Ends with the hash of the content. In names that this node made, the time is before it. */
+/** A unique key's stem ends with the content hash. In keys that cask generates, the time precedes it. */
 const UNIQUE_STEM = /_([0-9a-f]{40})$/;
 
 const ACCENTS = /\p{M}+/gu;
 
-/** Some clients encode names a second time, so these have no characters that this changes. */
+/** Some clients URL-encode keys twice, so generated keys avoid the characters that encoding changes. */
 const NOT_PLAIN = /[^A-Za-z0-9._~/-]+/g;
 
 export interface UniqueObjectsOptions extends Uses<"replicator" | "metastore" | "clock"> {
@@ -21,8 +21,8 @@ export interface UniqueObjectsOptions extends Uses<"replicator" | "metastore" | 
 }
 
 /**
- * Files whose names contain the time and the hash of their content, so each name is used once. A
- * deletion also applies to a file that only an unreachable node knows.
+ * Objects whose keys contain the time and the content hash, so that each key is used once. A deletion also applies to
+ * an object that only an unreachable node knows.
  */
 export class UniqueObjects {
   private readonly options: UniqueObjectsOptions;
@@ -32,9 +32,8 @@ export class UniqueObjects {
   }
 
   /**
-   * Stores a file under a new name, or under `path` if that contains the hash already. `sha1`: the
-   * hash that the client expects. Rejects as `Files.put` does, and with NAME_DELETED. `check` throws if the
-   * new name is not allowed.
+   * Stores an object under a generated key, or under `path` if that contains the hash already. `sha1`: the hash that
+   * the client expects. Rejects as `Objects.put` does, and with NAME_DELETED. `check` throws if the key is not allowed.
    */
   async put(
     path: string,
@@ -62,7 +61,7 @@ export class UniqueObjects {
     return this.options.objects.find(this.options.bucket, name);
   }
 
-  /** Rejects with NOT_FOUND if no node has the file. */
+  /** Rejects with NOT_FOUND if no node has the object. */
   async remove(name: string, by?: string): Promise<void> {
     const { bucket, replicator, metastore } = this.options;
     await this.options.objects.find(bucket, name).catch((error: unknown) => {
@@ -94,19 +93,19 @@ export class UniqueObjects {
   }
 }
 
-/** Returns the hash in a name that can be used only once, or null. */
+/** Returns the content hash in a unique key, or null for any other key. */
 function hashIn(name: string): string | null {
   return UNIQUE_STEM.exec(split(name).stem)?.[1] ?? null;
 }
 
-/** Returns a name for new content: `docs/a.txt` becomes `docs/a_SECONDS_SHA1.txt`. */
+/** Generates an object key: `docs/a.txt` becomes `docs/a_SECONDS_SHA1.txt`. */
 function uniqueName(name: string, sha1: string, seconds: number): string {
   const plain = name.normalize("NFKD").replace(ACCENTS, "").replace(NOT_PLAIN, "_");
   const { stem, extension } = split(plain);
   return `${stem}_${seconds}_${sha1}${extension}`;
 }
 
-/** Without empty and relative folders, so that clients can use the name as a path. */
+/** Drops empty and relative segments, so that clients can use the key as a path. */
 function cleanPath(path: string): string {
   return path
     .split("/")

@@ -27,11 +27,11 @@ export interface UploadsOptions extends Uses<"metastore" | "buckets" | "replicat
 
 export interface StoredObject {
   readonly version: ObjectVersion;
-  /** False if the name showed another version before. */
+  /** False if it overwrote a current version. */
   readonly isNew: boolean;
-  /** Nodes that have the name. */
+  /** How many nodes have the metadata. */
   readonly copies: number;
-  /** Nodes that have the bytes. */
+  /** How many nodes have the data. */
   readonly replicas: number;
   /** CASK_REPLICATION. */
   readonly wanted: number;
@@ -43,13 +43,13 @@ interface Prepared {
   readonly object: NewObject;
   /** Only for caches and restored versions, to which the rules of the bucket don't apply. */
   readonly history?: Description["history"];
-  /** Nothing but `commit` reads its open row. */
+  /** True if only `commit` needs the pending row: see `DeferredRows`. */
   readonly mayDeferRow?: boolean;
 }
 
 type OpenRow = Pick<ObjectVersion, "bucket" | "name" | "id">;
 
-/** How a name comes to show an upload in parts. */
+/** A request to make a multipart upload the current version. */
 export interface Publication {
   /** See NewObject. */
   readonly expected: string | undefined;
@@ -57,7 +57,7 @@ export interface Publication {
   readonly upload: (known: Known) => Promise<OpenRow>;
 }
 
-/** The way of an upload: prepare, store, commit. */
+/** The upload path: prepare, store, commit. */
 export class Uploads {
   private readonly options: UploadsOptions;
   private readonly deferred: DeferredRows;
@@ -67,15 +67,15 @@ export class Uploads {
     this.deferred = new DeferredRows(options.metastore);
   }
 
-  /** Like `Files.put`, also for the system bucket. */
+  /** Like `Objects.put`, but does not validate the bucket and key, so it can store internal objects. */
   async write(object: NewObject, body: ObjectBody, signal?: AbortSignal): Promise<StoredObject> {
     const { replicator, metastore, lookup, keyring, keySelector } = this.options;
     const { name, expected } = object;
     const needs = expected !== undefined ? "decider" : typeof name === "string" ? "order" : "nothing";
 
-    // Other nodes are asked for their changes while the bytes are stored.
+    // Peers are asked for their changes while the bytes are stored.
     const begun = await replicator.begin({ needs, hasBytes: true });
-    // They may know that the bucket encrypts.
+    // Wait for peers: default encryption may have just been enabled through another node.
     if (!keyring.isEmpty && !keySelector.isRequired(object.bucket)) await begun.silent;
     const upload = this.prepare(object, body);
 
@@ -98,7 +98,7 @@ export class Uploads {
     return { version: lookup.forClient(version), isNew, copies, replicas: blob.copies.length, wanted: blob.wanted };
   }
 
-  /** Throws before the body is read if the file can't be stored. */
+  /** Throws before the body is read if the object can't be stored. */
   private prepare(object: NewObject, { sizeBytes = 0 }: Upload): Prepared {
     const { metastore, buckets } = this.options;
     const { bucket, name } = object;
@@ -110,7 +110,7 @@ export class Uploads {
     return { id, object: { ...object, acl: this.aclOf(object) }, mayDeferRow };
   }
 
-  /** Stores the bytes on their owners, and an open row on this node. No name shows them yet. */
+  /** Replicates the data and records a pending version. The object is not visible until `commit`. */
   async store(upload: Prepared, body: ObjectBody, signal?: AbortSignal): Promise<{ row: NewVersion; blob: PutResult }> {
     const { metastore, replicator, buckets, put } = this.options;
     const { id, object } = upload;
@@ -127,7 +127,7 @@ export class Uploads {
       const row = rowOf(object, description, { key: staged.key, blobBytes, fingerprint });
       if (object.modifiedMs === undefined) buckets.checkQuota(row, row.sizeBytes);
       const isDeferred = upload.mayDeferRow && this.deferred.take(row);
-      // A part has no footer from which it could be found after a power cut.
+      // Sync the row of a part: after a power cut, it could not be recovered from a footer.
       if (!isDeferred) await metastore.write(isInternal(object) ? "begin" : "note", row);
       blob = await put.store(staged, {
         quorum: body.quorum,
@@ -141,7 +141,7 @@ export class Uploads {
     } catch (error) {
       if (!blob) put.noteFailure(error);
       this.deferred.failed(id);
-      // A restored version stays open, so that the next attempt can have its id. Open rows end after a day anyway.
+      // A restored version stays pending, so that the next attempt can reuse its id. It expires after a day anyway.
       if (object.nonce === undefined) metastore.write("abandon", id).catch(() => undefined);
       throw error;
     } finally {
@@ -163,7 +163,7 @@ export class Uploads {
     const { metastore, buckets, keySelector } = this.options;
     const { sha1, sentSha1 = sha1, sizeBytes, digests, encryption } = received;
     if (!encryption) keySelector.assertOptional(object.bucket);
-    // No row has counted for the key while the body arrived, so it may have been retired.
+    // No row referred to the master key while the body arrived, so it may have been retired.
     else if (encryption.key !== CUSTOMER_KEY) this.options.keyring.master(encryption.key);
     const modifiedMs = object.modifiedMs ?? (history ? metastore.clock.wallMs() : this.modifiedMs(object.bucket));
     if (object.sha1 !== undefined && object.sha1 !== sentSha1) {
@@ -176,11 +176,11 @@ export class Uploads {
     if (history) return { id, name, sha1, sizeBytes, digests, encryption, modifiedMs, history };
     const settings = buckets.history(object.bucket);
     const ofBucket = { isVersioned: isVersioned(settings), retention: defaultRetention(settings, modifiedMs) };
-    const deletion = name === object.name ? metastore.table.knownDeletion(object.bucket, name) : undefined; // other names are new
+    const deletion = name === object.name ? metastore.table.knownDeletion(object.bucket, name) : undefined; // generated keys are new
     return { id, name, sha1, sizeBytes, digests, encryption, modifiedMs, history: ofBucket, deletion };
   }
 
-  /** Makes the name show an admitted upload. `copies`: the nodes that know it. */
+  /** Makes an admitted upload the current version. `copies`: how many nodes have its metadata. */
   private async commit({ bucket, name, id }: OpenRow, expected: string | undefined) {
     const { metastore, replicator, expiry } = this.options;
     if (expected !== undefined) {
@@ -204,7 +204,7 @@ export class Uploads {
     await this.commit(await upload(await replicator.admit(begun)), expected);
   }
 
-  /** Like `Replicator.propose`. With versioning, clients learn what the row has become, so this node must have it. */
+  /** Like `Replicator.propose`. With versioning, the response describes the new version, so its row is pulled. */
   async propose(change: Omit<ConditionalChange, "from">): Promise<number> {
     const { replicator, buckets } = this.options;
     const copies = await proposeByPlainEtag(this.options, change);
@@ -212,14 +212,14 @@ export class Uploads {
     return copies;
   }
 
-  /** The ACL of a new version. In a public bucket, a file that was made private stays so. */
+  /** The ACL of a new version. In a public bucket, an object that was made private stays so. */
   aclOf({ acl, bucket, name }: Pick<NewObject, "acl" | "bucket" | "name">): Acl | undefined {
     const { buckets, lookup } = this.options;
     if (acl !== undefined || typeof name !== "string" || !buckets.isPublic({ bucket, name })) return acl;
     return lookup.current(bucket, name)?.details.acl === "private" ? "private" : undefined;
   }
 
-  /** The time for a file that is stored now. Throws DONT_KNOW if its bucket needs the exact time. */
+  /** The time for an object that is stored now. Throws DONT_KNOW if its bucket needs the exact time. */
   modifiedMs(bucket: string): number {
     const { buckets, metastore } = this.options;
     const { objectLock, lifecycle } = buckets.history(bucket);

@@ -50,7 +50,7 @@ test.each([0, 1])("a rule stays removed if another node changes CORS at the same
     expect(new Buckets(each).settings("photos")).toMatchObject({ ...changes[0], ...changes[1] });
 });
 
-test("a rule of an older version counts, and applies to older files only when it is set again", async () => {
+test("a rule of an older release counts, and applies to older objects only when it is set again", async () => {
   const metastore = await openMetadataStore(":memory:");
   const buckets = new Buckets(metastore);
   await buckets.set("photos", { ttlSeconds: 1 });

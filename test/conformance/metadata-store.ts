@@ -24,17 +24,17 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
     return { files: files.map(({ name }) => name), folders, next };
   };
 
-  it("shows nothing for a name that was never written", () => {
+  it("finds nothing for a key that was never written", () => {
     expect(metastore.table.find("docs", "a")).toBeNull();
   });
 
-  it("shows the newest version of a name", async () => {
+  it("finds the newest version of an object", async () => {
     await put("a");
     const id = await put("a");
     expect(metastore.table.find("docs", "a")).toMatchObject({ id, name: "a", bucket: "docs", state: "live" });
   });
 
-  it("does not show an upload that is not complete", async () => {
+  it("keeps an incomplete upload invisible", async () => {
     await metastore.write("begin", newVersion(metastore.newId(), "docs", "a"));
     expect(metastore.table.find("docs", "a")).toBeNull();
     expect(names("").files).toEqual([]);
@@ -54,7 +54,7 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
     expect(metastore.table.find("docs", "a")?.id).toBe(id);
   });
 
-  it("shows nothing after a deletion, and a new version after that", async () => {
+  it("finds nothing after a deletion, and a new version after that", async () => {
     await put("a");
     expect(await metastore.write("remove", "docs", "a")).toBe(1);
     expect(await metastore.write("remove", "docs", "a")).toBe(0);
@@ -68,7 +68,7 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
     expect([...ids].sort()).toEqual(ids);
   });
 
-  it("hides versions that it does not know yet", async () => {
+  it("supersedes versions that it does not know yet", async () => {
     const other = await open();
     const version = newVersion(metastore.newId(), "docs", "a");
     await metastore.write("begin", version);
@@ -86,7 +86,7 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
     await other.close();
   });
 
-  it("ends the older one of two files that did not know of each other", async () => {
+  it("ends the older one of two concurrent versions", async () => {
     const other = await open();
     const older = await put("a");
     await new Promise((resolve) => setTimeout(resolve, 2));
@@ -116,7 +116,7 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
     await other.close();
   });
 
-  it("takes the content of an upload that began on a node whose clock is ahead, and shows none without", async () => {
+  it("takes the content of an upload that began on a node whose clock is ahead, and publishes none without", async () => {
     const other = await open();
     const details = (modifiedMs: number) => JSON.stringify({ parts: [], modifiedMs });
     const version = newVersion(metastore.newId(), "docs", "a", { sizeBytes: -2, details: details(9_000) });
@@ -130,7 +130,7 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
     await other.close();
   });
 
-  it("shows a file that one node published and another one abandoned", async () => {
+  it("keeps an object that one node published and another one abandoned", async () => {
     const other = await open();
     const version = newVersion(metastore.newId(), "docs", "a");
     await metastore.write("begin", version);
@@ -143,7 +143,7 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
     await other.close();
   });
 
-  it("lets a deletion win where names are used once, except against a file that was stored after it", async () => {
+  it("lets a deletion win where keys are used once, except against an object that was stored after it", async () => {
     const other = await open();
     await metastore.write("putDeleteMarker", "cockatiel", "a", metastore.newId());
     await new Promise((resolve) => setTimeout(resolve, 2));
@@ -160,7 +160,7 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
     await other.close();
   });
 
-  it("pages through all names, and knows which of another node's it lacks", async () => {
+  it("pages through all rows, and knows which of a peer's it lacks", async () => {
     const ids = [await put("a"), await put("b"), await put("a", "photos")];
     const start = { bucket: "", name: "" };
     const all = metastore.table.page(start, 9).versions;
@@ -177,14 +177,14 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
     expect(metastore.table.isDamaged(all[1] as VersionRecord)).toBe(false); // it was deleted since
   });
 
-  it("ends the oldest files of a bucket until the others fit", async () => {
+  it("ends the oldest objects of a bucket until the others fit", async () => {
     for (const name of ["a", "b", "c"]) await put(name, "docs", { sizeBytes: 10 });
     expect(await metastore.write("shrink", "docs", 30)).toBe(0);
     expect(await metastore.write("shrink", "docs", 19)).toBe(2);
     expect(names("").files).toEqual(["c"]);
   });
 
-  it("passes uses of a file on, which do not bring it back after its deletion", async () => {
+  it("passes uses of an object on, which do not bring it back after its deletion", async () => {
     const other = await open();
     const id = await put("a");
     await other.apply(later(metastore.changes(other.table.versionVector())));
@@ -199,7 +199,7 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
     await other.close();
   });
 
-  it("passes facts about a file on: the latest ones count, and none brings it back", async () => {
+  it("replicates attributes: the latest ones win, and none brings a deleted object back", async () => {
     const other = await open();
     const exchange = async () => {
       await other.apply(later(metastore.changes(other.table.versionVector())));
@@ -229,7 +229,7 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
     await other.close();
   });
 
-  it("keeps files that were used, and ends results of Bazel before blobs of the same age", async () => {
+  it("keeps objects that were used, and ends results of Bazel before blobs of the same age", async () => {
     const old = { sizeBytes: 10, details: JSON.stringify({ parts: [], modifiedMs: 1_000 }) };
     const ids = new Map<string, string>();
     for (const name of ["cas/1", "ac/1", "ac/2", "cas/2", "b"]) ids.set(name, await put(name, "docs", old));
@@ -250,7 +250,7 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
     ).toBe(false);
   });
 
-  it("finds files that are older than the rule of their bucket allows", async () => {
+  it("finds objects that are older than the rule of their bucket allows", async () => {
     const details = (modifiedMs: number) => JSON.stringify({ parts: [], modifiedMs });
     const old = await put("old", "docs", { details: details(1_000) });
     await put("new", "docs", { details: details(3_000) });
@@ -262,7 +262,7 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
     expect(names("").files).toEqual(["new", "with an expiry of its own"]);
   });
 
-  it("lets an upload pass while many files end", async () => {
+  it("lets an upload pass while many objects end", async () => {
     const ids = await Promise.all(Array.from({ length: 100 }, (_, i) => put(`old/${i}`)));
     const uploading = put("new");
     const ending = metastore.endObjects(ids);
@@ -272,7 +272,7 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
     expect(names("").files).toEqual(["new"]);
   });
 
-  it("keeps a file that replaced one whose id is greater, because a clock was ahead", async () => {
+  it("keeps an object that replaced one whose id is greater, because a clock was ahead", async () => {
     const other = await open();
     const former = newVersion("f".repeat(32), "docs", "a");
     await metastore.write("begin", former);
@@ -288,7 +288,7 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
     await other.close();
   });
 
-  it("can restore what was deleted, but no upload that its name never showed", async () => {
+  it("can restore what was deleted, but no upload that was never published", async () => {
     const id = await put("a");
     const rejected = newVersion(metastore.newId(), "docs", "a");
     await metastore.write("begin", rejected);
@@ -297,7 +297,7 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
     expect(metastore.table.deletedVersion("docs", "a")?.id).toBe(id);
   });
 
-  it("knows which names were hidden, until they show a file again", async () => {
+  it("knows which keys have a delete marker, until they are written again", async () => {
     await put("a");
     await metastore.write("remove", "docs", "a");
     expect(metastore.table.hasDeleteMarker("docs", "a")).toBe(false);
@@ -309,7 +309,7 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
     expect(metastore.table.hasDeleteMarker("docs", "a")).toBe(false);
   });
 
-  it("lists names in the order of their bytes, with folders", async () => {
+  it("lists keys in byte order, with common prefixes", async () => {
     for (const name of ["b/2", "a", "b/1", "b", "b0", "c/d/e", "é", "z", "😀/x"]) await put(name);
     expect(names("").files).toEqual(["a", "b", "b/1", "b/2", "b0", "c/d/e", "z", "é", "😀/x"]);
     expect(names("", "/")).toEqual({ files: ["a", "b", "b0", "z", "é"], folders: ["b/", "c/", "😀/"], next: null });
@@ -336,7 +336,7 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
     }
   });
 
-  it("lists the buckets that have files", async () => {
+  it("lists the buckets that have objects", async () => {
     await put("a", "one");
     await put("a", "two");
     await put("b", "two");
@@ -345,7 +345,7 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
     expect(metastore.table.buckets()).toEqual(["one", "two"]);
   });
 
-  it("knows the number and size of the files in each bucket", async () => {
+  it("knows the number and size of the objects in each bucket", async () => {
     await put("replaced", "docs", { sizeBytes: 1 });
     await put("replaced", "docs", { sizeBytes: 10 });
     await put("deleted", "docs", { sizeBytes: 100 });
@@ -357,7 +357,7 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
     expect(metastore.table.totals()).toEqual([{ bucket: "docs", files: 2, bytes: 1_010 }]);
   });
 
-  it("lists deleted files that can be restored, in pages", async () => {
+  it("lists deleted objects that can be restored, in pages", async () => {
     for (const name of ["a", "b", "c", "d"]) await put(name);
     for (const name of ["a", "b", "c"]) await metastore.write("remove", "docs", name);
     const newest = await put("b");
@@ -370,7 +370,7 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
     expect(metastore.table.listDeleted("docs", { limit: 9, prefix: "b" }).files).toHaveLength(1);
   });
 
-  it("sends another directory what it lacks, in parts that are applied together", async () => {
+  it("sends a peer what it lacks, in parts that are applied together", async () => {
     const other = await open();
     for (let i = 0; i < 450; i++) await put(`file ${i}`);
     expect(await other.apply(later(metastore.changes(other.table.versionVector())))).toBe(450);
@@ -393,7 +393,7 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
     await other.close();
   });
 
-  it("ends expired files and abandoned uploads", async () => {
+  it("ends expired objects and abandoned uploads", async () => {
     const expired = await put("a", "docs", { expiresMs: 1_000 });
     await put("b", "docs", { expiresMs: Date.now() + 1e9 });
     const abandoned = newVersion(metastore.newId(), "docs", "c");

@@ -126,7 +126,7 @@ test("every list and the feed show the hashes of the plaintext, which no disk ha
   expect(await filesWith(root, MARKER)).not.toEqual([]);
 });
 
-test("conditions use the ETag of the plaintext, also while equal bytes replace the file", async () => {
+test("conditions use the ETag of the plaintext, also while equal bytes replace the object", async () => {
   await encryptBucket();
   await s3.putObject({ ...at("a"), Body });
   const race = (bodies: string[]) =>
@@ -136,7 +136,7 @@ test("conditions use the ETag of the plaintext, also while equal bytes replace t
   await s3.deleteObject({ ...at("a"), IfMatch: (await s3.headObject(at("a"))).ETag });
 });
 
-test("a key that only adds may repeat an upload, but a plain file does not count as an encrypted one", async () => {
+test("a key that only adds may repeat an upload, but a plain object does not count as an encrypted one", async () => {
   await start(OLD, { CASK_CLUSTER_SECRET: "a-cluster-secret", CASK_GOSSIP_PORT: "0" });
   await http(
     "POST",
@@ -156,7 +156,7 @@ test("a key that only adds may repeat an upload, but a plain file does not count
   expect([await add("plain", SSE), await add("SSE", OWN), await add("OWN", {})]).toEqual(Array(3).fill("AccessDenied"));
 });
 
-test("only the client's key reads its file, and undeleting needs none", async () => {
+test("only the SSE-C key reads its object, and undeleting needs none", async () => {
   await s3.putObject({ ...at("a"), Body, ...OWN });
   await putInParts("parts", OWN);
   for (const [name, text] of Object.entries({ a: Body, parts: LARGE + Body })) {
@@ -171,7 +171,7 @@ test("only the client's key reads its file, and undeleting needs none", async ()
   await expectHidden();
 });
 
-test("an archive with a file that has the key of a client is refused before it begins", async () => {
+test("an archive with an SSE-C object is refused before it begins", async () => {
   await s3.putObject({ ...at("a"), Body, ...SSE });
   expect((await http("GET", "/files/docs/?archive")).text).toContain(Body);
   await s3.putObject({ ...at("own"), Body, ...OWN });
@@ -230,7 +230,7 @@ test("an upload fails if its key is retired while the body arrives", async () =>
   expect(await codeOf(read("a"))).toBe("NoSuchKey");
 });
 
-test("files with a lost key can be listed and deleted, but not read", async () => {
+test("objects with a lost key can be listed and deleted, but not read", async () => {
   await s3.putObject({ ...at("a"), Body, ...SSE });
   await start(`${NEW},lost:${OLD_ID}`);
   await expect(read("a")).rejects.toThrow(`the key ${OLD_ID}`);
@@ -274,7 +274,7 @@ test("a backup has only ciphertext, and restores lost bytes and a lost cluster",
   expect(await s3.putObject({ ...at("new"), Body })).toMatchObject(SSE);
 });
 
-test("names are rebuilt from footers and sidecars without the key", async () => {
+test("metadata is rebuilt from footers and sidecars without the encryption key", async () => {
   await keepVersions();
   await s3.putObject({ ...at("a"), Body, ...SSE });
   await putInParts("parts", SSE);

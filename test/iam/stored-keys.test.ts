@@ -87,7 +87,7 @@ describe("a key with limits", () => {
     [{ ...LIMITED, grants }, { grants: undefined }],
     [{ ...LIMITED, grants }, { grants: [{ ...grants[0], prefix: "" }] }],
     [{ ...APP, name: "part", endsMs: 2 ** 45 }, { endsMs: undefined }],
-  ])("%j can't be decrypted with %j, as by an older version", async (key, change) => {
+  ])("%j can't be decrypted with %j, as by an older release", async (key, change) => {
     const { keys } = (await openCluster(3)).nodes.a;
     const made = await keys.add(key);
     const row = keys.sealed().at(-1) as SealedKey;
@@ -151,7 +151,7 @@ test("a rotation of the cluster secret keeps keys, and brings back no removed on
   expect((await nodes.a.keys.list()).at(-1)?.problem).toContain("another cluster secret");
 });
 
-test("restores a sealed key only with the rights that it had", async () => {
+test("restores a sealed access key only with the permissions that it had", async () => {
   const { nodes, key, remove } = await openCluster(2);
   const saved = nodes.a.keys.sealed()[0] as SealedKey;
   expect(JSON.stringify(saved)).not.toContain(key.secret);

@@ -22,13 +22,13 @@ test.each([
   expect(keyAfter(last, prefix, delimiter)).toBe(from);
 });
 
-test("a name has at most 1,024 bytes, and stays in its bucket", () => {
+test("an object key has at most 1,024 bytes, and stays in its bucket", () => {
   const check = (name: string) => outcomeOf(() => checkObjectKey(name));
   expect(["ä".repeat(512), "a/../b", "./a"].filter(check)).toEqual([]);
   expect([`${"ä".repeat(512)}a`, "a/..", "./", "../a/b"].map(check)).toEqual(Array(4).fill("BAD_REQUEST"));
 });
 
-describe("a name that is used once", () => {
+describe("an object key that is used once", () => {
   const UNIQUE = `a_${"0".repeat(40)}`;
   const filesWith = (steps: Steps, hasDeleteMarker = false) =>
     new UniqueObjects(

@@ -13,7 +13,7 @@ it.each([
   ["whole file", 1, { start: 0, end: 9 }],
   ["range", 1, { start: 2, end: 3 }],
   ["file with several parts", 2, { start: 0, end: 19 }],
-])("does not call a file absent whose bytes are missing: %s", async (_what, count, range) => {
+])("does not call an object absent whose bytes are missing: %s", async (_what, count, range) => {
   const parts = Array.from({ length: count }, () => part);
   const reader = { getCached: () => null, open: absent, openRange: absent };
   const content = new ObjectContent(reader, { sizeBytes: 10 * count, parts });
@@ -66,7 +66,7 @@ it.each(["whole", "stream"] as const)(
   },
 );
 
-describe("the blobs of a file", () => {
+describe("the blobs of an object", () => {
   const { signal } = new AbortController();
 
   function contentOf(count: number, sizeBytes = 30) {

@@ -82,7 +82,7 @@ describe("the steps of a change", () => {
     expect(await steps.of(() => change(objects))).toBe(expected);
   });
 
-  it("do not begin with an invalid bucket or name", async () => {
+  it("do not begin with an invalid bucket or object key", async () => {
     const { steps, objects } = setUp();
     for (const change of [
       () => objects.put({ ...FILE, bucket: "A" }, stub({})),

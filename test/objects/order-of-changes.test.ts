@@ -104,7 +104,7 @@ function setUp() {
   return { ...parts, steps, table, objects: new Objects(stub(parts)) };
 }
 
-describe("files", () => {
+describe("objects", () => {
   test.each<[string, (objects: Objects) => Promise<unknown>, string]>([
     ["deleting a blob", (objects) => objects.deletedBlobs.add(KEY), "catchUp put onRemoval spread"],
     ["allowing a blob", (objects) => objects.deletedBlobs.allow(KEY), "catchUp delete spread"],
@@ -166,7 +166,7 @@ describe("files", () => {
     expect(await put({ expected: "present" })).toContain("checkStaged note abandon !NO_SPACE");
   });
 
-  test("the body of a file that expires is not read while the time is uncertain", async () => {
+  test("the body of an object that expires is not read while the time is uncertain", async () => {
     const { steps, objects, buckets, metastore } = setUp();
     buckets.rule.mockReturnValue({ ttlSeconds: 1 });
     metastore.clock.exactMs.mockImplementation(() => {
@@ -175,7 +175,7 @@ describe("files", () => {
     expect(await steps.of(() => objects.put(stub(NAME), stub({})))).toBe("catchUp !DONT_KNOW (unfinished)");
   });
 
-  test("a deletion leaves a marker if there is a file, or silent nodes may know one", async () => {
+  test("a deletion leaves a marker if there is an object, or unreachable nodes may know one", async () => {
     const { steps, objects, table } = setUp();
     const remove = async () => [await steps.of(() => objects.remove("docs", "a")), steps.result];
     expect(await remove()).toEqual(["catchUp spread", false]);
@@ -185,7 +185,7 @@ describe("files", () => {
     expect(await remove()).toEqual(["catchUp putDeleteMarker spread", true]);
   });
 
-  test("restoring ends an expired version, closes its source, and keeps a newer file", async () => {
+  test("restoring ends an expired version, closes its source, and keeps a newer object", async () => {
     const { steps, objects, table } = setUp();
     const restore = () =>
       steps.of(async () => objects.copy(await objects.findDeleted("docs", "a"), { bucket: "docs", name: "a" }, signal));
@@ -220,7 +220,7 @@ describe("files", () => {
     await expect(objects.listAll()).rejects.toThrow(": b, c");
   });
 
-  test("expired files are ended in batches, which need no quorum", async () => {
+  test("expired objects are ended in batches, which need no quorum", async () => {
     const parts = setUp();
     parts.buckets.rule.mockReturnValue({ ttlSeconds: 2, isForAll: true });
     parts.table.expired.mockImplementationOnce((_bucket, _rule, limit) => Array(limit).fill("id"));
@@ -230,7 +230,7 @@ describe("files", () => {
   });
 });
 
-describe("an upload in parts", () => {
+describe("a multipart upload", () => {
   const OPENED = { ...FILE, state: "open", sizeBytes: UNFINISHED };
   function begun() {
     const parts = setUp();
@@ -273,7 +273,7 @@ describe("an upload in parts", () => {
     expect(buckets.checkQuota).toHaveBeenCalledWith(OPENED, 0);
   });
 
-  test("keeps its parts until the file is acknowledged, also if another node completed it", async () => {
+  test("keeps its parts until the object is acknowledged, also if a peer completed it", async () => {
     const { steps, uploads, table } = begun();
     const complete = (etag = "ab") =>
       steps.of(() =>
@@ -341,7 +341,7 @@ test("an entry of a cache needs one node, and is abandoned if another upload was
   expect(await put(false)).toBe("receive note store publish !INTERNAL");
 });
 
-test("a name with a hash is deleted also if it is uncertain whether it exists", async () => {
+test("an object with a hash in its key is deleted even if its existence is uncertain", async () => {
   const parts = setUp();
   const { steps, table } = parts;
   const unique = new UniqueObjects(stub({ ...parts, bucket: "docs" }));
@@ -382,7 +382,7 @@ describe("removal", () => {
   test.each([
     [198, "idle"],
     [199, "busy"],
-  ])("after %i expired files and one of a full bucket is %s", async (count, result) => {
+  ])("after %i expired objects and one of a full bucket is %s", async (count, result) => {
     const { steps, step, table, buckets } = removing();
     buckets.rule.mockReturnValue({ ttlSeconds: 2 });
     buckets.settings.mockReturnValue({ maxBytes: 5 });

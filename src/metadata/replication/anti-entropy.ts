@@ -15,7 +15,7 @@ import type { Replicator } from "./replicator.ts";
 
 const PAGE_COUNT = 200;
 
-/** Keeps a comparison of many names from slowing down requests. */
+/** Keeps a long pass from slowing down requests. */
 const PAUSE_MS = 50;
 
 const RETRY_MS = 2_000;
@@ -31,8 +31,8 @@ export interface MetadataAntiEntropyOptions {
 }
 
 /**
- * Compares all names with those of other nodes, page by page, and replaces entries that a disk has
- * damaged. It reads through the same index as lookups do, so it also finds damage there.
+ * Compares all metadata with that of peers, page by page, and repairs bit rot. It reads through the same index as
+ * lookups do, so it also finds corruption there.
  */
 export class MetadataAntiEntropy {
   private readonly options: MetadataAntiEntropyOptions;
@@ -66,7 +66,7 @@ export class MetadataAntiEntropy {
     const theirs = await peer.member.compareMetadata(compared).catch(unlessPeerFailed);
     if (theirs === undefined) return { afterMs: RETRY_MS };
     if (theirs) await this.repair(theirs);
-    // One of the two may have copied its list from the other, with the damage.
+    // One of the two nodes may have copied the corrupt row from the other, so ask the remaining peers.
     if (!(theirs ?? page).every(isIntactWireRow)) {
       for (const other of others.filter((node) => node.peer !== peer)) {
         const third = await other.peer.member?.compareMetadata(compared).catch(unlessPeerFailed);
@@ -77,7 +77,7 @@ export class MetadataAntiEntropy {
     return this.after === START ? "idle" : { afterMs: PAUSE_MS };
   }
 
-  /** Answers another node: null if both have the same names, or those of this node. */
+  /** Returns this node's rows in a peer's range, or null if their digests match. */
   async answer({ after, until, digest }: MetadataComparison): Promise<readonly VersionRecord[] | null> {
     const { replicator } = this.options;
     if (!replicator.isReady) throw new CaskError("DONT_KNOW", "the list of names of this node is not complete");
@@ -96,7 +96,7 @@ export class MetadataAntiEntropy {
     }
   }
 
-  /** Changes that are on their way are no damage: this node has not seen their numbers. */
+  /** Replaces corrupt and missing rows. Rows beyond this node's version vector are merely not replicated yet. */
   private async repair(theirs: readonly VersionRecord[]): Promise<void> {
     const { metastore, log } = this.options;
     const seen = metastore.table.expanded(metastore.table.versionVector());
@@ -109,7 +109,7 @@ export class MetadataAntiEntropy {
   }
 }
 
-/** After its start a node can't compare names yet. That is no problem: another one is asked next. */
+/** A peer that has just started can't compare yet. The next step picks a peer again. */
 function unlessPeerFailed(error: unknown): undefined {
   if (!hasCode(error, "PEER_FAILED")) throw error;
 }

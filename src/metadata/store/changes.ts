@@ -1,4 +1,4 @@
-/** Changes that begin on this node. */
+/** Metadata writes that originate on this node. `merge.ts` applies those of peers. */
 
 import { hash } from "node:crypto";
 import { partsOf } from "../internal-objects.ts";
@@ -36,7 +36,7 @@ import { fixedFor, isVersioned, versioningOf } from "./versions/versioning.ts";
 /** Changes that share one transaction. */
 const BATCH_COUNT = 1_000;
 
-/** Notes an upload, so that its bytes are removed if it does not complete. */
+/** Records a pending version, so that its data is garbage-collected if the upload does not complete. */
 export function begin(db: SqliteFile, version: NewVersion): void {
   put(db, version, OPEN);
 }
@@ -44,13 +44,13 @@ export function begin(db: SqliteFile, version: NewVersion): void {
 export interface Published {
   readonly row: NewVersion;
   readonly changedMs: number;
-  /** The file that the name showed before, without its parts. */
+  /** The previous current version, without its parts. */
   readonly replaced: ObjectVersion | null;
 }
 
 /**
- * Makes an upload what its name shows. Without versioning, all other versions that this node knows are gone.
- * Returns null if the upload is unknown or has ended. `deferred`: its row, if `begin` was left out.
+ * Makes a pending version current. Without versioning, this ends all other versions that this node knows. Returns null
+ * if the upload is unknown or has ended. `deferred`: its row, if `begin` was skipped.
  */
 export function publish(db: SqliteFile, id: string, deferred?: NewVersion): Published | null {
   const isNew = deferred && isUnclaimed(rowOf(db, id));
@@ -75,7 +75,7 @@ export function publish(db: SqliteFile, id: string, deferred?: NewVersion): Publ
   return { row: { ...upload, details }, changedMs: db.changedMs, replaced };
 }
 
-/** While an upload without a row runs, `restore` may find its bytes. The upload then replaces what that has written. */
+/** Whether a deferred upload may write its row. An orphan scan may have found its blob and written one meanwhile. */
 function isUnclaimed(row: VersionRow | undefined): boolean {
   return (
     !row || (row.state !== OPEN && row.size >= 0 && row.removed === 0 && detailsOf(row.details).shownMs === undefined)
@@ -97,13 +97,13 @@ export function publishOrdered(db: SqliteFile, row: NewVersion): void {
   keepLatest(db, row.bucket, row.name);
 }
 
-/** Where names are used once, an upload that did not know of a deletion is never shown. */
+/** In the Cockatiel bucket, a deletion wins against any upload that did not know of it. */
 function mayPublish(db: SqliteFile, bucket: string, name: string, row: Row): boolean {
   const known = knownDeletion(db, bucket, name);
   return known === undefined || known === (JSON.parse(row["details"] as string) as Partial<ObjectDetails>).deletion;
 }
 
-/** Returns when the name began to show its latest version, which may have ended. */
+/** Returns the publication time of an object's latest version, which may have been deleted. */
 export function lastPublishedMs(db: SqliteFile, bucket: string, name: string): number {
   return latestMs(lastRows(db, bucket, name));
 }
@@ -113,8 +113,8 @@ function latestMs(rows: readonly Row[]): number {
 }
 
 /**
- * Adds a version that was found without its row. Its name shows it, unless a later version exists
- * or was deleted. Returns whether it does, or keeps it as an old version.
+ * Adds the row of an orphaned version. It becomes current unless a later version exists or was deleted. Returns whether
+ * it is now a current or noncurrent version.
  */
 export function restore(db: SqliteFile, found: NewVersion): boolean {
   const { id, bucket, name } = found;
@@ -127,25 +127,25 @@ export function restore(db: SqliteFile, found: NewVersion): boolean {
   }
   const isLatest = lastRows(db, bucket, name).every((other) => (other["id"] as string) < id);
   if (isLatest) remove(db, bucket, name);
-  update(db, id, { state: LIVE }); // without a stamp, it stays older than unknown versions
+  update(db, id, { state: LIVE }); // without `shownMs`, it stays older than unknown versions
   if (!isLatest) end(db, id, "replaced");
   return isLatest;
 }
 
-/** Makes a version that was found without its row a failed upload. Returns false if it has a row by now. */
+/** Records an orphaned version as aborted, for garbage collection. Returns false if it has a row by now. */
 export function discardFound(db: SqliteFile, found: NewVersion): boolean {
   return !rowOf(db, found.id) && put(db, found, OPEN) && abandon(db, found.id);
 }
 
-/** Ends the live versions of a name, except protected ones. Returns how many. */
+/** Ends an object's live rows, except protected ones. Returns how many. */
 export function remove(db: SqliteFile, bucket: string, name: string): number {
   const ids = db.all(`SELECT id FROM versions WHERE ${LIVE_OF_KEY}`, bucket, name);
   return ids.filter(({ id }) => end(db, id as string, "replaced")).length;
 }
 
 /**
- * Publishes a delete marker. It hides the versions before it that this node does not know. Without versioning,
- * it ends when all members have seen it.
+ * Publishes a delete marker, which also supersedes earlier versions that this node has not seen. Without versioning,
+ * the marker ends when all members have it.
  */
 export function putDeleteMarker(db: SqliteFile, bucket: string, name: string, id: string, by?: string): void {
   begin(db, markerOf({ id, bucket, name }, by));
@@ -172,7 +172,7 @@ export function markerOf({ id, bucket, name }: Pick<NewVersion, "id" | "bucket" 
   return { id, bucket, name, expiresMs: null, sizeBytes: MARKER_SIZE, details };
 }
 
-/** Ends an upload, or a file whose time is over. With versioning, a marker directly behind the file hides it. */
+/** Ends an abandoned upload or an expired version. With versioning, it adds a delete marker right after the version. */
 export function expire(db: SqliteFile, id: string): void {
   const row = rowOf(db, id);
   if (row?.state !== LIVE || row.bucket === SYSTEM_BUCKET || !isIntact(row)) {
@@ -186,7 +186,7 @@ export function expire(db: SqliteFile, id: string): void {
     keepLatest(db, bucket, name);
     return;
   }
-  // All nodes choose the same id, which is below that of any upload that a condition puts in the same place.
+  // All nodes derive the same id. It is low, so that a conditional write with the same order wins.
   const marker = markerOf({ id: (idAt(0) + hash("sha1", id)).slice(0, id.length), bucket, name });
   const [ms, tie, step] = orderOf(publishedIn(row));
   const formerMs = version(db, marker.id)?.details.shownMs ?? 0;
@@ -207,8 +207,8 @@ function liveRows(db: SqliteFile, bucket: string, name: string): Row[] {
 }
 
 /**
- * Leaves one live version of a name. Changes that did not know of each other make several. A damaged
- * row neither wins nor ends, because it may belong to another name.
+ * Resolves concurrent writes of an object, leaving one current version. A corrupt row neither wins nor ends, because it
+ * may belong to another object.
  */
 export function keepLatest(db: SqliteFile, bucket: string, name: string): void {
   const live = liveRows(db, bucket, name);
@@ -224,12 +224,12 @@ export function keepLatest(db: SqliteFile, bucket: string, name: string): void {
   for (const row of rows) if (row !== latest) end(db, row["id"] as string, "replaced");
 }
 
-/** Notes when files were used, by their ids. */
+/** Records access times, given by version id. */
 export function use(db: SqliteFile, uses: ReadonlyMap<string, number>): void {
   for (const [id, usedMs] of uses) updateDetails(db, id, () => ({ usedMs }));
 }
 
-/** Changes facts about a file. Returns false if it has ended, or its row is damaged. */
+/** Changes a version's ACL or tags. Returns false if the version has ended, or its row is corrupt. */
 export function setAttributes(db: SqliteFile, id: string, attributes: ObjectAttributes): boolean {
   return updateDetails(db, id, (details) => withTimes(attributes, details, db.nowMs));
 }
@@ -245,8 +245,8 @@ function updateDetails(
 }
 
 /**
- * Ends the files of a bucket that were not used for longest until the others fit. Of files that
- * were used together, the blobs of Bazel's cache stay longest. Returns how many ended.
+ * Evicts a bucket's least recently used objects until the rest fits, and returns how many. On a tie, Bazel's `cas/`
+ * entries go last, because its other entries refer to them.
  */
 export function shrink(db: SqliteFile, bucket: string, maxBytes: number): number {
   correctTotals(db);
@@ -262,7 +262,7 @@ export function shrink(db: SqliteFile, bucket: string, maxBytes: number): number
   return ended.filter((id) => end(db, id, "evicted")).length;
 }
 
-/** Reads all names only if the totals differ from their copy. */
+/** Recounts the bucket totals if they differ from their copy, which means that one is corrupt. */
 export function correctTotals(db: SqliteFile): void {
   const onlyIn = (a: string, b: string) => `EXISTS (SELECT * FROM ${a} EXCEPT SELECT * FROM ${b})`;
   if (db.get(`SELECT 1 WHERE ${onlyIn("totals", "totals_copy")} OR ${onlyIn("totals_copy", "totals")}`)) recount(db);
@@ -276,7 +276,7 @@ export function recount(db: SqliteFile): void {
     INSERT INTO totals_copy SELECT * FROM totals`);
 }
 
-/** Notes the content of an upload in parts. It can then be published, or get another content. */
+/** Records the content of a multipart upload, which can then be published or completed again. */
 export function finish(
   db: SqliteFile,
   id: string,
@@ -286,8 +286,8 @@ export function finish(
 }
 
 /**
- * Ends the first parts of an upload. Returns false if there are more. `beginRemoval` keeps the bytes
- * that the upload uses.
+ * Ends one batch of a multipart upload's parts. Returns false if there are more. `beginRemoval` spares the blobs that
+ * the completed object uses.
  */
 export function endParts(db: SqliteFile, uploadId: string): boolean {
   const { prefix } = partsOf(uploadId);
@@ -298,7 +298,7 @@ export function endParts(db: SqliteFile, uploadId: string): boolean {
   return parts.length < BATCH_COUNT;
 }
 
-/** Ends an upload. Returns false if it was published, or has ended. */
+/** Aborts a pending version. Returns false if it was published, or has ended. */
 export function abandon(db: SqliteFile, id: string): boolean {
   return end(db, id, "abandoned");
 }

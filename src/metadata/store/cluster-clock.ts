@@ -5,7 +5,7 @@ import { CaskError } from "../../core/errors.ts";
 /** A clock that was compared longer ago does not count. */
 const COMPARED_WITHIN_MS = 60_000;
 
-/** What more clocks have said counts for this time, by the monotonic clock, which never jumps. */
+/** How long a larger sample of clocks is preferred to a newer, smaller one. */
 const KEPT_MS = 3_600_000;
 
 /** If the clock of this node changes by more, the others are compared again. */
@@ -22,7 +22,7 @@ interface Offset {
 
 /** The nodes whose clocks count. */
 export interface ClockView extends Pick<ClusterView, "nodes" | "self" | "joined"> {
-  /** This node is not among them. Together with two voters, it would give its machine half of the clocks. */
+  /** A learner ignores its own clock. Together with two voters, it would give its machine half of the clocks. */
   readonly isLearner?: boolean;
 }
 
@@ -31,8 +31,8 @@ interface Compared extends Offset {
 }
 
 /**
- * The time by which files expire: the median of all members' clocks, or bounds for it while some
- * are unknown. A node with a wrong clock would otherwise delete files on all nodes.
+ * The time by which objects expire: the median of all members' clocks, or bounds for it while some
+ * are unknown. A node with clock skew would otherwise delete objects on all nodes.
  */
 export class ClusterClock {
   /** Null without a cluster: then the clock of this node counts. */
@@ -65,7 +65,7 @@ export class ClusterClock {
   }
 
   /**
-   * The time at which files may be ended: more than half of all clocks have reached it. Null if too
+   * The time at which objects may be ended: more than half of all clocks have reached it. Null if too
    * few are known: then nothing ends.
    */
   certainMs(): number | null {
@@ -73,21 +73,21 @@ export class ClusterClock {
   }
 
   /**
-   * The time for new files: more than half of all clocks have not passed it. A file that has just
+   * The time for new objects: more than half of all clocks have not passed it. An object that has just
    * been stored must neither expire at once nor be older than what it replaces.
    */
   newMs(): number | null {
     return this.middle("maxMs", (majority) => majority - 1);
   }
 
-  /** Like `newMs`, or the clock of this node. */
+  /** Like `newMs`, but falls back to the local clock. */
   wallMs(): number {
     return this.newMs() ?? this.own.wallMs();
   }
 
   /**
-   * Returns what the clocks show that may be right, ascending from `certainMs` to `newMs`, if these two disagree.
-   * That happens while a clock is wrong and too few others respond to outvote it.
+   * Returns the plausible clock readings, ascending from `certainMs` to `newMs`, if these two disagree. That happens
+   * under clock skew while too few peers respond to outvote the wrong clock.
    */
   disagreeingMs(): number[] | undefined {
     const [earlierMs, laterMs] = [this.certainMs(), this.newMs()];
@@ -115,7 +115,7 @@ export class ClusterClock {
   }
 
   /**
-   * Like `assertAgreed`, for changes that another node may date. That node may have started after a third one went
+   * Like `assertAgreed`, for changes that a peer may date. That node may have started after a third one went
    * down, and lack the clock by which this node still outvotes a wrong one.
    */
   assertAgreedEverywhere(): void {
@@ -152,7 +152,7 @@ export class ClusterClock {
     return offsetMs === undefined ? null : Math.round(nowMs + offsetMs);
   }
 
-  /** The clock was set, or the machine was suspended, during which the monotonic clock stands still. */
+  /** Drops all comparisons if the wall clock was set, or the machine was suspended (which stops the monotonic clock). */
   private noticeJump(offsetMs: number): void {
     if (Math.abs(offsetMs - this.ownOffsetMs) > JUMP_MS) {
       this.others.clear();

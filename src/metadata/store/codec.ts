@@ -12,10 +12,7 @@ const SUM_CHARS = 18;
 
 const ATTRIBUTES = ["acl", "tags", "retention", "legalHold"] as const;
 
-/**
- * Returns the details of a row, with the time when its name begins to show it, and a checksum of the
- * row. Older nodes pass both on unchanged.
- */
+/** Appends the publication time, `fixed` and a row checksum to the details. Older releases pass them on unchanged. */
 export function publishedDetails(
   version: NewVersion,
   shownMs: number,
@@ -27,7 +24,7 @@ export function publishedDetails(
   return `${text},"sum":"${checksumOf(columnsOf(version), text)}"}`;
 }
 
-/** Returns the details of a published row with other facts. Equal facts give equal texts. */
+/** Returns a published row's details with changed attributes and a new checksum. Equal attributes give equal text. */
 export function updatedDetails(row: Row, attributes: Partial<ObjectDetails>): string {
   const { sum: _former, ...former } = JSON.parse(row["details"] as string);
   const { acl, tags, retention, legalHold, setMs, usedMs, ...details } = { ...former, ...attributes };
@@ -37,7 +34,7 @@ export function updatedDetails(row: Row, attributes: Partial<ObjectDetails>): st
   return `${text},"sum":"${checksumOf(row, text)}"}`;
 }
 
-/** Joins a published row with the details that another node has: of each fact, the later change counts. */
+/** Merges a peer's details into those of a published row. For each attribute, the last writer wins. */
 export function mergedDetails(row: Row, theirs: string): string {
   const own: ObjectDetails = JSON.parse(row["details"] as string);
   const other: ObjectDetails = JSON.parse(theirs);
@@ -48,7 +45,7 @@ export function mergedDetails(row: Row, theirs: string): string {
   return updatedDetails(row, { ...attributes, setMs, usedMs } as Partial<ObjectDetails>);
 }
 
-/** Returns the change of details that sets facts now. */
+/** Adds modification times to changed attributes. They exceed all earlier ones, even under clock skew. */
 export function withTimes(
   attributes: ObjectAttributes | Lock,
   { setMs }: ObjectDetails,
@@ -70,7 +67,7 @@ export function hasChecksum(details: string): boolean {
   return SUM.test(details.slice(-SUM_CHARS));
 }
 
-/** Returns false if the row was damaged on a disk. Uploads and rows of older versions have no checksum. */
+/** Verifies a row's checksum. Pending versions and rows of older releases have none, and only need to parse. */
 export function isIntact(row: Row): boolean {
   const details = row["details"] as string;
   const sum = SUM.exec(details.slice(-SUM_CHARS))?.[1];
@@ -80,7 +77,7 @@ export function isIntact(row: Row): boolean {
   return parsed !== null && !(row["bucket"] === SYSTEM_BUCKET && parsed.shownMs !== undefined);
 }
 
-/** Like `isIntact`, for what nodes exchange. */
+/** Like `isIntact`, for a row in the wire format. */
 export function isIntactWireRow(row: VersionRecord): boolean {
   // The details of an upload may be a copy, with the checksum of another row.
   const isPublished = row.state !== "open" && row.sizeBytes !== ABORTED;
@@ -92,7 +89,7 @@ export function columnsOf({ id, bucket, name, details, expiresMs, sizeBytes }: N
   return { id, bucket, name, details, expires_ms: expiresMs, size: sizeBytes };
 }
 
-/** Whether a damaged record is safe to store. A wrong size would make a bucket with `max_bytes` shrink. */
+/** Whether a peer's corrupt row is safe to store. An inflated size would cause evictions under `max_bytes`. */
 export function isPlausible({ details, sizeBytes }: VersionRecord): boolean {
   const parts = detailsIn(details)?.parts;
   return Array.isArray(parts) && sizeBytes <= parts.reduce((sum, part) => sum + part.sizeBytes, 0);
@@ -109,7 +106,7 @@ function detailsIn(text: string): Partial<ObjectDetails> | null {
 
 type Timed = Ordered & { readonly details: Pick<ObjectDetails, "timesMs"> };
 
-/** What the clocks showed when the name began to show a version, ascending. */
+/** The clock readings when a version was published, ascending. */
 export function timesOf(version: Timed): readonly number[] {
   return version.details.timesMs ?? [publishedMsOf(version)];
 }
@@ -132,7 +129,7 @@ export function endingNow({ timesMs, disagreeingMs }: SqliteFile): Pick<ObjectDe
 /** A restored version whose id has ended gets one that begins with the same characters. */
 const STEM_CHARS = 24;
 
-/** Equal for a version and for what a restore has made of it. */
+/** Returns the part of an id that a version shares with its restored copies. */
 export function stemOf(id: string): string {
   return id.slice(0, STEM_CHARS);
 }

@@ -1,4 +1,4 @@
-/** Evaluates conditions and keeps the proposal, in the transaction that stores the result. */
+/** Evaluates conditional writes and stores their Paxos proposal, both in one transaction. */
 
 import { type Ballot, compareBallots, type VersionChange } from "../../peer/replication-protocol.ts";
 import {
@@ -23,7 +23,7 @@ import { amend, amended } from "./versions/amendments.ts";
 import { topOf } from "./versions/current-version.ts";
 import { fixedFor } from "./versions/versioning.ts";
 
-/** The one row that holds the proposal. Nodes keep the greatest of its contents. */
+/** The id of the single row that holds the proposal. Replication keeps its greatest value (see `isGreater`). */
 export const PROPOSAL_ID = "00000000000070726f706f73616c0000";
 
 /** A proposal takes no further changes when their details have so many characters. */
@@ -32,30 +32,30 @@ const PROPOSAL_MAX_CHARS = 2 ** 20;
 /** A decider that was overtaken can learn what became of its proposal until so many later ones are made. */
 const PROPOSERS_MAX_COUNT = 16;
 
-/** A change that is made only if its name shows what is expected. */
+/** A write that takes effect only if the object's current version is the expected one. */
 export interface Condition {
   readonly bucket: string;
   readonly name: string;
-  /** `absent`, `present`, the ETag in the row of the file, or see `exactly`. */
+  /** `absent`, `present`, the ETag as stored in the row, or a result of `exactly`. */
   readonly expected: string;
-  /** The upload that the name shall show, or a new id for a delete marker. */
+  /** The id of the pending version to publish, or a new id for a delete marker. */
   readonly id: string;
   readonly isDeletion: boolean;
-  /** Instead of all that, the version with `id` is destroyed, or gets another lock. */
+  /** If set, the existing version `id` is permanently deleted or gets another lock, and `expected` is ignored. */
   readonly ofVersion?: VersionChange | undefined;
   /** The name of the access key that deletes. */
   readonly by?: string | undefined;
   /** Whether the bucket has versioning. */
   readonly isOfHistory?: boolean;
-  /** The rule of the bucket, and the time until which files have certainly expired. */
+  /** The bucket's TTL, and the time until which objects have certainly expired. */
   readonly rule: Rule;
   readonly expiredMs: number;
 }
 
-/** `repeated`: the name shows this upload already. `ended`: it can't any more. An object: the condition fails. */
+/** `repeated`: the write has taken effect before. `ended`: its upload was aborted. `etag`, `refusal`: it is refused. */
 export type Verdict = "done" | "repeated" | "ended" | { readonly etag: string | null } | { readonly refusal: string };
 
-/** Rows that no name shows until they are chosen. */
+/** A batch of writes that stay invisible until the proposal is chosen. */
 interface Proposal {
   /** Counts the proposals that were chosen before this one. */
   readonly slot: number;
@@ -64,7 +64,7 @@ interface Proposal {
   /** `Ballot.life` of the deciders that made this proposal and the last ones before it, the latest first. */
   readonly proposers?: readonly string[] | undefined;
   readonly rows: readonly NewVersion[];
-  /** Versions that exist, as they shall be. */
+  /** The new rows of existing versions that are deleted or get another lock. */
   readonly amended?: readonly NewVersion[];
 }
 
@@ -73,7 +73,7 @@ interface Proposed {
   readonly slot: number;
 }
 
-/** What a name shows, with the changes of the proposal that is being made. */
+/** An object's state after the earlier writes of the proposal that is being built. */
 interface Current {
   readonly version: ObjectVersion | null;
   readonly order: Order;
@@ -137,8 +137,8 @@ export function propose(db: SqliteFile, conditions: readonly Condition[], ballot
 }
 
 /**
- * Whether a change could depend on an earlier one of the same proposal, which the table does not show yet. Destroying
- * old versions makes no other one current, so lifecycle rules need not wait for each other.
+ * Whether a write could depend on an earlier one of the same proposal, which is not in the table yet. Deleting
+ * noncurrent versions makes no other one current, so lifecycle deletions need not wait for each other.
  */
 function mustWait(condition: Condition, earlier: readonly Condition[]): boolean {
   const onlyIf = ({ ofVersion }: Condition) => (ofVersion?.kind === "destroy" ? ofVersion.onlyIf : undefined);
@@ -154,7 +154,7 @@ function carryOut(db: SqliteFile, { rows, amended: changed = [] }: Pick<Proposal
   for (const row of changed) amend(db, row);
 }
 
-/** The row lies directly behind the examined one, so it hides no change that this node has not seen. */
+/** Orders the new row right after the examined one, so that it supersedes no write that this node has not seen. */
 function rowFor(db: SqliteFile, condition: Condition, examined: Current, ballot: Ballot | null): NewVersion | "ended" {
   const { id, bucket, name, isDeletion } = condition;
   const row = isDeletion ? markerOf({ id, bucket, name }, condition.by) : publishable(db, id);
@@ -176,8 +176,8 @@ export function proposeAgain(db: SqliteFile, ballot: Ballot): void {
 }
 
 /**
- * Lets names show the rows of the proposal that a majority has confirmed. Returns false if another one has
- * replaced it. Without a ballot, any open proposal counts.
+ * Publishes the rows of the proposal that a majority has accepted. Returns false if another one has replaced it.
+ * Without a ballot, any open proposal counts.
  */
 export function choose(db: SqliteFile, ballot: Ballot | null): boolean {
   const proposal = proposalIn(db);
@@ -209,7 +209,7 @@ function isRow(result: Verdict | NewVersion): result is NewVersion {
   return typeof result === "object" && "id" in result;
 }
 
-/** A name without a row is behind all that was deleted and forgotten, and before all that may still arrive. */
+/** A key without rows gets the lowest order, so that any write that is still on its way wins. */
 function currentOf(top: ObjectVersion | null): Current {
   if (!top) return { version: null, order: [0, "", 0], shownMs: 0 };
   return { version: isDeleteMarker(top) ? null : top, order: orderOf(top), shownMs: publishedMsOf(top) };

@@ -6,21 +6,21 @@ import type { NewVersion } from "./schema.ts";
 
 export const DEFERRED_MAX_BYTES = 64 * KIB;
 
-/** A kill leaves the bytes of at most so many uploads behind. 0 turns it off. */
+/** A crash orphans the blobs of at most this many uploads. 0 turns deferring off. */
 export const DEFERRED_MAX_COUNT = 32;
 
-/** Small uploads that store their bytes without an open row, which saves one of their two transactions. */
+/** Lets small uploads store their data without a pending row, which saves one of their two transactions. */
 export class DeferredRows {
   private readonly metastore: Pick<MetadataStore, "write">;
   private readonly rows = new Map<string, NewVersion>();
-  /** Failed uploads whose row could not be written. They keep their place, so a full disk leaves no more bytes than a kill. */
+  /** Failed uploads whose row is unwritten. They count toward the limit, so a full disk orphans no more than a crash. */
   private readonly owed: string[] = [];
 
   constructor(metastore: Pick<MetadataStore, "write">) {
     this.metastore = metastore;
   }
 
-  /** If it returns true, `published` or `failed` must follow. An encrypted upload needs its row, so that its key counts as in use. */
+  /** If true, `published` or `failed` must follow. Encrypted uploads need a row, to mark their encryption key as used. */
   take(row: NewVersion): boolean {
     if (this.rows.size >= DEFERRED_MAX_COUNT || row.sizeBytes > DEFERRED_MAX_BYTES) return false;
     if (row.bucket === SYSTEM_BUCKET || hasEncryption(row.details)) return false;
@@ -37,7 +37,7 @@ export class DeferredRows {
     for (const other of this.owed.splice(0)) this.failed(other);
   }
 
-  /** Writes the open row, so that the bytes are removed. That does not undo a publication that has only timed out. */
+  /** Writes the pending row, for garbage collection. This does not undo a publication that has only timed out. */
   failed(id: string): void {
     const row = this.rows.get(id);
     if (!row) return;

@@ -1,4 +1,4 @@
-/** Ends files, knows whose bytes must be removed, and forgets rows. */
+/** Garbage collection in the metadata: expires versions, selects the blobs to remove, and purges rows. */
 
 import type { Key } from "../../core/key.ts";
 import type { Vector } from "../../peer/replication-protocol.ts";
@@ -18,38 +18,38 @@ import type { Row, SqliteFile } from "./sqlite-file.ts";
 import { expanded, joinVector } from "./version-vectors.ts";
 import { horizonMs, raiseHorizon } from "./versions/horizons.ts";
 
-/** Versions are forgotten this much later than their bytes, when every node has removed these. */
+/** A row is purged this long after its data is due, so that every node has removed the data by then. */
 export const PURGE_AFTER_MS = 86_400_000;
 
 /** Blobs that an operator has deleted, by their hashes. */
 export const DELETED_BLOBS = collection("blobs/", {});
 
-/** After damage to a disk, deleted replicas may appear again. Until this time they are removed. */
+/** Deleted replicas may reappear after disk corruption, so their hashes are remembered for this long. */
 const DELETED_BLOBS_KEEP_MS = 90 * 86_400_000;
 
-/** We assume that no client repeats the completion of an upload in parts later than this. */
+/** We assume that no client repeats the completion of a multipart upload later than this. */
 const COMPLETION_RETRY_MAX_MS = 86_400_000;
 
 /**
- * An upload in parts that has ended, but may need its bytes again. A node that does not know of its end may have
- * completed it before it was aborted, or may complete it a second time. Takes two values: since when a completion
- * may be repeated, and the changes that no member can undo.
+ * Matches an ended multipart upload that may need its data again: a peer that does not know of the end may have
+ * completed it before the abort, or may complete it a second time. Takes two parameters: since when a completion may be
+ * repeated, and the changes that no member can undo.
  */
 const mayReturn = (row: string) => `(${row}.state = ${GONE} AND ${row}.details ->> '$.sha1' IS ''
   AND (${row}.size = ${ABORTED} OR (${row}.size > 0 AND ifnull(${row}.details ->> '$.shownMs', 0) > ?))
   AND NOT EXISTS (SELECT 1 FROM json_each(?) JOIN series ON series.name = key
     WHERE series.id = ${row}.series AND value >= ${row}.number))`;
 
-/** A part of an upload that may still become a file. Takes the values of `mayReturn`. */
+/** A part of an upload that may still become an object. Takes the values of `mayReturn`. */
 const IS_NEEDED_PART = `(bucket = '${SYSTEM_BUCKET}' AND name GLOB '${PARTS}*' AND EXISTS (SELECT 1 FROM versions AS upload
   WHERE upload.id = substr(versions.name, ${PARTS.length + 1}, 32)
     AND (upload.state = ${OPEN} OR (upload.size = ${ABORTED} AND ${mayReturn("upload")}))))`;
 
-/** They are not kept: a rebuild would bring back a delete marker that a user has removed. */
+/** Sidecars get no grace period: a rebuild would bring back a delete marker that a user has removed. */
 const ENDED_SIDECARS = `SELECT * FROM versions INDEXED BY deleted_names WHERE state = ${GONE} AND removed = 0
   AND bucket = '${SYSTEM_BUCKET}' AND name >= '${SIDECARS}' AND name < '${after(SIDECARS)}' AND changed_ms > ? LIMIT ?`;
 
-/** A damaged row may name other blobs, or none. Its own stay on the disk. */
+/** Drops the parts of a corrupt row, which may refer to the wrong blobs. Its real blobs stay on disk. */
 function withIntactParts(row: Row): ObjectVersion {
   return isIntactWireRow(wireRowOf(row)) ? versionOf(row) : versionOf(row, '{"parts":[]}');
 }
@@ -75,13 +75,13 @@ export function ended(
   const left = `SELECT id FROM versions AS part WHERE state = ${LIVE} AND bucket = ? AND name >= ? AND name < ?
     AND changed_ms <= ? AND EXISTS (SELECT 1 FROM versions WHERE id = substr(part.name, ${PARTS.length + 1}, 32) AND state <> ${OPEN}) LIMIT ?`;
   return [
-    ...idsOf(db, expired, [nowMs], limit, isIntact), // a damaged time would end the file on all nodes
+    ...idsOf(db, expired, [nowMs], limit, isIntact), // a damaged time would end the object on all nodes
     ...idsOf(db, abandoned, [abandonedMs], limit, (row) => !isSpared(versionOf(row))).filter(isIdle),
     ...ids(db.all(left, SYSTEM_BUCKET, PARTS, after(PARTS), abandonedMs, limit)),
   ];
 }
 
-/** Returns files without an expiry of their own that are older than `untilMs`. `isForAll`: see Buckets. */
+/** Returns the versions without their own expiry that were modified by `untilMs`. `isForAll`: see `Rule`. */
 export function expired(
   db: SqliteFile,
   bucket: string,
@@ -91,7 +91,7 @@ export function expired(
   const isIncluded = isForAll ? "TRUE" : "details ->> '$.shownMs' IS NOT NULL";
   const sql = `SELECT * FROM versions WHERE ${FOLLOWS_RULE} AND bucket = ? AND ${MODIFIED} <= ? AND ${isIncluded}
     ORDER BY ${MODIFIED}`;
-  // The time in the id confirms the age, except after a restore or a wrong clock.
+  // The time in the id confirms the age, except after a restore or clock skew.
   const firstNewer = idAt(untilMs + 1);
   return idsOf(db, sql, [bucket, untilMs], limit, (row) => (row["id"] as string) < firstNewer || isIntact(row));
 }
@@ -114,7 +114,7 @@ function idsOf(
   return ids;
 }
 
-/** Ends files, and uploads with their parts. */
+/** Expires versions, and aborts uploads together with their parts. */
 export function endAll(db: SqliteFile, ids: readonly string[]): void {
   for (const id of ids) {
     expire(db, id);
@@ -129,10 +129,9 @@ function partRows(db: SqliteFile, uploadId: string, state: number): ObjectVersio
 }
 
 /**
- * Returns versions whose bytes this node must remove. From then on, `isDeleted` is true for their blobs. These are the
- * ones that were gone by a time, which some buckets have of their own, and the files that were gone by the horizon of their
- * bucket or by `purgedMs`. Markers last their whole time, because they keep late uploads hidden. `settled`: changes that
- * no member can undo.
+ * Returns the versions whose data this node must remove; from then on, `isDeleted` is true for their blobs. A version
+ * is due if it ended by `until`, by its bucket's horizon, or by `purgedMs`. Delete markers always wait for `until`,
+ * because they supersede late uploads. `settled`: the changes that no member can undo.
  */
 export function beginRemoval(
   db: SqliteFile,
@@ -166,7 +165,7 @@ export function beginRemoval(
   return versions;
 }
 
-/** For a row that is deleted or overwritten before its bytes were removed. */
+/** Marks a row's blobs as deleted. Call it before dropping or overwriting a row whose data may still exist. */
 export function noteDeletedBlobs(db: SqliteFile, id: string): void {
   const row = rowOf(db, id);
   if (row && row.removed === 0) noteBlobsOf(db, withIntactParts(row));
@@ -176,7 +175,7 @@ function noteBlobsOf(db: SqliteFile, { details }: ObjectVersion): void {
   for (const { key } of details.parts ?? []) db.run("INSERT OR IGNORE INTO deleted_blobs VALUES (?, ?)", key, db.nowMs);
 }
 
-/** The blobs of a finished upload in parts belong to the file, and are removed with it. */
+/** Leaves out the blobs of a part that its completed object uses. They are removed with that object. */
 function withRemovable(db: SqliteFile, ended: ObjectVersion): ObjectVersion[] {
   const uploadId = uploadOf(ended);
   if (uploadId === null) return [ended];
@@ -215,7 +214,7 @@ export function isDeleted(db: SqliteFile, blobHash: Key): boolean {
   return isRemoved || readRecord(db, DELETED_BLOBS, blobHash).state === "present";
 }
 
-/** Ends what `putDeleteMarker` made and all members have seen. Returns how many. */
+/** Ends the unversioned delete markers that all members have. Returns how many. */
 export function endDeleteMarkers(db: SqliteFile, stable: Vector): number {
   const seenByAll = expanded(db, stable);
   if (hasOpenProposal(db)) return 0; // it may still put a row behind one that a marker has replaced
@@ -231,7 +230,7 @@ export function endDeleteMarkers(db: SqliteFile, stable: Vector): number {
   return seen.length;
 }
 
-/** Whether there are rows that were gone by this time and are not forgotten yet. */
+/** Whether any row that ended by this time is not purged yet. */
 export function hasEnded(db: SqliteFile, untilMs: number): boolean {
   const gone = `SELECT 1 FROM versions WHERE state = ${GONE} AND removed IN (0, 1) AND changed_ms <= ? LIMIT 1`;
   return db.get(gone, untilMs) !== undefined;
@@ -247,7 +246,7 @@ export function purge(db: SqliteFile, untilMs: number, stable: Vector, limit: nu
   const rows = unneededRows(db, untilMs, limit);
   const known = rows.filter(({ id, name, number }) => {
     const isSeen = (seenByAll[name as string] ?? 0) >= (number as number);
-    return isSeen && partRows(db, id as string, GONE).length === 0; // they need it to know what to remove
+    return isSeen && partRows(db, id as string, GONE).length === 0; // parts need the row to tell which blobs to remove
   });
   const purged: Record<string, number> = {};
   for (const { id, name, number } of known as { id: string; name: string; number: number }[]) {

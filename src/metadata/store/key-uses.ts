@@ -1,10 +1,10 @@
-/** Counts the versions that need each key, because a start must know them without reading all rows. */
+/** Counts the versions per encryption key, so that a starting node knows which keys it needs without a full scan. */
 
 import { ABORTED } from "../object-version.ts";
 import { FORMAT, WITH_HISTORY } from "./schema.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 
-/** The row of an upload stands for its parts. */
+/** Parts are not counted, because the row of their multipart upload is. */
 function trigger(name: string, event: string, row: "old" | "new"): string {
   const key = `(CASE WHEN json_valid(${row}.details) THEN ${row}.details ->> '$.encryption.key' END)`;
   return `CREATE TRIGGER key_uses_${name} AFTER ${event} ON versions
@@ -15,7 +15,7 @@ function trigger(name: string, event: string, row: "old" | "new"): string {
     END;`;
 }
 
-/** Must be called before the first encrypted row is stored. From then on, older versions of cask refuse the file. */
+/** Must be called before the first encrypted row is stored. From then on, older releases refuse the database. */
 export function allowEncryption(db: SqliteFile): void {
   if (db.defines("key_uses")) return;
   db.exec(`${WITH_HISTORY};
@@ -27,7 +27,7 @@ export function allowEncryption(db: SqliteFile): void {
     PRAGMA user_version = ${FORMAT}`);
 }
 
-/** By the ids of the keys. Deleted files count while their bytes are kept. */
+/** Returns the number of versions by encryption key id. Deleted ones count until they are garbage-collected. */
 export function keyUses(db: SqliteFile): Map<string, number> {
   const rows = db.defines("key_uses") ? db.all("SELECT * FROM key_uses WHERE versions > 0") : [];
   return new Map(rows.map(({ id, versions }) => [id as string, versions as number]));

@@ -1,4 +1,4 @@
-/** Finds and lists what names show. */
+/** Looks up and lists current versions. */
 import { CaskError } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import { COCKATIEL_BUCKET, MARKER_SIZE, type ObjectVersion, SYSTEM_BUCKET } from "../object-version.ts";
@@ -20,19 +20,19 @@ import type { Row, SqliteFile } from "./sqlite-file.ts";
 
 export interface ListOptions {
   readonly prefix?: string;
-  /** Names that contain it after the prefix are combined to one folder. */
+  /** Keys that contain it after the prefix are rolled up into a common prefix. */
   readonly delimiter?: string;
-  /** The first name that may be in the list. */
+  /** The first object key to consider, inclusive. */
   readonly from?: string;
-  /** Without it, `details.parts` is empty, because a file may have 10,000. */
+  /** Without it, `details.parts` is empty, because an object may have 10,000. */
   readonly withParts?: boolean;
-  /** Such files are left out. It is only called for files with an expiry, unless `hasRule` is true. */
+  /** Such objects are left out. It is only called for objects with an expiry, unless `hasRule` is true. */
   readonly isExpired?: (object: ObjectVersion) => boolean;
-  /** The bucket says when its files expire. */
+  /** Whether the bucket has a TTL. */
   readonly hasRule?: boolean;
-  /** The list ends early after some milliseconds of work, such as for expired files or many parts. */
+  /** Stop early after a few milliseconds of work, which many expired objects or parts can take. */
   readonly inSteps?: boolean;
-  /** Asked before each name until the page is full. If it returns true, the list ends early. See `beginSlice`. */
+  /** Called before each key until the page is full. True stops the listing early. See `beginSlice`. */
   readonly mustPause?: () => boolean;
   readonly limit: number;
 }
@@ -43,7 +43,7 @@ export interface Listing<Entry = ObjectVersion> {
   readonly folders: readonly string[];
   /** `from` for the rest of the list, or null at its end. */
   readonly next: string | null;
-  /** The last file or folder in the list, or "". */
+  /** The last object key or common prefix in the page, or "". */
   readonly last: string;
 }
 
@@ -58,7 +58,7 @@ export interface BucketTotals {
   readonly bucket: string;
   readonly files: number;
   readonly bytes: number;
-  /** Versions that their names do not show. Missing if there are none. */
+  /** Noncurrent versions. Missing if there are none. */
   readonly old?: { readonly files: number; readonly bytes: number };
 }
 
@@ -84,7 +84,7 @@ export function version(db: SqliteFile, id: string): ObjectVersion | null {
   return row ? parsed(db, row) : null;
 }
 
-/** Returns the live rows of a name as `find` orders them, the last one that has ended, and the greatest old one. */
+/** Returns an object's live rows in the order of `find`, its last ended row, and its latest noncurrent version. */
 export function lastRows(db: SqliteFile, bucket: string, name: string): Row[] {
   return db.all(LAST_ROWS, bucket, name, bucket, name, bucket, name);
 }
@@ -93,19 +93,19 @@ function parsed(db: SqliteFile, row: Row): ObjectVersion {
   return db.checked(() => versionOf(row));
 }
 
-/** Returns when the file was used that was not used for longest, or null. */
+/** Returns the access time of a bucket's least recently used object, or null. */
 export function leastUsedMs(db: SqliteFile, bucket: string): number | null {
   const sql = `SELECT ${LAST_USE} AS ms FROM versions WHERE ${COUNTED} AND bucket = ? ORDER BY ${LAST_USE} LIMIT 1`;
   return (db.get(sql, bucket)?.["ms"] ?? null) as number | null;
 }
 
-/** Returns the first ids after `after` of versions that names show. */
+/** Returns a page of the ids of current versions. */
 export function liveIds(db: SqliteFile, after: string, limit: number): string[] {
   const sql = `SELECT id FROM versions WHERE ${CURRENT} AND id > ? ORDER BY id LIMIT ?`;
   return db.all(sql, after, limit).map(({ id }) => id as string);
 }
 
-/** The time to list a folder does not depend on the number of files elsewhere. */
+/** Seeks past each common prefix, so the cost does not depend on how many objects are under it. */
 export function list(db: SqliteFile, bucket: string, options: ListOptions): Listing {
   const { prefix = "", from = "", inSteps = false, limit } = options;
   const charsLeft = inSteps ? STEP_CHARS : Number.POSITIVE_INFINITY;
@@ -117,7 +117,7 @@ export function list(db: SqliteFile, bucket: string, options: ListOptions): List
       next = listSome(db, bucket, next, options, listed);
     }
   });
-  // After a folder at the end of the page, it is not known yet whether more follows.
+  // If the page ends with a common prefix, it is not known yet whether more follows.
   if (next !== null && !hasMore(db, bucket, prefix, next)) next = null;
   return { files, folders, next, last: listed.last };
 }
@@ -127,14 +127,14 @@ function hasMore(db: SqliteFile, bucket: string, prefix: string, from: string): 
   return db.all(sql, bucket, from, after(prefix) ?? new Uint8Array()).length > 0;
 }
 
-/** Returns where to continue: after a folder, or at the first name that is left. */
+/** Lists up to the next common prefix, or until the page is full. Returns where to continue. */
 function listSome(db: SqliteFile, bucket: string, from: string, options: ListOptions, into: Listed): string | null {
   const { prefix = "", delimiter = "", isExpired, hasRule = false, withParts = false, limit } = options;
   const end = after(prefix) ?? new Uint8Array(); // greater than any text
   const rows = db.iterateColumns(LIST, bucket, from, end) as Iterable<[string, string, ...unknown[]]>;
   let last: string | undefined;
   for (const [id, name, changed_ms, expires_ms, size, details] of rows) {
-    if (name === last) continue; // an older version, which a concurrent change did not know
+    if (name === last) continue; // an older version, left by a concurrent write
     last = name;
     const isFull = into.files.length + into.folders.length === limit;
     if (!isFull && options.mustPause?.()) into.charsLeft = 0;
@@ -160,7 +160,7 @@ function listSome(db: SqliteFile, bucket: string, from: string, options: ListOpt
   return null;
 }
 
-/** Returns what a name showed last before it was deleted, if the bytes are still kept. */
+/** Returns the last version of a deleted object, unless it was garbage-collected. */
 export function deletedVersion(db: SqliteFile, bucket: string, name: string): ObjectVersion | null {
   const deleted = `state = ${GONE} AND removed = 0 AND size >= 0`;
   const sql = `SELECT * FROM versions WHERE ${deleted} AND bucket = ? AND name = ? ORDER BY ${PUBLISHED_AT} DESC LIMIT 1`;
@@ -169,7 +169,7 @@ export function deletedVersion(db: SqliteFile, bucket: string, name: string): Ob
   return row ? parsed(db, row) : null;
 }
 
-/** Returns the keys of the blobs that are kept for versions which their names do not show, in steps. */
+/** Yields the blob hashes of noncurrent versions, and of deleted ones that are not garbage-collected yet. */
 export function* endedBlobs(db: SqliteFile): Generator<Key[]> {
   const sets = [
     ["id", `deleted_names WHERE state = ${GONE} AND removed = 0`],
@@ -186,17 +186,17 @@ export function* endedBlobs(db: SqliteFile): Generator<Key[]> {
   }
 }
 
-/** Returns whether `putDeleteMarker` ended what a name showed last, and its bytes are still kept. */
+/** Whether an object is deleted, and its delete marker is not garbage-collected yet. */
 export function hasDeleteMarker(db: SqliteFile, bucket: string, name: string): boolean {
   return find(db, bucket, name) === null && deletionOf(db, bucket, name) !== undefined;
 }
 
-/** What an upload notes as `deletion`: see ObjectDetails. */
+/** Returns `ObjectDetails.deletion` for a new upload. */
 export function knownDeletion(db: SqliteFile, bucket: string, name: string): string | undefined {
   return bucket === COCKATIEL_BUCKET ? deletionOf(db, bucket, name) : undefined;
 }
 
-/** Returns the id of the latest deletion by `putDeleteMarker`, as far as bytes from that time are still kept. */
+/** Returns the id of an object's latest delete marker that is not garbage-collected yet. */
 function deletionOf(db: SqliteFile, bucket: string, name: string): string | undefined {
   const states = [`state = ${LIVE}`, `state = ${GONE} AND removed = 0`];
   const ids = states.flatMap((state) => {
@@ -206,7 +206,7 @@ function deletionOf(db: SqliteFile, bucket: string, name: string): string | unde
   return ids.sort().at(-1);
 }
 
-/** Uploads in parts that have no file yet, in the order of their begin. */
+/** Returns a bucket's pending versions, including multipart uploads, oldest first. */
 export function uploads(db: SqliteFile, bucket: string): ObjectVersion[] {
   const sql = `SELECT * FROM versions WHERE state = ${OPEN} AND bucket = ? ORDER BY id`;
   return db.all(sql, bucket).map((row) => parsed(db, row));
@@ -217,7 +217,7 @@ export function greatestId(db: SqliteFile): string | null {
   return (db.getColumns("SELECT max(id) FROM versions WHERE id >= '000000000001'")?.[0] ?? null) as string | null;
 }
 
-/** Returns the names of all buckets with files or versions. */
+/** Returns the names of all buckets with objects or versions. */
 export function buckets(db: SqliteFile): string[] {
   const names = new Set<string>();
   for (const set of [`live WHERE ${COUNTED}`, `kept WHERE state = ${NONCURRENT}`]) {
@@ -229,9 +229,9 @@ export function buckets(db: SqliteFile): string[] {
 }
 
 /**
- * Returns what all names show, in their order, as it is at the first call of `next`. The table must
- * not be used for anything else until the end. Throws CORRUPT if names are missing.
- * `withOld`: the old versions and delete markers of each name follow it, the latest first.
+ * Yields all current versions in key order, from a snapshot taken at the first `next`. Nothing else may use the table
+ * meanwhile. Throws CORRUPT if rows are missing. `withNoncurrent`: each object's noncurrent versions and delete markers
+ * follow it, latest first.
  */
 export function allCurrent(db: SqliteFile, withNoncurrent = false): Generator<SavedVersion> {
   return db.atOneMoment(currentVersions(db, withNoncurrent));
@@ -252,12 +252,12 @@ function* currentVersions(db: SqliteFile, withNoncurrent: boolean): Generator<Sa
   if (count !== countObjects(db)) throw new CaskError("CORRUPT", "the list of names is damaged");
 }
 
-/** As the triggers count them, also in the system bucket. */
+/** Returns the number of versions that the triggers have counted, including internal ones. */
 export function countObjects(db: SqliteFile): number {
   return (db.get("SELECT ifnull(sum(files), 0) AS files FROM totals") as Row)["files"] as number;
 }
 
-/** Returns the number and size of the files in each bucket. */
+/** Returns the number and size of the objects in each bucket. */
 export function totals(db: SqliteFile): BucketTotals[] {
   const rows = db.all("SELECT * FROM totals WHERE files > 0 AND bucket != ?", SYSTEM_BUCKET);
   const found = new Map<string, BucketTotals>();
@@ -270,7 +270,7 @@ export function totals(db: SqliteFile): BucketTotals[] {
   return [...found.keys()].sort().map((bucket) => found.get(bucket) as BucketTotals);
 }
 
-/** Deletions and settings of the cluster are rows, too. */
+/** Excludes delete markers and internal rows. */
 const CURRENT = `state = ${LIVE} AND size >= 0 AND bucket != '${SYSTEM_BUCKET}'`;
 const FIND = `SELECT id, changed_ms, expires_ms, size, details FROM versions WHERE ${LIVE_OF_KEY} ORDER BY id DESC LIMIT 1`;
 
@@ -282,7 +282,7 @@ const LAST_ROWS = [
   .map((rows) => `SELECT * FROM (SELECT * FROM versions INDEXED BY ${rows})`)
   .join(" UNION ALL ");
 
-/** Orders ended versions of a name by the time when it began to show them. */
+/** Orders an object's ended versions by publication time. */
 const PUBLISHED_AT = "printf('%015d', ifnull(details ->> '$.shownMs', 0)) || id";
 
 const ALL = `SELECT * FROM versions INDEXED BY live WHERE state = ${LIVE} ORDER BY bucket, name, id DESC`;
@@ -293,11 +293,11 @@ const ALL_WITH_NONCURRENT = `SELECT *, '~' || id AS rank FROM versions INDEXED B
 const LIST = `SELECT id, name, changed_ms, expires_ms, size, details FROM versions
   WHERE state = ${LIVE} AND bucket = ? AND name >= ? AND name < ? ORDER BY name, id DESC`;
 
-/** One step of a list reads so much. Each row counts as `ROW_CHARS` more than it has. */
+/** The work limit of one listing step, in characters of details. Each row costs `ROW_CHARS` extra. */
 export const STEP_CHARS = 750_000;
 export const ROW_CHARS = 1_000;
 
-/** Parts contain no brackets, and no other array has this name. */
+/** Empties `parts` without parsing the JSON. Parts contain no brackets, and no other array has this name. */
 export function withoutParts(details: string): string {
   const begin = details.indexOf(PARTS_BEGIN) + PARTS_BEGIN.length;
   if (begin < PARTS_BEGIN.length) return details;
@@ -306,7 +306,7 @@ export function withoutParts(details: string): string {
 
 const PARTS_BEGIN = '"parts":[';
 
-/** Returns the first text that does not begin with `prefix`, in the order of the database. */
+/** Returns the least string that sorts after all strings with this prefix, in SQLite's order. */
 export function after(prefix: string): string | null {
   const points = [...prefix];
   while (points.length > 0) {
@@ -317,7 +317,7 @@ export function after(prefix: string): string | null {
   return null;
 }
 
-/** Returns the size of the parts of a bucket's unfinished uploads, by the names of their files. `except`: a part. */
+/** Sums the parts of a bucket's multipart uploads by object key, leaving out the part named `except`. */
 export function unfinishedBytes(db: SqliteFile, bucket: string, except: string): Map<string, number> {
   const sql = `SELECT upload.name AS name, total(part.size) AS bytes
     FROM versions AS upload INDEXED BY open CROSS JOIN versions AS part INDEXED BY live

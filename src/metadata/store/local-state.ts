@@ -1,4 +1,4 @@
-/** What a node knows about its own list. No other node gets it. */
+/** State in the metadata database that is not replicated. */
 import { crc32 } from "node:zlib";
 import type { Vector } from "../../peer/replication-protocol.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
@@ -12,29 +12,29 @@ export function markComplete(db: SqliteFile): void {
   if (!isComplete(db)) db.run("INSERT INTO state VALUES (1)");
 }
 
-/** The file was put back from a backup. */
+/** For a database that was restored from an older copy. */
 export function markIncomplete(db: SqliteFile): void {
   db.run("DELETE FROM state");
 }
 
-/** Random texts. The node keeps one of them elsewhere, so it recognises an older file. */
+/** Returns the generation tokens. The node stores one outside the database, to detect an older copy of it. */
 export function tokens(db: SqliteFile): string[] {
   return db.all("SELECT value FROM tokens").map(({ value }) => value as string);
 }
 
-/** `former` stays until `token` is saved elsewhere. */
+/** Adds a generation token. `former` stays valid, because `token` is not saved outside the database yet. */
 export function renewToken(db: SqliteFile, token: string, former: string | null): void {
   db.run("DELETE FROM tokens WHERE value IS NOT ?", former);
   db.run("INSERT INTO tokens VALUES (?)", token);
 }
 
-/** Stores what this node has promised to others. */
+/** Stores a local value with a checksum, such as a promise to peers. */
 export function remember(db: SqliteFile, name: string, value: unknown): void {
   const text = JSON.stringify(value);
   db.run("INSERT OR REPLACE INTO agreement VALUES (?, ?, ?)", name, text, crc32(text));
 }
 
-/** Like `remember`, but a power cut may undo it. */
+/** Stores the vector of settled changes. The write is not synced, so a power cut may undo it. */
 export function noteSettled(db: SqliteFile, vector: Vector): void {
   remember(db, "settled", vector);
 }

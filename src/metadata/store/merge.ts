@@ -1,4 +1,4 @@
-/** Sends rows to other nodes, and merges theirs. */
+/** Sends rows to peers, and merges theirs. */
 
 import type { Place } from "../../peer/metadata-protocol.ts";
 import {
@@ -37,8 +37,8 @@ import {
 import { isOfHistory } from "./versions/current-version.ts";
 
 /**
- * Returns what a node that has seen these changes lacks, as it is at the first call of `next`.
- * The table must not be used for anything else meanwhile. A damaged list has no part with `end`.
+ * Yields the changes that a peer with the vector `asked` lacks, from a snapshot taken at the first `next`. Nothing else
+ * may use the table meanwhile. If rows are missing through corruption, no part has `end`.
  */
 export function answer(db: SqliteFile, asked: Vector, wallMs: number): Generator<ChangesPart> {
   return db.atOneMoment(partsFor(db, asked, wallMs));
@@ -58,7 +58,7 @@ function* partsFor(db: SqliteFile, asked: Vector, wallMs: number): Generator<Cha
     versions.push(version);
     chars += version.details.length;
   }
-  // The other node deletes what is missing here, so nothing may be missing by damage.
+  // The peer deletes whatever a full answer lacks, so it must not get one from which corruption has dropped rows.
   if (isWhole && objectCount !== countObjects(db)) return;
   yield { versions, end: { ...own, isComplete: isWhole, wallMs, lacksNames: !isComplete(db) } };
 }
@@ -70,7 +70,7 @@ export function* changes(db: SqliteFile, since: Vector, own = versionVector(db))
   for (const [name, newest] of Object.entries(own)) {
     const known = since[name] ?? 0;
     if (known >= newest) continue;
-    // Other nodes would refuse the whole answer for one damaged state.
+    // Peers would refuse the whole answer for one damaged state.
     for (const row of db.iterate(select, name, name, known)) {
       if (STATES[row["state"] as number]) yield wireRowOf(row);
     }
@@ -80,13 +80,13 @@ export function* changes(db: SqliteFile, since: Vector, own = versionVector(db))
 /** Applies an answer: the staged parts and the last one. Returns how many versions changed. */
 export function apply(db: SqliteFile, answer: number, versions: readonly VersionRecord[], end: ChangesEnd): number {
   const had: Record<string, number> = { ...versionVector(db) };
-  // An empty list takes the other one as it is. Only which versions are old does not travel.
+  // An empty database has no conflicts to resolve. It only has to compute which versions are noncurrent.
   const wasEmpty = !db.get(`SELECT 1 FROM versions WHERE state <> ${OPEN} LIMIT 1`);
   let changed = 0;
   const changedKeys = new ChangedKeys(db);
   const take = (version: VersionRecord) => {
-    // A late answer must not bring back what was purged. But a new node may have bytes of deleted
-    // files, and needs their rows to remove these.
+    // A late answer must not bring back what was purged. But a new node may have bytes of deleted objects, and needs
+    // their rows to remove these.
     had[version.series] ??= seenOf(db, version.series);
     const isLate = version.number <= (had[version.series] as number) && version.state !== "gone";
     if (isLostOwn(db, version, had[version.series] as number)) markIncomplete(db);
@@ -115,8 +115,8 @@ export function apply(db: SqliteFile, answer: number, versions: readonly Version
 }
 
 /**
- * Whether this node has made a change that it no longer has. Its folder was then put back from a copy, and may also lack
- * what it has confirmed to others. A power cut can undo the begin of an upload, so that does not count.
+ * Whether this node made a change that it no longer has. Its data folder is then an older copy, and may also lack what
+ * it acknowledged to peers. Pending rows don't count, because a power cut can undo them.
  */
 function isLostOwn(db: SqliteFile, { series, number, state }: VersionRecord, seen: number): boolean {
   return db.owner !== "" && series.startsWith(db.owner) && state !== "open" && number > seen;
@@ -129,8 +129,8 @@ export function leaveTrace(db: SqliteFile): void {
 }
 
 /**
- * This node has an older disk than others, or was away while they purged versions. Removes what
- * the other node has seen and no longer holds, except what says that bytes must be removed here.
+ * Drops the rows that a peer has seen but no longer holds: it purged them while this node was away or had an older
+ * disk. Ended rows stay until this node has removed their data.
  */
 function* dropPurged(db: SqliteFile, answer: number, seen: Vector): Generator<Place> {
   const seenRows = `json_each(?) AS theirs CROSS JOIN series ON series.name = theirs.key
@@ -145,7 +145,7 @@ function* dropPurged(db: SqliteFile, answer: number, seen: Vector): Generator<Pl
   for (const id of takeAll(db, DROPPED_IDS)) {
     const row = rowOf(db, id);
     if (!row) continue; // a damaged index may name a row that does not exist
-    // The blobs of a part may belong to a file by now.
+    // The blobs of a part may belong to an object by now.
     if (row.bucket !== SYSTEM_BUCKET) noteDeletedBlobs(db, id);
     db.run(`UPDATE versions SET state = ${GONE}, removed = 1 WHERE id = ?`, id); // for the totals
     db.run("DELETE FROM versions WHERE id = ?", id);
@@ -153,14 +153,14 @@ function* dropPurged(db: SqliteFile, answer: number, seen: Vector): Generator<Pl
   }
 }
 
-/** Returns whether the record has changed the table. */
+/** Merges a peer's row. Returns whether the table has changed. */
 function merge(db: SqliteFile, version: VersionRecord): boolean {
   const { id, state, sizeBytes, details } = version;
   const change = changeOf(db, version);
   if (id === PROPOSAL_ID) return isIntactWireRow(version) && mergeProposal(db, version, change);
   if (!isIntactWireRow(version)) {
-    // A damaged record never replaces a published row, but a deletion still counts. Without such a row, it is better
-    // than "absent" until the comparison restores it.
+    // A corrupt row never replaces a published one, but its deletion still counts. If there is no published row, a
+    // corrupt one is better than "absent" until anti-entropy repairs it.
     if (db.get(`SELECT 1 FROM versions WHERE id = ? AND state <> ${OPEN}`, id)) {
       const isDeletion = state === "gone" && sizeBytes !== ABORTED;
       return isDeletion && end(db, id, "reported", { change });
@@ -183,7 +183,7 @@ function removeFormerIncarnation(db: SqliteFile, { id, details }: VersionRecord)
   if ((detailsOf(details).nonce ?? "") > (detailsOf(former.details).nonce ?? "")) noteDeletedBlobs(db, id);
 }
 
-/** Of each fact about a file, the later change counts. Returns whether that changes the row. */
+/** Merges the attributes of two copies of the same publication. Returns whether that changes the local row. */
 function mergeAttributes(db: SqliteFile, version: VersionRecord): boolean {
   const { id, details: theirs } = version;
   const row = liveRowOf(db, id);
@@ -193,11 +193,11 @@ function mergeAttributes(db: SqliteFile, version: VersionRecord): boolean {
   if (detailsOf(row.details).born !== detailsOf(theirs).born) return false;
   const details = mergedDetails(row, theirs);
   if (details === row["details"]) return false;
-  // If both nodes have changed facts, the result is a change of its own.
+  // If both nodes have changed attributes, the result is a change of its own.
   return update(db, id, { details }, "TRUE", details === theirs ? changeOf(db, version) : undefined);
 }
 
-/** Returns versions in the order of their names, through the indexes of lookups. It pauses only between names. */
+/** Returns rows in key order for anti-entropy, through the indexes that lookups use. Pauses only between keys. */
 export function page(db: SqliteFile, after: Place, limit: number, until: Place | null = null, mustPause = () => false) {
   const range = `(bucket, name) > (:bucket, :name) ${until ? "AND (bucket, name) <= (:lastBucket, :lastName)" : ""}`;
   const select = (index: string, state: number, rank: string) =>
@@ -217,7 +217,7 @@ export function page(db: SqliteFile, after: Place, limit: number, until: Place |
   });
 }
 
-/** Whether a live version of another node is missing or damaged here, or not found by its name. */
+/** Whether a peer's live version is missing or corrupt here, or can't be found by its object key. */
 export function isDamaged(db: SqliteFile, theirs: VersionRecord): boolean {
   const { id, bucket, name, details } = theirs;
   const other = columnsOf(theirs);
@@ -234,12 +234,12 @@ export function isDamaged(db: SqliteFile, theirs: VersionRecord): boolean {
   return (!row || !isIntact(row)) && isIntact(other);
 }
 
-/** Replaces damaged versions by those of another node. */
+/** Replaces damaged versions by those of a peer. */
 export function restoreDamaged(db: SqliteFile, versions: readonly VersionRecord[]): void {
   db.exec("REINDEX versions"); // a row can't be deleted while an index lacks it
   for (const version of versions) {
     db.run("DELETE FROM versions WHERE id = ?", version.id);
-    // The same row under a damaged id. If it ended, the bytes of the file would be removed.
+    // The same row under a damaged id. If it ended, the data of the object would be removed.
     const { bucket, name, details } = version;
     if (hasChecksum(details))
       db.run(`DELETE FROM versions WHERE ${LIVE_OF_KEY} AND details = ?`, bucket, name, details);

@@ -23,13 +23,13 @@ import { WRITES, type WriteName } from "./writes.ts";
 
 const ID_RANDOM_BYTES = 10;
 
-/** The folders of the system bucket that hold no settings. */
+/** Changes under these prefixes of the system bucket leave cached records valid. */
 const NO_SETTINGS = [PARTS, REGISTERS, SIDECARS];
 
-/** Parts of an answer. Copying them for the thread blocks the event loop. */
+/** How many parts of an answer are staged at once. Copying them to the writer thread blocks the event loop. */
 const STAGE_CONCURRENCY = 10;
 
-/** For this time after a write of an upload, `endObjects` ends only so many files in one transaction. */
+/** For this long after an upload's write, `endObjects` limits its transactions to about this many objects. */
 const [UPLOADING_MS, SLICE_COUNT] = [1_000, 20];
 
 const SERIES_BYTES = 6;
@@ -48,29 +48,27 @@ export interface MetadataStoreOptions {
 }
 
 /**
- * The list of all versions of all files, which every node has.
- *
- * Reads run on the calling thread and take microseconds. Writes wait for the disk, so they run in a
- * thread, which syncs all that arrived during the last sync together.
+ * This node's full copy of the object metadata. Reads run on the calling thread and take microseconds. Writes wait for
+ * the disk, so they run in a thread, with group commit.
  */
 export class MetadataStore {
-  /** For reads. Another one after the file was damaged or deleted. */
+  /** For reads. It is replaced if the database file is corrupt or deleted, so don't keep a reference. */
   table: Omit<MetadataTable, WriteName>;
   /** Called when a change is durable. */
   onChange: () => void = () => undefined;
-  /** Like `onChange`, and `recordChanges` counts the change already. They must not throw. */
+  /** Called after each replicated change, once `recordChanges` is updated. They must not throw. */
   readonly watchers = new Set<() => void>();
-  /** Called when another node reveals that the folder of this one was put back from a copy. */
+  /** Called when a peer reveals that this node's data folder is an older copy. */
   onOldCopy: () => void = () => undefined;
-  /** Counts the changes that may concern settings of buckets. */
+  /** Counts the changes that may have touched records, to invalidate caches. */
   recordChanges = 0;
-  /** Counts the calls that may have made a change which other nodes lack. */
+  /** Counts the calls that may have made a change which peers lack. */
   ownCount = 0;
   /** Counts the parts of answers that had other rows than registers. */
   changeCount = 0;
-  /** Counts the answers that had a whole list. They may name deleted blobs that no row has any more. */
+  /** Counts the full copies received from peers. Applying one may mark blobs as deleted that no row refers to. */
   wholeAnswersCount = 0;
-  /** For all times in the directory. */
+  /** The source of all times in the metadata. */
   readonly clock: ClusterClock;
   readonly records: Records;
   private readonly options: MetadataStoreOptions;
@@ -84,7 +82,7 @@ export class MetadataStore {
   private longAnswers = 0;
   private lastMs = 0;
   private readonly uploadWrites = { count: 0, lastMs: Number.NEGATIVE_INFINITY };
-  /** What each upload asks. Any change except those of an upload makes it unknown. */
+  /** Caches what every upload reads. Any write that is not part of an upload clears it. */
   private known: { hasDeletedBlobs?: boolean; greatestId?: string } = {};
 
   constructor(options: MetadataStoreOptions, table: MetadataTable, writer?: TableWriter) {
@@ -121,7 +119,7 @@ export class MetadataStore {
     );
   }
 
-  /** See `ownerOf`. Empty without a cluster. */
+  /** The prefix of this node's series (see `ownerOf`). Empty without a cluster. */
   get owner(): string {
     const self = this.ownPrefix === "" ? this.clock.view?.().self : undefined;
     if (self) this.ownPrefix = ownerOf(self);
@@ -133,7 +131,7 @@ export class MetadataStore {
     return this.recent.revision;
   }
 
-  /** For reads of many rows. Each may have to wait for the disk. */
+  /** Starts a time slice for a long read. The result says when to yield to other requests. */
   beginSlice(): () => boolean {
     return beginSlice(this.options.clock);
   }
@@ -144,8 +142,8 @@ export class MetadataStore {
   }
 
   /**
-   * Replaces the file while the node is running. Names that were damaged come from other nodes. What
-   * was only deleted can still be read.
+   * Replaces the database file while the node is running. A corrupt one is refilled from peers. A deleted one is still
+   * open, and is copied back.
    */
   private repairFile(why: string): void {
     const { path, random, log } = this.options;
@@ -181,7 +179,7 @@ export class MetadataStore {
     this.table.close();
   }
 
-  /** False until this list was compared with those of other nodes: it is new, or was lost or put back. */
+  /** False from when the database is created, lost or rolled back until it has been compared with the peers. */
   get isComplete(): boolean {
     this.isKnownComplete ||= this.table.isComplete();
     return this.isKnownComplete;
@@ -230,7 +228,9 @@ export class MetadataStore {
     }
   }
 
-  /** Ends expired files. Uploads wait for each transaction, so these are short, but grow to keep up with many uploads. */
+  /**
+   * Ends expired objects. Uploads wait for each transaction, so these are short, but grow to keep up with many uploads.
+   */
   async endObjects(ids: readonly string[]): Promise<void> {
     const [rest, { uploadWrites }] = [[...ids], this];
     for (let before = uploadWrites.count; rest.length > 0; ) {
@@ -245,7 +245,7 @@ export class MetadataStore {
     for (const watcher of this.watchers) watcher();
   }
 
-  /** Returns what a node that has seen these changes lacks, from one moment. Throws CORRUPT. */
+  /** Yields the changes that a peer with this version vector lacks, from one snapshot. Throws CORRUPT. */
   *changes(seen: Vector): Generator<ChangesPart> {
     const answer = (table: MetadataStore["table"]) => table.answer(seen, this.options.clock.wallMs());
     // Opening a connection blocks this thread while the disk hangs, so only a long answer gets one.
@@ -257,7 +257,7 @@ export class MetadataStore {
     throw new CaskError("CORRUPT", "the list of names is damaged");
   }
 
-  /** Returns what all names show at one moment, in their order. */
+  /** Yields all current versions in key order, from one snapshot. */
   allCurrent(withNoncurrent = false): Generator<SavedVersion> {
     return this.onOwnConnection((table) => table.allCurrent(withNoncurrent));
   }
@@ -265,7 +265,7 @@ export class MetadataStore {
   private *onOwnConnection<T>(read: (table: MetadataStore["table"]) => Generator<T>): Generator<T> {
     const { path } = this.options;
     if (path === ":memory:") return yield* [...read(this.table)];
-    const table = openTable(path); // holds the moment while the answer is sent
+    const table = openTable(path); // holds the snapshot while the answer is sent
     try {
       yield* read(table);
     } finally {
@@ -274,7 +274,7 @@ export class MetadataStore {
   }
 
   /**
-   * Applies an answer of another node's `changes`, or nothing if it is interrupted. Returns how
+   * Applies an answer of a peer's `changes`, or nothing if it is interrupted. Returns how
    * many versions changed. `askedFor`: the table whose vector that node got.
    */
   async apply(parts: AsyncIterable<ChangesPart> | Iterable<ChangesPart>, askedFor = this.table): Promise<number> {
@@ -293,7 +293,7 @@ export class MetadataStore {
         if (end) {
           if (versions.length === 0 && !hasParts && this.knows(end)) return 0;
           await Promise.all(staging);
-          // The new file would claim all changes of the former one, without their rows.
+          // The new database would claim all changes of the former one, without their rows.
           if (askedFor !== this.table) throw new CaskError("DONT_KNOW", "the list of names was replaced meanwhile");
           const wasComplete = this.isComplete;
           const changed = await this.write("apply", answer, versions, end);

@@ -2,10 +2,10 @@
 import type { ObjectDetails } from "../object-version.ts";
 import type { Row } from "./sqlite-file.ts";
 
-/** Characters of an id that are its time, in milliseconds. */
+/** A version id begins with its time in milliseconds, in this many hexadecimal digits. */
 export const ID_TIME_CHARS = 12;
 
-/** Returns the beginning of the ids of uploads that begin at this time. */
+/** Returns the id prefix of versions that are created at this time. */
 export function idAt(ms: number): string {
   return Math.max(0, Math.floor(ms)).toString(16).padStart(ID_TIME_CHARS, "0");
 }
@@ -19,14 +19,14 @@ export function publishedIn(row: Row): Ordered {
   return { id: row["id"] as string, details: JSON.parse(row["details"] as string) };
 }
 
-/** The time by which a version is ordered. After a wrong clock, it is ahead of `timesOf`. */
+/** The time by which a version is ordered. After clock skew, it may be ahead of `timesOf`. */
 export function publishedMsOf({ id, details }: Ordered): number {
   return details.shownMs ?? Number.parseInt(id.slice(0, ID_TIME_CHARS), 16);
 }
 
 export type Order = NonNullable<ObjectDetails["order"]>;
 
-/** A name shows the version with the greatest order. That of a plain change is its time. */
+/** The version with the greatest order is current. An unconditional write is ordered by its publication time. */
 export function orderOf(version: Ordered): Order {
   return version.details.order ?? [publishedMsOf(version), version.id, 0];
 }
@@ -37,7 +37,7 @@ export function compareOrders(a: Ordered, b: Ordered): number {
   return aMs - bMs || byText(aTie, bTie) || aStep - bStep || byText(a.id, b.id);
 }
 
-/** A text that sorts the published rows of a name as `compareOrders` does. */
+/** SQL for a string that sorts rows as `compareOrders` does. Stored indexes use it, so it must not change. */
 export const RANK = `(CASE
   WHEN details ->> '$.order' IS NOT NULL
     THEN printf('%012x%-32s%08x', details ->> '$.order[0]', details ->> '$.order[1]', details ->> '$.order[2]')

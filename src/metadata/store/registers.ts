@@ -1,4 +1,4 @@
-/** Numbers that all nodes share, and of which the greatest counts. Each is one row of the system bucket. */
+/** Replicated max-registers: of concurrent values, the greatest wins. Each is one row of the system bucket. */
 
 import { hash } from "node:crypto";
 import { crc32 } from "node:zlib";
@@ -11,7 +11,7 @@ import type { SqliteFile } from "./sqlite-file.ts";
 
 export const REGISTERS = "registers/";
 
-/** All nodes choose the same id, so the row never ends. Its time is 0, so it is no sign of data. */
+/** All nodes derive the same id, so they update one row. Its time is 0, so `greatestId` does not take it for data. */
 function idOf(name: string): string {
   return (idAt(0) + hash("sha1", REGISTERS + name)).slice(0, 32);
 }
@@ -32,13 +32,13 @@ export function reset(db: SqliteFile, name: string, value: number): void {
   store(db, name, value, 1);
 }
 
-/** Like `reset`, for any JSON. Unlike a setting, it leaves no row behind, so it may change often. */
+/** Like `reset`, for any JSON. Unlike `putRecord`, it updates its row in place, so it suits frequent changes. */
 export function setNote(db: SqliteFile, name: string, note: unknown): void {
   const text = JSON.stringify(note);
   store(db, name, crc32(text), 1, { note: text });
 }
 
-/** `MERGE` compares `shownMs`, here the count of resets, and then `usedMs`, here the value. Older nodes do so too. */
+/** `MERGE` compares `shownMs`, here the count of resets, and then `usedMs`, here the value. Older releases do so too. */
 function store(db: SqliteFile, name: string, value: number, resets: number, metadata = {}): void {
   const id = idOf(name);
   const former = rowOf(db, id);

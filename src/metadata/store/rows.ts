@@ -1,4 +1,4 @@
-/** A row of `versions`, and how it is stored, changed and ended. Each change gets a number, by which other nodes fetch it. */
+/** Stores, updates and ends rows of `versions`. Each change gets a number, by which peers pull it. */
 
 import { hasEncryption } from "../../peer/encryption-protocol.ts";
 import { ABORTED, type ObjectDetails } from "../object-version.ts";
@@ -37,12 +37,12 @@ export function detailsOf(details: string): Omit<ObjectDetails, "parts"> {
   return JSON.parse(withoutParts(details));
 }
 
-/** Whether only a decision may end a version: clients know its id, or it has a lock. */
+/** Whether only a conditional write may end a version: clients know its id, or it has a lock. */
 export function isProtected({ isVersioned, legalHold, retention }: Omit<ObjectDetails, "parts">): boolean {
   return isVersioned === true || legalHold === true || Boolean(retention);
 }
 
-/** Stores a row, unless this node has a later record of it. Returns whether it did. */
+/** Stores a row, unless the local copy wins by `MERGE`. Returns whether it did. */
 export function put(db: SqliteFile, row: NewVersion, state: number, change = nextChange(db), ms = db.changedMs) {
   const { id, bucket, name, expiresMs, sizeBytes, details } = row;
   if (hasEncryption(details)) allowEncryption(db);
@@ -56,27 +56,27 @@ export function update(db: SqliteFile, id: string, columns: Row, onlyIf = "TRUE"
   return db.run(sql, ...Object.values(all), ...change, id).changes === 1;
 }
 
-/** Why a row ends. `isDated`: no later row of its name says when, so its details do. Such an end is an event. */
+/** Why a row ends. `isDated`: no later version implies the time, so the details store it. Such an end is an event. */
 const REASONS = {
-  /** A later row of its name takes its place. */
+  /** A later version or delete marker supersedes it. */
   replaced: { isDated: false },
-  /** Nobody needs it any more: a setting, a part, or a delete marker that all members have. */
+  /** Nobody needs it any more: a record, a part, or a delete marker that all members have. */
   obsolete: { isDated: false },
   /** An upload has failed or was aborted. This ends no published row. */
   abandoned: { isDated: false },
   expired: { isDated: true },
   /** Its bucket is above `max_bytes`. */
   evicted: { isDated: true },
-  /** Another node has ended it, but sent a damaged record. */
+  /** A peer has ended it, but sent a corrupt row. */
   reported: { isDated: false },
-  /** A decision has found that its lock allows it (`history/locks.ts`). Nothing else ends a protected version. */
+  /** Deleted by version id, after checking its lock (`versions/locks.ts`). Nothing else ends a protected version. */
   destroyed: { isDated: true },
 } as const;
 
 type Reason = keyof typeof REASONS;
 
 interface Ending {
-  /** The number of the change, if it began on another node. */
+  /** The number of the change, if it began on a peer. */
   readonly change?: Change;
   /** When a dated end took place, and its event. Default: now. */
   readonly time?: Pick<ObjectDetails, "endedMs" | "endTimesMs" | "ended" | "endedBy">;

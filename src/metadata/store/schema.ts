@@ -9,8 +9,8 @@ export const LIVE = 1;
 export const GONE = 2;
 
 /**
- * A version that its name does not show, or a delete marker that is a version. Other nodes get it as live:
- * each computes from the orders which version a name shows. No flipped bit turns another state into this one.
+ * A noncurrent version, or a versioned delete marker. Peers receive it as live, and compute the current version from
+ * the order. No single flipped bit turns another state into this value.
  */
 export const NONCURRENT = 7;
 
@@ -20,33 +20,33 @@ export const STATES: readonly VersionState[] = Object.assign(["open", "live", "g
 
 export const IS_NULL_VERSION = "details ->> '$.isVersioned' IS NOT 1";
 
-/** `totals` has the kept versions of a bucket under this text and its name. */
+/** `totals` counts a bucket's noncurrent versions under this prefix plus the bucket name. */
 export const NONCURRENT_TOTALS = "/";
 
 export const [PARTS, SIDECARS] = [ALL_PARTS.prefix, ALL_SIDECARS.prefix];
 
-/** A live version of a name. */
+/** The live rows of one object. Takes the bucket and the object key. */
 export const LIVE_OF_KEY = `state = ${LIVE} AND bucket = ? AND name = ?`;
 
-/** A file that its name shows, not a deletion. */
+/** A current version that is not a delete marker. */
 export const COUNTED = `state = ${LIVE} AND size >= 0`;
 
-/** A file or delete marker that was replaced, deleted or destroyed, as long as its bytes are kept. */
+/** A version or delete marker that was overwritten or deleted, and is not garbage-collected yet. */
 export const HAS_ENDED = `state = ${GONE} AND removed = 0 AND size >= ${MARKER_SIZE}`;
 
-/** A file that expires by the rule of its bucket. */
+/** An object to which its bucket's TTL applies. */
 export const FOLLOWS_RULE = `${COUNTED} AND expires_ms IS NULL`;
 
 export const MODIFIED = "details ->> '$.modifiedMs'";
 
-/** When a file was last used, or stored. */
+/** When an object was last used, or stored. */
 export const LAST_USE = "ifnull(details ->> '$.usedMs', details ->> '$.modifiedMs')";
 
-/** See `events/stamps.ts`. Each has an index of its name. */
+/** See `events/stamps.ts`. Each stamp has an index with the same name. */
 export const STAMPS = ["born", "ended"] as const;
 export type StampName = (typeof STAMPS)[number];
 
-/** A damaged row must not keep an index from being made. */
+/** Tolerates malformed JSON, so that a corrupt row can't prevent building the index. */
 export const stampIn = (name: StampName) => `(CASE WHEN json_valid(details) THEN details ->> '$.${name}' END)`;
 
 export const hasEvent = (name: StampName) =>
@@ -56,7 +56,7 @@ export const hasEvent = (name: StampName) =>
 export type NewVersion = Pick<VersionRecord, "id" | "bucket" | "name" | "expiresMs" | "sizeBytes" | "details">;
 
 /**
- * Triggers count the files and bytes of each bucket, because counting them would take seconds. A file
+ * Triggers count the objects and bytes of each bucket, because counting them would take seconds. An object
  * ends before its row is deleted, so the count reveals a row that was lost in any other way.
  */
 function counting(state: number, suffix: string, prefix: string): string {
@@ -76,17 +76,17 @@ function counting(state: number, suffix: string, prefix: string): string {
 
 const TOTALS = "(bucket TEXT PRIMARY KEY, files INTEGER NOT NULL, bytes INTEGER NOT NULL) STRICT, WITHOUT ROWID";
 
-/** The latest format. A file gets the second with a row of a bucket with versioning, and the third with an encrypted one. */
+/** The latest format. A database moves to 2 with its first versioned row, and to 3 with its first encrypted one. */
 export const FORMAT = 3;
 
-/** Gives a file the second format. Until then, no change pays for these triggers. */
+/** Upgrades a database to format 2. Until then, no write pays for these triggers. */
 export const WITH_HISTORY = `${counting(NONCURRENT, "_kept", `'${NONCURRENT_TOTALS}' || `)} PRAGMA user_version = 2`;
 
 /**
  * `series` numbers the changes: each start of a node begins a new one. `versions` is also the queue
- * for replication: other nodes ask for the rows with higher numbers than they have seen.
+ * for replication: peers ask for the rows with higher numbers than they have seen.
  * `staged` has a rowid, because a search would otherwise read each large row that it passes.
- * `totals_copy` reveals damage to `totals`, where older versions allow no column for a checksum.
+ * `totals_copy` reveals damage to `totals`, where older releases allow no column for a checksum.
  */
 export const SCHEMA = `
   CREATE TABLE IF NOT EXISTS series (
@@ -146,15 +146,15 @@ export const SCHEMA = `
   INSERT INTO totals_copy SELECT * FROM totals WHERE NOT EXISTS (SELECT 1 FROM totals_copy);
 `;
 
-/** When the name began to show a version. 0: never. 1: an older version of cask published it. */
+/** The publication time. 0: never published. 1: published by an older release. */
 const shownMs = (row: string) =>
   `CASE WHEN ${row}.state = ${OPEN} OR ${row}.size = ${ABORTED} THEN 0 ELSE ifnull(${row}.details ->> '$.shownMs', 1) END`;
 
-/** When facts about a published version were last changed. */
+/** When a published version's attributes were last changed. */
 const describedMs = (row: string) =>
   ["setMs.acl", "setMs.tags", "usedMs"].map((at) => `ifnull(${row}.details ->> '$.${at}', 0)`).join();
 
-/** When its lock was last changed. Nothing undoes that, not even a second completion of an upload in parts. */
+/** When its lock was last changed. Nothing undoes that, not even a second completion of a multipart upload. */
 const lockedMs = (row: string) =>
   `max(ifnull(${row}.details ->> '$.setMs.retention', 0), ifnull(${row}.details ->> '$.setMs.legalHold', 0))`;
 
@@ -171,14 +171,14 @@ const progress = (row: string) =>
   `${nonce(row)}, ${lockedMs(row)}, ${shownMs(row)}, ${stamp(row, "born")},
    iif(${row}.state = ${NONCURRENT}, ${LIVE}, ${row}.state), ${describedMs(row)}, ${endedMs(row)}, ${stamp(row, "ended")}`;
 
-/** Orders the contents that an open upload got. The clock of the node where it began may be wrong. */
+/** Orders the completions of a pending upload. Any beats none, because the upload's first node may have clock skew. */
 const content = (row: string) =>
   `${row}.size <> ${UNFINISHED}, ifnull(${row}.details ->> '$.modifiedMs', 0), ${row}.size`;
 
 /**
- * Of two records of a version, the one that was published later wins, then the one with the later
- * state. So a node that ended a version wins only if it knew the latest publication, and a new
- * fact about a file never brings it back. An open upload may get its content several times.
+ * Merges two copies of a row: the later publication wins, then the later state. So ending a version wins only if the
+ * node knew its latest publication, and changing an attribute never brings a version back. A pending multipart upload
+ * may be completed several times.
  */
 export const MERGE = `
   INSERT INTO versions (id, bucket, name, state, changed_ms, expires_ms, size, details, series, number)

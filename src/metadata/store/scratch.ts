@@ -1,4 +1,4 @@
-/** Sets that one transaction needs, and that may hold all names. They lie in the table `scratch`, not in memory. */
+/** Temporary sets of one transaction. They may hold every object key, so they are in a table, not in memory. */
 import type { Place } from "../../peer/metadata-protocol.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 
@@ -23,7 +23,7 @@ export function clear(db: SqliteFile, kind: number): void {
   while (db.run(`DELETE FROM scratch WHERE kind = ? AND value IN (${some})`, kind, kind).changes > 0);
 }
 
-/** The names whose rows an answer has changed. Most answers have few, and write nothing here. */
+/** The object keys that a peer's answer has changed. They spill to the table only if there are many. */
 export class ChangedKeys {
   private readonly db: SqliteFile;
   private readonly first = new Map<string, Place>();
@@ -37,7 +37,7 @@ export class ChangedKeys {
     else addTo(this.db, CHANGED_KEYS, JSON.stringify({ bucket, name }));
   }
 
-  /** May return a name twice. */
+  /** May yield a key twice. */
   *takeAll(): Generator<Place> {
     yield* this.first.values();
     if (this.first.size < IN_MEMORY_MAX_COUNT) return;

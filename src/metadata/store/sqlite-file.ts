@@ -19,13 +19,13 @@ const DAMAGED = [11, 26];
 export class SqliteFile {
   /** Called when the file turns out to be damaged. */
   onDamaged: () => void = () => undefined;
-  /** The time of the running change. */
+  /** The time of the write that is running. */
   nowMs = 0;
-  /** False if it may be wrong. */
+  /** False if `nowMs` may be wrong. */
   isCertain = true;
   /** What the clocks show, ascending, if they disagree. `nowMs` is the last. */
   disagreeingMs: readonly number[] | undefined;
-  /** See `ownerOf` in `vectors.ts`. Empty without a cluster. */
+  /** See `ownerOf` in `version-vectors.ts`. Empty without a cluster. */
   owner = "";
   private readonly incarnation: string;
   private readonly db: DatabaseSync;
@@ -98,7 +98,7 @@ export class SqliteFile {
     }
   }
 
-  /** Whether a table or an index exists. A full disk may have left no room for one that is new in this version. */
+  /** Whether a table or an index exists. A full disk may have left no room for one that is new in this release. */
   defines(name: string): boolean {
     if (this.defined.has(name)) return true;
     const exists = this.get("SELECT 1 FROM sqlite_schema WHERE name = ?", name) !== undefined;
@@ -179,7 +179,7 @@ export class SqliteFile {
     }
   }
 
-  /** Like `checked`, and all is read as it is at the first call of `next`. Nothing else may use the file meanwhile. */
+  /** Like `checked`, on a snapshot taken at the first `next`. Nothing else may use the connection meanwhile. */
   *atOneMoment<T>(read: Iterable<T>): Generator<T> {
     this.db.exec("BEGIN");
     try {
@@ -193,7 +193,7 @@ export class SqliteFile {
 
   /**
    * Returns CORRUPT if the file is damaged, and any other error as it is. Malformed JSON counts, because
-   * SQLite can neither change nor delete its row. So callers must check the JSON of other nodes first.
+   * SQLite can neither change nor delete its row. So callers must check the JSON of peers first.
    */
   private problem(error: unknown): unknown {
     const { errcode = 0, code, name, message } = error as Error & { errcode?: number; code?: string };

@@ -1,4 +1,4 @@
-/** Reads long lists in steps of some milliseconds. Other requests go on between them. */
+/** Splits long listings into steps of a few milliseconds, so that other requests run in between. */
 import { setImmediate as turn } from "node:timers/promises";
 import type { ObjectVersion } from "../object-version.ts";
 import type { Listing, ListOptions } from "./lists.ts";
@@ -6,7 +6,7 @@ import type { MetadataStore } from "./metadata-store.ts";
 
 type Timed = Pick<MetadataStore, "beginSlice">;
 
-/** A page of `allPages` is full with so many files, or so many parts. */
+/** A page of `allPages` is full with so many objects, or so many parts. */
 const [PAGE_COUNT, PAGE_PARTS_COUNT] = [200, 5_000];
 
 /** Joins steps until the page is full. */
@@ -30,7 +30,7 @@ export async function inSteps<Entry>(
   return listing;
 }
 
-/** Returns a whole list, for work in the background. `step` also gets the last file so far. */
+/** Yields a whole listing, for background work. `step` also gets the last entry of the previous step. */
 export async function* allPages<Entry extends ObjectVersion>(
   metastore: Timed,
   step: (rest: ListOptions, last: Entry | undefined) => Listing<Entry>,

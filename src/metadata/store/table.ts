@@ -17,7 +17,7 @@ import * as space from "./versions/space.ts";
 import * as versions from "./versions/versions.ts";
 import { WRITES, type WriteName } from "./writes.ts";
 
-/** After a node has fetched all names, the log of SQLite would stay as large as the list. */
+/** Without a limit, the write-ahead log would stay as large as the database after a full copy from a peer. */
 const LOG_KEPT_BYTES = 128 * 2 ** 20;
 
 const QUERIES = {
@@ -47,7 +47,7 @@ type Functions = typeof QUERIES & { [Name in WriteName]: (typeof WRITES)[Name]["
 
 type Bound<F> = F extends (db: SqliteFile, ...rest: infer Rest) => infer Result ? (...rest: Rest) => Result : never;
 
-/** The directory of one node: its SQLite file, and the functions that read and change it. All are synchronous. */
+/** A node's metadata database, with the functions that read and change it. All are synchronous. */
 export type MetadataTable = SqliteFile & { [Name in Exclude<keyof Functions, "recall">]: Bound<Functions[Name]> } & {
   recall<T>(name: string): T | undefined;
 };
@@ -70,7 +70,7 @@ export function openTable(path: string, series?: string, image?: Uint8Array): Me
 function prepare(db: SqliteFile): void {
   const format = db.get("PRAGMA user_version")?.["user_version"] as number;
   if (format > FORMAT) throw new Error(`a later version of cask wrote it (format ${format}): upgrade this node again`);
-  // Without fullfsync, macOS leaves changes in the memory of the disk.
+  // Without fullfsync, macOS leaves changes in the drive's write cache.
   db.exec("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON;");
   db.exec(`PRAGMA journal_size_limit = ${LOG_KEPT_BYTES}`);
   db.exec(SCHEMA);

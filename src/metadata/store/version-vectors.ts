@@ -20,7 +20,7 @@ export function ownerOf(uuid: string): string {
   return `${hash("sha1", uuid).slice(0, 8)}.`;
 }
 
-/** The file gets these with its first mark. A series that goes on after it was retired is in the vector again. */
+/** Added to the schema with the first mark. A series that continues after it was retired is in the vector again. */
 const RETIRED = `ALTER TABLE series ADD COLUMN retired INTEGER NOT NULL DEFAULT 0;
   CREATE INDEX unretired ON series (name) WHERE seen <> retired`;
 
@@ -29,7 +29,7 @@ const STEP_COUNT = 200;
 
 type Column = "seen" | "purged";
 
-/** One name, or all that begin with a text. `hasHistory`: the answer also rests on old and destroyed versions. */
+/** One object key, or a prefix. `hasHistory`: the result also depends on noncurrent and deleted versions. */
 export type KeyScope = { readonly bucket: string; readonly hasHistory?: (bucket: string) => boolean } & (
   | { readonly name: string }
   | { readonly prefix: string }
@@ -84,10 +84,7 @@ export function retire(db: SqliteFile, mark: string, vector: Vector): void {
   }
 }
 
-/**
- * Version 0.2 stores and passes on a mark without what it stands for. This node then counts as lacking it, so that it
- * gets both.
- */
+/** Release 0.2 passes on a mark without the series it stands for. Dropping such a mark makes this node pull both. */
 export function dropBareMarks(db: SqliteFile, marks = marksIn(versionVector(db))): void {
   for (const mark of marks) if (!recall(db, mark)) db.run("DELETE FROM series WHERE name = ?", mark);
 }
@@ -108,8 +105,8 @@ export function expanded(db: SqliteFile, vector: Vector): Vector {
 }
 
 /**
- * Returns the vectors for an answer, and `since`: what the asker has. They name retired series only if it lacks a
- * mark, or gets the whole list.
+ * Returns the vectors for an answer, and `since`: what the peer has. They include retired series only if the peer lacks
+ * a mark, or gets a full copy.
  */
 export function vectorsFor(db: SqliteFile, asked: Vector): Pick<ChangesEnd, Column | "retired"> & { since: Vector } {
   const short = { seen: versionVector(db), purged: purged(db) };
@@ -138,7 +135,7 @@ export function nextChange(db: SqliteFile): Change {
   return db.getColumns("SELECT id, seen FROM series WHERE name = ?", db.series) as Change;
 }
 
-/** Whether a vector has the last change of each row that these names show, and of their delete markers. Retired ones count. */
+/** Whether a vector includes the last change of each version and delete marker in scope. Retired changes count. */
 export function areCovered(db: SqliteFile, scope: KeyScope, vector: Vector): boolean {
   const hasHistory = scope.hasHistory?.(scope.bucket);
   if ("name" in scope && !hasHistory) {
@@ -165,7 +162,7 @@ export function countSearched(db: SqliteFile, vector: Vector, scope?: KeyScope):
   );
 }
 
-/** Counts the files of a bucket that changed after a vector. Yields the count of each step; the table may change between them. */
+/** Counts a bucket's versions that changed after a vector, yielding one count per step. Writes may run in between. */
 export function* countChanges(db: SqliteFile, bucket: string, vector: Vector): Generator<number> {
   const known = expanded(db, vector);
   const sql = `SELECT max(number), total(bucket = ? AND state > ${OPEN} AND size >= 0) FROM (

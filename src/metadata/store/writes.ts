@@ -1,4 +1,4 @@
-/** All changes of the directory, each with what it needs. */
+/** All writes to the metadata database, and how each is run. */
 
 import * as changes from "./changes.ts";
 import * as decisions from "./decisions.ts";
@@ -16,15 +16,15 @@ import { place, replaceParts } from "./versions/placing.ts";
 interface Needs {
   /** False: a power cut may undo it, until a later change is synced. */
   readonly isSynced: boolean;
-  /** A client waits for it, so it has a time limit. The others may concern many files. */
+  /** A client waits for it, so it has a time limit. The others may concern many objects. */
   readonly isLimited: boolean;
-  /** Other nodes must learn of it. */
+  /** Peers must learn of it. */
   readonly isShared: boolean;
-  /** It renews the token that reveals an older copy of the list. */
+  /** It renews the generation token, which detects an older copy of the database. */
   readonly renewsToken: boolean;
   /** It is part of each upload, and leaves valid what `MetadataStore` remembers for uploads. */
   readonly isOfUploads: boolean;
-  /** When it may change settings. `system`: if its first argument is the system bucket. */
+  /** When it may change records. `system`: if its first argument is the system bucket. */
   readonly changesRecords: "never" | "system" | "always";
 }
 

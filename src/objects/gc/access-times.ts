@@ -3,10 +3,10 @@ import { messageOf } from "../../core/errors.ts";
 import type { ObjectVersion } from "../../metadata/object-version.ts";
 import type { Uses } from "../services.ts";
 
-/** Uses are written together after this time. */
+/** Access times are batched for this long. */
 const WRITE_AFTER_MS = 1_000;
 
-/** More uses within that time are not noted. */
+/** Accesses beyond this many per batch are dropped. */
 const MAX_COUNT = 10_000;
 
 export interface AccessTimesOptions extends Uses<"metastore" | "clock" | "log"> {
@@ -14,9 +14,9 @@ export interface AccessTimesOptions extends Uses<"metastore" | "clock" | "log"> 
 }
 
 /**
- * Notes in the directory when files were used, so that a bucket with a limit keeps those. A use is
- * only written if the last one belongs to the older half of the time that the bucket covers. So a
- * file that is always in use causes few writes, and stays.
+ * Records access times, for LRU eviction from buckets with `max_bytes`. An access is written only if the previous one
+ * lies in the older half of the time span that the bucket covers. So a hot object causes few writes, and is never
+ * evicted.
  */
 export class AccessTimes {
   private readonly options: AccessTimesOptions;
@@ -27,7 +27,7 @@ export class AccessTimes {
     this.options = options;
   }
 
-  /** Every download calls it. Several files are of use only together. */
+  /** Records a download. Pass several versions if they are useful only together: they get the same time. */
   note(versions: readonly ObjectVersion[]): void {
     if (!versions.some(({ bucket }) => this.hasLimit(bucket))) return;
     const nowMs = this.options.metastore.clock.wallMs();
@@ -35,13 +35,13 @@ export class AccessTimes {
       for (const { id } of versions) this.add(id, nowMs);
   }
 
-  /** Lets a file that needs others be removed before them. */
+  /** Backdates an object, so that it is evicted before those that it depends on. */
   noteNeeded(object: ObjectVersion, others: readonly ObjectVersion[]): void {
     const usedMs = Math.min(...others.map(lastUseOf));
     if (usedMs < lastUseOf(object)) this.add(object.id, usedMs);
   }
 
-  /** Without a limit, no use is written. */
+  /** Whether the bucket has `max_bytes`. Otherwise its access times are not recorded. */
   hasLimit(bucket: string): boolean {
     return this.options.buckets.evicts(bucket);
   }

@@ -15,7 +15,7 @@ const MARGIN_MS = 60_000;
 const OVERDUE_FACTOR = 1.5;
 
 export interface BackupReport {
-  /** Files and blobs that could not be saved. */
+  /** Objects and blobs that could not be saved. */
   readonly problems: number;
   /** Whether the snapshot lacks much of an earlier one. */
   readonly shrunk?: boolean | undefined;
@@ -33,7 +33,7 @@ export interface LastBackup {
   readonly shrunk?: boolean | undefined;
 }
 
-/** What `cask backup` reports to the cluster. These are rows, so they spread like names. */
+/** What `cask backup` reports to the cluster, stored as replicated records. */
 export class Backups {
   private readonly metastore: MetadataStore;
 
@@ -68,7 +68,7 @@ export class Backups {
     return this.metastore.records.put(LAST, "", { report: { problems, shrunk, everySeconds } });
   }
 
-  /** Keeps the bytes of files that are deleted after the first call. Must be repeated within HOLD_MS. */
+  /** Suspends garbage collection of objects deleted after the first call. Must be repeated within HOLD_MS. */
   hold(id: string): Promise<void> {
     const { records } = this.metastore;
     const hold = records.get(HOLDS, id);

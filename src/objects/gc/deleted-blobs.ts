@@ -10,7 +10,7 @@ export interface DeletedBlobsOptions extends Uses<"metastore" | "replicator" | "
   readonly history: Pick<History, "assertNotLocked">;
 }
 
-/** Blobs that were stored by their hash, and that an operator has deleted. Each has a row in the directory. */
+/** Content-addressed blobs that an operator has deleted. Each has a record, which blocks new uploads of it. */
 export class DeletedBlobs {
   private readonly options: DeletedBlobsOptions;
 
@@ -35,19 +35,19 @@ export class DeletedBlobs {
     return replicator.write({ needs: "current", store });
   }
 
-  /** As far as this node knows. */
+  /** Reads only the local metadata, which may be stale. */
   has(blobHash: Key): boolean {
     const { metastore } = this.options;
     return metastore.isDeleted(blobHash) && metastore.records.get(DELETED_BLOBS, blobHash).state === "present";
   }
 
-  /** False if `assertAllowed` would resolve without asking another node. */
+  /** False if `assertAllowed` would resolve without asking a peer. */
   mayHave(blobHash: Key): boolean {
     const [{ metastore, replicator }, { bucket, name }] = [this.options, locationOf(DELETED_BLOBS, blobHash)];
     return this.has(blobHash) || metastore.records.corrupt.length > 0 || replicator.mayBeNewer(bucket, name);
   }
 
-  /** Rejects with DELETED. A node that is out of date asks another one, and uses its own list if none responds. */
+  /** Rejects with DELETED. A node that is behind asks a peer, and falls back to its own metadata if none responds. */
   async assertAllowed(blobHash: Key): Promise<void> {
     const [{ metastore, replicator }, { bucket, name }] = [this.options, locationOf(DELETED_BLOBS, blobHash)];
     if (metastore.records.corrupt.some((entry) => entry.name === name)) throw corruptRecord(name);

@@ -14,7 +14,7 @@ const ABANDONED_AFTER_MS = DAY_MS;
 
 const CATCH_UP_RETRY_MS = 1_000;
 
-/** A member that lacks changes of this age probably can't write its list. */
+/** A member that lacks changes of this age probably can't write its metadata database. */
 const STUCK_AFTER_MS = 30_000;
 
 /** Uploads wait for the transaction of one batch. */
@@ -28,7 +28,7 @@ export interface GarbageCollectorOptions
   readonly purgeAfterMs?: number | undefined;
 }
 
-/** Ends expired files, and removes the bytes of files that were deleted or replaced. */
+/** Expires objects, and removes the data of deleted and overwritten versions. */
 export class GarbageCollector {
   private readonly options: GarbageCollectorOptions;
   private wasClockWrong = false;
@@ -48,7 +48,7 @@ export class GarbageCollector {
     const { metastore, replicator, keepMs, purgeAfterMs = PURGE_AFTER_MS } = this.options;
     if (!(await this.catchUp())) return { afterMs: CATCH_UP_RETRY_MS };
     await this.removeReplicas(metastore.table.deletedByKey(), signal);
-    // A majority must say that a rule of a bucket is still in force.
+    // Pull from a majority first: a bucket's TTL or size limit may have been lifted.
     const mayEnd = this.isFirst() && (await replicator.pull("majority")).length === 0;
     this.reportClock();
     const nowMs = metastore.clock.certainMs();
@@ -69,7 +69,7 @@ export class GarbageCollector {
     return Math.max(ended, removed, purged) >= BATCH_COUNT ? "busy" : "idle";
   }
 
-  /** Removes files that had ended by a time, except in buckets with a period of their own. Returns how many. */
+  /** Collects the versions that ended by a time, except in buckets with their own keep period. Returns how many. */
   async removeEarly(untilMs: number): Promise<number> {
     const nowMs = (await this.catchUp()) ? this.options.metastore.clock.certainMs() : null;
     if (nowMs === null) return 0;
@@ -79,17 +79,17 @@ export class GarbageCollector {
     }
   }
 
-  /** An older list may name blobs that are allowed again. */
+  /** Pulls once after the start, because stale metadata may list blobs as deleted that are allowed again. */
   private async catchUp(): Promise<boolean> {
     const { replicator } = this.options;
     this.hasCaughtUp ||= replicator.isComplete && (await replicator.pull("quorum")).length === 0;
     return this.hasCaughtUp;
   }
 
-  /** Ends expired files, the oldest of full buckets, and abandoned uploads. Returns how many. */
+  /** Expires objects, evicts from full buckets, and aborts abandoned uploads. Returns how many. */
   private async endObjects(nowMs: number): Promise<number> {
     const { metastore, replicator } = this.options;
-    // An upload may have completed on a node that does not respond. To end it here would delete the file.
+    // An upload may have completed on a node that does not respond. To end it here would delete the object.
     const hasAll = (await replicator.pull("all")).length === 0;
     await replicator.finishDecisions();
     const isCurrent = hasAll && !metastore.table.hasOpenProposal();
@@ -131,9 +131,9 @@ export class GarbageCollector {
     const { metastore, replicator, buckets } = this.options;
     const keptMs = nowMs - Math.min(shortMs ?? this.options.keepMs, ...buckets.ownKeepMs().values());
     const purgedMs = metastore.table.purgedMs(nowMs);
-    // Other nodes may know of a running backup, and may have completed an upload just before they saw its end.
+    // Peers may know of a running backup, and may have completed an upload just before they saw its end.
     const hasAll = !metastore.table.hasEnded(Math.max(keptMs, purgedMs)) || (await replicator.pull("all")).length === 0;
-    // What this node removes, all do. So a majority must say that the periods are still in force, and the longest counts.
+    // All nodes follow this one's horizon, so a majority must confirm the keep periods, and the longest counts.
     const mayRaise = hasAll || (await replicator.pull("majority")).length === 0;
     const keepMs = shortMs ?? Math.max(this.options.keepMs, replicator.othersKeepMs);
     const heldMs = new Backups(metastore).heldSinceMs();
@@ -167,7 +167,7 @@ export class GarbageCollector {
     return areGone;
   }
 
-  /** The first voter that keeps up with changes ends files for all. If nodes disagree about who that is, several do. */
+  /** Whether this node expires objects for the cluster, as the first voter that keeps up. Several may believe so. */
   isFirst(): boolean {
     const { metastore, replicator, view } = this.options;
     const nowMs = metastore.clock.wallMs();

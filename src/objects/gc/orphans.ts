@@ -27,11 +27,11 @@ const LONG_TAIL_BYTES = 131_072;
 const ASK_COUNT = 5;
 const ASK_RETRY_MS = 1_000;
 
-/** A younger file may belong to an upload that is still running. */
+/** A younger object may belong to an upload that is still running. */
 const DISCARD_AFTER_MS = 300_000;
 
 export interface Orphan extends Pick<Footer, "id" | "bucket" | "name" | "sizeBytes" | "modifiedMs"> {
-  /** Whether the name shows the file now. Missing if files are only listed. */
+  /** Whether the version is live again. Missing if orphans are only listed. */
   readonly restored?: boolean;
   readonly discarded?: boolean;
   /** Why it was not discarded. */
@@ -45,13 +45,13 @@ export interface ScanPart {
   /** Replicas on this node, or null while they are being counted. */
   readonly of: number | null;
   readonly unreadable: number;
-  /** Parts of uploads. Their file is only restored if it has a sidecar. */
+  /** Orphaned parts of multipart uploads. Their object is only restored if it has a sidecar. */
   readonly uploadParts: number;
 }
 
 export interface ScanOptions {
   readonly restore: boolean;
-  /** Instead, looks only for the files with these ids, and lets all nodes remove their bytes. */
+  /** Instead of restoring, garbage-collect the orphans with these version ids on all nodes. */
   readonly discard?: readonly string[] | undefined;
   /** Null: all. */
   readonly bucket: string | null;
@@ -68,11 +68,11 @@ export interface OrphansOptions extends Services {
 }
 
 /**
- * Finds replicas of files that the directory does not know, and restores their names from their
- * footers and from sidecars. Most deletions leave no trace there, so an operator decides.
+ * Finds orphaned blobs, and rebuilds their metadata from footers and sidecars. Most deletions leave no trace there, so
+ * an operator decides what to restore.
  */
 export class Orphans {
-  /** Files without names that the last `check` found. `interrupted`: a crash during their uploads explains all. */
+  /** The orphans that the last `check` found. `interrupted`: a crash during their uploads explains all of them. */
   lastCheck: { found: number; of: number; interrupted?: true } = { found: 0, of: 0 };
   private readonly options: OrphansOptions;
 
@@ -80,7 +80,7 @@ export class Orphans {
     this.options = options;
   }
 
-  /** Looks at the first replicas, so that operators learn that names were lost. */
+  /** Samples the first replicas, so that operators learn of lost metadata. */
   async check(signal: AbortSignal): Promise<StepResult> {
     try {
       for await (const { found, checked } of this.scan({ restore: false, bucket: null }, signal)) {
@@ -92,12 +92,12 @@ export class Orphans {
       }
     } catch (error) {
       if (!hasCode(error, "DONT_KNOW")) throw error;
-      return { afterMs: CHECK_RETRY_MS }; // other nodes may know the names
+      return { afterMs: CHECK_RETRY_MS }; // peers may have the metadata
     }
     return this.lastCheck.found > 0 ? { afterMs: CHECK_RETRY_MS } : "idle";
   }
 
-  /** Fetches the changes of all members. Rejects with DONT_KNOW if one may know more files. */
+  /** Fetches the changes of all members. Rejects with DONT_KNOW if one may know more objects. */
   async askAll(signal: AbortSignal): Promise<void> {
     const { replicator, clock } = this.options;
     for (let asked = 1; ; asked++) {
@@ -141,7 +141,7 @@ export class Orphans {
     if (restore || discard) await replicator.write(NO_CHANGE);
   }
 
-  /** Replicas may arrive before their names, so all members are asked before a file is unknown. */
+  /** Returns the versions without a row. Replicas may arrive before their metadata, so it pulls from all members. */
   private async unknown(read: readonly FoundVersion[], signal: AbortSignal): Promise<FoundVersion[]> {
     const { metastore } = this.options;
     const isUnknown = ({ id, key }: FoundVersion) => metastore.table.version(id) === null && !metastore.isDeleted(key);
@@ -170,7 +170,7 @@ export class Orphans {
     if (found.sidecar || this.predatesMetadata(found))
       return "its name may have been lost: restore it, and delete it then";
     const { legalHold, retention }: ObjectDetails = JSON.parse(found.details);
-    // A lock that was set later is only in the row, which an older copy of the list lacks.
+    // A lock that was set later is only in the row, which an older copy of the database lacks.
     if (legalHold || retention || this.options.buckets.history(found.bucket).objectLock) return "it may be locked";
     return found.modifiedMs + DISCARD_AFTER_MS > nowMs ? "its upload may still be running: wait five minutes" : null;
   }
@@ -180,7 +180,7 @@ export class Orphans {
     return modifiedMs < table.bornMs(clock.wallMs());
   }
 
-  /** Without its row, a sidecar would outlast its version. */
+  /** Restores the rows of the sidecars themselves. Without one, a sidecar would outlast its version. */
   private async adoptSidecars(versions: readonly FoundVersion[]): Promise<void> {
     const { metastore } = this.options;
     const adopt = async ({ id, key, sidecar }: FoundVersion) => {
@@ -203,13 +203,13 @@ export class Orphans {
     }
   }
 
-  /** Returns the version that a sidecar stands for, or null if the directory knows the sidecar. */
+  /** Returns the version that an orphaned sidecar describes, or null if the sidecar is no orphan. */
   private async readSidecar(sidecar: FoundVersion, signal: AbortSignal): Promise<FoundVersion | null> {
     const { metastore, sidecars, rate } = this.options;
     if (metastore.table.version(sidecar.id) || metastore.isDeleted(sidecar.key)) return null;
     await rate.take(sidecar.sizeBytes, signal);
     const row = await sidecars.read(sidecar, signal);
-    // Like a footer, it does not say whether the file was made private in a public bucket.
+    // Like a footer, it does not say whether the object was made private in a public bucket.
     const details: ObjectDetails = { ...JSON.parse(row.details), acl: "private" };
     const modifiedMs = details.modifiedMs ?? details.shownMs; // a delete marker has only the second
     return { ...row, details: JSON.stringify(details), key: sidecar.key, modifiedMs, sidecar };
@@ -239,7 +239,7 @@ export class Orphans {
 interface FoundVersion extends NewVersion {
   readonly key: Key;
   readonly modifiedMs: number;
-  /** The file in which the version was found, unless it has a footer. */
+  /** The sidecar in which the version was found, unless it came from a footer. */
   readonly sidecar?: NewVersion;
 }
 

@@ -6,13 +6,13 @@ import type { Uses } from "../services.ts";
 import type { History } from "../versions/history.ts";
 import type { GarbageCollector } from "./garbage-collector.ts";
 
-/** This much of the past stays, however full the disk is. */
+/** This much history stays, however full the disk is. */
 export const KEPT_MIN_MS = 86_400_000;
 
-/** Room is made this much earlier than it is needed: for replicas from other nodes, and uploads of unknown size. */
+/** Room is made this much earlier than it is needed: for replicas from peers, and uploads of unknown size. */
 const [AHEAD_SHARE, AHEAD_MAX_BYTES] = [0.05, 1_024 * MIB];
 
-/** Small files free their space when their segment is compacted, which begins within this time. */
+/** Small objects free their space when their segment is compacted, which begins within this time. */
 const COMPACTION_MS = 6_000;
 
 const UPLOAD_WAIT_MS = 20_000;
@@ -26,7 +26,7 @@ export interface SpaceReclaimerOptions extends Uses<"metastore" | "buckets" | "c
   readonly writes: Pick<WriteState, "lackingBytes" | "look" | "totalBytes">;
 }
 
-/** CASK_HISTORY_GIVES_WAY: removes the oldest deleted and replaced files when the disk is nearly full. */
+/** CASK_HISTORY_GIVES_WAY: removes the oldest deleted and replaced objects when the disk is nearly full. */
 export class SpaceReclaimer {
   private readonly options: SpaceReclaimerOptions;
   private round: Promise<void> | undefined;
@@ -37,7 +37,7 @@ export class SpaceReclaimer {
     this.options = options;
   }
 
-  /** Waits only while an upload of this size does not fit, and the history can still give way. Never rejects. */
+  /** Waits only while an upload of this size does not fit and deleted versions can be collected. Never rejects. */
   async makeRoom(sizeBytes: number): Promise<void> {
     const { writes, clock } = this.options;
     const wantedBytes = sizeBytes + Math.min(AHEAD_SHARE * (writes.totalBytes ?? 0), AHEAD_MAX_BYTES);
@@ -53,7 +53,7 @@ export class SpaceReclaimer {
     }
   }
 
-  /** An upload that would not fit even then must not cost the history. */
+  /** Whether the upload would not fit even after reclaiming. It must not cost any history then. */
   private isHopeless(sizeBytes: number): boolean {
     const { metastore, buckets, writes, clock } = this.options;
     const lackingBytes = writes.lackingBytes(sizeBytes) - Math.max(0, writes.lackingBytes(0));
@@ -76,7 +76,7 @@ export class SpaceReclaimer {
     }
   }
 
-  /** Returns whether it removed any file. */
+  /** Returns whether it removed any object. */
   private async removeOldest(wantedBytes: number): Promise<boolean> {
     const { metastore, buckets, removal, history, writes, log } = this.options;
     const [nowMs, sizeBytes] = [metastore.clock.certainMs(), writes.lackingBytes(wantedBytes)];

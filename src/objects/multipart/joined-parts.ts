@@ -1,4 +1,4 @@
-/** What the row of a file says about the content of its parts. */
+/** Derives the details of a multipart object from its parts. */
 import { createHash } from "node:crypto";
 import type { Random } from "../../core/random.ts";
 import { encryptHashes } from "../../encryption/hashes.ts";
@@ -15,7 +15,7 @@ export function contentOfParts(
   return { ...(checksums && { checksums }), parts: parts.flatMap((part) => blobsOf(part, checksums)), etag };
 }
 
-/** `rows`: the parts with the hashes of their ciphertext. Without a key, the file keeps the hashes of its upload. */
+/** `rows`: the parts with their ciphertext hashes. Without an encryption key, the upload's hashes stay as they are. */
 export function encryptedContent(
   { parts, ...hashes }: Content,
   rows: readonly ObjectVersion[],
@@ -33,7 +33,7 @@ export function encryptedContent(
   };
 }
 
-/** Keeps the checksum of the part if the file has one of the same kind. */
+/** Keeps the checksum of the part if the object has one of the same kind. */
 function blobsOf({ details }: ObjectVersion, ofObject: ObjectDetails["checksums"] = {}): ObjectPart[] {
   const checksum = Object.entries(details.checksums ?? {}).find(([kind]) => kind in ofObject)?.[1];
   return details.parts.map((blob) => ({ ...blob, checksum }));

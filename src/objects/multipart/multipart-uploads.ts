@@ -35,7 +35,7 @@ export interface Part {
   readonly version: ObjectVersion;
 }
 
-/** Parts that are read at once. Other requests go on after that. */
+/** How many parts are read before yielding to other requests. */
 const STEP_COUNT = 500;
 
 export type NewMultipartUpload = UploadAttributes &
@@ -43,7 +43,7 @@ export type NewMultipartUpload = UploadAttributes &
   Pick<ObjectVersion, "bucket" | "name">;
 
 interface PartEncryption {
-  /** The key that the client has sent for the upload (SSE-C). */
+  /** The upload's customer-provided key (SSE-C). */
   readonly customerKey?: Cipher | undefined;
   /** The parts are ciphertext, as in a backup. */
   readonly isEncrypted?: boolean | undefined;
@@ -59,7 +59,7 @@ export interface NewPart extends PartEncryption {
 export interface PartCopy extends Omit<NewPart, "isRestored"> {
   readonly source: ObjectVersion;
   readonly sourceKey?: Cipher | undefined;
-  /** Null: the whole file. */
+  /** Null: the whole object. */
   readonly range: ByteRange | null;
   readonly observer?: ContentObserver;
 }
@@ -72,11 +72,11 @@ export interface ChosenPart {
 export interface Completion extends PartEncryption {
   readonly id: string;
   readonly parts: readonly ChosenPart[];
-  /** What the name must show: see NewObject. */
+  /** See `NewObject.expected`. */
   readonly expected: string | undefined;
-  /** Checks the parts and returns the file's checksums. If it rejects, the upload can go on. */
+  /** Checks the parts and returns the object's checksums. If it rejects, the upload can go on. */
   readonly check: (parts: readonly ObjectVersion[]) => Promise<ObjectDetails["checksums"]>;
-  /** For a file from a backup. Default: computed from the parts, and now. */
+  /** For an object from a backup. Default: computed from the parts, and now. */
   readonly restored?: Pick<ObjectDetails, "etag" | "modifiedMs">;
   /** Default: that of `Uploads`. */
   readonly publish?: ((publication: Publication) => Promise<unknown>) | undefined;
@@ -88,8 +88,8 @@ export interface MultipartUploadsOptions extends Uses<"metastore" | "replicator"
 }
 
 /**
- * Files that are uploaded in parts, each through any node. The blobs of the parts become those of
- * the file, so finishing an upload copies nothing.
+ * Multipart uploads. Each part may arrive through any node. The blobs of the parts become those of the object, so
+ * completing an upload copies nothing.
  */
 export class MultipartUploads {
   private readonly completing = new KeyedMutex();
@@ -110,7 +110,7 @@ export class MultipartUploads {
     checkBucket(bucket);
     checkObjectKey(name);
     const { metastore, replicator, objects } = this.options;
-    // Other nodes may know that the bucket encrypts.
+    // Wait for peers: default encryption may have just been enabled through another node.
     if (!objects.keyring.isEmpty) await replicator.pull("quorum");
     if (encrypted) await objects.keySelector.assertShared(encrypted);
     const encryption = encrypted ?? (await objects.keySelector.choose(bucket, requested))?.label;
@@ -141,7 +141,7 @@ export class MultipartUploads {
     return row && kindOf(row) === "aborted" && !isInternal(row) && row.details.sha1 === "" ? row : null;
   }
 
-  /** The request that ended an upload may have failed, and its client takes NOT_FOUND for success. */
+  /** Replicates the upload's end first: the request that ended it may have failed, and NOT_FOUND reads as success. */
   private async reportEnded(id: string): Promise<never> {
     await (this.aborted(id) ? this.end([id]) : this.options.replicator.write(NO_CHANGE));
     throw new CaskError("NOT_FOUND", "the upload has ended");
@@ -163,8 +163,8 @@ export class MultipartUploads {
   }
 
   /**
-   * Returns the file of a complete upload, or null. Clients repeat a request whose result they did
-   * not get, and the first one may have failed after this node noted the file.
+   * Returns the object of a completed upload, or null. It finishes the replication, because the client may be retrying
+   * a request that failed after this node published the object.
    */
   async finished(id: string, isConditional = false): Promise<ObjectVersion | null> {
     const { metastore, replicator } = this.options;
@@ -180,7 +180,7 @@ export class MultipartUploads {
 
   list(bucket: string): Promise<ObjectVersion[]> {
     const { metastore, replicator } = this.options;
-    // An upload whose abort is not final yet may still become a file.
+    // An upload whose abort is not final yet may still become an object.
     const undecided = () => [...this.claims.claimed()].flatMap((id) => this.aborted(id) ?? []);
     return replicator.read(() => [
       ...metastore.table.uploads(bucket).flatMap((version) => unfinished(version) ?? []),
@@ -208,7 +208,7 @@ export class MultipartUploads {
     return (await this.options.objects.uploads.write({ ...partObject(id, number), modifiedMs }, bytes, signal)).version;
   }
 
-  /** All parts have the key with which the upload began. */
+  /** All parts use the encryption key with which the upload began. */
   private encrypting(upload: ObjectVersion, { customerKey, isEncrypted }: PartEncryption): EncryptionOptions {
     const [{ keyring, keySelector }, { encryption }] = [this.options.objects, upload.details];
     if (!encryption) keySelector.assertOptional(upload.bucket);
@@ -216,7 +216,7 @@ export class MultipartUploads {
     return { key: keyring.keyOf(upload, customerKey) };
   }
 
-  /** Copies a file, or a range of it, into a part. */
+  /** Copies an object, or a range of it, into a part. */
   async copyPart(copy: PartCopy, signal: AbortSignal): Promise<ObjectVersion> {
     const { id, number, source, range, observer } = copy;
     const encrypting = this.encrypting(await this.find(id), copy);
@@ -235,7 +235,7 @@ export class MultipartUploads {
     return files.map((version) => ({ number: Number(version.name.slice(prefix.length)), version }));
   }
 
-  /** Makes the file from these parts. Rejects with BAD_REQUEST if one of them does not exist. */
+  /** Makes the object from these parts. Rejects with BAD_REQUEST if one of them does not exist. */
   async complete(completion: Completion): Promise<ObjectVersion> {
     const { metastore, objects } = this.options;
     const { id, expected, publish = objects.uploads.publish.bind(objects.uploads) } = completion;
@@ -250,7 +250,7 @@ export class MultipartUploads {
       await publish({ expected, upload });
     } catch (error) {
       const finished = hasCode(error, "NOT_FOUND") && (await this.finished(id, expected !== undefined));
-      if (finished) return finished; // through another node
+      if (finished) return finished; // through a peer
       if (hasEnded || this.aborted(id)) return this.reportEnded(id);
       throw error; // the client may try again
     }
@@ -267,7 +267,7 @@ export class MultipartUploads {
     { silent }: Known,
   ): Promise<boolean> {
     const { metastore, objects, random } = this.options;
-    // Clients send their key with this request only if it has checksums.
+    // Clients send their SSE-C key with this request only if it has checksums.
     const { key } = hasCustomerKey(upload) && !customerKey ? {} : this.encrypting(upload, { customerKey, isEncrypted });
     const known = new Map<number, ObjectVersion>();
     for (let last: number | undefined = 0; last !== undefined; ) {
@@ -303,14 +303,14 @@ export class MultipartUploads {
     return metastore.write("finish", id, { sizeBytes, details: JSON.stringify(details), expiresMs: null });
   }
 
-  /** In steps, because other uploads wait for each. */
+  /** Works in batches, because other uploads wait for each transaction. */
   private async endParts(id: string): Promise<void> {
     while (!(await this.options.metastore.write("endParts", id)));
   }
 
   /**
-   * Resolves if the upload never becomes a file, also if it was aborted before. Rejects with NOT_FOUND if it has become
-   * one, and with DONT_KNOW or TOO_FEW_COPIES if that is uncertain.
+   * Resolves if the upload never becomes an object, also if it was aborted before. Rejects with NOT_FOUND if it has
+   * become one, and with DONT_KNOW or TOO_FEW_COPIES if that is uncertain.
    */
   async abort(id: string): Promise<void> {
     await this.findAbortable(id);
@@ -324,7 +324,7 @@ export class MultipartUploads {
     throw new CaskError("DONT_KNOW", `an upload to ${bucket} was completed meanwhile: try again`);
   }
 
-  /** Returns false if one of the uploads has become a file. Either result is final and settled. */
+  /** Returns false if one of the uploads has become an object. Either result is final and settled. */
   private async end(ids: readonly string[]): Promise<boolean> {
     const { metastore, replicator } = this.options;
     const abandon = async () => {
@@ -332,7 +332,7 @@ export class MultipartUploads {
     };
     await replicator.write({ needs: "nothing", store: abandon });
     await this.claims.outlast(ids);
-    for (const id of ids) await this.endParts(id); // and the claims, so not earlier
+    for (const id of ids) await this.endParts(id); // this also ends the claims, so it comes last
     const areAborted = ids.every((id) => this.aborted(id));
     await replicator.write(NO_CHANGE);
     return areAborted;
@@ -349,19 +349,16 @@ function partObject(id: string, number: number): NewObject {
 }
 
 interface UploadDetails extends ObjectDetails {
-  /** How the client wants checksums to be made, while `checksums` has those of the file. */
+  /** How the client wants checksums to be made, while `checksums` has those of the object. */
   readonly uploadChecksums?: ObjectDetails["checksums"];
 }
 
-/**
- * Returns an upload in parts without a file, or null. It may have got its content already, when the
- * change of its name failed.
- */
+/** Returns a version as a pending multipart upload, or null. Drops any content that a failed completion left. */
 function unfinished(version: ObjectVersion | null): ObjectVersion | null {
   if (version?.state !== "open") return null;
   if (kindOf(version) === "unfinished") return version;
   const { uploadChecksums, checksums: _ofObject, etag: _ofParts, ...attributes }: UploadDetails = version.details;
-  if (attributes.sha1 !== "") return null; // an upload without parts
+  if (attributes.sha1 !== "") return null; // not a multipart upload
   const details = { ...attributes, parts: [], ...(uploadChecksums ? { checksums: uploadChecksums } : {}) };
   return asUnfinished({ ...version, details });
 }

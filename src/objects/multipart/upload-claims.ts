@@ -7,7 +7,7 @@ import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
 /** Sorts before the numbers of parts. So lists of parts skip a claim, but it ends with them. */
 const CLAIM = "-";
 
-/** Stands for the node of a completion with a condition, which any decider may publish. No UUID is empty. */
+/** Replaces the node's UUID in the claim of a conditional completion, which any decider may publish. */
 const DECIDER = "";
 
 const PAGE_COUNT = 1_000;
@@ -15,8 +15,8 @@ const PAGE_COUNT = 1_000;
 const EMPTY: ObjectDetails = { parts: [], sha1: "", type: null, headers: {}, metadata: {}, modifiedMs: 0 };
 
 /**
- * Orders the completions of an upload in parts and its abort. A completion settles a *claim*, which names who may
- * publish the file, and then looks for an abort. An abort settles the end of the upload, and then looks for claims.
+ * Orders the completions of a multipart upload and its abort. A completion settles a *claim*, which names who may
+ * publish the object, and then looks for an abort. An abort settles the end of the upload, and then looks for claims.
  * So at least one of them sees the other, and an abort without a claim needs only the quorum.
  */
 export class UploadClaims {
@@ -28,7 +28,7 @@ export class UploadClaims {
     this.replicator = replicator;
   }
 
-  /** Afterwards, this node has each abort of the upload that can miss the claim. */
+  /** Announces a completion. Afterwards, this node knows of every abort that may have missed the claim. */
   async claim(uploadId: string, isConditional: boolean): Promise<void> {
     const { metastore, replicator } = this;
     if (replicator.isAlone) return;
@@ -44,8 +44,8 @@ export class UploadClaims {
   }
 
   /**
-   * Must be called when the end of the uploads is settled. Afterwards, this node has each file that they become.
-   * Rejects with DONT_KNOW or TOO_FEW_COPIES.
+   * Waits out concurrent completions, so that this node has every object that the uploads become. Their aborts must be
+   * settled first. Rejects with DONT_KNOW or TOO_FEW_COPIES.
    */
   async outlast(uploadIds: readonly string[]): Promise<void> {
     const { replicator } = this;
@@ -86,7 +86,7 @@ export class UploadClaims {
     return files.map(({ name }) => name.slice(prefix.length));
   }
 
-  /** With a low quorum it goes on without that, as all changes do. */
+  /** Catches up with peers. With a low write quorum it proceeds even if they are unreachable, as all writes do. */
   private async readBarrier(): Promise<void> {
     await this.replicator.write({ needs: "order", store: async () => undefined });
   }

@@ -26,9 +26,9 @@ export type VersionsQuery = ListQuery & Pick<VersionsOptions, "below" | "withEnd
 
 type Version = Pick<ObjectVersion, "bucket" | "name" | "id">;
 
-/** The versions of names, and what names showed earlier. No answer is stale: each may reject with DONT_KNOW. */
+/** Object versions and point-in-time reads. No answer is stale: each may reject with DONT_KNOW. */
 export class History {
-  /** Since its start, this node has removed files early that had ended by this time. */
+  /** To free space, this process has collected the versions that ended by this time ahead of schedule. */
   reclaimedUntilMs = 0;
   readonly restored: RestoredVersions;
   private readonly options: HistoryOptions;
@@ -51,7 +51,7 @@ export class History {
     });
   }
 
-  /** Returns a version by the id of its row, also if it has ended. Rejects with NOT_FOUND unless its bytes are kept. */
+  /** Returns a version by row id, even a deleted one. Rejects with NOT_FOUND if it was garbage-collected. */
   async findKept({ bucket, name, id }: Version): Promise<ObjectVersion> {
     const { metastore } = this.options;
     const found = await this.read({ bucket, name }, () => metastore.table.version(id));
@@ -64,7 +64,7 @@ export class History {
     throw new CaskError("NOT_FOUND", "the file has no such version, or its bytes are not kept any more");
   }
 
-  /** Returns what a name showed at a time. Rejects with NOT_FOUND, or with DONT_KNOW if a clock was wrong then. */
+  /** Returns the version that was current at a time. Rejects with NOT_FOUND, or DONT_KNOW if clocks were skewed then. */
   async findAt(bucket: string, name: string, atMs: number): Promise<ObjectVersion> {
     const query = { prefix: name, limit: 1, withParts: true };
     const step = () => this.options.metastore.table.listAt(bucket, { ...this.at(bucket, atMs), ...query });
@@ -80,13 +80,13 @@ export class History {
     throw new CaskError("NOT_FOUND", `${bucket} had no file with this name at that time${why}`);
   }
 
-  /** Returns the delete marker that is the latest version of a name, as far as this node knows. */
+  /** Returns an object's latest version if that is a delete marker, according to the local metadata. */
   markerOn(bucket: string, name: string): ObjectVersion | null {
     const [latest] = this.options.metastore.table.listVersions(bucket, { prefix: name, limit: 1 }).files;
     return latest?.name === name && isDeleteMarker(latest) ? latest : null;
   }
 
-  /** Whether a version is kept in a bucket with versioning, as far as this node knows. */
+  /** Whether a version still exists in a versioned bucket, according to the local metadata. */
   isOld(id: string): boolean {
     const version = this.options.metastore.table.version(id);
     return version?.state === "live" && this.options.buckets.hasVersioning(version.bucket);
@@ -108,7 +108,7 @@ export class History {
     );
   }
 
-  /** Lists the names that show something else than at a time. Rejects with DONT_KNOW while clocks disagree. */
+  /** Lists the objects that have changed since a time. Rejects with DONT_KNOW under clock skew. */
   async listChanges(bucket: string, query: ListQuery, atMs: number): Promise<Listing<ChangedObject>> {
     const { metastore, replicator } = this.options;
     const isExpired = (object: ObjectVersion) => this.expiry.isOver(object);
@@ -128,7 +128,7 @@ export class History {
       : changed;
   }
 
-  /** How long the bytes of replaced and deleted files are kept. */
+  /** How long the data of overwritten and deleted objects is kept. */
   keepMs(bucket: string): number {
     const { buckets, keepMs, replicator } = this.options;
     const seconds = buckets.history(bucket).keep?.seconds ?? null;
@@ -143,7 +143,7 @@ export class History {
     return Math.min(nowMs, Math.max(nowMs - this.keepMs(bucket), knownMs));
   }
 
-  /** Returns the setting for another period. Bytes are removed by the certain time, so no clock that is ahead counts. */
+  /** Returns the setting for a new keep period. Like garbage collection, it ignores clocks that are ahead. */
   keepSetting(bucket: string, seconds: number | null): BucketSettings["keep"] {
     return { seconds, sinceMs: this.keptSinceMs(bucket, this.options.metastore.clock.certainMs() ?? undefined) };
   }
@@ -155,7 +155,7 @@ export class History {
     return nowMs !== null && table.isComplete() && table.bornMs(nowMs) > nowMs + DIFFERENCE_MAX_MS;
   }
 
-  /** Lets all nodes remove the bytes of the files that are deleted now. Resolves with how many know it. */
+  /** Makes all nodes garbage-collect what is deleted by now. Resolves with how many nodes know it. */
   purgeDeleted(): Promise<number> {
     const { metastore, replicator, onRemoval } = this.options;
     const store = async () => {
@@ -167,7 +167,7 @@ export class History {
     return replicator.write({ needs: "order", store });
   }
 
-  /** Returns the keys of the blobs that are kept for versions which their names do not show, in steps. */
+  /** Yields the blob hashes of noncurrent versions, and of deleted ones that are not garbage-collected yet. */
   endedBlobs(): Iterable<Key[]> {
     return this.options.metastore.table.endedBlobs();
   }
@@ -217,7 +217,7 @@ export class History {
     return this.read({ bucket, prefix: query.prefix ?? "" }, async () => {
       const { metastore } = this.options;
       let listing = await inSteps(metastore, step, query);
-      // A step may have ended with the page, and only names without entries may follow.
+      // A step may have ended with the page, although the remaining keys have nothing to list.
       if (listing.next !== null && listing.next !== listing.last) {
         const { files, folders } = await inSteps(metastore, step, { ...query, from: listing.next, limit: 1 });
         if (files.length + folders.length === 0) listing = { ...listing, next: null };

@@ -19,7 +19,7 @@ import type { History } from "./history.ts";
 /** Days end at midnight, but tags, locks and markers change at any time. */
 const PASS_EVERY_MS = DAY_MS / 4;
 
-/** Keeps a pass over many names from slowing down requests. */
+/** Keeps a long pass from slowing down requests. */
 const PAUSE_MS = 20;
 
 export interface LifecycleOptions extends Uses<"metastore" | "buckets" | "replicator" | "isFirst"> {
@@ -31,7 +31,7 @@ interface Pass {
   /** The rules, and the part of the day, for which it was begun. */
   readonly key: string;
   pages: AsyncIterator<readonly ListedVersion[]> | null;
-  /** The last version that was seen, and how many old ones its name had until then. */
+  /** The last version visited, and how many noncurrent versions of its object were visited so far. */
   previous?: ListedVersion;
   oldCount: number;
 }
@@ -49,7 +49,7 @@ export class LifecycleWorker {
     const { metastore, buckets, replicator, isFirst } = this.options;
     const ruled = buckets.list().filter((bucket) => buckets.history(bucket).lifecycle);
     if (ruled.length === 0 || !replicator.isComplete || !isFirst()) return "idle";
-    // A majority must say that the rules are still in force.
+    // Pull from a majority first: the rules may have been changed through another node.
     const nowMs = (await replicator.pull("majority")).length === 0 ? metastore.clock.certainMs() : null;
     if (nowMs === null || !(await replicator.canSettle())) return "idle";
     this.passes = new Map(ruled.map((bucket) => [bucket, this.passOf(bucket, nowMs)]));
@@ -90,7 +90,7 @@ export class LifecycleWorker {
     await this.destroy(markers, "alone", nowMs);
   }
 
-  /** An upload may have completed on a node that does not respond. */
+  /** Returns the uploads to abort, but none while a peer is unreachable: it may have completed one. */
   private async uploadsOf(bucket: string, isOver: (upload: Parameters<typeof endOfUpload>[1]) => boolean) {
     const { metastore, replicator } = this.options;
     const over = () => metastore.table.uploads(bucket).filter(isOver);
@@ -111,7 +111,7 @@ interface RuleContext {
   readonly nowMs: number;
 }
 
-/** Sorts out what the rules end. The decision checks again whether a marker is alone. */
+/** Selects the versions that the rules delete. The decider rechecks whether a delete marker is the only version. */
 function dueVersions(page: readonly ListedVersion[], pass: Pass, { rules, isDue, nowMs }: RuleContext) {
   const found = { expired: [] as string[], old: [] as ListedVersion[], markers: [] as ListedVersion[] };
   for (const [i, version] of page.entries()) {

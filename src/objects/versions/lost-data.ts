@@ -15,10 +15,10 @@ export interface LostDataOptions extends Uses<"metastore" | "replicator"> {
   readonly get: Pick<Get, "openRange">;
 }
 
-/** Returns the next bytes of the file. */
+/** Returns the next bytes of the object. */
 type Take = (bytes: number) => AsyncIterable<Uint8Array>;
 
-/** Gives a version new blobs for lost ones. It keeps its id, its place and its lock, so the bytes must be equal. */
+/** Replaces a version's lost blobs. It keeps its id, position and lock, so the data must be identical. */
 export class LostData {
   private readonly options: LostDataOptions;
 
@@ -32,7 +32,7 @@ export class LostData {
     const version = await replicator.read(() => metastore.table.version(id), { what: "the version" });
     if (version?.state !== "live") throw ended();
     const { parts: former, sha1, etag = "" } = version.details;
-    // The ETag of an upload in parts is made from the MD5s of its parts, or through /files/ from their SHA-1s.
+    // A multipart ETag is made from the MD5s of the parts, or from their SHA-1s if they came through /files/.
     const ofParts = [createHash("md5"), createHash("md5")];
     const parts: ObjectPart[] = [];
     for (const part of former) {

@@ -18,7 +18,7 @@ export interface Reservation {
   readonly nonce: string;
 }
 
-/** Gives the versions of a backup their former ids and places. */
+/** Gives the versions of a backup their former ids and positions. */
 export class RestoredVersions {
   private readonly options: RestoredVersionsOptions;
 
@@ -26,7 +26,7 @@ export class RestoredVersions {
     this.options = options;
   }
 
-  /** Returns null if the name has the version. Rejects with PRECONDITION_FAILED if it has another null version. */
+  /** Picks an id, or returns null if the version exists. Rejects with PRECONDITION_FAILED for a second null version. */
   reserve(saved: Pick<ObjectVersion, "bucket" | "name" | "id"> & Placement): Promise<Reservation | null> {
     const { metastore, buckets, replicator } = this.options;
     const { bucket, name, isVersioned } = saved;
@@ -55,7 +55,7 @@ export class RestoredVersions {
     return replicator.write({ needs: "order", store });
   }
 
-  /** Returns the row of an upload in parts that has got its content. */
+  /** Returns the row of a multipart upload whose parts have been joined. */
   finished(id: string): ObjectVersion {
     const row = this.options.metastore.table.version(id);
     if (row) return row;

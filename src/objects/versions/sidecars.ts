@@ -16,12 +16,12 @@ const WAIT_MAX_MS = 2_000;
 
 const RETRY_MS = 60_000;
 
-/** Keeps a pass over many names from slowing down requests. */
+/** Keeps a long pass from slowing down requests. */
 const PAUSE_MS = 20;
 
 const PAGE_COUNT = 200;
 
-/** See `Files`. */
+/** The part of `Objects` that sidecars use. Importing the class would be a cycle. */
 interface ObjectStore {
   readonly buckets: Buckets;
   readonly history: { known(bucket: string): AsyncIterable<readonly ObjectVersion[]> };
@@ -30,14 +30,14 @@ interface ObjectStore {
 }
 
 export interface SidecarsOptions extends Uses<"metastore" | "replicator" | "isFirst" | "onRemoval" | "clock" | "log"> {
-  /** A function, because `Files` needs the sidecars too. */
+  /** A function, because `Objects` needs the sidecars too. */
   readonly objects: () => ObjectStore;
 }
 
 /**
- * Delete markers and files in parts have no footer with their name. With versioning, the versions before them stay
- * on the disks, and a rebuild of the directory would make one of these current. So each gets a sidecar: a small file
- * in the system bucket that contains its row. Only a rebuild reads sidecars, so no request fails because of one.
+ * Delete markers and multipart objects have no footer with their object key. With versioning, earlier versions stay on
+ * disk, and a metadata rebuild would make one of these current. So each gets a sidecar: a small internal object that
+ * contains its row. Only a rebuild reads sidecars, so no request fails because of one.
  */
 export class Sidecars {
   private readonly options: SidecarsOptions;
@@ -64,7 +64,7 @@ export class Sidecars {
     return { ...row, details: JSON.stringify(sealed ?? row.details) };
   }
 
-  /** Adds what requests did not: for markers of rules, after failures, and for versions of older nodes. */
+  /** Adds missing sidecars: for delete markers from lifecycle rules, after failures, and for older releases' writes. */
   async step(signal: AbortSignal): Promise<StepResult> {
     const { replicator, isFirst } = this.options;
     if (!this.pass) {
@@ -134,8 +134,8 @@ function needsSidecar(version: ObjectVersion): boolean {
 }
 
 /**
- * Leaves out tags and the ACL, as footers do, because they may change. Footers have no `order` either, so all
- * versions of a rebuilt name are sorted by their times.
+ * Leaves out tags and the ACL, as footers do, because they may change. Footers have no `order` either, so all versions
+ * of a rebuilt object are sorted by time.
  */
 function rowOf({ id, bucket, name, expiresMs, sizeBytes, details }: ObjectVersion) {
   const { parts, sha1, etag, checksums, type, headers, metadata, modifiedMs } = details;
@@ -143,7 +143,7 @@ function rowOf({ id, bucket, name, expiresMs, sizeBytes, details }: ObjectVersio
   const content = { parts, sha1, etag, checksums, type, headers, metadata, modifiedMs };
   const history = { shownMs, timesMs, isVersioned, retention, legalHold };
   const { encryption } = details;
-  // An older version of cask can't read `sealed`. It would serve the ciphertext.
+  // An older release can't read `sealed`. It would serve the ciphertext.
   const field = encryption ? "sealed" : "details";
   return { id, bucket, name, expiresMs, sizeBytes, [field]: { ...content, ...history, encryption } };
 }

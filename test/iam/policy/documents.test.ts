@@ -65,7 +65,7 @@ test.each<[object, ConditionValues, boolean]>([
   }
 });
 
-test("older versions find public prefixes only in a policy that they enforce", () => {
+test("older releases find public prefixes only in a policy that they enforce", () => {
   const stored = (...more: object[]) =>
     settingsOfPolicy(forEverybody(allow("GetObject", "docs/a/*"), ...more), "docs").publicPrefixes;
   expect([stored(), stored(deny("GetObject", "docs/a/b")), stored(allow("GetObject", "docs/*.jpg"))]).toEqual([

@@ -52,7 +52,7 @@ async function* changesOf(metastore: MetadataStore) {
 
 const idsOf = ({ table }: MetadataStore, names: readonly string[]) => names.map((name) => table.find("docs", name)?.id);
 
-test("names that a disk has damaged are restored from another node, and reported", async () => {
+test("corrupt rows are restored from a peer, and reported", async () => {
   const names = ["a", "b", "c", "d", "e"];
   const { own, other, comparison, damage, logged, asked } = await setUp(names);
   expect([await comparison.step(), asked]).toEqual(["idle", [0]]);
@@ -67,7 +67,7 @@ test("names that a disk has damaged are restored from another node, and reported
   expect([asked, logged.mock.calls.length]).toEqual([[0, 5, 0], 1]);
 });
 
-test("a list that has lost a row gives no backup until the row is restored", async () => {
+test("a database that has lost a row gives no backup until the row is restored", async () => {
   const { own, comparison } = await setUp(["a", "b"]);
   const { db } = own.table as unknown as { db: { exec(sql: string): void } };
   db.exec("DELETE FROM versions WHERE name = 'a'; UPDATE totals SET files = 2"); // a disk fires no trigger
@@ -76,7 +76,7 @@ test("a list that has lost a row gives no backup until the row is restored", asy
   expect([...own.allCurrent()].map(({ name }) => name)).toEqual(["a", "b"]);
 });
 
-test("a node that can't compare names yet is asked again soon, and that is no failure", async () => {
+test("a peer that can't compare metadata yet is asked again soon, and that is no failure", async () => {
   const { comparison, asked, failures } = await setUp(["a"]);
   failures.push(new CaskError("PEER_FAILED", "answered 503: the list of names of this node is not complete"));
   expect(await comparison.step()).toEqual({ afterMs: 2_000 });
@@ -93,7 +93,7 @@ test("changes that one node has not seen yet are no damage", async () => {
   expect([logged.mock.calls, own.table.find("docs", "b")]).toEqual([[], null]);
 });
 
-test("a long list is compared page by page", async () => {
+test("a large database is compared page by page", async () => {
   const names = Array.from({ length: 201 }, (_, i) => `${1_000 + i}`);
   const { own, other, comparison, damage, asked } = await setUp(names);
   damage(FLIPPED, "1200");
@@ -102,7 +102,7 @@ test("a long list is compared page by page", async () => {
   expect(idsOf(own, names)).toEqual(idsOf(other, names));
 });
 
-test("a node whose list is out of date neither asks nor answers", async () => {
+test("a node whose metadata is out of date neither asks nor answers", async () => {
   const { own, comparison, asked } = await setUp([]);
   const options = (comparison as unknown as { options: { replicator: { isReady: boolean } } }).options;
   options.replicator.isReady = false;
@@ -123,13 +123,13 @@ test.each(["expires_ms = 1", "size = 4", "state = 0", "state = 3"])(
   },
 );
 
-test("a backup has the same name in each of two buckets", async () => {
+test("a backup has the same object key in each of two buckets", async () => {
   const { own } = await setUp(["a"]);
   await addObject(own, "photos", "a");
   expect([...own.allCurrent()].map(({ bucket, name }) => `${bucket}/${name}`)).toEqual(["docs/a", "photos/a"]);
 });
 
-test("continues 50 ms later behind the last name of an answer that may lack the rest, with a random live node", async () => {
+test("continues 50 ms later after the last key of an answer that may lack the rest, with a random live peer", async () => {
   const last = { bucket: "docs", name: "z", details: "{}", series: "unknown", number: 1 };
   const compareMetadata = jest.fn().mockResolvedValueOnce(Array(2_000).fill(last)).mockResolvedValue(null);
   const nodes = ["a", "b", "c", "own", "dead"].map((uuid) => ({

@@ -42,7 +42,7 @@ it("recognises a database that was restored, and trusts one that was not", async
   expect((await start({ ...identity }, backup)).table.isComplete()).toBe(false);
 });
 
-it("trusts the database of a node that has no token yet, because an older version of cask ran it", async () => {
+it("trusts the database of a node that has no token yet, because an older release ran it", async () => {
   const { metastore, table } = await start({ namesToken: null });
   await metastore.write("markComplete");
   expect((await start({ namesToken: null }, table.serialize())).table.isComplete()).toBe(true);

@@ -25,7 +25,7 @@ it.each([
   expect(clock.isOwnWrong).toBe(expected === HOUR_MS);
 });
 
-it("takes the later one of two for new files", () => {
+it("takes the later one of two for new objects", () => {
   const { own, clock } = clockAmong([HOUR_MS]);
   expect(clock.newMs()).toBe(own.nowMs() + HOUR_MS);
   expect(clock.isOwnWrong).toBe(false); // one of them is

@@ -13,7 +13,7 @@ test("the checksum of a row covers each column", () => {
   expect(isIntact({ ...row, details: row.details.replace("7", "8") })).toBe(false);
 });
 
-test("a row of an older version is intact, and has the time of its id", () => {
+test("a row of an older release is intact, and has the time of its id", () => {
   expect([isIntact(ROW), publishedMsOf(publishedIn(ROW)), idAt(-1)]).toEqual([true, 255, "000000000000"]);
 });
 

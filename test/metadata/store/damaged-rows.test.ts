@@ -50,7 +50,7 @@ describe("malformed JSON", () => {
     ["a list", (table) => table.list("docs", { limit: 9, withParts: true })],
     ["a deletion", (table) => table.transaction(() => table.end(A))],
     ["a repair", (table) => table.transaction(() => table.restoreDamaged([]))],
-  ])("is damage to the file for %s, and other files are still found", (_what, use) => {
+  ])("counts as database corruption for %s, and other objects are still found", (_what, use) => {
     const table = malformed();
     table.onDamaged = jest.fn();
     expect(() => use(table)).toThrow(expect.objectContaining({ code: "CORRUPT" }));
@@ -75,7 +75,7 @@ test("a row with an unknown state is not sent", () => {
 test.each([
   ['"parts":[{"key":"key-a"', '"partr":[{"key":"key-a"'],
   ['"key":"key-a"', '"key":"key-c"'],
-])("a deleted file with %s changed to %s neither stops the removal nor names a blob", (from, to) => {
+])("a deleted object with %s changed to %s neither stops garbage collection nor refers to a blob", (from, to) => {
   const before = filled();
   before.endAll([A, B]);
   const removed = damaged(before, from, to).beginRemoval(100, 9);
@@ -111,13 +111,13 @@ describe("damaged totals", () => {
 });
 
 describe("a row with a wrong checksum", () => {
-  test("gets no new facts", () => {
+  test("gets no new attributes", () => {
     const table = damaged(filled(), "key-a", "key-c");
     table.use(new Map([[A, 99]]));
     expect([table.setAttributes(A, { acl: "private" }), matchesChecksum(table, A)]).toEqual([false, false]);
   });
 
-  test("is replaced by that of a node with new facts", () => {
+  test("is replaced by that of a node with new attributes", () => {
     const other = filled();
     const table = damaged(other, "key-a", "key-c");
     other.setAttributes(A, { acl: "private" });
@@ -131,7 +131,7 @@ describe("a row with a wrong checksum", () => {
     expect(matchesChecksum(fetch(damaged(first, "key-a", "key-c"), table), A)).toBe(true);
   });
 
-  test("is shown by a node that knows only its upload", () => {
+  test("becomes current on a node that knows only its pending row", () => {
     const table = fetch(filled(), undefined, { state: "open", number: 1 });
     exec(table, "UPDATE series SET seen = 1");
     expect(shown(fetch(damaged(filled(), "key-a", "key-c"), table))).toEqual([A, B]);
@@ -181,7 +181,7 @@ describe("a row with a wrong checksum", () => {
   );
 });
 
-describe("the name of a damaged row", () => {
+describe("the object key of a corrupt row", () => {
   const NEW = { id: idOf(9), bucket: "docs", name: "a", expiresMs: null, sizeBytes: 0, details: '{"parts":[]}' };
 
   test("can be restored from a footer, although the row that has ended is no JSON", () => {
@@ -191,7 +191,7 @@ describe("the name of a damaged row", () => {
     expect([table.transaction(() => table.restore(NEW)), shown(table)]).toEqual([true, [NEW.id, B]]);
   });
 
-  test("has no file to replace while a delete marker hides the row", () => {
+  test("has no object to replace while a delete marker supersedes the row", () => {
     const table = filled();
     table.begin(markerOf({ ...NEW, id: idOf(5) }));
     exec(table, `UPDATE versions SET state = 1 WHERE id = '${idOf(5)}'`);

@@ -36,7 +36,7 @@ test.each([
   [null, 0],
   [61, 0],
   [60, 500],
-])("ends expired files before a ttl of 60 becomes %s only if they would return", async (ttlSeconds, expected) => {
+])("ends expired objects before a ttl of 60 becomes %s only if they would return", async (ttlSeconds, expected) => {
   const { end, left } = await expiredFiles();
   await end(ttlSeconds);
   expect(left()).toBe(expected);
@@ -50,13 +50,13 @@ test("refuses to remove a ttl after 20 seconds of work, which the next request c
   expect(left()).toBe(0);
 });
 
-test("lists a file as deleted while its deletion waits for a node that is down", async () => {
+test("lists an object as deleted while its deletion waits for a node that is down", async () => {
   const { metastore } = await expiredFiles();
   await metastore.write("putDeleteMarker", "docs", "file 7", metastore.newId());
   expect(metastore.table.listDeleted("docs", { limit: 10 }).files).toMatchObject([{ name: "file 7" }]);
 });
 
-test("ends files whose ids a wrong clock has moved into the future", async () => {
+test("ends objects whose ids clock skew has moved into the future", async () => {
   const { metastore, end, left } = await expiredFiles();
   await metastore.write("putDeleteMarker", "other", "name", "0f".padEnd(32, "0"));
   await addObject(metastore, "docs", "with a later id");
@@ -64,7 +64,7 @@ test("ends files whose ids a wrong clock has moved into the future", async () =>
   expect(left()).toBe(0);
 });
 
-test("does not date a file by the id of an upload that failed", async () => {
+test("does not date an object by the id of an upload that failed", async () => {
   const { metastore } = await expiredFiles();
   const id = "0f".padEnd(32, "0");
   await metastore.write("begin", { id, bucket: "docs", name: "a", expiresMs: null, sizeBytes: 0, details: "{}" });
@@ -73,7 +73,7 @@ test("does not date a file by the id of an upload that failed", async () => {
   expect(metastore.find("docs", "a")?.details.shownMs).toBe(metastore.clock.wallMs());
 });
 
-test("a file is over at its millisecond, and a rule of an older version spares older files", () => {
+test("an object expires at its millisecond, and an older release's TTL spares older objects", () => {
   const expiry = new Expiry(
     { rule: () => ({ ttlSeconds: 2, isForAll: false }), history: () => ({}) },
     { certainMs: () => 2_005 },
@@ -88,7 +88,7 @@ function damage({ table }: MetadataStore, name: string, from: string, to: string
   (table as unknown as { db: DatabaseSync }).db.prepare(sql).run(from, to, name);
 }
 
-test("ends the expired files behind one whose time is damaged", async () => {
+test("ends the expired objects behind one whose time is damaged", async () => {
   const { metastore, end, left } = await expiredFiles();
   await addObject(metastore, "docs", "new");
   damage(metastore, "new", '"modifiedMs":0', '"modifiedMs":-1');

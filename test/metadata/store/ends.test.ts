@@ -75,7 +75,7 @@ test("what version 0.3 noted of its removals reaches other nodes, and removes no
   expect([b.knownSinceMs("docs", 900), b.knownSinceMs("other", 900), b.horizonMs("docs", 900)]).toEqual([500, 100, 0]);
 });
 
-test("a list of version 0.3 is as old as its first row, and the earliest birth counts", () => {
+test("a database of release 0.3 is as old as its first row, and the earliest birth counts", () => {
   const [a, b] = [tableAt("a", 100), tableAt("b", 700)];
   publish(a);
   a.nowMs = 900;

@@ -2,7 +2,7 @@ import { LateWriter, type TableCall, type TableWriter } from "../../../src/metad
 
 const CALL: TableCall = { name: "end", args: [], nowMs: 0, isCertain: true };
 
-test("the list of names is opened once there is space, and closed if it was opened", async () => {
+test("the metadata database is opened once there is space, and closed if it was opened", async () => {
   const writer: TableWriter = { call: async () => "written", close: jest.fn(async () => undefined) };
   const open = jest.fn(async () => writer).mockRejectedValueOnce(new Error("the disk is full"));
   const late = new LateWriter(open);

@@ -10,7 +10,7 @@ function setUp() {
   return { recent, find: (bucket = "docs", name = "a") => recent.find(table, bucket, name)?.id };
 }
 
-test("reads each name once while the list does not change", () => {
+test("reads each key once while the metadata does not change", () => {
   const { find } = setUp();
   expect([find(), find(), find("docs", "a/b"), find("docs/a", "b"), find()]).toEqual(["1", "1", "2", "3", "1"]);
 });
@@ -29,7 +29,7 @@ test.each(["resolve", "reject"] as const)("remembers nothing from before or duri
 test.each([
   [99, 2_000],
   [100, 1_000],
-])("remembers files with %i parts up to a number of %i", (parts, count) => {
+])("remembers objects with %i parts up to a number of %i", (parts, count) => {
   const [recent, details] = [new LookupCache(), { parts: Array(parts) }];
   const find = (name: number) => recent.find({ find: () => stub({ details }) }, "docs", `${name}`);
   const [first, second] = Array.from({ length: count + 1 }, (_, i) => find(i));

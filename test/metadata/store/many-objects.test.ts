@@ -57,7 +57,7 @@ describe("lists on a slow disk", () => {
     expect(pages.flat()).toEqual(table.listVersions("docs", { limit: 999, inSteps: false }).files);
   });
 
-  test("the comparison never pauses between two versions of a name", () => {
+  test("the comparison never pauses between two versions of an object", () => {
     const table = tableWith("own", 0);
     put(table, "bucket-versioning/docs", { metadata: { settings: '{"versioning":"Enabled"}' } }, "");
     for (const name of "aaab") put(table, name);
@@ -65,7 +65,7 @@ describe("lists on a slow disk", () => {
     expect([versions.map(({ name }) => name), pausedAfter?.name]).toEqual([["a", "a", "a"], "a"]);
   });
 
-  test("a page of files with many parts has few files", async () => {
+  test("a page of objects with many parts has few objects", async () => {
     const table = tableWith("own", 7, { parts: Array(2_000).fill({ key: "" }) });
     const pages = await listOf(allPages(slow, (rest) => table.list("docs", { ...rest, withParts: true })));
     expect(pages.map((page) => page.length)).toEqual([3, 3, 1]);
@@ -80,7 +80,7 @@ describe("a long answer", () => {
     expect(to.all("SELECT 1 FROM staged UNION ALL SELECT 1 FROM scratch")).toEqual([]);
   }
 
-  test("leaves one version of each name that both nodes have written", () => {
+  test("leaves one version of each object that both nodes have written", () => {
     const [own, other] = [tableWith("own", 1_300), tableWith("other", 1_300)];
     fetch(other, own);
     expect(own.liveIds("", 9_999)).toEqual(other.liveIds("", 9_999));
@@ -99,7 +99,7 @@ describe("a long answer", () => {
     expect(own.totals()).toEqual([{ bucket: "docs", files: 1_201, bytes: 1_201 }]);
   });
 
-  test("makes a file that is about as large as that of its sender", () => {
+  test("makes a database that is about as large as that of its sender", () => {
     const [own, other] = [tableWith("own", 0), tableWith("other", 2_000)];
     fetch(other, own);
     expect(own.serialize().length).toBeLessThan(1.1 * other.serialize().length);
@@ -115,7 +115,7 @@ test("counts the changes that another node lacks in steps, and ends although mor
   expect(await sumInSteps(table.countChanges("docs", {}))).toBe(453);
 });
 
-test("opens a list in which an older version has left a part of an answer", () => {
+test("opens a database in which an older release has left a part of an answer", () => {
   const old = tableWith("own", 3);
   old.exec(
     "DROP TABLE staged; CREATE TABLE incoming (answer, id, version); INSERT INTO incoming VALUES (1, 'a', '[]')",

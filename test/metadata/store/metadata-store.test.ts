@@ -22,14 +22,14 @@ async function until(work: () => Promise<void>): Promise<void> {
 describe("in memory", () => {
   metadataStoreConformance(() => openMetadataStore(":memory:"));
 
-  it("answers other nodes in parts whose lines are not too long", async () => {
+  it("answers peers in parts whose lines are not too long", async () => {
     const metastore = await openMetadataStore(":memory:");
     const filler = "x".repeat(CHANGES_PART_CHARS / 2);
     for (const name of ["a", "b", "c", "d", "e"]) await addObject(metastore, "docs", name, { filler });
     expect([...metastore.changes({})].map(({ versions }) => versions.length)).toEqual([2, 2, 1]);
   });
 
-  it("has all names after a comparison with all members, until it was put back from a backup", async () => {
+  it("is complete after a comparison with all members, until it is restored from a backup", async () => {
     const metastore = await openMetadataStore(":memory:");
     const seen = [metastore.isComplete];
     for (const name of ["markComplete", "markIncomplete"] as const) {
@@ -103,7 +103,7 @@ describe("in a file", () => {
     await again.close();
   });
 
-  it("begins again if its file is damaged and other nodes have the names", async () => {
+  it("begins again if its file is corrupt and peers have the metadata", async () => {
     const path = await newPath();
     const metastore = await openMetadataStore(path);
     for (let i = 0; i < 200; i++) await addObject(metastore, "docs", `file ${i}`);
@@ -124,7 +124,7 @@ describe("in a file", () => {
     await damaged.close();
   });
 
-  it("sends no list to a node that would delete files which are missing by damage", async () => {
+  it("sends no full copy to a peer that would delete objects which are missing through corruption", async () => {
     const path = await newPath();
     const metastore = await openMetadataStore(path);
     for (const name of ["a", "b"]) await addObject(metastore, "docs", name);
@@ -137,7 +137,7 @@ describe("in a file", () => {
     await metastore.close();
   });
 
-  it("does not open a file that a later version of cask wrote", async () => {
+  it("does not open a database that a later release wrote", async () => {
     const path = await newPath();
     const later = new DatabaseSync(path);
     later.exec("PRAGMA user_version = 4");

@@ -1,6 +1,6 @@
 import { type Mistake, randomSchedule } from "../../support/metadata/schedules.ts";
 
-test("directories agree after random orders of changes, lost messages, purges and restored disks", () => {
+test("metadata stores converge after random orders of changes, lost messages, purges and restored disks", () => {
   // Continues after the seeds of directory-schedules.test.ts.
   for (let seed = 41; seed <= 300; seed++) expect(randomSchedule(seed)).toBeNull();
 });

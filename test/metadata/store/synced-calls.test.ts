@@ -4,7 +4,7 @@ import { type TableCalls, WriterThread } from "../../../src/metadata/store/write
 
 afterEach(() => jest.restoreAllMocks());
 
-test("syncs every change of the list, except the note that an upload has begun", async () => {
+test("syncs every metadata write, except an upload's pending row", async () => {
   const writer = await WriterThread.start(":memory:", "series");
   const ask = jest.spyOn(Thread.prototype, "ask");
   const version = { id: "01", bucket: "docs", name: "a", expiresMs: null, sizeBytes: 0, details: "{}" };

@@ -82,12 +82,12 @@ test("changes within one millisecond get ascending times", () => {
   expect(table.find("docs", "a")?.details).toMatchObject({ shownMs: 101, setMs: { acl: 101 } });
 });
 
-test("of files that are restored from footers, a name shows the one with the greatest id", () => {
+test("of versions that are restored from footers, the one with the greatest id is current", () => {
   expect([..."bbac"].map((id) => table.restore(versionFor(id, { name: "a" })))).toEqual([true, false, false, true]);
   expect([..."abc"].map((id) => table.version(id)?.state)).toEqual(["gone", "gone", "live"]);
 });
 
-test("a bucket shrinks exactly to its limit, and its deleted files are listed in pages", () => {
+test("a bucket shrinks exactly to its limit, and its deleted objects are listed in pages", () => {
   for (const id of "abc") put(id, { sizeBytes: 1 });
   expect([3, 2, 0].map((bytes) => table.shrink("docs", bytes))).toEqual([0, 1, 2]);
   const { next, last } = table.listDeleted("docs", { limit: 2 });
@@ -97,7 +97,7 @@ test("a bucket shrinks exactly to its limit, and its deleted files are listed in
   ]);
 });
 
-test("empty files count for backups and for other nodes", () => {
+test("empty objects count for backups and for peers", () => {
   for (const id of "ab") put(id);
   expect([
     [...table.allCurrent()].length,

@@ -21,7 +21,7 @@ function store(ms: number, name = "a"): void {
   expect([table.publish(idOf(ms))?.row.id, table.publish(idOf(ms))]).toEqual([idOf(ms), null]);
 }
 
-test("a found version is shown once, unless a later one exists or was deleted", () => {
+test("an orphaned version becomes current once, unless a later one exists or was deleted", () => {
   expect([2, 2, 1, 5].map((ms) => table.restore(version(ms)))).toEqual([true, false, false, true]);
   expect([1, 2, 5].map((ms) => table.version(idOf(ms))?.state)).toEqual(["gone", "gone", "live"]);
   expect(table.remove("docs", "a")).toBe(1);
@@ -37,7 +37,7 @@ test("later changes have later times, also if the clock goes back", () => {
   expect(table.version(idOf(2))?.details).toMatchObject({ shownMs: 101, setMs: { acl: 51 } });
 });
 
-test("a bucket shrinks by as few files as needed, the least used first", () => {
+test("a bucket shrinks by as few objects as needed, the least used first", () => {
   for (const ms of [1, 2, 3]) store(ms, `${ms}`);
   table.use(new Map([1, 2, 3].map((ms) => [idOf(ms), 100 - ms])));
   expect([3, 2].map((bytes) => table.shrink("docs", bytes))).toEqual([0, 1]);

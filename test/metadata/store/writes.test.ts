@@ -11,7 +11,7 @@ import { ManualClock, settle } from "../../support/fakes/manual-clock.ts";
 import { isPending, spyLog, streamOf, stub } from "../../support/fakes/stub.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
-describe("a directory", () => {
+describe("a metadata store", () => {
   const folders = new TemporaryFolders();
   afterAll(() => folders.removeAll());
   afterEach(() => jest.restoreAllMocks());
@@ -35,7 +35,7 @@ describe("a directory", () => {
     expect(() => metastore.table.versionVector()).toThrow("not open");
   });
 
-  test("gives a change 10 s, and says whether it has waited for fetched names", async () => {
+  test("gives a change 10 s, and says whether it has waited for pulled metadata", async () => {
     const { metastore, clock } = withWriter(({ name }) => (name === "stage" ? Promise.resolve() : clock.sleep(15_000)));
     const change = async () => {
       const code = metastore.write("end", "a").catch((error) => error.code);
@@ -83,7 +83,7 @@ describe("a directory", () => {
     await metastore.close();
   });
 
-  test("stores no answer that was asked for with the vector of a former file", async () => {
+  test("stores no answer that was asked for with the vector of a former database", async () => {
     const call = jest.fn().mockResolvedValue(0);
     const { metastore } = withWriter(call);
     const former = metastore.table;
@@ -93,7 +93,7 @@ describe("a directory", () => {
     expect(call.mock.calls.map(([{ name }]) => name)).toEqual(["discard"]);
   });
 
-  test("replaces a file that a write finds damaged, each time, but only if other nodes have the names", async () => {
+  test("replaces a database that a write finds corrupt, each time, but only if peers have the metadata", async () => {
     const call = () => Promise.reject(new CaskError("CORRUPT", "damaged"));
     const { metastore, path, log, close } = withWriter(call, `${await folders.make()}/files.sqlite`);
     jest

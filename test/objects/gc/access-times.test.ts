@@ -27,7 +27,7 @@ async function setUp(maxBytes: number | null = 1_000) {
   return { clock, metastore, accessTimes, written, find };
 }
 
-it("keeps a file that is old but in use, with one write for many uses", async () => {
+it("keeps an object that is old but in use, with one write for many uses", async () => {
   const { clock, metastore, accessTimes, written, find } = await setUp();
   for (let i = 0; i < 100; i++) accessTimes.note([find("a")]);
   await clock.advance(1_000);
@@ -43,7 +43,7 @@ it("keeps a file that is old but in use, with one write for many uses", async ()
   ]);
 });
 
-it("writes nothing for a file that was stored or used not long ago", async () => {
+it("writes nothing for an object that was stored or used not long ago", async () => {
   const { clock, accessTimes, written, find } = await setUp();
   accessTimes.note([find("d")]);
   await clock.advance(1_000);
@@ -57,7 +57,7 @@ it("writes nothing for a bucket without a limit", async () => {
   expect(written).not.toHaveBeenCalled();
 });
 
-it("lets a file be removed before those that it needs", async () => {
+it("lets an object be removed before those that it needs", async () => {
   const { clock, metastore, accessTimes, find } = await setUp();
   accessTimes.noteNeeded(find("d"), [find("b"), find("c")]);
   await clock.advance(1_000);

@@ -28,7 +28,7 @@ async function openPair(removeReplica: (key: Key) => Promise<void> = async () =>
 const { signal } = new AbortController();
 const upload = { bucket: "docs", name: "a", expiresMs: null, sizeBytes: 0, details: '{"parts":[]}' };
 
-it("keeps a file whose upload looks abandoned to a node that missed its end", async () => {
+it("keeps an object whose upload looks abandoned to a node that missed its end", async () => {
   const { clock, network, metastores, replicators, removal } = await openPair();
   const id = metastores.b.newId();
   await metastores.b.write("begin", { id, ...upload });
@@ -83,7 +83,7 @@ it("removes the other deleted blobs if the disk can't delete one, and tries it a
   expect(removed).toContain(first);
 });
 
-it("removes the bytes of deleted files when an operator purges them, but not those of later ones", async () => {
+it("removes the data of deleted objects when an operator purges them, but not those of later ones", async () => {
   const removed: Key[] = [];
   const { clock, network, metastores, replicators, removal } = await openPair(async (key) => {
     removed.push(key);
@@ -116,7 +116,7 @@ it("removes the bytes of deleted files when an operator purges them, but not tho
   expect(new Set(await step())).toEqual(new Set(keys));
 });
 
-it("knows after a purge which names were deleted, so that late uploads do not bring them back", async () => {
+it("knows after a purge which keys were deleted, so that late uploads do not bring them back", async () => {
   const { metastores, removal } = await openPair();
   const id = metastores.a.newId();
   await metastores.a.write("putDeleteMarker", "docs", "b", id);
@@ -164,7 +164,7 @@ it("removes nothing after its start before it has heard what the others have cha
   expect(removed).toEqual([]);
 });
 
-it("ends expired files by the clocks of most nodes, and none while these are unknown", async () => {
+it("ends expired objects by the clocks of most nodes, and none while these are unknown", async () => {
   const { clock, network, metastores, removal } = await openPair();
   const { a } = metastores;
   const id = a.newId();
@@ -179,7 +179,7 @@ it("ends expired files by the clocks of most nodes, and none while these are unk
   expect(a.table.version(id)?.state).toBe("gone");
 });
 
-it("ends no file while too few nodes respond to say which rules are in force", async () => {
+it("ends no object while too few nodes respond to say which rules are in force", async () => {
   const { clock, metastores, replicators, removal } = await openPair();
   const { a } = metastores;
   const id = a.newId();
@@ -287,7 +287,7 @@ describe("a step of the removal", () => {
     expect(steps.result).toBe("busy");
   });
 
-  it("ends files in place of a first node that lacks changes for 30 seconds", async () => {
+  it("ends objects in place of a first node that lacks changes for 30 seconds", async () => {
     const { table, clock, step } = setUp("c");
     table.versionVector.mockReturnValue({ a: 2 });
     const ends = [];
@@ -298,7 +298,7 @@ describe("a step of the removal", () => {
     expect(ends).toEqual([false, false, true]);
   });
 
-  it("leaves it to the first live node to end files, and checks old deletions once", async () => {
+  it("leaves it to the first live node to end objects, and checks old deletions once", async () => {
     const { steps, step } = setUp("c");
     steps.answer("catchUp", ["b"], []);
     expect([await step(), steps.result]).toEqual(["catchUp", { afterMs: 1_000 }]);
@@ -310,7 +310,7 @@ describe("a step of the removal", () => {
     ["shrink", 198, "idle"],
     ["shrink", 199, "busy"],
     ["purge", 200, "busy"],
-  ])("with one expired file and a %s of %i is %s", async (name, count, result) => {
+  ])("with one expired object and a %s of %i is %s", async (name, count, result) => {
     const { steps, step } = setUp();
     steps.answer(name, count);
     await step();

@@ -35,7 +35,7 @@ test("members that do not respond are asked again every second", async () => {
   expect(pull).toHaveBeenCalledTimes(3);
 });
 
-test("no file is without a name while a member does not respond", async () => {
+test("no blob counts as orphaned while a member does not respond", async () => {
   const { clock, pull, found } = setUp(Array.from({ length: 9 }, () => ["b", "c"]));
   const asked = expect(found.askAll(signal)).rejects.toMatchObject({
     code: "DONT_KNOW",
@@ -127,7 +127,7 @@ describe("the footers of replicas", () => {
     expect(log.warn.mock.calls).toEqual([[expect.anything(), "can't read the footer of 3: the footer is damaged"]]);
   });
 
-  test("are checked again after a minute if a name is lost, or may be", async () => {
+  test("are checked again after a minute if metadata is lost, or may be", async () => {
     const { steps, found } = withBlobs(footer("a"));
     steps.answer("pull", ["b"]);
     expect([await found.check(signal), found.lastCheck, steps.args["sleep"]]).toEqual([

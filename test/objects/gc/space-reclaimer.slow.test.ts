@@ -54,7 +54,7 @@ async function fullNode(CASK_HISTORY_GIVES_WAY: string) {
   return () => Promise.all(paths.map(async (path) => (await send("GET", path)) === 200));
 }
 
-test("the oldest deleted files make room, but not those of the last day or of a bucket with its own period", async () => {
+test("the oldest deleted objects make room, but not those of the last day or of a bucket with its own period", async () => {
   const areKept = await fullNode("true");
   expect(await send("PUT", "docs/new", Buffer.alloc(4 * MIB))).toBe(201);
   expect(await areKept()).toEqual([true, false, true, true]);

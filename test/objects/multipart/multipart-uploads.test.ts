@@ -93,7 +93,7 @@ test("a part needs room in the quota, and a copied one has the size of its range
   expect(uploads.parts("1")).toMatchObject([{ number: 1 }]);
 });
 
-test("the parts are read in steps of 500, and end after the file is shown", async () => {
+test("the parts are read in steps of 500, and end after the object is published", async () => {
   const { steps, complete, list } = setUp(501);
   steps.answer("catchUp", ["b"]);
   expect(await steps.of(() => complete(501))).toBe("catchUp checkQuota finish publish spread endParts");
@@ -104,7 +104,7 @@ test("the parts are read in steps of 500, and end after the file is shown", asyn
   });
 });
 
-test("an upload whose name could not be changed is unfinished again, unlike one in a single request", async () => {
+test("a multipart upload that could not be published is unfinished again, unlike a single PUT", async () => {
   const { steps, uploads, complete, version } = setUp();
   await complete();
   const details = JSON.parse((steps.args["finish"] as [string, { details: string }])[1].details);
@@ -128,7 +128,7 @@ test.each([
   [FINISHED, "absent", "spread endParts"],
   [{ ...FINISHED, details: { parts: [] } }, undefined, "spread !NOT_FOUND"],
   [{ ...FINISHED, state: "gone" }, undefined, "catchUp spread !NOT_FOUND"],
-])("an upload that another node has ended succeeds only if it became a file (%#)", async (later, expected, rest) => {
+])("an upload that a peer has ended succeeds only if it became an object (%#)", async (later, expected, rest) => {
   const { steps, complete, version } = setUp();
   version.mockReturnValueOnce(UPLOAD).mockReturnValue(later);
   expect(await steps.answer("finish", false).of(() => complete(1, expected))).toBe(`catchUp checkQuota finish ${rest}`);
@@ -151,7 +151,7 @@ test("a completion that has waited too long for an earlier one is not made, and 
   expect([await results[0], await results[2], later.mock.calls.length]).toEqual(["first", "later", 1]);
 });
 
-describe("a file from a backup", () => {
+describe("an object from a backup", () => {
   function restore(steps: Steps, file: object) {
     const store = (_file: unknown, { complete }: { complete(): Promise<void> }) =>
       complete().then(() => ({ details: {} }));

@@ -68,7 +68,7 @@ const rules = (...given: Partial<LifecycleRule>[]) => ({
   lifecycle: { rules: given.map((rule, i) => ({ id: String(i), isEnabled: true, form: "filter", ...rule })) },
 });
 
-test("a rule ends the files that it names, after the midnight that follows their days", async () => {
+test("a rule expires the objects that it matches, after the midnight that follows their days", async () => {
   const { put, after } = await start(
     rules({ prefix: "logs/", days: 2 }, { tags: [["tmp", "1"]], days: 5 }, { isEnabled: false, days: 1 }),
   );
@@ -82,7 +82,7 @@ test("a rule ends the files that it names, after the midnight that follows their
   ]);
 });
 
-test("with versioning, rules add a marker, end old versions and then the marker, but no locked version", async () => {
+test("with versioning, rules add a marker, end noncurrent versions and then the marker, but no locked version", async () => {
   const { put, after, metastore } = await start({
     versioning: "Enabled",
     objectLock: {},
@@ -98,7 +98,7 @@ test("with versioning, rules add a marker, end old versions and then the marker,
   expect([await after(100), await after(1)]).toEqual([["no b"], []]);
 });
 
-test("a rule keeps the newest old versions, also of a name that fills several pages", async () => {
+test("a rule keeps the newest noncurrent versions, also of an object that fills several pages", async () => {
   const { put, after } = await start({ versioning: "Enabled", ...rules({ oldDays: 1, oldKeptCount: 2 }) });
   for (let i = 0; i < 230; i++) await put("a", `v${i}`);
   expect(await after(2)).toEqual(["v229", "v228", "v227"]);
@@ -176,7 +176,7 @@ describe("on a single node whose clock was a year ahead", () => {
     expect(late()).toBe(true);
   });
 
-  test("a clock that falls behind the birth makes no deleted file older", async () => {
+  test("a clock that falls behind the birth makes no deleted object older", async () => {
     const { objects, put, run, after: skipDays, table } = await start(WEEK);
     const { details } = await put("a", "precious");
     await run(() => objects.remove(bucket, "a"));
@@ -187,7 +187,7 @@ describe("on a single node whose clock was a year ahead", () => {
   });
 });
 
-test("with versioning, a file whose time is over stays behind a marker", async () => {
+test("with versioning, an object whose time is over stays behind a marker", async () => {
   const { put, after, metastore } = await start({ versioning: "Enabled" });
   await put("a", "old");
   await put("a", "short", { expiresMs: metastore.clock.wallMs() + DAY_MS });
@@ -228,7 +228,7 @@ test.each([1, 2, 3, 4, 5, 6])(
   },
 );
 
-test("a file that a condition creates after a deletion is the latest in the past of its name", async () => {
+test("an object that a conditional write creates after a deletion is the latest in its history", async () => {
   // A single node orders conditions by its clock.
   const { objects, put, run, after, metastore, table } = await start({ keep: { seconds: 1e6, sinceMs: 0 } }, 3);
   const remove = () => run(() => objects.remove(bucket, "a")).then(() => after(0));
@@ -262,7 +262,7 @@ test("a longer period for keeping does not make the forgotten past look empty", 
   }
 });
 
-test("a list gets the second format with its first version, and does not believe a node that ends old ones", async () => {
+test("a database moves to format 2 with its first version, and ignores a peer that ends noncurrent ones", async () => {
   const { put, table, objects, run } = await start();
   await put("a", "null");
   const format = () => table.get("PRAGMA user_version")?.["user_version"];
@@ -284,7 +284,7 @@ test("a list gets the second format with its first version, and does not believe
   expect(other.totals()).toEqual([{ bucket, files: 1, bytes: 1, old: { files: 2, bytes: 2 } }]);
 });
 
-test("a bucket keeps replaced files for its own period, also if it is deleted", async () => {
+test("a bucket keeps replaced objects for its own period, also if it is deleted", async () => {
   const { put, after, table, objects, run } = await start({ keep: { seconds: 3 * 86_400, sinceMs: 0 } });
   const replaced = [await put("a", "1"), await put("a", "1", { bucket: "other" })];
   await run(() => Promise.all([objects.remove(bucket, "a"), objects.remove("other", "a")]));

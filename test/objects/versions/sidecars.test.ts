@@ -89,7 +89,7 @@ test("a marker that followed changes with conditions stays the latest version", 
   expect(await read("docs/a")).toBe(404);
 });
 
-test("a rebuild brings a file in parts back, with its id and its ETag", async () => {
+test("a rebuild brings a multipart object back, with its id and its ETag", async () => {
   await s3("PUT", "docs/large", "outdated");
   await putInParts("docs/large", "current");
   const before = await s3("GET", "docs/large");

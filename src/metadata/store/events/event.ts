@@ -17,15 +17,15 @@ export type EventKind = (typeof EVENT_KINDS)[number];
 
 export interface ObjectEvent {
   readonly kind: EventKind;
-  /** The file or delete marker, without its parts. */
+  /** The object or delete marker, without its parts. */
   readonly version: ObjectVersion;
   readonly stamp: string;
   readonly timeMs: number;
-  /** Like `timeMs`, but later than the earlier versions of the name, also after a wrong clock. */
+  /** Like `timeMs`, but later than the object's earlier versions even under clock skew. */
   readonly orderMs: number;
-  /** Identifies the event. Of two events of a name, the later one has the greater text. */
+  /** Identifies the event. An object's later events sort after its earlier ones. */
   readonly sequencer: string;
-  /** The name of the access key. Undefined without one, and for what a rule of the bucket did. */
+  /** The name of the access key. Undefined for anonymous requests, expiry and eviction. */
   readonly by: string | undefined;
 }
 
@@ -77,7 +77,7 @@ export function matches({ events, prefix, suffix }: EventFilter, { kind, version
   return name.startsWith(prefix) && name.endsWith(suffix) && events.some((pattern) => isOfKind(pattern, kind));
 }
 
-/** Equal for equal rules. */
+/** Returns a canonical text, for comparing rules. */
 export function textOfRule({ id, arn, events, prefix, suffix }: EventRule): string {
   return JSON.stringify([id, arn, events.toSorted(), prefix, suffix]);
 }

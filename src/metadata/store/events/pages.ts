@@ -79,14 +79,14 @@ function* eventsIn(db: SqliteFile, [bucket, begin, last]: Range): Generator<Obje
     for (const { stamp, id } of found) {
       const row = rowOf(db, id);
       const version = row && db.checked(() => versionOf(row, withoutParts(row.details)));
-      // The thread that writes may have stored another record since. Its stamp is after `last`.
+      // The writer thread may have replaced the row meanwhile. Its new stamp is after `last`.
       if (version && STAMPS.some((name) => version.details[name] === stamp)) yield eventOf(version, stamp);
     }
     after = found[STEP_COUNT - 1]?.stamp;
   }
 }
 
-/** `events`: the first ones of the page for this cursor. */
+/** Advances a cursor past `events`, which must be the first ones of its page. */
 export function cursorAfter(cursor: Vector, events: readonly Pick<ObjectEvent, "stamp">[]): Vector {
   return joinVectors(cursor, Object.fromEntries(events.map(({ stamp }) => placeOf(stamp))));
 }

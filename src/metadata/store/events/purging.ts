@@ -1,4 +1,4 @@
-/** Keeps the rows of a backlog from being forgotten. Their bytes go as usual. */
+/** Keeps rows with undelivered events from being purged. Their data is garbage-collected as usual. */
 import type { Vector } from "../../../peer/replication-protocol.ts";
 import { GONE, stampIn } from "../schema.ts";
 import type { Row, SqliteFile } from "../sqlite-file.ts";
@@ -6,12 +6,12 @@ import { expanded, versionVector } from "../version-vectors.ts";
 import { bucketOf, eventSources, isFinished, queuesOf } from "./queues.ts";
 import { hasStamp } from "./stamps.ts";
 
-/** Uploads wait while rows are read, so one call passes only so many rows of a backlog. */
+/** Uploads wait during the scan, so one call skips at most this many rows with undelivered events. */
 const SPARED_MAX_COUNT = 5_000;
 
 type Place = readonly [changedMs: number, id: string];
 
-/** Where the next call goes on. */
+/** Where the next scan resumes. */
 const places = new WeakMap<SqliteFile, Place>();
 
 const REMOVED = `SELECT id, bucket, changed_ms, number, (SELECT name FROM series WHERE id = series) AS name,
@@ -19,7 +19,7 @@ const REMOVED = `SELECT id, bucket, changed_ms, number, (SELECT name FROM series
   FROM versions WHERE state = ${GONE} AND removed = 1 AND changed_ms <= ? AND (changed_ms, id) > (?, ?)
   ORDER BY changed_ms, id`;
 
-/** Returns rows without bytes that were gone by a time, and that no queue needs. `name` is their series. */
+/** Returns rows that ended by `untilMs`, whose data is removed, and that no queue needs. `name` is their series. */
 export function unneededRows(db: SqliteFile, untilMs: number, limit: number): Row[] {
   const [cursors, own] = [cursorsByBucket(db), expanded(db, versionVector(db))];
   const isNeeded = ({ bucket, born, ended }: Row) => {
@@ -41,7 +41,7 @@ export function unneededRows(db: SqliteFile, untilMs: number, limit: number): Ro
   return rows;
 }
 
-/** Damaged rules may need all rows of their bucket. */
+/** Corrupt rules get an empty cursor, because they may need every row of their bucket. */
 function cursorsByBucket(db: SqliteFile): Map<string, Vector[]> {
   const cursorsOf = (source: string) =>
     queuesOf(db, source)?.flatMap((queue) => (isFinished(db, queue) ? [] : [expanded(db, queue.cursor)])) ?? [{}];

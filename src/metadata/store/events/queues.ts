@@ -1,6 +1,6 @@
 /**
- * The rules of a bucket are one row of the system bucket, and so is each replay. The rules of a row that have the same
- * target form a *queue*. It stores no events, only a cursor.
+ * A bucket's notification rules are one record, and so is each replay. The rules of a record that have the same target
+ * form a *queue*. It stores no events, only a cursor.
  */
 
 import * as v from "valibot";
@@ -24,7 +24,7 @@ export const EVENT_RULES = collection("event-rules/", {
 });
 const RULES = EVENT_RULES.prefix;
 
-/** Of one bucket, with the removed ones that still have a backlog. */
+/** The rule limit per bucket, including removed rules that still have a backlog. */
 const SPANS_MAX_COUNT = 500;
 
 /** A rule, and the changes to which it applies. */
@@ -33,7 +33,7 @@ export interface Span {
   readonly since: Vector;
   /** Set when the rule is removed. */
   readonly until?: Vector;
-  /** Only of a replay: the time of its first event, and when it was asked for. */
+  /** Set for a replay: the time of its first event, and when it was requested. */
   readonly replay?: { readonly fromMs: number; readonly askedMs: number };
 }
 
@@ -94,7 +94,7 @@ export function isSpent(db: SqliteFile, { until }: Span, cursor: Vector): boolea
   return until !== undefined && covers(expanded(db, cursor), until);
 }
 
-/** An equal rule goes on. A removed one stays until its backlog is sent. `id`: for the row. */
+/** An unchanged rule keeps its position, and a removed one stays until its backlog is sent. `id` is the new row's. */
 export function setEventRules(db: SqliteFile, bucket: string, rules: readonly EventRule[], id: string): void {
   const [queues, now] = [queuesOf(db, bucket), versionVector(db)];
   if (queues && eventRules(db, bucket).map(textOfRule).join() === rules.map(textOfRule).join()) return;
@@ -103,7 +103,7 @@ export function setEventRules(db: SqliteFile, bucket: string, rules: readonly Ev
   const kept = former.map((span) =>
     span.until || added.delete(textOfRule(span.rule)) ? span : { ...span, until: now },
   );
-  // Rules that replace damaged ones go on where those were.
+  // Rules that replace corrupt ones resume at the saved cursor.
   const sinceOf = ({ target }: EventRule) =>
     (!queues && progressOf(db, "sent", { source: bucket, target })?.cursor) || now;
   const spans = [...kept, ...[...added.values()].map((rule) => ({ rule, since: sinceOf(rule) }))];
@@ -145,7 +145,7 @@ function progressOf(db: SqliteFile, kind: Kind, { source, target }: QueueName): 
   return record.state === "present" ? record.value.note : undefined;
 }
 
-/** Of two nodes that do this at once, one wins. That is safe: from any saved cursor, events are only repeated. */
+/** Of concurrent saves, one wins. That is safe: resuming from any saved cursor can only repeat events. */
 export function saveProgress(db: SqliteFile, kind: Kind, queue: QueueName, progress: Progress): void {
   const former = progressOf(db, kind, queue);
   const cursor = joinCursors(db, former?.cursor ?? {}, progress.cursor);

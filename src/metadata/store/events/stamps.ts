@@ -18,12 +18,12 @@ export function placeOf(stamp: string): [series: string, number: number] {
   return [stamp.slice(0, -NUMBER_CHARS - 1), Number.parseInt(stamp.slice(-NUMBER_CHARS), 16)];
 }
 
-/** `change` must have begun on this node. Default: a number that no row has. The system bucket has no events. */
+/** `change` must originate on this node, and defaults to a fresh number. The system bucket has no events. */
 export function newStamp(db: SqliteFile, bucket: string, change?: Change): string | undefined {
   return bucket === SYSTEM_BUCKET ? undefined : stampAt(db.series, (change ?? nextChange(db))[1]);
 }
 
-/** The marks of the vector must be expanded. */
+/** Whether a version vector includes a stamp. Pass the vector through `expanded` first. */
 export function hasStamp(vector: Vector, stamp: string): boolean {
   const [series, number] = placeOf(stamp);
   return number <= (vector[series] ?? 0);

@@ -1,4 +1,4 @@
-/** Decisions about a version that exists: they destroy it, or change its lock. */
+/** Conditional writes to an existing version: permanent deletion, retention and legal hold. */
 
 import type { VersionChange } from "../../../peer/replication-protocol.ts";
 import type { ObjectDetails } from "../../object-version.ts";
@@ -34,7 +34,7 @@ export function amended(
   return { id, bucket, name, expiresMs, sizeBytes, details };
 }
 
-/** A lifecycle rule chose the version a moment ago. A client may have deleted the later ones since. */
+/** Rechecks a lifecycle deletion, because a client may have deleted the later versions since the rule chose this one. */
 function refusalByPlace(db: SqliteFile, row: Row, change: VersionChange): string | null {
   if (change.kind !== "destroy" || change.onlyIf === undefined) return null;
   const { id, bucket, name } = wireRowOf(row);
@@ -45,7 +45,7 @@ function refusalByPlace(db: SqliteFile, row: Row, change: VersionChange): string
   return isOld ? null : "the version is the current one";
 }
 
-/** Stores a result of `amended`. Tags that were set meanwhile stay, and so does a second completion, also to end. */
+/** Stores a result of `amended` on top of any tags or repeated completion that the row has received meanwhile. */
 export function amend(db: SqliteFile, { id, bucket, name, details }: NewVersion): void {
   const own = liveRowOf(db, id);
   if (!own) return;

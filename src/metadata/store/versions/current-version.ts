@@ -1,4 +1,4 @@
-/** Computes which version a name shows, where names have several. */
+/** Computes the current version of an object in a versioned bucket. */
 import type { ObjectVersion } from "../../object-version.ts";
 import { MARKER_SIZE } from "../../object-version.ts";
 import { isIntact } from "../codec.ts";
@@ -12,31 +12,30 @@ const RANKED = `SELECT *, ${RANK} AS rank FROM versions`;
 const NONCURRENT_OF_KEY = `state = ${NONCURRENT} AND bucket = ? AND name = ?`;
 const ANY_NONCURRENT = `SELECT 1 FROM versions INDEXED BY kept WHERE ${NONCURRENT_OF_KEY} LIMIT 1`;
 
-/** Returns the greatest of the versions that a name does not show. */
 export function latestNoncurrent(db: SqliteFile, bucket: string, name: string): Row | undefined {
-  if (!db.getColumns(ANY_NONCURRENT, bucket, name)) return undefined; // faster, and most names have none
+  if (!db.getColumns(ANY_NONCURRENT, bucket, name)) return undefined; // faster, and most objects have none
   return db.get(`${RANKED} INDEXED BY kept WHERE ${NONCURRENT_OF_KEY} ORDER BY ${RANK} DESC LIMIT 1`, bucket, name);
 }
 
-/** The greatest row of a name, which may be a delete marker. */
+/** Returns an object's latest version, which may be a delete marker. */
 export function topOf(db: SqliteFile, bucket: string, name: string): ObjectVersion | null {
   const live = top(db, bucket, name);
   const noncurrent = live ? undefined : latestNoncurrent(db, bucket, name);
   return noncurrent ? versionOf(noncurrent) : live;
 }
 
-/** Whether a row was written or locked in a bucket with versioning. */
+/** Whether a row was written or locked in a versioned bucket. */
 export function isOfHistory(details: string): boolean {
   const parsed = detailsOf(details);
   return isProtected(parsed) || parsed.isVersioned === false;
 }
 
 /**
- * Ends each null version that a later one supersedes. Of the other rows, the greatest is live unless it is a delete
- * marker, and the rest is kept. That depends on the rows alone, so all nodes agree without telling each other.
+ * Ends each null version that a later one supersedes. Of the other rows, the latest becomes current unless it is a
+ * delete marker, and the rest noncurrent. That depends on the rows alone, so nodes agree without coordination.
  */
 export function arrange(db: SqliteFile, bucket: string, name: string): void {
-  // Older versions of cask would end all versions but one.
+  // Older releases would end all versions but one.
   if (db.get("PRAGMA user_version")?.["user_version"] === 1) db.exec(WITH_HISTORY);
   const live = db.all(`${RANKED} WHERE ${LIVE_OF_KEY}`, bucket, name).filter(isIntact);
   const noncurrentNull = db.all(
@@ -52,7 +51,7 @@ export function arrange(db: SqliteFile, bucket: string, name: string): void {
   const rows = [...live.filter((row) => !superseded.includes(row)), latestNoncurrent(db, bucket, name) ?? []].flat();
   const latest = rows.sort(byRank).at(-1);
   for (const row of rows) {
-    // A deletion from before versioning is no version.
+    // A delete marker from before versioning was enabled is not kept as a version.
     if (row !== latest && row["size"] === MARKER_SIZE && !isOfHistory(row["details"] as string)) {
       end(db, row["id"] as string, "replaced");
       continue;

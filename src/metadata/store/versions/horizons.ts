@@ -1,4 +1,4 @@
-/** Since when the cluster knows its past. All nodes share these times, so a new disk knows them too. */
+/** How far back the cluster's history is complete. These times are replicated, so a node with a new disk knows them. */
 
 import { collection } from "../../collection.ts";
 import { SYSTEM_BUCKET } from "../../object-version.ts";
@@ -16,17 +16,17 @@ import type { SqliteFile } from "../sqlite-file.ts";
 /** Written when an operator purges the deleted objects. */
 export const LAST_PURGE = collection("purged-files", {});
 
-/** The *horizon* of a bucket: a node has removed the bytes of a version that ended then, so all nodes do. */
+/** The *horizon* of a bucket: a node has removed the data of a version that ended then, so all nodes do. */
 const HORIZON = "removed/";
 
 /** Versions of a bucket that ended before this time may be missing. It removes nothing. */
 const KNOWN = "known/";
 
-/** The *birth* of the list of names. It is stored as the time until LAST_MS, so the earliest counts. */
+/** The *birth*: when the cluster's metadata was created. Stored as the time until LAST_MS, so the earliest wins. */
 const BORN = "born";
 const LAST_MS = 2 ** 48;
 
-/** All nodes remove the bytes of the files that had ended by this time. One in the future removes nothing. */
+/** All nodes garbage-collect the versions that ended by the returned time. A horizon in the future counts as 0. */
 export function horizonMs(db: SqliteFile, bucket: string, nowMs: number): number {
   return unlessFuture(valueIn(db, HORIZON + bucket) ?? 0, nowMs);
 }
@@ -36,7 +36,7 @@ export function raiseHorizon(db: SqliteFile, bucket: string, endedMs: number): v
   if (bucket !== SYSTEM_BUCKET) raise(db, HORIZON + bucket, endedMs);
 }
 
-/** When an operator last purged the deleted files, or 0. */
+/** When an operator last purged the deleted objects, or 0. */
 export function purgedMs(db: SqliteFile, nowMs: number): number {
   return unlessFuture(lastPurgeMs(db), nowMs);
 }
@@ -50,14 +50,14 @@ function unlessFuture(ms: number, nowMs: number): number {
   return ms > nowMs + DIFFERENCE_MAX_MS ? 0 : Math.min(ms, nowMs);
 }
 
-/** This node has each version of the bucket that a name showed after the result. It may lie in the future. */
+/** Returns the time since which this node has every version that was current in a bucket. It may be in the future. */
 export function knownSinceMs(db: SqliteFile, bucket: string, nowMs: number): number {
   const shared = [HORIZON, KNOWN].map((prefix) => valueIn(db, prefix + bucket) ?? nowMs);
   const ownBefore = recall<number>(db, HORIZON + bucket) ?? 0; // see `shareOwnHorizons`
   return Math.max(bornMs(db, nowMs), purgedMs(db, nowMs), ownBefore, ...shared);
 }
 
-/** A list without a birth is as old as its first row that was not restored at a former time. */
+/** When the metadata was created. Falls back to the first row that a restore can't have backdated. */
 export function bornMs(db: SqliteFile, nowMs: number): number {
   const value = valueIn(db, BORN);
   if (value) return LAST_MS - value;
@@ -66,16 +66,16 @@ export function bornMs(db: SqliteFile, nowMs: number): number {
   return Math.min(nowMs, (db.get(first, idAt(1))?.["ms"] ?? nowMs) as number);
 }
 
-/** Does nothing if the list has a birth, or while the time is in doubt. */
+/** Records when the metadata was created, unless that is known already or the time is uncertain. */
 export function noteBirth(db: SqliteFile): void {
   if (db.hasExactTime && valueIn(db, BORN) === 0) raise(db, BORN, LAST_MS - bornMs(db, db.nowMs));
 }
 
 /**
- * Replaces times in the future, which a wrong clock has left, by the present.
+ * Replaces times in the future, which clock skew has left, by the present.
  *
  * - `regular`: those that keep bytes from being removed, or would remove them too early.
- * - `all`: also when this node learned of each version, which bounds when its name began to show it.
+ * - `all`: also when this node learned of each version, which bounds when it was published.
  * - `operator`: also the birth. Otherwise a clock that is before the birth corrects nothing: it may be the wrong one.
  */
 export function correctPast(db: SqliteFile, which: "regular" | "all" | "operator"): void {
@@ -105,7 +105,7 @@ export function correctPast(db: SqliteFile, which: "regular" | "all" | "operator
   }
 }
 
-/** Version 0.3 noted what it had removed only on its own disk, and by its own period for keeping. */
+/** Release 0.3 noted what it had removed only on its own disk, and by its own period for keeping. */
 function shareOwnHorizons(db: SqliteFile): void {
   for (const { name } of db.all("SELECT name FROM agreement WHERE name >= ? AND name < ?", HORIZON, after(HORIZON))) {
     const [bucket, ms] = [(name as string).slice(HORIZON.length), recall<number>(db, name as string) ?? db.nowMs];

@@ -1,4 +1,4 @@
-/** Puts a version from a backup at its former place among the versions of its name. */
+/** Restores from a backup: puts a version back at its former position, or replaces its lost blobs. */
 
 import type { ObjectDetails, ObjectPart } from "../../object-version.ts";
 import { publishOrdered } from "../changes.ts";
@@ -10,13 +10,13 @@ import { IS_NULL_VERSION, LIVE, type NewVersion, NONCURRENT, OPEN, versionOf } f
 import type { SqliteFile } from "../sqlite-file.ts";
 import { topOf } from "./current-version.ts";
 
-/** What publishing has fixed in a row. */
+/** The details that determine a version's position among those of its object. */
 export interface Placement extends Pick<ObjectDetails, "isVersioned" | "timesMs"> {
   readonly shownMs: number;
   readonly order?: Order | undefined;
 }
 
-/** Below all rows, also below those that a condition has put on a name without rows. */
+/** Sorts before all rows, even one that a conditional write created under an unused key. */
 const FIRST: Order = [0, "", 0];
 
 /** Returns false if the id has ended, or if one null version would supersede another. */
@@ -28,9 +28,9 @@ export function place(db: SqliteFile, row: NewVersion, { shownMs, timesMs, order
   const latest = topOf(db, bucket, name);
   const own = { id, details: { shownMs, ...(order && { order }) } };
   const hidesNewer = latest && publishedMsOf(latest) > shownMs && compareOrders(own, latest) > 0;
-  // With `isVersioned`, all nodes arrange the rows of the name, also if this one is a lone delete marker.
+  // With `isVersioned` set, all nodes recompute the current version, even for a lone delete marker.
   const place = { order: hidesNewer ? FIRST : order, isVersioned: isVersioned ?? false };
-  // A delete marker has no blob, and so no nonce yet. It needs one to win where its former row is not forgotten.
+  // A delete marker has no blob, and so no nonce yet. It needs one to win against a former row that is not purged.
   const nonce = detailsOf(row.details).nonce === undefined ? idAt(db.nowMs) : undefined;
   const fixed = { ...place, timesMs, restoredMs: db.timesMs, nonce, born: newStamp(db, bucket) };
   publishOrdered(db, { ...row, details: publishedDetails(row, shownMs, fixed) });
@@ -44,8 +44,8 @@ export function hasNullVersion(db: SqliteFile, bucket: string, name: string): bo
 }
 
 /**
- * Publishes the row again, a millisecond later and with its former order. So it wins on all nodes, as the second
- * completion of an upload does, but never against a change of its lock. Returns false unless it has the `former` parts.
+ * Gives a version other blobs with the same content, unless its parts differ from `former`. It is republished a
+ * millisecond later with its former order, so it wins on all nodes, except against a change of its lock.
  */
 export function replaceParts(db: SqliteFile, id: string, former: readonly ObjectPart[], parts: readonly ObjectPart[]) {
   const row = liveRowOf(db, id);

@@ -1,4 +1,4 @@
-/** Finds out which file a name had at an earlier time. */
+/** Finds the versions that were current at an earlier time. */
 import { etagOf, isDeleteMarker, type ObjectVersion } from "../../object-version.ts";
 import { lastPublishedMs } from "../changes.ts";
 import { DIFFERENCE_MAX_MS } from "../cluster-clock.ts";
@@ -15,16 +15,16 @@ export interface AtOptions extends ListOptions {
   readonly atMs: number;
   /** The present. Default: after all changes. */
   readonly nowMs?: number;
-  /** No row of that time was forgotten. */
+  /** Whether the history is complete back to `atMs`. */
   readonly isKept?: boolean;
 }
 
 export interface EarlierObject extends ObjectVersion {
-  /** A clock was wrong, so the name may have shown another file, or none. */
+  /** Because of clock skew, another version may have been current, or none. */
   readonly isUncertain?: true;
 }
 
-/** Lists what names showed at a time, as far as the bytes are still kept. */
+/** Lists the versions that were current at a time, unless they were garbage-collected. */
 export function listAt(db: SqliteFile, bucket: string, options: AtOptions): Listing<EarlierObject> {
   const past = new Past(db, bucket, options);
   return listKeys(db, bucket, ALL, options, (name, parse) => {
@@ -33,14 +33,14 @@ export function listAt(db: SqliteFile, bucket: string, options: AtOptions): List
   });
 }
 
-/** The file of that time, or the current one if there was none. `unknown`: nobody can tell what the name showed. */
+/** The version of that time, or the current one if there was none. `unknown`: the earlier state can't be determined. */
 export interface ChangedObject extends ObjectVersion {
   readonly change: "deleted" | "replaced" | "added" | "unknown";
-  /** Of the current file. */
+  /** The ETag of the current version. */
   readonly etag: string | null;
 }
 
-/** Lists the names that show something else than at a time, or may do so. */
+/** Lists the objects that have changed since a time, or may have. */
 export function listChanges(db: SqliteFile, bucket: string, options: AtOptions) {
   const origin = ({ id, details }: ObjectVersion) => stemOf(details.copyOf ?? id);
   const past = new Past(db, bucket, options);
@@ -54,7 +54,7 @@ export function listChanges(db: SqliteFile, bucket: string, options: AtOptions) 
     const change = options.isKept ? "added" : "unknown";
     return now && { ...now, details: { ...now.details, parts: [] }, etag, change };
   };
-  // The undo of a rollback asks for the present. That is in doubt while the time of a wrong clock is about to come.
+  // Undoing a rollback needs the present state, which is uncertain while a skewed timestamp is about to be reached.
   const { nowMs = Number.MAX_SAFE_INTEGER } = options;
   const present = new Past(db, bucket, { limit: 1, atMs: nowMs, nowMs: nowMs + DIFFERENCE_MAX_MS, isKept: true });
   return listKeys(db, bucket, ALL, options, (name, parse): ChangedObject[] => {
@@ -82,7 +82,7 @@ class Past {
     this.removedUntilMs = horizonMs(db, bucket, nowMs);
   }
 
-  /** If changes may have come before or after that time, the result is one of the files that the name may have shown. */
+  /** Returns the version that was current. If clock skew leaves several candidates, returns one with `isUncertain`. */
   objectOf(name: string, parse: Parse): EarlierObject | null {
     const named = { bucket: this.bucket, name };
     let isUncertain = false;
@@ -94,7 +94,7 @@ class Past {
     return object && isUncertain ? { ...object, isUncertain } : object;
   }
 
-  /** Undefined if the clocks don't tell. `times`: what they showed when it happened. */
+  /** Whether a change with the clock readings `times` took place by `atMs`. Undefined if they don't tell. */
   private hasHappened(times: readonly number[], { changedMs }: ObjectVersion): boolean | undefined {
     const { atMs, nowMs } = this;
     // This node knew of the change by then, so a clock that showed a later time was wrong.
@@ -113,7 +113,7 @@ class Past {
         if (publishedMsOf(version) <= afterMs) return;
         // This node is about to remove its bytes. Others have done so.
         if (version.state === "gone" && !isDeleteMarker(version) && version.changedMs <= removedUntilMs) continue;
-        // While the row is kept that a restored version had before, that row says when the name showed it.
+        // While history is complete, a restored version's former row covers the time before the restore.
         const times = (isKept && version.details.restoredMs) || possibleTimes(db, version, parse);
         if (isOver(times, version, "begin")) yield version;
       }
@@ -133,7 +133,7 @@ class Past {
 
 type HasHappened = (times: readonly number[], version: ObjectVersion, event: "begin" | "end") => boolean;
 
-/** Like `timesOf`, without the clocks that a later row of the name proves to have been ahead. */
+/** Like `timesOf`, without the clocks that a later version of the object proves to have been ahead. */
 function possibleTimes(db: SqliteFile, version: ObjectVersion, parse: Parse): readonly number[] {
   const times = timesOf(version);
   if (times.length === 1) return times;
@@ -152,7 +152,7 @@ function endedAbove(
   ended: Iterable<ObjectVersion>,
   wasOver: (row: ObjectVersion) => boolean,
 ) {
-  // A null version that lasts has won against all others of its kind.
+  // A surviving null version has superseded all other null versions.
   let isSuperseded = lasting !== null && !lasting.details.isVersioned;
   for (const version of ended) {
     if (isSuperseded && !version.details.isVersioned) continue;
@@ -162,7 +162,7 @@ function endedAbove(
   return undefined;
 }
 
-/** Null: it was replaced, and lasts until the next row. Older versions of cask noted no end. */
+/** Returns when a version ended, or null if the next version replaced it. Older releases stored no end time. */
 function endOf(db: SqliteFile, version: ObjectVersion): readonly number[] | null {
   const { bucket, name, changedMs, details } = version;
   // `correctPast` has set `changedMs` to the present if a clock was ahead.

@@ -2,7 +2,7 @@ import { SYSTEM_BUCKET } from "../../object-version.ts";
 import { GONE } from "../schema.ts";
 import type { Row, SqliteFile } from "../sqlite-file.ts";
 
-/** Rows that are read of all buckets together, and at least of each. */
+/** The sample size for all buckets together, and the minimum per bucket. */
 const [SAMPLE_COUNT, SAMPLE_MIN_COUNT] = [5_000, 20];
 
 /** Requests wait while rows are counted. */
@@ -13,13 +13,13 @@ const ENDED = `FROM versions INDEXED BY deleted_names WHERE state = ${GONE} AND 
 export interface EndedTotals {
   readonly files: number;
   readonly bytes: number;
-  /** False: estimated from the first names of large buckets. */
+  /** False: extrapolated from the first keys of large buckets. */
   readonly isExact: boolean;
   /** There are too many to count: the figures are those of the first ones. */
   readonly hasMore?: boolean;
 }
 
-/** Returns how many replaced, deleted and destroyed versions still have their bytes. */
+/** Counts the overwritten and deleted versions that are not garbage-collected yet. */
 export function endedTotals(db: SqliteFile, maxCount = COUNTED_MAX_COUNT): EndedTotals {
   const last = db.get(
     `SELECT bucket ${ENDED} AND bucket > ? ORDER BY bucket LIMIT 1 OFFSET ?`,
@@ -45,7 +45,7 @@ export function endedTotals(db: SqliteFile, maxCount = COUNTED_MAX_COUNT): Ended
 /** Rows that `endOfOldest` reads at most. */
 const OLDEST_MAX_COUNT = 20_000;
 
-/** Returns when the oldest ended files that have so many bytes had all ended, or null if none ended by `untilMs`. */
+/** Returns up to which time ended versions must be collected to free `sizeBytes`. Null if none ended by `untilMs`. */
 export function endOfOldest(
   db: SqliteFile,
   sizeBytes: number,
@@ -61,7 +61,7 @@ export function endOfOldest(
   return null;
 }
 
-/** False if the files that had ended by `untilMs` certainly have fewer bytes. */
+/** False if collecting all versions that ended by `untilMs` certainly frees less than `sizeBytes`. */
 export function mayFree(db: SqliteFile, sizeBytes: number, untilMs: number, spared: readonly string[]): boolean {
   const rows = oldestEnded(db, untilMs, spared);
   return rows.length === OLDEST_MAX_COUNT || rows.reduce((sum, row) => sum + (row["size"] as number), 0) >= sizeBytes;

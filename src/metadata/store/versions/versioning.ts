@@ -1,4 +1,4 @@
-/** What the settings of its bucket mean for a row. They are read in the transaction that publishes it. */
+/** Applies a bucket's versioning and Object Lock settings to a row, in the transaction that publishes it. */
 
 import * as v from "valibot";
 import { collection, json } from "../../collection.ts";
@@ -24,7 +24,7 @@ export interface DefaultRetention extends Pick<Retention, "mode"> {
 
 export interface Versioning {
   readonly versioning?: "Enabled" | "Suspended" | undefined;
-  /** Versions can be locked. It can't be switched off, and keeps versioning enabled. */
+  /** Object Lock can't be switched off, and keeps versioning enabled. */
   readonly objectLock?: { readonly byDefault?: DefaultRetention | undefined } | undefined;
 }
 
@@ -40,7 +40,7 @@ export function defaultRetention({ objectLock }: Versioning, nowMs: number): Ret
   return { mode, untilMs: until.setUTCFullYear(until.getUTCFullYear() + years) };
 }
 
-/** With damaged settings, versions are kept. */
+/** Corrupt settings count as versioning enabled, so that no version is lost. */
 export function versioningOf(db: SqliteFile, bucket: string): Versioning {
   if (bucket === SYSTEM_BUCKET) return {};
   const settings = RECORDS.map((kind) => {

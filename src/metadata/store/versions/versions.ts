@@ -1,4 +1,4 @@
-/** Lists the versions of names. */
+/** Lists object versions. */
 import type { ObjectVersion } from "../../object-version.ts";
 import { isDeleteMarker, MARKER_SIZE } from "../../object-version.ts";
 import { find, type Listing, type ListOptions } from "../lists.ts";
@@ -8,9 +8,9 @@ import type { Row, SqliteFile } from "../sqlite-file.ts";
 import { CURRENT, ENDED, listKeys, type Named, OLD, PAST_RANK, rowsOf, TOP } from "./walk.ts";
 
 export interface VersionsOptions extends ListOptions {
-  /** Of this name, only the versions before this one are listed. The id may be `null`. */
+  /** For this object, list only the versions older than this one. The id may be `null`. */
   readonly below?: Pick<ObjectVersion, "name" | "id"> | undefined;
-  /** Also lists what S3 does not know any more. */
+  /** Include deleted and overwritten versions that are not garbage-collected yet. */
   readonly withEnded?: boolean;
 }
 
@@ -18,7 +18,7 @@ export interface ListedVersion extends ObjectVersion {
   readonly isLatest: boolean;
 }
 
-/** Lists the versions of each name, the latest first. Delete markers have the size HIDDEN. */
+/** Lists each object's versions and delete markers, latest first. */
 export function listVersions(db: SqliteFile, bucket: string, options: VersionsOptions): Listing<ListedVersion> {
   const { below, withEnded = false, isExpired } = options;
   const sets = withEnded ? [CURRENT, OLD, ENDED] : [CURRENT, OLD];
@@ -35,14 +35,14 @@ export function listVersions(db: SqliteFile, bucket: string, options: VersionsOp
   });
 }
 
-/** A version that is forgotten has no place, so its name is listed from the top. */
+/** A purged version has no rank, so its object is listed again from the latest version. */
 function rankOf(db: SqliteFile, named: Named, given: string, rank: string): string {
   const id = given === "null" ? (nullRow(db, [CURRENT, OLD], named) ?? nullRow(db, [ENDED], named))?.["id"] : given;
   const sql = `SELECT ${rank} AS rank FROM versions WHERE id = ? AND bucket = ? AND name = ?`;
   return (db.get(sql, id ?? "", named.bucket, named.name)?.["rank"] ?? TOP) as string;
 }
 
-/** Returns the version of a name that has the id `null`. It may be a delete marker. */
+/** Returns an object's null version, which may be a delete marker. */
 export function nullVersion(db: SqliteFile, bucket: string, name: string): ObjectVersion | null {
   const row = nullRow(db, [CURRENT, OLD], { bucket, name });
   return row && !(row["state"] === LIVE && row["size"] === MARKER_SIZE) ? versionOf(row) : null;
@@ -57,12 +57,12 @@ function first([row]: Iterable<Row>): Row | undefined {
   return row;
 }
 
-/** Lists what the names showed last that show nothing now, if the bytes are still kept. */
+/** Lists the last version of each deleted object, unless it was garbage-collected. */
 export function listDeleted(db: SqliteFile, bucket: string, options: ListOptions): Listing {
   return listFormer(db, bucket, { inSteps: false, ...options, delimiter: "" }, false);
 }
 
-/** Lists, for each name that shows a file, the last other one whose bytes are kept. */
+/** Lists the previous version of each existing object, unless it was garbage-collected. */
 export function listReplaced(db: SqliteFile, bucket: string, options: ListOptions): Listing {
   return listFormer(db, bucket, options, true);
 }

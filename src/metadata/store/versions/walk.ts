@@ -1,11 +1,11 @@
-/** Walks through names and their rows, for the lists of versions and of the past. */
+/** Iterates over object keys and their rows, for version listings and point-in-time listings. */
 import type { ObjectVersion } from "../../object-version.ts";
 import { after, type Listing, type ListOptions, ROW_CHARS, STEP_CHARS, withoutParts } from "../lists.ts";
 import { RANK } from "../order.ts";
 import { HAS_ENDED, LIVE, NONCURRENT, versionOf } from "../schema.ts";
 import type { Row, SqliteFile } from "../sqlite-file.ts";
 
-/** The most names that one step of a list reads. Other requests run between steps. */
+/** The most keys that one listing step reads. Other requests run between steps. */
 const STEP_COUNT = 200;
 
 /** Parses a row, and adds its size to the work of the current step. */
@@ -21,13 +21,13 @@ export const [CURRENT, OLD] = [`INDEXED BY live WHERE state = ${LIVE}`, `INDEXED
 export const ENDED = `INDEXED BY deleted_names WHERE ${HAS_ENDED}`;
 
 /**
- * Sorts rows that have ended among the others. A condition on a free name gives the lowest of all orders, so there
- * the time counts. Old versions keep the order of their index.
+ * Like `RANK`, for sorting ended rows among the others. A conditional write to an unused key has the lowest order, so
+ * its time counts instead. Noncurrent versions keep the order of their index.
  */
 export const PAST_RANK = `iif(state <> ${NONCURRENT} AND details ->> '$.order[0]' IS 0,
   printf('%012x%s00000000', details ->> '$.shownMs', id) || id, ${RANK})`;
 
-/** Returns the rows of a name that are below a rank, the greatest first. */
+/** Returns an object's rows below a rank, latest first. */
 export function rowsOf(db: SqliteFile, sets: readonly string[], { bucket, name }: Named, below = TOP): Iterable<Row> {
   const hasEnded = sets.some((set) => set.startsWith(ENDED));
   const selects = sets.map((set) => {
@@ -38,8 +38,8 @@ export function rowsOf(db: SqliteFile, sets: readonly string[], { bucket, name }
 }
 
 /**
- * Lists one step. If it stops because it has read enough, `next` is behind the last name. If the page is full before
- * all entries of a name are listed, `next` is that name.
+ * Lists one step. If it stops at its work limit, `next` is after the last key. If the page fills up before all entries
+ * of a key are listed, `next` is that key.
  */
 export function listKeys<T extends ObjectVersion>(
   db: SqliteFile,

@@ -2,10 +2,10 @@ import { LRUCache } from "lru-cache";
 import type { ObjectVersion } from "../../object-version.ts";
 import type { TableWriter } from "./thread.ts";
 
-/** A file counts once, and once more for each hundred parts. */
+/** An object counts once, and once more for each hundred parts. */
 const OBJECTS_MAX_COUNT = 2_000;
 
-/** Remembers what names show between two changes of the list. A lookup in SQLite takes a lock, and parses all parts. */
+/** Caches current versions until the next metadata write. A lookup in SQLite takes a lock, and parses all parts. */
 export class LookupCache {
   private readonly versions = new LRUCache<string, { readonly version: ObjectVersion; readonly writes: number }>({
     maxSize: OBJECTS_MAX_COUNT,
@@ -14,7 +14,7 @@ export class LookupCache {
   private begunCount = 0;
   private endedCount = 0;
 
-  /** All changes must go through the result. Readers may see a change before its call resolves. */
+  /** Wraps the writer that all writes must use. Caching pauses during a write, which is visible before it resolves. */
   watching(writer: TableWriter): TableWriter {
     return {
       call: (call) => {
@@ -25,7 +25,7 @@ export class LookupCache {
     };
   }
 
-  /** Equal only while the list is unchanged. Undefined while a change is being made. */
+  /** Changes with every write. Undefined while one is running. */
   get revision(): number | undefined {
     return this.begunCount > this.endedCount ? undefined : this.begunCount;
   }

@@ -1,4 +1,4 @@
-/** The program of `WriterThread`. */
+/** The entry point of `WriterThread`. */
 import { workerData } from "node:worker_threads";
 import { hasCode, messageOf } from "../../../core/errors.ts";
 import { answerEach } from "../../../core/threads/thread.ts";
@@ -7,7 +7,7 @@ import { callTable, type TableCall, type TableCalls, type TableQuestion, type Ta
 
 const SQLITE_FULL = 13;
 
-/** Each statement notes how to undo itself. In a file, that doubles the time of a large transaction. */
+/** Statement journals on disk would double the time of a large transaction. */
 const UNDO_IN_MEMORY = "PRAGMA temp_store = MEMORY";
 
 let opened: MetadataTable | undefined;
