@@ -13,8 +13,18 @@ import { secretsOf } from "./members.ts";
 import type { NodeParts } from "./parts.ts";
 
 /** The parts that decide who may do what. */
-export function buildAccess({ config, replicas, members, metastore, named, machine, clock, random, log }: NodeParts) {
-  const { replicator } = named;
+export function buildAccess({
+  config,
+  replicas,
+  members,
+  metastore,
+  objectLayer,
+  machine,
+  clock,
+  random,
+  log,
+}: NodeParts) {
+  const { replicator } = objectLayer;
   const services = { clock, random, log };
   const secrets = new SecretCheck(secretsOf(config));
   const sessions = new AdminSessions({ uuid: replicas.identity.uuid, random, clock });
@@ -31,7 +41,7 @@ export function buildAccess({ config, replicas, members, metastore, named, machi
     formerSecrets: machine.drive?.attributes.formerSecrets,
   });
   replicator.exchange.onSettings = () => stored.renewIfEnded();
-  const buckets = new BucketStatements({ ...services, buckets: named.objects.buckets, replicator });
+  const buckets = new BucketStatements({ ...services, buckets: objectLayer.objects.buckets, replicator });
   const policies = new StoredPolicies(stored);
   const {
     CASK_OPENID_URL: url,

@@ -17,9 +17,9 @@ export interface Parts extends NodeParts, ReturnType<typeof buildEvents> {
   readonly lostFiles: StatusContext["lostFiles"];
 }
 
-export function baseContext({ config, named, guards, metrics, foreground, clock, log }: Parts): BaseContext {
+export function baseContext({ config, objectLayer, guards, metrics, foreground, clock, log }: Parts): BaseContext {
   return {
-    objects: named.objects,
+    objects: objectLayer.objects,
     access: guards.access,
     metrics,
     foreground,
@@ -47,7 +47,7 @@ export function statusContext(parts: Parts, base: BaseContext): StatusContext {
     writes: replicas.writes,
     put: blobs.put,
     cache: blobs.cache,
-    replicator: parts.named.replicator,
+    replicator: parts.objectLayer.replicator,
     antiEntropy: parts.antiEntropy,
     orphans: parts.orphans,
     lostFiles: parts.lostFiles,
@@ -60,11 +60,11 @@ export function statusContext(parts: Parts, base: BaseContext): StatusContext {
 }
 
 export function s3Context(parts: Parts, base: BaseContext, status: StatusContext): S3Context {
-  const { config, named, guards, machine } = parts;
+  const { config, objectLayer, guards, machine } = parts;
   return {
     ...base,
-    multipart: named.multipart,
-    accessTimes: named.accessTimes,
+    multipart: objectLayer.multipart,
+    accessTimes: objectLayer.accessTimes,
     browsers: guards.browsers,
     storedKeys: guards.storedKeys,
     policies: guards.policies,
@@ -90,10 +90,10 @@ export function mainPortContexts(
   status: StatusContext,
   dashboard: LivePage,
 ): MainPortContexts {
-  const { config, members, replicas, named, guards } = parts;
+  const { config, members, replicas, objectLayer, guards } = parts;
   const { cluster, placements } = members;
   const { get, put, vouchServer } = parts.blobs;
-  const { multipart, accessTimes, cacheObjects, uniqueObjects } = named;
+  const { multipart, accessTimes, cacheObjects, uniqueObjects } = objectLayer;
   const { secrets, sessions, logins, browsers } = guards;
   const page = { ...base, cluster, version: BUILD, settings: config.shown };
   return {
@@ -110,9 +110,9 @@ export function mainPortContexts(
       writes: replicas.writes,
       localPeer: replicas.localPeer,
       vouchServer,
-      exchange: named.exchange,
-      decider: named.decider,
-      comparison: named.comparison,
+      exchange: objectLayer.exchange,
+      decider: objectLayer.decider,
+      comparison: objectLayer.comparison,
       dashboard,
     },
     operators: {

@@ -9,7 +9,7 @@ import type { NodeParts } from "./parts.ts";
 /** A node that stops waits so long for the answers of webhooks, and as long again to save its cursors. */
 const STOP_WAIT_MS = 3_000;
 
-export function buildEvents({ config, metastore, named, members, authorities, metrics, clock, log }: NodeParts) {
+export function buildEvents({ config, metastore, objectLayer, members, authorities, metrics, clock, log }: NodeParts) {
   const targets = new Targets({
     webhooks: config.CASK_WEBHOOKS,
     region: config.CASK_S3_API_REGION,
@@ -18,8 +18,8 @@ export function buildEvents({ config, metastore, named, members, authorities, me
   });
   const webhooks = new Webhooks({
     metastore,
-    replicator: named.replicator,
-    reader: named.objects.events,
+    replicator: objectLayer.replicator,
+    reader: objectLayer.objects.events,
     view: () => members.cluster.view(),
     send: (event, rule) => targets.send(event, rule),
     count: (target, result) => metrics.events.inc({ target, result }),

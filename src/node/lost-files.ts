@@ -8,8 +8,8 @@ import type { NodeParts } from "./parts.ts";
 
 const LOOK_EVERY_MS = 1_000;
 
-export function buildLostFiles({ config, named, members, replicas, foreground, clock, random, log }: NodeParts) {
-  const { objects } = named;
+export function buildLostFiles({ config, objectLayer, members, replicas, foreground, clock, random, log }: NodeParts) {
+  const { objects } = objectLayer;
   const lostFiles = new LostFiles({
     // Builds make entries again, and one copy is enough for them.
     pages: () => pagesOf(objects, [CACHE_BUCKET, ...config.CASK_CACHE_SPACES]),

@@ -90,7 +90,7 @@ function withServers(built: NodeParts): CaskNode {
   const guards = buildAccess(built);
   const { lostFiles, worker } = buildLostFiles(built);
   const { cluster, gossip } = built.members;
-  const declaredBuckets = new DeclaredBuckets({ ...built, ...built.named, cluster, hasGossip: gossip !== null });
+  const declaredBuckets = new DeclaredBuckets({ ...built, ...built.objectLayer, cluster, hasGossip: gossip !== null });
   const workers = [...built.workers, guards.keysWorker, worker];
   if (!declaredBuckets.isDone) {
     workers.push(new Worker({ ...built, name: "buckets", intervalMs: DAY_MS, step: () => declaredBuckets.step() }));
@@ -115,16 +115,16 @@ function withServers(built: NodeParts): CaskNode {
   const servers = buildServers(parts, base, status);
   const onKeysChange = () => {
     servers.dashboard.stop(); // its viewers are checked when they reconnect
-    built.named.objects.feed.recheck();
+    built.objectLayer.objects.feed.recheck();
   };
   guards.storedKeys.onRemoval = onKeysChange;
   const renewSettings = settingsRenewal({
     ...built,
-    ...built.named,
+    ...built.objectLayer,
     ...guards,
     targets: parts.targets,
-    renewEncryption: (keys) => built.named.objects.keySelector.renew(keys),
-    encryptionWorker: built.named.workers.find(({ name }) => name === "encryption"),
+    renewEncryption: (keys) => built.objectLayer.objects.keySelector.renew(keys),
+    encryptionWorker: built.objectLayer.workers.find(({ name }) => name === "encryption"),
     onChange: onKeysChange,
   });
   return {
@@ -137,7 +137,7 @@ function withServers(built: NodeParts): CaskNode {
     condition: () => conditionOf(status),
     metrics: async () => (await built.metrics.page()).text,
     async createBucket(name) {
-      const { objects } = built.named;
+      const { objects } = built.objectLayer;
       await objects.bucketRequests.set(name, {
         createdMs: objects.buckets.settings(name).createdMs ?? built.clock.wallMs(),
       });
@@ -149,7 +149,7 @@ function withServers(built: NodeParts): CaskNode {
     },
     async stop() {
       await parts.stopWebhooks(); // before the node leaves, and another one goes on from its cursors
-      built.named.objects.feed.stop();
+      built.objectLayer.objects.feed.stop();
       await stopParts(parts, () => Promise.all(listening(servers).map((server) => server.stop())));
       await parts.auditFile?.stop();
     },
@@ -176,10 +176,10 @@ async function start(parts: Parts, { main, s3, cockatiel }: Servers) {
     const createsBuckets = !gossip && !declaredBuckets.isDone;
     // With a majority quorum, a node confirms no write until its metadata is complete.
     const isOnlyVoter =
-      parts.named.replicator.needsMajority && config.CASK_NEIGHBORS.length + cluster.members().length === 0;
+      parts.objectLayer.replicator.needsMajority && config.CASK_NEIGHBORS.length + cluster.members().length === 0;
     if (createsBuckets || isOnlyVoter) {
       // These rounds complete a new list of names. After an error, their worker repeats them and logs it.
-      while ((await parts.named.replicator.rounds.step().catch(() => "idle")) === "busy");
+      while ((await parts.objectLayer.replicator.rounds.step().catch(() => "idle")) === "busy");
     }
     if (createsBuckets) await declaredBuckets.step();
     return Promise.all([main.start(), s3?.start(), cockatiel?.start()]);

@@ -40,15 +40,23 @@ export async function buildParts(
   const built = await build(dependencies, opened, metastore);
   const antiEntropy = buildAntiEntropy(built);
   const index = buildIndex(built);
-  const workers = [...buildWorkers(built), ...antiEntropy.workers, ...built.named.workers, ...(index?.workers ?? [])];
+  const workers = [
+    ...buildWorkers(built),
+    ...antiEntropy.workers,
+    ...built.objectLayer.workers,
+    ...(index?.workers ?? []),
+  ];
   return { ...built, antiEntropy, index, workers };
 }
 
 /** `listen` is called when the parts can answer requests. Resolves with its result. */
-export async function startParts<T>({ members, named, workers }: NodeParts, listen: () => Promise<T>): Promise<T> {
+export async function startParts<T>(
+  { members, objectLayer, workers }: NodeParts,
+  listen: () => Promise<T>,
+): Promise<T> {
   const { cluster, gossip } = members;
   await cluster.start();
-  await named.generationToken.start();
+  await objectLayer.generationToken.start();
   const listening = await listen();
   gossip?.gossip.start((event) => gossip.gossipMembers.onEvent(event));
   for (const worker of workers) worker.start();
@@ -60,7 +68,7 @@ export async function stopParts(
   { clock, log, ...parts }: NodeParts,
   stopListening: () => Promise<unknown>,
 ): Promise<void> {
-  const { members, workers, antiEntropy, index, replicas, named, metastore } = parts;
+  const { members, workers, antiEntropy, index, replicas, objectLayer, metastore } = parts;
   const late = () => new CaskError("STOPPING", `not complete after ${STOP_TIMEOUT_MS} ms`);
   // A hanging disk must not prevent the shutdown.
   const bounded = (what: string, work: Promise<unknown>) =>
@@ -72,11 +80,11 @@ export async function stopParts(
   await bounded("the scrub", antiEntropy.save());
   await members.gossip?.gossip.leave(LEAVE_TIMEOUT_MS);
   await stopListening();
-  await named.exchange.leave();
+  await objectLayer.exchange.leave();
   await members.gossip?.gossip.stop();
   await members.close();
   await bounded("the list of members", parts.knownMembers.close());
-  await bounded("the token of the directory", named.generationToken.stop());
+  await bounded("the token of the directory", objectLayer.generationToken.stop());
   await bounded("the list of names", metastore.close());
   await bounded("the storage", replicas.backend.close());
   log.info({}, "stopped");
@@ -95,18 +103,26 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
   const hasData = () => (backend.ready && backend.count > 0) || metastore.table.greatestId() !== null;
   const members = await buildMembers(dependencies, { replicas, knownMembers, known, metrics, authorities, hasData });
   const blobs = buildBlobs({ ...replicas, ...members, config, metrics, clock, log });
-  const named = buildObjects({ ...dependencies, ...replicas, ...members, metastore, blobs, settings: config });
+  const objectLayer = buildObjects({ ...dependencies, ...replicas, ...members, metastore, blobs, settings: config });
   if (config.CASK_HISTORY_GIVES_WAY) {
-    const [{ buckets, history }, { writes }] = [named.objects, replicas];
-    const reclaimer = new SpaceReclaimer({ metastore, buckets, history, writes, removal: named.removal, clock, log });
+    const [{ buckets, history }, { writes }] = [objectLayer.objects, replicas];
+    const reclaimer = new SpaceReclaimer({
+      metastore,
+      buckets,
+      history,
+      writes,
+      removal: objectLayer.removal,
+      clock,
+      log,
+    });
     writes.makeRoom = (sizeBytes) => reclaimer.makeRoom(sizeBytes);
   }
   const foreground = new ForegroundLoad(clock);
   const orphans = new Orphans({
-    buckets: named.objects.buckets,
+    buckets: objectLayer.objects.buckets,
     metastore,
-    replicator: named.replicator,
-    sidecars: named.sidecars,
+    replicator: objectLayer.replicator,
+    sidecars: objectLayer.sidecars,
     backend: replicas.backend,
     rate: new RateLimit(config.CASK_SCRUB_RATE, clock),
     foreground,
@@ -123,7 +139,7 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
     knownMembers,
     blobs,
     metastore,
-    named,
+    objectLayer,
     foreground,
     orphans,
   };
@@ -138,7 +154,7 @@ function buildAntiEntropy({ config, opened, metrics, replicas, members, ...parts
     ...parts,
     ...replicas,
     cluster: members.cluster,
-    pendingHandover: parts.named.replicator.pendingHandover,
+    pendingHandover: parts.objectLayer.replicator.pendingHandover,
     compact: segments ? (signal) => segments.compact(signal) : undefined,
     settings: config,
     scrubPlace: {

@@ -45,7 +45,7 @@ function setUp(hanging = "") {
     knownMembers: part("known"),
     index: part("index"),
     antiEntropy: part("scrub"),
-    named: { generationToken: part("token"), exchange: { leave: step("leases") } },
+    objectLayer: { generationToken: part("token"), exchange: { leave: step("leases") } },
     metastore: part("names"),
     replicas: { backend: part("storage") },
   });

@@ -248,7 +248,7 @@ export class NodeRun implements ServingNode {
     this.clusterClock = metastore.clock;
     const parts = await buildParts(dependencies, disk, metastore);
     const { cluster, placements, heartbeat } = parts.members;
-    const { objects, exchange, decider, comparison, multipart, uniqueObjects } = parts.named;
+    const { objects, exchange, decider, comparison, multipart, uniqueObjects } = parts.objectLayer;
     Object.assign(this, { namesExchange: exchange, decider });
     const { localPeer, identity } = parts.replicas;
     Object.assign(this, { parts, cluster, placements, heartbeat, objects, comparison, multipart, uniqueObjects });
