@@ -13,17 +13,8 @@ import { secretsOf } from "./members.ts";
 import type { NodeParts } from "./parts.ts";
 
 /** The parts that decide who may do what. */
-export function buildAccess({
-  config,
-  replicas,
-  members,
-  metastore,
-  objectLayer,
-  machine,
-  clock,
-  random,
-  log,
-}: NodeParts) {
+export function buildAccess(parts: NodeParts) {
+  const { config, replicas, members, metastore, objectLayer, machine, clock, random, log } = parts;
   const { replicator } = objectLayer;
   const services = { clock, random, log };
   const secrets = new SecretCheck(secretsOf(config));

@@ -3,7 +3,6 @@ import { Put } from "../blobs/put.ts";
 import { UnknownMembers } from "../blobs/unknown-members.ts";
 import type { Config } from "../config/config.ts";
 import type { Key } from "../core/key.ts";
-import type { Metrics } from "../core/metrics.ts";
 import type { Services } from "../core/services.ts";
 import { ReadRepair } from "../repair/read-repair.ts";
 import { VouchServer } from "../replica/vouch-server.ts";
@@ -14,7 +13,6 @@ import type { Replicas } from "./replicas.ts";
 export type Blobs = ReturnType<typeof buildBlobs>;
 
 interface BlobsOptions extends Omit<Replicas, "identity">, Pick<Members, "cluster" | "heartbeat">, Services {
-  readonly metrics: Metrics;
   readonly config: Config;
 }
 

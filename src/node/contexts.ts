@@ -17,6 +17,10 @@ export interface Parts extends NodeParts, ReturnType<typeof buildEvents> {
   readonly lostFiles: StatusContext["lostFiles"];
 }
 
+function pick<Source, Name extends keyof Source>(source: Source, ...names: Name[]): Pick<Source, Name> {
+  return Object.fromEntries(names.map((name) => [name, source[name]])) as Pick<Source, Name>;
+}
+
 export function baseContext({ config, objectLayer, guards, metrics, foreground, clock, log }: Parts): BaseContext {
   return {
     objects: objectLayer.objects,
@@ -36,26 +40,17 @@ export function statusContext(parts: Parts, base: BaseContext): StatusContext {
   const { members, replicas, blobs } = parts;
   return {
     ...base,
+    ...pick(parts, "antiEntropy", "orphans", "lostFiles", "webhooks", "auditFile", "declaredBuckets", "workers"),
+    ...pick(members, "cluster", "departures"),
+    ...pick(replicas, "backend", "writes"),
+    ...pick(blobs, "put", "cache"),
+    replicator: parts.objectLayer.replicator,
     version: BUILD,
-    cluster: members.cluster,
-    departures: members.departures,
     join: members.gossip?.join ?? null,
     gossip: () => members.gossip?.gossip.status() ?? null,
-    backend: replicas.backend,
     backendKind: parts.config.CASK_BACKEND,
     s3Figures: parts.opened.s3Figures,
-    writes: replicas.writes,
-    put: blobs.put,
-    cache: blobs.cache,
-    replicator: parts.objectLayer.replicator,
-    antiEntropy: parts.antiEntropy,
-    orphans: parts.orphans,
-    lostFiles: parts.lostFiles,
     indexStatus: () => parts.index?.status() ?? null,
-    webhooks: parts.webhooks,
-    auditFile: parts.auditFile,
-    declaredBuckets: parts.declaredBuckets,
-    workers: parts.workers,
   };
 }
 
@@ -63,15 +58,9 @@ export function s3Context(parts: Parts, base: BaseContext, status: StatusContext
   const { config, objectLayer, guards, machine } = parts;
   return {
     ...base,
-    multipart: objectLayer.multipart,
-    accessTimes: objectLayer.accessTimes,
-    browsers: guards.browsers,
-    storedKeys: guards.storedKeys,
-    policies: guards.policies,
-    temporary: guards.temporary,
-    webIdentities: guards.webIdentities,
-    targets: parts.targets,
-    random: parts.random,
+    ...pick(parts, "targets", "random"),
+    ...pick(objectLayer, "multipart", "accessTimes"),
+    ...pick(guards, "browsers", "storedKeys", "policies", "temporary", "webIdentities"),
     checkHealth: healthCheck(status),
     sendMetrics: metricsHandler(base, "s3", config.CASK_PUBLIC_METRICS, machine.address),
     hosts: [new URL(config.CASK_BASE_URL).hostname, "localhost", ...config.CASK_ALLOWED_HOSTS],
@@ -91,44 +80,32 @@ export function mainPortContexts(
   dashboard: LivePage,
 ): MainPortContexts {
   const { config, members, replicas, objectLayer, guards } = parts;
-  const { cluster, placements } = members;
+  const { cluster } = members;
   const { get, put, vouchServer } = parts.blobs;
-  const { multipart, accessTimes, cacheObjects, uniqueObjects } = objectLayer;
-  const { secrets, sessions, logins, browsers } = guards;
+  const { sessions, logins, browsers } = guards;
   const page = { ...base, cluster, version: BUILD, settings: config.shown };
   return {
     browsers,
     blobs: { ...base, cluster, get, put },
-    files: { ...page, get, multipart, accessTimes, cacheObjects, uniqueObjects },
+    files: { ...page, get, ...pick(objectLayer, "multipart", "accessTimes", "cacheObjects", "uniqueObjects") },
     pages: { ...page, get, put, dashboard, status, logins, sessions, logRing: parts.logRing },
     peers: {
       ...base,
-      cluster,
-      placements,
-      secrets,
-      backend: replicas.backend,
-      writes: replicas.writes,
-      localPeer: replicas.localPeer,
+      ...pick(members, "cluster", "placements"),
+      ...pick(replicas, "backend", "writes", "localPeer"),
+      ...pick(objectLayer, "exchange", "decider", "comparison"),
+      secrets: guards.secrets,
       vouchServer,
-      exchange: objectLayer.exchange,
-      decider: objectLayer.decider,
-      comparison: objectLayer.comparison,
       dashboard,
     },
     operators: {
       ...status,
+      ...pick(guards, "secrets", "sessions", "storedKeys", "policies"),
+      ...pick(members, "heartbeat", "forget", "coordinator", "placements"),
       settings: config.shown,
-      secrets,
-      sessions,
-      storedKeys: guards.storedKeys,
-      policies: guards.policies,
-      heartbeat: members.heartbeat,
-      forget: members.forget,
-      coordinator: members.coordinator,
-      placements,
       localPeer: replicas.localPeer,
       get,
-      multipart,
+      multipart: objectLayer.multipart,
       targets: parts.targets,
       sendMetrics: metricsHandler(base, "main", config.CASK_PUBLIC_METRICS, parts.machine.address),
     },

@@ -118,15 +118,7 @@ function withServers(built: NodeParts): CaskNode {
     built.objectLayer.objects.feed.recheck();
   };
   guards.storedKeys.onRemoval = onKeysChange;
-  const renewSettings = settingsRenewal({
-    ...built,
-    ...built.objectLayer,
-    ...guards,
-    targets: parts.targets,
-    renewEncryption: (keys) => built.objectLayer.objects.keySelector.renew(keys),
-    encryptionWorker: built.objectLayer.workers.find(({ name }) => name === "encryption"),
-    onChange: onKeysChange,
-  });
+  const renewSettings = settingsRenewal(parts, onKeysChange);
   return {
     uuid: built.replicas.identity.uuid,
     start: () => start(parts, servers),
@@ -193,12 +185,7 @@ async function start(parts: Parts, { main, s3, cockatiel }: Servers) {
   return { port, s3ApiPort };
 }
 
-interface Servers {
-  readonly dashboard: Dashboard;
-  readonly main: HttpServer;
-  readonly cockatiel: HttpServer | undefined;
-  readonly s3: HttpServer | undefined;
-}
+type Servers = ReturnType<typeof buildServers>;
 
 function listening({ main, cockatiel, s3 }: Servers): HttpServer[] {
   return [main, cockatiel, s3].filter((server) => server !== undefined);
@@ -212,7 +199,7 @@ function builtAtFirstUse(build: () => RequestListener): RequestListener {
   };
 }
 
-function buildServers(parts: Parts, base: BaseContext, status: StatusContext): Servers {
+function buildServers(parts: Parts, base: BaseContext, status: StatusContext) {
   const { config, clock, auditFile } = parts;
   const { address } = parts.machine;
   const dashboard = new Dashboard(status);
@@ -229,10 +216,9 @@ function buildServers(parts: Parts, base: BaseContext, status: StatusContext): S
       ? undefined
       : new HttpServer({ ...listening, host: ownHost, port, portSetting, handler, ...(address && BEHIND_SUPERVISOR) });
   };
-  const handler = wrapped(
-    "main",
-    builtAtFirstUse(() => mainApi().createRequestHandler(contexts)),
-  );
+  const mainHandler = builtAtFirstUse(() => mainApi().createRequestHandler(contexts));
+  const cockatielHandler = builtAtFirstUse(() => cockatielApi().cockatielHandler(contexts.files));
+  const handler = wrapped("main", mainHandler);
   const fastPath = base.access.isPublic && !auditFile ? mainApi().fastPathOf(contexts.blobs) : undefined;
   const onStop = () => dashboard.stop();
   return {
@@ -245,13 +231,7 @@ function buildServers(parts: Parts, base: BaseContext, status: StatusContext): S
       fastPath,
       onStop,
     }),
-    cockatiel: serve(
-      "CASK_COCKATIEL_PORT",
-      wrapped(
-        "cockatiel",
-        builtAtFirstUse(() => cockatielApi().cockatielHandler(contexts.files)),
-      ),
-    ),
+    cockatiel: serve("CASK_COCKATIEL_PORT", wrapped("cockatiel", cockatielHandler)),
     s3: serve("CASK_S3_API_PORT", wrapped("s3", s3Handler(s3Context(parts, base, status))), config.CASK_S3_API_HOST),
   };
 }

@@ -99,36 +99,20 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
   const isAlone = config.CASK_NEIGHBORS.length === 0 && known.members.length === 0;
   const replicas = await buildReplicas(dependencies, opened, { isAlone, metrics, metastore });
   const authorities = await readAuthorities(config.CASK_SSL_CA);
-  const { backend } = replicas;
+  const { backend, writes } = replicas;
   const hasData = () => (backend.ready && backend.count > 0) || metastore.table.greatestId() !== null;
   const members = await buildMembers(dependencies, { replicas, knownMembers, known, metrics, authorities, hasData });
-  const blobs = buildBlobs({ ...replicas, ...members, config, metrics, clock, log });
+  const blobs = buildBlobs({ ...replicas, ...members, config, clock, log });
   const objectLayer = buildObjects({ ...dependencies, ...replicas, ...members, metastore, blobs, settings: config });
+  const { objects, replicator, sidecars, removal } = objectLayer;
+  const { buckets, history } = objects;
   if (config.CASK_HISTORY_GIVES_WAY) {
-    const [{ buckets, history }, { writes }] = [objectLayer.objects, replicas];
-    const reclaimer = new SpaceReclaimer({
-      metastore,
-      buckets,
-      history,
-      writes,
-      removal: objectLayer.removal,
-      clock,
-      log,
-    });
+    const reclaimer = new SpaceReclaimer({ metastore, buckets, history, writes, removal, clock, log });
     writes.makeRoom = (sizeBytes) => reclaimer.makeRoom(sizeBytes);
   }
   const foreground = new ForegroundLoad(clock);
-  const orphans = new Orphans({
-    buckets: objectLayer.objects.buckets,
-    metastore,
-    replicator: objectLayer.replicator,
-    sidecars: objectLayer.sidecars,
-    backend: replicas.backend,
-    rate: new RateLimit(config.CASK_SCRUB_RATE, clock),
-    foreground,
-    clock,
-    log,
-  });
+  const rate = new RateLimit(config.CASK_SCRUB_RATE, clock);
+  const orphans = new Orphans({ buckets, metastore, replicator, sidecars, backend, rate, foreground, clock, log });
   return {
     ...dependencies,
     opened,
@@ -188,10 +172,6 @@ function buildWorkers({ config, replicas, members, orphans, clock, random, log }
   replicas.identity.onChange = () => announce.wake();
   members.cluster.onSpreadChange = () => announce.wake();
   const departures = worker("departures", DEPARTURES_EVERY_MS, (signal) => members.departures.step(signal));
-  return [
-    ...always,
-    announce,
-    departures,
-    worker("join", config.CASK_HEARTBEAT_INTERVAL, (signal) => join.step(signal)),
-  ];
+  const joining = worker("join", config.CASK_HEARTBEAT_INTERVAL, (signal) => join.step(signal));
+  return [...always, announce, departures, joining];
 }

@@ -26,8 +26,6 @@ export interface SqlIndexParts extends Required<NodeDependencies> {
   readonly foreground: ForegroundLoad;
 }
 
-export type NodeIndex = NonNullable<ReturnType<typeof buildIndex>>;
-
 /** Connects the index with what it copies. Null without CASK_INDEX. */
 export function buildIndex({ config, members, replicas, metastore, foreground, ...parts }: SqlIndexParts) {
   if (config.CASK_INDEX === undefined) return null;

@@ -18,19 +18,20 @@ test.each([
     const renew = settingsRenewal(
       stub({
         config: configOf({ CASK_GOSSIP_ENCRYPTION }),
-        replicator: {},
-        renewEncryption: jest.fn(),
+        objectLayer: { replicator: {}, objects: { keySelector: { renew: jest.fn() } }, workers: [] },
         targets: { renew: jest.fn() },
         antiEntropy: { changeRates: jest.fn() },
         members: { renewSecrets: note("members") },
-        secrets: { renew: note("secrets") },
-        access: { renew: note("access") },
-        storedKeys: { renew: note("stored") },
-        keysWorker: { wake: note("wake") },
-        sessions: { end: note("sessions") },
-        onChange: note("viewers"),
+        guards: {
+          secrets: { renew: note("secrets") },
+          access: { renew: note("access") },
+          storedKeys: { renew: note("stored") },
+          keysWorker: { wake: note("wake") },
+          sessions: { end: note("sessions") },
+        },
         log: { info: write, error: write },
       }),
+      note("viewers"),
     );
     for (let i = 0; i < 2; i++) renew(() => configOf(change));
     expect(calls.join(" ")).toBe(reached);
