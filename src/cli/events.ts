@@ -10,9 +10,10 @@ import { type Terminal, table } from "./terminal.ts";
 import { localTime, timeIn } from "./times.ts";
 import { placeIn } from "./transfers.ts";
 
-interface Parts {
+export interface Parts {
   readonly terminal: () => Terminal;
   readonly client: () => Cask;
+  /** Sends the cluster's secret, if this shell has it. */
   readonly admin: () => Cask;
 }
 

@@ -8,7 +8,7 @@ import { BUILD } from "../core/version.ts";
 import { HEADER } from "../peer/protocol.ts";
 import { checkConfig } from "./check-config.ts";
 import { completion } from "./completion.ts";
-import { addEventCommands } from "./events.ts";
+import { addEventCommands, type Parts } from "./events.ts";
 import { getFolder, makeBuckets, put, removeFolder, undeleteFolder } from "./folders.ts";
 import { listVersions, pastIn, rollBack } from "./history.ts";
 import { addKeyCommands } from "./keys.ts";
@@ -77,13 +77,6 @@ function withSecrets(given: Environment): Environment {
   const { env, problems } = readSettingFiles(given);
   for (const problem of problems.values()) throw new CaskError("BAD_CONFIG", problem);
   return env;
-}
-
-interface Parts {
-  readonly terminal: () => Terminal;
-  readonly client: () => Cask;
-  /** Sends the cluster's secret, if this shell has it. */
-  readonly admin: () => Cask;
 }
 
 function addTransfers(cask: Command, { terminal, client, admin }: Parts): void {

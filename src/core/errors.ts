@@ -119,8 +119,9 @@ export function systemCode(error: unknown): string | undefined {
   return !(error instanceof CaskError) && typeof code === "string" ? code : undefined;
 }
 
-function fieldsOf(error: unknown): { readonly message?: unknown; readonly name?: unknown; readonly code?: unknown } {
-  return typeof error === "object" && error !== null ? error : {};
+/** Anything can be thrown, so this makes its properties safe to read. */
+export function fieldsOf(error: unknown): Readonly<Record<string, unknown>> {
+  return typeof error === "object" && error !== null ? (error as Record<string, unknown>) : {};
 }
 
 /** Begins a message with the address of a node, unless it does already. */

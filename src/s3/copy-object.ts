@@ -30,7 +30,7 @@ import {
   modeOfObject,
 } from "./content/checksums.ts";
 import { type Answer, formatDate, type S3Exchange } from "./context.ts";
-import { S3Error } from "./errors.ts";
+import { invalidArgument, S3Error } from "./errors.ts";
 import { COPY_SOURCE as SOURCE, textOf } from "./headers.ts";
 import { confirmStored, confirmVersion, expectedOf, newObject, noSuchKey, REDIRECT, uploaderOf } from "./objects.ts";
 import { keepAlive, sendSlowResult } from "./slow-answer.ts";
@@ -89,7 +89,7 @@ function sourceIn(header: string) {
     checkObjectKey(name);
     return { bucket, name, versionId };
   } catch (_malformed) {
-    throw new S3Error(400, "InvalidArgument", `${SOURCE} must be BUCKET/KEY, with percent-encoding`);
+    throw invalidArgument(`${SOURCE} must be BUCKET/KEY, with percent-encoding`);
   }
 }
 
@@ -187,7 +187,7 @@ function observerOf(algorithm: string | null, source: ObjectVersion): ContentObs
 function isReplaced({ request }: S3Exchange, header: string): boolean {
   const value = request.headers[header] ?? "COPY";
   if (value === "COPY" || value === "REPLACE") return value === "REPLACE";
-  throw new S3Error(400, "InvalidArgument", `${header} must be COPY or REPLACE`);
+  throw invalidArgument(`${header} must be COPY or REPLACE`);
 }
 
 export function copyResult(version: ObjectVersion) {

@@ -1,6 +1,6 @@
 import { checkContradictions, ENCRYPTION } from "./attributes/encryption.ts";
 import type { Operation } from "./context.ts";
-import { notImplemented, S3Error } from "./errors.ts";
+import { invalidArgument, notImplemented, S3Error } from "./errors.ts";
 import { COPY_SOURCE, namesOf } from "./headers.ts";
 import { OPERATIONS } from "./operations.ts";
 import type { S3Request } from "./request.ts";
@@ -55,10 +55,10 @@ export function operationOf(request: S3Request): Operation {
   const named = query.size === 0 ? [] : rules.filter(({ parameter }) => parameter !== "" && query.has(parameter));
   const possible = named.length > 0 ? named : rules.filter(({ parameter }) => parameter === "");
   const rule = possible.find((each) => each.isCopy === isCopy) ?? possible[0];
-  if (isCopy && method !== "PUT") throw new S3Error(400, "InvalidArgument", `${COPY_SOURCE} is for copies only`);
-  if (isCopy && key === "") throw new S3Error(400, "InvalidArgument", "the copy needs a key");
+  if (isCopy && method !== "PUT") throw invalidArgument(`${COPY_SOURCE} is for copies only`);
+  if (isCopy && key === "") throw invalidArgument("the copy needs a key");
   if (method === "PUT" && query.has("partNumber") && !query.has("uploadId")) {
-    throw new S3Error(400, "InvalidArgument", "partNumber needs uploadId");
+    throw invalidArgument("partNumber needs uploadId");
   }
   const refused = [...query].find((parameter) => isRefused(request, rule, parameter))?.[0];
   if (refused !== undefined) throw isElsewhere(request, refused) ?? notImplemented(`?${refused} in ${target}`);
@@ -111,7 +111,7 @@ function checkHeaders({ method, headers }: S3Request, { headers: read }: Rule): 
     if (isRefused) throw notImplemented(`the header ${name} in this request`);
   }
   if (!isChange(method) && headers[ENCRYPTION] !== undefined) {
-    throw new S3Error(400, "InvalidArgument", `${ENCRYPTION} is for uploads only`);
+    throw invalidArgument(`${ENCRYPTION} is for uploads only`);
   }
 }
 

@@ -58,6 +58,10 @@ export function expired(expiredMs: number, nowMs: number): S3Error {
   return denied("Request has expired", { Expires: time(expiredMs), ServerTime: time(nowMs) });
 }
 
+export function invalidArgument(why: string): S3Error {
+  return new S3Error(400, "InvalidArgument", why);
+}
+
 export function notImplemented(what: string): S3Error {
   return new S3Error(501, "NotImplemented", `cask does not support ${what}`);
 }

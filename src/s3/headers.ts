@@ -1,5 +1,5 @@
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
-import { S3Error } from "./errors.ts";
+import { invalidArgument } from "./errors.ts";
 
 /** The header that makes an upload a copy. */
 export const COPY_SOURCE = "x-amz-copy-source";
@@ -64,7 +64,7 @@ export function headersIn(http: IncomingMessage, query: ReadonlyMap<string, stri
 export function checkedHeader(name: string, value: string): string {
   if (/^[\w!#$%&'*+.^`|~-]+$/.test(name) && /^[\t -~\x80-\xff]*$/.test(value)) return value;
   const advice = "remove control characters such as line ends, and use letters, digits and dashes in the name";
-  throw new S3Error(400, "InvalidArgument", `${JSON.stringify(name)} is not a valid header: ${advice}`);
+  throw invalidArgument(`${JSON.stringify(name)} is not a valid header: ${advice}`);
 }
 
 /** Headers are bytes, which Node.js shows as characters of Latin-1. */

@@ -12,7 +12,7 @@ import { checkPolicy, type Fields, type SizeRange, verifyForm } from "./auth/pos
 import { checkAclHeaders } from "./buckets/public-access.ts";
 import { type S3Exchange, sendEmpty, sendXml } from "./context.ts";
 import { operationOf } from "./dispatch.ts";
-import { S3Error } from "./errors.ts";
+import { invalidArgument, S3Error } from "./errors.ts";
 import { checkedHeader, latin1Of, TOKEN } from "./headers.ts";
 import { storeObject } from "./objects.ts";
 import { checkLength, locationOf, type S3Request } from "./request.ts";
@@ -48,7 +48,7 @@ export async function postObject(context: S3Context, request: S3Request, respons
 async function storeForm(context: S3Context, request: S3Request, response: ServerResponse, form: Form): Promise<void> {
   const fields = new Map([...withFilename(form), ["bucket", request.bucket]]);
   const key = fields.get("key");
-  if (!key) throw new S3Error(400, "InvalidArgument", 'the field "key" must come before the file');
+  if (!key) throw invalidArgument('the field "key" must come before the file');
   checkLength(key);
   const sender = authenticate(context, request.http, fields.get(TOKEN), (secretOf) => verifyForm(fields, secretOf));
   const range = checkPolicy(fields, context.clock.wallMs());
@@ -82,7 +82,7 @@ function withFilename({ fields, filename }: Form): [name: string, value: string]
     const text = name === "tagging" ? escaped(filename) : filename;
     // Fields and the filename are each limited, but repeated substitution multiplies their lengths.
     if (value.split(FILENAME).length * text.length > FIELD_MAX_CHARS) {
-      throw new S3Error(400, "InvalidArgument", `the field ${name} is too long with the name of the file`);
+      throw invalidArgument(`the field ${name} is too long with the name of the file`);
     }
     return [name, value.replaceAll(FILENAME, () => text)];
   });

@@ -9,7 +9,7 @@ import type { ByteRange } from "../peer/peer.ts";
 import { confirmEncryption, customerKeyIn, unlocked } from "./attributes/encryption.ts";
 import { checksumsOfRange } from "./content/checksums.ts";
 import type { Answer, S3Exchange } from "./context.ts";
-import { S3Error } from "./errors.ts";
+import { invalidArgument, S3Error } from "./errors.ts";
 import { latin1Of } from "./headers.ts";
 import { partNumberIn } from "./request.ts";
 import { expirationOf } from "./versions/lifecycle.ts";
@@ -116,7 +116,7 @@ function overrideOf(parameter: string, value: string): string {
   const header = latin1Of(value);
   // biome-ignore lint/suspicious/noControlCharactersInRegex: these would end the header
   if (!/[\u0000-\u0008\u000a-\u001f\u007f]/.test(header)) return header;
-  throw new S3Error(400, "InvalidArgument", `${parameter} has control characters`);
+  throw invalidArgument(`${parameter} has control characters`);
 }
 
 /** The default content type. Tools that mount buckets recognize a directory marker by its type. */

@@ -3,7 +3,7 @@ import { protocolOf } from "../http/server/protocol.ts";
 import { OBJECT_KEY_MAX_BYTES } from "../metadata/object-key.ts";
 import { PARTS_MAX_COUNT } from "../objects/multipart/multipart-uploads.ts";
 import type { S3Context } from "../serving/context.ts";
-import { S3Error } from "./errors.ts";
+import { invalidArgument, S3Error } from "./errors.ts";
 import { headersIn } from "./headers.ts";
 
 export type Query = ReadonlyMap<string, string>;
@@ -129,7 +129,7 @@ export function partNumberIn(query: Query): number | null {
   if (text === undefined) return null;
   const number = Number(text);
   if (text !== "" && Number.isInteger(number) && number >= 1 && number <= PARTS_MAX_COUNT) return number;
-  throw new S3Error(400, "InvalidArgument", `partNumber must be from 1 to ${PARTS_MAX_COUNT}`);
+  throw invalidArgument(`partNumber must be from 1 to ${PARTS_MAX_COUNT}`);
 }
 
 /** Returns a number such as `max-keys`, or null. Throws InvalidArgument. */
@@ -138,12 +138,12 @@ export function countIn(query: Query, name: string): number | null {
   if (text === "") return null;
   const count = Number(text);
   if (Number.isInteger(count) && count >= 0 && count < 2 ** 31) return count;
-  throw new S3Error(400, "InvalidArgument", `${name} must be a whole number from 0 to ${2 ** 31 - 1}`);
+  throw invalidArgument(`${name} must be a whole number from 0 to ${2 ** 31 - 1}`);
 }
 
 /** Whether the object keys in a listing must be URL-encoded. Throws InvalidArgument. */
 export function isUrlEncoded(query: Query): boolean {
   const type = query.get("encoding-type") || undefined;
   if (type === undefined || type === "url") return type !== undefined;
-  throw new S3Error(400, "InvalidArgument", "Invalid Encoding Method specified in Request: use encoding-type=url");
+  throw invalidArgument("Invalid Encoding Method specified in Request: use encoding-type=url");
 }

@@ -215,6 +215,6 @@ export function crumbs(bucket: string, folder: string, more?: Readonly<Record<st
   return html`<a href="${pathTo("bucket", bucket)}${more && query(more)}">${bucket}</a>${links}`;
 }
 
-function query(values: Readonly<Record<string, string>>): string {
+export function query(values: Readonly<Record<string, string>>): string {
   return `?${new URLSearchParams(values)}`;
 }

@@ -3,7 +3,7 @@ import { type Html, html } from "../../http/html.ts";
 import type { ChangedObject, EarlierObject } from "../../metadata/store/versions/point-in-time.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { time } from "../time.ts";
-import { bucketTabs, crumbs, MESSAGE } from "./files-page.ts";
+import { bucketTabs, crumbs, MESSAGE, query } from "./files-page.ts";
 import { detailsPath, download } from "./history-page.ts";
 
 /** Changes that followed each other without a pause. */
@@ -93,8 +93,4 @@ function row({ name, file, change }: PastEntry, folder: string, chosen: Record<s
 
 function shown(name: string, folder: string): string {
   return name.slice(folder.length) || "(this folder)";
-}
-
-function query(values: Record<string, string>): string {
-  return `?${new URLSearchParams(values)}`;
 }

@@ -1,5 +1,5 @@
 import type { Acl } from "../../metadata/object-version.ts";
-import { notImplemented, S3Error } from "../errors.ts";
+import { invalidArgument, notImplemented, S3Error } from "../errors.ts";
 import type { S3Request } from "../request.ts";
 import { checkElements, listOf, malformed, type XmlElements } from "../xml.ts";
 
@@ -31,7 +31,7 @@ export function aclIn({ headers }: Pick<S3Request, "headers">): Acl | undefined 
   if (name === undefined) return undefined;
   if (PRIVATE.includes(name)) return "private";
   if (name === "public-read") return name;
-  if (!OTHERS.includes(name)) throw new S3Error(400, "InvalidArgument", `x-amz-acl: ${name} is no ACL`);
+  if (!OTHERS.includes(name)) throw invalidArgument(`x-amz-acl: ${name} is no ACL`);
   throw notImplemented(`the ACL ${name}: use private or public-read, and access keys (docs/access.md)`);
 }
 

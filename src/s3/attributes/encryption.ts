@@ -5,7 +5,7 @@ import type { ObjectVersion } from "../../metadata/object-version.ts";
 import { Cipher, KEY_BYTES } from "../../replica/cipher.ts";
 import type { S3Context } from "../../serving/context.ts";
 import type { S3Exchange } from "../context.ts";
-import { notImplemented, S3Error } from "../errors.ts";
+import { invalidArgument, notImplemented, S3Error } from "../errors.ts";
 
 export const ALGORITHM = "AES256";
 
@@ -28,7 +28,7 @@ type Exchange = Pick<S3Exchange, "context" | "request">;
 export function checkEncryption(asked: unknown, { hasEncryptedDisks, objects }: S3Context): boolean {
   if (asked === undefined) return false;
   if (String(asked).startsWith("aws:")) throw notImplemented(`the encryption ${asked}`);
-  if (asked !== ALGORITHM) throw invalid(`the encryption ${asked} is unknown: use ${ALGORITHM}`);
+  if (asked !== ALGORITHM) throw invalidArgument(`the encryption ${asked} is unknown: use ${ALGORITHM}`);
   if (!objects.keyring.isEmpty || objects.keySelector.status().length > 0) return true;
   if (hasEncryptedDisks) return false;
   throw notImplemented(
@@ -40,10 +40,10 @@ export function checkEncryption(asked: unknown, { hasEncryptedDisks, objects }: 
 export function checkContradictions(headers: S3Exchange["request"]["headers"]): void {
   const asked = headers[ENCRYPTION];
   if (asked !== undefined && headers[CUSTOMER_KEY_HEADERS[0]] !== undefined) {
-    throw invalid(`send ${ENCRYPTION} or the key of a client, not both`);
+    throw invalidArgument(`send ${ENCRYPTION} or the key of a client, not both`);
   }
   if (headers["x-amz-server-side-encryption-aws-kms-key-id"] !== undefined && !String(asked).startsWith("aws:kms")) {
-    throw invalid(`${ENCRYPTION}-aws-kms-key-id is not allowed without the encryption aws:kms`);
+    throw invalidArgument(`${ENCRYPTION}-aws-kms-key-id is not allowed without the encryption aws:kms`);
   }
 }
 
@@ -64,10 +64,10 @@ export function customerKeyIn(
       "send the key of a client only with HTTPS. Behind a proxy, set CASK_TLS_PROXY",
     );
   }
-  if (algorithm !== ALGORITHM) throw invalid(`${names[0]} must be ${ALGORITHM}`);
+  if (algorithm !== ALGORITHM) throw invalidArgument(`${names[0]} must be ${ALGORITHM}`);
   const key = Buffer.from(String(text ?? ""), "base64");
-  if (key.length !== KEY_BYTES) throw invalid(`${names[1]} must be ${KEY_BYTES} bytes in Base64`);
-  if (md5 !== hash("md5", key, "base64")) throw invalid(`${names[2]} must be the MD5 of the key, in Base64`);
+  if (key.length !== KEY_BYTES) throw invalidArgument(`${names[1]} must be ${KEY_BYTES} bytes in Base64`);
+  if (md5 !== hash("md5", key, "base64")) throw invalidArgument(`${names[2]} must be the MD5 of the key, in Base64`);
   return new Cipher(key);
 }
 
@@ -91,8 +91,4 @@ export function confirmEncryption(exchange: S3Exchange, object?: Pick<ObjectVers
     ? object.details.encryption
     : encryptionIn(exchange) || context.objects.keySelector.isRequired(request.bucket);
   if (isEncrypted || context.hasEncryptedDisks) response.setHeader(ENCRYPTION, ALGORITHM);
-}
-
-function invalid(why: string): S3Error {
-  return new S3Error(400, "InvalidArgument", why);
 }

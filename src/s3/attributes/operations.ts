@@ -6,7 +6,7 @@ import { bodyXml, currentSettings, mustExist, ownerOf } from "../buckets/buckets
 import { checkPublicAcl } from "../buckets/public-access.ts";
 import { checksumElements, checksumsOfPart } from "../content/checksums.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
-import { notImplemented, S3Error } from "../errors.ts";
+import { invalidArgument, notImplemented, S3Error } from "../errors.ts";
 import { findObject } from "../read-object.ts";
 import { countIn } from "../request.ts";
 import { listOf, malformed, type XmlElements } from "../xml.ts";
@@ -126,7 +126,7 @@ export const putEncryption: Answer = async (exchange) => {
     const [blocked] = listOf(rule?.["BlockedEncryptionTypes"]);
     if (String(blocked?.["EncryptionType"] ?? "NONE") !== "NONE")
       throw notImplemented("BlockedEncryptionTypes: use a policy");
-    if (byDefault["KMSMasterKeyID"]) throw new S3Error(400, "InvalidArgument", "KMSMasterKeyID is only for aws:kms");
+    if (byDefault["KMSMasterKeyID"]) throw invalidArgument("KMSMasterKeyID is only for aws:kms");
     await objects.keySelector.choose(bucket, "master"); // otherwise each upload would fail
     await objects.bucketRequests.set(bucket, { isEncrypted: true });
   }
@@ -147,7 +147,7 @@ const ATTRIBUTES = ["ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSi
 export const getAttributes: Answer = async (exchange) => {
   const wanted = String(exchange.request.headers["x-amz-object-attributes"] ?? "").split(/ *, */);
   const other = wanted.find((name) => !ATTRIBUTES.some((known) => known === name));
-  if (other !== undefined) throw new S3Error(400, "InvalidArgument", `x-amz-object-attributes: "${other}" is unknown`);
+  if (other !== undefined) throw invalidArgument(`x-amz-object-attributes: "${other}" is unknown`);
   const version = unlocked(exchange, await findObject(exchange));
   const { checksums, modifiedMs } = version.details;
   const etag = etagOf(version);

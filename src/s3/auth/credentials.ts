@@ -1,5 +1,5 @@
 import { parseDate } from "../../http/transfer/dates.ts";
-import { S3Error } from "../errors.ts";
+import { invalidArgument, S3Error } from "../errors.ts";
 import type { S3Request } from "../request.ts";
 
 /** The signature fields of an `Authorization` header or a presigned URL. */
@@ -41,7 +41,7 @@ export function signedInHeader({ http }: S3Request, service = "s3"): Signed | nu
 /** Accepts any order and spacing, and says what is missing. */
 function componentsIn(header: string): string[] {
   const [scheme, ...rest] = header.split(" ");
-  if (scheme !== SCHEME) throw new S3Error(400, "InvalidArgument", `Authorization must begin with ${SCHEME}`);
+  if (scheme !== SCHEME) throw invalidArgument(`Authorization must begin with ${SCHEME}`);
   const components = rest.join("").split(",");
   const fields = new Map(components.map((text) => [text.split("=", 1)[0], text.slice(text.indexOf("=") + 1)]));
   const missing = COMPONENTS.filter((name) => !fields.get(name));

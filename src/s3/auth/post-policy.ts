@@ -1,6 +1,6 @@
 import { createHmac } from "node:crypto";
 import { parseDate } from "../../http/transfer/dates.ts";
-import { denied, S3Error } from "../errors.ts";
+import { denied, invalidArgument, S3Error } from "../errors.ts";
 import { parseCredential } from "./credentials.ts";
 import { isEqualSignature, type Signature } from "./signature.ts";
 import { SigningKeys } from "./signing-key.ts";
@@ -27,16 +27,14 @@ export function verifyForm(fields: Fields, secretOf: (accessKey: string) => stri
   const old = fields.get("awsaccesskeyid"); // boto3 still signs forms with SigV2
   if (credential === undefined && old === undefined && !fields.has("x-amz-signature")) return null;
   const missing = (old === undefined ? SIGNED : ["policy", "signature"]).find((name) => !fields.has(name));
-  if (missing) throw new S3Error(400, "InvalidArgument", `the field ${missing} is missing in the form`);
+  if (missing) throw invalidArgument(`the field ${missing} is missing in the form`);
   if (credential === undefined) {
     const accessKey = old as string;
     const expected = createHmac("sha1", secretOf(accessKey)).update(policy).digest("base64");
     return checked(accessKey, expected, fields.get("signature"));
   }
-  if (fields.get("x-amz-algorithm") !== ALGORITHM) {
-    throw new S3Error(400, "InvalidArgument", `x-amz-algorithm: expected ${ALGORITHM}`);
-  }
-  const malformed = (what: string) => new S3Error(400, "InvalidArgument", `x-amz-credential: ${what}`);
+  if (fields.get("x-amz-algorithm") !== ALGORITHM) throw invalidArgument(`x-amz-algorithm: expected ${ALGORITHM}`);
+  const malformed = (what: string) => invalidArgument(`x-amz-credential: ${what}`);
   const date = fields.get("x-amz-date") ?? "";
   const { accessKey, region } = parseCredential(credential, date, malformed);
   const sign = KEYS.of(secretOf(accessKey), date.slice(0, 8), region);

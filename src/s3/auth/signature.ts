@@ -3,7 +3,7 @@ import type { Access } from "../../access/access.ts";
 import { isoDate, parseDate } from "../../http/transfer/dates.ts";
 import type { ChunkSigner } from "../content/aws-chunked.ts";
 import { hashIn } from "../content/body.ts";
-import { denied, expired, S3Error } from "../errors.ts";
+import { denied, expired, invalidArgument, S3Error } from "../errors.ts";
 import { HINTS, headersInUrl, namesOf, textOf } from "../headers.ts";
 import { hostSpellings, type S3Request } from "../request.ts";
 import { CONTENT_HASH, canonicalPath, canonicalRequest } from "./canonical-request.ts";
@@ -75,7 +75,7 @@ export function verifySignature(
 function verifyHeaderV2(request: S3Request, secretOf: (accessKey: string) => string, nowMs: number): Signature {
   const { authorization = "", date: httpDate = "", "x-amz-date": amzDate } = request.http.headers;
   const [, accessKey, signature] = /^AWS (.+):([^:]+)$/.exec(authorization) ?? [];
-  if (!accessKey || !signature) throw new S3Error(400, "InvalidArgument", "Authorization: expected AWS KEY:SIGNATURE");
+  if (!accessKey || !signature) throw invalidArgument("Authorization: expected AWS KEY:SIGNATURE");
   const date = amzDate?.toString() ?? httpDate;
   const signedMs = parseDate(date);
   if (Number.isNaN(signedMs)) throw new S3Error(403, "AccessDenied", "x-amz-date or Date is missing or malformed");

@@ -7,7 +7,7 @@ import { aclIn } from "../attributes/acl.ts";
 import { tagsInXml } from "../attributes/tags.ts";
 import { checkChecksum } from "../content/checksums.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
-import { S3Error } from "../errors.ts";
+import { invalidArgument, S3Error } from "../errors.ts";
 import { countIn } from "../request.ts";
 import { checkElements, parseXml, parseXmlList } from "../xml.ts";
 
@@ -24,9 +24,7 @@ export const listBuckets: Answer = async (exchange) => {
   const { context, request } = exchange;
   const { query } = request;
   const limit = countIn(query, "max-buckets") ?? PAGE_MAX_COUNT;
-  if (limit < 1 || limit > PAGE_MAX_COUNT) {
-    throw new S3Error(400, "InvalidArgument", `max-buckets must be from 1 to ${PAGE_MAX_COUNT}`);
-  }
+  if (limit < 1 || limit > PAGE_MAX_COUNT) throw invalidArgument(`max-buckets must be from 1 to ${PAGE_MAX_COUNT}`);
   const [prefix, after] = [query.get("prefix") ?? "", query.get("continuation-token") ?? ""];
   const { objects } = context;
   const isVisible = (name: string) =>
@@ -60,7 +58,7 @@ export const createBucket: Answer = async (exchange) => {
   const named = headers["x-amz-object-ownership"];
   const ownership = OWNERSHIPS.find((each) => each === named);
   if (named !== undefined && !ownership) {
-    throw new S3Error(400, "InvalidArgument", `x-amz-object-ownership: expected one of ${OWNERSHIPS.join(", ")}`);
+    throw invalidArgument(`x-amz-object-ownership: expected one of ${OWNERSHIPS.join(", ")}`);
   }
   checkOwnership(ownership, acl);
   const hasBody = Number(http.headers["content-length"] ?? 0) > 0; // names a region, which may be any

@@ -2,7 +2,7 @@ import type { Upload } from "../../blobs/put.ts";
 import { type ReadTiming, receivedChunks } from "../../http/transfer/read-body.ts";
 import { rawUpload } from "../../http/transfer/upload.ts";
 import { inBuffers } from "../../replica/upload-buffers.ts";
-import { notImplemented, S3Error } from "../errors.ts";
+import { invalidArgument, notImplemented, S3Error } from "../errors.ts";
 import type { S3Request } from "../request.ts";
 import { type ChunkSigner, decodeChunked } from "./aws-chunked.ts";
 import { CHECKSUM_PREFIX, type ChecksumMode, checkAlgorithm, checksumIn, isChecksum } from "./checksums.ts";
@@ -84,7 +84,7 @@ export function hashIn(contentHash: string): string | null {
   if (/^[0-9a-f]{64}$/.test(contentHash)) return contentHash;
   if (contentHash === "UNSIGNED-PAYLOAD" || STREAMING.test(contentHash)) return null;
   if (contentHash.startsWith("STREAMING-AWS4-ECDSA")) throw notImplemented("signatures with ECDSA");
-  throw new S3Error(400, "InvalidArgument", "x-amz-content-sha256 is not a hash, and names no known encoding");
+  throw invalidArgument("x-amz-content-sha256 is not a hash, and names no known encoding");
 }
 
 function md5In(header: string | undefined): string | undefined {

@@ -8,7 +8,7 @@ import { checkAccess } from "../auth/check-access.ts";
 import { mustExist, ownerOf } from "../buckets/buckets.ts";
 import { algorithmElements } from "../content/checksums.ts";
 import { type Answer, formatDate, type S3Exchange, sendXml } from "../context.ts";
-import { notImplemented, S3Error } from "../errors.ts";
+import { invalidArgument, notImplemented } from "../errors.ts";
 import { countIn, isUrlEncoded, type Query } from "../request.ts";
 import { isVersionId } from "../versions/versioning.ts";
 import { children, escaped, RenderedXml, type XmlElements } from "../xml.ts";
@@ -59,7 +59,7 @@ export const listVersions: Answer = async (exchange) => {
   const { query, bucket } = request;
   const [marker = "", id = ""] = [query.get("key-marker"), query.get("version-id-marker")];
   if (id !== "" && (!isVersionId(id) || marker === "")) {
-    throw new S3Error(400, "InvalidArgument", "version-id-marker must be the id of a version, and needs key-marker");
+    throw invalidArgument("version-id-marker must be the id of a version, and needs key-marker");
   }
   // A marker inside a common prefix skips all of that prefix.
   const isWithin = id !== "" && startAfter(marker, query) === `${marker}\0`;
@@ -147,5 +147,5 @@ function startAfter(marker: string, query: Query): string {
 function fromToken(token: string): string {
   const from = Buffer.from(token, "base64url").toString("utf8");
   if (token !== "" && Buffer.from(from).toString("base64url") === token.replace(/=+$/, "")) return from;
-  throw new S3Error(400, "InvalidArgument", "the continuation token is invalid");
+  throw invalidArgument("the continuation token is invalid");
 }

@@ -4,7 +4,7 @@ import { customerKeyIn } from "../attributes/encryption.ts";
 import { mustExist, ownerOf } from "../buckets/buckets.ts";
 import { checksumElements, modeOf } from "../content/checksums.ts";
 import { type Answer, formatDate, type S3Exchange, sendXml } from "../context.ts";
-import { S3Error } from "../errors.ts";
+import { invalidArgument } from "../errors.ts";
 import { findUpload } from "../multipart/multipart.ts";
 import { countIn, isUrlEncoded, type Query } from "../request.ts";
 import { announceAbort } from "../versions/lifecycle.ts";
@@ -96,7 +96,7 @@ function uploadElements(exchange: S3Exchange, upload: ObjectVersion) {
 function uploadsAfter(uploads: readonly ObjectVersion[], query: Query): ObjectVersion[] {
   const [key = "", id = ""] = [query.get("key-marker"), query.get("upload-id-marker")];
   if (id !== "" && key !== "" && !/^[0-9a-f]{32}$/.test(id)) {
-    throw new S3Error(400, "InvalidArgument", "upload-id-marker is not the id of an upload");
+    throw invalidArgument("upload-id-marker is not the id of an upload");
   }
   const compare = (a: string, b: string) => Buffer.compare(Buffer.from(a), Buffer.from(b));
   const sorted = [...uploads].sort((a, b) => compare(a.name, b.name) || compare(a.id, b.id));

@@ -17,7 +17,7 @@ import {
   modeOf,
 } from "../content/checksums.ts";
 import { type Answer, type S3Exchange, sendXml } from "../context.ts";
-import { S3Error } from "../errors.ts";
+import { invalidArgument, S3Error } from "../errors.ts";
 import { confirmStored, expectedOf, noSuchKey, uploaderOf } from "../objects.ts";
 import { locationOf } from "../request.ts";
 import { listOf, malformed } from "../xml.ts";
@@ -89,7 +89,7 @@ async function partsIn(body: Readonly<Record<string, unknown>>): Promise<ListedP
   const parts: ListedPart[] = [];
   for (const part of listOf(body["Part"])) if (parts.push(partIn(part)) % STEP_COUNT === 0) await turn();
   if (parts.length === 0) throw malformed();
-  if (parts.some(({ number }) => !(number >= 1))) throw new S3Error(400, "InvalidArgument", "PartNumber must be >= 1");
+  if (parts.some(({ number }) => !(number >= 1))) throw invalidArgument("PartNumber must be >= 1");
   if (parts.some(({ number }, i) => i > 0 && number <= (parts[i - 1] as ListedPart).number)) {
     throw new S3Error(400, "InvalidPartOrder");
   }
@@ -103,7 +103,7 @@ function partIn(part: Readonly<Record<string, unknown>>): ListedPart {
   const given = Object.values(sums).filter((value) => value !== undefined);
   const checksum = given.length > 1 ? null : checksumIn(sums);
   if (given.length > 1 || (checksum && !isChecksum(checksum.algorithm, checksum.value))) {
-    throw new S3Error(400, "InvalidArgument", `part ${PartNumber}: send one checksum in base64`);
+    throw invalidArgument(`part ${PartNumber}: send one checksum in base64`);
   }
   return { number: Number(PartNumber), etag: ETag.replaceAll('"', ""), checksum };
 }

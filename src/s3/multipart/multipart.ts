@@ -16,7 +16,7 @@ import { mustExist } from "../buckets/buckets.ts";
 import { keptMode, modeIn, modeOf } from "../content/checksums.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { checkCopySize, checksumObserver, copyResult, copySource } from "../copy-object.ts";
-import { S3Error } from "../errors.ts";
+import { invalidArgument, S3Error } from "../errors.ts";
 import { bodyOfExchange, newObject, setDetails } from "../objects.ts";
 import { partNumberIn } from "../request.ts";
 import { keepAlive, sendSlowResult } from "../slow-answer.ts";
@@ -102,17 +102,13 @@ function copyRange(header: string | undefined, { sizeBytes }: ObjectVersion) {
   if (first !== undefined && Number(first) <= Number(last) && Number(last) < sizeBytes) {
     return parseRange(header, sizeBytes);
   }
-  throw new S3Error(
-    400,
-    "InvalidArgument",
-    `x-amz-copy-source-range must be bytes=FIRST-LAST, within ${sizeBytes} bytes`,
-  );
+  throw invalidArgument(`x-amz-copy-source-range must be bytes=FIRST-LAST, within ${sizeBytes} bytes`);
 }
 
 function numberIn({ request }: S3Exchange): number {
   const number = partNumberIn(request.query);
   if (number !== null) return number;
-  throw new S3Error(400, "InvalidArgument", `the part number must be from 1 to ${PARTS_MAX_COUNT}`);
+  throw invalidArgument(`the part number must be from 1 to ${PARTS_MAX_COUNT}`);
 }
 
 export const abortUpload: Answer = async (exchange) => {

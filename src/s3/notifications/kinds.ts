@@ -1,5 +1,5 @@
 import { EVENT_KINDS, isOfKind } from "../../metadata/store/events/event.ts";
-import { notImplemented, S3Error } from "../errors.ts";
+import { invalidArgument, notImplemented } from "../errors.ts";
 
 /** `mc` and MinIO's SDKs subscribe to reads by default, so these are accepted beside other types, but never sent. */
 const READS = /^s3:ObjectAccessed:(\*|Get|Head|GetRetention|GetLegalHold|Attributes)$/;
@@ -14,10 +14,10 @@ const OTHERS = [
 
 /** Validates the requested event types. Returns those that are accepted but never sent. */
 export function checkKinds(asked: readonly string[]): string[] {
-  if (asked.length === 0) throw new S3Error(400, "InvalidArgument", "name an event, such as s3:ObjectCreated:*");
+  if (asked.length === 0) throw invalidArgument("name an event, such as s3:ObjectCreated:*");
   const silent = asked.filter((pattern) => !EVENT_KINDS.some((kind) => isOfKind(pattern, kind)));
   const refused = silent.find((pattern) => !READS.test(pattern) || silent.length === asked.length)?.slice(0, 100);
   if (refused === undefined) return silent;
   if ([READS, ...OTHERS].some((defined) => defined.test(refused))) throw notImplemented(`the event ${refused}`);
-  throw new S3Error(400, "InvalidArgument", `A specified event is not supported for notifications: ${refused}`);
+  throw invalidArgument(`A specified event is not supported for notifications: ${refused}`);
 }

@@ -7,7 +7,7 @@ import { recordOf } from "../../notifications/record.ts";
 import { Watcher } from "../../serving/watcher.ts";
 import { mustExist } from "../buckets/buckets.ts";
 import type { Answer, S3Exchange } from "../context.ts";
-import { S3Error } from "../errors.ts";
+import { invalidArgument } from "../errors.ts";
 import { countIn, type S3Request } from "../request.ts";
 import { checkKinds } from "./kinds.ts";
 
@@ -68,7 +68,7 @@ async function write({ context, response }: S3Exchange, text: string, signal: Ab
 function filterIn({ parameters }: S3Request): EventFilter {
   const all = (wanted: string) => parameters.flatMap(([name, value]) => (name === wanted ? value : []));
   const one = (name: string) => {
-    if (all(name).length > 1) throw new S3Error(400, "InvalidArgument", `Cannot specify more than one ${name} rule`);
+    if (all(name).length > 1) throw invalidArgument(`Cannot specify more than one ${name} rule`);
     return all(name)[0] ?? "";
   };
   const events = [...new Set(all("events"))];

@@ -2,7 +2,7 @@ import { OBJECT_KEY_MAX_BYTES } from "../../metadata/object-key.ts";
 import { type EventRule, textOfRule } from "../../metadata/store/events/event.ts";
 import { bodyXml, currentSettings, mustExist } from "../buckets/buckets.ts";
 import { type Answer, sendEmpty, sendXml } from "../context.ts";
-import { S3Error } from "../errors.ts";
+import { invalidArgument } from "../errors.ts";
 import { checkCount, checkElements, elementsIn, listOf, textIn } from "../xml.ts";
 import { checkKinds } from "./kinds.ts";
 
@@ -33,12 +33,12 @@ export const putNotification: Answer = async (exchange) => {
   const given = listOf(body["QueueConfiguration"]);
   checkCount(given, RULES_MAX_COUNT, "rules");
   const rules = given.map(ruleIn);
-  if (new Set(rules.map(textOfRule)).size < rules.length) throw invalid(TWICE);
+  if (new Set(rules.map(textOfRule)).size < rules.length) throw invalidArgument(TWICE);
   // Clients write all rules back to change one, also a rule whose target was taken out of the settings.
   const former = (objects.buckets.settings(bucket).eventRules ?? []).map(textOfRule);
   const added = rules.filter((rule) => !former.includes(textOfRule(rule)));
   if (added.some(({ target }) => !targets.names.includes(target))) {
-    throw invalid(
+    throw invalidArgument(
       "A specified destination ARN does not exist or is not well-formed: expected arn:minio:sqs::NAME:webhook, with a name in CASK_WEBHOOKS",
     );
   }
@@ -52,7 +52,7 @@ export const putNotification: Answer = async (exchange) => {
 function ruleIn(element: Readonly<Record<string, unknown>>): EventRule {
   checkElements(element, ["Id", "Queue", "Event", "Filter"]);
   const [id, arn] = [textIn(element["Id"]) ?? "", textIn(element["Queue"])?.trim() ?? ""];
-  if (id.length > ID_MAX_CHARS) throw invalid(`the Id of a rule has at most ${ID_MAX_CHARS} characters`);
+  if (id.length > ID_MAX_CHARS) throw invalidArgument(`the Id of a rule has at most ${ID_MAX_CHARS} characters`);
   const events = [...new Set([element["Event"] ?? []].flat().map((each) => textIn(each)?.trim() ?? ""))];
   const target = ARNS.map((form) => form.exec(arn)?.[1]).find(Boolean) ?? "";
   return { id, arn, target, events, ...filterIn(element["Filter"]) };
@@ -63,15 +63,12 @@ function filterIn(filter: unknown): Pick<EventRule, "prefix" | "suffix"> {
   for (const rule of listOf(elementsIn(elementsIn(filter, ["S3Key"])["S3Key"], ["FilterRule"])["FilterRule"])) {
     checkElements(rule, ["Name", "Value"]);
     const [name, value] = [textIn(rule["Name"])?.toLowerCase(), textIn(rule["Value"]) ?? ""];
-    if (name !== "prefix" && name !== "suffix") throw invalid("filter rule name must be either prefix or suffix");
-    if (found.has(name)) throw invalid(`Cannot specify more than one ${name} rule in a filter.`);
+    if (name !== "prefix" && name !== "suffix")
+      throw invalidArgument("filter rule name must be either prefix or suffix");
+    if (found.has(name)) throw invalidArgument(`Cannot specify more than one ${name} rule in a filter.`);
     if (Buffer.byteLength(value) > OBJECT_KEY_MAX_BYTES)
-      throw invalid(`a ${name} has at most ${OBJECT_KEY_MAX_BYTES} bytes`);
+      throw invalidArgument(`a ${name} has at most ${OBJECT_KEY_MAX_BYTES} bytes`);
     found.set(name, value);
   }
   return { prefix: found.get("prefix") ?? "", suffix: found.get("suffix") ?? "" };
-}
-
-function invalid(why: string): S3Error {
-  return new S3Error(400, "InvalidArgument", why);
 }

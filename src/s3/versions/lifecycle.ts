@@ -16,7 +16,7 @@ import { OBJECT_KEY_MAX_BYTES } from "../../metadata/object-key.ts";
 import type { ObjectVersion } from "../../metadata/object-version.ts";
 import { bodyXml, currentSettings, mustExist } from "../buckets/buckets.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
-import { notImplemented, S3Error } from "../errors.ts";
+import { invalidArgument, notImplemented, S3Error } from "../errors.ts";
 import { checkCount, checkElements, elementsIn, listOf, malformed, textIn, type XmlElements } from "../xml.ts";
 
 type Elements = Readonly<Record<string, unknown>>;
@@ -84,7 +84,8 @@ export const putLifecycle: Answer = async (exchange) => {
   await mustExist(exchange);
   const { context, request, response } = exchange;
   const minimumSize = String(request.headers[MINIMUM_SIZE] ?? MINIMUM_SIZES[0]);
-  if (!MINIMUM_SIZES.includes(minimumSize)) throw invalid(`${MINIMUM_SIZE}: expected ${MINIMUM_SIZES.join(" or ")}`);
+  if (!MINIMUM_SIZES.includes(minimumSize))
+    throw invalidArgument(`${MINIMUM_SIZE}: expected ${MINIMUM_SIZES.join(" or ")}`);
   const body = await bodyXml(exchange, "LifecycleConfiguration", { item: "Rule" });
   checkElements(body, ["Rule"]);
   const given = listOf(body["Rule"]);
@@ -93,7 +94,7 @@ export const putLifecycle: Answer = async (exchange) => {
   const mayBeOwn = given.filter((rule) => ofTtl === null || rule["ID"] !== ofTtl.id);
   checkCount(mayBeOwn, RULES_MAX_COUNT, "rules"); // before the work for each of them
   const all = given.map(ruleIn);
-  if (new Set(all.map(({ id }) => id)).size < all.length) throw invalid("Rule ID must be unique");
+  if (new Set(all.map(({ id }) => id)).size < all.length) throw invalidArgument("Rule ID must be unique");
   const rules = all.filter((rule) => !isWrittenBack(rule, ofTtl));
   checkCount(rules, RULES_MAX_COUNT, "rules");
   await context.objects.bucketRequests.set(request.bucket, {
@@ -119,14 +120,14 @@ function ruleIn(rule: Elements, index: number): LifecycleRule {
   if (transition) throw notImplemented(`${transition} in lifecycle rules: it has one storage class`);
   checkElements(rule, ["ID", "Status", "Prefix", "Filter", ...ACTIONS]);
   const id = textIn(rule["ID"]) || hash("sha1", index + JSON.stringify(rule)).slice(0, 20);
-  if (id.length > ID_MAX_CHARS) throw invalid(`ID length should not exceed allowed limit of ${ID_MAX_CHARS}`);
+  if (id.length > ID_MAX_CHARS) throw invalidArgument(`ID length should not exceed allowed limit of ${ID_MAX_CHARS}`);
   if (rule["Status"] !== "Enabled" && rule["Status"] !== "Disabled") throw malformed();
   if (ACTIONS.every((name) => rule[name] === undefined)) {
     throw new S3Error(400, "InvalidRequest", "At least one action needs to be specified in a rule");
   }
   const parsed = { id, isEnabled: rule["Status"] === "Enabled", ...filterIn(rule), ...actionsIn(rule) };
   if (Buffer.byteLength(parsed.prefix ?? "") > OBJECT_KEY_MAX_BYTES) {
-    throw invalid(`the prefix of a rule has at most ${OBJECT_KEY_MAX_BYTES} bytes`);
+    throw invalidArgument(`the prefix of a rule has at most ${OBJECT_KEY_MAX_BYTES} bytes`);
   }
   const needsPrefix = parsed.uploadDays !== undefined || parsed.endsMarkers === true;
   if (needsPrefix && (parsed.tags ?? parsed.aboveBytes ?? parsed.belowBytes) !== undefined) {
@@ -150,7 +151,7 @@ function filterIn(rule: Elements): RuleFilter & Pick<LifecycleRule, "form"> {
     numberIn(conditions, name, 0, Number.MAX_SAFE_INTEGER),
   );
   if (belowBytes !== undefined && belowBytes <= (aboveBytes ?? 0)) {
-    throw invalid("ObjectSizeLessThan must be above 0, and above ObjectSizeGreaterThan");
+    throw invalidArgument("ObjectSizeLessThan must be above 0, and above ObjectSizeGreaterThan");
   }
   return {
     form,
@@ -209,7 +210,7 @@ function numberIn(parent: Elements, name: string, min = 1, max = DAYS_MAX_COUNT)
   if (text === undefined) return undefined;
   if (!/^-?\d+$/.test(text)) throw malformed();
   if (Number(text) >= min && Number(text) <= max) return Number(text);
-  throw invalid(`'${name}' must be a whole number from ${min} to ${max}`);
+  throw invalidArgument(`'${name}' must be a whole number from ${min} to ${max}`);
 }
 
 function dateIn(parent: Elements): number | undefined {
@@ -217,11 +218,7 @@ function dateIn(parent: Elements): number | undefined {
   if (text === undefined) return undefined;
   const ms = /^\d{4}-\d\d-\d\d(T.+)?$/.test(text) ? parseDate(text) : Number.NaN;
   if (ms >= 0 && ms % DAY_MS === 0) return ms;
-  throw invalid("'Date' must be at midnight GMT");
-}
-
-function invalid(what: string): S3Error {
-  return new S3Error(400, "InvalidArgument", what);
+  throw invalidArgument("'Date' must be at midnight GMT");
 }
 
 function xmlOfRule(rule: LifecycleRule): XmlElements {

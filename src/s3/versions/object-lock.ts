@@ -4,7 +4,7 @@ import { type Lock, type ObjectVersion, RETENTION_MODES, type Retention } from "
 import type { DefaultRetention } from "../../metadata/store/versions/versioning.ts";
 import { bodyXml, currentSettings, mustExist } from "../buckets/buckets.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
-import { S3Error } from "../errors.ts";
+import { invalidArgument, S3Error } from "../errors.ts";
 import { checkElements, elementsIn, malformed, textIn } from "../xml.ts";
 import { configure, findVersion, setVersionHeader } from "./versioning.ts";
 
@@ -65,11 +65,11 @@ export async function lockIn(exchange: S3Exchange): Promise<Lock> {
   const [mode, until, hold] = LOCK_HEADERS.map((name) => exchange.request.headers[name]?.toString());
   if ((mode ?? until ?? hold) === undefined) return {};
   await mustHaveLock(exchange);
-  const invalid = (what: string) => new S3Error(400, "InvalidArgument", what);
-  if ((mode === undefined) !== (until === undefined)) throw invalid(`${UNTIL} and ${MODE} must both be supplied`);
+  if ((mode === undefined) !== (until === undefined))
+    throw invalidArgument(`${UNTIL} and ${MODE} must both be supplied`);
   if (hold !== undefined && hold !== "ON" && hold !== "OFF")
-    throw invalid("Legal Hold must be either of 'ON' or 'OFF'");
-  const retention = until === undefined ? undefined : retentionOf(exchange, mode, until, invalid);
+    throw invalidArgument("Legal Hold must be either of 'ON' or 'OFF'");
+  const retention = until === undefined ? undefined : retentionOf(exchange, mode, until, invalidArgument);
   return { retention, legalHold: hold === undefined ? undefined : hold === "ON" };
 }
 
@@ -84,7 +84,7 @@ function retentionOf(
   const untilMs = /^\d{4}-\d\d-\d\dT.+$/.test(until) ? parseDate(until) : Number.NaN;
   if (!(untilMs <= EXPIRY_MAX_MS)) throw wrong("The retain until date must be provided in ISO 8601 format");
   if (untilMs > context.objects.certainMs()) return { mode, untilMs };
-  throw new S3Error(400, "InvalidArgument", "The retain until date must be in the future!");
+  throw invalidArgument("The retain until date must be in the future!");
 }
 
 /** The object lock headers of a download. */

@@ -6,7 +6,7 @@ import { isDeleteMarker, type ObjectVersion, versionIdOf } from "../../metadata/
 import { checkAccess } from "../auth/check-access.ts";
 import { bodyXml, currentSettings, mustExist } from "../buckets/buckets.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
-import { notImplemented, S3Error } from "../errors.ts";
+import { invalidArgument, notImplemented, S3Error } from "../errors.ts";
 import { checkElements, malformed } from "../xml.ts";
 
 export const VERSION_ID = "x-amz-version-id";
@@ -47,7 +47,7 @@ export async function lookUp(exchange: S3Exchange, place: Place, id: string): Pr
   const found = await objects.history.find({ ...place, id });
   if (found) return found;
   await mustExist(exchange, place.bucket);
-  if (!isVersionId(id)) throw new S3Error(400, "InvalidArgument", "Invalid version id specified");
+  if (!isVersionId(id)) throw invalidArgument("Invalid version id specified");
   if (objects.buckets.hasVersioning(place.bucket) || id === "null") return null;
   throw noSuchVersion(id);
 }

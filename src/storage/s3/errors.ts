@@ -1,4 +1,4 @@
-import { CaskError, messageOf } from "../../core/errors.ts";
+import { CaskError, fieldsOf, messageOf } from "../../core/errors.ts";
 
 /** The response is implausible. A retry may return a correct one. */
 export class BadAnswer extends Error {
@@ -52,12 +52,4 @@ export function statusOf(error: unknown): number | undefined {
   const { $metadata: metadata } = fieldsOf(error);
   if (typeof metadata !== "object" || metadata === null || !("httpStatusCode" in metadata)) return undefined;
   return typeof metadata.httpStatusCode === "number" ? metadata.httpStatusCode : undefined;
-}
-
-function fieldsOf(error: unknown): {
-  readonly name?: unknown;
-  readonly $metadata?: unknown;
-  readonly $retryable?: unknown;
-} {
-  return typeof error === "object" && error !== null ? error : {};
 }
