@@ -1,7 +1,7 @@
 import type { IncomingMessage } from "node:http";
 import { AdminSessions } from "../../src/access/admin-sessions.ts";
-import { SeededRandom } from "../../src/core/random.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 
 const request = (cookie?: string, encrypted = false) =>
   ({ headers: cookie === undefined ? {} : { cookie }, socket: { encrypted } }) as unknown as IncomingMessage;

@@ -19,7 +19,7 @@ import { dirname, join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs, promisify } from "node:util";
-import { SeededRandom } from "../../src/core/random.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { freePorts } from "../support/processes/free-ports.ts";
 import { NodeProcess, ProcessCluster, SECRET, until } from "../support/processes/processes.ts";
 import { sendRaw } from "../support/s3/signed-request.ts";

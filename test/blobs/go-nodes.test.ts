@@ -2,7 +2,6 @@ import { SystemClock } from "../../src/core/async/clock.ts";
 import { RateLimit } from "../../src/core/async/rate-limit.ts";
 import { type Key, keyOfBytes } from "../../src/core/key.ts";
 import { silentLogger } from "../../src/core/log.ts";
-import { SeededRandom } from "../../src/core/random.ts";
 import { GoPeer } from "../../src/peer/go-peer.ts";
 import { ForegroundLoad } from "../../src/repair/foreground-load.ts";
 import { Repair } from "../../src/repair/repair.ts";
@@ -10,6 +9,7 @@ import { Trim } from "../../src/repair/trim.ts";
 import { FakeGoNode } from "../support/fakes/fake-go-node.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { type ViewOptions, viewOf } from "../support/fakes/views.ts";
 import { bytesOf } from "../support/storage/store-blob.ts";
 

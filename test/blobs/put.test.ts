@@ -1,12 +1,12 @@
 import { Put, tooFewReplicas, type Upload } from "../../src/blobs/put.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
-import { SeededRandom } from "../../src/core/random.ts";
 import { encodeFooter } from "../../src/replica/footer.ts";
 import { BlobCache } from "../../src/storage/blob-cache.ts";
 import { MemoryBackend } from "../../src/storage/memory.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { streamOf, stub } from "../support/fakes/stub.ts";
 import { type ViewOptions, viewOf } from "../support/fakes/views.ts";
 

@@ -1,10 +1,10 @@
 import { getEventListeners } from "node:events";
 import { replicate } from "../../src/blobs/replicate.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
-import { SeededRandom } from "../../src/core/random.ts";
 import { MemoryBackend } from "../../src/storage/memory.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { type ViewOptions, viewOf } from "../support/fakes/views.ts";
 
 const BYTES = Buffer.from("bytes to be kept three times");

@@ -1,5 +1,6 @@
 import { parseArgs } from "node:util";
-import { SeededRandom, SystemRandom } from "../../src/core/random.ts";
+import { SystemRandom } from "../../src/core/random.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { changeFilesUnderFaults } from "../support/processes/files-under-faults.ts";
 
 /**

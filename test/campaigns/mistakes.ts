@@ -16,7 +16,7 @@ import { parseArgs } from "node:util";
 import { type Node, type SourceFile, SyntaxKind } from "typescript/unstable/ast";
 import * as is from "typescript/unstable/ast/is";
 import { API } from "typescript/unstable/sync";
-import { SeededRandom } from "../../src/core/random.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import type { ReachedLines } from "../support/reached-lines.ts";
 
 /**

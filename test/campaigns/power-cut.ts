@@ -1,4 +1,5 @@
-import { SeededRandom, SystemRandom } from "../../src/core/random.ts";
+import { SystemRandom } from "../../src/core/random.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { whyNoLoopDisk } from "../support/storage/loop-disk.ts";
 import { cutPower, type Defect } from "../support/storage/power-cut.ts";
 

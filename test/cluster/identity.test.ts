@@ -1,8 +1,8 @@
 import { readFile, rm, writeFile } from "node:fs/promises";
 import path from "node:path";
 import { Identity } from "../../src/cluster/identity.ts";
-import { SeededRandom } from "../../src/core/random.ts";
 import { StateFile } from "../../src/storage/fs/state-file.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
 const folders = new TemporaryFolders();

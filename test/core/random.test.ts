@@ -1,5 +1,6 @@
 import fc from "fast-check";
-import { SeededRandom, SystemRandom } from "../../src/core/random.ts";
+import { SystemRandom } from "../../src/core/random.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 
 const UUID = /^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/;
 

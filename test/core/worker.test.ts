@@ -2,8 +2,9 @@ import fc from "fast-check";
 import { type StepResult, Worker } from "../../src/core/async/worker.ts";
 import { WORKER_BACKOFF_MAX_MS, WORKER_BACKOFF_MIN_MS } from "../../src/core/limits.ts";
 import { silentLogger } from "../../src/core/log.ts";
-import { type Random, SeededRandom } from "../../src/core/random.ts";
+import type { Random } from "../../src/core/random.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { spyLog } from "../support/fakes/stub.ts";
 
 const NO_JITTER = { next: () => 0.5, uuid: () => "", hex: () => "" };

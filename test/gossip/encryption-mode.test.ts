@@ -1,10 +1,10 @@
-import { SeededRandom } from "../../src/core/random.ts";
 import type { Keyring } from "../../src/gossip/wire/encryption.ts";
 import { type Encryption, EncryptionMode } from "../../src/gossip/wire/encryption-mode.ts";
 import { encodeMessage } from "../../src/gossip/wire/message-codec.ts";
 import type { PacketMessage, StreamMessage } from "../../src/gossip/wire/messages.ts";
 import { encodePacket } from "../../src/gossip/wire/packet-codec.ts";
 import { encodeStream, StreamReader } from "../../src/gossip/wire/stream-codec.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { at } from "../support/gossip/swim-under-test.ts";
 
 const random = new SeededRandom(1);

@@ -1,6 +1,6 @@
 import fc from "fast-check";
-import { SeededRandom } from "../../src/core/random.ts";
 import { decrypt, deriveGossipKey, encrypt, Keyring } from "../../src/gossip/wire/encryption.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 
 const random = new SeededRandom(1);
 const key = (fill: number, bytes = 32) => new Uint8Array(bytes).fill(fill);

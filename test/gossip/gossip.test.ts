@@ -1,7 +1,6 @@
 import dns from "node:dns/promises";
 import { CaskError } from "../../src/core/errors.ts";
 import { GOSSIP_STREAMS_MAX_COUNT } from "../../src/core/limits.ts";
-import { SeededRandom } from "../../src/core/random.ts";
 import { Gossip } from "../../src/gossip/gossip.ts";
 import { ownEndpoint } from "../../src/gossip/own-endpoint.ts";
 import { BroadcastQueue } from "../../src/gossip/swim/broadcast-queue.ts";
@@ -14,6 +13,7 @@ import { makeCompound } from "../../src/gossip/wire/packet-codec.ts";
 import { encodeStream } from "../../src/gossip/wire/stream-codec.ts";
 import { systemError } from "../conformance/steps.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { isPending, spyLog, streamOf } from "../support/fakes/stub.ts";
 import { MemoryNetwork } from "../support/gossip/memory-transport.ts";
 

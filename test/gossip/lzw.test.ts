@@ -1,6 +1,6 @@
 import fc from "fast-check";
-import { SeededRandom } from "../../src/core/random.ts";
 import { inflateLzw } from "../../src/gossip/codec/lzw-decoder.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { hex, VECTORS } from "../support/gossip/gossip-vectors.ts";
 import { deflateLzw } from "../support/gossip/lzw-encoder.ts";
 

@@ -1,9 +1,9 @@
-import { SeededRandom } from "../../src/core/random.ts";
 import { Keyring } from "../../src/gossip/wire/encryption.ts";
 import { EncryptionMode } from "../../src/gossip/wire/encryption-mode.ts";
 import type { PacketMessage, StreamMessage } from "../../src/gossip/wire/messages.ts";
 import { encodePacket, makeCompound } from "../../src/gossip/wire/packet-codec.ts";
 import { StreamReader } from "../../src/gossip/wire/stream-codec.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import {
   hex,
   LZW_BOMB,

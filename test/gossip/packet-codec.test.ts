@@ -1,10 +1,10 @@
 import fc from "fast-check";
-import { SeededRandom } from "../../src/core/random.ts";
 import type { Refused } from "../../src/gossip/codec/refused.ts";
 import { deriveGossipKey, Keyring } from "../../src/gossip/wire/encryption.ts";
 import { encodeMessage } from "../../src/gossip/wire/message-codec.ts";
 import type { PacketMessage } from "../../src/gossip/wire/messages.ts";
 import { decodePacket, encodePacket, makeCompound, packetOverheadBytes } from "../../src/gossip/wire/packet-codec.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { packetMessages } from "../support/gossip/gossip-arbitraries.ts";
 import {
   hex,

@@ -1,5 +1,4 @@
 import fc from "fast-check";
-import { SeededRandom } from "../../src/core/random.ts";
 import { deriveGossipKey, encrypt, Keyring } from "../../src/gossip/wire/encryption.ts";
 import { encodeStreamMessage } from "../../src/gossip/wire/message-codec.ts";
 import type { PushNodeState, PushPull, StreamMessage } from "../../src/gossip/wire/messages.ts";
@@ -9,6 +8,7 @@ import {
   STREAM_NODES_MAX_COUNT,
   StreamReader,
 } from "../../src/gossip/wire/stream-codec.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { dialerMessages, listenerMessages } from "../support/gossip/gossip-arbitraries.ts";
 import {
   hex,

@@ -2,11 +2,11 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { type Clock, SystemClock } from "../../src/core/async/clock.ts";
 import { type Key, keyOfBytes } from "../../src/core/key.ts";
 import { HAS_KEYS_MAX_COUNT } from "../../src/core/limits.ts";
-import { SeededRandom } from "../../src/core/random.ts";
 import { GoPeer } from "../../src/peer/go-peer.ts";
 import type { BlobBody, BlobSource, ByteRange } from "../../src/peer/peer.ts";
 import { FakeGoNode } from "../support/fakes/fake-go-node.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { bytesOf, collect } from "../support/storage/store-blob.ts";
 
 const GO_HEADS_CONCURRENCY = 16;

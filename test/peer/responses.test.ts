@@ -2,7 +2,6 @@ import { Readable } from "node:stream";
 import { Pool } from "undici";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { SMALL_BODY_MAX_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../src/core/limits.ts";
-import { SeededRandom } from "../../src/core/random.ts";
 import { parseOutcomes } from "../../src/peer/batch-protocol.ts";
 import { GoPeer } from "../../src/peer/go-peer.ts";
 import { HttpPeer } from "../../src/peer/http-peer.ts";
@@ -12,6 +11,7 @@ import { errorIn, parseNodeInfo } from "../../src/peer/protocol.ts";
 import { parseDigests, parseStatuses } from "../../src/peer/repair-protocol.ts";
 import { listOf } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { outcomeOf, streamOf, stub } from "../support/fakes/stub.ts";
 
 const BYTES = Buffer.from("abcd");

@@ -3,9 +3,9 @@ import fc from "fast-check";
 import HashRing from "hashring";
 import { SETTINGS } from "../../src/config/settings.ts";
 import { type Key, keyOfHex } from "../../src/core/key.ts";
-import { SeededRandom } from "../../src/core/random.ts";
 import type { PlacedNode, Segment } from "../../src/placement/placement.ts";
 import { Ring } from "../../src/placement/ring.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 
 const sha1 = (text: string) => createHash("sha1").update(text).digest("hex");
 

@@ -1,7 +1,6 @@
 import { RateLimit } from "../../src/core/async/rate-limit.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { createLogger, LogRing } from "../../src/core/log.ts";
-import { SeededRandom } from "../../src/core/random.ts";
 import { AntiEntropy } from "../../src/repair/anti-entropy.ts";
 import { ForegroundLoad } from "../../src/repair/foreground-load.ts";
 import type { RepairOutcome } from "../../src/repair/repair.ts";
@@ -13,6 +12,7 @@ import { Inventory } from "../../src/storage/inventory.ts";
 import { Steps } from "../conformance/steps.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { streamOf, stub } from "../support/fakes/stub.ts";
 import { viewOf } from "../support/fakes/views.ts";
 import { FaultyBackend } from "../support/storage/faulty-backend.ts";

@@ -1,9 +1,9 @@
 import type { Key } from "../../src/core/key.ts";
 import { FIRST_KEY } from "../../src/core/key-range.ts";
 import { HAS_KEYS_MAX_COUNT, KEYS_PAGE_MAX_COUNT } from "../../src/core/limits.ts";
-import { SeededRandom } from "../../src/core/random.ts";
 import type { Peer, ReplicaStatus } from "../../src/peer/peer.ts";
 import { compareKeys, eachPage, lackingOf, RECONCILE_FINDINGS_MAX_COUNT } from "../../src/repair/compare-keys.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { stub } from "../support/fakes/stub.ts";
 import { ListedKeys, numberedKey } from "../support/storage/listed-keys.ts";
 

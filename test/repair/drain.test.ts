@@ -1,11 +1,11 @@
 import { type Key, keyOfBytes } from "../../src/core/key.ts";
 import { REPAIR_BATCH_COUNT } from "../../src/core/limits.ts";
 import { silentLogger } from "../../src/core/log.ts";
-import { SeededRandom } from "../../src/core/random.ts";
 import { DRAIN_RETRY_MS, Drain } from "../../src/repair/drain.ts";
 import type { RepairOutcome } from "../../src/repair/repair.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { type ViewOptions, viewOf } from "../support/fakes/views.ts";
 
 const never = new AbortController().signal;

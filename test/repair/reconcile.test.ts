@@ -1,13 +1,13 @@
 import type { ClusterView } from "../../src/cluster/cluster-view.ts";
 import type { Key } from "../../src/core/key.ts";
 import { silentLogger } from "../../src/core/log.ts";
-import { SeededRandom } from "../../src/core/random.ts";
 import type { Segment } from "../../src/placement/placement.ts";
 import { Ring } from "../../src/placement/ring.ts";
 import { Division, RECONCILE_RETRY_MS, Reconcile } from "../../src/repair/reconcile.ts";
 import { RepairQueue } from "../../src/repair/repair-queue.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { type ViewOptions, viewOf } from "../support/fakes/views.ts";
 import { numberedKey } from "../support/storage/listed-keys.ts";
 

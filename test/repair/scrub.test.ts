@@ -4,7 +4,6 @@ import { CaskError } from "../../src/core/errors.ts";
 import type { Key } from "../../src/core/key.ts";
 import { LOCAL_READ_TIMEOUT_MS } from "../../src/core/limits.ts";
 import { silentLogger } from "../../src/core/log.ts";
-import { SeededRandom } from "../../src/core/random.ts";
 import { ForegroundLoad } from "../../src/repair/foreground-load.ts";
 import {
   parseScrubPlace,
@@ -17,6 +16,7 @@ import { LocalPeer } from "../../src/replica/local-peer.ts";
 import { Inventory } from "../../src/storage/inventory.ts";
 import { HEALTHY_WRITES } from "../support/fakes/healthy-writes.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { spyLog } from "../support/fakes/stub.ts";
 import { FaultyBackend } from "../support/storage/faulty-backend.ts";
 import { bytesOf, storeBlob } from "../support/storage/store-blob.ts";

@@ -1,11 +1,11 @@
 import { type Key, keyOfBytes } from "../../src/core/key.ts";
 import { TRIM_RETRY_MS, VOUCH_BYTES_MAX, VOUCH_KEYS_MAX_COUNT, VOUCH_TIMEOUT_MS } from "../../src/core/limits.ts";
 import { createLogger, LogRing } from "../../src/core/log.ts";
-import { SeededRandom } from "../../src/core/random.ts";
 import { TRIM_QUEUE_MAX_COUNT, Trim, type TrimOptions } from "../../src/repair/trim.ts";
 import type { Generation } from "../../src/storage/backend.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { type ViewOptions, viewOf } from "../support/fakes/views.ts";
 
 const never = new AbortController().signal;

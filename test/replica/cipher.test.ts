@@ -3,8 +3,8 @@ import { hkdfSync, randomBytes } from "node:crypto";
 import { buffer } from "node:stream/consumers";
 import { inspect } from "node:util";
 import { BufferPool } from "../../src/core/memory/buffer-pool.ts";
-import { SeededRandom } from "../../src/core/random.ts";
 import { Cipher, encryptedSize, plainSize, segmentsOf } from "../../src/replica/cipher.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { bytesOf } from "../support/storage/store-blob.ts";
 
 const SECRET = bytesOf(32, 1);

@@ -1,6 +1,5 @@
 import { type Key, keyOfBytes } from "../../src/core/key.ts";
 import { silentLogger } from "../../src/core/log.ts";
-import { SeededRandom } from "../../src/core/random.ts";
 import type { BlobSource, VouchRequest } from "../../src/peer/peer.ts";
 import { LocalPeer } from "../../src/replica/local-peer.ts";
 import { TrimMarks } from "../../src/replica/trim-marks.ts";
@@ -11,6 +10,7 @@ import { MemoryBackend } from "../../src/storage/memory.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { HEALTHY_WRITES } from "../support/fakes/healthy-writes.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { stub } from "../support/fakes/stub.ts";
 import { type ViewOptions, viewOf } from "../support/fakes/views.ts";
 import { bytesOf, collect } from "../support/storage/store-blob.ts";

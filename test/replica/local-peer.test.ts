@@ -2,7 +2,6 @@ import { randomBytes } from "node:crypto";
 import { type Key, keyOfBytes } from "../../src/core/key.ts";
 import { LOCAL_READ_TIMEOUT_MS } from "../../src/core/limits.ts";
 import { silentLogger } from "../../src/core/log.ts";
-import { SeededRandom } from "../../src/core/random.ts";
 import { type BlobBody, type BlobSource, sourceOfBytes } from "../../src/peer/peer.ts";
 import { Fingerprints } from "../../src/replica/fingerprints.ts";
 import { LocalPeer } from "../../src/replica/local-peer.ts";
@@ -12,6 +11,7 @@ import type { Generation, StoredBlob } from "../../src/storage/backend.ts";
 import { Inventory } from "../../src/storage/inventory.ts";
 import { MemoryBackend } from "../../src/storage/memory.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { collect } from "../support/storage/store-blob.ts";
 
 const SMALL = Buffer.from("kept on this node");

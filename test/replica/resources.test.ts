@@ -2,7 +2,6 @@ import { CaskError } from "../../src/core/errors.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { WHOLE_RANGE } from "../../src/core/key-range.ts";
 import { BufferPool } from "../../src/core/memory/buffer-pool.ts";
-import { SeededRandom } from "../../src/core/random.ts";
 import { type BlobBody, sourceOfBytes } from "../../src/peer/peer.ts";
 import { encodeFooter, FooterCheck } from "../../src/replica/footer.ts";
 import { LocalPeer } from "../../src/replica/local-peer.ts";
@@ -14,6 +13,7 @@ import { DamagedReplica, type Generation } from "../../src/storage/backend.ts";
 import { inMemory, MemoryBackend } from "../../src/storage/memory.ts";
 import { listOf, Steps, systemError } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { spyLog, streamOf, stub } from "../support/fakes/stub.ts";
 
 const BYTES = Buffer.from("abcd");

@@ -1,9 +1,9 @@
 import { keyOfBytes } from "../../src/core/key.ts";
 import { ByteBudget } from "../../src/core/memory/byte-budget.ts";
-import { SeededRandom } from "../../src/core/random.ts";
 import type { FileSystem } from "../../src/storage/fs/file-system.ts";
 import { Inventory } from "../../src/storage/inventory.ts";
 import { backendConformance } from "../conformance/backend.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { withoutSyncs } from "../support/sim/left-out-syncs.ts";
 import { SimDisk } from "../support/sim/sim-disk.ts";
 import { simError } from "../support/sim/sim-errors.ts";

@@ -1,5 +1,5 @@
 import { CaskError, type ErrorCode } from "../../src/core/errors.ts";
-import { SeededRandom } from "../../src/core/random.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { stub } from "../support/fakes/stub.ts";
 import { RecordingClients } from "../support/sim/consistency/clients.ts";
 

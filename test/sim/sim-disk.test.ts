@@ -1,7 +1,7 @@
 import { constants } from "node:fs";
 import fc from "fast-check";
-import { SeededRandom } from "../../src/core/random.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { type SimCall, SimDisk } from "../support/sim/sim-disk.ts";
 import { simError } from "../support/sim/sim-errors.ts";
 

@@ -1,6 +1,6 @@
 import { ByteBudget } from "../../src/core/memory/byte-budget.ts";
-import { SeededRandom } from "../../src/core/random.ts";
 import { backendConformance } from "../conformance/backend.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { SimDisk } from "../support/sim/sim-disk.ts";
 import { SIM_LAYOUT, SIM_ROOT } from "../support/sim/sim-root.ts";
 import { damageInTiers, openSimTiers } from "../support/sim/sim-tiers.ts";

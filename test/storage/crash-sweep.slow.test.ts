@@ -1,4 +1,5 @@
-import { SeededRandom, SystemRandom } from "../../src/core/random.ts";
+import { SystemRandom } from "../../src/core/random.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { allPoints, type Point, tryPoint, whyNoSweep } from "../support/storage/crash-sweep.ts";
 
 /**

@@ -1,12 +1,12 @@
 import { rm, writeFile } from "node:fs/promises";
 import { type Key, keyOfBytes } from "../../src/core/key.ts";
 import { WHOLE_RANGE } from "../../src/core/key-range.ts";
-import { SeededRandom } from "../../src/core/random.ts";
 import type { Backend, Generation, Stat } from "../../src/storage/backend.ts";
 import { Inventory } from "../../src/storage/inventory.ts";
 import { MemoryBackend } from "../../src/storage/memory.ts";
 import { backendConformance } from "../conformance/backend.ts";
 import { settle } from "../support/fakes/manual-clock.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 import { openDisk } from "../support/storage/disk-under-test.ts";
 import { KeySum } from "../support/storage/key-sum.ts";

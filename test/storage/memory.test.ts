@@ -1,9 +1,9 @@
 import type { Key } from "../../src/core/key.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
-import { SeededRandom } from "../../src/core/random.ts";
 import { inMemory, MemoryBackend } from "../../src/storage/memory.ts";
 import { backendConformance } from "../conformance/backend.ts";
 import { listOf } from "../conformance/steps.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { stub } from "../support/fakes/stub.ts";
 
 class DamageableMemory extends MemoryBackend {

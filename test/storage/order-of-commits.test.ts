@@ -2,7 +2,6 @@ import { constants } from "node:fs";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { BufferPool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import { ByteBudget } from "../../src/core/memory/byte-budget.ts";
-import { SeededRandom } from "../../src/core/random.ts";
 import { sourceOfBytes } from "../../src/peer/peer.ts";
 import { DiskBackend } from "../../src/storage/disk/disk-backend.ts";
 import { FileStore } from "../../src/storage/disk/file-store.ts";
@@ -21,6 +20,7 @@ import { SegmentSet } from "../../src/storage/segments/segment-set.ts";
 import { Segments } from "../../src/storage/segments/segments.ts";
 import { listOf, Steps, systemError } from "../conformance/steps.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { isPending, streamOf, stub } from "../support/fakes/stub.ts";
 
 const BYTES = Buffer.from("abc");

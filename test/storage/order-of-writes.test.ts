@@ -2,7 +2,6 @@ import { KeyedMutex } from "../../src/core/async/keyed-mutex.ts";
 import { hexOf, type Key, keyOfBytes } from "../../src/core/key.ts";
 import { MIB, STAGE_RESERVE_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../src/core/limits.ts";
 import { ByteBudget } from "../../src/core/memory/byte-budget.ts";
-import { SeededRandom } from "../../src/core/random.ts";
 import { sourceOfBytes } from "../../src/peer/peer.ts";
 import { openBlobFile } from "../../src/storage/disk/blob-file.ts";
 import { writeSettings } from "../../src/storage/disk/open-folder.ts";
@@ -38,6 +37,7 @@ import { SegmentFolder } from "../../src/storage/segments/segment-folder.ts";
 import { SegmentFile, SegmentSet } from "../../src/storage/segments/segment-set.ts";
 import { Steps, systemError } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { streamOf, stub } from "../support/fakes/stub.ts";
 
 const BYTES = Buffer.from("abc");

@@ -1,6 +1,5 @@
 import { hexOf, keyOfBytes, keyOfHex } from "../../src/core/key.ts";
 import { FIRST_KEY } from "../../src/core/key-range.ts";
-import { SeededRandom } from "../../src/core/random.ts";
 import { sourceOfBytes } from "../../src/peer/peer.ts";
 import type { Generation } from "../../src/storage/backend.ts";
 import { Staging } from "../../src/storage/fs/staging.ts";
@@ -16,6 +15,7 @@ import { S3Backend } from "../../src/storage/s3/s3.ts";
 import { S3Uploads } from "../../src/storage/s3/upload.ts";
 import { listOf, Steps } from "../conformance/steps.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { streamOf, stub } from "../support/fakes/stub.ts";
 
 const KEY = keyOfBytes(Buffer.from("a"));

@@ -1,5 +1,4 @@
 import { keyOfHex } from "../../src/core/key.ts";
-import { SeededRandom } from "../../src/core/random.ts";
 import {
   decodeSegmentHeader,
   encodeBlobHeader,
@@ -8,6 +7,7 @@ import {
   SEGMENT_HEADER_BYTES,
   SegmentSalt,
 } from "../../src/storage/segments/record-format.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { SimDisk } from "../support/sim/sim-disk.ts";
 import { SIM_ROOT } from "../support/sim/sim-root.ts";
 import { openSimTiers } from "../support/sim/sim-tiers.ts";

@@ -1,6 +1,5 @@
 import { KeyedMutex } from "../../src/core/async/keyed-mutex.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
-import { SeededRandom } from "../../src/core/random.ts";
 import { BlobIndex } from "../../src/storage/segments/blob-index.ts";
 import { writeCheckpoint } from "../../src/storage/segments/checkpoint.ts";
 import { Compaction } from "../../src/storage/segments/compaction.ts";
@@ -10,6 +9,7 @@ import type { SegmentsOptions } from "../../src/storage/segments/segments.ts";
 import { Segments } from "../../src/storage/segments/segments.ts";
 import { Steps, systemError } from "../conformance/steps.ts";
 import { settle } from "../support/fakes/manual-clock.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { stub } from "../support/fakes/stub.ts";
 import { SimDisk } from "../support/sim/sim-disk.ts";
 import { SimProcess } from "../support/sim/sim-process.ts";

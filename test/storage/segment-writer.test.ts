@@ -1,9 +1,9 @@
 import { keyOfBytes } from "../../src/core/key.ts";
-import { SeededRandom } from "../../src/core/random.ts";
 import { SegmentSalt } from "../../src/storage/segments/record-format.ts";
 import { SegmentFolder } from "../../src/storage/segments/segment-folder.ts";
 import { SegmentWriter } from "../../src/storage/segments/writer.ts";
 import { settle } from "../support/fakes/manual-clock.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { stub } from "../support/fakes/stub.ts";
 
 const KEY = keyOfBytes(Buffer.of(1));

@@ -1,8 +1,8 @@
 import { keyOfBytes } from "../../src/core/key.ts";
-import { SeededRandom } from "../../src/core/random.ts";
 import type { Stat } from "../../src/storage/backend.ts";
 import type { DiskBackend } from "../../src/storage/disk/disk-backend.ts";
 import { RECORD_HEADER_BYTES, SEGMENT_HEADER_BYTES } from "../../src/storage/segments/record-format.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { SimDisk } from "../support/sim/sim-disk.ts";
 import { simError } from "../support/sim/sim-errors.ts";
 import { SIM_LAYOUT, SIM_ROOT } from "../support/sim/sim-root.ts";

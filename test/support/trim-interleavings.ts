@@ -2,7 +2,7 @@ import { type ClusterView, clusterView, type ViewNode } from "../../src/cluster/
 import { CaskError } from "../../src/core/errors.ts";
 import { type Key, keyOfBytes } from "../../src/core/key.ts";
 import { silentLogger } from "../../src/core/log.ts";
-import { type Random, SeededRandom } from "../../src/core/random.ts";
+import type { Random } from "../../src/core/random.ts";
 import type { BlobSource, Peer, RemotePeer } from "../../src/peer/peer.ts";
 import { Trim } from "../../src/repair/trim.ts";
 import { LocalPeer } from "../../src/replica/local-peer.ts";
@@ -10,6 +10,7 @@ import { VouchServer } from "../../src/replica/vouch-server.ts";
 import type { Generation } from "../../src/storage/backend.ts";
 import { MemoryBackend } from "../../src/storage/memory.ts";
 import { HEALTHY_WRITES } from "./fakes/healthy-writes.ts";
+import { SeededRandom } from "./fakes/seeded-random.ts";
 import { SimClock, SimTime } from "./sim/sim-clock.ts";
 import { storeBlob } from "./storage/store-blob.ts";
 

@@ -9,7 +9,6 @@ import { CaskError } from "../../../src/core/errors.ts";
 import { keyOfBytes } from "../../../src/core/key.ts";
 import { BATCHED_BLOB_MAX_BYTES, GET_HEDGE_MS } from "../../../src/core/limits.ts";
 import { silentLogger } from "../../../src/core/log.ts";
-import { SeededRandom } from "../../../src/core/random.ts";
 import { sendError } from "../../../src/http/transfer/responses.ts";
 import { decodeReplicas, encodeAsked, encodeBatch } from "../../../src/peer/batch-protocol.ts";
 import { LocalPeer } from "../../../src/replica/local-peer.ts";
@@ -18,6 +17,7 @@ import { Inventory } from "../../../src/storage/inventory.ts";
 import { MemoryBackend } from "../../../src/storage/memory.ts";
 import { FakeResponse } from "../../support/fakes/fake-response.ts";
 import { HEALTHY_WRITES } from "../../support/fakes/healthy-writes.ts";
+import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { outcomeOf, streamOf, stub } from "../../support/fakes/stub.ts";
 
 const SECRET = "known to all of them";

@@ -1,4 +1,4 @@
-import { SeededRandom } from "../../../src/core/random.ts";
+import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { changeFilesUnderFaults } from "../../support/processes/files-under-faults.ts";
 
 test("no acknowledged change of a file is lost while nodes are killed, frozen and restored from old disks", async () => {

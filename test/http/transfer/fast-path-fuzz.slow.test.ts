@@ -1,9 +1,10 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Key, keyOfBytes } from "../../../src/core/key.ts";
-import { SeededRandom, SystemRandom } from "../../../src/core/random.ts";
+import { SystemRandom } from "../../../src/core/random.ts";
 import { type Conversation, conversation, type Keys } from "../../support/fakes/fast-path-conversations.ts";
 import { FastPathServer } from "../../support/fakes/fast-path-server.ts";
+import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { RawClient, withoutDates } from "../../support/processes/raw-client.ts";
 
 /** `SEED=n npx jest test/http/transfer/fast-path-fuzz` replays a run. */

@@ -1,10 +1,10 @@
 import type { ClusterView } from "../../../src/cluster/cluster-view.ts";
 import { CaskError } from "../../../src/core/errors.ts";
 import { silentLogger } from "../../../src/core/log.ts";
-import { SeededRandom } from "../../../src/core/random.ts";
 import { MetadataAntiEntropy } from "../../../src/metadata/replication/anti-entropy.ts";
 import type { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
 import { openMetadataStore } from "../../conformance/metadata-store.ts";
+import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { stub } from "../../support/fakes/stub.ts";
 import { addObject } from "../../support/metadata/rows.ts";
 

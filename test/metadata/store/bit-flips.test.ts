@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
-import { SeededRandom } from "../../../src/core/random.ts";
 import { parseChangesPart } from "../../../src/peer/replication-protocol.ts";
+import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { outcomeOf } from "../../support/fakes/stub.ts";
 import {
   allowedRequests,

@@ -1,9 +1,9 @@
 import { beginSlice } from "../../../src/core/async/slice.ts";
-import { SeededRandom } from "../../../src/core/random.ts";
 import type { ListOptions } from "../../../src/metadata/store/lists.ts";
 import { allPages, inSteps, sumInSteps } from "../../../src/metadata/store/steps.ts";
 import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import { listOf } from "../../conformance/steps.ts";
+import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 
 let nowMs = 1_000;
 const newId = (table: MetadataTable) => {

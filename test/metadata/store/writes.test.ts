@@ -1,6 +1,5 @@
 import { existsSync, writeFileSync } from "node:fs";
 import { CaskError } from "../../../src/core/errors.ts";
-import { SeededRandom } from "../../../src/core/random.ts";
 import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
 import { SqliteFile } from "../../../src/metadata/store/sqlite-file.ts";
 import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
@@ -8,6 +7,7 @@ import { type TableWriter, WriterThread } from "../../../src/metadata/store/writ
 import type { ChangesPart } from "../../../src/peer/replication-protocol.ts";
 import { Steps } from "../../conformance/steps.ts";
 import { ManualClock, settle } from "../../support/fakes/manual-clock.ts";
+import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { isPending, spyLog, streamOf, stub } from "../../support/fakes/stub.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 

@@ -1,6 +1,6 @@
 import type { CaskError } from "../../../src/core/errors.ts";
-import { SeededRandom } from "../../../src/core/random.ts";
 import { MultipartUploads } from "../../../src/objects/multipart/multipart-uploads.ts";
+import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { stub } from "../../support/fakes/stub.ts";
 import { Stage } from "../../support/sim/protocol/stage.ts";
 

@@ -1,11 +1,11 @@
 import { DAY_MS, type LifecycleRule } from "../../../src/buckets/lifecycle-rules.ts";
-import { SeededRandom } from "../../../src/core/random.ts";
 import { Keyring } from "../../../src/encryption/keyring.ts";
 import { versionIdOf } from "../../../src/metadata/object-version.ts";
 import type { Listing } from "../../../src/metadata/store/lists.ts";
 import { openTable } from "../../../src/metadata/store/table.ts";
 import { History } from "../../../src/objects/versions/history.ts";
 import { LifecycleWorker } from "../../../src/objects/versions/lifecycle.ts";
+import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import type { NamesNode } from "../../support/sim/protocol/names-node.ts";
 import { World } from "../../support/sim/protocol/world.ts";
 

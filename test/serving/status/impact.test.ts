@@ -1,6 +1,6 @@
-import { SeededRandom } from "../../../src/core/random.ts";
 import { impactOf } from "../../../src/serving/status/impact.ts";
 import { reasonsToWait } from "../../../src/serving/status/recovery.ts";
+import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { changed, surveyOf } from "../../support/fakes/surveys.ts";
 
 const THREE = surveyOf("aabbcc", 2, true, ["5"]);

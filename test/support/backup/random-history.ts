@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { listSnapshots } from "../../../src/backup/snapshot.ts";
 import { hasCode } from "../../../src/core/errors.ts";
-import { SeededRandom } from "../../../src/core/random.ts";
+import { SeededRandom } from "../fakes/seeded-random.ts";
 import { MemoryTarget } from "./memory-target.ts";
 import { Calendar, DAY_MS, HOUR_MS, Site } from "./site.ts";
 

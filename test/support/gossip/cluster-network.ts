@@ -7,7 +7,6 @@ import { encodeMetadata } from "../../../src/cluster/metadata.ts";
 import type { NeighborAddress } from "../../../src/cluster/neighbor-address.ts";
 import { CaskError, hasCode } from "../../../src/core/errors.ts";
 import { silentLogger } from "../../../src/core/log.ts";
-import { SeededRandom } from "../../../src/core/random.ts";
 import { Gossip } from "../../../src/gossip/gossip.ts";
 import type { Encryption } from "../../../src/gossip/wire/encryption-mode.ts";
 import { addrOf, formatEndpoint } from "../../../src/gossip/wire/endpoint.ts";
@@ -16,6 +15,7 @@ import { type NodeInfo, parseNodeInfo } from "../../../src/peer/protocol.ts";
 import { CONFLICT_READ_ONLY_MS } from "../../../src/replica/write-state.ts";
 import { FakePeer } from "../fakes/fake-peer.ts";
 import { ManualClock } from "../fakes/manual-clock.ts";
+import { SeededRandom } from "../fakes/seeded-random.ts";
 import { MemoryNetwork } from "./memory-transport.ts";
 
 const STEP_MS = 50;

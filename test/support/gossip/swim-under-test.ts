@@ -1,4 +1,3 @@
-import { SeededRandom } from "../../../src/core/random.ts";
 import { Swim, type SwimOptions } from "../../../src/gossip/swim/swim.ts";
 import { PROFILES } from "../../../src/gossip/swim/timing.ts";
 import type { Effect } from "../../../src/gossip/swim/types.ts";
@@ -10,6 +9,7 @@ import {
   type PushNodeState,
   VSN,
 } from "../../../src/gossip/wire/messages.ts";
+import { SeededRandom } from "../fakes/seeded-random.ts";
 
 export const at = (last: number, port = 7946): Endpoint => ({ addr: Uint8Array.of(10, 0, 0, last), port });
 /** The address of a host that is not a member. */

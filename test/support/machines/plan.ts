@@ -1,4 +1,5 @@
-import { type Random, SeededRandom } from "../../../src/core/random.ts";
+import type { Random } from "../../../src/core/random.ts";
+import { SeededRandom } from "../fakes/seeded-random.ts";
 import { pick } from "./traffic.ts";
 
 const ACTION_COUNT = 2;

@@ -1,7 +1,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { messageOf } from "../../../src/core/errors.ts";
-import { SeededRandom } from "../../../src/core/random.ts";
+import { SeededRandom } from "../fakes/seeded-random.ts";
 import { Fleet } from "./fleet.ts";
 import { Judge } from "./judge.ts";
 import { withTraffic } from "./traffic.ts";

@@ -4,7 +4,6 @@ import { Buckets } from "../../../src/buckets/buckets.ts";
 import { readAccessKeys } from "../../../src/core/access-key.ts";
 import { keyOfBytes } from "../../../src/core/key.ts";
 import { silentLogger } from "../../../src/core/log.ts";
-import { SeededRandom } from "../../../src/core/random.ts";
 import { KeySelector } from "../../../src/encryption/key-selector.ts";
 import type { Action } from "../../../src/iam/policy/actions.ts";
 import { settingsOfPolicy } from "../../../src/iam/policy/bucket-policy.ts";
@@ -20,6 +19,7 @@ import { Backups } from "../../../src/objects/gc/backups.ts";
 import { DeletedBlobs } from "../../../src/objects/gc/deleted-blobs.ts";
 import { allow, deny, forEverybody, policy } from "../access/policies.ts";
 import { ManualClock } from "../fakes/manual-clock.ts";
+import { SeededRandom } from "../fakes/seeded-random.ts";
 import { stub } from "../fakes/stub.ts";
 
 const configured = readAccessKeys("boss:secret-of-boss:admin");

@@ -1,6 +1,6 @@
-import { SeededRandom } from "../../../src/core/random.ts";
 import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import { type ChangesEnd, covers, type Vector, type VersionRecord } from "../../../src/peer/replication-protocol.ts";
+import { SeededRandom } from "../fakes/seeded-random.ts";
 
 /** A defect that `randomSchedule` must find. */
 export type Mistake = "keep series" | "purge early" | "ignore purges" | "apply in parts";

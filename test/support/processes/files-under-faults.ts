@@ -1,6 +1,6 @@
 import { cp, rm } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { SeededRandom } from "../../../src/core/random.ts";
+import type { SeededRandom } from "../fakes/seeded-random.ts";
 import { type NodeProcess, ProcessCluster, until } from "./processes.ts";
 
 const CLIENTS_COUNT = 8;

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { keyOfBytes } from "../../../src/core/key.ts";
-import type { SeededRandom } from "../../../src/core/random.ts";
+import type { SeededRandom } from "../fakes/seeded-random.ts";
 import { bytesOf } from "../storage/store-blob.ts";
 import { fetchFile, type NodeProcess, ProcessCluster, post, until } from "./processes.ts";
 

@@ -1,7 +1,7 @@
 import { type Key, keyOfBytes } from "../../../src/core/key.ts";
-import { SeededRandom } from "../../../src/core/random.ts";
 import type { Backend, Stat } from "../../../src/storage/backend.ts";
 import type { FileSystem } from "../../../src/storage/fs/file-system.ts";
+import { SeededRandom } from "../fakes/seeded-random.ts";
 import { bytesOf, fetchBlob, listKeys, storeBlob } from "../storage/store-blob.ts";
 import { SimDisk } from "./sim-disk.ts";
 import type { SimProcess } from "./sim-process.ts";

@@ -1,8 +1,8 @@
 import { keyOfBytes } from "../../../src/core/key.ts";
 import { BufferPool, releaseBuffer } from "../../../src/core/memory/buffer-pool.ts";
-import type { SeededRandom } from "../../../src/core/random.ts";
 import type { Backend } from "../../../src/storage/backend.ts";
 import { STAGED_CHUNK_MIN_BYTES } from "../../../src/storage/fs/staged-file.ts";
+import type { SeededRandom } from "../fakes/seeded-random.ts";
 import { type CrashedStorage, filesOnly } from "./crashes.ts";
 
 const PIECE_BYTES = 512 * 1024;

@@ -1,7 +1,7 @@
 import { CaskError } from "../../../../src/core/errors.ts";
-import { SeededRandom } from "../../../../src/core/random.ts";
 import { placeOf } from "../../../../src/metadata/store/events/stamps.ts";
 import { textOfCursor } from "../../../../src/notifications/change-feed.ts";
+import { SeededRandom } from "../../fakes/seeded-random.ts";
 import { BUCKET } from "../protocol/world.ts";
 import { Faults } from "./faults.ts";
 import { Breach, type Change, FEED } from "./judge.ts";

@@ -1,6 +1,6 @@
 import { CaskError } from "../../../../src/core/errors.ts";
-import { SeededRandom } from "../../../../src/core/random.ts";
 import { etagOf, type StaleReads } from "../../../../src/metadata/object-version.ts";
+import { SeededRandom } from "../../fakes/seeded-random.ts";
 import { contradictionIn, type Operation, type Shown } from "../consistency/linearizable.ts";
 import { SimTime } from "../sim-clock.ts";
 import { NamesNode } from "./names-node.ts";
