@@ -62,7 +62,10 @@ function member({ joined = true, isComplete = true, has_data = false, settings =
       cluster: { joined, nodeInfo: () => ({ has_data }) },
       hasGossip: true,
       replicator: { isComplete, read: async (query: () => unknown) => query() },
-      objects: { buckets: { exists: () => false, settings: () => settings }, bucketRequests: { set } },
+      objects: {
+        buckets: { assertIntact: jest.fn(), exists: () => false, settings: () => settings },
+        bucketRequests: { set },
+      },
       clock: { nowMs: () => time.ms, wallMs: () => 1 },
       log,
     }),
