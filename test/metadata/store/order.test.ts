@@ -1,6 +1,6 @@
-import { SeededRandom } from "../../../src/core/random.ts";
 import { compareOrders, idAt, type Ordered, RANK } from "../../../src/metadata/store/order.ts";
 import { openTable } from "../../../src/metadata/store/table.ts";
+import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 
 test.each([1, 2, 3])("RANK and compareOrders order any two versions alike (seed %i)", (seed) => {
   const random = new SeededRandom(seed);
