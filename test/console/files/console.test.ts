@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { SystemClock } from "../../../src/core/async/clock.ts";
 import type { ObjectVersion } from "../../../src/metadata/object-version.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
+import { Lookup } from "../../../src/objects/lookup.ts";
 import { Objects } from "../../../src/objects/objects.ts";
 import type { SharedLink } from "../../../src/protocol/files.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
@@ -45,7 +46,7 @@ async function store(bucket: string, files: Record<string, string | Buffer>): Pr
 /** Lets every folder list so many files. Storing them would take minutes. */
 function pretendFiles(count: number): void {
   const details = { modifiedMs: 0, type: null };
-  jest.spyOn(Objects.prototype, "list").mockImplementation(async (_bucket, { from, limit }) => {
+  jest.spyOn(Lookup.prototype, "list").mockImplementation(async (_bucket, { from, limit }) => {
     const [first, end] = [Number(from), Math.min(count, Number(from) + limit)];
     const files: ObjectVersion[] = [];
     for (let i = first; i < end; i++) files.push({ name: `${i}`, sizeBytes: i, details } as ObjectVersion);
@@ -318,7 +319,7 @@ it("a page has at most 5,000 files, read in steps of 500, and a search 100 of ea
   pretendFiles(1_001);
   const limits = () =>
     jest
-      .mocked(Objects.prototype.list)
+      .mocked(Lookup.prototype.list)
       .mock.calls.splice(0)
       .map(([, { limit }]) => limit);
   await page("many/?limit=1000");
