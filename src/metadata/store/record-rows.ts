@@ -36,7 +36,8 @@ export function decodeRecord<T>({ schema }: Collection<T>, entry: Entry | undefi
 
 /** For code that runs in a transaction. All other code uses `Records`, which also detects damaged names. */
 export function readRecord<T>(db: SqliteFile, kind: Collection<T>, key: string): Reading<T> {
-  return decodeRecord(kind, recordEntries(db, kind.prefix + key).at(-1));
+  const exists = db.getColumns(LOOKUP, SYSTEM_BUCKET, kind.prefix + key); // faster, and each upload asks
+  return decodeRecord(kind, exists && recordEntries(db, kind.prefix + key).at(-1));
 }
 
 /** The join reads the index and the table separately, so that each can reveal damage to the other. */
