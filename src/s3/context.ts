@@ -61,3 +61,10 @@ export function formatDate({ details }: Pick<ObjectVersion, "details">): string 
 export function sendEmpty({ response }: S3Exchange, status: number): void {
   response.writeHead(status, status === 204 ? {} : { "content-length": 0 }).end();
 }
+
+type Columns = [name: string, request: Operation["request"], action: Operation["action"], answer: Answer];
+
+/** One row of the table of operations. */
+export function row(...[name, request, action, answer, more]: [...Columns, more?: Partial<Operation>]): Operation {
+  return { name, request, action, answer, ...more };
+}

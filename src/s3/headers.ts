@@ -78,3 +78,6 @@ export function textOf(header: string): string {
   const text = bytes.toString("utf8");
   return text.includes("\ufffd") ? header : text;
 }
+
+/** For an operation that reads no headers except the checksums of its body. */
+export const WITH_BODY = { headers: CHECKSUMS };

@@ -9,6 +9,7 @@ import {
 } from "./attributes/operations.ts";
 import { BUCKET_OPERATIONS } from "./buckets/operations.ts";
 import type { Operation } from "./context.ts";
+import { row } from "./context.ts";
 import { copyObject } from "./copy-object.ts";
 import { deleteObject, deleteObjects } from "./delete-objects.ts";
 import { ACL, CHECKSUMS, COPY_SOURCE } from "./headers.ts";
@@ -43,160 +44,74 @@ const DIRECTIVES = ["x-amz-metadata-directive", "x-amz-tagging-directive"];
 export const OPERATIONS: readonly Operation[] = [
   ...BUCKET_OPERATIONS,
   ...HISTORY_OPERATIONS,
-  {
-    name: "ListObjects",
-    request: "GET /bucket",
-    action: "s3:ListBucket",
-    answer: listObjects,
-    parameters: [...PAGE, "max-keys", "marker"],
-  },
-  {
-    name: "ListObjectsV2",
-    request: "GET /bucket?list-type",
-    action: "s3:ListBucket",
-    answer: listObjectsV2,
+  row("ListObjects", "GET /bucket", "s3:ListBucket", listObjects, { parameters: [...PAGE, "max-keys", "marker"] }),
+  row("ListObjectsV2", "GET /bucket?list-type", "s3:ListBucket", listObjectsV2, {
     parameters: [...PAGE, "max-keys", "continuation-token", "start-after", "fetch-owner"],
-  },
-  {
-    name: "ListObjectVersions",
-    request: "GET /bucket?versions",
-    action: "s3:ListBucketVersions",
-    answer: listVersions,
+  }),
+  row("ListObjectVersions", "GET /bucket?versions", "s3:ListBucketVersions", listVersions, {
     parameters: [...PAGE, "max-keys", "key-marker", "version-id-marker"],
-  },
-  {
-    name: "ListMultipartUploads",
-    request: "GET /bucket?uploads",
-    action: "s3:ListBucketMultipartUploads",
-    answer: listUploads,
+  }),
+  row("ListMultipartUploads", "GET /bucket?uploads", "s3:ListBucketMultipartUploads", listUploads, {
     parameters: [...PAGE, "max-uploads", "key-marker", "upload-id-marker"],
-  },
-  {
-    name: "DeleteObjects",
-    request: "POST /bucket?delete",
-    action: "s3:DeleteObject",
-    answer: deleteObjects,
-    headers: [BYPASS, ...CHECKSUMS],
-  },
-  { name: "GetObject", request: "GET /bucket/key", action: "s3:GetObject", answer: getObject, ...READ },
-  { name: "HeadObject", request: "HEAD /bucket/key", action: "s3:GetObject", answer: getObject, ...READ },
-  {
-    name: "PutObject",
-    request: "PUT /bucket/key",
-    action: "s3:PutObject",
-    answer: putObject,
+  }),
+  row("DeleteObjects", "POST /bucket?delete", "s3:DeleteObject", deleteObjects, { headers: [BYPASS, ...CHECKSUMS] }),
+  row("GetObject", "GET /bucket/key", "s3:GetObject", getObject, READ),
+  row("HeadObject", "HEAD /bucket/key", "s3:GetObject", getObject, READ),
+  row("PutObject", "PUT /bucket/key", "s3:PutObject", putObject, {
     upload: "bytes",
     headers: [...NEW, ...CHECKSUMS, "if-*"],
-  },
-  {
-    name: "CopyObject",
-    request: "PUT /bucket/key",
-    action: "s3:PutObject",
-    answer: copyObject,
+  }),
+  row("CopyObject", "PUT /bucket/key", "s3:PutObject", copyObject, {
     upload: "bytes",
     headers: [...NEW, ...SOURCE, ...DIRECTIVES, "x-amz-checksum-algorithm", "if-*"],
-  },
-  {
-    name: "DeleteObject",
-    request: "DELETE /bucket/key",
-    action: "s3:DeleteObject",
-    answer: deleteObject,
+  }),
+  row("DeleteObject", "DELETE /bucket/key", "s3:DeleteObject", deleteObject, {
     parameters: ["versionId"],
     headers: ["if-*", "x-amz-if-match-size", "x-amz-if-match-last-modified-time", BYPASS],
-  },
-  {
-    name: "GetObjectAcl",
-    request: "GET /bucket/key?acl",
-    action: "s3:GetObjectAcl",
-    answer: getObjectAcl,
-    parameters: ["versionId"],
-  },
-  {
-    name: "PutObjectAcl",
-    request: "PUT /bucket/key?acl",
-    action: "s3:PutObjectAcl",
-    answer: putObjectAcl,
+  }),
+  row("GetObjectAcl", "GET /bucket/key?acl", "s3:GetObjectAcl", getObjectAcl, { parameters: ["versionId"] }),
+  row("PutObjectAcl", "PUT /bucket/key?acl", "s3:PutObjectAcl", putObjectAcl, {
     parameters: ["versionId"],
     headers: [...ACL, ...CHECKSUMS],
-  },
-  {
-    name: "GetObjectAttributes",
-    request: "GET /bucket/key?attributes",
-    action: "s3:GetObjectAttributes",
-    answer: getAttributes,
+  }),
+  row("GetObjectAttributes", "GET /bucket/key?attributes", "s3:GetObjectAttributes", getAttributes, {
     parameters: ["versionId"],
     headers: ["x-amz-object-attributes", "x-amz-max-parts", "x-amz-part-number-marker", ...CUSTOMER_KEY_HEADERS],
-  },
-  {
-    name: "GetObjectTagging",
-    request: "GET /bucket/key?tagging",
-    action: "s3:GetObjectTagging",
-    answer: getObjectTagging,
+  }),
+  row("GetObjectTagging", "GET /bucket/key?tagging", "s3:GetObjectTagging", getObjectTagging, {
     parameters: ["versionId"],
-  },
-  {
-    name: "PutObjectTagging",
-    request: "PUT /bucket/key?tagging",
-    action: "s3:PutObjectTagging",
-    answer: putObjectTagging,
+  }),
+  row("PutObjectTagging", "PUT /bucket/key?tagging", "s3:PutObjectTagging", putObjectTagging, {
     parameters: ["versionId"],
     headers: CHECKSUMS,
-  },
-  {
-    name: "DeleteObjectTagging",
-    request: "DELETE /bucket/key?tagging",
-    action: "s3:DeleteObjectTagging",
-    answer: deleteObjectTagging,
+  }),
+  row("DeleteObjectTagging", "DELETE /bucket/key?tagging", "s3:DeleteObjectTagging", deleteObjectTagging, {
     parameters: ["versionId"],
-  },
-  {
-    name: "CreateMultipartUpload",
-    request: "POST /bucket/key?uploads",
-    action: "s3:PutObject",
-    answer: createUpload,
+  }),
+  row("CreateMultipartUpload", "POST /bucket/key?uploads", "s3:PutObject", createUpload, {
     upload: "step",
     headers: [...NEW, "x-amz-checksum-algorithm", "x-amz-checksum-type", "if-*"],
-  },
-  {
-    name: "UploadPart",
-    request: "PUT /bucket/key?uploadId",
-    action: "s3:PutObject",
-    answer: uploadPart,
+  }),
+  row("UploadPart", "PUT /bucket/key?uploadId", "s3:PutObject", uploadPart, {
     upload: "bytes",
     parameters: ["partNumber"],
     headers: [...CHECKSUMS, ...CUSTOMER_KEY_HEADERS],
-  },
-  {
-    name: "UploadPartCopy",
-    request: "PUT /bucket/key?uploadId",
-    action: "s3:PutObject",
-    answer: copyPart,
+  }),
+  row("UploadPartCopy", "PUT /bucket/key?uploadId", "s3:PutObject", copyPart, {
     upload: "bytes",
     parameters: ["partNumber"],
     headers: [...SOURCE, `${COPY_SOURCE}-range`, ...CUSTOMER_KEY_HEADERS],
-  },
-  {
-    name: "CompleteMultipartUpload",
-    request: "POST /bucket/key?uploadId",
-    action: "s3:PutObject",
-    answer: completeUpload,
+  }),
+  row("CompleteMultipartUpload", "POST /bucket/key?uploadId", "s3:PutObject", completeUpload, {
     upload: "step",
     headers: [...CHECKSUMS, "x-amz-mp-object-size", ...CUSTOMER_KEY_HEADERS, "if-*"],
-  },
-  {
-    name: "AbortMultipartUpload",
-    request: "DELETE /bucket/key?uploadId",
-    action: "s3:AbortMultipartUpload",
-    answer: abortUpload,
+  }),
+  row("AbortMultipartUpload", "DELETE /bucket/key?uploadId", "s3:AbortMultipartUpload", abortUpload, {
     headers: ["x-amz-if-match-initiated-time"],
-  },
-  {
-    name: "ListParts",
-    request: "GET /bucket/key?uploadId",
-    action: "s3:ListMultipartUploadParts",
-    answer: listParts,
+  }),
+  row("ListParts", "GET /bucket/key?uploadId", "s3:ListMultipartUploadParts", listParts, {
     parameters: ["max-parts", "part-number-marker", "encoding-type"],
     headers: CUSTOMER_KEY_HEADERS,
-  },
+  }),
   ...EVENT_OPERATIONS, // last, because `events` beside another operation is ignored
 ];

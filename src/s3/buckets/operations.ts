@@ -8,8 +8,8 @@ import {
   putBucketTagging,
   putEncryption,
 } from "../attributes/operations.ts";
-import { type Operation, type S3Exchange, sendXml } from "../context.ts";
-import { ACL, CHECKSUMS } from "../headers.ts";
+import { type Operation, row, type S3Exchange, sendXml } from "../context.ts";
+import { ACL, CHECKSUMS, WITH_BODY } from "../headers.ts";
 import { RenderedXml } from "../xml.ts";
 import { ABSENT_FEATURES } from "./absent-features.ts";
 import { createBucket, deleteBucket, headBucket, listBuckets, mustExist } from "./buckets.ts";
@@ -27,141 +27,60 @@ import {
 
 /** The rows of `../operations.ts` for buckets and their settings. */
 export const BUCKET_OPERATIONS: readonly Operation[] = [
-  {
-    name: "ListBuckets",
-    request: "GET /",
-    action: "s3:ListAllMyBuckets",
-    answer: listBuckets,
+  row("ListBuckets", "GET /", "s3:ListAllMyBuckets", listBuckets, {
     parameters: ["prefix", "continuation-token", "max-buckets", "bucket-region"],
-  },
-  {
-    name: "CreateBucket",
-    request: "PUT /bucket",
-    action: "s3:CreateBucket",
-    answer: createBucket,
+  }),
+  row("CreateBucket", "PUT /bucket", "s3:CreateBucket", createBucket, {
     headers: ["x-amz-bucket-object-lock-enabled", "x-amz-object-ownership", ...ACL, ...CHECKSUMS],
-  },
-  {
-    name: "HeadBucket",
-    request: "HEAD /bucket",
-    action: "s3:ListBucket",
-    answer: headBucket,
-  },
-  { name: "DeleteBucket", request: "DELETE /bucket", action: "s3:DeleteBucket", answer: deleteBucket },
-  {
-    name: "GetBucketLocation",
-    request: "GET /bucket?location",
-    action: "s3:GetBucketLocation",
-    answer: getLocation,
-  },
-  {
-    name: "GetPublicAccessBlock",
-    request: "GET /bucket?publicAccessBlock",
-    action: "s3:GetBucketPublicAccessBlock",
-    answer: getPublicAccessBlock,
-  },
-  {
-    name: "PutPublicAccessBlock",
-    request: "PUT /bucket?publicAccessBlock",
-    action: "s3:PutBucketPublicAccessBlock",
-    answer: putPublicAccessBlock,
-    headers: CHECKSUMS,
-  },
-  {
-    name: "DeletePublicAccessBlock",
-    request: "DELETE /bucket?publicAccessBlock",
-    action: "s3:PutBucketPublicAccessBlock",
-    answer: deletePublicAccessBlock,
-  },
-  {
-    name: "GetBucketOwnershipControls",
-    request: "GET /bucket?ownershipControls",
-    action: "s3:GetBucketOwnershipControls",
-    answer: getOwnership,
-  },
-  {
-    name: "PutBucketOwnershipControls",
-    request: "PUT /bucket?ownershipControls",
-    action: "s3:PutBucketOwnershipControls",
-    answer: putOwnership,
-    headers: CHECKSUMS,
-  },
-  {
-    name: "DeleteBucketOwnershipControls",
-    request: "DELETE /bucket?ownershipControls",
-    action: "s3:PutBucketOwnershipControls",
-    answer: deleteOwnership,
-  },
-  {
-    name: "GetBucketPolicyStatus",
-    request: "GET /bucket?policyStatus",
-    action: "s3:GetBucketPolicyStatus",
-    answer: getPolicyStatus,
-  },
-  { name: "GetBucketAcl", request: "GET /bucket?acl", action: "s3:GetBucketAcl", answer: getBucketAcl },
-  {
-    name: "PutBucketAcl",
-    request: "PUT /bucket?acl",
-    action: "s3:PutBucketAcl",
-    answer: putBucketAcl,
-    headers: [...ACL, ...CHECKSUMS],
-  },
-  { name: "GetBucketCors", request: "GET /bucket?cors", action: "s3:GetBucketCORS", answer: getCors },
-  {
-    name: "PutBucketCors",
-    request: "PUT /bucket?cors",
-    action: "s3:PutBucketCORS",
-    answer: putCors,
-    headers: CHECKSUMS,
-  },
-  { name: "DeleteBucketCors", request: "DELETE /bucket?cors", action: "s3:PutBucketCORS", answer: deleteCors },
-  { name: "GetBucketPolicy", request: "GET /bucket?policy", action: "s3:GetBucketPolicy", answer: getPolicy },
-  {
-    name: "PutBucketPolicy",
-    request: "PUT /bucket?policy",
-    action: "s3:PutBucketPolicy",
-    answer: putPolicy,
+  }),
+  row("HeadBucket", "HEAD /bucket", "s3:ListBucket", headBucket),
+  row("DeleteBucket", "DELETE /bucket", "s3:DeleteBucket", deleteBucket),
+  row("GetBucketLocation", "GET /bucket?location", "s3:GetBucketLocation", getLocation),
+  row("GetPublicAccessBlock", "GET /bucket?publicAccessBlock", "s3:GetBucketPublicAccessBlock", getPublicAccessBlock),
+  row(
+    "PutPublicAccessBlock",
+    "PUT /bucket?publicAccessBlock",
+    "s3:PutBucketPublicAccessBlock",
+    putPublicAccessBlock,
+    WITH_BODY,
+  ),
+  row(
+    "DeletePublicAccessBlock",
+    "DELETE /bucket?publicAccessBlock",
+    "s3:PutBucketPublicAccessBlock",
+    deletePublicAccessBlock,
+  ),
+  row("GetBucketOwnershipControls", "GET /bucket?ownershipControls", "s3:GetBucketOwnershipControls", getOwnership),
+  row(
+    "PutBucketOwnershipControls",
+    "PUT /bucket?ownershipControls",
+    "s3:PutBucketOwnershipControls",
+    putOwnership,
+    WITH_BODY,
+  ),
+  row(
+    "DeleteBucketOwnershipControls",
+    "DELETE /bucket?ownershipControls",
+    "s3:PutBucketOwnershipControls",
+    deleteOwnership,
+  ),
+  row("GetBucketPolicyStatus", "GET /bucket?policyStatus", "s3:GetBucketPolicyStatus", getPolicyStatus),
+  row("GetBucketAcl", "GET /bucket?acl", "s3:GetBucketAcl", getBucketAcl),
+  row("PutBucketAcl", "PUT /bucket?acl", "s3:PutBucketAcl", putBucketAcl, { headers: [...ACL, ...CHECKSUMS] }),
+  row("GetBucketCors", "GET /bucket?cors", "s3:GetBucketCORS", getCors),
+  row("PutBucketCors", "PUT /bucket?cors", "s3:PutBucketCORS", putCors, WITH_BODY),
+  row("DeleteBucketCors", "DELETE /bucket?cors", "s3:PutBucketCORS", deleteCors),
+  row("GetBucketPolicy", "GET /bucket?policy", "s3:GetBucketPolicy", getPolicy),
+  row("PutBucketPolicy", "PUT /bucket?policy", "s3:PutBucketPolicy", putPolicy, {
     headers: ["x-amz-confirm-remove-self-bucket-access", ...CHECKSUMS],
-  },
-  {
-    name: "DeleteBucketPolicy",
-    request: "DELETE /bucket?policy",
-    action: "s3:DeleteBucketPolicy",
-    answer: deletePolicy,
-  },
-  {
-    name: "GetBucketEncryption",
-    request: "GET /bucket?encryption",
-    action: "s3:GetEncryptionConfiguration",
-    answer: getEncryption,
-  },
-  {
-    name: "PutBucketEncryption",
-    request: "PUT /bucket?encryption",
-    action: "s3:PutEncryptionConfiguration",
-    answer: putEncryption,
-    headers: CHECKSUMS,
-  },
-  {
-    name: "DeleteBucketEncryption",
-    request: "DELETE /bucket?encryption",
-    action: "s3:PutEncryptionConfiguration",
-    answer: deleteEncryption,
-  },
-  { name: "GetBucketTagging", request: "GET /bucket?tagging", action: "s3:GetBucketTagging", answer: getBucketTagging },
-  {
-    name: "PutBucketTagging",
-    request: "PUT /bucket?tagging",
-    action: "s3:PutBucketTagging",
-    answer: putBucketTagging,
-    headers: CHECKSUMS,
-  },
-  {
-    name: "DeleteBucketTagging",
-    request: "DELETE /bucket?tagging",
-    action: "s3:PutBucketTagging",
-    answer: deleteBucketTagging,
-  },
+  }),
+  row("DeleteBucketPolicy", "DELETE /bucket?policy", "s3:DeleteBucketPolicy", deletePolicy),
+  row("GetBucketEncryption", "GET /bucket?encryption", "s3:GetEncryptionConfiguration", getEncryption),
+  row("PutBucketEncryption", "PUT /bucket?encryption", "s3:PutEncryptionConfiguration", putEncryption, WITH_BODY),
+  row("DeleteBucketEncryption", "DELETE /bucket?encryption", "s3:PutEncryptionConfiguration", deleteEncryption),
+  row("GetBucketTagging", "GET /bucket?tagging", "s3:GetBucketTagging", getBucketTagging),
+  row("PutBucketTagging", "PUT /bucket?tagging", "s3:PutBucketTagging", putBucketTagging, WITH_BODY),
+  row("DeleteBucketTagging", "DELETE /bucket?tagging", "s3:PutBucketTagging", deleteBucketTagging),
   ...ABSENT_FEATURES,
 ];
 
