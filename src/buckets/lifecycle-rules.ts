@@ -1,7 +1,6 @@
 /** Lifecycle rules, and the pure functions that evaluate them. */
 
-import type { ObjectVersion } from "../metadata/object-version.ts";
-import { isDeleteMarker } from "../metadata/object-version.ts";
+import { isDeleteMarker, type ObjectVersion } from "../metadata/object-version.ts";
 
 export const DAY_MS = 86_400_000;
 

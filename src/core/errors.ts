@@ -99,6 +99,13 @@ export function hasCode(error: unknown, code: ErrorCode): error is CaskError {
   return error instanceof CaskError && error.code === code;
 }
 
+/** Returns a rejection handler that swallows errors with these codes, and rethrows all others. */
+export function ignoring(...codes: ErrorCode[]) {
+  return (error: unknown): undefined => {
+    if (!codes.some((code) => hasCode(error, code))) throw error;
+  };
+}
+
 /** Wraps an error of a library. Returns a CaskError unchanged. */
 export function asCaskError(error: unknown, code: ErrorCode, message: string): CaskError {
   if (error instanceof CaskError) return error;

@@ -1,7 +1,7 @@
 import { withTimeout } from "../core/async/deadlines.ts";
 import { SharedRun } from "../core/async/shared-run.ts";
 import type { StepResult } from "../core/async/worker.ts";
-import { CaskError, hasCode } from "../core/errors.ts";
+import { CaskError, ignoring } from "../core/errors.ts";
 import { collection } from "../metadata/collection.ts";
 import { isInternal } from "../metadata/object-version.ts";
 import type { MetadataServices } from "../metadata/replication/replicator.ts";
@@ -79,7 +79,8 @@ export class KeySelector {
     if (!newest)
       throw new CaskError("DONT_KNOW", "the file must be encrypted, but this node has no key (CASK_ENCRYPTION_KEYS)");
     if (!this.inUse) await this.comparing.run();
-    else if (!this.reports && this.changes([]).added.length > 0) await this.comparing.run().catch(unlessUnsettled);
+    else if (!this.reports && this.changes([]).added.length > 0)
+      await this.comparing.run().catch(ignoring("DONT_KNOW", "TOO_FEW_COPIES"));
     if (!this.inUse) throw this.notShared(newest);
     return keyring.master(this.inUse);
   }
@@ -113,7 +114,8 @@ export class KeySelector {
   /** Contacts peers only while this node's settings differ from the records. */
   async step(): Promise<StepResult> {
     const isDone = () => Object.values(this.changes([])).flat().length === 0;
-    if (!isDone() && this.options.replicator.isComplete) await this.comparing.run().catch(unlessUnsettled);
+    if (!isDone() && this.options.replicator.isComplete)
+      await this.comparing.run().catch(ignoring("DONT_KNOW", "TOO_FEW_COPIES"));
     return isDone() ? "idle" : { afterMs: RETRY_MS };
   }
 
@@ -186,8 +188,4 @@ export class KeySelector {
 
 function hasKey(report: EncryptionReport | null, id: string): boolean {
   return report !== null && (id === CUSTOMER_KEY || report.keys.includes(id));
-}
-
-function unlessUnsettled(error: unknown): void {
-  if (!hasCode(error, "DONT_KNOW") && !hasCode(error, "TOO_FEW_COPIES")) throw error;
 }

@@ -1,8 +1,7 @@
 import { administersAll } from "../core/access-key.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { corruptRecord } from "../metadata/collection.ts";
-import type { SealedPolicy } from "./iam-records.ts";
-import { POLICIES } from "./iam-records.ts";
+import { POLICIES, type SealedPolicy } from "./iam-records.ts";
 import { denyAll, readPolicy } from "./policy/document.ts";
 import type { Statement } from "./policy/evaluate.ts";
 import type { StoredKeys } from "./stored-keys.ts";

@@ -1,7 +1,5 @@
-import type { ClusterView } from "../cluster/cluster-view.ts";
 import { messageOf } from "../core/errors.ts";
-import type { Services } from "../core/services.ts";
-import type { Replicator } from "../metadata/replication/replicator.ts";
+import type { MetadataServices } from "../metadata/replication/replicator.ts";
 import { type EventRule, matches, type ObjectEvent } from "../metadata/store/events/event.ts";
 import { cursorAfter } from "../metadata/store/events/pages.ts";
 import type { Failure, Queue, QueueName, Span } from "../metadata/store/events/queues.ts";
@@ -23,11 +21,8 @@ const IDLE_MS = 600_000;
 
 export type Outcome = "delivered" | "failed" | "expired";
 
-export interface DeliveryOptions extends Services {
-  readonly metastore: MetadataStore;
-  readonly replicator: Pick<Replicator, "stable" | "isLearner" | "exchange">;
+export interface DeliveryOptions extends Omit<MetadataServices, "random"> {
   readonly reader: EventReader;
-  readonly view: () => ClusterView;
   /** One attempt, with a time limit. Resolves with null if the target has accepted the event. Never rejects. */
   readonly send: (event: ObjectEvent, rule: EventRule) => Promise<Refusal | null>;
   readonly count: (target: string, outcome: Outcome) => void;

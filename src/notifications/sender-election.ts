@@ -1,6 +1,4 @@
-import type { ClusterView } from "../cluster/cluster-view.ts";
-import type { Clock } from "../core/async/clock.ts";
-import type { Replicator } from "../metadata/replication/replicator.ts";
+import type { MetadataServices } from "../metadata/replication/replicator.ts";
 import type { Progress } from "../metadata/store/events/queues.ts";
 
 /** Longer than an attempt and the longest pause after it. */
@@ -9,11 +7,7 @@ const STALLED_MS = 30_000;
 /** A node that has just started may take a running sender for dead. */
 const DEAD_SENDER_MS = 2_000;
 
-interface SenderElectionOptions {
-  readonly replicator: Pick<Replicator, "isLearner" | "exchange">;
-  readonly view: () => ClusterView;
-  readonly clock: Clock;
-}
+type SenderElectionOptions = Pick<MetadataServices, "replicator" | "view" | "clock">;
 
 /**
  * Decides whether this node sends a queue. The sender stays until it is dead, or reports nothing for a while: it may

@@ -1,5 +1,4 @@
 import { CaskError, messageOf } from "../core/errors.ts";
-import type { Replicator } from "../metadata/replication/replicator.ts";
 import { cursorAfter } from "../metadata/store/events/pages.ts";
 import { bucketOf, type Queue } from "../metadata/store/events/queues.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
@@ -8,10 +7,6 @@ import { Delivery, type DeliveryOptions } from "./delivery.ts";
 
 /** Concurrent replays per bucket. */
 const REPLAYS_MAX_COUNT = 10;
-
-export interface WebhooksOptions extends DeliveryOptions {
-  readonly replicator: DeliveryOptions["replicator"] & Pick<Replicator, "write" | "nodesLacking">;
-}
 
 /** As `/status/` shows it. */
 export interface EventsStatus {
@@ -28,7 +23,7 @@ export interface Selection {
 
 /** Runs a `Delivery` for each queue, and carries out what operators ask. */
 export class Webhooks {
-  private readonly options: WebhooksOptions;
+  private readonly options: DeliveryOptions;
   private readonly backlogs: Backlogs;
   private readonly deliveries = new Map<string, Delivery>();
   private readonly running = new Set<Promise<void>>();
@@ -36,7 +31,7 @@ export class Webhooks {
   private asOf = -1;
   private problems: string[] = [];
 
-  constructor(options: WebhooksOptions) {
+  constructor(options: DeliveryOptions) {
     this.options = options;
     this.backlogs = new Backlogs(options);
   }

@@ -2,13 +2,11 @@ import type { Expiry } from "../buckets/expiry.ts";
 import { checkBucket } from "../core/bucket-name.ts";
 import { CaskError } from "../core/errors.ts";
 import { collection, corruptRecord, isCorrupt } from "../metadata/collection.ts";
-import type { Api, ObjectVersion } from "../metadata/object-version.ts";
-import { isInternal } from "../metadata/object-version.ts";
+import { type Api, isInternal, type ObjectVersion } from "../metadata/object-version.ts";
 import type { Listing, ListOptions } from "../metadata/store/lists.ts";
 import { inSteps } from "../metadata/store/steps.ts";
 import type { KeyScope } from "../metadata/store/version-vectors.ts";
-import type { MetadataAnswer, MetadataQuery } from "../peer/metadata-protocol.ts";
-import { questionAbout } from "../peer/metadata-protocol.ts";
+import { type MetadataAnswer, type MetadataQuery, questionAbout } from "../peer/metadata-protocol.ts";
 import type { Uses } from "./services.ts";
 
 export interface LookupOptions extends Uses<"metastore" | "keyring" | "buckets" | "replicator"> {

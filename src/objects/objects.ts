@@ -3,7 +3,7 @@ import { BucketRequests } from "../buckets/bucket-requests.ts";
 import type { Buckets } from "../buckets/buckets.ts";
 import { Expiry } from "../buckets/expiry.ts";
 import { checkBucket } from "../core/bucket-name.ts";
-import { CaskError, hasCode } from "../core/errors.ts";
+import { CaskError, ignoring } from "../core/errors.ts";
 import { wasRewritten } from "../encryption/conditions.ts";
 import { asStored, hasCustomerKey } from "../encryption/hashes.ts";
 import { KeySelector } from "../encryption/key-selector.ts";
@@ -142,10 +142,7 @@ export class Objects {
    * `NewObject.expected` that makes a write fail if the object changes meanwhile.
    */
   async expectation(bucket: string, name: string, isMet: (object: ObjectVersion | null) => boolean): Promise<string> {
-    const object = await this.findLatest(bucket, name).catch((error: unknown) => {
-      if (hasCode(error, "NOT_FOUND")) return null;
-      throw error;
-    });
+    const object = (await this.findLatest(bucket, name).catch(ignoring("NOT_FOUND"))) ?? null;
     if (object && !hasCustomerKey(object)) this.keyring.keyOf(object); // without the key, its ETag is unknown
     if (isMet(object)) return object === null ? "absent" : etagOf(object);
     throw new CaskError("PRECONDITION_FAILED", "nothing was changed, because the file does not fulfil the conditions");

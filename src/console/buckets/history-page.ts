@@ -1,7 +1,6 @@
 import { formatBytes } from "../../core/format.ts";
 import { type Html, html } from "../../http/html.ts";
-import type { Lock, ObjectVersion } from "../../metadata/object-version.ts";
-import { isDeleteMarker } from "../../metadata/object-version.ts";
+import { isDeleteMarker, type Lock, type ObjectVersion } from "../../metadata/object-version.ts";
 import { timesOf } from "../../metadata/store/codec.ts";
 import type { ListedVersion } from "../../metadata/store/versions/versions.ts";
 import { pathTo } from "../../protocol/routes.ts";

@@ -3,7 +3,7 @@ import { setImmediate as turn } from "node:timers/promises";
 import { crc32 } from "node:zlib";
 import type { ClusterView } from "../../cluster/cluster-view.ts";
 import type { StepResult } from "../../core/async/worker.ts";
-import { CaskError, hasCode } from "../../core/errors.ts";
+import { CaskError, ignoring } from "../../core/errors.ts";
 import type { Logger } from "../../core/log.ts";
 import type { Random } from "../../core/random.ts";
 import { COMPARED_MAX_COUNT, type MetadataComparison, type Place } from "../../peer/metadata-protocol.ts";
@@ -63,13 +63,14 @@ export class MetadataAntiEntropy {
     // The digest misses damage to a column that the index also holds, so ask for the rows themselves.
     const digest = hasCorruptRecords && isInternal(this.after) ? "" : digestOf(page);
     const compared = { after: this.after, until, digest };
-    const theirs = await peer.member.compareMetadata(compared).catch(unlessPeerFailed);
+    // A peer that has just started can't compare yet. The next step picks a peer again.
+    const theirs = await peer.member.compareMetadata(compared).catch(ignoring("PEER_FAILED"));
     if (theirs === undefined) return { afterMs: RETRY_MS };
     if (theirs) await this.repair(theirs);
     // One of the two nodes may have copied the corrupt row from the other, so ask the remaining peers.
     if (!(theirs ?? page).every(isIntactWireRow)) {
       for (const other of others.filter((node) => node.peer !== peer)) {
-        const third = await other.peer.member?.compareMetadata(compared).catch(unlessPeerFailed);
+        const third = await other.peer.member?.compareMetadata(compared).catch(ignoring("PEER_FAILED"));
         if (third) await this.repair(third);
       }
     }
@@ -107,11 +108,6 @@ export class MetadataAntiEntropy {
     log.error({ names }, `the disk has damaged ${damaged.length} entries of the list of names: they are restored`);
     await metastore.write("restoreDamaged", damaged);
   }
-}
-
-/** A peer that has just started can't compare yet. The next step picks a peer again. */
-function unlessPeerFailed(error: unknown): undefined {
-  if (!hasCode(error, "PEER_FAILED")) throw error;
 }
 
 function digestOf(versions: readonly VersionRecord[]): string {

@@ -1,7 +1,6 @@
 import { crc32 } from "node:zlib";
 import type { VersionRecord } from "../../peer/replication-protocol.ts";
-import type { Lock, ObjectAttributes, ObjectDetails } from "../object-version.ts";
-import { ABORTED, SYSTEM_BUCKET } from "../object-version.ts";
+import { ABORTED, type Lock, type ObjectAttributes, type ObjectDetails, SYSTEM_BUCKET } from "../object-version.ts";
 import { type Ordered, publishedMsOf } from "./order.ts";
 import type { NewVersion } from "./schema.ts";
 import type { Row, SqliteFile } from "./sqlite-file.ts";

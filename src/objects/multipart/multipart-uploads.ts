@@ -3,7 +3,7 @@ import type { Upload } from "../../blobs/put.ts";
 import { KeyedMutex } from "../../core/async/keyed-mutex.ts";
 import { withinLimit } from "../../core/async/request-limit.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
-import { CaskError, hasCode } from "../../core/errors.ts";
+import { CaskError, hasCode, ignoring } from "../../core/errors.ts";
 import { hasCustomerKey } from "../../encryption/hashes.ts";
 import { partsOf } from "../../metadata/internal-objects.ts";
 import { checkObjectKey } from "../../metadata/object-key.ts";
@@ -170,7 +170,7 @@ export class MultipartUploads {
     const { metastore, replicator } = this.options;
     const query = () => metastore.table.version(id);
     // With a low quorum, uploads go on although this is uncertain.
-    if (query()?.state !== "live") await replicator.read(query).catch(unlessUncertain);
+    if (query()?.state !== "live") await replicator.read(query).catch(ignoring("DONT_KNOW"));
     const found = query();
     if (found?.state !== "live" || found.details.parts.length === 0) return null;
     await replicator.write({ ...NO_CHANGE, quorum: isConditional ? "majority" : undefined });
@@ -337,10 +337,6 @@ export class MultipartUploads {
     await replicator.write(NO_CHANGE);
     return areAborted;
   }
-}
-
-function unlessUncertain(error: unknown): void {
-  if (!hasCode(error, "DONT_KNOW")) throw error;
 }
 
 function partObject(id: string, number: number): NewObject {

@@ -1,4 +1,4 @@
-import { CaskError, hasCode } from "../../core/errors.ts";
+import { CaskError, ignoring } from "../../core/errors.ts";
 import { ALL_PARTS, partsOf, uploadOf } from "../../metadata/internal-objects.ts";
 import type { ObjectDetails } from "../../metadata/object-version.ts";
 import type { Replicator } from "../../metadata/replication/replicator.ts";
@@ -59,9 +59,7 @@ export class UploadClaims {
         }
         // This decision finishes or replaces each earlier proposal. Later deciders know that the upload has ended.
         const change = { ...partsOf(id).at(CLAIM + node), expected: "present", id: null };
-        await replicator.decide(change).catch((error: unknown) => {
-          if (!hasCode(error, "PRECONDITION_FAILED")) throw error; // another abort has made it
-        });
+        await replicator.decide(change).catch(ignoring("PRECONDITION_FAILED")); // another abort has made it
         await this.readBarrier();
       }
     }

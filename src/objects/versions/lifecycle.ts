@@ -8,7 +8,7 @@ import {
   type LifecycleRule,
 } from "../../buckets/lifecycle-rules.ts";
 import type { StepResult } from "../../core/async/worker.ts";
-import { hasCode } from "../../core/errors.ts";
+import { ignoring } from "../../core/errors.ts";
 import { isDeleteMarker } from "../../metadata/object-version.ts";
 import { sinceMsOf } from "../../metadata/store/codec.ts";
 import { refusalByLock } from "../../metadata/store/versions/locks.ts";
@@ -101,7 +101,9 @@ export class LifecycleWorker {
   private async destroy(versions: readonly ListedVersion[], onlyIf: "old" | "alone", nowMs: number): Promise<void> {
     const change = { kind: "destroy", mayBypass: false, onlyIf } as const;
     const unlocked = versions.filter(({ details }) => refusalByLock(details, change, nowMs) === null);
-    await Promise.all(unlocked.map((version) => this.options.history.change(version, change).catch(unlessRefused)));
+    await Promise.all(
+      unlocked.map((version) => this.options.history.change(version, change).catch(ignoring("FORBIDDEN"))),
+    );
   }
 }
 
@@ -127,8 +129,4 @@ function dueVersions(page: readonly ListedVersion[], pass: Pass, { rules, isDue,
     if (mayBeAlone && isDue(endOfMarker(rules, version))) found.markers.push(version);
   }
   return found;
-}
-
-function unlessRefused(error: unknown): void {
-  if (!hasCode(error, "FORBIDDEN")) throw error;
 }

@@ -1,5 +1,4 @@
-import type { BigIntStats } from "node:fs";
-import { constants } from "node:fs";
+import { type BigIntStats, constants } from "node:fs";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import type { ByteBudget } from "../../core/memory/byte-budget.ts";

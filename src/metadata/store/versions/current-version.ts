@@ -1,6 +1,5 @@
 /** Computes the current version of an object in a versioned bucket. */
-import type { ObjectVersion } from "../../object-version.ts";
-import { MARKER_SIZE } from "../../object-version.ts";
+import { MARKER_SIZE, type ObjectVersion } from "../../object-version.ts";
 import { isIntact } from "../codec.ts";
 import { top } from "../lists.ts";
 import { RANK } from "../order.ts";

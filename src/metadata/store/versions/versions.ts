@@ -1,6 +1,5 @@
 /** Lists object versions. */
-import type { ObjectVersion } from "../../object-version.ts";
-import { isDeleteMarker, MARKER_SIZE } from "../../object-version.ts";
+import { isDeleteMarker, MARKER_SIZE, type ObjectVersion } from "../../object-version.ts";
 import { find, type Listing, type ListOptions } from "../lists.ts";
 import { RANK } from "../order.ts";
 import { IS_NULL_VERSION, LIVE, versionOf } from "../schema.ts";
