@@ -35,7 +35,7 @@ import {
 } from "./settings-records.ts";
 
 interface StoredSettings extends BucketSettings, Rule {
-  readonly corrupt: readonly SettingsRecord[];
+  readonly corrupt: Pick<SettingsRecord, "prefix" | "ifCorrupt">[];
 }
 
 /** The buckets and their settings as this node knows them. `BucketRequests` adds consistency across the cluster. */
@@ -215,7 +215,7 @@ export class Buckets {
     const { records } = this.metastore;
     const common = records.get(COMMON, bucket);
     const isMirrored = hasMirrors(common);
-    const [settings, corrupt] = [{ ...DEFAULTS }, [] as SettingsRecord[]];
+    const [settings, corrupt] = [{ ...DEFAULTS }, [] as StoredSettings["corrupt"]];
     for (const kind of [COMMON, ...SEPARATE, ...(isMirrored ? MIRRORED : [])]) {
       const record = records.get(kind, bucket);
       if (record.state === "present") Object.assign(settings, record.value.settings);
@@ -223,6 +223,7 @@ export class Buckets {
     }
     const events = records.get(EVENT_RULES, bucket);
     if (events.state === "present" && events.value.rules.length > 0) settings.eventRules = events.value.rules;
+    if (isCorrupt(events)) corrupt.push({ prefix: EVENT_RULES.prefix, ifCorrupt: {} });
     const saysAll =
       common.state === "present" && (isMirrored ? common.value.ttlFor === "all" : common.timesMs.length > 0);
     return { ...settings, corrupt, isForAll: saysAll || (isMirrored && this.has(TTL, bucket)) };
@@ -259,8 +260,9 @@ export class Buckets {
   private async write(bucket: string, changes: Partial<BucketSettings>, yields = false): Promise<void> {
     const { records } = this.metastore;
     const common = records.get(COMMON, bucket);
+    const isChanged = ({ names }: SettingsRecord) => names.some((name) => name in changes);
     // The new record would replace the intact copies of peers.
-    if (isCorrupt(common) && !("ttlSeconds" in changes && "maxBytes" in changes)) {
+    if (isCorrupt(common) && isChanged(COMMON) && !("ttlSeconds" in changes && "maxBytes" in changes)) {
       throw new CaskError(
         "DONT_KNOW",
         `the disk has damaged the settings of ${bucket}: use another node, or set ttl and max_bytes in one request`,
@@ -268,7 +270,7 @@ export class Buckets {
     }
     const all = { ...this.read(bucket), ...("policy" in changes && { publicLists: undefined }), ...changes };
     const put = async (kind: SettingsRecord, more = {}) => {
-      if (!kind.names.some((name) => name in changes)) return;
+      if (!isChanged(kind)) return;
       const settings = Object.fromEntries(kind.names.map((name) => [name, all[name]]));
       await records.put(kind, bucket, { settings, ...more }, yields);
     };

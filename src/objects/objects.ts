@@ -105,7 +105,8 @@ export class Objects {
     const shortened = keptMs < keepMs && { history_shortened_to_seconds: Math.round(keptMs / 1_000) };
     const keys = this.keySelector.status();
     const encryption = keys.length > 0 && { encryption_keys: keys };
-    return { ...replicator.status(), begins_in_future: beginsInFuture, ...shortened, ...encryption };
+    const damaged = metastore.records.corruptCount > 0 && { damaged_records: metastore.records.corruptCount };
+    return { ...replicator.status(), begins_in_future: beginsInFuture, ...shortened, ...encryption, ...damaged };
   }
 
   /** The cluster time, for expiry and retention. Throws DONT_KNOW if too few members respond, or under clock skew. */

@@ -8,8 +8,7 @@ import {
   putObjectTagging,
 } from "./attributes/operations.ts";
 import { BUCKET_OPERATIONS } from "./buckets/operations.ts";
-import type { Operation } from "./context.ts";
-import { row } from "./context.ts";
+import { type Operation, row } from "./context.ts";
 import { copyObject } from "./copy-object.ts";
 import { deleteObject, deleteObjects } from "./delete-objects.ts";
 import { ACL, CHECKSUMS, COPY_SOURCE } from "./headers.ts";

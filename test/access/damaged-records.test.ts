@@ -71,6 +71,16 @@ test.each([
   },
 );
 
+test("a single node reports several malformed records in its status, and each can be set again", async () => {
+  node = await start();
+  await fill();
+  await damage('"headers":{},"metadata":{"', '"headers":{},"metadata";{"');
+  const damagedCount = async () => JSON.parse((await node.http(BOSS, "GET /status/")).body).names.damaged_records;
+  expect(await damagedCount()).toBe(6);
+  expect((await putBucketPolicy()).status).toBe(204);
+  expect([await damagedCount(), await downloads()]).toEqual([5, [503, 503, 503]]);
+});
+
 test("a cluster repairs a damaged policy and a damaged row id, and denies meanwhile", async () => {
   const [own, other, gossip] = (await freePorts(3)) as [number, number, number];
   const member = (port: number, neighbor: number) => ({

@@ -123,3 +123,15 @@ test("the settings of 10,000 buckets stay in memory", async () => {
   for (let i = 0; i < 10_000; i++) buckets.rule(`other ${i}`);
   expect(buckets.rule("0")).not.toBe(first);
 });
+
+test("corrupt notification rules refuse uploads, whose events would be lost, until they are set again", async () => {
+  const metastore = await openMetadataStore(":memory:");
+  const eventRules = [{ id: "", arn: "a", target: "hook", events: ["s3:ObjectCreated:*"], prefix: "", suffix: "" }];
+  const buckets = new Buckets(metastore);
+  await buckets.set("photos", { eventRules });
+  metastore.table.exec("UPDATE versions SET details = replace(details, 'hook', 'hooj')");
+  const upload = () => outcomeOf(() => buckets.checkQuota({ bucket: "photos", name: "a" }, 1));
+  expect(upload()).toBe("DONT_KNOW");
+  await buckets.set("photos", { eventRules });
+  expect(upload()).toBeUndefined();
+});

@@ -137,6 +137,10 @@ function aboutNames(status: Status): Notice[] {
     notices.push({ level: "warn", text });
   }
   notices.push(...encryptionNotices(status.names.encryption_keys));
+  if (status.names.damaged_records) {
+    const text = "Bucket settings, policies or access keys are damaged on disk. The log names them, and what to do.";
+    notices.push({ level: "bad", text });
+  }
   if (status.names.begins_in_future) {
     const text =
       'The history of this cluster begins in the future, so rollbacks delete no file. Correct the clocks. If they are right, run "cask purge".';

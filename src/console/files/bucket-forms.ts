@@ -105,6 +105,7 @@ export async function saveSettings(exchange: FileExchange, bucket: string, named
   fields.delete("confirmed");
   try {
     const former = await objects.bucketRequests.settings(bucket);
+    objects.buckets.assertIntact(bucket); // forms build on the former value
     const changes = changesBy(topic, fields, bucket, former);
     checkUnblocked(changes, former);
     if (changes.acl)

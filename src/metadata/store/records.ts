@@ -6,6 +6,7 @@ import { type Collection, corruptRecord, isCorrupt, locationOf, type Reading } f
 import { SYSTEM_BUCKET } from "../object-version.ts";
 import { markerOf } from "./changes.ts";
 import { after } from "./lists.ts";
+import { idAt } from "./order.ts";
 import { decodeRecord, type Entry, encodeRecord } from "./record-rows.ts";
 import type { NewVersion } from "./schema.ts";
 import type { MetadataTable } from "./table.ts";
@@ -93,6 +94,11 @@ export class Records {
     return corrupt;
   }
 
+  /** For the status. It leaves out registers and the proposal, whose ids have no time: no operator can set those. */
+  get corruptCount(): number {
+    return this.damage?.corrupt.filter(({ id }) => id >= idAt(1)).length ?? 0;
+  }
+
   /**
    * Prepares rows for a peer, which must not take a corrupt record for absent. It would drop garbage, so it gets a
    * well-formed row with a wrong checksum. Throws as `assertNoneLost` does.
@@ -120,11 +126,19 @@ export class Records {
       this.damage = undefined;
       if (this.corrupt.length === 0) return entries;
     }
-    return (this.damage?.entries ?? []).filter(({ name }) => name >= from && name < end);
+    const sorted = this.damage?.entries ?? [];
+    return sorted.slice(lowerBound(sorted, from), lowerBound(sorted, end));
   }
 
   private async write(row: NewVersion): Promise<void> {
     const corruptIds = this.entries(row.name, `${row.name}\0`).flatMap((entry) => (entry.row ? [] : entry.id));
     await this.store.write("putRecord", row, corruptIds);
   }
+}
+
+function lowerBound(sorted: readonly Entry[], name: string, low = 0, high = sorted.length): number {
+  if (low === high) return low;
+  const middle = (low + high) >>> 1;
+  const isBelow = (sorted[middle] as Entry).name < name;
+  return isBelow ? lowerBound(sorted, name, middle + 1, high) : lowerBound(sorted, name, low, middle);
 }

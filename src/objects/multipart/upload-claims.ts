@@ -70,9 +70,8 @@ export class UploadClaims {
     const { bucket, prefix } = ALL_PARTS;
     for (let from: string | null = ""; from !== null; ) {
       const page = this.metastore.table.list(bucket, { prefix, delimiter: "/", from, limit: PAGE_COUNT });
-      yield* page.folders
-        .flatMap((name) => uploadOf({ bucket, name }) ?? [])
-        .filter((id) => this.claimsOf(id).length > 0);
+      const ids = page.folders.flatMap((name) => uploadOf({ bucket, name }) ?? []);
+      yield* ids.filter((id) => this.claimsOf(id).length > 0);
       from = page.next as string | null;
     }
   }

@@ -101,9 +101,8 @@ export class LifecycleWorker {
   private async destroy(versions: readonly ListedVersion[], onlyIf: "old" | "alone", nowMs: number): Promise<void> {
     const change = { kind: "destroy", mayBypass: false, onlyIf } as const;
     const unlocked = versions.filter(({ details }) => refusalByLock(details, change, nowMs) === null);
-    await Promise.all(
-      unlocked.map((version) => this.options.history.change(version, change).catch(ignoring("FORBIDDEN"))),
-    );
+    const { history } = this.options;
+    await Promise.all(unlocked.map((version) => history.change(version, change).catch(ignoring("FORBIDDEN"))));
   }
 }
 

@@ -1,4 +1,4 @@
-import { type Operation, type S3Exchange, sendXml } from "../context.ts";
+import { type Operation, row, type S3Exchange, sendXml } from "../context.ts";
 import { S3Error } from "../errors.ts";
 import { mustExist } from "./buckets.ts";
 
@@ -19,15 +19,9 @@ export const ABSENT_FEATURES: readonly Operation[] = [
   }),
 ];
 
-function reading(
-  name: string,
-  parameter: string,
-  action: Operation["action"],
-  send: (exchange: S3Exchange) => void,
-): Operation {
-  const answer = async (exchange: S3Exchange) => {
+function reading(name: string, parameter: string, action: Operation["action"], send: (exchange: S3Exchange) => void) {
+  return row(`GetBucket${name}`, `GET /bucket?${parameter}`, action, async (exchange) => {
     await mustExist(exchange);
     send(exchange);
-  };
-  return { name: `GetBucket${name}`, request: `GET /bucket?${parameter}`, action, answer };
+  });
 }

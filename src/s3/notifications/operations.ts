@@ -1,5 +1,4 @@
-import type { Operation } from "../context.ts";
-import { row } from "../context.ts";
+import { type Operation, row } from "../context.ts";
 import { CHECKSUMS } from "../headers.ts";
 import { listen } from "./listen.ts";
 import { getNotification, putNotification } from "./rules.ts";

@@ -1,5 +1,4 @@
-import type { Operation } from "../context.ts";
-import { row } from "../context.ts";
+import { type Operation, row } from "../context.ts";
 import { CHECKSUMS, WITH_BODY } from "../headers.ts";
 import { deleteLifecycle, getLifecycle, putLifecycle } from "./lifecycle.ts";
 import {
