@@ -96,7 +96,7 @@ export class Records {
 
   /** For the status. It leaves out registers and the proposal, whose ids have no time: no operator can set those. */
   get corruptCount(): number {
-    return this.damage?.corrupt.filter(({ id }) => id >= idAt(1)).length ?? 0;
+    return this.damage ? this.corrupt.filter(({ id }) => id >= idAt(1)).length : 0;
   }
 
   /**
