@@ -295,3 +295,11 @@ test("a bucket keeps replaced objects for its own period, also if it is deleted"
     [true, true],
   ]);
 });
+
+test("a new keep period is dated by the time that most clocks have reached, not by one that is ahead", async () => {
+  const { objects, metastore } = await start({ keep: { seconds: 60, sinceMs: 0 } });
+  const nowMs = metastore.clock.wallMs() + DAY_MS;
+  jest.spyOn(metastore.clock, "certainMs").mockReturnValue(nowMs);
+  jest.spyOn(metastore.clock, "wallMs").mockReturnValue(nowMs + DAY_MS);
+  expect(objects.history.keepSetting(bucket, 600)).toEqual({ seconds: 600, sinceMs: nowMs - 60_000 });
+});

@@ -98,4 +98,6 @@ export const PAST_MUTANTS = RULES.map(([name, what, ...edits]) => ({
   what,
   edits: edits.map(([file, from, to]) => ({ file: `src/${file}`, from, to })),
   hunter: "past" as const,
+  // None of the first 300 seeds reveals this one.
+  ...(name === "keep-by-certain-time" && { test: "test/objects/versions/history.test.ts" }),
 }));
