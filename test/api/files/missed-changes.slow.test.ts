@@ -76,7 +76,7 @@ describe("a change that failed, and that only one node knows,", () => {
       this: MetadataStore,
       ...call
     ) {
-      if (call[0] === "begin") cutOff = "node0";
+      if (call[0] === "putRecord") cutOff = "node0";
       return write.apply(this, call);
     });
     const failed = await send(http(0, "/files/again/"), "PUT", '{"ttl":60}', { "content-type": "application/json" });
