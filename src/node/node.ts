@@ -170,7 +170,7 @@ async function start(parts: Parts, { main, s3, cockatiel }: Servers) {
     const isOnlyVoter =
       parts.objectLayer.replicator.needsMajority && config.CASK_NEIGHBORS.length + cluster.members().length === 0;
     if (createsBuckets || isOnlyVoter) {
-      // These rounds complete a new list of names. After an error, their worker repeats them and logs it.
+      // These rounds complete a new metadata database. After an error, their worker repeats them and logs it.
       while ((await parts.objectLayer.replicator.rounds.step().catch(() => "idle")) === "busy");
     }
     if (createsBuckets) await declaredBuckets.step();

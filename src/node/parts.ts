@@ -85,7 +85,7 @@ export async function stopParts(
   await members.close();
   await bounded("the list of members", parts.knownMembers.close());
   await bounded("the token of the directory", objectLayer.generationToken.stop());
-  await bounded("the list of names", metastore.close());
+  await bounded("the metadata database", metastore.close());
   await bounded("the storage", replicas.backend.close());
   log.info({}, "stopped");
 }

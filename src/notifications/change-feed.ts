@@ -159,7 +159,7 @@ export class ChangeFeed {
     };
     const silent = isKnown() ? [] : await replicator.pull("all");
     if (isKnown()) return;
-    if (silent.length === 0) throw expired("it is of another cluster, or the list of names was rebuilt");
+    if (silent.length === 0) throw expired("it is of another cluster, or the metadata database was rebuilt");
     throw new CaskError("DONT_KNOW", `only nodes that did not respond may know the cursor: ${silent.join(", ")}`);
   }
 

@@ -38,7 +38,7 @@ export class EventReader {
     const { metastore } = this.options;
     const { table } = metastore;
     const { end, isHeldBack } = await this.settledEnd(bucket);
-    if (table !== metastore.table) throw new CaskError("DONT_KNOW", "the list of names was replaced meanwhile");
+    if (table !== metastore.table) throw new CaskError("DONT_KNOW", "the metadata database was replaced meanwhile");
     const page = table.eventPage(bucket, cursor ?? end, end, limit);
     // A backlog may outlast a retired encryption key, and must still be delivered.
     const events = page.events.map((event) => ({ ...event, version: this.options.keyring.reveal(event.version) }));

@@ -96,7 +96,7 @@ export class Lookup {
   async answer(asker: MetadataQuery): Promise<MetadataAnswer> {
     const { replicator } = this.options;
     const { kind, bucket, prefix } = asker;
-    if (!replicator.isReady) throw new CaskError("DONT_KNOW", "the list of names of this node is not complete");
+    if (!replicator.isReady) throw new CaskError("DONT_KNOW", "the metadata of this node is not complete");
     const scope = this.scope(kind === "file" ? { bucket, name: prefix } : { bucket, prefix });
     if (kind !== "file")
       return answerOf(await replicator.read(() => this.listHere(kind, bucket, asker), { scope }), asker);

@@ -118,10 +118,11 @@ test("the settings of 10,000 buckets stay in memory", async () => {
   metastore.records.get = () => ({ state: "absent" }); // saves 150,000 queries
   const buckets = new Buckets(metastore);
   const first = buckets.rule("0");
-  for (let i = 1; i < 10_000; i++) buckets.rule(`${i}`);
+  const second = buckets.rule("1");
+  for (let i = 2; i < 10_000; i++) buckets.rule(`${i}`);
   expect(buckets.rule("0")).toBe(first);
-  for (let i = 0; i < 10_000; i++) buckets.rule(`other ${i}`);
-  expect(buckets.rule("0")).not.toBe(first);
+  buckets.rule("one more");
+  expect(buckets.rule("1")).not.toBe(second);
 });
 
 test("corrupt notification rules refuse uploads, whose events would be lost, until they are set again", async () => {

@@ -81,7 +81,7 @@ export class MetadataAntiEntropy {
   /** Returns this node's rows in a peer's range, or null if their digests match. */
   async answer({ after, until, digest }: MetadataComparison): Promise<readonly VersionRecord[] | null> {
     const { replicator } = this.options;
-    if (!replicator.isReady) throw new CaskError("DONT_KNOW", "the list of names of this node is not complete");
+    if (!replicator.isReady) throw new CaskError("DONT_KNOW", "the metadata of this node is not complete");
     const own = await this.page(after, COMPARED_MAX_COUNT, until);
     return digestOf(own) === digest ? null : own;
   }
@@ -105,7 +105,7 @@ export class MetadataAntiEntropy {
     const damaged = expected.filter((version) => metastore.table.isDamaged(version));
     if (damaged.length === 0) return;
     const names = damaged.slice(0, 3).map(({ bucket, name }) => `${bucket}/${name}`);
-    log.error({ names }, `the disk has damaged ${damaged.length} entries of the list of names: they are restored`);
+    log.error({ names }, `the disk has damaged ${damaged.length} entries of the metadata database: they are restored`);
     await metastore.write("restoreDamaged", damaged);
   }
 }

@@ -41,7 +41,7 @@ export class GenerationToken {
     const { metastore, log } = this.options;
     const { saved } = this;
     if (saved !== null && metastore.table.isComplete() && !metastore.table.tokens().includes(saved)) {
-      log.warn({}, "the list of names is older than this node: it is compared with those of the other nodes");
+      log.warn({}, "the metadata database is older than this node: it is compared with those of the other nodes");
       await metastore.write("markIncomplete");
     }
     metastore.onChange = () => this.noteChange();
@@ -79,7 +79,7 @@ export class GenerationToken {
       await identity.setNamesToken(token);
       this.saved = token;
     } catch (error) {
-      log.debug({ err: error }, `could not renew the token of the list of names: ${messageOf(error)}`);
+      log.debug({ err: error }, `could not renew the token of the metadata database: ${messageOf(error)}`);
     }
   }
 }

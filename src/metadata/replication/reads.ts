@@ -91,7 +91,7 @@ export class Reads {
   private uncertain<T>(result: T, { stale, scope }: ReadOptions<T>, why: string): T {
     const { staleReads, members, settling, exchange, clock } = this.options;
     if (scope && "name" in scope && exchange.incoming.mayBeNewer(scope.bucket, scope.name)) {
-      throw new CaskError("DONT_KNOW", "this node knows of a newer version, but can't write its list of names");
+      throw new CaskError("DONT_KNOW", "this node knows of a newer version, but can't write its metadata database");
     }
     const mode = staleReads();
     // With a majority quorum, S3 never gets a stale answer, not even just after the others became reachable again.

@@ -249,7 +249,7 @@ function* currentVersions(db: SqliteFile, withNoncurrent: boolean): Generator<Sa
   }
   const noncurrent = `SELECT count(*) AS count FROM versions WHERE state = ${NONCURRENT} AND size >= 0`;
   if (!withNoncurrent) count += db.get(noncurrent)?.["count"] as number;
-  if (count !== countObjects(db)) throw new CaskError("CORRUPT", "the list of names is damaged");
+  if (count !== countObjects(db)) throw new CaskError("CORRUPT", "the metadata database is damaged");
 }
 
 /** Returns the number of versions that the triggers have counted, including internal ones. */

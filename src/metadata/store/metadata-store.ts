@@ -102,7 +102,7 @@ export class MetadataStore {
       if (hasCode(error, "NO_SPACE") && hasTables(path)) return new LateWriter(() => WriterThread.start(path, series));
       if (!NOT_A_DATABASE.test(messageOf(error))) throw error;
       await setAside(path);
-      log.error({}, `the list of names is damaged: ${path} was renamed, and is restored from the other nodes`);
+      log.error({}, `the metadata database is damaged: ${path} was renamed, and is restored from the other nodes`);
       return WriterThread.start(path, series);
     });
     return new MetadataStore(options, openTable(path), writer);
@@ -115,7 +115,7 @@ export class MetadataStore {
             "DONT_KNOW",
             "this node is storing the names that it has fetched: use another one, or try again later",
           )
-        : new CaskError("STORAGE_FAILED", `the list of names: not written in ${WRITE_TIMEOUT_MS} ms`),
+        : new CaskError("STORAGE_FAILED", `the metadata database: not written in ${WRITE_TIMEOUT_MS} ms`),
     );
   }
 
@@ -152,7 +152,7 @@ export class MetadataStore {
     const isDeleted = this.table.isMissing();
     if (this.repairing || path === ":memory:" || !(isDeleted || hasOthers)) return;
     const repair = async () => {
-      log.error({}, `recreates the list of names, because ${why}: ${path}`);
+      log.error({}, `recreates the metadata database, because ${why}: ${path}`);
       const { table } = this;
       await this.writer.close();
       if (isDeleted) await table.copyTo(path);
@@ -166,7 +166,7 @@ export class MetadataStore {
       table.close();
     };
     this.repairing = repair()
-      .catch((error: unknown) => log.error({ err: error }, `could not recreate the list of names: ${messageOf(error)}`))
+      .catch((error: unknown) => log.error({ err: error }, `could not recreate the metadata: ${messageOf(error)}`))
       .finally(() => {
         this.repairing = undefined;
       });
@@ -254,7 +254,7 @@ export class MetadataStore {
       yield { ...part, versions: this.records.forPeer(part.versions) };
       if (part.end) return;
     }
-    throw new CaskError("CORRUPT", "the list of names is damaged");
+    throw new CaskError("CORRUPT", "the metadata database is damaged");
   }
 
   /** Yields all current versions in key order, from one snapshot. */
@@ -294,7 +294,7 @@ export class MetadataStore {
           if (versions.length === 0 && !hasParts && this.knows(end)) return 0;
           await Promise.all(staging);
           // The new database would claim all changes of the former one, without their rows.
-          if (askedFor !== this.table) throw new CaskError("DONT_KNOW", "the list of names was replaced meanwhile");
+          if (askedFor !== this.table) throw new CaskError("DONT_KNOW", "the metadata database was replaced meanwhile");
           const wasComplete = this.isComplete;
           const changed = await this.write("apply", answer, versions, end);
           if (wasComplete && !this.isComplete) this.onOldCopy();

@@ -200,6 +200,6 @@ export class SqliteFile {
     const isMalformed = name === "SyntaxError" || message === "malformed JSON" || code === "ERR_OUT_OF_RANGE";
     if (!isMalformed && !DAMAGED.includes(errcode & 0xff)) return error;
     this.onDamaged();
-    return new CaskError("CORRUPT", "the list of names is damaged on this node", error);
+    return new CaskError("CORRUPT", "the metadata database is damaged on this node", error);
   }
 }

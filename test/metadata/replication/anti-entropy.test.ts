@@ -61,7 +61,7 @@ test("corrupt rows are restored from a peer, and reported", async () => {
   expect(idsOf(own, names)).toEqual(idsOf(other, names));
   expect(logged).toHaveBeenCalledWith(
     { names: ["docs/a", "docs/b", "docs/c"] },
-    "the disk has damaged 4 entries of the list of names: they are restored",
+    "the disk has damaged 4 entries of the metadata database: they are restored",
   );
   await comparison.step();
   expect([asked, logged.mock.calls.length]).toEqual([[0, 5, 0], 1]);
@@ -78,7 +78,7 @@ test("a database that has lost a row gives no backup until the row is restored",
 
 test("a peer that can't compare metadata yet is asked again soon, and that is no failure", async () => {
   const { comparison, asked, failures } = await setUp(["a"]);
-  failures.push(new CaskError("PEER_FAILED", "answered 503: the list of names of this node is not complete"));
+  failures.push(new CaskError("PEER_FAILED", "answered 503: the metadata of this node is not complete"));
   expect(await comparison.step()).toEqual({ afterMs: 2_000 });
   expect([await comparison.step(), asked]).toEqual(["idle", [0]]);
   failures.push(new CaskError("INTERNAL", "a defect"));

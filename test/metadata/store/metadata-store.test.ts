@@ -133,7 +133,7 @@ describe("in a file", () => {
     expect([...metastore.changes({})].flatMap(({ versions }) => versions)).toHaveLength(2);
     disk.exec("DELETE FROM versions WHERE name = 'a'");
     disk.close();
-    expect(() => [...metastore.changes({})]).toThrow("the list of names is damaged");
+    expect(() => [...metastore.changes({})]).toThrow("the metadata database is damaged");
     await metastore.close();
   });
 

@@ -26,7 +26,7 @@ test("up to 1,000 calls share a sync, one that fails takes no other with it, and
   ask.mockRejectedValueOnce(new Error("crashed"));
   await expect(writer.call(callOf("end", "a"))).rejects.toMatchObject({
     code: "STORAGE_FAILED",
-    message: "the list of names: it has stopped: crashed",
+    message: "the metadata database: it has stopped: crashed",
   });
   const results = [...Array(1_001).fill(callOf("remove", "docs", "a")), callOf("begin")].map((call) =>
     writer.call(call).catch(({ code }) => code),

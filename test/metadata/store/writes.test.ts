@@ -121,7 +121,7 @@ describe("a metadata store", () => {
     metastore.table.onDamaged();
     expect(log.error).toHaveBeenCalledTimes(2);
     while (log.error.mock.calls.length < 3) await settle();
-    expect(log.error).toHaveBeenLastCalledWith(expect.anything(), "could not recreate the list of names: full");
+    expect(log.error).toHaveBeenLastCalledWith(expect.anything(), "could not recreate the metadata: full");
     await metastore.close();
   });
 

@@ -69,7 +69,7 @@ export class WriterThread implements TableWriter {
   }
 
   call(call: TableCall): Promise<unknown> {
-    if (this.isClosed) return Promise.reject(new CaskError("STORAGE_FAILED", "the list of names was closed"));
+    if (this.isClosed) return Promise.reject(new CaskError("STORAGE_FAILED", "the metadata database was closed"));
     this.sending ??= this.sendAll();
     return new Promise<TableResult>((resolve) => this.waiting.push({ call, resolve })).then(valueIn);
   }
@@ -110,7 +110,7 @@ export class WriterThread implements TableWriter {
 
 function valueIn(result: TableResult): unknown {
   if ("value" in result) return result.value;
-  throw new CaskError(result.error.code, `the list of names: ${result.error.message}`);
+  throw new CaskError(result.error.code, `the metadata database: ${result.error.message}`);
 }
 
 /** Opens the table when there is enough space. Until then, all calls reject with NO_SPACE. */
