@@ -17,6 +17,8 @@ export interface ChangeEvent {
   readonly size?: number;
   readonly etag?: string;
   readonly version_id: string;
+  /** Set if a noncurrent version was deleted, which leaves the object as it is. */
+  readonly noncurrent?: true;
   /** Its name in S3, such as `s3:ObjectCreated:Copy`. */
   readonly kind: string;
   /** Identifies the event. Of two events of a name, the later one has the greater text. */

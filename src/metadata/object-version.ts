@@ -90,6 +90,8 @@ export interface ObjectDetails extends ObjectAttributes, Lock {
   readonly ended?: string | undefined;
   /** The name of the access key that deleted it by its id. */
   readonly endedBy?: string | undefined;
+  /** Whether a later version or delete marker existed when it was deleted by its id. */
+  readonly wasNoncurrent?: boolean | undefined;
   /** In the Cockatiel bucket, whose keys are used once: the id of the delete marker that the upload replaces. */
   readonly deletion?: string | undefined;
 }

@@ -15,13 +15,15 @@ export interface Refusal {
   readonly message: string;
   /** False if the target was not reached. Another node may reach it. */
   readonly isAnswer: boolean;
+  /** No connection was made, so the event itself can't be the reason. */
+  readonly isUnsent?: boolean;
 }
 
 export interface BatchOptions {
   readonly events: readonly ObjectEvent[];
   /** One attempt. Resolves with null if the event needs no further one. */
   readonly send: (event: ObjectEvent) => Promise<Refusal | null>;
-  /** Whether an event is given up. Asked only after an attempt of this batch has failed. */
+  /** Whether an event is given up. Asked only after it has failed, or while the target accepts no connections. */
   readonly givesUp: (event: ObjectEvent) => boolean;
   readonly clock: Clock;
 }
@@ -36,6 +38,7 @@ export class Batch {
   private readonly lastPerObject = new Map<string, Promise<boolean>>();
   private readonly stopping = new AbortController();
   private takenCount = 0;
+  private isUnreachable = false;
 
   constructor(options: BatchOptions) {
     this.options = options;
@@ -71,15 +74,19 @@ export class Batch {
   private async deliver(at: number): Promise<boolean> {
     const { events, send, givesUp, clock } = this.options;
     const [event, { signal }] = [events[at] as ObjectEvent, this.stopping];
-    if (this.failures.size > 0 && givesUp(event)) return true;
+    // With a connection timeout for each expired event, a backlog could grow faster than it is given up.
+    if (this.isUnreachable && givesUp(event)) return true;
     for (let pauseMs = RETRY_MIN_MS; ; pauseMs = Math.min(2 * pauseMs, RETRY_MAX_MS)) {
       const refusal = await send(event);
-      if (!refusal) return true;
+      this.isUnreachable = refusal?.isUnsent === true;
+      if (!refusal || (!signal.aborted && givesUp(event))) return true;
       this.failures.set(at, { ...refusal, atMs: clock.wallMs(), stamp: event.stamp, name: event.version.name });
       for (let restMs = pauseMs; restMs > 0; restMs -= LOOK_EVERY_MS) {
         await clock.sleep(Math.min(restMs, LOOK_EVERY_MS), signal).catch(() => undefined);
         if (signal.aborted) return false;
-        if (givesUp(event)) return true;
+        if (!givesUp(event)) continue;
+        this.isUnreachable = false; // the target may have returned during the pause
+        return true;
       }
     }
   }

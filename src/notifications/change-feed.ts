@@ -1,13 +1,10 @@
-import * as v from "valibot";
 import { checkBucket } from "../core/bucket-name.ts";
 import { CaskError } from "../core/errors.ts";
-import { integer, type Parsed, text } from "../core/json.ts";
 import type { MetadataServices } from "../metadata/replication/replicator.ts";
 import type { ObjectEvent } from "../metadata/store/events/event.ts";
 import { PURGE_AFTER_MS } from "../metadata/store/gc.ts";
-import { MARK } from "../metadata/store/version-vectors.ts";
-import { vector } from "../peer/replication-protocol.ts";
 import { PACE_MS } from "./change-signal.ts";
+import { advanced, cursorExpired, cursorIn, type FeedCursor, passedBy, requiredBy } from "./feed-cursor.ts";
 import type { EventReader } from "./reader.ts";
 
 /** Requests that read events on one node at the same time. */
@@ -19,17 +16,6 @@ export const FEED_PAGE_MAX_COUNT = 1_000;
 const SEARCH_MS = 1_000;
 
 const HELD_BACK_RETRY_MS = 1_000;
-
-const CURSOR = v.object({
-  bucket: text,
-  passed: vector,
-  /** The cursor has passed all events before this time. */
-  completeMs: integer,
-  /** Earlier events are left out. */
-  fromMs: v.optional(integer),
-});
-
-export type FeedCursor = Parsed<typeof CURSOR>;
 
 export interface ChangeFeedOptions extends Pick<MetadataServices, "metastore" | "replicator" | "view" | "clock"> {
   readonly reader: EventReader;
@@ -74,16 +60,21 @@ export class ChangeFeed {
 
   /** `from`: `now`, a time, or a result of `textOfCursor`. Rejects with BAD_REQUEST, CURSOR_EXPIRED or DONT_KNOW. */
   async open(bucket: string, from: string | number): Promise<FeedCursor> {
-    const { metastore, reader } = this.options;
+    const { metastore, reader, keepMs } = this.options;
     checkBucket(bucket);
     this.assertRoom();
     const nowMs = Math.floor(metastore.clock.wallMs());
     if (from === "now") {
       const { cursor: passed } = await reader.page(bucket, null, 0);
       this.options.replicator.assertAllHave("notifications", "make no events");
-      return { bucket, passed, completeMs: nowMs };
+      return { ...advanced(metastore.table, { bucket, passed: {} }, passed), completeMs: nowMs };
     }
-    if (typeof from === "number") return { bucket, passed: {}, completeMs: Math.min(from, nowMs), fromMs: from };
+    if (typeof from === "number") {
+      // Nothing is known about the time before the metadata. A recent one is accepted, for readers of a new cluster.
+      const earliestMs = Math.min(metastore.table.bornMs(nowMs), nowMs - keepMs - PURGE_AFTER_MS / 2);
+      if (from < earliestMs) throw cursorExpired("the metadata database did not exist at that time");
+      return { bucket, passed: {}, completeMs: Math.min(from, nowMs), fromMs: from };
+    }
     const cursor = cursorIn(from);
     if (cursor?.bucket !== bucket) {
       throw new CaskError("BAD_REQUEST", "cursor: expected now, a time, or the cursor of an answer for this bucket");
@@ -104,12 +95,14 @@ export class ChangeFeed {
   }
 
   private async search(from: FeedCursor, { limit, waitMs, signal, select }: FeedQuery): Promise<FeedPage> {
-    const { reader, clock } = this.options;
+    const { metastore, reader, clock } = this.options;
     const begunMs = clock.nowMs();
     const restMs = (ms: number) => (signal.aborted || this.isStopped ? 0 : begunMs + ms - clock.nowMs());
     for (let cursor = from, isFirst = true; ; isFirst = false) {
       const isDue = () =>
-        reader.hasEventsAfter(cursor.bucket, cursor.passed) || (isFirst && this.needsPage(cursor, waitMs));
+        (isFirst && this.needsPage(cursor, waitMs)) ||
+        reader.hasEventsAfter(cursor.bucket, passedBy(metastore.table, cursor)) ||
+        this.hasGap(cursor);
       while (!isDue()) {
         if (restMs(waitMs) <= 0) return { events: [], cursor, hasMore: false };
         await reader.changeSignal.next(cursor.bucket, restMs(waitMs) + 1, signal);
@@ -134,32 +127,35 @@ export class ChangeFeed {
     return waitMs === 0 || isAging || !metastore.isComplete || view().nodes.some(({ live }) => !live);
   }
 
-  private async page({ bucket, passed, completeMs, fromMs }: FeedCursor, limit: number) {
-    const { metastore, reader, keepMs } = this.options;
+  private hasGap(cursor: FeedCursor): boolean {
+    const { table } = this.options.metastore;
+    return table.hasPurgedEvents(cursor.bucket, passedBy(table, cursor), cursor.fromMs);
+  }
+
+  private async page(from: FeedCursor, limit: number) {
+    const [{ metastore, reader }, { bucket, completeMs, fromMs }] = [this.options, from];
     const nowMs = Math.floor(metastore.clock.wallMs());
-    const { events, cursor, hasMore, isHeldBack } = await reader.page(bucket, passed, limit);
+    const { events, cursor, hasMore, isHeldBack } = await reader.page(bucket, passedBy(metastore.table, from), limit);
     this.options.replicator.assertAllHave("notifications", "make no events");
-    if (metastore.clock.wallMs() - completeMs > keepMs + PURGE_AFTER_MS / 2) {
-      throw expired("events of that time may be forgotten (CASK_FILES_KEEP)");
-    }
+    // Only after the page, because rows may be purged while it is read.
+    if (this.hasGap(from)) throw cursorExpired("events after it were purged (CASK_FILES_KEEP)");
     const times =
       hasMore || isHeldBack ? { completeMs, fromMs } : { completeMs: nowMs, ...((fromMs ?? 0) > nowMs && { fromMs }) };
     const wanted = events.filter(({ timeMs }) => timeMs >= (fromMs ?? 0)).sort((a, b) => a.orderMs - b.orderMs);
-    return { events: wanted, cursor: { bucket, passed: cursor, ...times }, hasMore, isHeldBack };
+    return { events: wanted, cursor: { ...advanced(metastore.table, from, cursor), ...times }, hasMore, isHeldBack };
   }
 
-  /** Rejects a cursor whose series are unknown. A retired series that can't be expanded would repeat old events. */
-  private async assertKnown({ passed }: FeedCursor): Promise<void> {
+  /** Rejects a cursor that comes from another history than the one in the metadata. */
+  private async assertKnown(cursor: FeedCursor): Promise<void> {
     const { metastore, replicator } = this.options;
-    const series = Object.keys(passed);
-    const isKnown = () => {
-      const own = metastore.table.expanded(metastore.table.versionVector());
-      const unknown = series.filter((name) => !Object.hasOwn(own, name));
-      return unknown.length === 0 || (unknown.length < series.length && !unknown.some((name) => name.startsWith(MARK)));
-    };
+    const required = requiredBy(cursor);
+    const series = Object.keys(required);
+    const isOfCluster = () => series.length === 0 || series.some((name) => metastore.table.has({ [name]: 1 }));
+    const isKnown = () => isOfCluster() && metastore.table.has(required);
     const silent = isKnown() ? [] : await replicator.pull("all");
     if (isKnown()) return;
-    if (silent.length === 0) throw expired("it is of another cluster, or the metadata database was rebuilt");
+    if (silent.length === 0)
+      throw cursorExpired("it is of another cluster, or the metadata database was rebuilt or put back from a copy");
     throw new CaskError("DONT_KNOW", `only nodes that did not respond may know the cursor: ${silent.join(", ")}`);
   }
 
@@ -167,24 +163,5 @@ export class ChangeFeed {
     if (this.isStopped) throw new CaskError("STOPPING", "this node stops: use another one");
     if (this.readersCount < READERS_MAX_COUNT) return;
     throw new CaskError("OVERLOADED", `${READERS_MAX_COUNT} clients wait for events on this node: use another one`);
-  }
-}
-
-function expired(why: string): CaskError {
-  return new CaskError(
-    "CURSOR_EXPIRED",
-    `the cursor can't be used, because ${why}: take a new one, then list the bucket`,
-  );
-}
-
-export function textOfCursor(cursor: FeedCursor): string {
-  return Buffer.from(JSON.stringify(cursor)).toString("base64url");
-}
-
-function cursorIn(given: string): FeedCursor | null {
-  try {
-    return v.parse(CURSOR, JSON.parse(Buffer.from(given, "base64url").toString()));
-  } catch (_malformed) {
-    return null;
   }
 }

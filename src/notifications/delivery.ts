@@ -17,6 +17,9 @@ const PAGE_COUNT = 250;
 /** The sender saves its cursor at this interval, and the other nodes look at it while there is a backlog. */
 const TICK_MS = 1_000;
 
+/** While its requests neither succeed nor fail, the sender still saves at this interval. */
+const HEARTBEAT_MS = 10_000;
+
 const IDLE_MS = 600_000;
 
 export type Outcome = "delivered" | "failed" | "expired";
@@ -155,6 +158,7 @@ export class Delivery {
     try {
       for (await tick(); !ended.signal.aborted; await tick()) {
         note();
+        if (!batch.failure && clock.nowMs() >= this.savedMs + HEARTBEAT_MS) this.isSaved = false;
         await this.save();
         const now = this.queue();
         if (now?.sender !== view().self || this.stopping.signal.aborted) break;
@@ -208,6 +212,7 @@ export class Delivery {
     try {
       await metastore.write("saveProgress", "sent", this.name, {
         cursor: this.cursor,
+        heartbeat: Math.floor(this.savedMs),
         ...(this.failure && { failure: this.failure }),
       });
       this.isSaved = true;

@@ -26,11 +26,11 @@ export class SenderElection {
   }
 
   /** Must be called regularly while the queue has a backlog. */
-  isMine({ sender = "", cursor, failure }: Progress): boolean {
+  isMine({ sender = "", cursor, failure, heartbeat }: Progress): boolean {
     const { replicator, view, clock } = this.options;
     if (replicator.isLearner) return false; // it receives changes seconds after the voters
     const { self } = view();
-    const [text, nowMs] = [JSON.stringify([sender, cursor, failure]), clock.nowMs()];
+    const [text, nowMs] = [JSON.stringify([sender, cursor, failure, heartbeat]), clock.nowMs()];
     if (this.last?.text !== text) this.last = { text, sinceMs: nowMs };
     if (sender === self) return true;
     const peers = replicator.exchange.all.flatMap(({ uuid }) => (view().node(uuid)?.live ? uuid : []));

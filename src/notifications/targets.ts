@@ -80,16 +80,23 @@ export class Targets {
     const { clock } = this.options;
     const webhook = this.webhooks.find(({ name }) => name === target);
     if (!webhook) return { message: `CASK_WEBHOOKS of the sending node lacks ${target}`, isAnswer: false };
+    let isUnsent = true;
     try {
       const { pool, path, headers: fixed } = this.connected.get(webhook) ?? this.connect(webhook);
       const body = JSON.stringify(json());
       const headers = { ...fixed, ...signed(webhook, id, Math.floor(clock.wallMs() / 1_000), body) };
-      const status = await statusOf(pool, { method: "POST", path, headers, body }, clock);
+      const status = await statusOf(pool, { method: "POST", path, headers, body }, clock, () => {
+        isUnsent = false;
+      });
       if (status === null) return { message: `no answer within ${ATTEMPT_MAX_MS / 1_000} s`, isAnswer: false };
       return status < 300 ? null : { message: `it answered with status ${status}`, isAnswer: true };
     } catch (error) {
       // The error's message is left out, because it may contain the webhook's address.
-      return { message: `the request failed (${systemCode(error) ?? (error as Error).name})`, isAnswer: false };
+      return {
+        message: `the request failed (${systemCode(error) ?? (error as Error).name})`,
+        isAnswer: false,
+        isUnsent,
+      };
     }
   }
 
@@ -126,27 +133,33 @@ function signed({ secret }: Webhook, id: string, seconds: number, body: string):
   return { ...headers, "webhook-signature": `v1,${signature}` };
 }
 
-/** Resolves with null if no status arrives in time. The body of the answer is discarded. */
-function statusOf(pool: Pool, request: Dispatcher.DispatchOptions, clock: Clock): Promise<number | null> {
+/**
+ * Resolves with null if no status arrives in time. The time begins with `onSent`, when the request has a connection:
+ * waiting for a free one is not the target's failure. The body of the answer is discarded.
+ */
+function statusOf(
+  pool: Pool,
+  request: Dispatcher.DispatchOptions,
+  clock: Clock,
+  onSent: () => void,
+): Promise<number | null> {
   return new Promise((resolve, reject) => {
-    let running: Dispatcher.DispatchController | undefined;
-    let late: Error | undefined;
-    const cancel = clock.timer(ATTEMPT_MAX_MS, () => {
-      late = new Error("late");
-      resolve(null);
-      running?.abort(late);
-    });
+    let cancel: (() => void) | undefined;
     pool.dispatch(request, {
       onRequestStart(controller) {
-        running = controller;
-        if (late) controller.abort(late);
+        onSent();
+        cancel?.();
+        cancel = clock.timer(ATTEMPT_MAX_MS, () => {
+          resolve(null);
+          controller.abort(new Error("late"));
+        });
       },
       onResponseStart(_controller, status) {
         if (status >= 200) resolve(status);
       },
-      onResponseEnd: cancel,
+      onResponseEnd: () => cancel?.(),
       onResponseError(_controller, error) {
-        cancel();
+        cancel?.();
         reject(error);
       },
     });

@@ -113,10 +113,17 @@ const CHANGES_REQUEST = v.object({
 
 export type ChangesRequest = Parsed<typeof CHANGES_REQUEST>;
 
+export const PURGED_EVENTS_MAX_COUNT = 10_000;
+
+/** The last purged event of one bucket and series. An empty bucket name stands for any bucket. */
+export type PurgedEvents = readonly [bucket: string, stamp: string, timeMs: number];
+
 const CHANGES_END = v.object({
   seen: vector,
   /** Versions that no longer exist had changes up to these numbers. */
   purged: vector,
+  /** Only with `isComplete`. Older releases leave it out. */
+  purgedEvents: v.optional(listOf(v.tuple([text, text, integer]), SERIES_MAX_COUNT)),
   /** The answer has every version, because the requester may hold one that was purged everywhere else. */
   isComplete: isTrue,
   wallMs: integer,

@@ -130,6 +130,22 @@ describe("the change feed and listeners", () => {
     await expect(read("nonsense")).rejects.toMatchObject({ code: "BAD_REQUEST" });
   });
 
+  test("only the deletion of a noncurrent version or delete marker is marked", async () => {
+    const bucket = await newBucket();
+    await setVersioning(bucket, "Enabled");
+    const page = async (cursor: string): Promise<ChangesAnswer> =>
+      JSON.parse((await boss.http(`GET /files/${bucket}/?events&cursor=${cursor}`)).body);
+    const ids = [];
+    for (const method of ["PUT", "DELETE", "PUT", "DELETE"])
+      ids.push((await boss.s3(`${method} /${bucket}/a`)).headers["x-amz-version-id"]);
+    const { cursor } = await page("now");
+    for (const i of [0, 3, 1, 2]) await boss.s3(`DELETE /${bucket}/a?versionId=${ids[i]}`);
+    const marks = new Map<unknown, unknown>(
+      (await page(cursor)).events.map((event) => [event.version_id, event.noncurrent]),
+    );
+    expect([marks.size, ids.map((id) => marks.get(id))]).toEqual([4, [true, true, undefined, undefined]]);
+  });
+
   test("a scoped access key sees only its prefix, and nothing after its removal", async () => {
     const [bucket, name] = [await newBucket(), newName()];
     const secret = `secret-of-${name}`;

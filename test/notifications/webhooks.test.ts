@@ -1,4 +1,3 @@
-import { textOfCursor } from "../../src/notifications/change-feed.ts";
 import type { Webhooks } from "../../src/notifications/webhooks.ts";
 import { Site, type SiteOptions } from "../support/sim/events/site.ts";
 import type { NamesNode } from "../support/sim/protocol/names-node.ts";
@@ -86,6 +85,22 @@ test("events are given up and counted only after CASK_EVENTS_KEEP", async () => 
   expect([site.counts.expired, arrived()]).toEqual([2, ["c"]]);
 });
 
+test("the events behind those that are given up are still offered to the target", async () => {
+  const { site, world, arrived } = await started({ nodes: 1, quorum: 1, eventsKeepMs: 20_000, pageCount: 250 });
+  site.modeOf = (_target, _from, name) => (name.startsWith("bad") ? "refusing" : "up");
+  const names = [...Array.from({ length: 20 }, (_, i) => `bad${i}`), "a", "b"];
+  await site.finish(Promise.all(names.map((name) => site.put(name))));
+  await world.pass(40_000);
+  expect([site.counts.expired, arrived()]).toEqual([20, ["a", "b"]]);
+});
+
+test("a sender whose requests wait for a connection is not replaced", async () => {
+  const { world, put, arrived } = await started({ queueingMs: 45_000 });
+  await put("a");
+  await world.pass(100_000);
+  expect(arrived()).toEqual(["a"]);
+});
+
 test("a rule and a waiting reader leave an idle cluster idle", async () => {
   const { site, world, node, put } = await started();
   await put("a");
@@ -109,20 +124,6 @@ test("a node without notifications is reported, and blocks new rules and the cha
   await expect(site.finish(node.objects.feed.open(BUCKET, "now"))).rejects.toThrow("upgrade them first: 1");
   const eventRules = node.table.eventRules(BUCKET);
   await expect(site.finish(node.objects.bucketRequests.set("other", { eventRules }))).rejects.toThrow("upgrade them");
-});
-
-test("the change feed refuses a cursor that is too old, or of another cluster", async () => {
-  const { site, node, put } = await started({ nodes: 1, quorum: 1 });
-  const [{ feed }, expired] = [node.objects, { code: "CURSOR_EXPIRED" }];
-  const cursor = await feed.open(BUCKET, "now");
-  await expect(feed.open(BUCKET, textOfCursor({ ...cursor, passed: { other: 1 } }))).rejects.toMatchObject(expired);
-  await put("a");
-  node.host.wallErrorMs = 11 * 3_600_000;
-  const { events, cursor: renewed } = await site.finish(feed.next(cursor, QUERY));
-  expect(events).toHaveLength(1);
-  node.host.wallErrorMs = 13 * 3_600_000;
-  await expect(site.finish(feed.next(cursor, QUERY))).rejects.toMatchObject(expired);
-  await expect(site.finish(feed.next(renewed, QUERY))).resolves.toMatchObject({ events: [] });
 });
 
 test("an object that max_bytes evicts is reported, and its row is forgotten only then", async () => {

@@ -5,7 +5,8 @@ import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { etagOf } from "../../metadata/object-version.ts";
 import { isCreation, type ObjectEvent } from "../../metadata/store/events/event.ts";
-import { FEED_PAGE_MAX_COUNT, textOfCursor } from "../../notifications/change-feed.ts";
+import { FEED_PAGE_MAX_COUNT } from "../../notifications/change-feed.ts";
+import { textOfCursor } from "../../notifications/feed-cursor.ts";
 import type { FileExchange } from "../../serving/context.ts";
 import { Watcher } from "../../serving/watcher.ts";
 
@@ -54,6 +55,7 @@ function shown(event: ObjectEvent): ChangeEvent {
     time: new Date(timeMs).toISOString(),
     ...(isCreation(event) && { size: version.sizeBytes, etag: etagOf(version) }),
     version_id: version.id,
+    ...(event.isNoncurrent && { noncurrent: true }),
     kind,
     sequencer,
   };

@@ -17,6 +17,7 @@ import { compareOrders, idAt, orderOf, publishedIn, publishedMsOf } from "./orde
 import { detailsOf, end, liveRowOf, put, rowOf, update, type VersionRow } from "./rows.ts";
 import {
   COUNTED,
+  GONE,
   LAST_USE,
   LIVE,
   LIVE_OF_KEY,
@@ -189,8 +190,7 @@ export function expire(db: SqliteFile, id: string): void {
     keepLatest(db, bucket, name);
     return;
   }
-  // All nodes derive the same id. It is low, so that a conditional write with the same order wins.
-  const marker = markerOf({ id: (idAt(0) + hash("sha1", id)).slice(0, id.length), bucket, name });
+  const marker = markerOf({ id: expiryMarkerId(db, id), bucket, name });
   const [ms, tie, step] = orderOf(publishedIn(row));
   const formerMs = version(db, marker.id)?.details.shownMs ?? 0;
   const shownMs = Math.max(db.nowMs, lastPublishedMs(db, bucket, name) + 1, formerMs + 1);
@@ -199,6 +199,17 @@ export function expire(db: SqliteFile, id: string): void {
     ...marker,
     details: publishedDetails(marker, shownMs, { ...fixed, born: newStamp(db, bucket) }),
   });
+}
+
+/**
+ * All nodes derive the same id. It is low, so that a conditional write with the same order wins. The id of a deleted
+ * marker is skipped, because its row holds two events.
+ */
+function expiryMarkerId(db: SqliteFile, versionId: string): string {
+  for (let id = versionId; ; ) {
+    id = (idAt(0) + hash("sha1", id)).slice(0, id.length);
+    if (rowOf(db, id)?.state !== GONE) return id;
+  }
 }
 
 function hasHistory(db: SqliteFile, bucket: string, name: string, live = liveRows(db, bucket, name)): boolean {

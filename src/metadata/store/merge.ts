@@ -14,6 +14,7 @@ import { ABORTED, SYSTEM_BUCKET } from "../object-version.ts";
 import { keepLatest, recount } from "./changes.ts";
 import { columnsOf, hasChecksum, isIntact, isIntactWireRow, isPlausible, mergedDetails } from "./codec.ts";
 import { mergeProposal, PROPOSAL_ID } from "./decisions.ts";
+import { mergePurgedEvents, purgedEvents } from "./events/purged-events.ts";
 import { noteDeletedBlobs } from "./gc.ts";
 import { countObjects } from "./lists.ts";
 import { isComplete, markIncomplete } from "./local-state.ts";
@@ -60,7 +61,8 @@ function* partsFor(db: SqliteFile, asked: Vector, wallMs: number): Generator<Cha
   }
   // The peer deletes whatever a full answer lacks, so it must not get one from which corruption has dropped rows.
   if (isWhole && objectCount !== countObjects(db)) return;
-  yield { versions, end: { ...own, isComplete: isWhole, wallMs, lacksNames: !isComplete(db) } };
+  const events = isWhole && { purgedEvents: purgedEvents(db) };
+  yield { versions, end: { ...own, ...events, isComplete: isWhole, wallMs, lacksNames: !isComplete(db) } };
 }
 
 /** Returns the versions that changed after `since`. */
@@ -96,6 +98,7 @@ export function apply(db: SqliteFile, answer: number, versions: readonly Version
   };
   if (end.isComplete) {
     stage(db, answer, versions);
+    mergePurgedEvents(db, end);
     for (const place of dropPurged(db, answer, end.seen)) {
       changed++;
       changedKeys.add(place);

@@ -79,7 +79,7 @@ interface Ending {
   /** The number of the change, if it began on a peer. */
   readonly change?: Change;
   /** When a dated end took place, and its event. Default: now. */
-  readonly time?: Pick<ObjectDetails, "endedMs" | "endTimesMs" | "ended" | "endedBy">;
+  readonly time?: Pick<ObjectDetails, "endedMs" | "endTimesMs" | "ended" | "endedBy" | "wasNoncurrent">;
 }
 
 /** The only way to end a row. Returns false if it is missing, has ended, or is protected. */

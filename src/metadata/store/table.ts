@@ -1,5 +1,6 @@
 import * as decisions from "./decisions.ts";
 import * as pages from "./events/pages.ts";
+import { hasPurgedEvents, trackPurgedEvents } from "./events/purged-events.ts";
 import * as queues from "./events/queues.ts";
 import * as gc from "./gc.ts";
 import { keyUses } from "./key-uses.ts";
@@ -29,7 +30,7 @@ const QUERIES = {
   ...pick(merging, "answer", "changes", "page", "isDamaged"),
   ...pick(localState, "isComplete", "tokens", "recall"),
   ...pick(decisions, "hasOpenProposal", "openSlot", "proposerOf"),
-  ...pick(pages, "eventPage", "countEvents", "joinCursors", "changedBuckets"),
+  ...pick(pages, "eventPage", "countEvents", "lastEvent", "joinCursors", "changedBuckets"),
   ...pick(queues, "eventSources", "eventRules", "queuesOf", "isSpent", "isFinished", "areRulesSpent"),
   ...pick(versions, "listVersions", "listDeleted", "listReplaced", "nullVersion"),
   ...pick(past, "listAt", "listChanges"),
@@ -37,6 +38,7 @@ const QUERIES = {
   ...pick(space, "endedTotals", "endOfOldest", "mayFree"),
   ...pick(recordRows, "recordEntries", "verifyRecords"),
   keyUses,
+  hasPurgedEvents,
 };
 
 function pick<Module, Name extends keyof Module>(module: Module, ...names: Name[]): Pick<Module, Name> {
@@ -74,6 +76,7 @@ function prepare(db: SqliteFile): void {
   db.exec("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON;");
   db.exec(`PRAGMA journal_size_limit = ${LOG_KEPT_BYTES}`);
   db.exec(SCHEMA);
+  trackPurgedEvents(db);
   if (format === 0) db.exec("PRAGMA user_version = 1");
   db.exec("DELETE FROM staged; DELETE FROM series WHERE seen = 0;");
   vectors.dropBareMarks(db);

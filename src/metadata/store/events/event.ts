@@ -27,6 +27,8 @@ export interface ObjectEvent {
   readonly sequencer: string;
   /** The name of the access key. Undefined for anonymous requests, expiry and eviction. */
   readonly by: string | undefined;
+  /** Set for the deletion of a noncurrent version. */
+  readonly isNoncurrent?: true;
 }
 
 export interface EventFilter {

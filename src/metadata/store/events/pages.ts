@@ -1,12 +1,16 @@
 /** Reads the events of a bucket between two version vectors. The first one is the reader's *cursor*. */
-import { below, joinVectors, type Vector } from "../../../peer/replication-protocol.ts";
+import { below, covers, joinVectors, type Vector } from "../../../peer/replication-protocol.ts";
+import type { ObjectVersion } from "../../object-version.ts";
 import { withoutParts } from "../lists.ts";
 import { recall } from "../local-state.ts";
+import { compareOrders, publishedMsOf } from "../order.ts";
 import { rowOf } from "../rows.ts";
 import { hasEvent, OPEN, STAMPS, type StampName, stampIn, versionOf } from "../schema.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { expanded, marksIn, versionVector } from "../version-vectors.ts";
+import { topOf } from "../versions/current-version.ts";
 import { eventOf, type ObjectEvent } from "./event.ts";
+import { lastPurgedEvent } from "./purged-events.ts";
 import { placeOf, stampAt } from "./stamps.ts";
 
 /** `changedBuckets` reads at most so many rows of a series. */
@@ -50,6 +54,16 @@ export function countEvents(
   return ranges.reduce((sum, range) => sum + Number(db.get(COUNT, ...range, limit - sum)?.["count"]), 0);
 }
 
+/** The number of a bucket's last event in a series, up to the change `until`. 0 if there is none. */
+export function lastEvent(db: SqliteFile, bucket: string, series: string, until: number): number {
+  const numbers = STAMPS.map((name) => {
+    const sql = `SELECT ${stampIn(name)} AS stamp ${inRange(name)} ORDER BY stamp DESC LIMIT 1`;
+    const row = db.get(sql, bucket, stampAt(series, 0), stampAt(series, until));
+    return row ? placeOf(row["stamp"] as string)[1] : 0;
+  });
+  return Math.max(...numbers, Math.min(until, lastPurgedEvent(db, bucket, series)));
+}
+
 /** Merges the series by time. This node must have all changes of `end`. */
 export function eventPage(db: SqliteFile, bucket: string, cursor: Vector, end: Vector, limit: number): EventPage {
   const heads = rangesOf(db, bucket, cursor, end).flatMap((range) => {
@@ -66,8 +80,25 @@ export function eventPage(db: SqliteFile, bucket: string, cursor: Vector, end: V
     else heads.splice(heads.indexOf(first), 1);
   }
   const hasMore = heads.length > 0;
-  // A cursor takes a mark only when it has passed all that the mark stands for.
-  return { events, hasMore, cursor: hasMore ? cursorAfter(cursor, events) : joinCursors(db, cursor, end) };
+  const unread = heads.map(({ event }) => event);
+  const reached = hasMore ? partWay(db, cursorAfter({}, events), unread, end) : end;
+  return { events, hasMore, cursor: joinCursors(db, cursor, reached) };
+}
+
+/**
+ * Moves the series that a page has read on to their first unread events, and adds each mark that stands for no unread
+ * event. Without marks, a cursor would get an entry for each start of a node.
+ */
+function partWay(db: SqliteFile, read: Vector, unread: readonly ObjectEvent[], end: Vector): Vector {
+  const limits: Record<string, number> = { ...expanded(db, end) };
+  for (const [series, number] of unread.map(({ stamp }) => placeOf(stamp))) limits[series] = number - 1;
+  const marks = marksIn(limits).reverse(); // a mark then follows the earlier ones for which it stands
+  for (const mark of marks) limits[mark] = 0;
+  for (const mark of marks) {
+    const retired = recall<Vector>(db, mark);
+    if (retired && covers(limits, retired)) limits[mark] = 1;
+  }
+  return Object.fromEntries([...Object.keys(read), ...marksIn(limits)].map((name) => [name, limits[name] as number]));
 }
 
 /** Stamps that one query reads. A page may need few of each of many series. */
@@ -80,10 +111,20 @@ function* eventsIn(db: SqliteFile, [bucket, begin, last]: Range): Generator<Obje
       const row = rowOf(db, id);
       const version = row && db.checked(() => versionOf(row, withoutParts(row.details)));
       // The writer thread may have replaced the row meanwhile. Its new stamp is after `last`.
-      if (version && STAMPS.some((name) => version.details[name] === stamp)) yield eventOf(version, stamp);
+      if (!version || !STAMPS.some((name) => version.details[name] === stamp)) continue;
+      const isNoncurrent = stamp === version.details.ended && wasNoncurrent(db, version);
+      yield { ...eventOf(version, stamp), ...(isNoncurrent && { isNoncurrent }) };
     }
     after = found[STEP_COUNT - 1]?.stamp;
   }
+}
+
+/** Older releases don't record it. For their deletions, it is enough that the current version existed already. */
+function wasNoncurrent(db: SqliteFile, ended: ObjectVersion): boolean {
+  const { bucket, name, details } = ended;
+  if (details.wasNoncurrent !== undefined) return details.wasNoncurrent;
+  const top = topOf(db, bucket, name);
+  return top !== null && compareOrders(top, ended) > 0 && publishedMsOf(top) < (details.endedMs ?? 0);
 }
 
 /** Advances a cursor past `events`, which must be the first ones of its page. */

@@ -56,6 +56,8 @@ export interface Progress {
   /** The UUID of the node that sends. */
   readonly sender?: string | undefined;
   readonly failure?: Failure | undefined;
+  /** Changes with each save, so that a sender whose requests wait for a connection does not look stalled. */
+  readonly heartbeat?: number;
 }
 
 export interface Queue extends QueueName, Progress {

@@ -8,7 +8,7 @@ import type { SqliteFile } from "../sqlite-file.ts";
 import { type Change, nextChange } from "../version-vectors.ts";
 
 /** Hexadecimal, and of fixed width, so that the stamps of a series sort as texts. */
-const NUMBER_CHARS = 10;
+export const NUMBER_CHARS = 10;
 
 export function stampAt(series: string, number: number): string {
   return `${series}:${number.toString(16).padStart(NUMBER_CHARS, "0")}`;

@@ -5,7 +5,7 @@ import type { ObjectDetails } from "../../object-version.ts";
 import { endingNow, isIntact, mergedDetails, updatedDetails, withTimes } from "../codec.ts";
 import { newStamp } from "../events/stamps.ts";
 import { detailsOf, end, liveRowOf, update } from "../rows.ts";
-import { LIVE, type NewVersion, NONCURRENT, wireRowOf } from "../schema.ts";
+import { LIVE, LIVE_OF_KEY, type NewVersion, NONCURRENT, wireRowOf } from "../schema.ts";
 import type { Row, SqliteFile } from "../sqlite-file.ts";
 import { arrange, latestNoncurrent } from "./current-version.ts";
 import { refusalByLock } from "./locks.ts";
@@ -28,7 +28,12 @@ export function amended(
     change.kind === "retention"
       ? { retention: change.retention ?? undefined }
       : { legalHold: change.kind === "hold" && change.isOn };
-  const ending = () => ({ ...endingNow(db), ended: newStamp(db, row.bucket), endedBy: by });
+  const ending = () => ({
+    ...endingNow(db),
+    ended: newStamp(db, row.bucket),
+    endedBy: by,
+    wasNoncurrent: isNoncurrent(db, row),
+  });
   const details = updatedDetails(row, change.kind === "destroy" ? ending() : withTimes(lock, former, db.nowMs));
   const { bucket, name, expiresMs, sizeBytes } = wireRowOf(row);
   return { id, bucket, name, expiresMs, sizeBytes, details };
@@ -41,8 +46,15 @@ function refusalByPlace(db: SqliteFile, row: Row, change: VersionChange): string
   const other = (state: number) =>
     db.get(`SELECT 1 FROM versions WHERE state = ${state} AND bucket = ? AND name = ? AND id <> ?`, bucket, name, id);
   if (change.onlyIf === "alone") return other(LIVE) || other(NONCURRENT) ? "the name has other versions" : null;
-  const isOld = row["state"] === NONCURRENT && (other(LIVE) || latestNoncurrent(db, bucket, name)?.["id"] !== id);
-  return isOld ? null : "the version is the current one";
+  return isNoncurrent(db, row) ? null : "the version is the current one";
+}
+
+/** The state alone does not tell, because a current delete marker has that of noncurrent versions. */
+function isNoncurrent(db: SqliteFile, row: Row): boolean {
+  const { id, bucket, name } = wireRowOf(row);
+  if (row["state"] !== NONCURRENT) return false;
+  const current = db.get(`SELECT 1 FROM versions WHERE ${LIVE_OF_KEY}`, bucket, name);
+  return current !== undefined || latestNoncurrent(db, bucket, name)?.["id"] !== id;
 }
 
 /** Stores a result of `amended` on top of any tags or repeated completion that the row has received meanwhile. */
@@ -50,8 +62,8 @@ export function amend(db: SqliteFile, { id, bucket, name, details }: NewVersion)
   const own = liveRowOf(db, id);
   if (!own) return;
   if (!isIntact(own)) update(db, id, { details });
-  const { endedMs, endTimesMs, ended, endedBy } = detailsOf(details);
-  if (endedMs !== undefined) end(db, id, "destroyed", { time: { endedMs, endTimesMs, ended, endedBy } });
+  const { endedMs, endTimesMs, ended, endedBy, wasNoncurrent } = detailsOf(details);
+  if (endedMs !== undefined) end(db, id, "destroyed", { time: { endedMs, endTimesMs, ended, endedBy, wasNoncurrent } });
   else if (isIntact(own)) update(db, id, { details: mergedDetails(own, details) });
   arrange(db, bucket, name);
 }

@@ -92,6 +92,7 @@ export function correctPast(db: SqliteFile, which: "regular" | "all" | "operator
   const isPart = `state = ${LIVE} AND bucket = '${SYSTEM_BUCKET}' AND name >= '${PARTS}' AND name < '${after(PARTS)}'`;
   const sets = [`state = ${OPEN}`, isPart, `state = ${GONE} AND removed = 1`];
   for (const set of sets) db.run(`UPDATE versions SET changed_ms = ? WHERE ${set} AND changed_ms > ?`, nowMs, futureMs);
+  db.run("UPDATE purged_events SET time_ms = ? WHERE time_ms > ?", Math.ceil(nowMs), futureMs);
   if (which !== "regular") {
     db.run("UPDATE versions SET changed_ms = ? WHERE id > ? AND changed_ms > ?", nowMs, idAt(futureMs), futureMs);
   }

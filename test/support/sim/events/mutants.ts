@@ -66,7 +66,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     "a node ends its copy of a destroyed version without the stamp",
     [
       "metadata/store/versions/amendments.ts",
-      "time: { endedMs, endTimesMs, ended, endedBy }",
+      "time: { endedMs, endTimesMs, ended, endedBy, wasNoncurrent }",
       "time: { endedMs, endTimesMs }",
     ],
   ],
@@ -74,11 +74,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "mark-when-covered",
     "a cursor takes a mark in the middle of its series",
-    [
-      PAGES,
-      "hasMore ? cursorAfter(cursor, events)",
-      "hasMore ? { ...cursorAfter(cursor, events), ...Object.fromEntries(marksIn(end).map((mark) => [mark, 1])) }",
-    ],
+    [PAGES, "retired && covers(limits, retired)", "retired"],
   ],
   [
     "pages-settled",

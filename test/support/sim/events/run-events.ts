@@ -1,6 +1,6 @@
 import { CaskError } from "../../../../src/core/errors.ts";
 import { placeOf } from "../../../../src/metadata/store/events/stamps.ts";
-import { textOfCursor } from "../../../../src/notifications/change-feed.ts";
+import { textOfCursor } from "../../../../src/notifications/feed-cursor.ts";
 import { SeededRandom } from "../../fakes/seeded-random.ts";
 import { BUCKET } from "../protocol/world.ts";
 import { Faults } from "./faults.ts";

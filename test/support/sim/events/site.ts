@@ -13,6 +13,8 @@ export type Mode = "up" | "down" | "refusing" | "deaf";
 export interface SiteOptions extends WorldOptions {
   readonly eventsKeepMs?: number;
   readonly pageCount?: number;
+  /** How long each request waits for a connection. */
+  readonly queueingMs?: number;
 }
 
 /** Nodes that have only names, their webhooks, and clients that tell the judge what they were told. */
@@ -46,6 +48,7 @@ export class Site {
       pageCount: this.options.pageCount ?? 3,
       count: (_target, outcome) => this.counts[outcome]++,
       send: async (event, { target }) => {
+        if (this.options.queueingMs) await clock.sleep(this.options.queueingMs);
         const mode = this.modeOf(target, host, event.version.name);
         if (mode === "up" || mode === "deaf") this.judge.take(target, event);
         this.world.say(`${host.uuid} sends ${event.by} ${event.stamp} to ${target}, which is ${mode}`);
